@@ -15,7 +15,7 @@ const CLUSTER = [
   'test/leveldb/*.test.ts',
   'test/metadata/{cluster,cluster-full-disk,feature-level,cluster-recover}.test.ts',
   'test/metadata/{history,page-store,replica,snapshot}.test.ts',
-  'test/network/{calls,calls-hostile,discovery}.test.ts',
+  'test/network/{calls,calls-hostile,discovery,quic}.test.ts',
   'test/network/{host,host-admission,host-mdns,host-reserved,host-store,host-strangers}.test.ts',
   'test/raft/{level-log-store,libp2p-transport,runner-crash,transport-bulk}.test.ts',
   'test/raft/log-{crash,crash-points,damage,power}.test.ts',

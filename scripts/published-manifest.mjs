@@ -26,7 +26,14 @@ export function publishedManifest({ scripts, devDependencies, dependencies, ...r
   return {
     ...rest,
     dependencies: Object.fromEntries(EXTERNAL.map((name) => [name, dependencies[name]])),
+    optionalDependencies: quicModules(),
   }
+}
+
+/** The compiled modules of QUIC, one for each system. npm installs only the one that fits. */
+function quicModules() {
+  const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
+  return packages['node_modules/@chainsafe/libp2p-quic'].optionalDependencies
 }
 
 function shorten() {

@@ -156,10 +156,12 @@ try {
     [
       ...[bin, 'start', '--json', '--data-dir', dataDir, '--no-mdns'],
       ...['--listen', '/ip4/127.0.0.1/tcp/0', '--api', '127.0.0.1:0'],
+      ...['--listen', '/ip4/127.0.0.1/udp/0/quic-v1'],
     ],
     { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] },
   )
-  const { peerId } = await ready(daemon)
+  const { peerId, addrs } = await ready(daemon)
+  if (!addrs.some((addr) => addr.includes('/quic-v1'))) fail('the node does not listen on QUIC')
   say(`started ${peerId} on Node ${version}`)
 
   const bytes = randomBytes(3_000_000)

@@ -26,6 +26,7 @@ function packable(): { folder: string; whole: string } {
   for (const name of ['published-manifest.mjs', 'bundled.mjs']) {
     copyFileSync(join(ROOT, 'scripts', name), join(folder, 'scripts', name))
   }
+  copyFileSync(join(ROOT, 'package-lock.json'), join(folder, 'package-lock.json'))
   const build = 'node scripts/build.mjs && '
   expect(manifest.scripts.prepack.startsWith(build)).toBe(true)
   const scripts = { ...manifest.scripts, prepack: manifest.scripts.prepack.slice(build.length) }

@@ -143,7 +143,7 @@ function textShape(accepts: string, accept: (text: string) => boolean): Shape<st
 export const text = {
   name: (accepts: string) =>
     textShape(accepts, (value) => /^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$/.test(value)),
-  multiaddr: (example: string) => textShape(`TCP multiaddrs like ${example}`, isTcpMultiaddr),
+  multiaddr: (example: string) => textShape(`multiaddrs like ${example}`, isMultiaddr),
   peerId: textShape('peer ids like 12D3KooW…', hasPeerIdForm),
   hostPort: textShape('HOST:PORT, like 127.0.0.1:4180 or [::1]:4180', (value) => {
     return splitHostPort(value) !== undefined
@@ -194,10 +194,11 @@ export function hasPeerIdForm(value: string): boolean {
   )
 }
 
-function isTcpMultiaddr(value: string): boolean {
-  const match = /^\/(ip4|ip6|dns|dns4|dns6)\/([^/]+)\/tcp\/(\d{1,5})(?:\/p2p\/([^/]+))?$/.exec(
-    value,
-  )
+/** Accepts TCP addresses, and QUIC addresses without host names. */
+function isMultiaddr(value: string): boolean {
+  const match =
+    /^\/(ip4|ip6|dns|dns4|dns6)\/([^/]+)\/tcp\/(\d{1,5})(?:\/p2p\/([^/]+))?$/.exec(value) ??
+    /^\/(ip4|ip6)\/([^/]+)\/udp\/(\d{1,5})\/quic-v1(?:\/p2p\/([^/]+))?$/.exec(value)
   if (match === null) return false
   const [, protocol, host, port, peer] = match as unknown as [
     string,

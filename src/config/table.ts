@@ -69,7 +69,7 @@ const TABLE: Table = {
   network: {
     listen: {
       key: 'network.listen',
-      doc: 'Addresses to listen on; port 0 takes a free one.',
+      doc: 'Addresses to listen on; port 0 takes a free one. With an address like /ip4/0.0.0.0/udp/4101/quic-v1, the node also speaks QUIC.',
       fallback: ['/ip4/0.0.0.0/tcp/4101'],
       shape: list(text.multiaddr('/ip4/0.0.0.0/tcp/4101')),
     },

@@ -79,7 +79,9 @@ export function joinAddress(addrs: readonly string[]): string | undefined {
     if (/^\/(ip4\/169\.254\.|ip6\/fe80:)/i.test(addr)) return 2
     return addr.startsWith('/ip6/') ? 1 : 0
   }
-  return [...addrs].sort((a, b) => rank(a) - rank(b))[0]
+  // Every node speaks TCP, but only some speak QUIC.
+  const tcp = addrs.filter((addr) => addr.includes('/tcp/'))
+  return [...(tcp.length > 0 ? tcp : addrs)].sort((a, b) => rank(a) - rank(b))[0]
 }
 
 /** @throws FAILED_PRECONDITION if other settings don't fit the mode */

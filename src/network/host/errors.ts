@@ -81,21 +81,21 @@ function reasonOf(thrown: unknown, code: ErrorCode): string {
 
 const LISTEN_REASONS: [RegExp, (addr: string) => DpsErrorParts][] = [
   [
-    /EADDRINUSE/,
+    /EADDRINUSE|already in use/,
     (addr) => ({
       message: `port ${portOf(addr)} is in use (${addr})`,
       hint: 'stop the program that uses it, or choose another port with --listen (0 picks a free one)',
     }),
   ],
   [
-    /EACCES/,
+    /EACCES|Permission denied/,
     (addr) => ({
       message: `port ${portOf(addr)} needs administrator rights (${addr})`,
       hint: 'choose a port above 1023 with --listen',
     }),
   ],
   [
-    /EADDRNOTAVAIL/,
+    /EADDRNOTAVAIL|assign requested address/,
     (addr) => ({
       message: `this machine does not have the address ${addr}`,
       hint: 'listen on /ip4/0.0.0.0/tcp/4101 for all addresses',
@@ -129,5 +129,5 @@ export function listenError(thrown: unknown, listen: readonly string[]): DpsErro
 }
 
 function portOf(addr: string): string {
-  return /\/tcp\/(\d+)/.exec(addr)?.[1] ?? addr
+  return /\/(?:tcp|udp)\/(\d+)/.exec(addr)?.[1] ?? addr
 }

@@ -33,6 +33,7 @@ import {
   measurePeers,
   type PeerFacts,
 } from './peers.js'
+import { loadTransports } from './quic.js'
 import { type DialAddress, dial, pingOn } from './reach.js'
 import { type DialTarget, Redialler } from './redial.js'
 import type { ReservedStream } from './reserved.js'
@@ -148,8 +149,7 @@ export class Host implements Part, StreamOpener {
         privateKey: identity.privateKey,
         store: this.#store,
         logger: libp2pLogger(log, this.#clock, this.#stopping.signal),
-        listen,
-        announce,
+        ...(await loadTransports(this.#init, this.#dialTimeoutMs, this.#log)),
         agent: agentOf(this.#init.version, this.#init.name),
         dialTimeoutMs: this.#dialTimeoutMs,
         addressAgeMs: this.#addressAgeMs,

@@ -18,6 +18,7 @@ import { createLibp2p } from 'libp2p'
 import { swarmDht } from './dht.js'
 import { unsplitNoise } from './noise.js'
 import { limitPeerStore } from './peer-store.js'
+import type { Transports } from './quic.js'
 import type { HostStore } from './store.js'
 import { FIRST_WINDOW_BYTES, limitedYamux } from './yamux.js'
 
@@ -59,12 +60,10 @@ export interface DpsServices extends Record<string, unknown> {
 }
 export type DpsLibp2p = Libp2p<DpsServices>
 
-export interface Libp2pSettings {
+export interface Libp2pSettings extends Transports {
   privateKey: PrivateKey
   store: HostStore
   logger: ComponentLogger
-  listen: readonly string[]
-  announce: readonly string[]
   agent: string
   dialTimeoutMs: number
   addressAgeMs: number
@@ -89,7 +88,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
     logger: settings.logger,
     nodeInfo: { userAgent: settings.agent },
     addresses: { listen: [...settings.listen], announce: [...settings.announce], announceFilter },
-    transports: [tcp({ backlog: 511 })],
+    transports: [tcp({ backlog: 511 }), ...(settings.quic ? [settings.quic] : [])],
     connectionEncrypters: [unsplitNoise()],
     streamMuxers: [
       limitedYamux(

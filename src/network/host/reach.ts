@@ -5,6 +5,7 @@ import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
 import { peerError } from './errors.js'
 import type { DpsLibp2p } from './libp2p.js'
 import { roundTrip } from './peers.js'
+import { isQuic, noQuicError } from './quic.js'
 import { boundedSignal } from './signal.js'
 
 const PING_TIMEOUT_MS = 10_000
@@ -22,6 +23,7 @@ export async function dial(
   try {
     return await libp2p.dial(target, { signal })
   } catch (error) {
+    if (isQuic(text) && (error as Error).name === 'NoValidAddressesError') throw noQuicError(text)
     throw peerError(error, `connect to ${text}`, options)
   } finally {
     done()

@@ -1,0 +1,63 @@
+/**
+ * QUIC as a second transport beside TCP. Its compiled module exists only for common systems, and is
+ * loaded only by a node that listens on a QUIC address.
+ */
+import type { quic } from '@chainsafe/libp2p-quic'
+import { DpsError } from '../../base/index.js'
+import type { Log } from '../../observability/index.js'
+
+const MIB = 1024 * 1024
+
+export interface Transports {
+  listen: readonly string[]
+  announce: readonly string[]
+  /** Absent if the node uses only TCP. */
+  quic?: ReturnType<typeof quic>
+}
+
+export function isQuic(addr: string): boolean {
+  return addr.includes('/quic-v1')
+}
+
+/**
+ * Loads QUIC if `listen` has an address for it. If the module doesn't load, the result has only the
+ * TCP addresses.
+ * @throws DpsError FAILED_PRECONDITION if the module doesn't load and there is no TCP address
+ */
+export async function loadTransports(
+  { listen, announce = [] }: { listen: readonly string[]; announce?: readonly string[] },
+  handshakeTimeoutMs: number,
+  log: Log,
+): Promise<Transports> {
+  if (!listen.some(isQuic)) return { listen, announce }
+  try {
+    const { quic } = await import('@chainsafe/libp2p-quic')
+    const transport = quic({
+      handshakeTimeout: handshakeTimeoutMs,
+      maxIdleTimeout: 30_000,
+      // The same limits as for streams over TCP.
+      maxConcurrentStreamLimit: 1024,
+      maxStreamData: 2 * MIB,
+      // Much more than one stream may have, so that paused streams don't stop the others.
+      maxConnectionData: 64 * MIB,
+    })
+    return { listen, announce, quic: transport }
+  } catch (cause) {
+    const problem = `QUIC is not available: its compiled module for ${process.platform}-${process.arch} is missing or does not load`
+    const tcp = listen.filter((addr) => !isQuic(addr))
+    if (tcp.length === 0) {
+      const hint = 'listen on TCP with: --listen /ip4/0.0.0.0/tcp/4101'
+      throw new DpsError('FAILED_PRECONDITION', problem, { cause, hint })
+    }
+    log.warn(`${problem}. This node uses only TCP`)
+    log.debug({ err: cause }, 'could not load QUIC')
+    return { listen: tcp, announce: announce.filter((addr) => !isQuic(addr)) }
+  }
+}
+
+/** The error for a QUIC address that a node without QUIC is asked to dial. */
+export function noQuicError(addr: string): DpsError {
+  return new DpsError('FAILED_PRECONDITION', `cannot connect to ${addr}: this node uses only TCP`, {
+    hint: 'use the TCP address of the peer, or add /ip4/0.0.0.0/udp/4101/quic-v1 to network.listen',
+  })
+}
