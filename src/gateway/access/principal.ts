@@ -75,8 +75,11 @@ export const NOBODY: Principal = { name: 'nobody', callsMax: 128, verbs: verbs()
 /** Has shown a token that is not valid here. */
 export const STRANGER: Principal = { name: 'stranger', callsMax: 128, verbs: verbs(), paths: [] }
 
-/** Anybody who reads from the IPFS gateway. They share a limit, so that logins and probes always have room. */
-export const IPFS_READER: Principal = { ...NOBODY, name: 'IPFS programs', callsMax: 64 }
+/**
+ * Anybody who reads from the IPFS gateway. They share a limit, so that logins and probes always have room. One address
+ * gets half of it. Helia asks for all 174 blocks below a node at once, and gives up if one request is refused.
+ */
+export const IPFS_READER: Principal = { ...NOBODY, name: 'IPFS programs', callsMax: 1024 }
 
 /** A program with an access key for the files below a path. */
 export function principalWith({

@@ -9,9 +9,11 @@ import { base32 } from 'multiformats/bases/base32'
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import { parseIpfsCid } from '../../files/index.js'
+import { networkOf } from '../access/login-limits.js'
 import { IPFS_READER } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { IpfsControl } from '../services.js'
+import { AnswerSlots } from './answer-slots.js'
 import { ResponseWriter } from './body.js'
 import type { HttpCall, HttpResponse } from './http.js'
 import type { Route } from './routes.js'
@@ -20,9 +22,12 @@ const PREFIX = '/ipfs/'
 const FORMATS = { raw: 'application/vnd.ipld.raw', car: 'application/vnd.ipld.car' }
 /** The blocks of a CID never change. */
 const CACHE_CONTROL = 'public, max-age=29030400, immutable'
+/** Each answer has one block in memory. */
+const ANSWERS_MAX = { perClient: 32, total: 64 }
 
 export function ipfsRoutes(ipfs: IpfsControl | undefined): Route[] {
   if (ipfs?.hasGateway !== true) return []
+  const slots = new AnswerSlots(ANSWERS_MAX)
   return [
     {
       method: 'GET',
@@ -32,8 +37,8 @@ export function ipfsRoutes(ipfs: IpfsControl | undefined): Route[] {
       authenticate: async () => IPFS_READER,
       handler: async (http, call) => {
         const cid = parseIpfsCid(http.path.slice(PREFIX.length))
-        if (formatOf(http) === 'raw') await sendBlock(ipfs, cid, http, call)
-        else await sendTree(ipfs, cid, http, call)
+        const send = formatOf(http) === 'raw' ? sendBlock : sendTree
+        await slots.run(networkOf(call.from), () => send(ipfs, cid, http, call), call.options)
       },
     },
   ]
