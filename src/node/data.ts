@@ -2,18 +2,19 @@
  * The data plane of a node: files by content and by path, and the exchange of chunks with other
  * nodes.
  */
-import type { Part } from '../base/index.js'
+import { type AbortOptions, type Part, systemTime } from '../base/index.js'
 import { DIGEST_BYTES } from '../content/index.js'
 import { ChunkClient, ChunkServer, PeerLeases, Reputation } from '../exchange/index.js'
 import {
   BitswapServer,
   FilesService,
+  IpfsAnnouncer,
   IpfsContents,
   offlineNetwork,
   PinAnnouncer,
   SwarmNetwork,
 } from '../files/index.js'
-import { Discovery, type Host } from '../network/index.js'
+import { Discovery, type Host, IpfsDht } from '../network/index.js'
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
 import { hashHere, isPrivateHere, namespaceParts, nodesOf, otherHoldersOf } from './namespace.js'
@@ -54,28 +55,44 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   if (host !== undefined) {
     parts.push(chunkServerOf(environment, { ...init, host, files, peerLeases }))
   }
-  const isOpen = settings.node.mode === 'hybrid' || settings.node.mode === 'cloud'
-  const ipfsTable = tableOf(environment, 'ipfs')
-  const ipfs = isOpen
-    ? new IpfsContents({ store, references, table: ipfsTable }, settings.ipfs)
-    : undefined
-  if (host !== undefined && ipfs !== undefined && settings.ipfs.bitswap) {
-    parts.push(new BitswapServer({ streams: host, contents: ipfs, log }))
-  }
+  const ipfs = ipfsOf(environment, init)
+  parts.push(...ipfs.parts)
   /** Started after the API, because it may take long. */
-  const background: Part[] = []
+  const background: Part[] = [...ipfs.background]
   if (swarm !== undefined && settings.provide.strategy !== 'none') {
     background.push(new PinAnnouncer({ references, discovery: swarm.discovery, log }))
   }
   return {
     files,
-    ipfs,
+    ipfs: ipfs.contents,
     paths,
     peerLeases,
     ...{ discovery: swarm?.discovery, reputation: swarm?.reputation },
     parts,
     background,
   }
+}
+
+/** Offers published contents to programs that speak IPFS. Private clusters have none of it. */
+function ipfsOf(environment: Environment, { storage, host }: DataPlaneInit) {
+  const { settings, identity, log } = environment
+  const parts: Part[] = []
+  const background: Part[] = []
+  const isOpen = settings.node.mode === 'hybrid' || settings.node.mode === 'cloud'
+  if (!isOpen) return { contents: undefined, parts, background }
+  const { gateway, announceThrough: bootstrap } = settings.ipfs
+  // IPFS nodes that find this one in the DHT fetch by Bitswap.
+  const bitswap = settings.ipfs.bitswap || bootstrap.length > 0
+  const { store, references } = storage
+  const tables = { table: tableOf(environment, 'ipfs'), roots: tableOf(environment, 'ipfs-roots') }
+  const contents = new IpfsContents({ store, references, ...tables }, { gateway, bitswap })
+  if (host !== undefined && bitswap) parts.push(new BitswapServer({ streams: host, contents, log }))
+  if (host !== undefined && bootstrap.length > 0) {
+    const connect = (options: AbortOptions) =>
+      IpfsDht.connect({ identity, bootstrap, addrs: host.addrs() }, options)
+    background.push(new IpfsAnnouncer({ ...systemTime, contents, connect, log }))
+  }
+  return { contents, parts, background }
 }
 
 type Online = DataPlaneInit & { host: Host }

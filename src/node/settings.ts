@@ -48,8 +48,14 @@ export interface NodeSettings {
   }
   /** HOST:PORT for S3 programs only. Empty: they use the port of the API. */
   s3: { listen: string }
-  /** Whether the API's port (`gateway`) and the port for peers (`bitswap`) answer requests for IPFS blocks. */
-  ipfs: { gateway: boolean; bitswap: boolean }
+  ipfs: {
+    /** Whether the port of the API answers requests for IPFS blocks. */
+    gateway: boolean
+    /** Whether the port for peers does. */
+    bitswap: boolean
+    /** Multiaddrs of the first peers in the DHT of IPFS. Empty: nothing is announced there. */
+    announceThrough: string[]
+  }
   /** The server at which people may log in with their account there. `issuer` is its address. Empty: none. */
   openid: { issuer: string; clientId: string; clientSecret: string; claim: string }
   store: {

@@ -3,9 +3,10 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { describeTree, MIB, randomBytes } from '../support/data.js'
-import { hasKubo, startKubo } from '../support/kubo.js'
+import { canMakeHosts, loneHost } from '../support/hosts.js'
+import { hasKubo, type Kubo, startKubo } from '../support/kubo.js'
 import { runCli, spawnNode } from '../support/processes.js'
-import { eventually, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 const large = randomBytes(3 * MIB, 5)
 
@@ -21,7 +22,9 @@ function someFolder(): string {
 
 test.skipIf(!hasKubo)('get and cat fetch what Kubo has, by HTTP and by Bitswap', async () => {
   // So small that `many` becomes a tree of blocks.
-  const kubo = await startKubo({ 'Import.UnixFSHAMTDirectorySizeThreshold': '"1KiB"' })
+  const kubo = await startKubo({
+    settings: { 'Import.UnixFSHAMTDirectorySizeThreshold': '"1KiB"' },
+  })
   const folder = someFolder()
   const out = tempDir()
   const env = { DPS_GET_IPFS_GATEWAYS: kubo.gateway, DPS_PATH: join(out, 'none') }
@@ -52,7 +55,70 @@ test.skipIf(!hasKubo)('Kubo gets what publish --ipfs offers, by Bitswap', async 
   await eventually('a connection', () => kubo.run('swarm', 'connect', node.addrs[0]!) !== '', {
     timeoutMs: 60_000,
   })
+  const range = kubo.read('cat', '--offset=1000000', '--length=600000', `${cid}/large`)
+  expect(range.equals(large.subarray(1_000_000, 1_600_000))).toBe(true)
   const copy = join(tempDir(), 'copy')
   kubo.run('get', '--progress=false', '-o', copy, cid)
   expect(await describeTree(copy)).toEqual(await describeTree(folder))
+})
+
+test('Kubo finds the node in the DHT of IPFS, by the CID alone', async ({ skip }) => {
+  if (!hasKubo) return skip('there is no Kubo')
+  if (!canMakeHosts()) return skip('it needs root and `ip netns`')
+  // The DHT of IPFS ignores private addresses. These count as public, and lead nowhere outside of this host.
+  const ips = ['11.77.0.1', '12.77.0.1', '13.77.0.1', '14.77.0.1']
+  const prefix = loneHost(ips, cleanUp)
+  const [firstAddr, secondAddr, readerAddr, nodeAddr] = ips.map((ip) => `/ip4/${ip}/tcp/4001`)
+  const at = (addr?: string) => ({ prefix, settings: { 'Addresses.Swarm': `["${addr}"]` } })
+  const [first, second, reader] = await Promise.all([
+    startKubo({ ...at(firstAddr), routing: 'dhtserver', key: 'rsa' }),
+    startKubo({ ...at(secondAddr), routing: 'dhtserver' }),
+    startKubo({ ...at(readerAddr), routing: 'dhtclient' }),
+  ])
+  const patiently = { timeoutMs: 60_000, everyMs: 250 }
+  const meet = (kubo: Kubo, other: Kubo) =>
+    eventually(
+      'two Kubos know each other in the DHT',
+      () => {
+        kubo.run('swarm', 'connect', other.addr)
+        return kubo.run('stats', 'dht', 'wan').includes(other.addr.split('/').at(-1)!)
+      },
+      patiently,
+    )
+  await meet(first, second)
+
+  // The node knows only the first Kubo, and the reader only the second one.
+  const env = { DPS_IPFS_ANNOUNCE_THROUGH: first.addr }
+  const flags = ['--listen', '/ip4/127.0.0.1/tcp/4101', '--log-level', 'info']
+  const node = await spawnNode({ prefix, listen: nodeAddr!, env, flags })
+  const folder = someFolder()
+  const { stdout, stderr } = await node.ok(['publish', '-r', '--ipfs', folder])
+  expect(stderr).toBe('')
+  const cid = /^ipfs +(\w+) folder$/m.exec(stdout)![1]!
+  await eventually('the announcement', () => node.log.includes(`announced ${cid}`), patiently)
+
+  await meet(reader, second)
+  expect(reader.run('swarm', 'peers')).not.toContain(node.peerId)
+  expect(reader.run('routing', 'findprovs', '--num-providers=1', cid)).toBe(node.peerId)
+  const copy = join(tempDir(), 'copy')
+  reader.run('get', '--progress=false', '-o', copy, cid)
+  expect(await describeTree(copy)).toEqual(await describeTree(folder))
+})
+
+test('a node without a public address announces nothing, and says why', async () => {
+  const node = await spawnNode({ env: { DPS_IPFS_ANNOUNCE_THROUGH: '/ip4/127.0.0.1/tcp/1' } })
+  await node.ok(['publish', '--ipfs', '-'], { input: 'hello' })
+  await eventually('the warning', () => node.log.includes('this node has no public address'))
+})
+
+test('a private cluster offers nothing to IPFS, whatever its settings say', async () => {
+  const node = await spawnNode({
+    env: {
+      DPS_NODE_MODE: 'cluster_only',
+      DPS_IPFS_GATEWAY: 'true',
+      DPS_IPFS_ANNOUNCE_THROUGH: '/ip4/127.0.0.1/tcp/1',
+    },
+  })
+  const { stderr } = await node.run(['publish', '--ipfs', '-'], { input: 'hello' })
+  expect(stderr).toContain('this node offers nothing to others')
 })

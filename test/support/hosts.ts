@@ -25,6 +25,23 @@ export function canMakeHosts(): boolean {
 
 let made = 0
 
+/**
+ * A host without any connection to others, whose loopback interface also has these addresses.
+ *
+ * @returns the words with which a command on this host must begin
+ */
+export function loneHost(
+  addresses: readonly string[],
+  atEnd: (remove: () => void) => void,
+): string[] {
+  const name = `d${process.pid.toString(36)}${made++}l`
+  ip('netns', 'add', name)
+  atEnd(() => void tryIp('netns', 'del', name))
+  ip('-n', name, 'link', 'set', 'lo', 'up')
+  for (const address of addresses) ip('-n', name, 'addr', 'add', `${address}/32`, 'dev', 'lo')
+  return ['nsenter', `--net=/run/netns/${name}`]
+}
+
 export class Hosts {
   readonly #prefix: string
   readonly #subnet: number

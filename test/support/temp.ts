@@ -1,8 +1,11 @@
 /** Temporary folders that are gone when the test is. */
 import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
+
+/** `.ci/run` installs programs for the tests below this folder. */
+export const CACHE = process.env.XDG_CACHE_HOME || join(homedir(), '.cache')
 
 /**
  * Runs `clean` when the current test ends; when no test is running (a `beforeAll`, the top of a

@@ -25,16 +25,16 @@ import {
   verifyChunk,
   walkFolder,
 } from '../../content/index.js'
+import type { Table } from '../../network/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
 
 export interface IpfsContentsComponents {
   store: Pick<ChunkStore, 'get'>
-  references: Pick<References, 'arePublic'>
+  references: Pick<References, 'arePublic' | 'isPublicRoot'>
   /** The nodes by their digest. */
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  table: Pick<Table, 'get' | 'put'>
+  /** The CID of each content that was published for IPFS, by its CID there. */
+  roots: Pick<Table, 'put' | 'del' | 'iterator'>
 }
 
 /** Time to wait until a content that was just published counts as public. */
@@ -46,6 +46,7 @@ export class IpfsContents {
   /** Whether others can fetch blocks from this node in any way. */
   readonly isReachable: boolean
   readonly #components: IpfsContentsComponents
+  readonly #listeners: (() => void)[] = []
 
   constructor(
     components: IpfsContentsComponents,
@@ -67,6 +68,31 @@ export class IpfsContents {
         hint: 'only published content can be offered to IPFS: dps-node publish PATH --ipfs',
       })
     }
+    const root = await this.#convert(cid, options)
+    await this.#components.roots.put(`${root}`, cid.bytes)
+    for (const listener of this.#listeners) listener()
+    return root
+  }
+
+  /** Calls the listener after each `publish`. */
+  onPublish(listener: () => void): void {
+    this.#listeners.push(listener)
+  }
+
+  /** Returns the results of `publish` whose contents are still public, and forgets the others. */
+  async *roots(options: AbortOptions = {}): AsyncGenerator<CID> {
+    const { roots, references } = this.#components
+    for await (const [root, bytes] of roots.iterator({})) {
+      options.signal?.throwIfAborted()
+      const cid = CID.decode(bytes)
+      const isPublic =
+        (await references.isPublicRoot(cid)) || (await this.#arePublic([digestOf(cid)], options))
+      if (isPublic) yield CID.parse(root)
+      else await roots.del(root)
+    }
+  }
+
+  async #convert(cid: CID, options: AbortOptions): Promise<CID> {
     const { table, store } = this.#components
     const load: LoadManifest = async (wanted) => {
       const found = await store.get(digestOf(wanted), options)

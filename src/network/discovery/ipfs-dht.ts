@@ -1,0 +1,119 @@
+/**
+ * A client of the DHT of IPFS that only announces. It has a libp2p host of its own, which listens nowhere. So the
+ * hundreds of strangers that a query visits never enter the connections, the peer store or the DHT of the node.
+ */
+import '../host/polyfill.js'
+import { identify } from '@libp2p/identify'
+import type { Libp2p, PeerId } from '@libp2p/interface'
+import { type KadDHT, kadDHT } from '@libp2p/kad-dht'
+import { ping } from '@libp2p/ping'
+import { tcp } from '@libp2p/tcp'
+import { isPrivate } from '@libp2p/utils'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
+import { createLibp2p } from 'libp2p'
+import { type AbortOptions, DpsError, withDeadline } from '../../base/index.js'
+import { parseMultiaddr, withoutPeer } from '../host/address.js'
+import { peerError } from '../host/errors.js'
+import type { Identity } from '../host/identity.js'
+import { unsplitNoise } from '../host/noise.js'
+import { limitedYamux } from '../host/yamux.js'
+import { encodeProvider, encodeProviderRecord, sendRecords } from './kad.js'
+
+const IPFS_KAD_PROTOCOL = '/ipfs/kad/1.0.0'
+/** A query visits many peers, and has to wait for those that are gone. */
+const ANNOUNCE_TIMEOUT_MS = 180_000
+/** The messages are small, and need no more than the first window of a stream. */
+const WINDOW_BYTES = 256 * 1024
+
+type Client = Libp2p<{ dht: KadDHT }>
+
+export interface IpfsDhtInit {
+  /** That of the node, because peers accept only records that name their sender. */
+  identity: Identity
+  /** Multiaddrs of IPFS nodes that are servers in the DHT. */
+  bootstrap: readonly string[]
+  /** Multiaddrs of the node. Records contain only the public ones. */
+  addrs: readonly string[]
+}
+
+export class IpfsDht {
+  readonly #libp2p: Client
+  readonly #provider: Uint8Array
+
+  private constructor(libp2p: Client, addrs: readonly Multiaddr[]) {
+    this.#libp2p = libp2p
+    const addrBytes = addrs.map(({ bytes }) => bytes)
+    this.#provider = encodeProvider(libp2p.peerId.toMultihash().bytes, addrBytes)
+  }
+
+  /** @throws DpsError FAILED_PRECONDITION without a public address, UNAVAILABLE if no bootstrap peer answers */
+  static async connect(init: IpfsDhtInit, options: AbortOptions = {}): Promise<IpfsDht> {
+    const addrs = publicAddrs(init.addrs)
+    const bootstrap = init.bootstrap.map(parseMultiaddr)
+    const streamOptions = { maxStreamWindowSize: WINDOW_BYTES }
+    const libp2p = await createLibp2p({
+      privateKey: init.identity.privateKey,
+      addresses: { listen: [] },
+      transports: [tcp()],
+      connectionEncrypters: [unsplitNoise()],
+      streamMuxers: [limitedYamux({ streamOptions }, WINDOW_BYTES)],
+      services: {
+        identify: identify(),
+        ping: ping(),
+        // By default it ignores the private addresses that peers name.
+        dht: kadDHT({ protocol: IPFS_KAD_PROTOCOL, clientMode: true }),
+      },
+    })
+    try {
+      await Promise.any(bootstrap.map((addr) => libp2p.dial(addr, options)))
+      return new IpfsDht(libp2p, addrs)
+    } catch (error) {
+      await libp2p.stop()
+      throw peerError((error as AggregateError).errors[0], `connect to ${bootstrap[0]}`, options)
+    }
+  }
+
+  /**
+   * Tells the peers that are nearest to the multihash that this node has its block.
+   *
+   * @returns the number of peers that have confirmed the record
+   * @throws DpsError UNAVAILABLE if none has, DEADLINE_EXCEEDED
+   */
+  announce(multihash: Uint8Array, options: AbortOptions = {}): Promise<number> {
+    const record = encodeProviderRecord(multihash, this.#provider)
+    const announce = async (signal: AbortSignal) => {
+      const nearest: PeerId[] = []
+      for await (const event of this.#libp2p.services.dht.getClosestPeers(multihash, { signal })) {
+        if (event.name === 'FINAL_PEER') nearest.push(event.peer.id)
+      }
+      const results = await Promise.all(nearest.map((peer) => this.#send(peer, record, signal)))
+      const confirmed = results.filter(({ acknowledged }) => acknowledged > 0).length
+      if (confirmed > 0) return confirmed
+      throw new DpsError('UNAVAILABLE', 'no peer in the DHT of IPFS has accepted the record', {
+        cause: results[0]?.error,
+      })
+    }
+    return withDeadline(ANNOUNCE_TIMEOUT_MS, 'the DHT of IPFS', announce, options)
+  }
+
+  async close(): Promise<void> {
+    await this.#libp2p.stop()
+  }
+
+  #send(peer: PeerId, record: Uint8Array, signal: AbortSignal) {
+    const open = (options: AbortOptions) =>
+      this.#libp2p.dialProtocol(peer, IPFS_KAD_PROTOCOL, options)
+    return sendRecords(open, [record], { signal })
+  }
+}
+
+function publicAddrs(addrs: readonly string[]): Multiaddr[] {
+  const direct = addrs.filter((addr) => !addr.includes('/p2p-circuit'))
+  const found = direct
+    .map((addr) => multiaddr(withoutPeer(multiaddr(addr))))
+    .filter((addr) => !isPrivate(addr))
+  if (found.length > 0) return found
+  throw new DpsError('FAILED_PRECONDITION', 'this node has no public address', {
+    hint: 'name the address that leads to it from outside: dps-node config set network.announce /dns4/nas.example.org/tcp/4101',
+  })
+}
