@@ -209,7 +209,7 @@ const TABLE: Table = {
     },
     announceThrough: {
       key: 'ipfs.announce_through',
-      doc: 'IPFS nodes through which this one announces in the DHT of IPFS what was published with `publish --ipfs`. It also turns on `ipfs.bitswap`. Empty: nothing is announced.',
+      doc: 'TCP addresses of IPFS nodes through which this one announces in the DHT of IPFS what was published with `publish --ipfs`. It also turns on `ipfs.bitswap`. Empty: nothing is announced.',
       fallback: [],
       shape: list(text.multiaddr('/ip4/203.0.113.7/tcp/4001')),
     },
