@@ -13,12 +13,8 @@ export function joinStreams(a: Stream, b: Stream): void {
 }
 
 function forward(from: Stream, to: Stream): void {
-  let isPaused = false
   const resume = () => {
-    if (isPaused && from.status === 'open' && to.writeBufferLength < WAITING_BYTES_MAX) {
-      isPaused = false
-      from.resume()
-    }
+    if (from.readStatus === 'paused' && to.writeBufferLength < WAITING_BYTES_MAX) from.resume()
   }
   // A stream dispatches these events inside its send loop, which ignores data that is sent from
   // there.
@@ -28,14 +24,13 @@ function forward(from: Stream, to: Stream): void {
   from.addEventListener('message', ({ data }) => {
     if (to.writeStatus !== 'writable') return
     to.send(data)
-    if (to.writeBufferLength >= WAITING_BYTES_MAX && from.status === 'open') {
-      isPaused = true
-      from.pause()
-    }
+    if (to.writeBufferLength >= WAITING_BYTES_MAX && from.readStatus === 'readable') from.pause()
   })
-  from.addEventListener('remoteCloseWrite', () => void to.close().catch(() => {}))
+  // Unlike `remoteCloseWrite`, this event comes after the data that waits in a paused stream.
+  from.addEventListener('end', () => {
+    if (from.status !== 'aborted' && from.status !== 'reset') to.close().catch(() => {})
+  })
   from.addEventListener('close', ({ error }) => {
     if (error !== undefined) to.abort(error)
-    else void to.close().catch(() => {})
   })
 }
