@@ -61,7 +61,7 @@ const TABLE: Table = {
     },
     mode: {
       key: 'node.mode',
-      doc: 'Who can find what is stored here. local_only: nobody, because the node has no network. cluster_only: members of the cluster. hybrid and cloud: everyone who knows the CID of something public.',
+      doc: 'Who can find what is stored here. local_only: nobody, because the node has no network. cluster_only: members of the cluster. hybrid and cloud: everyone who knows the CID of something public. cloud also finds the public address of the node, and does not search the local network for peers.',
       fallback: 'hybrid',
       shape: choice(['local_only', 'cluster_only', 'hybrid', 'cloud']),
     },
@@ -88,6 +88,12 @@ const TABLE: Table = {
     mdns: {
       key: 'network.mdns',
       doc: 'Find peers on the local network with multicast DNS.',
+      fallback: true,
+      shape: boolean,
+    },
+    upnp: {
+      key: 'network.upnp',
+      doc: 'In the mode cloud, ask the router with UPnP to forward the ports of this node. Not used if network.announce is set.',
       fallback: true,
       shape: boolean,
     },

@@ -219,6 +219,8 @@ export interface NodeStatus {
   instanceId: string
   /** The space that past versions hold in the whole cluster, if this node has its state. */
   past?: PastSpace & { windowMs: number }
+  /** Whether the internet can reach this node. Only in the mode cloud. */
+  reachability?: { reachable?: boolean; detail: string; router: string }
 }
 
 export interface DiskStatus {

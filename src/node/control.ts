@@ -117,6 +117,7 @@ export class Control implements NodeControl {
       call.signal?.throwIfAborted()
       return undefined
     })
+    const reachability = host?.reachability()
     return {
       peerId,
       name: settings.node.name,
@@ -138,6 +139,7 @@ export class Control implements NodeControl {
       online: host !== undefined,
       instanceId,
       ...(past && { past }),
+      ...(reachability && { reachability }),
     }
   }
 

@@ -187,6 +187,9 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
       announce: network.announce,
       bootstrap: network.bootstrap,
       mdns: network.mdns && settings.node.mode !== 'cloud',
+      ...(settings.node.mode === 'cloud' && {
+        reachability: { upnp: network.upnp && network.announce.length === 0 },
+      }),
       membersOnly: settings.node.mode === 'cluster_only',
       name: settings.node.name,
       version: settings.version,

@@ -27,6 +27,7 @@ export interface NodeSettings {
     announce: string[]
     bootstrap: string[]
     mdns: boolean
+    upnp: boolean
     maxConnections: number
     maxPendingInbound: number
     /** New connections per second from one address. */

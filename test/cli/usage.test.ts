@@ -214,14 +214,12 @@ describe('usage errors', () => {
     },
   )
 
-  test('start: the mode cloud needs a zone and a public address', async () => {
+  test('start: the mode cloud needs a zone', async () => {
     const dataDir = join(await tempDir(), 'new')
     const start = ['--mode', 'cloud', '--data-dir', dataDir]
     const { code, stderr } = await cli(start)
     expect(code).toBe(1)
     expect(stderr).toContain('error: the mode cloud needs the zone of this machine\nhint: ')
-    const inZone = await cli([...start, '--zone', 'eu-1'])
-    expect(inZone.stderr).toContain('error: the mode cloud needs the public address')
     expect(existsSync(dataDir)).toBe(false)
   })
 })

@@ -2,23 +2,39 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { canMakeHomes, Internet } from '../support/homes.js'
+import { canMakeHomes, hasUpnpServer, Internet } from '../support/homes.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 const listen = '/ip4/0.0.0.0/tcp/4101'
+const cloud = ['--mode', 'cloud', '--zone', 'home']
+const hasHomes = canMakeHomes()
+const hasUpnp = hasHomes && hasUpnpServer()
+/** Long enough for several attempts on a busy machine. */
+const PATIENT = { timeoutMs: 90_000, everyMs: 500 }
 
 async function invite(node: TestNode): Promise<string> {
   return JSON.parse((await node.ok(['cluster', 'invite', '--json'])).stdout).token
 }
 
-test.skipIf(!canMakeHomes())(
+/** Waits until `status` prints this text, and returns all that it prints. */
+function statusWith(node: TestNode, text: string): Promise<string> {
+  const probe = async () => {
+    const { stdout } = await node.ok(['status'])
+    if (!stdout.includes(text)) throw new Error(stdout)
+    return stdout
+  }
+  return eventually(text, probe, PATIENT)
+}
+
+test.skipIf(!hasHomes)(
   'members behind two routers work together through a third member, without any setting',
   async () => {
     const internet = new Internet(cleanUp)
+    const routers = { changesPorts: true }
     const server = await spawnNode({ prefix: internet.server('s').prefix, listen })
-    const anna = await spawnNode({ prefix: internet.home('a').prefix, listen })
-    const ben = await spawnNode({ prefix: internet.home('b').prefix, listen })
+    const anna = await spawnNode({ prefix: internet.home('a', routers).prefix, listen })
+    const ben = await spawnNode({ prefix: internet.home('b', routers).prefix, listen })
     await anna.ok(['cluster', 'join', await invite(server)])
     // Anna's router lets nobody in, so the invitation also names the server.
     await ben.ok(['cluster', 'join', await invite(anna)])
@@ -37,3 +53,78 @@ test.skipIf(!canMakeHomes())(
   },
   120_000,
 )
+
+test.skipIf(!hasHomes)('members punch holes in their routers, and then need no relay', async () => {
+  const internet = new Internet(cleanUp)
+  const [s, a, b] = [internet.server('s'), internet.home('a'), internet.home('b')]
+  const start = ({ prefix }: typeof s) => spawnNode({ prefix, listen })
+  const [server, anna, ben] = await Promise.all([start(s), start(a), start(b)])
+  await anna.ok(['cluster', 'join', await invite(server)])
+  await ben.ok(['cluster', 'join', await invite(server)])
+  await anna.ok(['put', '-', '/before'], { input: 'before' })
+  // The list shows the oldest connection, so the relayed ones are closed by then.
+  const isDirect = async () => (await ben.ok(['swarm', 'peers'])).stdout.includes(`/${a.address}/`)
+  await eventually('a direct connection', isDirect, PATIENT)
+  await statusWith(ben, 'Any 1 node may fail')
+
+  await server.kill()
+  const input = new Uint8Array(1_000_000).fill(7)
+  await eventually('a write', () => anna.ok(['put', '-', '/after'], { input }), PATIENT)
+  expect((await ben.ok(['cat', '/after'])).bytes.equals(input)).toBe(true)
+})
+
+test.skipIf(!hasHomes)('a cloud node learns whether its router lets others in', async () => {
+  const internet = new Internet(cleanUp)
+  const home = internet.home('a')
+  const [server, anna] = await Promise.all([
+    spawnNode({ prefix: internet.server('s').prefix, listen, flags: ['--name', 'hub'] }),
+    spawnNode({ prefix: home.prefix, listen, flags: cloud }),
+  ])
+  const outside = `/ip4/${home.address}/tcp/4101`
+  await statusWith(anna, 'Reachable  unknown')
+  await anna.ok(['cluster', 'join', await invite(server)])
+  const closed = await statusWith(anna, `could not connect to ${outside}`)
+  expect(closed).toContain('Reachable  no: ')
+  expect(closed).not.toContain(`Address    ${outside}`)
+
+  internet.forward('a', 4101)
+  const open = await statusWith(anna, `Reachable  yes: hub has connected to ${outside}`)
+  expect(open).toContain(`Address    ${outside}`)
+  await statusWith(anna, 'Router     no router answers UPnP')
+  const knowsIt = async () => (await server.ok(['swarm', 'addrs'])).stdout.includes(outside)
+  await eventually('the address at the other member', knowsIt, PATIENT)
+})
+
+test.skipIf(!hasUpnp)(
+  'with UPnP, the router forwards the port while a cloud node runs',
+  async () => {
+    const internet = new Internet(cleanUp)
+    const [s, home] = [internet.server('s'), internet.home('a')]
+    await internet.startUpnp('a', 2)
+    const bootstrap = [`/ip4/${s.address}/tcp/4101`]
+    const [, anna] = await Promise.all([
+      spawnNode({ prefix: s.prefix, listen }),
+      spawnNode({ prefix: home.prefix, listen, flags: cloud, bootstrap }),
+      // In other modes, a node leaves the router alone.
+      spawnNode({ prefix: home.prefix, listen: '/ip4/0.0.0.0/tcp/5000' }),
+    ])
+    const outside = `/ip4/${home.address}/tcp/4101`
+    const status = await statusWith(anna, `has connected to ${outside}`)
+    expect(status).toContain(`Router     forwards ${outside} to this node`)
+    expect(status).toContain(`Address    ${outside}`)
+    expect(internet.forwarded('a')).toEqual([expect.stringContaining('192.168.1.10:4101')])
+    await anna.stop()
+    expect(internet.forwarded('a')).toEqual([])
+  },
+)
+
+test.skipIf(!hasUpnp)('two nodes in one home get different ports, also with UPnP 1', async () => {
+  const internet = new Internet(cleanUp)
+  const { prefix, address } = internet.home('a')
+  internet.addAddress('a', '192.168.1.11')
+  await internet.startUpnp('a', 1)
+  const first = await spawnNode({ prefix, listen: '/ip4/192.168.1.10/tcp/4101', flags: cloud })
+  await statusWith(first, `forwards /ip4/${address}/tcp/4101`)
+  const second = await spawnNode({ prefix, listen: '/ip4/192.168.1.11/tcp/4101', flags: cloud })
+  await statusWith(second, `forwards /ip4/${address}/tcp/4102`)
+})

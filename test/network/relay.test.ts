@@ -3,11 +3,16 @@ import { circuitRelayTransport } from '@libp2p/circuit-relay-v2'
 import { identify } from '@libp2p/identify'
 import type { Stream } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
+import { streamPair } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { expect, test } from 'vitest'
+import { CallClient } from '../../src/network/calls/client.js'
+import { CallServer } from '../../src/network/calls/server.js'
 import { unsplitNoise } from '../../src/network/host/noise.js'
 import { limitedYamux } from '../../src/network/host/yamux.js'
+import { joinStreams } from '../../src/network/relay/forward.js'
+import { silentLog } from '../../src/observability/index.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { startHost } from './host-support.js'
 
@@ -101,3 +106,61 @@ test('relay: a slow receiver slows down the sender', async () => {
   receiver.resume()
   await eventually('everything', () => received === total, { timeoutMs: 60_000 })
 })
+
+test('relay: passes on the last bytes of a sender that has finished while it was paused', async () => {
+  const [[sender, fromSender], [toReceiver, receiver]] = [await streamPair(), await streamPair()]
+  joinStreams(fromSender, toReceiver)
+  fromSender.pause()
+  sender.send(new Uint8Array(1000))
+  await sender.close()
+  await eventually('the end at the relay', () => fromSender.remoteWriteStatus === 'closed')
+  fromSender.resume()
+  let received = 0
+  for await (const data of receiver) received += data.byteLength
+  expect(received).toBe(1000)
+})
+
+test('relay: a direct connection takes over when it becomes possible, and no call fails', async () => {
+  const { a, b } = await apart()
+  let answer = () => {}
+  const mayAnswer = new Promise<void>((resolve) => {
+    answer = resolve
+  })
+  let begun = 0
+  const wait = async () => {
+    begun++
+    await mayAnswer
+    return { payload: new Uint8Array(0) }
+  }
+  const init = { protocol: '/dps/test-calls/1.0.0', maxBodyBytes: 0 }
+  const server = new CallServer(
+    { streams: b.host, log: silentLog },
+    { ...init, handlers: { wait } },
+  )
+  const client = new CallClient(
+    { streams: a.host, log: silentLog },
+    { ...init, idleTimeoutMs: 600_000 },
+  )
+  cleanUp(() => Promise.all([client.stop(), server.stop()]).then(() => {}))
+  await server.start()
+  const reserved = '/dps/test-reserved/1.0.0'
+  await b.host.handle(reserved, () => {}, { ...LIMITS, reserveConnection: true })
+  const call = client.call(b.host.peerId, 'wait', {}, { timeoutMs: 150_000 })
+  await eventually('the call', () => begun === 1)
+  const { stream } = await a.host.openReservedStream(b.host.peerId, reserved)
+  const connections = () =>
+    a.host.libp2p.getConnections().filter(({ remotePeer }) => `${remotePeer}` === b.host.peerId)
+  expect(connections().some(({ direct }) => direct)).toBe(false)
+
+  const realAddrs = b.host.libp2p.services.connector.listenAddrs().map(String)
+  const isReplaced = async () => {
+    // Each new connection makes the host forget this address again.
+    await a.host.learn(b.host.peerId, realAddrs)
+    return stream.status !== 'open' && connections().filter(({ direct }) => direct).length >= 2
+  }
+  await eventually('a direct connection for each purpose', isReplaced, { timeoutMs: 90_000 })
+  answer()
+  await call
+  await eventually('no relayed connection', () => connections().every(({ direct }) => direct))
+  await client.call(b.host.peerId, 'wait')
+}, 150_000)

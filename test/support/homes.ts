@@ -2,7 +2,10 @@
  * An internet with homes: network namespaces behind routers that translate addresses, as most
  * people have them. All homes use the same private addresses. Needs root on Linux, and nftables.
  */
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { cleanUp, eventually, tempDir } from './temp.js'
 
 /** Unlike the ranges for documentation and tests, it counts as public. */
 const INTERNET = '11.77.0'
@@ -14,12 +17,25 @@ function run(command: string, args: readonly string[], input?: string): void {
 
 const ip = (...args: string[]) => run('ip', args)
 
-/** What a router lets pass: everything from inside, and from outside only answers. */
-const ROUTER = `
-table ip home {
+export interface HomeOptions {
+  /** Whether the router gives each connection a random public port. Then no hole can be punched. */
+  changesPorts?: boolean
+}
+
+/**
+ * A router lets everything pass from inside, and from outside only answers. miniupnpd fills the
+ * chains `forwarded` and `upnp_*`.
+ */
+const routerRules = ({ changesPorts = false }: HomeOptions = {}) => `
+table inet home {
+  chain forwarded {
+    type nat hook prerouting priority dstnat
+  }
+  chain upnp_filter {}
+  chain upnp_out {}
   chain out {
     type nat hook postrouting priority srcnat
-    oifname "wan" masquerade
+    oifname "wan" masquerade ${changesPorts ? 'fully-random' : ''}
   }
   chain in {
     type filter hook input priority filter; policy accept
@@ -27,7 +43,7 @@ table ip home {
   }
   chain through {
     type filter hook forward priority filter; policy accept
-    iifname "wan" ct state new ct status != dnat drop
+    iifname "wan" ct state new ct status & dnat == 0 drop
   }
 }
 `
@@ -38,7 +54,7 @@ export function canMakeHomes(): boolean {
   const name = `dps${process.pid}`
   try {
     ip('netns', 'add', name)
-    run('ip', ['netns', 'exec', name, 'nft', '-f', '-'], ROUTER)
+    run('ip', ['netns', 'exec', name, 'nft', '-f', '-'], routerRules())
     return true
   } catch {
     console.log('notice: tests behind home routers need root, `ip netns` and nftables')
@@ -46,6 +62,13 @@ export function canMakeHomes(): boolean {
   } finally {
     spawnSync('ip', ['netns', 'del', name])
   }
+}
+
+/** Whether {@link Internet.startUpnp} works here. */
+export function hasUpnpServer(): boolean {
+  if (spawnSync('miniupnpd', ['--version']).stdout?.includes('nftables')) return true
+  console.log('notice: tests of UPnP need the Debian package miniupnpd-nftables')
+  return false
 }
 
 let made = 0
@@ -72,7 +95,7 @@ export class Internet {
   }
 
   /** Adds a home: a host with a private address, behind a router with a public one. */
-  home(name: string): { address: string; prefix: string[] } {
+  home(name: string, options: HomeOptions = {}): { address: string; prefix: string[] } {
     const router = `${name}r`
     this.#add(router)
     const address = this.#connect(router)
@@ -86,8 +109,53 @@ export class Internet {
     ip('-n', inside, 'route', 'add', 'default', 'via', '192.168.1.1')
     const enter = ['netns', 'exec', outside]
     run('ip', [...enter, 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/ip_forward'])
-    run('ip', [...enter, 'nft', '-f', '-'], ROUTER)
+    run('ip', [...enter, 'nft', '-f', '-'], routerRules(options))
     return { address, prefix: this.prefix(name) }
+  }
+
+  /** Gives the host of a home another address in its network. */
+  addAddress(home: string, address: string): void {
+    ip('-n', this.#name(home), 'addr', 'add', `${address}/24`, 'dev', 'eth0')
+  }
+
+  /** Lets the router of a home forward a TCP port, as its owner would set it up. */
+  forward(home: string, port: number): void {
+    const rule = `add rule inet home forwarded iifname "wan" tcp dport ${port} dnat ip to 192.168.1.10`
+    run('ip', ['netns', 'exec', this.#name(`${home}r`), 'nft', rule])
+  }
+
+  /** Returns the rules with which the router of a home forwards ports. */
+  forwarded(home: string): string[] {
+    const list = ['netns', 'exec', this.#name(`${home}r`), 'nft', 'list chain inet home forwarded']
+    return spawnSync('ip', list, { encoding: 'utf8' }).stdout.match(/dport .*/g) ?? []
+  }
+
+  /** Runs miniupnpd on the router of a home until the test ends. */
+  async startUpnp(home: string, version: 1 | 2): Promise<void> {
+    const folder = tempDir()
+    const settings = {
+      ext_ifname: 'wan',
+      listening_ip: 'lan',
+      ipv6_disable: 'yes',
+      secure_mode: 'yes',
+      force_igd_desc_v1: version === 1 ? 'yes' : 'no',
+      upnp_table_name: 'home',
+      upnp_nat_table_name: 'home',
+      upnp_nat_chain: 'forwarded',
+      upnp_forward_chain: 'upnp_filter',
+      upnp_nat_postrouting_chain: 'upnp_out',
+      uuid: '3d3cec3a-8cf0-11e0-98ee-001a6bd2d07b',
+    }
+    const lines = Object.entries(settings).map(([key, value]) => `${key}=${value}\n`)
+    writeFileSync(join(folder, 'conf'), lines.join(''))
+    const command = ['miniupnpd', '-d', '-f', join(folder, 'conf'), '-P', join(folder, 'pid')]
+    const server = spawn('ip', ['netns', 'exec', this.#name(`${home}r`), ...command])
+    cleanUp(() => void server.kill('SIGKILL'))
+    let log = ''
+    server.stderr.on('data', (bytes) => {
+      log += bytes
+    })
+    await eventually('miniupnpd', () => log.includes('HTTP listening'))
   }
 
   /** The words with which a command on this host must begin. */

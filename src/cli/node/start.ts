@@ -85,15 +85,9 @@ export function joinAddress(addrs: readonly string[]): string | undefined {
 }
 
 /** @throws FAILED_PRECONDITION if other settings don't fit the mode */
-export function checkMode({ node: { mode, zone }, network: { announce } }: Settings): void {
-  if (mode !== 'cloud') return
-  const missing = (what: string, hint: string) =>
-    new DpsError('FAILED_PRECONDITION', `the mode cloud needs ${what}`, { hint })
-  if (zone === '')
-    throw missing('the zone of this machine', 'set it with: dps-node config set node.zone ZONE')
-  if (announce.length === 0) {
-    const example =
-      "set it with: dps-node config set network.announce '/ip4/PUBLIC_ADDRESS/tcp/4101'"
-    throw missing('the public address of this machine', example)
-  }
+export function checkMode({ node: { mode, zone } }: Settings): void {
+  if (mode !== 'cloud' || zone !== '') return
+  throw new DpsError('FAILED_PRECONDITION', 'the mode cloud needs the zone of this machine', {
+    hint: 'set it with: dps-node config set node.zone ZONE',
+  })
 }

@@ -91,8 +91,17 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
       })),
     },
     past: answer.past === undefined ? null : pastJson(answer.past),
+    ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     instanceId: answer.instanceId,
   }
+}
+
+function reachabilityJson({
+  reachable,
+  detail,
+  router,
+}: NonNullable<StatusResponse['reachability']>) {
+  return { reachable: reachable ?? null, detail, router }
 }
 
 function pastJson({ historyUntilMs, ...past }: StatusResponse_Past) {
@@ -125,6 +134,12 @@ function statusScreen(session: Session, answer: StatusResponse): void {
   row('Mode', `${answer.mode}, ${state}, dps-node ${answer.version}`)
   row('Cluster', clusterLine(answer))
   for (const addr of answer.addrs) row('Address', addr)
+  if (answer.reachability !== undefined) {
+    const { reachable, detail, router } = answer.reachability
+    const word = reachable === undefined ? 'unknown' : reachable ? 'yes' : 'no'
+    row('Reachable', `${word}: ${shown(detail)}`)
+    if (router !== '') row('Router', shown(router))
+  }
   if (answer.online) row('Peers', `${grouped(answer.peers)} connected`)
   for (const disk of answer.disks) {
     const space = `${humanBytes(disk.usedBytes)} used, ${humanBytes(disk.freeBytes)} free`

@@ -10,6 +10,7 @@ import { type CountCall, callMetrics } from './metrics.js'
 import { type PendingCallInit, PendingPeerCall } from './pending-call.js'
 import {
   type Answer,
+  BETTER_ROUTE_EVENT,
   type CallRequest,
   type PeerCallOptions,
   PeerViolationError,
@@ -46,6 +47,8 @@ export interface CallClientInit {
 
 interface PeerState {
   link: PeerLink | undefined
+  /** A link through a relay that is closed as soon as no call is in flight. */
+  outdated: PeerLink | undefined
   opening: Promise<PeerLink> | undefined
   calls: Map<number, PendingPeerCall>
   nextCallId: number
@@ -251,6 +254,11 @@ export class CallClient implements Part {
       onEnd: () => void link.close(),
       onClosed: (error) => this.#onClosed(peerId, peer, link, error),
     })
+    const events: EventTarget = stream
+    events.addEventListener(BETTER_ROUTE_EVENT, () => {
+      peer.outdated = link
+      if (peer.inFlight === 0) this.#closeOutdated(peer)
+    })
     if (this.#stopped) {
       link.abort(new DpsError('UNAVAILABLE', 'this node is stopping'))
     } else if (!link.closed) {
@@ -312,8 +320,16 @@ export class CallClient implements Part {
   #finished(peer: PeerState, bytes: number): void {
     peer.inFlight--
     peer.inFlightBytes -= bytes
-    if (peer.inFlight === 0) peer.idleSinceMs = performance.now()
+    if (peer.inFlight === 0) {
+      peer.idleSinceMs = performance.now()
+      this.#closeOutdated(peer)
+    }
     this.#admitWaiting(peer)
+  }
+
+  #closeOutdated(peer: PeerState): void {
+    void peer.outdated?.close()
+    peer.outdated = undefined
   }
 
   /** First come, first served, so that small requests can't overtake a large one for ever. */
@@ -330,6 +346,7 @@ export class CallClient implements Part {
     if (peer === undefined) {
       peer = {
         link: undefined,
+        outdated: undefined,
         opening: undefined,
         calls: new Map(),
         nextCallId: 1,

@@ -27,6 +27,12 @@ export interface StreamOpener {
   cutOff?(peerId: string, reason: DpsError): void
 }
 
+/**
+ * An event of a stream through a relay: a new stream to the same peer would be direct. The owner
+ * of the stream should close it as soon as that interrupts nothing.
+ */
+export const BETTER_ROUTE_EVENT = 'better-route'
+
 /** A request as the handler receives it. */
 export interface Call {
   /** The caller's peer id, authenticated by the connection. */

@@ -60,6 +60,8 @@ export class ConnectionAdmission {
       // libp2p's default refuses private addresses in browsers only. Here all addresses are
       // allowed.
       denyDialMultiaddr: () => this.isClosed,
+      // Hole punching dials without the check above.
+      denyOutboundConnection: () => this.isClosed,
       denyInboundConnection: (connection) => {
         if (this.isClosed) return true
         if (!limiter.admit(hostOf(connection.remoteAddr))) return true

@@ -12,6 +12,9 @@ import {
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import type { StreamOpener } from '../calls/types.js'
+import { isDialled } from '../nat/hole-punch.js'
+import type { Reachability } from '../nat/reachability.js'
+import { serveTraversal } from '../nat/traversal.js'
 import { parseMultiaddr, parsePeerId, peerIdOf, withoutPeer, withPeer } from './address.js'
 import { PeerAddresses } from './addresses.js'
 import { ConnectionAdmission } from './admission.js'
@@ -72,6 +75,7 @@ export class Host implements Part, StreamOpener {
   readonly #members: HostMembers
   #node: DpsLibp2p | undefined
   #store: HostStore | undefined
+  #reachability: Reachability | undefined
   #renewing: NodeJS.Timeout | undefined
 
   constructor(components: HostComponents, init: HostInit) {
@@ -150,6 +154,7 @@ export class Host implements Part, StreamOpener {
         store: this.#store,
         logger: libp2pLogger(log, this.#clock, this.#stopping.signal),
         ...(await loadTransports(this.#init, this.#dialTimeoutMs, this.#log)),
+        foundAddrs: () => this.#reachability?.addrs() ?? [],
         agent: agentOf(this.#init.version, this.#init.name),
         dialTimeoutMs: this.#dialTimeoutMs,
         addressAgeMs: this.#addressAgeMs,
@@ -163,6 +168,7 @@ export class Host implements Part, StreamOpener {
       this.#store.setPeers(this.peerId, (peerId) => this.#addresses.isReachable(peerId))
       this.#listenToNode(this.#node)
       await this.#streams.serve(this.#node)
+      this.#reachability = await this.#serveTraversal()
       for (const [protocol, { listener, options }] of this.#handlers) {
         await this.#register(protocol, listener, options)
       }
@@ -181,6 +187,7 @@ export class Host implements Part, StreamOpener {
       known: () => this.#known.all().length,
     })
     this.#dialKnown(bootstrap)
+    this.#reachability?.start()
     this.#renewing = setInterval(() => {
       for (const peerId of this.#facts.keys()) this.#background.run(this.#renewAddresses(peerId))
       // The peer store deletes expired peers only when it reads them.
@@ -196,7 +203,7 @@ export class Host implements Part, StreamOpener {
     this.#redial.stop()
     clearInterval(this.#renewing)
     try {
-      await this.#node?.stop()
+      await Promise.all([this.#reachability?.stop(), this.#node?.stop()])
     } finally {
       await this.#background.ended()
       await this.#store?.close()
@@ -230,6 +237,9 @@ export class Host implements Part, StreamOpener {
   addrs(): string[] {
     return this.#node?.getMultiaddrs().map((addr) => addr.toString()) ?? []
   }
+
+  /** Whether the internet can reach this node. Undefined if the node doesn't check it. */
+  readonly reachability = () => this.#reachability?.status()
 
   /** Protocols that this node serves. */
   protocols(): string[] {
@@ -360,7 +370,7 @@ export class Host implements Part, StreamOpener {
   /** Closes every connection to a peer that keeps breaking a protocol. */
   cutOff(peerId: string, reason: DpsError): void {
     this.#log.warn({ peer: peerId }, `disconnected a peer: ${reason.message}`)
-    for (const connection of this.#connectionsOf(peerId)) connection.abort(reason)
+    for (const connection of this.#streams.connectionsOf(peerId)) connection.abort(reason)
   }
 
   /** Called when a peer's first connection is open. @returns removes the listener */
@@ -387,10 +397,20 @@ export class Host implements Part, StreamOpener {
     )
   }
 
-  #connectionsOf(peerId: string): Connection[] {
-    // Compares the text form, because creating a PeerId needs a parse.
-    const all = this.#node?.getConnections() ?? []
-    return all.filter(({ remotePeer }) => remotePeer.toString() === peerId)
+  #serveTraversal(): Promise<Reachability | undefined> {
+    const parts = {
+      libp2p: this.libp2p,
+      reserved: this.#streams.reserved,
+      puncher: this.#streams.puncher,
+      members: this.#members,
+      mayDial: (peerId: string) => this.#mayDial(peerId),
+      background: this.#background,
+      stopping: this.#stopping.signal,
+      dialTimeoutMs: this.#dialTimeoutMs,
+      clock: this.#clock,
+      log: this.#log,
+    }
+    return serveTraversal(parts, this.#init)
   }
 
   #listenToNode(node: DpsLibp2p): void {
@@ -424,8 +444,7 @@ export class Host implements Part, StreamOpener {
     if (facts !== undefined) facts.listenAddrs = listenAddrs
     await this.#renewAddresses(peer)
     if (!protocols.includes(this.kadProtocol)) return
-    const isProven = connection.direct && connection.direction === 'outbound'
-    const proven = isProven ? [withoutPeer(connection.remoteAddr)] : []
+    const proven = isDialled(connection) ? [withoutPeer(connection.remoteAddr)] : []
     const name = nameOfAgent(agent)
     const addrs = [...proven, ...listenAddrs.map(withoutPeer)]
     await this.#known.remember(peer, addrs, name === undefined ? {} : { name })

@@ -41,6 +41,11 @@ export interface HostInit extends AdmissionInit {
    * forwarded port.
    */
   announce?: readonly string[]
+  /**
+   * If present, the host asks peers whether they can reach it, and announces the public address
+   * that it finds. With `upnp` it also asks the router to forward its ports.
+   */
+  reachability?: { upnp: boolean }
   /** Multiaddrs that are always redialled. */
   bootstrap?: readonly string[]
   /** Whether to find peers on the local network. @default false */

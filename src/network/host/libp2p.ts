@@ -3,21 +3,26 @@ import './polyfill.js'
 import { identify, identifyPush } from '@libp2p/identify'
 import type {
   ComponentLogger,
+  Connection,
   ConnectionGater,
   Libp2p,
+  MultiaddrConnection,
   PeerInfo,
   PrivateKey,
   Upgrader,
+  UpgraderOptions,
 } from '@libp2p/interface'
 import type { KadDHT } from '@libp2p/kad-dht'
 import { mdns } from '@libp2p/mdns'
 import { type Ping, ping } from '@libp2p/ping'
 import { tcp } from '@libp2p/tcp'
-import type { Multiaddr } from '@multiformats/multiaddr'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
+import { withPeer } from './address.js'
 import { swarmDht } from './dht.js'
 import { unsplitNoise } from './noise.js'
 import { limitPeerStore } from './peer-store.js'
+import { withMembers } from './proxy.js'
 import type { Transports } from './quic.js'
 import type { HostStore } from './store.js'
 import { FIRST_WINDOW_BYTES, limitedYamux } from './yamux.js'
@@ -56,6 +61,11 @@ export interface DpsServices extends Record<string, unknown> {
     upgrader: Upgrader
     /** All addresses on which this node listens, with its peer id. */
     listenAddrs(): Multiaddr[]
+    /** Dials without libp2p's queue, which would join another dial to the same peer. */
+    dialAtOnce(
+      addr: Multiaddr,
+      options: { signal: AbortSignal; initiator: boolean; localPort: number | undefined },
+    ): Promise<Connection>
   }
 }
 export type DpsLibp2p = Libp2p<DpsServices>
@@ -64,6 +74,8 @@ export interface Libp2pSettings extends Transports {
   privateKey: PrivateKey
   store: HostStore
   logger: ComponentLogger
+  /** Public addresses that the node has found itself, without its peer id. */
+  foundAddrs(): readonly string[]
   agent: string
   dialTimeoutMs: number
   addressAgeMs: number
@@ -79,8 +91,13 @@ export interface Libp2pSettings extends Transports {
 export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLibp2p> {
   // libp2p leaves out public addresses until several strangers have confirmed them, which never
   // happens in a small cluster.
-  const announceFilter = (confirmed: Multiaddr[]): Multiaddr[] =>
-    settings.announce.length > 0 ? confirmed : node.services.connector.listenAddrs()
+  const announceFilter = (confirmed: Multiaddr[]): Multiaddr[] => {
+    if (settings.announce.length > 0) return confirmed
+    const listening = node.services.connector.listenAddrs()
+    const found = settings.foundAddrs().map((addr) => withPeer(addr, node.peerId.toString()))
+    if (found.length === 0) return listening
+    return [...new Set([...found, ...listening.map(String)])].map((addr) => multiaddr(addr))
+  }
   const node: DpsLibp2p = await createLibp2p<DpsServices>({
     start: false,
     privateKey: settings.privateKey,
@@ -132,6 +149,19 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
       ping: ping({ maxInboundStreams: 8, maxOutboundStreams: 8 }),
       connector: ({ peerId, transportManager, upgrader }) => ({
         upgrader,
+        dialAtOnce: (addr, options) => {
+          // With `initiator: false`, libp2p still lets yamux play the client, unless the direction
+          // of the socket is changed too.
+          const upgradeOutbound = (socket: MultiaddrConnection, settings: UpgraderOptions) => {
+            if (!options.initiator) socket.direction = 'inbound'
+            return upgrader.upgradeOutbound(socket, settings)
+          }
+          const transport = transportManager.dialTransportForMultiaddr(addr)!
+          return transport.dial(addr, {
+            ...options,
+            upgrader: withMembers(upgrader, { upgradeOutbound }),
+          })
+        },
         listenAddrs: () =>
           transportManager.getAddrs().map((addr) => addr.encapsulate(`/p2p/${peerId}`)),
       }),

@@ -2,6 +2,7 @@
 import type { Connection, Stream } from '@libp2p/interface'
 import type { AbortOptions } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
+import { HolePuncher } from '../nat/hole-punch.js'
 import { MemberRelay } from '../relay/relay.js'
 import { peerError } from './errors.js'
 import type { DpsLibp2p } from './libp2p.js'
@@ -20,11 +21,16 @@ export interface PeerStreamsInit {
 
 export class PeerStreams {
   readonly reserved: ReservedConnections
+  readonly puncher: HolePuncher
+  readonly connectionsOf: (peerId: string) => Connection[]
   readonly #relay: MemberRelay
   readonly #timeoutMs: number
 
   constructor({ connections, isMember, libp2p, timeoutMs, log }: PeerStreamsInit) {
     this.#timeoutMs = timeoutMs
+    // Compares the text form, because creating a PeerId needs a parse.
+    this.connectionsOf = (peerId) =>
+      connections().filter(({ remotePeer }) => remotePeer.toString() === peerId)
     this.#relay = new MemberRelay({
       isMember,
       connections,
@@ -32,12 +38,11 @@ export class PeerStreams {
       upgrader: () => libp2p().services.connector.upgrader,
       log,
     })
+    this.puncher = new HolePuncher(libp2p, isMember)
     this.reserved = new ReservedConnections({
-      // Compares the text form, because creating a PeerId needs a parse.
-      connectionsOf: (peerId) =>
-        connections().filter(({ remotePeer }) => remotePeer.toString() === peerId),
+      connectionsOf: this.connectionsOf,
       libp2p,
-      routes: new PeerRoutes(this.#relay),
+      routes: new PeerRoutes(this.#relay, this.puncher),
     })
   }
 

@@ -12,16 +12,19 @@ const PING_TIMEOUT_MS = 10_000
 
 export type DialAddress = PeerId | Multiaddr | Multiaddr[]
 
-/** @param text names the target in errors */
+/**
+ * @param text names the target in errors
+ * @param options.force whether to open a new connection even if there is one
+ */
 export async function dial(
   libp2p: DpsLibp2p,
   target: DialAddress,
   text: string,
-  options: AbortOptions & { timeoutMs: number },
+  options: AbortOptions & { timeoutMs: number; force?: boolean },
 ): Promise<Connection> {
   const { signal, done } = boundedSignal(options.timeoutMs, options.signal)
   try {
-    return await libp2p.dial(target, { signal })
+    return await libp2p.dial(target, { signal, force: options.force ?? false })
   } catch (error) {
     if (isQuic(text) && (error as Error).name === 'NoValidAddressesError') throw noQuicError(text)
     throw peerError(error, `connect to ${text}`, options)

@@ -163,5 +163,5 @@ export async function hangUp(connection: Connection, reason: DpsError): Promise<
  * few bytes now and then.
  */
 export function isDataStream({ protocol }: Stream): boolean {
-  return protocol.startsWith('/dps/') && !protocol.startsWith('/dps/kad/')
+  return protocol.startsWith('/dps/') && !protocol.startsWith('/dps/kad')
 }

@@ -12,6 +12,7 @@ import { DpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { withoutPeer, withPeer } from '../host/address.js'
 import { boundedSignal } from '../host/signal.js'
+import { isDialled } from '../nat/hole-punch.js'
 import {
   decodeHopConnect,
   decodeHopStatus,
@@ -92,6 +93,7 @@ export class MemberRelay {
   /** Handles a request to pass on a connection. */
   async #onHop(stream: Stream, connection: Connection): Promise<void> {
     const source = connection.remotePeer.toString()
+    let onward: Stream | undefined
     const { signal, done } = boundedSignal(HANDSHAKE_TIMEOUT_MS)
     try {
       const messages = lpStream(stream, MESSAGE)
@@ -108,14 +110,17 @@ export class MemberRelay {
       if (passing >= PER_MEMBER_MAX) return await refuse(RELAY_STATUS.resourceLimitExceeded)
       const next = this.#connectionTo(target, this.#parts.isReserved(connection))
       if (next === undefined) return await refuse(RELAY_STATUS.noReservation)
-      const onward = await this.#stop(next, source, signal)
-      if (onward === undefined) return await refuse(RELAY_STATUS.connectionFailed)
+      if (stream.status !== 'open') return
       this.#passing.set(source, passing + 1)
       stream.addEventListener('close', () => this.#ended(source), { once: true })
+      onward = await next.newStream(STOP_PROTOCOL, { signal })
+      const accepted = await this.#askTarget(onward, source, signal)
+      if (accepted === undefined) return await refuse(RELAY_STATUS.connectionFailed)
       await messages.write(encodeHopStatus(RELAY_STATUS.ok), { signal })
-      joinStreams(messages.unwrap(), onward)
+      joinStreams(messages.unwrap(), accepted)
       this.#parts.log.debug({ peer: source, target }, 'passes on a connection between members')
     } catch (error) {
+      onward?.abort(errorOf(error))
       stream.abort(errorOf(error))
     } finally {
       done()
@@ -161,12 +166,11 @@ export class MemberRelay {
   }
 
   /** Asks the target to accept the connection. */
-  async #stop(
-    connection: Connection,
+  async #askTarget(
+    stream: Stream,
     source: string,
     signal: AbortSignal,
   ): Promise<Stream | undefined> {
-    const stream = await connection.newStream(STOP_PROTOCOL, { signal })
     const messages = lpStream(stream, MESSAGE)
     await messages.write(encodeStopConnect(source), { signal })
     const status = decodeStopStatus(await messages.read({ signal }))
@@ -187,7 +191,7 @@ export class MemberRelay {
    */
   #relaysFor(peerId: string, isReserved: boolean): Connection[] {
     const direct = this.#parts.connections().filter((connection) => connection.direct)
-    const dialled = direct.filter(({ direction }) => direction === 'outbound')
+    const dialled = direct.filter(isDialled)
     const ids = new Set([...dialled, ...direct].map(({ remotePeer }) => remotePeer.toString()))
     return [...ids]
       .filter((relay) => relay !== peerId && this.#parts.isMember(relay))

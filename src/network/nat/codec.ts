@@ -1,0 +1,71 @@
+/**
+ * Encodes and decodes the messages of AutoNAT and of hole punching, see
+ * `protos/dps/network/v1/nat.proto`. The decoders throw INVALID_ARGUMENT on malformed bytes.
+ */
+import type { PeerId } from '@libp2p/interface'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
+import type { Uint8ArrayList } from 'uint8arraylist'
+import { DpsError } from '../../base/index.js'
+import { AutoNatMessage, HolePunchMessage } from '../../wire/network/nat.js'
+
+/** Options for `lpStream`. */
+export const MESSAGE_LIMIT = { maxDataLength: 4096 }
+
+export const DIAL_STATUS = { ok: 0, failed: 100, refused: 101 } as const
+export const PUNCH_TYPE = { connect: 100, sync: 300 } as const
+const AUTONAT_TYPE = { request: 0, response: 1 }
+
+type Bytes = Uint8Array | Uint8ArrayList
+
+export interface DialResult {
+  status: number
+  /** The address that was dialled. */
+  addr?: Multiaddr
+}
+
+export function encodeDialRequest(peerId: PeerId, addrs: readonly Multiaddr[]): Uint8Array {
+  const peer = {
+    id: peerId.toMultihash().bytes as Uint8Array<ArrayBuffer>,
+    addrs: addrs.map(bytesOf),
+  }
+  return AutoNatMessage.encode({ type: AUTONAT_TYPE.request, dial: { peer } })
+}
+
+/** Returns the addresses of the sender. Its peer id is ignored, because the connection proves it. */
+export function decodeDialRequest(bytes: Bytes): Multiaddr[] {
+  return read(() => (AutoNatMessage.decode(bytes).dial?.peer?.addrs ?? []).map(addrOf))
+}
+
+export function encodeDialResult({ status, addr }: DialResult): Uint8Array {
+  const response = { status, ...(addr && { addr: bytesOf(addr) }) }
+  return AutoNatMessage.encode({ type: AUTONAT_TYPE.response, response })
+}
+
+export function decodeDialResult(bytes: Bytes): DialResult {
+  return read(() => {
+    const { status = DIAL_STATUS.refused, addr } = AutoNatMessage.decode(bytes).response ?? {}
+    return { status, ...(addr && { addr: addrOf(addr) }) }
+  })
+}
+
+export function encodePunch(type: number, addrs: readonly Multiaddr[] = []): Uint8Array {
+  return HolePunchMessage.encode({ type, addrs: addrs.map(bytesOf) })
+}
+
+/** Returns the addresses in a message, which must have this type. */
+export function decodePunch(type: number, bytes: Bytes): Multiaddr[] {
+  const message = read(() => HolePunchMessage.decode(bytes))
+  if (message.type !== type) throw new DpsError('INVALID_ARGUMENT', 'unexpected message')
+  return read(() => message.addrs.map(addrOf))
+}
+
+const bytesOf = (addr: Multiaddr) => addr.bytes as Uint8Array<ArrayBuffer>
+const addrOf = (bytes: Uint8Array) => multiaddr(bytes)
+
+function read<T>(decode: () => T): T {
+  try {
+    return decode()
+  } catch (cause) {
+    throw new DpsError('INVALID_ARGUMENT', 'malformed message', { cause })
+  }
+}

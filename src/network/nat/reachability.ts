@@ -1,0 +1,149 @@
+/** Makes a node reachable from the internet if its router allows it, and finds out whether it is. */
+import type { Connection, IdentifyResult } from '@libp2p/interface'
+import { multiaddr } from '@multiformats/multiaddr'
+import { PacedWorker, systemTime } from '../../base/index.js'
+import type { Log } from '../../observability/index.js'
+import { withoutPeer } from '../host/address.js'
+import type { HostMembers } from '../host/init.js'
+import type { DpsLibp2p } from '../host/libp2p.js'
+import { AUTONAT_PROTOCOL, askForDial } from './autonat.js'
+import { DIAL_STATUS } from './codec.js'
+import { publicIpOf } from './ip.js'
+import { PortForwarder } from './port-forwarder.js'
+
+/** Peers that are asked in one check. One success is enough. */
+const HELPERS_MAX = 3
+/** Time until the next check. After each check without success it doubles, up to the maximum. */
+const CHECK_MIN_MS = 5000
+const CHECK_MAX_MS = 10 * 60_000
+
+export interface ReachabilityStatus {
+  /** Whether a peer on the internet could connect to this node. Absent if none has tried. */
+  reachable?: boolean
+  /** Who has tried which address, or why nobody has. */
+  detail: string
+  /** What the router does for this node. Empty if the node doesn't use UPnP. */
+  router: string
+}
+
+export interface ReachabilityComponents {
+  libp2p: DpsLibp2p
+  members: HostMembers
+  log: Log
+}
+
+type Finding = Omit<ReachabilityStatus, 'router'>
+
+const UNKNOWN: Finding = { detail: 'no peer on the internet has tried to connect over TCP' }
+
+export class Reachability {
+  readonly #parts: ReachabilityComponents
+  readonly #forwarder: PortForwarder | undefined
+  readonly #worker: PacedWorker
+  /** Direct connections to peers on the internet that speak AutoNAT. */
+  readonly #helpers = new WeakSet<Connection>()
+  #finding = UNKNOWN
+  /** The address at which a member has reached this node. */
+  #confirmed: string | undefined
+  #waitMs = CHECK_MIN_MS
+
+  constructor(parts: ReachabilityComponents, { upnp }: { upnp: boolean }) {
+    const { libp2p, log } = parts
+    this.#parts = parts
+    this.#worker = new PacedWorker(systemTime, (signal) => this.#check(signal), {
+      retryMinMs: CHECK_MIN_MS,
+      onError: (err) => log.debug({ err }, 'could not check whether this node is reachable'),
+    })
+    const { listenAddrs } = libp2p.services.connector
+    const onChange = () => this.#checkSoon()
+    if (upnp) this.#forwarder = new PortForwarder({ listenAddrs, onChange, log })
+    libp2p.addEventListener('peer:identify', ({ detail }) => this.#identified(detail))
+  }
+
+  start(): void {
+    this.#worker.start()
+    this.#forwarder?.start()
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#worker.stop(), this.#forwarder?.stop()])
+  }
+
+  /** The public addresses that were found, without the peer id. */
+  addrs(): string[] {
+    return [...(this.#forwarder?.addrs() ?? []), ...(this.#confirmed ? [this.#confirmed] : [])]
+  }
+
+  status(): ReachabilityStatus {
+    return { ...this.#finding, router: this.#forwarder?.summary ?? '' }
+  }
+
+  #identified({ connection, protocols }: IdentifyResult): void {
+    if (!connection.direct || publicIpOf(connection.remoteAddr) === undefined) return
+    if (!protocols.includes(AUTONAT_PROTOCOL) || this.#helpers.has(connection)) return
+    this.#helpers.add(connection)
+    if (this.#finding.reachable === undefined) this.#worker.wake()
+  }
+
+  #checkSoon(): void {
+    this.#waitMs = CHECK_MIN_MS
+    this.#worker.wake()
+  }
+
+  async #check(signal: AbortSignal): Promise<number> {
+    const { members, log } = this.#parts
+    await this.#announce()
+    const answers = await this.#askHelpers(signal)
+    const answer =
+      answers.find(({ status }) => status === DIAL_STATUS.ok) ??
+      answers.find(({ status }) => status === DIAL_STATUS.failed)
+    const before = this.#finding
+    this.#finding = UNKNOWN
+    if (answer !== undefined) {
+      const { peerId, addr, status } = answer
+      const reachable = status === DIAL_STATUS.ok
+      const name = members.names().get(peerId) || peerId
+      const verb = reachable ? 'has connected' : 'could not connect'
+      const where = addr === undefined ? 'this node' : withoutPeer(addr)
+      this.#finding = { reachable, detail: `${name} ${verb} to ${where}` }
+      if (reachable !== before.reachable) {
+        log.info(`this node is ${reachable ? '' : 'not '}reachable: ${this.#finding.detail}`)
+      }
+      // A stranger could name the address of somebody else.
+      const isConfirmed = reachable && addr !== undefined && members.isMember(peerId)
+      this.#confirmed = isConfirmed ? withoutPeer(addr) : undefined
+      await this.#announce()
+      if (isConfirmed) {
+        this.#waitMs = CHECK_MIN_MS
+        return CHECK_MAX_MS
+      }
+    }
+    const waitMs = this.#waitMs
+    this.#waitMs = Math.min(2 * waitMs, CHECK_MAX_MS)
+    return waitMs
+  }
+
+  /** Asks members, or strangers if no member on the internet is connected. */
+  async #askHelpers(signal: AbortSignal) {
+    const { libp2p, members } = this.#parts
+    const usable = libp2p.getConnections().filter((connection) => this.#helpers.has(connection))
+    const all = [...new Map(usable.map((each) => [each.remotePeer.toString(), each]))]
+    const trusted = all.filter(([peerId]) => members.isMember(peerId))
+    const asked = (trusted.length > 0 ? trusted : all).slice(0, HELPERS_MAX)
+    const outcomes = await Promise.allSettled(
+      asked.map(async ([peerId, connection]) => ({
+        peerId,
+        ...(await askForDial(libp2p, connection, signal)),
+      })),
+    )
+    signal.throwIfAborted()
+    return outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []))
+  }
+
+  /** Stores this node's addresses. If they have changed, libp2p tells the connected peers. */
+  async #announce(): Promise<void> {
+    const { libp2p } = this.#parts
+    const multiaddrs = libp2p.getMultiaddrs().map((addr) => multiaddr(withoutPeer(addr)))
+    await libp2p.peerStore.patch(libp2p.peerId, { multiaddrs })
+  }
+}

@@ -1,0 +1,204 @@
+/**
+ * A client for the port forwarding of home routers: UPnP Internet Gateway Device, versions 1 and 2.
+ * Any machine of the local network can answer a search, so all answers are limited in size and time.
+ */
+import { createSocket } from 'node:dgram'
+import { on, once } from 'node:events'
+import { type IncomingMessage, request } from 'node:http'
+import { XMLParser } from 'fast-xml-parser'
+import { childController, DpsError } from '../../base/index.js'
+import { boundedSignal } from '../host/signal.js'
+
+const SSDP = { address: '239.255.255.250', port: 1900 }
+const SEARCH_TIMEOUT_MS = 3000
+const REQUEST_TIMEOUT_MS = 5000
+const ANSWER_BYTES_MAX = 256 * 1024
+const FORWARDING_SERVICE = /^urn:schemas-upnp-org:service:WAN(IP|PPP)Connection:[12]$/
+/** Error codes of UPnP. */
+const PORT_IS_TAKEN = '718'
+const ONLY_PERMANENT_LEASES = '725'
+
+export interface PortMapping {
+  protocol: 'TCP' | 'UDP'
+  externalPort: number
+  internalPort: number
+}
+
+export class UpnpRouter {
+  /** The address of this machine in the router's network. */
+  readonly localIp: string
+  readonly #service: string
+  readonly #controlUrl: URL
+
+  private constructor(localIp: string, service: string, controlUrl: URL) {
+    this.localIp = localIp
+    this.#service = service
+    this.#controlUrl = controlUrl
+  }
+
+  /**
+   * Searches the networks of these addresses of this machine, and returns the first router that answers.
+   * @throws DpsError UNAVAILABLE if there is none
+   */
+  static async find(localIps: readonly string[], stop: AbortSignal): Promise<UpnpRouter> {
+    const search = childController(stop)
+    try {
+      return await Promise.any(localIps.map((ip) => UpnpRouter.#findFrom(ip, search.signal)))
+    } catch (cause) {
+      throw new DpsError('UNAVAILABLE', 'no router answers UPnP', { cause })
+    } finally {
+      search.abort()
+      search.dispose()
+    }
+  }
+
+  static async #findFrom(localIp: string, signal: AbortSignal): Promise<UpnpRouter> {
+    for await (const location of searchGateways(localIp, signal)) {
+      const description = await fetchXml(location, localIp, signal).catch(() => undefined)
+      const routers = valuesOf('service', description).flatMap((service) => {
+        const [type, path] = [textOf('serviceType', service), textOf('controlURL', service)]
+        if (!FORWARDING_SERVICE.test(type) || !URL.canParse(path, location.href)) return []
+        const url = new URL(path, location)
+        return url.hostname === location.hostname ? [new UpnpRouter(localIp, type, url)] : []
+      })
+      // A router may describe several connections to the internet, of which only one is in use.
+      for (const router of routers) {
+        const ip = await router.publicIp(signal).catch(() => '')
+        if (ip !== '' && ip !== '0.0.0.0') return router
+      }
+      if (routers[0] !== undefined) return routers[0]
+    }
+    throw new DpsError('UNAVAILABLE', `no router answers in the network of ${localIp}`)
+  }
+
+  /** The router's address on its outer side. Empty if it has none. */
+  async publicIp(signal: AbortSignal): Promise<string> {
+    const ip = textOf('NewExternalIPAddress', await this.#call('GetExternalIPAddress', {}, signal))
+    return /^[\d.]{7,15}$/.test(ip) ? ip : ''
+  }
+
+  /**
+   * Forwards a port to this machine, or renews the lease.
+   * @returns false if the router forwards this port to another machine
+   * @throws DpsError FAILED_PRECONDITION if the router refuses for another reason
+   */
+  async add(mapping: PortMapping, leaseSeconds: number, signal: AbortSignal): Promise<boolean> {
+    const values = {
+      ...keyOf(mapping),
+      NewInternalPort: mapping.internalPort,
+      NewInternalClient: this.localIp,
+      NewEnabled: 1,
+      NewPortMappingDescription: 'dps-node',
+      NewLeaseDuration: leaseSeconds,
+    }
+    const answer = await this.#call('AddPortMapping', values, signal)
+    if (valuesOf('AddPortMappingResponse', answer).length > 0) return true
+    const code = textOf('errorCode', answer)
+    if (code === PORT_IS_TAKEN) return false
+    if (code === ONLY_PERMANENT_LEASES && leaseSeconds > 0) return this.add(mapping, 0, signal)
+    const problem = `the router refuses to forward port ${mapping.externalPort} (UPnP error ${Number(code)})`
+    throw new DpsError('FAILED_PRECONDITION', problem)
+  }
+
+  async remove(mapping: PortMapping, signal: AbortSignal): Promise<void> {
+    await this.#call('DeletePortMapping', keyOf(mapping), signal)
+  }
+
+  async #call(
+    action: string,
+    values: Record<string, string | number>,
+    signal: AbortSignal,
+  ): Promise<unknown> {
+    const elements = Object.entries(values).map(([name, value]) => `<${name}>${value}</${name}>`)
+    const body =
+      '<?xml version="1.0"?><s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/" ' +
+      's:encodingStyle="http://schemas.xmlsoap.org/soap/encoding/"><s:Body>' +
+      `<u:${action} xmlns:u="${this.#service}">${elements.join('')}</u:${action}></s:Body></s:Envelope>`
+    const soap = { action: `${this.#service}#${action}`, body }
+    try {
+      return await fetchXml(this.#controlUrl, this.localIp, signal, soap)
+    } catch (cause) {
+      const problem = `the router at ${this.#controlUrl.hostname} does not answer`
+      throw new DpsError('UNAVAILABLE', problem, { cause })
+    }
+  }
+}
+
+function keyOf({ externalPort, protocol }: PortMapping) {
+  return { NewRemoteHost: '', NewExternalPort: externalPort, NewProtocol: protocol }
+}
+
+/** Yields the address of each gateway's description, until the search times out with an error. */
+async function* searchGateways(localIp: string, stop: AbortSignal): AsyncGenerator<URL> {
+  const socket = createSocket('udp4')
+  const { signal, done } = boundedSignal(SEARCH_TIMEOUT_MS, stop)
+  try {
+    await once(socket.bind(0, localIp), 'listening', { signal })
+    socket.setMulticastInterface(localIp)
+    const answers = on(socket, 'message', { signal })
+    for (const version of [1, 2]) {
+      const lines = [
+        'M-SEARCH * HTTP/1.1',
+        `HOST: ${SSDP.address}:${SSDP.port}`,
+        'MAN: "ssdp:discover"',
+        'MX: 1',
+        `ST: urn:schemas-upnp-org:device:InternetGatewayDevice:${version}`,
+      ]
+      socket.send(`${lines.join('\r\n')}\r\n\r\n`, SSDP.port, SSDP.address)
+    }
+    for await (const [bytes, sender] of answers) {
+      const location = /^location:\s*(http:\S+)/im.exec(String(bytes))?.[1] ?? ''
+      // Otherwise a forged answer could make this node send requests to any server.
+      if (URL.canParse(location) && new URL(location).hostname === sender.address) {
+        yield new URL(location)
+      }
+      signal.throwIfAborted()
+    }
+  } finally {
+    done()
+    socket.on('error', () => {}).close()
+  }
+}
+
+/** Returns the parsed answer, also if its status is an error. */
+async function fetchXml(
+  url: URL,
+  localAddress: string,
+  stop: AbortSignal,
+  soap?: { action: string; body: string },
+): Promise<unknown> {
+  const { signal, done } = boundedSignal(REQUEST_TIMEOUT_MS, stop)
+  const post = soap && {
+    method: 'POST',
+    headers: { 'Content-Type': 'text/xml; charset="utf-8"', SOAPAction: `"${soap.action}"` },
+  }
+  try {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const options = { localAddress, signal, agent: false, ...post }
+      request(url, options, resolve).on('error', reject).end(soap?.body)
+    })
+    let text = ''
+    for await (const piece of response.setEncoding('utf8')) {
+      text += piece
+      if (text.length > ANSWER_BYTES_MAX)
+        throw new DpsError('UNAVAILABLE', 'the answer is too long')
+    }
+    const options = { removeNSPrefix: true, parseTagValue: false, processEntities: false }
+    return new XMLParser(options).parse(text)
+  } finally {
+    done()
+  }
+}
+
+/** Returns the contents of all elements with this name, at any depth. */
+function valuesOf(name: string, xml: unknown): unknown[] {
+  if (typeof xml !== 'object' || xml === null) return []
+  return Object.entries(xml).flatMap(([key, value]) =>
+    key === name ? value : valuesOf(name, value),
+  )
+}
+
+function textOf(name: string, xml: unknown): string {
+  const [value] = valuesOf(name, xml)
+  return typeof value === 'string' ? value : ''
+}
