@@ -598,6 +598,13 @@ describe('namespace: reading', () => {
     expect(await namesIn(node, '/a')).toEqual(['a'])
   })
 
+  test('a hidden folder does not make a page of the root shorter', async () => {
+    const node = await (await NamespaceWorld.create()).start()
+    for (const name of ['.s3-uploads', 'a', 'b', 'c']) await node.namespace.mkdir(`/${name}`)
+    const page = await collect(node.namespace.list('/', { limit: 2 }))
+    expect(page.flat().map(({ path }) => path)).toEqual(['/a', '/b'])
+  })
+
   test('only files can be opened', async () => {
     const node = await (await NamespaceWorld.create()).start()
     await node.namespace.mkdir('/d')

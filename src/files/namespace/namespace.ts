@@ -386,6 +386,7 @@ export class Namespace {
     const above = plainPath(path)
     const place = placeOf(path)
     const sizes = folderSizes ? new FolderSizes(view) : undefined
+    let left = limit ?? Number.POSITIVE_INFINITY
     for (let wasReplaced = true; wasReplaced; ) {
       wasReplaced = false
       const info = statEntry(view, place)
@@ -396,7 +397,8 @@ export class Namespace {
       const pages = listEntries(view, info.directoryId ?? ROOT_DIRECTORY, {
         ...abortOf(signal),
         ...(after !== undefined && { after }),
-        ...(limit !== undefined && { limit }),
+        // One entry of the root may be hidden. Clients take a short answer for the end of the folder.
+        ...(limit !== undefined && { limit: above === '/' ? limit + 1 : limit }),
         isThere: () => {
           wasReplaced = statEntry(view, place).directoryId !== info.directoryId
           return !wasReplaced
@@ -406,6 +408,8 @@ export class Namespace {
         const infos = page
           .map((entry) => pathInfo(joinPath(above, entry.name), entry))
           .filter(({ path }) => !isForS3Only(path) || isForS3Only(above))
+          .slice(0, left)
+        left -= infos.length
         if (sizes !== undefined) {
           const limit = new Limit(FOLDERS_AT_ONCE)
           const addSize = async (info: PathInfo, { directoryId }: EntryInfo) => {
