@@ -5,7 +5,6 @@
  * Spec: https://github.com/multiformats/cid
  */
 import { createHash } from 'node:crypto'
-import { base58btc } from 'multiformats/bases/base58'
 import { bases } from 'multiformats/basics'
 import { CID } from 'multiformats/cid'
 import * as MultihashDigest from 'multiformats/hashes/digest'
@@ -78,7 +77,39 @@ function badCid(text: string, why: string, cause?: unknown): DpsError {
 
 /** Formats a CID as CIDv1 in base58btc: `z…`. */
 export function formatCid(cid: CID): string {
-  return cid.toString(base58btc)
+  return `z${base58(cid.bytes)}`
+}
+
+const BASE58 = '123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz'
+const GROUP_DIGITS = 3
+const GROUP = 58 ** GROUP_DIGITS
+
+/**
+ * Calculates three digits at a time, because a listing formats thousands of CIDs.
+ *
+ * @param bytes must not begin with 0, which no CID does
+ */
+function base58(bytes: Uint8Array): string {
+  // The least significant group is the first.
+  const groups: number[] = []
+  for (let at = 0; at < bytes.length; at++) {
+    let carry = bytes[at]!
+    for (let i = 0; i < groups.length; i++) {
+      const value = (groups[i]! << 8) + carry
+      carry = (value / GROUP) | 0
+      groups[i] = value - carry * GROUP
+    }
+    if (carry > 0) groups.push(carry)
+  }
+  const codes: number[] = []
+  for (let group of groups) {
+    for (let i = 0; i < GROUP_DIGITS; i++) {
+      codes.push(BASE58.charCodeAt(group % 58))
+      group = (group / 58) | 0
+    }
+  }
+  while (codes.at(-1) === BASE58.charCodeAt(0)) codes.pop()
+  return String.fromCharCode(...codes.reverse())
 }
 
 /** @param digest kept, not copied */

@@ -29,6 +29,8 @@ export const CALL_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024
 
 export const FRAME_HEAD_BYTES = 9
 const CALL_HEAD_BYTES = 7
+/** From this size on, copying a piece costs more than a write of its own. */
+const LARGE_PIECE_BYTES = 64 * 1024
 
 /** Where frames are written to: a socket, or a substitute in tests. */
 export interface FrameSink {
@@ -36,7 +38,7 @@ export interface FrameSink {
   write(bytes: Uint8Array): boolean
 }
 
-/** Writes frames. All frames of one event-loop turn are sent with one write. */
+/** Writes frames. All small frames of one event-loop turn are sent with one write. */
 export class CallFrameWriter {
   readonly #sink: FrameSink
   readonly #onFlushed: (() => void) | undefined
@@ -62,11 +64,18 @@ export class CallFrameWriter {
 
   flush(): void {
     if (this.#bytes === 0) return
-    const bytes = Buffer.concat(this.#pieces, this.#bytes)
+    const pieces = this.#pieces
     this.#pieces = []
     this.#bytes = 0
     if (!this.#sink.writable) return
-    this.#sink.write(bytes)
+    let from = 0
+    for (const [i, piece] of pieces.entries()) {
+      if (piece.byteLength < LARGE_PIECE_BYTES) continue
+      if (i > from) this.#sink.write(Buffer.concat(pieces.slice(from, i)))
+      this.#sink.write(piece)
+      from = i + 1
+    }
+    if (from < pieces.length) this.#sink.write(Buffer.concat(pieces.slice(from)))
     this.#onFlushed?.()
   }
 }
@@ -78,7 +87,7 @@ function flush(writer: CallFrameWriter): void {
 export interface CallFrameReaderInit {
   /** Read again for each frame, so that it may change. */
   readonly bodyBytesMax: number
-  /** `body` is only valid until this returns. */
+  /** `body` may be a part of the piece that was pushed. The reader never changes it. */
   onFrame(kind: number, id: number, body: Buffer): void
   /** Called for a frame whose body is too large and therefore skipped. */
   onTooLarge(kind: number, id: number): void
@@ -87,8 +96,9 @@ export interface CallFrameReaderInit {
 /** Splits the data from a socket into frames. Keeps at most one incomplete frame. */
 export class CallFrameReader {
   readonly #init: CallFrameReaderInit
-  #pieces: Buffer[] = []
-  #bytes = 0
+  /** Room for the incomplete frame, or only for its head while its size is unknown. */
+  #held: Buffer | undefined
+  #heldBytes = 0
   #neededBytes = FRAME_HEAD_BYTES
   #skipBytes = 0
 
@@ -98,7 +108,7 @@ export class CallFrameReader {
 
   /** Whether part of a frame has arrived. */
   get isWithin(): boolean {
-    return this.#bytes > 0 || this.#skipBytes > 0
+    return this.#held !== undefined || this.#skipBytes > 0
   }
 
   /**
@@ -108,22 +118,25 @@ export class CallFrameReader {
    */
   push(piece: Buffer): boolean {
     let bytes = piece
-    if (this.#bytes > 0) {
-      this.#hold(Buffer.from(piece))
-      if (this.#bytes < this.#neededBytes) return false
-      bytes = Buffer.concat(this.#pieces, this.#bytes)
-      this.#pieces = []
-      this.#bytes = 0
+    let isCompleted = false
+    while (this.#held !== undefined) {
+      const held = this.#held
+      const copied = bytes.copy(held, this.#heldBytes)
+      this.#heldBytes += copied
+      if (this.#heldBytes < held.byteLength) return isCompleted
+      bytes = bytes.subarray(copied)
+      if (this.#readAndHold(held)) isCompleted = true
     }
-    const rest = this.#read(bytes)
-    // Copied, because the caller reuses this memory for the next read.
-    if (rest.byteLength > 0) this.#hold(Buffer.from(rest))
-    return rest.byteLength < bytes.byteLength
+    return this.#readAndHold(bytes) || isCompleted
   }
 
-  #hold(piece: Buffer): void {
-    this.#pieces.push(piece)
-    this.#bytes += piece.byteLength
+  /** Returns whether a frame was completed. */
+  #readAndHold(bytes: Buffer): boolean {
+    const rest = this.#read(bytes)
+    // Copied, because the caller may reuse this memory for the next read.
+    this.#held = rest.byteLength === 0 ? undefined : Buffer.allocUnsafe(this.#neededBytes)
+    this.#heldBytes = this.#held === undefined ? 0 : rest.copy(this.#held)
+    return rest.byteLength < bytes.byteLength
   }
 
   /** Returns the bytes after the last complete frame. */

@@ -194,10 +194,14 @@ async function write(
   const first = appends ? file.sizeBytes : (offsets[0] ?? 0)
   for (const [i, { data }] of ranges.entries()) {
     const at = appends ? file.sizeBytes : offsets[i]!
-    // The message's memory is used again.
-    await file.write(at, [{ length: data.length, bytes: new Uint8Array(data) }])
+    await file.write(at, [{ length: data.length, bytes: compact(data) }])
   }
   return first
+}
+
+/** Copies bytes that would keep a much larger message in memory. */
+function compact(data: Uint8Array): Uint8Array {
+  return data.length > 0.9 * data.buffer.byteLength ? data : new Uint8Array(data)
 }
 
 /**

@@ -73,20 +73,34 @@ const FIXED32 = 5
 
 /** Fields that are undefined or have their default value are not sent. */
 export function encode(type: string, message: ApiMessage): Buffer {
+  return written(type, message).finish()
+}
+
+function written(type: string, message: ApiMessage): Writer {
   const writer = new Writer()
   for (const { name, type: of, isList, fallback, number } of fieldsOf(type)) {
     const value = message[name]
     if (value === undefined || Object.is(value, fallback)) continue
     for (const item of isList ? (value as unknown[]) : [value]) writer.field(number, of, item)
   }
-  return writer.finish()
+  return writer
 }
 
+/** Larger values are copied only once, at the end, however deep they are in the message. */
+const COPIED_BYTES_MAX = 16 * 1024
+
 class Writer {
+  /** Everything that was written before `#bytes`. */
+  readonly #before: Uint8Array[] = []
   #bytes = Buffer.allocUnsafe(128)
   #at = 0
 
+  get #pieces(): Uint8Array[] {
+    return [...this.#before, this.#bytes.subarray(0, this.#at)]
+  }
+
   finish(): Buffer {
+    if (this.#before.length > 0) return Buffer.concat(this.#pieces)
     return this.#bytes.subarray(0, this.#at)
   }
 
@@ -105,21 +119,25 @@ class Writer {
       this.#byte(Number(rest))
     } else {
       this.#varint((number << 3) | BYTES)
-      this.#piece(
-        typeof value === 'string'
-          ? Buffer.from(value)
-          : type === 'bytes'
-            ? (value as Uint8Array)
-            : encode(type, value as ApiMessage),
-      )
+      if (typeof value === 'string') this.#withLength([Buffer.from(value)])
+      else if (type === 'bytes') this.#withLength([value as Uint8Array])
+      else this.#withLength(written(type, value as ApiMessage).#pieces)
     }
   }
 
-  #piece(bytes: Uint8Array): void {
-    this.#varint(bytes.byteLength)
-    this.#reserve(bytes.byteLength)
-    this.#bytes.set(bytes, this.#at)
-    this.#at += bytes.byteLength
+  #withLength(pieces: readonly Uint8Array[]): void {
+    this.#varint(pieces.reduce((sum, { byteLength }) => sum + byteLength, 0))
+    for (const piece of pieces) {
+      if (piece.byteLength > COPIED_BYTES_MAX) {
+        this.#before.push(this.#bytes.subarray(0, this.#at), piece)
+        this.#bytes = this.#bytes.subarray(this.#at)
+        this.#at = 0
+        continue
+      }
+      this.#reserve(piece.byteLength)
+      this.#bytes.set(piece, this.#at)
+      this.#at += piece.byteLength
+    }
   }
 
   #varint(value: number): void {
@@ -211,12 +229,16 @@ class Reader {
   }
 
   #int64(): bigint {
-    let value = 0n
-    for (let shift = 0n; ; shift += 7n) {
+    // Each operation on a bigint allocates one, so the two halves are numbers. The lower one has 28 bits.
+    let low = 0
+    let high = 0
+    for (let count = 0; count < 10; count++) {
       const byte = this.#bytes[this.#take(1)]!
-      value |= BigInt(byte & 0x7f) << shift
-      if (byte < 0x80) return BigInt.asIntN(64, value)
+      if (count < 4) low |= (byte & 0x7f) << (7 * count)
+      else high += (byte & 0x7f) * 128 ** (count - 4)
+      if (byte < 0x80) return BigInt.asIntN(64, (BigInt(high) << 28n) | BigInt(low))
     }
+    throw malformed()
   }
 }
 
