@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { randomBytes } from './support/data.js'
 import { type LocalPeer, startPeers } from './support/nodes.js'
+import { eventually } from './support/temp.js'
 
 const MIB = 1024 * 1024
 
@@ -57,4 +58,60 @@ test('open files: nodes take turns with a lock, and a small change of a large fi
   const again = { path: '/one', data: Buffer.alloc(0), mode: 0o600, mtimeNs: 5n }
   const saved = await a.client.edit.saveFiles({ ...OWN, saved: [again] })
   expect(saved.files).toMatchObject([{ isChanged: false, sizeBytes: 0, mode: 0o600, mtimeNs: 5n }])
+}, 120_000)
+
+async function storedBytes({ client }: LocalPeer): Promise<number> {
+  return (await client.node.status({})).content!.bytes
+}
+
+test('open files: a node changes a large file that it does not have, without fetching it', async () => {
+  const peers = await startPeers(3)
+  const [first] = peers as [LocalPeer]
+  const expected = Buffer.from(randomBytes(12 * MIB, 2))
+  await first.client.durability.setPolicy({ name: 'two', needed: 1, shards: 2 })
+  const source = (async function* () {
+    yield Buffer.from(expected)
+  })()
+  for await (const _ of first.client.put(source, '/large', { policy: 'two' }));
+  const holdersOf = async (path: string) =>
+    (await first.client.namespace.statPath({ path })).holders.toSorted()
+  const holders = await eventually('two nodes have the file', async () => {
+    const found = await holdersOf('/large')
+    return found.length === 2 && found
+  })
+  const ids = await Promise.all(peers.map(async ({ client }) => (await client.node.id({})).peerId))
+  const other = peers[ids.findIndex((id) => !holders.includes(id))]!
+  const { edit } = other.client
+  const { handle } = await edit.openWrite({ ...OWN, path: '/large' })
+  const change = async (offset: number) => {
+    const data = randomBytes(4096, offset)
+    expected.set(data, offset)
+    await edit.writeFile({ handle, ranges: [{ offset, data }] })
+  }
+  const isExpected = async ({ client }: LocalPeer) => {
+    const pieces = []
+    for await (const piece of (await client.downloadPath('/large')).body) pieces.push(piece)
+    return Buffer.concat(pieces).equals(expected)
+  }
+
+  await change(7 * MIB + 5)
+  await edit.syncFile({ handle })
+  await change(MIB)
+  // A copy stores the changed file. Now it has a content that the cluster doesn't know, and that no node has whole.
+  await edit.copyRange({ fromHandle: handle, fromOffset: 0, handle, offset: 3 * MIB, length: 100 })
+  expected.copy(expected, 3 * MIB, 0, 100)
+  const { data } = await edit.readFile({ handle, offset: 10 * MIB, length: 100 })
+  expect(expected.subarray(10 * MIB, 10 * MIB + 100).equals(data)).toBe(true)
+  await edit.syncFile({ handle })
+  expect(await storedBytes(other)).toBeLessThan(3 * MIB)
+  expect(await holdersOf('/large')).toEqual(holders)
+
+  // One holder is too few, so this node becomes another one.
+  const gone = peers.find((peer) => peer !== first && peer !== other)!
+  await gone.node.stop()
+  await change(5 * MIB)
+  await edit.closeFile({ handle })
+  expect(await holdersOf('/large')).toContain(ids[peers.indexOf(other)])
+  expect(await storedBytes(other)).toBeGreaterThanOrEqual(12 * MIB)
+  expect(await isExpected(first)).toBe(true)
 }, 120_000)

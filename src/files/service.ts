@@ -244,10 +244,16 @@ export class FilesService {
     cid: CID,
     {
       found = () => undefined,
+      from = {},
       ...options
-    }: { lease: Lease; signal: AbortSignal; found?: (cid: CID) => Uint8Array | undefined },
+    }: {
+      lease: Lease
+      signal: AbortSignal
+      found?: (cid: CID) => Uint8Array | undefined
+      from?: Pick<FetchOptions, 'root' | 'membersOnly'>
+    },
   ): Promise<void> {
-    await this.#withSession(cid, {}, async (peers) => {
+    await this.#withSession(cid, from, async (peers) => {
       const session: ContentSession = {
         fetch: async (ref, into, abort) => {
           const bytes = found(ref.cid)
@@ -260,6 +266,13 @@ export class FilesService {
       }
       await this.#fetcher.complete(cid, session, options)
     })
+  }
+
+  /** Gives `work` a function that loads manifests and chunks from this disk, or from the members that have `root`. */
+  withLoader<T>(root: CID, work: (load: LoadManifest) => Promise<T>): Promise<T> {
+    return this.#withSession(root, { membersOnly: true }, (session) =>
+      work(this.#fetcher.reader(session)),
+    )
   }
 
   /** Returns the bytes of all manifests and chunks below `cid` that are new to the caller. */

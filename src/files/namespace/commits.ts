@@ -71,6 +71,8 @@ export interface StoredFile {
   cid: CID
   /** The copies that are being made on other nodes. Without this field, only this node has the file. */
   copies?: Pick<FileCopies, 'end' | 'copies' | 'problem'>
+  /** Set if only the other nodes have all chunks. */
+  isElsewhere?: boolean
 }
 
 /** An entry, and the functions that get its outcome. */
@@ -219,7 +221,7 @@ export class Commits {
       const change = result.items[i]
       if (file === undefined || change === undefined || 'code' in change) return []
       index = change.version
-      return [file.cid]
+      return file.isElsewhere ? [] : [file.cid]
     })
     await placementSync.place(committed, lease, index)
     const view = await this.#viewAt(index)

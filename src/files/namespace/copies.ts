@@ -26,7 +26,7 @@ const PATIENCE_SHARE = 0.1
 const TICK_MS = 50
 
 export interface CopiesComponents {
-  holderChoice: Pick<HolderChoice, 'next' | 'avoid' | 'isGood'>
+  holderChoice: Pick<HolderChoice, 'next' | 'avoid' | 'isGood' | 'isOnline'>
   network: Pick<FilesNetwork, 'store' | 'membersWith'>
   /** Limits the memory for chunks that all puts together are sending to holders. */
   window: ByteWindow
@@ -74,9 +74,26 @@ export class Copies {
     const others = group.holders.filter(({ peerId }) => !near.includes(peerId))
     const preferred = near.map((peerId) => ({ peerId, isUsed: true }))
     const holders = [...preferred, ...others].slice(0, group.holders.length)
+    return this.#copiesAt(holders, { isSelfCounted, onBytes: add })
+  }
+
+  /** Begins a file of which this node has only a part. It gets these holders, and no others. */
+  beginElsewhere(peerIds: readonly string[]): FileCopies {
+    const { holderChoice } = this.#components
+    const holders = peerIds
+      .map((peerId) => ({ peerId, isUsed: holderChoice.isOnline(peerId) }))
+      .sort((a, b) => Number(b.isUsed) - Number(a.isUsed))
+      .slice(0, this.#init.wanted.copies)
+    return this.#copiesAt(holders, { isSelfCounted: false, onBytes: () => {} })
+  }
+
+  #copiesAt(
+    holders: readonly ChosenHolder[],
+    init: { isSelfCounted: boolean; onBytes(bytes: number): void },
+  ): FileCopies {
     const links = holders.map((holder) => this.#linkTo(holder))
     if (links.length > 0) this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref()
-    return new FileCopies(this, links, { ...this.#init, isSelfCounted, onBytes: add })
+    return new FileCopies(this, links, { ...this.#init, ...init })
   }
 
   #linkTo({ peerId, isUsed }: ChosenHolder): HolderLink {

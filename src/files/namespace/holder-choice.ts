@@ -103,6 +103,11 @@ export class HolderChoice {
     return this.#nodes().some((node) => node.peerId === peerId && this.#rankOf(node) === RANK.good)
   }
 
+  /** Whether this node is connected to another one whose copies count. */
+  isOnline(peerId: string): boolean {
+    return this.#nodes().some((node) => node.peerId === peerId && node.isOnline)
+  }
+
   /** Chooses the holders of the next file. Returns fewer than wanted if there are too few nodes. */
   next(wanted: WantedCopies): HolderGroup {
     const group = this.#groupFor(wanted)

@@ -70,7 +70,7 @@ export interface PutRunInit {
   stop(reason: unknown): void
 }
 
-type Stored = Ingested & Required<StoredFile>
+type Stored = Ingested & Required<Pick<StoredFile, 'cid' | 'copies'>>
 type EntryReport = Omit<PutAdded, 'type' | 'version' | 'replaced'>
 
 export class PutRun {

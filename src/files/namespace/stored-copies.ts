@@ -1,48 +1,66 @@
 /** Sends files and folders that are stored on this disk to the nodes that will hold them. */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../../base/index.js'
-import { cidOf, digestOf, eachOnce, formatCid, treeBlocks } from '../../content/index.js'
+import {
+  cidOf,
+  digestOf,
+  eachOnce,
+  formatCid,
+  type LoadManifest,
+  treeBlocks,
+} from '../../content/index.js'
 import type { ChunkStore, NewChunk } from '../../store/index.js'
-import { runs } from '../batches.js'
+import { batches, runs } from '../batches.js'
 import { getOrDamaged } from '../fetch.js'
 import { SLAB_BYTES } from '../ingest.js'
 import type { FilesNetwork } from '../network.js'
 import type { FileCopies } from './copies.js'
+
+/** The members are asked for this many blocks at once. */
+const ASKED_BLOCKS = 512
 
 export interface SendStoredComponents {
   store: Pick<ChunkStore, 'get'>
   network: Pick<FilesNetwork, 'membersWith'>
 }
 
-/** Sends all blocks of a content that the holders don't have yet. */
+/**
+ * Sends all blocks of a content that the holders don't have yet.
+ *
+ * @param options.load loads the blocks. By default they must be on this disk
+ */
 export async function sendStored(
   cid: CID,
   { store, network }: SendStoredComponents,
   copies: Pick<FileCopies, 'add' | 'isNeeded'>,
-  options: AbortOptions = {},
+  { load: given, ...options }: AbortOptions & { load?: LoadManifest } = {},
 ): Promise<void> {
   const { signal } = options
   const load = async (block: CID) => {
+    if (given !== undefined) return given(block, { signal })
     const bytes = await getOrDamaged(store, digestOf(block), signal)
     if (bytes !== undefined) return bytes
     throw new DpsError('UNAVAILABLE', `${formatCid(block)} is not stored here`)
   }
-  for await (const blocks of runs(
-    treeBlocks(cid, load, { ...options, skip: eachOnce() }),
-    SLAB_BYTES,
-  )) {
-    const having = await network.membersWith(
-      blocks.map(({ digest, kind }) => cidOf(kind, digest)),
-      options,
-    )
-    const chunks: NewChunk[] = []
-    const havingChunks: string[][] = []
-    for (const [i, { digest, kind }] of blocks.entries()) {
-      // Most chunks of a changed file are on its holders already, and needn't be read.
-      if (!copies.isNeeded(having[i]!)) continue
-      chunks.push({ digest, kind, bytes: await load(cidOf(kind, digest)) })
-      havingChunks.push(having[i]!)
+  const all = treeBlocks(cid, load, { ...options, skip: eachOnce() })
+  async function* needed() {
+    for await (const blocks of batches(all, ASKED_BLOCKS)) {
+      const cids = blocks.map(({ digest, kind }) => cidOf(kind, digest))
+      const having = await network.membersWith(cids, options)
+      for (const [i, block] of blocks.entries()) {
+        // Most chunks of a changed file are on its holders already, and needn't be read.
+        if (copies.isNeeded(having[i]!)) yield { ...block, having: having[i]! }
+      }
     }
-    if (chunks.length > 0) await copies.add(chunks, havingChunks)
+  }
+  for await (const blocks of runs(needed(), SLAB_BYTES)) {
+    const chunks: NewChunk[] = []
+    for (const { digest, kind } of blocks) {
+      chunks.push({ digest, kind, bytes: await load(cidOf(kind, digest)) })
+    }
+    await copies.add(
+      chunks,
+      blocks.map(({ having }) => having),
+    )
   }
 }

@@ -3,6 +3,7 @@ import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import type { ContentHandle } from '../handles/handle.js'
 import type { FilesService } from '../service.js'
+import type { StoredContent } from './layout.js'
 
 interface Opened {
   readonly handle: Promise<ContentHandle>
@@ -19,8 +20,13 @@ export class Contents {
     this.#files = files
   }
 
-  async read(cid: CID, offset: number, length: number, options: AbortOptions): Promise<Uint8Array> {
-    const opened = this.#open(cid)
+  async read(
+    content: StoredContent,
+    offset: number,
+    length: number,
+    options: AbortOptions,
+  ): Promise<Uint8Array> {
+    const opened = this.#open(content)
     opened.reads++
     try {
       return await (await opened.handle).read(offset, length, options)
@@ -31,8 +37,8 @@ export class Contents {
   }
 
   /** Keeps the chunks of a content from now on. */
-  async keep(cid: CID): Promise<void> {
-    await this.#open(cid).handle
+  async keep(content: StoredContent): Promise<void> {
+    await this.#open(content).handle
   }
 
   /** Closes all other contents as soon as nothing reads them. */
@@ -46,16 +52,25 @@ export class Contents {
     }
   }
 
-  #open(cid: CID): Opened {
+  #open({ cid, base }: StoredContent): Opened {
     const key = String(cid)
     const known = this.#opened.get(key)
     if (known !== undefined) return known
-    const opened = { handle: this.#files.open(cid), reads: 0, isUnused: false }
+    const opened = {
+      handle: this.#files.open(cid, fetchOptionsOf(base)),
+      reads: 0,
+      isUnused: false,
+    }
     this.#opened.set(key, opened)
     // The next read tries again.
     opened.handle.catch(() => this.#opened.delete(key))
     return opened
   }
+}
+
+/** The cluster may not know a changed file yet. So the holders of its base are asked, and no peer outside learns its CIDs. */
+export function fetchOptionsOf(base: CID | undefined): { root?: CID; membersOnly?: boolean } {
+  return base === undefined ? {} : { root: base, membersOnly: true }
 }
 
 function closeUnused({ handle, reads, isUnused }: Opened): void {

@@ -11,9 +11,13 @@ export interface FileRange {
   /** A stored content, and where the range begins in it. */
   readonly cid?: CID
   readonly cidOffset?: number
+  /** Set if this node lacks chunks of `cid`: the content of the cluster whose holders have them. */
+  readonly base?: CID
   /** The snapshot that contains this piece, at the same offset. */
   readonly snapshot?: number
 }
+
+export type StoredContent = Pick<FileRange, 'base'> & { cid: CID }
 
 export type NewRange = Omit<FileRange, 'offset' | 'snapshot'>
 
@@ -84,7 +88,7 @@ export class FileLayout {
   }
 
   /** Replaces what is left of a snapshot by the content that was composed of it. */
-  settle(id: number, cid: CID): void {
+  settle(id: number, content: StoredContent): void {
     const settled: FileRange[] = []
     this.#memoryBytes = 0
     for (const piece of this.#pieces) {
@@ -95,9 +99,9 @@ export class FileLayout {
       }
       const { offset, length } = piece
       const last = settled.at(-1)
-      const continues = last?.cid === cid && last.snapshot === id
+      const continues = last?.cid === content.cid && last.snapshot === id
       if (continues) settled[settled.length - 1] = { ...last, length: last.length + length }
-      else settled.push({ offset, length, cid, cidOffset: offset, snapshot: id })
+      else settled.push({ offset, length, ...content, cidOffset: offset, snapshot: id })
     }
     this.#pieces = settled
   }

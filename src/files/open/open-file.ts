@@ -7,6 +7,7 @@ import {
   composeFile,
   type FilePart,
   type HashPool,
+  type LoadManifest,
   MAX_CONTENT_BYTES,
   openRoot,
 } from '../../content/index.js'
@@ -16,7 +17,8 @@ import { composeStoreOf } from '../compose-store.js'
 import { PUT_PURPOSE } from '../placement-sync.js'
 import type { FilesService } from '../service.js'
 import { Contents } from './contents.js'
-import { FileLayout, type FileRange, type NewRange, partOf } from './layout.js'
+import { FileLayout, type FileRange, type NewRange, partOf, type StoredContent } from './layout.js'
+import { fetchAllButBase, fetchWhole, type RemoteBaseComponents } from './remote-base.js'
 import { SharedLease } from './shared-lease.js'
 import { LEASE_TTL_MS, type SmallFiles } from './small-files.js'
 
@@ -29,8 +31,8 @@ const ALL_MEMORY_BYTES = 128 * 1024 * 1024
 /** With this many pieces, a file is written to the store, because each change would take longer and longer. */
 const PIECES_MAX = 8192
 
-export interface OpenFileComponents {
-  files: Pick<FilesService, 'open' | 'complete'>
+export interface OpenFileComponents extends RemoteBaseComponents {
+  files: Pick<FilesService, 'open' | 'complete' | 'withLoader'>
   store: Pick<ChunkStore, 'put' | 'get' | 'barrier'>
   references: Pick<References, 'openLease' | 'placements' | 'incomplete'>
   hashes: HashPool
@@ -47,9 +49,8 @@ export interface CommittedFile {
   sizeBytes: number
 }
 
-/** A content that is stored on this disk. */
-export interface FlushedFile {
-  cid: CID
+/** A content that is stored on this disk. With a `base`, only its new chunks and manifests are. */
+export interface FlushedFile extends StoredContent {
   sizeBytes: number
   /** Whether the manifest has the hash of the whole content. */
   isHashed: boolean
@@ -180,10 +181,10 @@ export class OpenFile {
     return bytes
   }
 
-  #bytesOf({ bytes, cid, cidOffset = 0, length }: FileRange, options: AbortOptions) {
+  #bytesOf({ bytes, cid, base, cidOffset = 0, length }: FileRange, options: AbortOptions) {
     if (bytes !== undefined) return bytes
     if (cid === undefined) return new Uint8Array(length)
-    return this.#contents.read(cid, cidOffset, length, options)
+    return this.#contents.read({ cid, ...(base && { base }) }, cidOffset, length, options)
   }
 
   /** @param pieces their bytes must not change any more */
@@ -216,7 +217,9 @@ export class OpenFile {
     const revision = Number.POSITIVE_INFINITY
     const leases = source.#leases.map(({ lease }) => ({ lease: lease.share(), revision }))
     this.#leases.push(...leases)
-    for (const { cid } of pieces) if (cid !== undefined) await this.#contents.keep(cid)
+    for (const { cid, base } of pieces) {
+      if (cid !== undefined) await this.#contents.keep({ cid, ...(base && { base }) })
+    }
     const written = this.write(
       offset,
       pieces.map(({ snapshot: _, ...piece }) => piece),
@@ -279,13 +282,15 @@ export class OpenFile {
   async #flush(state: Snapshot): Promise<FlushedFile> {
     const { id, sizeBytes } = state
     const stored = await this.#store(state)
-    const { cid } = stored
-    this.#stored.add(String(cid))
+    const { cid, base } = stored
+    const content = { cid, ...(base && { base }) }
+    if (base === undefined) this.#stored.add(String(cid))
     this.#sizes.set(String(cid), sizeBytes)
     // Until the commit, the leases keep the chunks, and then the cluster does. Only an open file needs more.
-    if (this.handles > 0) await this.#contents.keep(cid)
-    state.pieces = sizeBytes === 0 ? [] : [{ offset: 0, length: sizeBytes, cid, cidOffset: 0 }]
-    this.#layout.settle(id, cid)
+    if (this.handles > 0) await this.#contents.keep(content)
+    state.pieces =
+      sizeBytes === 0 ? [] : [{ offset: 0, length: sizeBytes, ...content, cidOffset: 0 }]
+    this.#layout.settle(id, content)
     this.#countMemory()
     const used = [...this.#layout.pieces, ...(this.#finished?.content?.pieces ?? [])]
     this.#contents.retain(used.flatMap((piece) => piece.cid ?? []))
@@ -293,20 +298,35 @@ export class OpenFile {
   }
 
   async #store({ pieces, sizeBytes, revision }: Snapshot): Promise<Omit<FlushedFile, 'sizeBytes'>> {
-    const { references, small } = this.#components
+    const { files, small } = this.#components
     const isNew = pieces.every((piece) => piece.cid === undefined)
     if (isNew && sizeBytes <= chunkSizeAt(AUTO_CHUNKING, 0)) {
       const { cid, blocks, lease } = await small.store(joined(pieces, sizeBytes))
       this.#leases.push({ lease, revision })
       return { cid, blocks, isHashed: true }
     }
-    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE })
-    this.#leases.push({ lease: new SharedLease(lease), revision })
-    for (const { cid } of pieces) if (cid !== undefined) await this.#fetchMissing(cid, lease)
-    const store = composeStoreOf(this.#components, { lease })
+    const lease = await this.#openLease(revision)
+    const base = await fetchAllButBase(this.#components, pieces, { stored: this.#stored, lease })
     const parts = pieces.map((piece) => this.#partOf(piece))
-    const { cid } = await composeFile(parts, store)
-    return { cid, isHashed: 'sha256' in (await openRoot(cid, store.load)) }
+    const compose = async (load?: LoadManifest) => {
+      const store = composeStoreOf(this.#components, { lease, load })
+      const { cid } = await composeFile(parts, store)
+      return { cid, isHashed: 'sha256' in (await openRoot(cid, store.load)) }
+    }
+    return base === undefined ? compose() : { ...(await files.withLoader(base, compose)), base }
+  }
+
+  async #openLease(revision: number): Promise<Lease> {
+    const init = { ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE }
+    const lease = await this.#components.references.openLease(init)
+    this.#leases.push({ lease: new SharedLease(lease), revision })
+    return lease
+  }
+
+  /** Fetches the chunks that a flushed state shares with its base. They are kept until the state is committed. */
+  async fetchRest(content: StoredContent, { revision }: Snapshot): Promise<void> {
+    await fetchWhole(this.#components, content, await this.#openLease(revision))
+    this.#stored.add(String(content.cid))
   }
 
   /** A whole content is shared as it is, without new manifests. */
@@ -314,17 +334,6 @@ export class OpenFile {
     const { cid, cidOffset, length } = piece
     const isWhole = cidOffset === 0 && this.#sizes.get(String(cid)) === length
     return cid !== undefined && isWhole ? { cid } : partOf(piece)
-  }
-
-  async #fetchMissing(cid: CID, lease: Lease): Promise<void> {
-    if (this.#stored.has(String(cid))) return
-    const { references, files } = this.#components
-    const [placement] = await references.placements([cid])
-    const [isIncomplete] = await references.incomplete.includes([cid])
-    if (placement === undefined || isIncomplete) {
-      await files.complete(cid, { lease, signal: new AbortController().signal })
-    }
-    this.#stored.add(String(cid))
   }
 
   /** Call it after the commit of a finished state. */

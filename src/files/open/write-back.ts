@@ -1,8 +1,10 @@
 /** Commits the changes of open files: soon after a file is closed, or when a client waits for it. */
+import type { CID } from 'multiformats/cid'
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import {
   type Authority,
   contentOf,
+  copiesCount,
   DEFAULT_POLICY,
   type EntryInfo,
   entryIn,
@@ -11,12 +13,14 @@ import {
   policyOfEntry,
   type View,
 } from '../../metadata/index.js'
+import type { StoredFile } from '../namespace/commits.js'
 import type { CompositionComponents } from '../namespace/composition.js'
 import { copiesOfPut, policyOfNew } from '../namespace/policies.js'
 import { sendStored } from '../namespace/stored-copies.js'
+import type { FilesService } from '../service.js'
 import type { EntryPlace, NamedFile } from './named-file.js'
 import type { NodeLocks } from './node-locks.js'
-import type { FinishedState } from './open-file.js'
+import type { FinishedState, FlushedFile } from './open-file.js'
 import { WriteSession } from './write-session.js'
 
 /** A session ends after this time, because the changes of one session are undone together. */
@@ -30,6 +34,7 @@ const ATTEMPTS = 10
 
 export interface WriteBackComponents extends CompositionComponents {
   authority: CompositionComponents['authority'] & Pick<Authority, 'read'>
+  files: CompositionComponents['files'] & Pick<FilesService, 'withLoader'>
 }
 
 export interface WriteBackOptions {
@@ -142,20 +147,18 @@ export class WriteBack {
       entry,
     }: WriteBackOptions & { place: EntryPlace; view: View; entry: EntryInfo | undefined },
   ): Promise<void> {
-    const { hasher, peerId } = this.#components
     const { file } = named
     const known = file.committed.cid
-    // They have most of the chunks already.
-    const holders = known === undefined ? [] : holdersOf(view, known.bytes)
-    const copies = session.copies.begin(holders.filter((each) => each !== peerId))
     const finished = file.finished!
-    const { cid, sizeBytes, isHashed, blocks } = await file.flush(finished.content)
+    const flushed = await file.flush(finished.content)
+    const { cid, sizeBytes, base } = flushed
     // A new file replaces the entry, and takes nothing over from it.
     const before = file.committed.version > 0 ? entry : undefined
-    if (!isHashed) await hasher.add(cid)
-    if (contentOf(view, cid.bytes) !== undefined) copies.skip()
-    else if (blocks !== undefined) await copies.add(blocks)
-    else await sendStored(cid, this.#components, copies)
+    let stored = base && (await this.#sendChanges(session, view, { cid, base }))
+    if (stored === undefined) {
+      if (base !== undefined) await file.fetchRest(flushed, finished.content!)
+      stored = await this.#send(session, view, flushed, known)
+    }
     const { outcome } = await session.commits.add(
       {
         place: { directoryId, names: [name] },
@@ -163,10 +166,50 @@ export class WriteBack {
         attributes: { ...(before?.attributes ?? file.attributes), ...finished.attributes },
         expected: isNew ? 0 : (entry?.version ?? 0),
       },
-      { cid, copies },
+      stored,
     )
     const { version } = await outcome
     await file.committedAs({ version, cid, sizeBytes }, finished)
+  }
+
+  /** @param known the content before. Its holders are preferred, because they have most of the chunks */
+  async #send(
+    session: WriteSession,
+    view: View,
+    { cid, isHashed, blocks }: FlushedFile,
+    known: CID | undefined,
+  ): Promise<StoredFile> {
+    const copies = session.copies.begin(known && this.#otherHolders(view, known))
+    if (!isHashed) await this.#components.hasher.add(cid)
+    if (contentOf(view, cid.bytes) !== undefined) copies.skip()
+    else if (blocks !== undefined) await copies.add(blocks)
+    else await sendStored(cid, this.#components, copies)
+    return { cid, copies }
+  }
+
+  /**
+   * Sends the new chunks to the holders of the base. The file isn't hashed as a whole, because this would fetch it.
+   *
+   * @returns undefined if too few of them have the whole file now. Then this node must become a holder
+   */
+  async #sendChanges(
+    { copies: all, wanted }: WriteSession,
+    view: View,
+    { cid, base }: { cid: CID; base: CID },
+  ): Promise<StoredFile | undefined> {
+    // The cluster would make this node another holder.
+    const isKnown = contentOf(view, cid.bytes) !== undefined
+    if (isKnown && copiesCount(view, cid.bytes) < wanted.copies) return undefined
+    const copies = all.beginElsewhere(this.#otherHolders(view, isKnown ? cid : base))
+    const components = this.#components
+    await components.files.withLoader(base, (load) => sendStored(cid, components, copies, { load }))
+    await copies.end()
+    const isEnough = copies.copies >= Math.min(wanted.copies, wanted.copiesMin)
+    return isEnough ? { cid, copies, isElsewhere: true } : undefined
+  }
+
+  #otherHolders(view: View, cid: CID): string[] {
+    return holdersOf(view, cid.bytes).filter((peerId) => peerId !== this.#components.peerId)
   }
 
   #sessionFor(

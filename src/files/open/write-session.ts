@@ -17,6 +17,7 @@ export interface WriteSessionInit {
 export class WriteSession {
   readonly commits: Commits
   readonly copies: Copies
+  readonly wanted: WantedCopies
   readonly #upload: Upload
   readonly #locks: NodeLocks | undefined
   #uses = 0
@@ -42,6 +43,7 @@ export class WriteSession {
   ) {
     const { name } = upload
     const { peerId } = components
+    this.wanted = wanted
     this.#locks = locks
     this.#upload = upload
     this.copies = new Copies(components, { peerId, lease: leaseNameOf(name), wanted, signal })
