@@ -65,7 +65,7 @@ export class ChangeFollower {
     }
     this.#changed(parent)
     if (inode === undefined) {
-      if (kind === 'added') parent.isComplete = false
+      if (kind === 'added' && !this.#tree.creating.has(path)) parent.isComplete = false
       return
     }
     if (kind === 'added') this.#changed(inode)

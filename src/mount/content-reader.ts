@@ -1,11 +1,11 @@
 /** Reads contents from the node, ahead of programs that read in order. */
 import { DpsError } from '../base/index.js'
 import type { ApiClient } from '../gateway/index.js'
-import { BLOCK_BYTES, type BlockCache } from './block-cache.js'
+import { BLOCK_BYTES, type BlockCache, type BlockPieces } from './block-cache.js'
 import type { NodeLink } from './node-link.js'
 
 /** Blocks that one request reads ahead at most. */
-const AHEAD_MAX = 32
+const AHEAD_MAX = 64
 
 export interface ReadContent {
   cid: string
@@ -23,10 +23,13 @@ export interface ReadPosition {
 export class ContentReader {
   readonly #link: NodeLink
   readonly #cache: BlockCache
+  readonly #aheadMax: number
 
   constructor(link: NodeLink, cache: BlockCache) {
     this.#link = link
     this.#cache = cache
+    // In a small cache, blocks that are read ahead would push each other out before they are used.
+    this.#aheadMax = Math.max(1, Math.min(AHEAD_MAX, Math.floor(cache.blocksMax / 4)))
   }
 
   /** Returns the bytes as parts, or a promise if some of them are not in memory. */
@@ -39,31 +42,34 @@ export class ContentReader {
     const end = Math.min(offset + size, content.sizeBytes)
     if (offset >= end) return []
     const isInOrder = offset === position.next || Math.abs(offset - position.next) <= BLOCK_BYTES
-    position.ahead = isInOrder ? Math.min(AHEAD_MAX, position.ahead * 2) : 1
+    position.ahead = isInOrder ? Math.min(this.#aheadMax, position.ahead * 2) : 1
     position.next = end
     const first = Math.floor(offset / BLOCK_BYTES)
     const last = Math.floor((end - 1) / BLOCK_BYTES)
-    const wanted: (Buffer | Promise<Buffer>)[] = []
+    const wanted: (BlockPieces | Promise<BlockPieces>)[] = []
     let isWaiting = false
     for (let index = first; index <= last; index++) {
       const block =
         this.#cache.get(content.cid, index) ?? this.#fetch(content, index, last, position)
-      if (!Buffer.isBuffer(block)) isWaiting = true
+      if (block instanceof Promise) isWaiting = true
       wanted.push(block)
     }
     this.#readAhead(content, last + 1, position)
-    const cut = (blocks: Buffer[]) =>
-      blocks.map((block, i) => {
-        const start = (first + i) * BLOCK_BYTES
-        return block.subarray(Math.max(0, offset - start), Math.min(BLOCK_BYTES, end - start))
-      })
-    return isWaiting ? Promise.all(wanted).then(cut) : cut(wanted as Buffer[])
+    if (position.ahead === this.#aheadMax && size >= BLOCK_BYTES) {
+      // The kernel has these blocks in its own cache now. A large file would push all others out of this one.
+      for (let index = first; (index + 1) * BLOCK_BYTES <= end; index++) {
+        this.#cache.delete(content.cid, index)
+      }
+    }
+    const cut = (blocks: BlockPieces[]) =>
+      rangeOf(blocks, offset - first * BLOCK_BYTES, end - offset)
+    return isWaiting ? Promise.all(wanted).then(cut) : cut(wanted as BlockPieces[])
   }
 
   /** Keeps at least half of the window in memory or on its way. */
   #readAhead(content: ReadContent, next: number, position: ReadPosition): void {
     if (position.ahead < 4) return
-    const half = next + position.ahead / 2
+    const half = next + Math.floor(position.ahead / 2)
     if (half * BLOCK_BYTES >= content.sizeBytes || this.#cache.has(content.cid, half)) return
     let index = next
     while (this.#cache.has(content.cid, index)) index++
@@ -89,20 +95,18 @@ export class ContentReader {
       const from = done * BLOCK_BYTES
       const range = { offset: offset + from, length: length - from, signal }
       const { body } = await client.download(cid, range)
-      let block = Buffer.allocUnsafeSlow(Math.min(BLOCK_BYTES, length - done * BLOCK_BYTES))
-      let filled = 0
+      let block: Buffer[] = []
+      let missing = Math.min(BLOCK_BYTES, length - from)
       for await (const piece of body) {
         for (let at = 0; at < piece.byteLength && done < arriving.length; ) {
-          const part = piece.subarray(at, at + block.byteLength - filled)
-          block.set(part, filled)
-          at += part.byteLength
-          filled += part.byteLength
-          if (filled < block.byteLength) continue
+          const partBytes = Math.min(missing, piece.byteLength - at)
+          block.push(Buffer.from(piece.buffer, piece.byteOffset + at, partBytes))
+          at += partBytes
+          missing -= partBytes
+          if (missing > 0) continue
           arriving[done++]?.resolve(block)
-          block = Buffer.allocUnsafeSlow(
-            Math.max(0, Math.min(BLOCK_BYTES, length - done * BLOCK_BYTES)),
-          )
-          filled = 0
+          block = []
+          missing = Math.min(BLOCK_BYTES, length - done * BLOCK_BYTES)
         }
       }
       if (done < arriving.length) throw new DpsError('DATA_LOSS', `${cid} is shorter than its size`)
@@ -114,15 +118,30 @@ export class ContentReader {
   }
 }
 
+/** @param offset from the start of the first block */
+function rangeOf(blocks: readonly BlockPieces[], offset: number, length: number): Buffer[] {
+  const parts: Buffer[] = []
+  let start = 0
+  for (const block of blocks) {
+    for (const piece of block) {
+      const from = Math.max(0, offset - start)
+      const to = Math.min(piece.byteLength, offset + length - start)
+      if (from < to) parts.push(piece.subarray(from, to))
+      start += piece.byteLength
+    }
+  }
+  return parts
+}
+
 interface Deferred {
-  promise: Promise<Buffer>
-  resolve(block: Buffer): void
+  promise: Promise<BlockPieces>
+  resolve(block: BlockPieces): void
   reject(error: unknown): void
 }
 
 function deferred(): Deferred {
   let settle: Omit<Deferred, 'promise'> | undefined
-  const promise = new Promise<Buffer>((resolve, reject) => {
+  const promise = new Promise<BlockPieces>((resolve, reject) => {
     settle = { resolve, reject }
   })
   // Nobody may wait for a block that was read ahead.

@@ -1,34 +1,32 @@
 /** Reads requests from a mounted `/dev/fuse` and writes answers to it. */
-import { read, writeSync, writevSync } from 'node:fs'
+import { writeSync, writevSync } from 'node:fs'
 import { encodeHead, encodeNotice } from './protocol/answers.js'
 import { ERRNO, type ErrnoName } from './protocol/numbers.js'
 import { decodeRequest, type FuseRequest } from './protocol/request.js'
+import { readRequests } from './request-reader.js'
 
 /** Largest number of bytes in one `write` of the kernel. */
 export const WRITE_BYTES_MAX = 1024 * 1024
 /** Room for the head and the fields of a request beside its data. */
 const HEAD_ROOM_BYTES = 4096
-/** Requests that are read at the same time. Each occupies a thread of libuv's pool while it waits. */
-const READERS = 2
-/** Errors after which no more requests come: the folder was unmounted, or its connection was aborted. */
-const ENDED = new Set(['ENODEV', 'ECONNABORTED', 'EPERM', 'EBADF'])
 /** The kernel has far fewer open requests. */
 const LOST_REQUESTS_MAX = 20_000
 
 export interface FuseDeviceInit {
   /** Must be mounted already. Reading or polling it before blocks the process for ever. */
   fd: number
+  /** A duplicate of `fd`. The reader closes it at the end, when late answers may still be written to `fd`. */
+  readFd: number
   /** Called before each answer. */
   beforeAnswer(): void
   /** Called for each request. Data in the request is only valid until it returns. */
   onRequest(request: FuseRequest): void
-  /** Called once, when the folder was unmounted. */
-  onEnd(): void
+  /** Called when the folder was unmounted, or with the error because of which no more requests can be read. */
+  onEnd(error?: Error): void
 }
 
 export class FuseDevice {
   readonly #init: FuseDeviceInit
-  #hasEnded = false
   #mustGiveUp = false
 
   constructor(init: FuseDeviceInit) {
@@ -55,9 +53,16 @@ export class FuseDevice {
   }
 
   start(): void {
-    for (let i = 0; i < READERS; i++) {
-      this.#readNext(Buffer.allocUnsafeSlow(WRITE_BYTES_MAX + HEAD_ROOM_BYTES))
-    }
+    readRequests({
+      fd: this.#init.readFd,
+      bytesMax: WRITE_BYTES_MAX + HEAD_ROOM_BYTES,
+      onRequest: (bytes) => {
+        const request = decodeRequest(bytes)
+        if (this.#mustGiveUp) this.#giveUpBefore(request.id)
+        this.#init.onRequest(request)
+      },
+      onEnd: this.#init.onEnd,
+    })
   }
 
   answer(request: Pick<FuseRequest, 'id' | 'isResent'>, ...parts: readonly Uint8Array[]): void {
@@ -68,23 +73,6 @@ export class FuseDevice {
 
   fail(request: Pick<FuseRequest, 'id' | 'isResent'>, error: ErrnoName): void {
     this.#send([encodeHead(request, -ERRNO[error], 0)])
-  }
-
-  #readNext(buffer: Buffer): void {
-    read(this.#init.fd, buffer, 0, buffer.byteLength, null, (error, length) => {
-      if (error !== null && ENDED.has(error.code ?? '')) {
-        if (!this.#hasEnded) this.#init.onEnd()
-        this.#hasEnded = true
-        return
-      }
-      // Other errors mean that the caller has given up its request (ENOENT) or that nothing came.
-      if (error === null) {
-        const request = decodeRequest(buffer.subarray(0, length))
-        if (this.#mustGiveUp) this.#giveUpBefore(request.id)
-        this.#init.onRequest(request)
-      }
-      this.#readNext(buffer)
-    })
   }
 
   /** An answer is complete in one write. Synchronous, because the kernel only copies the bytes. */

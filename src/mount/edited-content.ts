@@ -7,8 +7,10 @@ import type { ApiClient, FileState, OpenedFile } from '../gateway/index.js'
 import type { JournalWriting } from './journal.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
 
-/** Half of what the kernel writes at once. A call may have 1 MiB at most. */
-const CALL_BYTES_MAX = 512 * 1024
+/** As much as the kernel writes at once. */
+const CALL_BYTES_MAX = 1024 * 1024
+/** Writes are sent when they add up to this size. */
+const SEND_BYTES = 512 * 1024
 const CALLS_AT_ONCE = 4
 const RANGES_MAX = 1000
 /** A program that writes faster than the node accepts waits at this limit. */
@@ -154,7 +156,7 @@ export class EditedContent {
     for (let at = 0; at < data.byteLength; at += CALL_BYTES_MAX) {
       this.#add(offset + at, data.subarray(at, at + CALL_BYTES_MAX))
     }
-    if (this.#bufferedBytes >= CALL_BYTES_MAX) this.#send()
+    if (this.#bufferedBytes >= SEND_BYTES) this.#send()
     return this.#bufferedBytes < BUFFERED_BYTES_MAX ? undefined : this.#sending
   }
 

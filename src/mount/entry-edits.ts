@@ -1,9 +1,10 @@
 /** Changes of names and attributes. Each one is committed before its answer, except for attributes of edited files. */
 import { toDpsError } from '../base/index.js'
+import type { ApiClient } from '../gateway/index.js'
 import { Refusal } from './errors.js'
 import { hasNewFiles, type Inode, touch } from './inodes.js'
 import type { MountedFiles } from './mounted-files.js'
-import type { NodeLink } from './node-link.js'
+import type { CallAttempt, NodeLink } from './node-link.js'
 import { FILE_TYPE } from './protocol/numbers.js'
 import type { AttributeChange } from './protocol/request.js'
 import type { Tree } from './tree.js'
@@ -38,13 +39,9 @@ export class EntryEdits {
   }
 
   async mkdir(parent: Inode, { name, mode, uid, gid }: NewEntry): Promise<Inode> {
-    const { tree, link } = this.#components
-    const path = tree.childPath(parent, name)
-    await link.call(({ namespace }, { isRepeated, ...options }) => {
-      const request = { path, mode: mode & 0o7777, uid, gid }
-      return namespace.mkdir(request, options).catch(acceptIf(isRepeated, 'ALREADY_EXISTS'))
-    })
-    const folder = await this.#created(parent, name)
+    const folder = await this.#create(parent, name, ({ namespace }, path, options) =>
+      namespace.mkdir({ path, mode: mode & 0o7777, uid, gid }, options),
+    )
     folder.isComplete = true
     return folder
   }
@@ -65,18 +62,36 @@ export class EntryEdits {
 
   async symlink(parent: Inode, entry: Omit<NewEntry, 'mode'> & { target: string }): Promise<Inode> {
     const { name, target, uid, gid } = entry
-    const { tree, link } = this.#components
-    const path = tree.childPath(parent, name)
-    await link.call(({ namespace }, { isRepeated, ...options }) => {
-      const request = { path, target, mode: 0o777, uid, gid, version: 0 }
-      return namespace.symlink(request, options).catch(acceptIf(isRepeated, 'ALREADY_EXISTS'))
-    })
-    return await this.#created(parent, name)
+    return await this.#create(parent, name, ({ namespace }, path, options) =>
+      namespace.symlink({ path, target, mode: 0o777, uid, gid, version: 0 }, options),
+    )
   }
 
-  async #created(parent: Inode, name: string): Promise<Inode> {
-    touch(parent)
-    return await this.#components.tree.load(parent, name)
+  async #create(
+    parent: Inode,
+    name: string,
+    work: (
+      client: ApiClient,
+      path: string,
+      options: Omit<CallAttempt, 'isRepeated'>,
+    ) => Promise<unknown>,
+  ): Promise<Inode> {
+    const { tree, link } = this.#components
+    const path = tree.childPath(parent, name)
+    tree.creating.add(path)
+    try {
+      await link.call((client, { isRepeated, ...options }) =>
+        work(client, path, options).catch(acceptIf(isRepeated, 'ALREADY_EXISTS')),
+      )
+      touch(parent)
+      return await tree.load(parent, name)
+    } catch (error) {
+      // The entry may exist all the same, for example because another machine was faster.
+      parent.isComplete = false
+      throw error
+    } finally {
+      tree.creating.delete(path)
+    }
   }
 
   async remove(parent: Inode, name: string): Promise<void> {

@@ -191,6 +191,21 @@ export class FileSystem {
   }
 
   #write(request: WriteRequest): AnswerParts | Promise<AnswerParts> {
+    const { tree, files } = this.#components
+    // The kernel has put the bytes into its cache already. Linux 7.3 leaves them there if the write is refused.
+    const refuse = (error: unknown) => {
+      files.forgetPages(tree.inode(request.node))
+      throw error
+    }
+    try {
+      const answer = this.#accept(request)
+      return answer instanceof Promise ? answer.catch(refuse) : answer
+    } catch (error) {
+      return refuse(error)
+    }
+  }
+
+  #accept(request: WriteRequest): AnswerParts | Promise<AnswerParts> {
     const { tree, files, entries } = this.#components
     const { node, offset, data, isResent, dropsPrivileges } = request
     // The first attempt of a repeated request may already have added the data.

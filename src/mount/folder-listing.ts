@@ -56,7 +56,7 @@ export class FolderListing {
       if (!add(encodeDirent(dots, plus ? NOTHING : undefined, room))) return answer
     }
     for (; ; at++) {
-      const entry = await this.#entryAt(at - 2)
+      const entry = this.#loadedAt(at - 2) ?? (await this.#entryAt(at - 2))
       if (entry === undefined) return answer
       if (!add(this.#encode(entry, { offset: at + 1, room, plus }))) return answer
     }
@@ -92,6 +92,10 @@ export class FolderListing {
     return entries
   }
 
+  #loadedAt(index: number): ListedEntry | undefined {
+    return this.#entries?.[index - this.#pages[this.#page]!.start]
+  }
+
   async #entryAt(index: number): Promise<ListedEntry | undefined> {
     for (;;) {
       const { start, after } = this.#pages[this.#page]!
@@ -117,7 +121,10 @@ export class FolderListing {
 export function folderLoader(tree: Tree, folder: Inode): FolderListingInit['load'] {
   const isNew = ({ edited, facts }: Inode) => edited !== undefined && facts.version === 0
   const uncommitted = new Map([...(folder.children ?? [])].filter(([, inode]) => isNew(inode)))
+  /** The new files come last, whatever their names are. They may fill the last page exactly. */
+  let lastNew: string | undefined
   return async (after, limit) => {
+    if (after === lastNew) return []
     const request = { path: tree.pathOf(folder), after, limit, at: folder.height }
     const listed = await tree.reads.read(folder.height, async (client, stale, options) => {
       const entries: ListedEntry[] = []
@@ -130,7 +137,9 @@ export function folderLoader(tree: Tree, folder: Inode): FolderListingInit['load
     for (const { name } of listed) uncommitted.delete(name)
     if (listed.length === limit) return listed
     for (const [name, { facts }] of uncommitted) {
-      if (folder.children?.has(name)) listed.push({ name, facts })
+      if (!folder.children?.has(name)) continue
+      listed.push({ name, facts })
+      lastNew = name
     }
     return listed
   }

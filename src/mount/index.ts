@@ -6,6 +6,13 @@
  * delays them for a limited time, and never blocks them for ever.
  * Non-goals: keeping files (the node does); other systems than Linux.
  */
-export { FUSE_FD, type KeeperInit, READY_FD, SUCCESSOR_VARIABLE, startKeeper } from './keeper.js'
+export {
+  FUSE_FD,
+  FUSE_READ_FD,
+  type KeeperInit,
+  READY_FD,
+  SUCCESSOR_VARIABLE,
+  startKeeper,
+} from './keeper.js'
 export { listMounts, type MountedFolder, SOURCE_PREFIX, unmount } from './mounts.js'
 export { type MountServerInit, serveMount } from './server.js'

@@ -1,5 +1,4 @@
 /** The inodes that the kernel knows. The cluster only has paths. */
-import { createHash } from 'node:crypto'
 import type { EditedContent } from './edited-content.js'
 import type { JournalInode, MountJournal } from './journal.js'
 import { ROOT_NODE } from './protocol/numbers.js'
@@ -278,14 +277,26 @@ export class Inodes {
       return ROOT_INO
     }
     for (let attempt = 0; ; attempt++) {
-      const hash = createHash('md5').update(`${parent.ino}/${name}\0${attempt}`).digest()
-      // 52 bits: exact as a number, and never 0 or 1.
-      const ino = (hash.readUInt32LE(0) % 0x10_0000) * 0x1_0000_0000 + hash.readUInt32LE(4) + 2
+      // Never 0 or 1.
+      const ino = hash52(`${parent.ino}/${name}/${attempt}`) + 2
       if (this.#inos.has(ino)) continue
       this.#inos.add(ino)
       return ino
     }
   }
+}
+
+/** A hash of 52 bits, which is exact as a number (after cyrb53). Those of `node:crypto` take too long for short texts. */
+function hash52(text: string): number {
+  let a = 0xdeadbeef
+  let b = 0x41c6ce57
+  for (let i = 0; i < text.length; i++) {
+    a = Math.imul(a ^ text.charCodeAt(i), 2654435761)
+    b = Math.imul(b ^ text.charCodeAt(i), 1597334677)
+  }
+  a = Math.imul(a ^ (a >>> 16), 2246822507) ^ Math.imul(b ^ (b >>> 13), 3266489909)
+  b = Math.imul(b ^ (b >>> 16), 2246822507) ^ Math.imul(a ^ (a >>> 13), 3266489909)
+  return (b & 0xf_ffff) * 0x1_0000_0000 + (a >>> 0)
 }
 
 /** The path below the root of the mount. Undefined if the entry was removed. */

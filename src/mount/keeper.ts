@@ -17,7 +17,7 @@ export interface KeeperInit {
   isReadOnly: boolean
   /** Lets other users in, and checks the permissions of files. */
   allowOther: boolean
-  /** The command that serves the mount, with `/dev/fuse` as descriptor 3. */
+  /** The command that serves the mount, with `/dev/fuse` as descriptors 3 and 5. */
   server: readonly string[]
   /** Receives what the keeper and the server print. */
   logPath: string
@@ -26,6 +26,8 @@ export interface KeeperInit {
 /** The descriptor on which the server reports that it answers. */
 export const READY_FD = 4
 export const FUSE_FD = 3
+/** A duplicate of `FUSE_FD`. Node.js can't make one itself. */
+export const FUSE_READ_FD = 5
 /** The environment variable that tells a server that an earlier one has ended. */
 export const SUCCESSOR_VARIABLE = 'DPS_MOUNT_SUCCESSOR'
 
@@ -35,7 +37,7 @@ trap '$unmount "$dir" || $unmount $lazy "$dir"' TERM INT
 tries=0
 while [ "$tries" -lt 10 ]; do
   started=$(date +%s)
-  "$@" & pid=$!
+  "$@" ${FUSE_READ_FD}<&${FUSE_FD} & pid=$!
   wait "$pid"; code=$?
   while kill -0 "$pid" 2>/dev/null; do wait "$pid"; code=$?; done
   [ "$code" -eq 0 ] && exit 0

@@ -11,6 +11,7 @@ import { NewFiles } from './new-files.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
 import { type FileReference, OpenHandles, writesWith } from './open-handles.js'
 import { OPEN } from './protocol/numbers.js'
+import { saveAgain } from './save-again.js'
 import type { Tree } from './tree.js'
 
 /** The node closes the files of a client that is silent for a minute. */
@@ -62,6 +63,7 @@ interface EditOptions {
 
 export class MountedFiles {
   readonly newFiles: NewFiles
+  readonly #components: MountedFilesComponents
   readonly #tree: Tree
   readonly #link: NodeLink
   readonly #reader: ContentReader
@@ -75,7 +77,9 @@ export class MountedFiles {
   /** Resolves when the kernel has forgotten the files of which a part was lost in a crash. */
   #forgotten: Promise<unknown> = Promise.resolve()
 
-  constructor({ tree, link, reader, journal, forget }: MountedFilesComponents) {
+  constructor(components: MountedFilesComponents) {
+    const { tree, link, reader, journal, forget } = components
+    this.#components = components
     this.#tree = tree
     this.#link = link
     this.#reader = reader
@@ -133,6 +137,11 @@ export class MountedFiles {
    */
   #lose(inode: Inode): void {
     if (inode.opened > 0) this.#handles.damage(inode)
+    this.forgetPages(inode)
+  }
+
+  /** Lets the kernel forget the bytes that it has of a file. Programs that open a file wait for this. */
+  forgetPages(inode: Inode): void {
     this.#cachedCids.delete(inode)
     this.#forgotten = Promise.all([this.#forgotten, this.#forget(inode)])
   }
@@ -431,7 +440,7 @@ export class MountedFiles {
       this.#tree.inodes.dropUnused(inode)
     }
     const closing = edited.close().catch((error) => {
-      edited.savingAgain = this.#saveAgain(inode, edited, error)
+      edited.savingAgain = saveAgain(this.#components, inode, edited, error)
       return edited.savingAgain
     })
     closing.then(
@@ -440,24 +449,6 @@ export class MountedFiles {
       () => ended(!edited.hasFailed && !edited.isChanged),
     )
     this.#inBackground(closing)
-  }
-
-  /** If the node was restarted before it has committed a small file, this is still in memory, and is written again. */
-  async #saveAgain(inode: Inode, edited: EditedContent, error: unknown): Promise<void> {
-    const { unsaved: data } = edited
-    const isLost = toDpsError(error).code === 'FAILED_PRECONDITION'
-    // Without its lock, the file may belong to others now.
-    const isOwn = inode.parent !== undefined && !edited.isLocked
-    if (!isLost || data === undefined || !isOwn) throw error
-    const { mode, uid, gid, mtimeNs } = inode.facts
-    const path = this.#tree.pathOf(inode)
-    const { client } = this.#journal
-    const request = { client, path, create: true, truncate: true, mode, uid, gid }
-    await this.#link.call(async ({ edit }, options) => {
-      const { handle } = await edit.openWrite(request, options)
-      const last = { handle, ranges: [{ offset: 0, data }], mode, uid, gid, mtimeNs }
-      takeState(inode, await edit.closeFile(last, options))
-    })
   }
 
   #inBackground(work: Promise<unknown>): void {

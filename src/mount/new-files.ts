@@ -17,7 +17,7 @@ const FILLING = 4
 /** Such a file, as `index.lock` of git, may be there to keep other machines out. So the node always decides. */
 const LOCK_NAME = /lock/i
 const CALLS_AT_ONCE = 2
-/** Of one call, which may have 1 MiB at most. */
+/** Of one call. */
 const FILES_MAX = 128
 const BYTES_MAX = 512 * 1024
 /** Time until this mount knows that another machine has moved a folder. */

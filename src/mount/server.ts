@@ -29,6 +29,8 @@ const INTERRUPT_MS = 1_000
 export interface MountServerInit {
   /** The mounted `/dev/fuse`. */
   fd: number
+  /** A duplicate of `fd`, from which the requests are read. */
+  readFd: number
   /** Returns a client of the running node, or undefined if none runs. */
   connect(): Promise<ApiClient | undefined>
   /** The folder of the cluster that is mounted. */
@@ -64,9 +66,10 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
     running.catch(reject)
     const device: FuseDevice = new FuseDevice({
       fd,
+      readFd: init.readFd,
       beforeAnswer: () => journal.flush(),
       onRequest: (request) => requests.answer(device, starting, request, init.onFailure),
-      onEnd: resolve,
+      onEnd: (error) => (error === undefined ? resolve() : reject(error)),
     })
     if (isSuccessor) device.takeOver()
     device.start()

@@ -37,6 +37,8 @@ export class Tree {
   readonly reads: PathReads
   /** Whether changes by others are reported. Otherwise the node is asked each time. */
   isFollowed = false
+  /** Paths that this mount is creating. The change may be reported before the call returns. */
+  readonly creating = new Set<string>()
 
   constructor(init: TreeInit) {
     this.#init = init

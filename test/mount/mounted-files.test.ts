@@ -2,6 +2,8 @@
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { ChangeFollower } from '../../src/mount/changes.js'
+import { EntryEdits } from '../../src/mount/entry-edits.js'
 import { MountJournal } from '../../src/mount/journal.js'
 import { MountedFiles } from '../../src/mount/mounted-files.js'
 import { OPEN } from '../../src/mount/protocol/numbers.js'
@@ -72,7 +74,7 @@ function mountOf(
     await files.write(file, textAt(0, 'new'))
     return { inode, file }
   }
-  return { calls, requests, files, tree, journal, path, create }
+  return { calls, requests, files, tree, journal, path, create, link }
 }
 
 test('mount: by time, only logs are committed', async () => {
@@ -207,6 +209,29 @@ test('mount: after a crash, requests are answered without a node', async () => {
   isRunning = true
   await running
   expect(String(await flush(2))).toBe('done')
+})
+
+test('mount: the node is not asked for missing names in a folder in which only this mount makes folders', async () => {
+  const report = (path: string) => follower.apply({ kind: 'added', path, version: 9 } as never)
+  const mkdir = ({ path }: { path: string }) => {
+    report(path)
+    if (path === '/taken') throw new DpsError('ALREADY_EXISTS', 'another machine was faster')
+    return {}
+  }
+  const { tree, link, files, calls } = mountOf({ mkdir, statPath: { entry: ROOT } })
+  const follower = new ChangeFollower(tree, link, () => {})
+  const entries = new EntryEdits({ tree, link, files })
+  const { root } = tree.inodes
+  tree.isFollowed = true
+  root.isComplete = true
+  await entries.mkdir(root, { name: 'own', mode: 0o755, uid: 0, gid: 0 })
+  calls.length = 0
+  await expect(tree.lookUp(root, 'missing')).rejects.toMatchObject({ error: 'ENOENT' })
+  expect(calls).toEqual([])
+  await expect(
+    entries.mkdir(root, { name: 'taken', mode: 0o755, uid: 0, gid: 0 }),
+  ).rejects.toThrow()
+  expect((await tree.lookUp(root, 'taken')).facts.kind).toBe('directory')
 })
 
 test('mount: the free space is what the policy of the folder leaves', async () => {

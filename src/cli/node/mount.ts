@@ -114,7 +114,9 @@ function serverOptions(path: string, height: number, options: Options) {
 
 /** Runs in the process that the keeper starts. */
 async function serve({ settings, io, err }: Session, options: Options): Promise<void> {
-  const { serveMount, FUSE_FD, READY_FD, SUCCESSOR_VARIABLE } = await import('../../mount/index.js')
+  const { serveMount, FUSE_FD, FUSE_READ_FD, READY_FD, SUCCESSOR_VARIABLE } = await import(
+    '../../mount/index.js'
+  )
   const given = JSON.parse(String(options.serve)) as ServerOptions
   const connect = async () => {
     const found = readApiFile(settings.dataDir)
@@ -126,7 +128,8 @@ async function serve({ settings, io, err }: Session, options: Options): Promise<
     const why = cause instanceof Error ? ` (${cause.message})` : ''
     err.line(`${new Date().toISOString()} ${message}${why}`)
   }
-  await serveMount({ ...given, fd: FUSE_FD, connect, isSuccessor, onFailure }, () => {
+  const descriptors = { fd: FUSE_FD, readFd: FUSE_READ_FD }
+  await serveMount({ ...given, ...descriptors, connect, isSuccessor, onFailure }, () => {
     try {
       writeSync(READY_FD, 'ready\n')
       closeSync(READY_FD)

@@ -69,29 +69,35 @@ function writeAttributes(bytes: Buffer, at: number, attributes: InodeAttributes)
   writeU64(bytes, ino, at)
   writeU64(bytes, size, at + 8)
   writeU64(bytes, Math.ceil(size / 512), at + 16)
-  for (const [i, timeNs] of [atimeNs, mtimeNs, ctimeNs].entries()) {
-    const nanoseconds = ((timeNs % SECOND_NS) + SECOND_NS) % SECOND_NS
-    bytes.writeBigInt64LE((timeNs - nanoseconds) / SECOND_NS, at + 24 + 8 * i)
-    bytes.writeUInt32LE(Number(nanoseconds), at + 48 + 4 * i)
-  }
-  bytes.writeUInt32LE(mode, at + 60)
-  bytes.writeUInt32LE(links, at + 64)
-  bytes.writeUInt32LE(uid, at + 68)
-  bytes.writeUInt32LE(gid, at + 72)
-  bytes.writeUInt32LE(BLOCK_BYTES, at + 80)
+  writeTime(bytes, atimeNs, at + 24, at + 48)
+  writeTime(bytes, mtimeNs, at + 32, at + 52)
+  writeTime(bytes, ctimeNs, at + 40, at + 56)
+  writeU32(bytes, mode, at + 60)
+  writeU32(bytes, links, at + 64)
+  writeU32(bytes, uid, at + 68)
+  writeU32(bytes, gid, at + 72)
+  writeU32(bytes, BLOCK_BYTES, at + 80)
+}
+
+function writeTime(bytes: Buffer, timeNs: bigint, secondsAt: number, nanosecondsAt: number): void {
+  const seconds = Number(timeNs / SECOND_NS)
+  const nanoseconds = Number(timeNs % SECOND_NS)
+  // Before 1970 the seconds are negative, and the nanoseconds still count forward.
+  writeU64(bytes, nanoseconds < 0 ? seconds - 1 : seconds, secondsAt)
+  writeU32(bytes, nanoseconds < 0 ? nanoseconds + 1e9 : nanoseconds, nanosecondsAt)
 }
 
 /** The answer to `open` and `opendir`. */
 export function encodeOpened(handle: number, flags = 0): Buffer {
   const bytes = Buffer.alloc(16)
   writeU64(bytes, handle, 0)
-  bytes.writeUInt32LE(flags, 8)
+  writeU32(bytes, flags, 8)
   return bytes
 }
 
 export function encodeWritten(count: number): Buffer {
   const bytes = Buffer.alloc(8)
-  bytes.writeUInt32LE(count, 0)
+  writeU32(bytes, count, 0)
   return bytes
 }
 
@@ -116,12 +122,13 @@ export function encodeDirent(
   const at = plus === undefined ? 0 : ENTRY_BYTES
   const length = at + ((24 + nameBytes + 7) & ~7)
   if (length > room) return undefined
-  const bytes = Buffer.alloc(length)
+  // From Node's pool, because a buffer of its own for each entry is slow.
+  const bytes = Buffer.allocUnsafe(length).fill(0)
   if (plus !== undefined) writeEntry(bytes, 0, plus)
   writeU64(bytes, ino, at)
   writeU64(bytes, offset, at + 8)
-  bytes.writeUInt32LE(nameBytes, at + 16)
-  bytes.writeUInt32LE(mode >> 12, at + 20)
+  writeU32(bytes, nameBytes, at + 16)
+  writeU32(bytes, mode >> 12, at + 20)
   bytes.write(name, at + 24)
   return bytes
 }
@@ -144,9 +151,9 @@ export function encodeSpace({
   writeU64(bytes, Math.floor(freeBytes / BLOCK_BYTES), 8)
   writeU64(bytes, Math.floor(freeBytes / BLOCK_BYTES), 16)
   writeU64(bytes, files, 24)
-  bytes.writeUInt32LE(BLOCK_BYTES, 40)
-  bytes.writeUInt32LE(nameBytesMax, 44)
-  bytes.writeUInt32LE(BLOCK_BYTES, 48)
+  writeU32(bytes, BLOCK_BYTES, 40)
+  writeU32(bytes, nameBytesMax, 44)
+  writeU32(bytes, BLOCK_BYTES, 48)
   return bytes
 }
 
@@ -159,18 +166,18 @@ export interface InitAnswer {
 
 export function encodeInit({ minor, maxReadahead, features, maxWriteBytes }: InitAnswer): Buffer {
   const bytes = Buffer.alloc(64)
-  bytes.writeUInt32LE(7, 0)
-  bytes.writeUInt32LE(minor, 4)
-  bytes.writeUInt32LE(maxReadahead, 8)
-  bytes.writeUInt32LE(Number(features & 0xffff_ffffn), 12)
+  writeU32(bytes, 7, 0)
+  writeU32(bytes, minor, 4)
+  writeU32(bytes, maxReadahead, 8)
+  writeU32(bytes, Number(features & 0xffff_ffffn), 12)
   // The kernel sends at most this many readahead requests at once, and slows writers down above the second number.
   bytes.writeUInt16LE(64, 16)
   bytes.writeUInt16LE(48, 18)
-  bytes.writeUInt32LE(maxWriteBytes, 20)
+  writeU32(bytes, maxWriteBytes, 20)
   // Times are exact to the nanosecond.
-  bytes.writeUInt32LE(1, 24)
+  writeU32(bytes, 1, 24)
   bytes.writeUInt16LE(maxWriteBytes / BLOCK_BYTES, 28)
-  bytes.writeUInt32LE(Number(features >> 32n), 32)
+  writeU32(bytes, Number(features >> 32n), 32)
   return bytes
 }
 
@@ -181,8 +188,8 @@ export function encodeLock(lock: LockRequest | undefined): Buffer {
     writeU64(bytes, lock.start, 0)
     writeU64(bytes, lock.end, 8)
   }
-  bytes.writeUInt32LE(LOCK_TYPES.indexOf(lock?.type ?? 'unlock'), 16)
-  bytes.writeUInt32LE(lock?.pid ?? 0, 20)
+  writeU32(bytes, LOCK_TYPES.indexOf(lock?.type ?? 'unlock'), 16)
+  writeU32(bytes, lock?.pid ?? 0, 20)
   return bytes
 }
 
@@ -231,10 +238,19 @@ function noticeBody(notice: KernelNotice): [code: number, body: Buffer] {
 
 function writeTtl(bytes: Buffer, ttlMs: number, secondsAt: number, nanosecondsAt: number): void {
   writeU64(bytes, Math.floor(ttlMs / 1000), secondsAt)
-  bytes.writeUInt32LE((ttlMs % 1000) * 1_000_000, nanosecondsAt)
+  writeU32(bytes, (ttlMs % 1000) * 1_000_000, nanosecondsAt)
 }
 
+/** A negative value is written as its two's complement. */
 function writeU64(bytes: Buffer, value: number, at: number): void {
-  bytes.writeUInt32LE(value % 0x1_0000_0000, at)
-  bytes.writeUInt32LE(Math.floor(value / 0x1_0000_0000) % 0x1_0000_0000, at + 4)
+  writeU32(bytes, value, at)
+  writeU32(bytes, Math.floor(value / 0x1_0000_0000), at + 4)
+}
+
+/** Writes the lowest 32 bits. Faster than the method of Buffer, which checks its arguments. */
+function writeU32(bytes: Buffer, value: number, at: number): void {
+  bytes[at] = value
+  bytes[at + 1] = value >>> 8
+  bytes[at + 2] = value >>> 16
+  bytes[at + 3] = value >>> 24
 }
