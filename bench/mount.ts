@@ -16,11 +16,12 @@ import {
   tempPath,
 } from './harness.js'
 
-const BIN = path.resolve(import.meta.dirname, '../../bin/dps-node.cjs')
+const ROOT = path.resolve(import.meta.dirname, '../..')
+const BIN = path.join(ROOT, 'bin/dps-node.cjs')
 const FILE_BYTES = 256 * MIB
 const RANDOM_BYTES = 64 * MIB
 const RANDOM_MS = 2_000
-const SMALL_FILES = 2_000
+const SMALL_FILES = 10_000
 const LISTED_FILES = 10_000
 
 export async function run(): Promise<void> {
@@ -33,6 +34,7 @@ export async function run(): Promise<void> {
     bench.random()
     bench.smallFiles()
     bench.listing()
+    bench.project()
   } finally {
     bench.unmount()
     await node.destroy()
@@ -135,6 +137,28 @@ class MountBench {
     const unit = `s for ls -l of ${LISTED_FILES} files, cold`
     report({ bench: 'mount-list', unit, value, target: '<= 0.5', reached: value <= 0.5 })
   }
+
+  /** Clones this project and builds it. Its packages stay on the local disk in both cases. */
+  project(): void {
+    this.#remount()
+    const local = cloneAndBuild(tempPath('project'))
+    const mounted = cloneAndBuild(this.#at('project'))
+    const [value, baseline] = [mounted.clone + mounted.build, local.clone + local.build]
+    const ratio = value / baseline
+    report({
+      ...{ bench: 'mount-project', unit: 's for git clone and build', value, baseline },
+      ...{ against: 'the local disk', ratio, target: '<= 4', reached: ratio <= 4 },
+      ...{ clone: mounted.clone, localClone: local.clone },
+    })
+  }
+}
+
+/** Returns the seconds of both steps. */
+function cloneAndBuild(folder: string): { clone: number; build: number } {
+  const clone = timed(() => must('git', 'clone', '-q', '--depth=1', `file://${ROOT}`, folder))
+  fs.symlinkSync(path.join(ROOT, 'node_modules'), path.join(folder, 'node_modules'))
+  const build = timed(() => must(process.execPath, path.join(folder, 'scripts/build.mjs')))
+  return { clone, build }
 }
 
 function compare(bench: string, unit: string, value: number, baseline: number, against: string) {

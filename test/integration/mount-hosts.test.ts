@@ -4,7 +4,7 @@
  * `MINUTES=60 npm run endurance:mount` keeps both at work for an hour, and prints their memory each minute.
  */
 import { execFile, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, test } from 'vitest'
@@ -82,11 +82,6 @@ describe.skipIf(noMountedHostsReason !== undefined)(
     })
 
     test('one host has what tar, git and rsync write on the other', async () => {
-      const must = (command: string, ...args: string[]) => {
-        const { status, stdout, stderr } = spawnSync(command, args, { encoding: 'utf8' })
-        expect(status, `${command} ${args.join(' ')}: ${stderr}`).toBe(0)
-        return stdout
-      }
       const archive = join(tempDir(), 'archive.tar')
       must('tar', 'cf', archive, '-C', SOURCE, '.')
       mkdirSync(join(here, 'code'))
@@ -124,8 +119,34 @@ describe.skipIf(noMountedHostsReason !== undefined)(
         must('rsync', '-aic', '--dry-run', `${SOURCE}/`, join(there, 'copy'))
       await eventually('rsync finds no difference on the other host', () => differences() === '')
     })
+
+    // Takes a minute.
+    if (process.env.DPS_MOUNT_PROJECT === undefined) return
+    test('a project is cloned on one host, built on the other, and tested on the first', async () => {
+      const [cloned, built] = [join(here, 'project'), join(there, 'project')]
+      must('git', 'clone', '-q', '--depth=1', `file://${ROOT}`, cloned)
+      const status = () => must('git', '--no-optional-locks', '-C', built, 'status', '--short')
+      await eventually('the other host has all files', () => status() === '')
+      symlinkSync(join(ROOT, 'node_modules'), join(built, 'node_modules'))
+      await run(process.execPath, ['scripts/build.mjs', '--if-stale'], { cwd: built })
+      const isBuilt = () =>
+        spawnSync('diff', ['-r', join(built, 'dist'), join(cloned, 'dist')]).status === 0
+      await eventually('the first host has the build', isBuilt)
+      expect(must(process.execPath, join(cloned, 'bin/dps-node.cjs'), '--help')).toContain('mount')
+      await run(
+        'npx',
+        ['vitest', 'run', '--project', 'unit', 'test/mount/protocol', 'test/content/cid'],
+        { cwd: cloned },
+      )
+    })
   },
 )
+
+function must(command: string, ...args: string[]): string {
+  const { status, stdout, stderr } = spawnSync(command, args, { encoding: 'utf8' })
+  expect(status, `${command} ${args.join(' ')}: ${stderr}`).toBe(0)
+  return stdout
+}
 
 function printMemory({ cluster, folders }: MountedHosts): NodeJS.Timeout {
   let minute = 0

@@ -24,6 +24,7 @@ import {
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { MIB } from '../support/data.js'
 import { mountNode, mountServerOf, noMountReason } from '../support/mounts.js'
 import { ROOT, spawnNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -129,6 +130,25 @@ describe.skipIf(noMountReason !== undefined)(`mount (${noMountReason ?? 'a real 
     run('python3', '-c', SQLITE)
     await node.ok(['get', '/text', '-o', join(repository, 'text')])
     expect(readFileSync(join(repository, 'text'), 'utf8')).toBe('second and more')
+  })
+
+  test('holes take no space, and a change of a file of 100 GB stores a chunk', async () => {
+    const node = await spawnNode()
+    const folder = await mountNode(node)
+    const storedBytes = async () =>
+      JSON.parse((await node.ok(['status', '--json'])).stdout).content.bytes
+    const file = openSync(join(folder, 'huge'), 'w+')
+    ftruncateSync(file, 100e9)
+    fsyncSync(file)
+    // One chunk of zeros for each size of chunks.
+    const before = await storedBytes()
+    expect(before).toBeLessThan(8 * MIB)
+    writeSync(file, Buffer.alloc(4096, 'x'), 0, 4096, 50e9)
+    fsyncSync(file)
+    closeSync(file)
+    expect((await storedBytes()) - before).toBeLessThan(3 * MIB)
+    const { stdout } = await node.ok(['cat', '/huge', '--offset', `${50e9 - 2}`, '--length', '4'])
+    expect(stdout).toBe('\0\0xx')
   })
 
   test('open files survive a crash of the server, and lost writes are reported', async () => {

@@ -23,6 +23,13 @@ export function canMakeHosts(): boolean {
   return able
 }
 
+/** Tests that run at the same time begin at different numbers, and skip those of each other. */
+function unusedSubnet(from: number): number {
+  const { stdout } = spawnSync('ip', ['-o', '-4', 'addr'], { encoding: 'utf8' })
+  const numbers = Array.from({ length: 250 }, (_, i) => (from + i) % 250)
+  return numbers.find((number) => !stdout.includes(` 10.214.${number}.`)) ?? from % 250
+}
+
 let made = 0
 
 /**
@@ -52,7 +59,7 @@ export class Hosts {
     const number = made++
     this.#count = count
     this.#prefix = `d${process.pid.toString(36)}${number}`
-    this.#subnet = (process.pid * 4 + number) % 250
+    this.#subnet = unusedSubnet(process.pid * 4 + number)
     atEnd(() => this.#remove())
     for (const side of [0, 1]) {
       ip('link', 'add', this.#bridge(side), 'type', 'bridge')
