@@ -132,12 +132,24 @@ export function cidOver(bytes: Uint8Array<ArrayBuffer>): CID {
  * @throws INVALID_ARGUMENT unless it has the form that {@link cidOf} creates
  */
 export function cidOfBytes(bytes: Uint8Array): CID {
+  // The general decoder takes five times as long.
+  if (isOwnForm(bytes)) return cidOver(new Uint8Array(bytes))
   try {
     return checkCid(CID.decode(bytes))
   } catch (cause) {
     if (cause instanceof DpsError) throw cause
     throw badCid(`${bytes.length} bytes`, 'they are not a CID', cause)
   }
+}
+
+function isOwnForm(bytes: Uint8Array): boolean {
+  return (
+    bytes.length === CID_BYTES &&
+    bytes[0] === 1 &&
+    (bytes[1] === CODEC_RAW || bytes[1] === CODEC_MANIFEST) &&
+    bytes[2] === CODE_SHA256 &&
+    bytes[3] === DIGEST_BYTES
+  )
 }
 
 export function codecOf(kind: ChunkKind): number {

@@ -3,7 +3,7 @@
  *
  * A subtree is shared where it fits, and replaced by its children where it doesn't: at the edges of
  * a change, and where it is small. So a change creates a few nodes for each level, whatever the
- * size of the file, and nodes stay at least a quarter full, except the last of each level.
+ * size of the file, and nodes stay at least a quarter full, except the last of each level and those of `addLeaf`.
  */
 import type { CID } from 'multiformats/cid'
 import { type EmitManifest, FileTreeBuilder } from './builders.js'
@@ -77,6 +77,21 @@ export class ComposedTreeBuilder {
     this.#sizeBytes += part.sizeBytes
     this.#chunks += part.chunks
     return this.#add(part)
+  }
+
+  /**
+   * Like `add`, for a manifest that lists chunks. It is shared however small it is, so it is never loaded. If this
+   * returns a promise, await it before the next call.
+   */
+  addLeaf(leaf: Subtree & { level: 0 }): Promise<void> | void {
+    this.#sizeBytes += leaf.sizeBytes
+    this.#chunks += leaf.chunks
+    if (this.#levels[0]!.length > 0) return this.#close(0).then(() => this.#push(leaf))
+    const leaves = this.#levels[1]
+    if (leaves === undefined || leaves.length + 1 === 2 * COMPOSED_CHILDREN_MAX) {
+      return this.#push(leaf)
+    }
+    leaves.push(leaf)
   }
 
   /** Adds the same part many times. The work grows with the logarithm of `times`. */

@@ -1,36 +1,45 @@
-/** Joins whole files to one. All their chunks are shared, so no content is read. */
+/** Joins whole files to one. Their manifests become its leaves, so neither chunks nor manifests are read. */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
-import { MAX_CONTENT_BYTES } from './chunking.js'
+import { AUTO_CHUNKING, chunkCount, MAX_CONTENT_BYTES } from './chunking.js'
+import { digestOf, kindOf } from './cid.js'
 import { type Composed, type ComposeStore, composeFile } from './compose.js'
 import { ComposedTreeBuilder, openFile } from './composed-tree.js'
+import { MANIFEST_CHILDREN_MAX } from './manifest.js'
 
-/** Number of manifests that are loaded at the same time. */
-const LOADED_TOGETHER = 64
+export interface WholeFile {
+  cid: CID
+  sizeBytes: number
+}
 
 /**
  * Emits the manifests of a file that consists of these files. Other than with `composeFile`, its chunks
  * can differ from those of a file with the same bytes. A file alone stays that file.
- * @throws INVALID_ARGUMENT for a folder, and if the file would be too large
+ *
+ * @param files if there are several, each must be an ordinary file with the default chunking. This isn't checked: the
+ * number of its chunks is calculated from its size
+ * @throws INVALID_ARGUMENT if the file would be too large
  */
 export async function concatenate(
-  cids: readonly CID[],
+  files: readonly WholeFile[],
   store: ComposeStore,
   { signal }: AbortOptions = {},
 ): Promise<Composed> {
-  if (cids.length === 1) return composeFile([{ cid: cids[0]! }], store)
+  const filled = files.filter(({ sizeBytes }) => sizeBytes > 0)
+  if (filled.length === 1) return composeFile([{ cid: filled[0]!.cid }], store)
   const { load, emit } = store
   const tree = new ComposedTreeBuilder(load, emit)
-  for (let at = 0; at < cids.length; at += LOADED_TOGETHER) {
+  for (const { cid, sizeBytes } of filled) {
     signal?.throwIfAborted()
-    const next = cids.slice(at, at + LOADED_TOGETHER)
-    const files = await Promise.all(next.map((cid) => openFile(cid, load)))
-    for (const subtree of files.flat()) {
-      if (tree.sizeBytes + subtree.sizeBytes > MAX_CONTENT_BYTES) {
-        throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
-      }
-      const added = tree.add(subtree)
+    if (tree.sizeBytes + sizeBytes > MAX_CONTENT_BYTES) {
+      throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
+    }
+    const chunks = chunkCount(AUTO_CHUNKING, sizeBytes)
+    if (kindOf(cid) === 'manifest' && chunks <= MANIFEST_CHILDREN_MAX) {
+      const added = tree.addLeaf({ digest: digestOf(cid), level: 0, sizeBytes, chunks })
       if (added !== undefined) await added
+    } else {
+      for (const subtree of await openFile(cid, load)) await tree.add(subtree)
     }
   }
   return tree.finish()

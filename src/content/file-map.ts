@@ -242,7 +242,8 @@ export function fileChild(
   if (
     !isFileNode(child) ||
     (child.type === 'composed' && position !== undefined) ||
-    child.root !== undefined ||
+    // A composed file may contain whole files.
+    (child.root !== undefined && position !== undefined) ||
     child.level !== claim.level ||
     child.chunks !== claim.chunks ||
     child.sizeBytes !== claim.sizeBytes

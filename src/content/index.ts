@@ -46,7 +46,7 @@ export {
   writeParts,
 } from './compose.js'
 export { ComposedTreeBuilder } from './composed-tree.js'
-export { concatenate } from './concatenate.js'
+export { concatenate, type WholeFile } from './concatenate.js'
 export { cutterFor } from './cutter.js'
 export { encodeParity, rebuildShards, type Shard } from './erasure/coder.js'
 export { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './erasure/matrix.js'

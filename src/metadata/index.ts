@@ -126,6 +126,7 @@ export {
   sliceNumber,
   storedPolicies,
   unknownPolicy,
+  wholeHoldersOf,
 } from './contents/index.js'
 export type { SignedBlock } from './history/blocks.js'
 export { type CosignedBlock, Cosigner } from './history/cosigner.js'

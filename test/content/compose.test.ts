@@ -33,6 +33,7 @@ const MIB = 1024 * KIB
 /** Notes which chunks are read, and which blocks are new. */
 class Store extends Blocks implements ComposeStore {
   readChunks = 0
+  readManifests = 0
   newBlocks = 0
   newChunks = 0
   /** Sizes of chunks that have a digest, but no bytes. */
@@ -46,6 +47,7 @@ class Store extends Blocks implements ComposeStore {
 
   override readonly load = async (cid: CID): Promise<Uint8Array> => {
     if (kindOf(cid) === 'chunk') this.readChunks++
+    else this.readManifests++
     const key = digestKey(digestOf(cid))
     return this.map.get(key) ?? new Uint8Array(this.sizes.get(key)!)
   }
@@ -59,6 +61,7 @@ class Store extends Blocks implements ComposeStore {
 
   reset(): void {
     this.readChunks = 0
+    this.readManifests = 0
     this.newBlocks = 0
     this.newChunks = 0
   }
@@ -162,19 +165,32 @@ test('compose: parts in any order of arrival share the chunks of the same bytes 
   expect(await openRoot(composed.cid, store.load)).not.toHaveProperty('sha256')
 })
 
-test('concatenate: no content is read, wherever the files meet', async () => {
+test('concatenate: no chunk and no manifest is read, wherever the files meet', async () => {
   const store = new Store()
   const pieces = [700_000, 0, 5, 3 * MIB + 1, 300_000].map((length) => randomBytes(length, length))
   const files = await Promise.all(pieces.map((bytes) => store.put(bytes)))
   store.reset()
-  const { cid, sizeBytes } = await concatenate(
-    files.map((file) => file.cid),
-    store,
-  )
-  expect(store).toMatchObject({ readChunks: 0, newChunks: 0, newBlocks: 1 })
+  const { cid, sizeBytes } = await concatenate(files, store)
+  expect(store).toMatchObject({ readChunks: 0, readManifests: 0, newChunks: 0, newBlocks: 1 })
   const bytes = Buffer.concat(pieces)
   expect(sizeBytes).toBe(bytes.length)
   expect((await store.bytesOf(cid)).equals(bytes)).toBe(true)
+})
+
+test('concatenate: thousands of files keep their order, and the result can be changed', async () => {
+  const store = new Store()
+  const pieces = [3000, 4000, 5000].map((length) => randomBytes(length, length))
+  const files = await Promise.all(pieces.map((bytes) => store.put(bytes)))
+  const order = Array.from({ length: 2500 }, (_, n) => (n + (n >> 3)) % 3)
+  const whole = await concatenate(
+    order.map((n) => files[n]!),
+    store,
+  )
+  const bytes = Buffer.concat(order.map((n) => pieces[n]!))
+  expect((await store.bytesOf(whole.cid)).equals(bytes)).toBe(true)
+  const changed = await composeFile(writeParts(whole, 5 * MIB, Buffer.from('new')), store)
+  bytes.write('new', 5 * MIB)
+  expect((await store.bytesOf(changed.cid)).equals(bytes)).toBe(true)
 })
 
 test('compose: parts of any length, cut at the borders of the whole file, give its chunks', async () => {
@@ -302,8 +318,7 @@ test('compose: children that do not match their parent are refused', async () =>
     over(leaf.cid, 2 * MIB, 7),
     over(leaf.cid, 2 * MIB - 1, 8),
     over(leaf.cid, 2 * MIB, 8, 2),
-    // A whole ordinary file is not a part of a tree.
-    over(file.cid, MIB, 4),
+    over(file.cid, MIB, 5),
     over((await directory.finish()).cid, MIB, 4),
   ]) {
     await codeOfAsync(collect(fileChunks(cid, store.load)), 'INVALID_ARGUMENT')

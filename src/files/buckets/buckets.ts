@@ -242,16 +242,16 @@ export class Buckets {
 
   /** Copies an earlier version of an object without its bytes. @returns the number of the new version */
   async copyVersion(
-    { fileId }: Pick<StoredObject, 'fileId'>,
+    source: Pick<StoredObject, 'fileId' | 'sizeBytes'>,
     to: { bucket: string; key: string },
     { details, version, ...options }: ExpectedObject & { details: ObjectDetails },
   ): Promise<number> {
     const { names, isFile: parents } = await this.#placeOfNew(to.bucket, to.key, options)
     const object = { names, parents, details, ...(version !== undefined && { version }) }
-    return composeObject(this.#components.namespace, object, [fileId], options)
+    return composeObject(this.#components.namespace, object, [source], options)
   }
 
-  /** Uses a whole object as a part of an upload. @param from must have the MD5 of its bytes as entity tag */
+  /** Uses a whole object as a part of an upload. @param from must have the MD5 of its bytes as entity tag. Only PutObject creates such objects, so it has the default chunking, as `concatenate` requires */
   async copyPart(
     from: { bucket: string } & StoredObject,
     upload: MultipartUpload,
@@ -261,7 +261,8 @@ export class Buckets {
     const view = await this.#components.authority.read({ ...options, stale: true })
     const names = namesIn(view, from.bucket, from.key)
     const none = new Map<string, string>()
-    const details = { etag: from.details.etag, headers: none, metadata: none, tags: none }
+    const { etag, checksum } = from.details
+    const details = { etag, checksum, headers: none, metadata: none, tags: none }
     await this.multipart.copyPart(upload, number, { ...from, names }, details, options)
   }
 

@@ -208,8 +208,7 @@ export class MultipartUploads {
       ...{ etag, partSizes: sizesOf(parts), uploadId: upload.id },
     }
     const object = { ...to, details: about, ...(version !== undefined && { version }) }
-    const fileIds = parts.map(({ fileId }) => fileId)
-    const made = await composeObject(this.#components.namespace, object, fileIds, options)
+    const made = await composeObject(this.#components.namespace, object, parts, options)
     // The object exists now, so the client mustn't get an error. An upload that stays here expires later.
     await this.abort(upload, options).catch(() => {})
     return { etag, version: made }
@@ -237,7 +236,7 @@ export async function composeObject(
     details,
     version,
   }: { names: readonly string[]; parents: boolean; details: ObjectDetails; version?: number },
-  fileIds: readonly Uint8Array[],
+  parts: readonly Pick<ListedObject, 'fileId' | 'sizeBytes'>[],
   options: CallOptions,
 ): Promise<number> {
   const composition = await namespace.compose(options)
@@ -251,7 +250,8 @@ export async function composeObject(
     ...(version !== undefined && { expected: version }),
   }
   try {
-    return (await composition.commitFiles(item, fileIds.map(cidOfBytes))).version
+    const files = parts.map(({ fileId, sizeBytes }) => ({ cid: cidOfBytes(fileId), sizeBytes }))
+    return (await composition.commitFiles(item, files)).version
   } catch (error) {
     composition.abandon()
     throw error

@@ -9,12 +9,22 @@ import {
   type ComposeStore,
   composeFile,
   concatenate,
+  type Digest,
+  digestKey,
+  digestOf,
   type FilePart,
   type HashPool,
   openRoot,
   type SlabPool,
+  type WholeFile,
 } from '../../content/index.js'
-import { contentOf, holdersOf, type PutItem, type View } from '../../metadata/index.js'
+import {
+  contentOf,
+  holdersOf,
+  type PutItem,
+  type View,
+  wholeHoldersOf,
+} from '../../metadata/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
 import { composeStoreOf } from '../compose-store.js'
 import { type ChunkSink, Ingest } from '../ingest.js'
@@ -144,16 +154,17 @@ export class Composition {
   }
 
   /**
-   * Like `commit`, for a file that consists of whole files. What is here of them isn't read. Their paths may be removed
-   * meanwhile.
+   * Like `commit`, for a file that consists of whole files, as {@link concatenate} takes them. Files that are stored here
+   * aren't read. Their paths may be removed meanwhile.
    */
-  async commitFiles(item: FileItem, cids: readonly CID[]): Promise<Committed & Composed> {
+  async commitFiles(item: FileItem, files: readonly WholeFile[]): Promise<Committed & Composed> {
+    const cids = files.map(({ cid }) => cid)
     // Begins before `include` looks for the chunks, so that the collector can't free them in between.
     const reads = cids.map((cid) => this.#components.references.read(cid))
     try {
       await this.include(...cids)
-      const composed = await concatenate(cids, this.#store, { signal: this.#signal })
-      return await this.#commit(item, composed)
+      const composed = await concatenate(files, this.#store, { signal: this.#signal })
+      return await this.#commit(item, composed, { parts: cids })
     } finally {
       for (const end of reads) end()
     }
@@ -162,7 +173,7 @@ export class Composition {
   async #commit(
     { policy, details, ...item }: FileItem,
     composed: Composed,
-    { source, isSent = false }: CommitOptions = {},
+    { source, isSent = false, parts = [] }: CommitOptions & { parts?: readonly CID[] },
   ): Promise<Committed & Composed> {
     const signal = this.#signal
     const { cid, sizeBytes } = composed
@@ -180,7 +191,10 @@ export class Composition {
       const copies = this.#copiesFor(wanted, near)
       if (isSent) this.#copies?.all.hurry()
       if (contentOf(view, cid.bytes) !== undefined) copies.skip()
-      else if (!isSent) await sendStored(cid, this.#components, copies, { signal })
+      else if (!isSent && copies.isNeeded([])) {
+        const skip = heldParts(view, parts, copies)
+        await sendStored(cid, this.#components, copies, { signal, skip })
+      }
       const commits = new Commits(this.#components, { upload, lease: undefined, wanted, signal })
       const committed = await commits.only({ ...item, content }, { cid, copies })
       await this.#upload.end()
@@ -206,6 +220,15 @@ export class Composition {
 
   get #store(): ComposeStore {
     return composeStoreOf(this.#components, { signal: this.#signal, lease: this.#upload.lease })
+  }
+}
+
+/** Returns a function that tells whether a manifest is a part which all holders of the new file have confirmed. */
+function heldParts(view: View, parts: readonly CID[], copies: FileCopies) {
+  const byDigest = new Map(parts.map((cid) => [digestKey(digestOf(cid)), cid]))
+  return (digest: Digest): boolean => {
+    const part = byDigest.get(digestKey(digest))
+    return part !== undefined && !copies.isNeeded(wholeHoldersOf(view, part.bytes))
   }
 }
 

@@ -3,6 +3,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import {
   cidOf,
+  type Digest,
   digestOf,
   eachOnce,
   formatCid,
@@ -28,12 +29,17 @@ export interface SendStoredComponents {
  * Sends all blocks of a content that the holders don't have yet.
  *
  * @param options.load loads the blocks. By default they must be on this disk
+ * @param options.skip whether the holders are known to have a manifest and everything below it
  */
 export async function sendStored(
   cid: CID,
   { store, network }: SendStoredComponents,
   copies: Pick<FileCopies, 'add' | 'isNeeded'>,
-  { load: given, ...options }: AbortOptions & { load?: LoadManifest } = {},
+  {
+    load: given,
+    skip: isHeld,
+    ...options
+  }: AbortOptions & { load?: LoadManifest; skip?(manifest: Digest): boolean } = {},
 ): Promise<void> {
   const { signal } = options
   const load = async (block: CID) => {
@@ -42,7 +48,9 @@ export async function sendStored(
     if (bytes !== undefined) return bytes
     throw new DpsError('UNAVAILABLE', `${formatCid(block)} is not stored here`)
   }
-  const all = treeBlocks(cid, load, { ...options, skip: eachOnce() })
+  const isSeen = eachOnce()
+  const skip = (digest: Digest) => isSeen(digest) || isHeld?.(digest) === true
+  const all = treeBlocks(cid, load, { ...options, skip })
   async function* needed() {
     for await (const blocks of batches(all, ASKED_BLOCKS)) {
       const cids = blocks.map(({ digest, kind }) => cidOf(kind, digest))

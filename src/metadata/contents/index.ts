@@ -64,6 +64,7 @@ export {
   isSliced,
   pendingHoldersOf,
   unnumberedContents,
+  wholeHoldersOf,
 } from './reads.js'
 export type {
   ContentRecord,

@@ -41,6 +41,19 @@ export function holdersOf(state: Getter, fileId: FileId): string[] {
   return [...new Set(found.map(({ peerId }) => peerId))]
 }
 
+/** Returns the peer ids of the nodes that have a whole copy of all extents of the content. */
+export function wholeHoldersOf(state: Getter, fileId: FileId): string[] {
+  const content = contentOf(state, fileId)
+  if (content === undefined) return []
+  if (!isNumbered(content)) return [...content.holders]
+  const [first = [], ...others] = extentRecords(state, content).map(({ holders }) =>
+    holders
+      .filter((each) => each.slice === undefined && hasBytes(each, fileId))
+      .map(({ peerId }) => peerId),
+  )
+  return first.filter((peerId) => others.every((holders) => holders.includes(peerId)))
+}
+
 /** Returns the peer ids of the nodes that don't have the content yet, or lack a part of it. */
 export function pendingHoldersOf(state: Getter, fileId: FileId): string[] {
   const content = contentOf(state, fileId)

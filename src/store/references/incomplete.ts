@@ -51,6 +51,7 @@ export class IncompleteContents {
   }
 
   async includes(cids: readonly CID[]): Promise<boolean[]> {
+    if (!this.#hasAny) return cids.map(() => false)
     const rows = await this.#rows.getMany(cids.map(({ bytes }) => bytes))
     return rows.map((row) => row !== undefined)
   }
