@@ -34,7 +34,10 @@ export class LightClient {
     this.#url = new URL(access.endpoint)
   }
 
-  /** @param target path and query, encoded, with the parameters in alphabetical order */
+  /**
+   * @param target path and query, encoded, with the parameters in alphabetical order
+   * @throws unless the status is 200
+   */
   async send(
     method: string,
     target: string,
@@ -44,6 +47,8 @@ export class LightClient {
     const head = this.#signed(method, target, headers, Buffer.byteLength(body))
     const answer = await connection.exchange(head, body)
     this.#idle.push(connection)
+    if (answer.status !== 200)
+      throw new Error(`${method} ${target}: ${answer.head}\n${answer.text}`)
     return answer
   }
 

@@ -1,8 +1,12 @@
-/** The S3 service. curl transfers large files, and a client in this process sends small requests. */
+/**
+ * The S3 service, and beside it SeaweedFS if the command `weed` is installed. curl transfers large files, and a client in
+ * this process sends small requests. `BENCH_S3=list,complete,small,large` selects measures.
+ */
 import { execFile } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
+import type { S3Access } from '../test/support/s3-client.js'
 import { destroy, startCluster } from './cluster.js'
 import {
   type BenchNode,
@@ -10,6 +14,7 @@ import {
   MIB,
   median,
   note,
+  processorSeconds,
   publish,
   ROUNDS,
   randomFile,
@@ -19,19 +24,41 @@ import {
 } from './harness.js'
 import { bareServer } from './http.js'
 import { firstText, LightClient } from './s3-client.js'
+import { type S3Server, seaweedVersion, startSeaweed } from './seaweedfs.js'
 
 const SIZE = Number(process.env.BENCH_S3_BYTES ?? GIB)
 const SMALL_BYTES = 4096
 const SMALL_PUTS = Number(process.env.BENCH_S3_PUTS ?? 3000)
 const CONNECTIONS = 64
-const KEYS = Number(process.env.BENCH_S3_KEYS ?? 10_000)
+const KEYS = Number(process.env.BENCH_S3_KEYS ?? 100_000)
 const PARTS = Number(process.env.BENCH_S3_PARTS ?? 10_000)
 
 const execute = promisify(execFile)
 
-async function accessTo({ client }: BenchNode) {
-  const { endpoint, id, secret } = await client.s3.createKey({})
-  return { endpoint, id, secret }
+/** Requests go to the first node. It has the bucket `bench`. */
+async function serverOf(nodes: BenchNode[]): Promise<S3Server> {
+  const { endpoint, id, secret } = await nodes[0]!.client.s3.createKey({})
+  const access = { endpoint, id, secret }
+  await new LightClient(access).send('PUT', '/bench')
+  return { access, pids: nodes.map(({ pid }) => pid), destroy: () => destroy(nodes) }
+}
+
+async function oneNode(): Promise<S3Server> {
+  return serverOf([await startNode()])
+}
+
+async function measure<T>(starting: Promise<S3Server>, work: (server: S3Server) => Promise<T>) {
+  const server = await starting
+  try {
+    return await work(server)
+  } finally {
+    await server.destroy()
+  }
+}
+
+/** The same measure with SeaweedFS. Undefined if it isn't installed. */
+async function beside<T>(work: (server: S3Server) => Promise<T>): Promise<T | undefined> {
+  return seaweedVersion === undefined ? undefined : measure(startSeaweed(), work)
 }
 
 /** Runs `work` for all numbers below `count`, some at the same time. */
@@ -43,89 +70,103 @@ async function forAll(count: number, work: (n: number) => Promise<unknown>): Pro
   await Promise.all(Array.from({ length: CONNECTIONS }, worker))
 }
 
-async function transfers(): Promise<void> {
+function curl({ endpoint, id, secret }: S3Access, ...parameters: string[]) {
+  return execute('curl', [
+    ...['-sSf', '-o', '/dev/null', '--aws-sigv4', 'aws:amz:us-east-1:s3'],
+    ...['--user', `${id}:${secret}`, '-H', 'x-amz-content-sha256: UNSIGNED-PAYLOAD'],
+    ...[...parameters, `${endpoint}/bench/large`],
+  ])
+}
+
+async function large(): Promise<void> {
   const file = randomFile(SIZE)
   const bare = await bareServer(path.dirname(file))
-  const speeds: Record<'publish' | 'put' | 'bare' | 'get', number[]> = {
-    ...{ publish: [], put: [], bare: [], get: [] },
-  }
+  const direct = `${bare.url}/${path.basename(file)}`
+  const transfer = async ({ access }: S3Server) => ({
+    put: await rate(SIZE, () => curl(access, '-T', file)),
+    get: await rate(SIZE, () => curl(access)),
+  })
+  type Speeds = Awaited<ReturnType<typeof transfer>>
+  const rounds: { own: Speeds; baseline: Speeds; other: Speeds | undefined }[] = []
   for (let round = 0; round < ROUNDS; round++) {
-    const [published, own] = [await startNode(), await startNode()]
-    const access = await accessTo(own)
-    await new LightClient(access).send('PUT', '/bench')
-    const url = `${access.endpoint}/bench/large`
-    const curl = (...parameters: string[]) =>
-      execute('curl', [
-        ...['-sSf', '-o', '/dev/null', '--aws-sigv4', 'aws:amz:us-east-1:s3'],
-        ...['--user', `${access.id}:${access.secret}`],
-        ...['-H', 'x-amz-content-sha256: UNSIGNED-PAYLOAD', ...parameters, url],
-      ])
-    speeds.publish.push(await rate(SIZE, () => publish(published, file)))
-    speeds.put.push(await rate(SIZE, () => curl('-T', file)))
-    const direct = `${bare.url}/${path.basename(file)}`
-    speeds.bare.push(await rate(SIZE, () => execute('curl', ['-sSf', '-o', '/dev/null', direct])))
-    speeds.get.push(await rate(SIZE, () => curl()))
+    const published = await startNode()
+    const put = await rate(SIZE, () => publish(published, file))
     await published.destroy()
-    await own.destroy()
+    const get = await rate(SIZE, () => execute('curl', ['-sSf', '-o', '/dev/null', direct]))
+    const own = await measure(oneNode(), transfer)
+    rounds.push({ own, baseline: { put, get }, other: await beside(transfer) })
   }
   bare.stop()
   fs.rmSync(file)
-  const compare = (
-    bench: string,
-    own: number[],
-    others: number[],
-    against: string,
-    target: number,
-  ) => {
-    const ratio = median(own.map((value, i) => value / others[i]!))
+  const compare = (way: keyof Speeds, against: string, target: number) => {
+    const ratio = median(rounds.map(({ own, baseline }) => own[way] / baseline[way]))
     report({
-      ...{ bench, unit: 'MB/s', value: median(own), baseline: median(others), against, ratio },
+      ...{ bench: `s3-${way}`, unit: 'MB/s', value: median(rounds.map(({ own }) => own[way])) },
+      ...{ baseline: median(rounds.map(({ baseline }) => baseline[way])), against, ratio },
+      seaweedfs: seaweedVersion && median(rounds.map(({ other }) => other![way])),
       ...{ target: `>= ${target}`, reached: ratio >= target },
     })
   }
-  compare('s3-put', speeds.put, speeds.publish, 'publish', 0.6)
-  compare('s3-get', speeds.get, speeds.bare, 'node:http sends the file', 0.5)
+  compare('put', 'publish', 0.6)
+  compare('get', 'node:http sends the file', 0.5)
 }
 
-async function smallPuts(): Promise<void> {
-  const nodes = await startCluster()
-  const s3 = new LightClient(await accessTo(nodes[0]!))
-  await s3.send('PUT', '/bench')
-  const body = (n: number) => Buffer.alloc(SMALL_BYTES, `${n} `)
-  await forAll(200, (n) => s3.send('PUT', `/bench/first/${n}`, { body: body(-n) }))
-  const startedAt = performance.now()
-  await forAll(SMALL_PUTS, async (n) => {
-    const { status, text } = await s3.send('PUT', `/bench/${n}`, { body: body(n) })
-    if (status !== 200) throw new Error(text)
-  })
-  const value = SMALL_PUTS / ((performance.now() - startedAt) / 1000)
-  await destroy(nodes)
-  const target = { target: '>= 800', reached: value >= 800 }
-  report({ bench: 's3-small-puts', unit: 'PUT/s', value, ...target })
+/** All rounds use the same server. In the first one, V8 still compiles the code of the nodes. */
+async function putRates({ access, pids }: S3Server) {
+  const s3 = new LightClient(access)
+  const put = (key: string) =>
+    s3.send('PUT', `/bench/${key}`, { body: Buffer.alloc(SMALL_BYTES, `${key} `) })
+  const usedMs = () => pids.reduce((sum, pid) => sum + 1000 * processorSeconds(pid), 0)
+  await forAll(200, (n) => put(`first/${n}`))
+  const [rates, costs]: [number[], number[]] = [[], []]
+  for (let round = 0; round < ROUNDS; round++) {
+    const [startedAt, beforeMs] = [performance.now(), usedMs()]
+    await forAll(SMALL_PUTS, (n) => put(`${round}/${n}`))
+    rates.push(SMALL_PUTS / ((performance.now() - startedAt) / 1000))
+    costs.push((usedMs() - beforeMs) / SMALL_PUTS)
+  }
+  return { value: median(rates), rounds: rates.map(Math.floor), processorMsEach: median(costs) }
 }
 
-async function listing(s3: LightClient): Promise<void> {
-  await s3.send('PUT', '/bench/key', { body: 'x' })
-  const headers = { 'x-amz-copy-source': '/bench/key' }
-  await forAll(KEYS, (n) => s3.send('PUT', `/bench/keys/${n}`, { headers }))
+async function small(): Promise<void> {
+  const own = await measure(startCluster().then(serverOf), putRates)
+  const seaweedfs = (await beside(putRates))?.value
+  const target = { target: '>= 800', reached: own.value >= 800 }
+  report({ bench: 's3-small-puts', unit: 'PUT/s', ...own, seaweedfs, ...target })
+}
+
+async function listRate({ access }: S3Server): Promise<number> {
+  const s3 = new LightClient(access)
+  await forAll(KEYS, (n) => s3.send('PUT', `/bench/keys/${n}`))
   const rates: number[] = []
   for (let round = 0; round < ROUNDS; round++) {
     const startedAt = performance.now()
     let listed = 0
     for (let token: string | undefined = ''; token !== undefined; ) {
-      const after: string = token && `continuation-token=${token}&`
+      const after: string = token && `continuation-token=${encodeURIComponent(token)}&`
       const answer = await s3.send('GET', `/bench?${after}list-type=2&prefix=keys%2F`)
       listed += Number(firstText(answer, 'KeyCount'))
       token = firstText(answer, 'NextContinuationToken')
     }
+    if (listed !== KEYS) throw new Error(`${listed} of ${KEYS} keys were listed`)
     rates.push(listed / ((performance.now() - startedAt) / 1000))
   }
-  const value = median(rates)
-  const target = { target: '>= 50000', reached: value >= 50_000 }
-  report({ bench: 's3-list', unit: 'keys/s', value, keys: KEYS, ...target })
+  return median(rates)
 }
 
-async function completion(s3: LightClient): Promise<void> {
+async function list(): Promise<void> {
+  const value = await measure(oneNode(), listRate)
+  const seaweedfs = await beside(listRate)
+  const target = { target: '>= 50000', reached: value >= 50_000 }
+  report({ bench: 's3-list', unit: 'keys/s', value, keys: KEYS, seaweedfs, ...target })
+}
+
+/**
+ * All parts are copies of one object, because different ones would take 50 GB. The node handles each part by itself all
+ * the same. SeaweedFS would copy the bytes, so it is left out.
+ */
+async function completionMs({ access }: S3Server): Promise<number> {
+  const s3 = new LightClient(access)
   const source = await s3.send('PUT', '/bench/part', { body: Buffer.alloc(5 * MIB, 'part') })
   const etag = /^etag: *(.*)$/im.exec(source.head)![1]
   const id = firstText(await s3.send('POST', '/bench/all?uploads='), 'UploadId')
@@ -139,24 +180,27 @@ async function completion(s3: LightClient): Promise<void> {
   )
   const body = `<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`
   const startedAt = performance.now()
-  const answer = await s3.send('POST', `/bench/all?uploadId=${id}`, { body })
-  const value = performance.now() - startedAt
-  if (answer.status !== 200) throw new Error(answer.text)
+  await s3.send('POST', `/bench/all?uploadId=${id}`, { body })
+  return performance.now() - startedAt
+}
+
+/** Each round has a new node. */
+async function complete(): Promise<void> {
+  const times: number[] = []
+  for (let round = 0; round < ROUNDS; round++) times.push(await measure(oneNode(), completionMs))
+  const value = median(times)
   const target = { target: '<= 200', reached: value <= 200 }
-  report({ bench: 's3-complete', unit: 'ms', value, parts: PARTS, ...target })
+  const rounds = times.map(Math.ceil)
+  report({ bench: 's3-complete', unit: 'ms', value, rounds, parts: PARTS, ...target })
 }
 
 export async function run(): Promise<void> {
-  const node = await startNode()
-  const s3 = new LightClient(await accessTo(node))
-  await s3.send('PUT', '/bench')
-  note('many keys and many parts')
-  await listing(s3)
-  await completion(s3)
-  await node.destroy()
-  note('small objects in a cluster')
-  await smallPuts()
-  note('large objects')
-  await transfers()
+  const known = seaweedVersion && `beside SeaweedFS ${seaweedVersion}, with one copy and no fsync`
+  note(known ?? 'without SeaweedFS: there is no command `weed`')
+  for (const [name, work] of Object.entries({ list, complete, small, large })) {
+    if (process.env.BENCH_S3?.split(',').includes(name) === false) continue
+    note(name)
+    await work()
+  }
   process.exit(0)
 }
