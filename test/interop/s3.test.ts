@@ -19,6 +19,9 @@ import { cleanUp, tempDir } from '../support/temp.js'
 
 const run = promisify(execFile)
 const has = (command: string) => spawnSync(command, ['--version']).error === undefined
+const hasBoto = (python: string) => spawnSync(python, ['-c', 'import boto3']).status === 0
+/** Debian installs boto3 for its own Python, which may not be the first one in the path. */
+const python = ['python3', '/usr/bin/python3'].find(hasBoto)
 const canMount = (command: string) => noMountReason === undefined && has(command)
 
 let node: TestNode
@@ -33,7 +36,8 @@ beforeAll(async () => {
   writeFileSync(ca, stdout)
 })
 
-type Scheme = 'http' | 'https'
+const SCHEMES = ['http', 'https'] as const
+type Scheme = (typeof SCHEMES)[number]
 
 /** The variables that `connect` prints, for the node's address with this scheme. */
 async function variablesFor(program: string, scheme: Scheme): Promise<Record<string, string>> {
@@ -63,7 +67,7 @@ function someFiles(): string {
   return folder
 }
 
-describe.each<Scheme>(['http', 'https'])('over %s', (scheme) => {
+describe.each(SCHEMES)('over %s', (scheme) => {
   test.skipIf(!has('aws'))('aws-cli stores, lists, reads and removes objects', async () => {
     const variables = await variablesFor('aws', scheme)
     const aws = programWith('aws', { ...variables, AWS_CA_BUNDLE: ca })
@@ -85,21 +89,36 @@ describe.each<Scheme>(['http', 'https'])('over %s', (scheme) => {
     await aws('s3', 'rb', '--force', `s3://${bucket}`)
   })
 
-  test.skipIf(!has('rclone'))('what rclone has synchronised is equal', async () => {
-    const { stdout } = await node.ok(['connect', 'rclone'])
-    const config = join(tempDir(), 'rclone.conf')
-    writeFileSync(config, stdout.replace('http:', `${scheme}:`))
-    const rclone = programWith('rclone', { RCLONE_CONFIG: config, RCLONE_CA_CERT: ca })
-    const folder = someFiles()
-    const more = scheme === 'https' ? 300 : 10
-    for (let n = 0; n < more; n++) writeFileSync(join(folder, `a/b/${n}`), `file ${n}`)
-    const bucket = `dps:backup-${scheme}/sub`
-    await rclone('sync', '--transfers', '16', folder, bucket)
-    await rclone('check', '--download', '--checkers', '16', folder, bucket)
-    const times = async (at: string) =>
-      (await rclone('lsf', '--files-only', '--format', 'pt', at)).split('\n').sort()
-    expect(await times(bucket)).toEqual(await times(folder))
-  })
+  test.skipIf(python === undefined)(
+    'boto3 uses parts, checksums, versions and signed addresses',
+    async () => {
+      const variables = await variablesFor('aws', scheme)
+      const boto = programWith(python!, { ...variables, AWS_CA_BUNDLE: ca })
+      const payloads = await boto(join(import.meta.dirname, 's3_client.py'), `boto-${scheme}`)
+      // Over TLS, the checksum follows after the data.
+      expect(payloads.includes('STREAMING-UNSIGNED-PAYLOAD-TRAILER')).toBe(scheme === 'https')
+    },
+  )
+
+  test.skipIf(!has('rclone'))(
+    'what rclone has synchronised is equal',
+    async () => {
+      const { stdout } = await node.ok(['connect', 'rclone'])
+      const config = join(tempDir(), 'rclone.conf')
+      writeFileSync(config, stdout.replace('http:', `${scheme}:`))
+      const rclone = programWith('rclone', { RCLONE_CONFIG: config, RCLONE_CA_CERT: ca })
+      const folder = someFiles()
+      const more = Number(process.env.DPS_TEST_RCLONE_FILES ?? (scheme === 'https' ? 300 : 10))
+      for (let n = 0; n < more; n++) writeFileSync(join(folder, `a/b/${n}`), `file ${n}`)
+      const bucket = `dps:backup-${scheme}/sub`
+      await rclone('sync', '--transfers', '16', folder, bucket)
+      await rclone('check', '--download', '--checkers', '16', folder, bucket)
+      const times = async (at: string) =>
+        (await rclone('lsf', '--files-only', '--format', 'pt', at)).split('\n').sort()
+      expect(await times(bucket)).toEqual(await times(folder))
+    },
+    600_000,
+  )
 
   test.skipIf(!has('restic'))('restic backs up, checks, prunes and restores', async () => {
     const variables = await variablesFor('restic', scheme)
@@ -164,30 +183,33 @@ describe.each<Scheme>(['http', 'https'])('over %s', (scheme) => {
   })
 })
 
-test.skipIf(!canMount('mount.davfs'))('davfs2 mounts the cluster over TLS', async () => {
-  const [address, name, password] = await davAccess('https')
-  const folder = tempDir()
-  const mounted = join(folder, 'mounted')
-  mkdirSync(mounted)
-  const trusted = join(folder, 'ca.crt')
-  copyFileSync(ca, trusted)
-  // The program gives up its rights as root, and must still read this folder.
-  chmodSync(folder, 0o755)
-  const secrets = join(folder, 'secrets')
-  writeFileSync(secrets, `${address} ${name} ${password}\n`, { mode: 0o600 })
-  const config = join(folder, 'config')
-  const lines = [`secrets ${secrets}`, `trust_ca_cert ${trusted}`, 'delay_upload 0']
-  writeFileSync(config, lines.join('\n'))
-  await run('mount.davfs', ['-o', `conf=${config}`, address, mounted])
-  cleanUp(() => void spawnSync('umount', [mounted]))
-  const files = someFiles()
-  await run('cp', ['-r', files, join(mounted, 'davfs')])
-  // Waits until everything is uploaded.
-  await run('umount', [mounted])
-  const back = join(tempDir(), 'back')
-  await node.ok(['get', '/davfs', '-o', back])
-  await run('diff', ['-r', files, back])
-})
+test.skipIf(!canMount('mount.davfs')).for(SCHEMES)(
+  'davfs2 mounts the cluster over %s',
+  async (scheme) => {
+    const [address, name, password] = await davAccess(scheme)
+    const folder = tempDir()
+    const mounted = join(folder, 'mounted')
+    mkdirSync(mounted)
+    const trusted = join(folder, 'ca.crt')
+    copyFileSync(ca, trusted)
+    // The program gives up its rights as root, and must still read this folder.
+    chmodSync(folder, 0o755)
+    const secrets = join(folder, 'secrets')
+    writeFileSync(secrets, `${address} ${name} ${password}\n`, { mode: 0o600 })
+    const config = join(folder, 'config')
+    const lines = [`secrets ${secrets}`, `trust_ca_cert ${trusted}`, 'delay_upload 0']
+    writeFileSync(config, lines.join('\n'))
+    await run('mount.davfs', ['-o', `conf=${config}`, address, mounted])
+    cleanUp(() => void spawnSync('umount', [mounted]))
+    const files = someFiles()
+    await run('cp', ['-r', files, join(mounted, `davfs-${scheme}`)])
+    // Waits until everything is uploaded.
+    await run('umount', [mounted])
+    const back = join(tempDir(), 'back')
+    await node.ok(['get', `/davfs-${scheme}`, '-o', back])
+    await run('diff', ['-r', files, back])
+  },
+)
 
 /** The address and the login that `connect` prints, for this machine. */
 async function davAccess(
@@ -235,16 +257,30 @@ test.skipIf(!has('rclone'))('rclone synchronises a folder by WebDAV', async () =
   expect(await times('dav:moved')).toEqual(await times(join(folder, 'a')))
 })
 
-test.skipIf(!has('cadaver'))('cadaver locks, changes and moves files', async () => {
-  const [address, name, password] = await davAccess()
-  const home = tempDir()
-  const { hostname } = new URL(address)
-  writeFileSync(join(home, '.netrc'), `machine ${hostname} login ${name} password ${password}\n`)
-  writeFileSync(join(home, 'one'), 'one')
-  const commands = 'mkcol docs\ncd docs\nput one\nlock one\nmove one two\nls\nget two back\nquit\n'
-  const command = `printf '${commands}' | cadaver ${address}`
-  const options = { cwd: home, env: { ...process.env, HOME: home } }
-  const { stdout } = await run('sh', ['-c', command], options)
-  expect(stdout).not.toContain('failed')
-  expect(readFileSync(join(home, 'back'), 'utf8')).toBe('one')
-})
+test.skipIf(!has('cadaver') || !has('script')).for(SCHEMES)(
+  'cadaver locks, changes and moves files over %s',
+  async (scheme) => {
+    const [address, name, password] = await davAccess(scheme)
+    const home = tempDir()
+    const { hostname } = new URL(address)
+    writeFileSync(join(home, '.netrc'), `machine ${hostname} login ${name} password ${password}\n`)
+    writeFileSync(join(home, 'one'), 'one')
+    const folder = [`mkcol docs-${scheme}`, `cd docs-${scheme}`]
+    const commands = [
+      ...folder,
+      'put one',
+      'lock one',
+      'move one two',
+      'ls',
+      'get two back',
+      'quit',
+    ]
+    writeFileSync(join(home, '.cadaverrc'), `${[`open ${address}`, ...commands].join('\n')}\n`)
+    // cadaver can't be given a certificate authority. It asks whether to trust the node, but only on a terminal.
+    const options = { cwd: home, env: { ...process.env, HOME: home } }
+    const running = run('script', ['-qec', 'cadaver', '/dev/null'], options)
+    running.child.stdin?.write('y\nquit\n')
+    expect((await running).stdout).not.toContain('failed')
+    expect(readFileSync(join(home, 'back'), 'utf8')).toBe('one')
+  },
+)
