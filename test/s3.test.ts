@@ -1,6 +1,6 @@
 /** The S3 service of a whole node. `test/interop/s3.test.ts` has programs of other projects. */
 import { createHash, randomBytes } from 'node:crypto'
-import { IncomingMessage } from 'node:http'
+import { IncomingMessage, request } from 'node:http'
 import { Socket } from 'node:net'
 import { crc32 } from 'node:zlib'
 import { beforeAll, describe, expect, test } from 'vitest'
@@ -191,7 +191,8 @@ test('copies and parts have the checksum that the client asks for', async () => 
   const [id] = valuesOf(await s3.send('POST', '/sums/c?uploads', wanted), 'UploadId')
   const target = `/sums/c?uploadId=${id}&partNumber`
   await s3.send('PUT', `${target}=1`, { headers: source })
-  await s3.send('PUT', `${target}=2`, { body: 'a' })
+  expect((await s3.send('PUT', `${target}=2`, { body: 'a' })).code).toBe('InvalidRequest')
+  await s3.send('PUT', `${target}=2`, { body: 'a', headers: { 'x-amz-checksum-sha256': sha256 } })
   const parts = await s3.send('GET', `/sums/c?uploadId=${id}`)
   expect(valuesOf(parts, 'ChecksumSHA256')).toEqual([sha256, sha256])
 })
@@ -234,6 +235,62 @@ test('large objects are copied in parts, and their checksum is compared at the e
   const headers = { 'x-amz-checksum-mode': 'ENABLED' }
   const got = await s3.send('HEAD', '/copies/to', { headers })
   expect(got.headers.get('x-amz-checksum-crc32')).toBe(crc(bytes))
+})
+
+test('a whole object and an earlier version become parts, with their checksums', async () => {
+  await bucketWith('sources', [])
+  const enabled = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+  await s3.send('PUT', '/sources?versioning', { body: enabled })
+  const put = async (body: Buffer) => {
+    const headers = { 'x-amz-checksum-sha1': createHash('sha1').update(body).digest('base64') }
+    return (await s3.send('PUT', '/sources/a', { body, headers })).headers.get('x-amz-version-id')
+  }
+  const [earlier, current] = [Buffer.from('earlier'), randomBytes(5 * 1024 * 1024 + 1)]
+  const sources = ['sources/a', `sources/a?versionId=${await put(earlier)}`]
+  await put(current)
+  const sha1 = { 'x-amz-checksum-algorithm': 'SHA1' }
+  const [id] = valuesOf(await s3.send('POST', '/sources/b?uploads', { headers: sha1 }), 'UploadId')
+  let parts = ''
+  for (const [at, source] of sources.entries()) {
+    const headers = { 'x-amz-copy-source': source }
+    const copied = await s3.send('PUT', `/sources/b?partNumber=${at + 1}&uploadId=${id}`, {
+      headers,
+    })
+    const sums = copied.text.match(/<(ETag|ChecksumSHA1)>.*<\/\1>/g)?.join('')
+    parts += `<Part><PartNumber>${at + 1}</PartNumber>${sums}</Part>`
+  }
+  const body = `<CompleteMultipartUpload>${parts}</CompleteMultipartUpload>`
+  expect((await s3.send('POST', `/sources/b?uploadId=${id}`, { body })).code).toBe('')
+  const { bytes } = await s3.send('GET', '/sources/b')
+  expect(bytes.equals(Buffer.concat([current, earlier]))).toBe(true)
+})
+
+test('an upload that will be refused is refused before its body is sent', async () => {
+  await bucketWith('expecting', ['there'])
+  const attempt = (url: string, more = {}) =>
+    new Promise<[status: number | undefined, wasSent: boolean]>((resolve, reject) => {
+      const headers = { expect: '100-continue', 'content-length': 4, ...more }
+      const put = request(url, { method: 'PUT', headers, agent: false })
+      put.on('continue', () => put.end('body')).on('error', reject)
+      put.on('response', ({ statusCode }) => {
+        resolve([statusCode, put.writableEnded])
+        put.destroy()
+      })
+    })
+  const to = (target: string) => s3.presigned('PUT', target)
+  expect(await attempt(to('/expecting/new'))).toEqual([200, true])
+  expect(await attempt(to('/expecting/new').replace('/new', '/other'))).toEqual([403, false])
+  expect(await attempt(to('/no-such-bucket/new'))).toEqual([404, false])
+  expect(await attempt(to('/expecting/there'), { 'if-match': '"0"' })).toEqual([412, false])
+})
+
+test('a bucket has the tags that it was created with, until they are removed', async () => {
+  const tags = '<Tags><Tag><Key>team</Key><Value>blue</Value></Tag></Tags>'
+  const body = `<CreateBucketConfiguration>${tags}</CreateBucketConfiguration>`
+  await s3.send('PUT', '/tagged', { body })
+  expect(valuesOf(await s3.send('GET', '/tagged?tagging'), 'Value')).toEqual(['blue'])
+  await s3.send('DELETE', '/tagged?tagging')
+  expect((await s3.send('GET', '/tagged?tagging')).code).toBe('NoSuchTagSet')
 })
 
 test('of many programs that create an object only if it is missing, one succeeds', async () => {

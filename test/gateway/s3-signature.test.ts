@@ -2,14 +2,10 @@
 import { describe, expect, test } from 'vitest'
 import { type ChecksumName, checksumOf } from '../../src/gateway/s3/checksums.js'
 import { ChunkedBody } from '../../src/gateway/s3/chunked-body.js'
+import { claimOf } from '../../src/gateway/s3/claim.js'
 import { ObjectBody } from '../../src/gateway/s3/object-body.js'
 import { checksumOfParts } from '../../src/gateway/s3/part-checksums.js'
-import {
-  claimOf,
-  type SignedRequest,
-  signingKeyOf,
-  verify,
-} from '../../src/gateway/s3/signature.js'
+import { type SignedRequest, signingKeyOf, verify } from '../../src/gateway/s3/signature.js'
 
 const SECRET = 'wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY'
 const NOW = Date.UTC(2013, 4, 24, 0, 1)
@@ -153,6 +149,40 @@ describe('a body with signed chunks', () => {
     await expect(read(body.subarray(0, 66_000), 9999)).rejects.toMatchObject({
       s3Code: 'IncompleteBody',
     })
+  })
+})
+
+test("the checksum after signed chunks must have its own signature, as in AWS's example", async () => {
+  const scope = `${TIME.slice(0, 8)}/us-east-1/s3/aws4_request`
+  const signature = '106e2a8a18243abcf37539882f36619c00e2dfc72633413f02d3b74544bfeb8e'
+  const signing = {
+    claim: { time: TIME, scope, signature },
+    signingKey: signingKeyOf(SECRET, scope),
+  }
+  const chunks = [
+    `10000;chunk-signature=b474d8862b1487a5145d686f57f013e54db672cee1c953b3010fb58501ef5aa2`,
+    'a'.repeat(65536),
+    `400;chunk-signature=1c1344b170168f8e65b41376b44b20fe354e373826ccbbe2c1d40a8cae51e5c7`,
+    'a'.repeat(1024),
+    `0;chunk-signature=2ca2aba2005185cf7159c6277faf83795951dd77a3a99e6e65d5c9f85863f992`,
+  ]
+  const read = async (...last: string[]) => {
+    const source = async function* () {
+      yield Buffer.from([...chunks, ...last, '\r\n'].join('\r\n'))
+    }
+    const body = new ChunkedBody(source(), signing)
+    for await (const _ of body);
+    return body.trailer?.value
+  }
+  const sum = 'x-amz-checksum-crc32c:sOO8/Q=='
+  const signed =
+    'x-amz-trailer-signature:d81f82fc3505edab99d459891051a732e8730629a2e4a59689829ca17fe2e435'
+  expect(await read(sum, signed)).toBe('sOO8/Q==')
+  // As the library of MinIO sends it.
+  expect(await read(`${sum}\n`, signed)).toBe('sOO8/Q==')
+  await expect(read(sum)).rejects.toMatchObject({ s3Code: 'IncompleteBody' })
+  await expect(read(sum.replace('sOO8', 'AAAA'), signed)).rejects.toMatchObject({
+    s3Code: 'SignatureDoesNotMatch',
   })
 })
 

@@ -26,6 +26,7 @@ export interface LifecycleRule {
 export interface BucketSettings {
   /** When old objects are removed. */
   lifecycle?: LifecycleRule[] | undefined
+  tags?: [key: string, value: string][] | undefined
   /** Which web pages may use the objects. */
   cors?:
     | {

@@ -75,7 +75,8 @@ export class HttpServer {
         throw new DpsError('INVALID_ARGUMENT', 'api: the timeout is not a number of milliseconds')
       }
       if (route.paths !== undefined) call.usePaths(route.paths(http))
-      onAccepted?.()
+      if (route.asksForBody) http.askForBody = onAccepted
+      else onAccepted?.()
       await route.handler(http, call)
     }
     this.#components.runner.run(call, work).catch((error) => fail(route, http, error))

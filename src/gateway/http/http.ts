@@ -10,6 +10,8 @@ export type HttpResponse = ServerResponse | Http2ServerResponse
 
 /** A request and its response. */
 export interface HttpCall {
+  /** Sends `100 Continue`. Set only if the client waits for it, and the route has `asksForBody`. */
+  askForBody?: (() => void) | undefined
   readonly request: HttpRequest
   readonly response: HttpResponse
   /** Path without the query, still percent-encoded. */

@@ -11,6 +11,8 @@ export interface Route {
   readonly path: string
   /** Name for metrics and log lines, for example `Http/get`. */
   readonly name: string
+  /** True if the handler calls `askForBody`, because it may refuse the request first. */
+  readonly asksForBody?: boolean
   readonly verb: Verb
   /**
    * Returns the paths of the namespace that the request reads or changes. Without it, the request concerns

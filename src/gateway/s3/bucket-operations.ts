@@ -3,11 +3,26 @@ import { DpsError } from '../../base/index.js'
 import { BUCKET_NAME, type Bucket } from '../../files/index.js'
 import { canSee } from '../access/principal.js'
 import { S3_REGION as REGION } from '../api/s3-service.js'
-import { textOf } from '../http/xml.js'
-import { S3Error } from './errors.js'
+import { elementsOf, textOf } from '../http/xml.js'
+import { invalidArgument, S3Error } from './errors.js'
 import { headerOf, readXml, type S3Request, sendEmpty, sendXml } from './request.js'
+import { BUCKET_TAGS, tagsOfXml } from './tags.js'
 
-export const OWNER = { ID: 'dps-node', DisplayName: 'dps-node' }
+const BUCKETS_MAX = 10_000
+
+/** Buckets have no owners here. Each access key appears as the owner of what it sees. */
+export function ownerOf({ signing }: S3Request): { ID: string; DisplayName: string } {
+  return { ID: signing.claim.accessKeyId, DisplayName: 'dps-node' }
+}
+
+/** @throws S3Error if the client expects another owner than {@link ownerOf} returns */
+export function checkOwner(request: S3Request): void {
+  for (const name of ['x-amz-expected-bucket-owner', 'x-amz-source-expected-bucket-owner']) {
+    const expected = headerOf(request, name)
+    if (expected !== undefined && expected !== ownerOf(request).ID)
+      throw new S3Error('AccessDenied')
+  }
+}
 
 /** @throws S3Error if there is no such bucket */
 export async function bucketOf({ buckets, bucket, call }: S3Request): Promise<Bucket> {
@@ -18,17 +33,33 @@ export async function bucketOf({ buckets, bucket, call }: S3Request): Promise<Bu
 }
 
 export async function listBuckets(request: S3Request): Promise<void> {
-  const { buckets, call } = request
-  const all = await buckets.list(call.options)
-  const seen = all.filter(({ name }) => canSee(call.principal, `/${name}`))
+  const { buckets, call, http } = request
+  const [prefix = '', after = '', region = '', max = ''] = [
+    'prefix',
+    'continuation-token',
+    'bucket-region',
+    'max-buckets',
+  ].map((name) => http.query.get(name) ?? '')
+  const limit = max === '' ? BUCKETS_MAX : Number(max)
+  if (!Number.isInteger(limit) || limit < 1 || limit > BUCKETS_MAX) {
+    const why = `Argument max-buckets must be an integer between 1 and ${BUCKETS_MAX}.`
+    throw invalidArgument('max-buckets', max, why)
+  }
+  const all = region === '' || region === REGION ? await buckets.list(call.options) : []
+  const seen = all.filter(
+    ({ name }) => name.startsWith(prefix) && name > after && canSee(call.principal, `/${name}`),
+  )
   sendXml(request, 'ListAllMyBucketsResult', {
-    Owner: OWNER,
+    Owner: ownerOf(request),
     Buckets: {
-      Bucket: seen.map(({ name, createdMs }) => ({
+      Bucket: seen.slice(0, limit).map(({ name, createdMs }) => ({
         Name: name,
         CreationDate: new Date(createdMs).toISOString(),
+        BucketRegion: REGION,
       })),
     },
+    ...(prefix !== '' && { Prefix: prefix }),
+    ...(seen.length > limit && { ContinuationToken: seen[limit - 1]!.name }),
   })
 }
 
@@ -40,8 +71,11 @@ export async function createBucket(request: S3Request): Promise<void> {
   if (region !== REGION) {
     throw new S3Error('InvalidLocationConstraint')
   }
+  const [list] = elementsOf(configuration ?? {}, 'Tags')
+  const tags = list && [...tagsOfXml(list, BUCKET_TAGS)]
   try {
     await buckets.create(bucket, call.options)
+    if (tags !== undefined) await buckets.set(bucket, { tags }, call.options)
     if (headerOf(request, 'x-amz-bucket-object-lock-enabled') === 'true') {
       await buckets.versions.setStatus(bucket, 'Enabled', call.options)
       await buckets.locks.setForBucket(bucket, {}, call.options)
@@ -53,6 +87,7 @@ export async function createBucket(request: S3Request): Promise<void> {
     throw error
   }
   http.response.setHeader('location', `/${bucket}`)
+  http.response.setHeader('x-amz-bucket-arn', `arn:aws:s3:::${bucket}`)
   sendEmpty(request, 200)
 }
 
@@ -69,7 +104,9 @@ export async function deleteBucket(request: S3Request): Promise<void> {
     await buckets.remove(bucket, call.options)
   } catch (error) {
     if (error instanceof DpsError && error.code === 'FAILED_PRECONDITION') {
-      throw new S3Error('BucketNotEmpty')
+      const hasVersions = (await buckets.versions.status(bucket, call.options)) !== undefined
+      const hint = hasVersions ? ' You must delete all versions in the bucket.' : ''
+      throw new S3Error('BucketNotEmpty', `The bucket you tried to delete is not empty.${hint}`)
     }
     throw error
   }

@@ -6,16 +6,18 @@ import type { XmlFields } from '../http/xml.js'
 import { Crc64 } from './crc64.js'
 import { S3Error } from './errors.js'
 
-export const CHECKSUMS = [
-  'crc32',
-  'crc32c',
-  'crc64nvme',
-  'sha1',
-  'sha256',
-  'sha512',
-  'md5',
-] as const
-export type ChecksumName = (typeof CHECKSUMS)[number]
+const CHECKSUM_BYTES = {
+  crc32: 4,
+  crc32c: 4,
+  crc64nvme: 8,
+  sha1: 20,
+  sha256: 32,
+  sha512: 64,
+  md5: 16,
+}
+export type ChecksumName = keyof typeof CHECKSUM_BYTES
+export const CHECKSUMS = Object.keys(CHECKSUM_BYTES) as readonly ChecksumName[]
+export const CHECKSUM_HEADER = /^x-amz-checksum-(?!algorithm$|type$|mode$)(.+)$/
 
 export interface Checksum {
   update(bytes: Uint8Array): void
@@ -67,9 +69,53 @@ export function listedChecksum(checksum: ObjectDetails['checksum']): XmlFields {
 export function checksumNamed(name: string | undefined): ChecksumName | undefined {
   const algorithm = name?.toLowerCase()
   if (algorithm === undefined || isChecksum(algorithm)) return algorithm
+  refuseXxHash(algorithm)
   const known = CHECKSUMS.map((each) => each.toUpperCase()).sort()
   throw new S3Error(
     'InvalidRequest',
     `Checksum algorithm provided is unsupported. Please try again with any of the valid types: [${known.join(', ')}]`,
+  )
+}
+
+/** @throws S3Error for the algorithms that only AWS has */
+export function refuseXxHash(algorithm: string): void {
+  if (!/^xxhash(3|64|128)$/.test(algorithm)) return
+  throw new S3Error('NotImplemented', `The checksum ${algorithm} is not implemented.`)
+}
+
+/** Whether the text can be such a checksum in base64. */
+export function isWellFormed(algorithm: ChecksumName, text: string): boolean {
+  const bytes = Buffer.from(text, 'base64')
+  return bytes.length === CHECKSUM_BYTES[algorithm] && bytes.toString('base64') === text
+}
+
+/** The headers of a request that contain a checksum. */
+export function checksumHeadersIn(headers: object): string[] {
+  return Object.keys(headers).filter((name) => CHECKSUM_HEADER.test(name))
+}
+
+/** The algorithm of the only one of these headers. @throws S3Error */
+export function algorithmOfHeaders([header, second]: readonly string[]): ChecksumName | undefined {
+  if (second !== undefined) {
+    throw new S3Error(
+      'InvalidRequest',
+      'Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.',
+    )
+  }
+  if (header === undefined) return undefined
+  const algorithm = CHECKSUM_HEADER.exec(header)?.[1] ?? ''
+  if (isChecksum(algorithm)) return algorithm
+  refuseXxHash(algorithm)
+  throw new S3Error(
+    'InvalidRequest',
+    'The algorithm type you specified in x-amz-checksum- header is invalid.',
+  )
+}
+
+export function wrongChecksum(algorithm: string): S3Error {
+  const name = algorithm.toUpperCase()
+  return new S3Error(
+    'BadDigest',
+    `The ${name} you specified did not match the calculated checksum.`,
   )
 }

@@ -1,9 +1,9 @@
 /**
- * Reads the encoding `aws-chunked`: each chunk has its size and perhaps a signature, and headers may follow the last
+ * Reads the encoding `aws-chunked`: each chunk has its size and perhaps a signature, and a header may follow the last
  * one.
  */
 import { createHash, type Hash } from 'node:crypto'
-import { S3Error } from './errors.js'
+import { errorWith, S3Error } from './errors.js'
 import { type Claim, hmac, isEqual } from './signature.js'
 
 /** What is needed to check the signatures of the chunks. */
@@ -15,11 +15,12 @@ export interface ChunkSigning {
 const EMPTY_SHA256 = createHash('sha256').digest('hex')
 /** Longest line between chunks: a size, a signature, or a header. */
 const LINE_BYTES_MAX = 4096
-const TRAILERS_MAX = 8
+/** Of all chunks but the last one. Each chunk costs two hashes and a signature. */
+const CHUNK_BYTES_MIN = 8192
 
 export class ChunkedBody implements AsyncIterable<Uint8Array> {
-  /** The headers after the last chunk. Complete when the body has ended. */
-  readonly trailers = new Map<string, string>()
+  /** The header after the last chunk. Set when the body has ended. */
+  trailer: { name: string; value: string } | undefined
   readonly #pieces: AsyncIterator<Uint8Array>
   readonly #signing: ChunkSigning | undefined
   #rest: Uint8Array = new Uint8Array(0)
@@ -33,8 +34,12 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
 
   /** @throws S3Error after the last byte of a chunk with a wrong signature */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
-    for (;;) {
+    for (let [chunk, before] = [1, CHUNK_BYTES_MIN]; ; chunk++) {
       const { size, signature } = this.#parseHead(await this.#line())
+      if (size > 0 && before < CHUNK_BYTES_MIN) {
+        throw errorWith('InvalidChunkSizeError', { Chunk: chunk, BadChunkSize: before })
+      }
+      before = size
       const hash = this.#signing && createHash('sha256')
       for (let left = size; left > 0; ) {
         const piece = await this.#take(left)
@@ -44,14 +49,14 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
       }
       this.#checkChunk(hash, signature)
       if (size === 0) break
-      if ((await this.#line()) !== '') throw incomplete()
+      if ((await this.#line()) !== '\r\n') throw incomplete()
     }
-    await this.#readTrailers()
+    await this.#readTrailer()
   }
 
   #parseHead(line: string): { size: number; signature: string } {
     const [, size, signature = ''] =
-      /^([0-9a-f]{1,12})(?:;chunk-signature=([0-9a-f]{64}))?$/i.exec(line) ?? []
+      /^([0-9a-f]{1,12})(?:;chunk-signature=([0-9a-f]{64}))?\r\n$/i.exec(line) ?? []
     if (size === undefined || (signature === '') !== (this.#signing === undefined)) {
       throw incomplete()
     }
@@ -72,23 +77,26 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
     this.#previous = expected
   }
 
-  async #readTrailers(): Promise<void> {
-    let signed = ''
-    for (;;) {
-      const line = await this.#line(true)
-      if (line === '') return
-      const [name = '', value = ''] = line.split(/:(.*)/s, 2).map((part) => part.trim())
-      if (name === 'x-amz-trailer-signature') {
-        if (this.#signing === undefined) throw malformedTrailer()
-        const hash = createHash('sha256').update(signed).digest('hex')
-        this.#check('AWS4-HMAC-SHA256-TRAILER', [hash], value)
-        signed = ''
-        continue
-      }
-      if (this.trailers.size === TRAILERS_MAX || value === '') throw malformedTrailer()
-      this.trailers.set(name.toLowerCase(), value)
-      signed += `${name.toLowerCase()}:${value}\n`
+  async #readTrailer(): Promise<void> {
+    const line = await this.#line()
+    if (line === '\r\n') return
+    const [, name, value] = /^([^:\r]*):([^\r]*)\r?\n$/.exec(line) ?? []
+    if (name === undefined || value === undefined) throw incomplete()
+    this.trailer = { name: name.trim().toLowerCase(), value: value.trim() }
+    // The library of MinIO ends the header with `\n`, and sends `\r\n` after it.
+    const hasLineEnd = line.endsWith('\r\n')
+    if (this.#signing !== undefined) {
+      let next = await this.#line()
+      if (!hasLineEnd && next === '\r\n') next = await this.#line()
+      const [, signature] = /^x-amz-trailer-signature: ?([0-9a-f]{64})\r?\n$/.exec(next) ?? []
+      if (signature === undefined) throw incomplete()
+      const signed = `${this.trailer.name}:${this.trailer.value}\n`
+      const hash = createHash('sha256').update(signed).digest('hex')
+      this.#check('AWS4-HMAC-SHA256-TRAILER', [hash], signature)
     }
+    const last = await this.#line()
+    if (last !== '\r\n')
+      throw last.includes(':') ? new S3Error('MalformedTrailerError') : incomplete()
   }
 
   /** Returns at most `bytesMax` bytes. */
@@ -109,27 +117,21 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
     }
   }
 
-  /** Reads up to the end of a line. @param mayEnd some clients leave out the last, empty line */
-  async #line(mayEnd = false): Promise<string> {
+  /** Returns the next line with its end. */
+  async #line(): Promise<string> {
     for (;;) {
       const end = this.#rest.indexOf(10)
       if (end !== -1 && end <= LINE_BYTES_MAX) {
-        const line = Buffer.from(this.#rest.subarray(0, end)).toString('latin1')
+        const line = Buffer.from(this.#rest.subarray(0, end + 1)).toString('latin1')
         this.#rest = this.#rest.subarray(end + 1)
-        return line.replace(/\r$/, '')
+        return line
       }
       if (end !== -1 || this.#rest.byteLength > LINE_BYTES_MAX) throw incomplete()
-      if (await this.#more()) continue
-      if (mayEnd && this.#rest.byteLength === 0) return ''
-      throw incomplete()
+      if (!(await this.#more())) throw incomplete()
     }
   }
 }
 
 function incomplete(): S3Error {
-  return new S3Error('IncompleteBody', 'The chunks of the body are malformed or incomplete.')
-}
-
-function malformedTrailer(): S3Error {
-  return new S3Error('MalformedTrailerError')
+  return new S3Error('IncompleteBody', 'The request body terminated unexpectedly')
 }

@@ -12,6 +12,8 @@ const RULES_MAX = 100
 const METHODS = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD']
 /** A `*` in it is a wildcard. */
 const HEADER = /^[\w!#$%&'*+.^`|~-]+$/
+const NOT_ALLOWED =
+  "CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, request method / Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by the resource's CORS spec."
 
 export async function putBucketCors(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
@@ -33,17 +35,21 @@ function ruleIn(element: XmlElement): Rule {
   ].map((name) => textsOf(element, name)) as [string[], string[], string[], string[], string[]]
   const wrong = methods.find((method) => !METHODS.includes(method))
   if (wrong !== undefined) {
-    throw new S3Error('InvalidRequest', `Found unsupported HTTP method in CORS config: ${wrong}`)
+    throw new S3Error(
+      'InvalidRequest',
+      `Found unsupported HTTP method in CORS config. Unsupported method is ${wrong}`,
+    )
   }
   const badHeader = [...headers, ...exposed].find((header) => !HEADER.test(header))
   if (badHeader !== undefined) {
-    throw new S3Error('InvalidRequest', `"${badHeader}" is not a valid name of a header.`)
+    throw new S3Error('InvalidRequest', `AllowedHeader "${badHeader}" contains invalid character.`)
   }
   const isValid = origins.length > 0 && methods.length > 0 && /^(-?\d{1,9})?$/.test(maxAge)
   if (!isValid) throw new S3Error('MalformedXML')
   const several = [...origins, ...headers].find((text) => text.split('*').length > 2)
   if (several !== undefined) {
-    throw new S3Error('InvalidRequest', `"${several}" can not have more than one wildcard.`)
+    const kind = origins.includes(several) ? 'AllowedOrigin' : 'AllowedHeader'
+    throw new S3Error('InvalidRequest', `${kind} "${several}" can not have more than one wildcard.`)
   }
   const maxAgeSeconds = maxAge === '' ? {} : { maxAgeSeconds: Number(maxAge) }
   const id = textOf(element, 'ID')
@@ -75,17 +81,38 @@ export async function deleteBucketCors(request: S3Request): Promise<void> {
 
 /** Answers a browser that asks whether a web page may send a request. */
 export async function preflight(request: S3Request): Promise<void> {
+  const { buckets, bucket, call } = request
+  if (!headerOf(request, 'origin')) {
+    throw new S3Error('BadRequest', 'Insufficient information. Origin request header needed.')
+  }
   const method = headerOf(request, 'access-control-request-method') ?? ''
-  const headers = (headerOf(request, 'access-control-request-headers') ?? '')
-    .split(',')
-    .map((name) => name.trim().toLowerCase())
-    .filter((name) => name !== '')
+  if (!METHODS.includes(method)) {
+    throw new S3Error('BadRequest', `Invalid Access-Control-Request-Method: ${method}`)
+  }
+  const headers = wantedHeaders(request)
   if (!(await allowOrigin(request, method, headers))) {
-    throw new S3Error('AccessDenied', 'CORSResponse: This CORS request is not allowed.')
+    // Anybody may ask, so a missing bucket gets the same answer as one without rules.
+    const { cors } = await buckets.settings(bucket, call.options).catch(noSettings)
+    throw new S3Error('AccessForbidden', cors && NOT_ALLOWED)
   }
   const { response } = request.http
   if (headers.length > 0) response.setHeader('access-control-allow-headers', headers.join(', '))
   sendEmpty(request, 200)
+}
+
+/** The headers that a web page wants to send, in lower case. @throws S3Error */
+function wantedHeaders(request: S3Request): string[] {
+  const bytes = Buffer.from(headerOf(request, 'access-control-request-headers') ?? '', 'latin1')
+  const names = bytes
+    .toString()
+    .split(',')
+    .filter((name) => name.trim() !== '')
+  const wrong = names.find((name) => !HEADER.test(name.trim()))
+  if (wrong === undefined) return names.map((name) => name.trim().toLowerCase())
+  throw new S3Error(
+    'BadRequest',
+    `Access-Control-Request-Headers "${wrong}" contains invalid character.`,
+  )
 }
 
 /**
@@ -111,15 +138,18 @@ export async function allowOrigin(
   const { response } = http
   const isForAll = rule.origins.includes('*')
   response.setHeader('access-control-allow-origin', isForAll ? '*' : origin)
-  if (!isForAll) response.setHeader('access-control-allow-credentials', 'true')
+  response.setHeader('access-control-allow-credentials', `${!isForAll}`)
   response.setHeader('access-control-allow-methods', rule.methods.join(', '))
   response.setHeader(
     'vary',
     'Origin, Access-Control-Request-Headers, Access-Control-Request-Method',
   )
-  if (rule.exposed.length > 0) {
-    response.setHeader('access-control-expose-headers', rule.exposed.join(', '))
-  }
+  // A page can't upload in parts without it.
+  const hasEtag = rule.exposed.some((name) => name.toLowerCase() === 'etag')
+  response.setHeader(
+    'access-control-expose-headers',
+    [...rule.exposed, ...(hasEtag ? [] : ['ETag'])].join(', '),
+  )
   if (rule.maxAgeSeconds !== undefined) {
     response.setHeader('access-control-max-age', rule.maxAgeSeconds)
   }

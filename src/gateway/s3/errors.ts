@@ -2,11 +2,12 @@
 import { DpsError, ERROR_CODES, type ErrorCode } from '../../base/index.js'
 import { REQUEST_ID_HEADER } from '../contract/codec.js'
 import { type HttpCall, sendBytes } from '../http/http.js'
-import { element, XML_HEAD } from '../http/xml.js'
+import { element, XML_HEAD, type XmlFields } from '../http/xml.js'
 
 /** Errors that S3 tells apart and the table of all errors doesn't. Programs compare the codes, some also the texts. */
 const ERRORS = {
   AccessDenied: ['PERMISSION_DENIED', 403, 'Access Denied.'],
+  AccessForbidden: ['PERMISSION_DENIED', 403, 'CORSResponse: CORS is not enabled for this bucket.'],
   AuthorizationHeaderMalformed: ['INVALID_ARGUMENT', 400, 'The authorization header is malformed.'],
   AuthorizationQueryParametersError: ['INVALID_ARGUMENT', 400, 'The signed query is malformed.'],
   BadDigest: [
@@ -25,17 +26,17 @@ const ERRORS = {
   EntityTooLarge: [
     'INVALID_ARGUMENT',
     400,
-    'Your proposed upload exceeds the maximum allowed size.',
+    'Your proposed upload exceeds the maximum allowed object size.',
   ],
   EntityTooSmall: [
     'INVALID_ARGUMENT',
     400,
-    'Your proposed upload is smaller than the minimum allowed size.',
+    'Your proposed upload is smaller than the minimum allowed size',
   ],
   IncompleteBody: [
     'INVALID_ARGUMENT',
     400,
-    'You did not provide the number of bytes specified by the Content-Length HTTP header.',
+    'You did not provide the number of bytes specified by the Content-Length HTTP header',
   ],
   InvalidAccessKeyId: [
     'PERMISSION_DENIED',
@@ -49,6 +50,11 @@ const ERRORS = {
     'The request is not valid for the current state of the bucket.',
   ],
   InvalidBucketName: ['INVALID_ARGUMENT', 400, 'The specified bucket is not valid.'],
+  InvalidChunkSizeError: [
+    'INVALID_ARGUMENT',
+    400,
+    'Only the last chunk is allowed to have a size less than 8192 bytes',
+  ],
   InvalidDigest: ['INVALID_ARGUMENT', 400, 'The Content-Md5 you specified is not valid.'],
   InvalidLocationConstraint: [
     'INVALID_ARGUMENT',
@@ -72,8 +78,14 @@ const ERRORS = {
     'The content of the form does not meet the conditions specified in the policy document.',
   ],
   InvalidRange: ['INVALID_ARGUMENT', 416, 'The requested range is not satisfiable'],
+  InvalidRedirectLocation: [
+    'INVALID_ARGUMENT',
+    400,
+    "The website redirect location must have a prefix of 'http://' or 'https://' or '/'.",
+  ],
   InvalidRequest: ['INVALID_ARGUMENT', 400, 'Invalid Request.'],
   InvalidTag: ['INVALID_ARGUMENT', 400, 'The tag provided was not a valid tag.'],
+  InvalidToken: ['INVALID_ARGUMENT', 400, 'The provided token is malformed or otherwise invalid.'],
   InvalidURI: ['INVALID_ARGUMENT', 400, "The specified URI couldn't be parsed."],
   KeyTooLongError: ['INVALID_ARGUMENT', 400, 'Your key is too long.'],
   MalformedPOSTRequest: [
@@ -106,6 +118,7 @@ const ERRORS = {
     411,
     'You must provide the Content-Length HTTP header.',
   ],
+  MissingRequestBodyError: ['INVALID_ARGUMENT', 400, 'Request Body is empty'],
   NoSuchBucket: ['NOT_FOUND', 404, 'The specified bucket does not exist.'],
   NoSuchBucketPolicy: ['NOT_FOUND', 404, 'The bucket policy does not exist.'],
   NoSuchCORSConfiguration: ['NOT_FOUND', 404, 'The CORS configuration does not exist'],
@@ -165,13 +178,35 @@ export type S3ErrorCode = keyof typeof ERRORS
 export class S3Error extends DpsError {
   readonly s3Code: S3ErrorCode
   readonly status: number
+  /** Further elements of the answer, for example the value that was refused. */
+  readonly fields: XmlFields
 
   /** @param message @default the text of AWS */
-  constructor(s3Code: S3ErrorCode, message: string = ERRORS[s3Code][2], cause?: unknown) {
+  constructor(
+    s3Code: S3ErrorCode,
+    message: string = ERRORS[s3Code][2],
+    { cause, fields = {} }: { cause?: unknown; fields?: XmlFields } = {},
+  ) {
     super(ERRORS[s3Code][0], message, { cause })
     this.s3Code = s3Code
+    this.fields = fields
     this.status = ERRORS[s3Code][1]
   }
+}
+
+/** An error with the text of AWS, and with further elements. */
+export function errorWith(code: S3ErrorCode, fields: XmlFields): S3Error {
+  return new S3Error(code, undefined, { fields })
+}
+
+/** @param name of the header, parameter or field */
+export function invalidArgument(name: string, value: string, message: string): S3Error {
+  const fields = { ArgumentName: name, ArgumentValue: value }
+  return new S3Error('InvalidArgument', message, { fields })
+}
+
+export function invalidHeader(name: string): S3Error {
+  return new S3Error('InvalidRequest', `Value for ${name} header is invalid.`)
 }
 
 export function s3CodeOf(error: DpsError): string {
@@ -187,6 +222,7 @@ export function sendS3Error(http: HttpCall, error: DpsError): void {
   const text = element('Error', {
     Code: code,
     Message: error.hint === undefined ? error.message : `${error.message}: ${error.hint}`,
+    ...(error instanceof S3Error && error.fields),
     Resource: decodeLeniently(path),
     RequestId: `${response.getHeader(REQUEST_ID_HEADER) ?? ''}`,
   })

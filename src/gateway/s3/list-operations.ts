@@ -1,7 +1,7 @@
 /** Lists the objects of a bucket: versions 1 and 2 of ListObjects. */
 import { type ListedObject, listedObject } from '../../files/index.js'
 import { element, escapeXml, type XmlFields, XmlText } from '../http/xml.js'
-import { bucketOf, OWNER } from './bucket-operations.js'
+import { bucketOf, ownerOf } from './bucket-operations.js'
 import { S3Error } from './errors.js'
 import { type S3Request, sendXml } from './request.js'
 import { encodeForAws } from './signature.js'
@@ -49,6 +49,7 @@ async function list(request: S3Request, after: string, hasOwner: boolean) {
   const encode = encoderOf(query)
   await bucketOf(request)
   const page = await buckets.keys(bucket, { prefix, delimiter, after, limit }, call.options)
+  const owner = hasOwner ? element('Owner', ownerOf(request)) : ''
   const fields: XmlFields = {
     Name: bucket,
     Prefix: encode(prefix),
@@ -59,7 +60,7 @@ async function list(request: S3Request, after: string, hasOwner: boolean) {
     Contents: new XmlText(
       page.items
         .map(({ key, info }) =>
-          info === undefined ? '' : contentsOf(encode(key), listedObject(info), hasOwner),
+          info === undefined ? '' : contentsOf(encode(key), listedObject(info), owner),
         )
         .join(''),
     ),
@@ -70,21 +71,18 @@ async function list(request: S3Request, after: string, hasOwner: boolean) {
   return { encode, page, fields }
 }
 
-const OWNER_TEXT = element('Owner', OWNER)
-
 /** One object of a list. Written as text, because a list can have millions of them. */
 function contentsOf(
   key: string,
   { details: { etag, checksum }, modifiedMs, sizeBytes }: ListedObject,
-  hasOwner: boolean,
+  owner: string,
 ): string {
   const time = new Date(modifiedMs).toISOString()
   const sum =
     checksum === undefined
       ? ''
       : `<ChecksumAlgorithm>${checksum.algorithm.toUpperCase()}</ChecksumAlgorithm><ChecksumType>${checksum.isComposite ? 'COMPOSITE' : 'FULL_OBJECT'}</ChecksumType>`
-  const owner = hasOwner ? OWNER_TEXT : ''
-  return `<Contents><Key>${escapeXml(key)}</Key><LastModified>${time}</LastModified><ETag>&quot;${etag}&quot;</ETag>${sum}<Size>${sizeBytes}</Size>${owner}<StorageClass>STANDARD</StorageClass></Contents>`
+  return `<Contents><Key>${escapeXml(key)}</Key><LastModified>${time}</LastModified><ETag>&quot;${escapeXml(etag)}&quot;</ETag>${sum}<Size>${sizeBytes}</Size>${owner}<StorageClass>STANDARD</StorageClass></Contents>`
 }
 
 /** @throws S3Error unless it is a whole number */

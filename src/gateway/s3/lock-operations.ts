@@ -4,7 +4,7 @@ import { LOCK_MODES } from '../../metadata/index.js'
 import type { HttpResponse } from '../http/http.js'
 import { elementsOf, textOf, type XmlElement } from '../http/xml.js'
 import { bucketOf } from './bucket-operations.js'
-import { S3Error } from './errors.js'
+import { invalidArgument, S3Error } from './errors.js'
 import { namedVersion } from './named-version.js'
 import { headerOf, readXml, type S3Request, sendEmpty, sendXml } from './request.js'
 
@@ -14,11 +14,17 @@ const DAY_MS = 24 * 3_600_000
 const DAYS_MAX = 36_500
 const HEADER = 'x-amz-object-lock-'
 
-/** @throws S3Error if objects of this bucket can't be locked */
-async function lockOfBucket({ buckets, bucket, call }: S3Request): Promise<BucketLock> {
+/**
+ * @param name AWS has two spellings in its errors
+ * @throws S3Error if objects of this bucket can't be locked
+ */
+async function lockOfBucket(
+  { buckets, bucket, call }: S3Request,
+  name = 'Object Lock Configuration',
+): Promise<BucketLock> {
   const lock = await buckets.locks.ofBucket(bucket, call.options)
   if (lock !== undefined) return lock
-  throw new S3Error('InvalidRequest', 'Bucket is missing Object Lock Configuration')
+  throw new S3Error('InvalidRequest', `Bucket is missing ${name}`)
 }
 
 export async function getObjectLockConfiguration(request: S3Request): Promise<void> {
@@ -35,8 +41,9 @@ export async function getObjectLockConfiguration(request: S3Request): Promise<vo
 
 export async function putObjectLockConfiguration(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
-  const body = (await readXml(request, 'ObjectLockConfiguration')) ?? {}
+  const body = await readXml(request, 'ObjectLockConfiguration')
   await bucketOf(request)
+  if (body === undefined) throw new S3Error('MissingRequestBodyError')
   if (textOf(body, 'ObjectLockEnabled') !== 'Enabled') throw new S3Error('MalformedXML')
   const [rule] = elementsOf(body, 'Rule')
   const lock = rule === undefined ? {} : defaultIn(rule)
@@ -57,7 +64,8 @@ function defaultIn(rule: XmlElement): BucketLock {
   const isKnown = LOCK_MODES.some((each) => each === mode)
   if (!isKnown || given.length !== 1) throw new S3Error('MalformedXML')
   const number = Number(given[0]) * (years === undefined ? 1 : 365)
-  if (!Number.isInteger(number) || number < 1 || number > DAYS_MAX) {
+  if (number > DAYS_MAX) throw new S3Error('InvalidArgument', 'Default retention period too large.')
+  if (!Number.isInteger(number) || number < 1) {
     throw new S3Error(
       'InvalidArgument',
       'Default retention period must be a positive integer value.',
@@ -80,15 +88,15 @@ export async function lockOfNew(request: S3Request): Promise<Pick<ObjectDetails,
   if ((mode === undefined) !== (until === undefined)) {
     throw new S3Error(
       'InvalidArgument',
-      'x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied',
+      'x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied.',
     )
   }
   if (hold !== undefined && hold !== 'ON' && hold !== 'OFF') {
     throw new S3Error('InvalidArgument', "Legal Hold must be either of 'ON' or 'OFF'")
   }
-  const { mode: usual, days } = await lockOfBucket(request)
-  const period =
-    mode === undefined ? usual && { mode: usual, days: days! } : periodOf(mode, until ?? '')
+  const given = mode === undefined ? undefined : periodOf(mode, until ?? '')
+  const { mode: usual, days } = await lockOfBucket(request, 'ObjectLockConfiguration')
+  const period = given ?? (usual && { mode: usual, days: days! })
   return { lock: { ...period, hasHold: hold === 'ON' } }
 }
 
@@ -98,8 +106,9 @@ function periodOf(mode: string, until: string): { mode: string; untilMs: number 
   }
   const untilMs = /^\d{4}-\d\d-\d\dT/.test(until) ? Date.parse(until) : Number.NaN
   if (Number.isNaN(untilMs)) {
-    throw new S3Error(
-      'InvalidArgument',
+    throw invalidArgument(
+      `${HEADER}retain-until-date`,
+      until,
       'The retain until date must be provided in ISO 8601 format',
     )
   }
@@ -152,6 +161,7 @@ export async function putObjectRetention(request: S3Request): Promise<void> {
 
 export async function putObjectLegalHold(request: S3Request): Promise<void> {
   const status = textOf((await readXml(request, 'LegalHold')) ?? {}, 'Status')
+  await bucketOf(request)
   if (status !== 'ON' && status !== 'OFF') throw new S3Error('MalformedXML')
   const version = await lockableVersion(request)
   await changeLock(request, version, { ...version.object.details.lock, hasHold: status === 'ON' })
@@ -161,9 +171,9 @@ export async function putObjectLegalHold(request: S3Request): Promise<void> {
 async function lockableVersion(
   request: S3Request,
 ): Promise<ObjectVersion & { object: StoredObject }> {
-  await bucketOf(request)
+  const version = await namedVersion(request)
   await lockOfBucket(request)
-  return namedVersion(request)
+  return version
 }
 
 async function changeLock(

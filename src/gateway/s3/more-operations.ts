@@ -3,12 +3,13 @@ import { toDpsError } from '../../base/index.js'
 import { pathOfObject } from '../../files/index.js'
 import { elementsOf, textOf, type XmlElement, type XmlFields } from '../http/xml.js'
 import { bucketOf } from './bucket-operations.js'
+import { checksumFields } from './checksums.js'
 import { S3Error, s3CodeOf } from './errors.js'
-import { namedVersion, versionOf } from './named-version.js'
-import { checkedTags } from './object-headers.js'
+import { checkVersionId, namedVersion, versionOf } from './named-version.js'
 import { findObject } from './object-operations.js'
 import { headerOf, readXml, type S3Request, sendEmpty, sendXml } from './request.js'
-import { removeVersion } from './version-operations.js'
+import { taggingOf, tagsOfTagging } from './tags.js'
+import { nameVersion, removeVersion } from './version-operations.js'
 
 const KEYS_MAX = 1000
 /** Number of objects that are removed at the same time. */
@@ -17,7 +18,7 @@ const AT_ONCE = 32
 export async function deleteObjects(request: S3Request): Promise<void> {
   const body = await readXml(request, 'Delete')
   const objects = elementsOf(body ?? {}, 'Object')
-  if (objects.length === 0 || objects.length > KEYS_MAX) throw new S3Error('MalformedXML')
+  if (body === undefined || objects.length > KEYS_MAX) throw new S3Error('MalformedXML')
   await bucketOf(request)
   const { call, bucket } = request
   call.usePaths(objects.map((object) => pathOfObject(bucket, textOf(object, 'Key'))))
@@ -38,7 +39,7 @@ export async function deleteObjects(request: S3Request): Promise<void> {
     const some = keys.slice(at, at + AT_ONCE)
     results.push(...(await Promise.all(some.map(deleteAll))).flat())
   }
-  const isQuiet = textOf(body!, 'Quiet') === 'true'
+  const isQuiet = textOf(body, 'Quiet') === 'true'
   sendXml(request, 'DeleteResult', {
     Deleted: isQuiet ? [] : results.filter(({ Code }) => Code === undefined),
     Error: results.filter(({ Code }) => Code !== undefined),
@@ -55,11 +56,13 @@ async function deleteOne(request: S3Request, object: XmlElement) {
     }
     if (Key === '') throw new S3Error('MalformedXML')
     const id = textOf(object, 'VersionId')
+    checkVersionId(id ?? '')
     const removed = await removeVersion(request, { key: Key, id })
     return {
       Key,
       ...(id !== undefined && { VersionId: id }),
-      ...(removed.isMarker && { DeleteMarker: true, DeleteMarkerVersionId: removed.id }),
+      ...(removed.id !== undefined && { DeleteMarker: removed.isMarker }),
+      ...(removed.isMarker && { DeleteMarkerVersionId: removed.id }),
     }
   } catch (thrown) {
     const error = toDpsError(thrown)
@@ -69,18 +72,11 @@ async function deleteOne(request: S3Request, object: XmlElement) {
 
 export async function getObjectTagging(request: S3Request): Promise<void> {
   const { details } = (await versionOf(request)) ?? (await findObject(request))
-  const Tag = [...details.tags].map(([Key, Value]) => ({ Key, Value }))
-  sendXml(request, 'Tagging', { TagSet: { Tag } })
+  sendXml(request, 'Tagging', taggingOf(details.tags))
 }
 
 export async function putObjectTagging(request: S3Request): Promise<void> {
-  const body = await readXml(request, 'Tagging')
-  const [set] = elementsOf(body ?? {}, 'TagSet')
-  if (set === undefined) throw new S3Error('MalformedXML')
-  const pairs = elementsOf(set, 'Tag').map((tag) => {
-    return [textOf(tag, 'Key') ?? '', textOf(tag, 'Value') ?? ''] as const
-  })
-  await setTags(request, checkedTags(pairs))
+  await setTags(request, tagsOfTagging(await readXml(request, 'Tagging')))
   sendEmpty(request, 200)
 }
 
@@ -101,19 +97,25 @@ const ATTRIBUTES = ['ETag', 'Checksum', 'ObjectParts', 'StorageClass', 'ObjectSi
 
 export async function getObjectAttributes(request: S3Request): Promise<void> {
   await bucketOf(request)
-  const wanted = (headerOf(request, 'x-amz-object-attributes') ?? '')
-    .split(',')
-    .map((a) => a.trim())
+  const names = headerOf(request, 'x-amz-object-attributes')
+  if (!names) {
+    throw new S3Error(
+      'InvalidRequest',
+      'The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty',
+    )
+  }
+  const wanted = names.split(',').map((name) => name.trim())
   if (wanted.some((name) => !ATTRIBUTES.includes(name))) {
     throw new S3Error('InvalidArgument', 'Invalid attribute name specified.')
   }
   const object = (await versionOf(request)) ?? (await findObject(request))
+  await nameVersion(request, object)
   const { details, sizeBytes, modifiedMs } = object
   const { checksum, partSizes = [] } = details
   const parts = partSizes.reduce((sum, count, at) => (at % 2 === 1 ? sum + count : sum), 0)
   const fields: XmlFields = {
     ETag: details.etag,
-    Checksum: checksum && { [`Checksum${checksum.algorithm.toUpperCase()}`]: checksum.value },
+    Checksum: checksum && checksumFields(checksum),
     ObjectParts: parts > 0 ? { TotalPartsCount: parts } : undefined,
     StorageClass: 'STANDARD',
     ObjectSize: sizeBytes,

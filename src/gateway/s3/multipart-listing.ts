@@ -1,6 +1,6 @@
 /** Lists unfinished uploads and their parts. */
 import { compareKeys, type MultipartUpload } from '../../files/index.js'
-import { bucketOf, OWNER } from './bucket-operations.js'
+import { bucketOf, ownerOf } from './bucket-operations.js'
 import { checksumFields, listedChecksum } from './checksums.js'
 import { encoderOf, maxOf } from './list-operations.js'
 import { uploadOf } from './multipart-operations.js'
@@ -24,8 +24,8 @@ export async function listParts(request: S3Request): Promise<void> {
     NextPartNumberMarker: shown.at(-1)?.number ?? 0,
     MaxParts: limit,
     IsTruncated: parts.length > limit,
-    Initiator: OWNER,
-    Owner: OWNER,
+    Initiator: ownerOf(request),
+    Owner: ownerOf(request),
     StorageClass: 'STANDARD',
     ...listedChecksum(upload.details.checksum),
     Part: shown.map(({ number, modifiedMs, details, sizeBytes }) => {
@@ -70,19 +70,21 @@ export async function listMultipartUploads(request: S3Request): Promise<void> {
     ...(isTruncated && last?.upload && { NextUploadIdMarker: last.upload.id }),
     MaxUploads: limit,
     IsTruncated: isTruncated,
-    Upload: shown.flatMap(({ upload }) => (upload === undefined ? [] : describe(upload, encode))),
+    Upload: shown.flatMap(({ upload }) =>
+      upload === undefined ? [] : describe(request, upload, encode),
+    ),
     CommonPrefixes: shown.flatMap(({ key, upload }) =>
       upload === undefined ? { Prefix: encode(key) } : [],
     ),
   })
 }
 
-function describe(upload: MultipartUpload, encode: (text: string) => string) {
+function describe(request: S3Request, upload: MultipartUpload, encode: (text: string) => string) {
   return {
     Key: encode(upload.key),
     UploadId: upload.id,
-    Initiator: OWNER,
-    Owner: OWNER,
+    Initiator: ownerOf(request),
+    Owner: ownerOf(request),
     StorageClass: 'STANDARD',
     Initiated: new Date(upload.startedMs).toISOString(),
     ...listedChecksum(upload.details.checksum),

@@ -1,8 +1,13 @@
 /** Finds the version of an object that a request names. */
 import type { ObjectVersion, StoredObject } from '../../files/index.js'
 import { bucketOf } from './bucket-operations.js'
-import { S3Error } from './errors.js'
+import { invalidArgument, S3Error } from './errors.js'
 import type { S3Request } from './request.js'
+
+/** @throws S3Error if the id has characters that no id has */
+export function checkVersionId(id: string): void {
+  if (/[^0-9a-z]/i.test(id)) throw invalidArgument('versionId', id, 'Invalid version id specified')
+}
 
 /** The version that the request names, or the latest one. @throws S3Error */
 export async function namedVersion(

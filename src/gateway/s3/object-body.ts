@@ -1,14 +1,23 @@
 /** Reads the body of an upload, and compares it with all sizes and checksums that the client has sent. */
 import { createHash } from 'node:crypto'
-import { type Checksum, type ChecksumName, checksumOf, isChecksum } from './checksums.js'
+import {
+  algorithmOfHeaders,
+  CHECKSUM_HEADER,
+  type Checksum,
+  type ChecksumName,
+  checksumHeadersIn,
+  checksumOf,
+  isChecksum,
+  isWellFormed,
+  wrongChecksum,
+} from './checksums.js'
 import { ChunkedBody, type ChunkSigning } from './chunked-body.js'
-import { S3Error } from './errors.js'
+import { errorWith, invalidArgument, invalidHeader, S3Error } from './errors.js'
 import { UNSIGNED } from './signature.js'
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>
 
 const SHA256 = /^[0-9a-f]{64}$/
-const CHECKSUM_HEADER = /^x-amz-checksum-(?!algorithm$|type$|mode$)(.+)$/
 /** How a body with chunks is signed. */
 const STREAMING = {
   'STREAMING-AWS4-HMAC-SHA256-PAYLOAD': { isSigned: true, hasTrailer: false },
@@ -17,7 +26,13 @@ const STREAMING = {
 } as const
 
 export interface BodySigning extends ChunkSigning {
-  claim: ChunkSigning['claim'] & { payload: string }
+  claim: ChunkSigning['claim'] & { accessKeyId: string; payload: string }
+}
+
+interface NamedChecksum {
+  algorithm: ChecksumName
+  /** Undefined if it follows after the data. */
+  value: string | undefined
 }
 
 /** Reading throws an `S3Error` instead of its end if anything differs. */
@@ -32,7 +47,7 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   readonly #sha256: string | undefined
   readonly #expectedMd5: string | undefined
   readonly #expectedBytes: number | undefined
-  readonly #named: { algorithm: string; header: string; value: string | undefined } | undefined
+  readonly #named: NamedChecksum | undefined
   readonly #wanted: string | undefined
 
   /**
@@ -51,8 +66,9 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
       : undefined
     if (SHA256.test(payload)) this.#sha256 = payload
     else if (streaming === undefined && payload !== UNSIGNED) {
-      throw new S3Error(
-        'InvalidArgument',
+      throw invalidArgument(
+        'x-amz-content-sha256',
+        payload,
         `x-amz-content-sha256 must be ${UNSIGNED}, ${Object.keys(STREAMING).join(', ')}, or a valid sha256 value.`,
       )
     }
@@ -62,15 +78,18 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
     this.#source = this.#chunked ?? source
     this.#expectedMd5 = md5Of(headers['content-md5'])
     const length = headers[streaming ? 'x-amz-decoded-content-length' : 'content-length']
-    if (length === undefined && streaming) throw new S3Error('MissingContentLength')
+    const isNumber = /^\d{1,15}$/.test(`${length}`)
+    if (!isNumber && (streaming || length !== undefined)) throw new S3Error('MissingContentLength')
     // A request without both headers has no body.
     if (length === undefined && headers['transfer-encoding'] === undefined) this.#expectedBytes = 0
-    if (length !== undefined) {
-      if (!/^\d{1,15}$/.test(`${length}`)) throw new S3Error('InvalidArgument')
-      this.#expectedBytes = Number(length)
-    }
+    if (isNumber) this.#expectedBytes = Number(length)
     this.#named = checksumIn(headers, streaming?.hasTrailer ?? false)
     this.#wanted = wanted
+  }
+
+  /** The algorithm of the checksum that the client sends. */
+  get algorithm(): ChecksumName | undefined {
+    return this.#named?.algorithm
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
@@ -87,12 +106,19 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
     if (this.#expectedBytes !== undefined && this.sizeBytes !== this.#expectedBytes) {
       throw new S3Error('IncompleteBody')
     }
-    if (sha256 !== undefined && sha256.digest('hex') !== this.#sha256) {
-      throw new S3Error('XAmzContentSHA256Mismatch')
+    const found = sha256?.digest('hex')
+    if (found !== this.#sha256) {
+      throw errorWith('XAmzContentSHA256Mismatch', {
+        ClientComputedContentSHA256: this.#sha256,
+        S3ComputedContentSHA256: found,
+      })
     }
     const digest = md5.digest()
     if (this.#expectedMd5 !== undefined && digest.toString('base64') !== this.#expectedMd5) {
-      throw new S3Error('BadDigest')
+      throw errorWith('BadDigest', {
+        CalculatedDigest: digest.toString('base64'),
+        ExpectedDigest: Buffer.from(this.#expectedMd5, 'base64').toString('hex'),
+      })
     }
     this.#endChecksum(sum)
     this.md5 = digest.toString('hex')
@@ -104,24 +130,22 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   }
 
   #endChecksum(sum: Checksum | undefined): void {
+    const expected = this.#expectedChecksum()
     if (sum === undefined) return
-    const value = sum.end()
-    if (this.#named === undefined) {
-      this.checksum = { algorithm: this.#wanted!, value }
-      return
-    }
-    const { algorithm, header, value: sent } = this.#named
-    const expected = sent ?? this.#chunked?.trailers.get(header)
-    if (expected === undefined) {
-      throw new S3Error('MalformedTrailerError')
-    }
-    if (expected !== value) {
-      throw new S3Error(
-        'BadDigest',
-        `The ${algorithm.toUpperCase()} you specified did not match the calculated checksum.`,
-      )
-    }
+    const [algorithm, value] = [this.#named?.algorithm ?? this.#wanted!, sum.end()]
+    if (expected !== undefined && expected !== value) throw wrongChecksum(algorithm)
     this.checksum = { algorithm, value }
+  }
+
+  /** @throws S3Error unless the trailer is the one that the client has announced */
+  #expectedChecksum(): string | undefined {
+    const trailer = this.#chunked?.trailer
+    const named = this.#named
+    const announced = named && named.value === undefined ? headerOf(named.algorithm) : undefined
+    if (trailer?.name !== announced) throw new S3Error('MalformedTrailerError')
+    if (trailer === undefined) return named?.value
+    if (isWellFormed(named!.algorithm, trailer.value)) return trailer.value
+    throw invalidHeader(`${trailer.name} trailing`)
   }
 }
 
@@ -153,32 +177,38 @@ export class HashedBytes implements AsyncIterable<Uint8Array> {
 function md5Of(header: string | string[] | undefined): string | undefined {
   if (header === undefined) return undefined
   if (typeof header === 'string' && Buffer.from(header, 'base64').byteLength === 16) return header
-  throw new S3Error('InvalidDigest')
+  throw errorWith('InvalidDigest', { 'Content-MD5': `${header}` })
+}
+
+function headerOf(algorithm: string): string {
+  return `x-amz-checksum-${algorithm}`
 }
 
 /** Finds the one checksum that a client has announced. */
-function checksumIn(headers: Headers, hasTrailer: boolean) {
-  const given = Object.keys(headers).filter((name) => CHECKSUM_HEADER.test(name))
+function checksumIn(headers: Headers, hasTrailer: boolean): NamedChecksum | undefined {
+  const given = checksumHeadersIn(headers)
   const trailer = `${headers['x-amz-trailer'] ?? ''}`.toLowerCase().trim()
-  if (trailer !== '' && hasTrailer) given.push(trailer)
-  const [header, second] = given
-  if (second !== undefined) {
-    throw new S3Error(
-      'InvalidRequest',
-      'Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.',
-    )
+  if (trailer !== '' && hasTrailer) {
+    if (!CHECKSUM_HEADER.test(trailer)) {
+      throw new S3Error(
+        'InvalidRequest',
+        'The value specified in the x-amz-trailer header is not supported',
+      )
+    }
+    given.push(trailer)
   }
-  if (header === undefined) {
-    if (headers['x-amz-sdk-checksum-algorithm'] === undefined) return undefined
+  const algorithm = algorithmOfHeaders(given)
+  const ofSdk = headers['x-amz-sdk-checksum-algorithm']?.toString().toLowerCase()
+  if (algorithm === undefined) {
+    if (ofSdk === undefined) return undefined
     throw new S3Error(
       'InvalidRequest',
       'x-amz-sdk-checksum-algorithm specified, but no corresponding x-amz-checksum-* or x-amz-trailer headers were found.',
     )
   }
-  const algorithm = CHECKSUM_HEADER.exec(header)?.[1] ?? ''
-  if (!isChecksum(algorithm)) {
-    throw new S3Error('InvalidRequest', `The checksum ${header} is not supported.`)
-  }
-  const value = headers[header]
-  return { algorithm, header, value: value === undefined ? undefined : `${value}` }
+  if ((ofSdk ?? algorithm) !== algorithm) throw invalidHeader('x-amz-sdk-checksum-algorithm')
+  const value = headers[headerOf(algorithm)]?.toString()
+  if (value !== undefined && !isWellFormed(algorithm, value))
+    throw invalidHeader(headerOf(algorithm))
+  return { algorithm, value }
 }

@@ -5,6 +5,7 @@ import type { HttpResponse } from '../http/http.js'
 import { S3Error } from './errors.js'
 import { setLockHeaders } from './lock-operations.js'
 import { headerOf, type S3Request } from './request.js'
+import { tagsOfHeader } from './tags.js'
 
 /** Headers that are kept, and sent with the object. */
 const KEPT = [
@@ -17,15 +18,15 @@ const KEPT = [
 ]
 const METADATA = 'x-amz-meta-'
 const METADATA_BYTES_MAX = 2048
-const TAGS_MAX = 10
-const TAG = /^[\p{L}\p{Z}\p{N}_.:/=+\-@]*$/u
+/** Kept and sent too. It has no effect, because a bucket can't be a website. */
+export const REDIRECT = 'x-amz-website-redirect-location'
 const DEFAULT_TYPE = 'binary/octet-stream'
 
 export type Described = Pick<ObjectDetails, 'headers' | 'metadata' | 'tags'>
 
 /** What a new object is to have. @throws S3Error */
 export function describedIn(request: S3Request): Described {
-  return { ...headersIn(request), tags: tagsIn(headerOf(request, 'x-amz-tagging') ?? '') }
+  return { ...headersIn(request), tags: tagsOfHeader(headerOf(request, 'x-amz-tagging') ?? '') }
 }
 
 export function headersIn(request: S3Request): Pick<Described, 'headers' | 'metadata'> {
@@ -34,6 +35,11 @@ export function headersIn(request: S3Request): Pick<Described, 'headers' | 'meta
     const value = headerOf(request, name)
     const kept = name === 'content-encoding' ? withoutChunks(value) : value
     if (kept) headers.set(name, kept)
+  }
+  const redirect = headerOf(request, REDIRECT)
+  if (redirect) {
+    if (!/^(https?:\/)?\//.test(redirect)) throw new S3Error('InvalidRedirectLocation')
+    headers.set(REDIRECT, redirect)
   }
   const metadata = new Map<string, string>()
   let bytes = 0
@@ -53,28 +59,6 @@ function withoutChunks(encoding: string | undefined): string | undefined {
   return encodings?.filter((one) => one !== 'aws-chunked').join(',')
 }
 
-/** Parses `a=1&b=2`. @throws S3Error */
-export function tagsIn(header: string): Map<string, string> {
-  const pairs = [...new URLSearchParams(header)]
-  return checkedTags(pairs)
-}
-
-export function checkedTags(pairs: readonly (readonly [string, string])[]): Map<string, string> {
-  const tags = new Map(pairs)
-  const invalid = (why: string) => new S3Error('InvalidTag', why)
-  if (tags.size < pairs.length) throw invalid('Cannot provide multiple Tags with the same key')
-  if (tags.size > TAGS_MAX) throw new S3Error('BadRequest', 'Object tags cannot be greater than 10')
-  for (const [key, value] of tags) {
-    if (key === '' || key.length > 128 || !TAG.test(key)) {
-      throw invalid('The TagKey you have provided is invalid')
-    }
-    if (value.length > 256 || !TAG.test(value)) {
-      throw invalid('The TagValue you have provided is invalid')
-    }
-  }
-  return tags
-}
-
 /** Sets the headers with which an object is sent, except its size. */
 export function setObjectHeaders(request: S3Request, object: StoredObject): void {
   const { response } = request.http
@@ -87,6 +71,7 @@ export function setObjectHeaders(request: S3Request, object: StoredObject): void
   response.setHeader('etag', `"${details.etag}"`)
   response.setHeader('last-modified', new Date(modifiedMs).toUTCString())
   response.setHeader('accept-ranges', 'bytes')
+  response.setHeader('x-amz-storage-class', 'STANDARD')
   const wantsChecksum = headerOf(request, 'x-amz-checksum-mode')?.toUpperCase() === 'ENABLED'
   const isPart = request.http.query.has('partNumber') && details.partSizes !== undefined
   const isWhole = headerOf(request, 'range') === undefined && !isPart

@@ -1,6 +1,7 @@
 /** Stores, reads, copies and removes objects. */
 import { toDpsError } from '../../base/index.js'
 import {
+  BUCKET_NAME,
   type ObjectDetails,
   type OpenContent,
   objectOf,
@@ -12,11 +13,17 @@ import { matchesEtag } from '../http/http.js'
 import { type ByteRange, contentRange, parseRanges } from '../http/ranges.js'
 import { bucketOf } from './bucket-operations.js'
 import { checksumFields, checksumNamed, checksumOf } from './checksums.js'
-import { S3Error } from './errors.js'
+import { invalidArgument, S3Error } from './errors.js'
 import { lockOfNew } from './lock-operations.js'
-import { versionOf } from './named-version.js'
+import { checkVersionId, versionOf } from './named-version.js'
 import type { ObjectBody } from './object-body.js'
-import { describedIn, headersIn, setChecksum, setObjectHeaders, tagsIn } from './object-headers.js'
+import {
+  describedIn,
+  headersIn,
+  REDIRECT,
+  setChecksum,
+  setObjectHeaders,
+} from './object-headers.js'
 import {
   headerOf,
   type ObjectAddress,
@@ -24,12 +31,14 @@ import {
   type S3Request,
   sendEmpty,
   sendXml,
-  targetOf,
   withObject,
 } from './request.js'
+import { tagsOfHeader } from './tags.js'
 import { earlierVersion, nameVersion, removeVersion, sendVersion } from './version-operations.js'
 
 const KEY_BYTES_MAX = 1024
+const [IF_SIZE, IF_TIME] = ['x-amz-if-match-size', 'x-amz-if-match-last-modified-time']
+const CONDITIONS = ['if-match', 'if-none-match', IF_SIZE, IF_TIME]
 /** The largest object that can be stored with one request. */
 export const PUT_BYTES_MAX = 5 * 1024 ** 3
 
@@ -41,10 +50,10 @@ export async function putObject(request: S3Request): Promise<void> {
   const expected = await expectedVersion(request)
   let details: ObjectDetails | undefined
   let version: number | undefined
+  if (Number(headerOf(request, 'content-length')) > PUT_BYTES_MAX) {
+    throw new S3Error('EntityTooLarge')
+  }
   const sizeBytes = await withObject(request, async (body) => {
-    if (Number(headerOf(request, 'content-length')) > PUT_BYTES_MAX) {
-      throw new S3Error('EntityTooLarge')
-    }
     const put = {
       ...expected,
       ...call.options,
@@ -92,7 +101,7 @@ export async function expectedVersion(request: S3Request): Promise<{ version?: n
 
 /** A change between the condition and the commit also means that the condition isn't met. */
 export function asPrecondition(request: S3Request): (error: unknown) => never {
-  const hasCondition = ['if-match', 'if-none-match'].some((name) => headerOf(request, name))
+  const hasCondition = CONDITIONS.some((name) => headerOf(request, name))
   return (error) => {
     const { code } = toDpsError(error)
     const isUnmet = hasCondition && ['ABORTED', 'ALREADY_EXISTS'].includes(code)
@@ -133,7 +142,7 @@ export async function getObject(request: S3Request): Promise<void> {
   const content = await buckets.open(bucket, key, call.options).catch(async (error) => {
     if (!['NOT_FOUND', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)) throw error
     await bucketOf(request)
-    throw new S3Error('NoSuchKey', undefined, error)
+    throw new S3Error('NoSuchKey', undefined, { cause: error })
   })
   const { info, cid } = content
   const object = objectOf(key, { ...info, fileId: cid.bytes })
@@ -174,16 +183,22 @@ function begin(request: S3Request, object: StoredObject): ByteRange | undefined 
   }
   const part = partOf(request)
   if (part !== undefined) return beginPart(request, object, part)
-  const ranges = parseRanges(asked.headers.range, sizeBytes)
+  const ranges = rangesOf(asked.headers.range ?? '', sizeBytes)
   if (ranges === 'unsatisfiable') {
     response.setHeader('content-range', `bytes */${sizeBytes}`)
     throw new S3Error('InvalidRange')
   }
-  // S3 sends the whole object if several ranges are wanted.
   if (ranges?.length !== 1) return { offset: 0, length: sizeBytes }
   response.statusCode = 206
   response.setHeader('content-range', contentRange(ranges[0]!, sizeBytes))
   return ranges[0]
+}
+
+/** Undefined if S3 sends the whole object: for several ranges, and for the last bytes of an empty object. */
+function rangesOf(header: string, sizeBytes: number): ReturnType<typeof parseRanges> {
+  const isOne = /^bytes=\d*-\d*$/.test(header)
+  const isEnd = sizeBytes === 0 && /=-0*[1-9]/.test(header)
+  return isOne && !isEnd ? parseRanges(header, sizeBytes) : undefined
 }
 
 /** The number of the part that is wanted. @throws S3Error */
@@ -223,7 +238,7 @@ export async function deleteObject(request: S3Request): Promise<void> {
   const { key, http } = request
   await bucketOf(request)
   const version = { key, id: http.query.get('versionId') || undefined }
-  const expected = version.id === undefined ? await expectedVersion(request) : {}
+  const expected = version.id === undefined ? await versionToDelete(request) : {}
   const { id, isMarker } = await removeVersion(request, version, expected).catch(
     asPrecondition(request),
   )
@@ -232,17 +247,41 @@ export async function deleteObject(request: S3Request): Promise<void> {
   sendEmpty(request, 204)
 }
 
+/** Like {@link expectedVersion}, with the further conditions that a deletion can have. */
+async function versionToDelete(request: S3Request): Promise<{ version?: number }> {
+  const expected = await expectedVersion(request)
+  const [size, time] = [headerOf(request, IF_SIZE), headerOf(request, IF_TIME)]
+  if (size === undefined && time === undefined) return expected
+  const { version, sizeBytes, modifiedMs } = await findObject(request)
+  const isMet =
+    (expected.version ?? version) === version &&
+    (size === undefined || Number(size) === sizeBytes) &&
+    (time === undefined || Date.parse(time) === modifiedMs - (modifiedMs % 1000))
+  if (!isMet) throw new S3Error('PreconditionFailed')
+  return { version }
+}
+
 /** The source of a copy. @throws S3Error */
 export function copySourceOf(
   request: Pick<S3Request, 'http'>,
 ): ObjectAddress & { versionId?: string } {
   const source = headerOf(request, 'x-amz-copy-source') ?? ''
+  const invalid = (what: string) =>
+    invalidArgument('x-amz-copy-source', source, `Invalid copy source ${what}`)
   const [path = '', search] = source.split('?', 2)
   const [, versionId] = /^versionId=([^&]+)$/.exec(search ?? '') ?? []
-  if (search !== undefined && versionId === undefined) throw new S3Error('InvalidArgument')
-  const from = targetOf(path.startsWith('/') ? path : `/${path}`)
-  if (from.bucket !== '' && from.key !== '') return { ...from, ...(versionId && { versionId }) }
-  throw new S3Error('InvalidArgument', 'Copy Source must mention the source bucket and key')
+  if (search !== undefined && versionId === undefined) throw invalid('query')
+  checkVersionId(versionId ?? '')
+  let decoded: string
+  try {
+    decoded = decodeURIComponent(path)
+  } catch {
+    throw invalid('encoding')
+  }
+  const [, bucket = '', key = ''] = /^\/?([^/]*)\/?(.*)$/s.exec(decoded) ?? []
+  if (!BUCKET_NAME.test(bucket)) throw invalid('bucket name')
+  if (key === '') throw invalid('object key')
+  return { bucket, key, ...(versionId && { versionId }) }
 }
 
 export async function copyObject(request: S3Request): Promise<void> {
@@ -250,12 +289,13 @@ export async function copyObject(request: S3Request): Promise<void> {
   checkKey(key)
   const from = copySourceOf(request)
   checksumNamed(headerOf(request, 'x-amz-checksum-algorithm'))
+  const given = headersIn(request)
   await bucketOf(request)
   const earlier = await earlierVersion(request, from)
   const source = earlier ?? (await findObject(request, from))
   checkSource(request, source)
-  const replaces = directive(request, 'x-amz-metadata-directive')
-  const replacesTags = directive(request, 'x-amz-tagging-directive')
+  const replaces = directive(request, 'metadata')
+  const replacesTags = directive(request, 'tagging')
   const isSame = earlier === undefined && from.bucket === bucket && from.key === key
   const replacesLock = headerOf(request, 'x-amz-object-lock-mode') !== undefined
   const replacesChecksum = headerOf(request, 'x-amz-checksum-algorithm') !== undefined
@@ -274,8 +314,8 @@ export async function copyObject(request: S3Request): Promise<void> {
     lock: undefined,
     ...(await lockOfNew(request)),
     ...(await checksumOfCopy(request, source, open)),
-    ...(replaces && headersIn(request)),
-    ...(replacesTags && { tags: tagsIn(headerOf(request, 'x-amz-tagging') ?? '') }),
+    ...(replaces ? given : { headers: copiedHeaders(source.details.headers, given.headers) }),
+    ...(replacesTags && { tags: tagsOfHeader(headerOf(request, 'x-amz-tagging') ?? '') }),
   }
   const options = { ...(await expectedVersion(request)), ...call.options, details }
   const { version } = source
@@ -292,6 +332,15 @@ export async function copyObject(request: S3Request): Promise<void> {
     ETag: `"${etag}"`,
     ...checksumFields(checksum),
   })
+}
+
+/** A copy doesn't get the redirect of its source, only that of the request. */
+function copiedHeaders(
+  source: ObjectDetails['headers'],
+  given: ObjectDetails['headers'],
+): ObjectDetails['headers'] {
+  const kept = [...source].filter(([name]) => name !== REDIRECT)
+  return new Map([...kept, ...[...given].filter(([name]) => name === REDIRECT)])
 }
 
 /**
@@ -319,10 +368,11 @@ async function checksumOfCopy(
 }
 
 /** Whether the copy gets new metadata instead of that of its source. */
-function directive(request: S3Request, header: string): boolean {
+function directive(request: S3Request, subject: 'metadata' | 'tagging'): boolean {
+  const header = `x-amz-${subject}-directive`
   const value = headerOf(request, header)?.toUpperCase() ?? 'COPY'
   if (value === 'COPY' || value === 'REPLACE') return value === 'REPLACE'
-  throw new S3Error('InvalidArgument', `Unknown value of ${header}: ${value}`)
+  throw invalidArgument(header, value, `Unknown ${subject} directive.`)
 }
 
 /** @throws S3Error unless the source meets the conditions of the request */

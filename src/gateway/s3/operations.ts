@@ -7,8 +7,10 @@ import {
   headBucket,
   listBuckets,
 } from './bucket-operations.js'
+import { BUCKET_TAG_OPERATIONS } from './bucket-tags.js'
+import { completeMultipartUpload } from './complete-upload.js'
 import { deleteBucketCors, getBucketCors, preflight, putBucketCors } from './cors.js'
-import { S3Error } from './errors.js'
+import { errorWith, invalidArgument, S3Error } from './errors.js'
 import { LIFECYCLE_OPERATIONS } from './lifecycle-operations.js'
 import { listObjects, listObjectsV2 } from './list-operations.js'
 import { LOCK_OPERATIONS } from './lock-table.js'
@@ -22,11 +24,11 @@ import {
 import { listMultipartUploads, listParts } from './multipart-listing.js'
 import {
   abortMultipartUpload,
-  completeMultipartUpload,
   createMultipartUpload,
   uploadPart,
   uploadPartCopy,
 } from './multipart-operations.js'
+import { checkVersionId } from './named-version.js'
 import { copyObject, deleteObject, getObject, headObject, putObject } from './object-operations.js'
 import type { ObjectAddress, S3Operation } from './request.js'
 import { UNSET_OPERATIONS } from './unset-operations.js'
@@ -52,10 +54,12 @@ const NEW_OBJECT = [
   'x-amz-storage-class',
   'x-amz-acl',
   'x-amz-object-lock-*',
+  'x-amz-website-redirect-location',
 ]
 const COPY = [
   'x-amz-copy-source',
   'x-amz-copy-source-if-*',
+  'x-amz-source-expected-bucket-owner',
   'x-amz-metadata-directive',
   'x-amz-tagging-directive',
 ]
@@ -64,7 +68,15 @@ const OPERATIONS: readonly S3Operation[] = [
   ...UNSET_OPERATIONS,
   ...LOCK_OPERATIONS,
   ...LIFECYCLE_OPERATIONS,
-  { name: 'ListBuckets', method: 'GET', on: 'service', verb: 'read', run: listBuckets },
+  ...BUCKET_TAG_OPERATIONS,
+  {
+    name: 'ListBuckets',
+    method: 'GET',
+    on: 'service',
+    verb: 'read',
+    parameters: ['prefix', 'max-buckets', 'continuation-token', 'bucket-region'],
+    run: listBuckets,
+  },
   {
     name: 'ListObjectsV2',
     method: 'GET',
@@ -245,6 +257,7 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploadId',
     verb: 'write',
+    headers: ['x-amz-if-match-initiated-time'],
     run: abortMultipartUpload,
   },
   {
@@ -292,6 +305,7 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     verb: 'write',
     parameters: ['versionId'],
+    headers: ['x-amz-if-match-size', 'x-amz-if-match-last-modified-time'],
     run: deleteObject,
   },
 ]
@@ -304,6 +318,7 @@ const COMMON_HEADERS = [
   'x-amz-decoded-content-length',
   'x-amz-user-agent',
   'x-amz-request-payer',
+  'x-amz-expected-bucket-owner',
   'x-amz-bypass-governance-retention',
   ...CHECKSUM,
 ]
@@ -325,8 +340,10 @@ export function operationOf(
   const { method = '', headers } = request
   if (method === 'OPTIONS') return PREFLIGHT
   const on = bucket === '' ? 'service' : key === '' ? 'bucket' : 'object'
+  refuseNonsense(method, on, query, headers)
   const here = OPERATIONS.filter((one) => one.method === method && one.on === on)
-  if (here.length === 0) throw new S3Error('MethodNotAllowed')
+  if (here.length === 0)
+    throw errorWith('MethodNotAllowed', { Method: method, ResourceType: 'SERVICE' })
   const found =
     here.find(({ selector = '' }) => query.has(selector) || headers[selector] !== undefined) ??
     here.find(({ selector }) => selector === undefined)
@@ -334,10 +351,48 @@ export function operationOf(
   const { selector, parameters = [] } = found
   for (const name of query.keys()) {
     if (name === selector || parameters.includes(name) || COMMON_PARAMETERS.test(name)) continue
-    throw new S3Error('NotImplemented', `${found.name} doesn't know the parameter ${name}.`)
+    throw new S3Error('NotImplemented', `The parameter ${name} is not implemented here.`)
   }
+  checkVersionId(query.get('versionId') ?? '')
   checkHeaders(headers, [...COMMON_HEADERS, ...(found.headers ?? [])], found.name)
   return found
+}
+
+/** @throws S3Error for requests that mean nothing in S3. `NotImplemented` would be the wrong answer to them */
+function refuseNonsense(
+  method: string,
+  on: S3Operation['on'],
+  query: URLSearchParams,
+  headers: HttpCall['request']['headers'],
+): void {
+  const source = headers['x-amz-copy-source']
+  if (source !== undefined && method !== 'PUT') {
+    const why = 'You can only specify a copy source header for copy requests.'
+    throw invalidArgument('x-amz-copy-source', `${source}`, why)
+  }
+  if (method === 'POST' && query.size === 0) {
+    const Condition = 'Bucket POST must be of the enclosure-type multipart/form-data'
+    if (on === 'bucket') throw errorWith('PreconditionFailed', { Condition })
+    throw errorWith('MethodNotAllowed', { Method: method, ResourceType: 'SERVICE' })
+  }
+  if (on !== 'object') return
+  if (method === 'GET' && query.has('uploads')) {
+    throw new S3Error(
+      'InvalidRequest',
+      'Key is not expected for the GET method ?uploads subresource',
+    )
+  }
+  if (method === 'GET' && query.has('versions')) {
+    throw new S3Error(
+      'InvalidRequest',
+      'There is no such thing as the ?versions sub-resource for a key',
+    )
+  }
+  if (method !== 'PUT' || query.has('uploadId') === query.has('partNumber')) return
+  if (query.has('uploadId'))
+    throw errorWith('MethodNotAllowed', { Method: method, ResourceType: 'UPLOAD' })
+  const why = 'This operation does not accept partNumber without uploadId'
+  throw invalidArgument('partNumber', 'partNumber', why)
 }
 
 /** Headers that may only say what happens anyway. */

@@ -3,23 +3,27 @@ import { pathOfObject } from '../../files/index.js'
 import { requestBody } from '../http/body.js'
 import type { HttpCall } from '../http/http.js'
 import { bucketOf } from './bucket-operations.js'
-import { S3Error } from './errors.js'
+import { parseCredential } from './claim.js'
+import { errorWith, invalidArgument, S3Error } from './errors.js'
 import { FormBody, type FormStart } from './form-body.js'
 import { lockOfNew } from './lock-operations.js'
 import { ObjectBody } from './object-body.js'
 import { describedIn } from './object-headers.js'
 import { checkKey, PUT_BYTES_MAX, sumsOf } from './object-operations.js'
 import { checkPolicy } from './post-policy.js'
-import { type S3Request, sendEmpty, sendXml } from './request.js'
-import { type Claim, hmac, isEqual, UNSIGNED } from './signature.js'
+import { type S3Request, sendEmpty, sendXml, xmlOf } from './request.js'
+import { ALGORITHM, type Claim, hmac, isEqual, TIME, UNSIGNED } from './signature.js'
+import { tagsOfTagging } from './tags.js'
 import { sendVersion } from './version-operations.js'
 
 /** The fields that mean the same as a header of PutObject. */
 const HEADERS =
-  /^(content-(type|disposition|encoding|language|md5)|cache-control|expires|x-amz-(meta-.+|tagging|storage-class|object-lock-.+|checksum-.+))$/
+  /^(content-(type|disposition|encoding|language|md5)|cache-control|expires|x-amz-(meta-.+|tagging|storage-class|object-lock-.+|checksum-.+|website-redirect-location))$/
 /** The other fields that are known. */
 const OTHERS =
-  /^(key|policy|bucket|acl|success_action_(status|redirect)|redirect|x-amz-(signature|algorithm|credential|date)|x-ignore-.+)$/
+  /^(key|policy|bucket|acl|tagging|success_action_(status|redirect)|redirect|x-amz-(signature|algorithm|credential|date)|x-ignore-.+)$/
+
+const SIGNING = ['x-amz-algorithm', 'x-amz-credential', 'x-amz-date', 'policy', 'x-amz-signature']
 
 export interface PostForm extends FormStart {
   /** Frees the connection. */
@@ -47,22 +51,40 @@ export async function readForm({ request }: HttpCall): Promise<PostForm> {
 
 /** Returns the id of the key that has signed the form. @throws S3Error */
 export function claimOfForm({ fields }: PostForm): Pick<Claim, 'accessKeyId' | 'scope'> {
-  const credential = fields.get('x-amz-credential') ?? ''
-  const [, accessKeyId, scope] =
-    /^([^/]+)\/(\d{8}\/[^/]+\/s3\/aws4_request)$/.exec(credential) ?? []
-  const isKnown = fields.get('x-amz-algorithm') === 'AWS4-HMAC-SHA256'
-  if (accessKeyId === undefined || scope === undefined || !isKnown || !fields.has('policy')) {
-    throw new S3Error('AccessDenied', 'The form has no policy with a signature of version 4.')
+  if (!SIGNING.some((name) => fields.has(name))) throw new S3Error('AccessDenied')
+  const missing = SIGNING.find((name) => !fields.has(name))
+  if (missing !== undefined) throw missingField(missing)
+  const [algorithm = '', credential = '', date = ''] = SIGNING.map((name) => fields.get(name))
+  if (algorithm !== ALGORITHM) {
+    throw invalidArgument('X-Amz-Algorithm', algorithm, `Only ${ALGORITHM} is supported`)
   }
-  return { accessKeyId, scope }
+  if (!TIME.test(date)) {
+    throw invalidArgument('X-Amz-Date', date, 'X-Amz-Date must be formated via ISO8601 Long format')
+  }
+  return parseCredential(credential, (why) => invalidArgument('x-amz-credential', credential, why))
+}
+
+function missingField(name: string): S3Error {
+  const why = `Bucket POST must contain a field named '${name}'.  If it is specified, please check the order of the fields.`
+  return invalidArgument(name, '', why)
 }
 
 /** @throws S3Error unless this key has signed the policy */
-export function verifyForm({ fields }: PostForm, signingKey: Uint8Array): void {
-  const expected = hmac(signingKey, fields.get('policy')!).toString('hex')
-  if (!isEqual(expected, fields.get('x-amz-signature') ?? '')) {
-    throw new S3Error('SignatureDoesNotMatch')
-  }
+export function verifyForm(
+  { fields }: PostForm,
+  accessKeyId: string,
+  signingKey: Uint8Array,
+): void {
+  const [policy, signature] = [fields.get('policy')!, fields.get('x-amz-signature')!]
+  if (isEqual(hmac(signingKey, policy).toString('hex'), signature)) return
+  throw errorWith('SignatureDoesNotMatch', {
+    AWSAccessKeyId: accessKeyId,
+    StringToSign: policy,
+    SignatureProvided: signature,
+    StringToSignBytes: Buffer.from(policy)
+      .toString('hex')
+      .replace(/..(?!$)/g, '$& '),
+  })
 }
 
 export async function postObject(request: S3Request, form: PostForm): Promise<void> {
@@ -71,16 +93,16 @@ export async function postObject(request: S3Request, form: PostForm): Promise<vo
   const fields = new Map([...form.fields, ['bucket', bucket]])
   const size = checkPolicy(fields.get('policy')!, fields, Date.now())
   const key = (fields.get('key') ?? '').replace(/\$\{filename\}/g, () => fileName)
-  if (key === '') {
-    throw new S3Error('InvalidArgument', "Bucket POST must contain a field named 'key'.")
-  }
+  if (key === '') throw missingField('key')
   checkKey(key)
   call.usePaths([pathOfObject(bucket, key)])
   await bucketOf(request)
   const { headers } = http.request
   const sent = { ...headers }
   useFields(headers, fields)
-  const described = { ...describedIn(request), ...(await lockOfNew(request)) }
+  const tagging = fields.get('tagging')
+  const tags = tagging !== undefined && { tags: tagsOfTagging(xmlOf(tagging, 'Tagging')) }
+  const described = { ...describedIn(request), ...tags, ...(await lockOfNew(request)) }
   const signing = { ...request.signing, claim: { ...request.signing.claim, payload: UNSIGNED } }
   const body = new ObjectBody(
     limited(file, size),
@@ -123,13 +145,16 @@ async function* limited(
   file: AsyncIterable<Uint8Array>,
   { bytesMin, bytesMax }: { bytesMin: number; bytesMax: number },
 ): AsyncGenerator<Uint8Array> {
+  const MaxSizeAllowed = Math.min(bytesMax, PUT_BYTES_MAX)
   let bytes = 0
   for await (const piece of file) {
     bytes += piece.byteLength
-    if (bytes > Math.min(bytesMax, PUT_BYTES_MAX)) throw new S3Error('EntityTooLarge')
+    if (bytes > MaxSizeAllowed)
+      throw errorWith('EntityTooLarge', { ProposedSize: bytes, MaxSizeAllowed })
     yield piece
   }
-  if (bytes < bytesMin) throw new S3Error('EntityTooSmall')
+  if (bytes < bytesMin)
+    throw errorWith('EntityTooSmall', { ProposedSize: bytes, MinSizeAllowed: bytesMin })
 }
 
 function answer(

@@ -15,52 +15,101 @@ export function checkPolicy(
   fields: ReadonlyMap<string, string>,
   nowMs: number,
 ): { bytesMin: number; bytesMax: number } {
-  const { expiration, conditions } = parse(policy)
-  if (!(Date.parse(expiration) > nowMs)) throw denied('Policy expired.')
+  const { expiresMs, conditions } = parse(policy)
+  if (expiresMs <= nowMs) throw denied('Policy expired.')
   const size = { bytesMin: 0, bytesMax: Number.POSITIVE_INFINITY }
   const named = new Set<string>()
-  const check = (field: unknown, value: unknown, isMet: (found: string) => boolean) => {
-    if (typeof field !== 'string' || typeof value !== 'string') throw invalid()
-    const name = field.replace(/^\$/, '').toLowerCase()
-    named.add(name)
-    if (isMet(fields.get(name) ?? '')) return
-    throw denied(`Policy Condition failed: ["eq", "$${name}", "${value}"]`)
-  }
-  for (const condition of conditions) {
-    if (!Array.isArray(condition)) {
-      if (typeof condition !== 'object' || condition === null) throw invalid()
-      for (const [name, value] of Object.entries(condition)) {
-        check(name, value, (found) => found === value)
-      }
+  for (const condition of conditions.map(conditionOf)) {
+    if ('bytesMin' in condition) {
+      Object.assign(size, condition)
       continue
     }
-    const [kind, first, second] = condition
-    if (kind === 'content-length-range') {
-      const [bytesMin, bytesMax] = [Number(first), Number(second)]
-      if (!(bytesMin >= 0 && bytesMax >= bytesMin)) throw invalid()
-      Object.assign(size, { bytesMin, bytesMax })
-    } else if (kind === 'eq') check(first, second, (found) => found === second)
-    else if (kind === 'starts-with') check(first, second, (found) => found.startsWith(second))
-    else throw invalid()
+    const name = condition.field.slice(1).toLowerCase()
+    named.add(name)
+    if (!condition.field.startsWith('$') || !isMet(condition, name, fields.get(name) ?? '')) {
+      throw denied(`Policy Condition failed: ${condition.text}`)
+    }
   }
   const extra = [...fields.keys()].find((name) => !FREE.test(name) && !named.has(name))
   if (extra !== undefined) throw denied(`Extra input fields: ${extra}`)
   return size
 }
 
-function parse(policy: string): { expiration: string; conditions: unknown[] } {
-  try {
-    const { expiration, conditions } = JSON.parse(Buffer.from(policy, 'base64').toString())
-    if (typeof expiration === 'string' && Array.isArray(conditions))
-      return { expiration, conditions }
-  } catch {}
+interface FieldCondition {
+  isPrefix: boolean
+  /** With a `$` before its name. */
+  field: string
+  value: string
+  /** How errors show the condition. */
+  text: string
+}
+
+function isMet({ isPrefix, value }: FieldCondition, name: string, found: string): boolean {
+  if (!isPrefix) return found === value
+  // Browsers use the last of several types, so each one must be allowed.
+  const all = name === 'content-type' ? found.split(',').map((type) => type.trim()) : [found]
+  return all.every((each) => each.startsWith(value))
+}
+
+function conditionOf(given: unknown): FieldCondition | { bytesMin: number; bytesMax: number } {
+  if (typeof given !== 'object' || given === null) {
+    throw invalid('Invalid condition test: must be a List or Object.')
+  }
+  if (!Array.isArray(given)) return simpleConditionOf(given)
+  if (given.length === 0) throw invalid('Invalid Condition: missing operation identifier.')
+  const [kind, field, value] = [`${given[0]}`.toLowerCase(), given[1], given[2]]
+  if (!['eq', 'starts-with', 'content-length-range'].includes(kind)) {
+    throw invalid(`Invalid Condition: unknown operation '${kind}'.`)
+  }
+  if (given.length !== 3) throw invalid(`Invalid ${kind}: wrong number of arguments.`)
+  if (kind === 'content-length-range') {
+    const [bytesMin, bytesMax] = [Number(`${field}`), Number(`${value}`)]
+    if (bytesMin >= 0 && bytesMax >= bytesMin) return { bytesMin, bytesMax }
+  } else if (typeof field === 'string' && typeof value === 'string') {
+    return { isPrefix: kind === 'starts-with', field, value, text: JSON.stringify(given) }
+  }
   throw invalid()
+}
+
+function simpleConditionOf(given: object): FieldCondition {
+  const [first, second] = Object.entries(given)
+  if (first === undefined || second !== undefined) {
+    throw invalid(
+      'Invalid Simple-Condition: Simple-Conditions must have exactly one property specified.',
+    )
+  }
+  const [name, value] = first
+  if (typeof value !== 'string') throw invalid('Invalid Simple-Condition: value must be a string.')
+  return { isPrefix: false, field: `$${name}`, value, text: `["eq", "$${name}", "${value}"]` }
+}
+
+function parse(policy: string): { expiresMs: number; conditions: unknown[] } {
+  const { expiration, conditions, ...others } = jsonOf(policy)
+  const [unexpected] = Object.keys(others)
+  if (unexpected !== undefined) throw invalid(`Unexpected: "${unexpected}"`)
+  if (expiration === undefined) throw invalid('Policy missing expiration.')
+  if (typeof expiration !== 'string') throw invalid()
+  const expiresMs = Date.parse(expiration)
+  if (Number.isNaN(expiresMs)) throw invalid(`Invalid 'expiration' value: '${expiration}'`)
+  if (conditions === undefined) throw invalid('Policy missing conditions.')
+  if (!Array.isArray(conditions)) throw invalid("Invalid 'conditions' value: must be a List.")
+  return { expiresMs, conditions }
+}
+
+function jsonOf(policy: string): Record<string, unknown> {
+  if (policy === '') throw invalid("Expecting '{' but found End-of-Input")
+  if (/[^A-Za-z0-9+/=\s]/.test(policy)) throw invalid('invalid Base64 encoding.')
+  try {
+    return { ...JSON.parse(Buffer.from(policy, 'base64').toString()) }
+  } catch {
+    throw invalid()
+  }
 }
 
 function denied(why: string): S3Error {
   return new S3Error('AccessDenied', `Invalid according to Policy: ${why}`)
 }
 
-function invalid(): S3Error {
-  return new S3Error('InvalidPolicyDocument')
+function invalid(why = 'Invalid JSON.'): S3Error {
+  return new S3Error('InvalidPolicyDocument', `Invalid Policy: ${why}`)
 }

@@ -52,7 +52,7 @@ export function targetOf(path: string): ObjectAddress {
   try {
     return { bucket: decodeURIComponent(bucket), key: decodeURIComponent(key) }
   } catch (cause) {
-    throw new S3Error('InvalidURI', undefined, cause)
+    throw new S3Error('InvalidURI', undefined, { cause })
   }
 }
 
@@ -95,9 +95,11 @@ export function withBody<T>(
   checksum?: string,
 ): Promise<T> {
   const { http, transfer, signing } = request
-  return transfer.withBody(http, (source) =>
-    work(new ObjectBody(source, http.request.headers, signing, checksum)),
-  )
+  return transfer.withBody(http, (source) => {
+    const body = new ObjectBody(source, http.request.headers, signing, checksum)
+    http.askForBody?.()
+    return work(body)
+  })
 }
 
 /** Like {@link withBody}, for the bytes of an object. @throws S3Error if the client doesn't say how many it sends */
@@ -118,6 +120,9 @@ export function withObject<T>(
 
 /** Reads a body of XML. Undefined if it is empty. @throws S3Error */
 export async function readXml(request: S3Request, root: string): Promise<XmlElement | undefined> {
+  if (request.signing.claim.payload.startsWith('STREAMING-UNSIGNED')) {
+    throw new S3Error('InvalidRequest', 'The value of x-amz-content-sha256 header is invalid.')
+  }
   const text = await withBody(request, async (body) => {
     const pieces: Uint8Array[] = []
     for await (const piece of body) {
@@ -126,10 +131,14 @@ export async function readXml(request: S3Request, root: string): Promise<XmlElem
     }
     return Buffer.concat(pieces).toString()
   })
-  if (text === '') return undefined
+  return text === '' ? undefined : xmlOf(text, root)
+}
+
+/** @throws S3Error */
+export function xmlOf(text: string, root: string): XmlElement {
   try {
     return parseXml(text, root)
   } catch (cause) {
-    throw new S3Error('MalformedXML', undefined, cause)
+    throw new S3Error('MalformedXML', undefined, { cause })
   }
 }

@@ -6,8 +6,10 @@ import { NOBODY, type Principal, principalWith } from '../access/principal.js'
 import type { HttpCall } from '../http/http.js'
 import type { Route } from '../http/routes.js'
 import { addPresigned, joinRepeated } from './amz-headers.js'
+import { checkOwner } from './bucket-operations.js'
+import { claimOf } from './claim.js'
 import { allowOrigin } from './cors.js'
-import { S3Error, sendS3Error } from './errors.js'
+import { errorWith, sendS3Error } from './errors.js'
 import type { BodySigning } from './object-body.js'
 import { copySourceOf } from './object-operations.js'
 import { operationOf } from './operations.js'
@@ -22,7 +24,6 @@ import {
 import { type ObjectAddress, type S3Components, type S3Operation, targetOf } from './request.js'
 import {
   type Claim,
-  claimOf,
   isSigned,
   type SignedRequest,
   signingKeyOf,
@@ -72,7 +73,8 @@ export class S3Api {
         name: 'Unknown',
         method: '*',
         on: 'service',
-        verb: 'read',
+        // The error tells nothing about the cluster, so it needs no signature.
+        verb: isSigned(signed) ? 'read' : 'probe',
         run,
       }
       return this.#route(signed, { bucket: '', key: '' }, unknown)
@@ -87,6 +89,7 @@ export class S3Api {
       path: '*',
       name: `S3/${name}`,
       verb,
+      asksForBody: true,
       authenticate: async () => {
         if (verb === 'probe') return NOBODY
         const { principal, ...found } = await this.#authenticate(signed)
@@ -99,6 +102,7 @@ export class S3Api {
         if (http.request.headers.origin !== undefined && verb !== 'probe') {
           await allowOrigin(request, http.request.method ?? '')
         }
+        if (verb !== 'probe') checkOwner(request)
         await run(request)
       },
       sendError: sendS3Error,
@@ -109,6 +113,7 @@ export class S3Api {
   #formRoute(target: ObjectAddress): Route {
     let form: PostForm
     let signingKey: Buffer
+    let accessKeyId: string
     return {
       method: 'POST',
       path: '*',
@@ -120,16 +125,18 @@ export class S3Api {
         )
         const claim = claimOfForm(form)
         const key = await this.#components.s3Keys.find(claim.accessKeyId)
-        if (key === undefined) throw new S3Error('InvalidAccessKeyId')
+        if (key === undefined)
+          throw errorWith('InvalidAccessKeyId', { AWSAccessKeyId: claim.accessKeyId })
         const known = this.#keyFor(key, claim)
         signingKey = known.signingKey
-        verifyForm(form, signingKey)
+        accessKeyId = claim.accessKeyId
+        verifyForm(form, accessKeyId, signingKey)
         return known.principal
       },
       // The key of the object is a field. The operation checks the rights for it.
       paths: () => [],
       handler: async (http, call) => {
-        const claim = { time: '', scope: '', signature: '', payload: UNSIGNED }
+        const claim = { accessKeyId, time: '', scope: '', signature: '', payload: UNSIGNED }
         const signing = { claim, signingKey }
         const request = { ...this.#components, ...target, http, call, signing }
         try {
@@ -148,7 +155,8 @@ export class S3Api {
     const { s3Keys, clock } = this.#components
     const claim = claimOf(request)
     const key = await s3Keys.find(claim.accessKeyId)
-    if (key === undefined) throw new S3Error('InvalidAccessKeyId')
+    if (key === undefined)
+      throw errorWith('InvalidAccessKeyId', { AWSAccessKeyId: claim.accessKeyId })
     const { principal, signingKey } = this.#keyFor(key, claim)
     verify(request, claim, signingKey, clock.now())
     return { principal, claim, signingKey }

@@ -1,6 +1,6 @@
 /** Verifies signature version 4 of AWS, in the header `authorization` or in the query. Pure. */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
-import { S3Error } from './errors.js'
+import { errorWith, S3Error } from './errors.js'
 
 export interface SignedRequest {
   method: string
@@ -26,116 +26,17 @@ export interface Claim {
   expiresMs?: number
 }
 
-const ALGORITHM = 'AWS4-HMAC-SHA256'
-const CREDENTIAL = /^([^/]+)\/(\d{8})\/([^/]+)\/([^/]+)\/aws4_request$/
-const TIME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/
+export const ALGORITHM = 'AWS4-HMAC-SHA256'
+export const TIME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/
 export const UNSIGNED = 'UNSIGNED-PAYLOAD'
 /** How far the clock of a client may be wrong. */
 const SKEW_MS = 15 * 60_000
-const EXPIRES_SECONDS_MAX = 7 * 24 * 3600
 
 /** Whether the request comes from an S3 program. */
 export function isSigned({ headers, search }: Pick<SignedRequest, 'headers' | 'search'>): boolean {
   const { authorization } = headers
   if (typeof authorization === 'string') return /^AWS/.test(authorization)
   return /(^|&)(X-Amz-(Algorithm|Credential|Signature)|AWSAccessKeyId)=/.test(search)
-}
-
-/** @throws S3Error if the request isn't signed, or its signature is malformed */
-export function claimOf(request: SignedRequest): Claim {
-  const { authorization } = request.headers
-  if (typeof authorization === 'string') return headerClaim(request, authorization)
-  return queryClaim(new URLSearchParams(request.search))
-}
-
-function headerClaim({ headers }: SignedRequest, authorization: string): Claim {
-  const [algorithm, rest = ''] = authorization.split(/ (.*)/s, 2)
-  if (algorithm !== ALGORITHM) {
-    throw new S3Error(
-      'InvalidRequest',
-      'The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.',
-    )
-  }
-  const fields = new Map(
-    rest.split(',').map((field) => {
-      const [name = '', value = ''] = field.trim().split(/=(.*)/s, 2)
-      return [name, value]
-    }),
-  )
-  const payload = headers['x-amz-content-sha256']
-  if (typeof payload !== 'string') {
-    throw new S3Error(
-      'InvalidRequest',
-      'Missing required header for this request: x-amz-content-sha256',
-    )
-  }
-  const malformed = (why: string) => new S3Error('AuthorizationHeaderMalformed', why)
-  const date = headers['x-amz-date'] ?? headers.date
-  return claimFrom(fields, ['Credential', 'SignedHeaders', 'Signature'], malformed, {
-    time: timeOf(`${date ?? ''}`),
-    payload,
-  })
-}
-
-function queryClaim(query: URLSearchParams): Claim {
-  const malformed = (why: string) => new S3Error('AuthorizationQueryParametersError', why)
-  const algorithm = query.get('X-Amz-Algorithm')
-  if (algorithm === null && query.has('AWSAccessKeyId')) {
-    throw new S3Error(
-      'InvalidRequest',
-      'The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.',
-    )
-  }
-  if (algorithm === null && !query.has('X-Amz-Signature')) throw new S3Error('AccessDenied')
-  if (algorithm !== ALGORITHM) throw malformed(`X-Amz-Algorithm only supports "${ALGORITHM}"`)
-  const seconds = query.get('X-Amz-Expires') ?? ''
-  if (!/^\d+$/.test(seconds)) throw malformed('X-Amz-Expires must be a non-negative number')
-  if (Number(seconds) > EXPIRES_SECONDS_MAX) {
-    throw malformed('X-Amz-Expires must be less than a week (in seconds) that is 604800')
-  }
-  const names = ['X-Amz-Credential', 'X-Amz-SignedHeaders', 'X-Amz-Signature'] as const
-  return claimFrom(query, names, malformed, {
-    time: timeOf(query.get('X-Amz-Date') ?? ''),
-    payload: query.get('X-Amz-Content-Sha256') ?? UNSIGNED,
-    expiresMs: Number(seconds) * 1000,
-  })
-}
-
-function claimFrom(
-  fields: Pick<ReadonlyMap<string, string>, 'get'> | URLSearchParams,
-  names: readonly [string, string, string],
-  malformed: (why: string) => S3Error,
-  rest: Pick<Claim, 'time' | 'payload' | 'expiresMs'>,
-): Claim {
-  const [credential, signedHeaders, signature] = names.map((name) => {
-    const value = fields.get(name)
-    if (!value) throw malformed(`the request has no ${name}`)
-    return value
-  }) as [string, string, string]
-  const [, accessKeyId, day, region, service] = CREDENTIAL.exec(credential) ?? []
-  if (accessKeyId === undefined) throw malformed('the credential is malformed')
-  if (service !== 's3') throw malformed(`the signature is for ${service}, not for s3`)
-  if (day !== rest.time.slice(0, 8)) throw malformed('the dates of the request are not equal')
-  return {
-    ...rest,
-    accessKeyId,
-    scope: `${day}/${region}/${service}/aws4_request`,
-    signedHeaders: signedHeaders.toLowerCase().split(';'),
-    signature,
-  }
-}
-
-/** Accepts the format of AWS and that of the header `date`. */
-function timeOf(text: string): string {
-  if (TIME.test(text)) return text
-  const parsed = Date.parse(text)
-  if (Number.isNaN(parsed)) {
-    throw new S3Error(
-      'AccessDenied',
-      'AWS authentication requires a valid Date or x-amz-date header.',
-    )
-  }
-  return new Date(parsed).toISOString().replace(/[-:]|\.\d+/g, '')
 }
 
 function millisecondsOf(time: string): number {
@@ -165,10 +66,19 @@ export function verify(
   const { time, expiresMs, signature, signedHeaders } = claim
   const sentMs = millisecondsOf(time)
   if (expiresMs === undefined ? Math.abs(nowMs - sentMs) > SKEW_MS : sentMs - nowMs > SKEW_MS) {
-    throw new S3Error('RequestTimeTooSkewed')
+    throw errorWith('RequestTimeTooSkewed', {
+      RequestTime: time,
+      ServerTime: new Date(nowMs).toISOString(),
+      MaxAllowedSkewMilliseconds: SKEW_MS,
+    })
   }
   if (expiresMs !== undefined && nowMs > sentMs + expiresMs) {
-    throw new S3Error('AccessDenied', 'Request has expired')
+    const fields = {
+      'X-Amz-Expires': expiresMs / 1000,
+      Expires: new Date(sentMs + expiresMs).toISOString(),
+      ServerTime: new Date(nowMs).toISOString(),
+    }
+    throw new S3Error('AccessDenied', 'Request has expired.', { fields })
   }
   const unsigned = Object.keys(request.headers).filter(
     (name) => /^(x-amz-|host$|:authority$)/.test(name) && !signedHeaders.includes(plainName(name)),
@@ -176,7 +86,8 @@ export function verify(
   if (unsigned.length > 0) {
     throw new S3Error(
       'AccessDenied',
-      `There were headers present in the request which were not signed: ${unsigned.join(', ')}`,
+      'There were headers present in the request which were not signed',
+      { fields: { HeadersNotSigned: unsigned.join(', ') } },
     )
   }
   const expected = hmac(signingKey, textToSign(request, claim)).toString('hex')
@@ -188,7 +99,8 @@ function plainName(name: string): string {
 }
 
 export function isEqual(a: string, b: string): boolean {
-  return a.length === b.length && timingSafeEqual(Buffer.from(a), Buffer.from(b))
+  const [first, second] = [Buffer.from(a), Buffer.from(b)]
+  return first.length === second.length && timingSafeEqual(first, second)
 }
 
 function textToSign(request: SignedRequest, { time, scope, ...claim }: Claim): string {
@@ -232,7 +144,7 @@ function encodeAgain(text: string): string {
   try {
     return encodeForAws(decodeURIComponent(text))
   } catch (cause) {
-    throw new S3Error('InvalidURI', undefined, cause)
+    throw new S3Error('InvalidURI', undefined, { cause })
   }
 }
 

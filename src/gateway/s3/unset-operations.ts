@@ -1,5 +1,5 @@
 /** Answers questions about settings that buckets can't have here, so that programs know that they are not set. */
-import { bucketOf, OWNER } from './bucket-operations.js'
+import { bucketOf, ownerOf } from './bucket-operations.js'
 import { S3Error, type S3ErrorCode } from './errors.js'
 import { findObject } from './object-operations.js'
 import { type S3Operation, type S3Request, sendXml } from './request.js'
@@ -7,7 +7,6 @@ import { type S3Operation, type S3Request, sendXml } from './request.js'
 /** The error by which S3 says that a setting isn't there, by the parameter of the query. */
 const UNSET: readonly [name: string, selector: string, error: S3ErrorCode][] = [
   ['GetBucketPolicy', 'policy', 'NoSuchBucketPolicy'],
-  ['GetBucketTagging', 'tagging', 'NoSuchTagSet'],
   ['GetBucketEncryption', 'encryption', 'ServerSideEncryptionConfigurationNotFoundError'],
 ]
 
@@ -45,6 +44,7 @@ export const UNSET_OPERATIONS: readonly S3Operation[] = [
 
 /** Access keys decide who may do what, so each bucket and object looks like a private one. */
 function sendAcl(request: S3Request): void {
-  const Grant = { Grantee: OWNER, Permission: 'FULL_CONTROL' }
-  sendXml(request, 'AccessControlPolicy', { Owner: OWNER, AccessControlList: { Grant } })
+  const Owner = ownerOf(request)
+  const Grant = { Grantee: Owner, Permission: 'FULL_CONTROL' }
+  sendXml(request, 'AccessControlPolicy', { Owner, AccessControlList: { Grant } })
 }

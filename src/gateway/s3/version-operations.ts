@@ -1,7 +1,7 @@
 /** Versions of objects. */
 import type { ObjectVersion, StoredObject } from '../../files/index.js'
 import { textOf, type XmlFields } from '../http/xml.js'
-import { bucketOf, OWNER } from './bucket-operations.js'
+import { bucketOf, ownerOf } from './bucket-operations.js'
 import { listedChecksum } from './checksums.js'
 import { S3Error } from './errors.js'
 import { encoderOf, maxOf } from './list-operations.js'
@@ -44,6 +44,8 @@ export async function listObjectVersions(request: S3Request): Promise<void> {
     'key-marker',
     'version-id-marker',
   ].map((name) => query.get(name) ?? '')
+  if (query.get('max-keys')?.startsWith('-'))
+    throw new S3Error('InvalidArgument', 'max-keys cannot be negative')
   const limit = maxOf(query.get('max-keys'))
   const encode = encoderOf(query)
   if (id !== '' && key === '') {
@@ -57,6 +59,7 @@ export async function listObjectVersions(request: S3Request): Promise<void> {
   const { items, isTruncated } = await buckets.versions.list(bucket, list, call.options)
   const versions = items.filter((item) => 'id' in item)
   const last = items.at(-1)
+  const Owner = ownerOf(request)
   sendXml(request, 'ListVersionsResult', {
     Name: bucket,
     Prefix: encode(prefix),
@@ -67,10 +70,10 @@ export async function listObjectVersions(request: S3Request): Promise<void> {
     ...(query.has('encoding-type') && { EncodingType: 'url' }),
     IsTruncated: isTruncated,
     ...(isTruncated && last !== undefined && markersOf(last, encode)),
-    Version: versions.filter(({ object }) => object !== undefined).map(describeWith(encode)),
+    Version: versions.filter(({ object }) => object !== undefined).map(describeWith(encode, Owner)),
     DeleteMarker: versions
       .filter(({ object }) => object === undefined)
-      .map((version) => headOf(version, encode)),
+      .map((version) => headOf(version, encode, Owner)),
     CommonPrefixes: items.flatMap((item) =>
       'prefix' in item ? [{ Prefix: encode(item.prefix) }] : [],
     ),
@@ -85,19 +88,20 @@ function markersOf(last: ObjectVersion | { prefix: string }, encode: (text: stri
 function headOf(
   { key, id, isLatest, modifiedMs }: ObjectVersion,
   encode: (text: string) => string,
+  Owner: XmlFields,
 ) {
   return {
     Key: encode(key),
     VersionId: id,
     IsLatest: isLatest,
     LastModified: new Date(modifiedMs).toISOString(),
-    Owner: OWNER,
+    Owner,
   }
 }
 
-function describeWith(encode: (text: string) => string) {
+function describeWith(encode: (text: string) => string, Owner: XmlFields) {
   return (version: ObjectVersion): XmlFields => ({
-    ...headOf(version, encode),
+    ...headOf(version, encode, Owner),
     ETag: `"${version.object?.details.etag}"`,
     ...listedChecksum(version.object?.details.checksum),
     Size: version.object?.sizeBytes,

@@ -1,0 +1,195 @@
+/** Ends an upload in parts: compares the list of the client with the stored parts, and creates the object. */
+import type { ObjectDetails, UploadedPart } from '../../files/index.js'
+import { elementsOf, textOf, type XmlElement } from '../http/xml.js'
+import {
+  algorithmOfHeaders,
+  checksumFields,
+  checksumHeadersIn,
+  isChecksum,
+  isWellFormed,
+  wrongChecksum,
+} from './checksums.js'
+import { invalidArgument, invalidHeader, S3Error } from './errors.js'
+import { checksumTypeOf, type Sums, uploadOf } from './multipart-operations.js'
+import { asPrecondition, expectedVersion } from './object-operations.js'
+import { checksumOfParts } from './part-checksums.js'
+import { headerOf, readXml, type S3Request, sendXml } from './request.js'
+import { sendVersion } from './version-operations.js'
+
+/** All parts but the last one must have this size. */
+const PART_BYTES_MIN = 5 * 1024 * 1024
+/** A checksum of the checksums of the parts may end with their number. */
+const PART_COUNT = /-\d+$/
+
+export async function completeMultipartUpload(request: S3Request): Promise<void> {
+  const { bucket, key, http } = request
+  const expected = takeChecksum(request)
+  const wanted = await readXml(request, 'CompleteMultipartUpload')
+  if (wanted === undefined || wanted.Part === undefined) throw new S3Error('MalformedXML')
+  const { etag, checksum } = await complete(request, wanted, expected).catch(async (error) => {
+    // Programs repeat the request when they got no answer.
+    const made = await completedBefore(request)
+    if (made === undefined) throw error
+    return made
+  })
+  sendXml(request, 'CompleteMultipartUploadResult', {
+    Location: `http://${http.request.headers.host ?? ''}/${bucket}/${encodeURIComponent(key)}`,
+    Bucket: bucket,
+    Key: key,
+    ETag: `"${etag}"`,
+    ...checksumFields(checksum),
+  })
+}
+
+interface ExpectedChecksum {
+  algorithm: string
+  value: string
+}
+
+/** The header has the checksum of the object here, not that of the body. So it is removed. */
+function takeChecksum({ http }: S3Request): ExpectedChecksum | undefined {
+  const { headers } = http.request
+  const algorithm = algorithmOfHeaders(checksumHeadersIn(headers))
+  if (algorithm === undefined) return undefined
+  const name = `x-amz-checksum-${algorithm}`
+  const value = `${headers[name]}`
+  if (!isWellFormed(algorithm, value.replace(PART_COUNT, ''))) throw invalidHeader(name)
+  delete headers[name]
+  return { algorithm, value }
+}
+
+async function complete(
+  request: S3Request,
+  wanted: XmlElement,
+  expected: ExpectedChecksum | undefined,
+): Promise<Sums> {
+  const { buckets, call } = request
+  const upload = await uploadOf(request)
+  const chosen = upload.details.checksum
+  checkType(request, chosen)
+  const stored = await buckets.multipart.parts(upload, {}, call.options)
+  const parts = partsIn(elementsOf(wanted, 'Part'), stored, chosen)
+  checkSize(request, parts)
+  const isComposite = chosen?.isComposite ?? PART_COUNT.test(expected?.value ?? '')
+  const checksum =
+    checksumOfParts(parts, isComposite) ??
+    (expected === undefined ? checksumOfParts(parts, true) : undefined)
+  if (expected !== undefined) checkWhole(expected, checksum)
+  const options = { ...(await expectedVersion(request)), ...call.options, details: { checksum } }
+  const { etag, version } = await buckets
+    .complete(upload, parts, options)
+    .catch(asPrecondition(request))
+  await sendVersion(request, version)
+  return { etag, checksum }
+}
+
+/** @throws S3Error if the client names another type of checksum than at the start of the upload */
+function checkType(request: S3Request, chosen: ObjectDetails['checksum']): void {
+  const type = checksumTypeOf(request)
+  const before = chosen && checksumFields(chosen).ChecksumType
+  if (type === undefined || before === undefined || type === before) return
+  throw new S3Error(
+    'InvalidRequest',
+    `The upload was created using the ${before} checksum mode. The complete request must use the same checksum mode.`,
+  )
+}
+
+/** @throws S3Error unless the parts have as many bytes as the client expects */
+function checkSize(request: S3Request, parts: readonly UploadedPart[]): void {
+  const expected = headerOf(request, 'x-amz-mp-object-size')
+  const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0)
+  if (expected === undefined || Number(expected) === sizeBytes) return
+  throw new S3Error(
+    'InvalidRequest',
+    Number(expected) < 0
+      ? `Value for x-amz-mp-object-size header is less than zero: '${expected}'`
+      : `The provided 'x-amz-mp-object-size' header value ${expected} does not match what was computed: ${sizeBytes}`,
+  )
+}
+
+/** @throws S3Error unless this is the checksum of the object */
+function checkWhole(expected: ExpectedChecksum, checksum: ObjectDetails['checksum']): void {
+  const name = expected.algorithm.toUpperCase()
+  if (checksum?.algorithm !== expected.algorithm) {
+    throw new S3Error(
+      'InvalidRequest',
+      `The parts have no ${name} from which that of the object follows.`,
+    )
+  }
+  const accepted = [checksum.value, checksum.value.replace(PART_COUNT, '')]
+  if (!accepted.includes(expected.value)) throw wrongChecksum(name)
+}
+
+/** Returns the details of the object if this upload has completed it already. */
+async function completedBefore(request: S3Request): Promise<Sums | undefined> {
+  const { buckets, bucket, key, call, http } = request
+  const { details } = (await buckets.object(bucket, key, call.options)) ?? {}
+  const isMade = details?.uploadId !== undefined && details.uploadId === http.query.get('uploadId')
+  return isMade ? details : undefined
+}
+
+/**
+ * @param chosen the checksum that was chosen at the start of the upload
+ * @throws S3Error if a part is missing, was replaced or is too small
+ */
+function partsIn(
+  elements: readonly XmlElement[],
+  stored: readonly UploadedPart[],
+  chosen: ObjectDetails['checksum'],
+): UploadedPart[] {
+  const numbers = elements.map(numberOf)
+  if (numbers.some((number, at) => at > 0 && number <= numbers[at - 1]!)) {
+    throw new S3Error('InvalidPartOrder')
+  }
+  let next = 0
+  return elements.map((element, at) => {
+    // Both lists are in the order of the numbers.
+    while (next < stored.length && stored[next]!.number < numbers[at]!) next++
+    const part = stored[next]
+    const etag = textOf(element, 'ETag')
+    if (etag === undefined) throw new S3Error('MalformedXML')
+    if (part === undefined || part.number !== numbers[at]) throw new S3Error('InvalidPart')
+    if (etag !== `"${part.details.etag}"` && etag !== part.details.etag) {
+      throw new S3Error('InvalidPart')
+    }
+    checkChecksum(element, part, chosen)
+    if (part.sizeBytes < PART_BYTES_MIN && at < elements.length - 1) {
+      throw new S3Error('EntityTooSmall')
+    }
+    return part
+  })
+}
+
+function numberOf(element: XmlElement): number {
+  const text = textOf(element, 'PartNumber')
+  const number = Number(text)
+  if (!Number.isInteger(number)) throw new S3Error('MalformedXML')
+  if (number < 1) throw invalidArgument('PartNumber', text ?? '', 'PartNumber must be >= 1')
+  return number
+}
+
+/** @throws S3Error if the client expects another checksum than the one of the uploaded part */
+function checkChecksum(
+  element: XmlElement,
+  { number, details: { checksum } }: UploadedPart,
+  chosen: ObjectDetails['checksum'],
+): void {
+  const [name, second] = Object.keys(element).filter((each) => each.startsWith('Checksum'))
+  if (name === undefined) {
+    if (chosen?.isComposite !== true) return
+    throw new S3Error(
+      'InvalidRequest',
+      `The upload was created using a ${chosen.algorithm} checksum. The complete request must include the checksum for each part. It was missing for part ${number} in the request.`,
+    )
+  }
+  const algorithm = name.slice('Checksum'.length).toLowerCase()
+  const value = textOf(element, name) ?? ''
+  if (second === undefined && checksum?.algorithm === algorithm && checksum.value === value) return
+  if (second !== undefined || !isChecksum(algorithm) || !isWellFormed(algorithm, value)) {
+    const why = 'Invalid Base64 or multiple checksums present in request'
+    throw invalidArgument('Checksum', value, why)
+  }
+  if (checksum === undefined || checksum.algorithm === algorithm) throw new S3Error('InvalidPart')
+  const why = `The ${algorithm} you specified for part ${number} did not match what we received.`
+  throw new S3Error('BadDigest', why)
+}
