@@ -1,6 +1,7 @@
 /** Changes of names and attributes. Each one is committed before its answer, except for attributes of edited files. */
 import { toDpsError } from '../base/index.js'
 import type { ApiClient } from '../gateway/index.js'
+import type { GivenAttributes } from './edited-content.js'
 import { Refusal } from './errors.js'
 import { hasNewFiles, type Inode, touch } from './inodes.js'
 import type { MountedFiles } from './mounted-files.js'
@@ -147,7 +148,7 @@ export class EntryEdits {
 
   /** @param handle given if the program has the file open */
   async setAttributes(inode: Inode, change: AttributeChange, handle?: number): Promise<void> {
-    const { tree, link, files } = this.#components
+    const { files } = this.#components
     const { size, uid, gid, mtimeNs, atimeNs } = change
     const mode = newModeOf(inode, change)
     if (atimeNs !== undefined) inode.atimeNs = timeOf(atimeNs)
@@ -172,11 +173,34 @@ export class EntryEdits {
     }
     // Otherwise the commit of the content could come later, with the old attributes.
     await edited?.closing
+    const committing = this.#commit(inode, given)
+    if (given.mtimeNs !== undefined && inode.children !== undefined) {
+      files.inBackground(this.#keepTime(inode, given.mtimeNs, committing))
+    }
+    await committing
+  }
+
+  async #commit(inode: Inode, given: GivenAttributes): Promise<void> {
+    const { tree, link } = this.#components
     const path = tree.pathOf(inode)
     await link.call(({ namespace }, options) =>
       namespace.setAttributes({ path, ...given }, options),
     )
     await tree.refresh(inode)
+  }
+
+  /**
+   * `tar` and `cp -a` set the time of a folder after they have closed its files. The commits of these files may come later
+   * and change the time, so it is set again after them.
+   */
+  async #keepTime(folder: Inode, mtimeNs: bigint, committing: Promise<void>): Promise<void> {
+    folder.givenMtimeNs = mtimeNs
+    const files = [...(folder.children?.values() ?? [])]
+    const commits = files.flatMap(({ edited }) => edited?.closing ?? [])
+    if (commits.length === 0) return
+    await committing
+    await Promise.allSettled(commits)
+    if (folder.givenMtimeNs === mtimeNs) await this.#commit(folder, { mtimeNs })
   }
 }
 

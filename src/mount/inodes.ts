@@ -35,6 +35,8 @@ export interface Inode {
   facts: EntryFacts
   /** Set by a program, and kept until the end of the mount. */
   atimeNs?: bigint
+  /** Of a folder: the time that a program has set, until this mount changes the entries again. */
+  givenMtimeNs?: bigint | undefined
   /** How many answers with this inode the kernel has not given back. */
   lookups: number
   /** Until then, the facts are used without asking the node (by `performance.now()`). 0: they are outdated. */
@@ -84,6 +86,7 @@ const UNKNOWN = {
 export function touch(folder: Inode): void {
   const nowNs = BigInt(Date.now()) * 1_000_000n
   folder.facts = { ...folder.facts, mtimeNs: nowNs, ctimeNs: nowNs }
+  folder.givenMtimeNs = undefined
 }
 
 /** Whether a folder has files that the cluster doesn't know yet, so that it seems to be empty. */

@@ -279,7 +279,7 @@ export class MountedFiles {
   }
 
   #closeHandle(handle: number): void {
-    this.#inBackground(this.#link.call(({ edit }, options) => edit.closeFile({ handle }, options)))
+    this.inBackground(this.#link.call(({ edit }, options) => edit.closeFile({ handle }, options)))
   }
 
   /** For a lock: the owner before may have been another machine, so the file has the current content from now on. */
@@ -420,7 +420,7 @@ export class MountedFiles {
     const { edited, opened, writers } = inode
     if (edited === undefined || edited.closing !== undefined || edited.writing.size > 0) return
     if (writers > 0 || (edited.isLocked && opened > 0)) {
-      if (edited.isChanged) this.#inBackground(edited.sync())
+      if (edited.isChanged) this.inBackground(edited.sync())
       return
     }
     const ended = (isCommitted: boolean) => {
@@ -448,10 +448,11 @@ export class MountedFiles {
       // If the node was restarted, it has everything that was committed before.
       () => ended(!edited.hasFailed && !edited.isChanged),
     )
-    this.#inBackground(closing)
+    this.inBackground(closing)
   }
 
-  #inBackground(work: Promise<unknown>): void {
+  /** {@link settled} waits for this work too. Its errors are dropped. */
+  inBackground(work: Promise<unknown>): void {
     const running = work.catch(() => {})
     this.#running.add(running)
     void running.then(() => this.#running.delete(running))
@@ -482,7 +483,7 @@ export class MountedFiles {
     await this.#link.call(({ edit }, options) => edit.keepOpen({ client }, options))
     for (const file of edited) {
       const isLog = file.isChanged && [...file.writing].every((each) => this.#handles.isLog(each))
-      if (isLog) this.#inBackground(file.sync())
+      if (isLog) this.inBackground(file.sync())
     }
   }
 }

@@ -69,6 +69,18 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       (MINUTES + 5) * 60_000,
     )
 
+    test('flock keeps the other host out, and one of two programs that wait for each other is refused', async () => {
+      writeFileSync(join(here, 'locked'), 'ab')
+      await eventually('the other host has it', () => existsSync(join(there, 'locked')))
+      const { stdout } = await run('python3', [
+        '-c',
+        LOCKS,
+        join(here, 'locked'),
+        join(there, 'locked'),
+      ])
+      expect(stdout.split('\n').sort()).toEqual(['', 'EAGAIN', 'EDEADLK', 'locked', 'locked'])
+    })
+
     test('SQLite keeps every row of two writers', async () => {
       const write = (folder: string) => run('python3', ['-c', SQLITE, join(folder, 'db')])
       await write(here)
@@ -166,6 +178,30 @@ function logOf({ cluster, folders }: MountedHosts, host: number): string {
   const name = `${encodeURIComponent(folders[host]!)}.log`
   return readFileSync(join(cluster.nodes[host]!.dataDir, 'mounts', name), 'utf8')
 }
+
+const LOCKS = `
+import errno, fcntl, os, sys
+def attempt(lock, *args):
+    try:
+        lock(*args)
+        os.write(1, b'locked\\n')
+    except OSError as error:
+        os.write(1, {errno.EAGAIN: b'EAGAIN', errno.EDEADLK: b'EDEADLK'}[error.errno] + b'\\n')
+here, there = (os.open(path, os.O_RDWR) for path in sys.argv[1:])
+fcntl.flock(here, fcntl.LOCK_EX)
+attempt(fcntl.flock, there, fcntl.LOCK_EX | fcntl.LOCK_NB)
+fcntl.flock(here, fcntl.LOCK_UN)
+attempt(fcntl.flock, there, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+# Each of two processes locks one byte, and then waits for the byte of the other.
+pipes = os.pipe(), os.pipe()
+own = 0 if os.fork() else 1
+file = (here, there)[own]
+fcntl.lockf(file, fcntl.LOCK_EX, 1, own)
+os.write(pipes[own][1], b'x')
+os.read(pipes[1 - own][0], 1)
+attempt(fcntl.lockf, file, fcntl.LOCK_EX, 1, 1 - own)
+`
 
 /** Adds four rows, each in its own transaction. */
 const SQLITE = `

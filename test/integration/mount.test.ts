@@ -21,7 +21,7 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { MIB } from '../support/data.js'
@@ -130,6 +130,28 @@ describe.skipIf(noMountReason !== undefined)(`mount (${noMountReason ?? 'a real 
     run('python3', '-c', SQLITE)
     await node.ok(['get', '/text', '-o', join(repository, 'text')])
     expect(readFileSync(join(repository, 'text'), 'utf8')).toBe('second and more')
+  })
+
+  test('files have attributes and exact times, a copy shares their chunks, and a dead mount is replaced', async () => {
+    const node = await spawnNode()
+    const folder = await mountNode(node, '--consistency', 'strict')
+    const python = spawnSync('python3', ['-c', ATTRIBUTES], { cwd: folder, encoding: 'utf8' })
+    expect(python.stderr).toBe('')
+    const { cid } = JSON.parse((await node.ok(['stat', '--json', '/file'])).stdout)
+    expect(python.stdout).toBe(`blue ${cid} default 1 1234567890123456789\nEPERM\nEPERM\n`)
+    const { content } = JSON.parse((await node.ok(['status', '--json'])).stdout)
+    // The copy begins inside a chunk, so equal bytes alone would not give equal chunks.
+    expect(content.bytes).toBeLessThan(5 * MIB)
+    expect((await node.ok(['mount', 'ls'])).stdout).toContain(folder)
+
+    const server = mountServerOf(folder)
+    const keeper = Number(/PPid:\s+(\d+)/.exec(readFileSync(`/proc/${server}/status`, 'utf8'))![1])
+    for (const pid of [keeper, server]) process.kill(pid, 'SIGKILL')
+    await expect.poll(() => readdir(folder).catch(({ code }) => code)).toBe('ENOTCONN')
+    await node.ok(['mount', folder, '--read-only'])
+    const [file, copy] = ['file', 'copy'].map((name) => readFileSync(join(folder, name)))
+    expect(file!.subarray(1000).equals(copy!)).toBe(true)
+    expect(() => unlinkSync(join(folder, 'file'))).toThrow('EROFS')
   })
 
   test('holes take no space, and a change of a file of 100 GB stores a chunk', async () => {
@@ -292,6 +314,24 @@ for call in (lambda: os.write(file, b'part'), lambda: os.close(file)):
     try:
         call()
         print('done')
+    except OSError as error:
+        print(errno.errorcode[error.errno])
+`
+
+const ATTRIBUTES = `
+import errno, os
+size = 4 * 1024 * 1024
+with open('file', 'wb') as file:
+    file.write(os.urandom(size))
+with open('file', 'rb') as file, open('copy', 'wb') as copy:
+    assert os.copy_file_range(file.fileno(), copy.fileno(), size - 1000, 1000) == size - 1000
+os.setxattr('file', 'user.colour', b'blue')
+os.utime('file', ns=(0, 1234567890123456789))
+names = ('colour', 'dps.cid', 'dps.policy', 'dps.copies')
+print(*(os.getxattr('file', 'user.' + name).decode() for name in names), os.stat('file').st_mtime_ns)
+for call in (lambda: os.setxattr('file', 'user.dps.cid', b'x'), lambda: os.link('file', 'link')):
+    try:
+        call()
     except OSError as error:
         print(errno.errorcode[error.errno])
 `

@@ -234,6 +234,28 @@ test('mount: the node is not asked for missing names in a folder in which only t
   expect((await tree.lookUp(root, 'taken')).facts.kind).toBe('directory')
 })
 
+test.each([
+  { isChangedLater: false, last: 'setAttributes' },
+  { isChangedLater: true, last: 'committed' },
+])(
+  'mount: the time of a folder outlasts the commits of files that were closed before (%o)',
+  async ({ isChangedLater, last }) => {
+    let commit = () => {}
+    const committed = new Promise((resolve) => {
+      commit = () => resolve(COMMITTED)
+    })
+    const answers = { openWrite: NEW, closeFile: () => committed, statPath: { entry: ROOT } }
+    const { tree, link, files, calls, create } = mountOf(answers)
+    files.release((await create('file', WRITE_ONLY)).file.handle)
+    await new EntryEdits({ tree, link, files }).setAttributes(tree.inodes.root, { mtimeNs: 5n })
+    if (isChangedLater) await create('later', WRITE_ONLY)
+    calls.push('committed')
+    commit()
+    await files.settled()
+    expect(calls.findLast((call) => call !== 'statPath')).toBe(last)
+  },
+)
+
 test('mount: the free space is what the policy of the folder leaves', async () => {
   const status = { disks: [{ usedBytes: 4096, freeBytes: 2 ** 40 }], content: { files: 3 } }
   const { link } = fakeNode({

@@ -115,6 +115,6 @@ test('mount: no name is listed twice if a new file fills the last page', async (
   const inode = tree.inodes.put(tree.inodes.root, '0', { ...ENTRY, version: 0 } as never)
   inode.edited = {} as never
   const names: string[] = []
-  await list((name) => names.push(name))
+  await list((name) => expect(names.push(name)).toBeLessThanOrEqual(2000))
   expect(names.length).toBe(2000)
 })
