@@ -26,7 +26,8 @@ import {
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildWeb, WEB_STAMP } from './build-web.mjs'
-import { billOfMaterials, bundledPackages, EXTERNAL, licenceTexts } from './bundled.mjs'
+import { billOfMaterials, bundledPackages, licenceTexts } from './bundled.mjs'
+import { OWN_LEVELDB } from './leveldb.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const args = process.argv.slice(2)
@@ -35,6 +36,8 @@ const outFlag = args.indexOf('--out')
 const OUT = outFlag === -1 ? join(ROOT, 'dist') : resolve(args[outFlag + 1])
 const STAMP = join(OUT, '.stamp')
 
+/** The compiled parts of other packages. The JavaScript of `classic-level` is bundled, because it has many files. */
+const EXTERNAL = ['@node-rs/crc32', 'classic-level/binding.js']
 const LIBRARY = 'src/index.ts'
 /** Modules of the node that commands import dynamically. */
 const LOADED_BY_COMMANDS = ['files', 'gateway', 'mount', 'node', 'store']
@@ -59,6 +62,7 @@ function sourceHash() {
   walk(join(ROOT, 'src'))
   const others = ['package.json', 'package-lock.json', 'tsconfig.json']
   for (const name of [...others, 'scripts/build.mjs', 'scripts/bundled.mjs']) add(join(ROOT, name))
+  if (existsSync(OWN_LEVELDB)) add(OWN_LEVELDB)
   return hash.digest('hex')
 }
 
@@ -110,7 +114,10 @@ async function buildNode(build) {
     outdir: undefined,
     outfile: join(OUT, 'node.cjs'),
     ...COMMON_JS,
-    plugins: [{ name: 'no-cluster', setup: replaceCluster }],
+    plugins: [
+      { name: 'no-cluster', setup: replaceCluster },
+      { name: 'own-leveldb', setup: preferOwnLevelDb },
+    ],
   })
   const { metafile } = await build({
     ...{ absWorkingDir: ROOT, entryPoints: [LIBRARY], outdir: OUT, format: 'esm' },
@@ -129,6 +136,19 @@ function replaceCluster({ onResolve, onLoad }) {
   onResolve({ filter: /^node:cluster$/ }, ({ path }) => ({ path, namespace: 'no-cluster' }))
   onLoad({ filter: /^/, namespace: 'no-cluster' }, () => ({
     contents: 'export default { isPrimary: true, on() {} }',
+  }))
+}
+
+/** Our build of LevelDB doesn't load on other systems, or with an older C library. There, that of `classic-level` is used. */
+function preferOwnLevelDb({ onLoad }) {
+  onLoad({ filter: /classic-level[/\\]binding\.js$/ }, () => ({
+    contents: `
+      const own = ['leveldb', process.platform, process.arch].join('-') + '.node'
+      try {
+        module.exports = require(require('node:path').join(__dirname, own))
+      } catch {
+        module.exports = require('classic-level/binding.js')
+      }`,
   }))
 }
 
@@ -238,6 +258,10 @@ const metafile = await bundle().catch((error) => {
   process.stderr.write(`${error.message.split('\n')[0]}\n`)
   process.exit(1)
 })
+if (existsSync(OWN_LEVELDB)) {
+  const name = `leveldb-${process.platform}-${process.arch}.node`
+  writeAtomically(join(OUT, name), readFileSync(OWN_LEVELDB))
+}
 for (const path of webInputs ?? []) metafile.inputs[path] = {}
 const packages = bundledPackages(metafile, ROOT)
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))

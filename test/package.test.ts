@@ -11,6 +11,7 @@ import {
   readFileSync,
   statSync,
   symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { dirname, join } from 'node:path'
@@ -83,8 +84,8 @@ function importedPackages(folder: string, ending: string): Map<string, string> {
 test('package: every import from npm is a declared dependency, and every one is used', () => {
   const imported = importedPackages('src', '.ts')
   expect([...imported.keys()].filter((name) => !dependencies.includes(name))).toEqual([])
-  // protons writes the codecs in `src/wire`.
-  expect(dependencies.filter((name) => !imported.has(name))).toEqual(['protons'])
+  // protons writes the codecs in `src/wire`. `classic-level` is the compiled part of `level`.
+  expect(dependencies.filter((name) => !imported.has(name))).toEqual(['classic-level', 'protons'])
 })
 
 test('package: development tools are used by tests, scripts or configuration', () => {
@@ -184,7 +185,7 @@ test('package: the bill of materials lists the bundled packages with version and
   })
   const names: string[] = bom.components.map((component: { name: string }) => component.name)
   expect(names).not.toContain('protons')
-  for (const name of EXTERNAL) expect(names).not.toContain(name)
+  expect(names).not.toContain('@node-rs/crc32')
 })
 
 test('package: the audit reports vulnerabilities of shipped packages only', () => {
@@ -237,26 +238,31 @@ function installAlone(): string {
   return home
 }
 
-test('package: runs with only its external packages installed', () => {
-  const home = installAlone()
-  const run = (args: string[], input?: string) =>
-    spawnSync(
-      process.execPath,
-      ['--preserve-symlinks', join(home, 'bin', 'dps-node.cjs'), ...args],
-      {
-        cwd: home,
-        encoding: 'utf8',
-        input,
-        env: { PATH: process.env.PATH, HOME: home, NO_COLOR: '1' },
-      },
-    )
-  const help = run(['--help'])
-  expect(help.stderr).toBe('')
-  expect(help.stdout).toMatch(/usage/i)
-  const data = join(home, 'data')
-  expect(run(['init', '--data-dir', data]).status).toBe(0)
-  const published = run(['publish', '-Q', '-', '--data-dir', data], 'hello')
-  expect(published.status, published.stderr).toBe(0)
-  const read = run(['cat', published.stdout.trim(), '--data-dir', data])
-  expect(read.stdout, read.stderr).toBe('hello')
-})
+test.for(['works', 'is for another system'])(
+  'package: runs with only its external packages installed, if our build of LevelDB %s',
+  (own) => {
+    const home = installAlone()
+    const binary = join(home, 'dist', `leveldb-${process.platform}-${process.arch}.node`)
+    if (own !== 'works') writeFileSync(binary, 'not a library')
+    const run = (args: string[], input?: string) =>
+      spawnSync(
+        process.execPath,
+        ['--preserve-symlinks', join(home, 'bin', 'dps-node.cjs'), ...args],
+        {
+          cwd: home,
+          encoding: 'utf8',
+          input,
+          env: { PATH: process.env.PATH, HOME: home, NO_COLOR: '1' },
+        },
+      )
+    const help = run(['--help'])
+    expect(help.stderr).toBe('')
+    expect(help.stdout).toMatch(/usage/i)
+    const data = join(home, 'data')
+    expect(run(['init', '--data-dir', data]).status).toBe(0)
+    const published = run(['publish', '-Q', '-', '--data-dir', data], 'hello')
+    expect(published.status, published.stderr).toBe(0)
+    const read = run(['cat', published.stdout.trim(), '--data-dir', data])
+    expect(read.stdout, read.stderr).toBe('hello')
+  },
+)

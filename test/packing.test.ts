@@ -16,7 +16,7 @@ const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 /** The packages that the bundle doesn't contain. */
 const PUBLISHED = {
   '@node-rs/crc32': manifest.dependencies['@node-rs/crc32'],
-  level: manifest.dependencies.level,
+  'classic-level': manifest.dependencies['classic-level'],
 }
 
 /** The repository as far as npm looks at it when it packs. */
@@ -27,7 +27,7 @@ function packable(): { folder: string; whole: string } {
     copyFileSync(join(ROOT, 'scripts', name), join(folder, 'scripts', name))
   }
   copyFileSync(join(ROOT, 'package-lock.json'), join(folder, 'package-lock.json'))
-  const build = 'node scripts/build.mjs && '
+  const build = 'npm run -s leveldb && node scripts/build.mjs && '
   expect(manifest.scripts.prepack.startsWith(build)).toBe(true)
   const scripts = { ...manifest.scripts, prepack: manifest.scripts.prepack.slice(build.length) }
   const whole = `${JSON.stringify({ ...manifest, scripts }, undefined, 2)}\n`

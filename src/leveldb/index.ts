@@ -11,6 +11,7 @@
 export {
   type LevelDb,
   type LevelDbInit,
+  type LevelPutOptions,
   levelCode,
   levelDb,
   levelError,

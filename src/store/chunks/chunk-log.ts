@@ -6,7 +6,14 @@
  */
 import { DpsError, SerialQueue } from '../../base/index.js'
 import { type Digest, decodeRecordHeader, MAX_CHUNK_BYTES } from '../../content/index.js'
-import { type LevelDb, levelDb, levelError, openLevel, PartReader } from '../../leveldb/index.js'
+import {
+  type LevelDb,
+  type LevelPutOptions,
+  levelDb,
+  levelError,
+  openLevel,
+  PartReader,
+} from '../../leveldb/index.js'
 import {
   AFTER_ALL_CHUNKS,
   CHUNK_KEY_BYTES,
@@ -223,7 +230,10 @@ export class ChunkLog {
 
   #write(items: readonly Queued[]): Promise<void> {
     const [first] = items
-    if (items.length === 1) return this.#db.put(first!.key, first!.bytes)
+    // Beyond this size the next barrier writes a table anyway, so LevelDB's log would only repeat the bytes. Builds of
+    // LevelDB without our patch ignore the option.
+    const options: LevelPutOptions = { log: this.#appendedBytes <= ONE_LOG_BYTES }
+    if (items.length === 1) return this.#db.put(first!.key, first!.bytes, options)
     return this.#db.batch(
       items.map(({ key, bytes }) => ({ type: 'put' as const, key, value: bytes })),
     )
