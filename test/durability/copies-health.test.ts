@@ -62,8 +62,13 @@ test.each([
   [['a b c d e f', '4abcdef?', 'abc'], '1: Any 1 node may fail (2 again in less than a minute)'],
   [
     ['a b c d e* f*', '4abcdef'],
-    `0: No node may fail: some files have no copy to spare. ${MISSING_NODE}`,
+    '0: No node may fail (1 again in about 10 min): some files have no copy to spare',
   ],
+  [
+    ['a b c d e* f*', '4abcdab'],
+    `1: Any 1 node may fail, but then files can only be read. ${MISSING_NODE}`,
+  ],
+  [['a b c d*', '3abcd'], `0: No node may fail: some files have no copy to spare. ${MISSING_NODE}`],
   [
     ['a b c d* e* f*', '4abcdef'],
     "-1: Some files can't be read: the nodes that have them are away",

@@ -2,8 +2,10 @@
  * The leader changes the holders of the most endangered extents first, and only a limited number at a time.
  */
 import { expect, test } from 'vitest'
+import { marginOf } from '../../src/durability/copies/plan.js'
 import { extentsToUnslice } from '../../src/durability/copies/unslicing.js'
 import { extentOf } from '../../src/metadata/index.js'
+import { LEVEL_KEY } from '../../src/metadata/machine/feature-level.js'
 import { checkLedger, fileId, place } from '../metadata/namespace-support.js'
 import { TestCopies } from './copies-support.js'
 
@@ -78,7 +80,7 @@ test('copies: after the loss of a node all its extents are whole again', () => {
   expect(shown.reduce((sum, [, extents]) => sum + extents, 0)).toBe(60)
 })
 
-test('copies: another node gets the slice of a lost one, and a node never has two', () => {
+test('copies: another node gets the slice of a lost one, and a node gets no second one that helps nothing', () => {
   const copies = new TestCopies('abcde')
   copies.put('file', 60 * MIB, 'a')
   copies.look()
@@ -103,6 +105,95 @@ test('copies: another node gets the slice of a lost one, and a node never has tw
   ).toBe('aecd')
   copies.lose('c')
   expect(copies.look()).toBe(0)
+})
+
+/** A cluster with one extent at 4+2 on the nodes a to f, of which e and f are lost. */
+function withoutTwoSlices(peerIds = 'abcdef') {
+  const copies = new TestCopies(peerIds)
+  copies.put('file', 60 * MIB, 'a', '4+2')
+  const [extent] = copies.index.extentsIn(new Set(copies.index.groups()), 1) as [number]
+  const record = () => extentOf(copies.state, extent)!
+  const slices = [...'abcdef'].map((peerId) => {
+    return { fileId: fileId(`slice ${peerId}`), sizeBytes: 15 * MIB, peerId }
+  })
+  copies.run({ type: 'sliceExtent', extent, version: record().version, needed: 4, slices })
+  copies.confirm()
+  copies.lose('e')
+  copies.lose('f')
+  const marks = { confirmed: '', pending: '?', leaving: '-' }
+  return {
+    copies,
+    extent,
+    holders: () =>
+      record()
+        .holders.map(({ peerId, state }) => peerId + marks[state])
+        .join(' '),
+    margin: () => marginOf(copies.index.groups()[0]!, copies.members),
+  }
+}
+
+test('copies: four nodes get all slices of 4+2, and give two of them to a fifth and a sixth node', () => {
+  const { copies, holders, margin } = withoutTwoSlices()
+  expect(margin()).toBe(0)
+  copies.look()
+  expect([holders(), margin()]).toEqual(['a b c d a? b? e- f-', 0])
+  copies.confirm()
+  expect([holders(), margin(), copies.look()]).toEqual(['a b c d a b e- f-', 1, 0])
+
+  copies.set('g')
+  copies.look()
+  copies.confirm()
+  expect([holders(), margin(), copies.look()]).toEqual(['a b c d g b a- e- f-', 1, 0])
+  copies.set('h')
+  copies.look()
+  copies.confirm()
+  expect([holders(), margin(), copies.look()]).toEqual(['a b c d g h', 2, 0])
+  checkLedger(copies.state)
+})
+
+test('copies: former holders keep their slices while others have two, and count when they return', () => {
+  const { copies, margin } = withoutTwoSlices()
+  copies.look()
+  copies.confirm()
+  copies.set('e')
+  copies.set('f')
+  expect(margin()).toBe(2)
+})
+
+test('copies: a slice that two nodes have counts once', () => {
+  const { copies, holders, margin } = withoutTwoSlices('abcdefgh')
+  copies.look()
+  const [, , , , successor] = holders().replaceAll('?', '').split(' ') as string[]
+  for (const peerId of 'gh') if (peerId !== successor) copies.set(peerId, { answers: false })
+  copies.confirm()
+  copies.set('e', { keeps: false })
+  expect(margin()).toBe(1)
+})
+
+test('copies: a node with two slices that loses bytes must confirm both again', () => {
+  const { copies, extent, holders } = withoutTwoSlices()
+  copies.look()
+  copies.confirm()
+  copies.run({ type: 'unconfirmExtents', peerId: 'a', extents: [extent] })
+  expect(holders()).toBe('a? b c d a? b e- f-')
+})
+
+test('copies: no node gets a second slice while a busy node has none, or a member is too old for it', () => {
+  const busy = withoutTwoSlices('abcdefg').copies
+  for (const peerId of 'abcd') busy.set(peerId, { takes: false })
+  busy.set('e', { answers: false, takes: false })
+  busy.set('f', { answers: false, takes: false })
+  busy.put('large', 1024 * MIB, 'a', '2-copies')
+  busy.look()
+  for (const peerId of 'abcd') busy.set(peerId)
+  busy.lose('e')
+  busy.lose('f')
+  busy.look()
+  expect(Object.keys(busy.shown())).toContain('abcdef')
+
+  const { copies: old } = withoutTwoSlices()
+  old.state.rows.delete(LEVEL_KEY)
+  expect(old.look()).toBe(0)
 })
 
 test('copies: an erasure coded extent whose policy changes gets whole copies, and then loses its slices', () => {

@@ -22,6 +22,7 @@ import type { Change, KeyRange, PageRange, Row, View } from '../../src/metadata/
 import type { CommandHandler } from '../../src/metadata/machine/command.js'
 import { COMMANDS, type Command, type ResultOf } from '../../src/metadata/machine/commands.js'
 import { Draft } from '../../src/metadata/machine/draft.js'
+import { FEATURE_LEVEL } from '../../src/metadata/machine/feature-level.js'
 import { bytesOfKey, keyAfter, keyOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { type RecordCodec, StateValue } from '../../src/metadata/machine/state-value.js'
 import { NOTES, NOTES_KEPT } from '../../src/metadata/namespace/change-notes.js'
@@ -44,6 +45,15 @@ const HANDLERS = new Map(
 )
 
 export class NamespaceState implements View {
+  /** The empty state of a cluster whose members all know every command. */
+  static upToDate(): NamespaceState {
+    const raised = new NamespaceState()
+    raised.run({ type: 'raiseLevel', level: FEATURE_LEVEL })
+    const state = new NamespaceState()
+    for (const [key, row] of raised.rows) state.rows.set(key, row)
+    return state
+  }
+
   readonly rows = new Map<string, Row>()
   #sorted: string[] | undefined
   appliedIndex = 0

@@ -16,6 +16,7 @@ import {
   extentsOf,
   type GroupHolder,
   groupHolder,
+  hasRepeatedNode,
   isNumbered,
   type View,
 } from '../../metadata/index.js'
@@ -234,6 +235,7 @@ function isSettled(
   { holders, needed }: ExtentGroup,
   members: ReadonlyMap<string, CopyMember>,
 ): boolean {
+  if (hasRepeatedNode(holders.map(({ peerId }) => peerId))) return false
   return holders.every(({ peerId, state, isComplete, hasSlice }) => {
     const { answers, keeps, kind } = members.get(peerId) ?? {}
     // Extra copies don't count, and stay where they are.

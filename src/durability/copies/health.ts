@@ -2,7 +2,12 @@
  * Calculates how many nodes may fail before a file can't be read, and when more may fail. Pure. `status`,
  * `stat`, `/health` and `/metrics` all use this function.
  */
-import { copiesWanted, type ExtentGroup, type PolicyLookup } from '../../metadata/index.js'
+import {
+  copiesWanted,
+  type ExtentGroup,
+  lossesOfSlices,
+  type PolicyLookup,
+} from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 import { marginOf, waitsForRoom } from './plan.js'
 import { type Outlook, summaryOf } from './summary.js'
@@ -127,7 +132,12 @@ function laterMargin(group: Group, { members, policyOf }: HealthInput): number {
     if (willHold) found++
   }
   if (isWhole(group)) return Math.min(copiesWanted(group.policies, policyOf), found) - 1
-  return Math.min(sliceCount(group), found) - group.needed
+  const slices = sliceCount(group)
+  // With too few nodes, some of them get several slices.
+  const counts = Array.from({ length: Math.min(slices, found) }, (_, node) =>
+    Math.ceil((slices - node) / found),
+  )
+  return lossesOfSlices(counts, group.needed) - 1
 }
 
 /**

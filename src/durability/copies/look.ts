@@ -8,6 +8,7 @@ import {
   extentOf,
   type Getter,
   groupHolder,
+  maySlicesShareNodes,
   policiesOf,
 } from '../../metadata/index.js'
 import type { Scheme } from '../../placement/index.js'
@@ -29,6 +30,7 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
   const counted = countedMembers(members)
   const partTime = new Map([...members].filter(([peerId]) => !counted.has(peerId)))
   const policyOf = policiesOf(state)
+  const mayShare = maySlicesShareNodes(state)
   const receivers = new Map<string, Receivers>()
   const receiversOf = (scheme: Scheme) => {
     const key = `${scheme.needed} ${scheme.shards}`
@@ -48,7 +50,7 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
     // `extentsToUnslice` takes care of extents that get whole copies again.
     if (slices.length === 0) return undefined
     const { layout } = receiversOf({ shards: slices.length, needed })
-    return betterSliceHolders(slices, { members, layout }, key)
+    return betterSliceHolders(slices, { members, layout, needed, mayShare }, key)
   }
   const urgent = new Map<number, Set<ExtentGroup>>()
   for (const group of groups) {
@@ -68,8 +70,9 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
       const holders = better({ holders: now, needed, policies }, extent)
       if (holders === undefined) continue
       placements.push({ extent, version: record.version, holders })
-      for (const peerId of holders) {
-        const isNew = now.every((each) => each.peerId !== peerId)
+      for (const [at, peerId] of holders.entries()) {
+        const isNew =
+          needed === 0 ? now.every((each) => each.peerId !== peerId) : now[at]?.peerId !== peerId
         if (!isNew) continue
         for (const each of [...receivers.values(), extras]) each.add(peerId, record.sizeBytes)
       }

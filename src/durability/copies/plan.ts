@@ -4,7 +4,12 @@
  * A holder is only replaced when another node can take its place. Copies that exist are preferred to new
  * ones, so a node that returns keeps its copies.
  */
-import type { ExtentGroup, GroupHolder } from '../../metadata/index.js'
+import {
+  type ExtentGroup,
+  type GroupHolder,
+  lossesOfSlices,
+  lossesToDestroy,
+} from '../../metadata/index.js'
 import { type Layout, placeMore } from '../../placement/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 
@@ -24,13 +29,10 @@ export function marginOf(
   members: CopiesInput['members'],
 ): number {
   const readable = holders.filter((each) => isReadable(each, members))
-  const nodesWith = (hasSlice: boolean) =>
-    new Set(readable.filter((each) => each.hasSlice === hasSlice).map(({ peerId }) => peerId))
-  const whole = nodesWith(false)
-  const extra = [...whole].filter((peerId) => members.get(peerId)?.kind === 'part-time').length
-  const slices = [...nodesWith(true)].filter((peerId) => !whole.has(peerId)).length
-  const spareSlices = needed === 0 ? 0 : Math.max(0, slices - needed + 1)
-  const counted = whole.size - extra + spareSlices
+  const extra = readable.filter(
+    ({ peerId, hasSlice }) => !hasSlice && members.get(peerId)?.kind === 'part-time',
+  ).length
+  const counted = lossesToDestroy(readable, needed) - extra
   // An extra copy doesn't count, but while it answers the extent can be read.
   return (counted === 0 && extra > 0 ? 1 : counted) - 1
 }
@@ -116,33 +118,84 @@ function extraHolders(
   return placeMore(extraLayout, [], key).map(({ node }) => node)
 }
 
+export interface SlicesInput extends Pick<CopiesInput, 'members' | 'layout'> {
+  /** The number of slices from which the extent can be read. */
+  needed: number
+  /** Whether a node may get several slices if there are too few nodes. */
+  mayShare: boolean
+}
+
 /**
- * The nodes that should hold the slices of an erasure coded extent from now on, in the order of the slices.
+ * The nodes that should hold the slices of an erasure coded extent from now on, in the order of the slices. Each slice
+ * gets a node of its own as soon as there is one.
  *
  * @param slices the nodes that hold them now, or must get them
  * @returns undefined if no change is needed or possible now
  */
 export function betterSliceHolders(
   slices: readonly GroupHolder[],
-  { members, layout }: Pick<CopiesInput, 'members' | 'layout'>,
+  input: SlicesInput,
   key: number,
 ): string[] | undefined {
+  const { members, layout, mayShare } = input
   if (layout === undefined) return undefined
   const isStaying = (slice: GroupHolder) => {
     const { keeps = false, kind } = members.get(slice.peerId) ?? {}
     return keeps && kind !== 'part-time' && !waitsForRoom(slice, members)
   }
   const peerIds = slices.map(({ peerId }) => peerId)
-  const places = slices.filter(isStaying).map(({ peerId: node }) => {
+  const staying = slices.filter(isStaying)
+  const firsts = staying.filter(
+    (each) => staying.find(({ peerId }) => peerId === each.peerId) === each,
+  )
+  const places = firsts.map(({ peerId: node }) => {
     return { id: node, node, zone: members.get(node)!.zone }
   })
-  const added = placeMore(layout, places, key).map(({ node }) => node)
-  // If there are too few nodes, two slices would be on one node. Instead, the missing slices wait for another
-  // node.
-  const free = [...new Set(added)].filter((peerId) => !peerIds.includes(peerId))
-  if (free.length === 0) return undefined
-  const next = slices.map((each) => (isStaying(each) ? each.peerId : (free.shift() ?? each.peerId)))
-  return next.every((peerId) => members.has(peerId)) ? next : undefined
+  const oneEach = { ...layout, limits: { ...layout.limits, perDisk: 1, perNode: 1 } }
+  const added = placeMore(oneEach, places, key).map(({ node }) => node)
+  const free = added.filter((peerId) => !peerIds.includes(peerId))
+  const homeless = slices.filter((each) => !isStaying(each))
+  const moving = [...homeless, ...staying.filter((each) => !firsts.includes(each))]
+  const spread = slices.map((each) => free[moving.indexOf(each)] ?? each.peerId)
+  const lost = homeless.slice(free.length).filter((each) => !isReadable(each, members))
+  const lostAt = lost.map((each) => slices.indexOf(each))
+  const shared = mayShare ? sharingNodes(spread, lostAt, input) : undefined
+  const next = shared ?? spread
+  const isSame = next.every((peerId, at) => peerId === peerIds[at])
+  return !isSame && next.every((peerId) => members.has(peerId)) ? next : undefined
+}
+
+/**
+ * Gives lost slices to nodes that have one already, if more nodes may fail then. For example, four nodes with the six
+ * slices of 4+2 survive the loss of any one of them.
+ *
+ * @param peerIds the holder of each slice
+ * @param lost the numbers of the slices that have lost their holder, and for which no other node is free
+ */
+function sharingNodes(
+  peerIds: readonly string[],
+  lost: readonly number[],
+  { members, needed }: SlicesInput,
+): string[] | undefined {
+  const open = [...countedMembers(members).values()].filter(
+    ({ takes, freeBytes }) => takes && freeBytes > 0,
+  )
+  // This node is only busy with other extents now.
+  if (open.some(({ peerId }) => !peerIds.includes(peerId))) return undefined
+  const counts = new Map<string, number>()
+  for (const [slice, peerId] of peerIds.entries()) {
+    if (!lost.includes(slice)) counts.set(peerId, (counts.get(peerId) ?? 0) + 1)
+  }
+  const before = lossesOfSlices([...counts.values()], needed)
+  const takers = [...counts.keys()].filter((node) => open.some(({ peerId }) => peerId === node))
+  const next = [...peerIds]
+  for (const slice of lost) {
+    const [taker] = takers.sort((a, b) => counts.get(a)! - counts.get(b)!)
+    if (taker === undefined) return undefined
+    next[slice] = taker
+    counts.set(taker, counts.get(taker)! + 1)
+  }
+  return lossesOfSlices([...counts.values()], needed) > before ? next : undefined
 }
 
 function preference(holder: GroupHolder, members: CopiesInput['members']): number {

@@ -50,9 +50,11 @@ export class SliceCheck {
     const slices: CID[] = []
     let looked = 0
     for await (const page of extentsPlacedOn(view, this.#peerId, range)) {
-      for (const { extent, record, own } of page) {
-        const fileId = own.slice === undefined ? undefined : record.coding?.slices[own.slice]
-        if (fileId !== undefined) slices.push(cidOfBytes(fileId))
+      for (const { extent, record } of page) {
+        for (const { peerId, slice } of record.holders) {
+          if (peerId !== this.#peerId || slice === undefined) continue
+          slices.push(cidOfBytes(record.coding!.slices[slice]!))
+        }
         this.#after = extent
         if (++looked === EXTENTS_MAX) return slices
       }

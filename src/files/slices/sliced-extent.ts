@@ -23,7 +23,7 @@ import {
 } from '../../content/index.js'
 import type { ExtentCoding } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
-import { getOrDamaged } from '../fetch.js'
+import { getOrDamaged } from '../fetch-run.js'
 import type { ContentSession, FilesNetwork } from '../network.js'
 
 /** If no holder sends a byte for this long, the chunk is calculated from other chunks. */

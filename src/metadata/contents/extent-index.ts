@@ -17,6 +17,8 @@ export interface GroupHolder {
   isComplete: boolean
   /** Whether it has only a slice. */
   hasSlice: boolean
+  /** The number of the slice. Groups have it only if some holder is leaving, because only then can two be equal. */
+  slice?: number
 }
 
 interface GroupKey {
@@ -164,21 +166,30 @@ function newPage(): Page {
 }
 
 function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
+  // With these numbers in every key, there would be a group for each order of the same nodes.
+  const hasNumbers = holders.some(({ state }) => state === 'leaving')
+  const all = holders.map(groupHolder).map((each) => (hasNumbers ? each : withoutNumber(each)))
   return {
     needed: coding?.needed ?? 0,
-    holders: holders.map(groupHolder).sort((a, b) => (a.peerId < b.peerId ? -1 : 1)),
+    holders: all.sort((a, b) => (a.peerId < b.peerId ? -1 : 1)),
     policies: policies.map(({ policy }) => policy),
   }
 }
 
 export function groupHolder({ peerId, state, missing, slice }: Holder): GroupHolder {
-  return { peerId, state, isComplete: missing.length === 0, hasSlice: slice !== undefined }
+  const isComplete = missing.length === 0
+  if (slice === undefined) return { peerId, state, isComplete, hasSlice: false }
+  return { peerId, state, isComplete, hasSlice: true, slice }
+}
+
+function withoutNumber({ slice: _, ...holder }: GroupHolder): GroupHolder {
+  return holder
 }
 
 /** Policies may contain any character, so they are at the end and have their lengths. */
 function textOf({ holders, policies, needed }: GroupKey): string {
-  const texts = holders.map(({ peerId, state, isComplete, hasSlice }) => {
-    return `${peerId} ${state} ${isComplete} ${hasSlice}`
+  const texts = holders.map(({ peerId, state, isComplete, hasSlice, slice }) => {
+    return `${peerId} ${state} ${isComplete} ${slice ?? hasSlice}`
   })
   return [needed, ...texts, ...policies.map((policy) => `${policy.length}:${policy}`)].join()
 }

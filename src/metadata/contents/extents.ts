@@ -119,12 +119,13 @@ export function sliceNumber({ coding }: ExtentRecord, fileId: FileId): number | 
 }
 
 /**
- * The record of a node among the holders of an extent. A node that leaves whole files and gets a slice has
- * two records; then this returns the one for the slice.
+ * The record of a node among the holders of an extent. A node has one for each of its slices, and another one if it
+ * leaves whole files. This prefers a record that is pending, then one that stays.
  */
 export function holderOn({ holders }: ExtentRecord, peerId: string): Holder | undefined {
   const own = holders.filter((each) => each.peerId === peerId)
-  return own.find(({ state }) => state !== 'leaving') ?? own[0]
+  const pending = own.find(({ state }) => state === 'pending')
+  return pending ?? own.find(({ state }) => state !== 'leaving') ?? own[0]
 }
 
 /** Whether an extent can be read from these of its holders. */
@@ -135,6 +136,46 @@ export function isReadableFrom(
   const complete = holders.filter(({ state }) => state !== 'pending')
   const slices = new Set(complete.map(({ slice }) => slice))
   return slices.has(undefined) || (coding !== undefined && slices.size >= coding.needed)
+}
+
+/**
+ * The smallest number of nodes whose loss makes an extent unreadable: 0 if it can't be read from these holders. If
+ * several nodes have the same slice, the result may be too small, but never too large.
+ *
+ * @param holders those that have their bytes. A slice without a number differs from all others
+ * @param needed the number of slices from which the extent can be read
+ */
+export function lossesToDestroy(
+  holders: readonly { peerId: string; hasSlice: boolean; slice?: number }[],
+  needed: number,
+): number {
+  const whole = new Set(holders.filter(({ hasSlice }) => !hasSlice).map(({ peerId }) => peerId))
+  const nodesOfSlices = new Map<unknown, string[]>()
+  for (const each of holders) {
+    if (whole.has(each.peerId)) continue
+    const slice = each.slice ?? each
+    nodesOfSlices.set(slice, [...(nodesOfSlices.get(slice) ?? []), each.peerId])
+  }
+  // Each slice counts for one of its nodes: the one with the fewest so far.
+  const counts = new Map<string, number>()
+  const countOf = (peerId: string) => counts.get(peerId) ?? 0
+  for (const nodes of [...nodesOfSlices.values()].sort((a, b) => a.length - b.length)) {
+    const [emptiest] = nodes.sort((a, b) => countOf(a) - countOf(b)) as [string]
+    counts.set(emptiest, countOf(emptiest) + 1)
+  }
+  return whole.size + (needed === 0 ? 0 : lossesOfSlices([...counts.values()], needed))
+}
+
+/** The smallest number of nodes whose loss leaves fewer than `needed` slices, if they have these numbers of slices. */
+export function lossesOfSlices(counts: readonly number[], needed: number): number {
+  let left = counts.reduce((sum, count) => sum + count, 0)
+  let losses = 0
+  for (const count of [...counts].sort((a, b) => b - a)) {
+    if (left < needed) break
+    left -= count
+    losses++
+  }
+  return losses
 }
 
 /** Whether the holder has all bytes of this content in the extent. */
@@ -150,13 +191,21 @@ export function newHolders(placed: readonly PlacedHolder[]): Holder[] {
   return placed.map(({ peerId, state }) => ({ peerId, state, missing: [] }))
 }
 
-/** Releases the leaving holders if all others have everything. */
+/** Whether a node is in the list more than once. */
+export function hasRepeatedNode(peerIds: readonly string[]): boolean {
+  return new Set(peerIds).size < peerIds.length
+}
+
+/**
+ * Releases the leaving holders if all others have everything. While a node has several slices, they stay: a former
+ * holder that returns may then be the one that saves the extent.
+ */
 function settled(holders: readonly Holder[]): readonly Holder[] {
   const staying = holders.filter(({ state }) => state !== 'leaving')
   const isComplete = staying.every(({ state, missing }) => {
     return state === 'confirmed' && missing.length === 0
   })
-  return isComplete ? staying : holders
+  return isComplete && !hasRepeatedNode(staying.map(({ peerId }) => peerId)) ? staying : holders
 }
 
 /** The holders after one of them has confirmed the extent. */
@@ -175,11 +224,12 @@ export function afterConfirming(holders: readonly Holder[], peerId: string): rea
  * slice can be calculated from the others.
  */
 export function afterLosing(holders: readonly Holder[], peerId: string): readonly Holder[] {
-  const own = holders.find((each) => each.peerId === peerId && each.state === 'confirmed')
+  const isOwn = (each: Holder) => each.peerId === peerId && each.state === 'confirmed'
+  const own = holders.find(isOwn)
   if (own === undefined) return holders
   const isLast = holders.every((each) => each === own || each.state === 'pending')
   if (isLast && own.slice === undefined) return holders
-  return holders.map((each) => (each === own ? { ...each, state: 'pending', missing: [] } : each))
+  return holders.map((each) => (isOwn(each) ? { ...each, state: 'pending', missing: [] } : each))
 }
 
 /**

@@ -12,6 +12,7 @@
 export { CONTENTS, EXTENTS } from './codec.js'
 export { canHold } from './commands/holders.js'
 export type { ExtentPlacement } from './commands/place-extents.js'
+export { maySlicesShareNodes } from './commands/place-extents.js'
 export { checkPolicy } from './commands/policies.js'
 export type { PlacedSlice } from './commands/slice-extent.js'
 export { type ExtentGroup, ExtentIndex, type GroupHolder, groupHolder } from './extent-index.js'
@@ -19,6 +20,7 @@ export {
   extentCount,
   extentsOf,
   hasBytes,
+  hasRepeatedNode,
   holderOn,
   isNumbered,
   isPastPolicy,
@@ -26,6 +28,8 @@ export {
   isReadableFrom,
   isSameFile,
   keepingPolicies,
+  lossesOfSlices,
+  lossesToDestroy,
   partOf,
   pastPolicy,
   pinPolicy,
@@ -61,6 +65,7 @@ export {
   holdersOf,
   isOnlyCopy,
   isPlacedOn,
+  isSlice,
   isSliced,
   pendingHoldersOf,
   unnumberedContents,

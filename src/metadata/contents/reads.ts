@@ -3,7 +3,14 @@ import type { AbortOptions } from '../../base/index.js'
 import { textOfKey } from '../machine/keys.js'
 import type { Getter, View } from '../machine/view.js'
 import { CONTENTS, EXTENTS } from './codec.js'
-import { extentsOf, hasBytes, isNumbered, isReadableFrom, sliceNumber } from './extents.js'
+import {
+  extentsOf,
+  hasBytes,
+  isNumbered,
+  isReadableFrom,
+  lossesToDestroy,
+  sliceNumber,
+} from './extents.js'
 import {
   ALL_HOLDERS,
   contentKey,
@@ -14,6 +21,7 @@ import {
   placementKey,
 } from './keys.js'
 import { contentsOfExtents, extentsPlacedOn } from './placements.js'
+import { SLICE_POLICY } from './policies.js'
 import type { ContentRecord, ExtentNumber, ExtentRecord, FileId, NumberedContent } from './types.js'
 
 export function contentOf(state: Getter, fileId: FileId): ContentRecord | undefined {
@@ -74,10 +82,19 @@ export function copiesCount(state: Getter, fileId: FileId): number {
   if (!isNumbered(content)) return content.holders.length
   const counts = extentRecords(state, content).map(({ holders, coding }) => {
     const complete = holders.filter((each) => hasBytes(each, fileId))
-    const slices = complete.filter(({ slice }) => slice !== undefined).length
-    return Math.max(complete.length - slices, coding === undefined ? 0 : slices - coding.needed + 1)
+    const slices = complete.filter(({ slice }) => slice !== undefined)
+    const ofSlices = lossesToDestroy(
+      slices.map((each) => ({ ...each, hasSlice: true })),
+      coding?.needed ?? 0,
+    )
+    return Math.max(complete.length - slices.length, ofSlices)
   })
   return Math.min(...counts)
+}
+
+/** Whether this content is a slice of an erasure coded extent. */
+export function isSlice(state: Getter, fileId: FileId): boolean {
+  return contentOf(state, fileId)?.policies[0]?.policy === SLICE_POLICY
 }
 
 /** Whether this is a file in an erasure coded extent, and not a slice. */

@@ -98,7 +98,8 @@ export interface ExtentRecord {
   policies: readonly PolicyReferences[]
   /**
    * Invariant: at least one has the bytes, unless the extent is erasure coded. Then the holders of slices come first, in
-   * the order of the slices, and a node can be in the list again with what it is leaving.
+   * the order of the slices, and a node can be in the list again: with what it is leaving, or with further slices
+   * while there are too few nodes.
    */
   holders: readonly Holder[]
   coding?: ExtentCoding

@@ -106,6 +106,15 @@ export const FILES_BUGS: readonly FilesBug[] = [
     from: 63,
   },
   {
+    name: 'two slices of one extent stay on one node',
+    patches: patch(
+      'durability/copies/plan.ts',
+      'const free = added.filter((peerId) => !peerIds.includes(peerId))',
+      'const free = firsts.length === staying.length ? firsts.map(({ peerId }) => peerId) : []',
+    ),
+    from: 63,
+  },
+  {
     name: 'files that are here already are not confirmed again',
     patches: patch(
       'files/placed-contents.ts',

@@ -33,7 +33,7 @@ const GIVE_UP_MS = 20_000
 const LATE_SHARE = 0.02
 
 export class Consensus {
-  readonly state = new NamespaceState()
+  readonly state = NamespaceState.upToDate()
   readonly log: Entry[] = []
   /** The records of all members. Unlike in a real cluster, they are not part of the state. */
   records: NodeRecord[] = []
@@ -91,7 +91,7 @@ export class Consensus {
 export class Replica {
   readonly #consensus: Consensus
   readonly #peerId: string
-  state = new NamespaceState()
+  state = NamespaceState.upToDate()
   readonly appliedListeners = new Set<AppliedListener>()
   readonly changeListeners = new Set<() => void>()
 

@@ -1,6 +1,9 @@
 /** `placeExtents`: the leader changes which nodes must hold these extents. */
+import { COMMAND_NUMBERS } from '../../machine/command-numbers.js'
+import { readFeatureLevel, requiredLevel } from '../../machine/feature-level.js'
 import { packed, readMessage } from '../../machine/packed.js'
-import { afterPlacing, afterPlacingSlices } from '../extents.js'
+import type { Getter } from '../../machine/view.js'
+import { afterPlacing, afterPlacingSlices, hasRepeatedNode } from '../extents.js'
 import { CHANGED_EXTENTS_MAX, HOLDERS_MAX } from '../limits.js'
 import type { ExtentNumber } from '../types.js'
 import { contentCommand } from './define.js'
@@ -10,7 +13,7 @@ export interface ExtentPlacement {
   extent: ExtentNumber
   /** The version of the record from which the leader made its plan. An extent with another version is skipped. */
   version: number
-  /** Peer ids. An erasure coded extent needs one for each slice, in their order. Holders that are missing here leave once all others are confirmed. */
+  /** Peer ids. An erasure coded extent needs one for each slice, in their order; from version 2 on, a node may have several. Holders that are missing here leave once all others are confirmed. */
   holders: readonly string[]
 }
 
@@ -50,17 +53,25 @@ const PLACED = {
     readMessage('result', bytes, (from) => ({ placed: from.u64() })),
 }
 
+/** Whether all members of the cluster know that a node may have several slices of an extent. */
+export function maySlicesShareNodes(state: Getter): boolean {
+  return readFeatureLevel(state) >= requiredLevel({ tag: COMMAND_NUMBERS.placeExtents, version: 2 })
+}
+
 export const placeExtents = contentCommand<PlaceExtentsCommand, { placed: number }>({
   type: 'placeExtents',
+  version: 2,
+  leastVersion: ({ extents }) => (extents.some(({ holders }) => hasRepeatedNode(holders)) ? 2 : 1),
   schemaOf: () => 3,
   encode: ({ extents }) => encodePlacements(extents),
   decode: (bytes) => ({ type: 'placeExtents', extents: decodePlacements(bytes) }),
-  apply: (draft, { extents }) => {
+  apply: (draft, { extents }, { commandVersion }) => {
     let placed = 0
     for (const { extent, version, holders } of extents) {
-      checkHolders(draft.view, holders)
+      checkHolders(draft.view, commandVersion < 2 ? holders : [...new Set(holders)])
       const record = draft.findExtent(extent)
       if (record?.version !== version) continue
+      if (record.coding === undefined && hasRepeatedNode(holders)) continue
       if (record.coding !== undefined && record.coding.slices.length !== holders.length) continue
       const after = record.coding === undefined ? afterPlacing : afterPlacingSlices
       draft.setExtent(extent, { ...record, holders: after(record.holders, holders) })
