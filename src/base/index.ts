@@ -1,5 +1,5 @@
 /**
- * The basis of all other modules: errors, lifecycle, abort, clock, random, a serial queue, a worker,
+ * The basis of all other modules: errors, lifecycle, abort, clock, random, a serial queue, a limit of tasks, a worker,
  * turns of the event loop, decoding of messages, copies of shared memory.
  *
  * Goals: one error type with one table of codes; cancellation through all layers; time and
@@ -11,6 +11,7 @@ export * from './clock.js'
 export * from './copy-bytes.js'
 export * from './errors.js'
 export * from './lifecycle.js'
+export * from './limit.js'
 export * from './messages.js'
 export * from './paced-worker.js'
 export * from './random.js'

@@ -8,7 +8,7 @@ import {
   type LoadManifest,
 } from '../content/index.js'
 import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
-import { getOrDamaged } from './fetch.js'
+import { getOrDamaged } from './fetch-run.js'
 import type { ChunkSink } from './ingest.js'
 
 /** New chunks are written together when they have this size, because each write has a fixed cost. */

@@ -1,27 +1,5 @@
-/** Runs at most `max` tasks at the same time. Further tasks wait and start in order. */
-export class Limit {
-  readonly #max: number
-  readonly #waiting: (() => void)[] = []
-  #running = 0
-
-  constructor(max: number) {
-    this.#max = max
-  }
-
-  async run<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#running >= this.#max)
-      await new Promise<void>((resolve) => this.#waiting.push(resolve))
-    else this.#running++
-    try {
-      return await work()
-    } finally {
-      // Passes the slot directly to the next waiting task, so that a new one can't overtake it.
-      const next = this.#waiting.shift()
-      if (next === undefined) this.#running--
-      else next()
-    }
-  }
-}
+/** Limits for work on many files. */
+import { Limit } from '../base/index.js'
 
 /** Runs the work for all items, `max` at a time. Rejects with the first error when all have ended. */
 export async function atOnce<T>(

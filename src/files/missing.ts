@@ -4,7 +4,7 @@ import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import { digestOf, eachOnce, formatCid, treeBlocks } from '../content/index.js'
 import type { ChunkStore, Lease } from '../store/index.js'
 import { batches } from './batches.js'
-import { getOrDamaged } from './fetch.js'
+import { getOrDamaged } from './fetch-run.js'
 
 const LOOKUP_CHUNKS = 512
 

@@ -227,6 +227,29 @@ describe('get', () => {
     expect(await readdir(join(cwd, 'out', 'deep', 'er'))).toEqual(['top'])
   })
 
+  test('get: many small files share calls, and a file that such a call cannot read is downloaded', async () => {
+    const many = Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`f${i}`, `text ${i}`]))
+    const files = treeFiles({ ...many, large: 'x'.repeat(40_000) })
+    const calls = new Set<unknown>()
+    let failures = 0
+    const open: ContentFiles['open'] = async (cid, options) => {
+      calls.add(options?.signal)
+      if (failures-- > 0) throw new DpsError('UNAVAILABLE', 'not now')
+      return files.open!(cid, options)
+    }
+    const { cli } = await fakeNode({ files: { ...files, open } })
+    for (const isFailing of [false, true]) {
+      failures = isFailing ? 1 : 0
+      const cwd = await tempDir()
+      expect(await cli(['get', DIR, '-o', 'out'], { cwd })).toMatchObject({ code: 0, stderr: '' })
+      for (const [name, text] of Object.entries(many)) {
+        expect(await readFile(join(cwd, 'out', name), 'utf8')).toBe(text)
+      }
+      expect((await readFile(join(cwd, 'out', 'large'))).length).toBe(40_000)
+      if (!isFailing) expect(calls.size).toBeLessThan(100)
+    }
+  })
+
   test('get: too few or too many bytes are an error, and leave no file', async () => {
     for (const lie of [(text: string) => text.slice(1), (text: string) => `${text}!`]) {
       const { cli } = await fakeNode({ files: treeFiles({ a: FILE.toString() }, { lie }) })

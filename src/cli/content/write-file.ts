@@ -1,5 +1,6 @@
 /** Writes one file from the node to a path. An incomplete file never has the final name. */
 import { randomBytes } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
 import { chmod, type FileHandle, lstat, open, rename, rm, utimes } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
@@ -8,7 +9,7 @@ import type { ApiClient } from '../../gateway/index.js'
 import type { Session } from '../api/session.js'
 
 /** The source of the bytes: a node, or programs of IPFS. */
-export type Downloader = Pick<ApiClient, 'download'>
+export type Downloader = Pick<ApiClient, 'download'> & Partial<Pick<ApiClient, 'content'>>
 
 export interface WriteFileInit {
   cid: string
@@ -132,6 +133,22 @@ export interface DownloadInit {
   onBytes(bytes: number): void
 }
 
+/** Like {@link download}, for bytes that have arrived. For a small file, threads would cost more than they save. */
+export function writeBytes(
+  bytes: Uint8Array,
+  { cid, sizeBytes, path, hasAttributes, onBytes }: DownloadInit,
+): void {
+  if (bytes.length !== sizeBytes) throw wrongSize(cid, bytes.length, sizeBytes)
+  const mode = hasAttributes ? NEW_FILE_MODE : ANY_FILE_MODE
+  writeFileSync(localPath(path), bytes, { flag: 'wx', mode })
+  onBytes(sizeBytes)
+}
+
+function wrongSize(cid: string, seen: number, sizeBytes: number): DpsError {
+  const message = `${cid}: received ${seen} bytes instead of ${sizeBytes}`
+  return new DpsError('DATA_LOSS', message, { hint: 'run it again' })
+}
+
 // HTTP delivers pieces of 64 KiB. A system call for each would cost more than copying them.
 const WRITE_BYTES = 1024 * 1024
 
@@ -160,10 +177,7 @@ export async function download(
         await writer.flush()
       }
     }
-    if (seen !== sizeBytes) {
-      const message = `${cid}: received ${seen} bytes instead of ${sizeBytes}`
-      throw new DpsError('DATA_LOSS', message, { hint: 'run it again' })
-    }
+    if (seen !== sizeBytes) throw wrongSize(cid, seen, sizeBytes)
   } finally {
     await handle.close()
   }

@@ -1,15 +1,17 @@
 /** Writes a folder from the node to a path. Symlinks come last, and only those that stay inside the folder. */
 import { lstat, mkdir, rename, rm, rmdir, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { DpsError, Limit } from '../../base/index.js'
 import { localPath, nameOfBytes, readableName } from '../../content/index.js'
 import type { ApiClient } from '../../gateway/index.js'
 import type { Session } from '../api/session.js'
 import { grouped, shown } from '../output/format.js'
 import { fileNameProblem } from './names.js'
+import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
 import { type FetchedSymlink, staysInside } from './symlinks.js'
 import {
   type Downloader,
+  type DownloadInit,
   download,
   exists,
   type FileAttributes,
@@ -17,6 +19,7 @@ import {
   NEW_FOLDER_MODE,
   restoreAttributes,
   temporaryBeside,
+  writeBytes,
 } from './write-file.js'
 
 /** A folder that can be read, entry by entry. */
@@ -62,8 +65,10 @@ export interface WriteFolderInit {
   force: boolean
 }
 
-// Small files mostly wait for round trips, so several are written at once. Few, to spare the disk.
-const FILES_AT_ONCE = 8
+// Files mostly wait for round trips, so several are downloaded at once. Few, to spare the disk.
+const DOWNLOADS_AT_ONCE = 8
+/** Enough to ask for the next small files while others are written. */
+const FILES_AT_ONCE = 3 * SMALL_FILES_MAX
 
 /** Resolves to one line for each entry that was left out. A new folder appears when it is complete. */
 export async function writeFolder(
@@ -113,6 +118,9 @@ class FolderWriter {
   /** New folders, children before their parents. Their times are set last, because new entries change them. */
   readonly #folders: { names: readonly string[]; attributes: FileAttributes }[] = []
   readonly #running = new Set<Promise<void>>()
+  readonly #downloads = new Limit(DOWNLOADS_AT_ONCE)
+  readonly #small: SmallFileReader | undefined
+  #onFileEnded = () => {}
   #failure: { error: unknown } | undefined
   #doneBytes = 0
   #files = 0
@@ -120,6 +128,7 @@ class FolderWriter {
   constructor(session: Session, client: Downloader, init: FolderWriterInit) {
     this.#session = session
     this.#client = client
+    this.#small = client.content && new SmallFileReader(session, client.content)
     this.#root = init.root
     this.#sizeBytes = init.sizeBytes
     this.#merge = init.merge
@@ -188,13 +197,20 @@ class FolderWriter {
   }
 
   async #startFile(entry: FolderEntry, names: readonly string[]): Promise<void> {
-    while (this.#running.size >= FILES_AT_ONCE) await Promise.race(this.#running)
+    while (this.#running.size >= FILES_AT_ONCE) {
+      await new Promise<void>((resolve) => {
+        this.#onFileEnded = resolve
+      })
+    }
     if (this.#failure !== undefined) throw this.#failure.error
     const work = this.#file(entry, join(this.#root, ...names))
       .catch((error) => {
         this.#failure ??= { error }
       })
-      .finally(() => this.#running.delete(work))
+      .finally(() => {
+        this.#running.delete(work)
+        this.#onFileEnded()
+      })
     this.#running.add(work)
   }
 
@@ -209,7 +225,10 @@ class FolderWriter {
     try {
       const hasAttributes = attributes !== undefined
       const init = { cid, sizeBytes, path: place, hasAttributes, onBytes }
-      await download(this.#session, this.#client, init)
+      const isSmall = sizeBytes > 0 && sizeBytes <= SMALL_FILE_BYTES_MAX
+      const bytes = isSmall ? await this.#small?.read(cid) : undefined
+      if (bytes !== undefined) writeBytes(bytes, init)
+      else await this.#downloads.run(() => this.#download(init))
       if (attributes !== undefined) await restoreAttributes(place, attributes)
       if (this.#merge) await rename(localPath(place), localPath(path))
     } catch (error) {
@@ -217,6 +236,11 @@ class FolderWriter {
       throw localError(path, error)
     }
     this.#files++
+  }
+
+  async #download(init: DownloadInit): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure.error
+    await download(this.#session, this.#client, init)
   }
 
   async #makeLink({ path: names, target }: FetchedSymlink): Promise<void> {

@@ -1,6 +1,6 @@
 /** The namespace, which the API calls: maps paths to contents. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, Limit } from '../../base/index.js'
 import { cidOfBytes, type HashPool, SlabPool } from '../../content/index.js'
 import {
   type Attributes,
@@ -34,7 +34,6 @@ import type { ChunkStore, References } from '../../store/index.js'
 import { ByteWindow } from '../byte-window.js'
 import { RunningOperations } from '../events.js'
 import { SLAB_BYTES } from '../ingest.js'
-import { Limit } from '../limit.js'
 import type { KnownFiles } from '../local/known-files.js'
 import type { FilesNetwork } from '../network.js'
 import type { PlacementSync } from '../placement-sync.js'
@@ -85,7 +84,7 @@ export interface NamespaceComponents {
   feed: Pick<ChangeFeed, 'read'>
   /** Returns the nodes of the cluster that may hold files, including this one. */
   nodes(): readonly ClusterNode[]
-  network: Pick<FilesNetwork, 'store' | 'membersWith'>
+  network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith'>
   log: Log
   history: Pick<History, 'stateAt' | 'sealBefore'>
   hashes: HashPool

@@ -12,7 +12,7 @@ import {
 } from '../../content/index.js'
 import type { ChunkStore, NewChunk } from '../../store/index.js'
 import { batches, runs } from '../batches.js'
-import { getOrDamaged } from '../fetch.js'
+import { getOrDamaged } from '../fetch-run.js'
 import { SLAB_BYTES } from '../ingest.js'
 import type { FilesNetwork } from '../network.js'
 import type { FileCopies } from './copies.js'

@@ -1,7 +1,8 @@
 /** The methods of the API that publish, fetch, read and keep contents by CID. */
+import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
 import { DpsError, toDpsError } from '../../base/index.js'
-import { parseCid } from '../../content/index.js'
+import { formatCid, parseCid } from '../../content/index.js'
 import type { PublishSource } from '../../files/index.js'
 import type {
   CallOptions,
@@ -34,6 +35,9 @@ import {
 } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import { map, throttleProgress } from './progress.js'
+
+const SMALL_FILES_MAX = 64
+const SMALL_FILE_BYTES_MAX = 32 * 1024
 
 export interface ContentServiceComponents {
   files: ContentFiles
@@ -81,6 +85,18 @@ export function contentService({
         throw new DpsError('INVALID_ARGUMENT', 'fetch and into are needed')
       }
       return fetch(files, request, call, into)
+    },
+    async readSmallFiles({ cids, timeoutMs }, call) {
+      if (cids.length > SMALL_FILES_MAX) {
+        throw new DpsError(
+          'INVALID_ARGUMENT',
+          `${cids.length} files: the limit is ${SMALL_FILES_MAX}`,
+        )
+      }
+      const options = { ...timeoutFromWire(timeoutMs), ...call.options }
+      setMaxListeners(0, options.signal)
+      const read = async (cid: CID) => ({ data: await readSmallFile(files, cid, options) })
+      return { files: await Promise.all(cids.map((cid) => parseCid(cid)).map(read)) }
     },
     async *list({ cid, timeoutMs }, call) {
       const options = { ...timeoutFromWire(timeoutMs), ...call.options }
@@ -152,6 +168,24 @@ export function contentService({
       const events = verifier.verify({ ...root, repair, ...call.options })
       return map(throttleProgress(events, progressHz), verifyEventToWire)
     },
+  }
+}
+
+async function readSmallFile(
+  files: ContentFiles,
+  cid: CID,
+  options: CallOptions,
+): Promise<Uint8Array> {
+  const handle = await files.open(cid, options)
+  try {
+    if (handle.kind !== 'file' || handle.sizeBytes > SMALL_FILE_BYTES_MAX) {
+      throw new DpsError('INVALID_ARGUMENT', `${formatCid(cid)} is not a file of at most 32 KiB`)
+    }
+    const pieces: Uint8Array[] = []
+    for await (const piece of handle.stream(options)) pieces.push(piece)
+    return Buffer.concat(pieces)
+  } finally {
+    handle.close()
   }
 }
 

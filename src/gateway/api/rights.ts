@@ -51,6 +51,7 @@ export const CONTENT_RIGHTS: ServiceRights<typeof ContentService> = {
   publishDirectory: 'write',
   fetch: 'read',
   fetchInto: 'local',
+  readSmallFiles: 'read',
   list: 'read',
   stat: 'read',
   offerToIpfs: 'write',
