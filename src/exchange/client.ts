@@ -1,15 +1,24 @@
 /** The client side of the exchange. */
 import type { CID } from 'multiformats/cid'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { type AbortOptions, copyOf, DpsError, type Part, raceSignal } from '../base/index.js'
+import {
+  type AbortOptions,
+  copyOf,
+  DpsError,
+  type Part,
+  raceSignal,
+  toDpsError,
+} from '../base/index.js'
 import { digestOf } from '../content/index.js'
 import { CallClient, type PeerCallOptions, type StreamOpener } from '../network/index.js'
-import type { Log, Metrics } from '../observability/index.js'
+import type { Log, Metrics, UserDelays } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 import {
   decodeHasReply,
   decodeReplicateReply,
+  decodeRetrieveReply,
   decodeStoreReply,
+  decodeSyncReply,
   encodeHasRequest,
   encodeReplicateRequest,
   encodeRetrieveRequest,
@@ -19,12 +28,13 @@ import {
   type Replicated,
 } from './codec.js'
 import { CHUNK_BODY_BYTES_MAX, EXCHANGE_PROTOCOL, METHOD } from './protocol.js'
-import { StoreQueue } from './store-queue.js'
+import { type StoreOptions, StoreQueue, type Unsynced } from './store-queue.js'
 
 export interface ChunkClientComponents {
   streams: StreamOpener
   log: Log
   metrics?: Metrics
+  userDelays?: Pick<UserDelays, 'noteSlowPeer'>
 }
 
 export type ExchangeOptions = Pick<
@@ -44,8 +54,10 @@ export class ChunkClient implements Part {
   readonly #calls: CallClient
   /** Chunks on their way to the disks of peers, by peer. */
   readonly #storing = new Map<string, StoreQueue>()
+  readonly #userDelays: ChunkClientComponents['userDelays']
 
-  constructor({ streams, log, metrics }: ChunkClientComponents) {
+  constructor({ streams, log, metrics, userDelays }: ChunkClientComponents) {
+    this.#userDelays = userDelays
     this.#calls = new CallClient(
       {
         streams,
@@ -95,6 +107,7 @@ export class ChunkClient implements Part {
       { payload },
       { ...options, replyBodyBytesMax },
     )
+    this.#noteLoad(reply.payload)
     return reply.body
   }
 
@@ -116,7 +129,12 @@ export class ChunkClient implements Part {
       { payload: encodeRetrieveRequest(digestOf(cid), limit) },
       { ...options, replyBodyBytesMax: limit, replyInto: into },
     )
+    this.#noteLoad(reply.payload)
     return reply.bodyBytes
+  }
+
+  #noteLoad(payload: Uint8Array): void {
+    if (decodeRetrieveReply(payload).usersWait) this.#userDelays?.noteSlowPeer()
   }
 
   /**
@@ -142,7 +160,7 @@ export class ChunkClient implements Part {
     peer: string,
     lease: string,
     chunks: readonly NewChunk[],
-    options: AbortOptions = {},
+    options: StoreOptions = {},
   ): Promise<boolean[]> {
     const tooLarge = chunks.find(({ bytes }) => bytes.byteLength > CHUNK_BODY_BYTES_MAX)
     if (tooLarge !== undefined) {
@@ -165,11 +183,35 @@ export class ChunkClient implements Part {
     }
   }
 
-  async #send(peer: string, lease: string, chunks: readonly NewChunk[]): Promise<boolean[]> {
+  /**
+   * Resolves when all chunks that the peer has survive power loss there.
+   *
+   * @throws DATA_LOSS if the peer has restarted since it took the unsynced chunks
+   */
+  async sync(peer: string, { runIds }: Unsynced, options: AbortOptions = {}): Promise<void> {
+    try {
+      const request = { payload: new Uint8Array(0) }
+      const reply = await this.#calls.call(peer, METHOD.sync, request, noBody(options))
+      const runId = decodeSyncReply(reply.payload)
+      if ([...runIds].every((each) => each === runId)) return
+    } catch (error) {
+      // Older programs sync all chunks before they answer.
+      if (runIds.size === 0 && toDpsError(error).code === 'UNIMPLEMENTED') return
+      throw error
+    }
+    throw new DpsError('DATA_LOSS', 'it has restarted, and may have lost a part of the file')
+  }
+
+  async #send(
+    peer: string,
+    lease: string,
+    chunks: readonly NewChunk[],
+    unsynced: Unsynced | undefined,
+  ): Promise<boolean[]> {
     const heads = chunks.map(({ digest, kind, bytes }) => {
       return { digest, kind, sizeBytes: bytes.byteLength }
     })
-    const payload = encodeStoreRequest(lease, heads)
+    const payload = encodeStoreRequest(lease, heads, unsynced !== undefined)
     // After an abort, the rest of a half-sent frame is still sent, so its bytes must not change.
     const body = new Uint8ArrayList(
       ...chunks.map(({ bytes }) =>
@@ -177,7 +219,9 @@ export class ChunkClient implements Part {
       ),
     )
     const reply = await this.#calls.call(peer, METHOD.store, { payload, body }, noBody({}))
-    return decodeStoreReply(reply.payload, chunks.length)
+    const { stored, runId } = decodeStoreReply(reply.payload, chunks.length)
+    if (runId !== '') unsynced?.runIds.add(runId)
+    return stored
   }
 
   /**

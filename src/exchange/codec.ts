@@ -16,9 +16,11 @@ import {
   HasRequest,
   ReplicateReply,
   ReplicateRequest,
+  RetrieveReply,
   RetrieveRequest,
   StoreReply,
   StoreRequest,
+  SyncReply,
 } from '../wire/exchange/exchange.js'
 
 /** Digests in one `has` request, which is then 32 KiB long. */
@@ -67,6 +69,14 @@ export function decodeRetrieveRequest(bytes: Uint8Array): { digest: Digest; size
   }
 }
 
+export function encodeRetrieveReply(usersWait: boolean): Uint8Array {
+  return RetrieveReply.encode({ usersWait })
+}
+
+export function decodeRetrieveReply(bytes: Uint8Array): { usersWait: boolean } {
+  return decodeMessage('retrieve reply', () => RetrieveReply.decode(bytes))
+}
+
 /** One chunk of a `store` request. Its bytes are in the request's body. */
 export interface StoredChunkHead {
   digest: Digest
@@ -74,9 +84,14 @@ export interface StoredChunkHead {
   sizeBytes: number
 }
 
-export function encodeStoreRequest(lease: string, chunks: readonly StoredChunkHead[]): Uint8Array {
+export function encodeStoreRequest(
+  lease: string,
+  chunks: readonly StoredChunkHead[],
+  syncLater = false,
+): Uint8Array {
   return StoreRequest.encode({
     lease,
+    syncLater,
     digests: packDigests(chunks.map(({ digest }) => digest)),
     sizesBytes: chunks.map(({ sizeBytes }) => sizeBytes),
     manifests: encodeBits(chunks.map(({ kind }) => kind === 'manifest')),
@@ -86,6 +101,7 @@ export function encodeStoreRequest(lease: string, chunks: readonly StoredChunkHe
 export function decodeStoreRequest(bytes: Uint8Array): {
   lease: string
   chunks: StoredChunkHead[]
+  syncLater: boolean
 } {
   const wire = decodeMessage('store request', () =>
     StoreRequest.decode(bytes, { limits: { sizesBytes: STORE_CHUNKS_MAX } }),
@@ -102,17 +118,31 @@ export function decodeStoreRequest(bytes: Uint8Array): {
   const chunks = digests.map((digest, i): StoredChunkHead => {
     return { digest, kind: manifests[i] ? 'manifest' : 'chunk', sizeBytes: sizesBytes[i]! }
   })
-  return { lease, chunks }
+  return { lease, chunks, syncLater: wire.syncLater }
 }
 
-/** @param stored whether each chunk of the request was not there before */
-export function encodeStoreReply(stored: readonly boolean[]): Uint8Array {
-  return StoreReply.encode({ stored: encodeBits(stored) })
+/**
+ * @param stored whether each chunk of the request was not there before
+ * @param runId empty if the chunks are on the disk
+ */
+export function encodeStoreReply(stored: readonly boolean[], runId = ''): Uint8Array {
+  return StoreReply.encode({ stored: encodeBits(stored), runId })
 }
 
-export function decodeStoreReply(bytes: Uint8Array, count: number): boolean[] {
-  const { stored } = decodeMessage('store reply', () => StoreReply.decode(bytes))
-  return decodeBits('store reply', stored, count)
+export function decodeStoreReply(
+  bytes: Uint8Array,
+  count: number,
+): { stored: boolean[]; runId: string } {
+  const { stored, runId } = decodeMessage('store reply', () => StoreReply.decode(bytes))
+  return { stored: decodeBits('store reply', stored, count), runId }
+}
+
+export function encodeSyncReply(runId: string): Uint8Array {
+  return SyncReply.encode({ runId })
+}
+
+export function decodeSyncReply(bytes: Uint8Array): string {
+  return decodeMessage('sync reply', () => SyncReply.decode(bytes)).runId
 }
 
 export function encodeReplicateRequest(cid: CID, from: PeerAddress): Uint8Array {

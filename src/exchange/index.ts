@@ -25,3 +25,4 @@ export {
 } from './session.js'
 export type { ChunkRef } from './session-job.js'
 export type { FoundProvider } from './session-providers.js'
+export type { StoreOptions, Unsynced } from './store-queue.js'

@@ -7,6 +7,7 @@ export const METHOD = {
   has: 'has',
   retrieve: 'retrieve',
   store: 'store',
+  sync: 'sync',
   replicate: 'replicate',
 } as const
 

@@ -1,9 +1,16 @@
 /** The server side of the exchange. */
+import { randomUUID } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, copyBytes, DpsError, type Part } from '../base/index.js'
 import { compareDigests, type Digest, type HashPool, SlabPool } from '../content/index.js'
 import { type Call, CallServer, type Reply, type StreamOpener } from '../network/index.js'
-import { type Log, type Metrics, type RequestIds, requestIdsOf } from '../observability/index.js'
+import {
+  type Log,
+  type Metrics,
+  type RequestIds,
+  requestIdsOf,
+  type UserDelays,
+} from '../observability/index.js'
 import type { ChunkStore } from '../store/index.js'
 import {
   decodeHasRequest,
@@ -12,7 +19,9 @@ import {
   decodeStoreRequest,
   encodeHasReply,
   encodeReplicateReply,
+  encodeRetrieveReply,
   encodeStoreReply,
+  encodeSyncReply,
   type PeerAddress,
   type Replicated,
 } from './codec.js'
@@ -43,6 +52,7 @@ export interface ChunkServerComponents {
   ): Promise<Replicated>
   /** Called with the size of each chunk that a peer gets. */
   onServed?(bytes: number): void
+  userDelays?: Pick<UserDelays, 'observe' | 'isSlowHere'>
   log: Log
   metrics?: Metrics
 }
@@ -57,16 +67,16 @@ const RETRIEVE_BYTES_GUESS = 256 * 1024
 /** Number of `store` requests whose bytes are hashed and written at the same time. */
 const SLABS = 8
 const PATIENCE_MS_MAX = 50
-const EMPTY = new Uint8Array(0)
 
 /**
- * Serves `has` and `retrieve` for the chunks that a peer may read, and `store` and `replicate` to
+ * Serves `has` and `retrieve` for the chunks that a peer may read, and `store`, `sync` and `replicate` to
  * allowed peers.
  *
  * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the chunk on this disk is damaged.
  * - `store` answers when all chunks of the request are on disk. Until their upload has ended, a
  *   lease protects them. It fails with DATA_LOSS if any bytes don't match their digest, and then
- *   stores nothing. It is idempotent.
+ *   stores nothing. It is idempotent. If the sender will call `sync`, it answers without waiting for the disk.
+ * - `sync` answers when all chunks that have arrived are on disk.
  * - `replicate` answers when the copy is durable. It is idempotent. If it is cancelled, garbage
  *   collection frees the chunks that have arrived.
  */
@@ -75,6 +85,8 @@ export class ChunkServer implements Part {
   readonly #components: ChunkServerComponents
   readonly #calls: CallServer
   readonly #fair: FairScheduler
+  /** Lets senders notice a restart, which may lose the chunks that were not synced. */
+  readonly #runId = randomUUID()
   /** Where worker threads compute the hashes of chunks that peers store here. */
   readonly #slabs = new SlabPool({ slabBytes: CHUNK_BODY_BYTES_MAX, slabs: SLABS })
   readonly #countBytes: (direction: 'in' | 'out', bytes: number) => void
@@ -95,6 +107,7 @@ export class ChunkServer implements Part {
           [METHOD.has]: (call) => this.#has(call),
           [METHOD.retrieve]: (call) => this.#retrieve(call),
           [METHOD.store]: (call) => this.#store(call),
+          [METHOD.sync]: (call) => this.#sync(call),
           [METHOD.replicate]: (call) => this.#replicate(call),
         },
       },
@@ -128,7 +141,7 @@ export class ChunkServer implements Part {
   }
 
   #admit(peer: string, method: string, bodyBytes: number): void {
-    const changes = method === METHOD.store || method === METHOD.replicate
+    const changes = method === METHOD.store || method === METHOD.sync || method === METHOD.replicate
     if (changes && !this.#components.allowed(peer)) {
       throw new DpsError(
         'PERMISSION_DENIED',
@@ -179,7 +192,8 @@ export class ChunkServer implements Part {
       grant.adjust(bytes.byteLength)
       this.#countBytes('out', bytes.byteLength)
       this.#components.onServed?.(bytes.byteLength)
-      return { payload: EMPTY, body: bytes, onReleased: grant.release }
+      const payload = encodeRetrieveReply(this.#components.userDelays?.isSlowHere ?? false)
+      return { payload, body: bytes, onReleased: grant.release }
     } catch (error) {
       grant.adjust(0)
       grant.release()
@@ -190,6 +204,7 @@ export class ChunkServer implements Part {
   async #store(call: Call): Promise<Reply> {
     const { store, hashes, leases } = this.#components
     const { signal, body, peer } = call
+    const startedMs = performance.now()
     const request = decodeStoreRequest(call.payload)
     const sizeBytes = request.chunks.reduce((sum, chunk) => sum + chunk.sizeBytes, 0)
     if (sizeBytes !== body.byteLength) {
@@ -215,11 +230,21 @@ export class ChunkServer implements Part {
     } finally {
       slab.release()
     }
-    // One barrier for several messages of a large upload. It delays the end of an upload by a millisecond for each MiB.
-    const patienceMs = Math.min(PATIENCE_MS_MAX, upload.uploadBytes / 2 ** 20)
-    await store.barrier({ signal, patienceMs })
+    if (!request.syncLater) {
+      // One barrier for several messages of a large upload. It delays the end of an upload by a millisecond for each MiB.
+      const patienceMs = Math.min(PATIENCE_MS_MAX, upload.uploadBytes / 2 ** 20)
+      await store.barrier({ signal, patienceMs })
+    }
     this.#countBytes('in', sizeBytes)
-    return { payload: encodeStoreReply(put.map(({ stored }) => stored)) }
+    // A user of the other node waits for this.
+    this.#components.userDelays?.observe(METHOD.store, performance.now() - startedMs)
+    const stored = put.map(({ stored }) => stored)
+    return { payload: encodeStoreReply(stored, request.syncLater ? this.#runId : '') }
+  }
+
+  async #sync({ signal }: Call): Promise<Reply> {
+    await this.#components.store.barrier({ signal })
+    return { payload: encodeSyncReply(this.#runId) }
   }
 
   async #replicate(call: Call): Promise<Reply> {

@@ -17,8 +17,20 @@ const SMALL_MESSAGES_MAX = 2
 /** A message takes no further chunk at this size. Smaller than the window, to fill it evenly. */
 const MESSAGE_BYTES = 1024 * 1024
 
+/** Chunks that one peer has taken, and that may not be on its disk yet. */
+export interface Unsynced {
+  /** The runs of the peer's program that took them. A restart begins a new run. */
+  readonly runIds: Set<string>
+}
+
+export interface StoreOptions extends AbortOptions {
+  /** Lets the peer answer before its disk has the chunks. The caller must then pass this to `ChunkClient.sync`. */
+  unsynced?: Unsynced | undefined
+}
+
 interface Waiting {
   lease: string
+  unsynced: Unsynced | undefined
   chunk: NewChunk
   signal: AbortSignal | undefined
   resolve(stored: boolean): void
@@ -26,7 +38,11 @@ interface Waiting {
 }
 
 /** Sends one message. Tells for each chunk whether it was new. */
-export type SendChunks = (lease: string, chunks: readonly NewChunk[]) => Promise<boolean[]>
+export type SendChunks = (
+  lease: string,
+  chunks: readonly NewChunk[],
+  unsynced: Unsynced | undefined,
+) => Promise<boolean[]>
 
 export class StoreQueue {
   readonly #send: SendChunks
@@ -48,14 +64,14 @@ export class StoreQueue {
    * Resolves when the chunk is on the peer's disk: true if it was new there. Chunks that wait when
    * `signal` aborts are not sent, and their promises stay pending.
    */
-  add(lease: string, chunk: NewChunk, { signal }: AbortOptions): Promise<boolean> {
+  add(lease: string, chunk: NewChunk, { signal, unsynced }: StoreOptions): Promise<boolean> {
     if (!this.#isFlushing) {
       this.#isFlushing = true
       // Runs at the end of this event-loop turn, so that chunks of other callers join.
       setImmediate(() => this.#flush())
     }
     return new Promise<boolean>((resolve, reject) => {
-      this.#waiting.push({ lease, chunk, signal, resolve, reject })
+      this.#waiting.push({ lease, unsynced, chunk, signal, resolve, reject })
       this.#waitingBytes += chunk.bytes.byteLength
     })
   }
@@ -67,7 +83,7 @@ export class StoreQueue {
       const [first] = this.#waiting
       if (first === undefined) return
       if (this.#bytes > 0 && this.#bytes + first.chunk.bytes.byteLength > WINDOW_BYTES) return
-      this.#sendOne(first.lease)
+      this.#sendOne(first)
     }
   }
 
@@ -80,15 +96,16 @@ export class StoreQueue {
     this.#waitingBytes = waiting.reduce((sum, { chunk }) => sum + chunk.bytes.byteLength, 0)
   }
 
-  /** Sends the first waiting chunks with this lease. */
-  #sendOne(lease: string): void {
+  /** Sends this chunk, and the next ones that can share its message. */
+  #sendOne({ lease, unsynced }: Waiting): void {
     const taken: Waiting[] = []
     const left: Waiting[] = []
     let bytes = 0
     for (const each of this.#waiting) {
       const { byteLength } = each.chunk.bytes
       const fits = taken.length < STORE_CHUNKS_MAX && bytes + byteLength <= MESSAGE_BYTES
-      if (each.lease === lease && (taken.length === 0 || fits)) {
+      const isAlike = each.lease === lease && each.unsynced === unsynced
+      if (isAlike && (taken.length === 0 || fits)) {
         taken.push(each)
         bytes += byteLength
       } else left.push(each)
@@ -97,7 +114,7 @@ export class StoreQueue {
     this.#messages++
     this.#bytes += bytes
     const chunks = taken.map(({ chunk }) => chunk)
-    this.#send(lease, chunks)
+    this.#send(lease, chunks, unsynced)
       .then(
         (stored) => {
           for (const [i, { resolve }] of taken.entries()) resolve(stored[i] === true)

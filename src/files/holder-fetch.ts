@@ -6,14 +6,29 @@
  * missing from other members, and tells `PlacementSync` when a content is complete. Private contents are
  * never requested from peers outside of the cluster.
  *
+ * It runs at full speed, unless the requests of users become slow.
+ *
  * Nothing has to be resumed after a crash, because the stored chunks are found again. Contents that
  * nobody can send now are reported, and tried again later and when a member connects.
  */
 import type { CID } from 'multiformats/cid'
-import { PacedWorker, type Part, systemTime, toDpsError } from '../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  PacedWorker,
+  type Part,
+  systemTime,
+  toDpsError,
+} from '../base/index.js'
 import { cidOf, formatCid, type HashPool, SlabPool } from '../content/index.js'
-import { type AuthorityClient, isPlacedOn, isSliced, type View } from '../metadata/index.js'
-import type { Log } from '../observability/index.js'
+import {
+  type AuthorityClient,
+  isPlacedOn,
+  isSlice,
+  isSliced,
+  type View,
+} from '../metadata/index.js'
+import type { Log, UserDelays } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
 import { Confirmations } from './confirmations.js'
 import { RunningOperations } from './events.js'
@@ -58,6 +73,7 @@ export interface HolderFetchComponents {
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'damaged'>
   hashes: HashPool
   network: FilesNetwork
+  userDelays?: Pick<UserDelays, 'rest'>
   log: Log
 }
 
@@ -104,7 +120,8 @@ export class HolderFetch implements Part {
   #damagedAtMs = Number.NEGATIVE_INFINITY
   #stopListening: (() => void)[] = []
 
-  constructor(components: HolderFetchComponents, { peerId }: { peerId: string }) {
+  constructor(given: HolderFetchComponents, { peerId }: { peerId: string }) {
+    const components = { ...given, store: restingStore(given) }
     this.#components = components
     this.#peerId = peerId
     this.#confirmations = new Confirmations(components, peerId)
@@ -154,6 +171,28 @@ export class HolderFetch implements Part {
     const { size } = this.#failures
     if (size > NAMED_MAX) problems.push({ message: `${size} files are incomplete in total`, hint })
     return problems
+  }
+
+  /**
+   * Calculates the missing chunks of a slice now. Asking peers for them would only end with a timeout.
+   *
+   * @returns false if the content is not a slice
+   * @throws DATA_LOSS or UNAVAILABLE if too few other slices can be read
+   */
+  async repairSlice(
+    cid: CID,
+    { signal = this.#running.signal }: AbortOptions = {},
+  ): Promise<boolean> {
+    const { authority, references } = this.#components
+    const view = await authority.read({ stale: true, signal })
+    if (!isSlice(view, cid.bytes)) return false
+    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'placement' })
+    try {
+      if (await rebuildSlice(this.#components, view, cid, { lease, signal })) return true
+      throw new DpsError('UNAVAILABLE', 'no other slice of the extent can be read now')
+    } finally {
+      await lease.release()
+    }
   }
 
   async #step(signal: AbortSignal): Promise<number> {
@@ -351,6 +390,26 @@ export class HolderFetch implements Part {
     const view = await authority.read({ stale: true, signal })
     const slices = await this.#sliceCheck.next(view, { signal })
     await placementSync.place(slices, undefined, view.appliedIndex, { isComplete: false })
+  }
+}
+
+/** The worker stores each piece before it fetches further ones. So a pause after each piece slows all of its work. */
+function restingStore({
+  store,
+  userDelays,
+}: HolderFetchComponents): HolderFetchComponents['store'] {
+  if (userDelays === undefined) return store
+  return {
+    put: async (chunks, options) => {
+      const stored = await store.put(chunks, options)
+      await userDelays.rest(options)
+      return stored
+    },
+    barrier: store.barrier.bind(store),
+    has: store.has.bind(store),
+    get: store.get.bind(store),
+    stats: store.stats.bind(store),
+    damaged: store.damaged.bind(store),
   }
 }
 

@@ -6,6 +6,7 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import { DpsError } from '../base/index.js'
+import type { StoreOptions, Unsynced } from '../exchange/index.js'
 import type { RequestIds } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 import type { CopyResult } from './types.js'
@@ -64,8 +65,10 @@ export interface FilesNetwork {
     peerId: string,
     lease: string,
     chunks: readonly NewChunk[],
-    options?: AbortOptions,
+    options?: StoreOptions,
   ): Promise<unknown>
+  /** Resolves when the chunks of another member are on its disk. See `ChunkClient.sync`. */
+  sync(peerId: string, unsynced: Unsynced, options?: AbortOptions): Promise<void>
   /** Calls the listener when a member has connected. Returns a function that removes it. */
   onMember(listener: () => void): () => void
   /** Returns the peers that were found within `timeoutMs`. */
@@ -94,6 +97,7 @@ export function offlineNetwork(dataDir: string): FilesNetwork {
     forget: async () => {},
     seed: offline,
     store: offline,
+    sync: offline,
     membersWith: async (cids) => cids.map(() => []),
     onMember: () => () => {},
     providers: async () => [],

@@ -8,6 +8,8 @@ import {
   type FoundProvider,
   type PeerRecord,
   type Reputation,
+  type StoreOptions,
+  type Unsynced,
 } from '../exchange/index.js'
 import type { AuthorityClient } from '../metadata/index.js'
 import type { Discovery, Host, Provider } from '../network/index.js'
@@ -261,9 +263,13 @@ export class SwarmNetwork implements FilesNetwork {
     peerId: string,
     lease: string,
     chunks: readonly NewChunk[],
-    options: AbortOptions = {},
+    options: StoreOptions = {},
   ): Promise<void> {
     await this.#components.client.store(peerId, lease, chunks, options)
+  }
+
+  sync(peerId: string, unsynced: Unsynced, options: AbortOptions = {}): Promise<void> {
+    return this.#components.client.sync(peerId, unsynced, options)
   }
 
   onMember(listener: () => void): () => void {

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { DpsError, type Part, systemClock, systemTimers } from '../base/index.js'
 import type { Buckets, PathLocks } from '../files/index.js'
 import type { AuthorityStore } from '../metadata/index.js'
-import type { Log, Metrics, SpanRecorder } from '../observability/index.js'
+import type { Log, Metrics, SpanRecorder, UserDelays } from '../observability/index.js'
 import { AccessControl } from './access/access-control.js'
 import { type BrowserSessions, loginUrl } from './access/browser-sessions.js'
 import { LinkPasswords } from './access/link-passwords.js'
@@ -56,6 +56,7 @@ export interface ApiServerComponents extends Services {
   pathLocks: Pick<PathLocks, 'lock' | 'refresh' | 'unlock' | 'on'>
   /** @default none are recorded */
   spans?: SpanRecorder
+  userDelays?: Pick<UserDelays, 'observe'>
   log: Log
   metrics: Metrics
 }
@@ -141,12 +142,7 @@ export class ApiServer implements Part {
     const principals = new Principals({ records: people, clock: systemClock })
     const names = { host: this.#host, allowedHosts, allowedOrigins }
     this.#access = new AccessControl({ token, ...names, sessions, principals })
-    this.#recorder = new CallRecorder(
-      this.#log,
-      components.metrics,
-      components.audit,
-      components.spans,
-    )
+    this.#recorder = new CallRecorder(this.#log, components)
     this.#runner = new CallRunner(this.#recorder)
     principals.onEnded((ended) => this.#runner.endCallsOf(ended))
     this.#connectionInit = {

@@ -36,7 +36,7 @@ export interface DataPlaneInit {
 export type DataPlane = ReturnType<typeof dataPlane>
 
 export function dataPlane(environment: Environment, init: DataPlaneInit) {
-  const { settings, peerId, meta, log } = environment
+  const { settings, peerId, meta, log, userDelays } = environment
   const { storage, host, metadata } = init
   const { store, references, hashes, known } = storage
   const swarm = host && swarmOf(environment, { ...init, host })
@@ -48,7 +48,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const keptTable = tableOf(environment, 'kept-folders')
   const nodes = () => nodesOf(metadata, host, peerId)
   const isFull = () => metadata.reports.isClusterFull()
-  const own = { files, meta, log, lazy, nodes, uploadTable, keptTable, isFull }
+  const own = { files, meta, log, lazy, nodes, uploadTable, keptTable, isFull, userDelays }
   const paths = namespaceParts({ ...shared, ...metadata, ...own })
   const peerLeases = new PeerLeases({ references, store, ended: paths.endedUploads })
   const parts: Part[] = [...(swarm?.parts ?? []), files, ...paths.parts]
@@ -99,7 +99,7 @@ type Online = DataPlaneInit & { host: Host }
 
 /** Finds other nodes that have a content, and fetches chunks from them. */
 function swarmOf(environment: Environment, { storage, host, metadata }: Online) {
-  const { settings, log, metrics } = environment
+  const { settings, log, metrics, userDelays } = environment
   const { store, references, hashes } = storage
   const { strategy, intervalMs } = settings.provide
   const discovery = new Discovery(
@@ -112,7 +112,7 @@ function swarmOf(environment: Environment, { storage, host, metadata }: Online) 
     },
     { strategy, intervalMs },
   )
-  const client = new ChunkClient({ streams: host, log, metrics })
+  const client = new ChunkClient({ streams: host, log, metrics, userDelays })
   const reputation = new Reputation()
   const isClusterOnly = settings.node.mode === 'cluster_only'
   const network = new SwarmNetwork(
@@ -138,7 +138,7 @@ function swarmOf(environment: Environment, { storage, host, metadata }: Online) 
 
 /** Sends chunks to other nodes, and stores chunks for members. */
 function chunkServerOf(
-  { settings, log, metrics }: Environment,
+  { settings, log, metrics, userDelays }: Environment,
   init: Online & { files: FilesService; peerLeases: PeerLeases },
 ): ChunkServer {
   const { storage, host, metadata, files, peerLeases: leases } = init
@@ -162,6 +162,7 @@ function chunkServerOf(
       onServed: (bytes) => {
         metadata.contribution.servedBytes += bytes
       },
+      userDelays,
       log,
       metrics,
     },

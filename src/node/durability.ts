@@ -100,7 +100,9 @@ export function durabilityPlane(
   const verifier = new Verifier({
     store,
     references,
-    refetch: (cid, options) => files.refetch(cid, options),
+    refetch: async (cid, options) => {
+      if (!(await paths.repairSlice(options.root, options))) await files.refetch(cid, options)
+    },
     pathsOf: paths.pathsOf,
     onLost: paths.noteIncomplete,
     checkPurged: (cid, options) => purged.check(cid, options),

@@ -1,5 +1,5 @@
 import type { Identity, Table } from '../network/index.js'
-import type { Log, Metrics } from '../observability/index.js'
+import type { Log, Metrics, UserDelays } from '../observability/index.js'
 import type { DataDir, MetaDb } from '../store/index.js'
 import type { NodeSettings } from './settings.js'
 
@@ -14,6 +14,7 @@ export interface Environment {
   readonly meta: MetaDb
   readonly log: Log
   readonly metrics: Metrics
+  readonly userDelays: UserDelays
 }
 
 export function tableOf({ meta }: Environment, name: string): Table {

@@ -129,6 +129,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     {
       ...services,
       ...(spans && { spans }),
+      userDelays: environment.userDelays,
       authorities: metadata.authorities,
       sessions,
       thumbnails: tableOf(environment, 'thumbnails'),

@@ -53,7 +53,7 @@ import {
   UNKNOWN_SPACE,
 } from '../metadata/index.js'
 import type { Host, Table } from '../network/index.js'
-import type { Log } from '../observability/index.js'
+import type { Log, UserDelays } from '../observability/index.js'
 import { nodeIdOf } from '../raft/index.js'
 import type { ChunkStore, MetaDb, References } from '../store/index.js'
 
@@ -80,6 +80,7 @@ export interface NamespacePartsInit {
   peerId: string
   /** Returns the nodes of the cluster that may hold files, including this one. */
   nodes(): readonly ClusterNode[]
+  userDelays?: UserDelays
   log: Log
   /** Reads the cluster's state only when it is needed. */
   lazy: boolean
@@ -110,6 +111,7 @@ export interface NamespaceParts {
   endedUploads(leases: readonly string[], options: AbortOptions): Promise<string[]>
   /** Notes that these contents lack chunks on this node, so that it fetches them. */
   noteIncomplete(cids: readonly CID[], options: AbortOptions): Promise<void>
+  repairSlice: HolderFetch['repairSlice']
   /** Files that must be stored on this node, and that no connected member can send it. */
   problems(): { message: string; hint: string }[]
   /** Returns the paths of these contents, according to this node's replica. */
@@ -198,6 +200,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
         : [uploads, editing, pathLocks, holderFetch, formerSlices, keptFolders, hasher, lifecycle]),
     ],
     settled,
+    repairSlice: (cid, options) => holderFetch.repairSlice(cid, options),
     noteIncomplete: async (cids, options) => {
       const { appliedIndex } = await authority.read({ ...options, stale: true })
       await placementSync.place(cids, undefined, appliedIndex, { isComplete: false })

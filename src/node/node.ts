@@ -3,11 +3,11 @@
  * their parts in the same order.
  */
 import { randomUUID } from 'node:crypto'
-import { DpsError, Lifecycle, toDpsError } from '../base/index.js'
+import { DpsError, Lifecycle, systemTime, toDpsError } from '../base/index.js'
 import type { ApiServer } from '../gateway/index.js'
 import { ClusterMembers } from '../metadata/index.js'
 import { Host, loadIdentity } from '../network/index.js'
-import { createLog, Metrics } from '../observability/index.js'
+import { createLog, Metrics, UserDelays } from '../observability/index.js'
 import { DataDir, openMeta } from '../store/index.js'
 import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
@@ -134,7 +134,8 @@ async function startParts(
     metrics.collectProcess()
     const meta = await openMeta(dir.paths.meta)
     undo.push(() => meta.close())
-    const shared = { settings, instanceId, identity, peerId, dir, meta, log, metrics }
+    const userDelays = new UserDelays(systemTime)
+    const shared = { settings, instanceId, identity, peerId, dir, meta, log, metrics, userDelays }
     const { parts, ...running } = await createParts(shared, askToStop)
     const lifecycle = new Lifecycle(parts)
     await lifecycle.start()

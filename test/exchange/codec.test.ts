@@ -29,7 +29,10 @@ test('exchange: every message is decoded unchanged', () => {
         chunks.map((chunk) => ({ ...chunk, digest: plain(chunk.digest) })),
       )
       const stored = chunks.map(({ kind }) => kind === 'chunk')
-      expect(codec.decodeStoreReply(codec.encodeStoreReply(stored), chunks.length)).toEqual(stored)
+      expect(codec.decodeStoreReply(codec.encodeStoreReply(stored), chunks.length)).toEqual({
+        stored,
+        runId: '',
+      })
     }),
   )
   fc.assert(
@@ -50,6 +53,8 @@ test.each<[string, (bytes: Uint8Array) => unknown]>([
   ['has request', codec.decodeHasRequest],
   ['has reply', (bytes) => codec.decodeHasReply(bytes, 9)],
   ['retrieve request', codec.decodeRetrieveRequest],
+  ['retrieve reply', codec.decodeRetrieveReply],
+  ['sync reply', codec.decodeSyncReply],
   ['store request', codec.decodeStoreRequest],
   ['store reply', (bytes) => codec.decodeStoreReply(bytes, 9)],
   ['replicate request', codec.decodeReplicateRequest],

@@ -204,3 +204,36 @@ test('exchange: two peers share an upload limit equally, with any number of requ
   await Promise.all(running)
   expect(taken.few / (taken.many + taken.few)).toBeGreaterThan(0.35)
 })
+
+test('exchange: chunks can wait for a later sync, which fails if the peer has restarted meanwhile', async () => {
+  const [own, other] = await bareNodes(2)
+  const client = clientOf(own!)
+  const peer = await serve(other!, { allowed: () => true })
+  const bytes = patterned(KIB)
+  const unsynced = { runIds: new Set<string>() }
+  await client.store(peer.peerId, 'c/1', [{ digest: sha256(bytes), kind: 'chunk', bytes }], {
+    unsynced,
+  })
+  expect([peer.store.chunks.size, peer.store.barriers]).toEqual([1, 0])
+  await client.sync(peer.peerId, unsynced)
+  expect(peer.store.barriers).toBe(1)
+
+  await peer.server.stop()
+  await serve(other!, { allowed: () => true })
+  expect((await failure(clientOf(own!).sync(peer.peerId, unsynced))).code).toBe('DATA_LOSS')
+})
+
+test('exchange: a peer whose users wait says so with each chunk', async () => {
+  const [own, other] = await bareNodes(2)
+  let notes = 0
+  const client = clientOf(own!, { noteSlowPeer: () => void notes++ })
+  const userDelays = { isSlowHere: false, observe: () => {} }
+  const peer = await serve(other!, { userDelays })
+  const cid = peer.store.add(patterned(KIB))
+  await client.retrieve(peer.peerId, cid, KIB)
+  expect(notes).toBe(0)
+  userDelays.isSlowHere = true
+  await client.retrieve(peer.peerId, cid, KIB)
+  await client.retrieveInto(peer.peerId, cid, new Uint8Array(KIB))
+  expect(notes).toBe(2)
+})

@@ -116,8 +116,8 @@ export async function serve(
   return { node, peerId: node.peerId, store, server }
 }
 
-export function clientOf(node: BareNode): ChunkClient {
-  const client = new ChunkClient({ streams: node.streams, log: silentLog })
+export function clientOf(node: BareNode, userDelays = { noteSlowPeer: () => {} }): ChunkClient {
+  const client = new ChunkClient({ streams: node.streams, log: silentLog, userDelays })
   cleanUp(() => client.stop())
   return client
 }

@@ -79,6 +79,22 @@ describe('put: copies on other nodes', () => {
     expect(holdersOf(it, cid).n1).toBe('pending')
   })
 
+  test('holders sync a large file once, after its last chunk, and count only if that succeeds', async () => {
+    const calls: string[] = []
+    const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {
+      await new Promise((resolve) => setImmediate(resolve))
+      if (peerId === 'n1') calls.push(options?.unsynced === undefined ? 'synced' : 'later')
+    })
+    it.onSync = async (peerId) => {
+      if (peerId === 'n1') calls.push('sync')
+      else throw new DpsError('DATA_LOSS', 'it has restarted')
+    }
+    const { cid, copies } = await put(node, '/large', randomBytes(13 * MIB, 2))
+    expect(calls.join(' ')).toMatch(/^(synced )+(later )+sync$/)
+    expect(copies).toBe(2)
+    expect(holdersOf(it, cid)).toEqual({ [SELF]: 'confirmed', n1: 'confirmed', n2: 'pending' })
+  })
+
   test('the policy says how many nodes get a file', async () => {
     const { it, node } = await worldOf(['n1', 'n2', 'n3'])
     for (const copies of [1, 2, 4]) {

@@ -47,6 +47,26 @@ async function wiped(put: (process: Process) => Promise<unknown>) {
 }
 
 describe('holders complete themselves', () => {
+  test('healing fetches nothing more while it pauses for users', async () => {
+    const { it, other } = await wiped((process) => put(process, '/large', 40))
+    it.members.push(other)
+    let resume = () => {}
+    const pause = new Promise<void>((resolve) => {
+      resume = resolve
+    })
+    let resting = 0
+    it.onRest = async () => {
+      if ((await it.store.stats()).bytes < MIB) return
+      resting++
+      await pause
+    }
+    const node = await it.start()
+    await eventually('both running pieces wait', () => resting === 2)
+    expect((await it.store.stats()).bytes).toBeLessThan(9 * MIB)
+    resume()
+    await eventually('it has all', () => isComplete(node))
+  })
+
   test('an emptied disk gets everything back from members, and never asks strangers for private files', async () => {
     const { it, other } = await wiped(async (process) => {
       for (let i = 0; i < 20; i++) await put(process, `/f${i}`)

@@ -127,6 +127,9 @@ export class NamespaceWorld {
   /** The other nodes of the cluster, with their reaction to the chunks that a put sends them. */
   others: ClusterNode[] = []
   onStore: FilesNetwork['store'] = async () => {}
+  onSync: FilesNetwork['sync'] = async () => {}
+  /** Called when healing pauses for the sake of users. */
+  onRest: (options?: { signal?: AbortSignal }) => Promise<void> = async () => {}
   /** The disks of other members that are connected. */
   readonly members: MemoryChunkStore[] = []
   /** One entry for each session that was opened: whether only members may be asked. */
@@ -194,6 +197,7 @@ export class NamespaceWorld {
       ...offlineNetwork('~/.dps'),
       ...this.#memberNetwork(),
       store: (...request: Parameters<FilesNetwork['store']>) => this.onStore(...request),
+      sync: (...request: Parameters<FilesNetwork['sync']>) => this.onSync(...request),
       announceLater: (cids: readonly unknown[]) => void announced.push(...cids.map(String)),
       announceCopy: async (cid: CID) => {
         if (!isPrivate(authority.state, cid)) announced.push(String(cid))
@@ -214,6 +218,7 @@ export class NamespaceWorld {
     const holderFetch = new HolderFetch(
       {
         ...{ authority: authority as never, placementSync, references, store, hashes, network },
+        userDelays: { rest: (options) => this.onRest(options) },
         log: silentLog,
       },
       { peerId: SELF },

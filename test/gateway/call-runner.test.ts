@@ -30,7 +30,8 @@ function callOf(init: Partial<ApiCallInit> = {}): ApiCall {
   })
 }
 
-const runnerOf = (log = silentLog) => new CallRunner(new CallRecorder(log, new Metrics()))
+const runnerOf = (log = silentLog) =>
+  new CallRunner(new CallRecorder(log, { metrics: new Metrics() }))
 
 describe('the way of each call', () => {
   test('nobody may do more than probe; nothing runs before that is decided', async () => {

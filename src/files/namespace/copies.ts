@@ -6,6 +6,7 @@
  * by itself. So no holder can fail a put, and only holders that are needed for `copiesMin` can slow it.
  */
 import { childController, copyOf, raceSignal, toDpsError } from '../../base/index.js'
+import type { Unsynced } from '../../exchange/index.js'
 import type { PlacedHolder } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { NewChunk } from '../../store/index.js'
@@ -24,10 +25,12 @@ const PATIENCE_MS = 250
 const PATIENCE_SHARE = 0.1
 /** Interval at which the put checks whether a slow holder delays it. */
 const TICK_MS = 50
+/** Beyond this part of a file, holders sync their disks once at its end instead of after each message. */
+const SYNCED_BYTES_MAX = 4 * 1024 * 1024
 
 export interface CopiesComponents {
   holderChoice: Pick<HolderChoice, 'next' | 'avoid' | 'isGood' | 'isOnline'>
-  network: Pick<FilesNetwork, 'store' | 'membersWith'>
+  network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith'>
   /** Limits the memory for chunks that all puts together are sending to holders. */
   window: ByteWindow
   log: Log
@@ -187,6 +190,12 @@ export class FileCopies implements ChunkSink {
   /** Holders that lack a part of the file. */
   readonly #lacking = new Set<HolderLink>()
   readonly #sending = new Set<Promise<void>>()
+  /**
+   * Holders that must sync their disks at the end. This includes those that got no message, because their chunks may be
+   * from another put that has not ended.
+   */
+  readonly #unsynced: Map<HolderLink, Unsynced>
+  #addedBytes = 0
   /** Chunks that are still on their way to nodes that the put waits for. */
   readonly #backlog = new Backlog()
   /** The number of holders that must have the file besides this node. */
@@ -214,6 +223,7 @@ export class FileCopies implements ChunkSink {
     this.#needed = wanted.copiesMin - (isSelfCounted ? 1 : 0)
     this.#signal = signal
     this.#onBytes = onBytes
+    this.#unsynced = new Map(links.map((link) => [link, nothingYet()]))
     for (const link of links) if (link.isBehind) this.#lacking.add(link)
   }
 
@@ -246,13 +256,19 @@ export class FileCopies implements ChunkSink {
     const links = this.#links.filter((link) => !this.#lacking.has(link))
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes.byteLength, 0)
     this.#onBytes(bytes)
+    this.#addedBytes += bytes
+    const isLarge = this.#addedBytes > SYNCED_BYTES_MAX
     if (links.length === 0) return
     const release = await this.#put.room(bytes)
     if (release === undefined) return
     const own = chunks.map(withOwnBytes)
     const send = (link: HolderLink) => {
       const lacking = own.filter((_, i) => !having[i]?.includes(link.peerId))
-      return lacking.length === 0 ? Promise.resolve(true) : this.#send(link, lacking, bytes)
+      if (lacking.length === 0) return Promise.resolve(true)
+      const unsynced = isLarge ? (this.#unsynced.get(link) ?? nothingYet()) : undefined
+      if (unsynced === undefined) this.#unsynced.delete(link)
+      else this.#unsynced.set(link, unsynced)
+      return this.#waitFor(link, link.store(lacking, bytes, unsynced))
     }
     const answers = links.map(send)
     const sending: Promise<void> = Promise.all(answers)
@@ -274,9 +290,9 @@ export class FileCopies implements ChunkSink {
     for (const link of this.#links) this.#lacking.add(link)
   }
 
-  async #send(link: HolderLink, chunks: readonly NewChunk[], bytes: number): Promise<boolean> {
+  async #waitFor(link: HolderLink, answer: Promise<boolean>): Promise<boolean> {
     this.#waiting.set(link, (this.#waiting.get(link) ?? 0) + 1)
-    const isStored = await link.store(chunks, bytes)
+    const isStored = await answer
     if (!isStored) this.#lacking.add(link)
     const left = this.#waiting.get(link)! - 1
     if (left > 0) this.#waiting.set(link, left)
@@ -285,12 +301,15 @@ export class FileCopies implements ChunkSink {
   }
 
   /**
-   * Waits until all holders that were not left behind have all chunks of the file.
+   * Waits until all holders that were not left behind have all chunks of the file on their disks.
    * Returns all holders of the file, beginning with this node. If its copy doesn't count, it is only a holder while no
    * other node has the file.
    */
   async end(): Promise<PlacedHolder[]> {
-    await this.#put.ending(this, Promise.all(this.#sending))
+    const syncs = [...this.#unsynced]
+      .filter(([link]) => !this.#lacking.has(link))
+      .map(([link, unsynced]) => this.#waitFor(link, link.sync(unsynced)))
+    await this.#put.ending(this, Promise.all([...this.#sending, ...syncs]))
     const others = this.#links.map((link): PlacedHolder => {
       return { peerId: link.peerId, state: this.#lacking.has(link) ? 'pending' : 'confirmed' }
     })
@@ -311,6 +330,7 @@ class HolderLink {
   readonly #components: Omit<CopiesComponents, 'window'>
   readonly #lease: string
   readonly #leaving = childController()
+  readonly #storing = new Map<Promise<boolean>, Unsynced | undefined>()
 
   constructor(
     components: Omit<CopiesComponents, 'window'>,
@@ -331,14 +351,32 @@ class HolderLink {
     this.#leaving.abort()
   }
 
-  /** Returns whether the chunks are on the holder's disk. Never rejects. */
-  async store(chunks: readonly NewChunk[], bytes: number): Promise<boolean> {
+  /** Returns whether the holder has the chunks: on its disk, unless `unsynced` is given. Never rejects. */
+  async store(chunks: readonly NewChunk[], bytes: number, unsynced?: Unsynced): Promise<boolean> {
+    const storing = this.#call((network, signal) =>
+      network.store(this.peerId, this.#lease, chunks, { signal, unsynced }),
+    )
+    this.waitingBytes += bytes
+    this.#storing.set(storing, unsynced)
+    const isStored = await storing
+    this.#storing.delete(storing)
+    this.waitingBytes -= bytes
+    return isStored
+  }
+
+  /** Returns whether these chunks are on the holder's disk, also those that are still on their way. Never rejects. */
+  async sync(unsynced: Unsynced): Promise<boolean> {
+    for (const [storing, of] of [...this.#storing]) if (of === unsynced) await storing
+    return this.#call((network, signal) => network.sync(this.peerId, unsynced, { signal }))
+  }
+
+  async #call(
+    call: (network: CopiesComponents['network'], signal: AbortSignal) => Promise<unknown>,
+  ): Promise<boolean> {
     if (this.isBehind) return false
     const { network, log, holderChoice } = this.#components
-    const { signal } = this.#leaving
-    this.waitingBytes += bytes
     try {
-      await network.store(this.peerId, this.#lease, chunks, { signal })
+      await call(network, this.#leaving.signal)
       return true
     } catch (error) {
       if (!this.isBehind) {
@@ -349,10 +387,12 @@ class HolderLink {
         holderChoice.avoid(this.peerId)
       }
       return false
-    } finally {
-      this.waitingBytes -= bytes
     }
   }
+}
+
+function nothingYet(): Unsynced {
+  return { runIds: new Set() }
 }
 
 /** Resolves when this number of answers are true, or when there are no further answers. */

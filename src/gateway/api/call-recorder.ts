@@ -6,11 +6,19 @@ import type {
   LogFields,
   Metrics,
   SpanRecorder,
+  UserDelays,
 } from '../../observability/index.js'
 import { EVERYTHING, STRANGER } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import { audit } from '../audit/audited-calls.js'
 import type { ApiCall } from './api-call.js'
+
+export interface CallRecorderComponents {
+  metrics: Metrics
+  audit?: Pick<AuditLog, 'change' | 'refuse'> | undefined
+  spans?: SpanRecorder | undefined
+  userDelays?: Pick<UserDelays, 'observe'> | undefined
+}
 
 export class CallRecorder {
   /** The calls that are running now. Set by their runner. */
@@ -18,18 +26,15 @@ export class CallRecorder {
   readonly #log: Log
   readonly #audit: Pick<AuditLog, 'change' | 'refuse'> | undefined
   readonly #spans: SpanRecorder | undefined
+  readonly #userDelays: CallRecorderComponents['userDelays']
   readonly #seconds
   readonly #bytes
   /** Durations of successful calls by name. Looking them up by labels takes longer. */
   readonly #succeeded = new Map<string, HistogramSeries>()
   readonly #names = new Set<string>()
 
-  constructor(
-    log: Log,
-    metrics: Metrics,
-    audit?: Pick<AuditLog, 'change' | 'refuse'>,
-    spans?: SpanRecorder,
-  ) {
+  constructor(log: Log, { metrics, audit, spans, userDelays }: CallRecorderComponents) {
+    this.#userDelays = userDelays
     this.#log = log
     this.#spans = spans
     this.#audit = audit
@@ -77,6 +82,9 @@ export class CallRecorder {
   record(call: ApiCall, error?: DpsError, thrown?: unknown): void {
     const durationMs = performance.now() - call.startedMs
     this.#measure(call.name, error?.code, durationMs / 1000)
+    // Calls without paths, like `status`, are not the work of users.
+    const isOnPaths = call.paths.length > 0 && call.paths !== EVERYTHING
+    if (isOnPaths && error === undefined) this.#userDelays?.observe(call.name, durationMs)
     if (this.#audit !== undefined) audit(this.#audit, call, error)
     this.#spans?.add({
       name: call.name,
@@ -100,7 +108,7 @@ export class CallRecorder {
       code: error?.code ?? 'OK',
       duration_ms: Math.round(durationMs),
     }
-    if (call.paths.length > 0 && call.paths !== EVERYTHING) fields.paths = call.paths
+    if (isOnPaths) fields.paths = call.paths
     if (error !== undefined) fields.err = isBug ? thrown : error
     this.#log[level](fields, isBug ? 'call failed' : 'call')
   }

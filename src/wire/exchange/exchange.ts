@@ -293,11 +293,101 @@ export namespace RetrieveRequest {
   }
 }
 
+export interface RetrieveReply {
+  usersWait: boolean
+}
+
+export namespace RetrieveReply {
+  let _codec: Codec<RetrieveReply>
+
+  export const codec = (): Codec<RetrieveReply> => {
+    if (_codec == null) {
+      _codec = message<RetrieveReply>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.usersWait != null && obj.usersWait !== false)) {
+          w.uint32(8)
+          w.bool(obj.usersWait)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          usersWait: false
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.usersWait = reader.bool()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.usersWait`,
+                value: reader.bool()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface RetrieveReplyUsersWaitFieldEvent {
+    field: '$.usersWait'
+    value: boolean
+  }
+
+  export function encode (obj: Partial<RetrieveReply>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, RetrieveReply.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RetrieveReply>): RetrieveReply {
+    return decodeMessage(buf, RetrieveReply.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RetrieveReply>): Generator<RetrieveReplyUsersWaitFieldEvent> {
+    return streamMessage(buf, RetrieveReply.codec(), opts)
+  }
+}
+
 export interface StoreRequest {
   lease: string
   digests: Uint8Array<ArrayBuffer>
   sizesBytes: number[]
   manifests: Uint8Array<ArrayBuffer>
+  syncLater: boolean
 }
 
 export namespace StoreRequest {
@@ -332,6 +422,11 @@ export namespace StoreRequest {
           w.bytes(obj.manifests)
         }
 
+        if ((obj.syncLater != null && obj.syncLater !== false)) {
+          w.uint32(56)
+          w.bool(obj.syncLater)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -340,7 +435,8 @@ export namespace StoreRequest {
           lease: '',
           digests: uint8ArrayAlloc(0),
           sizesBytes: [],
-          manifests: uint8ArrayAlloc(0)
+          manifests: uint8ArrayAlloc(0),
+          syncLater: false
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -367,6 +463,10 @@ export namespace StoreRequest {
             }
             case 6: {
               obj.manifests = reader.bytes()
+              break
+            }
+            case 7: {
+              obj.syncLater = reader.bool()
               break
             }
             default: {
@@ -424,6 +524,13 @@ export namespace StoreRequest {
               }
               break
             }
+            case 7: {
+              yield {
+                field: `${prefix}.syncLater`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -457,6 +564,11 @@ export namespace StoreRequest {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface StoreRequestSyncLaterFieldEvent {
+    field: '$.syncLater'
+    value: boolean
+  }
+
   export function encode (obj: Partial<StoreRequest>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, StoreRequest.codec())
   }
@@ -465,13 +577,14 @@ export namespace StoreRequest {
     return decodeMessage(buf, StoreRequest.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<StoreRequest>): Generator<StoreRequestLeaseFieldEvent | StoreRequestDigestsFieldEvent | StoreRequestSizesBytesFieldEvent | StoreRequestManifestsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<StoreRequest>): Generator<StoreRequestLeaseFieldEvent | StoreRequestDigestsFieldEvent | StoreRequestSizesBytesFieldEvent | StoreRequestManifestsFieldEvent | StoreRequestSyncLaterFieldEvent> {
     return streamMessage(buf, StoreRequest.codec(), opts)
   }
 }
 
 export interface StoreReply {
   stored: Uint8Array<ArrayBuffer>
+  runId: string
 }
 
 export namespace StoreReply {
@@ -489,12 +602,18 @@ export namespace StoreReply {
           w.bytes(obj.stored)
         }
 
+        if ((obj.runId != null && obj.runId !== '')) {
+          w.uint32(26)
+          w.string(obj.runId)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
-          stored: uint8ArrayAlloc(0)
+          stored: uint8ArrayAlloc(0),
+          runId: ''
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -505,6 +624,10 @@ export namespace StoreReply {
           switch (tag >>> 3) {
             case 2: {
               obj.stored = reader.bytes()
+              break
+            }
+            case 3: {
+              obj.runId = reader.string()
               break
             }
             default: {
@@ -529,6 +652,13 @@ export namespace StoreReply {
               }
               break
             }
+            case 3: {
+              yield {
+                field: `${prefix}.runId`,
+                value: reader.string()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -546,6 +676,11 @@ export namespace StoreReply {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface StoreReplyRunIdFieldEvent {
+    field: '$.runId'
+    value: string
+  }
+
   export function encode (obj: Partial<StoreReply>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, StoreReply.codec())
   }
@@ -554,8 +689,97 @@ export namespace StoreReply {
     return decodeMessage(buf, StoreReply.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<StoreReply>): Generator<StoreReplyStoredFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<StoreReply>): Generator<StoreReplyStoredFieldEvent | StoreReplyRunIdFieldEvent> {
     return streamMessage(buf, StoreReply.codec(), opts)
+  }
+}
+
+export interface SyncReply {
+  runId: string
+}
+
+export namespace SyncReply {
+  let _codec: Codec<SyncReply>
+
+  export const codec = (): Codec<SyncReply> => {
+    if (_codec == null) {
+      _codec = message<SyncReply>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.runId != null && obj.runId !== '')) {
+          w.uint32(10)
+          w.string(obj.runId)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          runId: ''
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.runId = reader.string()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.runId`,
+                value: reader.string()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface SyncReplyRunIdFieldEvent {
+    field: '$.runId'
+    value: string
+  }
+
+  export function encode (obj: Partial<SyncReply>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, SyncReply.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SyncReply>): SyncReply {
+    return decodeMessage(buf, SyncReply.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SyncReply>): Generator<SyncReplyRunIdFieldEvent> {
+    return streamMessage(buf, SyncReply.codec(), opts)
   }
 }
 

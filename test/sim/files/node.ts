@@ -312,6 +312,8 @@ export class SimNode {
         return bytes.length
       },
       receivedBytes: () => 0,
+      // `store` below always waits for the disk.
+      sync: async () => {},
       store: (to: string, name: string, chunks: readonly NewChunk[], options: AbortOptions = {}) =>
         this.#call(life, to, options, async ({ store, peerLeases }) => {
           const sizeBytes = chunks.reduce((sum, { bytes }) => sum + bytes.length, 0)
