@@ -2,12 +2,12 @@
  * A disk that is full, for real: a small file system of its own. Needs root for the mount, and
  * says so where it is skipped.
  */
-import { closeSync, fsyncSync, openSync, rmSync, statSync, writeSync } from 'node:fs'
+import { rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { KIB, MIB, sha256, writeRandomFile } from '../support/data.js'
+import { MIB, sha256, writeRandomFile } from '../support/data.js'
 import { jsonLines, type RunResult, spawnNode, TestNode } from '../support/processes.js'
-import { canMount, smallDisk } from '../support/small-disk.js'
+import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
 import { eventually, tempDir } from '../support/temp.js'
 import {
   type Added,
@@ -154,24 +154,6 @@ test.skipIf(!CAN_MOUNT)('full disk: filled by another program, to the last byte'
   await healthy(node)
   await node.stop()
 })
-
-/** Takes every free byte of the disk on which `path` is. */
-function fillWith(path: string): void {
-  const file = openSync(path, 'w')
-  try {
-    for (const sizeBytes of [MIB, 4 * KIB]) {
-      const block = Buffer.alloc(sizeBytes, 'other')
-      try {
-        for (;;) writeSync(file, block)
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
-      }
-    }
-    fsyncSync(file)
-  } finally {
-    closeSync(file)
-  }
-}
 
 test('full disk: a node respects its capacity, and gc makes room', async () => {
   const node = new TestNode({ env: { DPS_STORE_CAPACITY: String(96 * MIB) } }, tempDir('dps-node-'))

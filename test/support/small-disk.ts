@@ -1,6 +1,8 @@
 /** A small file system of its own, to be filled. Needs root and the right to mount. */
 import { spawnSync } from 'node:child_process'
+import { closeSync, fsyncSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
+import { KIB, MIB } from './data.js'
 import { cleanUp, tempDir } from './temp.js'
 
 const run = (...args: string[]) => spawnSync(args[0]!, args.slice(1)).status === 0
@@ -34,4 +36,22 @@ export function canMount(): boolean {
     process.getuid?.() === 0 &&
     run('unshare', '-m', 'mount', '-t', 'tmpfs', 'dps', '/mnt')
   )
+}
+
+/** Takes every free byte of the disk on which `path` is. */
+export function fillWith(path: string): void {
+  const file = openSync(path, 'w')
+  try {
+    for (const sizeBytes of [MIB, 4 * KIB]) {
+      const block = Buffer.alloc(sizeBytes, 'other')
+      try {
+        for (;;) writeSync(file, block)
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+      }
+    }
+    fsyncSync(file)
+  } finally {
+    closeSync(file)
+  }
 }
