@@ -48,6 +48,9 @@ spec:
         - name: dps-node
           image: dps-node
           env:
+            # The root of a volume belongs to root, and a node needs a folder of its own.
+            - name: DPS_PATH
+              value: /data/node
             - name: DPS_NODE_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }

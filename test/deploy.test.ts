@@ -1,55 +1,59 @@
 /**
  * The files in `deploy/` are correct as far as this machine can tell: the tools that read them check them where they
- * are installed, and the settings in them exist.
+ * are installed, and the settings in them exist. `integration/containers.test.ts` runs nodes with these settings.
  */
 import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import { expect, type TestContext, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
 import { envNameOf, loadSettings, settingsTable } from '../src/config/index.js'
 import { ROOT } from './support/processes.js'
-import { tempDir } from './support/temp.js'
+import { CACHE, tempDir } from './support/temp.js'
 
 const DEPLOY = join(ROOT, 'deploy')
 const files = readdirSync(DEPLOY, { recursive: true, encoding: 'utf8' })
 const read = (name: string) => readFileSync(join(DEPLOY, name), 'utf8')
 
-/** Each file with the command that checks it, and how to see whether that is installed. */
-const TOOLS: [file: string, check: string[], installed: string[]][] = [
-  [
-    'systemd/dps-node.service',
-    ['systemd-analyze', 'verify', 'systemd/dps-node.service'],
-    ['systemd-analyze', '--version'],
-  ],
-  [
-    'compose.yaml',
-    ['docker', 'compose', '-f', 'compose.yaml', 'config', '--quiet'],
-    ['docker', 'compose', 'version'],
-  ],
-  [
-    'kubernetes.yaml',
-    ['kubeconform', '-strict', '-summary', 'kubernetes.yaml'],
-    ['kubeconform', '-v'],
-  ],
-  [
-    'ansible/playbook.yaml',
-    ['ansible-playbook', '--syntax-check', '-i', 'ansible/inventory.ini', 'ansible/playbook.yaml'],
-    ['ansible-playbook', '--version'],
-  ],
-]
+/** Where `.ci/install` puts the tools. */
+const INSTALLED = ['dps-node-compose/bin', 'dps-node-promtool/usr/bin'].map((at) => join(CACHE, at))
+const TOOL_ENV = { ...process.env, PATH: [process.env.PATH, ...INSTALLED].join(delimiter) }
 
-const run = ([command, ...args]: string[]) =>
-  spawnSync(command!, args, { cwd: DEPLOY, encoding: 'utf8' })
-
-for (const [file, check, installed] of TOOLS) {
-  const isMissing = run(installed).status !== 0
-  if (isMissing) process.stderr.write(`SKIPPED  deploy/${file}: no ${installed.join(' ')} here\n`)
-  test.skipIf(isMissing)(`deploy: ${check[0]} accepts ${file}`, () => {
-    const { status, stdout, stderr } = run(check)
-    expect(status, stdout + stderr).toBe(0)
-  })
+/** Runs a tool in `deploy/`, and expects that it succeeds. Skips the test if the tool isn't installed. */
+function check({ skip }: TestContext, command: string, ...args: string[]): void {
+  const options = { cwd: DEPLOY, env: TOOL_ENV, encoding: 'utf8' } as const
+  const { status, stdout, stderr, error } = spawnSync(command, args, options)
+  if (error !== undefined) {
+    process.stderr.write(`SKIPPED  a check of deploy/: there is no command ${command}\n`)
+    skip(`there is no command ${command}`)
+  }
+  expect(status, stdout + stderr).toBe(0)
 }
+
+test.for([
+  // Without the option, it only warns of unknown keys.
+  'systemd-analyze verify --recursive-errors=no systemd/dps-node.service',
+  'docker-compose -f compose.yaml config --quiet',
+  'kubeconform -strict -summary kubernetes.yaml',
+  'ansible-playbook --syntax-check -i ansible/inventory.ini ansible/playbook.yaml',
+  'promtool test rules ../test/fixtures/alerts-test.yaml',
+])('deploy: %s', { timeout: 120_000 }, (line, context) => {
+  check(context, ...(line.split(' ') as [string, ...string[]]))
+})
+
+test('deploy: Prometheus understands the queries of the dashboard', (context) => {
+  const { panels } = JSON.parse(read('monitoring/dashboard.json'))
+  const rules = (panels as { targets?: { expr: string }[] }[])
+    .flatMap(({ targets = [] }) => targets)
+    .map(({ expr }, at) => ({
+      record: `query${at}`,
+      expr: expr.replaceAll('$__rate_interval', '5m'),
+    }))
+  expect(rules.length).toBeGreaterThan(5)
+  const file = join(tempDir(), 'rules.json')
+  writeFileSync(file, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }))
+  check(context, 'promtool', 'check', 'rules', file)
+})
 
 test('deploy: the YAML files have no mistakes and no duplicate keys', () => {
   const found = files.filter((name) => name.endsWith('.yaml'))

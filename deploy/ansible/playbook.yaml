@@ -8,16 +8,22 @@
   serial: 1
   vars:
     dps_version: latest
+    # Anything that npm can install, for example the path of a file from `npm pack` on the machines.
+    dps_package: dps-node@{{ dps_version }}
   tasks:
     # Debian 13 and Ubuntu 25.10 have a version that is new enough (20.19). Others need NodeSource or similar.
     - name: Install Node.js and npm
       ansible.builtin.package:
         name: [nodejs, npm]
 
+    # npm reports changes even if it has installed the same version again. So this compares the versions.
     - name: Install dps-node
-      ansible.builtin.command: npm install --global --no-fund --no-audit dps-node@{{ dps_version }}
+      ansible.builtin.shell: |
+        before=$(dps-node --version 2>/dev/null)
+        npm install --global --no-fund --no-audit {{ dps_package | quote }} >&2 || exit
+        [ "$(dps-node --version)" = "$before" ] || echo updated
       register: installed
-      changed_when: "'added' in installed.stdout or 'changed' in installed.stdout"
+      changed_when: installed.stdout == 'updated'
       notify: Restart the node
 
     - name: Create its user
@@ -58,15 +64,15 @@
       no_log: true
       when: not settings.stat.exists
 
+    - name: Apply what has changed
+      ansible.builtin.meta: flush_handlers
+
     - name: Start it, also with the machine
       ansible.builtin.systemd_service:
         name: dps-node
         state: started
         enabled: true
         daemon_reload: true
-
-    - name: Apply what has changed
-      ansible.builtin.meta: flush_handlers
 
     - name: Wait until it works and has joined
       ansible.builtin.command: dps-node diag healthy --data-dir /var/lib/dps-node
