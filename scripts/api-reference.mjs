@@ -10,21 +10,49 @@ import { fileURLToPath } from 'node:url'
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const FOLDER = 'protos/dps/api/v1'
 
-/** For each service a method that can be tried without changing anything, and its request. */
+/** For each service a method that can be tried without changing anything, its request, and a field of its answer. */
 const EXAMPLES = {
-  AccessService: ['WhoAmI', {}],
-  ClusterService: ['ClusterStatus', {}],
-  ContentService: ['Stat', { cid: 'z…' }],
-  DiskService: ['ListDisks', {}],
+  AccessService: ['WhoAmI', {}, 'role'],
+  BytesService: ['ReadBytes', { path: '/photo.jpg' }],
+  ClusterService: ['ClusterStatus', {}, 'members'],
+  ContentService: ['Stat', { cid: 'z…' }, 'sizeBytes'],
+  DiskService: ['ListDisks', {}, 'disks'],
   DurabilityService: ['RepairStatus', {}],
   EditService: ['OpenRead', { path: '/photo.jpg' }],
   HistoryService: ['ShowRetention', {}],
   MonitorService: ['ReadSamples', { rangeMs: 3_600_000 }],
   NamespaceService: ['StatPath', { path: '/photo.jpg' }],
-  NodeService: ['Id', {}],
+  NodeService: ['Id', {}, 'peerId'],
   S3Service: ['ListKeys', {}],
   VersionsService: ['ListVersions', { path: '/photo.jpg' }],
 }
+
+const PYTHON_CLIENT = `import json, os, struct, urllib.request
+
+
+def post(method, content_type, body):
+    url = f"{os.environ['API']}/dps.api.v1.{method}"
+    headers = {"authorization": f"Bearer {os.environ['TOKEN']}", "content-type": content_type}
+    return urllib.request.urlopen(urllib.request.Request(url, body, headers))
+
+
+def call(method, request):
+    with post(method, "application/json", json.dumps(request).encode()) as answer:
+        return json.load(answer)
+
+
+def stream(method, request):
+    body = json.dumps(request).encode()
+    with post(method, "application/connect+json", struct.pack(">BI", 0, len(body)) + body) as answer:
+        while True:
+            is_end, length = struct.unpack(">BI", answer.read(5))
+            message = json.loads(answer.read(length))
+            if not is_end:
+                yield message
+            elif "error" in message:
+                raise RuntimeError(message["error"])
+            else:
+                return`
 
 const INTRO = `# API
 
@@ -44,7 +72,14 @@ dps-node put photo.jpg /photo.jpg
 dps-node publish photo.jpg
 \`\`\`
 
-A method whose answer is a *stream* sends many messages, and is easiest to call with gRPC. In Python, for example, with \`grpcio\` and the files in \`protos/\`. In JavaScript, use the \`ApiClient\`
+The examples in Python need no packages, only this file, \`dps.py\`:
+
+<!-- saved as dps.py -->
+\`\`\`python
+${PYTHON_CLIENT}
+\`\`\`
+
+A method whose answer is a *stream* sends many messages. Over HTTP, each message follows five bytes: a flag for the last one, and the length. Libraries for gRPC do this for you, for example \`grpcio\` with the files in \`protos/\`. In JavaScript, use the \`ApiClient\`
 [of this package](getting-started.md#use-it-from-a-program).
 
 JSON has field names like \`sizeBytes\`, and leaves out fields that are 0, false or empty. Errors have a \`code\`, a \`message\`, and often a hint.
@@ -70,15 +105,26 @@ function sectionOf(file, { name, about, methods }, messages) {
   })
   const table = ['| method | what it does | request |', '|---|---|---|', ...rows].join('\n')
   const head = `## ${name}\n\n${about}${about === '' ? '' : '\n\n'}`
-  return `${head}${exampleOf(name)}${table}\n\nTypes and answers: \`${FOLDER}/${file}\`\n`
+  return `${head}${examplesOf(name, methods)}${table}\n\nTypes and answers: \`${FOLDER}/${file}\`\n`
 }
 
-function exampleOf(service) {
-  const [method, request] = EXAMPLES[service] ?? []
-  if (method === undefined) return ''
-  const headers = `-H "authorization: Bearer $TOKEN" -H 'content-type: application/json'`
-  const command = `curl --fail-with-body $API/dps.api.v1.${service}/${method} \\\n  ${headers} \\\n  -d '${JSON.stringify(request)}'`
-  return `\`\`\`sh\n${command}\n\`\`\`\n\n`
+function examplesOf(service, methods) {
+  if (!(service in EXAMPLES)) throw new Error(`${service} has no example in ${import.meta.url}`)
+  const [method, request, field] = EXAMPLES[service]
+  const json = JSON.stringify(request)
+  const curl = (type) =>
+    `curl --fail-with-body $API/dps.api.v1.${service}/${method} \\\n` +
+    `  -H "authorization: Bearer $TOKEN" -H 'content-type: application/${type}' \\\n`
+  const args = `"${service}/${method}", ${json.replaceAll('":', '": ')}`
+  const isStream = methods.find(({ name }) => name === method).streams !== ''
+  const prefix = `\\0\\0\\0\\0\\${json.length.toString(8)}`
+  const shell = isStream
+    ? `printf '${prefix}${json}' | ${curl('connect+json')}  --data-binary @- --output -`
+    : `${curl('json')}  -d '${json}'`
+  const python = isStream
+    ? `from dps import stream\nfor message in stream(${args}):\n    print(message)`
+    : `from dps import call\nprint(call(${args})${field === undefined ? '' : `["${field}"]`})`
+  return `\`\`\`sh\n${shell}\n\`\`\`\n\n\`\`\`python\n${python}\n\`\`\`\n\n`
 }
 
 /** The comment directly above a line, as one text. */

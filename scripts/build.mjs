@@ -273,6 +273,8 @@ if (!ifStale && outFlag === -1) {
     input: join(ROOT, LIBRARY),
     output: join(OUT, 'index.d.ts'),
   })
+  const { manPage } = await import('./man-page.mjs')
+  writeAtomically(join(OUT, 'dps-node.1'), await manPage(ROOT))
 }
 writeAtomically(STAMP, hash)
 const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)

@@ -1,29 +1,40 @@
-/**
- * Writes the page for `man` from the help texts of the built program. Run it before a release.
- *
- *   node scripts/man-page.mjs
- */
-import { execFileSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+/** Makes the page for `man` from the help texts of the commands. The build writes it to `dist/`. */
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { pathToFileURL } from 'node:url'
+import { build } from 'esbuild'
 
-const ROOT = fileURLToPath(new URL('..', import.meta.url))
-const PROGRAM = join(ROOT, 'bin/dps-node.cjs')
-
-/** The texts of a command and all commands below it, as `[name, help]`. */
-function helpOf(words) {
-  const env = { ...process.env, NO_COLOR: '1', COLUMNS: '80' }
-  const help = execFileSync(process.execPath, [PROGRAM, ...words, '--help'], {
-    encoding: 'utf8',
-    env,
+/** Compiles the definitions of the commands. The code that runs them is imported dynamically, and isn't needed. */
+async function loadProgram(root) {
+  const outfile = join(root, 'dist', `.program-${process.pid}.mjs`)
+  const setup = ({ onResolve }) =>
+    onResolve({ filter: /^/ }, ({ kind }) =>
+      kind === 'dynamic-import' ? { external: true } : undefined,
+    )
+  await build({
+    ...{ absWorkingDir: root, entryPoints: ['src/cli/program/program.ts'], outfile },
+    ...{ bundle: true, platform: 'node', format: 'esm', packages: 'external' },
+    plugins: [{ name: 'no-handlers', setup }],
   })
-  const below = help
-    .split(/\n\n/)
-    .filter((part) => !/^(Usage|Options|Global Options|Example)/.test(part))
-    .flatMap((part) => [...part.matchAll(/^ {2}([a-z][\w-]*)\b.* {2}/gm)].map(([, name]) => name))
-    .filter((name) => name !== 'help')
-  return [[words.join(' '), help], ...below.flatMap((name) => helpOf([...words, name]))]
+  return await import(pathToFileURL(outfile)).finally(() => rmSync(outfile))
+}
+
+/** The texts of all commands, as `[name, help]`. The first one is that of the program. */
+async function helpTexts(root) {
+  const { buildProgram } = await loadProgram(root)
+  const written = []
+  const out = { write: (text) => written.push(text), columns: 80 }
+  const helpOf = (command, words) => {
+    command.outputHelp()
+    const help = written.splice(0).join('')
+    const visible = command.createHelp().visibleCommands(command)
+    const below = visible.filter((child) => child.name() !== 'help')
+    return [
+      [words.join(' '), help],
+      ...below.flatMap((child) => helpOf(child, [...words, child.name()])),
+    ]
+  }
+  return helpOf(buildProgram({ out, colors: { out: false, err: false }, invoke() {} }), [])
 }
 
 /** Without the options that all commands have. */
@@ -40,21 +51,22 @@ function block(text) {
   return ['.nf', ...lines, '.fi']
 }
 
-const [[, main], ...commands] = helpOf([])
-const page = [
-  '.TH DPS-NODE 1 "" dps-node "User Commands"',
-  '.SH NAME',
-  'dps-node \\- join your computers into one place for your files',
-  '.SH SYNOPSIS',
-  ...block(short(main)),
-  '.SH COMMANDS',
-  ...commands.flatMap(([name, help]) => [`.SS dps-node ${name}`, ...block(short(help))]),
-  '.SH FILES',
-  '.TP',
-  '.I ~/.dps',
-  'The data directory. It contains the settings in config.toml.',
-  '.SH SEE ALSO',
-  'The folder docs of the package: manual.md, deployment.md, commands.md, settings.md.',
-  '',
-]
-writeFileSync(join(ROOT, 'docs/dps-node.1'), page.join('\n'))
+export async function manPage(root) {
+  const [[, main], ...commands] = await helpTexts(root)
+  return [
+    '.TH DPS-NODE 1 "" dps-node "User Commands"',
+    '.SH NAME',
+    'dps-node \\- join your computers into one place for your files',
+    '.SH SYNOPSIS',
+    ...block(short(main)),
+    '.SH COMMANDS',
+    ...commands.flatMap(([name, help]) => [`.SS dps-node ${name}`, ...block(short(help))]),
+    '.SH FILES',
+    '.TP',
+    '.I ~/.dps',
+    'The data directory. It contains the settings in config.toml.',
+    '.SH SEE ALSO',
+    'The folder docs of the package: manual.md, deployment.md, commands.md, settings.md.',
+    '',
+  ].join('\n')
+}

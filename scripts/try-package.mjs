@@ -90,6 +90,13 @@ function checkLinks(home) {
   }
 }
 
+/** The page for `man` is where package.json says, and has the commands below other commands too. */
+function checkManPage(home) {
+  const [man] = JSON.parse(readFileSync(join(home, 'package.json'), 'utf8')).man
+  const page = readFileSync(join(home, man), 'utf8')
+  if (!page.includes('.SS dps-node history key create\n')) fail(`${man} lacks commands`)
+}
+
 /** A program in TypeScript needs no types but those of Node. */
 function checkTypes() {
   const program = `
@@ -144,6 +151,7 @@ try {
   install(resolve(tarball))
   run('npm', ['ls', '--all'])
   checkLinks(join(folder, 'node_modules', 'dps-node'))
+  checkManPage(join(folder, 'node_modules', 'dps-node'))
   checkTypes()
   const help = run('npx', ['--no-install', 'dps-node', '--help']).toString()
   if (!/usage/i.test(help)) fail(`no usage in --help:\n${help}`)

@@ -1,10 +1,12 @@
 /** Runs the commands of the pages for users on a cluster, as its readers do. */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { commandBlocks, completeWords, hasLine, runPage } from '../support/documented.js'
+import { noMountReason } from '../support/mounts.js'
 import { ROOT, spawnNode, type TestNode } from '../support/processes.js'
-import { eventually, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
 /** A home directory with the files that the pages mention. */
@@ -18,6 +20,27 @@ function homeWithFiles(): string {
 }
 
 const PAGES = ['docs/manual.md', 'docs/api.md', 'docs/deployment.md']
+/** Each has a test of its own below, or runs on one node. */
+const OTHER_PAGES = ['README.md', 'docs/getting-started.md', 'docs/s3.md', 'docs/mount.md']
+const ONE_NODE_PAGES = [
+  'docs/commands.md',
+  'docs/settings.md',
+  'docs/webdav.md',
+  'docs/recovery.md',
+  'deploy/README.md',
+]
+
+/** Returns a function that replaces each key in a text by its value, one after the other. */
+const replacing = (values: Record<string, string>) => (text: string) =>
+  Object.entries(values).reduce((all, [from, to]) => all.replaceAll(from, () => to), text)
+
+/** A node that answers by TLS too, and what its reader has. */
+async function oneNode() {
+  const node = await spawnNode({ flags: ['--api', '0.0.0.0:0'] })
+  const home = homeWithFiles()
+  const address = `127.0.0.1:${new URL(node.api).port}`
+  return { node, home, address, nodes: { only: { dataDir: node.dataDir, home } } }
+}
 
 test('documentation: the commands of the pages for users work as they stand', async () => {
   const names = ['desktop', 'laptop', 'nas']
@@ -51,6 +74,100 @@ test('documentation: the commands of the pages for users work as they stand', as
   expect(JSON.parse((await added.ok(['status', '--json'])).stdout).cluster.id).toBe(clusterId)
 }, 300_000)
 
+test('documentation: the first steps in the README work', async () => {
+  const second = await spawnNode()
+  const nodes = {
+    first: { dataDir: join(tempDir(), 'first'), home: homeWithFiles() },
+    second: { dataDir: second.dataDir, home: tempDir() },
+  }
+  expect(await runPage('README.md', { nodes })).toEqual([])
+  expect(readFileSync(join(nodes.second.home, 'photo.jpg'), 'utf8')).toBe('a photo')
+})
+
+test('documentation: the steps of "Getting started" work', async () => {
+  const home = homeWithFiles()
+  mkdirSync(join(home, 'photos'))
+  writeFileSync(join(home, 'photos', 'cat.jpg'), 'a cat')
+  const [tmp, witness] = [tempDir(), await spawnNode()]
+  const adapt = (page: string) => {
+    // The reader stops the first two nodes, and the next section starts others in their place.
+    const [before, after] = page.split(/(?=## Join your machines)/) as [string, string]
+    return (before.replaceAll('/tmp/', '~/first-') + after.replaceAll('/tmp/', `${tmp}/`))
+      .replace(/\/tcp\/4101\/p2p\/12D3KooW…/, '/tcp/…')
+      .replace(/(\/tcp\/|127\.0\.0\.1:)41\d\d/g, (_, before) => `${before}0`)
+      .replace('--uses 2', '--uses 3')
+      .replace('… --witness', `… --witness --data-dir ${witness.dataDir}`)
+      .replace('add /mnt/big/dps', '$& --capacity 1G')
+      .replaceAll('/mnt/big', tempDir())
+  }
+  const nodes = { a: { dataDir: join(tmp, 'a'), home } }
+  expect(await runPage('docs/getting-started.md', { nodes, adapt })).toEqual([])
+  expect(readFileSync(join(home, 'photos-copy', 'cat.jpg'), 'utf8')).toBe('a cat')
+  expect(readFileSync(join(home, 'copy.jpg'), 'utf8')).toBe('a photo')
+})
+
+test('documentation: the commands of the reference pages work', async () => {
+  const { node, home, address, nodes } = await oneNode()
+  writeFileSync(join(home, 'film.mp4'), Buffer.alloc(51 * 1024))
+  await node.ok(['mkdir', '/mira', '/letters'])
+  await node.ok(['put', '-', '/letters/private.txt'], { input: 'private' })
+  const adapt = replacing({
+    GiB: 'KiB',
+    // These need more nodes.
+    '--erasure 4+2': '--replicas 1',
+    '--replicas 2': '--replicas 1',
+    'dps-node --api 0.0.0.0:4180': 'dps-node --api 0.0.0.0:0 --data-dir ~/second',
+    'export DPS_NODE=https://192.168.1.5:4180 DPS_CA=4f1c… DPS_TOKEN=dps_…': `export DPS_NODE=https://${address} DPS_TOKEN=$(dps-node token create 2>told) $(grep -Eo 'DPS_CA=\\w+' told)`,
+    '127.0.0.1:4180': address,
+    'dps-node salvage /mnt/disk-a/.dps /mnt/disk-b/.dps': `mkdir disk-a; tar -xf ${ROOT}/test/fixtures/data-dir-0.1.0.tar.gz -C disk-a; dps-node salvage disk-a`,
+    'dps-node history cosign': 'export DPS_PATH=~/cosigner; dps-node init; dps-node history cosign',
+  })
+  const problems: string[] = []
+  for (const page of ONE_NODE_PAGES) problems.push(...(await runPage(page, { nodes, adapt })))
+  expect(problems).toEqual([])
+})
+
+test('documentation: the commands for S3 work', async ({ skip }) => {
+  if (spawnSync('sh', ['-c', 'command -v aws']).status !== 0) return skip('there is no `aws`')
+  const { address, nodes } = await oneNode()
+  const adapt = (page: string) =>
+    replacing({
+      '127.0.0.1:4180': address,
+      '192.168.1.5:9000': address,
+      // Each block has a new shell.
+      'sh\naws ': 'sh\n. ./s3.env; aws ',
+      '$ AWS_CA': '$ . ./s3.env; AWS_CA',
+      // The page speaks of an object that was stored and removed before.
+      '$ dps-node trash ls':
+        '$ . ./s3.env; aws s3 mb s3://backups; aws s3 cp plan.txt s3://backups/2026/db.dump; aws s3 rm s3://backups/2026/db.dump; dps-node trash ls',
+      '--version-id 1043':
+        '--version-id "$(aws s3api put-object --bucket backups --key db.dump --query VersionId --output text)"',
+    })(page)
+  expect(await runPage('docs/s3.md', { nodes, adapt })).toEqual([])
+})
+
+test('documentation: the commands for mounts work', async ({ skip }) => {
+  if (noMountReason !== undefined) return skip(noMountReason)
+  const { node, home, nodes } = await oneNode()
+  const mnt = tempDir()
+  for (const name of ['dps', 'photos', 'look', 'monday']) {
+    mkdirSync(join(mnt, name))
+    cleanUp(async () => void (await node.run(['umount', '--lazy', join(mnt, name)])))
+  }
+  await node.ok(['mkdir', '/photos'])
+  await node.ok(['put', '-', '/report.odt'], { input: 'a report' })
+  await node.ok(['history', 'seal'])
+  const adapt = replacing({
+    '/mnt/': `${mnt}/`,
+    '"2026-12-21"': '1',
+    // `umount` has ended this mount in the block before.
+    [`ls ${mnt}/dps/.history`]: `dps-node mount ${mnt}/dps; ls ${mnt}/dps/.history`,
+    '2026-12-22T09:00': `"$(ls ${mnt}/dps/.history | tail -1)"`,
+  })
+  expect(await runPage('docs/mount.md', { nodes, adapt })).toEqual([])
+  expect(readFileSync(join(home, 'report.odt'), 'utf8')).toBe('a report')
+})
+
 test('documentation: wrong output and unknown words are noticed', () => {
   const text = '<!-- on nas -->\n```console\n$ dps-node cat z…\nhello…\n```\n'
   const [block] = commandBlocks(text)
@@ -60,10 +177,13 @@ test('documentation: wrong output and unknown words are noticed', () => {
   expect(hasLine('oh, hello\n', block!.output[0]!)).toBe(false)
 })
 
-test('documentation: blocks that are not run say why', () => {
-  for (const page of PAGES) {
+test('documentation: each block of commands is run, or says why not', () => {
+  const run = [...PAGES, ...OTHER_PAGES, ...ONE_NODE_PAGES]
+  const docs = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md'))
+  for (const page of new Set([...run, ...docs.map((name) => `docs/${name}`)])) {
     for (const { notRun, line } of commandBlocks(readFileSync(join(ROOT, page), 'utf8'))) {
-      if (notRun !== undefined) expect(notRun.length, `${page}:${line}`).toBeGreaterThan(15)
+      if (notRun === undefined && run.includes(page)) continue
+      expect(notRun?.length ?? 0, `${page}:${line}`).toBeGreaterThan(15)
     }
   }
 })

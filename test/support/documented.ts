@@ -5,13 +5,18 @@
  *   their output. Each of these lines must appear.
  * - `…` in the output stands for any text. In a command, `z…` stands for the last printed word that begins with `z`.
  * - `<!-- on nas -->` before a block runs it on this node, `<!-- not run: REASON -->` leaves it out.
+ * - A `python` block is a program. After `<!-- saved as NAME -->`, a block is written to this file and not run.
+ * - `<!-- the output is an example -->` runs the commands, and doesn't compare their output.
+ * - A command may fail if its output has a line that begins with `error:`.
+ * - A line that ends with `# on the NAME machine` runs on this node.
+ * - A command that starts a node returns when the node is ready, as if it ran in a terminal of its own.
  * - `<!-- repeated until the output fits -->` is for blocks that only read, and show what becomes true soon.
  */
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { BIN, ROOT } from './processes.js'
+import { BIN, ensureBuilt, ROOT } from './processes.js'
 import { cleanUp, tempDir } from './temp.js'
 
 /** Longest time for which a block is repeated. */
@@ -25,30 +30,35 @@ export interface CommandBlock {
   /** Why the test doesn't run the block. */
   notRun: string | undefined
   isRepeated: boolean
+  /** The file to which the block is written. */
+  savedAs: string | undefined
+  isPython: boolean
   commands: string
   output: string[]
 }
 
 export function commandBlocks(markdown: string): CommandBlock[] {
-  const pattern = /(?:<!-- ([^\n]*) -->\n)?^ *```(sh|console)\n(.*?)^ *```$/gms
+  const pattern = /(?:<!-- ([^\n]*) -->\n)?^ *```(sh|console|python)\n(.*?)^ *```$/gms
   return [...markdown.matchAll(pattern)].map((match) => {
     const [all, note = '', language, text] = match as unknown as string[]
     const before = markdown.slice(0, match.index + all!.indexOf('```'))
     const lines = text!
       .trimEnd()
       .split('\n')
-      .map((line) => line.trimStart())
-    const isCommand = (line: string) => language === 'sh' || line.startsWith('$ ')
+      .map((line) => (language === 'python' ? line : line.trimStart()))
+    const isCommand = (line: string) => language !== 'console' || line.startsWith('$ ')
     return {
       line: before.split('\n').length + 1,
       on: /^on ([\w-]+)$/.exec(note)?.[1],
       notRun: /^not run: (.+)$/.exec(note)?.[1],
       isRepeated: note === 'repeated until the output fits',
+      savedAs: /^saved as (\S+)$/.exec(note)?.[1],
+      isPython: language === 'python',
       commands: lines
         .filter(isCommand)
         .map((line) => line.replace(/^\$ /, ''))
         .join('\n'),
-      output: lines.filter((line) => !isCommand(line)),
+      output: note === 'the output is an example' ? [] : lines.filter((line) => !isCommand(line)),
     }
   })
 }
@@ -70,35 +80,42 @@ export function hasLine(output: string, line: string): boolean {
 }
 
 export interface PageInit {
-  /** Running nodes by name. Commands start in the home directory. */
+  /** Nodes by name. Commands start in the home directory. */
   nodes: Record<string, { dataDir: string; home: string }>
+  /** Replaces what this machine doesn't have, for example `/mnt` or a fixed port, in the text of the page. */
+  adapt?: (page: string) => string
 }
 
 /** @returns the problems, each with the place in the page and the output of the commands */
-export async function runPage(page: string, { nodes }: PageInit): Promise<string[]> {
-  const bin = tempDir('dps-bin-')
-  script(join(bin, 'dps-node'), `exec "${process.execPath}" "${BIN}" "$@"`)
-  script(join(bin, 'npx'), 'exec "$@"')
+export async function runPage(page: string, { nodes, adapt }: PageInit): Promise<string[]> {
+  const text = readFileSync(join(ROOT, page), 'utf8')
+  const bin = programs()
   const problems: string[] = []
   let seen = ''
-  for (const block of commandBlocks(readFileSync(join(ROOT, page), 'utf8'))) {
+  for (const block of commandBlocks(adapt?.(text) ?? text).flatMap(steps)) {
     if (block.notRun !== undefined) continue
     const name = block.on ?? Object.keys(nodes)[0]!
     const { dataDir, home } = nodes[name]!
     const commands = completeWords(block.commands, seen)
-    const { url, token } = JSON.parse(readFileSync(join(dataDir, 'api.json'), 'utf8'))
-    const env = {
-      ...{ API: url, TOKEN: token },
-      ...{ HOME: home, PATH: `${bin}:${process.env.PATH}`, DPS_PATH: dataDir },
-      ...{ NO_COLOR: '1', TZ: 'UTC' },
+    if (block.savedAs !== undefined) {
+      writeFileSync(join(home, block.savedAs), `${commands}\n`)
+      continue
     }
+    const env = {
+      ...apiOf(dataDir),
+      ...{ HOME: home, PATH: `${bin}:${process.env.PATH}`, DPS_PATH: dataDir },
+      ...{ DPS_NETWORK_MDNS: 'false', NO_COLOR: '1', TZ: 'UTC' },
+    }
+    const command = block.isPython ? ['python3', '-c'] : ['bash', '-euo', 'pipefail', '-c']
+    const mayFail = block.output.some((line) => line.startsWith('error:'))
     const deadline = performance.now() + (block.isRepeated ? REPEAT_MS : 0)
     let problem: string | undefined
     do {
-      const { code, output } = await shell(commands, { cwd: home, env })
+      const { code, output } = await run([...command, commands], { cwd: home, env })
       seen += output
       const missing = block.output.find((line) => !hasLine(output, line))
-      const what = code !== 0 ? `exit ${code}` : missing && `no line ${JSON.stringify(missing)}`
+      const hasFailed = code !== 0 && !mayFail
+      const what = hasFailed ? `exit ${code}` : missing && `no line ${JSON.stringify(missing)}`
       problem = what && `${page}:${block.line} on ${name}: ${what}\n${commands}\n---\n${output}`
     } while (problem !== undefined && performance.now() < deadline)
     if (problem !== undefined) problems.push(problem)
@@ -106,16 +123,58 @@ export async function runPage(page: string, { nodes }: PageInit): Promise<string
   return problems
 }
 
+/** Splits a block into its commands if one of them may need the output of another. */
+function steps(block: CommandBlock): CommandBlock[] {
+  if (block.isPython || block.output.length > 0 || !block.commands.includes('…')) return [block]
+  return block.commands.split(/(?<!\\)\n/).map((commands) => {
+    const on = /# on the (\w+) machine/.exec(commands)?.[1] ?? block.on
+    return { ...block, on, commands }
+  })
+}
+
+/** The variables of the API reference. Empty while no node runs. */
+function apiOf(dataDir: string): Record<string, string> {
+  const file = join(dataDir, 'api.json')
+  if (!existsSync(file)) return {}
+  const { url, token } = JSON.parse(readFileSync(file, 'utf8'))
+  return { API: url, TOKEN: token }
+}
+
+/** Returns a folder with `dps-node` and `npx`. The nodes that they start end with the test. */
+function programs(): string {
+  ensureBuilt()
+  const bin = tempDir('dps-bin-')
+  const program = `"${process.execPath}" "${BIN}"`
+  script(
+    join(bin, 'dps-node'),
+    `case "$1" in [a-z]*) exec ${program} "$@" ;; esac
+    export DPS_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/0 DPS_API_LISTEN=127.0.0.1:0
+    log=$(mktemp "${bin}/log.XXXXXX")
+    ${program} "$@" >"$log" 2>&1 &
+    echo $! >>"${bin}/pids"
+    while ! grep -q '^Daemon is ready' "$log" && kill -0 $!; do sleep 0.05; done
+    cat "$log"
+    kill -0 $!`,
+  )
+  script(join(bin, 'npx'), 'exec "$@"')
+  writeFileSync(join(bin, 'pids'), '')
+  cleanUp(() => {
+    const pids = readFileSync(join(bin, 'pids'), 'utf8').match(/\d+/g)
+    if (pids !== null) spawnSync('sh', ['-c', `kill -KILL ${pids.join(' ')}`])
+  })
+  return bin
+}
+
 function script(path: string, text: string): void {
   writeFileSync(path, `#!/bin/sh\n${text}\n`)
   chmodSync(path, 0o755)
 }
 
-async function shell(
-  commands: string,
+async function run(
+  [command, ...args]: string[],
   options: { cwd: string; env: NodeJS.ProcessEnv },
 ): Promise<{ code: number | null; output: string }> {
-  const child = spawn('bash', ['-euo', 'pipefail', '-c', commands], {
+  const child = spawn(command!, args, {
     ...options,
     stdio: ['ignore', 'pipe', 'pipe'],
   })
