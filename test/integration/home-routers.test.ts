@@ -68,6 +68,8 @@ test.skipIf(!hasHomes)('members punch holes in their routers, and then need no r
   await statusWith(ben, 'Any 1 node may fail')
 
   await server.kill()
+  // Raft and the files need a connection each, so the remaining one must arrange another.
+  internet.resetAllButOne('b', a.address)
   const input = new Uint8Array(1_000_000).fill(7)
   await eventually('a write', () => anna.ok(['put', '-', '/after'], { input }), PATIENT)
   expect((await ben.ok(['cat', '/after'])).bytes.equals(input)).toBe(true)

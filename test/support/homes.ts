@@ -130,6 +130,28 @@ export class Internet {
     return spawnSync('ip', list, { encoding: 'utf8' }).stdout.match(/dport .*/g) ?? []
   }
 
+  /** Lets the router of a home reset all its TCP connections to an address, except one. */
+  resetAllButOne(home: string, address: string): void {
+    const list = [
+      'netns',
+      'exec',
+      this.#name(home),
+      'ss',
+      '-Htn',
+      'state',
+      'established',
+      'dst',
+      address,
+    ]
+    const sockets = spawnSync('ip', list, { encoding: 'utf8' }).stdout
+    for (const [, port] of [...sockets.matchAll(/192\.168\.1\.10:(\d+)/g)].slice(1)) {
+      for (const side of ['sport', 'dport']) {
+        const rule = `add rule inet home through tcp ${side} ${port} reject with tcp reset`
+        run('ip', ['netns', 'exec', this.#name(`${home}r`), 'nft', rule])
+      }
+    }
+  }
+
   /** Runs miniupnpd on the router of a home until the test ends. */
   async startUpnp(home: string, version: 1 | 2): Promise<void> {
     const folder = tempDir()
