@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { canMakeHomes, hasUpnpServer, Internet } from '../support/homes.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
+import { canLoadQuic } from '../support/quic.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 const listen = '/ip4/0.0.0.0/tcp/4101'
@@ -125,8 +126,10 @@ test.skipIf(!hasUpnp)('two nodes in one home get different ports, also with UPnP
   const { prefix, address } = internet.home('a')
   internet.addAddress('a', '192.168.1.11')
   await internet.startUpnp('a', 1)
-  const first = await spawnNode({ prefix, listen: '/ip4/192.168.1.10/tcp/4101', flags: cloud })
-  await statusWith(first, `forwards /ip4/${address}/tcp/4101`)
+  const flags = [...cloud, '--listen', '/ip4/192.168.1.10/udp/4101/quic-v1']
+  const first = await spawnNode({ prefix, listen: '/ip4/192.168.1.10/tcp/4101', flags })
+  const status = await statusWith(first, `forwards /ip4/${address}/tcp/4101`)
+  if (await canLoadQuic()) expect(status).toContain(`/ip4/${address}/udp/4101/quic-v1 to this node`)
   const second = await spawnNode({ prefix, listen: '/ip4/192.168.1.11/tcp/4101', flags: cloud })
   await statusWith(second, `forwards /ip4/${address}/tcp/4102`)
 })
