@@ -64,8 +64,11 @@ export class EditedContent {
   #bufferedBytes = 0
   /** The end of the writes that the node may not have yet. */
   #unsentEnd = 0
-  /** The call that sends buffered ranges. One at a time, so that later writes win. */
+  /** Set until all buffered ranges are sent. */
   #sending: Promise<void> | undefined
+  /** The running calls of `#sending`, and the end of the last range in them. */
+  readonly #calls = new Set<Promise<void>>()
+  #callsEnd = 0
   #syncing: Promise<void> | undefined
   /** Number of syncs that have begun. */
   #syncs = 0
@@ -157,7 +160,14 @@ export class EditedContent {
       this.#add(offset + at, data.subarray(at, at + CALL_BYTES_MAX))
     }
     if (this.#bufferedBytes >= SEND_BYTES) this.#send()
-    return this.#bufferedBytes < BUFFERED_BYTES_MAX ? undefined : this.#sending
+    return this.#bufferedBytes < BUFFERED_BYTES_MAX ? undefined : this.#room()
+  }
+
+  /** Resolves as soon as there is room again, so that the node always has the next call. */
+  async #room(): Promise<void> {
+    while (this.#bufferedBytes >= BUFFERED_BYTES_MAX && this.#sending !== undefined) {
+      await (this.#calls.size > 0 ? Promise.race(this.#calls) : this.#sending)
+    }
   }
 
   #add(offset: number, data: Buffer): void {
@@ -196,26 +206,29 @@ export class EditedContent {
   }
 
   #send(): void {
+    if (this.#calls.size > 0) this.#startCalls()
     this.#sending ??= this.#sendAll().finally(() => {
       this.#sending = undefined
     })
   }
 
-  /** Sends several calls at a time, unless they overlap: then the later write must win. */
+  /** Sends several calls at a time, unless they may overlap: then the later write must win. */
+  #startCalls(): void {
+    while (this.#buffered[0] !== undefined && this.#failure === undefined) {
+      const mustWait =
+        this.#calls.size >= CALLS_AT_ONCE || this.#buffered[0].offset < this.#callsEnd
+      if (mustWait && this.#calls.size > 0) return
+      const ranges = this.#takeRanges()
+      this.#callsEnd = Math.max(...ranges.map(({ offset, data }) => offset + data.byteLength))
+      const call = this.#sendRanges(ranges).finally(() => this.#calls.delete(call))
+      this.#calls.add(call)
+    }
+  }
+
   async #sendAll(): Promise<void> {
     await this.#introduce()
-    const running = new Set<Promise<void>>()
-    let end = 0
-    while (this.#buffered.length > 0 && this.#failure === undefined) {
-      const first = this.#buffered[0]!.offset
-      if (running.size > 0 && first < end) await Promise.all(running)
-      if (running.size >= CALLS_AT_ONCE) await Promise.race(running)
-      const ranges = this.#takeRanges()
-      end = Math.max(...ranges.map(({ offset, data }) => offset + data.byteLength))
-      const call = this.#sendRanges(ranges).finally(() => running.delete(call))
-      running.add(call)
-    }
-    await Promise.all(running)
+    for (this.#startCalls(); this.#calls.size > 0; this.#startCalls())
+      await Promise.race(this.#calls)
     if (this.#failure !== undefined) {
       this.#buffered = []
       this.#bufferedBytes = 0

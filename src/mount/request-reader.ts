@@ -4,6 +4,8 @@ import { Socket, type SocketConstructorOpts } from 'node:net'
 
 /** Requests that threads read at the same time. Each occupies a thread of libuv's pool while it waits. */
 const READERS = 2
+/** Programs often send their next request at once, and waking the process for it takes as long as the answer. */
+const AWAKE_MS = 0.06
 /** Errors after which no more requests come: the folder was unmounted, or its connection was aborted. */
 const ENDED = new Set(['ENODEV', 'ECONNABORTED', 'EPERM', 'EBADF'])
 
@@ -47,14 +49,29 @@ interface PipeBinding {
 
 function readInEventLoop(handle: object, { bytesMax, onRequest, onEnd }: RequestReaderInit): void {
   const buffer = Buffer.allocUnsafeSlow(bytesMax)
+  const stayAwake = poller()
   const callback = (length: number) => {
     onRequest(buffer.subarray(0, length))
+    stayAwake()
     return true
   }
   const options = { handle, writable: false, onread: { buffer, callback } }
   const socket = new Socket(options as SocketConstructorOpts)
   socket.on('error', (error) => onEnd(isEnded(error) ? undefined : error))
   socket.on('end', () => onEnd())
+}
+
+/** Returns a function that keeps the event loop from sleeping for a moment. */
+function poller(): () => void {
+  let untilMs: number | undefined
+  const poll = () => {
+    if (performance.now() < untilMs!) setImmediate(poll)
+    else untilMs = undefined
+  }
+  return () => {
+    if (untilMs === undefined) setImmediate(poll)
+    untilMs = performance.now() + AWAKE_MS
+  }
 }
 
 export function readInThreads({ fd, bytesMax, onRequest, onEnd }: RequestReaderInit): void {

@@ -256,6 +256,23 @@ test.each([
   },
 )
 
+test('mount: writes go to the node while earlier ones are on their way, unless they overlap', async () => {
+  const answers: (() => void)[] = []
+  const writeFile = () => new Promise((resolve) => answers.push(() => resolve(FILE)))
+  const { files, create } = mountOf({ openWrite: NEW, writeFile })
+  const { file } = await create('file', WRITE_ONLY)
+  const megabyte = 'x'.repeat(1024 * 1024)
+  const write = async (at: number) => {
+    await files.write(file, textAt(10 + at * megabyte.length, megabyte))
+    await new Promise(setImmediate)
+    return answers.length
+  }
+  // The first call has the text with which the file was created.
+  expect([await write(0), await write(1), await write(1)]).toEqual([2, 3, 3])
+  for (const answer of answers) answer()
+  await expect.poll(() => answers.length).toBe(4)
+})
+
 test('mount: the free space is what the policy of the folder leaves', async () => {
   const status = { disks: [{ usedBytes: 4096, freeBytes: 2 ** 40 }], content: { files: 3 } }
   const { link } = fakeNode({
