@@ -278,8 +278,7 @@ function uploadIn(view: View, id: string): MultipartUpload | undefined {
 
 /** As in AWS: the MD5 of the MD5s of all parts, and their number. */
 function etagOf(parts: readonly UploadedPart[]): string {
-  const hash = createHash('md5')
-  for (const { details } of parts) hash.update(Buffer.from(details.etag, 'hex'))
+  const hash = createHash('md5').update(parts.map(({ details }) => details.etag).join(''), 'hex')
   return `${hash.digest('hex')}-${parts.length}`
 }
 

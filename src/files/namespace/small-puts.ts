@@ -24,8 +24,8 @@ import { leaseNameOf, Upload, type UploadComponents } from './upload.js'
 /** Larger files are put alone. */
 export const SMALL_BYTES_MAX = 64 * 1024
 
-/** So many batches run at the same time: one mostly waits for disks while the other one uses the processor. */
-const BATCHES_MAX = 2
+/** With 64 clients, one batch of 64 takes a quarter less processor time than three of 21. */
+const LINGER_MS = 10
 const OBJECTS_MAX = 256
 
 export interface SmallPutsComponents extends CopiesComponents {
@@ -59,7 +59,7 @@ export class SmallPuts {
   readonly #gathering = new Gathering<Waiting>({
     choose: likeTheFirst,
     handle: (batch) => this.#putTogether(batch),
-    batchesMax: BATCHES_MAX,
+    lingerMs: LINGER_MS,
   })
 
   constructor(components: SmallPutsComponents) {

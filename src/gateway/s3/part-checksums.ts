@@ -24,8 +24,9 @@ export function checksumOfParts(
   isComposite: boolean,
 ): ObjectChecksum | undefined {
   const algorithm = parts[0]?.details.checksum?.algorithm ?? ''
+  if (!isChecksum(algorithm)) return undefined
   const all = parts.map(({ details, sizeBytes }) => ({ ...details.checksum, sizeBytes }))
-  if (!isChecksum(algorithm) || all.some((each) => each.algorithm !== algorithm)) return undefined
+  if (all.some((each) => each.algorithm !== algorithm)) return undefined
   const sums = all.map(({ value = '' }) => Buffer.from(value, 'base64'))
   if (isComposite) {
     const sum = checksumOf(algorithm)
