@@ -57,13 +57,13 @@ export async function startSeaweed(): Promise<S3Server> {
   return { access, pids: [server.pid!], destroy }
 }
 
+/** SeaweedFS creates volumes for the first objects of a bucket that have some size. Meanwhile, others may fail. */
 async function takesObjects(access: S3Access): Promise<boolean> {
   const s3 = new LightClient(access)
   await s3.send('PUT', '/bench').catch(() => {})
-  return s3.send('PUT', '/bench/ready', { body: 'x' }).then(
-    () => true,
-    () => false,
-  )
+  const body = Buffer.alloc(64 * 1024, 'ready')
+  const puts = Array.from({ length: 64 }, (_, n) => s3.send('PUT', `/bench/ready/${n}`, { body }))
+  return (await Promise.allSettled(puts)).every(({ status }) => status === 'fulfilled')
 }
 
 async function freePorts(count: number): Promise<number[]> {
