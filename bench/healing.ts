@@ -43,8 +43,11 @@ export async function run(): Promise<void> {
 
     let quietMs = 0
     const busy = await loseNode(file, async (first) => {
-      const endMs = performance.now() + QUIET_MS
-      quietMs = await usersP99(first, () => performance.now() > endMs)
+      // The first requests are slow, because V8 compiles their code. They would make the comparison too easy.
+      for (const _ of ['warm up', 'measure']) {
+        const endMs = performance.now() + QUIET_MS
+        quietMs = await usersP99(first, () => performance.now() > endMs)
+      }
     })
     let isOver = false
     const ended = busy.end().finally(() => {
@@ -52,9 +55,10 @@ export async function run(): Promise<void> {
     })
     const busyMs = await usersP99(busy.left[0]!, () => isOver)
     await ended
+    const busySpeed = SIZE / 1e6 / (busy.tookMs() / 1000)
     delays.push(busyMs / quietMs)
     await destroy(busy.left)
-    note(`p99 of users ${quietMs} ms, while it heals ${busyMs} ms`)
+    note(`p99 of users ${quietMs} ms, while it heals at ${busySpeed} MB/s ${busyMs} ms`)
   }
   fs.rmSync(file)
   const ratio = median(ratios)

@@ -1,6 +1,6 @@
 /**
  * Calculated, without nodes: how much space small files need with the erasure code 10+4, and how evenly the data of a
- * dead node is spread over the others.
+ * dead node is spread over the others, and how large the metadata of files is.
  */
 import { randomBytes } from 'node:crypto'
 import {
@@ -11,7 +11,8 @@ import {
   sha256,
 } from '../src/content/index.js'
 import { layoutOf, place } from '../src/placement/index.js'
-import { report } from './harness.js'
+import { metadataBytes } from '../test/metadata/state-size.js'
+import { GIB, MIB, report } from './harness.js'
 
 const FILES = 10_000
 /** As many as one extent can have. */
@@ -22,6 +23,7 @@ const CODE = { data: 10, parity: 4 }
 export async function run(): Promise<void> {
   await smallFiles()
   deadNode()
+  metadata()
 }
 
 async function smallFiles(): Promise<void> {
@@ -85,5 +87,19 @@ function deadNode(): void {
   report({
     ...{ bench: "reads of a dead node's data", unit: 'busiest other node / average' },
     ...{ value: ratio, target: '<= 1.5', reached: ratio <= 1.5 },
+  })
+}
+
+/** Keys and values in the replicated state, for files with three copies. */
+function metadata(): void {
+  const perTib = ((metadataBytes(8, GIB) / 8) * 1024) / MIB
+  report({
+    ...{ bench: 'metadata of 1 GiB files', unit: 'MiB for each TiB' },
+    ...{ value: perTib, target: '<= 16', reached: perTib <= 16 },
+  })
+  const perFile = metadataBytes(1000, FILE_BYTES) / 1000
+  report({
+    ...{ bench: 'metadata of small files', unit: 'bytes for each file' },
+    ...{ value: perFile, target: '<= 400', reached: perFile <= 400 },
   })
 }

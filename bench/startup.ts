@@ -14,7 +14,7 @@ function timed(args: string[]): number {
 
 /** Commands that ask a running node. */
 const ASKING = ['id', 'status', 'ls', 'ls /', 'cat /small', 'stat /small', 'swarm peers']
-const ASKING_MS_MAX = 100
+const ASKING_MS_MAX = 80
 
 async function asking(): Promise<void> {
   const node = await startNode()

@@ -11,6 +11,7 @@ import {
 } from '../../src/metadata/index.js'
 import type { PutFile, PutItem } from '../../src/metadata/namespace/types.js'
 import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namespace-support.js'
+import { metadataBytes } from './state-size.js'
 
 const MIB = 2 ** 20
 const [A, B, C] = ['12D3KooWa', '12D3KooWb', '12D3KooWc'] as const
@@ -127,21 +128,8 @@ describe('extents: which files share one', () => {
   })
 
   test('the state takes at most 400 bytes for a small file, and 16 MiB for 1 TiB of 1 GiB files', () => {
-    const peers = [A, B, C].map((each) => `12D3KooWLbnn${'x'.repeat(39)}${each.at(-1)}`)
-    const sizeOf = (state: NamespaceState) =>
-      [...state.rows.values()].reduce((sum, [key, value]) => sum + key.length + 4 + value.length, 0)
-    const placements = [peers.map((peerId): PlacedHolder => ({ peerId, state: 'confirmed' }))]
-    const small = new NamespaceState()
-    put(
-      small,
-      Array.from({ length: 1000 }, (_, i) => file(`file ${i}`)),
-      { placements },
-    )
-    expect(sizeOf(small) / 1000).toBeLessThan(400)
-    const large = new NamespaceState()
-    const files = Array.from({ length: 8 }, (_, i) => file(`file ${i}`, { sizeBytes: 1024 * MIB }))
-    put(large, files, { placements })
-    expect((sizeOf(large) / 8) * 1024).toBeLessThan(16 * MIB)
+    expect(metadataBytes(1000, 4096) / 1000).toBeLessThan(400)
+    expect((metadataBytes(8, 1024 * MIB) / 8) * 1024).toBeLessThan(16 * MIB)
   })
 })
 
