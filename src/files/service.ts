@@ -24,6 +24,7 @@ import {
 import { requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
 import { batches } from './batches.js'
+import { type ChunkPlace, chunkPlaces } from './chunk-places.js'
 import { describe } from './describe.js'
 import { RunningOperations } from './events.js'
 import { FETCH_TIMEOUT_MS, Fetcher } from './fetch.js'
@@ -207,6 +208,16 @@ export class FilesService {
 
   stat(cid: CID, options: FetchOptions = {}): Promise<StatResult> {
     return this.#withSession(cid, options, (session) => this.#stat(cid, session, options))
+  }
+
+  /** Lists the chunks of a file with the nodes that have them, in pages. */
+  async *chunks(cid: CID, options: FetchOptions = {}): AsyncGenerator<ChunkPlace[]> {
+    const session = this.#session(cid, options)
+    try {
+      yield* chunkPlaces(this.#components, cid, this.#fetcher.loader(session), options)
+    } finally {
+      session.close()
+    }
   }
 
   /** Fetches a content, then pins it. */

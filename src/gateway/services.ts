@@ -46,6 +46,7 @@ export type ContentFiles = Pick<
   | 'resolve'
   | 'list'
   | 'stat'
+  | 'chunks'
   | 'pinAdd'
   | 'pinRemove'
   | 'pins'
@@ -167,7 +168,10 @@ export interface DiskControl {
     call?: CallOptions,
   ): AsyncIterable<{ path: string; movedBytes: number; isEmpty: boolean }>
 }
-export type PolicyControl = Pick<Policies, 'list' | 'show' | 'set' | 'remove' | 'apply'>
+export type PolicyControl = Pick<
+  Policies,
+  'list' | 'show' | 'set' | 'remove' | 'apply' | 'additionalBytes'
+>
 /** What dashboards and scripts see of the whole cluster. */
 export interface ClusterMonitor
   extends Pick<ClusterWatch, 'watch' | 'cluster' | 'nodes' | 'contacts'> {

@@ -12,12 +12,15 @@ async function clusterOf(...members: CopyMember[]) {
   const authority = new SoloAuthority()
   const byId = new Map(members.map((each) => [each.peerId, each]))
   const policies = new Policies({ authority: authority as never, members: () => byId })
+  const nodes = () => members.map(({ peerId }) => ({ peerId, name: `node-${peerId}` })) as never
   const { cli } = await fakeNode({
+    copies: { nodes },
     policies: {
       list: (options) => policies.list(options),
       show: (name, options) => policies.show(name, options),
       set: (name, policy, options) => policies.set(name, policy, options),
       apply: (path, name, options) => policies.apply(path, name, options),
+      additionalBytes: (...args) => policies.additionalBytes(...args),
       remove: (name, options) => policies.remove(name, options),
     },
   })
@@ -129,4 +132,24 @@ test('policy set default: changes the number of copies of all files without anot
   )
   await run('rm', 'default')
   expect((await run('ls'))[0]).toContain('default | 3 copies')
+})
+
+test('node what-if --add: says how much room a disk or a node would bring', async () => {
+  const TIB = 2 ** 40
+  const sizes = { a: TIB, b: 3 * TIB, c: 3 * TIB }
+  const members = Object.entries(sizes).map(([id, freeBytes]) =>
+    member(id, { freeBytes, capacityBytes: freeBytes }),
+  )
+  const { cli } = await clusterOf(...members)
+  const answer = async (...args: string[]) => (await cli(['node', 'what-if', ...args])).stdout
+  expect(await answer('node-a', '--add', '4TiB')).toBe(
+    'With 4.0 TiB more in node-a, the cluster could store 2.0 TiB more\n',
+  )
+  expect(await answer('node-b', '--add', '4TiB')).toContain('could store no more')
+  expect(await answer('--add', '1TiB')).toMatch(
+    /^With 1.0 TiB in a new node, the cluster could store (1.0 TiB|1024 GiB) more/,
+  )
+  expect((await cli(['node', 'what-if', 'nas', '--add', '1TiB'])).stderr).toContain(
+    'no node is called nas',
+  )
 })

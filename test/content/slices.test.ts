@@ -148,7 +148,7 @@ test('stripes: with too few slices left, the error says how many are needed', as
     left.has(digestKey(ref.digest)) ? blocks.get(ref) : undefined
   const lost = chunks.find(({ digest }) => !left.has(digestKey(digest)))!
   await expect(rebuildChunk(map, lost.digest, load)).rejects.toThrow(
-    "can't be calculated: 3 chunks of its stripe are left, 4 are needed",
+    /^stripe \d+ has 3 chunks left, and 4 are needed$/,
   )
   expect(await rebuildChunk(map, sha256(new Uint8Array(1)), load)).toBeUndefined()
 })

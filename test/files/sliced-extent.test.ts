@@ -222,6 +222,8 @@ test('sliced extents: the error for a lost file names its path and the nodes tha
   )
   await expect(later.fetch(ref)).rejects.toMatchObject({
     code: 'DATA_LOSS',
-    message: "/photo.jpg can't be read: too many nodes that have parts of it are away: a, b, c",
+    message: expect.stringMatching(
+      /^\/photo.jpg can't be read: too many nodes that have parts of it are away: a, b, c \(stripe \d+ has 3 chunks left, and 4 are needed\)$/,
+    ),
   })
 })

@@ -66,6 +66,7 @@ const REQUEST = {
   sources: [{ path: '/x' }],
   source: { path: '/x' },
   fetch: { cid: SOME_CID_TEXT },
+  cids: [SOME_CID_TEXT],
   into: { path: '/x' },
   saved: [{ path: '/a' }],
 }

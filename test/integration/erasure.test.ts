@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { describeTree, MIB, writeRandomFile } from '../support/data.js'
-import { runCli, type SpawnOptions, type TestNode } from '../support/processes.js'
+import { jsonLines, runCli, type SpawnOptions, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
@@ -79,6 +79,15 @@ test('erasure: a lost slice is calculated again', async () => {
 
   const stat = async () => JSON.parse((await second.ok(['stat', '/folder/0', '--json'])).stdout)
   const { holders } = await stat()
+  const chunks = jsonLines<{ index: number; sizeBytes: number; holders: string[] }>(
+    (await second.ok(['stat', '/folder/0', '--chunks', '--json'])).stdout,
+  )
+  expect(chunks.map(({ index, sizeBytes }) => [index, sizeBytes])).toEqual(
+    Array.from({ length: 24 }, (_, index) => [index, MIB / 4]),
+  )
+  // Every holder has some of the chunks, and somebody has each.
+  expect(chunks.flatMap((chunk) => chunk.holders)).toEqual(expect.arrayContaining(holders))
+  expect(chunks.filter((chunk) => chunk.holders.length === 0)).toEqual([])
   const lost = [first, third, fourth].find(({ peerId }) => holders.includes(peerId))!
   await lost.kill('SIGKILL')
   await eventually(

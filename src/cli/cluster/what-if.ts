@@ -1,11 +1,18 @@
 /** `node what-if` shows what would happen if nodes failed, and `node drill` tries it. */
-import type { CliCommand } from '../api/session.js'
+import { DpsError } from '../../base/index.js'
+import type { CliCommand, Session } from '../api/session.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, humanTime, shown } from '../output/format.js'
 
 export const nodeWhatIf: CliCommand = async (session, [given], options) => {
   const nodes = Array.isArray(given) ? given.map(String) : []
   const { zone = '', disk = '' } = options as { zone?: string; disk?: string }
+  if (options.add !== undefined) {
+    if (nodes.length > 1 || zone !== '' || disk !== '') {
+      throw usageError('--add takes at most one node, and no --zone or --disk')
+    }
+    return showRoom(session, nodes[0], options.add as number)
+  }
   if (nodes.length === 0 && zone === '' && disk === '') {
     throw usageError('name what fails', 'for example: dps-node node what-if nas')
   }
@@ -40,6 +47,32 @@ export const nodeWhatIf: CliCommand = async (session, [given], options) => {
       : `${humanBytes(copyBytes)} to ${names.map(shown).join(', ')}, done in about ${humanTime(seconds * 1000)}`,
   )
   row('Room', `${humanBytes(usableBytesThen)} for files, now ${humanBytes(usableBytes)}`)
+}
+
+/** @param name of the node that would get a disk; undefined for a new node */
+async function showRoom(
+  session: Session,
+  name: string | undefined,
+  sizeBytes: number,
+): Promise<void> {
+  const { signal } = session
+  const { client } = await session.running()
+  const { nodes } = await client.durability.listNodes({}, { signal })
+  const found = nodes.filter((node) => name && (node.name === name || node.peerId.startsWith(name)))
+  if (name !== undefined && found.length !== 1) {
+    const what = `${found.length === 0 ? 'no' : 'more than one'} node is called ${shown(name)}`
+    throw new DpsError('NOT_FOUND', what, { hint: 'list the nodes with: dps-node node ls' })
+  }
+  const request = { peerId: found[0]?.peerId ?? '', sizeBytes }
+  const { usableBytes } = await client.durability.estimateRoom(request, { signal })
+  if (session.json) return session.value({ sizeBytes, usableBytes })
+  const what = `${humanBytes(sizeBytes)} ${name === undefined ? 'in a new node' : `more in ${shown(name)}`}`
+  const isUseful = usableBytes >= sizeBytes / 1000
+  session.line(
+    isUseful
+      ? `With ${what}, the cluster could store ${humanBytes(usableBytes)} more`
+      : `With ${what}, the cluster could store no more: each file has copies on several nodes, so others need space too`,
+  )
 }
 
 export const nodeDrill: CliCommand = async (session, [given], options) => {

@@ -6,6 +6,7 @@ import { canonicalCid, isClusterPath, parseTarget } from '../api/target.js'
 import { listPath, statPath } from '../namespace/show.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, humanBytes, localMinute, shown } from '../output/format.js'
+import { listChunks } from './chunks.js'
 import { keepFolder, listKeptFolders, releaseFolder } from './kept-folders.js'
 import { statJson, statScreen } from './stat.js'
 import { unfinished } from './unfinished.js'
@@ -96,6 +97,10 @@ function pinJson({ cid, name, kind, sizeBytes, createdAt, expiresAt, policy }: P
 const STAT_MS_MAX = 3600 * 1000
 
 export const stat: CliCommand = async (session, [given], options) => {
+  if (options.chunks === true) {
+    await listChunks(session, String(given), options)
+    return
+  }
   if (isClusterPath(String(given))) {
     await statPath(session, String(given), options)
     return

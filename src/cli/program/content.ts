@@ -104,6 +104,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       'show size, chunks, sha256 and where the copies are',
       'stat zDMZof1m… --json',
     )
+      .option('--chunks', 'list each chunk of a file: number, CID, size and the nodes that have it')
       .option('--at <block|time>', AT, momentArgument)
       .option('--stale', STALE)
       .addOption(timeout()),

@@ -99,7 +99,12 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'node what-if nas',
     )
       .option('--zone <zone>', 'all nodes of this zone fail')
-      .option('--disk <id>', 'this disk fails (an id from "disk ls", or its beginning)'),
+      .option('--disk <id>', 'this disk fails (an id from "disk ls", or its beginning)')
+      .option(
+        '--add <size>',
+        'instead, show how much room another disk in the named node would bring, or a new node of this size',
+        sizeArgument('--add'),
+      ),
     async () => (await import('../cluster/what-if.js')).nodeWhatIf,
   )
   act(

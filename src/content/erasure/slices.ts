@@ -173,11 +173,8 @@ export async function rebuildChunk(
     }
   }
   if (found.length < dataShards) {
-    const name = formatCid(cidOf('chunk', lost))
-    throw new DpsError(
-      'DATA_LOSS',
-      `${name} can't be calculated: ${found.length} chunks of its stripe are left, ${dataShards} are needed`,
-    )
+    const what = `stripe ${stripe.at} has ${found.length} chunks left, and ${dataShards} are needed`
+    throw new DpsError('DATA_LOSS', what)
   }
   const bytes = new Uint8Array(shards[number]!.sizeBytes)
   await rebuildShards(dataShards, found, [{ number, bytes }], options)

@@ -83,13 +83,13 @@ export function stripeAt({ code, chunks, parity }: StripeMap, at: number): Strip
 }
 
 /** The stripe that contains a chunk, as data or as parity. */
-export function stripeWith(map: StripeMap, digest: Digest): Stripe | undefined {
+export function stripeWith(map: StripeMap, digest: Digest): (Stripe & { at: number }) | undefined {
   const key = digestKey(digest)
   const isIt = (other: Digest) => digestKey(other) === key
   const chunk = map.chunks.findIndex((each) => isIt(each.digest))
   const at =
     chunk >= 0 ? Math.floor(chunk / map.code.data) : map.parity.findIndex((each) => each.some(isIt))
-  return at < 0 ? undefined : stripeAt(map, at)
+  return at < 0 ? undefined : { ...stripeAt(map, at), at }
 }
 
 export interface SliceName {

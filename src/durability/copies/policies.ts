@@ -182,7 +182,11 @@ export class Policies {
     })
   }
 
-  /** How many more bytes of files the cluster can store with the default policy if a node gets more space. */
+  /**
+   * How many more bytes of files the cluster can store with the default policy if a node gets more space.
+   *
+   * @param peerId empty for a node that would join
+   */
   async additionalBytes(
     peerId: string,
     freeBytes: number,
@@ -193,6 +197,8 @@ export class Policies {
     const after = disks.map((disk) =>
       disk.node === peerId ? { ...disk, freeBytes: disk.freeBytes + freeBytes } : disk,
     )
+    if (peerId === '')
+      after.push({ id: '', node: '', zone: '', freeBytes, capacityBytes: freeBytes })
     return Math.max(0, usableBytes(after, policy) - usableBytes(disks, policy))
   }
 

@@ -130,7 +130,8 @@ export class SlicedSession implements ContentSession {
       }
     }
     const what = `${name} can't be read: too many nodes that have parts of it are away`
-    return new DpsError('DATA_LOSS', `${what}: ${[...away].join(', ')}`, {
+    const detail = cause === undefined ? '' : ` (${toDpsError(cause).message})`
+    return new DpsError('DATA_LOSS', `${what}: ${[...away].join(', ')}${detail}`, {
       cause,
       hint: 'start one of these nodes; see: dps-node cluster status',
     })

@@ -112,6 +112,11 @@ export function contentService({
       const margin = await copies.marginOf(target, call.options)
       return { ...stat, policy, ...(margin !== undefined && { margin }) }
     },
+    async *listChunks({ cid, timeoutMs }, call) {
+      const options = { ...timeoutFromWire(timeoutMs), ...call.options }
+      const { target, root } = await targetOf(files, cid, options)
+      yield* map(files.chunks(target, { ...options, root }), (chunks) => ({ chunks }))
+    },
     async offerToIpfs({ cid }, call) {
       if (ipfs === undefined) {
         throw new DpsError('FAILED_PRECONDITION', 'this node offers nothing to others', {

@@ -49,6 +49,13 @@ export function durabilityService({
     drainNode: ({ node }, { options }) => drains.drain(node, options),
     listPolicies: async (_, { options }) => ({ policies: await policies.list(options) }),
     showPolicy: ({ name }, { options }) => policies.show(name, options),
+    estimateRoom: async ({ peerId, sizeBytes }, { options }) => ({
+      usableBytes: await policies.additionalBytes(
+        peerId,
+        sizeFromWire(sizeBytes, 'size_bytes'),
+        options,
+      ),
+    }),
     setPolicy: ({ name, ...policy }, { options }) => policies.set(name, policy, options),
     applyPolicy: ({ path, policy }, { options }) => policies.apply(path, policy, options),
     removePolicy: async ({ name }, { options }) => {

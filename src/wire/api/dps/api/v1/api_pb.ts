@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/api.proto.
  */
 export const file_dps_api_v1_api: GenFile = /*@__PURE__*/
-  fileDesc("ChRkcHMvYXBpL3YxL2FwaS5wcm90bxIKZHBzLmFwaS52MSILCglJZFJlcXVlc3QiiQEKCklkUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWFkZHJzGAMgAygJEg8KB3ZlcnNpb24YBCABKAkSEQoJcHJvdG9jb2xzGAUgAygJEhMKC2luc3RhbmNlX2lkGAYgASgJEhQKDG5vZGVfdmVyc2lvbhgHIAEoCSIPCg1TdGF0dXNSZXF1ZXN0IqQICg5TdGF0dXNSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHdmVyc2lvbhgDIAEoCRIMCgRtb2RlGAQgASgJEjMKB2NsdXN0ZXIYBSABKAsyIi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkNsdXN0ZXISDQoFcGVlcnMYBiABKA0SLgoFZGlza3MYByADKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkRpc2sSMwoHY29udGVudBgIIAEoCzIiLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuQ29udGVudBIiCgZoZWFsdGgYCSABKAsyEi5kcHMuYXBpLnYxLkhlYWx0aBINCgVhZGRycxgKIAMoCRIRCgl1cHRpbWVfbXMYCyABKAESNwoJcHJvdmlkaW5nGAwgASgLMiQuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5Qcm92aWRpbmcSDgoGb25saW5lGA0gASgIEhMKC2luc3RhbmNlX2lkGA4gASgJEi0KBHBhc3QYECABKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLlBhc3QSPQoMcmVhY2hhYmlsaXR5GBEgASgLMicuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5SZWFjaGFiaWxpdHkaVAoMUmVhY2hhYmlsaXR5EhYKCXJlYWNoYWJsZRgBIAEoCEgAiAEBEg4KBmRldGFpbBgCIAEoCRIOCgZyb3V0ZXIYAyABKAlCDAoKX3JlYWNoYWJsZRqVAQoEUGFzdBIPCgdyZW1vdmVkGAEgASgBEhAKCHJlcGxhY2VkGAIgASgBEhIKCnNpemVfYnl0ZXMYAyABKAESEgoKaXNfcGFydGlhbBgEIAEoCBIRCgl3aW5kb3dfbXMYBSABKAESFQoNaGlzdG9yeV9ieXRlcxgGIAEoARIYChBoaXN0b3J5X3VudGlsX21zGAcgASgBGkMKB0NsdXN0ZXISCgoCaWQYASABKAkSEwoGbGVhZGVyGAIgASgJSACIAQESDAoEcm9sZRgDIAEoCUIJCgdfbGVhZGVyGm8KBERpc2sSCgoCaWQYASABKAkSDAoEcGF0aBgCIAEoCRISCgp1c2VkX2J5dGVzGAMgASgBEhIKCmZyZWVfYnl0ZXMYBCABKAESFgoOY2FwYWNpdHlfYnl0ZXMYBSABKAESDQoFc3RhdGUYBiABKAkaNwoHQ29udGVudBINCgVmaWxlcxgBIAEoARIOCgZjaHVua3MYAiABKAESDQoFYnl0ZXMYAyABKAEaPAoJUHJvdmlkaW5nEg0KBXJvb3RzGAEgASgBEg8KB3dhaXRpbmcYAiABKAESDwoHbmV4dF9hdBgDIAEoCSKxAQoGSGVhbHRoEgoKAm9rGAEgASgIEiwKCHByb2JsZW1zGAIgAygLMhouZHBzLmFwaS52MS5IZWFsdGguUHJvYmxlbRITCgZtYXJnaW4YAyABKAFIAIgBARIPCgdzdW1tYXJ5GAQgASgJGjwKB1Byb2JsZW0SEgoKc2VydmljZV9pZBgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEgwKBGhpbnQYAyABKAlCCQoHX21hcmdpbiINCgtTdG9wUmVxdWVzdCIOCgxTdG9wUmVzcG9uc2UiEwoRU3dhcm1QZWVyc1JlcXVlc3QirgIKElN3YXJtUGVlcnNSZXNwb25zZRIyCgVwZWVycxgBIAMoCzIjLmRwcy5hcGkudjEuU3dhcm1QZWVyc1Jlc3BvbnNlLlBlZXIa4wEKBFBlZXISDwoHcGVlcl9pZBgBIAEoCRIMCgRhZGRyGAIgASgJEhEKCWRpcmVjdGlvbhgDIAEoCRIXCgpsYXRlbmN5X21zGAQgASgBSACIAQESDQoFYWdlbnQYBSABKAkSFAoMY29ubmVjdGVkX21zGAYgASgBEh0KEGJ5dGVzX3Blcl9zZWNvbmQYByABKAFIAYgBARIYCgtyZWxpYWJpbGl0eRgIIAEoAUgCiAEBQg0KC19sYXRlbmN5X21zQhMKEV9ieXRlc19wZXJfc2Vjb25kQg4KDF9yZWxpYWJpbGl0eSITChFTd2FybUFkZHJzUmVxdWVzdCJyChJTd2FybUFkZHJzUmVzcG9uc2USMwoFa25vd24YASADKAsyJC5kcHMuYXBpLnYxLlN3YXJtQWRkcnNSZXNwb25zZS5Lbm93bhonCgVLbm93bhIPCgdwZWVyX2lkGAEgASgJEg0KBWFkZHJzGAIgAygJIiMKE1N3YXJtQ29ubmVjdFJlcXVlc3QSDAoEYWRkchgBIAEoCSInChRTd2FybUNvbm5lY3RSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJIiYKFlN3YXJtRGlzY29ubmVjdFJlcXVlc3QSDAoEcGVlchgBIAEoCSIqChdTd2FybURpc2Nvbm5lY3RSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJIjIKFEZpbmRQcm92aWRlcnNSZXF1ZXN0EgsKA2NpZBgBIAEoCRINCgVsaW1pdBgCIAEoDSIqCghQcm92aWRlchIPCgdwZWVyX2lkGAEgASgJEg0KBWFkZHJzGAIgAygJIh0KDlByb3ZpZGVSZXF1ZXN0EgsKA2NpZBgBIAEoCSIgCg9Qcm92aWRlUmVzcG9uc2USDQoFcGVlcnMYASABKA0iKgoLUGluZ1JlcXVlc3QSDAoEcGVlchgBIAEoCRINCgVjb3VudBgCIAEoDSJICglQaW5nUmVwbHkSDwoHcGVlcl9pZBgBIAEoCRILCgNzZXEYAiABKA0SDgoGcnR0X21zGAMgASgBEg0KBWVycm9yGAQgASgJIhEKD0RpYWdub3NlUmVxdWVzdCIgChBEaWFnbm9zZVJlc3BvbnNlEgwKBGpzb24YASABKAkiowEKDlB1Ymxpc2hPcHRpb25zEhgKEGNodW5rX3NpemVfYnl0ZXMYASABKA0SDwoHY2h1bmtlchgCIAEoCRIRCglvbmx5X2hhc2gYAyABKAgSDgoGbm9fcGluGAQgASgIEhEKCXJlcGxpY2F0ZRgFIAEoDRIOCgZ0dGxfbXMYBiABKAESDAoEbmFtZRgHIAEoCRISCgpmb3JjZV9yZWFkGAggASgIIuYBChNQdWJsaXNoUGF0aHNSZXF1ZXN0EjcKB3NvdXJjZXMYASADKAsyJi5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QuU291cmNlEhEKCXJlY3Vyc2l2ZRgCIAEoCBIrCgdvcHRpb25zGAMgASgLMhouZHBzLmFwaS52MS5QdWJsaXNoT3B0aW9ucxITCgtwcm9ncmVzc19oehgEIAEoDRIPCgdiYXRjaGVzGAUgASgIGjAKBlNvdXJjZRIMCgRwYXRoGAEgASgJEgsKA2RldhgCIAEoCRILCgNpbm8YAyABKAkiagoXUHVibGlzaERpcmVjdG9yeVJlcXVlc3QSIgoHZW50cmllcxgBIAMoCzIRLmRwcy5hcGkudjEuRW50cnkSKwoHb3B0aW9ucxgCIAEoCzIaLmRwcy5hcGkudjEuUHVibGlzaE9wdGlvbnMi8AEKDFB1Ymxpc2hFdmVudBIvCghwcm9ncmVzcxgBIAEoCzIbLmRwcy5hcGkudjEuUHVibGlzaFByb2dyZXNzSAASIgoFYWRkZWQYAiABKAsyES5kcHMuYXBpLnYxLkFkZGVkSAASLQoHc3VtbWFyeRgDIAEoCzIaLmRwcy5hcGkudjEuUHVibGlzaFN1bW1hcnlIABIkCgZub3RpY2UYBCABKAsyEi5kcHMuYXBpLnYxLk5vdGljZUgAEi0KC2FkZGVkX2JhdGNoGAUgASgLMhYuZHBzLmFwaS52MS5BZGRlZEJhdGNoSABCBwoFZXZlbnQiLgoKQWRkZWRCYXRjaBIgCgVhZGRlZBgBIAMoCzIRLmRwcy5hcGkudjEuQWRkZWQiXwoPUHVibGlzaFByb2dyZXNzEhIKCmRvbmVfYnl0ZXMYASABKAESEwoLdG90YWxfYnl0ZXMYAiABKAESDQoFZmlsZXMYAyABKAESFAoMdW5yZWFkX2J5dGVzGAQgASgBImcKBUFkZGVkEgsKA2NpZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKCnNpemVfYnl0ZXMYAyABKAESDgoGY2h1bmtzGAQgASgBEhEKCW5ld19ieXRlcxgFIAEoARIMCgRraW5kGAYgASgJIrABCg5QdWJsaXNoU3VtbWFyeRIMCgRyb290GAEgASgJEg0KBWZpbGVzGAIgASgBEhIKCnNpemVfYnl0ZXMYAyABKAESEQoJbmV3X2J5dGVzGAQgASgBEhEKCWFubm91bmNlZBgFIAEoCBIgCgZjb3BpZXMYBiADKAsyEC5kcHMuYXBpLnYxLkNvcHkSFQoNY29waWVzX3dhbnRlZBgHIAEoDRIOCgZmYWlsZWQYCCABKAEiQwoEQ29weRIPCgdwZWVyX2lkGAEgASgJEg0KBXdoZXJlGAIgASgJEg0KBWVycm9yGAMgASgJEgwKBGNvZGUYBCABKAkiNQoGTm90aWNlEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRwYXRoGAMgASgJIlkKDEZldGNoUmVxdWVzdBILCgNjaWQYASABKAkSEgoKdGltZW91dF9tcxgCIAEoARITCgtwcm9ncmVzc19oehgDIAEoDRITCgttYXhfZW50cmllcxgEIAEoASJxChBGZXRjaEludG9SZXF1ZXN0EicKBWZldGNoGAEgASgLMhguZHBzLmFwaS52MS5GZXRjaFJlcXVlc3QSNAoEaW50bxgCIAEoCzImLmRwcy5hcGkudjEuUHVibGlzaFBhdGhzUmVxdWVzdC5Tb3VyY2UilwEKCkZldGNoRXZlbnQSLQoIcHJvZ3Jlc3MYASABKAsyGS5kcHMuYXBpLnYxLkZldGNoUHJvZ3Jlc3NIABIrCgdzdW1tYXJ5GAIgASgLMhguZHBzLmFwaS52MS5GZXRjaFN1bW1hcnlIABIkCgZub3RpY2UYAyABKAsyEi5kcHMuYXBpLnYxLk5vdGljZUgAQgcKBWV2ZW50IjgKDUZldGNoUHJvZ3Jlc3MSEgoKZG9uZV9ieXRlcxgBIAEoARITCgt0b3RhbF9ieXRlcxgCIAEoASJ3CgxGZXRjaFN1bW1hcnkSCwoDY2lkGAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAESFQoNcmVzdW1lZF9ieXRlcxgDIAEoARINCgVwZWVycxgEIAMoCRIMCgRraW5kGAUgASgJEhIKCmlzX3dyaXR0ZW4YBiABKAgiOQoVUmVhZFNtYWxsRmlsZXNSZXF1ZXN0EgwKBGNpZHMYASADKAkSEgoKdGltZW91dF9tcxgCIAEoASI+ChZSZWFkU21hbGxGaWxlc1Jlc3BvbnNlEiQKBWZpbGVzGAEgAygLMhUuZHBzLmFwaS52MS5TbWFsbEZpbGUiGQoJU21hbGxGaWxlEgwKBGRhdGEYASABKAwiLgoLTGlzdFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAEiqAEKBUVudHJ5EgwKBG5hbWUYASABKAkSDAoEa2luZBgCIAEoCRILCgNjaWQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoARIOCgZ0YXJnZXQYBSABKAkSFwoKbmFtZV9ieXRlcxgGIAEoDEgAiAEBEhkKDHRhcmdldF9ieXRlcxgHIAEoDEgBiAEBQg0KC19uYW1lX2J5dGVzQg8KDV90YXJnZXRfYnl0ZXMiLgoLU3RhdFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAEikQIKDFN0YXRSZXNwb25zZRILCgNjaWQYASABKAkSDAoEa2luZBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgBEg4KBmNodW5rcxgEIAEoARIYChBjaHVua19zaXplX2J5dGVzGAUgASgBEg4KBnNoYTI1NhgGIAEoCRIgCgZjb3BpZXMYByADKAsyEC5kcHMuYXBpLnYxLkNvcHkSEAoIY2h1bmtpbmcYCCABKAkSEwoLbG9jYWxfYnl0ZXMYCSABKAESDgoGcGlubmVkGAogASgJEg8KB2VudHJpZXMYCyABKAESDgoGcG9saWN5GAwgASgJEhMKBm1hcmdpbhgNIAEoAUgAiAEBQgkKB19tYXJnaW4iIQoST2ZmZXJUb0lwZnNSZXF1ZXN0EgsKA2NpZBgBIAEoCSI3ChNPZmZlclRvSXBmc1Jlc3BvbnNlEgsKA2NpZBgBIAEoCRITCgtoYXNfZ2F0ZXdheRgCIAEoCCKIAQoNUGluQWRkUmVxdWVzdBILCgNjaWQYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZ0dGxfbXMYAyABKAESEgoKdGltZW91dF9tcxgEIAEoARITCgtwcm9ncmVzc19oehgFIAEoDRITCgttYXhfZW50cmllcxgGIAEoARIOCgZwb2xpY3kYByABKAkiHwoQUGluUmVtb3ZlUmVxdWVzdBILCgNjaWQYASABKAkiEwoRUGluUmVtb3ZlUmVzcG9uc2UiEAoOUGluTGlzdFJlcXVlc3QiegoDUGluEgsKA2NpZBgBIAEoCRIMCgRuYW1lGAIgASgJEgwKBGtpbmQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoARISCgpjcmVhdGVkX2F0GAUgASgJEhIKCmV4cGlyZXNfYXQYBiABKAkSDgoGcG9saWN5GAcgASgJIiEKEUtlZXBGb2xkZXJSZXF1ZXN0EgwKBHBhdGgYASABKAkiJAoUUmVsZWFzZUZvbGRlclJlcXVlc3QSDAoEcGF0aBgBIAEoCSIXChVSZWxlYXNlRm9sZGVyUmVzcG9uc2UiFAoSS2VwdEZvbGRlcnNSZXF1ZXN0Ij4KE0tlcHRGb2xkZXJzUmVzcG9uc2USJwoHZm9sZGVycxgBIAMoCzIWLmRwcy5hcGkudjEuS2VwdEZvbGRlciJlCgpLZXB0Rm9sZGVyEgwKBHBhdGgYASABKAkSDQoFZmlsZXMYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARIVCg1taXNzaW5nX2ZpbGVzGAQgASgBEg8KB2lzX2J1c3kYBSABKAgiPgoOQ29sbGVjdFJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCBIOCgZmb3JtZXIYAiABKAgSCwoDYWxsGAMgASgIIncKDENvbGxlY3RFdmVudBIvCghwcm9ncmVzcxgBIAEoCzIbLmRwcy5hcGkudjEuQ29sbGVjdFByb2dyZXNzSAASLQoHc3VtbWFyeRgCIAEoCzIaLmRwcy5hcGkudjEuQ29sbGVjdFN1bW1hcnlIAEIHCgVldmVudCIxCg9Db2xsZWN0UHJvZ3Jlc3MSDwoHY2hlY2tlZBgBIAEoARINCgV0b3RhbBgCIAEoASJxCg5Db2xsZWN0U3VtbWFyeRIOCgZjaHVua3MYASABKAESDQoFYnl0ZXMYAiABKAESFwoPcmVjbGFpbWVkX2J5dGVzGAMgASgBEicKBmxlYXNlZBgEIAMoCzIXLmRwcy5hcGkudjEuTGVhc2VkU3BhY2UidAoLTGVhc2VkU3BhY2USDwoHcHVycG9zZRgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEg4KBmNodW5rcxgDIAEoARINCgVieXRlcxgEIAEoARIQCgh1bnRpbF9tcxgFIAEoARISCgppc19ydW5uaW5nGAYgASgIIkEKDVZlcmlmeVJlcXVlc3QSCwoDY2lkGAEgASgJEg4KBnJlcGFpchgCIAEoCBITCgtwcm9ncmVzc19oehgDIAEoDSKcAQoLVmVyaWZ5RXZlbnQSLgoIcHJvZ3Jlc3MYASABKAsyGi5kcHMuYXBpLnYxLlZlcmlmeVByb2dyZXNzSAASJgoHZGFtYWdlZBgCIAEoCzITLmRwcy5hcGkudjEuRGFtYWdlZEgAEiwKB3N1bW1hcnkYAyABKAsyGS5kcHMuYXBpLnYxLlZlcmlmeVN1bW1hcnlIAEIHCgVldmVudCI/Cg5WZXJpZnlQcm9ncmVzcxIPCgdjaGVja2VkGAEgASgBEg0KBXRvdGFsGAIgASgBEg0KBWJ5dGVzGAMgASgBIkcKB0RhbWFnZWQSCwoDY2lkGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIQCghyZXBhaXJlZBgDIAEoCBINCgVmaWxlcxgEIAMoCSJDCg1WZXJpZnlTdW1tYXJ5Eg8KB2NoZWNrZWQYASABKAESDwoHZGFtYWdlZBgCIAEoARIQCghyZXBhaXJlZBgDIAEoASIsCglFcnJvckluZm8SDAoEaGludBgBIAEoCRIRCglleGl0X2NvZGUYAiABKA0yqwYKC05vZGVTZXJ2aWNlEjgKAklkEhUuZHBzLmFwaS52MS5JZFJlcXVlc3QaFi5kcHMuYXBpLnYxLklkUmVzcG9uc2UiA5ACARJECgZTdGF0dXMSGS5kcHMuYXBpLnYxLlN0YXR1c1JlcXVlc3QaGi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlIgOQAgESOQoEU3RvcBIXLmRwcy5hcGkudjEuU3RvcFJlcXVlc3QaGC5kcHMuYXBpLnYxLlN0b3BSZXNwb25zZRJQCgpTd2FybVBlZXJzEh0uZHBzLmFwaS52MS5Td2FybVBlZXJzUmVxdWVzdBoeLmRwcy5hcGkudjEuU3dhcm1QZWVyc1Jlc3BvbnNlIgOQAgESUAoKU3dhcm1BZGRycxIdLmRwcy5hcGkudjEuU3dhcm1BZGRyc1JlcXVlc3QaHi5kcHMuYXBpLnYxLlN3YXJtQWRkcnNSZXNwb25zZSIDkAIBElEKDFN3YXJtQ29ubmVjdBIfLmRwcy5hcGkudjEuU3dhcm1Db25uZWN0UmVxdWVzdBogLmRwcy5hcGkudjEuU3dhcm1Db25uZWN0UmVzcG9uc2USWgoPU3dhcm1EaXNjb25uZWN0EiIuZHBzLmFwaS52MS5Td2FybURpc2Nvbm5lY3RSZXF1ZXN0GiMuZHBzLmFwaS52MS5Td2FybURpc2Nvbm5lY3RSZXNwb25zZRJJCg1GaW5kUHJvdmlkZXJzEiAuZHBzLmFwaS52MS5GaW5kUHJvdmlkZXJzUmVxdWVzdBoULmRwcy5hcGkudjEuUHJvdmlkZXIwARJCCgdQcm92aWRlEhouZHBzLmFwaS52MS5Qcm92aWRlUmVxdWVzdBobLmRwcy5hcGkudjEuUHJvdmlkZVJlc3BvbnNlEjgKBFBpbmcSFy5kcHMuYXBpLnYxLlBpbmdSZXF1ZXN0GhUuZHBzLmFwaS52MS5QaW5nUmVwbHkwARJFCghEaWFnbm9zZRIbLmRwcy5hcGkudjEuRGlhZ25vc2VSZXF1ZXN0GhwuZHBzLmFwaS52MS5EaWFnbm9zZVJlc3BvbnNlMpAJCg5Db250ZW50U2VydmljZRJLCgxQdWJsaXNoUGF0aHMSHy5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QaGC5kcHMuYXBpLnYxLlB1Ymxpc2hFdmVudDABElMKEFB1Ymxpc2hEaXJlY3RvcnkSIy5kcHMuYXBpLnYxLlB1Ymxpc2hEaXJlY3RvcnlSZXF1ZXN0GhguZHBzLmFwaS52MS5QdWJsaXNoRXZlbnQwARI7CgVGZXRjaBIYLmRwcy5hcGkudjEuRmV0Y2hSZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESQwoJRmV0Y2hJbnRvEhwuZHBzLmFwaS52MS5GZXRjaEludG9SZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESXAoOUmVhZFNtYWxsRmlsZXMSIS5kcHMuYXBpLnYxLlJlYWRTbWFsbEZpbGVzUmVxdWVzdBoiLmRwcy5hcGkudjEuUmVhZFNtYWxsRmlsZXNSZXNwb25zZSIDkAIBEjQKBExpc3QSFy5kcHMuYXBpLnYxLkxpc3RSZXF1ZXN0GhEuZHBzLmFwaS52MS5FbnRyeTABEj4KBFN0YXQSFy5kcHMuYXBpLnYxLlN0YXRSZXF1ZXN0GhguZHBzLmFwaS52MS5TdGF0UmVzcG9uc2UiA5ACARJOCgtPZmZlclRvSXBmcxIeLmRwcy5hcGkudjEuT2ZmZXJUb0lwZnNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5PZmZlclRvSXBmc1Jlc3BvbnNlEj0KBlBpbkFkZBIZLmRwcy5hcGkudjEuUGluQWRkUmVxdWVzdBoWLmRwcy5hcGkudjEuRmV0Y2hFdmVudDABEkgKCVBpblJlbW92ZRIcLmRwcy5hcGkudjEuUGluUmVtb3ZlUmVxdWVzdBodLmRwcy5hcGkudjEuUGluUmVtb3ZlUmVzcG9uc2USOAoHUGluTGlzdBIaLmRwcy5hcGkudjEuUGluTGlzdFJlcXVlc3QaDy5kcHMuYXBpLnYxLlBpbjABEkUKCktlZXBGb2xkZXISHS5kcHMuYXBpLnYxLktlZXBGb2xkZXJSZXF1ZXN0GhYuZHBzLmFwaS52MS5LZXB0Rm9sZGVyMAESVAoNUmVsZWFzZUZvbGRlchIgLmRwcy5hcGkudjEuUmVsZWFzZUZvbGRlclJlcXVlc3QaIS5kcHMuYXBpLnYxLlJlbGVhc2VGb2xkZXJSZXNwb25zZRJTCgtLZXB0Rm9sZGVycxIeLmRwcy5hcGkudjEuS2VwdEZvbGRlcnNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5LZXB0Rm9sZGVyc1Jlc3BvbnNlIgOQAgESQQoHQ29sbGVjdBIaLmRwcy5hcGkudjEuQ29sbGVjdFJlcXVlc3QaGC5kcHMuYXBpLnYxLkNvbGxlY3RFdmVudDABEj4KBlZlcmlmeRIZLmRwcy5hcGkudjEuVmVyaWZ5UmVxdWVzdBoXLmRwcy5hcGkudjEuVmVyaWZ5RXZlbnQwAWIGcHJvdG8z");
+  fileDesc("ChRkcHMvYXBpL3YxL2FwaS5wcm90bxIKZHBzLmFwaS52MSILCglJZFJlcXVlc3QiiQEKCklkUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWFkZHJzGAMgAygJEg8KB3ZlcnNpb24YBCABKAkSEQoJcHJvdG9jb2xzGAUgAygJEhMKC2luc3RhbmNlX2lkGAYgASgJEhQKDG5vZGVfdmVyc2lvbhgHIAEoCSIPCg1TdGF0dXNSZXF1ZXN0IqQICg5TdGF0dXNSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHdmVyc2lvbhgDIAEoCRIMCgRtb2RlGAQgASgJEjMKB2NsdXN0ZXIYBSABKAsyIi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkNsdXN0ZXISDQoFcGVlcnMYBiABKA0SLgoFZGlza3MYByADKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkRpc2sSMwoHY29udGVudBgIIAEoCzIiLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuQ29udGVudBIiCgZoZWFsdGgYCSABKAsyEi5kcHMuYXBpLnYxLkhlYWx0aBINCgVhZGRycxgKIAMoCRIRCgl1cHRpbWVfbXMYCyABKAESNwoJcHJvdmlkaW5nGAwgASgLMiQuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5Qcm92aWRpbmcSDgoGb25saW5lGA0gASgIEhMKC2luc3RhbmNlX2lkGA4gASgJEi0KBHBhc3QYECABKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLlBhc3QSPQoMcmVhY2hhYmlsaXR5GBEgASgLMicuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5SZWFjaGFiaWxpdHkaVAoMUmVhY2hhYmlsaXR5EhYKCXJlYWNoYWJsZRgBIAEoCEgAiAEBEg4KBmRldGFpbBgCIAEoCRIOCgZyb3V0ZXIYAyABKAlCDAoKX3JlYWNoYWJsZRqVAQoEUGFzdBIPCgdyZW1vdmVkGAEgASgBEhAKCHJlcGxhY2VkGAIgASgBEhIKCnNpemVfYnl0ZXMYAyABKAESEgoKaXNfcGFydGlhbBgEIAEoCBIRCgl3aW5kb3dfbXMYBSABKAESFQoNaGlzdG9yeV9ieXRlcxgGIAEoARIYChBoaXN0b3J5X3VudGlsX21zGAcgASgBGkMKB0NsdXN0ZXISCgoCaWQYASABKAkSEwoGbGVhZGVyGAIgASgJSACIAQESDAoEcm9sZRgDIAEoCUIJCgdfbGVhZGVyGm8KBERpc2sSCgoCaWQYASABKAkSDAoEcGF0aBgCIAEoCRISCgp1c2VkX2J5dGVzGAMgASgBEhIKCmZyZWVfYnl0ZXMYBCABKAESFgoOY2FwYWNpdHlfYnl0ZXMYBSABKAESDQoFc3RhdGUYBiABKAkaNwoHQ29udGVudBINCgVmaWxlcxgBIAEoARIOCgZjaHVua3MYAiABKAESDQoFYnl0ZXMYAyABKAEaPAoJUHJvdmlkaW5nEg0KBXJvb3RzGAEgASgBEg8KB3dhaXRpbmcYAiABKAESDwoHbmV4dF9hdBgDIAEoCSKxAQoGSGVhbHRoEgoKAm9rGAEgASgIEiwKCHByb2JsZW1zGAIgAygLMhouZHBzLmFwaS52MS5IZWFsdGguUHJvYmxlbRITCgZtYXJnaW4YAyABKAFIAIgBARIPCgdzdW1tYXJ5GAQgASgJGjwKB1Byb2JsZW0SEgoKc2VydmljZV9pZBgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEgwKBGhpbnQYAyABKAlCCQoHX21hcmdpbiINCgtTdG9wUmVxdWVzdCIOCgxTdG9wUmVzcG9uc2UiEwoRU3dhcm1QZWVyc1JlcXVlc3QirgIKElN3YXJtUGVlcnNSZXNwb25zZRIyCgVwZWVycxgBIAMoCzIjLmRwcy5hcGkudjEuU3dhcm1QZWVyc1Jlc3BvbnNlLlBlZXIa4wEKBFBlZXISDwoHcGVlcl9pZBgBIAEoCRIMCgRhZGRyGAIgASgJEhEKCWRpcmVjdGlvbhgDIAEoCRIXCgpsYXRlbmN5X21zGAQgASgBSACIAQESDQoFYWdlbnQYBSABKAkSFAoMY29ubmVjdGVkX21zGAYgASgBEh0KEGJ5dGVzX3Blcl9zZWNvbmQYByABKAFIAYgBARIYCgtyZWxpYWJpbGl0eRgIIAEoAUgCiAEBQg0KC19sYXRlbmN5X21zQhMKEV9ieXRlc19wZXJfc2Vjb25kQg4KDF9yZWxpYWJpbGl0eSITChFTd2FybUFkZHJzUmVxdWVzdCJyChJTd2FybUFkZHJzUmVzcG9uc2USMwoFa25vd24YASADKAsyJC5kcHMuYXBpLnYxLlN3YXJtQWRkcnNSZXNwb25zZS5Lbm93bhonCgVLbm93bhIPCgdwZWVyX2lkGAEgASgJEg0KBWFkZHJzGAIgAygJIiMKE1N3YXJtQ29ubmVjdFJlcXVlc3QSDAoEYWRkchgBIAEoCSInChRTd2FybUNvbm5lY3RSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJIiYKFlN3YXJtRGlzY29ubmVjdFJlcXVlc3QSDAoEcGVlchgBIAEoCSIqChdTd2FybURpc2Nvbm5lY3RSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJIjIKFEZpbmRQcm92aWRlcnNSZXF1ZXN0EgsKA2NpZBgBIAEoCRINCgVsaW1pdBgCIAEoDSIqCghQcm92aWRlchIPCgdwZWVyX2lkGAEgASgJEg0KBWFkZHJzGAIgAygJIh0KDlByb3ZpZGVSZXF1ZXN0EgsKA2NpZBgBIAEoCSIgCg9Qcm92aWRlUmVzcG9uc2USDQoFcGVlcnMYASABKA0iKgoLUGluZ1JlcXVlc3QSDAoEcGVlchgBIAEoCRINCgVjb3VudBgCIAEoDSJICglQaW5nUmVwbHkSDwoHcGVlcl9pZBgBIAEoCRILCgNzZXEYAiABKA0SDgoGcnR0X21zGAMgASgBEg0KBWVycm9yGAQgASgJIhEKD0RpYWdub3NlUmVxdWVzdCIgChBEaWFnbm9zZVJlc3BvbnNlEgwKBGpzb24YASABKAkiowEKDlB1Ymxpc2hPcHRpb25zEhgKEGNodW5rX3NpemVfYnl0ZXMYASABKA0SDwoHY2h1bmtlchgCIAEoCRIRCglvbmx5X2hhc2gYAyABKAgSDgoGbm9fcGluGAQgASgIEhEKCXJlcGxpY2F0ZRgFIAEoDRIOCgZ0dGxfbXMYBiABKAESDAoEbmFtZRgHIAEoCRISCgpmb3JjZV9yZWFkGAggASgIIuYBChNQdWJsaXNoUGF0aHNSZXF1ZXN0EjcKB3NvdXJjZXMYASADKAsyJi5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QuU291cmNlEhEKCXJlY3Vyc2l2ZRgCIAEoCBIrCgdvcHRpb25zGAMgASgLMhouZHBzLmFwaS52MS5QdWJsaXNoT3B0aW9ucxITCgtwcm9ncmVzc19oehgEIAEoDRIPCgdiYXRjaGVzGAUgASgIGjAKBlNvdXJjZRIMCgRwYXRoGAEgASgJEgsKA2RldhgCIAEoCRILCgNpbm8YAyABKAkiagoXUHVibGlzaERpcmVjdG9yeVJlcXVlc3QSIgoHZW50cmllcxgBIAMoCzIRLmRwcy5hcGkudjEuRW50cnkSKwoHb3B0aW9ucxgCIAEoCzIaLmRwcy5hcGkudjEuUHVibGlzaE9wdGlvbnMi8AEKDFB1Ymxpc2hFdmVudBIvCghwcm9ncmVzcxgBIAEoCzIbLmRwcy5hcGkudjEuUHVibGlzaFByb2dyZXNzSAASIgoFYWRkZWQYAiABKAsyES5kcHMuYXBpLnYxLkFkZGVkSAASLQoHc3VtbWFyeRgDIAEoCzIaLmRwcy5hcGkudjEuUHVibGlzaFN1bW1hcnlIABIkCgZub3RpY2UYBCABKAsyEi5kcHMuYXBpLnYxLk5vdGljZUgAEi0KC2FkZGVkX2JhdGNoGAUgASgLMhYuZHBzLmFwaS52MS5BZGRlZEJhdGNoSABCBwoFZXZlbnQiLgoKQWRkZWRCYXRjaBIgCgVhZGRlZBgBIAMoCzIRLmRwcy5hcGkudjEuQWRkZWQiXwoPUHVibGlzaFByb2dyZXNzEhIKCmRvbmVfYnl0ZXMYASABKAESEwoLdG90YWxfYnl0ZXMYAiABKAESDQoFZmlsZXMYAyABKAESFAoMdW5yZWFkX2J5dGVzGAQgASgBImcKBUFkZGVkEgsKA2NpZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKCnNpemVfYnl0ZXMYAyABKAESDgoGY2h1bmtzGAQgASgBEhEKCW5ld19ieXRlcxgFIAEoARIMCgRraW5kGAYgASgJIrABCg5QdWJsaXNoU3VtbWFyeRIMCgRyb290GAEgASgJEg0KBWZpbGVzGAIgASgBEhIKCnNpemVfYnl0ZXMYAyABKAESEQoJbmV3X2J5dGVzGAQgASgBEhEKCWFubm91bmNlZBgFIAEoCBIgCgZjb3BpZXMYBiADKAsyEC5kcHMuYXBpLnYxLkNvcHkSFQoNY29waWVzX3dhbnRlZBgHIAEoDRIOCgZmYWlsZWQYCCABKAEiQwoEQ29weRIPCgdwZWVyX2lkGAEgASgJEg0KBXdoZXJlGAIgASgJEg0KBWVycm9yGAMgASgJEgwKBGNvZGUYBCABKAkiNQoGTm90aWNlEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRwYXRoGAMgASgJIlkKDEZldGNoUmVxdWVzdBILCgNjaWQYASABKAkSEgoKdGltZW91dF9tcxgCIAEoARITCgtwcm9ncmVzc19oehgDIAEoDRITCgttYXhfZW50cmllcxgEIAEoASJxChBGZXRjaEludG9SZXF1ZXN0EicKBWZldGNoGAEgASgLMhguZHBzLmFwaS52MS5GZXRjaFJlcXVlc3QSNAoEaW50bxgCIAEoCzImLmRwcy5hcGkudjEuUHVibGlzaFBhdGhzUmVxdWVzdC5Tb3VyY2UilwEKCkZldGNoRXZlbnQSLQoIcHJvZ3Jlc3MYASABKAsyGS5kcHMuYXBpLnYxLkZldGNoUHJvZ3Jlc3NIABIrCgdzdW1tYXJ5GAIgASgLMhguZHBzLmFwaS52MS5GZXRjaFN1bW1hcnlIABIkCgZub3RpY2UYAyABKAsyEi5kcHMuYXBpLnYxLk5vdGljZUgAQgcKBWV2ZW50IjgKDUZldGNoUHJvZ3Jlc3MSEgoKZG9uZV9ieXRlcxgBIAEoARITCgt0b3RhbF9ieXRlcxgCIAEoASJ3CgxGZXRjaFN1bW1hcnkSCwoDY2lkGAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAESFQoNcmVzdW1lZF9ieXRlcxgDIAEoARINCgVwZWVycxgEIAMoCRIMCgRraW5kGAUgASgJEhIKCmlzX3dyaXR0ZW4YBiABKAgiOQoVUmVhZFNtYWxsRmlsZXNSZXF1ZXN0EgwKBGNpZHMYASADKAkSEgoKdGltZW91dF9tcxgCIAEoASI+ChZSZWFkU21hbGxGaWxlc1Jlc3BvbnNlEiQKBWZpbGVzGAEgAygLMhUuZHBzLmFwaS52MS5TbWFsbEZpbGUiGQoJU21hbGxGaWxlEgwKBGRhdGEYASABKAwiPAoSTGlzdENodW5rc1Jlc3BvbnNlEiYKBmNodW5rcxgBIAMoCzIWLmRwcy5hcGkudjEuQ2h1bmtQbGFjZSJdCgpDaHVua1BsYWNlEg0KBWluZGV4GAEgASgBEgsKA2NpZBgCIAEoCRIOCgZvZmZzZXQYAyABKAESEgoKc2l6ZV9ieXRlcxgEIAEoARIPCgdob2xkZXJzGAUgAygJIi4KC0xpc3RSZXF1ZXN0EgsKA2NpZBgBIAEoCRISCgp0aW1lb3V0X21zGAIgASgBIqgBCgVFbnRyeRIMCgRuYW1lGAEgASgJEgwKBGtpbmQYAiABKAkSCwoDY2lkGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESDgoGdGFyZ2V0GAUgASgJEhcKCm5hbWVfYnl0ZXMYBiABKAxIAIgBARIZCgx0YXJnZXRfYnl0ZXMYByABKAxIAYgBAUINCgtfbmFtZV9ieXRlc0IPCg1fdGFyZ2V0X2J5dGVzIi4KC1N0YXRSZXF1ZXN0EgsKA2NpZBgBIAEoCRISCgp0aW1lb3V0X21zGAIgASgBIpECCgxTdGF0UmVzcG9uc2USCwoDY2lkGAEgASgJEgwKBGtpbmQYAiABKAkSEgoKc2l6ZV9ieXRlcxgDIAEoARIOCgZjaHVua3MYBCABKAESGAoQY2h1bmtfc2l6ZV9ieXRlcxgFIAEoARIOCgZzaGEyNTYYBiABKAkSIAoGY29waWVzGAcgAygLMhAuZHBzLmFwaS52MS5Db3B5EhAKCGNodW5raW5nGAggASgJEhMKC2xvY2FsX2J5dGVzGAkgASgBEg4KBnBpbm5lZBgKIAEoCRIPCgdlbnRyaWVzGAsgASgBEg4KBnBvbGljeRgMIAEoCRITCgZtYXJnaW4YDSABKAFIAIgBAUIJCgdfbWFyZ2luIiEKEk9mZmVyVG9JcGZzUmVxdWVzdBILCgNjaWQYASABKAkiNwoTT2ZmZXJUb0lwZnNSZXNwb25zZRILCgNjaWQYASABKAkSEwoLaGFzX2dhdGV3YXkYAiABKAgiiAEKDVBpbkFkZFJlcXVlc3QSCwoDY2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDgoGdHRsX21zGAMgASgBEhIKCnRpbWVvdXRfbXMYBCABKAESEwoLcHJvZ3Jlc3NfaHoYBSABKA0SEwoLbWF4X2VudHJpZXMYBiABKAESDgoGcG9saWN5GAcgASgJIh8KEFBpblJlbW92ZVJlcXVlc3QSCwoDY2lkGAEgASgJIhMKEVBpblJlbW92ZVJlc3BvbnNlIhAKDlBpbkxpc3RSZXF1ZXN0InoKA1BpbhILCgNjaWQYASABKAkSDAoEbmFtZRgCIAEoCRIMCgRraW5kGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESEgoKY3JlYXRlZF9hdBgFIAEoCRISCgpleHBpcmVzX2F0GAYgASgJEg4KBnBvbGljeRgHIAEoCSIhChFLZWVwRm9sZGVyUmVxdWVzdBIMCgRwYXRoGAEgASgJIiQKFFJlbGVhc2VGb2xkZXJSZXF1ZXN0EgwKBHBhdGgYASABKAkiFwoVUmVsZWFzZUZvbGRlclJlc3BvbnNlIhQKEktlcHRGb2xkZXJzUmVxdWVzdCI+ChNLZXB0Rm9sZGVyc1Jlc3BvbnNlEicKB2ZvbGRlcnMYASADKAsyFi5kcHMuYXBpLnYxLktlcHRGb2xkZXIiZQoKS2VwdEZvbGRlchIMCgRwYXRoGAEgASgJEg0KBWZpbGVzGAIgASgBEhIKCnNpemVfYnl0ZXMYAyABKAESFQoNbWlzc2luZ19maWxlcxgEIAEoARIPCgdpc19idXN5GAUgASgIIj4KDkNvbGxlY3RSZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgSDgoGZm9ybWVyGAIgASgIEgsKA2FsbBgDIAEoCCJ3CgxDb2xsZWN0RXZlbnQSLwoIcHJvZ3Jlc3MYASABKAsyGy5kcHMuYXBpLnYxLkNvbGxlY3RQcm9ncmVzc0gAEi0KB3N1bW1hcnkYAiABKAsyGi5kcHMuYXBpLnYxLkNvbGxlY3RTdW1tYXJ5SABCBwoFZXZlbnQiMQoPQ29sbGVjdFByb2dyZXNzEg8KB2NoZWNrZWQYASABKAESDQoFdG90YWwYAiABKAEicQoOQ29sbGVjdFN1bW1hcnkSDgoGY2h1bmtzGAEgASgBEg0KBWJ5dGVzGAIgASgBEhcKD3JlY2xhaW1lZF9ieXRlcxgDIAEoARInCgZsZWFzZWQYBCADKAsyFy5kcHMuYXBpLnYxLkxlYXNlZFNwYWNlInQKC0xlYXNlZFNwYWNlEg8KB3B1cnBvc2UYASABKAkSDwoHc3ViamVjdBgCIAEoCRIOCgZjaHVua3MYAyABKAESDQoFYnl0ZXMYBCABKAESEAoIdW50aWxfbXMYBSABKAESEgoKaXNfcnVubmluZxgGIAEoCCJBCg1WZXJpZnlSZXF1ZXN0EgsKA2NpZBgBIAEoCRIOCgZyZXBhaXIYAiABKAgSEwoLcHJvZ3Jlc3NfaHoYAyABKA0inAEKC1ZlcmlmeUV2ZW50Ei4KCHByb2dyZXNzGAEgASgLMhouZHBzLmFwaS52MS5WZXJpZnlQcm9ncmVzc0gAEiYKB2RhbWFnZWQYAiABKAsyEy5kcHMuYXBpLnYxLkRhbWFnZWRIABIsCgdzdW1tYXJ5GAMgASgLMhkuZHBzLmFwaS52MS5WZXJpZnlTdW1tYXJ5SABCBwoFZXZlbnQiPwoOVmVyaWZ5UHJvZ3Jlc3MSDwoHY2hlY2tlZBgBIAEoARINCgV0b3RhbBgCIAEoARINCgVieXRlcxgDIAEoASJHCgdEYW1hZ2VkEgsKA2NpZBgBIAEoCRIOCgZyZWFzb24YAiABKAkSEAoIcmVwYWlyZWQYAyABKAgSDQoFZmlsZXMYBCADKAkiQwoNVmVyaWZ5U3VtbWFyeRIPCgdjaGVja2VkGAEgASgBEg8KB2RhbWFnZWQYAiABKAESEAoIcmVwYWlyZWQYAyABKAEiLAoJRXJyb3JJbmZvEgwKBGhpbnQYASABKAkSEQoJZXhpdF9jb2RlGAIgASgNMqsGCgtOb2RlU2VydmljZRI4CgJJZBIVLmRwcy5hcGkudjEuSWRSZXF1ZXN0GhYuZHBzLmFwaS52MS5JZFJlc3BvbnNlIgOQAgESRAoGU3RhdHVzEhkuZHBzLmFwaS52MS5TdGF0dXNSZXF1ZXN0GhouZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZSIDkAIBEjkKBFN0b3ASFy5kcHMuYXBpLnYxLlN0b3BSZXF1ZXN0GhguZHBzLmFwaS52MS5TdG9wUmVzcG9uc2USUAoKU3dhcm1QZWVycxIdLmRwcy5hcGkudjEuU3dhcm1QZWVyc1JlcXVlc3QaHi5kcHMuYXBpLnYxLlN3YXJtUGVlcnNSZXNwb25zZSIDkAIBElAKClN3YXJtQWRkcnMSHS5kcHMuYXBpLnYxLlN3YXJtQWRkcnNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5Td2FybUFkZHJzUmVzcG9uc2UiA5ACARJRCgxTd2FybUNvbm5lY3QSHy5kcHMuYXBpLnYxLlN3YXJtQ29ubmVjdFJlcXVlc3QaIC5kcHMuYXBpLnYxLlN3YXJtQ29ubmVjdFJlc3BvbnNlEloKD1N3YXJtRGlzY29ubmVjdBIiLmRwcy5hcGkudjEuU3dhcm1EaXNjb25uZWN0UmVxdWVzdBojLmRwcy5hcGkudjEuU3dhcm1EaXNjb25uZWN0UmVzcG9uc2USSQoNRmluZFByb3ZpZGVycxIgLmRwcy5hcGkudjEuRmluZFByb3ZpZGVyc1JlcXVlc3QaFC5kcHMuYXBpLnYxLlByb3ZpZGVyMAESQgoHUHJvdmlkZRIaLmRwcy5hcGkudjEuUHJvdmlkZVJlcXVlc3QaGy5kcHMuYXBpLnYxLlByb3ZpZGVSZXNwb25zZRI4CgRQaW5nEhcuZHBzLmFwaS52MS5QaW5nUmVxdWVzdBoVLmRwcy5hcGkudjEuUGluZ1JlcGx5MAESRQoIRGlhZ25vc2USGy5kcHMuYXBpLnYxLkRpYWdub3NlUmVxdWVzdBocLmRwcy5hcGkudjEuRGlhZ25vc2VSZXNwb25zZTLZCQoOQ29udGVudFNlcnZpY2USSwoMUHVibGlzaFBhdGhzEh8uZHBzLmFwaS52MS5QdWJsaXNoUGF0aHNSZXF1ZXN0GhguZHBzLmFwaS52MS5QdWJsaXNoRXZlbnQwARJTChBQdWJsaXNoRGlyZWN0b3J5EiMuZHBzLmFwaS52MS5QdWJsaXNoRGlyZWN0b3J5UmVxdWVzdBoYLmRwcy5hcGkudjEuUHVibGlzaEV2ZW50MAESOwoFRmV0Y2gSGC5kcHMuYXBpLnYxLkZldGNoUmVxdWVzdBoWLmRwcy5hcGkudjEuRmV0Y2hFdmVudDABEkMKCUZldGNoSW50bxIcLmRwcy5hcGkudjEuRmV0Y2hJbnRvUmVxdWVzdBoWLmRwcy5hcGkudjEuRmV0Y2hFdmVudDABElwKDlJlYWRTbWFsbEZpbGVzEiEuZHBzLmFwaS52MS5SZWFkU21hbGxGaWxlc1JlcXVlc3QaIi5kcHMuYXBpLnYxLlJlYWRTbWFsbEZpbGVzUmVzcG9uc2UiA5ACARI0CgRMaXN0EhcuZHBzLmFwaS52MS5MaXN0UmVxdWVzdBoRLmRwcy5hcGkudjEuRW50cnkwARI+CgRTdGF0EhcuZHBzLmFwaS52MS5TdGF0UmVxdWVzdBoYLmRwcy5hcGkudjEuU3RhdFJlc3BvbnNlIgOQAgESRwoKTGlzdENodW5rcxIXLmRwcy5hcGkudjEuTGlzdFJlcXVlc3QaHi5kcHMuYXBpLnYxLkxpc3RDaHVua3NSZXNwb25zZTABEk4KC09mZmVyVG9JcGZzEh4uZHBzLmFwaS52MS5PZmZlclRvSXBmc1JlcXVlc3QaHy5kcHMuYXBpLnYxLk9mZmVyVG9JcGZzUmVzcG9uc2USPQoGUGluQWRkEhkuZHBzLmFwaS52MS5QaW5BZGRSZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESSAoJUGluUmVtb3ZlEhwuZHBzLmFwaS52MS5QaW5SZW1vdmVSZXF1ZXN0Gh0uZHBzLmFwaS52MS5QaW5SZW1vdmVSZXNwb25zZRI4CgdQaW5MaXN0EhouZHBzLmFwaS52MS5QaW5MaXN0UmVxdWVzdBoPLmRwcy5hcGkudjEuUGluMAESRQoKS2VlcEZvbGRlchIdLmRwcy5hcGkudjEuS2VlcEZvbGRlclJlcXVlc3QaFi5kcHMuYXBpLnYxLktlcHRGb2xkZXIwARJUCg1SZWxlYXNlRm9sZGVyEiAuZHBzLmFwaS52MS5SZWxlYXNlRm9sZGVyUmVxdWVzdBohLmRwcy5hcGkudjEuUmVsZWFzZUZvbGRlclJlc3BvbnNlElMKC0tlcHRGb2xkZXJzEh4uZHBzLmFwaS52MS5LZXB0Rm9sZGVyc1JlcXVlc3QaHy5kcHMuYXBpLnYxLktlcHRGb2xkZXJzUmVzcG9uc2UiA5ACARJBCgdDb2xsZWN0EhouZHBzLmFwaS52MS5Db2xsZWN0UmVxdWVzdBoYLmRwcy5hcGkudjEuQ29sbGVjdEV2ZW50MAESPgoGVmVyaWZ5EhkuZHBzLmFwaS52MS5WZXJpZnlSZXF1ZXN0GhcuZHBzLmFwaS52MS5WZXJpZnlFdmVudDABYgZwcm90bzM");
 
 /**
  * @generated from message dps.api.v1.IdRequest
@@ -1494,6 +1494,64 @@ export const SmallFileSchema: GenMessage<SmallFile> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_api, 40);
 
 /**
+ * @generated from message dps.api.v1.ListChunksResponse
+ */
+export type ListChunksResponse = Message<"dps.api.v1.ListChunksResponse"> & {
+  /**
+   * @generated from field: repeated dps.api.v1.ChunkPlace chunks = 1;
+   */
+  chunks: ChunkPlace[];
+};
+
+/**
+ * Describes the message dps.api.v1.ListChunksResponse.
+ * Use `create(ListChunksResponseSchema)` to create a new message.
+ */
+export const ListChunksResponseSchema: GenMessage<ListChunksResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_api, 41);
+
+/**
+ * @generated from message dps.api.v1.ChunkPlace
+ */
+export type ChunkPlace = Message<"dps.api.v1.ChunkPlace"> & {
+  /**
+   * The first chunk is number 0.
+   *
+   * @generated from field: double index = 1;
+   */
+  index: number;
+
+  /**
+   * @generated from field: string cid = 2;
+   */
+  cid: string;
+
+  /**
+   * @generated from field: double offset = 3;
+   */
+  offset: number;
+
+  /**
+   * @generated from field: double size_bytes = 4;
+   */
+  sizeBytes: number;
+
+  /**
+   * Peer ids. Nodes that are offline are missing.
+   *
+   * @generated from field: repeated string holders = 5;
+   */
+  holders: string[];
+};
+
+/**
+ * Describes the message dps.api.v1.ChunkPlace.
+ * Use `create(ChunkPlaceSchema)` to create a new message.
+ */
+export const ChunkPlaceSchema: GenMessage<ChunkPlace> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_api, 42);
+
+/**
  * @generated from message dps.api.v1.ListRequest
  */
 export type ListRequest = Message<"dps.api.v1.ListRequest"> & {
@@ -1513,7 +1571,7 @@ export type ListRequest = Message<"dps.api.v1.ListRequest"> & {
  * Use `create(ListRequestSchema)` to create a new message.
  */
 export const ListRequestSchema: GenMessage<ListRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 41);
+  messageDesc(file_dps_api_v1_api, 43);
 
 /**
  * @generated from message dps.api.v1.Entry
@@ -1568,7 +1626,7 @@ export type Entry = Message<"dps.api.v1.Entry"> & {
  * Use `create(EntrySchema)` to create a new message.
  */
 export const EntrySchema: GenMessage<Entry> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 42);
+  messageDesc(file_dps_api_v1_api, 44);
 
 /**
  * @generated from message dps.api.v1.StatRequest
@@ -1590,7 +1648,7 @@ export type StatRequest = Message<"dps.api.v1.StatRequest"> & {
  * Use `create(StatRequestSchema)` to create a new message.
  */
 export const StatRequestSchema: GenMessage<StatRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 43);
+  messageDesc(file_dps_api_v1_api, 45);
 
 /**
  * @generated from message dps.api.v1.StatResponse
@@ -1673,7 +1731,7 @@ export type StatResponse = Message<"dps.api.v1.StatResponse"> & {
  * Use `create(StatResponseSchema)` to create a new message.
  */
 export const StatResponseSchema: GenMessage<StatResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 44);
+  messageDesc(file_dps_api_v1_api, 46);
 
 /**
  * @generated from message dps.api.v1.OfferToIpfsRequest
@@ -1690,7 +1748,7 @@ export type OfferToIpfsRequest = Message<"dps.api.v1.OfferToIpfsRequest"> & {
  * Use `create(OfferToIpfsRequestSchema)` to create a new message.
  */
 export const OfferToIpfsRequestSchema: GenMessage<OfferToIpfsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 45);
+  messageDesc(file_dps_api_v1_api, 47);
 
 /**
  * @generated from message dps.api.v1.OfferToIpfsResponse
@@ -1716,7 +1774,7 @@ export type OfferToIpfsResponse = Message<"dps.api.v1.OfferToIpfsResponse"> & {
  * Use `create(OfferToIpfsResponseSchema)` to create a new message.
  */
 export const OfferToIpfsResponseSchema: GenMessage<OfferToIpfsResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 46);
+  messageDesc(file_dps_api_v1_api, 48);
 
 /**
  * @generated from message dps.api.v1.PinAddRequest
@@ -1767,7 +1825,7 @@ export type PinAddRequest = Message<"dps.api.v1.PinAddRequest"> & {
  * Use `create(PinAddRequestSchema)` to create a new message.
  */
 export const PinAddRequestSchema: GenMessage<PinAddRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 47);
+  messageDesc(file_dps_api_v1_api, 49);
 
 /**
  * @generated from message dps.api.v1.PinRemoveRequest
@@ -1784,7 +1842,7 @@ export type PinRemoveRequest = Message<"dps.api.v1.PinRemoveRequest"> & {
  * Use `create(PinRemoveRequestSchema)` to create a new message.
  */
 export const PinRemoveRequestSchema: GenMessage<PinRemoveRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 48);
+  messageDesc(file_dps_api_v1_api, 50);
 
 /**
  * @generated from message dps.api.v1.PinRemoveResponse
@@ -1797,7 +1855,7 @@ export type PinRemoveResponse = Message<"dps.api.v1.PinRemoveResponse"> & {
  * Use `create(PinRemoveResponseSchema)` to create a new message.
  */
 export const PinRemoveResponseSchema: GenMessage<PinRemoveResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 49);
+  messageDesc(file_dps_api_v1_api, 51);
 
 /**
  * @generated from message dps.api.v1.PinListRequest
@@ -1810,7 +1868,7 @@ export type PinListRequest = Message<"dps.api.v1.PinListRequest"> & {
  * Use `create(PinListRequestSchema)` to create a new message.
  */
 export const PinListRequestSchema: GenMessage<PinListRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 50);
+  messageDesc(file_dps_api_v1_api, 52);
 
 /**
  * @generated from message dps.api.v1.Pin
@@ -1861,7 +1919,7 @@ export type Pin = Message<"dps.api.v1.Pin"> & {
  * Use `create(PinSchema)` to create a new message.
  */
 export const PinSchema: GenMessage<Pin> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 51);
+  messageDesc(file_dps_api_v1_api, 53);
 
 /**
  * @generated from message dps.api.v1.KeepFolderRequest
@@ -1880,7 +1938,7 @@ export type KeepFolderRequest = Message<"dps.api.v1.KeepFolderRequest"> & {
  * Use `create(KeepFolderRequestSchema)` to create a new message.
  */
 export const KeepFolderRequestSchema: GenMessage<KeepFolderRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 52);
+  messageDesc(file_dps_api_v1_api, 54);
 
 /**
  * @generated from message dps.api.v1.ReleaseFolderRequest
@@ -1897,7 +1955,7 @@ export type ReleaseFolderRequest = Message<"dps.api.v1.ReleaseFolderRequest"> & 
  * Use `create(ReleaseFolderRequestSchema)` to create a new message.
  */
 export const ReleaseFolderRequestSchema: GenMessage<ReleaseFolderRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 53);
+  messageDesc(file_dps_api_v1_api, 55);
 
 /**
  * @generated from message dps.api.v1.ReleaseFolderResponse
@@ -1910,7 +1968,7 @@ export type ReleaseFolderResponse = Message<"dps.api.v1.ReleaseFolderResponse"> 
  * Use `create(ReleaseFolderResponseSchema)` to create a new message.
  */
 export const ReleaseFolderResponseSchema: GenMessage<ReleaseFolderResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 54);
+  messageDesc(file_dps_api_v1_api, 56);
 
 /**
  * @generated from message dps.api.v1.KeptFoldersRequest
@@ -1923,7 +1981,7 @@ export type KeptFoldersRequest = Message<"dps.api.v1.KeptFoldersRequest"> & {
  * Use `create(KeptFoldersRequestSchema)` to create a new message.
  */
 export const KeptFoldersRequestSchema: GenMessage<KeptFoldersRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 55);
+  messageDesc(file_dps_api_v1_api, 57);
 
 /**
  * @generated from message dps.api.v1.KeptFoldersResponse
@@ -1940,7 +1998,7 @@ export type KeptFoldersResponse = Message<"dps.api.v1.KeptFoldersResponse"> & {
  * Use `create(KeptFoldersResponseSchema)` to create a new message.
  */
 export const KeptFoldersResponseSchema: GenMessage<KeptFoldersResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 56);
+  messageDesc(file_dps_api_v1_api, 58);
 
 /**
  * @generated from message dps.api.v1.KeptFolder
@@ -1981,7 +2039,7 @@ export type KeptFolder = Message<"dps.api.v1.KeptFolder"> & {
  * Use `create(KeptFolderSchema)` to create a new message.
  */
 export const KeptFolderSchema: GenMessage<KeptFolder> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 57);
+  messageDesc(file_dps_api_v1_api, 59);
 
 /**
  * @generated from message dps.api.v1.CollectRequest
@@ -2012,7 +2070,7 @@ export type CollectRequest = Message<"dps.api.v1.CollectRequest"> & {
  * Use `create(CollectRequestSchema)` to create a new message.
  */
 export const CollectRequestSchema: GenMessage<CollectRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 58);
+  messageDesc(file_dps_api_v1_api, 60);
 
 /**
  * @generated from message dps.api.v1.CollectEvent
@@ -2041,7 +2099,7 @@ export type CollectEvent = Message<"dps.api.v1.CollectEvent"> & {
  * Use `create(CollectEventSchema)` to create a new message.
  */
 export const CollectEventSchema: GenMessage<CollectEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 59);
+  messageDesc(file_dps_api_v1_api, 61);
 
 /**
  * @generated from message dps.api.v1.CollectProgress
@@ -2063,7 +2121,7 @@ export type CollectProgress = Message<"dps.api.v1.CollectProgress"> & {
  * Use `create(CollectProgressSchema)` to create a new message.
  */
 export const CollectProgressSchema: GenMessage<CollectProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 60);
+  messageDesc(file_dps_api_v1_api, 62);
 
 /**
  * @generated from message dps.api.v1.CollectSummary
@@ -2097,7 +2155,7 @@ export type CollectSummary = Message<"dps.api.v1.CollectSummary"> & {
  * Use `create(CollectSummarySchema)` to create a new message.
  */
 export const CollectSummarySchema: GenMessage<CollectSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 61);
+  messageDesc(file_dps_api_v1_api, 63);
 
 /**
  * Chunks that nothing refers to, kept for unfinished work.
@@ -2147,7 +2205,7 @@ export type LeasedSpace = Message<"dps.api.v1.LeasedSpace"> & {
  * Use `create(LeasedSpaceSchema)` to create a new message.
  */
 export const LeasedSpaceSchema: GenMessage<LeasedSpace> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 62);
+  messageDesc(file_dps_api_v1_api, 64);
 
 /**
  * @generated from message dps.api.v1.VerifyRequest
@@ -2174,7 +2232,7 @@ export type VerifyRequest = Message<"dps.api.v1.VerifyRequest"> & {
  * Use `create(VerifyRequestSchema)` to create a new message.
  */
 export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 63);
+  messageDesc(file_dps_api_v1_api, 65);
 
 /**
  * @generated from message dps.api.v1.VerifyEvent
@@ -2209,7 +2267,7 @@ export type VerifyEvent = Message<"dps.api.v1.VerifyEvent"> & {
  * Use `create(VerifyEventSchema)` to create a new message.
  */
 export const VerifyEventSchema: GenMessage<VerifyEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 64);
+  messageDesc(file_dps_api_v1_api, 66);
 
 /**
  * @generated from message dps.api.v1.VerifyProgress
@@ -2236,7 +2294,7 @@ export type VerifyProgress = Message<"dps.api.v1.VerifyProgress"> & {
  * Use `create(VerifyProgressSchema)` to create a new message.
  */
 export const VerifyProgressSchema: GenMessage<VerifyProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 65);
+  messageDesc(file_dps_api_v1_api, 67);
 
 /**
  * @generated from message dps.api.v1.Damaged
@@ -2270,7 +2328,7 @@ export type Damaged = Message<"dps.api.v1.Damaged"> & {
  * Use `create(DamagedSchema)` to create a new message.
  */
 export const DamagedSchema: GenMessage<Damaged> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 66);
+  messageDesc(file_dps_api_v1_api, 68);
 
 /**
  * @generated from message dps.api.v1.VerifySummary
@@ -2297,7 +2355,7 @@ export type VerifySummary = Message<"dps.api.v1.VerifySummary"> & {
  * Use `create(VerifySummarySchema)` to create a new message.
  */
 export const VerifySummarySchema: GenMessage<VerifySummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 67);
+  messageDesc(file_dps_api_v1_api, 69);
 
 /**
  * Carried as an error detail, so that a client can show the hint and use the exit code.
@@ -2321,7 +2379,7 @@ export type ErrorInfo = Message<"dps.api.v1.ErrorInfo"> & {
  * Use `create(ErrorInfoSchema)` to create a new message.
  */
 export const ErrorInfoSchema: GenMessage<ErrorInfo> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 68);
+  messageDesc(file_dps_api_v1_api, 70);
 
 /**
  * @generated from service dps.api.v1.NodeService
@@ -2497,6 +2555,16 @@ export const ContentService: GenService<{
     methodKind: "unary";
     input: typeof StatRequestSchema;
     output: typeof StatResponseSchema;
+  },
+  /**
+   * The chunks of a file in their order, each with the nodes of the cluster that have it now.
+   *
+   * @generated from rpc dps.api.v1.ContentService.ListChunks
+   */
+  listChunks: {
+    methodKind: "server_streaming";
+    input: typeof ListRequestSchema;
+    output: typeof ListChunksResponseSchema;
   },
   /**
    * Lets programs that speak IPFS fetch published content from this node, under a CID of theirs.

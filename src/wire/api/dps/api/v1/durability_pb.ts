@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/durability.proto.
  */
 export const file_dps_api_v1_durability: GenFile = /*@__PURE__*/
-  fileDesc("ChtkcHMvYXBpL3YxL2R1cmFiaWxpdHkucHJvdG8SCmRwcy5hcGkudjEiogEKDlNldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSEQoEa2luZBgCIAEoCUgAiAEBEhsKDmNhcGFjaXR5X2J5dGVzGAMgASgBSAGIAQESEQoEbmFtZRgEIAEoCUgCiAEBEhEKBHpvbmUYBSABKAlIA4gBAUIHCgVfa2luZEIRCg9fY2FwYWNpdHlfYnl0ZXNCBwoFX25hbWVCBwoFX3pvbmUiIgoPU2V0Tm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiFQoTTGlzdFBvbGljaWVzUmVxdWVzdCI8ChRMaXN0UG9saWNpZXNSZXNwb25zZRIkCghwb2xpY2llcxgBIAMoCzISLmRwcy5hcGkudjEuUG9saWN5IiEKEVNob3dQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkimAEKEFNldFBvbGljeVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIOCgZuZWVkZWQYAiABKA0SDgoGc2hhcmRzGAMgASgNEhcKCm1pbl9jb3BpZXMYBCABKA1IAIgBARISCgV6b25lcxgFIAEoDUgBiAEBEhAKCGFubm91bmNlGAYgASgIQg0KC19taW5fY29waWVzQggKBl96b25lcyIyChJBcHBseVBvbGljeVJlcXVlc3QSDAoEcGF0aBgBIAEoCRIOCgZwb2xpY3kYAiABKAkiIwoTUmVtb3ZlUG9saWN5UmVxdWVzdBIMCgRuYW1lGAEgASgJIhYKFFJlbW92ZVBvbGljeVJlc3BvbnNlItcBCgZQb2xpY3kSDAoEbmFtZRgBIAEoCRIOCgZuZWVkZWQYAiABKA0SDgoGc2hhcmRzGAMgASgNEhcKCm1pbl9jb3BpZXMYBCABKA1IAIgBARISCgV6b25lcxgFIAEoDUgBiAEBEhAKCGFubm91bmNlGAYgASgIEhMKC2lzX2J1aWx0X2luGAcgASgIEg0KBWZpbGVzGAggASgBEg0KBW5vZGVzGAkgASgNEhQKDHVzYWJsZV9ieXRlcxgKIAEoAUINCgtfbWluX2NvcGllc0IICgZfem9uZXMiIAoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIkoKEURyYWluTm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkSEgoKbGVmdF9ieXRlcxgCIAEoARIQCghpc19lbXB0eRgDIAEoCCIiChJVbmRyYWluTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSImChNVbmRyYWluTm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiFQoTUmVwYWlyU3RhdHVzUmVxdWVzdCLwAQoUUmVwYWlyU3RhdHVzUmVzcG9uc2USDgoGbWFyZ2luGAEgASgBEhsKE21hcmdpbl9hZnRlcl9yZXBhaXIYAiABKAESDwoHc3VtbWFyeRgDIAEoCRIPCgdleHRlbnRzGAQgASgBEhgKEHVuZGVyX3JlcGxpY2F0ZWQYBSABKAESEgoKbGVmdF9ieXRlcxgGIAEoARIdChVyYXRlX2J5dGVzX3Blcl9zZWNvbmQYByABKAESGQoMc2Vjb25kc19sZWZ0GAggASgBSACIAQESEAoIY2FuX2hlYWwYCSABKAhCDwoNX3NlY29uZHNfbGVmdCIQCg5CYWxhbmNlUmVxdWVzdCIWChRCYWxhbmNlU3RhdHVzUmVxdWVzdCKxAQoVQmFsYW5jZVN0YXR1c1Jlc3BvbnNlEhQKDG1vdmluZ19ieXRlcxgBIAEoARISCgpsZWZ0X2J5dGVzGAIgASgBEh0KFXJhdGVfYnl0ZXNfcGVyX3NlY29uZBgDIAEoARIZCgxzZWNvbmRzX2xlZnQYBCABKAFIAIgBARIjCgVub2RlcxgFIAMoCzIULmRwcy5hcGkudjEuTm9kZUxvYWRCDwoNX3NlY29uZHNfbGVmdCIpCghOb2RlTG9hZBIPCgdwZWVyX2lkGAEgASgJEgwKBGxvYWQYAiABKAEiEgoQTGlzdE5vZGVzUmVxdWVzdCI7ChFMaXN0Tm9kZXNSZXNwb25zZRImCgVub2RlcxgBIAMoCzIXLmRwcy5hcGkudjEuQ2x1c3Rlck5vZGUi1QIKC0NsdXN0ZXJOb2RlEg8KB3BlZXJfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIMCgR6b25lGAMgASgJEg0KBXN0YXRlGAQgASgJEgwKBHJvbGUYBSABKAkSGwoOY2FwYWNpdHlfYnl0ZXMYBiABKAFIAIgBARIXCgp1c2VkX2J5dGVzGAcgASgBSAGIAQESFwoKZnJlZV9ieXRlcxgIIAEoAUgCiAEBEhQKDHBsYWNlZF9ieXRlcxgJIAEoARIMCgRraW5kGAogASgJEhkKDHNlcnZlZF9ieXRlcxgLIAEoAUgDiAEBEhoKDXByb3Zlbl9yYW5nZXMYDCABKAFIBIgBAUIRCg9fY2FwYWNpdHlfYnl0ZXNCDQoLX3VzZWRfYnl0ZXNCDQoLX2ZyZWVfYnl0ZXNCDwoNX3NlcnZlZF9ieXRlc0IQCg5fcHJvdmVuX3JhbmdlcyIUChJTY3J1YlN0YXR1c1JlcXVlc3QiqQEKE1NjcnViU3RhdHVzUmVzcG9uc2USDQoFc3RhdGUYASABKAkSEQoJcGVyaW9kX21zGAIgASgBEhIKCnN0YXJ0ZWRfbXMYAyABKAESDAoEZG9uZRgEIAEoARIPCgdjaGVja2VkGAUgASgBEg8KB2RhbWFnZWQYBiABKAESGgoNbGFzdF9lbmRlZF9tcxgHIAEoAUgAiAEBQhAKDl9sYXN0X2VuZGVkX21zIiYKD1J1blNjcnViUmVxdWVzdBITCgtwcm9ncmVzc19oehgBIAEoDSIjChFQYXVzZVNjcnViUmVxdWVzdBIOCgZwYXVzZWQYASABKAgiFAoSQ2hlY2tDb3BpZXNSZXF1ZXN0IjsKE0NoZWNrQ29waWVzUmVzcG9uc2USJAoFbm9kZXMYASADKAsyFS5kcHMuYXBpLnYxLk5vZGVDaGVjayJ+CglOb2RlQ2hlY2sSDwoHcGVlcl9pZBgBIAEoCRINCgVlcnJvchgCIAEoCRIPCgdjaGVja2VkGAMgASgBEg8KB21pc3NpbmcYBCABKAESEAoIcmVwYWlyZWQYBSABKAESDQoFYXNrZWQYBiABKAESDgoGZmFpbGVkGAcgASgBIh8KD1dha2VOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIjEKEFdha2VOb2RlUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRtYWNzGAIgAygJMrIKChFEdXJhYmlsaXR5U2VydmljZRJWCgxSZXBhaXJTdGF0dXMSHy5kcHMuYXBpLnYxLlJlcGFpclN0YXR1c1JlcXVlc3QaIC5kcHMuYXBpLnYxLlJlcGFpclN0YXR1c1Jlc3BvbnNlIgOQAgESWQoNQmFsYW5jZVN0YXR1cxIgLmRwcy5hcGkudjEuQmFsYW5jZVN0YXR1c1JlcXVlc3QaIS5kcHMuYXBpLnYxLkJhbGFuY2VTdGF0dXNSZXNwb25zZSIDkAIBEkoKB0JhbGFuY2USGi5kcHMuYXBpLnYxLkJhbGFuY2VSZXF1ZXN0GiEuZHBzLmFwaS52MS5CYWxhbmNlU3RhdHVzUmVzcG9uc2UwARJNCglMaXN0Tm9kZXMSHC5kcHMuYXBpLnYxLkxpc3ROb2Rlc1JlcXVlc3QaHS5kcHMuYXBpLnYxLkxpc3ROb2Rlc1Jlc3BvbnNlIgOQAgESSgoJRHJhaW5Ob2RlEhwuZHBzLmFwaS52MS5EcmFpbk5vZGVSZXF1ZXN0Gh0uZHBzLmFwaS52MS5EcmFpbk5vZGVSZXNwb25zZTABEk4KC1VuZHJhaW5Ob2RlEh4uZHBzLmFwaS52MS5VbmRyYWluTm9kZVJlcXVlc3QaHy5kcHMuYXBpLnYxLlVuZHJhaW5Ob2RlUmVzcG9uc2USQgoHU2V0Tm9kZRIaLmRwcy5hcGkudjEuU2V0Tm9kZVJlcXVlc3QaGy5kcHMuYXBpLnYxLlNldE5vZGVSZXNwb25zZRJFCghXYWtlTm9kZRIbLmRwcy5hcGkudjEuV2FrZU5vZGVSZXF1ZXN0GhwuZHBzLmFwaS52MS5XYWtlTm9kZVJlc3BvbnNlElYKDExpc3RQb2xpY2llcxIfLmRwcy5hcGkudjEuTGlzdFBvbGljaWVzUmVxdWVzdBogLmRwcy5hcGkudjEuTGlzdFBvbGljaWVzUmVzcG9uc2UiA5ACARJECgpTaG93UG9saWN5Eh0uZHBzLmFwaS52MS5TaG93UG9saWN5UmVxdWVzdBoSLmRwcy5hcGkudjEuUG9saWN5IgOQAgESPQoJU2V0UG9saWN5EhwuZHBzLmFwaS52MS5TZXRQb2xpY3lSZXF1ZXN0GhIuZHBzLmFwaS52MS5Qb2xpY3kSQQoLQXBwbHlQb2xpY3kSHi5kcHMuYXBpLnYxLkFwcGx5UG9saWN5UmVxdWVzdBoSLmRwcy5hcGkudjEuUG9saWN5ElEKDFJlbW92ZVBvbGljeRIfLmRwcy5hcGkudjEuUmVtb3ZlUG9saWN5UmVxdWVzdBogLmRwcy5hcGkudjEuUmVtb3ZlUG9saWN5UmVzcG9uc2USUwoLU2NydWJTdGF0dXMSHi5kcHMuYXBpLnYxLlNjcnViU3RhdHVzUmVxdWVzdBofLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXNwb25zZSIDkAIBEkIKCFJ1blNjcnViEhsuZHBzLmFwaS52MS5SdW5TY3J1YlJlcXVlc3QaFy5kcHMuYXBpLnYxLlZlcmlmeUV2ZW50MAESTAoKUGF1c2VTY3J1YhIdLmRwcy5hcGkudjEuUGF1c2VTY3J1YlJlcXVlc3QaHy5kcHMuYXBpLnYxLlNjcnViU3RhdHVzUmVzcG9uc2USTgoLQ2hlY2tDb3BpZXMSHi5kcHMuYXBpLnYxLkNoZWNrQ29waWVzUmVxdWVzdBofLmRwcy5hcGkudjEuQ2hlY2tDb3BpZXNSZXNwb25zZWIGcHJvdG8z", [file_dps_api_v1_api]);
+  fileDesc("ChtkcHMvYXBpL3YxL2R1cmFiaWxpdHkucHJvdG8SCmRwcy5hcGkudjEiogEKDlNldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSEQoEa2luZBgCIAEoCUgAiAEBEhsKDmNhcGFjaXR5X2J5dGVzGAMgASgBSAGIAQESEQoEbmFtZRgEIAEoCUgCiAEBEhEKBHpvbmUYBSABKAlIA4gBAUIHCgVfa2luZEIRCg9fY2FwYWNpdHlfYnl0ZXNCBwoFX25hbWVCBwoFX3pvbmUiIgoPU2V0Tm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiFQoTTGlzdFBvbGljaWVzUmVxdWVzdCI8ChRMaXN0UG9saWNpZXNSZXNwb25zZRIkCghwb2xpY2llcxgBIAMoCzISLmRwcy5hcGkudjEuUG9saWN5IjoKE0VzdGltYXRlUm9vbVJlcXVlc3QSDwoHcGVlcl9pZBgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgBIiwKFEVzdGltYXRlUm9vbVJlc3BvbnNlEhQKDHVzYWJsZV9ieXRlcxgBIAEoASIhChFTaG93UG9saWN5UmVxdWVzdBIMCgRuYW1lGAEgASgJIpgBChBTZXRQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkSDgoGbmVlZGVkGAIgASgNEg4KBnNoYXJkcxgDIAEoDRIXCgptaW5fY29waWVzGAQgASgNSACIAQESEgoFem9uZXMYBSABKA1IAYgBARIQCghhbm5vdW5jZRgGIAEoCEINCgtfbWluX2NvcGllc0IICgZfem9uZXMiMgoSQXBwbHlQb2xpY3lSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGcG9saWN5GAIgASgJIiMKE1JlbW92ZVBvbGljeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSIWChRSZW1vdmVQb2xpY3lSZXNwb25zZSLXAQoGUG9saWN5EgwKBG5hbWUYASABKAkSDgoGbmVlZGVkGAIgASgNEg4KBnNoYXJkcxgDIAEoDRIXCgptaW5fY29waWVzGAQgASgNSACIAQESEgoFem9uZXMYBSABKA1IAYgBARIQCghhbm5vdW5jZRgGIAEoCBITCgtpc19idWlsdF9pbhgHIAEoCBINCgVmaWxlcxgIIAEoARINCgVub2RlcxgJIAEoDRIUCgx1c2FibGVfYnl0ZXMYCiABKAFCDQoLX21pbl9jb3BpZXNCCAoGX3pvbmVzIiAKEERyYWluTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSJKChFEcmFpbk5vZGVSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJEhIKCmxlZnRfYnl0ZXMYAiABKAESEAoIaXNfZW1wdHkYAyABKAgiIgoSVW5kcmFpbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkiJgoTVW5kcmFpbk5vZGVSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJIhUKE1JlcGFpclN0YXR1c1JlcXVlc3Qi8AEKFFJlcGFpclN0YXR1c1Jlc3BvbnNlEg4KBm1hcmdpbhgBIAEoARIbChNtYXJnaW5fYWZ0ZXJfcmVwYWlyGAIgASgBEg8KB3N1bW1hcnkYAyABKAkSDwoHZXh0ZW50cxgEIAEoARIYChB1bmRlcl9yZXBsaWNhdGVkGAUgASgBEhIKCmxlZnRfYnl0ZXMYBiABKAESHQoVcmF0ZV9ieXRlc19wZXJfc2Vjb25kGAcgASgBEhkKDHNlY29uZHNfbGVmdBgIIAEoAUgAiAEBEhAKCGNhbl9oZWFsGAkgASgIQg8KDV9zZWNvbmRzX2xlZnQiEAoOQmFsYW5jZVJlcXVlc3QiFgoUQmFsYW5jZVN0YXR1c1JlcXVlc3QisQEKFUJhbGFuY2VTdGF0dXNSZXNwb25zZRIUCgxtb3ZpbmdfYnl0ZXMYASABKAESEgoKbGVmdF9ieXRlcxgCIAEoARIdChVyYXRlX2J5dGVzX3Blcl9zZWNvbmQYAyABKAESGQoMc2Vjb25kc19sZWZ0GAQgASgBSACIAQESIwoFbm9kZXMYBSADKAsyFC5kcHMuYXBpLnYxLk5vZGVMb2FkQg8KDV9zZWNvbmRzX2xlZnQiKQoITm9kZUxvYWQSDwoHcGVlcl9pZBgBIAEoCRIMCgRsb2FkGAIgASgBIhIKEExpc3ROb2Rlc1JlcXVlc3QiOwoRTGlzdE5vZGVzUmVzcG9uc2USJgoFbm9kZXMYASADKAsyFy5kcHMuYXBpLnYxLkNsdXN0ZXJOb2RlItUCCgtDbHVzdGVyTm9kZRIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEem9uZRgDIAEoCRINCgVzdGF0ZRgEIAEoCRIMCgRyb2xlGAUgASgJEhsKDmNhcGFjaXR5X2J5dGVzGAYgASgBSACIAQESFwoKdXNlZF9ieXRlcxgHIAEoAUgBiAEBEhcKCmZyZWVfYnl0ZXMYCCABKAFIAogBARIUCgxwbGFjZWRfYnl0ZXMYCSABKAESDAoEa2luZBgKIAEoCRIZCgxzZXJ2ZWRfYnl0ZXMYCyABKAFIA4gBARIaCg1wcm92ZW5fcmFuZ2VzGAwgASgBSASIAQFCEQoPX2NhcGFjaXR5X2J5dGVzQg0KC191c2VkX2J5dGVzQg0KC19mcmVlX2J5dGVzQg8KDV9zZXJ2ZWRfYnl0ZXNCEAoOX3Byb3Zlbl9yYW5nZXMiFAoSU2NydWJTdGF0dXNSZXF1ZXN0IqkBChNTY3J1YlN0YXR1c1Jlc3BvbnNlEg0KBXN0YXRlGAEgASgJEhEKCXBlcmlvZF9tcxgCIAEoARISCgpzdGFydGVkX21zGAMgASgBEgwKBGRvbmUYBCABKAESDwoHY2hlY2tlZBgFIAEoARIPCgdkYW1hZ2VkGAYgASgBEhoKDWxhc3RfZW5kZWRfbXMYByABKAFIAIgBAUIQCg5fbGFzdF9lbmRlZF9tcyImCg9SdW5TY3J1YlJlcXVlc3QSEwoLcHJvZ3Jlc3NfaHoYASABKA0iIwoRUGF1c2VTY3J1YlJlcXVlc3QSDgoGcGF1c2VkGAEgASgIIhQKEkNoZWNrQ29waWVzUmVxdWVzdCI7ChNDaGVja0NvcGllc1Jlc3BvbnNlEiQKBW5vZGVzGAEgAygLMhUuZHBzLmFwaS52MS5Ob2RlQ2hlY2sifgoJTm9kZUNoZWNrEg8KB3BlZXJfaWQYASABKAkSDQoFZXJyb3IYAiABKAkSDwoHY2hlY2tlZBgDIAEoARIPCgdtaXNzaW5nGAQgASgBEhAKCHJlcGFpcmVkGAUgASgBEg0KBWFza2VkGAYgASgBEg4KBmZhaWxlZBgHIAEoASIfCg9XYWtlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSIxChBXYWtlTm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkSDAoEbWFjcxgCIAMoCTKKCwoRRHVyYWJpbGl0eVNlcnZpY2USVgoMUmVwYWlyU3RhdHVzEh8uZHBzLmFwaS52MS5SZXBhaXJTdGF0dXNSZXF1ZXN0GiAuZHBzLmFwaS52MS5SZXBhaXJTdGF0dXNSZXNwb25zZSIDkAIBElkKDUJhbGFuY2VTdGF0dXMSIC5kcHMuYXBpLnYxLkJhbGFuY2VTdGF0dXNSZXF1ZXN0GiEuZHBzLmFwaS52MS5CYWxhbmNlU3RhdHVzUmVzcG9uc2UiA5ACARJKCgdCYWxhbmNlEhouZHBzLmFwaS52MS5CYWxhbmNlUmVxdWVzdBohLmRwcy5hcGkudjEuQmFsYW5jZVN0YXR1c1Jlc3BvbnNlMAESTQoJTGlzdE5vZGVzEhwuZHBzLmFwaS52MS5MaXN0Tm9kZXNSZXF1ZXN0Gh0uZHBzLmFwaS52MS5MaXN0Tm9kZXNSZXNwb25zZSIDkAIBEkoKCURyYWluTm9kZRIcLmRwcy5hcGkudjEuRHJhaW5Ob2RlUmVxdWVzdBodLmRwcy5hcGkudjEuRHJhaW5Ob2RlUmVzcG9uc2UwARJOCgtVbmRyYWluTm9kZRIeLmRwcy5hcGkudjEuVW5kcmFpbk5vZGVSZXF1ZXN0Gh8uZHBzLmFwaS52MS5VbmRyYWluTm9kZVJlc3BvbnNlEkIKB1NldE5vZGUSGi5kcHMuYXBpLnYxLlNldE5vZGVSZXF1ZXN0GhsuZHBzLmFwaS52MS5TZXROb2RlUmVzcG9uc2USRQoIV2FrZU5vZGUSGy5kcHMuYXBpLnYxLldha2VOb2RlUmVxdWVzdBocLmRwcy5hcGkudjEuV2FrZU5vZGVSZXNwb25zZRJWCgxMaXN0UG9saWNpZXMSHy5kcHMuYXBpLnYxLkxpc3RQb2xpY2llc1JlcXVlc3QaIC5kcHMuYXBpLnYxLkxpc3RQb2xpY2llc1Jlc3BvbnNlIgOQAgESRAoKU2hvd1BvbGljeRIdLmRwcy5hcGkudjEuU2hvd1BvbGljeVJlcXVlc3QaEi5kcHMuYXBpLnYxLlBvbGljeSIDkAIBElYKDEVzdGltYXRlUm9vbRIfLmRwcy5hcGkudjEuRXN0aW1hdGVSb29tUmVxdWVzdBogLmRwcy5hcGkudjEuRXN0aW1hdGVSb29tUmVzcG9uc2UiA5ACARI9CglTZXRQb2xpY3kSHC5kcHMuYXBpLnYxLlNldFBvbGljeVJlcXVlc3QaEi5kcHMuYXBpLnYxLlBvbGljeRJBCgtBcHBseVBvbGljeRIeLmRwcy5hcGkudjEuQXBwbHlQb2xpY3lSZXF1ZXN0GhIuZHBzLmFwaS52MS5Qb2xpY3kSUQoMUmVtb3ZlUG9saWN5Eh8uZHBzLmFwaS52MS5SZW1vdmVQb2xpY3lSZXF1ZXN0GiAuZHBzLmFwaS52MS5SZW1vdmVQb2xpY3lSZXNwb25zZRJTCgtTY3J1YlN0YXR1cxIeLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5TY3J1YlN0YXR1c1Jlc3BvbnNlIgOQAgESQgoIUnVuU2NydWISGy5kcHMuYXBpLnYxLlJ1blNjcnViUmVxdWVzdBoXLmRwcy5hcGkudjEuVmVyaWZ5RXZlbnQwARJMCgpQYXVzZVNjcnViEh0uZHBzLmFwaS52MS5QYXVzZVNjcnViUmVxdWVzdBofLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXNwb25zZRJOCgtDaGVja0NvcGllcxIeLmRwcy5hcGkudjEuQ2hlY2tDb3BpZXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5DaGVja0NvcGllc1Jlc3BvbnNlYgZwcm90bzM", [file_dps_api_v1_api]);
 
 /**
  * Missing fields stay as they are.
@@ -112,6 +112,47 @@ export const ListPoliciesResponseSchema: GenMessage<ListPoliciesResponse> = /*@_
   messageDesc(file_dps_api_v1_durability, 3);
 
 /**
+ * @generated from message dps.api.v1.EstimateRoomRequest
+ */
+export type EstimateRoomRequest = Message<"dps.api.v1.EstimateRoomRequest"> & {
+  /**
+   * The node that would get the disk. Empty for a new node.
+   *
+   * @generated from field: string peer_id = 1;
+   */
+  peerId: string;
+
+  /**
+   * @generated from field: double size_bytes = 2;
+   */
+  sizeBytes: number;
+};
+
+/**
+ * Describes the message dps.api.v1.EstimateRoomRequest.
+ * Use `create(EstimateRoomRequestSchema)` to create a new message.
+ */
+export const EstimateRoomRequestSchema: GenMessage<EstimateRoomRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_durability, 4);
+
+/**
+ * @generated from message dps.api.v1.EstimateRoomResponse
+ */
+export type EstimateRoomResponse = Message<"dps.api.v1.EstimateRoomResponse"> & {
+  /**
+   * @generated from field: double usable_bytes = 1;
+   */
+  usableBytes: number;
+};
+
+/**
+ * Describes the message dps.api.v1.EstimateRoomResponse.
+ * Use `create(EstimateRoomResponseSchema)` to create a new message.
+ */
+export const EstimateRoomResponseSchema: GenMessage<EstimateRoomResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_durability, 5);
+
+/**
  * @generated from message dps.api.v1.ShowPolicyRequest
  */
 export type ShowPolicyRequest = Message<"dps.api.v1.ShowPolicyRequest"> & {
@@ -126,7 +167,7 @@ export type ShowPolicyRequest = Message<"dps.api.v1.ShowPolicyRequest"> & {
  * Use `create(ShowPolicyRequestSchema)` to create a new message.
  */
 export const ShowPolicyRequestSchema: GenMessage<ShowPolicyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 4);
+  messageDesc(file_dps_api_v1_durability, 6);
 
 /**
  * @generated from message dps.api.v1.SetPolicyRequest
@@ -178,7 +219,7 @@ export type SetPolicyRequest = Message<"dps.api.v1.SetPolicyRequest"> & {
  * Use `create(SetPolicyRequestSchema)` to create a new message.
  */
 export const SetPolicyRequestSchema: GenMessage<SetPolicyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 5);
+  messageDesc(file_dps_api_v1_durability, 7);
 
 /**
  * @generated from message dps.api.v1.ApplyPolicyRequest
@@ -202,7 +243,7 @@ export type ApplyPolicyRequest = Message<"dps.api.v1.ApplyPolicyRequest"> & {
  * Use `create(ApplyPolicyRequestSchema)` to create a new message.
  */
 export const ApplyPolicyRequestSchema: GenMessage<ApplyPolicyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 6);
+  messageDesc(file_dps_api_v1_durability, 8);
 
 /**
  * @generated from message dps.api.v1.RemovePolicyRequest
@@ -219,7 +260,7 @@ export type RemovePolicyRequest = Message<"dps.api.v1.RemovePolicyRequest"> & {
  * Use `create(RemovePolicyRequestSchema)` to create a new message.
  */
 export const RemovePolicyRequestSchema: GenMessage<RemovePolicyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 7);
+  messageDesc(file_dps_api_v1_durability, 9);
 
 /**
  * @generated from message dps.api.v1.RemovePolicyResponse
@@ -232,7 +273,7 @@ export type RemovePolicyResponse = Message<"dps.api.v1.RemovePolicyResponse"> & 
  * Use `create(RemovePolicyResponseSchema)` to create a new message.
  */
 export const RemovePolicyResponseSchema: GenMessage<RemovePolicyResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 8);
+  messageDesc(file_dps_api_v1_durability, 10);
 
 /**
  * @generated from message dps.api.v1.Policy
@@ -302,7 +343,7 @@ export type Policy = Message<"dps.api.v1.Policy"> & {
  * Use `create(PolicySchema)` to create a new message.
  */
 export const PolicySchema: GenMessage<Policy> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 9);
+  messageDesc(file_dps_api_v1_durability, 11);
 
 /**
  * @generated from message dps.api.v1.DrainNodeRequest
@@ -321,7 +362,7 @@ export type DrainNodeRequest = Message<"dps.api.v1.DrainNodeRequest"> & {
  * Use `create(DrainNodeRequestSchema)` to create a new message.
  */
 export const DrainNodeRequestSchema: GenMessage<DrainNodeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 10);
+  messageDesc(file_dps_api_v1_durability, 12);
 
 /**
  * @generated from message dps.api.v1.DrainNodeResponse
@@ -350,7 +391,7 @@ export type DrainNodeResponse = Message<"dps.api.v1.DrainNodeResponse"> & {
  * Use `create(DrainNodeResponseSchema)` to create a new message.
  */
 export const DrainNodeResponseSchema: GenMessage<DrainNodeResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 11);
+  messageDesc(file_dps_api_v1_durability, 13);
 
 /**
  * @generated from message dps.api.v1.UndrainNodeRequest
@@ -367,7 +408,7 @@ export type UndrainNodeRequest = Message<"dps.api.v1.UndrainNodeRequest"> & {
  * Use `create(UndrainNodeRequestSchema)` to create a new message.
  */
 export const UndrainNodeRequestSchema: GenMessage<UndrainNodeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 12);
+  messageDesc(file_dps_api_v1_durability, 14);
 
 /**
  * @generated from message dps.api.v1.UndrainNodeResponse
@@ -384,7 +425,7 @@ export type UndrainNodeResponse = Message<"dps.api.v1.UndrainNodeResponse"> & {
  * Use `create(UndrainNodeResponseSchema)` to create a new message.
  */
 export const UndrainNodeResponseSchema: GenMessage<UndrainNodeResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 13);
+  messageDesc(file_dps_api_v1_durability, 15);
 
 /**
  * @generated from message dps.api.v1.RepairStatusRequest
@@ -397,7 +438,7 @@ export type RepairStatusRequest = Message<"dps.api.v1.RepairStatusRequest"> & {
  * Use `create(RepairStatusRequestSchema)` to create a new message.
  */
 export const RepairStatusRequestSchema: GenMessage<RepairStatusRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 14);
+  messageDesc(file_dps_api_v1_durability, 16);
 
 /**
  * @generated from message dps.api.v1.RepairStatusResponse
@@ -470,7 +511,7 @@ export type RepairStatusResponse = Message<"dps.api.v1.RepairStatusResponse"> & 
  * Use `create(RepairStatusResponseSchema)` to create a new message.
  */
 export const RepairStatusResponseSchema: GenMessage<RepairStatusResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 15);
+  messageDesc(file_dps_api_v1_durability, 17);
 
 /**
  * @generated from message dps.api.v1.BalanceRequest
@@ -483,7 +524,7 @@ export type BalanceRequest = Message<"dps.api.v1.BalanceRequest"> & {
  * Use `create(BalanceRequestSchema)` to create a new message.
  */
 export const BalanceRequestSchema: GenMessage<BalanceRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 16);
+  messageDesc(file_dps_api_v1_durability, 18);
 
 /**
  * @generated from message dps.api.v1.BalanceStatusRequest
@@ -496,7 +537,7 @@ export type BalanceStatusRequest = Message<"dps.api.v1.BalanceStatusRequest"> & 
  * Use `create(BalanceStatusRequestSchema)` to create a new message.
  */
 export const BalanceStatusRequestSchema: GenMessage<BalanceStatusRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 17);
+  messageDesc(file_dps_api_v1_durability, 19);
 
 /**
  * @generated from message dps.api.v1.BalanceStatusResponse
@@ -539,7 +580,7 @@ export type BalanceStatusResponse = Message<"dps.api.v1.BalanceStatusResponse"> 
  * Use `create(BalanceStatusResponseSchema)` to create a new message.
  */
 export const BalanceStatusResponseSchema: GenMessage<BalanceStatusResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 18);
+  messageDesc(file_dps_api_v1_durability, 20);
 
 /**
  * @generated from message dps.api.v1.NodeLoad
@@ -563,7 +604,7 @@ export type NodeLoad = Message<"dps.api.v1.NodeLoad"> & {
  * Use `create(NodeLoadSchema)` to create a new message.
  */
 export const NodeLoadSchema: GenMessage<NodeLoad> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 19);
+  messageDesc(file_dps_api_v1_durability, 21);
 
 /**
  * @generated from message dps.api.v1.ListNodesRequest
@@ -576,7 +617,7 @@ export type ListNodesRequest = Message<"dps.api.v1.ListNodesRequest"> & {
  * Use `create(ListNodesRequestSchema)` to create a new message.
  */
 export const ListNodesRequestSchema: GenMessage<ListNodesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 20);
+  messageDesc(file_dps_api_v1_durability, 22);
 
 /**
  * @generated from message dps.api.v1.ListNodesResponse
@@ -593,7 +634,7 @@ export type ListNodesResponse = Message<"dps.api.v1.ListNodesResponse"> & {
  * Use `create(ListNodesResponseSchema)` to create a new message.
  */
 export const ListNodesResponseSchema: GenMessage<ListNodesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 21);
+  messageDesc(file_dps_api_v1_durability, 23);
 
 /**
  * @generated from message dps.api.v1.ClusterNode
@@ -679,7 +720,7 @@ export type ClusterNode = Message<"dps.api.v1.ClusterNode"> & {
  * Use `create(ClusterNodeSchema)` to create a new message.
  */
 export const ClusterNodeSchema: GenMessage<ClusterNode> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 22);
+  messageDesc(file_dps_api_v1_durability, 24);
 
 /**
  * @generated from message dps.api.v1.ScrubStatusRequest
@@ -692,7 +733,7 @@ export type ScrubStatusRequest = Message<"dps.api.v1.ScrubStatusRequest"> & {
  * Use `create(ScrubStatusRequestSchema)` to create a new message.
  */
 export const ScrubStatusRequestSchema: GenMessage<ScrubStatusRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 23);
+  messageDesc(file_dps_api_v1_durability, 25);
 
 /**
  * @generated from message dps.api.v1.ScrubStatusResponse
@@ -749,7 +790,7 @@ export type ScrubStatusResponse = Message<"dps.api.v1.ScrubStatusResponse"> & {
  * Use `create(ScrubStatusResponseSchema)` to create a new message.
  */
 export const ScrubStatusResponseSchema: GenMessage<ScrubStatusResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 24);
+  messageDesc(file_dps_api_v1_durability, 26);
 
 /**
  * @generated from message dps.api.v1.RunScrubRequest
@@ -766,7 +807,7 @@ export type RunScrubRequest = Message<"dps.api.v1.RunScrubRequest"> & {
  * Use `create(RunScrubRequestSchema)` to create a new message.
  */
 export const RunScrubRequestSchema: GenMessage<RunScrubRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 25);
+  messageDesc(file_dps_api_v1_durability, 27);
 
 /**
  * @generated from message dps.api.v1.PauseScrubRequest
@@ -783,7 +824,7 @@ export type PauseScrubRequest = Message<"dps.api.v1.PauseScrubRequest"> & {
  * Use `create(PauseScrubRequestSchema)` to create a new message.
  */
 export const PauseScrubRequestSchema: GenMessage<PauseScrubRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 26);
+  messageDesc(file_dps_api_v1_durability, 28);
 
 /**
  * @generated from message dps.api.v1.CheckCopiesRequest
@@ -796,7 +837,7 @@ export type CheckCopiesRequest = Message<"dps.api.v1.CheckCopiesRequest"> & {
  * Use `create(CheckCopiesRequestSchema)` to create a new message.
  */
 export const CheckCopiesRequestSchema: GenMessage<CheckCopiesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 27);
+  messageDesc(file_dps_api_v1_durability, 29);
 
 /**
  * @generated from message dps.api.v1.CheckCopiesResponse
@@ -813,7 +854,7 @@ export type CheckCopiesResponse = Message<"dps.api.v1.CheckCopiesResponse"> & {
  * Use `create(CheckCopiesResponseSchema)` to create a new message.
  */
 export const CheckCopiesResponseSchema: GenMessage<CheckCopiesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 28);
+  messageDesc(file_dps_api_v1_durability, 30);
 
 /**
  * @generated from message dps.api.v1.NodeCheck
@@ -864,7 +905,7 @@ export type NodeCheck = Message<"dps.api.v1.NodeCheck"> & {
  * Use `create(NodeCheckSchema)` to create a new message.
  */
 export const NodeCheckSchema: GenMessage<NodeCheck> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 29);
+  messageDesc(file_dps_api_v1_durability, 31);
 
 /**
  * @generated from message dps.api.v1.WakeNodeRequest
@@ -883,7 +924,7 @@ export type WakeNodeRequest = Message<"dps.api.v1.WakeNodeRequest"> & {
  * Use `create(WakeNodeRequestSchema)` to create a new message.
  */
 export const WakeNodeRequestSchema: GenMessage<WakeNodeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 30);
+  messageDesc(file_dps_api_v1_durability, 32);
 
 /**
  * @generated from message dps.api.v1.WakeNodeResponse
@@ -905,7 +946,7 @@ export type WakeNodeResponse = Message<"dps.api.v1.WakeNodeResponse"> & {
  * Use `create(WakeNodeResponseSchema)` to create a new message.
  */
 export const WakeNodeResponseSchema: GenMessage<WakeNodeResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 31);
+  messageDesc(file_dps_api_v1_durability, 33);
 
 /**
  * @generated from service dps.api.v1.DurabilityService
@@ -1003,6 +1044,16 @@ export const DurabilityService: GenService<{
     methodKind: "unary";
     input: typeof ShowPolicyRequestSchema;
     output: typeof PolicySchema;
+  },
+  /**
+   * How many more bytes of files the cluster could store with the default policy, if it had another disk or node.
+   *
+   * @generated from rpc dps.api.v1.DurabilityService.EstimateRoom
+   */
+  estimateRoom: {
+    methodKind: "unary";
+    input: typeof EstimateRoomRequestSchema;
+    output: typeof EstimateRoomResponseSchema;
   },
   /**
    * Creates or changes a policy. Files that have it already are then stored in the new way.
