@@ -5,13 +5,7 @@
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import { cidOfBytes, formatCid } from '../content/index.js'
-import {
-  type Authority,
-  clusterPinOf,
-  clusterPins,
-  contentOf,
-  copiesCount,
-} from '../metadata/index.js'
+import { type Authority, clusterPinOf, clusterPins, contentOf } from '../metadata/index.js'
 import type { ChunkStore, References } from '../store/index.js'
 import { Copies, type CopiesComponents } from './namespace/copies.js'
 import { checkCopies, copiesOfPut, policyOf, type WantedCopies } from './namespace/policies.js'
@@ -88,7 +82,7 @@ export class ClusterPins {
     wanted: WantedCopies,
     signal: AbortSignal,
   ): Promise<number> {
-    const { authority, placementSync, peerId } = this.#components
+    const { authority, holderChoice, placementSync, peerId } = this.#components
     const before = await authority.read({ signal })
     const isFolder = kind === 'directory'
     if (isFolder && policyOf(before, policy).needed > 1) throw uncodedFolder(cid, policy)
@@ -100,7 +94,7 @@ export class ClusterPins {
       if (contentOf(before, cid.bytes) !== undefined) copies.skip()
       else await sendStored(cid, this.#components, copies, { signal })
       const holders = await copies.end()
-      const made = Math.max(copies.copies, copiesCount(before, cid.bytes))
+      const made = Math.max(copies.copies, holderChoice.copiesOnline(before, cid.bytes))
       checkCopies(made, wanted, copies.problem)
       const pin = { fileId: cid.bytes, sizeBytes, isFolder, policy, name }
       const { version } = await authority.execute(
@@ -108,7 +102,7 @@ export class ClusterPins {
         { signal, clusterId: upload.name.clusterId },
       )
       await placementSync.place([cid], undefined, version)
-      return copiesCount(await authority.read({ signal }), cid.bytes)
+      return holderChoice.copiesOnline(await authority.read({ signal }), cid.bytes)
     } finally {
       all.close()
       // The holders keep the chunks until the upload has ended. By then the content is placed on them.

@@ -9,8 +9,11 @@ const SEEDS = Math.ceil(Number(process.env.DPS_SIM_SEEDS ?? 600) / 24)
 /** A deliberate bug is found within this many seeds. */
 const BUG_SEEDS = 10
 
+let clean: ReturnType<typeof bundleFilesWorker> | undefined
+const cleanWorker = () => (clean ??= bundleFilesWorker())
+
 test('sim: no file is lost while no more nodes fail than may fail', async () => {
-  const worker = await bundleFilesWorker()
+  const worker = await cleanWorker()
   const { failures, counts, seeds } = await runSeeds({
     worker,
     from: 1,
@@ -37,7 +40,7 @@ test('sim: no file is lost while no more nodes fail than may fail', async () => 
 }, 1_200_000)
 
 test('sim: equal seeds of files are equal runs', async () => {
-  const worker = await bundleFilesWorker()
+  const worker = await cleanWorker()
   const run = async () => (await runSeeds({ worker, from: 1, count: 3, workers: 1 })).hashes
   expect(await run()).toEqual(await run())
 })
@@ -57,5 +60,13 @@ describe.concurrent('sim: bugs of copies', () => {
       failures[0]?.failure?.message,
       `in seeds ${from} to ${from + BUG_SEEDS - 1}`,
     ).toBeDefined()
+    // A seed that also fails without the bug would prove nothing.
+    const without = await runSeeds({
+      worker: await cleanWorker(),
+      from: failures[0]!.seed,
+      count: 1,
+      workers: 1,
+    })
+    expect(without.failures[0]?.failure?.message).toBeUndefined()
   })
 })

@@ -2,6 +2,7 @@
  * Commits the entries of one put. Many entries go into one command: while a command runs, new
  * entries wait and go into the next one.
  */
+
 import type { CID } from 'multiformats/cid'
 import { DpsError, type ErrorCode, toDpsError } from '../../base/index.js'
 import {
@@ -9,7 +10,6 @@ import {
   type CommandOf,
   canHold,
   contentOf,
-  copiesCount,
   type EntryChange,
   type ExecuteOptions,
   extentCount,
@@ -25,7 +25,7 @@ import {
 } from '../../metadata/index.js'
 import type { ChunkStore, Lease } from '../../store/index.js'
 import type { PlacementSync, UploadName } from '../placement-sync.js'
-import type { FileCopies } from './copies.js'
+import type { CopiesComponents, FileCopies } from './copies.js'
 import { checkCopies, type WantedCopies } from './policies.js'
 
 /** With this many entries a commit starts at once, with fewer after a short delay. */
@@ -38,6 +38,7 @@ const PATH_MS = 2_000
 const WAITING_MAX = 4 * PUT_ITEMS_MAX
 
 export interface CommitsComponents {
+  holderChoice: CopiesComponents['holderChoice']
   authority: Pick<Authority, 'execute' | 'read'>
   placementSync: Pick<PlacementSync, 'place'>
   store: Pick<ChunkStore, 'barrier'>
@@ -231,7 +232,8 @@ export class Commits {
         failed(new DpsError('INTERNAL', 'the cluster returned no result for a put'))
       else if ('code' in change) failed(refusal(change))
       else {
-        const copies = file && view && copiesCount(view, file.cid.bytes)
+        const copies =
+          file && view && this.#components.holderChoice.copiesOnline(view, file.cid.bytes)
         done({ ...change, path: view && pathAt(view, item.place), copies })
       }
     }
@@ -241,7 +243,7 @@ export class Commits {
   async #checkCopies(batch: readonly PendingEntry[]): Promise<void> {
     const { wanted, signal } = this.#init
     if (wanted.strictPolicy === undefined) return
-    const { authority, peerId } = this.#components
+    const { authority, holderChoice, peerId } = this.#components
     const view = await authority.read({ stale: true, signal })
     for (const { file } of batch) {
       if (file === undefined) continue
@@ -250,7 +252,7 @@ export class Commits {
       const isKnown = contentOf(view, bytes) !== undefined
       const isNew = isKnown && !holdersOf(view, bytes).includes(peerId)
       const made = file.copies?.copies ?? 1
-      const count = isKnown ? copiesCount(view, bytes) + (isNew ? 1 : 0) : made
+      const count = isKnown ? holderChoice.copiesOnline(view, bytes) + (isNew ? 1 : 0) : made
       checkCopies(count, wanted, isKnown ? undefined : file.copies?.problem)
     }
   }

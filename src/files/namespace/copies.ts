@@ -29,7 +29,7 @@ const TICK_MS = 50
 const SYNCED_BYTES_MAX = 4 * 1024 * 1024
 
 export interface CopiesComponents {
-  holderChoice: Pick<HolderChoice, 'next' | 'avoid' | 'isGood' | 'isOnline'>
+  holderChoice: Pick<HolderChoice, 'next' | 'avoid' | 'isGood' | 'isOnline' | 'copiesOnline'>
   network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith'>
   /** Limits the memory for chunks that all puts together are sending to holders. */
   window: ByteWindow

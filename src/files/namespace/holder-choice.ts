@@ -5,7 +5,9 @@
  * next group of files gets other holders. So many nodes share the copies, and help after a failure. Nodes
  * with more free space get more of them.
  */
+
 import { type Clock, type Random, systemClock, systemRandom } from '../../base/index.js'
+import { copiesCount, type Getter } from '../../metadata/index.js'
 import { type Disk, layoutOf, placeMore } from '../../placement/index.js'
 import type { WantedCopies } from './policies.js'
 
@@ -106,6 +108,14 @@ export class HolderChoice {
   /** Whether this node is connected to another one whose copies count. */
   isOnline(peerId: string): boolean {
     return this.#nodes().some((node) => node.peerId === peerId && node.isOnline)
+  }
+
+  /** The number of copies of a content on nodes that are online. Only these may be promised to a user. */
+  copiesOnline(state: Getter, fileId: Uint8Array): number {
+    const online = new Set(
+      this.#nodes().flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])),
+    )
+    return copiesCount(state, fileId, (peerId) => online.has(peerId))
   }
 
   /** Chooses the holders of the next file. Returns fewer than wanted if there are too few nodes. */

@@ -75,13 +75,19 @@ export function pendingHoldersOf(state: Getter, fileId: FileId): string[] {
 /**
  * Returns the number of nodes that must fail before the content can't be read. For whole files this is the
  * number of copies, and for erasure coded extents the number of spare slices plus 1.
+ *
+ * @param counts whether the bytes on a node count, for example because it is online
  */
-export function copiesCount(state: Getter, fileId: FileId): number {
+export function copiesCount(
+  state: Getter,
+  fileId: FileId,
+  counts: (peerId: string) => boolean = () => true,
+): number {
   const content = contentOf(state, fileId)
   if (content === undefined) return 0
-  if (!isNumbered(content)) return content.holders.length
-  const counts = extentRecords(state, content).map(({ holders, coding }) => {
-    const complete = holders.filter((each) => hasBytes(each, fileId))
+  if (!isNumbered(content)) return content.holders.filter(counts).length
+  const ofExtents = extentRecords(state, content).map(({ holders, coding }) => {
+    const complete = holders.filter((each) => hasBytes(each, fileId) && counts(each.peerId))
     const slices = complete.filter(({ slice }) => slice !== undefined)
     const ofSlices = lossesToDestroy(
       slices.map((each) => ({ ...each, hasSlice: true })),
@@ -89,7 +95,7 @@ export function copiesCount(state: Getter, fileId: FileId): number {
     )
     return Math.max(complete.length - slices.length, ofSlices)
   })
-  return Math.min(...counts)
+  return Math.min(...ofExtents)
 }
 
 /** Whether this content is a slice of an erasure coded extent. */
