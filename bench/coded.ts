@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs'
 import { basename } from 'node:path'
-import { destroy, put, startCluster } from './cluster.js'
+import { destroy, put, startCluster, WARM_UP_BYTES } from './cluster.js'
 import {
   type BenchNode,
   fetchTo,
@@ -26,6 +26,7 @@ const WAIT_MS = 15 * 60_000
 export async function run(): Promise<void> {
   const files = Array.from({ length: 4 }, () => randomFile(SIZE))
   const [copied, healthy, damaged, single] = files as [string, string, string, string]
+  const warmUp = randomFile(WARM_UP_BYTES)
   const puts: number[] = []
   const gets: Record<'healthy' | 'missing', number[]> = { healthy: [], missing: [] }
   for (let round = 0; round < ROUNDS; round++) {
@@ -35,6 +36,7 @@ export async function run(): Promise<void> {
     for (const { peerId: node } of readers) {
       await first.client.durability.setNode({ node, kind: 'witness' })
     }
+    await put(first, warmUp, false)
     const copies = await rate(SIZE, () => put(first, copied, false))
     const coded = await rate(SIZE, () => put(first, healthy, false, '4+2'))
     puts.push(coded / copies)
@@ -52,7 +54,7 @@ export async function run(): Promise<void> {
     await destroy(cluster.filter((node) => node !== others[0]))
     note(`put 4+2 ${coded}, 3 copies ${copies}; gets ${gets.healthy.at(-1)} ${gets.missing.at(-1)}`)
   }
-  for (const file of files) fs.rmSync(file)
+  for (const file of [...files, warmUp]) fs.rmSync(file)
   const against = 'get of a file with one copy'
   measure('put-4+2', median(puts), 'put with three copies', 1.1)
   measure('get-4+2', median(gets.healthy), against, 0.9)

@@ -3,8 +3,7 @@
  * letting two nodes get it into their stores.
  */
 import fs from 'node:fs'
-import { basename } from 'node:path'
-import { COPIES, destroy, put, startCluster } from './cluster.js'
+import { COPIES, destroy, put, startCluster, WARM_UP_BYTES } from './cluster.js'
 import {
   type BenchNode,
   fetchTo,
@@ -21,30 +20,36 @@ import {
 const SIZE = Number(process.env.BENCH_PUT_BYTES ?? GIB)
 
 /** A put may return before the slowest holder has everything. */
-async function allCopies({ client }: BenchNode, path: string): Promise<void> {
-  while ((await client.namespace.statPath({ path })).holders.length < COPIES) {
-    await new Promise((resolve) => setTimeout(resolve, 10))
+async function allCopies({ client }: BenchNode): Promise<void> {
+  while ((await client.durability.repairStatus({})).underReplicated > 0) {
+    await new Promise((resolve) => setTimeout(resolve, 50))
   }
 }
 
 export async function run(): Promise<void> {
-  const files = { put: randomFile(SIZE), published: randomFile(SIZE) }
+  const files = {
+    put: randomFile(SIZE),
+    published: randomFile(SIZE),
+    firstPut: randomFile(WARM_UP_BYTES),
+    firstPublished: randomFile(WARM_UP_BYTES),
+  }
   const puts: number[] = []
   const gets: number[] = []
   const copies: number[] = []
   for (let round = 0; round < ROUNDS; round++) {
     const cluster = await startCluster()
     const [first, ...others] = cluster as [BenchNode, ...BenchNode[]]
-    const putAll = async () => {
-      copies.push(await put(first, files.put, false))
-      await allCopies(first, `/${basename(files.put)}`)
+    const putAll = async (file = files.put) => {
+      copies.push(await put(first, file, false))
+      await allCopies(first)
     }
-    const getAll = async () => {
-      const cid = await publish(first, files.published)
+    const getAll = async (file = files.published) => {
+      const cid = await publish(first, file)
       await Promise.all(others.slice(0, COPIES - 1).map((node) => fetchTo(node, cid)))
     }
-    // The second measurement of a round runs faster, because V8 has compiled the code. So the order
-    // alternates.
+    await putAll(files.firstPut)
+    await getAll(files.firstPublished)
+    // Whoever comes second finds the disk busy. So the order alternates.
     const works = [
       async () => puts.push(await rate(SIZE, putAll)),
       async () => gets.push(await rate(SIZE, getAll)),

@@ -23,6 +23,8 @@ import type { WantedCopies } from './policies.js'
  */
 const PATIENCE_MS = 250
 const PATIENCE_SHARE = 0.1
+/** The same for a put that has filled the window. A holder may pause for this long while its disk takes earlier files. */
+const LARGE_PATIENCE_MS = 1000
 /** Interval at which the put checks whether a slow holder delays it. */
 const TICK_MS = 50
 /** Beyond this part of a file, holders sync their disks once at its end instead of after each message. */
@@ -55,6 +57,7 @@ export class Copies {
   readonly #ending = new Set<FileCopies>()
   /** Number of callers that wait for room in the window. */
   #waitingForRoom = 0
+  #isLarge = false
   readonly #startedMs = performance.now()
   #timer: NodeJS.Timeout | undefined
   #hurriedAtMs: number | undefined
@@ -143,7 +146,9 @@ export class Copies {
 
   #tick(): void {
     const nowMs = performance.now()
-    const patienceMs = PATIENCE_MS + PATIENCE_SHARE * (nowMs - this.#startedMs)
+    this.#isLarge ||= this.#waitingForRoom > 0
+    const leastMs = this.#isLarge ? LARGE_PATIENCE_MS : PATIENCE_MS
+    const patienceMs = leastMs + PATIENCE_SHARE * (nowMs - this.#startedMs)
     const isLate = nowMs - (this.#hurriedAtMs ?? nowMs) > PATIENCE_MS
     for (const link of this.#delaying()) {
       link.delayMs += TICK_MS

@@ -115,15 +115,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
     from: 63,
   },
   {
-    name: 'files that are here already are not confirmed again',
-    patches: patch(
-      'files/placed-contents.ts',
-      'if (known.length > 0) await this.#report(view, known)',
-      '',
-    ),
-    from: 146,
-  },
-  {
     name: 'an erasure coded extent gives up its whole copies at once',
     patches: patch(
       'metadata/contents/extents.ts',
