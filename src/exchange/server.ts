@@ -216,6 +216,8 @@ export class ChunkServer implements Part {
     let put: { stored: boolean }[]
     try {
       copyInto(slab.buffer, body)
+      // Buffers that wait for the disk would reach V8's old generation, which is expensive to collect.
+      body.consume(sizeBytes)
       let end = 0
       const chunks = request.chunks.map(({ digest, kind, sizeBytes }) => {
         end += sizeBytes
