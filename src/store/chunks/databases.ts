@@ -26,6 +26,8 @@ const REOPEN_EVERY_MS = 1000
 export interface DatabasesComponents {
   log: Log
   space: DiskSpace
+  /** Called before the databases close after a failure. They can still be read. */
+  closing(): Promise<void>
   /** Called after the databases are open again, before they are used. */
   reopened(): Promise<void>
 }
@@ -155,6 +157,7 @@ export class Databases {
     const free = await space.freeBytes()
     // Recovery writes to the disk, so without free space it would only fail again.
     if (free < BALLAST_BYTES && !(await space.dropBallast())) return
+    await this.#components.closing()
     const { nextSequence } = this.#log
     this.#opened = false
     await this.#log.close().catch(() => {})

@@ -32,6 +32,7 @@ import { Databases } from './databases.js'
 import { GroupBarrier } from './group-barrier.js'
 import type { Location } from './keys.js'
 import { Lookups } from './lookups.js'
+import { LostChunks } from './lost-chunks.js'
 import { OwnWrites } from './own-writes.js'
 import { type RecentChunk, RecentChunks } from './recent-chunks.js'
 import { reclaim } from './reclaim.js'
@@ -96,8 +97,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   readonly #puts = new Set<Promise<unknown>>()
   /** Runs collections and reclaims one at a time. */
   readonly #freeing = new SerialQueue()
-  /** Chunks whose put was confirmed and which a failed disk lost before any barrier. */
-  readonly #lost = new Set<string>()
+  readonly #lost = new LostChunks()
 
   constructor(components: LevelChunkStoreComponents, init: LevelChunkStoreInit) {
     this.#init = init
@@ -113,7 +113,12 @@ export class LevelChunkStore implements ChunkStore, Part {
       ballastBytes: init.ballastBytes ?? BALLAST_BYTES,
     })
     this.#databases = new Databases(
-      { log: this.#log, space: this.#space, reopened: () => this.#reopened() },
+      {
+        log: this.#log,
+        space: this.#space,
+        closing: () => this.#lost.beforeClose(this.#databases, this.#recent.written()),
+        reopened: () => this.#lost.afterOpen(this.#databases, this.#recent.clear()),
+      },
       { path: init.path, repair: init.repair ?? false, sequence: init.sequence },
     )
     this.#barrier = new GroupBarrier({
@@ -128,16 +133,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   /** Returns why nothing can be stored, or `undefined` when the store works. */
   problem(): DpsError | undefined {
-    return this.#databases.problem() ?? this.#lossProblem()
-  }
-
-  #lossProblem(): DpsError | undefined {
-    if (this.#lost.size === 0) return undefined
-    return new DpsError(
-      'UNAVAILABLE',
-      `${this.#lost.size} chunks were lost when the disk failed, before they were durable`,
-      { hint: 'restart the node, or publish the unfinished files again' },
-    )
+    return this.#databases.problem() ?? this.#lost.problem()
   }
 
   get nextSequence(): number {
@@ -274,9 +270,8 @@ export class LevelChunkStore implements ChunkStore, Part {
       throw error
     }
     if (chunks.length > 0) void this.#indexing.run(() => this.#addToIndex(chunks))
-    for (const { digest } of chunks) this.#lost.delete(digestKey(digest))
-    // It is unknown which barrier covers them, so all barriers fail until they are stored again.
-    const loss = this.#lossProblem()
+    this.#lost.found(chunks)
+    const loss = this.#lost.problem()
     if (loss !== undefined) throw loss
   }
 
@@ -477,15 +472,6 @@ export class LevelChunkStore implements ChunkStore, Part {
   #reportDamage(digest: Digest, { kind, sizeBytes }: Location, reason: string): void {
     if (this.#onDamage !== undefined) this.#onDamage({ digest, kind, sizeBytes, reason })
     else this.#log.error({ digest: digestHex(digest), reason }, 'a chunk is damaged')
-  }
-
-  /** Finds out which confirmed chunks were lost by the failure, after the databases reopened. */
-  async #reopened(): Promise<void> {
-    const answered = this.#recent.clear()
-    const found = await this.#databases.index.find(answered.map(({ digest }) => digest))
-    for (const [i, { digest }] of answered.entries()) {
-      if (found[i] === undefined) this.#lost.add(digestKey(digest))
-    }
   }
 }
 
