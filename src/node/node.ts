@@ -181,6 +181,7 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
   const { settings, dir, identity, log, metrics } = environment
   const { network } = settings
   const knownPeers = tableOf(environment, 'known-peers')
+  const reachability = { upnp: network.upnp && network.announce.length === 0 }
   return new Host(
     { identity, dhtPath: dir.paths.dht, knownPeers, members, log, metrics },
     {
@@ -188,9 +189,7 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
       announce: network.announce,
       bootstrap: network.bootstrap,
       mdns: network.mdns && settings.node.mode !== 'cloud',
-      ...(settings.node.mode === 'cloud' && {
-        reachability: { upnp: network.upnp && network.announce.length === 0 },
-      }),
+      ...(settings.node.mode === 'cloud' && { reachability }),
       membersOnly: settings.node.mode === 'cluster_only',
       name: settings.node.name,
       version: settings.version,

@@ -54,6 +54,8 @@ test('transport: messages arrive while bulk data blocks the ordinary connection'
   connect(a, b)
   await a.host.host.learn(b.host.host.peerId, [b.host.addr])
   await connected(a, b)
+  // On a busy machine, the first attempt to connect may be replaced by a second one.
+  for (const { unreachable } of [a, b]) unreachable.length = 0
   const bulk = await flood(a, b)
   await eventually('bulk flows', () => bulk.arrived > 20)
   const ordinary = below(b, BULK)
