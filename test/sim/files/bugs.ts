@@ -172,8 +172,8 @@ export const FILES_BUGS: readonly FilesBug[] = [
     name: 'a put also counts the nodes that do not have the file yet',
     patches: patch(
       'metadata/contents/reads.ts',
-      'const complete = holders.filter((each) => hasBytes(each, fileId))',
-      'const complete = holders',
+      'holders.filter((each) => hasBytes(each, fileId) && counts(each.peerId))',
+      'holders',
     ),
     from: 5,
   },
