@@ -176,21 +176,37 @@ test('disks: the loss of a missing disk is reported when it is retired', async (
   expect(await again.list()).toHaveLength(1)
 })
 
-test('disks: one that has lost confirmed chunks has a problem until they are stored again', async () => {
+/** Puts so many MiB without a barrier, takes the folder of the chunks away, and puts more until the store fails. */
+async function storeThatFailed(sizeMib: number) {
   const path = tempDir()
   const store = await openStore(path)
   cleanUp(() => store.stop())
-  const chunks = [randomChunk(2 ** 20)]
+  const chunks = Array.from({ length: sizeMib }, () => randomChunk(2 ** 20))
   await store.put(chunks)
   // LevelDB notices it when it begins the next file.
   await rename(join(path, 'chunks'), join(tempDir(), 'aside'))
   const fill = async () => {
-    for (let chunk = chunks[0]!; ; chunk = randomChunk(2 ** 20)) {
+    for (;;) {
+      const chunk = randomChunk(2 ** 20)
       await store.put([chunk])
       chunks.push(chunk)
     }
   }
   await expect(fill()).rejects.toThrow()
+  return { store, chunks }
+}
+
+test('disks: one that fails keeps the confirmed chunks that were still in memory', async () => {
+  const { store, chunks } = await storeThatFailed(1)
+  await eventually('the store is open again', () => store.problem() === undefined)
+  await store.barrier()
+  for (const { digest, bytes } of chunks) {
+    expect(Buffer.compare((await store.get(digest))!.bytes, bytes)).toBe(0)
+  }
+})
+
+test('disks: one that has lost confirmed chunks has a problem until they are stored again', async () => {
+  const { store, chunks } = await storeThatFailed(100)
   await eventually('the loss is known', () => /were lost/.test(store.problem()?.message ?? ''))
   await expect(store.barrier()).rejects.toThrow('were lost')
   for (const chunk of chunks) await store.put([chunk])
