@@ -12,7 +12,7 @@ const USUAL_REQUESTS = 256
 /** Background work is slowed for this long after a slow request. */
 const SLOWED_MS = 1000
 /** Meanwhile it gets this part of the time, so that it ends even if users never pause. */
-const SHARE = 0.125
+const SHARE = 0.2
 /** A longer time between two steps means that the work had paused by itself. */
 const STEP_MS_MAX = 100
 

@@ -30,13 +30,13 @@ test('user delays: background work never pauses for requests that are as fast as
   expect([await step(), delays.isSlowHere]).toEqual([0, false])
 })
 
-test('user delays: after a slow request, background work gets an eighth of the time for a second', async () => {
+test('user delays: after a slow request, background work gets a fifth of the time for a second', async () => {
   const { delays, step } = setUp()
   await step()
   delays.observe('get', 50)
   expect(delays.isSlowHere).toBe(true)
-  expect([await step(), await step(3)]).toEqual([70, 70])
-  for (let i = 0; i < 11; i++) await step()
+  expect([await step(), await step(3)]).toEqual([40, 40])
+  for (let i = 0; i < 18; i++) await step()
   expect([await step(), delays.isSlowHere]).toEqual([0, false])
 })
 
@@ -44,7 +44,7 @@ test('user delays: slow users of a peer pause the work too, but this node does n
   const { delays, step } = setUp()
   await step()
   delays.noteSlowPeer()
-  expect([await step(), delays.isSlowHere]).toEqual([70, false])
+  expect([await step(), delays.isSlowHere]).toEqual([40, false])
 })
 
 test('user delays: one very long request does not make slow ones look usual', async () => {
