@@ -49,7 +49,7 @@ export async function run(): Promise<void> {
     }
     await putAll(files.firstPut)
     await getAll(files.firstPublished)
-    // Whoever comes second finds the disk busy. So the order alternates.
+    // The second measurement finds the disk busy, so the order alternates.
     const works = [
       async () => puts.push(await rate(SIZE, putAll)),
       async () => gets.push(await rate(SIZE, getAll)),

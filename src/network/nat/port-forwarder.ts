@@ -25,7 +25,7 @@ export interface PortForwarderComponents {
 type Listener = Omit<PortMapping, 'externalPort'> & { ip: string }
 
 export class PortForwarder {
-  /** What the router does for this node, or why it does nothing. */
+  /** The ports that the router forwards, or the reason why it forwards none. */
   summary = 'searching with UPnP'
   readonly #parts: PortForwarderComponents
   readonly #worker: PacedWorker

@@ -20,9 +20,9 @@ const CHECK_MAX_MS = 10 * 60_000
 export interface ReachabilityStatus {
   /** Whether a peer on the internet could connect to this node. Absent if none has tried. */
   reachable?: boolean
-  /** Who has tried which address, or why nobody has. */
+  /** The peer and the address of the last test, or the reason why there was none. */
   detail: string
-  /** What the router does for this node. Empty if the node doesn't use UPnP. */
+  /** The result of asking the router to forward ports. Empty if the node doesn't use UPnP. */
   router: string
 }
 

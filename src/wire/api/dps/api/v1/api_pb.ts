@@ -196,14 +196,14 @@ export type StatusResponse_Reachability = Message<"dps.api.v1.StatusResponse.Rea
   reachable?: boolean | undefined;
 
   /**
-   * Who has tried which address, or why nobody has.
+   * The peer and the address of the last test, or the reason why there was none.
    *
    * @generated from field: string detail = 2;
    */
   detail: string;
 
   /**
-   * What the router does for this node. Empty if the node doesn't use UPnP.
+   * The result of asking the router to forward ports. Empty if the node doesn't use UPnP.
    *
    * @generated from field: string router = 3;
    */
