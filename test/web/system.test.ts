@@ -1,6 +1,7 @@
 /** The pages about the system, with real nodes: one fails, and the others make the missing copies. */
 import { afterAll, expect, test } from 'vitest'
-import { spawnNode, type TestNode } from '../support/processes.js'
+import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'
+import { eventually } from '../support/temp.js'
 import { barriers, closeBrowser, hasBrowser, openDrive, putFiles } from './browser.js'
 
 afterAll(closeBrowser)
@@ -94,6 +95,11 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
 test.skipIf(!hasBrowser)('most nodes are gone for good, and the last one goes on', async () => {
   const nodes = await startCluster({ attic: '', cellar: '', bench: '' })
   await putFiles(nodes[0]!, { '/a.txt': 'a' })
+  // A node becomes a voter only some time after it has joined.
+  await eventually('all three nodes vote', async () => {
+    const { stdout } = await nodes[0]!.ok(['node', 'ls', '--json'])
+    return jsonLines<{ role: string }>(stdout).every(({ role }) => role === 'voter')
+  })
   await nodes[1]!.kill()
   await nodes[2]!.kill()
   const { page } = await openDrive({ node: nodes[0]! })
