@@ -18,6 +18,7 @@ import type { ChunkStore, NewChunk } from '../store/index.js'
 import { batches } from './batches.js'
 import type { ContentSession, FilesNetwork, SessionOptions } from './network.js'
 import { providersOf } from './providers.js'
+import { OpenExtents } from './slices/open-extents.js'
 import { SlicedSession } from './slices/sliced-session.js'
 import type { CopyResult } from './types.js'
 
@@ -79,11 +80,13 @@ export class SwarmNetwork implements FilesNetwork {
   readonly #components: SwarmNetworkComponents
   readonly #strategy: SwarmNetworkInit['strategy']
   readonly #shared = new Map<string, SharedSession>()
+  readonly #openExtents: OpenExtents
 
   constructor(components: SwarmNetworkComponents, init: SwarmNetworkInit) {
     const log = components.log.child({ component: 'files', service_id: 'files' })
     this.#components = { ...components, log }
     this.#strategy = init.strategy
+    this.#openExtents = new OpenExtents({ store: components.store, network: this })
   }
 
   /**
@@ -134,7 +137,8 @@ export class SwarmNetwork implements FilesNetwork {
     )
     const { authority, store } = this.#components
     if (authority === undefined) return session
-    return new SlicedSession({ authority, store, network: this }, root, session)
+    const components = { authority, store, network: this, openExtents: this.#openExtents }
+    return new SlicedSession(components, root, session)
   }
 
   /** Returns the peers that should have the content, without asking any peer. The nearest is the first. */

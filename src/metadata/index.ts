@@ -88,6 +88,7 @@ export {
   copiesCount,
   copiesWanted,
   DEFAULT_COPIES,
+  EXTENT_BYTES,
   type ExtentCoding,
   type ExtentGroup,
   ExtentIndex,

@@ -2,8 +2,15 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { Timers } from '../../src/base/index.js'
 import { cidOf, digestOf, fileChunks, parseCid } from '../../src/content/index.js'
+import { canBeSliced, readExtent } from '../../src/durability/slices/extent-files.js'
 import { Slicer } from '../../src/durability/slices/slicer.js'
-import { contentOf, ExtentIndex, extentOf, isNumbered } from '../../src/metadata/index.js'
+import {
+  contentOf,
+  ExtentIndex,
+  extentOf,
+  isNumbered,
+  type View,
+} from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { NamespaceWorld, SELF } from '../files/namespace-support.js'
 import { collect } from '../files/support.js'
@@ -76,4 +83,24 @@ test('slicer: an extent that is damaged here does not hold up the others', async
   expect(damaged.isCoded()).toBe(false)
   await look(10_000)
   expect(damaged.isCoded()).toBe(true)
+})
+
+test('slicer: a single chunk is only striped if it is the end of a large file', () => {
+  const chunks = [{ digest: new Uint8Array(32), sizeBytes: MIB }]
+  const files = { chunks, manifests: [new Uint8Array(9)], load: async () => new Uint8Array(MIB) }
+  const code = { data: 4, parity: 2 }
+  expect(canBeSliced({ ...files, isPart: false }, code)).toBe(false)
+  expect(canBeSliced({ ...files, isPart: true }, code)).toBe(true)
+})
+
+test('slicer: an extent in which no chunk begins is striped with the last chunk of its file', async () => {
+  const it = await NamespaceWorld.create()
+  const { namespace } = await it.start()
+  const file = async function* () {
+    yield new Uint8Array(64 * MIB + 1)
+  }
+  await collect(namespace.putStream(file(), '/file', { chunkSizeBytes: 3 * MIB }))
+  const view = it.authority.state as unknown as View
+  const files = await readExtent(view, 2, extentOf(view, 2)!, it.store, {})
+  expect(files).toMatchObject({ isPart: true, chunks: [{ sizeBytes: MIB + 1 }] })
 })

@@ -13,8 +13,12 @@ import {
   type StripedChunk,
   sha256,
 } from '../../src/content/index.js'
+import { OpenExtents } from '../../src/files/slices/open-extents.js'
 import { type SharedChunks, SlicedExtent } from '../../src/files/slices/sliced-extent.js'
-import { SlicedSession } from '../../src/files/slices/sliced-session.js'
+import {
+  SlicedSession,
+  type SlicedSessionComponents,
+} from '../../src/files/slices/sliced-session.js'
 import type { View } from '../../src/metadata/index.js'
 import { MemoryChunkStore } from '../../src/store/index.js'
 import { ATTRIBUTES, fileId, NamespaceState, place } from '../metadata/namespace-support.js'
@@ -173,6 +177,58 @@ function slicedFile(sizeBytes: number, extents: readonly Holders[]) {
   return { root: cidOfBytes(root), authority: { read: async () => state as unknown as View } }
 }
 
+function sessionOf(
+  root: CID,
+  authority: SlicedSessionComponents['authority'],
+  network: Holders['network'],
+): SlicedSession {
+  const sources = { network, store: new MemoryChunkStore() }
+  const components = { ...sources, authority, openExtents: new OpenExtents(sources) }
+  return new SlicedSession(components, root, network.openSession())
+}
+
+test('sliced extents: the small files of an extent open it once', async () => {
+  const holders = await Holders.of(8)
+  const extents = new OpenExtents({ network: holders.network, store: new MemoryChunkStore() })
+  const read = async (chunk: number) => {
+    const { opened, close } = extents.open(holders)
+    await (await opened)!.get(holders.chunks[chunk]!.digest, {})
+    close()
+  }
+  await read(0)
+  holders.fetches = 0
+  for (let chunk = 1; chunk < 8; chunk++) await read(chunk)
+  expect(holders.fetches).toBe(7)
+})
+
+test('sliced extents: an extent stays open for its reader while others replace it', async () => {
+  const holders = await Holders.of(8)
+  const others = await Promise.all(Array.from({ length: 5 }, () => Holders.of(4)))
+  const extents = new OpenExtents({ network: holders.network, store: new MemoryChunkStore() })
+  const { opened, close } = extents.open(holders)
+  for (const other of others) extents.open(other).close()
+  await holders.expectAll(await opened)
+  close()
+  expect(await extents.open(holders).opened).not.toBe(await opened)
+})
+
+test('sliced extents: an extent that could not be read is tried again at once', async () => {
+  const holders = await Holders.of(8)
+  const extents = new OpenExtents({ network: holders.network, store: new MemoryChunkStore() })
+  for (const i of holders.blocks.keys()) holders.away.add(i)
+  expect(await extents.open(holders).opened).toBeUndefined()
+  holders.away.clear()
+  await holders.expectAll(await extents.open(holders).opened)
+})
+
+test.each([1, 2, 3])('sliced extents: the end of a large file has %i chunks', async (chunks) => {
+  const holders = await Holders.of(chunks)
+  holders.away.add(0).add(1)
+  const extent = await holders.open()
+  expect(extent?.map.chunks).toHaveLength(chunks)
+  await holders.expectAll(extent)
+})
+
 test('sliced extents: a range is read though an extent before it has no holders', async () => {
   const [lost, holders] = [await Holders.of(4), await Holders.of(4)]
   const { root, authority } = slicedFile(100 * MIB, [lost, holders])
@@ -185,8 +241,7 @@ test('sliced extents: a range is read though an extent before it has no holders'
     },
   }
   const open = () => {
-    const components = { authority, network, store: new MemoryChunkStore() }
-    return new SlicedSession(components, root, network.openSession())
+    return sessionOf(root, authority, network)
   }
   const ref = { cid: cidOf('chunk', holders.chunks[0]!.digest) }
   const lostSlice = digestKey(digestOf(cidOfBytes(lost.slices[0]!)))
@@ -207,19 +262,11 @@ test('sliced extents: the error for a lost file names its path and the nodes tha
   const holders = await Holders.of(4)
   const { root, authority } = slicedFile(80_000, [holders])
   const { network } = holders
-  const session = new SlicedSession(
-    { authority, network, store: new MemoryChunkStore() },
-    root,
-    network.openSession(),
-  )
+  const session = sessionOf(root, authority, network)
   const ref = { cid: cidOf('chunk', holders.chunks[0]!.digest) }
   expect(digestKey(sha256(await session.fetch(ref)))).toBe(digestKey(digestOf(ref.cid)))
   for (const i of [0, 1, 2]) holders.away.add(i)
-  const later = new SlicedSession(
-    { authority, network, store: new MemoryChunkStore() },
-    root,
-    network.openSession(),
-  )
+  const later = sessionOf(root, authority, network)
   await expect(later.fetch(ref)).rejects.toMatchObject({
     code: 'DATA_LOSS',
     message: expect.stringMatching(

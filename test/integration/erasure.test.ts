@@ -39,12 +39,19 @@ test('erasure: with 4+2, everything can be read without any two of six nodes', a
   await cluster.add(3)
   const [first, second, third, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
 
-  const original = await put(first, 'default', [0, 1, 70 * MIB, ...Array(20).fill(300_000)])
-  const sizeBytes = 70 * MIB + 20 * 300_000
+  const original = await put(first, 'default', [0, 1, 6 * MIB, ...Array(20).fill(300_000)])
   await first.ok(['policy', 'apply', '/folder', '4+2'])
+  // Its second extent has a single chunk, which saves no space when it is striped.
+  const large = tempDir()
+  await writeRandomFile(join(large, 'large'), 64 * MIB + 1, 99)
+  const { stderr } = await first.ok(['put', '--policy', '4+2', join(large, 'large'), '/folder/'])
+  expect(stderr).toContain('2 copies exist so far; the erasure code 4+2 follows')
+  original.set('large', (await describeTree(large)).get('large')!)
+  const sizeBytes = 70 * MIB + 20 * 300_000
   const isCoded = async () => (await placedBytes(second)) < 1.6 * sizeBytes
   await eventually('the whole copies are gone', isCoded, { timeoutMs: 300_000 })
-  expect(await margin(second)).toBe(2)
+  const isSafe = async () => (await margin(second)) === 2
+  await eventually('any two nodes may fail', isSafe, { timeoutMs: 60_000 })
 
   // Frees the whole copies, if the node is ready for it. Then only the slices can be read.
   for (const node of cluster.nodes) await node.run(['gc'])

@@ -52,7 +52,7 @@ function pinnedText({ pinned, policy }: StatResponse): string {
 
 export function mayFail(margin: number): string {
   if (margin < 0) return "can't be read now: the nodes that have it are away"
-  return margin === 0 ? 'no node: there is only one copy' : `any ${count(margin, 'node')}`
+  return margin === 0 ? 'no node: there is no spare copy' : `any ${count(margin, 'node')}`
 }
 
 export function fileRows(session: Session, answer: StatResponse): void {

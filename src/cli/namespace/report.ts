@@ -56,6 +56,7 @@ export class PutReport {
    * members.
    */
   #places = { copies: 1, copiesWanted: 1, members: 1 }
+  #erasureCode = ''
   #partly = false
   /** Path of the first entry that was added. */
   #first: string | undefined
@@ -76,6 +77,7 @@ export class PutReport {
         const { path, files, directories, symlinks, sizeBytes, newBytes, failed } = event.value
         const { copies, copiesWanted, members } = event.value
         this.#places = { copies, copiesWanted, members }
+        this.#erasureCode = event.value.erasureCode
         if (this.#path === '') this.#path = path
         this.#add({ files, directories, symlinks, sizeBytes, newBytes, failed })
       } else if (event.case === 'added') {
@@ -139,7 +141,9 @@ export class PutReport {
       const { copies, copiesWanted } = this.#places
       if (!this.#quiet && this.#sums.files > 0 && copies < copiesWanted) {
         const exist = copies === 1 ? '1 copy exists' : `${copies} copies exist`
-        session.note(`note: ${exist} so far; ${copiesWanted} are wanted`)
+        const code = this.#erasureCode
+        const next = code === '' ? `${copiesWanted} are wanted` : `the erasure code ${code} follows`
+        session.note(`note: ${exist} so far; ${next}`)
       }
     }
     return this.#partly || failed > 0 ? EXIT_PARTLY : 0

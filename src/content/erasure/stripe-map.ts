@@ -6,7 +6,7 @@
  * of all slices.
  */
 import { assert, DpsError } from '../../base/index.js'
-import { DIGEST_BYTES, type Digest, digestKey } from '../cid.js'
+import { compareDigests, DIGEST_BYTES, type Digest } from '../cid.js'
 import { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
 
 /** The most chunks of an extent that can be striped. The map of an extent with more could exceed a chunk. */
@@ -84,8 +84,7 @@ export function stripeAt({ code, chunks, parity }: StripeMap, at: number): Strip
 
 /** The stripe that contains a chunk, as data or as parity. */
 export function stripeWith(map: StripeMap, digest: Digest): (Stripe & { at: number }) | undefined {
-  const key = digestKey(digest)
-  const isIt = (other: Digest) => digestKey(other) === key
+  const isIt = (other: Digest) => other[0] === digest[0] && compareDigests(other, digest) === 0
   const chunk = map.chunks.findIndex((each) => isIt(each.digest))
   const at =
     chunk >= 0 ? Math.floor(chunk / map.code.data) : map.parity.findIndex((each) => each.some(isIt))

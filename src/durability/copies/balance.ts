@@ -7,21 +7,18 @@
 import type { AbortOptions } from '../../base/index.js'
 import {
   CHANGED_EXTENTS_MAX,
-  contentOf,
-  contentsOfExtents,
   type ExtentGroup,
   type ExtentNumber,
   type ExtentPlacement,
   extentOf,
-  extentsOf,
   type GroupHolder,
   groupHolder,
   hasRepeatedNode,
-  isNumbered,
   type View,
 } from '../../metadata/index.js'
 import type { LookInput } from './look.js'
 import { type CopyMember, countedMembers } from './members.js'
+import { extentsOfFile } from './whole-files.js'
 
 /** Nodes may differ by this share of their space before files move by themselves. */
 export const TOLERANCE = 0.1
@@ -151,7 +148,8 @@ class Plan {
     if (record === undefined) return undefined
     const holders = record.holders.map(groupHolder)
     const file: Movable = { extents: [], holders, sizeBytes: 0 }
-    const parts = record.coding === undefined ? await this.#partsOf(extent, options) : [extent]
+    const parts =
+      record.coding === undefined ? await extentsOfFile(this.#state, extent, options) : [extent]
     for (const part of parts) this.#taken.add(part)
     if (parts.length > CHANGED_EXTENTS_MAX) return undefined
     for (const part of parts) {
@@ -167,15 +165,6 @@ class Plan {
       file.sizeBytes += each.sizeBytes / Math.max(1, each.coding?.needed ?? 0)
     }
     return file
-  }
-
-  /** All extents of the file in this one. Only a file that is alone in its extent can have several. */
-  async #partsOf(extent: ExtentNumber, options: AbortOptions): Promise<ExtentNumber[]> {
-    for await (const [fileId] of contentsOfExtents(this.#state, [extent], options)) {
-      const content = fileId && contentOf(this.#state, fileId)
-      return content !== undefined && isNumbered(content) ? extentsOf(content) : [extent]
-    }
-    return [extent]
   }
 
   add({ extents, holders }: Movable, { from, to }: Pick<Move, 'from' | 'to'>): void {

@@ -28,24 +28,28 @@ import type { ChunkStore } from '../../store/index.js'
 export interface ExtentFiles {
   chunks: StripedChunk[]
   manifests: Uint8Array[]
+  /** True if the extent is one of several of a large file. */
+  isPart: boolean
   load(digest: Digest, options: AbortOptions): Promise<Uint8Array>
 }
 
 /** Slices must take at most this part of the space of whole copies. Otherwise they are not worth the work. */
 const SPACE_SHARE_MAX = 0.8
 
-/** Whether striping these files saves space. */
-export function canBeSliced({ chunks, manifests }: ExtentFiles, code: ErasureCode): boolean {
+/**
+ * Whether striping these files saves space. The short last part of a large file is always striped, because its
+ * holders would otherwise keep the whole file.
+ */
+export function canBeSliced(
+  { chunks, manifests, isPart }: ExtentFiles,
+  code: ErasureCode,
+): boolean {
   const sizeBytes = chunks.reduce((sum, chunk) => sum + chunk.sizeBytes, 0)
   const manifestBytes = manifests.reduce((sum, { length }) => sum + 4 + length, 0)
   const spaceMax = SPACE_SHARE_MAX * DEFAULT_COPIES * sizeBytes
-  return (
-    manifests.length > 0 &&
-    chunks.length >= code.data &&
-    chunks.length <= STRIPED_CHUNKS_MAX &&
-    slicesBytes(code, chunks) <= spaceMax &&
-    manifestBytes <= MAX_CHUNK_BYTES
-  )
+  const fits = chunks.length <= STRIPED_CHUNKS_MAX && manifestBytes <= MAX_CHUNK_BYTES
+  if (!fits || manifests.length === 0) return false
+  return isPart || (chunks.length >= code.data && slicesBytes(code, chunks) <= spaceMax)
 }
 
 /** @throws DATA_LOSS if a chunk or manifest is missing on this disk */
@@ -63,12 +67,14 @@ export async function readExtent(
   }
   const chunks: StripedChunk[] = []
   const manifests: Uint8Array[] = []
+  let isPart = false
   for await (const fileIds of contentsOfExtents(view, [extent], options)) {
     for (const fileId of fileIds) {
       const content = contentOf(view, fileId)
       if (content === undefined || !isNumbered(content)) continue
       if (sliceNumber(record, fileId) !== undefined) continue
       const { fromBytes, toBytes } = partOf(content, extent)
+      isPart ||= toBytes - fromBytes < content.sizeBytes
       const cid = cidOfBytes(fileId)
       const loadManifest: Parameters<typeof fileChunks>[1] = async (block) => {
         const bytes = await load(digestOf(block), options)
@@ -77,10 +83,11 @@ export async function readExtent(
       }
       const range = { ...options, offset: fromBytes, length: toBytes - fromBytes }
       for await (const { digest, sizeBytes, offset } of fileChunks(cid, loadManifest, range)) {
-        // A chunk belongs to the extent in which it begins.
-        if (offset >= fromBytes) chunks.push({ digest: digest.slice(), sizeBytes })
+        // A chunk belongs to the extent in which it begins. If the last extent has no other one, it gets this one too.
+        const isOnly = offset + sizeBytes === content.sizeBytes && chunks.length === 0
+        if (offset >= fromBytes || isOnly) chunks.push({ digest: digest.slice(), sizeBytes })
       }
     }
   }
-  return { chunks, manifests, load }
+  return { chunks, manifests, isPart, load }
 }

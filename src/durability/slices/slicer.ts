@@ -18,6 +18,7 @@ import { type ErasureCode, encodeSlices, sliceCount } from '../../content/index.
 import {
   type AuthorityClient,
   codeWanted,
+  EXTENT_BYTES,
   type ExtentGroup,
   type ExtentNumber,
   type ExtentRecord,
@@ -44,7 +45,7 @@ const SENDING_MAX = 8
 /** Extents per look, for each group of extents. */
 const LOOKED_AT_MAX = 10_000
 const LOOK_MS = 2_000
-/** An extent is left alone while it still changes, because more small files may join it. */
+/** An extent that isn't full is left alone while it still changes, because more small files may join it. */
 const QUIET_MS = 5_000
 const LEASE_TTL_MS = 3600 * 1000
 
@@ -67,8 +68,8 @@ export interface SlicerInit {
 
 interface Seen {
   version: number
-  /** When this version was first seen, or when it last couldn't be read. */
-  sinceMs: number
+  /** The extent is left alone until this time. */
+  dueMs: number
   /** True if the files of the extent are too small or too few to save space. */
   isUnsuitable: boolean
 }
@@ -128,7 +129,7 @@ export class Slicer implements Part {
       const code = codeOfRecord(record, policyOf)
       if (code === undefined) continue
       const seen = this.#see(extent, record, before)
-      if (!seen.isUnsuitable && this.#isQuiet(seen) && this.#leases.size < SENDING_MAX) {
+      if (!seen.isUnsuitable && this.#isDue(seen) && this.#leases.size < SENDING_MAX) {
         await this.#trySlice(view, { extent, record, code, seen }, options)
       }
     }
@@ -146,16 +147,17 @@ export class Slicer implements Part {
     return able[extent % able.length] === this.#peerId
   }
 
-  #see(extent: ExtentNumber, { version }: ExtentRecord, before: Map<ExtentNumber, Seen>): Seen {
+  #see(extent: ExtentNumber, record: ExtentRecord, before: Map<ExtentNumber, Seen>): Seen {
+    const { version, sizeBytes } = record
     const last = before.get(extent)
-    const sinceMs = this.#components.clock.monotonicMs()
-    const seen = last?.version === version ? last : { version, sinceMs, isUnsuitable: false }
+    const dueMs = this.#components.clock.monotonicMs() + (sizeBytes < EXTENT_BYTES ? QUIET_MS : 0)
+    const seen = last?.version === version ? last : { version, dueMs, isUnsuitable: false }
     this.#seen.set(extent, seen)
     return seen
   }
 
-  #isQuiet({ sinceMs }: Seen): boolean {
-    return this.#components.clock.monotonicMs() - sinceMs >= QUIET_MS
+  #isDue({ dueMs }: Seen): boolean {
+    return this.#components.clock.monotonicMs() >= dueMs
   }
 
   /** An extent that can't be read on this disk must not hold up the others. */
@@ -167,7 +169,7 @@ export class Slicer implements Part {
       // Some slices would have too many short chunks.
       if (code === 'INVALID_ARGUMENT') of.seen.isUnsuitable = true
       else if (code !== 'DATA_LOSS') throw err
-      of.seen.sinceMs = this.#components.clock.monotonicMs()
+      of.seen.dueMs = this.#components.clock.monotonicMs() + QUIET_MS
       this.#log.debug({ err, extent: of.extent }, 'could not read an extent; trying again later')
     }
   }

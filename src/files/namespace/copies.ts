@@ -7,14 +7,14 @@
  */
 import { childController, copyOf, raceSignal, toDpsError } from '../../base/index.js'
 import type { Unsynced } from '../../exchange/index.js'
-import type { PlacedHolder } from '../../metadata/index.js'
+import { EXTENT_BYTES, type PlacedHolder } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { NewChunk } from '../../store/index.js'
 import { Backlog } from '../backlog.js'
 import type { ByteWindow } from '../byte-window.js'
 import type { ChunkSink } from '../ingest.js'
 import type { FilesNetwork } from '../network.js'
-import type { ChosenHolder, HolderChoice } from './holder-choice.js'
+import type { ChosenHolder, HolderChoice, HolderGroup } from './holder-choice.js'
 import type { WantedCopies } from './policies.js'
 
 /**
@@ -48,6 +48,10 @@ export interface CopiesInit {
   signal: AbortSignal
 }
 
+interface FileCopiesInit extends Pick<HolderGroup, 'isSelfCounted' | 'copiesOfLarge'> {
+  onBytes(bytes: number): void
+}
+
 /** The copies of one put. Call `close` at its end. */
 export class Copies {
   readonly #components: CopiesComponents
@@ -76,11 +80,11 @@ export class Copies {
     const { holderChoice } = this.#components
     const group = holderChoice.next(this.#init.wanted)
     const near = having.filter((peerId) => holderChoice.isGood(peerId))
-    const { isSelfCounted, add } = group
+    const { isSelfCounted, copiesOfLarge, add } = group
     const others = group.holders.filter(({ peerId }) => !near.includes(peerId))
     const preferred = near.map((peerId) => ({ peerId, isUsed: true }))
     const holders = [...preferred, ...others].slice(0, group.holders.length)
-    return this.#copiesAt(holders, { isSelfCounted, onBytes: add })
+    return this.#copiesAt(holders, { isSelfCounted, copiesOfLarge, onBytes: add })
   }
 
   /** Begins a file of which this node has only a part. It gets these holders, and no others. */
@@ -90,13 +94,14 @@ export class Copies {
       .map((peerId) => ({ peerId, isUsed: holderChoice.isOnline(peerId) }))
       .sort((a, b) => Number(b.isUsed) - Number(a.isUsed))
       .slice(0, this.#init.wanted.copies)
-    return this.#copiesAt(holders, { isSelfCounted: false, onBytes: () => {} })
+    return this.#copiesAt(holders, {
+      isSelfCounted: false,
+      copiesOfLarge: holders.length,
+      onBytes: () => {},
+    })
   }
 
-  #copiesAt(
-    holders: readonly ChosenHolder[],
-    init: { isSelfCounted: boolean; onBytes(bytes: number): void },
-  ): FileCopies {
+  #copiesAt(holders: readonly ChosenHolder[], init: FileCopiesInit): FileCopies {
     const links = holders.map((holder) => this.#linkTo(holder))
     if (links.length > 0) this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref()
     return new FileCopies(this, links, { ...this.#init, ...init })
@@ -186,7 +191,9 @@ export class Copies {
 /** The copies of one file. */
 export class FileCopies implements ChunkSink {
   readonly #put: Copies
-  readonly #links: readonly HolderLink[]
+  #links: readonly HolderLink[]
+  /** The number of holders besides this node if the file has several extents. */
+  readonly #holdersOfLarge: number
   readonly #peerId: string
   readonly #isSelfCounted: boolean
   readonly #onBytes: (bytes: number) => void
@@ -201,6 +208,8 @@ export class FileCopies implements ChunkSink {
    */
   readonly #unsynced: Map<HolderLink, Unsynced>
   #addedBytes = 0
+  /** The same without manifests. */
+  #sizeBytes = 0
   /** Chunks that are still on their way to nodes that the put waits for. */
   readonly #backlog = new Backlog()
   /** The number of holders that must have the file besides this node. */
@@ -215,17 +224,16 @@ export class FileCopies implements ChunkSink {
       wanted,
       signal,
       isSelfCounted,
+      copiesOfLarge,
       onBytes,
-    }: Pick<CopiesInit, 'peerId' | 'wanted' | 'signal'> & {
-      isSelfCounted: boolean
-      onBytes(bytes: number): void
-    },
+    }: Pick<CopiesInit, 'peerId' | 'wanted' | 'signal'> & FileCopiesInit,
   ) {
     this.#put = put
     this.#links = links
     this.#peerId = peerId
     this.#isSelfCounted = isSelfCounted
     this.#needed = wanted.copiesMin - (isSelfCounted ? 1 : 0)
+    this.#holdersOfLarge = copiesOfLarge - (isSelfCounted ? 1 : 0)
     this.#signal = signal
     this.#onBytes = onBytes
     this.#unsynced = new Map(links.map((link) => [link, nothingYet()]))
@@ -258,10 +266,12 @@ export class FileCopies implements ChunkSink {
    * @param having for each chunk, the peer ids of nodes that have it already
    */
   async add(chunks: readonly NewChunk[], having: readonly string[][] = []): Promise<void> {
-    const links = this.#links.filter((link) => !this.#lacking.has(link))
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes.byteLength, 0)
     this.#onBytes(bytes)
     this.#addedBytes += bytes
+    for (const chunk of chunks) if (chunk.kind === 'chunk') this.#sizeBytes += chunk.bytes.length
+    if (this.#sizeBytes > EXTENT_BYTES) this.#dropSpareHolders()
+    const links = this.#links.filter((link) => !this.#lacking.has(link))
     const isLarge = this.#addedBytes > SYNCED_BYTES_MAX
     if (links.length === 0) return
     const release = await this.#put.room(bytes)
@@ -283,6 +293,15 @@ export class FileCopies implements ChunkSink {
     this.#backlog.add(enough(answers, this.#needed))
     // A put that was cancelled doesn't wait for holders that no longer answer.
     await raceSignal(this.#backlog.room(), this.#signal).catch(() => {})
+  }
+
+  /** Keeps the holders that have got everything so far. */
+  #dropSpareHolders(): void {
+    if (this.#links.length <= this.#holdersOfLarge) return
+    const isLacking = (link: HolderLink) => Number(this.#lacking.has(link))
+    const links = [...this.#links].sort((a, b) => isLacking(a) - isLacking(b))
+    for (const link of links.splice(this.#holdersOfLarge)) this.#lacking.add(link)
+    this.#links = links
   }
 
   /** Whether a holder lacks a chunk that these nodes have. */

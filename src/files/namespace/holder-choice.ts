@@ -7,9 +7,10 @@
  */
 
 import { type Clock, type Random, systemClock, systemRandom } from '../../base/index.js'
+import { sliceCount } from '../../content/index.js'
 import { copiesCount, type Getter } from '../../metadata/index.js'
 import { type Disk, layoutOf, placeMore } from '../../placement/index.js'
-import type { WantedCopies } from './policies.js'
+import { COPIES_MIN, type WantedCopies } from './policies.js'
 
 /** About as many small files as fit into one extent. */
 const GROUP_FILES = 1024
@@ -51,6 +52,8 @@ export interface HolderGroup {
   readonly holders: readonly ChosenHolder[]
   /** Whether the copy on this node counts. */
   readonly isSelfCounted: boolean
+  /** The number of whole copies that a file with several extents needs. */
+  readonly copiesOfLarge: number
   /** Counts a file that gets these holders. Call it once for each file. */
   add(bytes: number): void
 }
@@ -60,6 +63,8 @@ interface Group {
   key: string
   holders: readonly ChosenHolder[]
   isSelfCounted: boolean
+  /** The number of nodes that may get new files, answer, and have room. */
+  goodNodes: number
   /** The numbers of copies and zones that the policy asks for. */
   wanted: readonly number[]
   checkedMs: number
@@ -125,7 +130,12 @@ export class HolderChoice {
     const add = (bytes: number) => {
       group.bytes += bytes
     }
-    return { holders: group.holders, isSelfCounted: group.isSelfCounted, add }
+    const { holders, isSelfCounted, goodNodes } = group
+    const { code, copies, copiesMin } = wanted
+    // Further copies would be deleted as soon as the file is erasure coded.
+    const isCodedSoon = code !== undefined && goodNodes >= sliceCount(code)
+    const copiesOfLarge = isCodedSoon ? Math.max(COPIES_MIN, copiesMin) : copies
+    return { holders, isSelfCounted, copiesOfLarge, add }
   }
 
   #groupFor(wanted: WantedCopies): Group {
@@ -146,7 +156,8 @@ export class HolderChoice {
     }
     const isSelfCounted = nodes.every((node) => node.peerId !== this.#peerId || node.isCounted)
     const holders = this.#choose(nodes, wanted, isSelfCounted)
-    const counts = { checkedMs: now, files: 0, bytes: 0 }
+    const good = nodes.filter((node) => node.isCounted && this.#rankOf(node) === RANK.good)
+    const counts = { checkedMs: now, files: 0, bytes: 0, goodNodes: good.length }
     this.#group = { key, wanted: numbers, holders, isSelfCounted, ...counts }
     return this.#group
   }

@@ -1,7 +1,9 @@
 /** Finds the policy of a put, and decides whether peers outside of the cluster may read a content. */
 import type { CID } from 'multiformats/cid'
 import { DpsError, toDpsError } from '../../base/index.js'
+import type { ErasureCode } from '../../content/index.js'
 import {
+  codeWanted,
   contentOf,
   copiesWanted,
   DEFAULT_POLICY,
@@ -19,7 +21,7 @@ import {
 } from '../../metadata/index.js'
 
 /** The default of {@link WantedCopies.copiesMin}. */
-const COPIES_MIN = 2
+export const COPIES_MIN = 2
 
 /** @throws NOT_FOUND */
 export function policyOf(view: View, name: string): Policy {
@@ -56,14 +58,18 @@ export interface WantedCopies {
   zones?: number
   /** Set if the put fails with fewer copies: the name of the policy that says so. */
   strictPolicy?: string
+  /** Set if the files will be erasure coded after the put. */
+  code?: ErasureCode
 }
 
 /** @throws NOT_FOUND if there is no such policy */
 export function copiesOfPut(view: View, policy: string): WantedCopies {
   const { minCopies, zones } = policyOf(view, policy)
   const copies = copiesWanted([policy], policiesOf(view))
+  const code = codeWanted([policy], policiesOf(view))
   return {
     copies,
+    ...(code !== undefined && { code }),
     copiesMin: minCopies ?? COPIES_MIN,
     ...(minCopies !== undefined && { strictPolicy: policy }),
     ...(zones !== undefined && { zones }),

@@ -11,6 +11,7 @@ import {
   nameOfBytes,
   readableName,
   type SlabPool,
+  sliceCount,
 } from '../../content/index.js'
 import {
   type Attributes,
@@ -310,6 +311,8 @@ export class PutRun {
     }
     const { file: files, directory: directories, symlink: symlinks } = this.#counts
     const members = this.#nodes().filter(({ isCounted }) => isCounted).length
+    const { code } = this.#init.wanted
+    const isCoded = code !== undefined && members >= sliceCount(code)
     await this.#init.push({
       type: 'summary',
       path: this.#path,
@@ -322,6 +325,7 @@ export class PutRun {
       failed: this.#failed,
       copies: this.#fewestCopies ?? 1,
       copiesWanted: Math.min(this.#init.wanted.copies, members),
+      ...(isCoded && { erasureCode: `${code.data}+${code.parity}` }),
       members,
     })
   }

@@ -127,6 +127,8 @@ export interface PutSummary {
   copies: number
   /** Number of nodes that will have the files. */
   copiesWanted: number
+  /** The erasure code that will replace the copies, like `4+2`. */
+  erasureCode?: string
   /** Number of nodes in the cluster. */
   members: number
 }

@@ -34,6 +34,7 @@ import {
 } from '../../metadata/index.js'
 import { DataDir, diskIdOf, openSavedDisk, otherDisks } from '../../store/index.js'
 import type { BlockRef, ContentSession, FilesNetwork } from '../network.js'
+import { OpenExtents } from '../slices/open-extents.js'
 import { SlicedSession } from '../slices/sliced-session.js'
 import { SavedChunks } from './saved-chunks.js'
 
@@ -72,6 +73,7 @@ export class Salvage {
   readonly source: string
   readonly #view: View
   readonly #chunks: SavedChunks
+  readonly #openExtents: OpenExtents
   /** The nodes whose directories were given. */
   readonly #given: ReadonlySet<string>
   readonly #closers: Opened['closers']
@@ -81,6 +83,7 @@ export class Salvage {
     this.source = source
     this.problems = opened.problems
     this.#chunks = new SavedChunks(opened.disks)
+    this.#openExtents = new OpenExtents({ store: this.#chunks, network: NO_PEERS })
     this.#given = new Set(opened.metadata.map(({ peerId }) => peerId))
     this.#closers = opened.closers
   }
@@ -199,7 +202,8 @@ export class Salvage {
   /** Calculates the lost chunks of erasure coded files. */
   #sessionOf(cid: CID): ContentSession {
     const authority = { read: async () => this.#view }
-    return new SlicedSession({ authority, store: this.#chunks, network: NO_PEERS }, cid, NO_SESSION)
+    const sources = { store: this.#chunks, network: NO_PEERS, openExtents: this.#openExtents }
+    return new SlicedSession({ authority, ...sources }, cid, NO_SESSION)
   }
 
   async close(): Promise<void> {

@@ -17,10 +17,13 @@ import {
 } from '../../metadata/index.js'
 import { pathsOf } from '../namespace/paths.js'
 import type { BlockRef, ContentSession } from '../network.js'
+import type { OpenExtent, OpenExtents } from './open-extents.js'
 import { type SharedChunks, SlicedExtent, type SlicedExtentComponents } from './sliced-extent.js'
 
 export interface SlicedSessionComponents extends SlicedExtentComponents {
   authority: Pick<AuthorityClient, 'read'>
+  /** Shared by all sessions. */
+  openExtents: Pick<OpenExtents, 'open'>
 }
 
 /** An extent of the file. */
@@ -30,8 +33,9 @@ interface FileExtent {
   holders: readonly Holder[]
   /** Undefined if the extent is not erasure coded. */
   coding: ExtentCoding | undefined
+  hasOtherFiles: boolean
   /** Set when a chunk was first searched in this extent. */
-  opened?: Promise<SlicedExtent | undefined>
+  use?: OpenExtent
 }
 
 export class SlicedSession implements ContentSession {
@@ -70,15 +74,11 @@ export class SlicedSession implements ContentSession {
   }
 
   close(): void {
+    if (this.#closing.signal.aborted) return
     this.#closing.abort()
     this.#session.close()
     const closeAll = async () => {
-      for (const { opened } of (await this.#extents) ?? []) {
-        opened?.then(
-          (extent) => extent?.close(),
-          () => {},
-        )
-      }
+      for (const { use } of (await this.#extents) ?? []) use?.close()
     }
     closeAll().catch(() => {})
   }
@@ -99,9 +99,8 @@ export class SlicedSession implements ContentSession {
     for (const extent of first === undefined ? extents : [first, ...extents]) {
       const { coding, holders } = extent
       if (coding === undefined) continue
-      const { signal } = this.#closing
-      extent.opened ??= SlicedExtent.open(this.#components, coding, this.#recent, { signal })
-      const opened = await extent.opened
+      extent.use ??= this.#open(coding, extent)
+      const opened = await extent.use.opened
       if (opened?.has(digestOf(cid))) return opened
       if (opened !== undefined) continue
       isUnreadable ||= holders.every(({ slice }) => slice !== undefined)
@@ -110,6 +109,15 @@ export class SlicedSession implements ContentSession {
     }
     if (isUnreadable) throw await this.#lost(extents)
     return undefined
+  }
+
+  #open(coding: ExtentCoding, { hasOtherFiles }: FileExtent): OpenExtent {
+    const { signal } = this.#closing
+    signal.throwIfAborted()
+    if (hasOtherFiles) return this.#components.openExtents.open(coding)
+    const opened = SlicedExtent.open(this.#components, coding, this.#recent, { signal })
+    const close = () => void opened.then((extent) => extent?.close()).catch(() => {})
+    return { opened, close }
   }
 
   /** Names the nodes whose return would help. */
@@ -147,7 +155,8 @@ export class SlicedSession implements ContentSession {
       // Slices are read like ordinary files.
       const isSlice = sliceNumber(record, this.#root.bytes) !== undefined
       const coding = isSlice ? undefined : record.coding
-      return [{ ...partOf(content, extent), holders: record.holders, coding }]
+      const { holders, contents } = record
+      return [{ ...partOf(content, extent), holders, coding, hasOtherFiles: contents > 1 }]
     })
   }
 

@@ -41,6 +41,7 @@ export {
   CHANGED_EXTENTS_MAX,
   CLAIMED_CONTENTS_MAX,
   DEFAULT_COPIES,
+  EXTENT_BYTES,
   NUMBERED_CONTENTS_MAX,
 } from './limits.js'
 export { contentsOfExtents, extentsPlacedOn, PlacementChanges } from './placements.js'
