@@ -202,28 +202,32 @@ test.each([
   ['crc32c', 'e3069283'],
   ['crc64nvme', 'ae8b14860a799888'],
   ['sha1', 'f7c3bc1d808e04732adf679965ccc34ca7ae3441'],
-] as const)('%s gives the known value for 123456789', (name, hex) => {
+  ['xxhash64', '8cb841db40e6ae83'],
+  ['xxhash3', '72dcb18b67a17dff'],
+  ['xxhash128', '33119477ede5dcd5e9716427681d5860'],
+] as const)('%s gives the known value for 123456789', async (name, hex) => {
   for (const cut of [0, 1, 8]) {
-    const sum = checksumOf(name)
+    const sum = await checksumOf(name)
     sum.update(Buffer.from('123456789').subarray(0, cut))
     sum.update(Buffer.from('123456789').subarray(cut))
     expect(Buffer.from(sum.end(), 'base64').toString('hex')).toBe(hex)
   }
 })
 
-test('the checksum of an object follows from those of its parts', () => {
+test('the checksum of an object follows from those of its parts', async () => {
   const bytes = Buffer.from(Array.from({ length: 3000 }, (_, at) => (at * 7919) % 251))
   const pieces = [bytes.subarray(0, 1000), bytes.subarray(1000, 2000), bytes.subarray(2000)]
-  const sumOf = (algorithm: ChecksumName, piece: Uint8Array) => {
-    const sum = checksumOf(algorithm)
+  const sumOf = async (algorithm: ChecksumName, piece: Uint8Array) => {
+    const sum = await checksumOf(algorithm)
     sum.update(piece)
     return { algorithm, value: sum.end(), isComposite: false }
   }
   for (const algorithm of ['crc32', 'crc32c', 'crc64nvme'] as const) {
-    const parts = [...pieces, Buffer.alloc(0)].map((piece) => {
-      return { sizeBytes: piece.byteLength, details: { checksum: sumOf(algorithm, piece) } }
-    })
-    expect(checksumOfParts(parts, false)).toEqual(sumOf(algorithm, bytes))
-    expect(checksumOfParts([...parts, { sizeBytes: 1, details: {} }], false)).toBeUndefined()
+    const partOf = async (piece: Buffer) => {
+      return { sizeBytes: piece.byteLength, details: { checksum: await sumOf(algorithm, piece) } }
+    }
+    const parts = await Promise.all([...pieces, Buffer.alloc(0)].map(partOf))
+    expect(await checksumOfParts(parts, false)).toEqual(await sumOf(algorithm, bytes))
+    expect(await checksumOfParts([...parts, { sizeBytes: 1, details: {} }], false)).toBeUndefined()
   }
 })

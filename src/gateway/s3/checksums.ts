@@ -1,6 +1,7 @@
 /** The checksums that S3 programs may send with an object. */
 import { createHash } from 'node:crypto'
 import { crc32, crc32c } from '@node-rs/crc32'
+import { createXXHash3, createXXHash64, createXXHash128 } from 'hash-wasm'
 import type { ObjectDetails } from '../../files/index.js'
 import type { XmlFields } from '../http/xml.js'
 import { Crc64 } from './crc64.js'
@@ -14,6 +15,9 @@ const CHECKSUM_BYTES = {
   sha256: 32,
   sha512: 64,
   md5: 16,
+  xxhash64: 8,
+  xxhash3: 8,
+  xxhash128: 16,
 }
 export type ChecksumName = keyof typeof CHECKSUM_BYTES
 export const CHECKSUMS = Object.keys(CHECKSUM_BYTES) as readonly ChecksumName[]
@@ -29,8 +33,17 @@ export function isChecksum(name: string): name is ChecksumName {
   return CHECKSUMS.includes(name as ChecksumName)
 }
 
-export function checksumOf(name: ChecksumName): Checksum {
+const XXHASHES = { xxhash64: createXXHash64, xxhash3: createXXHash3, xxhash128: createXXHash128 }
+
+export async function checksumOf(name: ChecksumName): Promise<Checksum> {
   if (name === 'crc64nvme') return new Crc64()
+  if (name === 'xxhash64' || name === 'xxhash3' || name === 'xxhash128') {
+    const hash = await XXHASHES[name]()
+    return {
+      update: (bytes) => void hash.update(bytes),
+      end: () => Buffer.from(hash.digest('binary')).toString('base64'),
+    }
+  }
   if (name !== 'crc32' && name !== 'crc32c') {
     const hash = createHash(name)
     return { update: (bytes) => hash.update(bytes), end: () => hash.digest('base64') }
@@ -69,18 +82,11 @@ export function listedChecksum(checksum: ObjectDetails['checksum']): XmlFields {
 export function checksumNamed(name: string | undefined): ChecksumName | undefined {
   const algorithm = name?.toLowerCase()
   if (algorithm === undefined || isChecksum(algorithm)) return algorithm
-  refuseXxHash(algorithm)
   const known = CHECKSUMS.map((each) => each.toUpperCase()).sort()
   throw new S3Error(
     'InvalidRequest',
     `Checksum algorithm provided is unsupported. Please try again with any of the valid types: [${known.join(', ')}]`,
   )
-}
-
-/** @throws S3Error for the algorithms that only AWS has */
-export function refuseXxHash(algorithm: string): void {
-  if (!/^xxhash(3|64|128)$/.test(algorithm)) return
-  throw new S3Error('NotImplemented', `The checksum ${algorithm} is not implemented.`)
 }
 
 /** Whether the text can be such a checksum in base64. */
@@ -105,7 +111,6 @@ export function algorithmOfHeaders([header, second]: readonly string[]): Checksu
   if (header === undefined) return undefined
   const algorithm = CHECKSUM_HEADER.exec(header)?.[1] ?? ''
   if (isChecksum(algorithm)) return algorithm
-  refuseXxHash(algorithm)
   throw new S3Error(
     'InvalidRequest',
     'The algorithm type you specified in x-amz-checksum- header is invalid.',

@@ -72,8 +72,8 @@ async function complete(
   checkSize(request, parts)
   const isComposite = chosen?.isComposite ?? PART_COUNT.test(expected?.value ?? '')
   const checksum =
-    checksumOfParts(parts, isComposite) ??
-    (expected === undefined ? checksumOfParts(parts, true) : undefined)
+    (await checksumOfParts(parts, isComposite)) ??
+    (expected === undefined ? await checksumOfParts(parts, true) : undefined)
   if (expected !== undefined) checkWhole(expected, checksum)
   const options = { ...(await expectedVersion(request)), ...call.options, details: { checksum } }
   const { etag, version } = await buckets

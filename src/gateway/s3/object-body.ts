@@ -95,7 +95,7 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     const md5 = createHash('md5')
     const sha256 = this.#sha256 === undefined ? undefined : createHash('sha256')
-    const sum = this.#startChecksum()
+    const sum = await this.#startChecksum()
     for await (const piece of this.#source) {
       this.sizeBytes += piece.byteLength
       md5.update(piece)
@@ -124,7 +124,7 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
     this.md5 = digest.toString('hex')
   }
 
-  #startChecksum(): Checksum | undefined {
+  #startChecksum(): Promise<Checksum> | undefined {
     const algorithm = this.#named?.algorithm ?? this.#wanted ?? ''
     return isChecksum(algorithm) ? checksumOf(algorithm) : undefined
   }
@@ -163,7 +163,7 @@ export class HashedBytes implements AsyncIterable<Uint8Array> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     const hash = createHash('md5')
-    const sum = this.#algorithm && checksumOf(this.#algorithm)
+    const sum = this.#algorithm && (await checksumOf(this.#algorithm))
     for await (const piece of this.#source) {
       hash.update(piece)
       sum?.update(piece)

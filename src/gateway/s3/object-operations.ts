@@ -359,7 +359,7 @@ async function checksumOfCopy(
   const content = await open()
   try {
     if (!Buffer.from(content.cid.bytes).equals(fileId)) throw new S3Error('PreconditionFailed')
-    const sum = checksumOf(algorithm)
+    const sum = await checksumOf(algorithm)
     for await (const piece of content.stream(request.call.options)) sum.update(piece)
     return { checksum: { algorithm, value: sum.end(), isComposite: false } }
   } finally {

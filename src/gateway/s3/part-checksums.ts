@@ -19,17 +19,17 @@ interface Part {
  * Returns undefined unless the parts have checksums from which it follows.
  * @param isComposite S3 also has checksums of the checksums. Others than CRCs can only be calculated in this way
  */
-export function checksumOfParts(
+export async function checksumOfParts(
   parts: readonly Part[],
   isComposite: boolean,
-): ObjectChecksum | undefined {
+): Promise<ObjectChecksum | undefined> {
   const algorithm = parts[0]?.details.checksum?.algorithm ?? ''
   if (!isChecksum(algorithm)) return undefined
   const all = parts.map(({ details, sizeBytes }) => ({ ...details.checksum, sizeBytes }))
   if (all.some((each) => each.algorithm !== algorithm)) return undefined
   const sums = all.map(({ value = '' }) => Buffer.from(value, 'base64'))
   if (isComposite) {
-    const sum = checksumOf(algorithm)
+    const sum = await checksumOf(algorithm)
     sum.update(Buffer.concat(sums))
     return { algorithm, value: `${sum.end()}-${parts.length}`, isComposite }
   }
