@@ -3,12 +3,14 @@
  * new mount, so that the kernel has nothing in its cache.
  */
 import { spawnSync } from 'node:child_process'
+import { randomFillSync } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import {
   type BenchNode,
   MIB,
   median,
+  note,
   ROUNDS,
   randomFile,
   report,
@@ -70,19 +72,24 @@ class MountBench {
   sequential(): void {
     const buffer = Buffer.allocUnsafe(MIB)
     const [read, got, written, published]: number[][] = [[], [], [], []]
-    for (let round = 0; round < Math.min(ROUNDS, 3); round++) {
+    const other = Buffer.allocUnsafe(FILE_BYTES)
+    const write = () => {
+      const file = fs.openSync(this.#at('big'), 'w')
+      for (let at = 0; at < FILE_BYTES; at += MIB) fs.writeSync(file, other, at, MIB)
+      fs.fsyncSync(file)
+      fs.closeSync(file)
+    }
+    for (let round = 0; round < ROUNDS; round++) {
       const source = randomFile(FILE_BYTES)
+      randomFillSync(other)
       this.#remount()
-      published!.push(speed(() => this.#command('publish', '-Q', source)))
-      const other = fs.readFileSync(randomFile(FILE_BYTES))
-      written!.push(
-        speed(() => {
-          const file = fs.openSync(this.#at('big'), 'w')
-          for (let at = 0; at < FILE_BYTES; at += MIB) fs.writeSync(file, other, at, MIB)
-          fs.fsyncSync(file)
-          fs.closeSync(file)
-        }),
-      )
+      // The second measurement finds the disk busy, so the order alternates.
+      const works = [
+        () => published!.push(speed(() => this.#command('publish', '-Q', source))),
+        () => written!.push(speed(write)),
+      ]
+      for (const work of round % 2 === 0 ? works : works.reverse()) work()
+      note(`write ${written!.at(-1)}, publish ${published!.at(-1)}`)
       got!.push(speed(() => this.#command('get', '/big', '-o', tempPath('got'))))
       this.#remount()
       read!.push(

@@ -2,7 +2,7 @@
  * A file that programs of this machine are changing. The node has its content; this keeps the latest writes until
  * they are worth a call.
  */
-import { DpsError, toDpsError } from '../base/index.js'
+import { DpsError, freeMemory, toDpsError } from '../base/index.js'
 import type { ApiClient, FileState, OpenedFile } from '../gateway/index.js'
 import type { JournalWriting } from './journal.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
@@ -148,7 +148,7 @@ export class EditedContent {
     }
   }
 
-  /** Resolves at once while there is room. `data` must not change any more. */
+  /** Resolves at once while there is room. This keeps a copy of `data`. */
   write(offset: number, data: Buffer): Promise<void> | undefined {
     this.#throwFailure()
     this.isChanged = true
@@ -157,7 +157,7 @@ export class EditedContent {
     if (this.#bufferedBytes === 0) this.#report('buffered')
     this.#unsentEnd = Math.max(this.#unsentEnd, offset + data.byteLength)
     for (let at = 0; at < data.byteLength; at += CALL_BYTES_MAX) {
-      this.#add(offset + at, data.subarray(at, at + CALL_BYTES_MAX))
+      this.#add(offset + at, Buffer.from(data.subarray(at, at + CALL_BYTES_MAX)))
     }
     if (this.#bufferedBytes >= SEND_BYTES) this.#send()
     return this.#bufferedBytes < BUFFERED_BYTES_MAX ? undefined : this.#room()
@@ -267,6 +267,7 @@ export class EditedContent {
       this.#failure = error
     }
     this.#bufferedBytes -= ranges.reduce((sum, { data }) => sum + data.byteLength, 0)
+    if (!isWhole) for (const { data } of ranges) freeMemory(data)
   }
 
   /** The content that was written last, if it is in memory. */

@@ -340,10 +340,10 @@ export class MountedFiles {
   write(open: FileReference, written: WrittenData): Promise<void> | undefined {
     const { inode } = this.#handles.get(open)
     const { edited } = inode
-    const { offset, appends } = written
-    const data = Buffer.from(written.data)
+    const { offset, data, appends } = written
     if (edited === undefined) {
-      return this.edit(inode).then(() => this.write(open, { ...written, data }))
+      const copy = Buffer.from(data)
+      return this.edit(inode).then(() => this.write(open, { ...written, data: copy }))
     }
     edited.writing.add(open.handle)
     const at = appends ? inode.facts.sizeBytes : offset

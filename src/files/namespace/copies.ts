@@ -5,7 +5,7 @@
  * chunks of the current files, and commits them with this holder as pending. The holder then fetches the rest
  * by itself. So no holder can fail a put, and only holders that are needed for `copiesMin` can slow it.
  */
-import { childController, copyOf, raceSignal, toDpsError } from '../../base/index.js'
+import { childController, copyOf, freeMemory, raceSignal, toDpsError } from '../../base/index.js'
 import type { Unsynced } from '../../exchange/index.js'
 import { EXTENT_BYTES, type PlacedHolder } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -287,7 +287,12 @@ export class FileCopies implements ChunkSink {
     }
     const answers = links.map(send)
     const sending: Promise<void> = Promise.all(answers)
-      .then(release)
+      .then((areStored) => {
+        release()
+        // A holder that was left behind may still get the rest of a message.
+        if (areStored.includes(false)) return
+        for (const [i, chunk] of own.entries()) if (chunk !== chunks[i]) freeMemory(chunk.bytes)
+      })
       .finally(() => this.#sending.delete(sending))
     this.#sending.add(sending)
     this.#backlog.add(enough(answers, this.#needed))

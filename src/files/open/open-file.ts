@@ -1,6 +1,6 @@
 /** One open file. All handles of this node share it, and each sees at once what the others write. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, SerialQueue } from '../../base/index.js'
+import { type AbortOptions, DpsError, freeMemory, SerialQueue } from '../../base/index.js'
 import {
   AUTO_CHUNKING,
   chunkSizeAt,
@@ -99,6 +99,8 @@ export class OpenFile {
   /** Contents of which all chunks are on this disk. */
   readonly #stored = new Set<string>()
   readonly #sizes = new Map<string, number>()
+  /** Buffers that only the layout uses. */
+  readonly #ownBuffers = new WeakSet<ArrayBufferLike>()
   /** The part of the shared memory that is counted for this file. */
   #countedBytes = 0
   /** Writes the content to the store, because it takes much memory. */
@@ -148,7 +150,14 @@ export class OpenFile {
     const attributes = { ...this.#finished?.attributes, ...this.#changedAttributes }
     this.#changedAttributes = {}
     const hasNewContent = this.#revision !== this.#committedRevision
+    this.#share(this.#layout.pieces)
     this.#finished = { attributes, content: hasNewContent ? this.#snapshot() : undefined }
+  }
+
+  /** Call it for all pieces that are used outside of the layout, so that their buffers aren't freed. */
+  #share(pieces: readonly FileRange[]): readonly FileRange[] {
+    for (const { bytes } of pieces) if (bytes) this.#ownBuffers.delete(bytes.buffer)
+    return pieces
   }
 
   #snapshot(): Snapshot {
@@ -165,7 +174,7 @@ export class OpenFile {
     if (length > READ_BYTES_MAX) {
       throw new DpsError('INVALID_ARGUMENT', `a read of ${length} bytes is too long`)
     }
-    const pieces = this.#layout.range(offset, length)
+    const pieces = this.#share(this.#layout.range(offset, length))
     const [piece] = pieces
     if (piece === undefined) return new Uint8Array(0)
     if (pieces.length === 1) return this.#bytesOf(piece, options)
@@ -187,8 +196,15 @@ export class OpenFile {
     return this.#contents.read({ cid, ...(base && { base }) }, cidOffset, length, options)
   }
 
-  /** @param pieces their bytes must not change any more */
-  async write(offset: number, pieces: readonly NewRange[]): Promise<void> {
+  /**
+   * @param pieces their bytes must not change any more
+   * @param options.isOwner nothing else uses the buffers below these bytes, so they are freed when they are stored
+   */
+  async write(
+    offset: number,
+    pieces: readonly NewRange[],
+    { isOwner = false } = {},
+  ): Promise<void> {
     const end = pieces.reduce((sum, { length }) => sum + length, offset)
     checkSize(end)
     if (this.#failure !== undefined && this.memoryBytes > MEMORY_BYTES) {
@@ -197,6 +213,7 @@ export class OpenFile {
       this.flush().catch(() => {})
       throw error
     }
+    if (isOwner) for (const { bytes } of pieces) if (bytes) this.#ownBuffers.add(bytes.buffer)
     this.#layout.write(offset, pieces)
     this.#changed()
     await this.#makeRoom()
@@ -212,7 +229,7 @@ export class OpenFile {
   /** Replaces a range by one of another file. They share the chunks. */
   async copyFrom(source: OpenFile, from: number, offset: number, length: number): Promise<void> {
     if (source.memoryBytes > 0) await source.flush()
-    const pieces = source.#layout.range(from, length)
+    const pieces = source.#share(source.#layout.range(from, length))
     // Chunks that are not committed yet are kept only by leases.
     const revision = Number.POSITIVE_INFINITY
     const leases = source.#leases.map(({ lease }) => ({ lease: lease.share(), revision }))
@@ -280,7 +297,7 @@ export class OpenFile {
   }
 
   async #flush(state: Snapshot): Promise<FlushedFile> {
-    const { id, sizeBytes } = state
+    const { id, sizeBytes, pieces } = state
     const stored = await this.#store(state)
     const { cid, base } = stored
     const content = { cid, ...(base && { base }) }
@@ -291,6 +308,10 @@ export class OpenFile {
     state.pieces =
       sizeBytes === 0 ? [] : [{ offset: 0, length: sizeBytes, ...content, cidOffset: 0 }]
     this.#layout.settle(id, content)
+    // The blocks of a small file are sent to its holders later.
+    for (const { bytes } of stored.blocks === undefined ? pieces : []) {
+      if (bytes && this.#ownBuffers.delete(bytes.buffer)) freeMemory(bytes)
+    }
     this.#countMemory()
     const used = [...this.#layout.pieces, ...(this.#finished?.content?.pieces ?? [])]
     this.#contents.retain(used.flatMap((piece) => piece.cid ?? []))

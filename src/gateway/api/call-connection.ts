@@ -82,8 +82,10 @@ export class CallConnection {
       onFrame: (kind, id, body) => this.#onFrame(kind, id, body),
       onTooLarge: (kind, id) => this.#onTooLarge(kind, id),
     })
-    this.#writer = new CallFrameWriter(socket, () => {
-      if (socket.writableLength > UNSENT_BYTES_MAX) socket.pause()
+    this.#writer = new CallFrameWriter(socket, {
+      onFlushed: () => {
+        if (socket.writableLength > UNSENT_BYTES_MAX) socket.pause()
+      },
     })
     this.#idleTimer = setInterval(() => this.#checkIdle(), init.keepAliveTimeoutMs)
     this.#limitFrameTime(init.headersTimeoutMs)

@@ -35,19 +35,25 @@ const LARGE_PIECE_BYTES = 64 * 1024
 /** Where frames are written to: a socket, or a substitute in tests. */
 export interface FrameSink {
   readonly writable: boolean
-  write(bytes: Uint8Array): boolean
+  write(bytes: Uint8Array, onWritten?: () => void): boolean
+}
+
+export interface CallFrameWriterInit {
+  onFlushed?(): void
+  /** Called when the sink doesn't need a large piece of a body any more. */
+  onWritten?(piece: Uint8Array): void
 }
 
 /** Writes frames. All small frames of one event-loop turn are sent with one write. */
 export class CallFrameWriter {
   readonly #sink: FrameSink
-  readonly #onFlushed: (() => void) | undefined
+  readonly #init: CallFrameWriterInit
   #pieces: Uint8Array[] = []
   #bytes = 0
 
-  constructor(sink: FrameSink, onFlushed?: () => void) {
+  constructor(sink: FrameSink, init: CallFrameWriterInit = {}) {
     this.#sink = sink
-    this.#onFlushed = onFlushed
+    this.#init = init
   }
 
   write(kind: number, id: number, ...body: readonly Uint8Array[]): void {
@@ -72,11 +78,11 @@ export class CallFrameWriter {
     for (const [i, piece] of pieces.entries()) {
       if (piece.byteLength < LARGE_PIECE_BYTES) continue
       if (i > from) this.#sink.write(Buffer.concat(pieces.slice(from, i)))
-      this.#sink.write(piece)
+      this.#sink.write(piece, () => this.#init.onWritten?.(piece))
       from = i + 1
     }
     if (from < pieces.length) this.#sink.write(Buffer.concat(pieces.slice(from)))
-    this.#onFlushed?.()
+    this.#init.onFlushed?.()
   }
 }
 

@@ -194,7 +194,9 @@ async function write(
   const first = appends ? file.sizeBytes : (offsets[0] ?? 0)
   for (const [i, { data }] of ranges.entries()) {
     const at = appends ? file.sizeBytes : offsets[i]!
-    await file.write(at, [{ length: data.length, bytes: compact(data) }])
+    await file.write(at, [{ length: data.length, bytes: compact(data) }], {
+      isOwner: ranges.length === 1,
+    })
   }
   return first
 }

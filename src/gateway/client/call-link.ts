@@ -1,7 +1,7 @@
 /** The client side of a connection on which unary calls run at the same time. */
 import { connect, type Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
-import { DpsError } from '../../base/index.js'
+import { DpsError, freeMemory } from '../../base/index.js'
 import {
   CALLS_PREFACE,
   CallFrameReader,
@@ -19,6 +19,7 @@ export interface PendingCall {
   readonly traceparent: string
   /** 0: no timeout. */
   readonly timeoutMs: number
+  /** Its buffer is freed when it was sent. */
   readonly message: Uint8Array
   /**
    * `bytes` are only valid until this returns. Either this or `onFailure` is called once, unless
@@ -78,7 +79,7 @@ export class CallLink {
       tls === undefined
         ? connect(options)
         : process.getBuiltinModule('node:tls').connect({ ...tls, ...options })
-    this.#writer = new CallFrameWriter(this.#socket)
+    this.#writer = new CallFrameWriter(this.#socket, { onWritten: freeMemory })
     this.#socket.on('error', (error) => this.#end(error))
     this.#socket.on('close', () => this.#end(closed()))
     // Sent before the connection is established, which saves a round trip.
