@@ -3,9 +3,9 @@ import fs from 'node:fs'
 import { type BenchNode, startNode } from './harness.js'
 
 const NODES = 4
-/** The number of nodes that should have each file. */
 /** Sent before a measurement, so that V8 has compiled the code. Otherwise the first of two ways would look slower. */
 export const WARM_UP_BYTES = 128 * 1024 * 1024
+/** The number of nodes that should have each file. */
 export const COPIES = 3
 
 export async function startCluster(

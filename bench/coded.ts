@@ -28,6 +28,7 @@ export async function run(): Promise<void> {
   const [copied, healthy, damaged, single] = files as [string, string, string, string]
   const warmUp = randomFile(WARM_UP_BYTES)
   const puts: number[] = []
+  const codingSeconds: number[] = []
   const gets: Record<'healthy' | 'missing', number[]> = { healthy: [], missing: [] }
   for (let round = 0; round < ROUNDS; round++) {
     const cluster = await startCluster(NODES)
@@ -40,9 +41,12 @@ export async function run(): Promise<void> {
     const copies = await rate(SIZE, () => put(first, copied, false))
     const coded = await rate(SIZE, () => put(first, healthy, false, '4+2'))
     puts.push(coded / copies)
+    const putAt = performance.now()
+    await isCoded(first, healthy)
+    codingSeconds.push((performance.now() - putAt) / 1000)
     await put(first, damaged, false, '4+2')
     await put(first, single, false, '1-copies')
-    for (const file of [healthy, damaged]) await isCoded(first, file)
+    await isCoded(first, damaged)
     const get = async (reader: BenchNode, file: string) => {
       const cid = await cidOf(first, file)
       return rate(SIZE, () => fetchTo(reader, cid))
@@ -56,6 +60,7 @@ export async function run(): Promise<void> {
   }
   for (const file of [...files, warmUp]) fs.rmSync(file)
   const against = 'get of a file with one copy'
+  note(`seconds from the end of a put until its file is erasure coded: ${codingSeconds.join(', ')}`)
   measure('put-4+2', median(puts), 'put with three copies', 1.1)
   measure('get-4+2', median(gets.healthy), against, 0.9)
   measure('get-4+2-missing-shard', median(gets.missing), against, 0.6)

@@ -4,9 +4,9 @@
  */
 import { createHash } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
-import { type AbortOptions, DpsError, raceSignal } from '../base/index.js'
+import { type AbortOptions, copyOf, DpsError, raceSignal } from '../base/index.js'
 import { type Digest, sha256 } from './cid.js'
-import { HASH_WORKER_SOURCE, type HashJob } from './hash-worker.js'
+import { HASH_WORKER_SOURCE, type HashAlgorithm, type HashJob } from './hash-worker.js'
 
 // Below this size, hashing (20 µs) costs about as much as the messages to and from a worker.
 const INLINE_BYTES_MAX = 32 * 1024
@@ -20,14 +20,19 @@ export interface HashPoolInit {
   workers?: number
 }
 
+export interface HashUpdateOptions extends AbortOptions {
+  /** The worker gets the whole buffer in place of a copy. The caller can't use it any more. */
+  isMoved?: boolean
+}
+
 /**
- * Hashes bytes that arrive in pieces. Await each call before the next one. Call `close` if `digest`
+ * Hashes bytes that arrive in pieces, in the order of the calls. Call `close` if `digest`
  * is never called.
  */
 export interface StreamHash {
   /** Resolves when the bytes have been read and may be overwritten. */
-  update(bytes: Uint8Array, options?: AbortOptions): Promise<void>
-  /** Returns the sha2-256 of all updates. Must be the last call. */
+  update(bytes: Uint8Array, options?: HashUpdateOptions): Promise<void>
+  /** Returns the hash of all updates. Must be the last call. */
   digest(options?: AbortOptions): Promise<Digest>
   close(): void
 }
@@ -82,8 +87,8 @@ export class HashPool {
    * Returns a hash for bytes that arrive in pieces. It stays on one worker. Content below 32 KiB is
    * hashed in this thread.
    */
-  stream(): StreamHash {
-    return new PooledStream(this.#streams++, () => {
+  stream(algorithm: HashAlgorithm = 'sha256'): StreamHash {
+    return new PooledStream(this.#streams++, algorithm, () => {
       if (this.#closed) throw closed()
       let chosen = this.#threads[0]!
       for (const thread of this.#threads) {
@@ -154,7 +159,8 @@ class HashThread {
     for (let at = 0; at < queued.length; at += MESSAGE_JOBS_MAX) {
       const tasks = queued.slice(at, at + MESSAGE_JOBS_MAX)
       this.#sent.push(tasks)
-      worker.postMessage(tasks.map((task) => task.job))
+      const jobs = tasks.map((task) => task.job)
+      worker.postMessage(jobs, jobs.flatMap(movedBy))
     }
   }
 
@@ -207,6 +213,7 @@ class HashThread {
 
 class PooledStream implements StreamHash {
   readonly #id: number
+  readonly #algorithm: HashAlgorithm
   readonly #choose: () => HashThread
   /** The first bytes are kept here, because most files are small and need no worker. */
   #buffered: Uint8Array[] = []
@@ -215,18 +222,19 @@ class PooledStream implements StreamHash {
   #generation = 0
   #ended = false
 
-  constructor(id: number, choose: () => HashThread) {
+  constructor(id: number, algorithm: HashAlgorithm, choose: () => HashThread) {
+    this.#algorithm = algorithm
     this.#id = id
     this.#choose = choose
   }
 
-  update(bytes: Uint8Array, options: AbortOptions = {}): Promise<void> {
-    const { signal } = options
+  update(bytes: Uint8Array, options: HashUpdateOptions = {}): Promise<void> {
+    const { signal, isMoved = false } = options
     if (signal?.aborted) return Promise.reject(signal.reason)
     if (this.#ended) return Promise.reject(ended())
     if (this.#thread === undefined) {
       if (this.#bufferedBytes + bytes.length < INLINE_BYTES_MAX) {
-        this.#buffered.push(bytes.slice())
+        this.#buffered.push(copyOf(bytes))
         this.#bufferedBytes += bytes.length
         return Promise.resolve()
       }
@@ -240,9 +248,7 @@ class PooledStream implements StreamHash {
       for (const piece of this.#buffered) this.#send(piece).catch(() => {})
       this.#buffered = []
     }
-    // Memory that is not shared is copied for the message. Without the slice, its whole buffer
-    // would be.
-    const sent = this.#send(isShared(bytes) ? bytes : bytes.slice())
+    const sent = this.#send(isShared(bytes) || isMoved ? bytes : copyOf(bytes))
     return raceSignal(sent, signal) as Promise<void>
   }
 
@@ -253,7 +259,7 @@ class PooledStream implements StreamHash {
     this.#ended = true
     const thread = this.#thread
     if (thread === undefined) {
-      const hash = createHash('sha256')
+      const hash = createHash(this.#algorithm)
       for (const piece of this.#buffered) hash.update(piece)
       return Promise.resolve(new Uint8Array(hash.digest()))
     }
@@ -273,7 +279,8 @@ class PooledStream implements StreamHash {
   }
 
   #send(bytes: Uint8Array): Promise<Digest | undefined> {
-    return this.#task(this.#thread!, { op: 'update', stream: this.#id, bytes }, bytes.length)
+    const job = { op: 'update' as const, stream: this.#id, algorithm: this.#algorithm, bytes }
+    return this.#task(this.#thread!, job, bytes.length)
   }
 
   #task(thread: HashThread, job: HashJob, cost: number): Promise<Digest | undefined> {
@@ -282,6 +289,11 @@ class PooledStream implements StreamHash {
     }
     return new Promise((resolve, reject) => thread.add({ job, cost, resolve, reject }))
   }
+}
+
+/** Memory that is not shared belongs to its job, and moves to the worker. */
+function movedBy(job: HashJob): ArrayBuffer[] {
+  return job.op === 'update' && job.bytes.buffer instanceof ArrayBuffer ? [job.bytes.buffer] : []
 }
 
 function isShared(bytes: Uint8Array): boolean {

@@ -5,25 +5,31 @@
  * A message is an array of jobs. The worker runs them in order and answers with one array of
  * results: a digest where the job produces one, otherwise undefined.
  */
+export type HashAlgorithm = 'sha256' | 'md5'
+
 export type HashJob =
   | { op: 'digest'; bytes: Uint8Array }
-  | { op: 'update'; stream: number; bytes: Uint8Array }
+  | { op: 'update'; stream: number; algorithm: HashAlgorithm; bytes: Uint8Array }
   | { op: 'finish'; stream: number }
   | { op: 'drop'; stream: number }
 
 export const HASH_WORKER_SOURCE = `
 'use strict'
-const { parentPort } = require('node:worker_threads')
+const { MessageChannel, parentPort } = require('node:worker_threads')
 const { createHash } = require('node:crypto')
 const streams = new Map()
+const closed = new MessageChannel().port1
+closed.close()
 const digestOf = (hash) => new Uint8Array(hash.digest())
 parentPort.on('message', (jobs) => {
-  parentPort.postMessage(jobs.map(({ op, bytes, stream }) => {
+  parentPort.postMessage(jobs.map(({ op, bytes, stream, algorithm }) => {
     if (op === 'digest') return digestOf(createHash('sha256').update(bytes))
     if (op === 'update') {
-      const hash = streams.get(stream) ?? createHash('sha256')
+      const hash = streams.get(stream) ?? createHash(algorithm)
       streams.set(stream, hash)
       hash.update(bytes)
+      // Frees the bytes at once, as freeMemory does.
+      if (bytes.buffer instanceof ArrayBuffer) closed.postMessage(undefined, [bytes.buffer])
       return undefined
     }
     const hash = streams.get(stream)

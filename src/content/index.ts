@@ -85,6 +85,7 @@ export {
   type RangeOptions,
 } from './file-map.js'
 export { HashPool, type StreamHash } from './hash-pool.js'
+export type { HashAlgorithm } from './hash-worker.js'
 export * from './manifest.js'
 export {
   bytesOfName,

@@ -94,7 +94,8 @@ export class ClusterPins {
       if (contentOf(before, cid.bytes) !== undefined) copies.skip()
       else await sendStored(cid, this.#components, copies, { signal })
       const holders = await copies.end()
-      const made = Math.max(copies.copies, holderChoice.copiesOnline(before, cid.bytes))
+      const copiesOnline = holderChoice.onlineCounter()
+      const made = Math.max(copies.copies, copiesOnline(before, cid.bytes))
       checkCopies(made, wanted, copies.problem)
       const pin = { fileId: cid.bytes, sizeBytes, isFolder, policy, name }
       const { version } = await authority.execute(
@@ -102,7 +103,7 @@ export class ClusterPins {
         { signal, clusterId: upload.name.clusterId },
       )
       await placementSync.place([cid], undefined, version)
-      return holderChoice.copiesOnline(await authority.read({ signal }), cid.bytes)
+      return copiesOnline(await authority.read({ signal }), cid.bytes)
     } finally {
       all.close()
       // The holders keep the chunks until the upload has ended. By then the content is placed on them.

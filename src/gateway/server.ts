@@ -39,6 +39,7 @@ import { sessionRoutes } from './http/session-routes.js'
 import { thumbnailRoutes } from './http/thumbnail-routes.js'
 import { uploadRoutes } from './http/upload-routes.js'
 import { webAppRoute } from './http/web-app.js'
+import type { BodyHashes } from './s3/body-hash.js'
 import { S3Api } from './s3/s3-api.js'
 import { S3Listener } from './s3/s3-listener.js'
 import { Thumbnails, type ThumbnailTable } from './thumbnails/thumbnails.js'
@@ -52,6 +53,8 @@ export interface ApiServerComponents extends Services {
   /** Signs certificates for connections of other machines. Without it, only this machine can connect. */
   authorities?: Pick<AuthorityStore, 'open'>
   buckets: Buckets
+  /** Hashes large objects of S3. */
+  hashes: BodyHashes
   /** For WebDAV. */
   pathLocks: Pick<PathLocks, 'lock' | 'refresh' | 'unlock' | 'on'>
   /** @default none are recorded */
@@ -163,7 +166,7 @@ export class ApiServer implements Part {
         method.isUnary ? [[`${method.desc.parent.typeName}/${method.desc.name}`, method]] : [],
       ),
     )
-    const { namespace, disks, thumbnails: table, buckets, s3Keys } = components
+    const { namespace, disks, thumbnails: table, buckets, s3Keys, hashes } = components
     if (table !== undefined && init.webDir !== undefined) {
       const worker = join(init.webDir, '..', 'thumbnail-worker.js')
       // The first disk is that of the data directory, which also has this table.
@@ -193,7 +196,7 @@ export class ApiServer implements Part {
     const logins = new BasicLogins({ access: this.#access, principals, people, limits })
     const { editing, pathLocks: locks } = components
     const thumbnails = thumbnailRoutes({ namespace, thumbnails: this.#thumbnails })
-    const s3 = new S3Api({ buckets, transfer, s3Keys, clock: systemClock })
+    const s3 = new S3Api({ buckets, transfer, hashes, s3Keys, clock: systemClock })
     const http = new HttpServer(
       {
         access: this.#access,

@@ -73,6 +73,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     history,
     archive,
     buckets,
+    hashes: storage.hashes,
     quotas,
     pathLocks,
     s3Keys,

@@ -1,8 +1,9 @@
 /** An API server on a free loopback port. Each test defines the services behind it. */
+
 import { createHash } from 'node:crypto'
 import { onTestFinished } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { cidOf, formatCid } from '../../src/content/index.js'
+import { cidOf, formatCid, HashPool } from '../../src/content/index.js'
 import type { Buckets, OpenContent } from '../../src/files/index.js'
 import type { AuditLog } from '../../src/gateway/audit/audit-log.js'
 import {
@@ -129,6 +130,7 @@ export async function startApi(
       copiesCheck: scripted(fakes.copiesCheck),
       monitor: scripted(fakes.monitor),
       buckets: scripted(fakes.buckets) as Buckets,
+      hashes: new HashPool(),
       pathLocks: scripted(undefined),
       s3Keys: scripted(fakes.s3Keys),
       copies: scripted({ marginOf: async () => undefined, ...fakes.copies }),

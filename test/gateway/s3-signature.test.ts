@@ -1,9 +1,11 @@
 /** Signature version 4, with the examples that AWS publishes (docs.aws.amazon.com/AmazonS3/latest/API). */
-import { describe, expect, test } from 'vitest'
+import { createHash, randomBytes } from 'node:crypto'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { HashPool } from '../../src/content/index.js'
 import { type ChecksumName, checksumOf } from '../../src/gateway/s3/checksums.js'
 import { ChunkedBody } from '../../src/gateway/s3/chunked-body.js'
 import { claimOf } from '../../src/gateway/s3/claim.js'
-import { ObjectBody } from '../../src/gateway/s3/object-body.js'
+import { type BodySigning, ObjectBody } from '../../src/gateway/s3/object-body.js'
 import { checksumOfParts } from '../../src/gateway/s3/part-checksums.js'
 import { type SignedRequest, signingKeyOf, verify } from '../../src/gateway/s3/signature.js'
 
@@ -192,9 +194,29 @@ test('a request without a length has an empty body', async () => {
     signingKey: Buffer.alloc(0),
   }
   const source = async function* (): AsyncGenerator<Uint8Array> {}
-  const body = new ObjectBody(source(), {}, signing)
+  const body = new ObjectBody(source(), {}, { signing, hashes: new HashPool() })
   for await (const _ of body);
   expect([body.sizeBytes, body.md5]).toEqual([0, 'd41d8cd98f00b204e9800998ecf8427e'])
+})
+
+test.each([2 ** 20 - 1, 2 ** 20, 7_000_001])('a body of %i bytes is hashed', async (size) => {
+  const hashes = new HashPool()
+  onTestFinished(() => hashes.close())
+  const bytes = randomBytes(size)
+  const read = async (payload: string) => {
+    const source = async function* () {
+      for (let at = 0; at < size; at += 65_536) yield bytes.subarray(at, at + 65_536)
+    }
+    const signing = { claim: { payload } } as BodySigning
+    const body = new ObjectBody(source(), { 'content-length': `${size}` }, { signing, hashes })
+    const pieces: Uint8Array[] = []
+    for await (const piece of body) pieces.push(piece)
+    expect(Buffer.concat(pieces).equals(bytes)).toBe(true)
+    return body.md5
+  }
+  const hexOf = (algorithm: string) => createHash(algorithm).update(bytes).digest('hex')
+  expect(await read(hexOf('sha256'))).toBe(hexOf('md5'))
+  await expect(read(EMPTY)).rejects.toThrow('x-amz-content-sha256')
 })
 
 test.each([

@@ -226,14 +226,14 @@ export class Commits {
     })
     await placementSync.place(committed, lease, index)
     const view = await this.#viewAt(index)
+    const copiesOnline = this.#components.holderChoice.onlineCounter()
     for (const [i, { item, file, done, failed }] of batch.entries()) {
       const change = result.items[i]
       if (change === undefined)
         failed(new DpsError('INTERNAL', 'the cluster returned no result for a put'))
       else if ('code' in change) failed(refusal(change))
       else {
-        const copies =
-          file && view && this.#components.holderChoice.copiesOnline(view, file.cid.bytes)
+        const copies = file && view && copiesOnline(view, file.cid.bytes)
         done({ ...change, path: view && pathAt(view, item.place), copies })
       }
     }
@@ -245,6 +245,7 @@ export class Commits {
     if (wanted.strictPolicy === undefined) return
     const { authority, holderChoice, peerId } = this.#components
     const view = await authority.read({ stale: true, signal })
+    const copiesOnline = holderChoice.onlineCounter()
     for (const { file } of batch) {
       if (file === undefined) continue
       const { bytes } = file.cid
@@ -252,7 +253,7 @@ export class Commits {
       const isKnown = contentOf(view, bytes) !== undefined
       const isNew = isKnown && !holdersOf(view, bytes).includes(peerId)
       const made = file.copies?.copies ?? 1
-      const count = isKnown ? holderChoice.copiesOnline(view, bytes) + (isNew ? 1 : 0) : made
+      const count = isKnown ? copiesOnline(view, bytes) + (isNew ? 1 : 0) : made
       checkCopies(count, wanted, isKnown ? undefined : file.copies?.problem)
     }
   }

@@ -31,7 +31,7 @@ const TICK_MS = 50
 const SYNCED_BYTES_MAX = 4 * 1024 * 1024
 
 export interface CopiesComponents {
-  holderChoice: Pick<HolderChoice, 'next' | 'avoid' | 'isGood' | 'isOnline' | 'copiesOnline'>
+  holderChoice: Pick<HolderChoice, 'next' | 'avoid' | 'isGood' | 'isOnline' | 'onlineCounter'>
   network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith'>
   /** Limits the memory for chunks that all puts together are sending to holders. */
   window: ByteWindow

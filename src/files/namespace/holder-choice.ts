@@ -115,12 +115,12 @@ export class HolderChoice {
     return this.#nodes().some((node) => node.peerId === peerId && node.isOnline)
   }
 
-  /** The number of copies of a content on nodes that are online. Only these may be promised to a user. */
-  copiesOnline(state: Getter, fileId: Uint8Array): number {
+  /** Returns a function that counts the copies of a content on nodes that are online now. Only these may be promised to a user. */
+  onlineCounter(): (state: Getter, fileId: Uint8Array) => number {
     const online = new Set(
       this.#nodes().flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])),
     )
-    return copiesCount(state, fileId, (peerId) => online.has(peerId))
+    return (state, fileId) => copiesCount(state, fileId, (peerId) => online.has(peerId))
   }
 
   /** Chooses the holders of the next file. Returns fewer than wanted if there are too few nodes. */

@@ -69,7 +69,10 @@ export class HttpServer {
     // The `close` event reports a broken connection. Without an error listener, it would end the
     // process.
     response.on('error', () => {})
-    response.once('close', () => call.cancel(clientGone()))
+    response.once('close', () => {
+      // An error takes time to create, because of its stack.
+      if (!call.isOver) call.cancel(clientGone())
+    })
     const work = async () => {
       if (Number.isNaN(timeoutMs)) {
         throw new DpsError('INVALID_ARGUMENT', 'api: the timeout is not a number of milliseconds')

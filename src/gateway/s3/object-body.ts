@@ -1,5 +1,6 @@
 /** Reads the body of an upload, and compares it with all sizes and checksums that the client has sent. */
 import { createHash } from 'node:crypto'
+import { BodyHash, type BodyHashes } from './body-hash.js'
 import {
   algorithmOfHeaders,
   CHECKSUM_HEADER,
@@ -29,6 +30,12 @@ export interface BodySigning extends ChunkSigning {
   claim: ChunkSigning['claim'] & { accessKeyId: string; payload: string }
 }
 
+interface ObjectBodyInit {
+  signing: BodySigning
+  hashes: BodyHashes
+  wanted?: string | undefined
+}
+
 interface NamedChecksum {
   algorithm: ChecksumName
   /** Undefined if it follows after the data. */
@@ -49,17 +56,18 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   readonly #expectedBytes: number | undefined
   readonly #named: NamedChecksum | undefined
   readonly #wanted: string | undefined
+  readonly #hashes: BodyHashes
 
   /**
-   * @param wanted the checksum to calculate if the client has sent none
+   * @param init.wanted the checksum to calculate if the client has sent none
    * @throws S3Error if headers are malformed or contradict each other
    */
   constructor(
     source: AsyncIterable<Uint8Array>,
     headers: Headers,
-    signing: BodySigning,
-    wanted?: string,
+    { signing, hashes, wanted }: ObjectBodyInit,
   ) {
+    this.#hashes = hashes
     const { payload } = signing.claim
     const streaming = Object.hasOwn(STREAMING, payload)
       ? STREAMING[payload as keyof typeof STREAMING]
@@ -93,27 +101,35 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
-    const md5 = createHash('md5')
-    const sha256 = this.#sha256 === undefined ? undefined : createHash('sha256')
+    const md5 = new BodyHash('md5', this.#hashes)
+    const sha256 = this.#sha256 === undefined ? undefined : new BodyHash('sha256', this.#hashes)
     const sum = await this.#startChecksum()
-    for await (const piece of this.#source) {
-      this.sizeBytes += piece.byteLength
-      md5.update(piece)
-      sha256?.update(piece)
-      sum?.update(piece)
-      yield piece
+    try {
+      for await (const piece of this.#source) {
+        this.sizeBytes += piece.byteLength
+        await md5.update(piece)
+        await sha256?.update(piece)
+        sum?.update(piece)
+        yield piece
+      }
+      this.#check(await md5.digest(), await sha256?.digest(), sum)
+    } finally {
+      md5.close()
+      sha256?.close()
     }
+  }
+
+  #check(digest: Buffer, sha256: Buffer | undefined, sum: Checksum | undefined): void {
     if (this.#expectedBytes !== undefined && this.sizeBytes !== this.#expectedBytes) {
       throw new S3Error('IncompleteBody')
     }
-    const found = sha256?.digest('hex')
+    const found = sha256?.toString('hex')
     if (found !== this.#sha256) {
       throw errorWith('XAmzContentSHA256Mismatch', {
         ClientComputedContentSHA256: this.#sha256,
         S3ComputedContentSHA256: found,
       })
     }
-    const digest = md5.digest()
     if (this.#expectedMd5 !== undefined && digest.toString('base64') !== this.#expectedMd5) {
       throw errorWith('BadDigest', {
         CalculatedDigest: digest.toString('base64'),

@@ -107,7 +107,7 @@ export async function postObject(request: S3Request, form: PostForm): Promise<vo
   const body = new ObjectBody(
     limited(file, size),
     { ...headers, 'transfer-encoding': 'x' },
-    signing,
+    { signing, hashes: request.hashes },
   )
   let etag = ''
   const details = () => {

@@ -5,6 +5,7 @@ import type { ApiCall } from '../api/api-call.js'
 import type { ByteTransfer } from '../http/byte-transfer.js'
 import { endEarly, type HttpCall, send } from '../http/http.js'
 import { parseXml, type XmlElement, type XmlFields, xmlDocument } from '../http/xml.js'
+import type { BodyHashes } from './body-hash.js'
 import { S3Error } from './errors.js'
 import { type BodySigning, ObjectBody } from './object-body.js'
 
@@ -17,6 +18,7 @@ const XML_BYTES_MAX = 4 * 1024 * 1024
 export interface S3Components {
   buckets: Buckets
   transfer: ByteTransfer
+  hashes: BodyHashes
 }
 
 export interface ObjectAddress {
@@ -94,9 +96,9 @@ export function withBody<T>(
   work: (body: ObjectBody) => Promise<T>,
   checksum?: string,
 ): Promise<T> {
-  const { http, transfer, signing } = request
+  const { http, transfer, signing, hashes } = request
   return transfer.withBody(http, (source) => {
-    const body = new ObjectBody(source, http.request.headers, signing, checksum)
+    const body = new ObjectBody(source, http.request.headers, { signing, hashes, wanted: checksum })
     http.askForBody?.()
     return work(body)
   })
