@@ -47,16 +47,21 @@ export async function run(): Promise<void> {
     await put(first, damaged, false, '4+2')
     await put(first, single, false, '1-copies')
     await isCoded(first, damaged)
+    // Otherwise the released whole copies would still be read.
+    for (const { client } of cluster) for await (const _ of client.content.collect({}));
     const get = async (reader: BenchNode, file: string) => {
       const cid = await cidOf(first, file)
       return rate(SIZE, () => fetchTo(reader, cid))
     }
+    for (const reader of readers) await fetchTo(reader, await cidOf(first, warmUp))
     const one = await get(readers[0], single)
     gets.healthy.push((await get(readers[0], healthy)) / one)
     await others[0]!.kill()
     gets.missing.push((await get(readers[1], damaged)) / one)
     await destroy(cluster.filter((node) => node !== others[0]))
-    note(`put 4+2 ${coded}, 3 copies ${copies}; gets ${gets.healthy.at(-1)} ${gets.missing.at(-1)}`)
+    note(
+      `put 4+2 ${coded}, 3 copies ${copies}; get ${one}, ratios ${gets.healthy.at(-1)} ${gets.missing.at(-1)}`,
+    )
   }
   for (const file of [...files, warmUp]) fs.rmSync(file)
   const against = 'get of a file with one copy'

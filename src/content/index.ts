@@ -74,6 +74,7 @@ export {
   sliceName,
   sliceNameOf,
   slicesBytes,
+  stripeAt,
 } from './erasure/stripe-map.js'
 export { FastCdc } from './fastcdc.js'
 export {

@@ -8,6 +8,8 @@ export interface ChunkRef {
   cid: CID
   /** The size according to the manifest. Bytes of another length are wrong. */
   sizeBytes?: number
+  /** Connected peers that have said that they have the chunk. Others are asked only if these fail. */
+  holders?: readonly string[]
 }
 
 /** One request for the chunk to one peer. */
@@ -36,6 +38,7 @@ export interface JobInit {
   cid: CID
   sizeBytes: number | undefined
   sizeMaxBytes: number
+  holders: readonly SessionPeer[]
   /** The size with which the job counts in the windows of the peers. */
   countedBytes: number
   /** The caller's buffer for the bytes. Without one, the job makes its own. */
@@ -49,6 +52,7 @@ export class Job {
   readonly cid: CID
   readonly sizeBytes: number | undefined
   readonly sizeMaxBytes: number
+  readonly holders: readonly SessionPeer[]
   readonly countedBytes: number
   readonly into: Uint8Array | undefined
   readonly startedMs: number
@@ -70,10 +74,16 @@ export class Job {
     this.cid = init.cid
     this.sizeBytes = init.sizeBytes
     this.sizeMaxBytes = init.sizeMaxBytes
+    this.holders = init.holders
     this.countedBytes = init.countedBytes
     this.into = init.into
     this.startedMs = init.startedMs
     this.settle = init.settle
+  }
+
+  /** The known holders that may still send the chunk. */
+  holdersLeft(): SessionPeer[] {
+    return this.holders.filter((peer) => !peer.dropped && !this.missingAt.has(peer))
   }
 
   /** Whether an attempt may write to `into` at any moment. */

@@ -94,6 +94,17 @@ export class SessionProviders {
     })
   }
 
+  /** Returns these connected peers, without untrusted ones. They join however many providers there are already. */
+  named(peerIds: readonly string[]): SessionPeer[] {
+    return peerIds.flatMap((peerId) => {
+      this.known.add(peerId)
+      if (!this.#components.reputation.trusted(peerId)) return []
+      const peer = this.#peers.get(peerId) ?? new SessionPeer(peerId, [])
+      this.#peers.set(peerId, peer)
+      return peer
+    })
+  }
+
   drop(peer: SessionPeer): void {
     peer.dropped = true
     const next = this.#reserve.shift()

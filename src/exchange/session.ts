@@ -121,6 +121,7 @@ export class FetchSession {
         cid: ref.cid,
         sizeBytes: ref.sizeBytes,
         sizeMaxBytes,
+        holders: this.#providers.named(ref.holders ?? []),
         countedBytes: ref.sizeBytes ?? Math.min(SIZE_GUESS_BYTES, sizeMaxBytes),
         into,
         startedMs: performance.now(),
@@ -179,9 +180,8 @@ export class FetchSession {
       if (peer === undefined) {
         at++
         this.#lookUpIfMissing(job)
-        // The other jobs have the same peers to choose from, unless this chunk is missing at some
-        // of them.
-        if (job.missingAt.size === 0) break
+        // The other jobs have the same peers to choose from, unless only some have this chunk.
+        if (job.missingAt.size + job.holders.length === 0) break
         continue
       }
       this.#queue.splice(at, 1)
@@ -196,7 +196,8 @@ export class FetchSession {
     let bestMs = Number.POSITIVE_INFINITY
     let free: SessionPeer | undefined
     let freeMs = Number.POSITIVE_INFINITY
-    for (const peer of this.#providers.all()) {
+    const holders = job.holdersLeft()
+    for (const peer of holders.length > 0 ? holders : this.#providers.all()) {
       if (peer.dropped || peer.isPaused(nowMs)) continue
       if (job.missingAt.has(peer) || job.attempts.has(peer)) continue
       const expected = peer.expectedMs(job.countedBytes)

@@ -17,6 +17,8 @@ export interface BlockRef {
   sizeBytes?: number
   /** An offset in the file at which this block is needed. Erasure coded files are searched from there. */
   offset?: number
+  /** Connected peers that have it. */
+  holders?: readonly string[]
 }
 
 /** The peers that may have the chunks of one root, for one fetch. */

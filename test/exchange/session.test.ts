@@ -108,6 +108,17 @@ test('session: chunks that one provider lacks come from the other', async () => 
   )
 })
 
+test('session: a chunk is requested from its known holder, and from others only if this lacks it', async () => {
+  const { client, peers } = await swarm(2)
+  const [provider, holder] = peers as [(typeof peers)[0], (typeof peers)[0]]
+  const chunks = chunksOf(9, 64 * KIB)
+  provider.store.addAll(chunks)
+  holder.store.addAll(chunks.slice(1))
+  const from = session(client, [provider.peerId], { hedgeMsMin: 60_000 })
+  await Promise.all(chunks.map(({ cid }) => from.fetch({ cid, holders: [holder.peerId] })))
+  expect(provider.store.reads).toBe(1)
+})
+
 test('session: providers of a single chunk are searched only if no provider of the root has it', async () => {
   const { client, peers } = await swarm(2)
   const [holder, elsewhere] = peers

@@ -81,11 +81,13 @@ class Holders {
         return cids.map((cid) => this.#with(cid).flatMap((i) => (late[i] ? [] : [`${i}`])))
       },
       openSession: () => ({
-        fetch: async ({ cid }: { cid: CID }) => {
+        fetch: async ({ cid }: { cid: CID }, into?: Uint8Array) => {
           this.fetches++
           const [from] = this.#with(cid)
           if (from === undefined) throw new DpsError('NOT_FOUND', 'nobody has it')
-          return this.blocks[from]!.get(digestKey(digestOf(cid)))!
+          const bytes = this.blocks[from]!.get(digestKey(digestOf(cid)))!
+          into?.set(bytes)
+          return into ?? bytes
         },
         peers: () => [],
         close: () => {},
@@ -114,6 +116,22 @@ test('sliced extents: everything is read without two holders, and no chunk is fe
   await holders.expectAll(extent)
   expect(holders.fetches).toBe(24)
 })
+
+test.each([[[]], [[1]], [[0, 4]]])(
+  'sliced extents: chunks are read into buffers without the holders %j, and none is fetched twice',
+  async (away: number[]) => {
+    const holders = await Holders.of(24)
+    for (const i of away) holders.away.add(i)
+    const extent = await holders.open()
+    holders.fetches = 0
+    for (const { digest, sizeBytes } of holders.chunks) {
+      const into = new Uint8Array(sizeBytes)
+      await extent!.read(digest, into, {})
+      expect(digestKey(sha256(into))).toBe(digestKey(digest))
+    }
+    expect(holders.fetches).toBe(24)
+  },
+)
 
 test('sliced extents: holders that disappear while the file is read', async () => {
   const holders = await Holders.of(24)

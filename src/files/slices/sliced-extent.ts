@@ -3,8 +3,9 @@
  *
  * Each slice contains the map of all slices. So the chunks can be found as long as enough holders answer.
  */
+import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, raceSignal, toDpsError } from '../../base/index.js'
+import { type AbortOptions, copyBytes, DpsError, raceSignal, toDpsError } from '../../base/index.js'
 import {
   cidOf,
   cidOfBytes,
@@ -20,6 +21,7 @@ import {
   type StripedChunk,
   type StripeMap,
   sliceCount,
+  stripeAt,
 } from '../../content/index.js'
 import type { ExtentCoding } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
@@ -60,8 +62,12 @@ export class SlicedExtent {
   readonly #blocks: Head['blocks']
   /** The chunks of all stripes. */
   readonly #chunks = new Map<string, Digest>()
-  /** The chunks that connected members have, by digest. */
-  #available = new Set<string>()
+  /** The connected members that have a chunk, by its digest. Chunks that none has are left out. */
+  #holders = new Map<string, string[]>()
+  /** The chunks that neither this node nor a connected member has, by digest. */
+  #missing = new Set<string>()
+  /** The data chunks of the stripes that lack one of them, by digest. The missing one is calculated from them. */
+  #inDamagedStripes = new Set<string>()
   #finding: Promise<void> | undefined
   readonly #recent: SharedChunks
   readonly #recentMax: number
@@ -73,6 +79,8 @@ export class SlicedExtent {
     head: Head,
     recent: SharedChunks,
   ) {
+    // All chunks that are being loaded listen to it.
+    setMaxListeners(0, this.#closing.signal)
     this.#components = components
     this.#session = session
     this.#recent = recent
@@ -156,9 +164,11 @@ export class SlicedExtent {
     }
     for (let attempt = 1; ; attempt++) {
       try {
+        // The rest of the stripe is being loaded now. After a pause, it may have left `#recent`.
+        const isMissing = this.#missing.has(digestKey(digest))
         const bytes =
           this.#blocks.get(digestKey(digest)) ??
-          (await load({ digest })) ??
+          (isMissing ? undefined : await load({ digest })) ??
           (await rebuildChunk(this.map, digest, load, options))
         if (bytes !== undefined) return bytes
         const name = formatCid(cidOf('chunk', digest))
@@ -169,6 +179,18 @@ export class SlicedExtent {
         await raceSignal(this.#findChunks(), options.signal)
       }
     }
+  }
+
+  /** Like {@link get}. If possible, the bytes go from the network directly to `into`, and aren't kept. */
+  async read(digest: Digest, into: Uint8Array, options: AbortOptions): Promise<Uint8Array> {
+    const key = digestKey(digest)
+    if (!this.#inDamagedStripes.has(key) && !this.#recent.has(key)) {
+      const fetched = await this.#fetchFromHolders(digest, into, options.signal)
+      if (fetched !== undefined) return fetched
+    }
+    const bytes = await this.get(digest, options)
+    copyBytes(into, bytes)
+    return into.subarray(0, bytes.length)
   }
 
   peers(): string[] {
@@ -183,6 +205,7 @@ export class SlicedExtent {
   /** Returns undefined if no holder sends the chunk. */
   #load(digest: Digest): Promise<Uint8Array | undefined> {
     const key = digestKey(digest)
+    if (this.#missing.has(key)) return Promise.resolve(undefined)
     const before = this.#recent.get(key)
     if (before !== undefined) return before
     const loading = this.#fetch(digest).then(
@@ -208,12 +231,23 @@ export class SlicedExtent {
   async #fetch(digest: Digest): Promise<Uint8Array | undefined> {
     const { signal } = this.#closing
     const here = await getOrDamaged(this.#components.store, digest, signal)
-    if (here !== undefined || !this.#available.has(digestKey(digest))) return here
+    return here ?? this.#fetchFromHolders(digest, undefined, signal)
+  }
+
+  /** Returns undefined if no holder sends the chunk. */
+  async #fetchFromHolders(
+    digest: Digest,
+    into: Uint8Array | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<Uint8Array | undefined> {
+    const holders = this.#holders.get(digestKey(digest))
+    if (holders === undefined) return undefined
     try {
-      return await this.#session.fetch({ cid: cidOf('chunk', digest) }, undefined, { signal })
+      return await this.#session.fetch({ cid: cidOf('chunk', digest), holders }, into, { signal })
     } catch {
-      signal.throwIfAborted()
-      await this.#findChunks()
+      signal?.throwIfAborted()
+      this.#closing.signal.throwIfAborted()
+      await raceSignal(this.#findChunks(), signal)
       return undefined
     }
   }
@@ -230,9 +264,26 @@ export class SlicedExtent {
     const { signal } = this.#closing
     const chunks = [...this.#chunks]
     const cids = chunks.map(([, digest]) => cidOf('chunk', digest))
-    const members = await this.#components.network.membersWith(cids, { signal })
-    const found = chunks.filter((_, i) => members[i]!.length > 0)
-    this.#available = new Set(found.map(([key]) => key))
+    const { network, store } = this.#components
+    const [members, here] = await Promise.all([
+      network.membersWith(cids, { signal }),
+      store.has(cids.map(digestOf), { signal }),
+    ])
+    const holders = new Map<string, string[]>()
+    const missing = new Set<string>()
+    for (const [i, [key]] of chunks.entries()) {
+      if (members[i]!.length > 0) holders.set(key, members[i]!)
+      else if (!here[i]) missing.add(key)
+    }
+    const stripes = this.map.parity.map((_, at) => {
+      const { shards, dataShards } = stripeAt(this.map, at)
+      return shards.slice(0, dataShards).map(({ digest }) => digestKey(digest))
+    })
+    this.#holders = holders
+    this.#missing = missing
+    this.#inDamagedStripes = new Set(
+      stripes.filter((keys) => keys.some((key) => missing.has(key))).flat(),
+    )
   }
 }
 

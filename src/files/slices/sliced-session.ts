@@ -59,10 +59,10 @@ export class SlicedSession implements ContentSession {
     const extent = await this.#extentWith(ref, extents)
     if (extent === undefined) return this.#session.fetch(ref, into, options)
     try {
-      const bytes = await extent.get(digestOf(ref.cid), options)
-      if (into === undefined) return bytes
-      into.set(bytes)
-      return into.subarray(0, bytes.length)
+      const digest = digestOf(ref.cid)
+      return await (into === undefined
+        ? extent.get(digest, options)
+        : extent.read(digest, into, options))
     } catch (error) {
       if (toDpsError(error).code !== 'DATA_LOSS') throw error
       throw await this.#lost(extents, error)
