@@ -50,7 +50,7 @@ const CONTENTS_AT_ONCE = 8
 /** Contents that are looked for at the same time on this disk. Their lookups share calls of the database. */
 const LOOKUPS_AT_ONCE = 64
 /** Memory for large files, in slabs of 4 MiB. Separate, so that no user's get waits for it. */
-const SLABS = 2
+const SLABS = 6
 /** A content is given up for now when no peer sends a byte for this long. */
 const STALL_MS = 15_000
 const LEASE_TTL_MS = 3600 * 1000

@@ -131,7 +131,7 @@ test('erasure: other work runs while a large stripe is encoded', async () => {
     handle = setImmediate(count)
   })
   let handle = timer
-  await stripe(new Array(4).fill(1024 * 1024), 1)
+  await stripe(new Array(4).fill(4 * 1024 * 1024), 1)
   clearImmediate(handle)
   expect(turns).toBeGreaterThanOrEqual(3)
 })

@@ -7,9 +7,9 @@ import { conversion, DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
 import { wasmKernel } from './wasm-kernel.js'
 
 /**
- * Input bytes after which other work may run. They take 0.5 ms, and 5 ms on machines without SIMD.
+ * Input bytes after which other work may run. They take less than 1 ms, and 15 ms on machines without SIMD.
  */
-const TURN_BYTES = 1024 * 1024
+const TURN_BYTES = 3 * 1024 * 1024
 
 export interface Shard {
   /** Data shards have the numbers from 0, and the parity shards follow. */

@@ -1,4 +1,5 @@
 /** The kernel in WebAssembly. `scripts/erasure-kernel.mjs` has its code. */
+import { setFlagsFromString } from 'node:v8'
 import { multiply } from './field.js'
 import type { Kernel } from './kernel.js'
 import { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
@@ -7,7 +8,7 @@ import { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
  * Bytes of each input that are copied into the WebAssembly memory at once. So the inputs and outputs
  * stay in the processor's L2 cache. Must be a multiple of 32, the kernel's step.
  */
-const PIECE_BYTES = 8192
+const PIECE_BYTES = 32 * 1024
 
 /** Not a power of two. Otherwise equal positions of all inputs would compete for the same cache lines. */
 const STRIDE = PIECE_BYTES + 64
@@ -26,12 +27,8 @@ type KernelFunction = (
   output: number,
 ) => void
 
-interface KernelExports {
+interface KernelExports extends Record<'xor' | `mix${1 | 2 | 3}${'' | 'xor'}`, KernelFunction> {
   memory: { buffer: ArrayBuffer }
-  xor: KernelFunction
-  mix1: KernelFunction
-  mix2: KernelFunction
-  mix3: KernelFunction
 }
 
 /** The part of WebAssembly that this file uses. The types of Node.js lack it. */
@@ -56,11 +53,8 @@ interface Group {
  * @param code in base64
  */
 export function wasmKernel(code: string): Kernel | undefined {
-  const bytes = Buffer.from(code, 'base64')
-  // `node --jitless` has no WebAssembly, and old processors have no SIMD.
-  const { WebAssembly: api } = globalThis as { WebAssembly?: WebAssemblyApi }
-  if (!api?.validate(bytes)) return undefined
-  const functions = new api.Instance(new api.Module(bytes)).exports as KernelExports
+  const functions = withRelaxedSimd(() => compile(Buffer.from(code, 'base64')))
+  if (functions === undefined) return undefined
   const memory = new Uint8Array(functions.memory.buffer)
 
   return (rows, inputs, outputs) => {
@@ -88,27 +82,45 @@ export function wasmKernel(code: string): Kernel | undefined {
   }
 }
 
-/** Outputs whose coefficients are all 1 are calculated by themselves, without tables. */
+function compile(bytes: Uint8Array): KernelExports | undefined {
+  // `node --jitless` has no WebAssembly, and old processors have no SIMD.
+  const { WebAssembly: api } = globalThis as { WebAssembly?: WebAssemblyApi }
+  if (!api?.validate(bytes)) return undefined
+  return new api.Instance(new api.Module(bytes)).exports as KernelExports
+}
+
+/** Node.js 20 needs a flag. It is set only for a moment, because the cache of compiled code depends on all flags. */
+function withRelaxedSimd<T>(work: () => T): T {
+  if (!process.versions.node.startsWith('20.')) return work()
+  setFlagsFromString('--experimental-wasm-relaxed-simd')
+  try {
+    return work()
+  } finally {
+    setFlagsFromString('--no-experimental-wasm-relaxed-simd')
+  }
+}
+
+/** An output whose coefficients are all 1 needs no tables. It joins a group of others if there is one. */
 function groupsOf(
-  { xor, mix1, mix2, mix3 }: KernelExports,
+  functions: KernelExports,
   rows: readonly Uint8Array[],
   outputs: readonly Uint8Array[],
 ): Group[] {
+  const isXor = (i: number) => rows[i]!.every((coefficient) => coefficient === 1)
+  const xors = outputs.filter((_, i) => isXor(i))
+  const mixed = [...rows.keys()].filter((i) => !isXor(i))
   const groups: Group[] = []
-  const mixed: number[] = []
-  for (const [i, row] of rows.entries()) {
-    if (row.some((coefficient) => coefficient !== 1)) mixed.push(i)
-    else groups.push({ run: xor, tables: 0, rows: [], outputs: [outputs[i]!] })
-  }
   for (let first = 0; first < mixed.length; first += 3) {
     const members = mixed.slice(first, first + 3)
+    const xor = xors.splice(0, 1)
     groups.push({
-      run: [mix1, mix2, mix3][members.length - 1]!,
+      run: functions[`mix${members.length as 1 | 2 | 3}${xor.length > 0 ? 'xor' : ''}`],
       tables: first * DATA_SHARDS_MAX * TABLES_BYTES,
       rows: members.map((i) => rows[i]!),
-      outputs: members.map((i) => outputs[i]!),
+      outputs: [...members.map((i) => outputs[i]!), ...xor],
     })
   }
+  for (const xor of xors) groups.push({ run: functions.xor, tables: 0, rows: [], outputs: [xor] })
   return groups
 }
 
