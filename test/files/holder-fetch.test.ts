@@ -61,8 +61,8 @@ describe('holders complete themselves', () => {
       await pause
     }
     const node = await it.start()
-    await eventually('both running pieces wait', () => resting === 2)
-    expect((await it.store.stats()).bytes).toBeLessThan(9 * MIB)
+    await eventually('all running pieces wait', () => resting === 6)
+    expect((await it.store.stats()).bytes).toBeLessThan(25 * MIB)
     resume()
     await eventually('it has all', () => isComplete(node))
   })

@@ -61,9 +61,29 @@ test('yamux: a frame as large as the window is accepted, with any content', asyn
   expect(stream.status).toBe('open')
 })
 
+test('yamux: the window is renewed when an eighth of it is used', async () => {
+  const { far, muxer } = limitedPair()
+  let updates = 0
+  far.send = () => ++updates > 0
+  far.onData(opened)
+  await eventually('the stream is open', () => muxer.streams.length === 1)
+  const receive = async (sizeBytes: number) => {
+    const [stream] = muxer.streams
+    const before = stream!.readBufferLength
+    far.onData(yamuxFrame({ type: data, streamId: 1, body: Buffer.alloc(sizeBytes) }))
+    await eventually('it has arrived', () => stream!.readBufferLength > before)
+  }
+  // The first answer accepts the stream.
+  await receive(1)
+  updates = 0
+  await receive(30_000)
+  expect(updates).toBe(0)
+  await receive(3_000)
+  expect(updates).toBe(1)
+})
+
 test('yamux: a peer that keeps sending and reads no answer is cut off', async () => {
-  const { near, far } = limitedPair()
-  // Each byte on an open stream is answered with a larger window.
+  const { near, far, muxer } = limitedPair()
   near.send(opened)
   const bytes = Buffer.alloc(
     13 * 10_000,
@@ -72,7 +92,7 @@ test('yamux: a peer that keeps sending and reads no answer is cut off', async ()
   // The state of a connection whose socket accepts no more data.
   far.writableNeedsDrain = true
   for (let sent = 0; sent < 4; sent++) near.send(bytes)
-  await eventually('all are answered', () => far.writeBufferLength >= 12 * 40_000)
+  await eventually('all have arrived', () => muxer.streams[0]?.readBufferLength === 40_000)
   expect(far.status).toBe('open')
   near.send(Buffer.concat([bytes, bytes]))
   await eventually('the connection is cut', () => far.status === 'aborted')

@@ -252,8 +252,15 @@ test('transport: the queue for a slow member is limited, and further messages ar
   a.transport.setMembers([b.id])
   await eventually('the stream is open', () => opened)
   const data = new Uint8Array(256 * 1024)
-  for (let i = 1; i <= 200; i++) {
-    a.transport.send([append(a, b, [{ kind: 'command', index: i, term: 1, data }])])
+  const send = (index: number) =>
+    a.transport.send([append(a, b, [{ kind: 'command', index, term: 1, data }])])
+  // The sender has its end of the stream later than the receiver.
+  await eventually('messages are written to it', () => {
+    send(1)
+    return a.transport.links().get(b.id)!.queuedBytes > 0
+  })
+  for (let i = 2; i <= 200; i++) {
+    send(i)
     await new Promise((resolve) => setImmediate(resolve))
   }
   const { queuedBytes } = a.transport.links().get(b.id)!
