@@ -1,7 +1,9 @@
 /** The S3 service of a whole node. `test/interop/s3.test.ts` has programs of other projects. */
 import { createHash, randomBytes } from 'node:crypto'
+import { readdir, readFile } from 'node:fs/promises'
 import { IncomingMessage, request } from 'node:http'
 import { Socket } from 'node:net'
+import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { joinRepeated } from '../src/gateway/s3/amz-headers.js'
@@ -318,6 +320,19 @@ test('a key gives no more access than it says', async () => {
   ]) {
     expect(answer).toMatchObject({ status: 403, code: 'AccessDenied' })
   }
+})
+
+test('the secret of a key is in no file of the node, also after a block of the history', async () => {
+  const { id, secret } = await peer.client.s3.createKey({})
+  await peer.client.history.seal({})
+  const entries = await readdir(peer.dataDir, { recursive: true, withFileTypes: true })
+  const paths = entries
+    .filter((each) => each.isFile())
+    .map((each) => join(each.parentPath, each.name))
+  // LevelDB may delete a file meanwhile.
+  const files = await Promise.all(paths.map((path) => readFile(path).catch(() => Buffer.alloc(0))))
+  const isStored = (bytes: string | Buffer) => files.some((file) => file.includes(bytes))
+  expect([id, secret, Buffer.from(secret, 'base64url')].map(isStored)).toEqual([true, false, false])
 })
 
 test('a presigned address can contain headers, and gives no more access than its key', async () => {

@@ -40,6 +40,26 @@ test('open files: others see a new file after it is closed', async () => {
   expect(await textAt(node, '/a')).toBe('hello there')
 })
 
+test('open files: stored bytes are freed, unless a reader or a commit still needs them', async () => {
+  const node = await (await NamespaceWorld.create()).start()
+  const { handle } = await node.editing.open('/a', NEW)
+  const { file } = handle.named
+  const write = async (at: number, letter: string) => {
+    const bytes = Buffer.alloc(MIB, letter)
+    await file.write(at * MIB, [{ length: MIB, bytes }], { isOwner: true })
+    return bytes
+  }
+  const finished = await write(0, 'a')
+  file.finish()
+  await write(1, 'b')
+  const read = await file.read(MIB, MIB)
+  const unused = await write(2, 'c')
+  await file.flush()
+  expect([finished, read, unused].map(({ length }) => length)).toEqual([MIB, MIB, 0])
+  await node.editing.close(handle)
+  expect(await textAt(node, '/a')).toBe([...'abc'].map((letter) => letter.repeat(MIB)).join(''))
+})
+
 test('open files: discarded writes never become the content, even with other handles', async () => {
   const node = await (await NamespaceWorld.create()).start()
   const { editing } = node
