@@ -5,13 +5,13 @@
  * A message is an array of jobs. The worker runs them in order and answers with one array of
  * results: a digest where the job produces one, otherwise undefined.
  */
-export type HashAlgorithm = 'sha256' | 'md5'
-
 export type HashJob =
   | { op: 'digest'; bytes: Uint8Array }
   | { op: 'update'; stream: number; algorithm: HashAlgorithm; bytes: Uint8Array }
   | { op: 'finish'; stream: number }
   | { op: 'drop'; stream: number }
+
+export type HashAlgorithm = 'sha256' | 'md5'
 
 export const HASH_WORKER_SOURCE = `
 'use strict'

@@ -44,6 +44,14 @@ test('whole files: an extent with other holders than the first does not follow i
   expect((await plan(copies)).flat().map(({ extent }) => extent)).toEqual([1, 3])
 })
 
+test('whole files: a plan from an earlier state is dropped', async () => {
+  const copies = new TestCopies('abcdef')
+  copies.put('file', 192 * MIB, 'a')
+  const outdated = nextPlacements(inputOf(copies))
+  copies.look()
+  expect(await placementsByFile(outdated, inputOf(copies))).toEqual([])
+})
+
 test('coding wait: a large file gets its third copy after two minutes', async () => {
   const copies = withTwoCopies(200 * MIB, '4+2')
   let ms = 0

@@ -60,11 +60,14 @@ export async function placementsByFile(
     marginOf({ holders: holders.map(groupHolder), needed: coding?.needed ?? 0 }, members)
   const placed = new Set<ExtentNumber>()
   const files: ExtentPlacement[][] = []
-  for (const { extent: first, holders } of placements) {
+  for (const { extent: first, version, holders } of placements) {
+    if (placed.has(first)) continue
+    const extents = await extentsOfFile(state, first, options)
+    // The state may have changed since the plan was made.
     const planned = extentOf(state, first)
-    if (planned === undefined || placed.has(first)) continue
+    if (planned?.version !== version) continue
     const file: ExtentPlacement[] = []
-    for (const extent of await extentsOfFile(state, first, options)) {
+    for (const extent of extents) {
       const record = extentOf(state, extent)
       if (record === undefined || placed.has(extent)) continue
       // The plan may have accepted fewer copies because its own extent is in more danger.
@@ -72,7 +75,7 @@ export async function placementsByFile(
       placed.add(extent)
       file.push({ extent, version: record.version, holders })
     }
-    files.push(file)
+    if (file.length > 0) files.push(file)
   }
   return files
 }
