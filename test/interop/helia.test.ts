@@ -30,7 +30,8 @@ function someFolder(): string {
   mkdirSync(join(folder, 'many'), { recursive: true })
   writeFileSync(join(folder, 'large'), large)
   writeFileSync(join(folder, 'empty'), '')
-  for (let n = 0; n < 60; n++) writeFileSync(join(folder, 'many', `${n}`), `file ${n}`)
+  // Each content exists twice, so its block is asked for again after many others.
+  for (let n = 0; n < 120; n++) writeFileSync(join(folder, 'many', `${n}`), `file ${n % 60}`)
   return folder
 }
 

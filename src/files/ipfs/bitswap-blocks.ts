@@ -5,7 +5,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError, raceSignal, withDeadline } from '../../base/index.js'
 import { digestKey, digestOf, sha256 } from '../../content/index.js'
 import { Guest } from '../../network/index.js'
-import { BITSWAP_PROTOCOL, decodeReply, encodeWant } from './codec.js'
+import { BITSWAP_PROTOCOL, decodeReply, encodeCancel, encodeWant } from './codec.js'
 import type { BlockSource } from './ipfs-reader.js'
 
 /** A block of 4 MiB with what belongs to it. */
@@ -13,6 +13,7 @@ const REPLY_BYTES_MAX = 5 * 1024 * 1024
 const BUFFER_BYTES_MAX = 32 * 1024 * 1024
 
 interface Waiting {
+  cid: CID
   bytes: Promise<Uint8Array>
   resolve(bytes: Uint8Array): void
   reject(error: unknown): void
@@ -55,7 +56,7 @@ export class BitswapBlocks implements BlockSource {
 
   async get(cid: CID, options: AbortOptions = {}): Promise<Uint8Array> {
     const request = async (signal: AbortSignal) => {
-      const { bytes } = this.#wait(digestKey(digestOf(cid)))
+      const { bytes } = this.#wait(cid)
       this.#requests ??= this.#guest.openStream(BITSWAP_PROTOCOL, { signal }).then(lpStream)
       await (await this.#requests).write(encodeWant(cid), { signal })
       return await raceSignal(bytes, signal)
@@ -63,7 +64,8 @@ export class BitswapBlocks implements BlockSource {
     return await withDeadline(this.#timeoutMs, `${cid} from ${this.#addr}`, request, options)
   }
 
-  #wait(key: string): Waiting {
+  #wait(cid: CID): Waiting {
+    const key = digestKey(digestOf(cid))
     const known = this.#waiting.get(key)
     if (known !== undefined) return known
     const settle = {} as Pick<Waiting, 'resolve' | 'reject'>
@@ -71,15 +73,22 @@ export class BitswapBlocks implements BlockSource {
       Object.assign(settle, { resolve, reject })
     })
     bytes.catch(() => {})
-    const waiting = { ...settle, bytes }
+    const waiting = { ...settle, cid, bytes }
     this.#waiting.set(key, waiting)
     return waiting
   }
 
-  /** Returns undefined if nobody waits for this block. */
+  /**
+   * Ends the request for a block that was answered. Returns undefined if nobody waits for it.
+   *
+   * The other node is told so. Otherwise Helia ignores the next request for this block, which it takes for a repetition.
+   */
   #take(key: string): Waiting | undefined {
     const waiting = this.#waiting.get(key)
+    if (waiting === undefined) return undefined
     this.#waiting.delete(key)
+    // If the stream has broken, the next request reports it.
+    this.#requests?.then((requests) => requests.write(encodeCancel(waiting.cid))).catch(() => {})
     return waiting
   }
 

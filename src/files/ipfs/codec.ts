@@ -38,14 +38,11 @@ export function decodeWants(bytes: Uint8ArrayList): BlockWant[] {
   })
 }
 
-export function encodeWant(cid: CID): Uint8Array {
-  const want = {
-    cid: wireBytes(cid.bytes),
-    priority: 1,
-    cancel: false,
-    kind: 0,
-    sendDontHave: true,
-  }
+export const encodeWant = (cid: CID) => encodeEntry(cid, { cancel: false })
+export const encodeCancel = (cid: CID) => encodeEntry(cid, { cancel: true })
+
+function encodeEntry(cid: CID, { cancel }: { cancel: boolean }): Uint8Array {
+  const want = { cid: wireBytes(cid.bytes), priority: 1, cancel, kind: 0, sendDontHave: true }
   return BitswapMessage.encode({ wantlist: { entries: [want] }, blocks: [], presences: [] })
 }
 
