@@ -44,6 +44,7 @@ export type ExchangeOptions = Pick<
 
 // The other peer fetches a whole file or folder before it answers.
 const REPLICATE_TIMEOUT_MS = 60 * 60 * 1000
+const SMALL_REPLY_BYTES = 64 * 1024
 
 /**
  * Sends single requests to single peers. Errors come from the peer (see `ChunkServer`) or from
@@ -91,13 +92,23 @@ export class ChunkClient implements Part {
   /**
    * Returns the bytes that the peer has for the CID, at most `sizeMaxBytes`. They are not verified,
    * and not copied from the network's buffers.
+   *
+   * @param options.expectedBytes a guess of the size. Both sides reserve memory for the largest reply that a request
+   * allows, so only two requests for up to 4 MiB run at once. A small block is therefore asked for with a small limit first
    */
   async retrieve(
     peer: string,
     cid: CID,
     sizeMaxBytes: number,
-    options: ExchangeOptions = {},
+    { expectedBytes = sizeMaxBytes, ...options }: ExchangeOptions & { expectedBytes?: number } = {},
   ): Promise<Uint8ArrayList> {
+    if (expectedBytes < SMALL_REPLY_BYTES && sizeMaxBytes > SMALL_REPLY_BYTES) {
+      try {
+        return await this.retrieve(peer, cid, SMALL_REPLY_BYTES, options)
+      } catch (error) {
+        if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
+      }
+    }
     const limit = Math.min(sizeMaxBytes, CHUNK_BODY_BYTES_MAX)
     const payload = encodeRetrieveRequest(digestOf(cid), limit)
     const replyBodyBytesMax = limit

@@ -148,6 +148,6 @@ export class SessionPeer {
   }
 }
 
-/** The size with which a request counts if the chunk's size is unknown. */
+/** The size with which the first request for a block of unknown size counts. */
 export const SIZE_GUESS_BYTES = 256 * 1024
 export const SIZE_MAX_BYTES = MAX_CHUNK_BYTES

@@ -75,6 +75,8 @@ export class FetchSession {
   readonly #used = new Set<string>()
   #nextOrder = 0
   #hedges = 0
+  /** A block of unknown size counts like the last one, so that many manifests of small files fit into a window. */
+  #guessedBytes = SIZE_GUESS_BYTES
   #timer: NodeJS.Timeout | undefined
   #pumping = false
   #progressMs = 0
@@ -122,7 +124,7 @@ export class FetchSession {
         sizeBytes: ref.sizeBytes,
         sizeMaxBytes,
         holders: this.#providers.named(ref.holders ?? []),
-        countedBytes: ref.sizeBytes ?? Math.min(SIZE_GUESS_BYTES, sizeMaxBytes),
+        countedBytes: ref.sizeBytes ?? Math.min(this.#guessedBytes, sizeMaxBytes),
         into,
         startedMs: performance.now(),
         settle: (bytes, reason) => {
@@ -252,9 +254,10 @@ export class FetchSession {
     }
     const { requestTimeoutMs: timeoutMs, requestId, traceId } = this.#init
     const options = { signal: controller.signal, timeoutMs, requestId, traceId }
+    const expectedBytes = job.countedBytes
     const answer: Promise<Uint8ArrayList | number> = direct
       ? client.retrieveInto(peer.peerId, job.cid, job.into!.subarray(0, job.sizeMaxBytes), options)
-      : client.retrieve(peer.peerId, job.cid, job.sizeMaxBytes, options)
+      : client.retrieve(peer.peerId, job.cid, job.sizeMaxBytes, { ...options, expectedBytes })
     answer.then(
       (got) => {
         ended()
@@ -328,6 +331,7 @@ export class FetchSession {
       if (job.settled) return
       if (matches) {
         this.#used.add(peer.peerId)
+        if (job.sizeBytes === undefined) this.#guessedBytes = bytes.length
         return this.#settle(job, bytes)
       }
     }

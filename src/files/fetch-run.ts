@@ -27,9 +27,10 @@ import type { EntryKind, FetchEvent } from './types.js'
 
 /** Chunks up to this size get their own buffer, so that slabs stay free for large ones. */
 const SMALL_BYTES_MAX = 32 * 1024
-/** Files of one folder fetched at the same time. Small ones then share lookups, messages and writes. */
+/** Large files of one folder that are fetched at the same time. */
 const FILES_AT_ONCE = 32
-const SMALL_FILES_AT_ONCE = 128
+/** So many files begin together, in two such groups at most. Small ones then share lookups, messages and writes. */
+const GROUP_FILES = 128
 /** Number of chunks whose presence is checked together. */
 const LOOKUP_CHUNKS = 512
 const PROGRESS_EVERY_MS = 100
@@ -73,7 +74,6 @@ export class FetchRun {
   readonly #push: (event: FetchEvent) => Promise<void> | undefined
   readonly #load: LoadManifest
   readonly #limit = new Limit(FILES_AT_ONCE)
-  readonly #smallLimit = new Limit(SMALL_FILES_AT_ONCE)
   readonly #progress: () => void
   #doneBytes = 0
   #totalBytes = 0
@@ -127,7 +127,7 @@ export class FetchRun {
   async #directory(cid: CID, signal: AbortSignal): Promise<void> {
     const controller = childController(signal)
     const running = new Set<Promise<void>>()
-    let onEnded = () => {}
+    let onGroupEnded = () => {}
     let failure: { error: unknown } | undefined
     const maxEntries = this.maxEntries
     const options = { signal: controller.signal, ...(maxEntries && { maxEntries }) }
@@ -138,22 +138,20 @@ export class FetchRun {
           this.#progress()
         }
         if (entry.kind !== 'file') continue
-        const limit = entry.sizeBytes <= SMALL_BYTES_MAX ? this.#smallLimit : this.#limit
-        const task = limit
-          .run(() => this.#entryFile(entry, controller.signal))
+        const fetch = () => this.#entryFile(entry, controller.signal)
+        const task = (entry.sizeBytes <= SMALL_BYTES_MAX ? fetch() : this.#limit.run(fetch))
           .catch((error) => {
             failure ??= { error }
             controller.abort(error)
           })
           .finally(() => {
             running.delete(task)
-            onEnded()
+            if (running.size <= GROUP_FILES) onGroupEnded()
           })
         running.add(task)
-        // Keeps the limit busy without creating a promise for each file of a huge folder.
-        if (running.size >= SMALL_FILES_AT_ONCE * 2) {
+        if (running.size >= 2 * GROUP_FILES) {
           await new Promise<void>((resolve) => {
-            onEnded = resolve
+            onGroupEnded = resolve
           })
         }
       }

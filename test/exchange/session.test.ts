@@ -94,6 +94,23 @@ test('session: fetches without a buffer and without a known size', async () => {
   expect(small.code).toBe('INVALID_ARGUMENT')
 })
 
+test('session: after a small block of unknown size, many of them are requested at once', async () => {
+  const { client, peers } = await swarm(1)
+  const { peerId, store } = peers[0]!
+  const [first, ...others] = chunksOf(33, 100).map(({ bytes }) => store.add(bytes))
+  const from = session(client, [peerId])
+  await from.fetch({ cid: first! })
+  // The peer answers only when it has all requests.
+  const get = store.get.bind(store)
+  let asked = 0
+  store.get = async (digest) => {
+    asked++
+    await until(() => asked >= others.length)
+    return get(digest)
+  }
+  await Promise.all(others.map((cid) => from.fetch({ cid })))
+})
+
 test('session: chunks that one provider lacks come from the other', async () => {
   const { client, peers } = await swarm(2)
   const chunks = chunksOf(30, 64 * KIB)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { sha256 } from '../../src/content/index.js'
 import type { Location } from '../../src/store/chunks/keys.js'
-import { Lookups } from '../../src/store/chunks/lookups.js'
+import { Lookups } from '../../src/store/lookups.js'
 
 const digests = ['a', 'b', 'c'].map((text) => sha256(Buffer.from(text)))
 const place = (sequence: number): Location => ({

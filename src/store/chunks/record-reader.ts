@@ -1,5 +1,6 @@
 /** Reads records from the log, a limited number at a time, and checks their CRC. */
 import { crc32c } from '@node-rs/crc32'
+import { Limit } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import { levelCode, levelMessage } from '../../leveldb/index.js'
 import { arePartsIntact, PART_BYTES } from './checksums.js'
@@ -11,6 +12,8 @@ import type { Location } from './keys.js'
  * Enough to keep the disk and two cores busy, and few enough to bound memory: 8 x 4 MiB at most.
  */
 const READS_MAX = 8
+/** Small records are read together, in few calls of LevelDB: 128 x 64 KiB at most. */
+const SMALL_READS_MAX = 128
 
 export interface Damaged {
   at: Location
@@ -22,8 +25,8 @@ export type ReadResult = { at: Location; bytes: Uint8Array } | Damaged
 export class RecordReader {
   readonly #databases: Databases
   readonly #locate: (digest: Digest) => Promise<Location | undefined>
-  #running = 0
-  readonly #waiting: (() => void)[] = []
+  readonly #reads = new Limit(READS_MAX)
+  readonly #smallReads = new Limit(SMALL_READS_MAX)
 
   /**
    * @param locate finds the record again when it is not where it was: a reclaim may have moved
@@ -38,7 +41,8 @@ export class RecordReader {
   async read(digest: Digest, at: Location): Promise<ReadResult | undefined> {
     let place = at
     while (true) {
-      const read = await this.#readAt(digest, place)
+      const limit = place.sizeBytes < PART_BYTES ? this.#smallReads : this.#reads
+      const read = await limit.run(() => this.#readAt(digest, place))
       if ('bytes' in read) return read
       const now = await this.#locate(digest)
       if (now === undefined) return undefined
@@ -77,11 +81,6 @@ export class RecordReader {
   }
 
   async #readAt(digest: Digest, at: Location): Promise<ReadResult> {
-    if (this.#running >= READS_MAX) {
-      await new Promise<void>((resolve) => this.#waiting.push(resolve))
-    } else {
-      this.#running++
-    }
     try {
       // Directly from the table: LevelDB would copy the bytes twice.
       const whole = { offset: 0, length: at.sizeBytes }
@@ -98,11 +97,6 @@ export class RecordReader {
       const code = levelCode(error)
       if (code !== 'LEVEL_CORRUPTION' && code !== 'LEVEL_IO_ERROR') throw error
       return { at, reason: `its table cannot be read: ${levelMessage(error)}` }
-    } finally {
-      // Passes this read slot to the next caller in the queue, or frees it.
-      const next = this.#waiting.shift()
-      if (next !== undefined) next()
-      else this.#running--
     }
   }
 }

@@ -13,6 +13,7 @@ import {
   systemTime,
 } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
+import { Lookups } from '../lookups.js'
 import type { MetaDb } from './meta.js'
 import {
   type CountsStore,
@@ -36,6 +37,7 @@ export class PublicContents {
   readonly #meta: MetaDb
   readonly #init: PublicContentsInit
   readonly #counts: ReferenceCounts
+  readonly #lookups = new Lookups((digests) => this.#counts.areReferenced(digests))
   readonly #flags: ReturnType<typeof flagsOf>
   readonly #stopping = new AbortController()
   /**
@@ -111,7 +113,7 @@ export class PublicContents {
       const round = isSettled
         ? undefined
         : new Promise<void>((resolve) => this.#waiting.push(resolve))
-      const found = await this.#counts.areReferenced(digests)
+      const found = await this.#lookups.findAll(digests)
       const leftMs = deadline - performance.now()
       if (round === undefined || leftMs <= 0 || found.every(Boolean)) return found
       await raceSignal(round, AbortSignal.timeout(Math.ceil(leftMs))).catch(() => {})
