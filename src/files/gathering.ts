@@ -28,6 +28,11 @@ export class Gathering<T extends { failed(error: unknown): void }> {
     this.#init = { ...init, lingerMs }
   }
 
+  /** Whether many callers have items now, or are expected back with their next ones. */
+  get isBusy(): boolean {
+    return this.#isRunning && Math.max(this.#callers, this.#waiting.length) >= CALLERS_MIN
+  }
+
   add(item: T): void {
     if (this.#waiting.push(item) >= this.#callers) this.#stopLingering?.()
     if (!this.#isRunning) void this.#run()

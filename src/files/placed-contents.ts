@@ -127,10 +127,9 @@ export class PlacedContents {
   ): Promise<void> {
     const { references, network } = this.#components
     if (cids.length === 0) return
-    const before = options.isPublic ? [] : await references.placements(cids)
-    await references.place(cids, options)
+    const { werePublic } = await references.place(cids, options)
     if (options.isPublic && options.isComplete !== false) network.announceLater(cids)
-    await this.#forget(cids.filter((_, i) => before[i]?.isPublic))
+    if (!options.isPublic) await this.#forget(werePublic)
   }
 
   /** Ends placements. The chunks stay on the disk until the next collection. */

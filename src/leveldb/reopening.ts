@@ -15,6 +15,7 @@ import {
 import { Level } from 'level'
 import type { DpsError } from '../base/index.js'
 import { levelError } from './database.js'
+import { writeBatch } from './write-batch.js'
 
 /**
  * Free space needed to open the files. LevelDB then writes the log of the interrupted run to a
@@ -107,7 +108,7 @@ class Reopening<K, V> extends AbstractLevel<Format, K, V> {
     operations: AbstractBatchOperation<Files, Format, Format>[],
     options: object,
   ): Promise<void> {
-    return this.#write((files) => files.batch(operations, options))
+    return this.#write((files) => writeBatch(files, operations, options))
   }
 
   _clear(options: Range): Promise<void> {

@@ -209,6 +209,7 @@ export {
   NamespaceJanitor,
   type NamespaceJanitorComponents,
 } from './namespace/janitor.js'
+export { changedNames } from './namespace/keys.js'
 export {
   COPY_ITEMS_MAX,
   PAST_VERSIONS_MAX,

@@ -105,7 +105,7 @@ test('session: after a small block of unknown size, many of them are requested a
   let asked = 0
   store.get = async (digest) => {
     asked++
-    await until(() => asked >= others.length)
+    await until(() => asked >= others.length, 'all requests')
     return get(digest)
   }
   await Promise.all(others.map((cid) => from.fetch({ cid })))

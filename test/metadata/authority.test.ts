@@ -100,6 +100,7 @@ class Group {
       machine: this.machine,
       runner: {
         id,
+        failure: undefined,
         propose: (data, { deadline } = {}) => {
           const ended = new Promise<never>((_, reject) => deadline?.onPassed(reject))
           ended.catch(() => {})

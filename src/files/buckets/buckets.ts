@@ -2,7 +2,8 @@
  * The buckets of S3 and their objects. A bucket that S3 has created has keys of its own, in which slashes mean nothing.
  * Each folder at the top of the namespace is a bucket too.
  */
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, delay, raceSignal, toDpsError } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
 import {
   type AuthorityClient,
   listEntries,
@@ -10,7 +11,9 @@ import {
   pathOfNames,
   ROOT_DIRECTORY,
   s3BucketName,
+  type View,
 } from '../../metadata/index.js'
+import { Gathering } from '../gathering.js'
 import type { Namespace } from '../namespace/namespace.js'
 import { readSmall } from '../namespace/small-puts.js'
 import type { OpenPath } from '../namespace/types.js'
@@ -30,18 +33,14 @@ import {
 import { folderKeys } from './folder-keys.js'
 import { type KeyPage, type ListKeysOptions, pageOf } from './list-keys.js'
 import { ObjectLocks } from './locks.js'
-import {
-  composeObject,
-  type MultipartUpload,
-  MultipartUploads,
-  type UploadedPart,
-} from './multipart.js'
+import { composeObject, type MultipartUpload, MultipartUploads } from './multipart.js'
 import { objectKeys } from './object-keys.js'
+import type { UploadedPart } from './part-lists.js'
 import { type BucketSettings, changeSettings, settingsIn } from './settings.js'
 import { ObjectVersions, type ObjectVersionsComponents } from './versions.js'
 
 export interface BucketsComponents extends ObjectVersionsComponents {
-  authority: Pick<AuthorityClient, 'execute' | 'read'>
+  authority: Pick<AuthorityClient, 'execute' | 'read' | 'onApplied'>
   namespace: Pick<Namespace, 'putStream' | 'smallPuts' | 'open' | 'mkdir' | 'compose'>
 }
 
@@ -50,11 +49,23 @@ export interface ExpectedObject extends CallOptions {
   version?: number
 }
 
+interface WaitingRead {
+  done(view: View): void
+  failed(error: unknown): void
+}
+
+/** Each read of the cluster's state sends a message to all members. Without this pause, that is a tenth of the work of many puts. */
+const READ_PAUSE_MS = 5
+
 export class Buckets {
   readonly multipart: MultipartUploads
   readonly versions: ObjectVersions
   readonly locks: ObjectLocks
   readonly #components: BucketsComponents
+  readonly #reads = new Gathering<WaitingRead>({
+    choose: (waiting) => [...waiting],
+    handle: (batch) => this.#readTogether(batch),
+  })
 
   constructor(components: BucketsComponents) {
     this.#components = components
@@ -77,8 +88,20 @@ export class Buckets {
   }
 
   async find(name: string, options: CallOptions = {}): Promise<Bucket | undefined> {
-    const found = bucketIn(await this.#components.authority.read(options), name)
-    return found && { name, createdMs: millisecondsOf(found.info.attributes.mtimeNs) }
+    return bucketNamed(await this.#components.authority.read(options), name)
+  }
+
+  /** Like {@link find}, before an object is put. While many are put, their callers share the question to the cluster. */
+  async findForPut(name: string, options: CallOptions = {}): Promise<Bucket | undefined> {
+    const view = new Promise<View>((done, failed) => this.#reads.add({ done, failed }))
+    return bucketNamed(await raceSignal(view, options.signal), name)
+  }
+
+  async #readTogether(batch: readonly WaitingRead[]): Promise<void> {
+    const { authority, namespace } = this.#components
+    const view = await authority.read()
+    for (const { done } of batch) done(view)
+    if (namespace.smallPuts.isBusy) await delay(READ_PAUSE_MS)
   }
 
   /** @throws NOT_FOUND */
@@ -248,7 +271,8 @@ export class Buckets {
   ): Promise<number> {
     const { names, isFile: parents } = await this.#placeOfNew(to.bucket, to.key, options)
     const object = { names, parents, details, ...(version !== undefined && { version }) }
-    return composeObject(this.#components.namespace, object, [source], options)
+    const file = { cid: cidOfBytes(source.fileId), sizeBytes: source.sizeBytes }
+    return composeObject(this.#components.namespace, object, [file], options)
   }
 
   /** Uses a whole object as a part of an upload. @param from must have the MD5 of its bytes as entity tag. Only PutObject creates such objects, so it has the default chunking, as `concatenate` requires */
@@ -307,4 +331,9 @@ export function pathOfObject(bucket: string, key = ''): string {
   // An empty name would be left out: `/a` would have the rights of `a`.
   const names = key.replace(/(?<=^|\/)(?=\/)/g, '\0')
   return key === '' ? `/${bucket}` : `/${bucket}/${names}`
+}
+
+function bucketNamed(view: View, name: string): Bucket | undefined {
+  const found = bucketIn(view, name)
+  return found && { name, createdMs: millisecondsOf(found.info.attributes.mtimeNs) }
 }

@@ -3,7 +3,7 @@
  * end the parts become one composed file, without reading or copying their bytes.
  */
 import { createHash, randomBytes } from 'node:crypto'
-import { cidOfBytes } from '../../content/index.js'
+import type { WholeFile } from '../../content/index.js'
 import {
   type AuthorityClient,
   DEFAULT_POLICY,
@@ -17,7 +17,8 @@ import { NEW_FILE_MODE } from '../namespace/put-run.js'
 import { checkRoom, type Room, roomAt, within } from '../namespace/quotas.js'
 import type { CallOptions } from '../types.js'
 import { decodeDetails, encodeDetails, type ObjectDetails } from './codec.js'
-import { type ListedObject, listedObject, lookUp, namesIn } from './entries.js'
+import { lookUp, namesIn } from './entries.js'
+import { KEPT_PARTS_MIN, PartLists, type UploadedPart } from './part-lists.js'
 
 const ID = /^[0-9a-f]{32}$/
 /** The file that describes the upload. The others have the numbers of their parts as names. */
@@ -29,7 +30,7 @@ export const PARTS_MAX = 10_000
 const SIZES_MAX = 1000
 
 export interface MultipartComponents {
-  authority: Pick<AuthorityClient, 'execute' | 'read'>
+  authority: Pick<AuthorityClient, 'execute' | 'read' | 'onApplied'>
   namespace: Pick<Namespace, 'putStream' | 'compose' | 'mkdir'>
 }
 
@@ -41,15 +42,13 @@ export interface MultipartUpload {
   details: ObjectDetails
 }
 
-export interface UploadedPart extends ListedObject {
-  number: number
-}
-
 export class MultipartUploads {
   readonly #components: MultipartComponents
+  readonly #lists: PartLists
 
   constructor(components: MultipartComponents) {
     this.#components = components
+    this.#lists = new PartLists(components.authority)
   }
 
   /** @param details the metadata, tags and lock of the object */
@@ -89,6 +88,7 @@ export class MultipartUploads {
     const room = await this.#roomFor(upload, number, options)
     const limited = within(source, () => room)
     await this.#put(upload.id, nameOf(number), limited, details, options)
+    this.#prepareEnd(upload, number)
   }
 
   /** Parts are stored elsewhere, so the quota of the object's folder doesn't count them by itself. */
@@ -127,6 +127,7 @@ export class MultipartUploads {
       },
       options,
     )
+    this.#prepareEnd(upload, number)
   }
 
   async #put(
@@ -148,18 +149,14 @@ export class MultipartUploads {
     options: CallOptions = {},
   ): Promise<UploadedPart[]> {
     const view = await this.#components.authority.read(options)
-    const { directoryId } = lookUp(view, [S3_UPLOADS_FOLDER, id]) ?? {}
-    const parts: UploadedPart[] = []
-    if (directoryId === undefined) return parts
-    const list = { after: nameOf(after), limit, ...options }
-    for await (const page of listEntries(view, directoryId, list)) {
-      for (const info of page) {
-        if (info.name === ABOUT) continue
-        const { fileId, sizeBytes, modifiedMs, version, details } = listedObject(info)
-        parts.push({ number: Number(info.name), fileId, sizeBytes, modifiedMs, version, details })
-      }
-    }
-    return parts
+    const folder = lookUp(view, [S3_UPLOADS_FOLDER, id])
+    const parts = folder === undefined ? [] : await this.#lists.read(view, folder, options)
+    return parts.filter(({ number }) => number > after).slice(0, limit)
+  }
+
+  /** Reads the parts of a large upload now and then, so that its end need not read them all. */
+  #prepareEnd(upload: MultipartUpload, number: number): void {
+    if (number % KEPT_PARTS_MIN === 0) this.parts(upload, {}).catch(() => {})
   }
 
   /** All unfinished uploads to a bucket, sorted by their keys. */
@@ -217,8 +214,10 @@ export class MultipartUploads {
   /** Removes an upload with its parts. They don't become past versions. */
   async abort({ id }: MultipartUpload, options: CallOptions = {}): Promise<void> {
     const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
-    const command = { type: 'remove' as const, place, recursive: true }
-    await this.#components.authority.execute(command, options)
+    const { authority } = this.#components
+    const { directoryId } = lookUp(await authority.read({ stale: true }), place.names) ?? {}
+    await authority.execute({ type: 'remove', place, recursive: true }, options)
+    if (directoryId !== undefined) this.#lists.drop(directoryId)
   }
 }
 
@@ -236,7 +235,7 @@ export async function composeObject(
     details,
     version,
   }: { names: readonly string[]; parents: boolean; details: ObjectDetails; version?: number },
-  parts: readonly Pick<ListedObject, 'fileId' | 'sizeBytes'>[],
+  files: readonly WholeFile[],
   options: CallOptions,
 ): Promise<number> {
   const composition = await namespace.compose(options)
@@ -250,7 +249,6 @@ export async function composeObject(
     ...(version !== undefined && { expected: version }),
   }
   try {
-    const files = parts.map(({ fileId, sizeBytes }) => ({ cid: cidOfBytes(fileId), sizeBytes }))
     return (await composition.commitFiles(item, files)).version
   } catch (error) {
     composition.abandon()

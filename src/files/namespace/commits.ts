@@ -145,9 +145,9 @@ export class Commits {
     })
   }
 
-  /** Commits all entries of a put with one command, which also closes the upload. */
-  together(batch: readonly PendingEntry[]): Promise<void> {
-    return this.#commit(batch, true)
+  /** Commits these entries with one command. It can also close the upload. */
+  together(batch: readonly PendingEntry[], { closes }: { closes: boolean }): Promise<void> {
+    return this.#commit(batch, closes)
   }
 
   #throwFailure(): void {

@@ -43,7 +43,7 @@ export interface CompositionComponents
     CopiesComponents {
   placementSync: CommitsComponents['placementSync'] & UploadComponents['placementSync']
   authority: CommitsComponents['authority'] & UploadComponents['authority']
-  references: Pick<References, 'openLease' | 'placements' | 'incomplete' | 'read'>
+  references: Pick<References, 'openLease' | 'placements' | 'incomplete' | 'areComplete' | 'read'>
   store: Pick<ChunkStore, 'put' | 'get' | 'barrier'>
   hashes: HashPool
   slabs: SlabPool
@@ -105,10 +105,8 @@ export class Composition {
    */
   async include(...cids: readonly CID[]): Promise<void> {
     const { references, files } = this.#components
-    const placements = await references.placements(cids)
-    const incomplete = await references.incomplete.includes(cids)
-    for (const [i, cid] of cids.entries()) {
-      if (placements[i] !== undefined && !incomplete[i]) continue
+    const areComplete = await references.areComplete(cids)
+    for (const cid of cids.filter((_, i) => !areComplete[i])) {
       await files.complete(cid, { lease: this.#upload.lease, signal: this.#signal })
     }
   }

@@ -78,7 +78,7 @@ export interface NamespaceComponents {
   placementSync: Pick<PlacementSync, 'ready' | 'place' | 'abandon'>
   files: Pick<FilesService, 'open' | 'complete'>
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
-  references: Pick<References, 'openLease' | 'placements' | 'incomplete' | 'read'>
+  references: Pick<References, 'openLease' | 'placements' | 'incomplete' | 'areComplete' | 'read'>
   known: KnownFiles
   hasher: Pick<ContentHasher, 'add'>
   feed: Pick<ChangeFeed, 'read'>

@@ -2,7 +2,7 @@
  * Puts small objects of S3 together: those that arrive while others are being put share an upload, a write, a
  * message to each holder, and a command. For a single small file, these cost far more than its bytes.
  *
- * All of them are one change for `undo`. So files that people put are not put in this way.
+ * All objects of an upload are one change for `undo`. So files that people put are not put in this way.
  */
 import { raceSignal } from '../../base/index.js'
 import type { HashPool } from '../../content/index.js'
@@ -27,6 +27,10 @@ export const SMALL_BYTES_MAX = 64 * 1024
 /** With 64 clients, one batch of 64 takes a quarter less processor time than three of 21. */
 const LINGER_MS = 10
 const OBJECTS_MAX = 256
+/** Under load, this many batches share an upload, because opening one costs a command and a write on each holder. */
+const BATCHES_PER_UPLOAD = 16
+/** An upload that was left open is closed after this time without a batch. */
+const UPLOAD_IDLE_MS = 200
 
 export interface SmallPutsComponents extends CopiesComponents {
   authority: CommitsComponents['authority'] & UploadComponents['authority']
@@ -62,8 +66,16 @@ export class SmallPuts {
     lingerMs: LINGER_MS,
   })
 
+  /** The upload that the last batch has left open. */
+  #open: { upload: Upload; batches: number; timer: NodeJS.Timeout } | undefined
+
   constructor(components: SmallPutsComponents) {
     this.#components = components
+  }
+
+  /** Whether many callers put objects at the same time. */
+  get isBusy(): boolean {
+    return this.#gathering.isBusy
   }
 
   /** @returns the version of the object. If the caller aborts, the object may be put all the same. */
@@ -96,7 +108,7 @@ export class SmallPuts {
     const { hashes, store, peerId } = this.#components
     const { wanted } = batch[0]!
     const { signal } = this.#components.running
-    const upload = await Upload.open(this.#components, signal)
+    const { upload, batches } = await this.#takeUpload(signal)
     const { name, lease } = upload
     const copies = new Copies(this.#components, {
       ...{ peerId, wanted, signal },
@@ -118,14 +130,31 @@ export class SmallPuts {
         }
       })
       const commits = new Commits(this.#components, { upload: name, lease, wanted, signal })
-      await commits.together(entries)
-      await upload.end()
+      const closes = !this.isBusy || batches + 1 === BATCHES_PER_UPLOAD
+      await commits.together(entries, { closes })
+      if (closes) await upload.end()
+      else this.#leaveOpen(upload, batches + 1)
     } catch (error) {
       upload.abandon()
       throw error
     } finally {
       copies.close()
     }
+  }
+
+  async #takeUpload(signal: AbortSignal): Promise<{ upload: Upload; batches: number }> {
+    const open = this.#open
+    this.#open = undefined
+    clearTimeout(open?.timer)
+    return open ?? { upload: await Upload.open(this.#components, signal), batches: 0 }
+  }
+
+  #leaveOpen(upload: Upload, batches: number): void {
+    const close = () => {
+      this.#open = undefined
+      upload.abandon()
+    }
+    this.#open = { upload, batches, timer: setTimeout(close, UPLOAD_IDLE_MS).unref() }
   }
 }
 

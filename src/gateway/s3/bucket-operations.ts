@@ -25,9 +25,13 @@ export function checkOwner(request: S3Request): void {
 }
 
 /** @throws S3Error if there is no such bucket */
-export async function bucketOf({ buckets, bucket, call }: S3Request): Promise<Bucket> {
+export async function bucketOf(
+  { buckets, bucket, call }: S3Request,
+  { isPut = false } = {},
+): Promise<Bucket> {
   if (!canSee(call.principal, `/${bucket}`)) throw new S3Error('AccessDenied')
-  const found = BUCKET_NAME.test(bucket) ? await buckets.find(bucket, call.options) : undefined
+  if (!BUCKET_NAME.test(bucket)) throw new S3Error('NoSuchBucket')
+  const found = await buckets[isPut ? 'findForPut' : 'find'](bucket, call.options)
   if (found === undefined) throw new S3Error('NoSuchBucket')
   return found
 }

@@ -45,7 +45,7 @@ export const PUT_BYTES_MAX = 5 * 1024 ** 3
 export async function putObject(request: S3Request): Promise<void> {
   const { buckets, bucket, key, call, http } = request
   checkKey(key)
-  await bucketOf(request)
+  await bucketOf(request, { isPut: true })
   const described = { ...describedIn(request), ...(await lockOfNew(request)) }
   const expected = await expectedVersion(request)
   let details: ObjectDetails | undefined

@@ -38,7 +38,10 @@ import { failureOf, isSurelyNot, leftBehind, Sent, unknown } from './sent.js'
 /** The parts of a replica that the authority uses. */
 export interface AuthorityReplica {
   readonly clusterId: string
-  readonly runner: Pick<RaftRunner, 'id' | 'propose' | 'readBarrier' | 'status' | 'onChange'>
+  readonly runner: Pick<
+    RaftRunner,
+    'id' | 'propose' | 'readBarrier' | 'status' | 'failure' | 'onChange'
+  >
   readonly machine: Pick<MetadataMachine, 'get' | 'range' | 'page' | 'appliedIndex' | 'onApplied'>
 }
 
@@ -400,7 +403,7 @@ export class Authority implements Part, ProposalReceiver {
    * if this node's disk is full
    */
   #checkLed(cause: unknown, { uncertain = false, hint = SEE_STATUS } = {}): void {
-    const failure = this.#replica?.runner.status().failure
+    const failure = this.#replica?.runner.failure
     // Waiting doesn't help, but the user can free disk space.
     if (failure?.code === 'RESOURCE_EXHAUSTED' && !uncertain) throw failure
     const sinceMs = this.#leaderlessMs ?? Number.POSITIVE_INFINITY

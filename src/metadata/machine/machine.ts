@@ -298,6 +298,7 @@ export class MetadataMachine implements StateMachine, View {
         turnBytes += entryBytes(entry)
         // After a failed flush the overlay never shrinks, so don't wait for it.
         while (this.#failure === undefined && this.#overlay.bytes > this.#init.overlayBytesMax) {
+          this.#announce(keys.splice(0))
           await this.#flushOnce()
         }
         if (this.#failure !== undefined) throw this.#failure

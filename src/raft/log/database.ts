@@ -10,6 +10,7 @@ import {
   levelDb,
   levelError,
   openLevel,
+  writeBatch,
 } from '../../leveldb/index.js'
 import {
   decodeHardState,
@@ -29,7 +30,6 @@ export type LogOperation =
 /** LevelDB reads its own log file twice when it opens, and needs up to twice this much memory. */
 const WRITE_BUFFER_BYTES = 8 * 1024 * 1024
 const READ_BATCH = 256
-const CHAINED_BYTES_MAX = 64 * 1024
 
 export type FoundOnDisk = Omit<Found, 'promises'> & {
   /** Keys of records in an unknown format. */
@@ -133,15 +133,7 @@ export class LogDatabase {
     if (operations.length === 1 && first?.type === 'put') {
       return this.#db.put(first.key, first.value, { sync })
     }
-    // A chained batch is ten times cheaper for small values, but its memory is freed only by the
-    // garbage collector.
-    if (bytesOf(operations) > CHAINED_BYTES_MAX) return this.#db.batch(operations, { sync })
-    const batch = this.#db.batch()
-    for (const each of operations) {
-      if (each.type === 'put') batch.put(each.key, each.value)
-      else batch.del(each.key)
-    }
-    return batch.write({ sync })
+    return writeBatch(this.#db, operations, { sync })
   }
 
   /** Frees the disk space of deleted records, beside other writes. */
@@ -161,10 +153,6 @@ function unreadableAsDamage(error: DpsError): DpsError {
   const { code, message, cause } = error
   const unreadable = code === 'UNAVAILABLE' && /invalid argument|input\/output/i.test(message)
   return unreadable ? new DpsError('DATA_LOSS', message, { cause }) : error
-}
-
-function bytesOf(operations: readonly LogOperation[]): number {
-  return operations.reduce((sum, each) => sum + (each.type === 'put' ? each.value.length : 0), 0)
 }
 
 function addRecord(found: FoundOnDisk, key: Uint8Array, value: Uint8Array): void {

@@ -320,6 +320,10 @@ export class RaftRunner implements Part {
     driver.wake()
   }
 
+  get failure(): DpsError | undefined {
+    return this.#failure
+  }
+
   status(): RunnerStatus {
     const parts = this.#parts
     if (parts === undefined) throw this.#unavailable()

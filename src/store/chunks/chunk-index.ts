@@ -11,7 +11,7 @@ import { writeFile } from 'node:fs/promises'
 import type { AbortOptions } from '../../base/index.js'
 import { DpsError, SerialQueue } from '../../base/index.js'
 import { DIGEST_BYTES, type Digest, digestKey } from '../../content/index.js'
-import { type LevelDb, levelDb, levelError, openLevel } from '../../leveldb/index.js'
+import { type LevelDb, levelDb, levelError, openLevel, writeBatch } from '../../leveldb/index.js'
 import type { Damage } from './chunk-store.js'
 import {
   decodeLocation,
@@ -229,7 +229,7 @@ export class ChunkIndex {
         this.#quarantine.add(digestKey(op.digest))
       }
     }
-    await this.#guard(this.#db.batch(batch))
+    await this.#guard(writeBatch(this.#db, batch))
     this.#chunks += chunks
     this.#bytes += bytes
   }

@@ -240,19 +240,21 @@ export class References implements Part {
   async place(
     cids: readonly CID[],
     { lease, isPublic = false, isComplete, signal }: PlaceOptions = {},
-  ): Promise<void> {
+  ): Promise<{ werePublic: CID[] }> {
     signal?.throwIfAborted()
-    if (cids.length === 0) return
-    await this.#addRoots(lease, async () => {
+    if (cids.length === 0) return { werePublic: [] }
+    return this.#addRoots(lease, async () => {
       const before = await this.placements(cids)
+      const werePublic = cids.filter((_, i) => before[i]?.isPublic)
       // Most contents are private and stay private: then the public counts don't change.
-      const changesPublic = isPublic || before.some((placement) => placement?.isPublic)
+      const changesPublic = isPublic || werePublic.length > 0
       const put = (batch: MetaBatch, cid: CID) => {
         this.#roots.putPlaced(batch, cid, isPublic)
         if (isComplete === true) this.incomplete.delete(batch, cid)
         if (isComplete === false) this.incomplete.put(batch, cid)
       }
       await this.#write(cids, put, { changesPublic })
+      return { werePublic }
     })
   }
 
@@ -356,6 +358,14 @@ export class References implements Part {
   /** Returns the placement of each content on this node, or undefined if it has none. */
   placements(cids: readonly CID[]): Promise<({ isPublic: boolean } | undefined)[]> {
     return this.#roots.placements(cids)
+  }
+
+  /** Whether each content is placed here, and all of its chunks are stored. */
+  async areComplete(cids: readonly CID[]): Promise<boolean[]> {
+    const placed = await this.#roots.arePlaced(cids)
+    return (await this.incomplete.includes(cids)).map(
+      (isIncomplete, i) => !isIncomplete && placed[i]!,
+    )
   }
 
   /** Counts the contents that are pinned or placed here. A content that is both counts once. */

@@ -164,6 +164,11 @@ export class Roots {
     return rows.map((row) => row && { isPublic: row.length > 0 })
   }
 
+  /** Faster than {@link placements}. */
+  arePlaced(cids: readonly CID[]): Promise<boolean[]> {
+    return this.#placed.hasMany(cids.map(({ bytes }) => bytes))
+  }
+
   async *shared({ signal }: AbortOptions = {}): AsyncGenerator<CID[]> {
     let cids: CID[] = []
     for await (const key of this.#shared.keys()) {
