@@ -20,18 +20,13 @@ export interface HashPoolInit {
   workers?: number
 }
 
-export interface HashUpdateOptions extends AbortOptions {
-  /** The worker gets the whole buffer in place of a copy. The caller can't use it any more. */
-  isMoved?: boolean
-}
-
 /**
  * Hashes bytes that arrive in pieces, in the order of the calls. Call `close` if `digest`
  * is never called.
  */
 export interface StreamHash {
   /** Resolves when the bytes have been read and may be overwritten. */
-  update(bytes: Uint8Array, options?: HashUpdateOptions): Promise<void>
+  update(bytes: Uint8Array, options?: AbortOptions): Promise<void>
   /** Returns the hash of all updates. Must be the last call. */
   digest(options?: AbortOptions): Promise<Digest>
   close(): void
@@ -228,8 +223,8 @@ class PooledStream implements StreamHash {
     this.#choose = choose
   }
 
-  update(bytes: Uint8Array, options: HashUpdateOptions = {}): Promise<void> {
-    const { signal, isMoved = false } = options
+  update(bytes: Uint8Array, options: AbortOptions = {}): Promise<void> {
+    const { signal } = options
     if (signal?.aborted) return Promise.reject(signal.reason)
     if (this.#ended) return Promise.reject(ended())
     if (this.#thread === undefined) {
@@ -248,7 +243,7 @@ class PooledStream implements StreamHash {
       for (const piece of this.#buffered) this.#send(piece).catch(() => {})
       this.#buffered = []
     }
-    const sent = this.#send(isShared(bytes) || isMoved ? bytes : copyOf(bytes))
+    const sent = this.#send(isShared(bytes) ? bytes : copyOf(bytes))
     return raceSignal(sent, signal) as Promise<void>
   }
 

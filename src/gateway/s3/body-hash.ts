@@ -1,11 +1,17 @@
 /** Hashes a body. Large ones are hashed by a worker, because MD5 alone would keep the main thread busy at 700 MB/s. */
 import { createHash } from 'node:crypto'
 import { copyBytes } from '../../base/index.js'
-import type { HashAlgorithm, HashPool, StreamHash } from '../../content/index.js'
+import {
+  type HashAlgorithm,
+  type HashPool,
+  SlabPool,
+  type StreamHash,
+} from '../../content/index.js'
 
 /** Smaller bodies are hashed in this thread. */
-const MESSAGE_BYTES = 1024 * 1024
-const MESSAGES_MAX = 4
+const SLAB_BYTES = 1024 * 1024
+/** For all bodies. A slab is taken only when its bytes have arrived, so slow clients keep none. */
+const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: 8 })
 
 export type BodyHashes = Pick<HashPool, 'stream'>
 
@@ -16,21 +22,19 @@ export class BodyHash {
   #stream: StreamHash | undefined
   #pieces: Uint8Array[] = []
   #bytes = 0
-  /** The messages that the worker has got last, the oldest first. */
-  readonly #sent: Promise<void>[] = []
+  /** The last bytes that the worker has got. If earlier ones have failed, these fail too. */
+  #sent: Promise<void> | undefined
 
   constructor(algorithm: HashAlgorithm, hashes: BodyHashes) {
     this.#algorithm = algorithm
     this.#hashes = hashes
   }
 
-  /** Returns a promise if the caller must wait for the worker. The bytes must not change any more. */
-  update(piece: Uint8Array): Promise<void> | undefined {
+  /** Await it before the next call. The bytes must not change any more. */
+  async update(piece: Uint8Array): Promise<void> {
     this.#pieces.push(piece)
     this.#bytes += piece.byteLength
-    if (this.#bytes < MESSAGE_BYTES) return undefined
-    this.#send()
-    return this.#sent.length > MESSAGES_MAX ? this.#sent.shift() : undefined
+    while (this.#bytes >= SLAB_BYTES) await this.#send()
   }
 
   async digest(): Promise<Buffer> {
@@ -39,8 +43,8 @@ export class BodyHash {
       for (const piece of this.#pieces) hash.update(piece)
       return hash.digest()
     }
-    this.#send()
-    await Promise.all(this.#sent)
+    await this.#send()
+    await this.#sent
     return Buffer.from(await this.#stream.digest())
   }
 
@@ -48,19 +52,22 @@ export class BodyHash {
     this.#stream?.close()
   }
 
-  #send(): void {
-    const message = Buffer.allocUnsafeSlow(this.#bytes)
+  /** Gives the worker as many of the bytes as fit into a slab. */
+  async #send(): Promise<void> {
+    const { buffer, release } = await slabs.acquire()
+    const length = Math.min(this.#bytes, SLAB_BYTES)
+    const rest: Uint8Array[] = []
     let at = 0
     for (const piece of this.#pieces) {
-      copyBytes(message, piece, at)
-      at += piece.byteLength
+      const taken = piece.subarray(0, length - at)
+      copyBytes(buffer, taken, at)
+      at += taken.length
+      if (taken.length < piece.length) rest.push(piece.subarray(taken.length))
     }
-    this.#pieces = []
-    this.#bytes = 0
+    this.#pieces = rest
+    this.#bytes -= length
     this.#stream ??= this.#hashes.stream(this.#algorithm)
-    const sent = this.#stream.update(message, { isMoved: true })
-    // The error is thrown when the promise is awaited.
-    sent.catch(() => {})
-    this.#sent.push(sent)
+    this.#sent = this.#stream.update(buffer.subarray(0, length)).finally(release)
+    this.#sent.catch(() => {})
   }
 }

@@ -143,7 +143,11 @@ export async function uploadPartCopy(request: S3Request): Promise<void> {
   // Opens the content that was checked, even if the object is replaced meanwhile.
   const content = await buckets.versions.open(source, call.options)
   try {
-    const body = new HashedBytes(content.stream({ ...range, ...call.options }), wanted)
+    const body = new HashedBytes(
+      content.stream({ ...range, ...call.options }),
+      request.hashes,
+      wanted,
+    )
     sendCopied(request, await putPart(request, upload, number, body, () => sumsOf(body)))
   } finally {
     content.close()

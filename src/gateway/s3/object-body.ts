@@ -1,5 +1,4 @@
 /** Reads the body of an upload, and compares it with all sizes and checksums that the client has sent. */
-import { createHash } from 'node:crypto'
 import { BodyHash, type BodyHashes } from './body-hash.js'
 import {
   algorithmOfHeaders,
@@ -170,22 +169,28 @@ export class HashedBytes implements AsyncIterable<Uint8Array> {
   md5 = ''
   checksum: { algorithm: string; value: string } | undefined
   readonly #source: AsyncIterable<Uint8Array>
+  readonly #hashes: BodyHashes
   readonly #algorithm: ChecksumName | undefined
 
-  constructor(source: AsyncIterable<Uint8Array>, algorithm?: ChecksumName) {
+  constructor(source: AsyncIterable<Uint8Array>, hashes: BodyHashes, algorithm?: ChecksumName) {
     this.#source = source
+    this.#hashes = hashes
     this.#algorithm = algorithm
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
-    const hash = createHash('md5')
+    const md5 = new BodyHash('md5', this.#hashes)
     const sum = this.#algorithm && (await checksumOf(this.#algorithm))
-    for await (const piece of this.#source) {
-      hash.update(piece)
-      sum?.update(piece)
-      yield piece
+    try {
+      for await (const piece of this.#source) {
+        await md5.update(piece)
+        sum?.update(piece)
+        yield piece
+      }
+      this.md5 = (await md5.digest()).toString('hex')
+    } finally {
+      md5.close()
     }
-    this.md5 = hash.digest('hex')
     if (sum !== undefined) this.checksum = { algorithm: this.#algorithm!, value: sum.end() }
   }
 }

@@ -1,7 +1,7 @@
-/** The end of an upload of S3 in parts. */
-import { expect, test } from 'vitest'
+/** Uploads of S3: in parts, and of many small objects. */
+import { expect, test, vi } from 'vitest'
 import { Buckets, type MultipartUpload, type ObjectDetails } from '../../src/files/index.js'
-import { ROOT_DIRECTORY, S3_UPLOADS_FOLDER, statEntry } from '../../src/metadata/index.js'
+import { ROOT_DIRECTORY, S3_UPLOADS_FOLDER, statEntry, uploads } from '../../src/metadata/index.js'
 import { randomBytes } from '../content/support.js'
 import { collected, NamespaceWorld, onlineNode, SELF } from './namespace-support.js'
 import { collect, pieces } from './support.js'
@@ -92,4 +92,60 @@ test('the holders of an object get only the parts that they have not confirmed',
   }
   await buckets.complete(upload, await buckets.multipart.parts(upload, {}))
   expect(sentBytes).toBe(MIB)
+})
+
+test('the list of a large upload shows parts that another node has stored or replaced', async () => {
+  const world = await NamespaceWorld.create()
+  const { namespace, files } = await world.start()
+  const { authority } = world
+  const [here, other] = [1, 2].map(
+    () => new Buckets({ authority: authority as never, namespace, files, peerId: SELF }),
+  ) as [Buckets, Buckets]
+  await here.create('backups')
+  const place = { bucket: 'backups', key: 'a' }
+  const id = await here.multipart.create({ ...place, details: details() })
+  const upload = (await here.multipart.find(id, place))!
+  const put = ({ multipart }: Buckets, number: number, sizeBytes: number) =>
+    multipart.putPart(upload, number, pieces(randomBytes(sizeBytes, number), MIB), {
+      details: () => details('00'.repeat(16)),
+    })
+  const sizes = async () => {
+    const parts = await here.multipart.parts(upload, { after: 99 })
+    return parts.map(({ number, sizeBytes }) => `${number}: ${sizeBytes}`)
+  }
+  await Promise.all(Array.from({ length: 101 }, (_, at) => put(here, at + 1, 1)))
+  expect(await sizes()).toEqual(['100: 1', '101: 1'])
+
+  const page = vi.spyOn(authority.state, 'page')
+  await put(other, 101, 2)
+  await put(other, 9_999, 3)
+  expect(await sizes()).toEqual(['100: 1', '101: 2', '9999: 3'])
+  expect(page).not.toHaveBeenCalled()
+
+  // A node that gets a snapshot isn't told which entries have changed.
+  const applied = vi.spyOn(authority, 'applied').mockImplementation(() => {})
+  await put(other, 101, 4)
+  applied.mockRestore()
+  authority.replaced()
+  expect(await sizes()).toEqual(['100: 1', '101: 4', '9999: 3'])
+})
+
+test('many small objects share an upload, which is closed when no more come', async () => {
+  const world = await NamespaceWorld.create()
+  const { namespace, files } = await world.start()
+  const { authority } = world
+  const buckets = new Buckets({ authority: authority as never, namespace, files, peerId: SELF })
+  await buckets.create('logs')
+  const putFive = async (client: number) => {
+    for (let n = 0; n < 5; n++) {
+      const bytes = pieces(randomBytes(100, 5 * client + n), MIB)
+      await buckets.put('logs', `${client}/${n}`, bytes, { details })
+    }
+  }
+  await Promise.all(Array.from({ length: 20 }, (_, client) => putFive(client)))
+  const count = (wanted: string) => authority.commands.filter(({ type }) => type === wanted).length
+  expect(count('openUpload')).toBeLessThan(count('putObject'))
+  await expect.poll(() => collect(uploads(authority.state))).toEqual([])
+  const all = { prefix: '', delimiter: '', after: '', limit: 1000 }
+  expect((await buckets.keys('logs', all)).items).toHaveLength(100)
 })
