@@ -9,39 +9,19 @@ import {
   ExtentIndex,
   extentOf,
   isNumbered,
+  isSliced,
   type View,
 } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { NamespaceWorld, SELF } from '../files/namespace-support.js'
-import { collect } from '../files/support.js'
+import { NamespaceWorld, type Process, SELF } from '../files/namespace-support.js'
+import { collect, pieces } from '../files/support.js'
 import { randomBytes } from '../support/data.js'
 import { member } from './copies-support.js'
 
 const MIB = 1024 * 1024
 
-test('slicer: an extent that is damaged here does not hold up the others', async () => {
-  const it = await NamespaceWorld.create()
-  const { authority, store } = it
-  const { namespace, references } = await it.start()
-  const put = async (path: string, policy: string, seed: number) => {
-    const file = async function* () {
-      yield randomBytes(4 * MIB, seed)
-    }
-    const events = await collect(namespace.putStream(file(), path, { policy }))
-    const added = events.find((event) => event.type === 'added')
-    const cid = parseCid(added?.type === 'added' ? added.cid : '')
-    const content = contentOf(authority.state, cid.bytes)
-    const extent = content !== undefined && isNumbered(content) ? content.firstExtent : -1
-    return { cid, isCoded: () => extentOf(authority.state, extent)!.coding !== undefined }
-  }
-  const damaged = await put('/a', '2+1', 1)
-  const other = await put('/b', '3+1', 2)
-  const load = async (cid: typeof damaged.cid) => (await store.get(digestOf(cid)))!.bytes
-  const { value: chunk } = await fileChunks(damaged.cid, load).next()
-  const digest = chunk!.digest.slice()
-  const bytes = await load(cidOf('chunk', digest))
-  await store.quarantine(digest, 'a bit flipped')
-
+/** Returns a function that lets a slicer look at the extents of this moment, at a certain time. */
+async function slicerOf({ authority, store }: NamespaceWorld, references: Process['references']) {
   const index = new ExtentIndex()
   await index.load(authority.state)
   let ms = 0
@@ -73,7 +53,33 @@ test('slicer: an extent that is damaged here does not hold up the others', async
     { peerId: SELF },
   )
   onTestFinished(() => slicer.stop())
+  return look
+}
 
+test('slicer: an extent that is damaged here does not hold up the others', async () => {
+  const it = await NamespaceWorld.create()
+  const { authority, store } = it
+  const { namespace, references } = await it.start()
+  const put = async (path: string, policy: string, seed: number) => {
+    const file = async function* () {
+      yield randomBytes(4 * MIB, seed)
+    }
+    const events = await collect(namespace.putStream(file(), path, { policy }))
+    const added = events.find((event) => event.type === 'added')
+    const cid = parseCid(added?.type === 'added' ? added.cid : '')
+    const content = contentOf(authority.state, cid.bytes)
+    const extent = content !== undefined && isNumbered(content) ? content.firstExtent : -1
+    return { cid, isCoded: () => extentOf(authority.state, extent)!.coding !== undefined }
+  }
+  const damaged = await put('/a', '2+1', 1)
+  const other = await put('/b', '3+1', 2)
+  const load = async (cid: typeof damaged.cid) => (await store.get(digestOf(cid)))!.bytes
+  const { value: chunk } = await fileChunks(damaged.cid, load).next()
+  const digest = chunk!.digest.slice()
+  const bytes = await load(cidOf('chunk', digest))
+  await store.quarantine(digest, 'a bit flipped')
+
+  const look = await slicerOf(it, references)
   await look(0)
   await look(5_000)
   expect([damaged.isCoded(), other.isCoded()]).toEqual([false, true])
@@ -83,6 +89,28 @@ test('slicer: an extent that is damaged here does not hold up the others', async
   expect(damaged.isCoded()).toBe(false)
   await look(10_000)
   expect(damaged.isCoded()).toBe(true)
+})
+
+test('slicer: a file that was changed in place is coded after a minute, and its past versions are not', async () => {
+  const it = await NamespaceWorld.create()
+  const { namespace, references } = await it.start()
+  // Such large files are alone in their extents.
+  const file = pieces(randomBytes(33 * MIB, 1), MIB)
+  await collect(namespace.putStream(file, '/disk', { policy: '2+1' }))
+  const versions: Uint8Array[] = []
+  for (const offset of [0, MIB]) {
+    await namespace.editor.write('/disk', offset, Uint8Array.of(1, 2, 3))
+    versions.push(parseCid(`${(await namespace.stat('/disk')).cid}`).bytes)
+  }
+  const areCoded = () => versions.map((fileId) => isSliced(it.authority.state, fileId))
+  const look = await slicerOf(it, references)
+
+  await look(0)
+  await look(59_000)
+  expect(areCoded()).toEqual([false, false])
+  await look(60_000)
+  await look(3_600_000)
+  expect(areCoded()).toEqual([false, true])
 })
 
 test('slicer: a single chunk is only striped if it is the end of a large file', () => {

@@ -8,11 +8,13 @@ import {
   fileChunks,
   kindOf,
   MAX_CHUNK_BYTES,
+  openRoot,
   STRIPED_CHUNKS_MAX,
   type StripedChunk,
   slicesBytes,
 } from '../../content/index.js'
 import {
+  type ContentRecord,
   contentOf,
   contentsOfExtents,
   DEFAULT_COPIES,
@@ -52,6 +54,40 @@ export function canBeSliced(
   return isPart || (chunks.length >= code.data && slicesBytes(code, chunks) <= spaceMax)
 }
 
+/**
+ * Returns the record of the extent's file if that is a composed file, and alone in it. Such a file was changed in place,
+ * or uploaded in parts.
+ *
+ * @throws DATA_LOSS if its manifest is missing on this disk
+ */
+export async function composedFileIn(
+  view: View,
+  extent: ExtentNumber,
+  record: ExtentRecord,
+  store: Pick<ChunkStore, 'get'>,
+  options: AbortOptions,
+): Promise<ContentRecord | undefined> {
+  if (record.contents > 1) return undefined
+  const load = loaderOf(store, extent)
+  for await (const fileIds of contentsOfExtents(view, [extent], options)) {
+    const fileId = fileIds.find((each) => sliceNumber(record, each) === undefined)
+    if (fileId === undefined) continue
+    const cid = cidOfBytes(fileId)
+    if (kindOf(cid) === 'chunk') return undefined
+    const root = await openRoot(cid, (block) => load(digestOf(block), options))
+    return root.kind === 'file' && root.sha256 === undefined ? contentOf(view, fileId) : undefined
+  }
+  return undefined
+}
+
+function loaderOf(store: Pick<ChunkStore, 'get'>, extent: ExtentNumber): ExtentFiles['load'] {
+  return async (digest, options) => {
+    const stored = await store.get(digest, options)
+    if (stored !== undefined) return stored.bytes
+    throw new DpsError('DATA_LOSS', `a chunk of extent ${extent} is not stored here`)
+  }
+}
+
 /** @throws DATA_LOSS if a chunk or manifest is missing on this disk */
 export async function readExtent(
   view: View,
@@ -60,11 +96,7 @@ export async function readExtent(
   store: Pick<ChunkStore, 'get'>,
   options: AbortOptions,
 ): Promise<ExtentFiles> {
-  const load = async (digest: Digest, options: AbortOptions) => {
-    const stored = await store.get(digest, options)
-    if (stored !== undefined) return stored.bytes
-    throw new DpsError('DATA_LOSS', `a chunk of extent ${extent} is not stored here`)
-  }
+  const load = loaderOf(store, extent)
   const chunks: StripedChunk[] = []
   const manifests: Uint8Array[] = []
   let isPart = false

@@ -24,6 +24,7 @@ import {
   type ExtentRecord,
   extentOf,
   groupHolder,
+  isPastPolicy,
   isSameFile,
   type PlacedSlice,
   type PolicyLookup,
@@ -35,7 +36,7 @@ import { layoutOf, place } from '../../placement/index.js'
 import type { ChunkStore, Lease, References } from '../../store/index.js'
 import { type CopyMember, countedMembers } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
-import { canBeSliced, type ExtentFiles, readExtent } from './extent-files.js'
+import { canBeSliced, composedFileIn, type ExtentFiles, readExtent } from './extent-files.js'
 
 /**
  * Largest number of extents whose slices are being sent at the same time. The slices take space on this node
@@ -47,6 +48,13 @@ const LOOKED_AT_MAX = 10_000
 const LOOK_MS = 2_000
 /** An extent that isn't full is left alone while it still changes, because more small files may join it. */
 const QUIET_MS = 5_000
+/**
+ * A composed file is left alone for this long, because it may be changed again. While it has whole copies, a change costs
+ * a few chunks. See docs/decisions/0071-files-in-use-stay-whole.md.
+ */
+const IN_USE_MS = 60_000
+/** A composed file that only past versions have is looked at again after this time, because it may have been restored. */
+const PAST_MS = 10 * 60_000
 const LEASE_TTL_MS = 3600 * 1000
 
 export interface SlicerComponents {
@@ -68,6 +76,8 @@ export interface SlicerInit {
 
 interface Seen {
   version: number
+  /** When this version was first seen. */
+  sinceMs: number
   /** The extent is left alone until this time. */
   dueMs: number
   /** True if the files of the extent are too small or too few to save space. */
@@ -89,6 +99,8 @@ export class Slicer implements Part {
   readonly #log: Log
   readonly #worker: PacedWorker
   #seen = new Map<ExtentNumber, Seen>()
+  /** The number of extents that a look passes over, because earlier looks found nothing to do with them. */
+  #skipped = 0
   /** The leases that protect the slices on this disk until all holders have theirs. */
   readonly #leases = new Map<ExtentNumber, Lease>()
 
@@ -123,7 +135,9 @@ export class Slicer implements Part {
     this.#seen = new Map()
     const policyOf = policiesOf(view)
     const groups = new Set(index.groups().filter((group) => codeOf(group, policyOf) !== undefined))
-    for (const extent of index.extentsIn(groups, groups.size * LOOKED_AT_MAX)) {
+    const limit = groups.size * LOOKED_AT_MAX
+    const extents = index.extentsIn(groups, limit, this.#skipped)
+    for (const extent of extents) {
       const record = extentOf(view, extent)
       if (record === undefined || !this.#isOwn(extent, record)) continue
       const code = codeOfRecord(record, policyOf)
@@ -132,6 +146,9 @@ export class Slicer implements Part {
       if (!seen.isUnsuitable && this.#isDue(seen) && this.#leases.size < SENDING_MAX) {
         await this.#trySlice(view, { extent, record, code, seen }, options)
       }
+    }
+    if (![...this.#seen.values()].some((seen) => this.#isDueSoon(seen))) {
+      this.#skipped = extents.length === limit ? this.#skipped + limit : 0
     }
     return LOOK_MS
   }
@@ -150,14 +167,19 @@ export class Slicer implements Part {
   #see(extent: ExtentNumber, record: ExtentRecord, before: Map<ExtentNumber, Seen>): Seen {
     const { version, sizeBytes } = record
     const last = before.get(extent)
-    const dueMs = this.#components.clock.monotonicMs() + (sizeBytes < EXTENT_BYTES ? QUIET_MS : 0)
-    const seen = last?.version === version ? last : { version, dueMs, isUnsuitable: false }
+    const sinceMs = this.#components.clock.monotonicMs()
+    const dueMs = sinceMs + (sizeBytes < EXTENT_BYTES ? QUIET_MS : 0)
+    const seen = last?.version === version ? last : { version, sinceMs, dueMs, isUnsuitable: false }
     this.#seen.set(extent, seen)
     return seen
   }
 
   #isDue({ dueMs }: Seen): boolean {
     return this.#components.clock.monotonicMs() >= dueMs
+  }
+
+  #isDueSoon({ dueMs, isUnsuitable }: Seen): boolean {
+    return !isUnsuitable && dueMs <= this.#components.clock.monotonicMs() + IN_USE_MS
   }
 
   /** An extent that can't be read on this disk must not hold up the others. */
@@ -175,10 +197,16 @@ export class Slicer implements Part {
   }
 
   async #slice(view: View, of: NextExtent, options: AbortOptions): Promise<void> {
-    const { authority, references, store } = this.#components
+    const { authority, references, store, clock } = this.#components
     const { extent, record, code, seen } = of
     const peerIds = this.#holdersFor(extent, code)
     if (peerIds === undefined) return
+    const composed = await composedFileIn(view, extent, record, store, options)
+    if (composed !== undefined) {
+      const isPast = composed.policies.every(({ policy }) => isPastPolicy(policy))
+      seen.dueMs = isPast ? clock.monotonicMs() + PAST_MS : seen.sinceMs + IN_USE_MS
+      if (!this.#isDue(seen)) return
+    }
     const files = await readExtent(view, extent, record, store, options)
     if (!canBeSliced(files, code)) {
       seen.isUnsuitable = true

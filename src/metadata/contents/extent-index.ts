@@ -94,14 +94,15 @@ export class ExtentIndex {
     return [...this.#numbers.values()].map((number) => this.#groups[number]!)
   }
 
-  /** Some of the extents in these groups. */
-  extentsIn(groups: ReadonlySet<ExtentGroup>, limit: number): ExtentNumber[] {
+  /** Some of the extents in these groups. @param skipped leaves out this many at the start */
+  extentsIn(groups: ReadonlySet<ExtentGroup>, limit: number, skipped = 0): ExtentNumber[] {
+    let toSkip = skipped
     const wanted = this.#groups.map((group) => group !== undefined && groups.has(group))
     const found: ExtentNumber[] = []
     for (const [at, page] of this.#pages) {
       for (let slot = 0; slot < PAGE_EXTENTS; slot++) {
         if (found.length >= limit) return found
-        if (wanted[page.groups[slot]!]) found.push(at * PAGE_EXTENTS + slot)
+        if (wanted[page.groups[slot]!] && toSkip-- <= 0) found.push(at * PAGE_EXTENTS + slot)
       }
     }
     return found
