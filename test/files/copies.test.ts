@@ -105,6 +105,31 @@ describe('put: copies on other nodes', () => {
     }
   })
 
+  test('a large file that will be erasure coded gets two copies, or as many as its policy demands', async () => {
+    const { it, node } = await worldOf(['n1', 'n2', 'n3', 'n4', 'n5'])
+    const policy = { needed: 4, shards: 6, minCopies: 3, announce: false }
+    it.authority.state.run({ type: 'setPolicy', name: 'safe', policy })
+    const large = (fill: number) => new Uint8Array(65 * MIB).fill(fill)
+    expect((await put(node, '/a', large(1), { policy: '4+2' })).copies).toBe(2)
+    expect((await put(node, '/b', large(2), { policy: 'safe' })).copies).toBe(3)
+  })
+
+  test('a change of such a file goes only to its holders', async () => {
+    const { it, node } = await worldOf(['n1', 'n2', 'n3', 'n4', 'n5'])
+    const { cid } = await put(node, '/a', new Uint8Array(65 * MIB), { policy: '4+2' })
+    const receivers = new Set([SELF])
+    it.onStore = async (peerId) => void receivers.add(peerId)
+    const { handle } = await node.editing.open('/a', {
+      client: 'test',
+      owner: 'me',
+      canWrite: true,
+    })
+    await handle.named.file.write(MIB, [{ length: 1, bytes: Uint8Array.of(1) }])
+    await node.editing.sync(handle)
+    await node.editing.close(handle)
+    expect([...receivers]).toEqual(Object.keys(holdersOf(it, cid)))
+  })
+
   test('a holder that stops answering is left behind, while the file is sent and at its end', async () => {
     for (const sizeMib of [1, 80]) {
       const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {

@@ -300,6 +300,11 @@ export class FileCopies implements ChunkSink {
     await raceSignal(this.#backlog.room(), this.#signal).catch(() => {})
   }
 
+  /** For a file that its first holders have mostly. Otherwise a spare holder would get 64 MiB of it before it is dropped. */
+  expect(sizeBytes: number): void {
+    if (sizeBytes > EXTENT_BYTES) this.#dropSpareHolders()
+  }
+
   /** Keeps the holders that have got everything so far. */
   #dropSpareHolders(): void {
     if (this.#links.length <= this.#holdersOfLarge) return

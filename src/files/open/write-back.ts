@@ -176,10 +176,11 @@ export class WriteBack {
   async #send(
     session: WriteSession,
     view: View,
-    { cid, isHashed, blocks }: FlushedFile,
+    { cid, sizeBytes, isHashed, blocks }: FlushedFile,
     known: CID | undefined,
   ): Promise<StoredFile> {
     const copies = session.copies.begin(known && this.#otherHolders(view, known))
+    if (known !== undefined) copies.expect(sizeBytes)
     if (!isHashed) await this.#components.hasher.add(cid)
     if (contentOf(view, cid.bytes) !== undefined) copies.skip()
     else if (blocks !== undefined) await copies.add(blocks)
