@@ -103,12 +103,13 @@ test('session: after a small block of unknown size, many of them are requested a
   // The peer answers only when it has all requests.
   const get = store.get.bind(store)
   let asked = 0
+  const allAsked = until(() => asked === others.length, 'all requests')
   store.get = async (digest) => {
     asked++
-    await until(() => asked >= others.length, 'all requests')
+    await allAsked
     return get(digest)
   }
-  await Promise.all(others.map((cid) => from.fetch({ cid })))
+  await Promise.all([allAsked, ...others.map((cid) => from.fetch({ cid }))])
 })
 
 test('session: chunks that one provider lacks come from the other', async () => {
