@@ -1,7 +1,7 @@
 import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import type { DpsError } from '../../src/base/index.js'
+import { type DpsError, delay } from '../../src/base/index.js'
 import { cidOf, sha256 } from '../../src/content/index.js'
 import { EXCHANGE_PROTOCOL } from '../../src/exchange/protocol.js'
 import { Reputation } from '../../src/exchange/reputation.js'
@@ -97,19 +97,20 @@ test('session: fetches without a buffer and without a known size', async () => {
 test('session: after a small block of unknown size, many of them are requested at once', async () => {
   const { client, peers } = await swarm(1)
   const { peerId, store } = peers[0]!
-  const [first, ...others] = chunksOf(33, 100).map(({ bytes }) => store.add(bytes))
+  const [first, ...others] = chunksOf(1000, 100).map(({ bytes }) => store.add(bytes))
   const from = session(client, [peerId])
   await from.fetch({ cid: first! })
-  // The peer answers only when it has all requests.
   const get = store.get.bind(store)
-  let asked = 0
-  const allAsked = until(() => asked === others.length, 'all requests')
+  let [reading, most] = [0, 0]
+  // A slow disk, so that the reads overlap.
   store.get = async (digest) => {
-    asked++
-    await allAsked
+    most = Math.max(most, ++reading)
+    await delay(10)
+    reading--
     return get(digest)
   }
-  await Promise.all([allAsked, ...others.map((cid) => from.fetch({ cid }))])
+  await Promise.all(others.map((cid) => from.fetch({ cid })))
+  expect(most).toBeGreaterThan(8)
 })
 
 test('session: chunks that one provider lacks come from the other', async () => {
