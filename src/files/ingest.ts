@@ -85,6 +85,22 @@ export class Ingest {
     return { ...tree, ...result, sha256: digest }
   }
 
+  /** Like {@link small}, for many files with one call of the store. */
+  async manySmall(files: readonly Uint8Array[], options: AbortOptions = {}): Promise<Ingested[]> {
+    const { chunking, onRead, onlyHash, lease } = this.#init
+    const { hashes, store } = this.#components
+    const trees = await Promise.all(files.map((bytes) => smallTree(bytes, hashes, chunking)))
+    const all = trees.flatMap(({ blocks }) => blocks)
+    const stored = onlyHash ? [] : await store.put(all, { ...options, ...(lease && { lease }) })
+    let next = 0
+    return trees.map(({ cid, sizeBytes, chunks, blocks, digest }) => {
+      let newBytes = 0
+      for (const { bytes } of blocks) if (stored[next++]?.stored) newBytes += bytes.length
+      onRead(sizeBytes)
+      return { cid, sizeBytes, chunks, newBytes, sha256: digest }
+    })
+  }
+
   /**
    * Reads the source to its end. Nothing is durable before the caller's barrier. Rejects with the
    * error of the reader or the store, after all work that it started has ended.

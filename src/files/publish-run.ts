@@ -28,6 +28,7 @@ import { FileLimit } from './limit.js'
 import type { KnownFiles, LocalFile } from './local/known-files.js'
 import { type LocalEntry, LocalFiles } from './local/local-files.js'
 import { leftOut } from './local/paths.js'
+import { SmallReads } from './local/small-reads.js'
 import type { FilesNetwork } from './network.js'
 import { longerPinNotice } from './pin-notice.js'
 import { ProgressReporter } from './progress.js'
@@ -47,7 +48,8 @@ const CHILDREN_AHEAD = 256
  * background.
  */
 const ANNOUNCE_WAIT_MS = 10_000
-const ANNOUNCED_TOGETHER = 1_000
+/** The files in a folder are announced after the publish, which is faster then. With more than this, it begins earlier. */
+const UNANNOUNCED_MAX = 20_000
 
 type Item = { cid: CID; kind: EntryKind; sizeBytes: number; chunks: number; newBytes: number }
 /** An entry of a directory. A symlink has no item. */
@@ -80,7 +82,9 @@ export class PublishRun {
   readonly #init: PublishRunInit
   readonly #files: LocalFiles
   readonly #limit = new FileLimit()
+  readonly #smallReads = new SmallReads()
   readonly #roots: CID[] = []
+  readonly #unannounced: CID[] = []
   /**
    * Number of chunks and new bytes of each item below the next root, in the order in which the
    * items are reported. Everything else is read from the manifests at that time, so a million
@@ -103,7 +107,7 @@ export class PublishRun {
       onRead: (bytes) => this.progress.read(bytes),
     })
     this.#files = new LocalFiles(
-      { ingest: this.ingest, known: components.known },
+      { ingest: this.ingest, known: components.known, smallReads: this.#smallReads },
       {
         chunking,
         lease,
@@ -147,7 +151,8 @@ export class PublishRun {
           ahead.push(this.#subdirectory(child, `${name}/${child.name}`))
           await addOldest()
         } else {
-          const entry = this.#limit.run(child.stats, () => this.#child(child))
+          const read = () => this.#child(child)
+          const entry = child.storing ? read() : this.#limit.run(child.stats, read)
           entry.catch(() => {})
           ahead.push(entry)
         }
@@ -288,7 +293,7 @@ export class PublishRun {
     const below = this.#below
     this.#below = []
     if (below.length === 0) return
-    const { store, network } = this.#components
+    const { store } = this.#components
     const { signal, push } = this.#init
     const load: LoadManifest = async (cid) => {
       const found = await store.get(digestOf(cid), { signal })
@@ -296,18 +301,24 @@ export class PublishRun {
       throw new DpsError('DATA_LOSS', `${formatCid(cid)} was stored but is missing now`)
     }
     let next = 0
-    let unannounced: CID[] = []
     for await (const { entry, folder } of walkFolder(root.cid, load, { signal, isTrusted: true })) {
       if (entry.kind === 'symlink') continue
       const [chunks = 0, newBytes = 0] = below.slice(next, next + 2)
       next += 2
       await push(addedEvent({ ...entry, chunks, newBytes }, `${name}/${folder}${entry.name}`))
-      unannounced.push(entry.cid)
-      if (unannounced.length < ANNOUNCED_TOGETHER) continue
-      network.announceLater(unannounced)
-      unannounced = []
+      if (this.#unannounced.push(entry.cid) === UNANNOUNCED_MAX) this.#announceFiles()
     }
-    network.announceLater(unannounced)
+  }
+
+  #announceFiles(): void {
+    this.#components.network.announceLater(this.#unannounced.splice(0))
+  }
+
+  /** Call it at the end, also after an error. */
+  close(): void {
+    this.progress.end()
+    this.#smallReads.close()
+    if (this.#unannounced.length > 0) setImmediate(() => this.#announceFiles())
   }
 
   #count(item: Item): void {

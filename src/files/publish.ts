@@ -2,7 +2,7 @@
 import { basename, resolve as resolvePath } from 'node:path'
 import { toDpsError } from '../base/index.js'
 import { compareNames, readableName } from '../content/index.js'
-import type { References } from '../store/index.js'
+import type { Lease, References } from '../store/index.js'
 import { type RunningOperations, streamEvents } from './events.js'
 import { checkSource, chunkingOf } from './local/paths.js'
 import { PublishRun, type PublishRunComponents, type Push } from './publish-run.js'
@@ -112,18 +112,24 @@ export class Publisher {
       await work(run, signal)
       await run.finish()
     } catch (error) {
+      run.close()
       await known.flush()
       // A full disk needs the space now. An upload can't be recognised when it comes again.
       const isResumable = subject !== '' && toDpsError(error).code !== 'RESOURCE_EXHAUSTED'
       await (isResumable ? lease?.suspend() : lease?.release())
       throw error
-    } finally {
-      run.progress.end()
     }
-    await known.flush()
-    if (lease === undefined) return
-    // This publish has pinned what the interrupted ones had stored.
-    for (const left of references.suspendedLeases()) {
+    try {
+      await known.flush()
+      if (lease !== undefined) await this.#release(lease, subject)
+    } finally {
+      run.close()
+    }
+  }
+
+  /** Also releases the leases of interrupted publishes, because this one has pinned what they had stored. */
+  async #release(lease: Lease, subject: string): Promise<void> {
+    for (const left of this.#components.references.suspendedLeases()) {
       if (subject !== '' && left.purpose === PURPOSE && left.subject === subject) {
         await left.release()
       }

@@ -7,6 +7,7 @@ import { DpsError } from '../../src/base/index.js'
 import { bytesOfName, cidOf, formatCid, parseCid, sha256 } from '../../src/content/index.js'
 import type { AddedEvent } from '../../src/files/index.js'
 import { leftOut } from '../../src/files/local/paths.js'
+import { SmallReads } from '../../src/files/local/small-reads.js'
 import { MemoryChunkStore, type NewChunk } from '../../src/store/index.js'
 import { collect, pieces, readAll, summaryOf, tempFolder, world } from './support.js'
 
@@ -137,6 +138,41 @@ test('publish: a folder keeps names, nesting, empty files and symlinks; the root
     target: '../a',
   })
   expect(await references.pinOf(parseCid(root))).toBeDefined()
+})
+
+test('publish: many small files are read together, and get the file_ids that they have alone', async () => {
+  const folder = await tempFolder()
+  const names = Array.from({ length: 300 }, (_, n) => `${n}`.padStart(3, '0'))
+  const contents = names.map((_, n) => randomBytes(n === 7 ? 40 * KIB : 100 * n))
+  for (const [n, name] of names.entries()) await writeFile(path.join(folder, name), contents[n]!)
+  const { files } = await world()
+  const events = await collect(files.publishPaths(at(folder), { recursive: true }))
+  const added = events.filter((event): event is AddedEvent => event.type === 'added')
+  for (const [n, bytes] of contents.entries()) {
+    const alone = summaryOf(await collect(files.publishStream(pieces(bytes, MIB), {})))
+    expect(alone).toMatchObject({ root: added[n]!.cid, newBytes: 0 })
+    expect(added[n]!.newBytes).toBeGreaterThan(bytes.length)
+  }
+})
+
+test('publish: small files that have changed or vanished since the listing are not read together', async () => {
+  const folder = await tempFolder()
+  const listed = []
+  for (const name of ['grown', 'same', 'gone', 'pipe', 'touched']) {
+    const file = path.join(folder, name)
+    await writeFile(file, name)
+    listed.push({ path: file, stats: await lstat(file, { bigint: true }) })
+  }
+  execFileSync(
+    'sh',
+    ['-c', 'echo >> grown; rm gone pipe; mkfifo pipe; touch -t 202001010000 touched'],
+    { cwd: folder },
+  )
+  const reads = new SmallReads()
+  const contents = await reads.read(listed)
+  reads.close()
+  const texts = contents.map((bytes) => bytes && Buffer.from(bytes).toString())
+  expect(texts).toEqual([undefined, 'same', undefined, undefined, undefined])
 })
 
 test('publish: reports special files, which it skips, and files that vanish', async () => {

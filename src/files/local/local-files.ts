@@ -3,18 +3,27 @@ import type { AbortOptions } from '../../base/index.js'
 import type { Chunking } from '../../content/index.js'
 import type { Lease } from '../../store/index.js'
 import type { Ingest, Ingested, IngestOptions } from '../ingest.js'
+import { SMALL_FILE_BYTES } from '../limit.js'
 import type { KnownFiles, LocalFile } from './known-files.js'
 import { type FoundEntry, type LostEntry, listFolder } from './list-folder.js'
 import { readFile } from './read-file.js'
+import type { SmallReads } from './small-reads.js'
+
+/** Fewer small files in a folder aren't worth a worker. */
+const TOGETHER_MIN = 16
 
 export interface LocalEntry extends FoundEntry {
   /** The result of an earlier reading, if the file has not changed since. */
   known: Ingested | undefined
+  /** Set for a small file that is being stored together with others. Its result is undefined if the file couldn't be read. */
+  storing?: (() => Promise<Ingested | undefined>) | undefined
 }
 
 export interface LocalFilesComponents {
   ingest: Ingest
   known: Pick<KnownFiles, 'find' | 'add'>
+  /** With this, small files are stored together while their folder is listed. */
+  smallReads?: SmallReads
 }
 
 export interface LocalFilesInit {
@@ -71,9 +80,45 @@ export class LocalFiles {
     )
     const known = await this.#known(files, options)
     const knownOf = new Map(files.map((file, i) => [file.name, known[i]]))
+    const small = files.filter(({ stats }, i) => !known[i] && stats.size <= SMALL_FILE_BYTES)
+    const storingOf = this.#beginTogether(small, options)
     return page.map((entry) =>
-      'error' in entry ? entry : { ...entry, known: knownOf.get(entry.name) },
+      'error' in entry
+        ? entry
+        : { ...entry, known: knownOf.get(entry.name), storing: storingOf.get(entry) },
     )
+  }
+
+  #beginTogether(
+    files: readonly LocalFile[],
+    options: AbortOptions,
+  ): Map<LocalFile, LocalEntry['storing']> {
+    const { smallReads } = this.#components
+    if (smallReads === undefined || files.length < TOGETHER_MIN) return new Map()
+    const all = this.#storeTogether(smallReads, files, options)
+    // The error is thrown when one of the files is asked for.
+    all.catch(() => {})
+    return new Map(files.map((file) => [file, async () => (await all).get(file)]))
+  }
+
+  async #storeTogether(
+    smallReads: SmallReads,
+    files: readonly LocalFile[],
+    options: AbortOptions,
+  ): Promise<Map<LocalFile, Ingested>> {
+    const { ingest, known } = this.#components
+    const { chunking, lease } = this.#init
+    const readAtMs = Date.now()
+    const contents = await smallReads.read(files)
+    const read = files.filter((_, i) => contents[i] !== undefined)
+    const ingested = await ingest.manySmall(
+      contents.filter((bytes) => bytes !== undefined),
+      options,
+    )
+    const stored = new Map(read.map((file, i) => [file, ingested[i]!]))
+    if (lease === undefined) return stored
+    for (const [file, result] of stored) known.add(file, chunking, result, readAtMs)
+    return stored
   }
 
   async #known(
@@ -90,11 +135,13 @@ export class LocalFiles {
    * when the file was modified while it was read.
    */
   async store(
-    file: LocalFile & { known?: Ingested | undefined },
+    file: LocalFile & Partial<LocalEntry>,
     options: IngestOptions = {},
   ): Promise<{ ingested: Ingested; changed: boolean; isKnown: boolean }> {
     const { chunking, lease, onKnown } = this.#init
     const { ingest, known: knownFiles } = this.#components
+    const stored = await file.storing?.()
+    if (stored !== undefined) return { ingested: stored, changed: false, isKnown: false }
     const known = 'known' in file ? file.known : (await this.#known([file], options))[0]
     if (known !== undefined) {
       onKnown(known.sizeBytes)

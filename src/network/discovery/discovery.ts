@@ -165,6 +165,7 @@ export class Discovery implements Part {
     this.#unlisten?.()
     this.#stopping.abort(new DpsError('CANCELLED', 'this node is stopping'))
     await this.#worker.stop()
+    await this.#queue.settled()
   }
 
   status(): DiscoveryStatus {

@@ -96,6 +96,11 @@ export class ProvideQueue {
     })
   }
 
+  /** Resolves when the changes so far are written. */
+  settled(): Promise<void> {
+    return this.#changing.settled()
+  }
+
   /** Tells for each of these keys whether it is in the schedule. */
   async has(texts: readonly string[]): Promise<boolean[]> {
     const known = await this.#table.getMany(texts.map((text) => `k${text}`))
