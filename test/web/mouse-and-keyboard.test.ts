@@ -164,6 +164,8 @@ test.skipIf(!hasBrowser)('films, sounds and PDF files are shown in the app', asy
   const files = { '/Previews/Film.webm': await film(page), '/Previews/Plan.pdf': await paper.pdf() }
   await paper.close()
   await putFiles(node!, files)
+  // The arrow key goes to the next file that the page knows.
+  await row(page, 'Plan.pdf').waitFor()
 
   await row(page, 'Film.webm').click()
   await page.keyboard.press('Space')
