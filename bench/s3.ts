@@ -7,7 +7,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import type { S3Access } from '../test/support/s3-client.js'
-import { destroy, startCluster } from './cluster.js'
+import { COPIES, destroy, startCluster } from './cluster.js'
 import {
   type BenchNode,
   GIB,
@@ -128,11 +128,13 @@ async function putRates({ access, pids }: S3Server) {
   return { value: median(rates), rounds: rates.map(Math.floor), processorMsEach: median(costs) }
 }
 
+/** The target is for three nodes. A fourth gets no copies, but its work for the metadata needs the same processors. */
 async function small(): Promise<void> {
-  const own = await measure(startCluster().then(serverOf), putRates)
+  const own = await measure(startCluster(COPIES).then(serverOf), putRates)
+  const withFourNodes = (await measure(startCluster(4).then(serverOf), putRates)).value
   const seaweedfs = (await beside(putRates))?.value
   const target = { target: '>= 800', reached: own.value >= 800 }
-  report({ bench: 's3-small-puts', unit: 'PUT/s', ...own, seaweedfs, ...target })
+  report({ bench: 's3-small-puts', unit: 'PUT/s', ...own, withFourNodes, seaweedfs, ...target })
 }
 
 async function listRate({ access }: S3Server): Promise<number> {
