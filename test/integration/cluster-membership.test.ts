@@ -92,9 +92,10 @@ test('membership: three nodes join, and their roles and number change', async ()
   }
   const voters = Object.fromEntries([a, b, c].map(({ peerId }) => [peerId, 'voter']))
   for (const node of [a, b, c]) {
-    const { members, warnings } = await untilRoles(node, voters)
+    const { members } = await untilRoles(node, voters)
     expect(members.map(({ name }) => name).sort()).toEqual(['a', 'b', 'c'])
-    expect(warnings).toEqual([])
+    // The warning about two voters can end a moment after the third one is listed.
+    await expect.poll(async () => (await statusOf(node)).warnings).toEqual([])
   }
   // Each node still has the files that it has published.
   expect((await b.ok(['pin', 'ls'])).stdout).toContain(pinned.b)

@@ -137,11 +137,9 @@ test('rebuild: erasure coded files are read again, also without one of the nodes
   const { token } = await cluster.client(a).cluster.invite({ uses: 2 })
   for (const node of [b, c]) await cluster.client(node).cluster.join({ token })
   const out = join(tempDir(), 'out')
-  await eventually(
-    'all files are back',
-    async () => (await c.run(['get', '/folder', '-o', out])).code === 0,
-    { timeoutMs: 180_000 },
-  )
+  await eventually('all files are back', () => c.ok(['get', '/folder', '-o', out]), {
+    timeoutMs: 180_000,
+  })
   expect(await describeTree(out)).toEqual(await describeTree(original))
   expect((await a.ok(['policy', 'show', 'saving'])).stdout).toContain('2 data + 1 parity')
   expect(d.running).toBe(false)
