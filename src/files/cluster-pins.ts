@@ -93,7 +93,7 @@ export class ClusterPins {
       const copies = all.begin()
       if (contentOf(before, cid.bytes) !== undefined) copies.skip()
       else await sendStored(cid, this.#components, copies, { signal })
-      const holders = await copies.end()
+      const holders = await copies.end([cid])
       const copiesOnline = holderChoice.onlineCounter()
       const made = Math.max(copies.copies, copiesOnline(before, cid.bytes))
       checkCopies(made, wanted, copies.problem)

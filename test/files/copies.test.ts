@@ -6,6 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type AbortOptions, DpsError, raceSignal, systemClock } from '../../src/base/index.js'
 import { digestKey, parseCid } from '../../src/content/index.js'
 import type { FilesNetwork, PutEvent, PutOptions } from '../../src/files/index.js'
+import { missingOf } from '../../src/files/missing.js'
 import { contentOf, extentOf, isNumbered, ROOT_DIRECTORY } from '../../src/metadata/index.js'
 import { MemoryChunkStore } from '../../src/store/index.js'
 import { randomBytes } from '../support/data.js'
@@ -77,6 +78,33 @@ describe('put: copies on other nodes', () => {
     const { cid, copies } = await put(node, '/a', randomBytes(3 * MIB, 1))
     expect(copies).toBe(2)
     expect(holdersOf(it, cid).n1).toBe('pending')
+  })
+
+  test('a node that was avoided gets the file before the commit if the other holder fails', async () => {
+    let failing = 'n1'
+    const stores = new Map(['n1', 'n2'].map((peerId) => [peerId, new MemoryChunkStore()]))
+    const { it, node } = await worldOf([...stores.keys()], async (peerId, _, chunks) => {
+      if (peerId === failing) throw new DpsError('UNAVAILABLE', 'it is starting')
+      await stores.get(peerId)!.put(chunks)
+    })
+    // With another policy, so that the files don't share an extent.
+    await put(node, '/a', randomBytes(10, 1), { policy: '3-copies' })
+    failing = 'n2'
+    const { cid, copies } = await put(node, '/b', randomBytes(6 * MIB, 2))
+    expect(copies).toBe(2)
+    expect(holdersOf(it, cid)).toEqual({ [SELF]: 'confirmed', n1: 'confirmed', n2: 'pending' })
+    expect(await missingOf(cid, stores.get('n1')!, {})).toBeUndefined()
+  })
+
+  test('other nodes are tried, each once, until the file has two copies', async () => {
+    const tried: string[] = []
+    const { it, node } = await worldOf(['n1', 'n2', 'n3', 'n4'], async (peerId) => {
+      if (!tried.includes(peerId)) tried.push(peerId)
+      if (tried.indexOf(peerId) < 2) throw new DpsError('UNAVAILABLE', 'it has crashed')
+    })
+    const { cid, copies } = await put(node, '/a', randomBytes(MIB, 1), { policy: '2-copies' })
+    expect([copies, tried.length]).toEqual([2, 3])
+    expect(holdersOf(it, cid)).toEqual({ [SELF]: 'confirmed', [tried[2]!]: 'confirmed' })
   })
 
   test('holders sync a large file once, after its last chunk, and count only if that succeeds', async () => {

@@ -6,6 +6,7 @@ import { Readable } from 'node:stream'
 import { inflateRawSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { keyIdOf } from '../../src/chain/index.js'
+import { sliceName } from '../../src/content/index.js'
 import { levelDb } from '../../src/leveldb/index.js'
 import { rangeOf } from '../../src/metadata/index.js'
 import { describeTree, MIB, writeRandomFile } from '../support/data.js'
@@ -41,6 +42,17 @@ async function read(cluster: TestCluster, node: TestNode, path: string): Promise
   const pieces: Uint8Array[] = []
   for await (const piece of body) pieces.push(piece)
   return Buffer.concat(pieces)
+}
+
+/** Stores the first chunks of all slices of the first extent. Returns the new bytes of each. */
+async function addSliceNames(node: TestNode): Promise<number[]> {
+  const added: number[] = []
+  for (const slice of [0, 1, 2]) {
+    const input = sliceName({ extent: 1, slice })
+    const events = jsonLines((await node.ok(['publish', '--json', '-'], { input })).stdout)
+    added.push(Number(events.at(-1)!.newBytes))
+  }
+  return added
 }
 
 function wipeMetadata(node: TestNode): void {
@@ -110,22 +122,29 @@ test('rebuild: all files are read again after every node has lost its metadata',
 
 test('rebuild: erasure coded files are read again, also without one of the nodes', async () => {
   const cluster = await TestCluster.start(4)
-  const [a, b, c, d] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
+  const first = cluster.nodes[0]!
   const original = join(tempDir(), 'original')
   // The first file has two extents, with slices on different nodes.
   for (const [i, size] of [70 * MIB, 3 * MIB, 0, ...Array(10).fill(300_000)].entries()) {
     await writeRandomFile(join(original, `${i}`), size, i + 1)
   }
-  await a.ok(['policy', 'set', 'saving', '--erasure', '2+1'])
-  await a.ok(['put', '-r', '--policy', 'saving', original, '/folder'])
+  await first.ok(['policy', 'set', 'saving', '--erasure', '2+1'])
+  await first.ok(['put', '-r', '--policy', 'saving', original, '/folder'])
   const sizeBytes = 73 * MIB + 10 * 300_000
   const storedBytes = async () => {
-    const nodes = jsonLines<{ placedBytes: number }>((await b.ok(['node', 'ls', '--json'])).stdout)
+    const nodes = jsonLines<{ placedBytes: number }>(
+      (await first.ok(['node', 'ls', '--json'])).stdout,
+    )
     return nodes.reduce((sum, { placedBytes }) => sum + placedBytes, 0)
   }
-  const isCoded = async () => (await storedBytes()) < 1.6 * sizeBytes
+  const isCoded = async () => (await storedBytes()) < 1.51 * sizeBytes
   await eventually('the whole copies are gone', isCoded, { timeoutMs: 180_000 })
   for (const node of cluster.nodes) await node.run(['gc'])
+  // The node that will be lost has the first slice of an extent, and the others have remains of all slices.
+  const added = await Promise.all(cluster.nodes.map(addSliceNames))
+  // The node that has calculated the slices may still have all of them. Then any node will do.
+  const d = cluster.nodes[added.findIndex(([one, two]) => one! < two!)] ?? first
+  const [a, b, c] = cluster.others(d) as [TestNode, TestNode, TestNode]
   await a.ok(['history', 'seal'])
   const file = join(tempDir(), 'history.jsonl')
   await a.ok(['history', 'export', file])

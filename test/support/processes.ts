@@ -22,6 +22,7 @@ const READY_TIMEOUT_MS = 90_000
 const EXIT_TIMEOUT_MS = 20_000
 /** Kept of a node's log, for the message of a failed test. */
 const LOG_BYTES_MAX = 256 * 1024
+const PRINTED_LOG_BYTES = 8_000
 
 export interface RunOptions {
   /** Written to the command's stdin, which is then closed. */
@@ -331,8 +332,18 @@ export function rssAnon(pid: number): number {
 /** A started node on free ports; see {@link SpawnOptions}. */
 export async function spawnNode(options: SpawnOptions = {}): Promise<TestNode> {
   const node = new TestNode(options, options.dataDir ?? tempDir('dps-node-'))
+  nodes.add(node)
+  cleanUp(() => void nodes.delete(node))
   await node.start()
   return node
+}
+
+/** The nodes of the current test and of its file. */
+const nodes = new Set<TestNode>()
+
+/** The ends of the logs of all nodes, to find out why a test has failed. */
+export function nodeLogs(): string[] {
+  return [...nodes].map(({ peerId, log }) => `log of ${peerId}:\n${log.slice(-PRINTED_LOG_BYTES)}`)
 }
 
 /** Kills a process. While coverage is measured, it may end by itself, because a killed process writes no report. */

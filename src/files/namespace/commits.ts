@@ -67,11 +67,13 @@ export interface Committed extends EntryChange {
   copies: number | undefined
 }
 
+type Copied = Pick<FileCopies, 'end' | 'copies' | 'problem'>
+
 /** A file whose chunks are stored, but perhaps not durable yet. */
 export interface StoredFile {
   cid: CID
   /** The copies that are being made on other nodes. Without this field, only this node has the file. */
-  copies?: Pick<FileCopies, 'end' | 'copies' | 'problem'>
+  copies?: Copied
   /** Set if only the other nodes have all chunks. */
   isElsewhere?: boolean
 }
@@ -299,9 +301,9 @@ async function placeAll(
   batch: readonly PendingEntry[],
 ): Promise<Pick<CommandOf<'put'>, 'items' | 'placements'>> {
   const placements = new Map<string, { index: number; holders: readonly PlacedHolder[] }>()
-  const placed = await Promise.all(batch.map(({ file }) => file?.copies?.end()))
-  const items = batch.map(({ item }, i) => {
-    const holders = placed[i]
+  const placed = await endCopies(batch)
+  const items = batch.map(({ item, file }) => {
+    const holders = file?.copies && placed.get(file.copies)
     if (holders === undefined || item.content.kind !== 'file') return item
     const key = holders.map(({ peerId, state }) => `${state} ${peerId}`).join()
     const { index } = placements.get(key) ?? { index: placements.size }
@@ -314,6 +316,18 @@ async function placeAll(
   })
   if (placements.size === 0) return { items }
   return { items, placements: [...placements.values()].map(({ holders }) => holders) }
+}
+
+/** Returns the holders of the files. Several small files may share their copies. */
+async function endCopies(batch: readonly PendingEntry[]): Promise<Map<Copied, PlacedHolder[]>> {
+  const cidsOf = new Map<Copied, CID[]>()
+  for (const { file } of batch) {
+    if (file?.copies === undefined) continue
+    if (!cidsOf.has(file.copies)) cidsOf.set(file.copies, [])
+    if (!file.isElsewhere) cidsOf.get(file.copies)!.push(file.cid)
+  }
+  const ended = [...cidsOf].map(async ([copies, cids]) => [copies, await copies.end(cids)] as const)
+  return new Map(await Promise.all(ended))
 }
 
 /** Puts one entry that needs no upload: a folder, a symlink, or a file that is stored already. */

@@ -3,19 +3,23 @@
  *
  * A holder that fails, or that is much slower than the others, is left behind. The put sends it no more
  * chunks of the current files, and commits them with this holder as pending. The holder then fetches the rest
- * by itself. So no holder can fail a put, and only holders that are needed for `copiesMin` can slow it.
+ * by itself. So no holder can fail a put, and only holders that are needed for `copiesMin` can slow it. If fewer than
+ * `copiesMin` nodes have a file at its end, other nodes get it before the commit.
  */
-import { childController, copyOf, freeMemory, raceSignal, toDpsError } from '../../base/index.js'
+import type { CID } from 'multiformats/cid'
+import { copyOf, freeMemory, raceSignal, SerialQueue } from '../../base/index.js'
 import type { Unsynced } from '../../exchange/index.js'
 import { EXTENT_BYTES, type PlacedHolder } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
-import type { NewChunk } from '../../store/index.js'
+import type { ChunkStore, NewChunk } from '../../store/index.js'
 import { Backlog } from '../backlog.js'
 import type { ByteWindow } from '../byte-window.js'
 import type { ChunkSink } from '../ingest.js'
 import type { FilesNetwork } from '../network.js'
 import type { ChosenHolder, HolderChoice, HolderGroup } from './holder-choice.js'
+import { HolderLink } from './holder-link.js'
 import type { WantedCopies } from './policies.js'
+import { sendStored } from './stored-copies.js'
 
 /**
  * Slow holders may delay a put by this time, and by a tenth of its duration, before they are left
@@ -31,8 +35,12 @@ const TICK_MS = 50
 const SYNCED_BYTES_MAX = 4 * 1024 * 1024
 
 export interface CopiesComponents {
-  holderChoice: Pick<HolderChoice, 'next' | 'avoid' | 'isGood' | 'isOnline' | 'onlineCounter'>
+  holderChoice: Pick<
+    HolderChoice,
+    'next' | 'spare' | 'avoid' | 'isGood' | 'isOnline' | 'onlineCounter'
+  >
   network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith'>
+  store: Pick<ChunkStore, 'get'>
   /** Limits the memory for chunks that all puts together are sending to holders. */
   window: ByteWindow
   log: Log
@@ -52,6 +60,11 @@ interface FileCopiesInit extends Pick<HolderGroup, 'isSelfCounted' | 'copiesOfLa
   onBytes(bytes: number): void
 }
 
+interface SpareCopy {
+  link: HolderLink
+  isComplete: boolean
+}
+
 /** The copies of one put. Call `close` at its end. */
 export class Copies {
   readonly #components: CopiesComponents
@@ -59,6 +72,8 @@ export class Copies {
   readonly #links = new Map<string, HolderLink>()
   /** Files whose copies the put is waiting for. */
   readonly #ending = new Set<FileCopies>()
+  /** Files that are sent again go one after the other, because each is read into memory. */
+  readonly #repeated = new SerialQueue()
   /** Number of callers that wait for room in the window. */
   #waitingForRoom = 0
   #isLarge = false
@@ -114,6 +129,30 @@ export class Copies {
     if (isUsed) this.#links.set(peerId, link)
     else link.leaveBehind()
     return link
+  }
+
+  /**
+   * Sends stored files to one more node.
+   *
+   * @param except peer ids of nodes that have them or were tried
+   * @returns undefined if no other node can take them
+   */
+  sendToSpare(cids: readonly CID[], except: readonly string[]): Promise<SpareCopy | undefined> {
+    return this.#repeated.run(async () => {
+      const { signal } = this.#init
+      const failed = [...this.#links.values()].filter(({ failure }) => failure !== undefined)
+      const peerId = this.#components.holderChoice.spare([
+        ...except,
+        ...failed.map((link) => link.peerId),
+      ])
+      if (peerId === undefined) return undefined
+      const link = this.#linkTo({ peerId, isUsed: true })
+      const init = { isSelfCounted: false, copiesOfLarge: 1, onBytes: () => {} }
+      const copy = new FileCopies(this, [link], { ...this.#init, ...init })
+      for (const cid of cids) await sendStored(cid, this.#components, copy, { signal })
+      await copy.end()
+      return { link, isComplete: copy.copies === 1 }
+    })
   }
 
   /** Waits until the window has room for these bytes. Returns undefined if the put was cancelled. */
@@ -215,6 +254,7 @@ export class FileCopies implements ChunkSink {
   /** The number of holders that must have the file besides this node. */
   readonly #needed: number
   readonly #signal: AbortSignal
+  #isSkipped = false
 
   constructor(
     put: Copies,
@@ -321,6 +361,7 @@ export class FileCopies implements ChunkSink {
 
   /** Sends nothing, because the cluster has the file already. */
   skip(): void {
+    this.#isSkipped = true
     for (const link of this.#links) this.#lacking.add(link)
   }
 
@@ -338,89 +379,35 @@ export class FileCopies implements ChunkSink {
    * Waits until all holders that were not left behind have all chunks of the file on their disks.
    * Returns all holders of the file, beginning with this node. If its copy doesn't count, it is only a holder while no
    * other node has the file.
+   *
+   * @param cids what was sent, if it is stored here. Other nodes get it if too many holders have failed
    */
-  async end(): Promise<PlacedHolder[]> {
+  async end(cids: readonly CID[] = []): Promise<PlacedHolder[]> {
     const syncs = [...this.#unsynced]
       .filter(([link]) => !this.#lacking.has(link))
       .map(([link, unsynced]) => this.#waitFor(link, link.sync(unsynced)))
     await this.#put.ending(this, Promise.all([...this.#sending, ...syncs]))
+    if (cids.length > 0 && !this.#isSkipped) await this.#replaceFailed(cids)
     const others = this.#links.map((link): PlacedHolder => {
       return { peerId: link.peerId, state: this.#lacking.has(link) ? 'pending' : 'confirmed' }
     })
     const isNeeded = this.#isSelfCounted || others.every(({ state }) => state === 'pending')
     return isNeeded ? [{ peerId: this.#peerId, state: 'confirmed' }, ...others] : others
   }
-}
 
-/** Sends the chunks of one put to one holder. */
-class HolderLink {
-  readonly peerId: string
-  /** Bytes that the holder has not confirmed yet. */
-  waitingBytes = 0
-  /** The error because of which it gets nothing more. */
-  failure: string | undefined
-  /** Milliseconds for which the put has waited only for this holder. */
-  delayMs = 0
-  readonly #components: Omit<CopiesComponents, 'window'>
-  readonly #lease: string
-  readonly #leaving = childController()
-  readonly #storing = new Map<Promise<boolean>, Unsynced | undefined>()
-
-  constructor(
-    components: Omit<CopiesComponents, 'window'>,
-    { lease }: Pick<CopiesInit, 'lease'>,
-    peerId: string,
-  ) {
-    this.#components = components
-    this.#lease = lease
-    this.peerId = peerId
-  }
-
-  get isBehind(): boolean {
-    return this.#leaving.signal.aborted
-  }
-
-  /** Sends nothing more to this holder. */
-  leaveBehind(): void {
-    this.#leaving.abort()
-  }
-
-  /** Returns whether the holder has the chunks: on its disk, unless `unsynced` is given. Never rejects. */
-  async store(chunks: readonly NewChunk[], bytes: number, unsynced?: Unsynced): Promise<boolean> {
-    const storing = this.#call((network, signal) =>
-      network.store(this.peerId, this.#lease, chunks, { signal, unsynced }),
-    )
-    this.waitingBytes += bytes
-    this.#storing.set(storing, unsynced)
-    const isStored = await storing
-    this.#storing.delete(storing)
-    this.waitingBytes -= bytes
-    return isStored
-  }
-
-  /** Returns whether these chunks are on the holder's disk, also those that are still on their way. Never rejects. */
-  async sync(unsynced: Unsynced): Promise<boolean> {
-    for (const [storing, of] of [...this.#storing]) if (of === unsynced) await storing
-    return this.#call((network, signal) => network.sync(this.peerId, unsynced, { signal }))
-  }
-
-  async #call(
-    call: (network: CopiesComponents['network'], signal: AbortSignal) => Promise<unknown>,
-  ): Promise<boolean> {
-    if (this.isBehind) return false
-    const { network, log, holderChoice } = this.#components
-    try {
-      await call(network, this.#leaving.signal)
-      return true
-    } catch (error) {
-      if (!this.isBehind) {
-        const err = toDpsError(error)
-        this.failure = err.message
-        log.info({ peer: this.peerId, err }, 'a holder takes no more chunks')
-        this.leaveBehind()
-        holderChoice.avoid(this.peerId)
-      }
-      return false
+  async #replaceFailed(cids: readonly CID[]): Promise<void> {
+    const complete = () => this.#links.filter((link) => !this.#lacking.has(link))
+    const tried = complete().map(({ peerId }) => peerId)
+    while (complete().length < Math.min(this.#needed, this.#links.length)) {
+      const spare = await this.#put.sendToSpare(cids, tried)
+      if (spare === undefined) return
+      const { link, isComplete } = spare
+      tried.push(link.peerId)
+      if (!isComplete) continue
+      const replaced =
+        this.#links.find(({ peerId }) => peerId === link.peerId) ??
+        this.#links.find((each) => this.#lacking.has(each))
+      this.#links = this.#links.map((each) => (each === replaced ? link : each))
     }
   }
 }

@@ -115,6 +115,15 @@ export class HolderChoice {
     return this.#nodes().some((node) => node.peerId === peerId && node.isOnline)
   }
 
+  /** Returns the best other node that is online and has room, for a file whose holders have failed. */
+  spare(except: readonly string[]): string | undefined {
+    const [best] = this.#nodes()
+      .filter(({ peerId }) => peerId !== this.#peerId && !except.includes(peerId))
+      .filter(({ isOnline, freeBytes }) => isOnline && freeBytes > 0)
+      .sort((a, b) => this.#rankOf(a) - this.#rankOf(b) || b.freeBytes - a.freeBytes)
+    return best?.peerId
+  }
+
   /** Returns a function that counts the copies of a content on nodes that are online now. Only these may be promised to a user. */
   onlineCounter(): (state: Getter, fileId: Uint8Array) => number {
     const online = new Set(

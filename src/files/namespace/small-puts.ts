@@ -36,7 +36,7 @@ export interface SmallPutsComponents extends CopiesComponents {
   authority: CommitsComponents['authority'] & UploadComponents['authority']
   placementSync: CommitsComponents['placementSync'] & UploadComponents['placementSync']
   references: UploadComponents['references']
-  store: Pick<ChunkStore, 'put' | 'barrier'>
+  store: Pick<ChunkStore, 'get' | 'put' | 'barrier'>
   hashes: HashPool
   peerId: string
   running: RunningOperations

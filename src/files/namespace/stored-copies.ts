@@ -15,7 +15,6 @@ import { batches, runs } from '../batches.js'
 import { getOrDamaged } from '../fetch-run.js'
 import { SLAB_BYTES } from '../ingest.js'
 import type { FilesNetwork } from '../network.js'
-import type { FileCopies } from './copies.js'
 
 /** The members are asked for this many blocks at once. */
 const ASKED_BLOCKS = 512
@@ -23,6 +22,12 @@ const ASKED_BLOCKS = 512
 export interface SendStoredComponents {
   store: Pick<ChunkStore, 'get'>
   network: Pick<FilesNetwork, 'membersWith'>
+}
+
+/** The nodes that get a content. `having` are the peer ids of nodes that have a chunk already. */
+interface Receivers {
+  isNeeded(having: readonly string[]): boolean
+  add(chunks: readonly NewChunk[], having: readonly string[][]): Promise<void>
 }
 
 /**
@@ -34,7 +39,7 @@ export interface SendStoredComponents {
 export async function sendStored(
   cid: CID,
   { store, network }: SendStoredComponents,
-  copies: Pick<FileCopies, 'add' | 'isNeeded'>,
+  copies: Receivers,
   {
     load: given,
     skip: isHeld,

@@ -6,6 +6,9 @@
  * claims them. Then they are erasure coded again, like new files. A large file has several extents, so their
  * members first store the chunks that no other node has.
  *
+ * Each member stores a mark for each of its slices, and the others look for these marks. The chunks of a slice wouldn't
+ * do, because nodes also keep those of slices that they have only calculated or passed on, and never act for them.
+ *
  * The old slices stay on the disks until a person releases them.
  */
 import type { CID } from 'multiformats/cid'
@@ -20,7 +23,6 @@ import {
   SlabPool,
   type SliceName,
   sha256,
-  sliceName,
   sliceNameOf,
 } from '../../content/index.js'
 import {
@@ -31,7 +33,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
-import type { ChunkStore, Lease, References } from '../../store/index.js'
+import type { ChunkStore, Lease, NewChunk, References } from '../../store/index.js'
 import { RunningOperations } from '../events.js'
 import { Fetcher } from '../fetch.js'
 import { getOrDamaged } from '../fetch-run.js'
@@ -51,7 +53,13 @@ export interface FormerSlicesComponents {
   log: Log
 }
 
+interface FormerSlice {
+  cid: CID
+  name: SliceName
+}
+
 interface Work {
+  clusterId: string
   /** Protects what is stored until the cluster places it here. */
   lease: Lease
   signal: AbortSignal
@@ -111,33 +119,48 @@ export class FormerSlices implements Part {
 
   /** @throws UNAVAILABLE if something is left to do */
   async #look(signal: AbortSignal): Promise<undefined> {
-    const { authority, references } = this.#components
+    const { authority, references, store } = this.#components
     const cluster = readCluster(await authority.read({ stale: true, signal }))
-    let left = 0
-    for (const formerId of cluster?.formerIds ?? []) {
-      for await (const cids of references.former({ of: formerId, signal })) {
-        const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'slices' })
-        const before = left
-        for (const cid of cids) if (!(await this.#isDoneWith(cid, { lease, signal }))) left++
-        // Other members may still need the chunks, and so does the next attempt.
-        await (left > before ? lease.suspend() : lease.release())
-      }
+    if (cluster === undefined) return undefined
+    const slices = await this.#openSlices(cluster.formerIds, signal)
+    if (slices.length === 0) return undefined
+    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'slices' })
+    const work = { clusterId: cluster.clusterId, lease, signal }
+    let left = slices.length
+    try {
+      const marks = slices.map(({ name }) => markOf(cluster.clusterId, name))
+      await store.put(marks, { lease, signal })
+      for (const slice of slices) if (await this.#isDoneWith(slice, work)) left--
+    } finally {
+      // Other members may still need the chunks, and so does the next attempt.
+      await (left > 0 ? lease.suspend() : lease.release())
     }
     if (left === 0) return undefined
     throw new DpsError('UNAVAILABLE', `the files of ${left} slices are missing`)
   }
 
-  async #isDoneWith(cid: CID, work: Work): Promise<boolean> {
+  /** Returns the slices on this disk whose files may still be missing. */
+  async #openSlices(formerIds: readonly string[], signal: AbortSignal): Promise<FormerSlice[]> {
+    const slices: FormerSlice[] = []
+    for (const of of formerIds) {
+      for await (const cids of this.#components.references.former({ of, signal })) {
+        for (const cid of cids.filter((each) => !this.#done.has(formatCid(each)))) {
+          const name = await this.#nameOf(cid, signal)
+          if (name === undefined) this.#done.add(formatCid(cid))
+          else slices.push({ cid, name })
+        }
+      }
+    }
+    return slices
+  }
+
+  async #isDoneWith({ cid, name }: FormerSlice, work: Work): Promise<boolean> {
     const key = formatCid(cid)
-    if (this.#done.has(key)) return true
-    const name = await this.#nameOf(cid, work.signal)
-    const isDone =
-      name === undefined ||
-      (await this.#restore(cid, name, work).catch((err) => {
-        work.signal.throwIfAborted()
-        this.#log.debug({ err, slice: key }, 'could not restore the files of a slice')
-        return false
-      }))
+    const isDone = await this.#restore(cid, name, work).catch((err) => {
+      work.signal.throwIfAborted()
+      this.#log.debug({ err, slice: key }, 'could not restore the files of a slice')
+      return false
+    })
     if (isDone) this.#done.add(key)
     return isDone
   }
@@ -170,7 +193,7 @@ export class FormerSlices implements Part {
       const view = await this.#components.authority.read({ stale: true, signal })
       const missing = extent.manifests().filter((cid) => isMissing(view, cid))
       if (missing.length === 0) return true
-      if (await this.#isWithOther(name, signal)) return false
+      if (await this.#isWithOther(name, work)) return false
       let isDone = true
       for (const cid of missing) {
         if (await beginsIn(extent, cid, signal)) await this.#restoreFile(cid, extent, work)
@@ -184,9 +207,9 @@ export class FormerSlices implements Part {
   }
 
   /** Whether a connected member has an earlier slice of this extent. */
-  async #isWithOther({ extent, slice }: SliceName, signal: AbortSignal): Promise<boolean> {
+  async #isWithOther({ extent, slice }: SliceName, { clusterId, signal }: Work): Promise<boolean> {
     const before = Array.from({ length: slice }, (_, number) =>
-      cidOf('chunk', sha256(sliceName({ extent, slice: number }))),
+      cidOf('chunk', markOf(clusterId, { extent, slice: number }).digest),
     )
     const members = await this.#components.network.membersWith(before, { signal })
     return members.some((peerIds) => peerIds.length > 0)
@@ -239,6 +262,12 @@ export class FormerSlices implements Part {
       )
     }
   }
+}
+
+/** The chunk by which a member shows that it has this slice, and restores its files for this cluster. */
+function markOf(clusterId: string, { extent, slice }: SliceName): NewChunk {
+  const bytes = Buffer.from(`slice ${slice} of extent ${extent}, for ${clusterId}`)
+  return { digest: sha256(bytes), kind: 'chunk', bytes }
 }
 
 /** Whether the cluster lists a file that no node has. */
