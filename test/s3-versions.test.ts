@@ -84,6 +84,40 @@ test('a bucket that keeps versions loses none of them', async () => {
   expect((await s3.send('DELETE', '/versions')).status).toBe(204)
 })
 
+test('versions that are stored and removed at the same time have ids of their own, and keep their order', async () => {
+  await bucketWith('at-once', [])
+  const body = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+  await s3.send('PUT', '/at-once?versioning', { body })
+  const ids = async () => valuesOf(await s3.send('GET', '/at-once?versions'), 'VersionId')
+  const remove = async (some: readonly string[]) => {
+    const answers = await Promise.all(
+      some.map((id) => s3.send('DELETE', `/at-once/a?versionId=${id}`)),
+    )
+    expect(answers.map(({ status }) => status)).toEqual(some.map(() => 204))
+  }
+  const textOf = new Map<string, string>()
+  const put = async (body: string) => {
+    const { headers } = await s3.send('PUT', '/at-once/a', { body })
+    textOf.set(headers.get('x-amz-version-id')!, body)
+  }
+  await Promise.all(Array.from({ length: 24 }, (_, n) => put(`text ${n}`)))
+  const all = await ids()
+  expect([textOf.size, all.length]).toEqual([24, 24])
+
+  const kept = all.filter((_, at) => at % 8 === 7)
+  await remove(all.filter((id) => !kept.includes(id)))
+  expect(await ids()).toEqual(kept)
+  expect((await s3.send('GET', '/at-once/a')).text).toBe(textOf.get(kept[0]!))
+
+  // The marker stays while the versions before it are removed.
+  const marker = (await s3.send('DELETE', '/at-once/a')).headers.get('x-amz-version-id')!
+  await remove(kept.slice(0, 2))
+  expect(await ids()).toEqual([kept[2], marker])
+  await remove([marker, kept[2]!])
+  expect(await ids()).toEqual([])
+  expect((await s3.send('DELETE', '/at-once')).status).toBe(204)
+})
+
 test('a bucket can stop keeping versions, and a single delete marker can be removed', async () => {
   await bucketWith('markers', [])
   const keep = async (status: string) => {

@@ -384,6 +384,13 @@ describe('namespace commands: golden bytes', () => {
     ],
     [{ type: 'moveMarker', from: 3 }, '00 0000000000000003'],
     [{ type: 'moveMarker', from: 3, to: 4 }, '01 0000000000000003 0000000000000004'],
+    [
+      {
+        ...{ type: 'removeVersion', place, expected: 0, by: 'x' },
+        ...{ gone: { number: 3, isMarker: true }, before: { number: 3, isMarker: false } },
+      },
+      `07 ${PLACE} 0000000000000000 0000000000000003 01 0000000000000003 00 01 78`,
+    ],
     [{ type: 'setHistoryKey', id: '01020304' }, '01020304'],
     [{ type: 'seal', secret: new Uint8Array(8).fill(7) }, '07'.repeat(8)],
     [

@@ -17,7 +17,7 @@ import type { FilesService } from '../service.js'
 import type { CallOptions } from '../types.js'
 import { type BucketReadOptions, bucketIn, type StoredObject } from './entries.js'
 import { compareKeys } from './folder-keys.js'
-import { allKeys, type ObjectVersion, versionsOf } from './version-list.js'
+import { allKeys, NO_ID, type ObjectVersion, versionsOf } from './version-list.js'
 
 export interface VersionPage {
   items: (ObjectVersion | { prefix: string })[]
@@ -25,7 +25,7 @@ export interface VersionPage {
 }
 
 /** How often a removal is tried while others change the same key. */
-const ATTEMPTS = 8
+const ATTEMPTS = 200
 
 export type VersioningStatus = 'Enabled' | 'Suspended'
 
@@ -152,79 +152,46 @@ export class ObjectVersions {
       const versions = await this.of(bucket, key, options)
       const at = versions.findIndex((version) => version.id === id)
       if (at === -1) return gone
-      gone = versions[at]!
       try {
-        if (await this.#removeAt(bucket, versions, at, options)) return gone
+        await this.#removeAt(bucket, versions, at, options)
+        gone = versions[at]!
+        // A marker without an id may have hidden another one.
+        if (gone.object !== undefined || id !== NO_ID) return gone
       } catch (error) {
-        const { code } = toDpsError(error)
-        if (!['ABORTED', 'NOT_FOUND', 'ALREADY_EXISTS'].includes(code)) throw error
+        if (!['ABORTED', 'ALREADY_EXISTS'].includes(toDpsError(error).code)) throw error
       }
     }
-    throw new DpsError('PERMISSION_DENIED', `this version of ${key} is locked`)
+    throw new DpsError('ABORTED', `other programs keep changing the versions of ${key}`)
   }
 
-  /** @returns false if the version is still there */
   async #removeAt(
     bucket: string,
     versions: readonly ObjectVersion[],
     at: number,
     options: CallOptions,
-  ): Promise<boolean> {
-    const { authority } = this.#components
-    const [after, before] = [versions[at - 1], versions[at + 1]]
-    const gone = versions[at]!
-    const { key, object, past } = gone
-    if (object === undefined) {
-      await this.#removeMarker(gone, before, options)
-      return false
-    }
-    if (past !== undefined) {
-      // The object stays removed, also if this version is gone.
-      const heir = after?.ended === past ? before?.past : undefined
-      const move = async (from: number, to: number) => {
-        await authority.execute({ type: 'moveMarker', from, to }, options)
-      }
-      if (heir !== undefined) await move(past, heir)
-      const isGone = await this.#drop(past, options)
-      if (!isGone && heir !== undefined) await move(heir, past)
-      return isGone
-    }
-    if (before?.past !== undefined) {
-      // Before the other one is dropped, so that the key is never without an object.
-      await this.#restore(before.past, object.version, options)
-      return false
-    }
+  ): Promise<void> {
+    const { authority, peerId: by } = this.#components
+    const { key, object, isLatest } = versions[at]!
+    const [gone, before] = [pastOf(versions[at]), pastOf(versions[at + 1])]
     const view = await authority.read({ ...options, stale: true })
     const { names } = found(bucketIn(view, bucket), bucket)
-    const place = { directoryId: ROOT_DIRECTORY, names: [...names, key] }
-    const expected = object.version
-    await authority.execute({ type: 'remove', place, recursive: false, expected }, options)
-    return true
+    await authority.execute(
+      {
+        type: 'removeVersion',
+        place: { directoryId: ROOT_DIRECTORY, names: [...names, key] },
+        ...(isLatest && { expected: object?.version ?? 0 }),
+        ...(gone && { gone }),
+        ...(before && { before }),
+        by,
+      },
+      options,
+    )
   }
+}
 
-  async #removeMarker(
-    { ended, isLatest }: ObjectVersion,
-    before: ObjectVersion | undefined,
-    options: CallOptions,
-  ): Promise<void> {
-    const restored = isLatest ? before?.past : undefined
-    if (ended !== undefined && ended !== restored) {
-      const command = { type: 'moveMarker' as const, from: ended }
-      await this.#components.authority.execute(command, options)
-    }
-    if (restored !== undefined) await this.#restore(restored, 0, options)
-  }
-
-  /** Nothing happens if the current object has another version. */
-  async #restore(past: number, expected: number, options: CallOptions): Promise<void> {
-    const { authority, peerId: by } = this.#components
-    await authority.execute({ type: 'restore', items: [{ past, expected }], by }, options)
-  }
-
-  async #drop(past: number, options: CallOptions): Promise<boolean> {
-    const command = { type: 'dropVersions' as const, versions: [past], expiredOnly: false }
-    return (await this.#components.authority.execute(command, options)).dropped === 1
-  }
+function pastOf({ past, ended }: Pick<ObjectVersion, 'past' | 'ended'> = {}) {
+  const number = past ?? ended
+  return number === undefined ? undefined : { number, isMarker: past === undefined }
 }
 
 function found<T>(bucket: T | undefined, name: string): T {

@@ -50,6 +50,7 @@ export interface SmallObjectOptions extends CallOptions, ExpectedVersion {
 }
 
 interface Waiting {
+  path: string
   bytes: Uint8Array
   /** Returns the entry of the object. */
   itemOf(content: Pick<PutFile, 'fileId' | 'sizeBytes'>): PutItem
@@ -97,7 +98,7 @@ export class SmallPuts {
       ...(version !== undefined && { expected: version }),
     })
     const committed = new Promise<Committed>((done, failed) => {
-      this.#gathering.add({ bytes, itemOf, wanted, done, failed })
+      this.#gathering.add({ path, bytes, itemOf, wanted, done, failed })
     })
     const ended = () => {}
     running.add(committed.then(ended, ended))
@@ -161,7 +162,13 @@ export class SmallPuts {
 /** Objects that get the same copies as the first one. */
 function likeTheFirst(waiting: readonly Waiting[]): Waiting[] {
   const first = JSON.stringify(waiting[0]!.wanted)
-  return waiting.filter(({ wanted }) => JSON.stringify(wanted) === first).slice(0, OBJECTS_MAX)
+  const batch = new Map<string, Waiting>()
+  for (const each of waiting) {
+    // Two objects with the same path would get the same version, which is the log index of their command.
+    if (batch.has(each.path) || JSON.stringify(each.wanted) !== first) continue
+    if (batch.set(each.path, each).size === OBJECTS_MAX) break
+  }
+  return [...batch.values()]
 }
 
 /**

@@ -1,10 +1,9 @@
 /** The checksums that S3 programs may send with an object. */
 import { createHash } from 'node:crypto'
 import { crc32, crc32c } from '@node-rs/crc32'
-import { createXXHash3, createXXHash64, createXXHash128 } from 'hash-wasm'
+import { createCRC64, createXXHash3, createXXHash64, createXXHash128 } from 'hash-wasm'
 import type { ObjectDetails } from '../../files/index.js'
 import type { XmlFields } from '../http/xml.js'
-import { Crc64 } from './crc64.js'
 import { S3Error } from './errors.js'
 
 const CHECKSUM_BYTES = {
@@ -33,12 +32,18 @@ export function isChecksum(name: string): name is ChecksumName {
   return CHECKSUMS.includes(name as ChecksumName)
 }
 
-const XXHASHES = { xxhash64: createXXHash64, xxhash3: createXXHash3, xxhash128: createXXHash128 }
+/** The polynomial of CRC-64/NVME, with the bits in reverse order. */
+const NVME = '9a6c9329ac4bc9b5'
+const IN_WASM = {
+  crc64nvme: () => createCRC64(NVME),
+  xxhash64: createXXHash64,
+  xxhash3: createXXHash3,
+  xxhash128: createXXHash128,
+}
 
 export async function checksumOf(name: ChecksumName): Promise<Checksum> {
-  if (name === 'crc64nvme') return new Crc64()
-  if (name === 'xxhash64' || name === 'xxhash3' || name === 'xxhash128') {
-    const hash = await XXHASHES[name]()
+  if (name in IN_WASM) {
+    const hash = await IN_WASM[name as keyof typeof IN_WASM]()
     return {
       update: (bytes) => void hash.update(bytes),
       end: () => Buffer.from(hash.digest('binary')).toString('base64'),

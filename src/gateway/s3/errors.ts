@@ -6,6 +6,8 @@ import { element, XML_HEAD, type XmlFields } from '../http/xml.js'
 
 /** Errors that S3 tells apart and the table of all errors doesn't. Programs compare the codes, some also the texts. */
 const ERRORS = {
+  /** AWS has no name for it. */
+  '400': ['INVALID_ARGUMENT', 400, 'Bad Request'],
   AccessDenied: ['PERMISSION_DENIED', 403, 'Access Denied.'],
   AccessForbidden: ['PERMISSION_DENIED', 403, 'CORSResponse: CORS is not enabled for this bucket.'],
   AuthorizationHeaderMalformed: ['INVALID_ARGUMENT', 400, 'The authorization header is malformed.'],
@@ -151,6 +153,11 @@ const ERRORS = {
     412,
     'At least one of the pre-conditions you specified did not hold.',
   ],
+  RequestHeaderSectionTooLarge: [
+    'INVALID_ARGUMENT',
+    400,
+    'Your request header section exceeds the maximum allowed size.',
+  ],
   RequestTimeTooSkewed: [
     'PERMISSION_DENIED',
     403,
@@ -219,12 +226,15 @@ export function sendS3Error(http: HttpCall, error: DpsError): void {
   const status = error instanceof S3Error ? error.status : ERROR_CODES[error.code].http
   // The body of an answer to HEAD is empty.
   if (request.method !== 'HEAD') response.setHeader('x-amz-error-code', code)
+  const RequestId = `${response.getHeader(REQUEST_ID_HEADER) ?? ''}`
+  // Programs show this one with the error, so it can be found in the log.
+  response.setHeader('x-amz-request-id', RequestId)
   const text = element('Error', {
     Code: code,
     Message: error.hint === undefined ? error.message : `${error.message}: ${error.hint}`,
     ...(error instanceof S3Error && error.fields),
     Resource: decodeLeniently(path),
-    RequestId: `${response.getHeader(REQUEST_ID_HEADER) ?? ''}`,
+    RequestId,
   })
   sendBytes(http, status, 'application/xml', Buffer.from(XML_HEAD + text))
 }

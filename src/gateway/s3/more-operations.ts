@@ -1,4 +1,5 @@
 /** Removes many objects at once, and reads and changes their tags. */
+import { setMaxListeners } from 'node:events'
 import { toDpsError } from '../../base/index.js'
 import { pathOfObject } from '../../files/index.js'
 import { elementsOf, textOf, type XmlElement, type XmlFields } from '../http/xml.js'
@@ -22,6 +23,8 @@ export async function deleteObjects(request: S3Request): Promise<void> {
   await bucketOf(request)
   const { call, bucket } = request
   call.usePaths(objects.map((object) => pathOfObject(bucket, textOf(object, 'Key'))))
+  // Each removal listens to it.
+  setMaxListeners(0, call.options.signal)
   const results: XmlFields[] = []
   // The versions of one key are removed one after the other, because each removal changes which one is the latest.
   const byKey = new Map<string, XmlElement[]>()
@@ -49,24 +52,24 @@ export async function deleteObjects(request: S3Request): Promise<void> {
 /** Returns the element of the answer for one object. */
 async function deleteOne(request: S3Request, object: XmlElement) {
   const Key = textOf(object, 'Key') ?? ''
+  const id = textOf(object, 'VersionId')
+  const named = { Key, ...(id !== undefined && { VersionId: id }) }
   try {
     const unknown = Object.keys(object).find((name) => !['Key', 'VersionId'].includes(name))
     if (unknown !== undefined) {
       throw new S3Error('NotImplemented', `DeleteObjects doesn't know ${unknown}.`)
     }
     if (Key === '') throw new S3Error('MalformedXML')
-    const id = textOf(object, 'VersionId')
     checkVersionId(id ?? '')
     const removed = await removeVersion(request, { key: Key, id })
     return {
-      Key,
-      ...(id !== undefined && { VersionId: id }),
+      ...named,
       ...(removed.id !== undefined && { DeleteMarker: removed.isMarker }),
       ...(removed.isMarker && { DeleteMarkerVersionId: removed.id }),
     }
   } catch (thrown) {
     const error = toDpsError(thrown)
-    return { Key, Code: s3CodeOf(error), Message: error.message }
+    return { ...named, Code: s3CodeOf(error), Message: error.message }
   }
 }
 
@@ -108,7 +111,7 @@ export async function getObjectAttributes(request: S3Request): Promise<void> {
   if (wanted.some((name) => !ATTRIBUTES.includes(name))) {
     throw new S3Error('InvalidArgument', 'Invalid attribute name specified.')
   }
-  const object = (await versionOf(request)) ?? (await findObject(request))
+  const object = (await versionOf(request, 'NoSuchKey')) ?? (await findObject(request))
   await nameVersion(request, object)
   const { details, sizeBytes, modifiedMs } = object
   const { checksum, partSizes = [] } = details

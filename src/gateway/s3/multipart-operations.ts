@@ -122,8 +122,9 @@ async function putPart(
 export async function uploadPartCopy(request: S3Request): Promise<void> {
   const { buckets, call } = request
   const number = partNumberOf(request)
-  const upload = await uploadOf(request)
+  await bucketOf(request)
   const from = copySourceOf(request)
+  const upload = await uploadOf(request)
   const earlier = await earlierVersion(request, from)
   const source = earlier ?? (await findObject(request, from))
   checkSource(request, source)

@@ -1,7 +1,7 @@
 /** Finds the version of an object that a request names. */
 import type { ObjectVersion, StoredObject } from '../../files/index.js'
 import { bucketOf } from './bucket-operations.js'
-import { invalidArgument, S3Error } from './errors.js'
+import { invalidArgument, S3Error, type S3ErrorCode } from './errors.js'
 import type { S3Request } from './request.js'
 
 /** @throws S3Error if the id has characters that no id has */
@@ -9,9 +9,13 @@ export function checkVersionId(id: string): void {
   if (/[^0-9a-z]/i.test(id)) throw invalidArgument('versionId', id, 'Invalid version id specified')
 }
 
-/** The version that the request names, or the latest one. @throws S3Error */
+/**
+ * The version that the request names, or the latest one.
+ * @param ifMarker the error if the named version is a delete marker
+ */
 export async function namedVersion(
   request: S3Request,
+  ifMarker: S3ErrorCode = 'MethodNotAllowed',
 ): Promise<ObjectVersion & { object: StoredObject }> {
   const { buckets, bucket, key, call, http } = request
   const id = http.query.get('versionId') || null
@@ -24,11 +28,14 @@ export async function namedVersion(
   const { object } = found
   if (object !== undefined) return { ...found, object }
   response.setHeader('x-amz-delete-marker', 'true')
-  throw new S3Error(id === null ? 'NoSuchKey' : 'MethodNotAllowed')
+  throw new S3Error(id === null ? 'NoSuchKey' : ifMarker)
 }
 
 /** The version that the request names. Undefined if it names none. @throws S3Error */
-export async function versionOf(request: S3Request): Promise<StoredObject | undefined> {
+export async function versionOf(
+  request: S3Request,
+  ifMarker?: S3ErrorCode,
+): Promise<StoredObject | undefined> {
   if (!request.http.query.get('versionId')) return undefined
-  return (await namedVersion(request)).object
+  return (await namedVersion(request, ifMarker)).object
 }

@@ -1,4 +1,5 @@
 /** Stores, reads, copies and removes objects. */
+import { posix } from 'node:path'
 import { toDpsError } from '../../base/index.js'
 import {
   BUCKET_NAME,
@@ -75,6 +76,15 @@ export async function putObject(request: S3Request): Promise<void> {
 
 export function checkKey(key: string): void {
   if (Buffer.byteLength(key) > KEY_BYTES_MAX) throw new S3Error('KeyTooLongError')
+  if (isOutside(key)) throw new S3Error('400')
+}
+
+/**
+ * Whether the key, read as a path, is not below its bucket. A program that copies the bucket to a folder would write
+ * somewhere else. s3fs keeps the attributes of the bucket at the key `/`.
+ */
+function isOutside(key: string): boolean {
+  return key !== '/' && /^\.\.?(\/|$)/.test(posix.normalize(`./${key}`))
 }
 
 export function sumsOf({
@@ -280,7 +290,7 @@ export function copySourceOf(
   }
   const [, bucket = '', key = ''] = /^\/?([^/]*)\/?(.*)$/s.exec(decoded) ?? []
   if (!BUCKET_NAME.test(bucket)) throw invalid('bucket name')
-  if (key === '') throw invalid('object key')
+  if (isOutside(key)) throw invalid('object key')
   return { bucket, key, ...(versionId && { versionId }) }
 }
 

@@ -310,6 +310,7 @@ const OPERATIONS: readonly S3Operation[] = [
   },
 ]
 
+const HEADER_BYTES_MAX = 8192
 /** Parameters that any request may have: SDKs add `x-id`, and the others count as headers. */
 const COMMON_PARAMETERS = /^(x-id|x-amz-.*)$/i
 const COMMON_HEADERS = [
@@ -340,6 +341,9 @@ export function operationOf(
   const { method = '', headers } = request
   if (method === 'OPTIONS') return PREFLIGHT
   const on = bucket === '' ? 'service' : key === '' ? 'bucket' : 'object'
+  if (request.rawHeaders.reduce((sum, text) => sum + text.length, 0) > HEADER_BYTES_MAX) {
+    throw errorWith('RequestHeaderSectionTooLarge', { MaxSizeAllowed: HEADER_BYTES_MAX })
+  }
   refuseNonsense(method, on, query, headers)
   const here = OPERATIONS.filter((one) => one.method === method && one.on === on)
   if (here.length === 0)

@@ -191,6 +191,11 @@ function pathsOf(
   const prefix = name.startsWith('ListObject') ? (http.query.get('prefix') ?? '') : ''
   const path = pathOfObject(bucket, key || prefix.slice(0, prefix.lastIndexOf('/') + 1))
   if (http.request.headers['x-amz-copy-source'] === undefined) return [path]
-  const from = copySourceOf({ http })
-  return [path, pathOfObject(from.bucket, from.key)]
+  try {
+    const from = copySourceOf({ http })
+    return [path, pathOfObject(from.bucket, from.key)]
+  } catch {
+    // The operation reads the source in the same way, and refuses it.
+    return [path]
+  }
 }

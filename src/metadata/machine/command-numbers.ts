@@ -76,6 +76,7 @@ export const COMMAND_NUMBERS = {
   copyObject: 163,
   describeObject: 164,
   moveMarker: 165,
+  removeVersion: 166,
   setUser: 140,
   removeUser: 141,
   createToken: 142,

@@ -91,7 +91,7 @@ function readItem(from: PackedReader): RestoreItem {
   return item
 }
 
-function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {
+export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {
   if (item.past === undefined) return removeAdded(draft, item, by)
   const past = draft.takePastVersion(item.past)
   if (past === undefined) {

@@ -11,6 +11,7 @@ import { applyPolicy, inheritPolicy } from './policies.js'
 import { put } from './put.js'
 import { countFolder, setQuota } from './quotas.js'
 import { prune, remove } from './remove.js'
+import { removeVersion } from './remove-version.js'
 import { rename } from './rename.js'
 import { restore } from './restore.js'
 import { closeUploads, openUpload, renewUpload } from './uploads.js'
@@ -38,6 +39,7 @@ export const NAMESPACE_COMMANDS = [
   copyObject,
   describeObject,
   moveMarker,
+  removeVersion,
   setUserAttribute,
   pinContent,
   unpinContent,
