@@ -43,6 +43,10 @@ test('a bucket that keeps versions loses none of them', async () => {
     return code || text
   }
   expect(await get()).toBe('NoSuchKey')
+  for (const method of ['GET', 'HEAD']) {
+    const { headers } = await s3.send(method, '/versions/a')
+    expect(headers.get('x-amz-delete-marker')).toBe('true')
+  }
   expect(await get(`?versionId=${one}`)).toBe('one')
   expect(await get('?versionId=null')).toBe('a')
   expect(await get(`?versionId=${marker}`)).toBe('MethodNotAllowed')
@@ -204,6 +208,8 @@ test('a locked version can be deleted only as its lock allows', async () => {
   expect((await hold('ON')).status).toBe(200)
   expect(await codeOf(held, s3, bypass)).toBe('AccessDenied')
   expect((await hold('OFF')).status).toBe(200)
+  const ended = await s3.send('GET', held.replace('?', '?legal-hold&'))
+  expect(valuesOf(ended, 'Status')).toEqual(['OFF'])
   expect(await codeOf(held, s3, bypass)).toBe('')
 })
 
@@ -216,6 +222,8 @@ test('a bucket has rules for old objects, and refuses those that it would ignore
   const tagged = '<Filter><Tag><Key>a</Key><Value>b</Value></Tag></Filter>'
   const days = '<Expiration><Days>30</Days></Expiration>'
   expect((await put(tagged + days)).code).toBe('NotImplemented')
+  const misread = '<Expiration><Date>1970-08-23T14:35:01Z</Date></Expiration>'
+  expect((await put(misread)).code).toBe('InvalidArgument')
   expect((await put('<Filter><Prefix>tmp/</Prefix></Filter>')).code).toBe('MalformedXML')
   expect((await s3.send('GET', '/rules?lifecycle')).code).toBe('NoSuchLifecycleConfiguration')
   expect((await put(`<Filter><Prefix>tmp/</Prefix></Filter>${days}`)).status).toBe(200)

@@ -1,5 +1,5 @@
 /** The leader removes old objects of S3, as the rules of their buckets say, and unfinished uploads count against quotas. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import {
   BucketLifecycle,
   Buckets,
@@ -141,5 +141,18 @@ test('the parts of all unfinished uploads count against the quota of their bucke
   await put(two, 1, 300)
   await buckets.multipart.abort(one)
   await put(two, 2, 700)
+  await worker.stop()
+})
+
+test('a version that becomes the current one while the versions are read is not missed', async () => {
+  const { state, buckets, put, worker } = await start()
+  await buckets.versions.setStatus('logs', 'Enabled')
+  const [first, second] = [await put('a'), await put('a')]
+  const range = state.range.bind(state)
+  vi.spyOn(state, 'range').mockImplementationOnce(async function* (...args) {
+    await buckets.versions.remove('logs', { key: 'a', id: String(second) })
+    yield* range(...args)
+  })
+  expect((await buckets.versions.of('logs', 'a')).map(({ id }) => Number(id))).toEqual([first])
   await worker.stop()
 })

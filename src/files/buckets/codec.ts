@@ -37,7 +37,7 @@ export function decodeSummary(bytes: Uint8Array): ObjectSummary {
 
 export function encodeDetails(details: ObjectDetails): Uint8Array {
   const { etag, headers, metadata, tags, checksum, partSizes = [], upload, uploadId = '' } = details
-  const { mode: lockMode = '', untilMs = 0, days = 0, hasHold = false } = details.lock ?? {}
+  const { mode: lockMode = '', untilMs = 0, days = 0, hasHold } = details.lock ?? {}
   return ObjectDetailsWire.encode({
     etag,
     headers: new Map(headers),
@@ -53,7 +53,7 @@ export function encodeDetails(details: ObjectDetails): Uint8Array {
     lockMode,
     retainUntilMs: untilMs,
     retainDays: days,
-    legalHold: hasHold,
+    ...(hasHold !== undefined && { legalHold: hasHold }),
   })
 }
 
@@ -61,12 +61,12 @@ export function decodeDetails(bytes: Uint8Array): ObjectDetails {
   const wire = decodeMessage('details of an object', () => ObjectDetailsWire.decode(bytes))
   const { etag, headers, metadata, tags, checksumAlgorithm, partSizes, isComposite } = wire
   const { lockMode: mode, retainUntilMs: untilMs, retainDays: days, legalHold: hasHold } = wire
-  const lock = { ...(mode !== '' && { mode, untilMs, days }), hasHold }
+  const lock = { ...(mode !== '' && { mode, untilMs, days }), hasHold: hasHold ?? false }
   const checksum = { algorithm: checksumAlgorithm, value: wire.checksum, isComposite }
   return {
     ...{ etag, headers, metadata, tags },
     ...(checksumAlgorithm !== '' && { checksum }),
-    ...((mode !== '' || hasHold) && { lock }),
+    ...((mode !== '' || hasHold !== undefined) && { lock }),
     ...(partSizes.length > 0 && { partSizes }),
     ...(wire.uploadBucket !== '' && {
       upload: { bucket: wire.uploadBucket, key: wire.uploadKey },

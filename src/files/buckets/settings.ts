@@ -17,6 +17,8 @@ export interface LifecycleRule {
   /** Removes objects that are as old as this, or all objects from a date on. */
   days?: number
   dateMs?: number
+  /** Only shown. A delete marker always ends with the last version before it. */
+  dropsMarkers?: boolean
   /** Removes earlier versions as many days after they were replaced or removed. */
   earlierDays?: number
   /** Ends uploads as many days after they have begun. */

@@ -1,6 +1,7 @@
 /** Reads the versions of objects from a view of the state. */
 import {
   type EntryInfo,
+  entryIn,
   isKeptVersion,
   isVersioned,
   type NumberedVersion,
@@ -16,6 +17,8 @@ import { objectKeys } from './object-keys.js'
 
 /** The most versions of one key that are listed. */
 const VERSIONS_MAX = 10_000
+/** How often the versions of a key are read while others change it. */
+const ATTEMPTS = 16
 /** The id of versions that were stored while the bucket kept none. Each key has at most one. */
 export const NO_ID = 'null'
 
@@ -40,15 +43,15 @@ export async function* allKeys(
   directoryId: number,
   from: string,
   { signal }: CallOptions,
-): AsyncGenerator<{ key: string; info?: EntryInfo }> {
+): AsyncGenerator<string> {
   const abort = signal === undefined ? {} : { signal }
   const current = objectKeys(view, directoryId, { ...abort, from, skip: { prefix: '' } })
   const past = pastNames(view, directoryId, { ...abort, from })
   let [now, then] = [await current.next(), await past.next()]
   while (!now.done || !then.done) {
     const order = now.done ? 1 : then.done ? -1 : compareKeys(now.value.key, then.value)
-    if (order <= 0) yield now.value!
-    else yield { key: then.value! }
+    if (order <= 0) yield now.value!.key
+    else yield then.value!
     if (order <= 0) now = await current.next()
     if (order >= 0) then = await past.next()
   }
@@ -56,6 +59,20 @@ export async function* allKeys(
 
 /** All versions of a key, the newest first. */
 export async function versionsOf(
+  view: View,
+  directoryId: number,
+  key: string,
+): Promise<ObjectVersion[]> {
+  for (let attempt = 1; ; attempt++) {
+    const info = entryIn(view, directoryId, key)
+    const versions = await versionsWith(view, directoryId, key, info)
+    // The view changes meanwhile. A past version that has become the current one would be missing.
+    const isSame = entryIn(view, directoryId, key)?.version === info?.version
+    if (isSame || attempt === ATTEMPTS) return versions
+  }
+}
+
+async function versionsWith(
   view: View,
   directoryId: number,
   key: string,

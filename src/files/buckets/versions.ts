@@ -6,7 +6,6 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   type AuthorityClient,
-  entryIn,
   ROOT_DIRECTORY,
   S3_VERSIONS_ATTRIBUTE,
   undoWindowMs,
@@ -94,7 +93,7 @@ export class ObjectVersions {
   async of(bucket: string, key: string, options: CallOptions = {}): Promise<ObjectVersion[]> {
     const view = await this.#components.authority.read(options)
     const { directoryId } = found(bucketIn(view, bucket), bucket).info
-    return versionsOf(view, directoryId!, key, entryIn(view, directoryId!, key))
+    return versionsOf(view, directoryId!, key)
   }
 
   async list(
@@ -107,7 +106,7 @@ export class ObjectVersions {
     const items: VersionPage['items'] = []
     const from = after.key > prefix ? after.key : prefix
     let last = after.key
-    for await (const { key, info } of allKeys(view, directoryId!, from, options)) {
+    for await (const key of allKeys(view, directoryId!, from, options)) {
       if (!key.startsWith(prefix)) {
         if (compareKeys(key, prefix) > 0) break
         continue
@@ -122,7 +121,7 @@ export class ObjectVersions {
         continue
       }
       if (key === after.key && after.id === '') continue
-      const versions = await versionsOf(view, directoryId!, key, info)
+      const versions = await versionsOf(view, directoryId!, key)
       const seen = key === after.key ? versions.findIndex(({ id }) => id === after.id) + 1 : 0
       for (const version of versions.slice(seen)) {
         if (items.length === limit) return { items, isTruncated: true }
@@ -155,8 +154,8 @@ export class ObjectVersions {
       try {
         await this.#removeAt(bucket, versions, at, options)
         gone = versions[at]!
-        // A marker without an id may have hidden another one.
-        if (gone.object !== undefined || id !== NO_ID) return gone
+        // A version without an id may have hidden an earlier one.
+        if (id !== NO_ID) return gone
       } catch (error) {
         if (!['ABORTED', 'ALREADY_EXISTS'].includes(toDpsError(error).code)) throw error
       }

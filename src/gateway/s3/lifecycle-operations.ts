@@ -7,6 +7,8 @@ import { readXml, type S3Operation, type S3Request, sendEmpty, sendXml } from '.
 
 const RULES_MAX = 100
 const DAYS_MAX = 36_500
+const DAY_MS = 24 * 3_600_000
+const ID_LENGTH_MAX = 255
 const KNOWN = [
   'ID',
   'Status',
@@ -40,13 +42,26 @@ function ruleIn(rule: XmlElement, at: number): LifecycleRule {
   const status = textOf(rule, 'Status')
   if (status !== 'Enabled' && status !== 'Disabled') throw new S3Error('MalformedXML')
   const [expiration = {}] = elementsOf(rule, 'Expiration')
-  checkNames(expiration, ['Days', 'Date'])
+  checkNames(expiration, ['Days', 'Date', 'ExpiredObjectDeleteMarker'])
   const date = textOf(expiration, 'Date')
   const dateMs = date === undefined ? undefined : Date.parse(date)
   if (Number.isNaN(dateMs)) throw new S3Error('MalformedXML')
+  // Some programs read `20270101` as seconds. Such a rule would remove everything at once.
+  if (dateMs !== undefined && dateMs % DAY_MS !== 0) {
+    throw new S3Error('InvalidArgument', "'Date' must be at midnight GMT")
+  }
+  const id = textOf(rule, 'ID') || `rule-${at + 1}`
+  if (id.length > ID_LENGTH_MAX) {
+    throw new S3Error(
+      'InvalidArgument',
+      `ID length should not exceed allowed limit of ${ID_LENGTH_MAX}`,
+    )
+  }
+  const markers = textOf(expiration, 'ExpiredObjectDeleteMarker')
   const times = {
     days: daysIn(expiration, 'Days'),
     dateMs,
+    dropsMarkers: markers === undefined ? undefined : markers === 'true',
     earlierDays: daysOf(rule, 'NoncurrentVersionExpiration', 'NoncurrentDays'),
     uploadDays: daysOf(rule, 'AbortIncompleteMultipartUpload', 'DaysAfterInitiation'),
   }
@@ -55,7 +70,7 @@ function ruleIn(rule: XmlElement, at: number): LifecycleRule {
     throw new S3Error('MalformedXML')
   }
   return {
-    id: textOf(rule, 'ID') || `rule-${at + 1}`,
+    id,
     isEnabled: status === 'Enabled',
     prefix: textOf(filter, 'Prefix') ?? textOf(rule, 'Prefix') ?? '',
     ...Object.fromEntries(given),
@@ -95,14 +110,16 @@ async function getLifecycle(request: S3Request): Promise<void> {
 }
 
 function describe(rule: LifecycleRule): XmlFields {
-  const { id, isEnabled, prefix, days, dateMs, earlierDays, uploadDays } = rule
+  const { id, isEnabled, prefix, days, dateMs, dropsMarkers, earlierDays, uploadDays } = rule
   const date = dateMs === undefined ? {} : { Date: new Date(dateMs).toISOString() }
-  const expires = days !== undefined || dateMs !== undefined
+  const expires = (days ?? dateMs ?? dropsMarkers) !== undefined
   return {
     ID: id,
     Filter: { Prefix: prefix },
     Status: isEnabled ? 'Enabled' : 'Disabled',
-    Expiration: expires ? { Days: days, ...date } : undefined,
+    Expiration: expires
+      ? { Days: days, ...date, ExpiredObjectDeleteMarker: dropsMarkers }
+      : undefined,
     NoncurrentVersionExpiration: earlierDays && { NoncurrentDays: earlierDays },
     AbortIncompleteMultipartUpload: uploadDays && { DaysAfterInitiation: uploadDays },
   }

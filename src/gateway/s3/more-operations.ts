@@ -119,7 +119,7 @@ export async function getObjectAttributes(request: S3Request): Promise<void> {
   const fields: XmlFields = {
     ETag: details.etag,
     Checksum: checksum && checksumFields(checksum),
-    ObjectParts: parts > 0 ? { TotalPartsCount: parts } : undefined,
+    ObjectParts: parts > 0 ? { PartsCount: parts } : undefined,
     StorageClass: 'STANDARD',
     ObjectSize: sizeBytes,
   }

@@ -131,9 +131,26 @@ export async function findObject(
   throw new S3Error('NoSuchKey')
 }
 
+/** Tells the client of a failed read if the object has a delete marker. Rejects with the same error. */
+async function nameMarker(request: S3Request, error: unknown): Promise<never> {
+  const { buckets, bucket, key, call, http } = request
+  const isMissing = error instanceof S3Error && error.s3Code === 'NoSuchKey'
+  const options = { ...call.options, stale: true }
+  if (isMissing && (await buckets.versions.status(bucket, options))) {
+    const [latest] = await buckets.versions.of(bucket, key, options)
+    if (latest !== undefined && latest.object === undefined) {
+      http.response.setHeader('x-amz-delete-marker', 'true')
+      http.response.setHeader('x-amz-version-id', latest.id)
+    }
+  }
+  throw error
+}
+
 export async function headObject(request: S3Request): Promise<void> {
   partOf(request)
-  const object = (await versionOf(request)) ?? (await findObject(request))
+  const object =
+    (await versionOf(request)) ??
+    (await findObject(request).catch((error) => nameMarker(request, error)))
   await nameVersion(request, object)
   const range = begin(request, object)
   if (range === undefined) return
@@ -152,7 +169,7 @@ export async function getObject(request: S3Request): Promise<void> {
   const content = await buckets.open(bucket, key, call.options).catch(async (error) => {
     if (!['NOT_FOUND', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)) throw error
     await bucketOf(request)
-    throw new S3Error('NoSuchKey', undefined, { cause: error })
+    return nameMarker(request, new S3Error('NoSuchKey', undefined, { cause: error }))
   })
   const { info, cid } = content
   const object = objectOf(key, { ...info, fileId: cid.bytes })

@@ -22,7 +22,7 @@ const NONE: ObjectLock = { mode: '', untilMs: 0, hasHold: false }
 
 export function lockOf(entry: NamespaceEntry): ObjectLock {
   if (entry.kind !== 'file' || entry.details === undefined) return NONE
-  const { lockMode, retainUntilMs, retainDays, legalHold } = decodeLock(entry.details)
+  const { lockMode, retainUntilMs, retainDays, legalHold = false } = decodeLock(entry.details)
   const mode = LOCK_MODES.find((each) => each === lockMode) ?? ''
   const untilMs = retainDays > 0 ? (entry.origin?.timeMs ?? 0) + retainDays * DAY_MS : retainUntilMs
   return { mode, untilMs: mode === '' ? 0 : untilMs, hasHold: legalHold }

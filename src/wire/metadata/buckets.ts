@@ -423,7 +423,7 @@ export interface ObjectDetails {
   lockMode: string
   retainUntilMs: number
   retainDays: number
-  legalHold: boolean
+  legalHold?: boolean
 }
 
 export namespace ObjectDetails {
@@ -850,7 +850,7 @@ export namespace ObjectDetails {
           w.uint32(obj.retainDays)
         }
 
-        if ((obj.legalHold != null && obj.legalHold !== false)) {
+        if (obj.legalHold != null) {
           w.uint32(120)
           w.bool(obj.legalHold)
         }
@@ -873,8 +873,7 @@ export namespace ObjectDetails {
           uploadId: '',
           lockMode: '',
           retainUntilMs: 0,
-          retainDays: 0,
-          legalHold: false
+          retainDays: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
