@@ -281,3 +281,20 @@ test('a browser can store what a signed form allows, and nothing else', async ()
   expect(await post({ key })).toBe('AccessDenied')
   expect(valuesOf(await s3.send('GET', '/forms'), 'Key')).toEqual(['in/cat.txt'])
 })
+
+test('a program can create a bucket in the region that it is set up for', async () => {
+  const body =
+    '<CreateBucketConfiguration><LocationConstraint>eu-west-1</LocationConstraint></CreateBucketConfiguration>'
+  expect((await s3.send('PUT', '/abroad', { body })).code).toBe('InvalidLocationConstraint')
+  expect((await s3.send('PUT', '/abroad', { body, region: 'eu-west-1' })).status).toBe(200)
+})
+
+test('keys that would lead out of a folder are refused', async () => {
+  await bucketWith('dots', ['a..b', '..a'])
+  for (const key of ['../a', 'a/../../b', 'a/..']) {
+    const { code } = await s3.send('PUT', '/dots/copy', {
+      headers: { 'x-amz-copy-source': `dots/${key}` },
+    })
+    expect(code, key).toBe('InvalidArgument')
+  }
+})

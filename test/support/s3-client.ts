@@ -21,6 +21,8 @@ export interface S3Options {
   body?: string | Uint8Array
   headers?: Record<string, string>
   timeoutMs?: number
+  /** @default us-east-1 */
+  region?: string
 }
 
 export class S3Client {
@@ -34,11 +36,11 @@ export class S3Client {
   async send(
     method: string,
     target: string,
-    { body = '', headers = {}, timeoutMs }: S3Options = {},
+    { body = '', headers = {}, timeoutMs, region }: S3Options = {},
   ): Promise<S3Answer> {
     const { endpoint, id, secret } = this.#access
     const url = new URL(target, endpoint)
-    const { time, scope } = now()
+    const { time, scope } = now(region)
     const payload = createHash('sha256').update(body).digest('hex')
     const signed: Record<string, string> = {
       ...headers,
@@ -87,9 +89,9 @@ export class S3Client {
   }
 }
 
-function now() {
+function now(region = 'us-east-1') {
   const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '')
-  return { time, scope: `${time.slice(0, 8)}/us-east-1/s3/aws4_request` }
+  return { time, scope: `${time.slice(0, 8)}/${region}/s3/aws4_request` }
 }
 
 function signatureOf(canonical: string, secret: string, { time, scope }: ReturnType<typeof now>) {
