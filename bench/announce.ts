@@ -8,12 +8,13 @@ import { once } from 'node:events'
 import fs from 'node:fs'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Level } from 'level'
 import { CID } from 'multiformats/cid'
 import { create as createDigest } from 'multiformats/hashes/digest'
 import { Discovery, Host, loadIdentity } from '../src/network/index.js'
 import { silentLog } from '../src/observability/index.js'
-import { median, note, ROUNDS, report, tempPath } from './harness.js'
+import { median, note, peakRssAnon, ROUNDS, report, tempPath } from './harness.js'
 
 const flag = process.argv.indexOf('--roots')
 const ROOTS = Number(flag < 0 ? (process.env.BENCH_ROOTS ?? 10_000) : process.argv[flag + 1])
@@ -126,6 +127,17 @@ async function requireFound(other: Other, roots: CID[]): Promise<void> {
   }
 }
 
+/** Prints the memory of each process for each minute of the work. */
+async function noteMemory(pids: readonly number[], work: Promise<unknown>): Promise<void> {
+  const ended = work.then(() => true)
+  for (let hasEnded = false; !hasEnded; ) {
+    const peaks = await peakRssAnon(pids, async () => {
+      hasEnded = await Promise.race([ended, sleep(60_000, false, { ref: false })])
+    })
+    note(`memory: ${peaks.map((bytes) => (bytes / 1e6).toFixed()).join(', ')} MB`)
+  }
+}
+
 export async function run(): Promise<void> {
   const peer = await startPeer(tempPath('peer'), [])
   const others = [await spawnPeer(peer.host.addrs()[0]!), await spawnPeer(peer.host.addrs()[0]!)]
@@ -139,7 +151,9 @@ export async function run(): Promise<void> {
     const one = Array.from({ length: LOOP_ROOTS }, randomRoot)
     looped.push(await perSecond(LOOP_ROOTS, () => loop(peer, one)))
     const all = Array.from({ length: ROOTS }, randomRoot)
-    announced.push(await perSecond(ROOTS, () => peer.discovery.provide(all)))
+    const announcing = perSecond(ROOTS, () => peer.discovery.provide(all))
+    await noteMemory([process.pid, ...others.map(({ child }) => child.pid!)], announcing)
+    announced.push(await announcing)
     for (const other of others) await requireFound(other, all)
     note(
       `round ${round}: ${announced.at(-1)?.toFixed()} against ${looped.at(-1)?.toFixed()} a second`,

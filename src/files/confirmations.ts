@@ -30,7 +30,7 @@ import type { References } from '../store/index.js'
 
 export interface ConfirmationsComponents {
   authority: Pick<AuthorityClient, 'read' | 'execute'>
-  references: Pick<References, 'placements' | 'incomplete'>
+  references: Pick<References, 'areComplete'>
 }
 
 export class Confirmations {
@@ -146,9 +146,7 @@ export class Confirmations {
     for await (const fileIds of contentsOfExtents(view, [extent], options)) {
       const own = fileIds.filter((fileId) => isPlacedOn(view, this.#peerId, fileId))
       const cids = own.map((fileId) => cidOfBytes(fileId))
-      const placements = await references.placements(cids)
-      if (placements.includes(undefined)) return false
-      if ((await references.incomplete.includes(cids)).includes(true)) return false
+      if ((await references.areComplete(cids)).includes(false)) return false
     }
     return true
   }

@@ -68,7 +68,7 @@ export interface HolderFetchComponents {
   placementSync: Pick<PlacementSync, 'place' | 'onAdded'>
   references: Pick<
     References,
-    'incomplete' | 'placements' | 'openLease' | 'suspendedLeases' | 'pin'
+    'areComplete' | 'incomplete' | 'placements' | 'openLease' | 'suspendedLeases' | 'pin'
   >
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'damaged'>
   hashes: HashPool

@@ -156,3 +156,32 @@ test('a version that becomes the current one while the versions are read is not 
   expect((await buckets.versions.of('logs', 'a')).map(({ id }) => Number(id))).toEqual([first])
   await worker.stop()
 })
+
+test('a version without an id can be removed, also if it hides others', async () => {
+  const { buckets, put, worker } = await start()
+  const { versions } = buckets
+  const idsOf = async (key: string) => (await versions.of('logs', key)).map(({ id }) => id)
+  await put('hides-object')
+  await versions.setStatus('logs', 'Enabled')
+  const [kept, between] = [await put('hides-marker'), await put('hides-object')]
+  await versions.setStatus('logs', 'Suspended')
+  await buckets.delete('logs', 'hides-marker')
+  for (const key of ['hides-marker', 'hides-object']) await put(key)
+  await versions.remove('logs', { key: 'hides-object', id: String(between) })
+  for (const key of ['hides-marker', 'hides-object'])
+    await versions.remove('logs', { key, id: 'null' })
+  expect(await idsOf('hides-marker')).toEqual([String(kept)])
+  expect(await idsOf('hides-object')).toEqual([])
+  await worker.stop()
+})
+
+test('the object before a marker returns if the marker and the later object are removed at once', async () => {
+  const { buckets, put, keys, worker } = await start()
+  await buckets.versions.setStatus('logs', 'Enabled')
+  const ids = [await put('a'), await buckets.delete('logs', 'a'), await put('a')].map(String)
+  const remove = (id: string) => buckets.versions.remove('logs', { key: 'a', id })
+  await Promise.all([remove(ids[2]!), remove(ids[1]!)])
+  expect((await buckets.versions.of('logs', 'a')).map(({ id }) => id)).toEqual([ids[0]])
+  expect(await keys()).toEqual(['a'])
+  await worker.stop()
+})

@@ -107,6 +107,17 @@ describe('put: copies on other nodes', () => {
     expect(holdersOf(it, cid)).toEqual({ [SELF]: 'confirmed', [tried[2]!]: 'confirmed' })
   })
 
+  test('a large file that will be erasure coded goes to the holder that it had dropped, if the other one fails', async () => {
+    let failed: string | undefined
+    const { it, node } = await worldOf(['n1', 'n2'])
+    it.onSync = async (peerId) => {
+      failed ??= peerId
+      if (peerId === failed) throw new DpsError('DATA_LOSS', 'it has restarted')
+    }
+    const large = randomBytes(70 * MIB, 1)
+    expect((await put(node, '/a', large, { policy: '2+1' })).copies).toBe(2)
+  })
+
   test('holders sync a large file once, after its last chunk, and count only if that succeeds', async () => {
     const calls: string[] = []
     const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {

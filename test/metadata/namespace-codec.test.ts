@@ -387,9 +387,9 @@ describe('namespace commands: golden bytes', () => {
     [
       {
         ...{ type: 'removeVersion', place, expected: 0, by: 'x' },
-        ...{ gone: { number: 3, isMarker: true }, before: { number: 3, isMarker: false } },
+        ...{ marker: 3, heir: 4, isLatest: true, seen: [{ number: 3, isReplaced: false }] },
       },
-      `07 ${PLACE} 0000000000000000 0000000000000003 01 0000000000000003 00 01 78`,
+      `0e ${PLACE} 0000000000000000 0000000000000003 0000000000000004 01 0000000000000003 00 01 78`,
     ],
     [{ type: 'setHistoryKey', id: '01020304' }, '01020304'],
     [{ type: 'seal', secret: new Uint8Array(8).fill(7) }, '07'.repeat(8)],

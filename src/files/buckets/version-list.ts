@@ -33,8 +33,8 @@ export interface ObjectVersion {
   past?: number
   /** The time at which the past version was replaced or removed. */
   endedMs?: number
-  /** For a marker: the number of the past version that ended with it. */
-  ended?: number
+  /** The past version from which this version or marker was read. Undefined for the current object. */
+  source?: Pick<NumberedVersion, 'number' | 'isReplaced'>
 }
 
 /** Current keys and those that have only earlier versions, in the order of their bytes. */
@@ -62,10 +62,11 @@ export async function versionsOf(
   view: View,
   directoryId: number,
   key: string,
+  limit = VERSIONS_MAX,
 ): Promise<ObjectVersion[]> {
   for (let attempt = 1; ; attempt++) {
     const info = entryIn(view, directoryId, key)
-    const versions = await versionsWith(view, directoryId, key, info)
+    const versions = await versionsWith(view, directoryId, key, { info, limit })
     // The view changes meanwhile. A past version that has become the current one would be missing.
     const isSame = entryIn(view, directoryId, key)?.version === info?.version
     if (isSame || attempt === ATTEMPTS) return versions
@@ -76,12 +77,11 @@ async function versionsWith(
   view: View,
   directoryId: number,
   key: string,
-  info: EntryInfo | undefined,
+  { info, limit }: { info: EntryInfo | undefined; limit: number },
 ): Promise<ObjectVersion[]> {
   const versioning = versioningOf(view, directoryId)
   const place = { directoryId, names: [key] }
-  const past =
-    versioning === undefined ? [] : await versionsAt(view, place, { limit: VERSIONS_MAX })
+  const past = versioning === undefined ? [] : await versionsAt(view, place, { limit })
   const idOf = (index = 0) =>
     versioning !== undefined && isVersioned(versioning, index) ? String(index) : NO_ID
   const versions: Omit<ObjectVersion, 'isLatest'>[] = []
@@ -90,7 +90,10 @@ async function versionsWith(
     if (version.id === NO_ID && versions.some(({ id }) => id === NO_ID)) return
     versions.push(version)
   }
-  const addObject = (found: EntryInfo, past: Pick<ObjectVersion, 'past' | 'endedMs'> = {}) => {
+  const addObject = (
+    found: EntryInfo,
+    past: Pick<ObjectVersion, 'past' | 'endedMs' | 'source'> = {},
+  ) => {
     const object = objectOf(key, found)
     const { modifiedMs } = object
     const id = idOf(found.origin?.index)
@@ -104,11 +107,13 @@ async function versionsWith(
     // The version that replaced this one was dropped after its own removal.
     const isRemoved = info === undefined && versions.length === 0 && (isKept || !isReplaced)
     if (!isReplaced || isRemoved) add(markerOf(key, isReplaced ? NO_ID : idOf(untilIndex), each))
-    if (isKept) addObject({ name: key, ...entry }, { past: number, endedMs: each.endedAtMs })
+    const source = { number, isReplaced }
+    if (isKept)
+      addObject({ name: key, ...entry }, { past: number, endedMs: each.endedAtMs, source })
   }
   return versions.map((version, at) => ({ ...version, isLatest: at === 0 }))
 }
 
 function markerOf(key: string, id: string, { number, endedAtMs, isReplaced }: NumberedVersion) {
-  return { key, id, modifiedMs: endedAtMs, ...(!isReplaced && { ended: number }) }
+  return { key, id, modifiedMs: endedAtMs, source: { number, isReplaced } }
 }

@@ -89,11 +89,15 @@ export class ObjectVersions {
     await authority.execute({ type: 'setUserAttribute', place, name, value }, options)
   }
 
-  /** All versions of a key, the newest first. */
-  async of(bucket: string, key: string, options: CallOptions = {}): Promise<ObjectVersion[]> {
+  /** All versions of a key, the newest first. @param options.limit reads only this many past versions */
+  async of(
+    bucket: string,
+    key: string,
+    { limit, ...options }: BucketReadOptions & { limit?: number } = {},
+  ): Promise<ObjectVersion[]> {
     const view = await this.#components.authority.read(options)
     const { directoryId } = found(bucketIn(view, bucket), bucket).info
-    return versionsOf(view, directoryId!, key)
+    return versionsOf(view, directoryId!, key, limit)
   }
 
   async list(
@@ -170,17 +174,21 @@ export class ObjectVersions {
     options: CallOptions,
   ): Promise<void> {
     const { authority, peerId: by } = this.#components
-    const { key, object, isLatest } = versions[at]!
-    const [gone, before] = [pastOf(versions[at]), pastOf(versions[at + 1])]
+    const { key, isLatest } = versions[at]!
+    const [current] = versions
+    const near = versions.slice(Math.max(0, at - 1), at + 2)
+    const heir = versions[at + 1]?.past
     const view = await authority.read({ ...options, stale: true })
     const { names } = found(bucketIn(view, bucket), bucket)
     await authority.execute(
       {
         type: 'removeVersion',
         place: { directoryId: ROOT_DIRECTORY, names: [...names, key] },
-        ...(isLatest && { expected: object?.version ?? 0 }),
-        ...(gone && { gone }),
-        ...(before && { before }),
+        expected: current?.source === undefined ? current!.object!.version : 0,
+        seen: near.flatMap(({ source }) => source ?? []),
+        ...removalOf(versions[at]!, heir),
+        ...(heir !== undefined && { heir }),
+        isLatest,
         by,
       },
       options,
@@ -188,9 +196,11 @@ export class ObjectVersions {
   }
 }
 
-function pastOf({ past, ended }: Pick<ObjectVersion, 'past' | 'ended'> = {}) {
-  const number = past ?? ended
-  return number === undefined ? undefined : { number, isMarker: past === undefined }
+function removalOf({ object, source }: ObjectVersion, heir: number | undefined) {
+  if (source === undefined) return {}
+  // Such a marker only hides an earlier version without an id, which a later one has replaced.
+  const isHiding = source.isReplaced && source.number !== heir
+  return object !== undefined || isHiding ? { past: source.number } : { marker: source.number }
 }
 
 function found<T>(bucket: T | undefined, name: string): T {

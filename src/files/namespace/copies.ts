@@ -7,7 +7,7 @@
  * `copiesMin` nodes have a file at its end, other nodes get it before the commit.
  */
 import type { CID } from 'multiformats/cid'
-import { copyOf, freeMemory, raceSignal, SerialQueue } from '../../base/index.js'
+import { copyOf, freeMemory, Limit, raceSignal } from '../../base/index.js'
 import type { Unsynced } from '../../exchange/index.js'
 import { EXTENT_BYTES, type PlacedHolder } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -33,6 +33,8 @@ const LARGE_PATIENCE_MS = 1000
 const TICK_MS = 50
 /** Beyond this part of a file, holders sync their disks once at its end instead of after each message. */
 const SYNCED_BYTES_MAX = 4 * 1024 * 1024
+/** Files that are sent to a spare node at the same time. Each one keeps up to 4 MiB in memory. */
+const REPEATED_AT_ONCE = 8
 
 export interface CopiesComponents {
   holderChoice: Pick<
@@ -72,8 +74,7 @@ export class Copies {
   readonly #links = new Map<string, HolderLink>()
   /** Files whose copies the put is waiting for. */
   readonly #ending = new Set<FileCopies>()
-  /** Files that are sent again go one after the other, because each is read into memory. */
-  readonly #repeated = new SerialQueue()
+  readonly #repeated = new Limit(REPEATED_AT_ONCE)
   /** Number of callers that wait for room in the window. */
   #waitingForRoom = 0
   #isLarge = false
@@ -149,7 +150,10 @@ export class Copies {
       const link = this.#linkTo({ peerId, isUsed: true })
       const init = { isSelfCounted: false, copiesOfLarge: 1, onBytes: () => {} }
       const copy = new FileCopies(this, [link], { ...this.#init, ...init })
-      for (const cid of cids) await sendStored(cid, this.#components, copy, { signal })
+      // The members aren't asked what they have, because the one that has failed may not answer.
+      const network = { membersWith: async (blocks: readonly CID[]) => blocks.map(() => []) }
+      for (const cid of cids)
+        await sendStored(cid, { ...this.#components, network }, copy, { signal })
       await copy.end()
       return { link, isComplete: copy.copies === 1 }
     })
@@ -310,7 +314,7 @@ export class FileCopies implements ChunkSink {
     this.#onBytes(bytes)
     this.#addedBytes += bytes
     for (const chunk of chunks) if (chunk.kind === 'chunk') this.#sizeBytes += chunk.bytes.length
-    if (this.#sizeBytes > EXTENT_BYTES) this.#dropSpareHolders()
+    if (this.#sizeBytes > EXTENT_BYTES) this.#dropFurtherHolders()
     const links = this.#links.filter((link) => !this.#lacking.has(link))
     const isLarge = this.#addedBytes > SYNCED_BYTES_MAX
     if (links.length === 0) return
@@ -340,13 +344,13 @@ export class FileCopies implements ChunkSink {
     await raceSignal(this.#backlog.room(), this.#signal).catch(() => {})
   }
 
-  /** For a file that its first holders have mostly. Otherwise a spare holder would get 64 MiB of it before it is dropped. */
+  /** For a file that its first holders have mostly. Otherwise a further holder would get 64 MiB of it before it is dropped. */
   expect(sizeBytes: number): void {
-    if (sizeBytes > EXTENT_BYTES) this.#dropSpareHolders()
+    if (sizeBytes > EXTENT_BYTES) this.#dropFurtherHolders()
   }
 
   /** Keeps the holders that have got everything so far. */
-  #dropSpareHolders(): void {
+  #dropFurtherHolders(): void {
     if (this.#links.length <= this.#holdersOfLarge) return
     const isLacking = (link: HolderLink) => Number(this.#lacking.has(link))
     const links = [...this.#links].sort((a, b) => isLacking(a) - isLacking(b))
@@ -380,7 +384,7 @@ export class FileCopies implements ChunkSink {
    * Returns all holders of the file, beginning with this node. If its copy doesn't count, it is only a holder while no
    * other node has the file.
    *
-   * @param cids what was sent, if it is stored here. Other nodes get it if too many holders have failed
+   * @param cids the sent contents of which this node has all chunks. Spare nodes get them if too many holders have failed
    */
   async end(cids: readonly CID[] = []): Promise<PlacedHolder[]> {
     const syncs = [...this.#unsynced]
@@ -407,6 +411,7 @@ export class FileCopies implements ChunkSink {
       const replaced =
         this.#links.find(({ peerId }) => peerId === link.peerId) ??
         this.#links.find((each) => this.#lacking.has(each))
+      this.#lacking.delete(link)
       this.#links = this.#links.map((each) => (each === replaced ? link : each))
     }
   }

@@ -71,7 +71,7 @@ export async function createBucket(request: S3Request): Promise<void> {
   const { buckets, bucket, call, http } = request
   if (!BUCKET_NAME.test(bucket)) throw new S3Error('InvalidBucketName')
   const configuration = await readXml(request, 'CreateBucketConfiguration')
-  // Programs name the region that they are set up for. Under this name they reach the cluster, which has no other.
+  // A cluster has no region, so a program may name the one with which it signs its requests.
   const [, own] = request.signing.claim.scope.split('/')
   const region = textOf(configuration ?? {}, 'LocationConstraint') ?? REGION
   if (region !== REGION && region !== own) throw new S3Error('InvalidLocationConstraint')

@@ -137,7 +137,7 @@ async function nameMarker(request: S3Request, error: unknown): Promise<never> {
   const isMissing = error instanceof S3Error && error.s3Code === 'NoSuchKey'
   const options = { ...call.options, stale: true }
   if (isMissing && (await buckets.versions.status(bucket, options))) {
-    const [latest] = await buckets.versions.of(bucket, key, options)
+    const [latest] = await buckets.versions.of(bucket, key, { ...options, limit: 1 })
     if (latest !== undefined && latest.object === undefined) {
       http.response.setHeader('x-amz-delete-marker', 'true')
       http.response.setHeader('x-amz-version-id', latest.id)

@@ -117,7 +117,7 @@ export async function nameVersion(
   // The caller has just read the object, so this node knows its version.
   const options = { ...call.options, stale: true }
   if (http.query.get('versionId') || !(await buckets.versions.status(bucket, options))) return
-  const [latest] = await buckets.versions.of(bucket, key, options)
+  const [latest] = await buckets.versions.of(bucket, key, { ...options, limit: 1 })
   if (latest?.object?.version === version) http.response.setHeader('x-amz-version-id', latest.id)
 }
 

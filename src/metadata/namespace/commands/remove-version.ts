@@ -1,8 +1,8 @@
 /** `removeVersion` removes one version or delete marker of an S3 object, in one step. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { type PackedWriter, packedBriefly, readMessage } from '../../machine/packed.js'
+import { packedBriefly, readMessage } from '../../machine/packed.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
-import type { PastVersion, Place } from '../types.js'
+import type { Place } from '../types.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { flags, flagsOf, readPlace, writePlace } from './fields.js'
@@ -11,49 +11,65 @@ import { checkAuthor, releasePast, spanOf, spanOfEntry } from './past.js'
 import { restoreItem } from './restore.js'
 import { checkExpected, spotAt } from './walk.js'
 
-/** A past version, or the delete marker with which it ended. */
-export interface NamedPast {
+/** The removed version, and one on each side of it. */
+const SEEN_MAX = 3
+
+/** A past version as the caller has read it. */
+export interface SeenPast {
   number: number
-  isMarker: boolean
+  isReplaced: boolean
 }
 
 /**
- * A command can't list the versions of a key, so the caller names the neighbours. If they have changed, it fails with
- * ABORTED or ALREADY_EXISTS.
+ * A command can't list the versions of a key. So the caller decides what happens, and says what it has read. If the entry
+ * or one of these past versions has changed since, the command fails with ABORTED or ALREADY_EXISTS.
  */
 export interface RemoveVersionCommand {
   type: 'removeVersion'
   place: Place
-  /** Set if the latest version is removed: the version of the entry, or 0 if the latest version is a marker. */
-  expected?: number
-  /** What is removed. Undefined: the latest version, if it is no past version. */
-  gone?: NamedPast
-  /** The version before it. It becomes the current object, or gets the marker that followed. */
-  before?: NamedPast
+  /** The version of the entry. 0: there is none. */
+  expected: number
+  seen: readonly SeenPast[]
+  /** The number of the past version that is removed. Without it and without `marker`, the entry is removed. */
+  past?: number
+  /** The number of the past version whose delete marker is removed. */
+  marker?: number
+  /** The number of the past version before the removed one. It gets the marker that followed the removed one. */
+  heir?: number
+  /** Whether the latest version is removed. Then the heir becomes the current object. */
+  isLatest: boolean
   by: string
 }
 
 export const removeVersion = namespaceCommand<RemoveVersionCommand, Record<never, never>>({
   type: 'removeVersion',
   schemaOf: () => 17,
-  encode: ({ place, expected, gone, before, by }) =>
+  encode: ({ place, expected, seen, past, marker, heir, isLatest, by }) =>
     packedBriefly((into) => {
-      into.u8(flags(expected !== undefined, gone !== undefined, before !== undefined))
+      into.u8(flags(past !== undefined, marker !== undefined, heir !== undefined, isLatest))
       writePlace(into, place)
-      if (expected !== undefined) into.u64(expected)
-      for (const past of [gone, before]) if (past !== undefined) writePast(into, past)
+      into.u64(expected)
+      for (const number of [past, marker, heir]) if (number !== undefined) into.u64(number)
+      into.length(seen.length)
+      for (const { number, isReplaced } of seen) {
+        into.u64(number)
+        into.u8(flags(isReplaced))
+      }
       into.text(by)
     }),
   decode: (bytes) =>
     readMessage('remove version', bytes, (from) => {
-      const bits = flagsOf(from, 3)
-      const readPast = () => ({ number: from.u64(), isMarker: flagsOf(from, 1) === 1 })
+      const bits = flagsOf(from, 4)
+      const readSeen = () => ({ number: from.u64(), isReplaced: flagsOf(from, 1) === 1 })
       return {
         type: 'removeVersion',
         place: readPlace(from),
-        ...(bits & 1 ? { expected: from.u64() } : {}),
-        ...(bits & 2 ? { gone: readPast() } : {}),
-        ...(bits & 4 ? { before: readPast() } : {}),
+        expected: from.u64(),
+        ...(bits & 1 ? { past: from.u64() } : {}),
+        ...(bits & 2 ? { marker: from.u64() } : {}),
+        ...(bits & 4 ? { heir: from.u64() } : {}),
+        isLatest: (bits & 8) !== 0,
+        seen: Array.from({ length: from.length(SEEN_MAX) }, readSeen),
         by: from.text(),
       }
     }),
@@ -62,28 +78,21 @@ export const removeVersion = namespaceCommand<RemoveVersionCommand, Record<never
   apply: applyRemoveVersion,
 })
 
-function writePast(into: PackedWriter, { number, isMarker }: NamedPast): void {
-  into.u64(number)
-  into.u8(flags(isMarker))
-}
-
 function applyRemoveVersion(
   draft: NamespaceDraft,
-  { place, expected, gone, before, by }: RemoveVersionCommand,
+  { place, expected, seen, past, marker, heir, isLatest, by }: RemoveVersionCommand,
 ): Record<never, never> {
   checkAuthor(by)
   const { directoryId, name, entry } = spotAt(draft, place)
   checkExpected(draft, place, entry, expected)
-  const isLatest = expected !== undefined
-  const earlier = before && pastOf(draft, before)
-  // Other callers may have given the earlier version a marker meanwhile.
-  const isOwnMarker = gone?.isMarker && gone.number === before?.number
-  if (earlier?.isReplaced === false && !before?.isMarker && !isOwnMarker) throw changed()
-  const heir = before?.isMarker === false ? before.number : undefined
-  if (gone !== undefined) removePast(draft, gone, heir)
-  else if (isLatest && entry?.kind === 'file') {
-    if (isLockedEntry(entry, draft.nowMs) || draft.isLocked(spanOfEntry(entry)))
-      throw lockedObject()
+  if (seen.some(({ number, isReplaced }) => draft.pastVersion(number)?.isReplaced !== isReplaced)) {
+    throw new DpsError('ABORTED', 'the versions of this object have changed')
+  }
+  if (marker !== undefined) applyMoveMarker(draft, marker)
+  else if (past !== undefined) removePast(draft, past, heir)
+  else if (entry?.kind === 'file') {
+    const isLocked = isLockedEntry(entry, draft.nowMs) || draft.isLocked(spanOfEntry(entry))
+    if (isLocked) throw lockedObject()
     draft.setEntry(directoryId, name, undefined)
     draft.unrefer(entry)
   }
@@ -91,26 +100,12 @@ function applyRemoveVersion(
   return {}
 }
 
-function removePast(draft: NamespaceDraft, gone: NamedPast, heir: number | undefined): void {
-  const past = pastOf(draft, gone)
-  if (gone.isMarker) {
-    applyMoveMarker(draft, gone.number)
-    return
-  }
+function removePast(draft: NamespaceDraft, number: number, heir: number | undefined): void {
+  const past = draft.pastVersion(number)
+  if (past === undefined) return
   if (isLockedEntry(past.entry, draft.nowMs) || draft.isLocked(spanOf(past))) throw lockedObject()
   // The object stays removed, also if this version is gone.
-  applyMoveMarker(draft, gone.number, heir)
-  draft.takePastVersion(gone.number)
+  applyMoveMarker(draft, number, heir)
+  draft.takePastVersion(number)
   releasePast(draft, past.entry)
-}
-
-/** @throws ABORTED if it is gone */
-function pastOf(draft: NamespaceDraft, { number, isMarker }: NamedPast): PastVersion {
-  const past = draft.pastVersion(number)
-  if (past === undefined || (isMarker && past.isReplaced)) throw changed()
-  return past
-}
-
-function changed(): DpsError {
-  return new DpsError('ABORTED', 'the versions of this object have changed')
 }
