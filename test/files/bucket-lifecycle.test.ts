@@ -6,8 +6,10 @@ import {
   type LifecycleRule,
   type MultipartUpload,
   type ObjectDetails,
+  type ObjectVersion,
 } from '../../src/files/index.js'
 import { ROOT_DIRECTORY } from '../../src/metadata/index.js'
+import { randomBytes } from '../support/data.js'
 import { eventually } from '../support/temp.js'
 import { NamespaceWorld, SELF } from './namespace-support.js'
 import { pieces } from './support.js'
@@ -183,5 +185,40 @@ test('the object before a marker returns if the marker and the later object are 
   await Promise.all([remove(ids[2]!), remove(ids[1]!)])
   expect((await buckets.versions.of('logs', 'a')).map(({ id }) => id)).toEqual([ids[0]])
   expect(await keys()).toEqual(['a'])
+  await worker.stop()
+})
+
+test('after any changes, removing a version keeps the other objects with ids, and all can be removed', async () => {
+  const { buckets, put, keys, worker } = await start()
+  const { versions } = buckets
+  const withIds = (all: readonly ObjectVersion[]) =>
+    all.filter(({ id, object }) => id !== 'null' && object !== undefined).map(({ id }) => id)
+  const remove = async (key: string, at: number) => {
+    const before = await versions.of('logs', key)
+    const id = before[at % before.length]?.id
+    if (id === undefined) return false
+    await versions.remove('logs', { key, id })
+    const after = await versions.of('logs', key)
+    expect(
+      after.map((each) => each.id),
+      key,
+    ).not.toContain(id)
+    expect(withIds(after), key).toEqual(withIds(before).filter((each) => each !== id))
+    expect((await keys()).includes(key), key).toBe(after[0]?.object !== undefined)
+    return true
+  }
+  for (let seed = 1; seed <= 40; seed++) {
+    const key = `seed-${seed}`
+    const choices = randomBytes(16, seed)
+    for (const choice of choices) {
+      const step = choice % 8
+      if (step < 3) await put(key)
+      else if (step < 5) await buckets.delete('logs', key)
+      else if (step < 6) await remove(key, choice >> 3)
+      else await versions.setStatus('logs', step === 6 ? 'Enabled' : 'Suspended')
+    }
+    for (const choice of choices) await remove(key, choice)
+    expect(await versions.of('logs', key), key).toEqual([])
+  }
   await worker.stop()
 })
