@@ -43,7 +43,7 @@ export interface RemoveVersionCommand {
 
 export const removeVersion = namespaceCommand<RemoveVersionCommand, Record<never, never>>({
   type: 'removeVersion',
-  schemaOf: () => 17,
+  schemaOf: () => 6,
   encode: ({ place, expected, seen, past, marker, heir, isLatest, by }) =>
     packedBriefly((into) => {
       into.u8(flags(past !== undefined, marker !== undefined, heir !== undefined, isLatest))
