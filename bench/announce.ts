@@ -21,6 +21,8 @@ const ROOTS = Number(flag < 0 ? (process.env.BENCH_ROOTS ?? 10_000) : process.ar
 /** The loop is timed over fewer: its rate does not depend on the number, and it takes a minute. */
 const LOOP_ROOTS = Math.min(ROOTS, 2000)
 const LOOP_CONCURRENCY = 8
+/** A node reads its roots in pages too. A million of them in memory would take gigabytes. */
+const BATCH_ROOTS = 10_000
 const SAMPLES = 20
 
 export interface Peer {
@@ -150,11 +152,17 @@ export async function run(): Promise<void> {
   for (let round = 0; round < ROUNDS; round++) {
     const one = Array.from({ length: LOOP_ROOTS }, randomRoot)
     looped.push(await perSecond(LOOP_ROOTS, () => loop(peer, one)))
-    const all = Array.from({ length: ROOTS }, randomRoot)
-    const announcing = perSecond(ROOTS, () => peer.discovery.provide(all))
+    const samples: CID[] = []
+    const announcing = perSecond(ROOTS, async () => {
+      for (let left = ROOTS; left > 0; left -= BATCH_ROOTS) {
+        const roots = Array.from({ length: Math.min(left, BATCH_ROOTS) }, randomRoot)
+        await peer.discovery.provide(roots)
+        samples.push(...roots.filter((_, at) => at % 500 === 0))
+      }
+    })
     await noteMemory([process.pid, ...others.map(({ child }) => child.pid!)], announcing)
     announced.push(await announcing)
-    for (const other of others) await requireFound(other, all)
+    for (const other of others) await requireFound(other, samples)
     note(
       `round ${round}: ${announced.at(-1)?.toFixed()} against ${looped.at(-1)?.toFixed()} a second`,
     )
