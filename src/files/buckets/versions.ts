@@ -198,7 +198,7 @@ export class ObjectVersions {
 
 function removalOf({ object, source }: ObjectVersion, heir: number | undefined) {
   if (source === undefined) return {}
-  // Such a marker only hides an earlier version without an id, which a later one has replaced.
+  // A marker without an id can hide an object without an id. Then this object must go, or the marker would stay.
   const isHiding = source.isReplaced && source.number !== heir
   return object !== undefined || isHiding ? { past: source.number } : { marker: source.number }
 }
