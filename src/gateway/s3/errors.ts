@@ -6,7 +6,7 @@ import { element, XML_HEAD, type XmlFields } from '../http/xml.js'
 
 /** Errors that S3 tells apart and the table of all errors doesn't. Programs compare the codes, some also the texts. */
 const ERRORS = {
-  /** AWS sends the status as the code of this error. */
+  /** The tests of versitygw expect the status as the code of this error. */
   '400': ['INVALID_ARGUMENT', 400, 'Bad Request'],
   AccessDenied: ['PERMISSION_DENIED', 403, 'Access Denied.'],
   AccessForbidden: ['PERMISSION_DENIED', 403, 'CORSResponse: CORS is not enabled for this bucket.'],

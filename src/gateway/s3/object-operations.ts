@@ -35,7 +35,13 @@ import {
   withObject,
 } from './request.js'
 import { tagsOfHeader } from './tags.js'
-import { earlierVersion, nameVersion, removeVersion, sendVersion } from './version-operations.js'
+import {
+  earlierVersion,
+  nameMarker,
+  nameVersion,
+  removeVersion,
+  sendVersion,
+} from './version-operations.js'
 
 const KEY_BYTES_MAX = 1024
 const [IF_SIZE, IF_TIME] = ['x-amz-if-match-size', 'x-amz-if-match-last-modified-time']
@@ -129,21 +135,6 @@ export async function findObject(
   if (found !== undefined) return found
   await bucketOf({ ...request, bucket })
   throw new S3Error('NoSuchKey')
-}
-
-/** Tells the client of a failed read if the object has a delete marker. Rejects with the same error. */
-async function nameMarker(request: S3Request, error: unknown): Promise<never> {
-  const { buckets, bucket, key, call, http } = request
-  const isMissing = error instanceof S3Error && error.s3Code === 'NoSuchKey'
-  const options = { ...call.options, stale: true }
-  if (isMissing && (await buckets.versions.status(bucket, options))) {
-    const [latest] = await buckets.versions.of(bucket, key, { ...options, limit: 1 })
-    if (latest !== undefined && latest.object === undefined) {
-      http.response.setHeader('x-amz-delete-marker', 'true')
-      http.response.setHeader('x-amz-version-id', latest.id)
-    }
-  }
-  throw error
 }
 
 export async function headObject(request: S3Request): Promise<void> {

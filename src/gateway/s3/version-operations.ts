@@ -111,14 +111,35 @@ function describeWith(encode: (text: string) => string, Owner: XmlFields) {
 
 /** Tells the client which version is the current one, if the bucket keeps versions. */
 export async function nameVersion(
-  { buckets, bucket, call, http }: S3Request,
+  request: S3Request,
   { key, version }: Pick<StoredObject, 'key' | 'version'>,
 ): Promise<void> {
-  // The caller has just read the object, so this node knows its version.
+  const { query, response } = request.http
+  if (query.get('versionId')) return
+  const latest = await latestVersion(request, key)
+  if (latest?.object?.version === version) response.setHeader('x-amz-version-id', latest.id)
+}
+
+/** Tells the client of a failed read if the object has a delete marker. Rejects with the same error. */
+export async function nameMarker(request: S3Request, error: unknown): Promise<never> {
+  const isMissing = error instanceof S3Error && error.s3Code === 'NoSuchKey'
+  const latest = isMissing ? await latestVersion(request, request.key) : undefined
+  if (latest !== undefined && latest.object === undefined) {
+    request.http.response.setHeader('x-amz-delete-marker', 'true')
+    request.http.response.setHeader('x-amz-version-id', latest.id)
+  }
+  throw error
+}
+
+/** Undefined if the bucket keeps no versions. The caller has just read the key, so this node knows them. */
+async function latestVersion(
+  { buckets, bucket, call }: S3Request,
+  key: string,
+): Promise<ObjectVersion | undefined> {
   const options = { ...call.options, stale: true }
-  if (http.query.get('versionId') || !(await buckets.versions.status(bucket, options))) return
+  if (!(await buckets.versions.status(bucket, options))) return undefined
   const [latest] = await buckets.versions.of(bucket, key, { ...options, limit: 1 })
-  if (latest?.object?.version === version) http.response.setHeader('x-amz-version-id', latest.id)
+  return latest
 }
 
 /** The source of a copy, if it isn't the current object. @throws S3Error */
