@@ -52,6 +52,7 @@ export class SessionPeer {
   #bytesPerMs = 0
   #latencyMs = Number.POSITIVE_INFINITY
   #deliveredAtMs = 0
+  #heard = { bytes: 0, atMs: 0 }
 
   constructor(peerId: string, addrs: string[]) {
     this.peerId = peerId
@@ -120,6 +121,12 @@ export class SessionPeer {
   /** When bytes last arrived, or when the first request after a pause was sent. */
   get deliveredAtMs(): number {
     return this.#deliveredAtMs
+  }
+
+  /** When any bytes last came from the peer. @param bytes the number that its connection has received */
+  heardAtMs(bytes: number, nowMs: number): number {
+    if (bytes !== this.#heard.bytes) this.#heard = { bytes, atMs: nowMs }
+    return this.#heard.atMs
   }
 
   /** The peer answered without sending a chunk, so it is reachable. */

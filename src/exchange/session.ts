@@ -82,7 +82,6 @@ export class FetchSession {
   #progressMs = 0
   #searchedMs = 0
   #searchBackoffMs = SEARCH_BACKOFF_MS
-  readonly #receivedBytes = new Map<string, number>()
 
   constructor(components: FetchSessionComponents, init: FetchSessionInit) {
     this.#components = components
@@ -433,11 +432,10 @@ export class FetchSession {
   /** Runs regularly, to notice peers that don't answer. */
   #tick(): void {
     const now = performance.now()
-    this.#watchPeers(now)
     this.#providers.continueSearches()
     for (const job of this.#jobs) if (!job.verifying) this.#hedge(job, now)
     this.#searchAgain(now)
-    if (now - this.#progressMs >= this.#init.stallTimeoutMs) {
+    if (now - this.#lastProgressMs(now) >= this.#init.stallTimeoutMs) {
       for (const job of [...this.#jobs]) {
         if (now - job.startedMs >= this.#init.stallTimeoutMs)
           this.#fail(job, this.#providers.timeoutError(job, this.#init.stallTimeoutMs))
@@ -446,14 +444,15 @@ export class FetchSession {
     this.#pump()
   }
 
-  /** On slow connections, bytes of an incomplete chunk count as progress too. */
-  #watchPeers(nowMs: number): void {
-    for (const { peerId, inFlight } of this.#providers.all()) {
-      if (inFlight === 0) continue
-      const received = this.#components.client.receivedBytes(peerId)
-      if (received !== this.#receivedBytes.get(peerId)) this.#progressMs = nowMs
-      this.#receivedBytes.set(peerId, received)
-    }
+  /**
+   * On slow connections, bytes of an incomplete chunk count as progress too. They count only while
+   * requests to the peer run, because they may be answers that it has no such chunk.
+   */
+  #lastProgressMs(nowMs: number): number {
+    const { client } = this.#components
+    const asked = [...this.#providers.all()].filter(({ inFlight }) => inFlight > 0)
+    const heardMs = asked.map((peer) => peer.heardAtMs(client.receivedBytes(peer.peerId), nowMs))
+    return Math.max(this.#progressMs, ...heardMs)
   }
 
   #hedge(job: Job, nowMs: number): void {

@@ -26,6 +26,7 @@ import {
   isPlacedOn,
   isSlice,
   isSliced,
+  sliceSourcesOf,
   type View,
 } from '../metadata/index.js'
 import type { Log, UserDelays } from '../observability/index.js'
@@ -251,10 +252,10 @@ export class HolderFetch implements Part {
       const members = await network.membersWith(lost, { signal })
       // The fewer copies there are, the sooner one is made.
       const order = lacking
-        .map((each, i) => ({ ...each, from: members[i]! }))
+        .map((each, i) => ({ ...each, from: sourcesOf(view, each.cid, members[i]!) }))
         .filter(({ cid }) => !this.#confirmations.isLeaving(view, cid))
         .sort((a, b) => a.from.length - b.from.length)
-      await atOnce(CONTENTS_AT_ONCE, order, (each) => this.#fetch(each, page))
+      await atOnce(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))
       await page.noting
       await withdrawn
       await this.#confirmations.send({ signal })
@@ -265,41 +266,48 @@ export class HolderFetch implements Part {
     }
   }
 
-  async #fetch({ cid, missing, from }: Incomplete & { from: string[] }, page: Page): Promise<void> {
-    const { signal, lease } = page
-    const membersOnly = !isPublic(page.view, cid)
+  async #complete(
+    { cid, missing, from: [first] }: Incomplete & { from: string[] },
+    page: Page,
+  ): Promise<void> {
+    const { view, signal, lease } = page
     // No node has the first block of a file while it is erasure coded. The session reads it from the slices.
-    if (from.length === 0 && membersOnly && !isSliced(page.view, cid.bytes)) {
-      if (await this.#rebuild(cid, page)) this.#completed(cid, page)
-      else this.#failed(cid, missing)
+    const mayBeFound = first !== undefined || isPublic(view, cid) || isSliced(view, cid.bytes)
+    if ((mayBeFound && (await this.#fetch(cid, first, page))) || (await this.#rebuild(cid, page))) {
+      this.#completed(cid, page)
       return
     }
-    const [first] = from
+    const { store, placementSync } = this.#components
+    const left = mayBeFound ? await missingOf(cid, store, { lease, signal }) : undefined
+    // The next attempt continues with the chunks that have arrived.
+    if (left?.isRoot === false) {
+      await placementSync.place([cid], lease, view.appliedIndex, { isComplete: false })
+    }
+    this.#failed(cid, left ?? missing)
+  }
+
+  /** @returns whether the content is complete now */
+  async #fetch(cid: CID, from: string | undefined, page: Page): Promise<boolean> {
+    const { view, signal, lease } = page
     const session = this.#components.network.openSession(cid, {
       timeoutMs: STALL_MS,
-      membersOnly,
-      ...(first !== undefined && { from: first }),
+      membersOnly: !isPublic(view, cid),
+      ...(from !== undefined && { from }),
     })
     try {
       await this.#fetcher.complete(cid, session, { lease, signal })
-      this.#completed(cid, page)
       this.#log.info({ cid: formatCid(cid), peers: session.peers() }, 'completed a file')
+      return true
     } catch (error) {
       signal.throwIfAborted()
       this.#log.debug({ cid: formatCid(cid), err: toDpsError(error) }, 'could not complete a file')
-      const { store, placementSync } = this.#components
-      const left = await missingOf(cid, store, { lease, signal })
-      // The next attempt continues with the chunks that have arrived.
-      if (left?.isRoot === false) {
-        await placementSync.place([cid], lease, page.view.appliedIndex, { isComplete: false })
-      }
-      this.#failed(cid, left ?? missing)
+      return false
     } finally {
       session.close()
     }
   }
 
-  /** Calculates a slice of an erasure coded extent that no node has any more. */
+  /** Calculates a slice that no node can send. Returns false if that fails, or if the content is no slice. */
   async #rebuild(cid: CID, { view, lease, signal }: Page): Promise<boolean> {
     try {
       const isRebuilt = await rebuildSlice(this.#components, view, cid, { lease, signal })
@@ -391,6 +399,16 @@ export class HolderFetch implements Part {
     const slices = await this.#sliceCheck.next(view, { signal })
     await placementSync.place(slices, undefined, view.appliedIndex, { isComplete: false })
   }
+}
+
+/**
+ * The members from which a content can be fetched.
+ *
+ * @param members those that have its first block. A node that has lost a slice may still have this block
+ */
+function sourcesOf(view: View, { bytes }: CID, members: string[]): string[] {
+  if (!isSlice(view, bytes)) return members
+  return sliceSourcesOf(view, bytes).filter((peerId) => members.includes(peerId))
 }
 
 /** The worker stores each piece before it fetches further ones. So a pause after each piece slows all of its work. */

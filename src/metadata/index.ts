@@ -130,6 +130,7 @@ export {
   policyNamed,
   policyUses,
   sliceNumber,
+  sliceSourcesOf,
   storedPolicies,
   unknownPolicy,
   wholeHoldersOf,

@@ -1,7 +1,7 @@
 import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type DpsError, delay } from '../../src/base/index.js'
+import { DpsError, delay } from '../../src/base/index.js'
 import { cidOf, sha256 } from '../../src/content/index.js'
 import { EXCHANGE_PROTOCOL } from '../../src/exchange/protocol.js'
 import { Reputation } from '../../src/exchange/reputation.js'
@@ -268,6 +268,36 @@ test('session: without providers NOT_FOUND, without reachable ones UNAVAILABLE, 
   await other!.libp2p.stop()
   const gone = await failure(session(client, [peer.peerId], { stallTimeoutMs: 300 }).fetch({ cid }))
   expect(gone.code).toBe('UNAVAILABLE')
+})
+
+/** A session with one provider, whose connection brings bytes all the time. Time passes only when the test says so. */
+function withBusyConnection(retrieve: () => Promise<Uint8ArrayList>): FetchSession {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  let bytes = 0
+  const retrieveInto = () => Promise.reject(new Error('the test gives no buffer'))
+  return session({ retrieve, retrieveInto, receivedBytes: () => bytes++ }, ['peer'])
+}
+
+test('session: answers without the chunk do not delay the timeout', async () => {
+  const from = withBusyConnection(async () => {
+    await delay(200)
+    throw new DpsError('NOT_FOUND', 'this node does not have the chunk')
+  })
+  const onFailure = vi.fn()
+  from.fetch({ cid: chunksOf(1, 100)[0]!.cid }).catch(onFailure)
+  await vi.advanceTimersByTimeAsync(31_000)
+  expect(onFailure).toHaveBeenCalledWith(expect.objectContaining({ code: 'NOT_FOUND' }))
+})
+
+test('session: a chunk may take longer than the timeout while bytes arrive', async () => {
+  const { cid, bytes } = chunksOf(1, 100)[0]!
+  const from = withBusyConnection(async () => {
+    await delay(60_000)
+    return new Uint8ArrayList(bytes)
+  })
+  const [fetched] = await Promise.all([from.fetch({ cid }), vi.advanceTimersByTimeAsync(60_100)])
+  expect(Buffer.compare(fetched, bytes)).toBe(0)
 })
 
 test('session: a provider that returns before the timeout is used', async () => {

@@ -12,6 +12,7 @@ import {
   parseCid,
 } from '../../src/content/index.js'
 import { readExtent } from '../../src/durability/slices/extent-files.js'
+import { missingOf } from '../../src/files/missing.js'
 import { contentOf, extentOf, isNumbered } from '../../src/metadata/index.js'
 import { MemoryChunkStore } from '../../src/store/index.js'
 import { randomBytes } from '../support/data.js'
@@ -82,7 +83,7 @@ async function sliced() {
   await node.placementSync.settled()
   expect(await collected(node)).toBeGreaterThan(0)
   await node.stop()
-  return { it, slice: cidOfBytes(placed[0]!.fileId), isConfirmed }
+  return { it, slice: cidOfBytes(placed[0]!.fileId), extent, record, isConfirmed }
 }
 
 test('each damaged block of a slice is replaced, whether or not another node has it', async () => {
@@ -101,4 +102,45 @@ test('each damaged block of a slice is replaced, whether or not another node has
     await node.stop()
   }
   expect(await collect(store.damaged())).toEqual([])
+})
+
+test.each([
+  { who: 'a node that is no holder', isHolder: false },
+  { who: 'a holder that has not noticed its loss', isHolder: true },
+])('a slice is calculated although $who has its manifest', async ({ isHolder }) => {
+  const { it, slice, extent, record } = await sliced()
+  const { store, authority } = it
+  const remains = new MemoryChunkStore()
+  const { bytes } = (await store.get(digestOf(slice)))!
+  await remains.put([{ digest: digestOf(slice), kind: kindOf(slice), bytes }])
+  it.connect(remains)
+  const placeOn = (first: string) => {
+    const extents = [{ extent, version: record().version, holders: [first, ...HOLDERS.slice(1)] }]
+    return authority.execute({ type: 'placeExtents', extents })
+  }
+  // The slice moves to another node and returns. This node has none of it by then.
+  const former = isHolder ? 'm2' : 'd'
+  await placeOn(former)
+  const extents = [{ extent, version: record().version }]
+  await authority.execute({ type: 'confirmExtents', peerId: former, extents })
+  const before = await it.start()
+  await before.placementSync.settled()
+  expect(await collected(before)).toBeGreaterThan(0)
+  await before.stop()
+  await placeOn(SELF)
+
+  const requested: CID[] = []
+  it.onRequest = (cid) => void requested.push(cid)
+  await it.start()
+  await eventually('the slice is confirmed', () => {
+    return record().holders.every(({ state }) => state === 'confirmed')
+  })
+  expect(await missingOf(slice, store)).toBeUndefined()
+  // A request for a chunk that no node has ends only with a timeout.
+  const nowhere = []
+  for (const cid of requested) {
+    const has = await Promise.all(it.members.map((member) => member.has([digestOf(cid)])))
+    if (!has.flat().includes(true)) nowhere.push(cid)
+  }
+  expect(nowhere.length > 0).toBe(isHolder)
 })

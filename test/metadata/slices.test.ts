@@ -8,6 +8,7 @@ import {
   holdersOf,
   isNumbered,
   isPlacedOn,
+  sliceSourcesOf,
 } from '../../src/metadata/index.js'
 import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namespace-support.js'
 
@@ -87,6 +88,17 @@ test('slices: the whole copy goes when all slices are confirmed', () => {
     false,
   ])
   expect(holdersOf(sliced.state, FILE)).toEqual(PEERS)
+})
+
+test('slices: a slice comes from the node with the whole copy at first, and later from its holder', () => {
+  const sliced = new Sliced()
+  const sources = () => sliceSourcesOf(sliced.state, fileId('slice 1'))
+  expect(sources()).toEqual(['a'])
+  sliced.confirm(...PEERS)
+  sliced.place(['a', 'e', 'c', 'd'])
+  expect(sources()).toEqual(['b'])
+  sliced.state.run({ type: 'unconfirmExtents', peerId: 'b', extents: [sliced.extent] })
+  expect(sources()).toEqual([])
 })
 
 test('slices: a file is only lost with a node if too few slices are left', () => {

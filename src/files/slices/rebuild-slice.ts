@@ -29,7 +29,9 @@ export async function rebuildSlice(
   if (record?.coding === undefined || number === undefined) return false
   const { store } = components
   const { signal } = options
-  const extent = await SlicedExtent.open(components, record.coding, new Map(), { signal })
+  // Reading the map from the remains of this slice could only end with a timeout.
+  const slices = record.coding.slices.filter((_, at) => at !== number)
+  const extent = await SlicedExtent.open(components, { slices }, new Map(), { signal })
   if (extent === undefined) return false
   const put = async (block: NewBlock) => {
     await store.put([block], options)

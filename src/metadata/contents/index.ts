@@ -69,6 +69,7 @@ export {
   isSlice,
   isSliced,
   pendingHoldersOf,
+  sliceSourcesOf,
   unnumberedContents,
   wholeHoldersOf,
 } from './reads.js'

@@ -103,6 +103,21 @@ export function isSlice(state: Getter, fileId: FileId): boolean {
   return contentOf(state, fileId)?.policies[0]?.policy === SLICE_POLICY
 }
 
+/**
+ * Returns the peer ids of the nodes that may have all of a slice: its holders, then those with whole copies, one of
+ * which has calculated it.
+ */
+export function sliceSourcesOf(state: Getter, fileId: FileId): string[] {
+  const content = contentOf(state, fileId)
+  if (content === undefined || !isNumbered(content)) return []
+  return extentRecords(state, content).flatMap((record) => {
+    const complete = record.holders.filter((each) => hasBytes(each, fileId))
+    const ofSlice = complete.filter(({ slice }) => slice === sliceNumber(record, fileId))
+    const whole = complete.filter(({ slice }) => slice === undefined)
+    return [...ofSlice, ...whole].map(({ peerId }) => peerId)
+  })
+}
+
 /** Whether this is a file in an erasure coded extent, and not a slice. */
 export function isSliced(state: Getter, fileId: FileId): boolean {
   const content = contentOf(state, fileId)
