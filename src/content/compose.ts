@@ -273,9 +273,9 @@ class Composer {
     throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
   }
 
-  async #loadChunk({ digest, sizeBytes }: Subtree): Promise<Uint8Array> {
+  async #loadChunk({ digest, sizeBytes, offset }: Subtree): Promise<Uint8Array> {
     const cid = cidOf('chunk', digest)
-    const bytes = await this.#store.load(cid)
+    const bytes = await this.#store.load(cid, { offset })
     if (bytes.length === sizeBytes) return bytes
     throw new DpsError('DATA_LOSS', `${formatCid(cid)} is not as long as its manifest says`)
   }

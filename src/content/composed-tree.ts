@@ -28,18 +28,20 @@ export interface Subtree {
   level: number
   sizeBytes: number
   chunks: number
+  /** Where it begins in the file from which it was taken. */
+  offset?: number
   /** True for nodes that this builder created. They can be the root of a file. */
   isNew?: true
 }
 
-/** The direct children of a manifest. */
-export function subtreesOf(node: FileNode): Subtree[] {
-  return node.digests.map((digest, i) => ({
-    digest,
-    level: node.level - 1,
-    sizeBytes: node.sizesBytes[i]!,
-    chunks: chunksBelow(node, i),
-  }))
+/** The direct children of a manifest that begins at `start` in its file. */
+function subtreesOf(node: FileNode, start = 0): Subtree[] {
+  let end = start
+  return node.digests.map((digest, i) => {
+    const [offset, sizeBytes] = [end, node.sizesBytes[i]!]
+    end += sizeBytes
+    return { digest, level: node.level - 1, sizeBytes, chunks: chunksBelow(node, i), offset }
+  })
 }
 
 /** The direct children of a file's root. A file without a manifest is one chunk. */
@@ -50,8 +52,9 @@ export async function openFile(cid: CID, load: LoadManifest): Promise<Subtree[]>
 }
 
 export async function openSubtree(subtree: Subtree, load: LoadManifest): Promise<Subtree[]> {
-  const bytes = await load(cidOf('manifest', subtree.digest))
-  return subtreesOf(fileChild(decodeManifest(bytes), subtree, undefined))
+  const { digest, offset } = subtree
+  const bytes = await load(cidOf('manifest', digest), { offset })
+  return subtreesOf(fileChild(decodeManifest(bytes), subtree, undefined), offset)
 }
 
 export class ComposedTreeBuilder {

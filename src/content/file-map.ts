@@ -134,10 +134,19 @@ export class FileMap {
    * Returns the node that lists the chunk with this offset; undefined beyond the end of the file.
    * Loads only the manifests that are not in memory.
    */
-  async leafAt(offset: number, options: AbortOptions = {}): Promise<MapNode | undefined> {
+  leafAt(offset: number, options: AbortOptions = {}): Promise<MapNode | undefined> {
+    return this.nodeAt(offset, 0, options)
+  }
+
+  /** Like {@link leafAt}, for the node of any level. Returns the root if its level is lower. */
+  async nodeAt(
+    offset: number,
+    level: number,
+    options: AbortOptions = {},
+  ): Promise<MapNode | undefined> {
     let node = await this.root(options)
     if (offset >= node.end) return undefined
-    while (node.level > 0) {
+    while (node.level > level) {
       const index = node.indexAt(offset)
       const { offset: start } = node.child(index)
       const cached = this.#nodes.get(node.level - 1, start)
@@ -175,7 +184,7 @@ export class FileMap {
     const { digest, sizeBytes, offset } = parent.child(index)
     const level = parent.level - 1
     return this.#once(level, offset, async () => {
-      const bytes = await this.#load(cidOf('manifest', digest), options)
+      const bytes = await this.#load(cidOf('manifest', digest), { ...options, offset })
       const position = positionBelow(parent.position, parent.level, index)
       const claim = { level, chunks: parent.chunksBelow(index), sizeBytes }
       const child = fileChild(decodeManifest(bytes), claim, position)

@@ -96,6 +96,7 @@ export {
   nameOfBytes,
   readableName,
 } from './names.js'
+export { buildPatch, type PatchBlocks, readPatch } from './patch.js'
 export * from './record.js'
 export { type Slab, SlabPool } from './slabs.js'
 export { eachOnce, type TreeBlock, type TreeOptions, treeBlocks } from './tree.js'

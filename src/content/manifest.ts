@@ -122,8 +122,13 @@ export type Manifest = FileNode | DirectoryNode
 /**
  * Loads manifests, for example from a store or a peer. The bytes must have been verified against
  * the CID. For a raw CID it returns the chunk.
+ *
+ * @param options.offset where the block begins in its file. An erasure coded file is searched from there
  */
-export type LoadManifest = (cid: CID, options?: AbortOptions) => Promise<Uint8Array>
+export type LoadManifest = (
+  cid: CID,
+  options?: AbortOptions & { offset?: number | undefined },
+) => Promise<Uint8Array>
 
 export function isFileNode(manifest: Manifest): manifest is FileNode {
   return manifest.type !== 'directory-leaf' && manifest.type !== 'directory-index'

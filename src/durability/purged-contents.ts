@@ -36,6 +36,8 @@ export class PurgedContents implements Part {
   readonly #components: PurgedContentsComponents
   readonly #worker: PacedWorker
   #unfollow = () => {}
+  /** Set by a purge until the next collection. The holders of an erasure coded file don't have its first block. */
+  #isDue = false
 
   constructor(components: PurgedContentsComponents) {
     this.#components = components
@@ -47,7 +49,9 @@ export class PurgedContents implements Part {
 
   async start(): Promise<void> {
     this.#unfollow = this.#components.authority.onApplied((keys) => {
-      if (keys === 'all' || keys.some(isPurgeKey)) this.#worker.wake()
+      const isPurge = keys !== 'all' && keys.some(isPurgeKey)
+      this.#isDue ||= isPurge
+      if (keys === 'all' || isPurge) this.#worker.wake()
     })
     this.#worker.start()
   }
@@ -72,9 +76,15 @@ export class PurgedContents implements Part {
   async #delete(options: AbortOptions): Promise<number | undefined> {
     const { collector, log, thumbnails } = this.#components
     for (const cid of await this.#gone(options)) await thumbnails.del(formatCid(cid))
-    if ((await this.#stored(options)) === 0) return undefined
-    // Also frees the cache, because chunks don't know to which contents they belong.
-    for await (const _ of collector.collect(options));
+    if (!this.#isDue && (await this.#stored(options)) === 0) return undefined
+    this.#isDue = false
+    try {
+      // Also frees the cache, because chunks don't know to which contents they belong.
+      for await (const _ of collector.collect(options));
+    } catch (error) {
+      this.#isDue = true
+      throw error
+    }
     const left = await this.#stored(options)
     if (left === 0) return undefined
     log.warn({ left }, 'purged contents are still pinned, published or in use on this node')

@@ -62,9 +62,9 @@ export function composeStoreOf(
   }
   return {
     settled,
-    load: async (cid) => {
+    load: async (cid, where) => {
       await settled()
-      if (load !== undefined) return load(cid, { signal })
+      if (load !== undefined) return load(cid, { ...where, signal })
       const bytes = await getOrDamaged(store, digestOf(cid), signal)
       if (bytes !== undefined) return bytes
       throw new DpsError('UNAVAILABLE', `${formatCid(cid)} is not stored here`)

@@ -56,6 +56,7 @@ export { OnlyHash } from './only-hash.js'
 export type { Handle } from './open/handles.js'
 export { OpenFiles, type OpenOptions } from './open/open-files.js'
 export { type PathLock, PathLocks } from './open/path-locks.js'
+export { PatchMerger } from './patches/patch-merger.js'
 export { PinAnnouncer, type PinAnnouncerComponents } from './pin-announcer.js'
 export {
   PlacementSync,

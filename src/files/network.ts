@@ -16,7 +16,7 @@ export interface BlockRef {
   cid: CID
   sizeBytes?: number
   /** An offset in the file at which this block is needed. Erasure coded files are searched from there. */
-  offset?: number
+  offset?: number | undefined
   /** Connected peers that have it. */
   holders?: readonly string[]
 }

@@ -17,6 +17,7 @@ import { type Log, type RequestIds, requestIdsOf } from '../observability/index.
 import type { ChunkStore, NewChunk } from '../store/index.js'
 import { batches } from './batches.js'
 import type { ContentSession, FilesNetwork, SessionOptions } from './network.js'
+import { PatchedSession } from './patches/patched-session.js'
 import { providersOf } from './providers.js'
 import { OpenExtents } from './slices/open-extents.js'
 import { SlicedSession } from './slices/sliced-session.js'
@@ -138,7 +139,9 @@ export class SwarmNetwork implements FilesNetwork {
     const { authority, store } = this.#components
     if (authority === undefined) return session
     const components = { authority, store, network: this, openExtents: this.#openExtents }
-    return new SlicedSession(components, root, session)
+    const sliced = new SlicedSession(components, root, session)
+    const openPart = (cid: CID) => this.openSession(cid, { ...ids, timeoutMs, membersOnly: true })
+    return new PatchedSession({ authority, store, openPart }, root, sliced)
   }
 
   /** Returns the peers that should have the content, without asking any peer. The nearest is the first. */

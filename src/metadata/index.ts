@@ -107,6 +107,7 @@ export {
   hasRepeatedNode,
   holderOn,
   holdersOf,
+  isBasePolicy,
   isCodeWanted,
   isNumbered,
   isPastPolicy,
@@ -115,22 +116,28 @@ export {
   isSameFile,
   isSlice,
   isSliced,
+  isUnnumbered,
   lossesOfSlices,
   lossesToDestroy,
   marginOfPolicy,
   maySlicesShareNodes,
+  type PatchedParts,
   type PlacedHolder,
   type PlacedSlice,
   PlacementChanges,
   type Policy,
   type PolicyLookup,
   partOf,
+  partsOf,
+  patchedFiles,
   pendingHoldersOf,
+  plainPolicy,
   policiesOf,
   policyNamed,
   policyUses,
   sliceNumber,
   sliceSourcesOf,
+  storedAs,
   storedPolicies,
   unknownPolicy,
   wholeHoldersOf,
@@ -198,6 +205,7 @@ export {
   type NotedEntry,
 } from './namespace/change-notes.js'
 export type { CopyItem } from './namespace/commands/copy.js'
+export { mayPatch } from './namespace/commands/patches.js'
 export { putItemBytesMax } from './namespace/commands/put-codec.js'
 export { readDirectory } from './namespace/commands/records.js'
 export type { RestoreItem } from './namespace/commands/restore.js'

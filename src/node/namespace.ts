@@ -31,6 +31,7 @@ import {
   type KnownFiles,
   Namespace,
   OpenFiles,
+  PatchMerger,
   PathLocks,
   PlacementSync,
   pathsOf,
@@ -160,6 +161,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   })
   const pathLocks = new PathLocks({ authority, clock, peerId })
   const pins = new ClusterPins({ ...init, ...namespace.copying, placementSync })
+  const merger = new PatchMerger({ ...init, ...namespace.copying, hasher, placementSync })
   const keptFolders = new KeptFolders({ ...init, table: init.keptTable })
   const buckets = new Buckets({ authority, namespace, files: init.files, peerId })
   const lifecycle = new BucketLifecycle({ authority, buckets, clock, timers: systemTimers, log })
@@ -195,9 +197,8 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       folderPolicies,
       quotaWorker,
       namespace,
-      ...(lazy
-        ? []
-        : [uploads, editing, pathLocks, holderFetch, formerSlices, keptFolders, hasher, lifecycle]),
+      ...(lazy ? [] : [uploads, editing, pathLocks, holderFetch, formerSlices, keptFolders]),
+      ...(lazy ? [] : [hasher, merger, lifecycle]),
     ],
     settled,
     repairSlice: (cid, options) => holderFetch.repairSlice(cid, options),

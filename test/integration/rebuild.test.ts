@@ -1,6 +1,7 @@
 /** A cluster of real processes that lost all of its metadata, and is rebuilt from its history. */
 import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { inflateRawSync } from 'node:zlib'
@@ -120,7 +121,7 @@ test('rebuild: all files are read again after every node has lost its metadata',
   expect(previous).toBe(before[0]!.hash)
 }, 300_000)
 
-test('rebuild: erasure coded files are read again, also without one of the nodes', async () => {
+test('rebuild: erasure coded and patched files are read again, also without one of the nodes', async () => {
   const cluster = await TestCluster.start(4)
   const first = cluster.nodes[0]!
   const original = join(tempDir(), 'original')
@@ -139,6 +140,16 @@ test('rebuild: erasure coded files are read again, also without one of the nodes
   }
   const isCoded = async () => (await storedBytes()) < 1.51 * sizeBytes
   await eventually('the whole copies are gone', isCoded, { timeoutMs: 180_000 })
+  // The large file becomes a patched one, whose base has no path any more.
+  const { edit } = cluster.client(cluster.nodes[3]!)
+  const { handle } = await edit.openWrite({ client: 'test', path: '/folder/0' })
+  const change = { offset: 66 * MIB + 5, data: randomBytes(4096) }
+  await edit.writeFile({ handle, ranges: [change] })
+  await edit.closeFile({ handle })
+  const changed = await open(join(original, '0'), 'r+')
+  await changed.write(change.data, 0, 4096, change.offset)
+  await changed.close()
+  expect(await storedBytes()).toBeLessThan(1.53 * sizeBytes)
   for (const node of cluster.nodes) await node.run(['gc'])
   // The node that will be lost has the first slice of an extent, and the others have remains of all slices.
   const added = await Promise.all(cluster.nodes.map(addSliceNames))
@@ -150,6 +161,10 @@ test('rebuild: erasure coded files are read again, also without one of the nodes
   await a.ok(['history', 'export', file])
 
   for (const node of cluster.nodes) await node.kill()
+  const salvaged = join(tempDir(), 'salvaged')
+  const salvage = await runCli(['salvage', a.dataDir, b.dataDir, c.dataDir, '--to', salvaged])
+  expect(salvage.code, salvage.stdout).toBe(0)
+  expect(await describeTree(join(salvaged, 'folder'))).toEqual(await describeTree(original))
   for (const node of [a, b, c]) wipeMetadata(node)
   for (const node of [a, b, c]) await node.start()
   await a.ok(['history', 'rebuild', '--from', file])

@@ -15,9 +15,12 @@ import {
   extentsOf,
   type FileId,
   isNumbered,
+  isUnnumbered,
   keepingPolicies,
   partOf,
+  partsOf,
 } from '../../src/metadata/contents/index.js'
+import { PATCHED_PARTS } from '../../src/metadata/contents/patches.js'
 import type { Change, KeyRange, PageRange, Row, View } from '../../src/metadata/index.js'
 import type { CommandHandler } from '../../src/metadata/machine/command.js'
 import { COMMANDS, type Command, type ResultOf } from '../../src/metadata/machine/commands.js'
@@ -154,6 +157,7 @@ const CODECS: Record<string, RecordCodec<unknown>> = {
   c: CONTENTS as RecordCodec<unknown>,
   u: UPLOADS as RecordCodec<unknown>,
   v: PAST_VERSIONS as RecordCodec<unknown>,
+  P: PATCHED_PARTS as RecordCodec<unknown>,
   x: EXTENTS as RecordCodec<unknown>,
   o: OPEN_EXTENTS as RecordCodec<unknown>,
   l: POLICIES as RecordCodec<unknown>,
@@ -184,13 +188,25 @@ export function checkLedger(state: NamespaceState): void {
   const held = new Set<string>()
   const extents = new Map<string, Omit<ExtentRecord, 'version' | 'holders'>>()
   const members = new Set<string>()
+  const patched: string[] = []
+  /** The references that patched files must have to their parts, and those that the parts count. */
+  const [ofParts, counted]: [string[], string[]] = [[], []]
   for (const key of state.keys('c/')) {
     const id = key.slice(2)
     const content = CONTENTS.decode(state.rows.get(key)![1])
-    if (!isNumbered(content)) {
-      for (const holder of content.holders) held.add(`h/${holder}/${id}`)
-      continue
+    for (const { policy, references } of content.policies) {
+      if (/^(base|patch):/.test(policy)) counted.push(...Array(references).fill(`${policy} ${id}`))
     }
+    if (isUnnumbered(content)) for (const holder of content.holders) held.add(`h/${holder}/${id}`)
+    if ('isPatched' in content) {
+      patched.push(`P/${id}`)
+      const { base, patch } = partsOf(state, bytesOfKey(id))!
+      for (const policy of keepingPolicies(content)) {
+        ofParts.push(`base:${policy} ${keyOf(base.fileId)}`)
+        ofParts.push(`patch:${policy} ${keyOf(patch.fileId)}`)
+      }
+    }
+    if (!isNumbered(content)) continue
     for (const extent of extentsOf(content)) {
       const at = keyOf('x/', extent)
       members.add(`f/${at.slice(2)}/${id}`)
@@ -208,6 +224,8 @@ export function checkLedger(state: NamespaceState): void {
       })
     }
   }
+  expect(state.keys('P/')).toEqual(patched)
+  expect(counted.sort()).toEqual(ofParts.sort())
   expect(state.keys('h/')).toEqual([...held].sort())
   expect(state.keys('f/')).toEqual([...members].sort())
   const assigned: string[] = []

@@ -7,12 +7,15 @@ import {
   type ExtentRecord,
   extentOf,
   extentsOf,
+  type Getter,
   type GroupHolder,
   groupHolder,
   isNumbered,
+  isUnnumbered,
   type NodeKind,
   type NodeRecord,
   type NodeReport,
+  storedAs,
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
 import { type FilesHealth, filesHealth, type HealthInput } from './health.js'
@@ -97,18 +100,8 @@ export class CopiesService {
   /** The number of nodes that may fail before this content can't be read. Undefined if the cluster doesn't have it. */
   async marginOf(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
     const state = await this.#components.authority.read({ ...options, stale: true })
-    const content = contentOf(state, cid.bytes)
-    if (content === undefined) return undefined
-    const { sizeBytes } = content
-    if (!isNumbered(content)) {
-      const policies = content.policies.map(({ policy }) => policy)
-      const holders = content.holders.map((peerId): GroupHolder => {
-        return { peerId, state: 'confirmed', isComplete: true, hasSlice: false }
-      })
-      return this.#healthOf([{ holders, policies, needed: 0, extents: 1, sizeBytes }]).margin
-    }
-    const groups = extentsOf(content).map((extent) => groupOf(extentOf(state, extent)))
-    return this.#healthOf(groups).margin
+    const groups = storedAs(state, cid.bytes).flatMap((fileId) => groupsOf(state, fileId))
+    return groups.length === 0 ? undefined : this.#healthOf(groups).margin
   }
 
   #healthOf(groups: HealthInput['groups']): FilesHealth {
@@ -120,6 +113,21 @@ export class CopiesService {
       rateBytesPerSecond: overview.rate.bytesPerSecond,
     })
   }
+}
+
+/** One group for each extent of a content. */
+function groupsOf(state: Getter, fileId: Uint8Array): HealthInput['groups'] {
+  const content = contentOf(state, fileId)
+  if (content === undefined) return []
+  if (!isUnnumbered(content)) {
+    const extents = isNumbered(content) ? extentsOf(content) : []
+    return extents.map((extent) => groupOf(extentOf(state, extent)))
+  }
+  const policies = content.policies.map(({ policy }) => policy)
+  const holders = content.holders.map((peerId): GroupHolder => {
+    return { peerId, state: 'confirmed', isComplete: true, hasSlice: false }
+  })
+  return [{ holders, policies, needed: 0, extents: 1, sizeBytes: content.sizeBytes }]
 }
 
 /** An extent without a record has no holders. */

@@ -69,7 +69,7 @@ export interface Committed extends EntryChange {
 
 type Copied = Pick<FileCopies, 'end' | 'copies' | 'problem'>
 
-/** A file whose chunks are stored, but perhaps not durable yet. */
+/** A file, or the patch of one, whose chunks are stored, but perhaps not durable yet. */
 export interface StoredFile {
   cid: CID
   /** The copies that are being made on other nodes. Without this field, only this node has the file. */
@@ -214,9 +214,7 @@ export class Commits {
     const isDurable = batch.some(({ file }) => file !== undefined) ? store.barrier({ signal }) : []
     const [placed] = await Promise.all([placeAll(batch), isDurable])
     await this.#checkCopies(batch)
-    const isObject = batch.some(({ item }) => item.content.kind === 'file' && item.content.details)
-    const type = isObject ? ('putObject' as const) : ('put' as const)
-    const put = { type, uploadId, ...placed, closes, copies: wanted.copies, by }
+    const put = { type: commandFor(batch), uploadId, ...placed, closes, copies: wanted.copies, by }
     const result = await this.#put(put, { signal, clusterId })
     if (closes) this.#closed = true
     let index = 0
@@ -253,7 +251,7 @@ export class Commits {
       const { bytes } = file.cid
       // A content that the cluster has already stays where it is, and this node becomes another holder.
       const isKnown = contentOf(view, bytes) !== undefined
-      const isNew = isKnown && !holdersOf(view, bytes).includes(peerId)
+      const isNew = isKnown && !file.isElsewhere && !holdersOf(view, bytes).includes(peerId)
       const made = file.copies?.copies ?? 1
       const count = isKnown ? copiesOnline(view, bytes) + (isNew ? 1 : 0) : made
       checkCopies(count, wanted, isKnown ? undefined : file.copies?.problem)
@@ -264,10 +262,7 @@ export class Commits {
    * Executes the command. If a holder was removed from the cluster meanwhile, it tries again without this
    * holder.
    */
-  async #put(
-    put: CommandOf<'put' | 'putObject'>,
-    options: ExecuteOptions,
-  ): Promise<ResultOf<'put'>> {
+  async #put(put: CommandOf<PutType>, options: ExecuteOptions): Promise<ResultOf<'put'>> {
     const { authority } = this.#components
     try {
       return await authority.execute(put, options)
@@ -294,6 +289,14 @@ export class Commits {
       return undefined
     }
   }
+}
+
+type PutType = 'put' | 'putObject' | 'putPatched'
+
+function commandFor(batch: readonly PendingEntry[]): PutType {
+  const files = batch.flatMap(({ item: { content } }) => (content.kind === 'file' ? content : []))
+  if (files.some(({ details }) => details)) return 'putObject'
+  return files.some(({ parts, isKnown }) => parts || isKnown) ? 'putPatched' : 'put'
 }
 
 /** Waits for the copies of all files, and returns their holders in the form that the command `put` needs. */

@@ -7,11 +7,13 @@ import {
   holdersOf,
   namesOfPath,
   type Place,
+  patchedFiles,
   pathOfNames,
   pathsNaming,
   pendingHoldersOf,
   ROOT_DIRECTORY,
   statEntry,
+  storedAs,
   type View,
 } from '../../metadata/index.js'
 import type { FileHolders, PathInfo } from './types.js'
@@ -49,17 +51,28 @@ export function pathInfo(path: string, info: EntryInfo): PathInfo {
   }
 }
 
-/** Returns the paths of the cluster's files that have these contents, by the text of their CIDs. */
+/**
+ * Returns the paths of the cluster's files that have these contents, by the text of their CIDs. A base or a patch has
+ * the paths of its patched files.
+ */
 export async function pathsOf(
   view: View,
   cids: readonly CID[],
   options: AbortOptions = {},
 ): Promise<Map<string, string[]>> {
-  const wanted = new Set(cids.map(({ bytes }) => Buffer.from(bytes).toString('hex')))
+  const hexOf = (fileId: Uint8Array) => Buffer.from(fileId).toString('hex')
+  const asked = new Set(cids.map(({ bytes }) => hexOf(bytes)))
+  const wanted = new Set(asked)
+  for await (const { fileId, base, patch } of patchedFiles(view, options)) {
+    if (asked.has(hexOf(base.fileId)) || asked.has(hexOf(patch.fileId))) wanted.add(hexOf(fileId))
+  }
   const paths = new Map<string, string[]>()
   for await (const { path, fileId } of pathsNaming(view, wanted, options)) {
-    const cid = formatCid(cidOfBytes(fileId))
-    paths.set(cid, [...(paths.get(cid) ?? []), path])
+    const contents = new Set([fileId, ...storedAs(view, fileId)])
+    for (const each of [...contents].filter((each) => asked.has(hexOf(each)))) {
+      const cid = formatCid(cidOfBytes(each))
+      paths.set(cid, [...(paths.get(cid) ?? []), path])
+    }
   }
   return paths
 }

@@ -9,6 +9,7 @@ import {
   DEFAULT_POLICY,
   type EntryInfo,
   folderPolicy,
+  isBasePolicy,
   isPastPolicy,
   isPinPolicy,
   type Place,
@@ -100,9 +101,11 @@ export function hasPath(view: View, cid: CID): boolean {
 }
 
 /** The policies of the paths and pins that the content has now. */
-function currentPolicies(view: View, cid: CID): string[] {
+export function currentPolicies(view: View, cid: CID): string[] {
   const policies = contentOf(view, cid.bytes)?.policies ?? []
-  return policies.map(({ policy }) => policy).filter((policy) => !isPastPolicy(policy))
+  return policies
+    .map(({ policy }) => policy)
+    .filter((policy) => !isPastPolicy(policy) && !isBasePolicy(policy))
 }
 
 /** Whether the cluster has this content and peers outside of it must not learn about it. */

@@ -6,6 +6,7 @@ import type { FilesService } from '../service.js'
 import type { StoredContent } from './layout.js'
 
 interface Opened {
+  readonly cid: CID
   readonly handle: Promise<ContentHandle>
   reads: number
   isUnused: boolean
@@ -45,7 +46,7 @@ export class Contents {
   retain(cids: Iterable<CID>): void {
     const used = new Set([...cids].map(String))
     for (const [key, opened] of this.#opened) {
-      if (used.has(key)) continue
+      if (used.has(String(opened.cid))) continue
       this.#opened.delete(key)
       opened.isUnused = true
       closeUnused(opened)
@@ -53,10 +54,11 @@ export class Contents {
   }
 
   #open({ cid, base }: StoredContent): Opened {
-    const key = String(cid)
+    const key = `${cid} ${base}`
     const known = this.#opened.get(key)
     if (known !== undefined) return known
     const opened = {
+      cid,
       handle: this.#files.open(cid, fetchOptionsOf(base)),
       reads: 0,
       isUnused: false,

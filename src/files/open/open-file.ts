@@ -3,6 +3,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError, freeMemory, SerialQueue } from '../../base/index.js'
 import {
   AUTO_CHUNKING,
+  buildPatch,
   chunkSizeAt,
   composeFile,
   type FilePart,
@@ -11,7 +12,7 @@ import {
   MAX_CONTENT_BYTES,
   openRoot,
 } from '../../content/index.js'
-import type { Attributes } from '../../metadata/index.js'
+import { type Attributes, contentOf } from '../../metadata/index.js'
 import type { ChunkStore, Lease, NewChunk, References } from '../../store/index.js'
 import { composeStoreOf } from '../compose-store.js'
 import { PUT_PURPOSE } from '../placement-sync.js'
@@ -30,6 +31,8 @@ const MEMORY_BYTES = 16 * 1024 * 1024
 const ALL_MEMORY_BYTES = 128 * 1024 * 1024
 /** With this many pieces, a file is written to the store, because each change would take longer and longer. */
 const PIECES_MAX = 8192
+/** If more than this part of a file is changed, the commit makes whole copies and no patch. */
+const PATCH_SHARE_MAX = 1 / 2
 
 export interface OpenFileComponents extends RemoteBaseComponents {
   files: Pick<FilesService, 'open' | 'complete' | 'withLoader'>
@@ -190,10 +193,20 @@ export class OpenFile {
     return bytes
   }
 
-  #bytesOf({ bytes, cid, base, cidOffset = 0, length }: FileRange, options: AbortOptions) {
+  async #bytesOf(piece: FileRange, options: AbortOptions): Promise<Uint8Array> {
+    const { bytes, cid, cidOffset = 0, length } = piece
     if (bytes !== undefined) return bytes
     if (cid === undefined) return new Uint8Array(length)
+    const { base } = piece.base === undefined ? piece : (await this.#withKeptBases([piece]))[0]!
     return this.#contents.read({ cid, ...(base && { base }) }, cidOffset, length, options)
+  }
+
+  /** A base may be freed as soon as a commit has replaced it. Then the committed content has the same chunks. */
+  async #withKeptBases(pieces: readonly FileRange[]): Promise<FileRange[]> {
+    const view = await this.#components.authority.read({ stale: true })
+    const { cid: base } = this.committed
+    const isGone = (cid: CID | undefined) => cid && contentOf(view, cid.bytes) === undefined
+    return pieces.map((piece) => (base && isGone(piece.base) ? { ...piece, base } : piece))
   }
 
   /**
@@ -327,7 +340,9 @@ export class OpenFile {
       return { cid, blocks, isHashed: true }
     }
     const lease = await this.#openLease(revision)
-    const base = await fetchAllButBase(this.#components, pieces, { stored: this.#stored, lease })
+    const hasBase = pieces.some(({ base }) => base !== undefined)
+    const kept = hasBase ? await this.#withKeptBases(pieces) : pieces
+    const base = await fetchAllButBase(this.#components, kept, { stored: this.#stored, lease })
     const parts = pieces.map((piece) => this.#partOf(piece))
     const compose = async (load?: LoadManifest) => {
       const store = composeStoreOf(this.#components, { lease, load })
@@ -348,6 +363,19 @@ export class OpenFile {
   async fetchRest(content: StoredContent, { revision }: Snapshot): Promise<void> {
     await fetchWhole(this.#components, content, await this.#openLease(revision))
     this.#stored.add(String(content.cid))
+  }
+
+  /**
+   * Stores the blocks of a flushed state that another content lacks, as a patch. It is kept until the state is committed.
+   *
+   * @returns undefined if they differ too much
+   */
+  async patchFor(other: CID, { cid, base, sizeBytes }: FlushedFile, { revision }: Snapshot) {
+    const lease = await this.#openLease(revision)
+    return this.#components.files.withLoader(base ?? other, (load) => {
+      const store = composeStoreOf(this.#components, { lease, load })
+      return buildPatch({ cid, base: other }, store, { bytesMax: PATCH_SHARE_MAX * sizeBytes })
+    })
   }
 
   /** A whole content is shared as it is, without new manifests. */

@@ -3,7 +3,7 @@
  * one large content may stay on its holders: this is the base. See docs/decisions/0065-large-files-are-changed-at-their-holders.md.
  */
 import type { CID } from 'multiformats/cid'
-import { type Authority, contentOf, isSliced, type View } from '../../metadata/index.js'
+import { type Authority, contentOf, type View } from '../../metadata/index.js'
 import type { Lease, References } from '../../store/index.js'
 import type { FilesService } from '../service.js'
 import { fetchOptionsOf } from './contents.js'
@@ -56,10 +56,10 @@ export function fetchWhole(
   return files.complete(cid, { lease, signal, from: fetchOptionsOf(base) })
 }
 
-/** Undefined if the content must be fetched. No node has a whole copy of one that is erasure coded. */
+/** Undefined if the content must be fetched. */
 function baseOf(view: View, { cid, base }: StoredContent): CID | undefined {
   const known = contentOf(view, cid.bytes) === undefined ? base : cid
-  if (known === undefined || isSliced(view, known.bytes)) return undefined
+  if (known === undefined) return undefined
   return (contentOf(view, known.bytes)?.sizeBytes ?? 0) >= REMOTE_BYTES_MIN ? known : undefined
 }
 

@@ -1,6 +1,7 @@
 /** Commits the changes of open files: soon after a file is closed, or when a client waits for it. */
 import type { CID } from 'multiformats/cid'
 import { DpsError, delay, toDpsError } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
 import {
   type Authority,
   contentOf,
@@ -10,6 +11,10 @@ import {
   entryIn,
   holdersOf,
   inheritsPolicy,
+  isSliced,
+  mayPatch,
+  type PutFile,
+  partsOf,
   policyOfEntry,
   type View,
 } from '../../metadata/index.js'
@@ -20,7 +25,7 @@ import { sendStored } from '../namespace/stored-copies.js'
 import type { FilesService } from '../service.js'
 import type { EntryPlace, NamedFile } from './named-file.js'
 import type { NodeLocks } from './node-locks.js'
-import type { FinishedState, FlushedFile } from './open-file.js'
+import type { FinishedState, FlushedFile, OpenFile } from './open-file.js'
 import { WriteSession } from './write-session.js'
 
 /** A session ends after this time, because the changes of one session are undone together. */
@@ -42,6 +47,19 @@ export interface WriteBackOptions {
   isUrgent?: boolean
   /** Fails with ALREADY_EXISTS if another node has created the file meanwhile. */
   isNew?: boolean
+}
+
+/** One attempt to commit a state of a file. */
+interface Commit {
+  session: WriteSession
+  view: View
+  file: OpenFile
+  state: NonNullable<FinishedState['content']>
+}
+
+/** What the holders have got of a file. */
+interface Sent extends Pick<PutFile, 'parts' | 'isKnown'> {
+  stored: StoredFile
 }
 
 export class WriteBack {
@@ -151,18 +169,17 @@ export class WriteBack {
     const known = file.committed.cid
     const finished = file.finished!
     const flushed = await file.flush(finished.content)
-    const { cid, sizeBytes, base } = flushed
+    const { cid, sizeBytes } = flushed
     // A new file replaces the entry, and takes nothing over from it.
     const before = file.committed.version > 0 ? entry : undefined
-    let stored = base && (await this.#sendChanges(session, view, { cid, base }))
-    if (stored === undefined) {
-      if (base !== undefined) await file.fetchRest(flushed, finished.content!)
-      stored = await this.#send(session, view, flushed, known)
-    }
+    const policy = policyFor(view, before)
+    const commit = { session, view, file, state: finished.content! }
+    const { stored, ...how } =
+      (await this.#sendPatch(commit, flushed)) ?? (await this.#sendWhole(commit, flushed, known))
     const { outcome } = await session.commits.add(
       {
         place: { directoryId, names: [name] },
-        content: { kind: 'file', fileId: cid.bytes, sizeBytes, policy: policyFor(view, before) },
+        content: { kind: 'file', fileId: cid.bytes, sizeBytes, policy, ...how },
         attributes: { ...(before?.attributes ?? file.attributes), ...finished.attributes },
         expected: isNew ? 0 : (entry?.version ?? 0),
       },
@@ -170,6 +187,48 @@ export class WriteBack {
     )
     const { version } = await outcome
     await file.committedAs({ version, cid, sizeBytes }, finished)
+  }
+
+  /** @returns undefined unless the file is best stored as a patch, because no node has a whole copy of its base */
+  async #sendPatch(commit: Commit, flushed: FlushedFile): Promise<Sent | undefined> {
+    const { session, view, file, state } = commit
+    const { cid, base } = flushed
+    if (base === undefined || !isInParts(view, base) || !mayPatch(view)) return undefined
+    if (contentOf(view, cid.bytes) !== undefined) {
+      return { stored: { cid, isElsewhere: true }, isKnown: true }
+    }
+    const before = partsOf(view, base.bytes)
+    const { sizeBytes } = contentOf(view, base.bytes)!
+    const first = before?.base ?? { fileId: base.bytes, sizeBytes }
+    const built = await file.patchFor(cidOfBytes(first.fileId), flushed, state)
+    if (built === undefined) return undefined
+    // The new patch contains most of the earlier one.
+    const earlier = before && cidOfBytes(before.patch.fileId)
+    const holders = earlier ? holdersOf(view, earlier.bytes) : []
+    const patch = { ...built, base, isHashed: true }
+    let stored: StoredFile | undefined
+    if (earlier !== undefined && !holders.includes(this.#components.peerId)) {
+      stored = await this.#sendChanges(session, view, patch, earlier)
+    }
+    if (stored === undefined) {
+      await file.fetchRest(patch, state)
+      stored = await this.#send(session, view, patch, earlier)
+    }
+    const parts = { base: first, patch: { fileId: built.cid.bytes, sizeBytes: built.sizeBytes } }
+    return { stored, parts }
+  }
+
+  async #sendWhole(commit: Commit, flushed: FlushedFile, known: CID | undefined): Promise<Sent> {
+    const { session, view, file, state } = commit
+    const { cid, base } = flushed
+    if (base !== undefined) {
+      const stored = isInParts(view, base)
+        ? undefined
+        : await this.#sendChanges(session, view, { cid, base }, base)
+      if (stored !== undefined) return { stored }
+      await file.fetchRest(flushed, state)
+    }
+    return { stored: await this.#send(session, view, flushed, known) }
   }
 
   /** @param known the content before. Its holders are preferred, because they have most of the chunks */
@@ -189,7 +248,7 @@ export class WriteBack {
   }
 
   /**
-   * Sends the new chunks to the holders of the base. The file isn't hashed as a whole, because this would fetch it.
+   * Sends the new chunks to the holders of the content before. The file isn't hashed as a whole, because this would fetch it.
    *
    * @returns undefined if too few of them have the whole file now. Then this node must become a holder
    */
@@ -197,11 +256,12 @@ export class WriteBack {
     { copies: all, wanted }: WriteSession,
     view: View,
     { cid, base }: { cid: CID; base: CID },
+    before: CID,
   ): Promise<StoredFile | undefined> {
     // The cluster would make this node another holder.
     const isKnown = contentOf(view, cid.bytes) !== undefined
     if (isKnown && copiesCount(view, cid.bytes) < wanted.copies) return undefined
-    const copies = all.beginElsewhere(this.#otherHolders(view, isKnown ? cid : base))
+    const copies = all.beginElsewhere(this.#otherHolders(view, isKnown ? cid : before))
     const components = this.#components
     await components.files.withLoader(base, (load) => sendStored(cid, components, copies, { load }))
     await copies.end()
@@ -246,6 +306,11 @@ export class WriteBack {
     }, forget)
     return opening
   }
+}
+
+/** Whether the content is erasure coded or patched, so that no node has all of it. */
+function isInParts(view: View, { bytes }: CID): boolean {
+  return isSliced(view, bytes) || partsOf(view, bytes) !== undefined
 }
 
 /** A new file follows its folder, and a changed one keeps its policy. */

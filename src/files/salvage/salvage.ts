@@ -34,6 +34,7 @@ import {
 } from '../../metadata/index.js'
 import { DataDir, diskIdOf, openSavedDisk, otherDisks } from '../../store/index.js'
 import type { BlockRef, ContentSession, FilesNetwork } from '../network.js'
+import { PatchedSession } from '../patches/patched-session.js'
 import { OpenExtents } from '../slices/open-extents.js'
 import { SlicedSession } from '../slices/sliced-session.js'
 import { SavedChunks } from './saved-chunks.js'
@@ -199,11 +200,12 @@ export class Salvage {
     return { missingBytes, nodes: [...new Set(nodes)] }
   }
 
-  /** Calculates the lost chunks of erasure coded files. */
+  /** Calculates the lost chunks of erasure coded files, and finds the manifests of patched ones. */
   #sessionOf(cid: CID): ContentSession {
     const authority = { read: async () => this.#view }
     const sources = { store: this.#chunks, network: NO_PEERS, openExtents: this.#openExtents }
-    return new SlicedSession({ authority, ...sources }, cid, NO_SESSION)
+    const openPart = (root: CID) => new SlicedSession({ authority, ...sources }, root, NO_SESSION)
+    return new PatchedSession({ authority, store: this.#chunks, openPart }, cid, openPart(cid))
   }
 
   async close(): Promise<void> {

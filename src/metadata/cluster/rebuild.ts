@@ -22,12 +22,14 @@ import { type Configuration, configurationOf, LevelLogStore, nodeIdOf } from '..
 import { encodeTotals as encodeAccessTotals } from '../access/codec.js'
 import { ACCESS_TOTALS_KEY } from '../access/records.js'
 import { LedgerDraft } from '../contents/commands/draft.js'
-import { refer } from '../contents/commands/refer.js'
+import { refer, unrefer } from '../contents/commands/refer.js'
+import type { FileId } from '../contents/index.js'
+import { PATCHED_PARTS, type Part, type PatchedParts, patchedKey } from '../contents/patches.js'
 import { HISTORY_KEY_KEY } from '../history/commands/set-history-key.js'
 import { SEAL_KEY, SEALS, SECRET_BYTES } from '../history/seal.js'
 import { encodeMark } from '../machine/codec.js'
 import type { Draft } from '../machine/draft.js'
-import { keyOf, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
+import { bytesOfKey, keyAfter, keyOf, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
 import { LevelStateStore } from '../machine/level-state-store.js'
 import { MARK_KEY, SCHEMA_VERSION } from '../machine/mark.js'
 import { RecordDraft } from '../machine/record-draft.js'
@@ -88,6 +90,7 @@ export async function buildFromHistory(
       }
     })
     await copyRows(state, rowsOf(sealedState), {
+      partsOf: (fileId) => sealedParts(new TreeCursor(history.pages, sealed.root), fileId),
       index,
       peerId,
       options,
@@ -141,7 +144,15 @@ export async function createLog(
   }
 }
 
+/** Undefined unless the file was patched in the sealed state. */
+function sealedParts(state: TreeCursor, fileId: FileId): PatchedParts | undefined {
+  const key = bytesOfKey(patchedKey(fileId))
+  const [row] = rowsOf(state, { gte: key, lt: keyAfter(key) })
+  return row && PATCHED_PARTS.decode(row[1])
+}
+
 interface CopyRowsInit {
+  partsOf(fileId: FileId): PatchedParts | undefined
   index: number
   peerId: string
   options: AbortOptions
@@ -151,7 +162,7 @@ interface CopyRowsInit {
 async function copyRows(
   state: StateBuilder,
   rows: Iterable<TreeRow>,
-  { index, peerId, options }: CopyRowsInit,
+  { partsOf, index, peerId, options }: CopyRowsInit,
 ): Promise<void> {
   let contents = 0
   let sizeBytes = 0
@@ -159,8 +170,18 @@ async function copyRows(
   const copy = (draft: Draft, batch: readonly TreeRow[]) => {
     const records = new RecordDraft(draft)
     const ledger = new LedgerDraft(records, { view: draft, index })
+    const add = (file: Part, policy: string, parts?: PatchedParts) => {
+      if (ledger.content(file.fileId) === undefined) {
+        contents++
+        sizeBytes += file.sizeBytes
+      }
+      const nowhere = { putter: peerId, placement: () => [], copies: 0 }
+      refer(ledger, file.fileId, { sizeBytes: file.sizeBytes, policy, parts, ...nowhere })
+    }
     for (const [bytes, value] of batch) {
       const key = textOfKey(bytes)
+      // Only those of the entries are needed, and not those of past versions.
+      if (key.startsWith(PREFIX.patched)) continue
       draft.put(key, value)
       if (key.startsWith(PREFIX.entries)) {
         const entry = ENTRIES.decode(value)
@@ -169,17 +190,11 @@ async function copyRows(
           draft.put(expiryKey(expiresAtMs, entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
         }
         if (entry.kind !== 'file') continue
-        if (ledger.content(entry.fileId) === undefined) {
-          contents++
-          sizeBytes += entry.sizeBytes
-        }
-        refer(ledger, entry.fileId, {
-          sizeBytes: entry.sizeBytes,
-          policy: entry.policy ?? '',
-          putter: peerId,
-          placement: () => [],
-          copies: 0,
-        })
+        const parts = partsOf(entry.fileId)
+        // The base must exist before its patched file can refer to it.
+        if (parts !== undefined) add(parts.base, '')
+        add(entry, entry.policy ?? '', parts)
+        if (parts !== undefined) unrefer(ledger, parts.base.fileId, '')
       } else if (key.startsWith(PREFIX.directories) && key !== TOTALS_KEY) {
         // The trash is lost, so removed folders are no longer needed.
         const isRemoved = DIRECTORIES.decode(value).parentId === DETACHED

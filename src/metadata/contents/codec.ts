@@ -24,12 +24,13 @@ import type {
 
 /**
  * The layouts of contents: of version 1 of `put`, of version 2, and of contents with numbered extents, without
- * and with a hash.
+ * and with a hash, and of patched files.
  */
 const UNMARKED = 1
 const COUNTED = 2
 const NUMBERED = 3
 const HASHED = 4
+const PATCHED = 5
 /** The layout of all other records. */
 const LAYOUT = 1
 /** The layout of an extent that is erasure coded. */
@@ -47,6 +48,10 @@ export const CONTENTS: RecordCodec<ContentRecord> = {
       into.text(record.unmarkedPolicy)
       writePolicies(into, record.policies)
       if (record.sha256 !== undefined) into.bytes(record.sha256)
+    } else if ('isPatched' in record) {
+      into.u8(PATCHED)
+      into.u64(record.sizeBytes)
+      writePolicies(into, record.policies)
     } else {
       writeUnnumbered(into, record)
     }
@@ -55,6 +60,7 @@ export const CONTENTS: RecordCodec<ContentRecord> = {
   bytesMax: (record) => {
     const fixed = 17 + textBytesMax(record.unmarkedPolicy) + policiesBytesMax(record.policies)
     if ('firstExtent' in record) return fixed + (record.sha256?.length ?? 0)
+    if ('isPatched' in record) return fixed
     return fixed + 8 + 2 * LENGTH_BYTES_MAX + sum(record.holders.map(textBytesMax))
   },
 }
@@ -84,6 +90,9 @@ function readContent(from: PackedReader): ContentRecord {
     const unmarkedPolicy = from.text()
     const content = { sizeBytes, firstExtent, unmarkedPolicy, policies: readPolicies(from) }
     return layout === HASHED ? { ...content, sha256: from.bytes(DIGEST_BYTES) } : content
+  }
+  if (layout === PATCHED) {
+    return { sizeBytes, policies: readPolicies(from), unmarkedPolicy: '', isPatched: true }
   }
   if (layout === UNMARKED) {
     const references = from.u64()

@@ -9,12 +9,22 @@ import type {
   FileId,
   Holder,
   NumberedContent,
+  PatchedContent,
   PlacedHolder,
   PolicyReferences,
+  UnnumberedContent,
 } from './types.js'
 
 export function isNumbered(record: ContentRecord): record is NumberedContent {
   return 'firstExtent' in record
+}
+
+export function isUnnumbered(record: ContentRecord): record is UnnumberedContent {
+  return 'holders' in record
+}
+
+export function isPatched(record: ContentRecord): record is PatchedContent {
+  return 'isPatched' in record
 }
 
 /** The size of a file's extents: 64 MiB, or more for a file that would have too many. */
@@ -91,13 +101,24 @@ export function isPinPolicy(policy: string): boolean {
   return policy.startsWith(PIN)
 }
 
+/** The policy under which a patched file refers to its base. Like a past one, it doesn't decide who may read it. */
+export function basePolicy(policy: string): string {
+  return `${BASE}${policy}`
+}
+
+const BASE = 'base:'
+
+export function isBasePolicy(policy: string): boolean {
+  return policy.startsWith(BASE)
+}
+
 /** The policy as users know it, whatever refers to the content. */
 export function plainPolicy(policy: string): string {
-  const prefix = [PAST, PIN].find((each) => policy.startsWith(each)) ?? ''
+  const prefix = [PAST, PIN, BASE].find((each) => policy.startsWith(each)) ?? ''
   return policy.slice(prefix.length)
 }
 
-/** Each policy by which the content is kept, whether entries, past versions or pins refer to it. */
+/** Each policy by which the content is kept, whatever refers to it. */
 export function keepingPolicies({ policies }: Pick<ContentRecord, 'policies'>): string[] {
   return [...new Set(policies.map(({ policy }) => plainPolicy(policy)))].sort()
 }

@@ -22,11 +22,13 @@ export {
   hasBytes,
   hasRepeatedNode,
   holderOn,
+  isBasePolicy,
   isNumbered,
   isPastPolicy,
   isPinPolicy,
   isReadableFrom,
   isSameFile,
+  isUnnumbered,
   keepingPolicies,
   lossesOfSlices,
   lossesToDestroy,
@@ -44,6 +46,7 @@ export {
   EXTENT_BYTES,
   NUMBERED_CONTENTS_MAX,
 } from './limits.js'
+export { type PatchedParts, partsOf, patchedFiles, storedAs } from './patches.js'
 export { contentsOfExtents, extentsPlacedOn, PlacementChanges } from './placements.js'
 export {
   builtInPolicy,

@@ -14,6 +14,23 @@ import type { Policy } from './types.js'
 /** The policy of slices. Paths can't have it, so slices are always private. */
 export const SLICE_POLICY = 'slice'
 
+const PATCH = 'patch:'
+
+/** The policy of a patch whose file has this policy. A patch changes often, so it has whole copies. */
+export function patchPolicy(policy: string): string {
+  return `${PATCH}${policy}`
+}
+
+/** The policies of an extent. A patch gets enough copies to survive as many failures as its file. */
+function lookUpAll(names: readonly string[], policyOf: PolicyLookup): Policy[] {
+  return names.map((name) => {
+    if (!name.startsWith(PATCH)) return policyOf(name)
+    const ofFile = name.slice(PATCH.length)
+    const shards = Math.max(copiesWanted([ofFile], policyOf), marginOfPolicy(policyOf(ofFile)) + 1)
+    return { needed: 1, shards, announce: false }
+  })
+}
+
 /** Finds a policy by its name. An unknown one counts as `default`. */
 export type PolicyLookup = (name: string) => Policy
 
@@ -80,7 +97,7 @@ export function marginOfPolicy({ needed, shards }: Pick<Policy, 'needed' | 'shar
 /** The number of whole copies of an extent with these policies. Extents have whole copies before they are erasure coded. */
 export function copiesWanted(names: readonly string[], policyOf: PolicyLookup = BUILT_IN): number {
   if (names.length === 0) return policyOf('default').shards
-  const copies = names.map(policyOf).map(({ needed, shards, minCopies = 0 }) => {
+  const copies = lookUpAll(names, policyOf).map(({ needed, shards, minCopies = 0 }) => {
     return needed === 1 ? shards : Math.max(DEFAULT_COPIES, minCopies)
   })
   return Math.max(...copies)
@@ -94,9 +111,9 @@ export function codeWanted(
   names: readonly string[],
   policyOf: PolicyLookup = BUILT_IN,
 ): ErasureCode | undefined {
-  const [strictest] = names
-    .map(policyOf)
-    .sort((a, b) => marginOfPolicy(b) - marginOfPolicy(a) || a.needed - b.needed)
+  const [strictest] = lookUpAll(names, policyOf).sort(
+    (a, b) => marginOfPolicy(b) - marginOfPolicy(a) || a.needed - b.needed,
+  )
   if (strictest === undefined || strictest.needed === 1) return undefined
   return { data: strictest.needed, parity: marginOfPolicy(strictest) }
 }
@@ -110,7 +127,7 @@ export function isCodeWanted(
   code: Pick<Policy, 'needed' | 'shards'>,
   policyOf: PolicyLookup = BUILT_IN,
 ): boolean {
-  const policies = names.map(policyOf)
+  const policies = lookUpAll(names, policyOf)
   const isNamed = policies.some(({ needed, shards }) => {
     return needed === code.needed && shards === code.shards
   })

@@ -8,6 +8,7 @@ import {
   hasBytes,
   isNumbered,
   isReadableFrom,
+  isUnnumbered,
   lossesToDestroy,
   sliceNumber,
 } from './extents.js'
@@ -20,6 +21,7 @@ import {
   holderRange,
   placementKey,
 } from './keys.js'
+import { partsOf, storedAs } from './patches.js'
 import { contentsOfExtents, extentsPlacedOn } from './placements.js'
 import { SLICE_POLICY } from './policies.js'
 import type { ContentRecord, ExtentNumber, ExtentRecord, FileId, NumberedContent } from './types.js'
@@ -37,11 +39,17 @@ function extentRecords(state: Getter, content: NumberedContent): ExtentRecord[] 
   return extentsOf(content).flatMap((extent) => extentOf(state, extent) ?? [])
 }
 
+/** The nodes that `find` returns for the parts of a patched file, each once. */
+function ofParts(state: Getter, fileId: FileId, find: typeof holdersOf): string[] {
+  return [...new Set(storedAs(state, fileId).flatMap((part) => find(state, part)))]
+}
+
 /** Peer ids of the nodes that have bytes of this content, beginning with those that have its first extent. */
 export function holdersOf(state: Getter, fileId: FileId): string[] {
   const content = contentOf(state, fileId)
   if (content === undefined) return []
-  if (!isNumbered(content)) return [...content.holders]
+  if (isUnnumbered(content)) return [...content.holders]
+  if (!isNumbered(content)) return ofParts(state, fileId, holdersOf)
   const found = extentRecords(state, content).flatMap(({ holders }) =>
     // Each slice contains bytes of all files in the extent, so holders of slices are included.
     holders.filter((each) => hasBytes(each, fileId)),
@@ -53,7 +61,7 @@ export function holdersOf(state: Getter, fileId: FileId): string[] {
 export function wholeHoldersOf(state: Getter, fileId: FileId): string[] {
   const content = contentOf(state, fileId)
   if (content === undefined) return []
-  if (!isNumbered(content)) return [...content.holders]
+  if (!isNumbered(content)) return isUnnumbered(content) ? [...content.holders] : []
   const [first = [], ...others] = extentRecords(state, content).map(({ holders }) =>
     holders
       .filter((each) => each.slice === undefined && hasBytes(each, fileId))
@@ -64,6 +72,7 @@ export function wholeHoldersOf(state: Getter, fileId: FileId): string[] {
 
 /** Returns the peer ids of the nodes that don't have the content yet, or lack a part of it. */
 export function pendingHoldersOf(state: Getter, fileId: FileId): string[] {
+  if (partsOf(state, fileId) !== undefined) return ofParts(state, fileId, pendingHoldersOf)
   const content = contentOf(state, fileId)
   if (content === undefined || !isNumbered(content)) return []
   const found = extentRecords(state, content).flatMap(({ holders }) =>
@@ -85,7 +94,10 @@ export function copiesCount(
 ): number {
   const content = contentOf(state, fileId)
   if (content === undefined) return 0
-  if (!isNumbered(content)) return content.holders.filter(counts).length
+  if (isUnnumbered(content)) return content.holders.filter(counts).length
+  if (!isNumbered(content)) {
+    return Math.min(...storedAs(state, fileId).map((part) => copiesCount(state, part, counts)))
+  }
   const ofExtents = extentRecords(state, content).map(({ holders, coding }) => {
     const complete = holders.filter((each) => hasBytes(each, fileId) && counts(each.peerId))
     const slices = complete.filter(({ slice }) => slice !== undefined)
@@ -131,7 +143,10 @@ export function isSliced(state: Getter, fileId: FileId): boolean {
 export function isOnlyCopy(state: Getter, peerId: string, fileId: FileId): boolean {
   const content = contentOf(state, fileId)
   if (content === undefined) return false
-  if (!isNumbered(content)) return content.holders.every((holder) => holder === peerId)
+  if (isUnnumbered(content)) return content.holders.every((holder) => holder === peerId)
+  if (!isNumbered(content)) {
+    return storedAs(state, fileId).some((part) => isOnlyCopy(state, peerId, part))
+  }
   return extentRecords(state, content).some((record) => {
     if (sliceNumber(record, fileId) !== undefined) return false
     const others = record.holders.filter((each) => each.peerId !== peerId && hasBytes(each, fileId))
@@ -143,7 +158,7 @@ export function isOnlyCopy(state: Getter, peerId: string, fileId: FileId): boole
 export function isPlacedOn(state: Getter, peerId: string, fileId: FileId): boolean {
   const content = contentOf(state, fileId)
   if (content === undefined) return false
-  if (!isNumbered(content)) return content.holders.includes(peerId)
+  if (!isNumbered(content)) return isUnnumbered(content) && content.holders.includes(peerId)
   return extentsOf(content).some((extent) => {
     if (state.get(placementKey(peerId, extent)) === undefined) return false
     const record = extentOf(state, extent)

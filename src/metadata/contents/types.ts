@@ -59,7 +59,12 @@ export interface UnnumberedContent extends ContentFields {
   holders: readonly string[]
 }
 
-export type ContentRecord = NumberedContent | UnnumberedContent
+/** A content without extents. `partsOf` returns the contents that have its bytes. */
+export interface PatchedContent extends ContentFields {
+  isPatched: true
+}
+
+export type ContentRecord = NumberedContent | UnnumberedContent | PatchedContent
 
 /**
  * `pending`: must get the bytes. `confirmed`: has them on disk, except those in `missing`. `leaving`: has them,

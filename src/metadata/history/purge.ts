@@ -1,6 +1,8 @@
 /** Finds everything that refers to a content, and destroys it. */
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
+import { cidOfBytes, formatCid } from '../../content/index.js'
 import type { AuthorityClient } from '../authority/authority-on-demand.js'
+import { partsOf, patchedFiles } from '../contents/index.js'
 import type { View } from '../machine/view.js'
 import { ENTRIES } from '../namespace/codec.js'
 import { spanOf, spanOfEntry } from '../namespace/commands/past.js'
@@ -93,6 +95,7 @@ export async function purgeContents(
 ): Promise<Purged> {
   const view = await authority.read(options)
   const fileIds = fileId === undefined ? await contentsAt(view, path ?? '/', options) : [fileId]
+  await checkPatched(view, fileIds, options)
   const uses = await usesOf(view, fileIds, options)
   if (
     uses.some(
@@ -111,7 +114,7 @@ export async function purgeContents(
     })
   }
   // Somebody may copy a file meanwhile, and a command with large files ends early.
-  for (let left = uses; left.length > 0; ) {
+  for (let left = patchedFirst(view, uses); left.length > 0; ) {
     const remaining: Uint8Array[] = []
     for (const each of left) {
       if (!(await purgeContent(authority, each, by, options))) remaining.push(each.fileId)
@@ -120,6 +123,31 @@ export async function purgeContents(
       remaining.length === 0 ? [] : await usesOf(await authority.read(options), remaining, options)
   }
   return { contents: fileIds.length, paths: [...paths] }
+}
+
+/** @throws FAILED_PRECONDITION if one of the contents is the base of a patched file that would stay */
+async function checkPatched(
+  view: View,
+  fileIds: readonly Uint8Array[],
+  options: AbortOptions,
+): Promise<void> {
+  const purged = new Set(fileIds.map(hexOf))
+  const staying: Uint8Array[] = []
+  for await (const { fileId, base } of patchedFiles(view, options)) {
+    if (purged.has(hexOf(base.fileId)) && !purged.has(hexOf(fileId))) staying.push(fileId)
+  }
+  if (staying.length === 0) return
+  const [path] = (await usesOf(view, staying, options)).flatMap(({ paths }) => paths)
+  const other = path ?? formatCid(cidOfBytes(staying[0]!))
+  throw new DpsError('FAILED_PRECONDITION', `${other} is stored as changes to this content`, {
+    hint: `get a copy of it if you need one, then purge it too: dps-node purge ${shellWord(other)}`,
+  })
+}
+
+/** A base is only gone after its patched files. */
+function patchedFirst(view: View, uses: readonly ContentUses[]): ContentUses[] {
+  const isPatched = ({ fileId }: ContentUses) => partsOf(view, fileId) !== undefined
+  return [...uses.filter(isPatched), ...uses.filter((each) => !isPatched(each))]
 }
 
 /** The current content of a path and those of its past versions, each once. */

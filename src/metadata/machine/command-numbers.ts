@@ -60,6 +60,8 @@ export const COMMAND_NUMBERS = {
   unsliceExtents: 99,
   pinContent: 100,
   unpinContent: 101,
+  putPatched: 102,
+  mergePatch: 103,
 
   seal: 120,
   signBlock: 121,

@@ -66,6 +66,8 @@ export const PREFIX = {
   quotas: 'Q/',
   /** Pins of the cluster, by file id. */
   pins: 'D/',
+  /** The parts of patched files, by file id. */
+  patched: 'P/',
 } as const
 
 /**

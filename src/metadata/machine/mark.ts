@@ -15,9 +15,9 @@ import { bytesOfKey, keyOf, PREFIX } from './keys.js'
  * 12: erasure coded extents can get whole copies again.
  * 13: nodes have MAC addresses, and the stored history can be encrypted.
  * 14: entries can contain what S3 keeps about them. 15: entries can have `user.*` attributes.
- * 16: the cluster can pin published contents.
+ * 16: the cluster can pin published contents. 17: files can be patched.
  */
-export const SCHEMA_VERSION = 16
+export const SCHEMA_VERSION = 17
 
 export const MARK_KEY: Uint8Array = bytesOfKey(keyOf(PREFIX.meta, 'state'))
 

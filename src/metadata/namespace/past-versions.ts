@@ -1,6 +1,6 @@
 /** Functions that read past versions from a view of the state. */
 import type { AbortOptions } from '../../base/index.js'
-import { contentOf, isPastPolicy, referencesOf } from '../contents/index.js'
+import { contentOf, isPastPolicy, partsOf, referencesOf } from '../contents/index.js'
 import { retainedBlocks, retainedUntilMs, retentionOf } from '../history/retention.js'
 import type { Getter, KeyRange, View } from '../machine/view.js'
 import { PAST_VERSIONS, UNDO_WINDOW } from './codec.js'
@@ -162,11 +162,12 @@ export async function pastSpace(
 
 /**
  * Returns the share of one past version in the size of its content. Past versions with equal contents divide
- * the size. It is 0 if a current entry needs the content too.
+ * the size. It is 0 if a current entry needs the content too. A patched file counts with the size of its patch.
  */
 function shareOf(view: View, { fileId, sizeBytes }: { fileId: Uint8Array; sizeBytes: number }) {
   const content = contentOf(view, fileId)
   if (content === undefined) return 0
   const isNeeded = content.policies.some(({ policy }) => !isPastPolicy(policy))
-  return isNeeded ? 0 : sizeBytes / referencesOf(content)
+  const ownBytes = partsOf(view, fileId)?.patch.sizeBytes ?? sizeBytes
+  return isNeeded ? 0 : ownBytes / referencesOf(content)
 }

@@ -5,7 +5,7 @@
  * milliseconds of the leader's clock.
  */
 import type { ErrorCode } from '../../base/index.js'
-import type { FileId, PlacedHolder } from '../contents/index.js'
+import type { FileId, PatchedParts, PlacedHolder } from '../contents/index.js'
 
 /**
  * Directory ids are never reused. Entries refer to their directory by id, so a rename changes only one key.
@@ -172,6 +172,10 @@ export interface PutFile {
   extents?: readonly number[]
   /** Only `putObject` can set it. */
   details?: Uint8Array
+  /** Set if the holders have only this patch. Only `putPatched` can set it. */
+  parts?: PatchedParts
+  /** True if the item must fail unless the cluster has the content. Only `putPatched` can set it. */
+  isKnown?: boolean
 }
 
 export type PutContent =

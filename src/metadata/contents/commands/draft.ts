@@ -13,6 +13,7 @@ import {
   policyKey,
   policyUsesKey,
 } from '../keys.js'
+import { PATCHED_PARTS, type PatchedParts, patchedKey } from '../patches.js'
 import { builtInPolicy, SLICE_POLICY } from '../policies.js'
 import type {
   ContentRecord,
@@ -44,6 +45,14 @@ export class LedgerDraft {
 
   setContent(fileId: FileId, record: ContentRecord | undefined): void {
     this.records.set(this.records.slot(contentKey(fileId), CONTENTS), record)
+  }
+
+  parts(fileId: FileId): PatchedParts | undefined {
+    return this.records.slot(patchedKey(fileId), PATCHED_PARTS).now
+  }
+
+  setParts(fileId: FileId, parts: PatchedParts | undefined): void {
+    this.records.set(this.records.slot(patchedKey(fileId), PATCHED_PARTS), parts)
   }
 
   policy(name: string): Policy | undefined {

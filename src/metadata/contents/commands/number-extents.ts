@@ -4,7 +4,7 @@
  */
 import { CID_BYTES } from '../../../content/index.js'
 import { packed, readMessage } from '../../machine/packed.js'
-import { isNumbered } from '../extents.js'
+import { isUnnumbered } from '../extents.js'
 import { FILE_EXTENTS_MAX, NUMBERED_CONTENTS_MAX } from '../limits.js'
 import type { FileId } from '../types.js'
 import { contentCommand } from './define.js'
@@ -36,7 +36,7 @@ export const numberExtents = contentCommand<NumberExtentsCommand, { numbered: nu
     let numbered = 0
     for (const fileId of fileIds) {
       const content = draft.content(fileId)
-      if (content === undefined || isNumbered(content)) continue
+      if (content === undefined || !isUnnumbered(content)) continue
       // The leader proposes the others again.
       if (draft.extentChanges >= FILE_EXTENTS_MAX) break
       number(draft, fileId, content)

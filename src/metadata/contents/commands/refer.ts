@@ -1,23 +1,29 @@
 /** References to contents. Pure. */
-import { assert } from '../../../base/index.js'
+import { assert, DpsError } from '../../../base/index.js'
 import { readNode } from '../../cluster/records.js'
 import {
   areSamePolicies,
+  basePolicy,
   counted,
   extentsOf,
   hasBytes,
   isNumbered,
+  isPatched,
   isReadableFrom,
+  isUnnumbered,
   keepingPolicies,
 } from '../extents.js'
 import { holderKey } from '../keys.js'
 import { HOLDERS_MAX } from '../limits.js'
+import type { PatchedParts } from '../patches.js'
+import { patchPolicy } from '../policies.js'
 import type {
   ContentRecord,
   ExtentNumber,
   FileId,
   Holder,
   NumberedContent,
+  PatchedContent,
   PlacedHolder,
   UnnumberedContent,
 } from '../types.js'
@@ -37,27 +43,40 @@ export interface NewReference {
    * nodes than this have. Otherwise its bytes are not needed.
    */
   copies: number
+  /** Set if the putter and the placed holders have only this patch, and not the bytes of the content. */
+  parts?: PatchedParts | undefined
+  /** True if the putter has no bytes at all, because it expects the cluster to have the content. */
+  isKnown?: boolean | undefined
 }
+
+/** A content whose policies can be changed. */
+type Counted = NumberedContent | PatchedContent
 
 /**
  * Adds a reference to a content, and creates the content if there is none.
  *
- * @throws INVALID_ARGUMENT if the content has another size
+ * @throws INVALID_ARGUMENT if the content has another size, ABORTED if it needs a content that is gone
  */
 export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReference): void {
-  const { sizeBytes, policy } = reference
-  const before = draft.content(fileId)
+  const { sizeBytes, policy, parts, isKnown = false } = reference
+  const found = draft.content(fileId)
   draft.countUse(policy, 1)
-  if (before === undefined) {
+  if (found === undefined) {
+    if (isKnown) throw isGone()
     const content = { sizeBytes, policies: [{ policy, references: 1 }], unmarkedPolicy: '' }
+    if (parts !== undefined) {
+      addPatched(draft, fileId, { ...content, isPatched: true }, parts, reference)
+      return
+    }
     const firstExtent = placeContent(draft, fileId, content, reference)
     draft.setContent(fileId, { ...content, firstExtent })
     return
   }
-  checkSize(before, sizeBytes)
-  const numbered = isNumbered(before) ? before : giveNumberedExtents(draft, fileId, before)
-  const after = { ...numbered, policies: counted(numbered.policies, policy, 1) }
-  setPolicies(draft, fileId, numbered, after)
+  checkSize(found, sizeBytes)
+  const before = countable(draft, fileId, found)
+  const after = { ...before, policies: counted(before.policies, policy, 1) }
+  setPolicies(draft, fileId, before, after)
+  if (isPatched(after) || parts !== undefined || isKnown) return
   if (extentsOf(after).some((extent) => isLost(draft, extent))) {
     for (const extent of extentsOf(after)) takeOut(draft, extent, fileId, after)
     const firstExtent = placeContent(draft, fileId, after, reference)
@@ -65,6 +84,58 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
     return
   }
   addCopies(draft, fileId, after, reference)
+}
+
+function addPatched(
+  draft: LedgerDraft,
+  fileId: FileId,
+  content: PatchedContent,
+  parts: PatchedParts,
+  { putter, copies, placement }: NewReference,
+): void {
+  const { base, patch } = parts
+  const found = draft.content(base.fileId)
+  if (found === undefined || !isNumbered(found)) throw isGone()
+  checkSize(found, base.sizeBytes)
+  const [policy] = keepingPolicies(content) as [string]
+  referCopy(draft, base.fileId, basePolicy(policy))
+  const where = { putter, copies, placement: () => placement(0) }
+  refer(draft, patch.fileId, { sizeBytes: patch.sizeBytes, policy: patchPolicy(policy), ...where })
+  draft.setContent(fileId, content)
+  draft.setParts(fileId, parts)
+}
+
+function isGone(): DpsError {
+  return new DpsError('ABORTED', 'the file shares its bytes with one that was removed meanwhile')
+}
+
+/**
+ * Gives a patched file extents of its own, and releases its parts.
+ *
+ * @returns the contents that were removed, as {@link unrefer} does
+ */
+export function mergePatch(
+  draft: LedgerDraft,
+  fileId: FileId,
+  holders: readonly PlacedHolder[],
+): ContentRecord[] {
+  const found = draft.content(fileId)
+  if (found === undefined || !isPatched(found)) return []
+  const { isPatched: _, ...content } = found
+  const where = { placement: () => holders, putter: holders[0]!.peerId }
+  draft.setContent(fileId, { ...content, firstExtent: placeContent(draft, fileId, content, where) })
+  return releaseParts(draft, fileId, found)
+}
+
+function releaseParts(draft: LedgerDraft, fileId: FileId, file: PatchedContent): ContentRecord[] {
+  const parts = draft.parts(fileId)!
+  draft.setParts(fileId, undefined)
+  return keepingPolicies(file).flatMap((policy) => unreferParts(draft, parts, policy))
+}
+
+function unreferParts(draft: LedgerDraft, parts: PatchedParts, policy: string): ContentRecord[] {
+  unrefer(draft, parts.patch.fileId, patchPolicy(policy))
+  return unrefer(draft, parts.base.fileId, basePolicy(policy))
 }
 
 /** Makes the putter another holder of each extent that has too few copies. */
@@ -81,25 +152,28 @@ export function addCopies(
  * Removes a reference to a content. With the last one the content is removed, and its holders may free it.
  *
  * @param policy the policy that the entry stores, if any
- * @returns the removed content, or undefined if it has other references
+ * @returns the removed contents: none if it has other references, and also the base of a patched file if nothing else
+ * needs that. Patches aren't listed
  */
 export function unrefer(
   draft: LedgerDraft,
   fileId: FileId,
   policy: string | undefined,
-): ContentRecord | undefined {
+): ContentRecord[] {
   const before = draft.content(fileId)
   assert(before !== undefined, 'an entry names a content that is not there')
   const policies = counted(before.policies, policy ?? before.unmarkedPolicy, -1)
   draft.countUse(policy ?? before.unmarkedPolicy, -1)
-  if (!isNumbered(before)) return unreferUnnumbered(draft, fileId, before, policies)
+  if (isUnnumbered(before))
+    return unreferUnnumbered(draft, fileId, before, policies) ? [before] : []
   if (policies.length > 0) {
     setPolicies(draft, fileId, before, { ...before, policies })
-    return undefined
+    return []
   }
   draft.setContent(fileId, undefined)
+  if (isPatched(before)) return [before, ...releaseParts(draft, fileId, before)]
   for (const extent of extentsOf(before)) takeOut(draft, extent, fileId, before)
-  return before
+  return [before]
 }
 
 /**
@@ -111,7 +185,7 @@ export function unrefer(
 export function referCopy(draft: LedgerDraft, fileId: FileId, policy: string | undefined): string {
   const found = draft.content(fileId)
   assert(found !== undefined, 'an entry names a content that is not there')
-  const before = isNumbered(found) ? found : giveNumberedExtents(draft, fileId, found)
+  const before = countable(draft, fileId, found)
   const added = policy ?? before.unmarkedPolicy
   draft.countUse(added, 1)
   setPolicies(draft, fileId, before, { ...before, policies: counted(before.policies, added, 1) })
@@ -132,7 +206,7 @@ export function changeReference(
 ): string {
   const found = draft.content(fileId)
   assert(found !== undefined, 'an entry names a content that is not there')
-  const before = isNumbered(found) ? found : giveNumberedExtents(draft, fileId, found)
+  const before = countable(draft, fileId, found)
   const policy = from ?? before.unmarkedPolicy
   const changed = change(policy)
   const policies = counted(counted(before.policies, policy, -1), changed, 1)
@@ -142,7 +216,11 @@ export function changeReference(
   return policy
 }
 
-/** Gives numbered extents to a content that has none. */
+function countable(draft: LedgerDraft, fileId: FileId, content: ContentRecord): Counted {
+  return isUnnumbered(content) ? giveNumberedExtents(draft, fileId, content) : content
+}
+
+/** Gives numbered extents to a content that an older program wrote. */
 export function giveNumberedExtents(
   draft: LedgerDraft,
   fileId: FileId,
@@ -158,14 +236,13 @@ export function giveNumberedExtents(
 }
 
 /** Notifies the holders if the set of policies changed, because it determines how they treat the content. */
-function setPolicies(
-  draft: LedgerDraft,
-  fileId: FileId,
-  before: NumberedContent,
-  after: NumberedContent,
-): void {
+function setPolicies(draft: LedgerDraft, fileId: FileId, before: Counted, after: Counted): void {
   draft.setContent(fileId, after)
   if (areSamePolicies(before.policies, after.policies)) return
+  if (isPatched(after)) {
+    passOnPolicies(draft, draft.parts(fileId)!, keepingPolicies(before), keepingPolicies(after))
+    return
+  }
   const isKeptAlike = keepingPolicies(before).join('\0') === keepingPolicies(after).join('\0')
   for (const extent of extentsOf(after)) {
     draft.setExtentContent(extent, fileId, true)
@@ -174,6 +251,20 @@ function setPolicies(
     const policies = countContent(countContent(record.policies, after, 1), before, -1)
     draft.setExtent(extent, { ...record, policies })
   }
+}
+
+/** The parts of a patched file have one reference for each of its policies. */
+function passOnPolicies(
+  draft: LedgerDraft,
+  parts: PatchedParts,
+  before: readonly string[],
+  after: readonly string[],
+): void {
+  for (const policy of after.filter((each) => !before.includes(each))) {
+    referCopy(draft, parts.base.fileId, basePolicy(policy))
+    referCopy(draft, parts.patch.fileId, patchPolicy(policy))
+  }
+  for (const policy of before) if (!after.includes(policy)) unreferParts(draft, parts, policy)
 }
 
 /** Whether too few slices are left to read an erasure coded extent. */

@@ -7,13 +7,14 @@ import { LedgerDraft } from '../../contents/commands/draft.js'
 import { checkHolders } from '../../contents/commands/holders.js'
 import {
   changeReference,
+  mergePatch,
   type NewReference,
   refer,
   referCopy,
   unrefer,
 } from '../../contents/commands/refer.js'
 import { referUnnumbered } from '../../contents/commands/unnumbered.js'
-import { type FileId, isNumbered, pastPolicy } from '../../contents/index.js'
+import { type FileId, isUnnumbered, type PlacedHolder, pastPolicy } from '../../contents/index.js'
 import {
   DEFAULT_RETENTION,
   isRetained,
@@ -310,7 +311,7 @@ export class NamespaceDraft implements NamespaceTree {
     const { sizeBytes, policy, putter: holder } = reference
     const version = this.commandVersion
     const before = this.#ledger.content(fileId)
-    if (version < 3 && (before === undefined || !isNumbered(before))) {
+    if (version < 3 && (before === undefined || isUnnumbered(before))) {
       if (before === undefined) this.#countContent(sizeBytes, 1)
       const older = { sizeBytes, policy, holder, version }
       const stored = referUnnumbered(this.#ledger, fileId, before, older)
@@ -341,8 +342,12 @@ export class NamespaceDraft implements NamespaceTree {
 
   /** Removes the reference of a deleted entry or pin. */
   unrefer({ fileId, policy }: Pick<FileEntry, 'fileId' | 'policy'>): void {
-    const removed = unrefer(this.#ledger, fileId, policy)
-    if (removed !== undefined) this.#countContent(removed.sizeBytes, -1)
+    for (const gone of unrefer(this.#ledger, fileId, policy)) this.#countContent(gone.sizeBytes, -1)
+  }
+
+  mergePatch(fileId: FileId, holders: readonly PlacedHolder[]): void {
+    const removed = mergePatch(this.#ledger, fileId, holders)
+    for (const { sizeBytes } of removed) this.#countContent(sizeBytes, -1)
   }
 
   /** A past version keeps the reference of an entry. @returns the entry with its own policy */

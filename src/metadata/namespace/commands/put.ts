@@ -122,7 +122,7 @@ function putItem(
   if (entry?.attributes.user) attributes = { ...attributes, user: entry.attributes.user }
   const common = { attributes, ctimeNs: draft.nowNs, version: draft.version }
   if (content.kind === 'file') {
-    const { fileId, sizeBytes, policy, details } = content
+    const { fileId, sizeBytes, policy, details, parts, isKnown } = content
     if (target === undefined) {
       throw new DpsError('FAILED_PRECONDITION', 'a file is put under no upload')
     }
@@ -134,8 +134,9 @@ function putItem(
     const inherited =
       policy === DEFAULT_POLICY ? draft.policies.nearest(directoryId).policy : policy
     const isInherited = inherited !== policy
+    const reference = { sizeBytes, policy: inherited, ...target, placement, parts, isKnown }
     const carried = {
-      ...draft.refer(fileId, { sizeBytes, policy: inherited, ...target, placement }),
+      ...draft.refer(fileId, reference),
       ...(isInherited && { isInherited }),
       ...(details && { details }),
     }

@@ -6,6 +6,7 @@ import { moveMarker } from './markers.js'
 import { mkdir } from './mkdir.js'
 import { copyObject, describeObject, putObject } from './objects.js'
 import { dropVersions, setUndoWindow } from './past-versions.js'
+import { mergePatch, putPatched } from './patches.js'
 import { pinContent, unpinContent } from './pins.js'
 import { applyPolicy, inheritPolicy } from './policies.js'
 import { put } from './put.js'
@@ -45,4 +46,6 @@ export const NAMESPACE_COMMANDS = [
   unpinContent,
   setQuota,
   countFolder,
+  putPatched,
+  mergePatch,
 ] as const

@@ -1,0 +1,180 @@
+/** An erasure coded file is changed in place, on four nodes with real connections and databases. */
+import { Readable } from 'node:stream'
+import { expect, test } from 'vitest'
+import { MIB, randomBytes } from './support/data.js'
+import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
+import { eventually } from './support/temp.js'
+
+const SIZE_BYTES = 16 * MIB
+const SLOW = { timeoutMs: 90_000, everyMs: 200 }
+
+async function drain(events: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of events);
+}
+
+async function bytesOf({ body }: { body: AsyncIterable<Uint8Array> }): Promise<Buffer> {
+  const pieces = []
+  for await (const piece of body) pieces.push(piece)
+  return Buffer.concat(pieces)
+}
+
+/** A cluster with the file `/image` at 2+1, and the bytes that it must have. */
+class Coded {
+  expected = Buffer.from(randomBytes(SIZE_BYTES, 1))
+
+  private constructor(readonly peers: [LocalPeer, LocalPeer, LocalPeer, LocalPeer]) {}
+
+  /** @param others further files of the same size */
+  static async start(...others: string[]): Promise<Coded> {
+    const it = new Coded((await startPeers(4)) as Coded['peers'])
+    const { client } = it.peers[0]
+    await client.durability.applyPolicy({ path: '/', policy: '2+1' })
+    const paths = ['/image', ...others]
+    for (const [i, path] of paths.entries()) {
+      await drain(client.put(Readable.from([randomBytes(SIZE_BYTES, 1 + i)]), path))
+    }
+    const codedBytes = 1.6 * SIZE_BYTES * paths.length
+    const isCoded = async () => {
+      if ((await it.placedBytes()) > codedBytes) return false
+      await it.collect()
+      return (await it.storedBytes()) < codedBytes
+    }
+    await eventually('the nodes have only their slices', isCoded, SLOW)
+    return it
+  }
+
+  stat(path = '/image') {
+    return this.peers[0].client.namespace.statPath({ path })
+  }
+
+  async placedBytes(): Promise<number> {
+    const { nodes } = await this.peers[0].client.durability.listNodes({})
+    return nodes.reduce((sum, { placedBytes }) => sum + placedBytes, 0)
+  }
+
+  async storedBytes(): Promise<number> {
+    const all = await Promise.all(this.peers.map(({ client }) => client.node.status({})))
+    return all.reduce((sum, { content }) => sum + content!.bytes, 0)
+  }
+
+  /** Frees all chunks that nothing keeps, so that no cache hides a fault. */
+  async collect(): Promise<void> {
+    for (const { client } of this.peers) await drain(client.content.collect({}))
+  }
+
+  async open({ client: { edit } }: LocalPeer) {
+    const { handle } = await edit.openWrite({ client: 'test', path: '/image' })
+    return {
+      handle,
+      write: async (offset: number, length = 4096) => {
+        const data = randomBytes(length, offset + length)
+        const more = Buffer.alloc(Math.max(0, offset + length - this.expected.length))
+        this.expected = Buffer.concat([this.expected, more])
+        this.expected.set(data, offset)
+        await edit.writeFile({ handle, ranges: [{ offset, data }] })
+      },
+      sync: () => edit.syncFile({ handle }),
+      close: () => edit.closeFile({ handle }),
+      expectAt: async (offset: number) => {
+        const { data } = await edit.readFile({ handle, offset, length: 8192 })
+        expect(this.expected.subarray(offset, offset + 8192).equals(data)).toBe(true)
+      },
+    }
+  }
+
+  async change(peer: LocalPeer, offset: number): Promise<void> {
+    const file = await this.open(peer)
+    await file.write(offset)
+    await file.close()
+  }
+
+  async expectWhole({ client }: LocalPeer, path = '/image'): Promise<void> {
+    expect((await bytesOf(await client.downloadPath(path))).equals(this.expected)).toBe(true)
+  }
+}
+
+test('patched files: small changes are small on every node, and the file outlives any one of them', async () => {
+  const it = await Coded.start()
+  const [first, , , last] = it.peers
+  const { holders } = await it.stat()
+  const before = await it.storedBytes()
+  for (const [i, peer] of it.peers.entries()) await it.change(peer, 4 * i * MIB + 5)
+  await it.change(last, SIZE_BYTES + 100)
+  // A copy of the file needs no bytes at all.
+  const { edit } = last.client
+  const { handle: fromHandle } = await edit.openRead({ client: 'test', path: '/image' })
+  const { handle } = await edit.openWrite({ client: 'test', path: '/copy', create: true })
+  await edit.copyRange({ fromHandle, fromOffset: 0, handle, offset: 0, length: it.expected.length })
+  await edit.closeFile({ handle })
+  await edit.closeFile({ handle: fromHandle })
+  // Five chunks of 256 KiB, at most on all nodes, and those that they have replaced.
+  expect((await it.storedBytes()) - before).toBeLessThan(7 * MIB)
+
+  await eventually('all patches have their copies', async () => {
+    return (await first.client.durability.repairStatus({})).underReplicated === 0
+  })
+  await it.collect()
+  const lost = it.peers.findLast(({ node }) => holders.includes(node.peerId))!
+  await lost.node.stop()
+  await eventually('a leader', () => it.stat(), SLOW)
+  await it.expectWhole(first)
+  await it.expectWhole(it.peers[1], '/copy')
+})
+
+test('patched files: an open file goes on while its versions are freed, and while it is merged for strangers', async () => {
+  const it = await Coded.start()
+  const [first, second, third] = it.peers
+  await first.client.versions.setUndoWindow({ windowMs: 0 })
+  await it.change(first, 15 * MIB)
+  const written = await it.open(second)
+  for (let i = 0; i < 3; i++) {
+    await written.write(i * MIB)
+    await written.sync()
+    await it.collect()
+    await written.expectAt((8 + i) * MIB)
+  }
+  await written.expectAt(15 * MIB - 100)
+  await written.close()
+
+  const readers = await Promise.all(it.peers.map((peer) => it.open(peer)))
+  for (const reader of readers) await reader.expectAt(12 * MIB)
+  await first.client.durability.applyPolicy({ path: '/image', policy: 'public' })
+  const { cid } = (await it.stat()).entry!
+  const stranger = await startPeer('stranger', { 'network.bootstrap': first.node.addrs() })
+  const read = async () => bytesOf(await stranger.client.download(cid, { timeoutMs: 2_000 }))
+  expect((await eventually('a stranger gets the file', read, SLOW)).equals(it.expected)).toBe(true)
+  await it.collect()
+  // One of them is on a node that doesn't hold the file.
+  for (const reader of readers) await reader.expectAt(5 * MIB)
+  for (const reader of readers) await reader.close()
+  await it.expectWhole(third)
+})
+
+test('patched files: a large change makes whole copies, and a base is only purged with its patched files', async () => {
+  const it = await Coded.start('/other')
+  const [first, second, , last] = it.peers
+  await first.client.history.purge({ path: '/other' })
+  const isFreed = async () => (await it.storedBytes()) < 1.6 * SIZE_BYTES
+  await eventually('the slices of a purged file are deleted', isFreed)
+
+  const { cid } = (await it.stat()).entry!
+  await it.change(first, MIB)
+  await expect(first.client.history.purge({ cid })).rejects.toMatchObject({
+    code: 'FAILED_PRECONDITION',
+    message: '/image is stored as changes to this content',
+  })
+
+  const file = await it.open(last)
+  for (let i = 0; i < 3; i++) await file.write(3 * i * MIB, 3 * MIB)
+  await file.close()
+  expect(await it.placedBytes()).toBeGreaterThan(4 * SIZE_BYTES)
+  await it.collect()
+  await it.expectWhole(second)
+
+  await first.client.history.purge({ path: '/image' })
+  // The leases of the last commit end a moment later.
+  await eventually('no node has a chunk', async () => {
+    await it.collect()
+    return (await it.storedBytes()) === 0
+  })
+})
