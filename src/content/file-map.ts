@@ -184,7 +184,7 @@ export class FileMap {
     const { digest, sizeBytes, offset } = parent.child(index)
     const level = parent.level - 1
     return this.#once(level, offset, async () => {
-      const bytes = await this.#load(cidOf('manifest', digest), { ...options, offset })
+      const bytes = await this.#load(cidOf('manifest', digest), { offset, ...options })
       const position = positionBelow(parent.position, parent.level, index)
       const claim = { level, chunks: parent.chunksBelow(index), sizeBytes }
       const child = fileChild(decodeManifest(bytes), claim, position)

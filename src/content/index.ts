@@ -56,8 +56,10 @@ export {
   encodeSlices,
   manifestsIn,
   type NewBlock,
+  readSliceHead,
   rebuildChunk,
   type Slice,
+  type SliceHead,
 } from './erasure/slices.js'
 export {
   decodeStripeMap,

@@ -23,6 +23,11 @@ export interface PurgedContentsComponents {
   collector: Pick<Collector, 'collect'>
   /** Thumbnails of pictures, by CID. */
   thumbnails: { del(key: string): Promise<void> }
+  /** Stores after which purge the last collection ran. */
+  table: {
+    get(key: string): Promise<Uint8Array | undefined>
+    put(key: string, value: Uint8Array): Promise<void>
+  }
   clock: Clock
   timers: Timers
   log: Log
@@ -30,14 +35,16 @@ export interface PurgedContentsComponents {
 
 /** Time until the next attempt, if something on this node still needs the bytes. */
 const RETRY_MS = 60 * 60_000
+const KEY = 'purge'
+const NO_PURGE = Buffer.alloc(0)
 
 export class PurgedContents implements Part {
   readonly serviceId = 'purged-contents'
   readonly #components: PurgedContentsComponents
   readonly #worker: PacedWorker
   #unfollow = () => {}
-  /** Set by a purge until the next collection. The holders of an erasure coded file don't have its first block. */
-  #isDue = false
+  /** Counts the calls of `collectAgain`. */
+  readonly #requests = { made: 0, done: 0 }
 
   constructor(components: PurgedContentsComponents) {
     this.#components = components
@@ -49,9 +56,7 @@ export class PurgedContents implements Part {
 
   async start(): Promise<void> {
     this.#unfollow = this.#components.authority.onApplied((keys) => {
-      const isPurge = keys !== 'all' && keys.some(isPurgeKey)
-      this.#isDue ||= isPurge
-      if (keys === 'all' || isPurge) this.#worker.wake()
+      if (keys === 'all' || keys.some(isPurgeKey)) this.#worker.wake()
     })
     this.#worker.start()
   }
@@ -59,6 +64,12 @@ export class PurgedContents implements Part {
   async stop(): Promise<void> {
     this.#unfollow()
     await this.#worker.stop()
+  }
+
+  /** Call it when something was released that kept purged bytes. */
+  collectAgain(): void {
+    this.#requests.made++
+    this.#worker.wake()
   }
 
   /** @throws NOT_FOUND if the content was purged, and isn't stored here for another reason */
@@ -74,21 +85,28 @@ export class PurgedContents implements Part {
   }
 
   async #delete(options: AbortOptions): Promise<number | undefined> {
-    const { collector, log, thumbnails } = this.#components
+    const { collector, log, thumbnails, table } = this.#components
+    const { made, done } = this.#requests
+    const latest = await this.#latestPurge(options)
     for (const cid of await this.#gone(options)) await thumbnails.del(formatCid(cid))
-    if (!this.#isDue && (await this.#stored(options)) === 0) return undefined
-    this.#isDue = false
-    try {
-      // Also frees the cache, because chunks don't know to which contents they belong.
-      for await (const _ of collector.collect(options));
-    } catch (error) {
-      this.#isDue = true
-      throw error
-    }
+    // The holders of an erasure coded file don't have its first block, so each purge needs a collection.
+    const isNew = made > done || !latest.equals((await table.get(KEY)) ?? NO_PURGE)
+    if (!isNew && (await this.#stored(options)) === 0) return undefined
+    // Also frees the cache, because chunks don't know to which contents they belong.
+    for await (const _ of collector.collect(options));
+    await table.put(KEY, latest)
+    this.#requests.done = made
     const left = await this.#stored(options)
     if (left === 0) return undefined
     log.warn({ left }, 'purged contents are still pinned, published or in use on this node')
     return RETRY_MS
+  }
+
+  /** The time of the latest purge, as it is stored in the table. */
+  async #latestPurge(options: AbortOptions): Promise<Buffer> {
+    const all = await purges(await this.#components.authority.read({ ...options, stale: true }))
+    const latestMs = all.reduce((latest, { timeMs }) => Math.max(latest, timeMs), 0)
+    return all.length === 0 ? NO_PURGE : Buffer.from(String(latestMs))
   }
 
   /** Counts the purged contents that are still on this disk. */

@@ -95,6 +95,7 @@ export {
   type ExtentNumber,
   type ExtentPlacement,
   type ExtentRecord,
+  extentContentOf,
   extentCount,
   extentOf,
   extentsOf,

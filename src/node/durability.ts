@@ -21,6 +21,7 @@ import {
   PurgedContents,
   Scrubber,
   Slicer,
+  StaleSlices,
   UncleanStart,
   Verifier,
 } from '../durability/index.js'
@@ -94,6 +95,7 @@ export function durabilityPlane(
     store,
     collector,
     thumbnails: tableOf(environment, 'thumbnails'),
+    table: tableOf(environment, 'durability'),
     log,
     ...systemTime,
   })
@@ -168,13 +170,20 @@ export function durabilityPlane(
     { authority, overview, members, store, references, log, ...systemTime },
     { peerId },
   )
+  const staleSlices = new StaleSlices(
+    {
+      ...{ authority, overview, members, store, log, ...systemTime },
+      onPurgedReleased: () => purged.collectAgain(),
+    },
+    { peerId },
+  )
   const parts: Part[] = [
     uncleanStart,
     collector,
     ...(settings.offline
       ? []
       : [scrubber, reports, overview, worker, slicer, copiesCheck, monitor]),
-    ...(settings.offline ? [] : [purged]),
+    ...(settings.offline ? [] : [purged, staleSlices]),
     ...alertSenders,
   ]
   const drains = new Drains({ authority, overview, members: metadata.members, ...systemTime })

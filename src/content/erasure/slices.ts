@@ -5,9 +5,11 @@ import { FileTreeBuilder } from '../builders.js'
 import { AUTO_CHUNKING, chunkSizeAt } from '../chunking.js'
 import { type ChunkKind, cidOf, type Digest, digestKey, formatCid, sha256 } from '../cid.js'
 import { ComposedTreeBuilder } from '../composed-tree.js'
+import { fileChunks } from '../file-map.js'
 import type { ManifestBlock } from '../manifest.js'
 import { encodeParity, rebuildShards, type Shard } from './coder.js'
 import {
+  decodeStripeMap,
   type ErasureCode,
   encodeStripeMap,
   packManifests,
@@ -116,6 +118,36 @@ export async function manifestsIn(
     found.set(digestKey(digest), bytes)
   }
   return found
+}
+
+/** The chunks at the start of a slice. */
+export interface SliceHead {
+  map: StripeMap
+  /** The chunk that contains the map. */
+  encoded: StripedChunk
+  /** Chunks that are in every slice, and the manifests of the files, by digest. */
+  blocks: Map<string, Uint8Array>
+}
+
+/** @throws DATA_LOSS if the content is not a slice */
+export async function readSliceHead(
+  slice: CID,
+  load: (cid: CID) => Promise<Uint8Array>,
+): Promise<SliceHead> {
+  const head: { ref: StripedChunk; bytes: Uint8Array }[] = []
+  for await (const { digest, sizeBytes } of fileChunks(slice, load)) {
+    const bytes = await load(cidOf('chunk', digest))
+    head.push({ ref: { digest: digest.slice(), sizeBytes }, bytes })
+    if (head.length === 3) break
+  }
+  const [, encoded, packed] = head
+  if (encoded === undefined || packed === undefined) {
+    throw new DpsError('DATA_LOSS', `${formatCid(slice)} is not a slice`)
+  }
+  const map = decodeStripeMap(encoded.bytes)
+  const blocks = await manifestsIn(map, packed.bytes)
+  for (const { ref, bytes } of [encoded, packed]) blocks.set(digestKey(ref.digest), bytes)
+  return { map, encoded: encoded.ref, blocks }
 }
 
 /**

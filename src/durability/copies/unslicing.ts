@@ -7,6 +7,7 @@ import {
   CHANGED_EXTENTS_MAX,
   copiesWanted,
   type ExtentGroup,
+  type ExtentNumber,
   type ExtentPlacement,
   extentOf,
   groupHolder,
@@ -22,25 +23,43 @@ import { Receivers } from './receivers.js'
 type ExtentLike = Pick<ExtentGroup, 'holders' | 'needed' | 'policies'>
 
 /** @returns the extents for one command */
-export function extentsToUnslice({ members, index, state }: LookInput): ExtentPlacement[] {
-  const groups = index.groups()
+export function extentsToUnslice(input: LookInput): ExtentPlacement[] {
+  const { members, index, state } = input
   const policyOf = policiesOf(state)
   const getsWholeCopies = ({ holders, needed, policies }: ExtentLike) => {
     if (needed === 0 || marginOf({ holders, needed }, members) < 0) return false
     const shards = holders.filter(({ state, hasSlice }) => hasSlice && state !== 'leaving').length
     return shards === 0 || !isCodeWanted(policies, { needed, shards }, policyOf)
   }
-  const chosen = new Set(groups.filter(getsWholeCopies))
+  const chosen = new Set(index.groups().filter(getsWholeCopies))
   if (chosen.size === 0) return []
+  const extents = index.extentsIn(chosen, CHANGED_EXTENTS_MAX).filter((extent) => {
+    const record = extentOf(state, extent)
+    if (record === undefined) return false
+    const policies = record.policies.map(({ policy }) => policy)
+    const holders = record.holders.map(groupHolder)
+    return getsWholeCopies({ holders, needed: record.coding?.needed ?? 0, policies })
+  })
+  return wholeCopiesFor(extents, input)
+}
+
+/** @returns the holders of whole copies for those of these extents that can get them now, enough for one command */
+export function wholeCopiesFor(
+  extents: readonly ExtentNumber[],
+  { members, index, state }: LookInput,
+): ExtentPlacement[] {
+  const groups = index.groups()
+  const policyOf = policiesOf(state)
   const counted = countedMembers(members)
   const receivers = new Map<number, Receivers>()
   const placements: ExtentPlacement[] = []
-  for (const extent of index.extentsIn(chosen, CHANGED_EXTENTS_MAX)) {
+  for (const extent of extents.slice(0, CHANGED_EXTENTS_MAX)) {
     const record = extentOf(state, extent)
     if (record === undefined) continue
     const policies = record.policies.map(({ policy }) => policy)
     const holders = record.holders.map(groupHolder)
-    if (!getsWholeCopies({ holders, needed: record.coding?.needed ?? 0, policies })) continue
+    const margin = marginOf({ holders, needed: record.coding?.needed ?? 0 }, members)
+    if (margin < 0) continue
     const shards = copiesWanted(policies, policyOf)
     const receiver = receivers.get(shards) ?? new Receivers(counted, groups, { shards, needed: 1 })
     receivers.set(shards, receiver)
@@ -56,7 +75,6 @@ export function extentsToUnslice({ members, index, state }: LookInput): ExtentPl
     if (peerIds.length === 0 || (added.length === 0 && kept.length === now.length)) continue
     // The slices are released for these copies, so at least as many nodes must be able to fail as now. Often others
     // can take a copy soon, when they have fetched what they must.
-    const margin = marginOf({ holders, needed: record.coding?.needed ?? 0 }, members)
     if (peerIds.length - 1 < Math.min(margin, shards - 1)) continue
     placements.push({ extent, version: record.version, holders: peerIds })
     for (const { node } of added) receiver.add(node, record.sizeBytes)

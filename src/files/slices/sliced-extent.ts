@@ -10,14 +10,13 @@ import {
   cidOf,
   cidOfBytes,
   type Digest,
-  decodeStripeMap,
   digestKey,
   digestOf,
   digestOfKey,
-  fileChunks,
   formatCid,
-  manifestsIn,
+  readSliceHead,
   rebuildChunk,
+  type SliceHead,
   type StripedChunk,
   type StripeMap,
   sliceCount,
@@ -45,21 +44,12 @@ export interface SlicedExtentComponents {
   network: Pick<FilesNetwork, 'openSession' | 'membersWith'>
 }
 
-/** The chunks at the start of a slice. */
-interface Head {
-  map: StripeMap
-  /** The chunk that contains the map. */
-  encoded: StripedChunk
-  /** Chunks that are in every slice, and the manifests of the files, by digest. */
-  blocks: Map<string, Uint8Array>
-}
-
 export class SlicedExtent {
   readonly map: StripeMap
   readonly encoded: StripedChunk
   readonly #components: SlicedExtentComponents
   readonly #session: ContentSession
-  readonly #blocks: Head['blocks']
+  readonly #blocks: SliceHead['blocks']
   /** The chunks of all stripes. */
   readonly #chunks = new Map<string, Digest>()
   /** The connected members that have a chunk, by its digest. Chunks that none has are left out. */
@@ -76,7 +66,7 @@ export class SlicedExtent {
   private constructor(
     components: SlicedExtentComponents,
     session: ContentSession,
-    head: Head,
+    head: SliceHead,
     recent: SharedChunks,
   ) {
     // All chunks that are being loaded listen to it.
@@ -134,7 +124,7 @@ export class SlicedExtent {
       ...source,
     })
     try {
-      const head = await readHead(cid, (block) => loadFrom(store, session, block, options))
+      const head = await readSliceHead(cid, (block) => loadFrom(store, session, block, options))
       const extent = new SlicedExtent(components, session, head, recent)
       await extent.#findChunks()
       return extent
@@ -295,21 +285,4 @@ async function loadFrom(
 ): Promise<Uint8Array> {
   const here = await getOrDamaged(store, digestOf(cid), options.signal)
   return here ?? (await session.fetch({ cid }, undefined, options))
-}
-
-async function readHead(slice: CID, load: (cid: CID) => Promise<Uint8Array>): Promise<Head> {
-  const head: { ref: StripedChunk; bytes: Uint8Array }[] = []
-  for await (const { digest, sizeBytes } of fileChunks(slice, load)) {
-    const bytes = await load(cidOf('chunk', digest))
-    head.push({ ref: { digest: digest.slice(), sizeBytes }, bytes })
-    if (head.length === 3) break
-  }
-  const [, encoded, packed] = head
-  if (encoded === undefined || packed === undefined) {
-    throw new DpsError('DATA_LOSS', `${formatCid(slice)} is not a slice`)
-  }
-  const map = decodeStripeMap(encoded.bytes)
-  const blocks = await manifestsIn(map, packed.bytes)
-  for (const { ref, bytes } of [encoded, packed]) blocks.set(digestKey(ref.digest), bytes)
-  return { map, encoded: encoded.ref, blocks }
 }

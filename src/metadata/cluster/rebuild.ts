@@ -24,7 +24,12 @@ import { ACCESS_TOTALS_KEY } from '../access/records.js'
 import { LedgerDraft } from '../contents/commands/draft.js'
 import { refer, unrefer } from '../contents/commands/refer.js'
 import type { FileId } from '../contents/index.js'
-import { PATCHED_PARTS, type Part, type PatchedParts, patchedKey } from '../contents/patches.js'
+import {
+  PATCHED_PARTS,
+  type PatchedParts,
+  patchedKey,
+  type SizedContent,
+} from '../contents/patches.js'
 import { HISTORY_KEY_KEY } from '../history/commands/set-history-key.js'
 import { SEAL_KEY, SEALS, SECRET_BYTES } from '../history/seal.js'
 import { encodeMark } from '../machine/codec.js'
@@ -170,7 +175,7 @@ async function copyRows(
   const copy = (draft: Draft, batch: readonly TreeRow[]) => {
     const records = new RecordDraft(draft)
     const ledger = new LedgerDraft(records, { view: draft, index })
-    const add = (file: Part, policy: string, parts?: PatchedParts) => {
+    const add = (file: SizedContent, policy: string, parts?: PatchedParts) => {
       if (ledger.content(file.fileId) === undefined) {
         contents++
         sizeBytes += file.sizeBytes

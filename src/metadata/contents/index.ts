@@ -39,6 +39,7 @@ export {
   referencesOf,
   sliceNumber,
 } from './extents.js'
+export { extentContentOf } from './keys.js'
 export {
   CHANGED_EXTENTS_MAX,
   CLAIMED_CONTENTS_MAX,

@@ -10,15 +10,15 @@ import type { RecordCodec } from '../machine/state-value.js'
 import type { Getter, View } from '../machine/view.js'
 import type { FileId } from './types.js'
 
-export interface Part {
+export interface SizedContent {
   fileId: FileId
   sizeBytes: number
 }
 
 export interface PatchedParts {
   /** Invariant: it has extents, so it is not patched itself. */
-  base: Part
-  patch: Part
+  base: SizedContent
+  patch: SizedContent
 }
 
 const LAYOUT = 1

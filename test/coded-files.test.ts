@@ -1,7 +1,8 @@
-/** An erasure coded file is changed in place, on four nodes with real connections and databases. */
+/** Erasure coded files are changed in place and removed, on four nodes with real connections and databases. */
 import { Readable } from 'node:stream'
 import { expect, test } from 'vitest'
-import { MIB, randomBytes } from './support/data.js'
+import { cidOf, formatCid, sha256 } from '../src/content/index.js'
+import { CHUNK_BYTES, MIB, randomBytes } from './support/data.js'
 import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
 import { eventually } from './support/temp.js'
 
@@ -24,23 +25,38 @@ class Coded {
 
   private constructor(readonly peers: [LocalPeer, LocalPeer, LocalPeer, LocalPeer]) {}
 
-  /** @param others further files of the same size */
-  static async start(...others: string[]): Promise<Coded> {
+  /** @param others further files, with their sizes. They share one extent with `/image` */
+  static async start(others: Record<string, number> = {}): Promise<Coded> {
     const it = new Coded((await startPeers(4)) as Coded['peers'])
     const { client } = it.peers[0]
     await client.durability.applyPolicy({ path: '/', policy: '2+1' })
-    const paths = ['/image', ...others]
-    for (const [i, path] of paths.entries()) {
-      await drain(client.put(Readable.from([randomBytes(SIZE_BYTES, 1 + i)]), path))
+    const files = Object.entries({ '/image': SIZE_BYTES, ...others })
+    for (const [i, [path, sizeBytes]] of files.entries()) {
+      await drain(client.put(Readable.from([randomBytes(sizeBytes, 1 + i)]), path))
     }
-    const codedBytes = 1.6 * SIZE_BYTES * paths.length
-    const isCoded = async () => {
-      if ((await it.placedBytes()) > codedBytes) return false
-      await it.collect()
-      return (await it.storedBytes()) < codedBytes
-    }
-    await eventually('the nodes have only their slices', isCoded, SLOW)
+    await it.untilCoded(files.reduce((sum, [, sizeBytes]) => sum + sizeBytes / MIB, 0))
     return it
+  }
+
+  /** Waits until the nodes have nothing but the slices of so many MiB. */
+  async untilCoded(mib: number): Promise<void> {
+    const codedBytes = 1.55 * mib * MIB
+    const isCoded = async () => {
+      if ((await this.placedBytes()) > codedBytes) return false
+      await this.collect()
+      return (await this.storedBytes()) < codedBytes
+    }
+    await eventually(`the nodes have only the slices of ${mib} MiB`, isCoded, SLOW)
+  }
+
+  async isStored(cid: string): Promise<boolean> {
+    const isOn = async ({ client }: LocalPeer) => {
+      for await (const { event } of client.content.verify({ cid })) {
+        if (event.case === 'summary') return event.value.damaged === 0
+      }
+      return false
+    }
+    return (await Promise.all(this.peers.map(isOn))).includes(true)
   }
 
   stat(path = '/image') {
@@ -151,12 +167,8 @@ test('patched files: an open file goes on while its versions are freed, and whil
 })
 
 test('patched files: a large change makes whole copies, and a base is only purged with its patched files', async () => {
-  const it = await Coded.start('/other')
+  const it = await Coded.start()
   const [first, second, , last] = it.peers
-  await first.client.history.purge({ path: '/other' })
-  const isFreed = async () => (await it.storedBytes()) < 1.6 * SIZE_BYTES
-  await eventually('the slices of a purged file are deleted', isFreed)
-
   const { cid } = (await it.stat()).entry!
   await it.change(first, MIB)
   await expect(first.client.history.purge({ cid })).rejects.toMatchObject({
@@ -177,4 +189,19 @@ test('patched files: a large change makes whole copies, and a base is only purge
     await it.collect()
     return (await it.storedBytes()) === 0
   })
+})
+
+test('coded files: the bytes of purged and removed files leave the slices that they share with others', async () => {
+  const it = await Coded.start({ '/secret': MIB, '/large': 20 * MIB })
+  const { client } = it.peers[0]
+  await client.versions.setUndoWindow({ windowMs: 0 })
+  const secret = formatCid(cidOf('chunk', sha256(randomBytes(MIB, 2).subarray(0, CHUNK_BYTES))))
+  expect(await it.isStored(secret)).toBe(true)
+  await client.history.purge({ path: '/secret' })
+  await eventually('no node has the purged bytes', async () => !(await it.isStored(secret)), SLOW)
+
+  await it.untilCoded(36)
+  await client.namespace.removePath({ path: '/large' })
+  await it.untilCoded(16)
+  await it.expectWhole(it.peers[3])
 })
