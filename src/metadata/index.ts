@@ -118,6 +118,7 @@ export {
   isSlice,
   isSliced,
   isUnnumbered,
+  keepingPolicies,
   lossesOfSlices,
   lossesToDestroy,
   marginOfPolicy,

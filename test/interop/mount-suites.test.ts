@@ -1,18 +1,15 @@
-/**
- * Suites for file systems that others have written, on a mounted cluster. They are installed with
- * `cargo install --locked pjdfstest fsx`, which takes minutes, so CI has them only where they are cached.
- */
+/** Suites for file systems that others have written, on a mounted cluster. `.ci/install suites` installs them. */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
-import { homedir } from 'node:os'
+
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { mountNode, noMountReason } from '../support/mounts.js'
 import { spawnNode } from '../support/processes.js'
-import { tempDir } from '../support/temp.js'
+import { CACHE, tempDir } from '../support/temp.js'
 
 function program(name: string): string | undefined {
-  const installed = join(homedir(), '.cargo/bin', name)
+  const installed = join(CACHE, 'dps-node-suites/bin', name)
   if (noMountReason !== undefined || !existsSync(installed)) return undefined
   return installed
 }

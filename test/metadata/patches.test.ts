@@ -1,5 +1,7 @@
 /** Patched files in the ledger: they keep their parts, and pass their policies on to them. */
 import { expect, test } from 'vitest'
+import { newNode, nodeKey } from '../../src/metadata/cluster/records.js'
+import { encodeNode } from '../../src/metadata/cluster/records-codec.js'
 import { isOnlyCopy } from '../../src/metadata/contents/index.js'
 import {
   codeWanted,
@@ -11,6 +13,7 @@ import {
   type PutFile,
   partsOf,
 } from '../../src/metadata/index.js'
+import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namespace-support.js'
 
 const [BASE, PATCH, CHANGED] = ['base', 'patch', 'changed'].map(fileId) as [
@@ -89,6 +92,29 @@ test('patches: a put fails if the content that it relies on is gone, or is patch
   expect(put(state, '/x', 'c', { fileId: other, isKnown: true })).toBe('ABORTED')
   expect(put(state, '/x', 'c', { fileId: other, parts: { ...PARTS, base: gone } })).toBe('ABORTED')
   expect(put(state, '/x', 'c', { fileId: other, parts: ofPatched })).toBe('ABORTED')
+})
+
+test('patches: no file is merged after the upload with its chunks has ended', () => {
+  const state = patched()
+  const holders = [{ peerId: 'c', state: 'confirmed' as const }]
+  const merge = { type: 'mergePatch' as const, fileId: CHANGED, holders, uploadId: 1 }
+  expect(state.refusal(merge)).toBe('FAILED_PRECONDITION')
+})
+
+test('patches: a put of all bytes replaces the parts only if one of them is lost', () => {
+  const state = patched()
+  put(state, '/again', 'c', {})
+  expect(holdersOf(state, CHANGED)).toEqual(['a', 'b'])
+  const node = newNode({ peerId: 'b', incarnation: 1, name: '', zone: '', addrs: [] }, 0)
+  state.rows.set(nodeKey('b'), [
+    bytesOfKey(nodeKey('b')),
+    encodeNode({ ...node, state: 'offline' }),
+  ])
+  put(state, '/known', 'c', { isKnown: true })
+  expect(holdersOf(state, CHANGED)).toEqual(['a', 'b'])
+  put(state, '/again', 'c', {})
+  expect(holdersOf(state, CHANGED)).toEqual(['c'])
+  expect(namespaceTotals(state)).toMatchObject({ contents: 1, sizeBytes: 100 })
 })
 
 test('patches: a merged file has holders of its own, and releases its parts', () => {

@@ -12,7 +12,7 @@ import {
   MAX_CONTENT_BYTES,
   openRoot,
 } from '../../content/index.js'
-import { type Attributes, contentOf } from '../../metadata/index.js'
+import { type Attributes, contentOf, type View } from '../../metadata/index.js'
 import type { ChunkStore, Lease, NewChunk, References } from '../../store/index.js'
 import { composeStoreOf } from '../compose-store.js'
 import { PUT_PURPOSE } from '../placement-sync.js'
@@ -197,16 +197,17 @@ export class OpenFile {
     const { bytes, cid, cidOffset = 0, length } = piece
     if (bytes !== undefined) return bytes
     if (cid === undefined) return new Uint8Array(length)
-    const { base } = piece.base === undefined ? piece : (await this.#withKeptBases([piece]))[0]!
+    const base = piece.base && this.#keptBase(await this.#view(), piece.base)
     return this.#contents.read({ cid, ...(base && { base }) }, cidOffset, length, options)
   }
 
   /** A base may be freed as soon as a commit has replaced it. Then the committed content has the same chunks. */
-  async #withKeptBases(pieces: readonly FileRange[]): Promise<FileRange[]> {
-    const view = await this.#components.authority.read({ stale: true })
-    const { cid: base } = this.committed
-    const isGone = (cid: CID | undefined) => cid && contentOf(view, cid.bytes) === undefined
-    return pieces.map((piece) => (base && isGone(piece.base) ? { ...piece, base } : piece))
+  #keptBase(view: View, base: CID): CID {
+    return contentOf(view, base.bytes) === undefined ? (this.committed.cid ?? base) : base
+  }
+
+  #view(): Promise<View> {
+    return this.#components.authority.read({ stale: true })
   }
 
   /**
@@ -340,8 +341,10 @@ export class OpenFile {
       return { cid, blocks, isHashed: true }
     }
     const lease = await this.#openLease(revision)
-    const hasBase = pieces.some(({ base }) => base !== undefined)
-    const kept = hasBase ? await this.#withKeptBases(pieces) : pieces
+    const view = pieces.some(({ base }) => base !== undefined) ? await this.#view() : undefined
+    const kept = pieces.map((piece) => {
+      return view && piece.base ? { ...piece, base: this.#keptBase(view, piece.base) } : piece
+    })
     const base = await fetchAllButBase(this.#components, kept, { stored: this.#stored, lease })
     const parts = pieces.map((piece) => this.#partOf(piece))
     const compose = async (load?: LoadManifest) => {
@@ -366,15 +369,19 @@ export class OpenFile {
   }
 
   /**
-   * Stores the blocks of a flushed state that another content lacks, as a patch. It is kept until the state is committed.
+   * Stores the blocks of a flushed state that a base lacks, as a patch. It is kept until the state is committed.
    *
    * @returns undefined if they differ too much
    */
-  async patchFor(other: CID, { cid, base, sizeBytes }: FlushedFile, { revision }: Snapshot) {
+  async patchFor(
+    base: CID,
+    { cid, base: source = base, sizeBytes }: FlushedFile,
+    { revision }: Snapshot,
+  ) {
     const lease = await this.#openLease(revision)
-    return this.#components.files.withLoader(base ?? other, (load) => {
+    return this.#components.files.withLoader(source, (load) => {
       const store = composeStoreOf(this.#components, { lease, load })
-      return buildPatch({ cid, base: other }, store, { bytesMax: PATCH_SHARE_MAX * sizeBytes })
+      return buildPatch({ cid, base }, store, { bytesMax: PATCH_SHARE_MAX * sizeBytes })
     })
   }
 

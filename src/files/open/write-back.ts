@@ -189,32 +189,31 @@ export class WriteBack {
     await file.committedAs({ version, cid, sizeBytes }, finished)
   }
 
-  /** @returns undefined unless the file is best stored as a patch, because no node has a whole copy of its base */
+  /** @returns undefined unless the file is made of one of which no node has a whole copy, and needs none itself */
   async #sendPatch(commit: Commit, flushed: FlushedFile): Promise<Sent | undefined> {
     const { session, view, file, state } = commit
-    const { cid, base } = flushed
-    if (base === undefined || !isInParts(view, base) || !mayPatch(view)) return undefined
+    const { cid, base: source } = flushed
+    if (source === undefined || !isInParts(view, source) || !mayPatch(view)) return undefined
     if (contentOf(view, cid.bytes) !== undefined) {
       return { stored: { cid, isElsewhere: true }, isKnown: true }
     }
-    const before = partsOf(view, base.bytes)
-    const { sizeBytes } = contentOf(view, base.bytes)!
-    const first = before?.base ?? { fileId: base.bytes, sizeBytes }
-    const built = await file.patchFor(cidOfBytes(first.fileId), flushed, state)
+    if (session.wanted.code === undefined) return undefined
+    // All versions of a patched file have the same base, and each patch contains most of the one before.
+    const earlier = partsOf(view, source.bytes)
+    const { sizeBytes } = contentOf(view, source.bytes)!
+    const base = earlier?.base ?? { fileId: source.bytes, sizeBytes }
+    const built = await file.patchFor(cidOfBytes(base.fileId), flushed, state)
     if (built === undefined) return undefined
-    // The new patch contains most of the earlier one.
-    const earlier = before && cidOfBytes(before.patch.fileId)
-    const holders = earlier ? holdersOf(view, earlier.bytes) : []
-    const patch = { ...built, base, isHashed: true }
-    let stored: StoredFile | undefined
-    if (earlier !== undefined && !holders.includes(this.#components.peerId)) {
-      stored = await this.#sendChanges(session, view, patch, earlier)
-    }
+    // Nobody reads a patch as a whole, so it needs no hash.
+    const patch = { ...built, base: source, isHashed: true }
+    const before = earlier && cidOfBytes(earlier.patch.fileId)
+    const isElsewhere = before && !holdersOf(view, before.bytes).includes(this.#components.peerId)
+    let stored = isElsewhere ? await this.#sendChanges(session, view, patch, before) : undefined
     if (stored === undefined) {
       await file.fetchRest(patch, state)
-      stored = await this.#send(session, view, patch, earlier)
+      stored = await this.#send(session, view, patch, before)
     }
-    const parts = { base: first, patch: { fileId: built.cid.bytes, sizeBytes: built.sizeBytes } }
+    const parts = { base, patch: { fileId: built.cid.bytes, sizeBytes: built.sizeBytes } }
     return { stored, parts }
   }
 

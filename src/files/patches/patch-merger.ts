@@ -1,6 +1,6 @@
 /**
- * Turns patched files into ordinary ones: those that waste much space, and public ones, because peers outside of the
- * cluster can't read a patch. A holder of the patch fetches the whole file, and sends it to new holders as a put does.
+ * Turns patched files into ordinary ones: those that waste much space or are to have whole copies, and public ones,
+ * because peers outside of the cluster can't read a patch. A holder of the patch fetches the whole file, and sends it to new holders as a put does.
  * After a crash, the next look finds the same work.
  */
 import type { CID } from 'multiformats/cid'
@@ -9,16 +9,22 @@ import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   type Authority,
   contentOf,
+  copiesCount,
+  DEFAULT_POLICY,
+  keepingPolicies,
   type PatchedParts,
+  partsOf,
   patchedFiles,
   plainPolicy,
+  policiesOf,
+  policyNamed,
   type View,
   wholeHoldersOf,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { ContentHasher } from '../namespace/content-hasher.js'
 import { Copies, type CopiesComponents } from '../namespace/copies.js'
-import { copiesOfPut, currentPolicies, isPublic } from '../namespace/policies.js'
+import { copiesOfPut, currentPolicies, isPublic, type WantedCopies } from '../namespace/policies.js'
 import { sendStored } from '../namespace/stored-copies.js'
 import { leaseNameOf, Upload, type UploadComponents } from '../namespace/upload.js'
 import type { PlacementSync } from '../placement-sync.js'
@@ -31,7 +37,7 @@ const RETRY_MS_MAX = 3600_000
 /** Users' requests come first. */
 const SHARE_OF_TIME = 0.25
 /** A patch may have this part of the size of its file. */
-const PATCH_SHARE_MAX = 1 / 8
+const RESTING_PATCH_SHARE_MAX = 1 / 8
 /** A file that was shortened must have this part of the size of its base. */
 const BASE_SHARE_MIN = 1 / 2
 
@@ -46,15 +52,13 @@ export interface PatchMergerComponents extends CopiesComponents, UploadComponent
 export class PatchMerger implements Part {
   readonly serviceId = 'patch-merger'
   readonly #components: PatchMergerComponents
-  readonly #restMs: number
   readonly #worker: PacedWorker
-  /** When each file that wastes space was first seen, by the text of its CID. */
+  /** When each file that should be merged was first seen, by the text of its CID. */
   #seenMs = new Map<string, number>()
 
-  constructor(components: PatchMergerComponents, { restMs = REST_MS } = {}) {
+  constructor(components: PatchMergerComponents) {
     const log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#components = { ...components, log }
-    this.#restMs = restMs
     this.#worker = new PacedWorker(systemTime, (signal) => this.#look(signal), {
       share: SHARE_OF_TIME,
       retryMinMs: LOOK_MS,
@@ -96,9 +100,9 @@ export class PatchMerger implements Part {
       if (holders.find((each) => each === peerId || holderChoice.isOnline(each)) !== peerId)
         continue
       const sinceMs = this.#seenMs.get(formatCid(cid)) ?? nowMs
-      const isWasteful = wastesSpace(view, cid, parts)
-      if (isWasteful) seenMs.set(formatCid(cid), sinceMs)
-      if (isPublic(view, cid) || (isWasteful && nowMs - sinceMs >= this.#restMs)) due.push(cid)
+      if (wastesSpace(view, cid, parts) || !isCoded(view, cid)) seenMs.set(formatCid(cid), sinceMs)
+      const hasRested = seenMs.has(formatCid(cid)) && nowMs - sinceMs >= REST_MS
+      if (hasRested || isPublic(view, cid)) due.push(cid)
     }
     this.#seenMs = seenMs
     return due
@@ -107,24 +111,27 @@ export class PatchMerger implements Part {
   async #merge(cid: CID, signal: AbortSignal): Promise<void> {
     const { authority, files, hasher, placementSync, store, peerId, log } = this.#components
     const view = await authority.read({ signal })
-    const [policy] = currentPolicies(view, cid)
-    if (policy === undefined) return
-    const wanted = copiesOfPut(view, plainPolicy(policy))
+    const parts = partsOf(view, cid.bytes)
+    if (parts === undefined) return
+    const wanted = strictestCopies(view, cid)
     const upload = await Upload.open(this.#components, signal)
     const lease = leaseNameOf(upload.name)
     const all = new Copies(this.#components, { peerId, lease, wanted, signal })
     try {
       await files.complete(cid, { lease: upload.lease, signal, from: { membersOnly: true } })
-      const copies = all.begin()
+      const copies = all.begin(
+        wholeHoldersOf(view, parts.base.fileId).filter((id) => id !== peerId),
+      )
       await sendStored(cid, this.#components, copies, { signal })
       const [holders] = await Promise.all([copies.end([cid]), store.barrier({ signal })])
-      if (copies.copies < Math.min(wanted.copies, wanted.copiesMin)) {
+      if (copies.copies < Math.min(wanted.copies, wanted.copiesMin, copiesCount(view, cid.bytes))) {
         throw new DpsError('UNAVAILABLE', `too few copies could be made: ${copies.problem}`)
       }
       await hasher.add(cid)
+      const { uploadId, clusterId } = upload.name
       const { version } = await authority.execute(
-        { type: 'mergePatch', fileId: cid.bytes, holders },
-        { signal, clusterId: upload.name.clusterId },
+        { type: 'mergePatch', fileId: cid.bytes, holders, uploadId },
+        { signal, clusterId },
       )
       await placementSync.place([cid], undefined, version)
       log.info({ cid: formatCid(cid) }, 'merged a patch into its file')
@@ -136,9 +143,25 @@ export class PatchMerger implements Part {
   }
 }
 
+/** Whether a path or pin of the file has an erasure code. */
+function isCoded(view: View, cid: CID): boolean {
+  return currentPolicies(view, cid).some((name) => policiesOf(view)(plainPolicy(name)).needed > 1)
+}
+
+/** The most copies that any policy of the file demands from a put. */
+function strictestCopies(view: View, { bytes }: CID): WantedCopies {
+  const names = keepingPolicies(contentOf(view, bytes)!)
+  const all = names.map((name) =>
+    copiesOfPut(view, policyNamed(view, name) ? name : DEFAULT_POLICY),
+  )
+  const [strictest] = all.sort((a, b) => b.copies - a.copies) as [WantedCopies]
+  return { ...strictest, copiesMin: Math.max(...all.map(({ copiesMin }) => copiesMin)) }
+}
+
 function wastesSpace(view: View, cid: CID, { base, patch }: PatchedParts): boolean {
   const { sizeBytes = 0 } = contentOf(view, cid.bytes) ?? {}
   return (
-    patch.sizeBytes > PATCH_SHARE_MAX * sizeBytes || sizeBytes < BASE_SHARE_MIN * base.sizeBytes
+    patch.sizeBytes > RESTING_PATCH_SHARE_MAX * sizeBytes ||
+    sizeBytes < BASE_SHARE_MIN * base.sizeBytes
   )
 }

@@ -11,9 +11,9 @@ import {
 import {
   type AuthorityClient,
   contentOf,
-  isNumbered,
+  copiesCount,
+  type PatchedParts,
   partsOf,
-  type View,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { getOrDamaged } from '../fetch-run.js'
@@ -37,8 +37,10 @@ export class PatchedSession implements ContentSession {
   /** Fetches all other contents. */
   readonly #session: ContentSession
   readonly #ofParts: ContentSession[] = []
-  /** Resolves with undefined if the content is not patched. */
-  #parts: Promise<Parts | undefined> | undefined
+  #named: PatchedParts | undefined
+  #parts: Promise<Parts> | undefined
+  /** True once the content is known not to be patched. */
+  #isOrdinary = false
   #isClosed = false
 
   constructor(components: PatchedSessionComponents, root: CID, session: ContentSession) {
@@ -48,16 +50,15 @@ export class PatchedSession implements ContentSession {
   }
 
   async fetch(ref: BlockRef, into?: Uint8Array, options: AbortOptions = {}): Promise<Uint8Array> {
-    this.#parts ??= this.#openParts().catch((error) => {
+    const named = this.#isOrdinary ? undefined : await this.#namedParts()
+    if (named === undefined) return this.#session.fetch(ref, into, options)
+    this.#parts ??= this.#openParts(named).catch((error) => {
       // The next fetch tries again.
       this.#parts = undefined
       this.#closeParts()
       throw error
     })
     const parts = await raceSignal(this.#parts, options.signal)
-    if (parts === undefined || (await this.#isMerged())) {
-      return this.#session.fetch(ref, into, options)
-    }
     const key = digestKey(digestOf(ref.cid))
     // The offset is a place in the file, not in the patch.
     const { offset: _, ...inPatch } = ref
@@ -79,27 +80,30 @@ export class PatchedSession implements ContentSession {
     this.#closeParts()
   }
 
-  /** A file may be open for longer than its parts are kept. */
-  async #isMerged(): Promise<boolean> {
-    const view = await this.#view()
-    const content = view && contentOf(view, this.#root.bytes)
-    return content !== undefined && isNumbered(content)
-  }
-
-  /** Returns undefined if the replica is unavailable for a moment. */
-  #view(): Promise<View | undefined> {
-    return this.#components.authority.read({ stale: true }).catch(() => undefined)
+  /**
+   * The parts from which the file is read now. They can change while it is open: it may be merged, and after a rebuild
+   * its patch may have no holder. If the file has been removed, they stay.
+   */
+  async #namedParts(): Promise<PatchedParts | undefined> {
+    // The replica may be unavailable for a moment.
+    const view = await this.#components.authority.read({ stale: true }).catch(() => undefined)
+    if (view === undefined) return this.#named
+    const parts = partsOf(view, this.#root.bytes)
+    if (parts !== undefined) {
+      this.#named = copiesCount(view, parts.patch.fileId) > 0 ? parts : undefined
+    } else if (this.#named === undefined || contentOf(view, this.#root.bytes) !== undefined) {
+      this.#named = undefined
+      this.#isOrdinary = true
+    }
+    return this.#named
   }
 
   #closeParts(): void {
     for (const session of this.#ofParts.splice(0)) session.close()
   }
 
-  async #openParts(): Promise<Parts | undefined> {
+  async #openParts(parts: PatchedParts): Promise<Parts> {
     const { store, openPart } = this.#components
-    const view = await this.#view()
-    const parts = view && partsOf(view, this.#root.bytes)
-    if (parts === undefined) return undefined
     if (this.#isClosed) throw new DpsError('CANCELLED', 'the fetch session is closed')
     const cid = cidOfBytes(parts.patch.fileId)
     const [base, patch] = [openPart(cidOfBytes(parts.base.fileId)), openPart(cid)]

@@ -176,16 +176,17 @@ async function copyRows(
     const records = new RecordDraft(draft)
     const ledger = new LedgerDraft(records, { view: draft, index })
     const add = (file: SizedContent, policy: string, parts?: PatchedParts) => {
-      if (ledger.content(file.fileId) === undefined) {
+      for (const each of parts === undefined ? [file] : [file, parts.patch]) {
+        if (ledger.content(each.fileId) !== undefined) continue
         contents++
-        sizeBytes += file.sizeBytes
+        sizeBytes += each.sizeBytes
       }
       const nowhere = { putter: peerId, placement: () => [], copies: 0 }
       refer(ledger, file.fileId, { sizeBytes: file.sizeBytes, policy, parts, ...nowhere })
     }
     for (const [bytes, value] of batch) {
       const key = textOfKey(bytes)
-      // Only those of the entries are needed, and not those of past versions.
+      // `add` creates these records again, but only for entries. Past versions are lost.
       if (key.startsWith(PREFIX.patched)) continue
       draft.put(key, value)
       if (key.startsWith(PREFIX.entries)) {

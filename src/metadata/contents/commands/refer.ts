@@ -134,8 +134,10 @@ function releaseParts(draft: LedgerDraft, fileId: FileId, file: PatchedContent):
 }
 
 function unreferParts(draft: LedgerDraft, parts: PatchedParts, policy: string): ContentRecord[] {
-  unrefer(draft, parts.patch.fileId, patchPolicy(policy))
-  return unrefer(draft, parts.base.fileId, basePolicy(policy))
+  return [
+    ...unrefer(draft, parts.patch.fileId, patchPolicy(policy)),
+    ...unrefer(draft, parts.base.fileId, basePolicy(policy)),
+  ]
 }
 
 /** Makes the putter another holder of each extent that has too few copies. */
@@ -152,8 +154,8 @@ export function addCopies(
  * Removes a reference to a content. With the last one the content is removed, and its holders may free it.
  *
  * @param policy the policy that the entry stores, if any
- * @returns the removed contents: none if it has other references, and also the base of a patched file if nothing else
- * needs that. Patches aren't listed
+ * @returns the removed contents: none if it has other references, and also the parts of a patched file if nothing else
+ * needs them
  */
 export function unrefer(
   draft: LedgerDraft,
@@ -267,11 +269,25 @@ function passOnPolicies(
   for (const policy of before) if (!after.includes(policy)) unreferParts(draft, parts, policy)
 }
 
+/** Whether this is a patched file that can't be read from the nodes that are online. */
+export function isPatchedLost(draft: LedgerDraft, fileId: FileId): boolean {
+  const content = draft.content(fileId)
+  if (content === undefined || !isPatched(content)) return false
+  const { base, patch } = draft.parts(fileId)!
+  return [base, patch].some((part) => {
+    const found = draft.content(part.fileId)!
+    return isNumbered(found) && extentsOf(found).some((extent) => !isReadable(draft, extent))
+  })
+}
+
 /** Whether too few slices are left to read an erasure coded extent. */
 function isLost(draft: LedgerDraft, extent: ExtentNumber): boolean {
+  return draft.extent(extent).coding !== undefined && !isReadable(draft, extent)
+}
+
+function isReadable(draft: LedgerDraft, extent: ExtentNumber): boolean {
   const record = draft.extent(extent)
-  if (record.coding === undefined) return false
-  return !isReadableFrom(
+  return isReadableFrom(
     record,
     record.holders.filter((each) => isOnline(draft, each)),
   )

@@ -7,6 +7,7 @@ import { LedgerDraft } from '../../contents/commands/draft.js'
 import { checkHolders } from '../../contents/commands/holders.js'
 import {
   changeReference,
+  isPatchedLost,
   mergePatch,
   type NewReference,
   refer,
@@ -323,8 +324,15 @@ export class NamespaceDraft implements NamespaceTree {
 
   /** Adds a reference that no entry has. @throws INVALID_ARGUMENT, RESOURCE_EXHAUSTED */
   keep(fileId: FileId, reference: NewReference): void {
-    if (!this.hasContent(fileId)) this.#countContent(reference.sizeBytes, 1)
+    const { sizeBytes, parts, isKnown, placement } = reference
+    if (!this.hasContent(fileId)) {
+      this.#countContent(sizeBytes, 1)
+      if (parts && !this.hasContent(parts.patch.fileId))
+        this.#countContent(parts.patch.sizeBytes, 1)
+    }
     refer(this.#ledger, fileId, reference)
+    const hasBytes = parts === undefined && !isKnown
+    if (hasBytes && isPatchedLost(this.#ledger, fileId)) this.mergePatch(fileId, placement(0))
   }
 
   hasContent(fileId: FileId): boolean {

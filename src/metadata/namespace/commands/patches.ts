@@ -67,23 +67,31 @@ export interface MergePatchCommand {
   fileId: FileId
   /** At least one of them has all bytes of the file. */
   holders: readonly PlacedHolder[]
+  /** The upload that keeps the chunks on the holders. The command fails if it is over. */
+  uploadId?: number
 }
 
 export const mergePatch = namespaceCommand<MergePatchCommand, { version: number }>({
   type: 'mergePatch',
   schemaOf: () => SCHEMA,
-  encode: ({ fileId, holders }) =>
+  encode: ({ fileId, holders, uploadId }) =>
     packed((into) => {
       into.bytes(fileId)
       writePlacements(into, [holders])
+      into.u8(flags(uploadId !== undefined))
+      if (uploadId !== undefined) into.u64(uploadId)
     }),
   decode: (bytes) =>
     readMessage('merge patch', bytes, (from) => ({
       type: 'mergePatch',
       fileId: from.bytes(CID_BYTES),
       holders: readPlacements(from)[0] ?? [],
+      ...(flagsOf(from, 1) === 1 && { uploadId: from.u64() }),
     })),
-  apply: (draft, { fileId, holders }) => {
+  apply: (draft, { fileId, holders, uploadId }) => {
+    if (uploadId !== undefined && draft.upload(uploadId) === undefined) {
+      throw new DpsError('FAILED_PRECONDITION', `upload ${uploadId} is over`)
+    }
     draft.checkHolders(holders.map(({ peerId }) => peerId))
     if (holders.every(({ state }) => state === 'pending')) {
       throw new DpsError('INVALID_ARGUMENT', 'no holder of the content has its bytes')
