@@ -11,6 +11,10 @@ export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
 }
 
+export const MINUTE_MS = 60_000
+export const HOUR_MS = 60 * MINUTE_MS
+export const DAY_MS = 24 * HOUR_MS
+
 /** The longest delay of `setTimeout`. With a longer one it fires at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 

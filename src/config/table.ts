@@ -3,6 +3,7 @@
  * config.ts.
  */
 
+import { HOUR_MS, MINUTE_MS } from '../base/index.js'
 import type { NodeSettings } from '../node/index.js'
 import { boolean, choice, duration, integer, list, type Shape, size, text } from './shapes.js'
 
@@ -38,8 +39,6 @@ export interface Setting<T = unknown> {
 
 type Table = { [S in SectionName]: { [P in keyof Settings[S]]: Setting<Settings[S][P]> } }
 
-const MINUTE_MS = 60_000
-const HOUR_MS = 60 * MINUTE_MS
 // JavaScript timers are limited to 31 bits of milliseconds.
 const INTERVAL_MS_MAX = 24 * 24 * HOUR_MS
 

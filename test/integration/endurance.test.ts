@@ -79,9 +79,12 @@ async function untilMargin(
     async () => {
       const { stdout } = await node.ok(['repair', 'status', '--json'])
       const now: Repair = JSON.parse(stdout)
-      return now.margin === margin && (hasTooFewNodes ? now.leftBytes : now.underReplicated) === 0
+      // A failure shows the last status.
+      const left = hasTooFewNodes ? { leftBytes: 0 } : { underReplicated: 0 }
+      expect(now, stdout).toMatchObject({ margin, ...left })
+      return true
     },
-    { timeoutMs: TIMEOUT_MS },
+    { timeoutMs: TIMEOUT_MS, everyMs: 250 },
   )
 }
 

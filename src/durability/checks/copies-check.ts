@@ -8,6 +8,7 @@
 import {
   type AbortOptions,
   type Clock,
+  DAY_MS,
   DpsError,
   PacedWorker,
   type Part,
@@ -63,7 +64,6 @@ export interface NodeCheck extends CheckCounts {
   failed: number
 }
 
-const DAY_MS = 24 * 3_600_000
 const RETRY_MS = 60_000
 const KEY = 'daily-check'
 const CHECK_TIMEOUT_MS = 10 * 60_000

@@ -1,4 +1,5 @@
 /** Keeps measurements of the cluster for charts: the last hour in detail, older ones as averages. */
+import { HOUR_MS } from '../../base/index.js'
 
 export interface ClusterSample {
   timeMs: number
@@ -12,7 +13,6 @@ export interface ClusterSample {
   usedBytes: number
 }
 
-const HOUR_MS = 3_600_000
 const SAMPLES = 360
 /** The time that each level covers. Each has {@link SAMPLES} samples, so all of them take 70 KB. */
 export const RANGES_MS = [HOUR_MS, 24 * HOUR_MS, 7 * 24 * HOUR_MS, 30 * 24 * HOUR_MS]

@@ -2,6 +2,7 @@
 import {
   type AbortOptions,
   type Clock,
+  DAY_MS,
   PacedWorker,
   type Part,
   type Timers,
@@ -23,7 +24,6 @@ export interface LifecycleComponents {
   log: Log
 }
 
-const DAY_MS = 24 * 3_600_000
 const INTERVAL_MS = 3_600_000
 /** A node that has just started has more urgent work. */
 const FIRST_MS = 60_000

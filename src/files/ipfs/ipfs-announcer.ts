@@ -2,6 +2,7 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
+  HOUR_MS,
   PacedWorker,
   type PacedWorkerComponents,
   type Part,
@@ -12,7 +13,6 @@ import type { Log } from '../../observability/index.js'
 import { batches } from '../batches.js'
 import type { IpfsContents } from './ipfs-contents.js'
 
-const HOUR_MS = 3_600_000
 /** The interval that Kubo uses. Peers keep a record for 48 hours, and its addresses for 24. */
 const RENEW_MS = 22 * HOUR_MS
 const ROOTS_AT_ONCE = 8

@@ -91,12 +91,14 @@ export class Copies {
    * Begins a file.
    *
    * @param having peer ids of nodes that have most of its chunks already. They are preferred if they may get new files
+   * @param options.isPatch a patch is never erasure coded, so it gets all copies however large it is
    */
-  begin(having: readonly string[] = []): FileCopies {
+  begin(having: readonly string[] = [], { isPatch = false } = {}): FileCopies {
     const { holderChoice } = this.#components
     const group = holderChoice.next(this.#init.wanted)
     const near = having.filter((peerId) => holderChoice.isGood(peerId))
-    const { isSelfCounted, copiesOfLarge, add } = group
+    const { isSelfCounted, add } = group
+    const copiesOfLarge = isPatch ? this.#init.wanted.copies : group.copiesOfLarge
     const others = group.holders.filter(({ peerId }) => !near.includes(peerId))
     const preferred = near.map((peerId) => ({ peerId, isUsed: true }))
     const holders = [...preferred, ...others].slice(0, group.holders.length)

@@ -204,8 +204,7 @@ export class WriteBack {
     const base = earlier?.base ?? { fileId: source.bytes, sizeBytes }
     const built = await file.patchFor(cidOfBytes(base.fileId), flushed, state)
     if (built === undefined) return undefined
-    // Nobody reads a patch as a whole, so it needs no hash.
-    const patch = { ...built, base: source, isHashed: true }
+    const patch = { ...built, base: source, isHashed: false, isPatch: true }
     const before = earlier && cidOfBytes(earlier.patch.fileId)
     const isElsewhere = before && !holdersOf(view, before.bytes).includes(this.#components.peerId)
     let stored = isElsewhere ? await this.#sendChanges(session, view, patch, before) : undefined
@@ -234,12 +233,12 @@ export class WriteBack {
   async #send(
     session: WriteSession,
     view: View,
-    { cid, sizeBytes, isHashed, blocks }: FlushedFile,
+    { cid, sizeBytes, isHashed, blocks, isPatch = false }: FlushedFile & { isPatch?: boolean },
     known: CID | undefined,
   ): Promise<StoredFile> {
-    const copies = session.copies.begin(known && this.#otherHolders(view, known))
+    const copies = session.copies.begin(known && this.#otherHolders(view, known), { isPatch })
     if (known !== undefined) copies.expect(sizeBytes)
-    if (!isHashed) await this.#components.hasher.add(cid)
+    if (!isHashed && !isPatch) await this.#components.hasher.add(cid)
     if (contentOf(view, cid.bytes) !== undefined) copies.skip()
     else if (blocks !== undefined) await copies.add(blocks)
     else await sendStored(cid, this.#components, copies)

@@ -4,7 +4,14 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
-import { type Clock, DpsError, PacedWorker, type Part, systemTimers } from '../../base/index.js'
+import {
+  type Clock,
+  DpsError,
+  HOUR_MS,
+  PacedWorker,
+  type Part,
+  systemTimers,
+} from '../../base/index.js'
 import { MAX_CONTENT_BYTES, SlabPool } from '../../content/index.js'
 import { type Attributes, type Authority, DEFAULT_POLICY } from '../../metadata/index.js'
 import type { Lease, References } from '../../store/index.js'
@@ -24,7 +31,6 @@ import {
   type UploadChecksum,
 } from './resumable-upload.js'
 
-const HOUR_MS = 3_600_000
 /** An interrupted upload can be continued for this long. */
 const INTERRUPTED_MS = 24 * HOUR_MS
 /** The result of a finished upload is kept for this long, for clients that lost the answer. */

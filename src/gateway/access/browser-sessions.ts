@@ -5,10 +5,14 @@
  * Sessions survive a restart of the node. Codes don't.
  */
 import { createHash, randomBytes } from 'node:crypto'
-import { type AbortOptions, type Clock, raceSignal, SerialQueue } from '../../base/index.js'
-
-const HOUR_MS = 3_600_000
-const DAY_MS = 24 * HOUR_MS
+import {
+  type AbortOptions,
+  type Clock,
+  DAY_MS,
+  HOUR_MS,
+  raceSignal,
+  SerialQueue,
+} from '../../base/index.js'
 
 /** Lifetime of a login code. The node prints one when it starts, so users need some time to open it. */
 export const LOGIN_MS = HOUR_MS

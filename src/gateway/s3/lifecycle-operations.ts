@@ -1,4 +1,5 @@
 /** The rules by which a bucket removes old objects. The leader of the cluster follows them. */
+import { DAY_MS } from '../../base/index.js'
 import type { LifecycleRule } from '../../files/index.js'
 import { elementsOf, textOf, type XmlElement, type XmlFields } from '../http/xml.js'
 import { bucketOf } from './bucket-operations.js'
@@ -7,7 +8,6 @@ import { readXml, type S3Operation, type S3Request, sendEmpty, sendXml } from '.
 
 const RULES_MAX = 100
 const DAYS_MAX = 36_500
-const DAY_MS = 24 * 3_600_000
 const ID_LENGTH_MAX = 255
 const KNOWN = [
   'ID',

@@ -1,4 +1,5 @@
 /** Object Lock: protects versions of objects from deletion. */
+import { DAY_MS } from '../../base/index.js'
 import type { BucketLock, ObjectDetails, ObjectVersion, StoredObject } from '../../files/index.js'
 import { LOCK_MODES } from '../../metadata/index.js'
 import type { HttpResponse } from '../http/http.js'
@@ -10,7 +11,6 @@ import { headerOf, readXml, type S3Request, sendEmpty, sendXml } from './request
 
 type Lock = NonNullable<ObjectDetails['lock']>
 
-const DAY_MS = 24 * 3_600_000
 const DAYS_MAX = 36_500
 const HEADER = 'x-amz-object-lock-'
 

@@ -7,13 +7,18 @@ import { readFile } from 'node:fs/promises'
 import { isIPv4 } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import type { SecureContextOptions } from 'node:tls'
-import { type AbortOptions, type Clock, PacedWorker, type Timers } from '../../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  DAY_MS,
+  HOUR_MS,
+  PacedWorker,
+  type Timers,
+} from '../../base/index.js'
 import type { AuthorityStore, CertificateAuthority } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { createAuthority, createNodeCertificate, isLocalHost } from './x509.js'
 
-const HOUR_MS = 3_600_000
-const DAY_MS = 24 * HOUR_MS
 const AUTHORITY_MS = 20 * 365 * DAY_MS
 /** Clocks differ. */
 const EARLIER_MS = 2 * DAY_MS

@@ -6,6 +6,7 @@
  * With a lock, nobody can delete a state sooner than the rule says. The time of the lock is the time in which the
  * cluster was running, measured without clocks that people can set.
  */
+import { DAY_MS, HOUR_MS } from '../../base/index.js'
 import { keyOf, PREFIX } from '../machine/keys.js'
 import { checkLayout, readRecord, unreadable } from '../machine/packed.js'
 import type { RecordCodec } from '../machine/state-value.js'
@@ -38,8 +39,6 @@ export interface Retention extends RetentionRule {
   readonly countedMs: number
 }
 
-const HOUR_MS = 3600_000
-const DAY_MS = 24 * HOUR_MS
 const WEEK_MS = 7 * DAY_MS
 /** The first Monday after the epoch. */
 const MONDAY_MS = 4 * DAY_MS

@@ -2,12 +2,11 @@
  * Object Lock of S3: versions of objects that nobody can delete until a certain time, or while they have a legal hold.
  * The lock is a part of the details that S3 keeps about an object. Pure.
  */
-import { DpsError } from '../../base/index.js'
+import { DAY_MS, DpsError } from '../../base/index.js'
 import { decodeLock } from './codec.js'
 import type { NamespaceEntry } from './types.js'
 
 export const LOCK_MODES = ['GOVERNANCE', 'COMPLIANCE'] as const
-const DAY_MS = 24 * 3_600_000
 
 export interface ObjectLock {
   /** Nobody can end or shorten a lock with the mode `COMPLIANCE`. Empty: no time is set. */

@@ -1,6 +1,6 @@
 /** Checks the headers of yamux frames before libp2p's muxer handles the frames. */
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { DpsError } from '../../base/index.js'
+import { DpsError, MINUTE_MS } from '../../base/index.js'
 
 const HEADER_BYTES = 12
 const TYPE_AT = 1
@@ -15,7 +15,6 @@ const SYN = 1
  * send data on nearly every stream that they open, and a few pings.
  */
 const IDLE_FRAMES_MAX = 10_000
-const MINUTE_MS = 60_000
 
 /** Reads the frames of one connection, in whatever pieces they arrive. Stores only one header. */
 export class FrameChecker {
