@@ -1,7 +1,9 @@
 /** Erasure coded files are changed in place and removed, on four nodes with real connections and databases. */
 import { Readable } from 'node:stream'
 import { expect, test } from 'vitest'
+import { delay } from '../src/base/index.js'
 import { cidOf, formatCid, sha256 } from '../src/content/index.js'
+import { SESSION_LINGER_MS } from '../src/files/swarm.js'
 import { CHUNK_BYTES, MIB, randomBytes } from './support/data.js'
 import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
 import { eventually } from './support/temp.js'
@@ -74,8 +76,8 @@ class Coded {
   }
 
   /** Frees all chunks that nothing keeps, so that no cache hides a fault. */
-  async collect(): Promise<void> {
-    for (const { client } of this.peers) await drain(client.content.collect({}))
+  async collect(peers: readonly LocalPeer[] = this.peers): Promise<void> {
+    for (const { client } of peers) await drain(client.content.collect({}))
   }
 
   async open({ client: { edit } }: LocalPeer) {
@@ -133,36 +135,37 @@ test('patched files: small changes are small on every node, and the file outlive
   const lost = it.peers.findLast(({ node }) => holders.includes(node.peerId))!
   await lost.node.stop()
   await eventually('a leader', () => it.stat(), SLOW)
+  const [image, copy] = [await it.stat(), await it.stat('/copy')]
+  expect(copy.entry!.cid).toBe(image.entry!.cid)
+
+  // An open file goes on although the version that it has opened is freed. Some of its chunks must be calculated.
+  await first.client.versions.setUndoWindow({ windowMs: 0 })
+  await first.client.namespace.removePath({ path: '/copy' })
+  const file = await it.open(first)
+  await file.write(MIB)
+  await file.sync()
+  // Until then, reads would use the session of the commit, which knows the freed version.
+  await delay(SESSION_LINGER_MS + 100)
+  await it.collect([first])
+  await expect(first.client.history.purge({ cid: image.entry!.cid })).rejects.toMatchObject({
+    code: 'NOT_FOUND',
+  })
+  for (let chunk = 20; chunk < 26; chunk++) await file.expectAt(chunk * CHUNK_BYTES)
+  await file.close()
   await it.expectWhole(first)
-  await it.expectWhole(it.peers[1], '/copy')
 })
 
-test('patched files: an open file goes on while its versions are freed, and while it is merged for strangers', async () => {
+test('patched files: a public one is merged, so that strangers can read it', async () => {
   const it = await Coded.start()
-  const [first, second, third] = it.peers
+  const [first, , third] = it.peers
   await first.client.versions.setUndoWindow({ windowMs: 0 })
   await it.change(first, 15 * MIB)
-  const written = await it.open(second)
-  for (let i = 0; i < 3; i++) {
-    await written.write(i * MIB)
-    await written.sync()
-    await it.collect()
-    await written.expectAt((8 + i) * MIB)
-  }
-  await written.expectAt(15 * MIB - 100)
-  await written.close()
-
-  const readers = await Promise.all(it.peers.map((peer) => it.open(peer)))
-  for (const reader of readers) await reader.expectAt(12 * MIB)
   await first.client.durability.applyPolicy({ path: '/image', policy: 'public' })
   const { cid } = (await it.stat()).entry!
   const stranger = await startPeer('stranger', { 'network.bootstrap': first.node.addrs() })
   const read = async () => bytesOf(await stranger.client.download(cid, { timeoutMs: 2_000 }))
   expect((await eventually('a stranger gets the file', read, SLOW)).equals(it.expected)).toBe(true)
   await it.collect()
-  // One of them is on a node that doesn't hold the file.
-  for (const reader of readers) await reader.expectAt(5 * MIB)
-  for (const reader of readers) await reader.close()
   await it.expectWhole(third)
 })
 

@@ -26,7 +26,7 @@ import type { CopyResult } from './types.js'
 /** A copy may be terabytes, so a peer gets a day to fetch it. */
 const SEED_TIMEOUT_MS = 24 * 3600 * 1000
 /** An unused session stays open for this long, so that the next call of the same request can use it. */
-const SESSION_LINGER_MS = 2_000
+export const SESSION_LINGER_MS = 2_000
 /** Members must answer within this time which contents they have. */
 const MEMBERS_WAIT_MS = 5_000
 /** The latency that is assumed for peers that are not connected, or whose latency is not known. */
