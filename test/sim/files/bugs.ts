@@ -17,7 +17,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (record?.version !== version) continue',
       'if (record === undefined) continue',
     ),
-    from: 7,
+    from: 62,
   },
   {
     name: 'a former holder is released before its successor has the bytes',
@@ -102,7 +102,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   },
   {
     name: 'a lost slice is not calculated again',
-    patches: patch('files/holder-fetch.ts', 'if (await this.#rebuild(cid, page))', 'if (!this)'),
+    patches: patch('files/holder-fetch.ts', '(await this.#rebuild(cid, page))', 'false'),
     from: 63,
   },
   {
@@ -127,7 +127,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
     name: 'a holder confirms files that it has not fetched',
     patches: patch(
       'files/holder-fetch.ts',
-      'await atOnce(CONTENTS_AT_ONCE, order, (each) => this.#fetch(each, page))',
+      'await atOnce(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))',
       'for (const { cid } of order) this.#completed(cid, page)',
     ),
     from: 2,
@@ -208,8 +208,8 @@ export const FILES_BUGS: readonly FilesBug[] = [
     name: 'repair stops at the first file that nobody can send',
     patches: patch(
       'files/holder-fetch.ts',
-      'else this.#failed(cid, missing)',
-      "else throw new TypeError('nobody has it')",
+      'this.#failed(cid, left ?? missing)',
+      "throw new TypeError('nobody has it')",
     ),
     from: 23,
   },
