@@ -61,13 +61,17 @@ test('verify --quick and scrub: find flipped bytes in 100 random records, and re
   const { asked, failed, missing, repaired } = checks.find((each) => each.peerId === second.peerId)!
   expect([asked, failed]).toEqual([64, expect.any(Number)])
   expect(failed).toBeGreaterThan(0)
-  expect(missing).toBeGreaterThan(0)
   expect(repaired).toBe(missing)
   expect(checks.at(-1)).toMatchObject({ event: 'summary', damaged: missing, repaired })
 
   const lines = jsonLines<VerifySummary>((await second.ok(['scrub', 'run', '--json'])).stdout)
-  const left = DAMAGED - repaired
-  expect(lines.at(-1)).toMatchObject({ damaged: left, repaired: left })
+  const scrub = lines.at(-1)!
+  // After a failed proof, the node also repairs by itself. Those chunks are in neither summary.
+  expect(scrub.damaged).toBeLessThanOrEqual(DAMAGED - Math.max(1, repaired))
+  expect(scrub.damaged).toBeGreaterThanOrEqual(DAMAGED - asked)
+  expect(scrub.repaired).toBe(scrub.damaged)
+  const found = () => new Set(second.log.match(/a chunk is damaged \{"digest":"\w+"/g)).size
+  await expect.poll(found).toBe(DAMAGED)
   await eventually('the cluster trusts the node again', async () => {
     return JSON.parse((await first.ok(['status', '--json'])).stdout).health.margin === 2
   })
