@@ -13,6 +13,7 @@ import {
 } from '../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../content/index.js'
 import { type AuthorityClient, contentOf, isPurgeKey, purgeOf, purges } from '../metadata/index.js'
+import type { Table } from '../network/index.js'
 import type { Log } from '../observability/index.js'
 import type { ChunkStore } from '../store/index.js'
 import type { Collector } from './collector.js'
@@ -23,11 +24,8 @@ export interface PurgedContentsComponents {
   collector: Pick<Collector, 'collect'>
   /** Thumbnails of pictures, by CID. */
   thumbnails: { del(key: string): Promise<void> }
-  /** Stores after which purge the last collection ran. */
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  /** Stores the time of the latest purge for which a collection has run. */
+  table: Pick<Table, 'get' | 'put'>
   clock: Clock
   timers: Timers
   log: Log
@@ -66,7 +64,7 @@ export class PurgedContents implements Part {
     await this.#worker.stop()
   }
 
-  /** Call it when something was released that kept purged bytes. */
+  /** Runs another collection. Call it when a slice with purged bytes was released. */
   collectAgain(): void {
     this.#requests.made++
     this.#worker.wake()

@@ -57,7 +57,7 @@ interface Commit {
   state: NonNullable<FinishedState['content']>
 }
 
-/** What the holders have got of a file. */
+/** The content that was sent to the holders: the file or its patch. The other fields go into the command. */
 interface Sent extends Pick<PutFile, 'parts' | 'isKnown'> {
   stored: StoredFile
 }
@@ -189,7 +189,11 @@ export class WriteBack {
     await file.committedAs({ version, cid, sizeBytes }, finished)
   }
 
-  /** @returns undefined unless the file is made of one of which no node has a whole copy, and needs none itself */
+  /**
+   * Sends only a patch if the file was changed from an erasure coded or patched one, and nothing if the cluster has it.
+   *
+   * @returns undefined if the file needs whole copies
+   */
   async #sendPatch(commit: Commit, flushed: FlushedFile): Promise<Sent | undefined> {
     const { session, view, file, state } = commit
     const { cid, base: source } = flushed

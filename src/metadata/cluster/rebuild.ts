@@ -94,8 +94,10 @@ export async function buildFromHistory(
         draft.put(textOfKey(key), value)
       }
     })
+    // A cursor of its own, which keeps its pages from one file to the next.
+    const patched = new TreeCursor(history.pages, sealed.root)
     await copyRows(state, rowsOf(sealedState), {
-      partsOf: (fileId) => sealedParts(new TreeCursor(history.pages, sealed.root), fileId),
+      partsOf: (fileId) => sealedParts(patched, fileId),
       index,
       peerId,
       options,
