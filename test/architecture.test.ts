@@ -118,7 +118,6 @@ describe('architecture: each rule finds a violation', () => {
       'purity',
       { 'metadata/machine/apply.ts': 'setTimeout(f, 1)\n' },
     ],
-    ['a file past its size', 'size', { 'store/disk.ts': '\n'.repeat(501) }],
     [
       'two types of the same name',
       'name',

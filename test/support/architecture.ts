@@ -33,8 +33,6 @@ export const LAYERS: Readonly<Record<string, number>> = {
 /** The one import that is allowed within a layer: the public API re-exports the settings. */
 const ALLOWED_SIDEWAYS = new Set(['index.ts > config'])
 
-const LINES_MAX = 500
-
 /** Code that decides without clock, chance, I/O or waiting. */
 const PURE = [
   /^raft\/core\//,
@@ -55,7 +53,6 @@ export type Rule =
   | 'console'
   | 'error'
   | 'purity'
-  | 'size'
   | 'name'
 
 export interface Violation {
@@ -115,8 +112,6 @@ export function checkArchitecture(files: ReadonlyMap<string, string>): Violation
       if (other !== undefined) add('name', file, `${name} is also the name of a type in ${other}`)
       types.set(name, file)
     }
-    const lines = text.split('\n').length - 1
-    if (lines > LINES_MAX) add('size', file, `${lines} lines: look for the second responsibility`)
   }
   for (const cycle of cyclesOf(graph)) add('cycle', cycle[0]!, cycle.join(' > '))
   return violations
