@@ -70,6 +70,7 @@ export {
   type Peers,
   type ProposalReceiver,
 } from './cluster/peers.js'
+export { recordsWithoutLeader } from './cluster/presence.js'
 export { listNodes, readCluster, readNode } from './cluster/records.js'
 export { isNearlyFull, NodeReports, type OwnReport, UNKNOWN_SPACE } from './cluster/reports.js'
 export { readSavedMetadata, type SavedMetadata } from './cluster/saved-metadata.js'

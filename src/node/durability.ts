@@ -25,7 +25,7 @@ import {
   UncleanStart,
   Verifier,
 } from '../durability/index.js'
-import { isNearlyFull, type NodeRecord } from '../metadata/index.js'
+import { isNearlyFull, recordsWithoutLeader } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { peerOf } from '../raft/index.js'
 import type { DataPlane } from './data.js'
@@ -58,7 +58,13 @@ export function durabilityPlane(
   const records = () =>
     host === undefined || cluster.brief().leader !== undefined
       ? metadata.members.records
-      : recordsWithoutLeader(environment, { host, metadata })
+      : recordsWithoutLeader(metadata.members.records, {
+          self: peerId,
+          leaderlessMs: cluster.leaderlessMs,
+          isConnected: (other) => host.isConnected(other),
+          reportAgeMs: (other) => reportOf(other)?.ageMs,
+          nowMs: metadata.clock.now(),
+        })
   const settled = async (options: AbortOptions) => {
     await paths.settled(options)
     await peerLeases.releaseEnded(options)
@@ -203,21 +209,4 @@ function alertReceivers({ offline, alerts }: NodeSettings): AlertReceiver[] {
     ...(alerts.webhook === '' ? [] : [webhook]),
     ...(alerts.mail === '' ? [] : [mailReceiver(alerts)]),
   ]
-}
-
-/** The precision of the time at which a node was last heard of. */
-const SEEN_STEP_MS = 10_000
-
-/** Without a leader nobody notes which nodes are away. Those without a connection to this node count as away. */
-function recordsWithoutLeader(
-  { peerId }: Environment,
-  { host, metadata }: { host: Host; metadata: MetadataPlane },
-): NodeRecord[] {
-  return metadata.members.records.map((record) => {
-    const isHere = record.peerId === peerId || host.isConnected(record.peerId)
-    if (isHere || record.state === 'removed') return record
-    const seenMs = metadata.clock.now() - (metadata.reports.of(record.peerId)?.ageMs ?? 0)
-    const stateSinceMs = Math.round(seenMs / SEEN_STEP_MS) * SEEN_STEP_MS
-    return { ...record, state: 'offline', stateSinceMs }
-  })
 }

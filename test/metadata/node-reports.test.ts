@@ -1,7 +1,7 @@
 /** Members exchange their free disk space. */
 import { expect, test } from 'vitest'
 import { newNode } from '../../src/metadata/cluster/records.js'
-import { type NodeRecord, NodeReports } from '../../src/metadata/index.js'
+import { type NodeRecord, NodeReports, recordsWithoutLeader } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ManualTime } from '../support/manual-time.js'
 import { eventually } from '../support/temp.js'
@@ -12,7 +12,8 @@ class Reporters {
   readonly members = new Set<string>()
   readonly records: NodeRecord[] = []
   readonly nodes = new Map<string, NodeReports>()
-  leader = 'a'
+  leader: string | undefined = 'a'
+  readonly voters: string[] = []
   clusterId = 'c1'
 
   async add(peerId: string, freeBytes: number): Promise<NodeReports> {
@@ -26,6 +27,7 @@ class Reporters {
         members: {
           isMember: (peer) => this.members.has(peer),
           records: this.records,
+          configuration: { voters: this.voters, learners: [] },
         },
         network: {
           call: async (to, _, payload) => {
@@ -82,4 +84,35 @@ test('reports: the cluster is not full because a node with much space restarts',
     return a.isClusterFull()
   }
   expect([after('online'), after('suspect'), after('offline')]).toEqual([false, false, true])
+})
+
+test('reports: without a leader, members report to the voters, also if one of them is away', async () => {
+  const cluster = new Reporters()
+  cluster.leader = undefined
+  cluster.voters.push('gone:1', 'a:1')
+  const a = await cluster.add('a', 10)
+  const learner = await cluster.add('b', 20)
+  await eventually('both know each other', async () => a.of('b') && learner.of('a'))
+})
+
+test.for([
+  ['online', { ageMs: 1_000 }, 'online'],
+  ['online', { ageMs: 6_000 }, 'offline'],
+  ['online', { ageMs: undefined }, 'offline'],
+  ['online', { ageMs: 6_000, leaderlessMs: 1_000 }, 'online'],
+  ['online', { ageMs: 1_000, leaderlessMs: 1_000, isConnected: false }, 'offline'],
+  ['offline', { ageMs: 1_000 }, 'online'],
+  ['removed', { ageMs: 1_000 }, 'removed'],
+] as const)('presence: without a leader, a member that was %s with %o is %s', (row) => {
+  const [state, facts, expected] = row
+  const { ageMs, leaderlessMs, isConnected } = { leaderlessMs: 60_000, isConnected: true, ...facts }
+  const record = newNode({ peerId: 'b', incarnation: 1, name: '', zone: '', addrs: [] }, 0)
+  const [seen] = recordsWithoutLeader([{ ...record, state }], {
+    self: 'a',
+    leaderlessMs,
+    isConnected: () => isConnected,
+    reportAgeMs: () => ageMs,
+    nowMs: 100_000,
+  })
+  expect(seen!.state).toBe(expected)
 })

@@ -317,6 +317,19 @@ test('raft: a learner that missed its promotion and has the longer log becomes t
   expect(cluster.leaders()).toEqual(['b'])
 })
 
+test('raft: a learner forgets a leader that has fallen silent, until it hears it again', () => {
+  const cluster = Cluster.of(['a'], {}, ['b'])
+  cluster.elect('a')
+  cluster.tick(60)
+  expect(cluster.raft('b').leader).toBe('a')
+  cluster.isolate('a')
+  cluster.tick(60)
+  expect(cluster.raft('b').leader).toBeUndefined()
+  cluster.heal()
+  cluster.tick(10)
+  expect(cluster.raft('b').leader).toBe('a')
+})
+
 test('raft: a restart restores the applied configuration', () => {
   const cluster = led()
   cluster.raft('a').proposeConfChange({ kind: 'remove', id: 'c', context: bytes('') })

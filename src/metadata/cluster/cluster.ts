@@ -177,8 +177,7 @@ export class Cluster implements Part {
 
   /** For the node's own status. Sends no requests. */
   brief(): { id: string; leader: string | undefined; role: string; mode: string } {
-    const { current } = this.#membership
-    const leader = this.#membership.status()?.leader
+    const { current, leader } = this.#membership
     return {
       id: current.clusterId,
       leader: leader === undefined ? undefined : peerOf(leader),

@@ -7,7 +7,7 @@
 import { statfs } from 'node:fs/promises'
 import { type Clock, DpsError, SerialQueue, type Timers, toDpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import { nodeIdOf, type RaftRunner, type RunnerStatus } from '../../raft/index.js'
+import { type NodeId, nodeIdOf, type RaftRunner, type RunnerStatus } from '../../raft/index.js'
 import type { Authority } from '../authority/authority.js'
 import type { CurrentReplica } from '../authority/current-replica.js'
 import type { Replica } from '../authority/replica.js'
@@ -97,6 +97,12 @@ export class ClusterMembership {
 
   get runner(): RaftRunner | undefined {
     return this.replica?.runner
+  }
+
+  /** The leader that this node follows. A replica that has stopped follows none. */
+  get leader(): NodeId | undefined {
+    const status = this.status()
+    return status?.state === 'failed' ? undefined : status?.leader
   }
 
   /** Milliseconds since the leader was lost, or 0 if there is a leader or no replica. */
@@ -291,7 +297,7 @@ export class ClusterMembership {
     if (status === undefined) return
     this.members.setConfiguration(status.configuration)
     this.#saveMembers()
-    if (status.leader !== undefined) this.#leaderlessSinceMs = undefined
+    if (this.leader !== undefined) this.#leaderlessSinceMs = undefined
     else this.#leaderlessSinceMs ??= this.#components.clock.monotonicMs()
     this.#notify()
   }

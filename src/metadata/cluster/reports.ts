@@ -2,6 +2,8 @@
  * Exchanges the free disk space of members. Every member sends a report to the leader every few seconds, and
  * gets the reports of all other members in the answer. So each member can compute how many nodes may fail,
  * and a new leader can choose holders at once. The reports are not part of the replicated state.
+ *
+ * Without a leader, members report to all voters. The age of a report then tells who still answers.
  */
 import {
   type AbortOptions,
@@ -12,6 +14,7 @@ import {
   type Timers,
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
+import { peerOf } from '../../raft/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from './calls.js'
 import {
   decodeReportRequest,
@@ -27,7 +30,7 @@ export type OwnReport = Omit<NodeReport, 'peerId' | 'ageMs'>
 export interface NodeReportsComponents {
   /** The current cluster and the peer id of its leader. */
   cluster: { brief(): { id: string; leader: string | undefined } }
-  members: Pick<ClusterMembers, 'isMember' | 'records'>
+  members: Pick<ClusterMembers, 'isMember' | 'records' | 'configuration'>
   /** Undefined without a network. */
   network: Pick<ClusterNetwork, 'call'> | undefined
   /** Returns the current disk space of this node. */
@@ -132,17 +135,26 @@ export class NodeReports implements Part {
   }
 
   async #report(signal: AbortSignal): Promise<number> {
-    const { cluster, network, own } = this.#components
+    const { cluster, members, own } = this.#components
     const report = { ...(await own()), peerId: this.#peerId, ageMs: 0 }
     this.#learn(report)
     const { id, leader } = cluster.brief()
-    if (leader === undefined) return RETRY_MS
-    if (leader === this.#peerId || network === undefined) return REPORT_EVERY_MS
-    const payload = encodeReportRequest(id, report)
+    if (leader !== undefined) {
+      await this.#exchange(leader, id, report, signal)
+      return REPORT_EVERY_MS
+    }
+    const voters = members.configuration.voters.map(peerOf)
+    await Promise.allSettled(voters.map((voter) => this.#exchange(voter, id, report, signal)))
+    return RETRY_MS
+  }
+
+  async #exchange(to: string, clusterId: string, report: NodeReport, signal: AbortSignal) {
+    const { network } = this.#components
+    if (to === this.#peerId || network === undefined) return
+    const payload = encodeReportRequest(clusterId, report)
     const options = { signal, timeoutMs: TIMEOUT_MS }
-    const answer = await network.call(leader, CLUSTER_METHOD.report, payload, options)
+    const answer = await network.call(to, CLUSTER_METHOD.report, payload, options)
     for (const each of decodeReports(answer)) if (each.peerId !== this.#peerId) this.#learn(each)
-    return REPORT_EVERY_MS
   }
 
   #learn(report: NodeReport): void {

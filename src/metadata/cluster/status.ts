@@ -82,10 +82,10 @@ export async function clusterStatus(
 function leaderOf(own: Probe | undefined, probes: ReadonlyMap<string, Probe>): NodeId | undefined {
   let best: Probe | undefined
   for (const probe of probes.values()) {
-    if (probe.role === 'leader' && probe.term > (best?.term ?? 0)) best = probe
+    if (probe.role === 'leader' && !probe.failed && probe.term > (best?.term ?? 0)) best = probe
   }
   if (best !== undefined && best.term >= (own?.term ?? 0)) return best.nodeId
-  return own?.leader
+  return own?.failed ? undefined : own?.leader
 }
 
 interface Shown {
@@ -192,7 +192,7 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
     })
   }
   const { voters } = members.configuration
-  if (membership.leaderlessMs > LEADERLESS_MS) {
+  if (membership.leaderlessMs > LEADERLESS_MS && status?.state !== 'failed') {
     warnings.push({
       message: 'no leader: the metadata can only be read, with --stale',
       hint: 'see which members are offline: dps-node cluster status',

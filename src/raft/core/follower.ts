@@ -7,7 +7,11 @@ import type { Message } from './types.js'
 export function tickFollower(state: RaftState): void {
   state.electionElapsed++
   if (state.electionElapsed < state.timeoutTicks) return
-  if (!state.promotable) return
+  if (!state.promotable) {
+    // A learner starts no election, but it must not go on naming a leader that has fallen silent.
+    state.leader = undefined
+    return
+  }
   state.restartElectionTimer()
   campaign(state, 'preVote')
 }
