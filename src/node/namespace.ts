@@ -123,9 +123,8 @@ export interface NamespaceParts {
 const SETTLE_TIMEOUT_MS = 20_000
 
 const FULL = {
-  message:
-    'the disks are nearly full: the oldest removed and replaced files are deleted before their time',
-  hint: 'add a node, or remove files; see what needs the space: dps-node du',
+  message: 'the disks are nearly full: new files are refused when they do not fit',
+  hint: 'add a node, remove files, or run: dps-node trash empty',
 }
 
 export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
@@ -136,13 +135,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   )
   const holderFetch = new HolderFetch({ ...init, placementSync }, { peerId })
   const formerSlices = new FormerSlices({ ...init, placementSync }, { peerId })
-  const janitor = new NamespaceJanitor({
-    authority,
-    clock,
-    timers: systemTimers,
-    log,
-    isFull: () => init.isFull(),
-  })
+  const janitor = new NamespaceJanitor({ authority, clock, timers: systemTimers, log })
   const folderPolicies = new FolderPolicyWorker({ authority, clock, timers: systemTimers, log })
   const quotaWorker = new QuotaWorker({ authority, clock, timers: systemTimers, log })
   const hasher = new ContentHasher(init)

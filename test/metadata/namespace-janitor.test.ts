@@ -58,7 +58,7 @@ class FakeAuthority {
   }
 }
 
-function janitor(authority: FakeAuthority, isFull = () => false) {
+function janitor(authority: FakeAuthority) {
   const due: (() => void)[] = []
   const timers = {
     after: (delayMs: number, run: () => void) => {
@@ -68,7 +68,7 @@ function janitor(authority: FakeAuthority, isFull = () => false) {
     },
   }
   const clock = { now: () => authority.state.timeMs, monotonicMs: () => 0 }
-  const parts = { authority: authority as never, clock, timers, log: silentLog, isFull }
+  const parts = { authority: authority as never, clock, timers, log: silentLog }
   return { janitor: new NamespaceJanitor(parts), due }
 }
 
@@ -235,11 +235,10 @@ describe('import', () => {
 describe('past versions', () => {
   const DAY_MS = 86_400_000
 
-  test('expired ones are dropped unless a block needs them, and on full disks all but locked ones and versions of S3', async () => {
+  test('expired ones are dropped unless a block needs them or a bucket keeps them', async () => {
     const authority = new FakeAuthority()
     const { state } = authority
-    let isFull = false
-    const { janitor: worker, due } = janitor(authority, () => isFull)
+    const { janitor: worker, due } = janitor(authority)
     const texts = () =>
       ['locked', 'version', 'sealed', 'expired', 'new', 'now'].filter((text) =>
         contentOf(state, fileId(text)),
@@ -280,7 +279,7 @@ describe('past versions', () => {
     }
     await worker.start()
     await leaves(['locked', 'version', 'new', 'now'])
-    isFull = true
+    state.timeMs += 10_000
     await leaves(['locked', 'version', 'now'])
     await worker.stop()
   })

@@ -12,7 +12,7 @@ import {
 import type { Log } from '../../observability/index.js'
 import { type Authority, isLeading } from '../authority/authority.js'
 import { NUMBERED_CONTENTS_MAX, unnumberedContents } from '../contents/index.js'
-import { isRetained, lockedBlocks, retainedBlocks, retentionOf } from '../history/retention.js'
+import { isRetained, retainedBlocks } from '../history/retention.js'
 import { abandonedLocks } from '../locks/reads.js'
 import { spanOf } from './commands/past.js'
 import { isExpiryKey, touchesTrash } from './keys.js'
@@ -26,8 +26,6 @@ export interface NamespaceJanitorComponents {
   clock: Clock
   timers: Pick<Timers, 'after'>
   log: Log
-  /** True if new files have no room. Then the oldest past versions are dropped before their time. */
-  isFull?(): boolean
 }
 
 /** Time between two searches for expired uploads. */
@@ -143,40 +141,32 @@ export class NamespaceJanitor implements Part {
     return numbered > 0 ? 0 : undefined
   }
 
-  /**
-   * Drops expired past versions, the oldest first. Versions whose content a kept block needs stay longer. On full
-   * disks, also drops some that haven't expired, but never locked ones.
-   */
+  /** Drops expired past versions, the oldest first. Versions whose content a kept block needs stay longer. */
   async #drop(options: { signal: AbortSignal }): Promise<number> {
     const { authority, clock } = this.#components
     if (!isLeading(authority)) return INTERVAL_MS
     const view = await authority.read({ stale: true })
     const endedBeforeMs = clock.now() - undoWindowMs(view)
-    const isFull = this.#components.isFull?.() === true
     let versions: number[] = []
     let isLeft = false
     const drop = async () => {
       const sent = versions
       versions = []
-      const command = { type: 'dropVersions' as const, versions: sent, expiredOnly: !isFull }
+      const command = { type: 'dropVersions' as const, versions: sent, expiredOnly: true }
       const { dropped } = await authority.execute(command, options)
       // A command with large files ends early.
       isLeft ||= dropped > 0 && dropped < sent.length
     }
-    const retained = retainedBlocks(view)
-    const blocks = isFull ? lockedBlocks(retained, retentionOf(view)) : retained
+    const blocks = retainedBlocks(view)
     for await (const page of pastVersions(view, options)) {
       for (const version of page) {
-        const isRecent = version.endedAtMs > endedBeforeMs && !isFull
+        const isRecent = version.endedAtMs > endedBeforeMs
         if (isRecent || isRetained(blocks, spanOf(version))) continue
         if (isKeptVersion(versioningOf(view, version.directoryId), version)) continue
         versions.push(version.number)
-        if (versions.length < DROPPED_AT_ONCE) continue
-        await drop()
-        // Looks again after the nodes had time to delete the files.
-        if (isFull) return INTERVAL_MS
+        if (versions.length === DROPPED_AT_ONCE) await drop()
       }
-      if (page.at(-1)!.endedAtMs > endedBeforeMs && !isFull) break
+      if (page.at(-1)!.endedAtMs > endedBeforeMs) break
     }
     if (versions.length > 0) await drop()
     return isLeft ? 0 : INTERVAL_MS

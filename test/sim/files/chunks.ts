@@ -1,4 +1,5 @@
 /** The chunks of a node on a simulated disk. A power cut takes back the chunks after the last barrier. */
+import { DpsError } from '../../../src/base/index.js'
 import type { Digest } from '../../../src/content/index.js'
 import { digestKey } from '../../../src/content/index.js'
 import { type ChunkStore, MemoryChunkStore } from '../../../src/store/index.js'
@@ -12,6 +13,8 @@ export const archive = new Map<string, Uint8Array>()
 /** The disk, which outlives the processes of the node. */
 export class ChunkDisk {
   store = new MemoryChunkStore({ capacityBytes: DISK_BYTES })
+  /** True while another program has taken all free space. */
+  isFilled = false
   #unsynced = new Map<string, Digest>()
   /** Chunks that were damaged before they were stored again. Those that are not durable become damaged again. */
   readonly #repaired = new Set<string>()
@@ -72,6 +75,9 @@ export function chunksOf(disk: ChunkDisk, life: Life): ChunkStore {
     },
     put: async (chunks, options) => {
       await life.check()
+      if (disk.isFilled && (await store.has(chunks.map(({ digest }) => digest))).includes(false)) {
+        throw new DpsError('RESOURCE_EXHAUSTED', 'the disk is full')
+      }
       for (const { digest, bytes } of chunks) archive.set(digestKey(digest), bytes.slice())
       const damaged = new Set<string>()
       for await (const { digest } of store.damaged()) damaged.add(digestKey(digest))
@@ -122,6 +128,9 @@ export function chunksOf(disk: ChunkDisk, life: Life): ChunkStore {
       return store.collect(candidates, { ...options, isGarbage })
     },
     reclaim: async () => store.reclaim(),
-    stats: async () => store.stats(),
+    stats: async () => {
+      const stats = await store.stats()
+      return disk.isFilled ? { ...stats, freeBytes: 0, leftBytes: 0 } : stats
+    },
   }
 }

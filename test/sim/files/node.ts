@@ -223,7 +223,7 @@ export class SimNode {
     const paths: NamespaceParts = namespaceParts({
       ...{ ...shared, ...metadata, files, meta, log },
       lazy: false,
-      isFull: () => false,
+      isFull: () => reports.isClusterFull(),
       nodes: () => nodesOf({ members: members as never, reports }, host, peerId),
       uploadTable: meta.sublevel('uploads', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       keptTable: meta.sublevel('kept', { keyEncoding: 'utf8', valueEncoding: 'view' }),

@@ -13,6 +13,7 @@ import { type AcknowledgedFile, Checker } from './checker.js'
 import { archive } from './chunks.js'
 import { Consensus } from './consensus.js'
 import { SimNode } from './node.js'
+import { PromisedPast } from './past.js'
 import { enter } from './time.js'
 
 /** A silent node counts as offline after this time. */
@@ -46,6 +47,9 @@ const FAULTS = [
 type Fault = (typeof FAULTS)[number]
 /** These runs have a power surge: seeds 23, 59, 95 and so on. */
 const hasSurge = (seed: number) => seed % 36 === 23
+/** These runs keep past versions, and other programs fill their disks: seeds 100, 102, 104 and so on. */
+const keepsPast = (seed: number) => seed >= 100 && seed % 2 === 0
+const UNDO_WINDOW_MS = 45_000
 const SURGE_AT_MS = 25_000
 /** By then, the other nodes have the files of a drained node. */
 const DRAINED_MS = 12_000
@@ -67,6 +71,7 @@ class FilesRun {
   readonly #damaged = new Set<SimNode>()
   #lastLossMs = Number.NEGATIVE_INFINITY
   readonly #hasSurge: boolean
+  readonly #undoWindowMs: number
   #names = 0
   /** One kind of fault that strikes much more often in this run. It changes from seed to seed. */
   readonly #often: Fault | undefined
@@ -81,6 +86,8 @@ class FilesRun {
     this.#random = this.world.stream('files')
     this.#consensus = new Consensus(this.world, (a, b) => this.#isConnected(a, b))
     this.#checker = new Checker(this.#consensus.state)
+    this.#undoWindowMs = keepsPast(seed) ? UNDO_WINDOW_MS : 0
+    const past = new PromisedPast(this.#consensus.state, this.#undoWindowMs)
     this.#consensus.onCommit = (command) => {
       const name = `command ${command.type}`
       this.counts[name] = (this.counts[name] ?? 0) + 1
@@ -88,6 +95,9 @@ class FilesRun {
       return () => {
         const fault = applied()
         if (fault !== undefined) this.#fail('kept', fault)
+        const early = past.check(this.#nowMs)
+        if (early !== undefined) this.#fail('promised', early)
+        if (past.expired > 0) this.counts.expired = past.expired
         // Most wrong numbers are only shown for a moment.
         const isPlan = command.type === 'placeExtents' || command.type === 'sliceExtent'
         if (isPlan || this.#random.chance(0.05)) this.#go('margin', () => this.#checkMargin())
@@ -137,7 +147,7 @@ class FilesRun {
     const random = this.#random
     for (let count = random.pick([1, 2, 3, 4, 5, 6, 7, 7]); count > 0; count--) this.#join()
     this.#consensus.elect()
-    this.#consensus.commit({ type: 'setUndoWindow', windowMs: 0 })
+    this.#consensus.commit({ type: 'setUndoWindow', windowMs: this.#undoWindowMs })
     const watch = () => {
       this.#watchMembers()
       this.world.at(1_000_000, watch)
@@ -152,6 +162,7 @@ class FilesRun {
     }
     this.world.at(5_000_000, act)
     if (this.#hasSurge) this.world.at(SURGE_AT_MS * 1_000, () => this.#surge())
+    if (this.#undoWindowMs > 0) this.#fillDisks(untilMs)
     this.#checkAlways()
     this.world.run(untilMs * 1_000)
     if (this.world.failure === undefined) this.#settle()
@@ -411,6 +422,23 @@ class FilesRun {
       await this.#checker.damage(node, digest)
       this.#damaged.add(node)
       this.world.at(10_000_000, () => node.process && this.#verify(node))
+    })
+  }
+
+  /** Another program takes all free space of one disk or of all, once in the run. It ends before the faults stop. */
+  #fillDisks(untilMs: number): void {
+    const random = this.world.stream('filled disks')
+    const fromMs = random.between(10_000, untilMs - 10_000)
+    this.world.at(fromMs * 1_000, () => {
+      const there = this.#there()
+      const nodes = random.chance(0.5) ? there : [random.pick(there)]
+      this.#log(`another program fills the disks of ${nodes.map(({ peerId }) => peerId)}`)
+      this.counts['filled disk'] = nodes.length
+      for (const { chunks } of nodes) chunks.isFilled = true
+      this.world.at(Math.min(90_000, untilMs - fromMs - 1) * 1_000, () => {
+        this.#log('the disks have room again')
+        for (const { chunks } of nodes) chunks.isFilled = false
+      })
     })
   }
 
