@@ -42,9 +42,9 @@ export class ChangeFollower {
     }
   }
 
-  apply({ kind, path, from, version }: EntryChange): void {
+  apply({ kind, path, from, version }: Omit<EntryChange, '$typeName'>): void {
     if (kind === 'moved') {
-      this.#moved(from, path)
+      this.#moved(from, path, version)
       return
     }
     const { parent, name, inode } = this.#find(path)
@@ -56,6 +56,8 @@ export class ChangeFollower {
     const isOwn =
       inode !== undefined && (inode.edited !== undefined || inode.facts.version >= version)
     if (kind !== 'removed' && isOwn) return
+    // The name was used again before this report arrived.
+    if (inode !== undefined && inode.facts.version > version) return
     if (kind === 'changed') {
       if (inode !== undefined) this.#changed(inode)
       // While programs have the file open, the path gets another inode.
@@ -69,26 +71,44 @@ export class ChangeFollower {
       return
     }
     if (kind === 'added') this.#changed(inode)
-    else this.#tree.inodes.detach(inode)
+    else this.#remove(inode)
     this.#notify({ kind: 'entry', parent: parent.node, name, expireOnly: kind === 'added' })
   }
 
-  #moved(from: string, to: string): void {
+  #moved(from: string, to: string, version: number): void {
     const source = this.#find(from)
     const target = this.#find(to)
     for (const { parent } of [source, target]) if (parent !== undefined) this.#changed(parent)
     const { inode, parent } = source
     if (target.parent !== undefined && target.inode === undefined) target.parent.isComplete = false
-    // If this mount has moved the entry itself, there is nothing at the old name.
-    if (inode === undefined || parent === undefined) return
     const { inodes } = this.#tree
-    if (target.parent === undefined) inodes.detach(inode)
+    const isNewFolder = inode?.facts.kind === 'directory' && inode.facts.version > version
+    if (inode === undefined || parent === undefined || isNewFolder) {
+      // Either this mount has moved the entry itself, or an entry that it doesn't know has replaced the target.
+      const isReplaced =
+        target.inode?.facts.kind === 'directory' && target.inode.facts.version < version
+      if (isReplaced) this.apply({ kind: 'removed', path: to, from: '', version })
+      return
+    }
+    if (target.parent === undefined) this.#remove(inode)
     else {
       inodes.move(inode, target.parent, target.name)
       const { node } = target.parent
       this.#notify({ kind: 'entry', parent: node, name: target.name, expireOnly: true })
     }
     this.#notify({ kind: 'entry', parent: parent.node, name: source.name, expireOnly: false })
+  }
+
+  /** The kernel must ask again for the attributes of everything in it, because programs may still have these open. */
+  #remove(inode: Inode): void {
+    const below = [inode]
+    for (const each of below) {
+      for (const child of each.children?.values() ?? []) below.push(child)
+      if (each.opened > 0 || each.facts.kind === 'directory') {
+        this.#notify({ kind: 'inode', node: each.node, onlyAttributes: true })
+      }
+    }
+    this.#tree.inodes.detach(inode)
   }
 
   #find(path: string): { parent?: Inode; name: string; inode?: Inode } {

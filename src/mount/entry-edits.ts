@@ -3,7 +3,7 @@ import { toDpsError } from '../base/index.js'
 import type { ApiClient } from '../gateway/index.js'
 import type { GivenAttributes } from './edited-content.js'
 import { Refusal } from './errors.js'
-import { hasNewFiles, type Inode, touch } from './inodes.js'
+import { hasNewFiles, type Inode, isUnlinked, touch } from './inodes.js'
 import type { MountedFiles } from './mounted-files.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
 import { FILE_TYPE } from './protocol/numbers.js'
@@ -181,6 +181,10 @@ export class EntryEdits {
   }
 
   async #commit(inode: Inode, given: GivenAttributes): Promise<void> {
+    if (isUnlinked(inode)) {
+      inode.facts = { ...inode.facts, ...given, ctimeNs: timeOf('now') }
+      return
+    }
     const { tree, link } = this.#components
     const path = tree.pathOf(inode)
     await link.call(({ namespace }, options) =>

@@ -1,6 +1,6 @@
 /** The extended attributes of entries. Only those that begin with `user.` exist. */
 import { Refusal } from './errors.js'
-import type { Inode } from './inodes.js'
+import { type Inode, isRemoved, isUnlinked } from './inodes.js'
 import type { NodeLink } from './node-link.js'
 import { encodeSize } from './protocol/answers.js'
 import type { Tree } from './tree.js'
@@ -33,7 +33,7 @@ export class ExtendedAttributes {
 
   async list(inode: Inode, size: number): Promise<Buffer> {
     const { facts } = await this.#tree.current(inode)
-    const own = facts.kind === 'file' ? ['cid', 'policy', 'copies'] : []
+    const own = facts.kind === 'file' && !isRemoved(inode) ? ['cid', 'policy', 'copies'] : []
     const names = [...(facts.userAttributes?.keys() ?? []), ...own.map((name) => OWN_PREFIX + name)]
     return fitted(Buffer.from(names.map((name) => `${name}\0`).join('')), size)
   }
@@ -46,12 +46,14 @@ export class ExtendedAttributes {
     const isKnown = facts.userAttributes?.has(name) ?? false
     if (isKnown && (flags & CREATE) !== 0) throw new Refusal('EEXIST')
     if (!isKnown && (value === undefined || (flags & REPLACE) !== 0)) throw new Refusal('ENODATA')
-    await inode.edited?.introduce()
-    const path = this.#tree.pathOf(inode)
-    const change = value === undefined ? { remove: true } : { value }
-    await this.#link.call(({ edit }, options) =>
-      edit.setUserAttribute({ path, name, ...change }, options),
-    )
+    if (!isUnlinked(inode)) {
+      await inode.edited?.introduce()
+      const path = this.#tree.pathOf(inode)
+      const change = value === undefined ? { remove: true } : { value }
+      await this.#link.call(({ edit }, options) =>
+        edit.setUserAttribute({ path, name, ...change }, options),
+      )
+    }
     const attributes = new Map(facts.userAttributes)
     if (value === undefined) attributes.delete(name)
     else attributes.set(name, value)
@@ -59,7 +61,7 @@ export class ExtendedAttributes {
   }
 
   async #ownValue(inode: Inode, name: string): Promise<string | undefined> {
-    if (inode.facts.kind !== 'file') return undefined
+    if (inode.facts.kind !== 'file' || isRemoved(inode)) return undefined
     const path = this.#tree.pathOf(inode)
     const request = { path, at: inode.height, stale: inode.height > 0 }
     const { entry, policy, holders } = await this.#link.call(({ namespace }, options) =>

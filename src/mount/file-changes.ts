@@ -1,5 +1,6 @@
 /** Changes of ranges: `fallocate` and `copy_file_range`. */
 import { Refusal } from './errors.js'
+import { isRemoved } from './inodes.js'
 import type { MountedFiles } from './mounted-files.js'
 import type { FileReference } from './open-handles.js'
 import type { Operation } from './protocol/request.js'
@@ -42,7 +43,7 @@ export class FileChanges {
     const { offset: fromOffset, toNode, toHandle, toOffset, length: wanted } = open
     const source = this.#files.inodeOf(open)
     // The source was removed or replaced. The kernel then reads and writes the bytes.
-    if (source.parent === undefined) throw new Refusal('EXDEV')
+    if (isRemoved(source)) throw new Refusal('EXDEV')
     // The answer has 32 bits.
     const length = Math.min(wanted, source.facts.sizeBytes - fromOffset, 0x4000_0000)
     if (length <= 0) return 0

@@ -89,6 +89,18 @@ export function touch(folder: Inode): void {
   folder.givenMtimeNs = undefined
 }
 
+/** Whether the entry, or a folder above it, was removed or replaced while the kernel still uses the inode. */
+export function isRemoved(inode: Inode): boolean {
+  let top = inode
+  while (top.parent !== undefined) top = top.parent
+  return top.ino !== ROOT_INO
+}
+
+/** Whether changes of attributes stay in this inode, because no path leads to it. A replaced one answers ESTALE instead. */
+export function isUnlinked(inode: Inode): boolean {
+  return !inode.isReplaced && isRemoved(inode)
+}
+
 /** Whether a folder has files that the cluster doesn't know yet, so that it seems to be empty. */
 export function hasNewFiles({ children }: Inode): boolean {
   for (const { edited, facts } of children?.values() ?? []) {
@@ -227,6 +239,17 @@ export class Inodes {
     return at
   }
 
+  /**
+   * The path below the root of the mount, or below the folder of the past state that contains the inode. Undefined if the
+   * entry or a folder above it was removed.
+   */
+  namesOf(inode: Inode): string[] | undefined {
+    if (isRemoved(inode)) return undefined
+    const names: string[] = []
+    for (let at = inode; at.parent?.height === at.height; at = at.parent) names.push(at.name)
+    return names.reverse()
+  }
+
   values(): IterableIterator<Inode> {
     return this.#byNode.values()
   }
@@ -300,14 +323,4 @@ function hash52(text: string): number {
   a = Math.imul(a ^ (a >>> 16), 2246822507) ^ Math.imul(b ^ (b >>> 13), 3266489909)
   b = Math.imul(b ^ (b >>> 16), 2246822507) ^ Math.imul(a ^ (a >>> 13), 3266489909)
   return (b & 0xf_ffff) * 0x1_0000_0000 + (a >>> 0)
-}
-
-/** The path below the root of the mount. Undefined if the entry was removed. */
-export function namesOf(inode: Inode, root: Inode): string[] | undefined {
-  const names: string[] = []
-  for (let at = inode; at !== root; at = at.parent) {
-    if (at.parent === undefined) return undefined
-    names.push(at.name)
-  }
-  return names.reverse()
 }

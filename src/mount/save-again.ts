@@ -2,7 +2,7 @@
 import { toDpsError } from '../base/index.js'
 import type { EditedContent } from './edited-content.js'
 import { takeState } from './file-state.js'
-import type { Inode } from './inodes.js'
+import { type Inode, isRemoved } from './inodes.js'
 import type { MountJournal } from './journal.js'
 import type { NodeLink } from './node-link.js'
 import type { Tree } from './tree.js'
@@ -17,7 +17,7 @@ export async function saveAgain(
   const { unsaved: data } = edited
   const isLost = toDpsError(error).code === 'FAILED_PRECONDITION'
   // Without its lock, the file may belong to others now.
-  const isOwn = inode.parent !== undefined && !edited.isLocked
+  const isOwn = !isRemoved(inode) && !edited.isLocked
   if (!isLost || data === undefined || !isOwn) throw error
   const { mode, uid, gid, mtimeNs } = inode.facts
   const path = tree.pathOf(inode)

@@ -2,7 +2,7 @@
 import { DpsError } from '../base/index.js'
 import type { PathEntry } from '../gateway/index.js'
 import { Refusal } from './errors.js'
-import { type EntryFacts, FRESH_MS, type Inode, Inodes, namesOf, ROOT_INO } from './inodes.js'
+import { type EntryFacts, FRESH_MS, type Inode, Inodes, isRemoved } from './inodes.js'
 import type { MountJournal } from './journal.js'
 import type { NodeLink } from './node-link.js'
 import { PathReads } from './path-reads.js'
@@ -56,8 +56,7 @@ export class Tree {
 
   /** Returns the path of an inode in the cluster. @throws ENOENT if it was removed, ESTALE if it was replaced */
   pathOf(inode: Inode): string {
-    const top = stateRootOf(inode)
-    const names = namesOf(inode, top)
+    const names = this.inodes.namesOf(inode)
     if (names === undefined) throw new Refusal(inode.isReplaced ? 'ESTALE' : 'ENOENT')
     return joined(this.#init.path, names)
   }
@@ -97,8 +96,7 @@ export class Tree {
     const isKnown = isFresh && !this.isStrict
     const isPast = inode.height > 0 && inode.facts.version >= 0
     // An inode that was removed while it is open keeps its last facts.
-    const isRemoved = inode.parent === undefined && inode !== this.inodes.root
-    return isKnown || isPast || isRemoved || inode.edited ? inode : this.refresh(inode)
+    return isKnown || isPast || inode.edited || isRemoved(inode) ? inode : this.refresh(inode)
   }
 
   /** Asks the node, whatever is known. */
@@ -138,13 +136,6 @@ function checkName(name: string): void {
   if (isLong) throw new Refusal('ENAMETOOLONG')
 }
 
-/** The mounted folder, or the folder of a past state in which the inode is. */
-function stateRootOf(inode: Inode): Inode {
-  let at = inode
-  while (at.parent !== undefined && at.parent.height === at.height) at = at.parent
-  return at
-}
-
 function joined(path: string, names: readonly string[]): string {
   if (names.length === 0) return path
   return `${path === '/' ? '' : path}/${names.join('/')}`
@@ -180,16 +171,16 @@ export function modeOf({ kind, mode }: Pick<EntryFacts, 'kind' | 'mode'>): numbe
   return TYPE_OF[kind] | (mode & 0o7777)
 }
 
-export function attributesOf({ ino, facts, parent, atimeNs }: Inode): InodeAttributes {
+export function attributesOf(inode: Inode): InodeAttributes {
+  const { ino, facts, atimeNs } = inode
   const { kind, uid, gid, mtimeNs, ctimeNs, target } = facts
   const size = kind === 'symlink' ? Buffer.byteLength(target) : facts.sizeBytes
-  const isRemoved = parent === undefined && ino !== ROOT_INO
   return {
     ino,
     size: kind === 'directory' ? 0 : size,
     mode: modeOf(facts),
     // 1 for folders says that the number of their folders is not counted.
-    links: isRemoved ? 0 : 1,
+    links: isRemoved(inode) ? 0 : 1,
     uid,
     gid,
     // The cluster doesn't record when a file was read.

@@ -6,9 +6,11 @@ import {
   closeSync,
   cpSync,
   existsSync,
+  fchmodSync,
   fstatSync,
   fsyncSync,
   ftruncateSync,
+  futimesSync,
   mkdirSync,
   openSync,
   readdirSync,
@@ -16,6 +18,7 @@ import {
   readSync,
   renameSync,
   rmdirSync,
+  rmSync,
   statSync,
   unlinkSync,
   writeFileSync,
@@ -58,6 +61,64 @@ describe.skipIf(noMountReason !== undefined)(`mount (${noMountReason ?? 'a real 
     await node.ok(['put', text, '/moved'])
     appendFileSync(moved, ', and more')
     expect(readFileSync(moved, 'utf8')).toBe('a longer text, and more')
+  })
+
+  test('a program that stands in a removed folder changes nothing else', async () => {
+    const node = await spawnNode()
+    const folder = await mountNode(node)
+    writeFileSync(join(folder, 'taxes'), 'precious')
+    const ways = [
+      ['rm -r /build'],
+      ['rm -r /build', 'mkdir -p /build/new'],
+      ['mv /build /old', 'rm -r /old'],
+      ['mkdir -p /other/new', 'rm -r /build/inner', 'rename'],
+    ]
+    for (const way of ways) {
+      rmSync(join(folder, 'build'), { recursive: true, force: true })
+      mkdirSync(join(folder, 'build/inner'), { recursive: true })
+      const held = ['build', 'build/inner'].map((name) => openSync(join(folder, name), 'r'))
+      try {
+        for (const command of way) {
+          if (command !== 'rename') await node.ok(command.split(' '))
+          else {
+            const second = await mountNode(node)
+            renameSync(join(second, 'other'), join(second, 'build'))
+          }
+        }
+        for (const fd of held) {
+          const inside = `/proc/${process.pid}/fd/${fd}`
+          await eventually('the folder counts as removed', () => fstatSync(fd).nlink === 0)
+          expect(spawnSync('ls', ['-A'], { cwd: inside, encoding: 'utf8' }).stdout).toBe('')
+          expect(() => unlinkSync(join(inside, 'taxes'))).toThrow('ENOENT')
+          expect(() => writeFileSync(join(inside, 'made'), '')).toThrow('ENOENT')
+          expect(() => mkdirSync(join(inside, 'made'))).toThrow('ENOENT')
+        }
+      } finally {
+        for (const fd of held) closeSync(fd)
+      }
+    }
+    expect(readdirSync(folder)).toEqual(['build', 'taxes'])
+    expect(readdirSync(join(folder, 'build'))).toEqual(['new'])
+  })
+
+  test('the attributes of a deleted open file are its own', async () => {
+    const node = await spawnNode()
+    const folder = await mountNode(node)
+    const text = join(tempDir(), 'text')
+    writeFileSync(text, 'kept')
+    await node.ok(['put', text, '/text'])
+    const fd = openSync(join(folder, 'text'), 'r')
+    try {
+      unlinkSync(join(folder, 'text'))
+      const before = (await node.ok(['stat', '--json', '/'])).stdout
+      fchmodSync(fd, 0o600)
+      futimesSync(fd, 1000, 1000)
+      expect(fstatSync(fd)).toMatchObject({ mode: 0o100600, mtimeMs: 1_000_000, nlink: 0 })
+      expect(readFileSync(fd, 'utf8')).toBe('kept')
+      expect((await node.ok(['stat', '--json', '/'])).stdout).toBe(before)
+    } finally {
+      closeSync(fd)
+    }
   })
 
   test('the folder .history has the past, and --at shows only the past', async () => {
