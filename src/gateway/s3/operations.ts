@@ -32,37 +32,12 @@ import { checkVersionId } from './named-version.js'
 import { copyObject, deleteObject, getObject, headObject, putObject } from './object-operations.js'
 import type { ObjectAddress, S3Operation } from './request.js'
 import { UNSET_OPERATIONS } from './unset-operations.js'
+import { refuseUnsupported } from './unsupported.js'
 import {
   getBucketVersioning,
   listObjectVersions,
   putBucketVersioning,
 } from './version-operations.js'
-
-const LISTING = ['prefix', 'delimiter', 'max-keys', 'encoding-type']
-const RESPONSE = [
-  'response-content-type',
-  'response-cache-control',
-  'response-content-disposition',
-  'response-content-encoding',
-  'response-content-language',
-  'response-expires',
-]
-const CHECKSUM = ['x-amz-checksum-*', 'x-amz-sdk-checksum-algorithm', 'x-amz-trailer']
-const NEW_OBJECT = [
-  'x-amz-meta-*',
-  'x-amz-tagging',
-  'x-amz-storage-class',
-  'x-amz-acl',
-  'x-amz-object-lock-*',
-  'x-amz-website-redirect-location',
-]
-const COPY = [
-  'x-amz-copy-source',
-  'x-amz-copy-source-if-*',
-  'x-amz-source-expected-bucket-owner',
-  'x-amz-metadata-directive',
-  'x-amz-tagging-directive',
-]
 
 const OPERATIONS: readonly S3Operation[] = [
   ...UNSET_OPERATIONS,
@@ -74,7 +49,6 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'GET',
     on: 'service',
     verb: 'read',
-    parameters: ['prefix', 'max-buckets', 'continuation-token', 'bucket-region'],
     run: listBuckets,
   },
   {
@@ -83,7 +57,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'bucket',
     selector: 'list-type',
     verb: 'read',
-    parameters: [...LISTING, 'continuation-token', 'start-after', 'fetch-owner'],
     run: listObjectsV2,
   },
   {
@@ -92,7 +65,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'bucket',
     selector: 'versions',
     verb: 'read',
-    parameters: [...LISTING, 'key-marker', 'version-id-marker'],
     run: listObjectVersions,
   },
   {
@@ -148,7 +120,6 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'GET',
     on: 'bucket',
     verb: 'read',
-    parameters: [...LISTING, 'marker'],
     run: listObjects,
   },
   {
@@ -157,7 +128,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'bucket',
     selector: 'uploads',
     verb: 'read',
-    parameters: [...LISTING, 'max-uploads', 'key-marker', 'upload-id-marker'],
     run: listMultipartUploads,
   },
   { name: 'HeadBucket', method: 'HEAD', on: 'bucket', verb: 'read', run: headBucket },
@@ -166,7 +136,6 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'PUT',
     on: 'bucket',
     verb: 'write',
-    headers: ['x-amz-acl', 'x-amz-object-ownership', 'x-amz-bucket-object-lock-enabled'],
     run: createBucket,
   },
   { name: 'DeleteBucket', method: 'DELETE', on: 'bucket', verb: 'write', run: deleteBucket },
@@ -175,8 +144,6 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'GET',
     on: 'object',
     verb: 'read',
-    parameters: [...RESPONSE, 'partNumber', 'versionId'],
-    headers: ['x-amz-checksum-mode'],
     run: getObject,
   },
   {
@@ -184,8 +151,6 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'HEAD',
     on: 'object',
     verb: 'read',
-    parameters: [...RESPONSE, 'partNumber', 'versionId'],
-    headers: ['x-amz-checksum-mode'],
     run: headObject,
   },
   {
@@ -202,7 +167,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'tagging',
     verb: 'read',
-    parameters: ['versionId'],
     run: getObjectTagging,
   },
   {
@@ -229,8 +193,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'attributes',
     verb: 'read',
-    parameters: ['versionId'],
-    headers: ['x-amz-object-attributes'],
     run: getObjectAttributes,
   },
   {
@@ -239,7 +201,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploads',
     verb: 'write',
-    headers: [...NEW_OBJECT, 'x-amz-checksum-algorithm', 'x-amz-checksum-type'],
     run: createMultipartUpload,
   },
   {
@@ -248,7 +209,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploadId',
     verb: 'write',
-    headers: ['x-amz-mp-object-size'],
     run: completeMultipartUpload,
   },
   {
@@ -257,7 +217,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploadId',
     verb: 'write',
-    headers: ['x-amz-if-match-initiated-time'],
     run: abortMultipartUpload,
   },
   {
@@ -266,7 +225,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploadId',
     verb: 'read',
-    parameters: ['max-parts', 'part-number-marker', 'encoding-type'],
     run: listParts,
   },
   {
@@ -276,7 +234,6 @@ const OPERATIONS: readonly S3Operation[] = [
     selector: 'uploadId',
     verb: 'write',
     parameters: ['partNumber'],
-    headers: [...COPY, 'x-amz-copy-source-range'],
     run: (request) =>
       request.http.request.headers['x-amz-copy-source'] === undefined
         ? uploadPart(request)
@@ -288,7 +245,6 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'x-amz-copy-source',
     verb: 'write',
-    headers: [...NEW_OBJECT, ...COPY],
     run: copyObject,
   },
   {
@@ -296,7 +252,6 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'PUT',
     on: 'object',
     verb: 'write',
-    headers: NEW_OBJECT,
     run: putObject,
   },
   {
@@ -305,24 +260,11 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     verb: 'write',
     parameters: ['versionId'],
-    headers: ['x-amz-if-match-size', 'x-amz-if-match-last-modified-time'],
     run: deleteObject,
   },
 ]
 
 const HEADER_BYTES_MAX = 8192
-/** Parameters that any request may have: SDKs add `x-id`, and the others count as headers. */
-const COMMON_PARAMETERS = /^(x-id|x-amz-.*)$/i
-const COMMON_HEADERS = [
-  'x-amz-date',
-  'x-amz-content-sha256',
-  'x-amz-decoded-content-length',
-  'x-amz-user-agent',
-  'x-amz-request-payer',
-  'x-amz-expected-bucket-owner',
-  'x-amz-bypass-governance-retention',
-  ...CHECKSUM,
-]
 
 /** Browsers send it without a signature, with the parameters of the request that follows. */
 const PREFLIGHT: S3Operation = {
@@ -333,7 +275,7 @@ const PREFLIGHT: S3Operation = {
   run: preflight,
 }
 
-/** @throws S3Error if there is no such operation, or it has parameters that don't exist here */
+/** @throws S3Error if there is no such operation, or the request asks for a feature that doesn't exist here */
 export function operationOf(
   { request, query }: HttpCall,
   { bucket, key }: ObjectAddress,
@@ -352,13 +294,8 @@ export function operationOf(
     here.find(({ selector = '' }) => query.has(selector) || headers[selector] !== undefined) ??
     here.find(({ selector }) => selector === undefined)
   if (found === undefined) throw new S3Error('NotImplemented')
-  const { selector, parameters = [] } = found
-  for (const name of query.keys()) {
-    if (name === selector || parameters.includes(name) || COMMON_PARAMETERS.test(name)) continue
-    throw new S3Error('NotImplemented', `The parameter ${name} is not implemented here.`)
-  }
   checkVersionId(query.get('versionId') ?? '')
-  checkHeaders(headers, [...COMMON_HEADERS, ...(found.headers ?? [])], found.name)
+  refuseUnsupported(found, query, headers)
   return found
 }
 
@@ -397,30 +334,4 @@ function refuseNonsense(
     throw errorWith('MethodNotAllowed', { Method: method, ResourceType: 'UPLOAD' })
   const why = 'This operation does not accept partNumber without uploadId'
   throw invalidArgument('partNumber', 'partNumber', why)
-}
-
-/** Headers that may only say what happens anyway. */
-const FIXED: Record<string, readonly string[]> = {
-  'x-amz-storage-class': ['STANDARD'],
-  'x-amz-acl': ['private', 'bucket-owner-full-control'],
-  'x-amz-object-ownership': ['BucketOwnerEnforced'],
-  'x-amz-bucket-object-lock-enabled': ['false', 'true'],
-}
-
-function checkHeaders(
-  headers: HttpCall['request']['headers'],
-  known: readonly string[],
-  operation: string,
-): void {
-  for (const [name, value] of Object.entries(headers)) {
-    if (!name.startsWith('x-amz-')) continue
-    const isKnown = known.some((one) =>
-      one.endsWith('*') ? name.startsWith(one.slice(0, -1)) : name === one,
-    )
-    if (!isKnown)
-      throw new S3Error('NotImplemented', `${operation} doesn't know the header ${name}.`)
-    const fixed = FIXED[name]
-    if (fixed === undefined || fixed.includes(`${value}`)) continue
-    throw new S3Error('NotImplemented', `${name} can only be ${fixed.join(' or ')}.`)
-  }
 }

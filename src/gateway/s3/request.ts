@@ -41,10 +41,8 @@ export interface S3Operation {
   /** The parameter or header that selects this operation among those with the same method. */
   readonly selector?: string
   readonly verb: Verb
-  /** Further parameters of the query. All others are refused, because nothing may be ignored silently. */
+  /** Further parameters of a PUT, POST or DELETE. Others are refused: see `unsupported.ts`. */
   readonly parameters?: readonly string[]
-  /** Further headers that begin with `x-amz-`. */
-  readonly headers?: readonly string[]
   run(request: S3Request): Promise<void>
 }
 
