@@ -449,14 +449,45 @@ test('programs learn that buckets have no versions and no settings', async () =>
   expect((await s3.send('DELETE', '/plain/a?versionId=null')).status).toBe(204)
 })
 
-test('nothing that is asked for is ignored', async () => {
+test('headers and parameters that new SDKs add are ignored', async () => {
+  await bucketWith('lenient', ['a'])
+  const headers = { 'x-amz-api-version': '2006-03-01', 'x-amz-not-invented-yet': '1' }
+  expect((await s3.send('PUT', '/lenient/b', { body: 'x', headers })).status).toBe(200)
+  expect((await s3.send('GET', '/lenient/b?new=1', { headers })).text).toBe('x')
+  const listing = await s3.send('GET', '/lenient?list-type=2&metadata=true', { headers })
+  expect(valuesOf(listing, 'Key')).toEqual(['a', 'b'])
+})
+
+test('a request is refused if ignoring a part of it would break a promise', async () => {
   await bucketWith('strict', ['a'])
-  const encryption = { 'x-amz-server-side-encryption': 'AES256' }
+  const before = (await s3.send('GET', '/strict/a')).text
+  const put = (name: string, value: string) =>
+    s3.send('PUT', '/strict/a', { body: 'new', headers: { [name]: value } })
   for (const answer of [
-    await s3.send('PUT', '/strict/b', { body: 'x', headers: encryption }),
+    await put('x-amz-server-side-encryption', 'AES256'),
+    await put('x-amz-server-side-encryption-customer-algorithm', 'AES256'),
+    await put('x-amz-grant-read', 'id=1'),
+    await put('x-amz-acl', 'authenticated-read'),
+    await put('x-amz-write-offset-bytes', '1'),
+    await put('x-amz-if-match-size', '7'),
+    await s3.send('PUT', '/strict/a?new=1', { body: 'new' }),
+    await s3.send('DELETE', '/strict/a?new=1'),
     await s3.send('GET', '/strict?replication'),
     await s3.send('GET', '/strict/a?torrent'),
   ]) {
     expect(answer).toMatchObject({ status: 501, code: 'NotImplemented' })
   }
+  expect((await s3.send('GET', '/strict/a')).text).toBe(before)
+})
+
+test('objects are served sandboxed, whatever type their writer has given them', async () => {
+  await bucketWith('types', [])
+  const policyFor = async (type: string) => {
+    await s3.send('PUT', '/types/a', { body: 'x', headers: { 'content-type': type } })
+    return (await s3.send('GET', '/types/a')).headers.get('content-security-policy')
+  }
+  for (const type of ['text/html', 'text/plain', 'application/x-new', 'application/pdf; a=b']) {
+    expect(await policyFor(type), type).toMatch(/^sandbox; default-src 'none'/)
+  }
+  expect(await policyFor('video/mp4')).toMatch(/^sandbox allow-same-origin; default-src 'none'/)
 })

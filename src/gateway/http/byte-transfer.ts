@@ -215,16 +215,21 @@ export function segments(path: string, prefix: string): string[] {
   })
 }
 
-/** Media types that can contain scripts. Browsers show such files with scripts turned off. */
-const PAGE_TYPES = /^(text\/html|image\/svg|(text|application)\/(xhtml\+)?xml)/i
-const PAGE_POLICY =
+const SANDBOXED =
   "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'self'"
-const FILE_POLICY =
+const SELF_ONLY =
   "default-src 'none'; style-src 'unsafe-inline'; img-src 'self'; media-src 'self'; frame-ancestors 'self'"
+/** Exactly one type, without parameters. A browser requests such a file again to play or show it, with its cookies. */
+const MEDIA_TYPE = /^(audio|video|image)\/[\w.-]+$/
 
-/** The content security policy for a stored file. No file can run scripts, which could use the session of the web app. */
+/**
+ * The content security policy for a stored file. No file can run scripts, which could use the session of the web app. The
+ * type may come from the writer of the file, so every type that isn't recognised exactly gets the strictest policy.
+ */
 export function policyOf(type: string): string {
-  return PAGE_TYPES.test(type) ? PAGE_POLICY : FILE_POLICY
+  // The PDF viewers of some browsers don't start in a sandbox.
+  if (type === 'application/pdf') return SELF_ONLY
+  return MEDIA_TYPE.test(type) ? `sandbox allow-same-origin; ${SELF_ONLY}` : SANDBOXED
 }
 
 /**
