@@ -142,3 +142,27 @@ test('a folder is listed although a program has written something else as proper
     expect(await list('/broken/'), text).toEqual(['/dav/broken/'])
   }
 })
+
+test('after too many guesses the right password is refused too, but not from a known address', async () => {
+  const password = 'correct horse staple'
+  await peers[0]!.client.access.setUser({ name: 'bea', isNew: true, password, role: 'reader' })
+  const status = (localAddress: string, guess: string) =>
+    new Promise((resolve, reject) => {
+      const options = {
+        method: 'PROPFIND',
+        headers: { depth: '0' },
+        auth: `bea:${guess}`,
+        localAddress,
+      }
+      httpRequest(`${peers[0]!.node.api.url}/dav/`, options, (answer) =>
+        resolve(answer.resume().statusCode),
+      )
+        .on('error', reject)
+        .end()
+    })
+  expect(await status('127.0.0.1', password)).toBe(207)
+  for (let i = 0; i < 10; i++) expect(await status('127.0.0.9', `wrong ${i}`)).toBe(401)
+  expect(await status('127.0.0.9', password)).toBe(429)
+  const together = Array.from({ length: 20 }, () => status('127.0.0.1', password))
+  expect(new Set(await Promise.all(together))).toEqual(new Set([207]))
+})

@@ -33,24 +33,41 @@ export class LoginLimits {
    * @throws RESOURCE_EXHAUSTED when there were too many
    */
   attempt(user: string, address: string): { succeeded(): void } {
-    const from = networkOf(address)
-    const own = `${user} ${from}`
-    const subjects = this.#trusted.has(own) ? [own] : [`from ${from}`, `user ${user}`]
-    for (const subject of subjects) {
+    const admitted = this.admit(user, address)
+    const subjects = this.#subjectsOf(user, address)
+    for (const subject of subjects) this.#add(subject, 1)
+    return {
+      succeeded: () => {
+        for (const subject of subjects) this.#add(subject, -1)
+        admitted.succeeded()
+      },
+    }
+  }
+
+  /**
+   * As {@link attempt}, but counts nothing. For a secret that was counted before: without the limit, the answer from a cache
+   * would tell the right password from wrong ones.
+   */
+  admit(user: string, address: string): { succeeded(): void } {
+    for (const subject of this.#subjectsOf(user, address)) {
       if (this.#countOf(subject) < FAILURES_MAX) continue
       throw new DpsError('RESOURCE_EXHAUSTED', 'too many failed logins', {
         hint: 'wait a minute; on the machine of the node this always works: dps-node web',
       })
     }
-    for (const subject of subjects) this.#add(subject, 1)
     return {
       succeeded: () => {
-        for (const subject of subjects) this.#add(subject, -1)
-        this.#trusted.delete(own)
-        this.#trusted.add(own)
+        const client = clientOf(user, address)
+        this.#trusted.delete(client)
+        this.#trusted.add(client)
         dropOldest(this.#trusted)
       },
     }
+  }
+
+  #subjectsOf(user: string, address: string): string[] {
+    const client = clientOf(user, address)
+    return this.#trusted.has(client) ? [client] : [`from ${networkOf(address)}`, `user ${user}`]
   }
 
   #countOf(subject: string): number {
@@ -67,6 +84,11 @@ export class LoginLimits {
     this.#failures.set(subject, { count, sinceMs: this.#clock.monotonicMs() })
     dropOldest(this.#failures)
   }
+}
+
+/** A user's name may be `user` or `from`, so this has a prefix of its own. */
+function clientOf(user: string, address: string): string {
+  return `client ${networkOf(address)} ${user}`
 }
 
 function dropOldest(known: Map<string, unknown> | Set<string>): void {

@@ -60,12 +60,17 @@ export class BasicLogins {
     throw wrong()
   }
 
-  #check(login: { user: string; password: string }, address: string): Promise<Login> {
+  async #check(login: { user: string; password: string }, address: string): Promise<Login> {
     const key = createHmac('sha256', this.#key)
       .update(JSON.stringify([login.user, login.password]))
       .digest('base64')
     const known = this.#logins.get(key)
-    if (known !== undefined) return known
+    if (known !== undefined) {
+      const attempt = this.#components.limits.admit(login.user, address)
+      const found = await known
+      attempt.succeeded()
+      return found
+    }
     const checking = this.#checkPassword(login, address)
     this.#logins.set(key, checking)
     checking.catch(() => this.#logins.delete(key))
