@@ -7,7 +7,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { homedir, hostname } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { DpsError } from '../base/index.js'
+import { DpsError, HIDDEN } from '../base/index.js'
 import { nearestOf } from './shapes.js'
 import {
   BY_KEY,
@@ -135,6 +135,9 @@ function assemble(dataDir: string, values: ReadonlyMap<string, unknown>): Settin
     webDir: join(packageDir(), 'dist', 'web'),
     offline: false,
     repair: false,
+    secrets: SETTING_ROWS.filter(({ shape }) => shape.isSecret).map(
+      ({ section, property }) => `${section}.${property}`,
+    ),
   }
   for (const row of SETTING_ROWS) {
     settings[row.section] ??= {}
@@ -255,9 +258,13 @@ function badValue(
   shown: string,
   accepts = row.shape.accepts,
 ): DpsError {
-  return new DpsError('INVALID_ARGUMENT', `bad value for ${where}: ${shown}`, {
-    hint: `accepted: ${accepts}`,
-  })
+  return new DpsError(
+    'INVALID_ARGUMENT',
+    `bad value for ${where}: ${row.shape.isSecret ? HIDDEN : shown}`,
+    {
+      hint: `accepted: ${accepts}`,
+    },
+  )
 }
 
 function unknownKey(key: string, where: string): DpsError {
@@ -272,6 +279,15 @@ function unknownKey(key: string, where: string): DpsError {
 export function settingValue(settings: Settings, key: string): unknown {
   const row = settingOf(key) as SettingRow
   return (settings[row.section] as Record<string, unknown>)[row.property]
+}
+
+/** Like {@link settingValue}, for output: a secret that is set is replaced by {@link HIDDEN}. */
+export function shownValue(settings: Settings, key: string): unknown {
+  return hideIfSecret(key, settingValue(settings, key))
+}
+
+export function hideIfSecret(key: string, value: unknown): unknown {
+  return settingOf(key).shape.isSecret && value !== '' ? HIDDEN : value
 }
 
 /** Formats a value as TOML, for `config show` and the default file. */

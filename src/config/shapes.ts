@@ -14,9 +14,15 @@ export interface Shape<T = unknown> {
   readonly item?: Shape<string>
   /** All accepted words, when there is a fixed set. Used for shell completion. */
   readonly words?: readonly string[]
+  /** The value is a password, or may contain one. Only `config get` with its key prints it. */
+  readonly isSecret?: boolean
   fromText(text: string): T | undefined
   fromToml(value: unknown): T | undefined
   toToml(value: unknown): string
+}
+
+export function secret(shape: Shape<string>): Shape<string> {
+  return { ...shape, isSecret: true }
 }
 
 export const boolean: Shape<boolean> = {
@@ -151,14 +157,19 @@ export const text = {
   hostPortOrNone: textShape('HOST:PORT, like 0.0.0.0:9000, or nothing', (value) => {
     return value === '' || splitHostPort(value) !== undefined
   }),
-  token: textShape('a token like dpsjoin1…, or nothing', (value) =>
-    /^(dpsjoin1[1-9A-HJ-NP-Za-km-z]+\s*)?$/.test(value),
+  token: secret(
+    textShape('a token like dpsjoin1…, or nothing', (value) =>
+      /^(dpsjoin1[1-9A-HJ-NP-Za-km-z]+\s*)?$/.test(value),
+    ),
   ),
+  password: secret(textShape('any text, or nothing', () => true)),
   path: textShape('the path of a file, or nothing', () => true),
   host: textShape('host names without port, like node1.lan', isHost),
-  url: textShape('an address like https://example.org/alerts, or nothing', (value) => {
-    return value === '' || (URL.canParse(value) && /^https?:$/.test(new URL(value).protocol))
-  }),
+  url: secret(
+    textShape('an address like https://example.org/alerts, or nothing', (value) => {
+      return value === '' || (URL.canParse(value) && /^https?:$/.test(new URL(value).protocol))
+    }),
+  ),
   issuer: textShape(
     'an address like https://login.example.org, or nothing; http only for this machine',
     (value) => {
@@ -168,14 +179,18 @@ export const text = {
       return protocol === 'https:' || (protocol === 'http:' && /^(127\.|localhost$)/.test(hostname))
     },
   ),
-  key: textShape('64 hexadecimal digits, or nothing', (value) => /^([\da-f]{64})?$/i.test(value)),
+  key: secret(
+    textShape('64 hexadecimal digits, or nothing', (value) => /^([\da-f]{64})?$/i.test(value)),
+  ),
   claim: textShape('the name of a field, like email', (value) => /^[\w:./-]+$/.test(value)),
   mail: textShape('an address like mira@example.org, or nothing', (value) =>
     /^([^\s@<>,;:"]+@[^\s@<>,;:"]+)?$/.test(value),
   ),
-  mailServer: textShape(
-    'an address like smtps://name:password@mail.example.org, or nothing',
-    (value) => value === '' || (/^smtps?:\/\/[^/]/.test(value) && URL.canParse(value)),
+  mailServer: secret(
+    textShape(
+      'an address like smtps://name:password@mail.example.org, or nothing',
+      (value) => value === '' || (/^smtps?:\/\/[^/]/.test(value) && URL.canParse(value)),
+    ),
   ),
   origin: textShape('origins like https://drive.example.org', (value) => {
     try {

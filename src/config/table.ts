@@ -26,7 +26,7 @@ export interface Settings extends NodeSettings {
 
 export type SectionName = Exclude<
   keyof Settings,
-  'dataDir' | 'version' | 'webDir' | 'offline' | 'repair' | 'reportsDamage'
+  'dataDir' | 'secrets' | 'version' | 'webDir' | 'offline' | 'repair' | 'reportsDamage'
 >
 
 /** One setting. `key` is its name in the file and in commands (`network.max_connections`). */
@@ -182,7 +182,7 @@ const TABLE: Table = {
       key: 'openid.client_secret',
       doc: 'Secret that this server has given to the drive.',
       fallback: '',
-      shape: text.path,
+      shape: text.password,
     },
     claim: {
       key: 'openid.claim',

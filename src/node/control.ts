@@ -24,7 +24,7 @@ import type { AutomaticJoin, Cluster } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import type { NamespaceParts } from './namespace.js'
-import type { NodeSettings } from './settings.js'
+import { type NodeSettings, withoutSecretSettings } from './settings.js'
 
 /** Default number of pings, sent one after the other as ping(8) does. */
 const PING_COUNT = 4
@@ -298,15 +298,8 @@ export class Control implements NodeControl {
       id: await this.id(),
       status: await this.status(call),
       peers: this.#components.host === undefined ? [] : await this.swarmPeers(),
-      // Addresses for alerts often contain a secret.
-      settings: {
-        ...settings,
-        alerts: Object.fromEntries(
-          Object.entries(settings.alerts).map(([name, value]) => [name, value && '…']),
-        ),
-        cluster: { ...settings.cluster, join: settings.cluster.join && '…' },
-      },
-      process: { memory, cpu: process.cpuUsage(), uptimeS: process.uptime(), argv: process.argv },
+      settings: withoutSecretSettings(settings),
+      process: { memory, cpu: process.cpuUsage(), uptimeS: process.uptime() },
       machine: {
         platform: `${os.platform()} ${os.release()} ${os.arch()}`,
         cpus: os.cpus().length,

@@ -1,5 +1,6 @@
 /** The settings that a node runs with, already validated. */
 import { isIP } from 'node:net'
+import { HIDDEN } from '../base/index.js'
 import type { LogLevel } from '../observability/index.js'
 
 export type Mode = 'local_only' | 'cluster_only' | 'hybrid' | 'cloud'
@@ -21,6 +22,8 @@ export interface NodeSettings {
   repair: boolean
   /** True when the command itself reports damaged chunks, so the log doesn't. Set by `verify`. */
   reportsDamage?: boolean
+  /** The settings that no report may contain, as `section.property`. */
+  secrets: readonly string[]
   node: { name: string; zone: string; mode: Mode }
   network: {
     listen: string[]
@@ -129,4 +132,15 @@ export function isHost(value: string): boolean {
       value,
     )
   )
+}
+
+/** A copy of the settings for a report. */
+export function withoutSecretSettings(settings: NodeSettings): unknown {
+  const { secrets, ...rest } = settings
+  const copy = structuredClone(rest) as unknown as Record<string, Record<string, unknown>>
+  for (const secret of secrets) {
+    const [section, property] = secret.split('.') as [string, string]
+    copy[section]![property] &&= HIDDEN
+  }
+  return copy
 }

@@ -1,6 +1,6 @@
 /** Structured log lines with documented fields. */
 import { pino } from 'pino'
-import { DpsError, toDpsError } from '../base/index.js'
+import { DpsError, toDpsError, withoutSecrets } from '../base/index.js'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
@@ -81,6 +81,7 @@ export async function createLog(init: LogInit = {}): Promise<Log> {
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
       serializers: { err: describeError },
+      hooks: { streamWrite: withoutSecrets },
     },
     format === 'json' ? destination : await prettyDestination(destination, colors),
   )

@@ -5,6 +5,7 @@ import {
   configPathOf,
   defaultConfigFile,
   formatSetting,
+  hideIfSecret,
   loadSettingsWithSources,
   parseConfigFile,
   parseEnvironment,
@@ -12,6 +13,7 @@ import {
   settingOf,
   settingsTable,
   settingValue,
+  shownValue,
 } from '../../config/index.js'
 import { hasDataDir } from '../api/node-process.js'
 import { type CliCommand, noDataDirError } from '../api/session.js'
@@ -26,7 +28,7 @@ export const configShow: CliCommand = async (session) => {
     for (const { key } of settingsTable()) {
       const [section, name] = key.split('.') as [string, string]
       all[section] ??= {}
-      all[section][name] = jsonValue(key, settingValue(settings, key))
+      all[section][name] = jsonValue(key, shownValue(settings, key))
     }
     session.value({ dataDir: settings.dataDir, ...all })
     return
@@ -39,7 +41,7 @@ export const configShow: CliCommand = async (session) => {
     section = head
     const source = sources.get(key) ?? 'default'
     const mark = source === 'default' ? '' : `  # ${SOURCE_WORDS[source]}`
-    session.line(`${name} = ${formatSetting(key, settingValue(settings, key))}${session.dim(mark)}`)
+    session.line(`${name} = ${formatSetting(key, shownValue(settings, key))}${session.dim(mark)}`)
   }
 }
 
@@ -51,7 +53,7 @@ export const configGet: CliCommand = async (session, [key]) => {
   const name = String(key)
   const section = settingsTable().filter(({ key }) => key.startsWith(`${name}.`))
   if (section.length > 0) {
-    const values = section.map(({ key }) => [key, settingValue(settings, key)] as const)
+    const values = section.map(({ key }) => [key, shownValue(settings, key)] as const)
     const short = (key: string) => key.slice(name.length + 1)
     if (session.json) {
       session.value(
@@ -97,7 +99,7 @@ export const configSet: CliCommand = async (session, [key, text]) => {
     await rm(temporary, { force: true })
     throw error
   }
-  if (session.json) session.value({ key: name, value: jsonValue(name, value) })
+  if (session.json) session.value({ key: name, value: jsonValue(name, hideIfSecret(name, value)) })
   else session.note('a running node uses the new value after its next start')
 }
 

@@ -1,7 +1,7 @@
 /** `diag` prints what a bug report needs. `diag healthy` sets the exit code, for supervisors. */
 import { cpus, freemem, release, totalmem } from 'node:os'
 import { DpsError } from '../../base/index.js'
-import { packageVersion, settingsTable, settingValue } from '../../config/index.js'
+import { packageVersion, settingsTable, shownValue } from '../../config/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
@@ -37,7 +37,7 @@ async function bundle(session: Session): Promise<void> {
   const changed: Record<string, unknown> = {}
   for (const { key } of settingsTable()) {
     const source = sources.get(key)
-    if (source !== 'default') changed[key] = { value: settingValue(settings, key), source }
+    if (source !== 'default') changed[key] = { value: shownValue(settings, key), source }
   }
   const report = {
     version: packageVersion(),

@@ -1,5 +1,5 @@
 /** Metrics, log and audit lines of the API's calls. */
-import { type DpsError, toDpsError } from '../../base/index.js'
+import { type DpsError, toDpsError, withoutSecrets } from '../../base/index.js'
 import type {
   HistogramSeries,
   Log,
@@ -92,7 +92,7 @@ export class CallRecorder {
       parentSpanId: call.callersSpan,
       durationMs,
       requestId: call.options.requestId,
-      error: error && { code: error.code, message: error.message },
+      error: error && { code: error.code, message: withoutSecrets(error.message) },
     })
     const isBug = error?.code === 'INTERNAL'
     const isAudited = call.verb === 'manage' && call.principal.verbs.has('manage')
