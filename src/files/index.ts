@@ -12,7 +12,7 @@
  * for await (const event of files.publishPaths([{ path: '/data', dev: '', ino: '' }], {})) …
  */
 
-export { HistoryArchive } from './archive/archive.js'
+export { type ExportedContents, HistoryArchive } from './archive/archive.js'
 export { Buckets, pathOfObject } from './buckets/buckets.js'
 export type { ObjectDetails } from './buckets/codec.js'
 export {

@@ -9,6 +9,7 @@ import {
   type Digest,
   type DirectoryEntry,
   digestHex,
+  digestKey,
   digestOf,
   directoryEntries,
   eachOnce,
@@ -287,16 +288,22 @@ export class FilesService {
     )
   }
 
-  /** Returns the bytes of all manifests and chunks below `cid` that are new to the caller. */
+  /**
+   * Returns the bytes of the manifests and chunks below `cid` that are new to the caller.
+   *
+   * @param options.seen the `digestKey` of each block that the caller has. Returned blocks are added
+   */
   async *blocks(
     cid: CID,
-    { isNew, ...options }: AbortOptions & { isNew(digest: Digest): boolean },
+    { seen, ...options }: Pick<FetchOptions, 'signal' | 'timeoutMs'> & { seen: Set<string> },
   ): AsyncGenerator<Uint8Array> {
-    const session = this.#session(cid, {})
+    const session = this.#session(cid, options)
     try {
       const load = this.#fetcher.reader(session)
       for await (const { kind, digest } of treeBlocks(cid, load, options)) {
-        if (isNew(digest)) yield await load(cidOf(kind, digest), options)
+        if (seen.has(digestKey(digest))) continue
+        yield await load(cidOf(kind, digest), options)
+        seen.add(digestKey(digest))
       }
     } finally {
       session.close()

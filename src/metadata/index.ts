@@ -147,7 +147,7 @@ export {
 } from './contents/index.js'
 export type { SignedBlock } from './history/blocks.js'
 export { type CosignedBlock, Cosigner } from './history/cosigner.js'
-export { checkExported, fileIdsOf, lastSealed } from './history/export.js'
+export { type ContentSource, checkExported, fileIdsOf, lastSealed } from './history/export.js'
 export { History, type HistoryVerifyEvent } from './history/history.js'
 export { keyOfWords, wordsOfKey } from './history/key-words.js'
 export { MemberKeys } from './history/member-keys.js'

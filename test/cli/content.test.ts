@@ -97,7 +97,7 @@ describe('get', () => {
         event: 'summary',
         cid: DIR,
         path: join(cwd, 'out'),
-        sizeBytes: 0,
+        sizeBytes: 11,
         resumedBytes: 0,
         peers: ['p'],
         kind: 'directory',
@@ -199,7 +199,7 @@ describe('get', () => {
     await symlink(join(elsewhere, 'file'), join(cwd, 'out', 'top'))
     await symlink(elsewhere, join(cwd, 'out', 'sub'))
     const { code, stderr } = await cli(['get', DIR, '-o', 'out', '--force'], { cwd })
-    expect(code).toBe(1)
+    expect(code).toBe(3)
     expect(stderr).toContain('in the way')
     expect(await readFile(join(elsewhere, 'file'), 'utf8')).toBe('old')
     expect(await readdir(elsewhere)).toEqual(['file'])
@@ -214,7 +214,7 @@ describe('get', () => {
     // Each tree keeps inside the folder by itself. The second one's link goes up through the first's.
     expect((await get({ deep: { er: { top: { to: '../..' } } } })).code).toBe(0)
     const second = await get({ deep: { er: { out: { to: 'top/../secret' } } } })
-    expect(second).toMatchObject({ code: 3, stdout: 'saved out (0 B)\n' })
+    expect(second).toMatchObject({ code: 3, stdout: 'saved out (0 B), without 1 entry\n' })
     expect(second.stderr).toContain('note: deep/er/out left out')
     // A link that was harmless while its way was a folder, or was not there.
     expect((await get({ late: { to: 'way/../../secret' } })).code).toBe(3)
@@ -257,11 +257,30 @@ describe('get', () => {
       for (const cid of [CID, DIR]) {
         const { code, stderr } = await cli(['get', cid, '-o', 'x'], { cwd })
         expect({ code, known: /received \d+ bytes instead of/.test(stderr) }).toEqual({
-          code: 1,
+          code: cid === DIR ? 3 : 1,
           known: true,
         })
+        expect(await readdir(cwd, { recursive: true })).toEqual(cid === DIR ? ['x'] : [])
       }
-      expect(await readdir(cwd)).toEqual([])
+    }
+  })
+
+  test('get: names that the file system refuses or confuses are left out, and the others are saved', async () => {
+    const files = treeFiles({ a: 'first', ['n'.repeat(300)]: 'long', z: 'last' })
+    const { list } = files
+    // A name that comes twice is to Linux what `a` and `A` are to Windows.
+    files.list = async function* (...args) {
+      for await (const entry of list!(...args)) yield* entry.name === 'a' ? [entry, entry] : [entry]
+    }
+    const { cli } = await fakeNode({ files })
+    const cwd = await tempDir()
+    for (const flags of [[], ['--force']]) {
+      const { code, stderr } = await cli(['get', DIR, '-o', 'out', ...flags], { cwd })
+      expect(code).toBe(3)
+      expect(stderr).toContain("note: a left out: this file system doesn't tell its name")
+      expect(stderr).toContain('nnn left out: ENAMETOOLONG')
+      expect(await readdir(join(cwd, 'out'))).toEqual(['a', 'z'])
+      expect(await readFile(join(cwd, 'out', 'a'), 'utf8')).toBe('first')
     }
   })
 

@@ -23,6 +23,8 @@ export interface ExportEnd {
   readonly pages: number
   /** Undefined if the file has no contents. */
   readonly chunks?: number
+  /** The number of files whose contents could not be read. Undefined if there are none. */
+  readonly missing?: number
 }
 
 export const EXPORT_START: ExportItem = { format: FORMAT }
@@ -67,9 +69,18 @@ function itemOf(line: string): ExportItem | undefined {
     if (typeof value.chunk === 'string') {
       return { chunk: new Uint8Array(Buffer.from(value.chunk, 'base64')), ...key }
     }
-    const { blocks, pages, chunks } = Object(value.end) as Record<string, unknown>
+    const { blocks, pages, chunks, missing } = Object(value.end) as Record<string, unknown>
     const end = { blocks: Number(blocks), pages: Number(pages) }
-    return { end: chunks === undefined ? end : { ...end, chunks: Number(chunks) } }
+    return {
+      end:
+        chunks === undefined
+          ? end
+          : {
+              ...end,
+              chunks: Number(chunks),
+              ...(missing !== undefined && { missing: Number(missing) }),
+            },
+    }
   } catch {
     return undefined
   }

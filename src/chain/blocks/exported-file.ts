@@ -31,6 +31,8 @@ export class ExportedHistory {
   readonly states: ReadonlySet<number>
   /** True if the file contains the contents of the files in its last state. */
   readonly hasContents: boolean
+  /** The number of files whose contents could not be read for the export. */
+  readonly missingFiles: number
   readonly pages: PageSource
   readonly #pages: FilePages
 
@@ -51,6 +53,7 @@ export class ExportedHistory {
     this.states = unknownKey === undefined ? states : new Set()
     this.unknownKey = unknownKey
     this.hasContents = hasContents
+    this.missingFiles = scan.missingFiles
     this.#pages = pages
     this.pages = pages
   }
@@ -58,6 +61,10 @@ export class ExportedHistory {
   /** Returns the chunk with this sha2-256, in hexadecimal digits, if it is in the file. */
   chunk(name: string): Uint8Array | undefined {
     return this.#pages.get(name)
+  }
+
+  hasChunk(name: string): boolean {
+    return this.#pages.has(name)
   }
 
   /** Checks everything in the file. See {@link checkChain}. */
@@ -90,7 +97,8 @@ export async function* checkFile(
     const steps = history.check()
     for (;;) {
       const { done, value } = steps.next()
-      if (done) return { ...value, unknownKey: history.unknownKey }
+      if (done)
+        return { ...value, unknownKey: history.unknownKey, missingFiles: history.missingFiles }
       if (value !== undefined) yield value
     }
   } finally {
@@ -104,6 +112,7 @@ interface Scan {
   /** The lines of pages and chunks, by the hashes of their bytes. */
   places: Map<PageName, Place>
   hasContents: boolean
+  missingFiles: number
   keyId: string | undefined
   unknownKey: string | undefined
 }
@@ -118,6 +127,7 @@ async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> 
   let pages = 0
   let chunks = 0
   let hasContents = false
+  let missingFiles = 0
   let keyId: string | undefined
   let unknownKey: string | undefined
   const plain = (bytes: Uint8Array, key: string | undefined, line: number) => {
@@ -151,13 +161,14 @@ async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> 
     } else if ('end' in item) {
       const { end } = item
       hasContents = end.chunks !== undefined
+      missingFiles = end.missing ?? 0
       isComplete =
         end.blocks === notes.length && end.pages === pages && (end.chunks ?? 0) === chunks
       if (!isComplete) throw damaged(number, 'lines before it are missing')
     }
   }
   if (!isComplete) throw damaged(number + 1, 'the end of the file is missing')
-  return { notes, states, places, hasContents, keyId, unknownKey }
+  return { notes, states, places, hasContents, missingFiles, keyId, unknownKey }
 }
 
 function parsed(line: string, number: number) {
@@ -210,6 +221,10 @@ class FilePages implements PageSource {
     this.#keys = keys
     this.#places = places
     this.#file = openSync(path, 'r')
+  }
+
+  has(name: PageName): boolean {
+    return this.#places.has(name)
   }
 
   get(name: PageName): Uint8Array | undefined {

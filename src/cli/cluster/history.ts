@@ -8,7 +8,7 @@ import type { CliCommand, Session } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
 import { displayPath, refuseOverwrite } from '../content/get-place.js'
 import { unfinished } from '../content/unfinished.js'
-import { temporaryBeside } from '../content/write-file.js'
+import { exists, temporaryBeside } from '../content/write-file.js'
 import { changeJson, changeLine } from '../namespace/events.js'
 import { readStateOf } from '../namespace/paths.js'
 import { EXIT_PARTLY } from '../output/errors.js'
@@ -182,16 +182,24 @@ async function* checkNode(
 
 function summarize(
   session: Session,
-  { blocks, damaged, states, unknownKey }: ChainSummary,
+  { blocks, damaged, states, unknownKey, missingFiles = 0 }: ChainSummary,
   place: string,
 ): number {
-  const exitCode = damaged === 0 ? 0 : EXIT_PARTLY
+  const exitCode = damaged + missingFiles === 0 ? 0 : EXIT_PARTLY
   if (session.json) {
-    session.value({ event: 'summary', blocks, damaged, states })
+    session.value({
+      event: 'summary',
+      blocks,
+      damaged,
+      states,
+      ...(missingFiles > 0 && { missingFiles }),
+    })
     return exitCode
   }
   const verdict = damaged === 0 ? 'all are intact' : `${grouped(damaged)} damaged`
   session.line(`checked ${count(blocks, 'block')}: ${verdict}`)
+  if (missingFiles > 0)
+    session.line(`${place} lacks the contents of ${count(missingFiles, 'file')}`)
   if (unknownKey !== undefined) {
     session.note('note: the states of the blocks are encrypted, and were not checked')
     session.note(`add the key ${unknownKey} with: dps-node history key add`)
@@ -204,26 +212,40 @@ function summarize(
 export const historyExport: CliCommand = async (session, [file], { force, withContents }) => {
   const { client } = await session.node()
   const { signal, io, out } = session
-  const answers = client.history.exportHistory({ withContents: withContents === true }, { signal })
+  const request = { withContents: withContents === true, timeoutMs: session.settings.get.timeoutMs }
+  const answers = client.history.exportHistory(request, { signal })
+  let missingFiles = 0
+  async function* texts(): AsyncGenerator<string> {
+    for await (const { lines, missing } of answers) {
+      for (const { path, reason } of missing)
+        session.note(`note: ${shown(path)} left out: ${shown(reason)}`)
+      missingFiles += missing.length
+      yield lines.join('')
+    }
+  }
   if (file === '-') {
-    for await (const { lines } of answers) await out.writeSlowly(lines.join(''))
-    return
+    for await (const text of texts()) await out.writeSlowly(text)
+    return missingFiles > 0 ? EXIT_PARTLY : 0
   }
   const path = resolve(io.cwd, String(file))
   await refuseOverwrite(path, force === true)
   const temporary = temporaryBeside(path)
+  let saved = path
   try {
     // It names all files, also private ones, and may contain them.
-    await writeFile(temporary, linesOf(answers), { flag: 'wx', mode: 0o600 })
-    await rename(temporary, path)
+    await writeFile(temporary, texts(), { flag: 'wx', mode: 0o600 })
+    // The earlier export may be the last place that has the missing files.
+    if (missingFiles > 0 && (await exists(path))) saved = `${path}.incomplete`
+    await rename(temporary, saved)
   } catch (error) {
     await rm(temporary, { force: true })
     throw error
   }
-  session.line(`saved ${shown(displayPath(io.cwd, path))}`)
-  session.note(`check it anywhere with: dps-node history verify ${shellWord(String(file))}`)
-}
-
-async function* linesOf(answers: AsyncIterable<{ lines: string[] }>): AsyncGenerator<string> {
-  for await (const { lines } of answers) yield lines.join('')
+  const without = missingFiles > 0 ? `, without the contents of ${count(missingFiles, 'file')}` : ''
+  const name = displayPath(io.cwd, saved)
+  session.line(`saved ${shown(name)}${without}`)
+  if (saved !== path)
+    session.note(`${shown(String(file))} was kept, because it may have these files`)
+  session.note(`check it anywhere with: dps-node history verify ${shellWord(name)}`)
+  return missingFiles > 0 ? EXIT_PARTLY : 0
 }

@@ -7,15 +7,15 @@ import type { CliCommand, Options, Session } from '../api/session.js'
 import type { Target } from '../api/target.js'
 import { getFolder, type PathFolder } from '../namespace/get.js'
 import { entryAt, isSymlink, readStateOf } from '../namespace/paths.js'
-import { EXIT_PARTLY, usageError } from '../output/errors.js'
-import { humanBytes, shown } from '../output/format.js'
+import { usageError } from '../output/errors.js'
+import { shown } from '../output/format.js'
 import { downloadOptions, ipfsTarget, targetOf } from './cat.js'
 import { type FetchResult, followFetch } from './content.js'
-import { displayPath, placeFor, refuseOverwrite, requireParentFolder } from './get-place.js'
+import { placeFor, refuseOverwrite, requireParentFolder } from './get-place.js'
 import { fileNameProblem } from './names.js'
 import { toStdout } from './stdout.js'
 import { emptyFileBeside, type FileAttributes, writeFile } from './write-file.js'
-import { contentFolder, writeFolder } from './write-folder.js'
+import { contentFolder, isMissing, reportSaved, writeFolder } from './write-folder.js'
 
 const JSON_PROGRESS_HZ = 4
 
@@ -59,42 +59,52 @@ export const get: CliCommand = async (session, [given], options) => {
     : undefined
   const follow = (events: AsyncIterable<FetchEvent>) =>
     followFetch(session, events, 'fetching', onProgress)
-  const fetched =
-    output === '-'
-      ? { ...(await follow(client.content.fetch(request, { signal }))), written: undefined }
-      : await fetchInto(client, request, {
-          path: await placeFor(wanted, 'file', name),
-          attributes: source.attributes,
-          follow,
-          signal,
-        })
-  const { cid, kind, sizeBytes, resumedBytes, peers, written } = fetched
   if (output === '-') {
+    const { cid, kind } = await follow(client.content.fetch(request, { signal }))
     if (kind === 'directory') throw usageError(`${cid} is a folder`, 'give a folder: -o OUT')
     await toStdout(session, client.download(cid, downloadOptions(session)))
     return 0
   }
+  const { attributes } = source
+  let isIncomplete = false
+  const into = { path: await placeFor(wanted, 'file', name), attributes, follow, signal }
+  const fetched = await fetchInto(client, request, into).catch(async (error) => {
+    // Only the files of the namespace have attributes.
+    isIncomplete =
+      attributes === undefined && isMissing(error) && (await isFolder(session, client, source.ref))
+    if (!isIncomplete) throw error
+    const nothing = { sizeBytes: 0, resumedBytes: 0, peers: [], written: undefined }
+    return { ...nothing, cid: source.ref, kind: 'directory' }
+  })
+  const { cid, kind, sizeBytes, resumedBytes, peers, written } = fetched
   const path = await placeFor(wanted, kind, name)
   await refuseOverwrite(path, force, kind).catch(async (error) => {
     if (written !== undefined) await rm(written, { force: true })
     throw error
   })
   session.progress.start('writing')
-  let refused: string[] = []
+  const summary = { cid, path, resumedBytes, peers, kind }
   if (kind === 'directory') {
     const folder = contentFolder(session, client, cid)
-    refused = await writeFolder(session, client, { folder, sizeBytes, path, force })
-  } else {
-    const { attributes } = source
-    const kept = attributes === undefined ? {} : { attributes }
-    await writeFile(session, client, { cid, sizeBytes, path, force, written, ...kept })
+    const { maxEntries } = request
+    const init = { folder, sizeBytes, path, force, maxEntries, hasWaited: isIncomplete }
+    return reportSaved(session, await writeFolder(session, client, init), summary)
   }
-  session.progress.clear()
-  for (const line of refused) session.note(line)
-  if (session.json)
-    session.value({ event: 'summary', cid, path, sizeBytes, resumedBytes, peers, kind })
-  else session.line(`saved ${shown(displayPath(session.io.cwd, path))} (${humanBytes(sizeBytes)})`)
-  return refused.length > 0 ? EXIT_PARTLY : 0
+  const kept = attributes === undefined ? {} : { attributes }
+  await writeFile(session, client, { cid, sizeBytes, path, force, written, ...kept })
+  return reportSaved(session, { sizeBytes, leftOut: [] }, summary)
+}
+
+/** Asks only for what the node has fetched already. */
+async function isFolder({ signal }: Session, client: ApiClient, cid: string): Promise<boolean> {
+  try {
+    // The list of a file contains only the file itself, without a name.
+    for await (const { name } of client.content.list({ cid, timeoutMs: 1 }, { signal }))
+      return name !== ''
+  } catch {
+    signal.throwIfAborted()
+  }
+  return false
 }
 
 type FetchRequest = Parameters<ApiClient['content']['fetch']>[0]

@@ -4,13 +4,13 @@ import { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import type { IpfsReader } from '../../files/index.js'
 import type { Options, Session } from '../api/session.js'
-import { EXIT_PARTLY, usageError } from '../output/errors.js'
-import { humanBytes, shown } from '../output/format.js'
-import { displayPath, placeFor, refuseOverwrite, requireParentFolder } from './get-place.js'
+import { usageError } from '../output/errors.js'
+import { shown } from '../output/format.js'
+import { placeFor, refuseOverwrite, requireParentFolder } from './get-place.js'
 import type { IpfsTarget } from './ipfs-target.js'
 import { toStdout } from './stdout.js'
 import { type Downloader, writeFile } from './write-file.js'
-import { type Folder, writeFolder } from './write-folder.js'
+import { type Folder, reportSaved, writeFolder } from './write-folder.js'
 
 export async function getFromIpfs(
   session: Session,
@@ -43,18 +43,18 @@ export async function getFromIpfs(
   await refuseOverwrite(path, force, kind)
   session.progress.start('fetching')
   const init = { sizeBytes: found.sizeBytes, path, force }
-  let refused: string[] = []
+  const summary = { cid: `${found.cid}`, path, resumedBytes: 0, peers: [], kind }
   if (kind === 'directory') {
-    const folder = folderOf(reader, found.cid, entryLimit(session.settings.get.maxEntries))
-    refused = await writeFolder(session, downloader, { folder, ...init })
-  } else await writeFile(session, downloader, { cid: `${found.cid}`, ...init })
-  session.progress.clear()
-  for (const line of refused) session.note(line)
-  const { doneBytes: sizeBytes } = downloader
-  const summary = { cid: `${found.cid}`, path, sizeBytes, resumedBytes: 0, peers: [], kind }
-  if (session.json) session.value({ event: 'summary', ...summary })
-  else session.line(`saved ${shown(displayPath(cwd, path))} (${humanBytes(sizeBytes)})`)
-  return refused.length > 0 ? EXIT_PARTLY : 0
+    const { maxEntries } = session.settings.get
+    const folder = folderOf(reader, found.cid)
+    return reportSaved(
+      session,
+      await writeFolder(session, downloader, { folder, maxEntries, ...init }),
+      summary,
+    )
+  }
+  await writeFile(session, downloader, { cid: `${found.cid}`, ...init })
+  return reportSaved(session, { sizeBytes: found.sizeBytes, leftOut: [] }, summary)
 }
 
 export async function catFromIpfs(
@@ -125,25 +125,13 @@ function downloaderOf(reader: IpfsReader): Downloader & { doneBytes: number } {
   return downloader
 }
 
-/** Counts entries, because a few blocks can describe any number of them. */
-function entryLimit(max: number): () => void {
-  let entries = 0
-  return () => {
-    if (++entries <= max) return
-    throw new DpsError('RESOURCE_EXHAUSTED', `the folder has more than ${max} entries`, {
-      hint: 'allow more with: --max-entries N',
-    })
-  }
-}
-
-function folderOf(reader: IpfsReader, cid: CID, count: () => void): Folder {
+function folderOf(reader: IpfsReader, cid: CID): Folder {
   return {
     async *entries() {
       for await (const entry of reader.entries(cid)) {
-        count()
         yield { ...entry, cid: `${entry.cid}` }
       }
     },
-    folder: (entry) => folderOf(reader, CID.parse(entry.cid), count),
+    folder: (entry) => folderOf(reader, CID.parse(entry.cid)),
   }
 }

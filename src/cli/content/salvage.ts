@@ -66,6 +66,12 @@ async function refuseToWriteInto(directories: readonly string[], out: string): P
   }
 }
 
+/** A full or failing disk would stop all other files too. A name or size that the file system refuses would not. */
+function concernsOneEntry(error: unknown): boolean {
+  const { code = '' } = error as NodeJS.ErrnoException
+  return ['DATA_LOSS', 'ENAMETOOLONG', 'EILSEQ', 'EINVAL', 'EFBIG', 'EEXIST'].includes(code)
+}
+
 /** Writes the files folder by folder. It can be repeated: complete files are not written again. */
 class SalvageWriter {
   readonly #session: Session
@@ -98,7 +104,12 @@ class SalvageWriter {
     for await (const entries of this.#source.entries(directoryId, { signal })) {
       for (const entry of entries) {
         signal.throwIfAborted()
-        await this.#entry(entry, [...names, entry.name])
+        const path = [...names, entry.name]
+        await this.#entry(entry, path).catch((error) => {
+          signal.throwIfAborted()
+          if (!concernsOneEntry(error)) throw localError(this.#place(path), error)
+          this.#leaveOut(path, toDpsError(error).message)
+        })
       }
     }
   }
@@ -138,31 +149,23 @@ class SalvageWriter {
       return
     }
     const unfinished = `${path}.incomplete`
+    const { O_RDWR, O_CREAT, O_NOFOLLOW } = constants
+    const file = await open(localPath(unfinished), O_RDWR | O_CREAT | (O_NOFOLLOW ?? 0), 0o600)
+    let missing: MissingParts | undefined
     try {
-      const { O_RDWR, O_CREAT, O_NOFOLLOW } = constants
-      const file = await open(localPath(unfinished), O_RDWR | O_CREAT | (O_NOFOLLOW ?? 0), 0o600)
-      let missing: MissingParts | undefined
-      try {
-        const options = { signal: this.#session.signal, onBytes: this.#showBytes }
-        missing = await this.#source.copy({ fileId: fileId!, sizeBytes }, file, options)
-      } finally {
-        await file.close()
-      }
-      if (missing !== undefined) {
-        await this.#keepIncomplete(entry, names, missing)
-        return
-      }
-      await restoreAttributes(unfinished, attributes)
-      await rename(localPath(unfinished), localPath(path))
-      this.#files++
-      this.#writtenBytes += sizeBytes
-    } catch (error) {
-      this.#session.signal.throwIfAborted()
-      const { code } = toDpsError(error)
-      // A full disk would stop all other files too.
-      if (code !== 'DATA_LOSS') throw localError(path, error)
-      this.#leaveOut(names, toDpsError(error).message)
+      const options = { signal: this.#session.signal, onBytes: this.#showBytes }
+      missing = await this.#source.copy({ fileId: fileId!, sizeBytes }, file, options)
+    } finally {
+      await file.close()
     }
+    if (missing !== undefined) {
+      await this.#keepIncomplete(entry, names, missing)
+      return
+    }
+    await restoreAttributes(unfinished, attributes)
+    await rename(localPath(unfinished), localPath(path))
+    this.#files++
+    this.#writtenBytes += sizeBytes
   }
 
   async #keepIncomplete(

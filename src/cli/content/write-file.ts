@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { chmod, type FileHandle, lstat, open, rename, rm, utimes } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, toDpsError, writeSparse } from '../../base/index.js'
 import { localPath } from '../../content/index.js'
 import type { ApiClient } from '../../gateway/index.js'
 import type { Session } from '../api/session.js'
@@ -130,6 +130,8 @@ export interface DownloadInit {
   path: string
   /** True if the caller sets mode and time next. */
   hasAttributes: boolean
+  /** How long the node waits for a peer with the next bytes. @default the setting `get.timeout` */
+  timeoutMs?: number | undefined
   onBytes(bytes: number): void
 }
 
@@ -156,14 +158,14 @@ const WRITE_BYTES = 1024 * 1024
 export async function download(
   session: Session,
   client: Downloader,
-  { cid, sizeBytes, path, hasAttributes, onBytes }: DownloadInit,
+  { cid, sizeBytes, path, hasAttributes, timeoutMs, onBytes }: DownloadInit,
 ): Promise<void> {
   const { settings, signal } = session
   const handle = await createFile(path, hasAttributes)
   try {
     let seen = 0
     if (sizeBytes > 0) {
-      const options = { timeoutMs: settings.get.timeoutMs, signal }
+      const options = { timeoutMs: timeoutMs ?? settings.get.timeoutMs, signal }
       const writer = new BatchWriter(handle)
       try {
         const { body } = await client.download(cid, options)
@@ -178,6 +180,7 @@ export async function download(
       }
     }
     if (seen !== sizeBytes) throw wrongSize(cid, seen, sizeBytes)
+    await handle.truncate(sizeBytes)
   } finally {
     await handle.close()
   }
@@ -188,6 +191,7 @@ class BatchWriter {
   readonly #handle: FileHandle
   #batch: Uint8Array[] = []
   #batchBytes = 0
+  #offset = 0
   #writing: Promise<void> = Promise.resolve()
 
   constructor(handle: FileHandle) {
@@ -207,31 +211,12 @@ class BatchWriter {
 
   async #writeBatch(): Promise<void> {
     await this.#writing
-    const batch = this.#batch
+    this.#writing = writeSparse(this.#handle, this.#batch, this.#offset)
+    this.#offset += this.#batchBytes
     this.#batch = []
     this.#batchBytes = 0
-    if (batch.length === 0) return
-    this.#writing = writeAll(this.#handle, batch)
     // The next batch or the flush throws the error.
     this.#writing.catch(() => {})
-  }
-}
-
-async function writeAll(handle: FileHandle, pieces: readonly Uint8Array[]): Promise<void> {
-  const { bytesWritten } = await handle.writev(pieces)
-  // A write may be incomplete, for example if the disk is full.
-  let skip = bytesWritten
-  for (const piece of pieces) {
-    const rest = piece.subarray(Math.min(skip, piece.length))
-    skip -= piece.length - rest.length
-    if (rest.length > 0) await writeRest(handle, rest)
-  }
-}
-
-async function writeRest(handle: FileHandle, data: Uint8Array): Promise<void> {
-  for (let rest = data; rest.length > 0; ) {
-    const { bytesWritten } = await handle.write(rest)
-    rest = rest.subarray(bytesWritten)
   }
 }
 

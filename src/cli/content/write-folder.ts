@@ -1,11 +1,17 @@
-/** Writes a folder from the node to a path. Symlinks come last, and only those that stay inside the folder. */
+/**
+ * Writes a folder from the node to a path. An entry that can't be read or written is left out, and the others are saved.
+ * Symlinks come last, and only those that stay inside the folder.
+ */
+import { lstatSync, renameSync } from 'node:fs'
 import { lstat, mkdir, rename, rm, rmdir, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DpsError, Limit } from '../../base/index.js'
+import { DpsError, Limit, toDpsError } from '../../base/index.js'
 import { localPath, nameOfBytes, readableName } from '../../content/index.js'
 import type { ApiClient } from '../../gateway/index.js'
 import type { Session } from '../api/session.js'
-import { grouped, shown } from '../output/format.js'
+import { EXIT_PARTLY } from '../output/errors.js'
+import { entries, grouped, humanBytes, shown } from '../output/format.js'
+import { displayPath } from './get-place.js'
 import { fileNameProblem } from './names.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
 import { type FetchedSymlink, staysInside } from './symlinks.js'
@@ -38,6 +44,8 @@ export interface FolderEntry {
   sizeBytes: number
   target: string
   attributes?: FileAttributes
+  /** Whether the node knows that too few holders of the file are online. */
+  isUnavailable?(): Promise<boolean>
 }
 
 /** Returns the folder with this CID. */
@@ -63,6 +71,24 @@ export interface WriteFolderInit {
   path: string
   /** Merges into an existing folder and overwrites files with the same name. */
   force: boolean
+  /** Limits a folder that a stranger has made. */
+  maxEntries?: number
+  /** True if the caller has already waited in vain for a part of the folder. */
+  hasWaited?: boolean
+}
+
+export interface WrittenFolder {
+  /** The size of the files that were saved. */
+  sizeBytes: number
+  leftOut: LeftOutEntry[]
+}
+
+interface LeftOutEntry {
+  /** Below the folder. */
+  path: string
+  reason: string
+  /** True if reading or writing has failed, so another attempt may succeed. */
+  hasFailed: boolean
 }
 
 // Files mostly wait for round trips, so several are downloaded at once. Few, to spare the disk.
@@ -70,15 +96,26 @@ const DOWNLOADS_AT_ONCE = 8
 /** Enough to ask for the next small files while others are written. */
 const FILES_AT_ONCE = 3 * SMALL_FILES_MAX
 
-/** Resolves to one line for each entry that was left out. A new folder appears when it is complete. */
+/**
+ * Only the first missing file gets the whole timeout. Otherwise a thousand lost files would take an hour. Later ones get the
+ * first time if the node knows that they are unavailable, and the second if it can't know.
+ */
+const UNAVAILABLE_TIMEOUT_MS = 100
+const UNKNOWN_TIMEOUT_MS = 5_000
+
+/**
+ * A new folder appears when everything that could be saved is in it.
+ *
+ * @throws if the folder itself can't be listed or created, or has too many entries. Then no new folder is left
+ */
 export async function writeFolder(
   session: Session,
   client: Downloader,
-  { folder, sizeBytes, path, force }: WriteFolderInit,
-): Promise<string[]> {
+  { folder, path, force, ...init }: WriteFolderInit,
+): Promise<WrittenFolder> {
   const merge = force && (await exists(path))
   const root = merge ? path : temporaryBeside(path)
-  const writer = new FolderWriter(session, client, { root, sizeBytes, merge })
+  const writer = new FolderWriter(session, client, { ...init, root, merge })
   try {
     if (!merge) await makeFolder(root, folder.attributes)
     await writer.folder(folder, [], !merge)
@@ -93,22 +130,49 @@ export async function writeFolder(
     if (!merge) await rm(root, { recursive: true, force: true })
     throw localError(path, error)
   }
-  return writer.refused
+  return writer.written
+}
+
+/**
+ * Prints the entries that were left out, and what was saved.
+ *
+ * @param summary the other fields of the last line of `--json`
+ * @returns the exit code
+ */
+export function reportSaved(
+  session: Session,
+  { sizeBytes, leftOut }: WrittenFolder,
+  summary: { path: string } & Record<string, unknown>,
+): number {
+  session.progress.clear()
+  for (const { path, reason } of leftOut)
+    session.note(`note: ${shown(path)} left out: ${shown(reason)}`)
+  const isComplete = leftOut.length === 0
+  if (session.json) {
+    const missing = isComplete ? {} : { leftOut: leftOut.map(({ path }) => path) }
+    session.value({ event: 'summary', ...summary, sizeBytes, ...missing })
+  } else {
+    const without = isComplete ? '' : `, without ${entries(leftOut.length)}`
+    const path = shown(displayPath(session.io.cwd, summary.path))
+    session.line(`saved ${path} (${humanBytes(sizeBytes)})${without}`)
+  }
+  if (leftOut.some(({ hasFailed }) => hasFailed)) {
+    session.note('to try the missing files again, repeat the command with --force')
+  }
+  return isComplete ? 0 : EXIT_PARTLY
 }
 
 async function makeFolder(path: string, attributes: FileAttributes | undefined): Promise<void> {
   await mkdir(localPath(path), attributes === undefined ? {} : { mode: NEW_FOLDER_MODE })
 }
 
-interface FolderWriterInit {
+interface FolderWriterInit extends Pick<WriteFolderInit, 'sizeBytes' | 'maxEntries' | 'hasWaited'> {
   root: string
-  sizeBytes: number
   merge: boolean
 }
 
 class FolderWriter {
-  /** Entries that were left out, and why. */
-  readonly refused: string[] = []
+  readonly written: WrittenFolder = { sizeBytes: 0, leftOut: [] }
   readonly #session: Session
   readonly #client: Downloader
   readonly #root: string
@@ -120,6 +184,11 @@ class FolderWriter {
   readonly #running = new Set<Promise<void>>()
   readonly #downloads = new Limit(DOWNLOADS_AT_ONCE)
   readonly #small: SmallFileReader | undefined
+  readonly #maxEntries: number
+  /** The inode numbers of the files that a merge has written. */
+  readonly #merged = new Set<bigint>()
+  #entries = 0
+  #hasWaited: boolean
   #onFileEnded = () => {}
   #failure: { error: unknown } | undefined
   #doneBytes = 0
@@ -132,6 +201,8 @@ class FolderWriter {
     this.#root = init.root
     this.#sizeBytes = init.sizeBytes
     this.#merge = init.merge
+    this.#maxEntries = init.maxEntries ?? Number.POSITIVE_INFINITY
+    this.#hasWaited = init.hasWaited ?? false
   }
 
   /**
@@ -140,16 +211,19 @@ class FolderWriter {
    */
   async folder(folder: Folder, names: readonly string[], isNew: boolean): Promise<void> {
     for await (const entry of folder.entries()) {
+      if (++this.#entries > this.#maxEntries)
+        this.#failure ??= { error: tooManyEntries(this.#maxEntries) }
       if (this.#failure !== undefined) throw this.#failure.error
       const path = [...names, entry.name]
       const problem = fileNameProblem(entry.name)
       if (problem !== undefined) {
-        this.#refuse(path, `left out: ${problem}`)
+        this.#refuse(path, problem)
       } else if (entry.kind === 'symlink') {
         this.#links.push({ path, target: entry.target })
       } else if (entry.kind === 'directory') {
-        const isNew = await this.#makeFolder(path, entry.attributes)
-        await this.folder(folder.folder(entry), path, isNew)
+        await this.#makeFolder(path, entry.attributes)
+          .then((isNew) => this.folder(folder.folder(entry), path, isNew))
+          .catch((error) => this.#fail(path, error))
       } else {
         await this.#startFile(entry, path)
       }
@@ -163,13 +237,18 @@ class FolderWriter {
     await Promise.all(this.#running)
     if (this.#failure !== undefined) throw this.#failure.error
     for (const link of this.#links) {
-      if (await staysInside(this.#root, link)) await this.#makeLink(link)
-      else
-        this.#refuse(link.path, `left out: the symlink may lead out of the folder: ${link.target}`)
+      await this.#makeLink(link).catch((error) => this.#fail(link.path, error))
     }
     for (const { names, attributes } of this.#folders) {
-      await restoreAttributes(join(this.#root, ...names), attributes)
+      await this.#restoreAttributes(join(this.#root, ...names), attributes)
     }
+  }
+
+  /** Some file systems, such as FAT, have no permissions. The bytes matter more. */
+  async #restoreAttributes(path: string, attributes: FileAttributes): Promise<void> {
+    await restoreAttributes(path, attributes).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EPERM' && error.code !== 'ENOTSUP') throw error
+    })
   }
 
   /** Starts no further files, and waits for those in progress. */
@@ -187,11 +266,8 @@ class FolderWriter {
     const stats = this.#merge ? await lstat(localPath(path)).catch(() => undefined) : undefined
     // A symlink to a folder doesn't count, because it may lead anywhere.
     if (stats?.isDirectory()) return false
-    if (stats !== undefined) {
-      throw new DpsError('ALREADY_EXISTS', `${path} is in the way of a folder`, {
-        hint: 'move it away, or write to another name with: -o OUT',
-      })
-    }
+    if (stats !== undefined)
+      throw new DpsError('ALREADY_EXISTS', 'a file is in the way of the folder')
     await makeFolder(path, attributes)
     return true
   }
@@ -204,6 +280,7 @@ class FolderWriter {
     }
     if (this.#failure !== undefined) throw this.#failure.error
     const work = this.#file(entry, join(this.#root, ...names))
+      .catch((error) => this.#fail(names, error))
       .catch((error) => {
         this.#failure ??= { error }
       })
@@ -214,7 +291,8 @@ class FolderWriter {
     this.#running.add(work)
   }
 
-  async #file({ cid, sizeBytes, attributes }: FolderEntry, path: string): Promise<void> {
+  async #file(entry: FolderEntry, path: string): Promise<void> {
+    const { cid, sizeBytes, attributes } = entry
     const onBytes = (bytes: number) => {
       this.#doneBytes += bytes
       const files = `${grouped(this.#files + 1)} files`
@@ -226,31 +304,63 @@ class FolderWriter {
       const hasAttributes = attributes !== undefined
       const init = { cid, sizeBytes, path: place, hasAttributes, onBytes }
       const isSmall = sizeBytes > 0 && sizeBytes <= SMALL_FILE_BYTES_MAX
-      const bytes = isSmall ? await this.#small?.read(cid) : undefined
+      const bytes = isSmall && !this.#hasWaited ? await this.#small?.read(cid) : undefined
       if (bytes !== undefined) writeBytes(bytes, init)
-      else await this.#downloads.run(() => this.#download(init))
-      if (attributes !== undefined) await restoreAttributes(place, attributes)
-      if (this.#merge) await rename(localPath(place), localPath(path))
+      else await this.#downloads.run(() => this.#download(entry, init))
+      if (attributes !== undefined) await this.#restoreAttributes(place, attributes)
+      if (this.#merge) this.#replace(path, place)
     } catch (error) {
-      if (this.#merge) await rm(localPath(place), { force: true })
-      throw localError(path, error)
+      // If the name was taken, the file belongs to another entry.
+      if (this.#merge || !isNameTaken(error)) await rm(localPath(place)).catch(() => {})
+      throw error
     }
     this.#files++
+    this.written.sizeBytes += sizeBytes
   }
 
-  async #download(init: DownloadInit): Promise<void> {
+  async #download(entry: FolderEntry, init: DownloadInit): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.error
-    await download(this.#session, this.#client, init)
+    const timeoutMs = this.#hasWaited ? await this.#shorterTimeoutMs(entry) : undefined
+    await download(this.#session, this.#client, { ...init, timeoutMs }).catch((error) => {
+      this.#hasWaited ||= isMissing(error)
+      throw error
+    })
   }
 
-  async #makeLink({ path: names, target }: FetchedSymlink): Promise<void> {
+  async #shorterTimeoutMs({ isUnavailable }: FolderEntry): Promise<number | undefined> {
+    if (isUnavailable === undefined) {
+      return Math.min(UNKNOWN_TIMEOUT_MS, this.#session.settings.get.timeoutMs)
+    }
+    return (await isUnavailable().catch(() => false)) ? UNAVAILABLE_TIMEOUT_MS : undefined
+  }
+
+  /** Synchronous, so that no other entry takes the name between the check and the rename. */
+  #replace(path: string, temporary: string): void {
+    this.#refuseTwin(path)
+    renameSync(localPath(temporary), localPath(path))
+    this.#merged.add(lstatSync(localPath(path), { bigint: true }).ino)
+  }
+
+  /** @throws if this merge has written the file under another name, which the file system doesn't tell apart */
+  #refuseTwin(path: string): void {
+    const { ino } = lstatSync(localPath(path), { bigint: true, throwIfNoEntry: false }) ?? {}
+    if (ino && this.#merged.has(ino)) throw new DpsError('ALREADY_EXISTS', NAME_TAKEN)
+  }
+
+  async #makeLink(link: FetchedSymlink): Promise<void> {
+    const { path: names, target } = link
+    if (!(await staysInside(this.#root, link))) {
+      this.#refuse(names, `the symlink may lead out of the folder: ${target}`)
+      return
+    }
     const path = join(this.#root, ...names)
     if (this.#merge) {
       const stats = await lstat(localPath(path)).catch(() => undefined)
       if (stats?.isDirectory()) {
-        this.#refuse(names, 'left out: a folder is in the way of the symlink')
+        this.#refuse(names, 'a folder is in the way of the symlink')
         return
       }
+      this.#refuseTwin(path)
       await rm(localPath(path), { force: true })
     }
     try {
@@ -258,11 +368,46 @@ class FolderWriter {
     } catch (error) {
       // Windows requires a privilege for symlinks.
       if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error
-      this.#refuse(names, 'left out: this system refuses to make symlinks')
+      this.#refuse(names, 'this system refuses to make symlinks')
     }
   }
 
-  #refuse(names: readonly string[], why: string): void {
-    this.refused.push(`note: ${shown(readableName(names.join('/')))} ${why}`)
+  /** Leaves an entry out. @throws if the whole command must end */
+  #fail(names: readonly string[], error: unknown): void {
+    this.#session.signal.throwIfAborted()
+    if (this.#failure !== undefined) throw this.#failure.error
+    const { code, message } = toDpsError(error)
+    // The folder itself is invalid or too large, not one of its files.
+    if (!isLocal(error) && (code === 'INVALID_ARGUMENT' || code === 'RESOURCE_EXHAUSTED'))
+      throw error
+    if (isNameTaken(error)) this.#refuse(names, NAME_TAKEN)
+    // Node.js adds the call and the temporary path behind a comma.
+    else this.#refuse(names, isLocal(error) ? error.message.split(',')[0]! : message, true)
   }
+
+  #refuse(names: readonly string[], reason: string, hasFailed = false): void {
+    this.written.leftOut.push({ path: readableName(names.join('/')), reason, hasFailed })
+  }
+}
+
+const NAME_TAKEN = "this file system doesn't tell its name from that of another entry"
+
+function isLocal(error: unknown): error is NodeJS.ErrnoException {
+  return error instanceof Error && 'syscall' in error
+}
+
+function isNameTaken(error: unknown): boolean {
+  return isLocal(error) && error.code === 'EEXIST'
+}
+
+/** Whether the node has answered that it can't get the bytes. */
+export function isMissing(error: unknown): boolean {
+  const codes = ['NOT_FOUND', 'DATA_LOSS', 'UNAVAILABLE', 'DEADLINE_EXCEEDED']
+  return !isLocal(error) && codes.includes(toDpsError(error).code)
+}
+
+function tooManyEntries(max: number): DpsError {
+  return new DpsError('RESOURCE_EXHAUSTED', `the folder has more than ${max} entries`, {
+    hint: 'allow more with: --max-entries N',
+  })
 }

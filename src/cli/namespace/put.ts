@@ -12,7 +12,7 @@ import type { PutReport } from './report.js'
 export interface UploadTreeInit {
   local: string
   name: string
-  /** The target as it was given. If it is a folder, the new entry goes into it. */
+  /** The target as it was given. A file goes into it if it is a folder, and a folder if it ends with a slash. */
   path: string
   policy: string
   chunkSizeBytes: number
@@ -30,7 +30,8 @@ export async function uploadTree(
   const { local, name, path, ttlMs } = init
   const tree = new UploadTree(session, client, report, init)
   const stats = await lstat(local, { bigint: true })
-  const at = (await tree.isDirectory(path)) ? `${path.replace(/\/+$/, '')}/${name}` : path
+  const isInside = stats.isDirectory() ? path.endsWith('/') : await tree.isDirectory(path)
+  const at = isInside ? `${path.replace(/\/+$/, '')}/${name}` : path
   report.begin(at)
   if (stats.isDirectory()) await tree.folder(local, at, stats, ttlMs)
   else await tree.file(local, at, stats, ttlMs)

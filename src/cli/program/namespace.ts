@@ -11,9 +11,12 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
       program,
       'put <src> [path]',
       'store a file or folder under a path of the cluster; "-" is stdin, and a CID gives what was published a path',
-      'put -r photos /backup',
+      'put -r Documents /docs',
     )
-      .option('-r, --recursive', 'put folders and everything in them')
+      .option(
+        '-r, --recursive',
+        'put a folder as [path], and update it if it exists; with a slash at the end, into [path]',
+      )
       .option('-q, --quiet', 'print only the CIDs of files')
       .option(
         '--policy <name>',

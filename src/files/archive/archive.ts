@@ -1,11 +1,12 @@
 /** Exports the history with the contents of the files, and brings both back. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
 import { ExportedHistory, type HistoryKey } from '../../chain/index.js'
-import { cidOfBytes, type Digest, digestHex, digestKey, digestOf } from '../../content/index.js'
+import { cidOfBytes, digestHex, digestOf, treeBlocks } from '../../content/index.js'
 import {
   type AuthorityClient,
   type Cluster,
+  type ContentSource,
   type CosignedBlock,
   type Cosigner,
   checkExported,
@@ -49,6 +50,13 @@ export interface ImportedHistory {
   failures: string[]
 }
 
+export interface ExportedContents extends Pick<ContentSource, 'onMissing'> {
+  /** How long to wait for a peer with the next bytes of a file. 0: the default. */
+  timeoutMs: number
+  /** Whether too few holders of a content are online. */
+  isUnavailable(cid: CID): Promise<boolean>
+}
+
 /** A key as people write it down. */
 export interface WrittenKey {
   id: string
@@ -60,6 +68,7 @@ const FAILURES_MAX = 100
 /** Protects the stored chunks until the cluster has placed them here. */
 const LEASE_TTL_MS = 24 * 3600 * 1000
 const BATCH = 256
+const UNAVAILABLE_TIMEOUT_MS = 100
 
 export class HistoryArchive {
   readonly #components: HistoryArchiveComponents
@@ -71,27 +80,32 @@ export class HistoryArchive {
   /**
    * Returns the lines of an exported history.
    *
-   * @param options.withContents includes the contents of all files in the last state
-   * @throws the errors of `History.export`, and those of reading the files
+   * @param options.contents includes the contents of all files in the last state that can be read
+   * @throws the errors of `History.export`
    */
   export({
-    withContents = false,
+    contents: wanted,
     ...options
-  }: AbortOptions & { withContents?: boolean } = {}): AsyncIterable<string[]> {
-    const contents = (fileIds: AsyncIterable<Uint8Array>) => this.#chunksOf(fileIds, options)
-    return this.#components.history.export({ ...options, ...(withContents && { contents }) })
-  }
-
-  async *#chunksOf(fileIds: AsyncIterable<Uint8Array>, options: AbortOptions) {
+  }: AbortOptions & { contents?: ExportedContents | undefined } = {}): AsyncIterable<string[]> {
+    if (wanted === undefined) return this.#components.history.export(options)
     // Files share chunks, and each chunk is written once.
-    const seen = new Set<string>()
-    const isNew = (digest: Digest) => {
-      const key = digestKey(digest)
-      return !seen.has(key) && seen.add(key) !== undefined
+    const written = new Set<string>()
+    const { files } = this.#components
+    let hasWaited = false
+    const contents: ContentSource = {
+      async *chunksOf(fileId) {
+        const cid = cidOfBytes(fileId)
+        // Only the first lost file gets the whole timeout. A thousand would take hours.
+        const isHopeless = hasWaited && (await wanted.isUnavailable(cid))
+        const timeoutMs = isHopeless ? UNAVAILABLE_TIMEOUT_MS : wanted.timeoutMs
+        yield* files.blocks(cid, { ...options, timeoutMs, seen: written })
+      },
+      onMissing(path, error) {
+        hasWaited = true
+        wanted.onMissing(path, error)
+      },
     }
-    for await (const fileId of fileIds) {
-      yield* this.#components.files.blocks(cidOfBytes(fileId), { ...options, isNew })
-    }
+    return this.#components.history.export({ ...options, contents })
   }
 
   /**
@@ -99,7 +113,7 @@ export class HistoryArchive {
    *
    * @param path the exported file
    * @param under path of the folder for the files
-   * @throws DATA_LOSS if the file is damaged, NOT_FOUND if the content of a file is neither there nor on any node.
+   * @throws DATA_LOSS if the file is damaged, NOT_FOUND if it has no contents and no node has one of them.
    * Then the namespace has not changed
    */
   async import(path: string, under: string, options: AbortOptions = {}): Promise<ImportedHistory> {
@@ -118,8 +132,9 @@ export class HistoryArchive {
         if (content.kind === 'file') imported.files--
         if (imported.failures.length < FAILURES_MAX) imported.failures.push(message)
       }
-      await this.#withContents(exported, block, options, async () => {
-        const all = { ...options, isStored: true, onFailure }
+      await this.#withContents(exported, block, options, async (missing) => {
+        const isStored = (fileId: Uint8Array) => !missing.has(cidOfBytes(fileId).toString())
+        const all = { ...options, isStored, onFailure }
         const { files } = await importNamespace(past, authority, under, peerId, all)
         imported.files += files
       })
@@ -172,25 +187,31 @@ export class HistoryArchive {
     return outcome
   }
 
-  /** Stores the contents of a state on this node, and keeps them until `use` has ended. */
+  /** Stores the contents of a state on this node, and keeps them until `use` has ended. It gets the CIDs that the export lacks. */
   async #withContents(
     exported: ExportedHistory,
     { root }: { root: string },
     options: AbortOptions,
-    use: () => Promise<void>,
+    use: (missing: ReadonlySet<string>) => Promise<void>,
   ): Promise<void> {
     const { authority, peerId, references, placementSync } = this.#components
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'history import' })
     try {
       let batch: Uint8Array[] = []
+      const missing = new Set<string>()
       for await (const fileId of fileIdsOf(exported.pages, root, options)) {
-        await this.#store(exported, cidOfBytes(fileId), lease, options)
+        const cid = cidOfBytes(fileId)
+        if (exported.hasContents && !(await hasContent(exported, cid, options))) {
+          missing.add(cid.toString())
+          continue
+        }
+        await this.#store(exported, cid, lease, options)
         if (batch.push(fileId) < BATCH) continue
         await claimContents(authority, peerId, batch, options)
         batch = []
       }
       await claimContents(authority, peerId, batch, options)
-      await use()
+      await use(missing)
       await placementSync.settled(options)
     } finally {
       await lease.release()
@@ -214,6 +235,27 @@ export class HistoryArchive {
         hint: 'export it again: dps-node history export FILE --with-contents',
       })
     }
+  }
+}
+
+async function hasContent(
+  exported: ExportedHistory,
+  cid: CID,
+  options: AbortOptions,
+): Promise<boolean> {
+  const load = async (block: CID) => {
+    const bytes = exported.chunk(digestHex(digestOf(block)))
+    if (bytes === undefined) throw new DpsError('NOT_FOUND', `${block} is not in the file`)
+    return bytes
+  }
+  try {
+    for await (const { digest } of treeBlocks(cid, load, options)) {
+      if (!exported.hasChunk(digestHex(digest))) return false
+    }
+    return true
+  } catch (error) {
+    if (toDpsError(error).code === 'NOT_FOUND') return false
+    throw error
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import { constants } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
+import { writeSparse } from '../../base/index.js'
 import { localPath } from '../../content/index.js'
 import type { PublishSource } from '../types.js'
 
@@ -30,13 +31,10 @@ export class OutputFile {
 
   /** Never rejects. After an error, for example on a full disk, the file stays incomplete. */
   async write(bytes: Uint8Array, offset: number): Promise<void> {
+    if (this.#hasFailed) return
     try {
-      for (let done = 0; done < bytes.length && !this.#hasFailed; ) {
-        const left = bytes.length - done
-        const { bytesWritten } = await this.#handle.write(bytes, done, left, offset + done)
-        done += bytesWritten
-        this.#writtenBytes += bytesWritten
-      }
+      await writeSparse(this.#handle, [bytes], offset)
+      this.#writtenBytes += bytes.length
     } catch {
       this.#hasFailed = true
     }
@@ -44,9 +42,11 @@ export class OutputFile {
 
   /** Closes the file. Returns whether it has all bytes. */
   async close(sizeBytes: number): Promise<boolean> {
-    await this.#handle.close().catch(() => {
+    const fail = () => {
       this.#hasFailed = true
-    })
+    }
+    if (this.#writtenBytes === sizeBytes) await this.#handle.truncate(sizeBytes).catch(fail)
+    await this.#handle.close().catch(fail)
     return !this.#hasFailed && this.#writtenBytes === sizeBytes
   }
 }

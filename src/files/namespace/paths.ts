@@ -102,6 +102,21 @@ export function destinationOf(view: View, path: string, name: string): Destinati
     return destination(there, joinPath(plainPath(path), name), name)
   }
   if (inside) throw new DpsError('FAILED_PRECONDITION', `${plainPath(path)} is not a directory`)
+  return namedDestination(view, path)
+}
+
+/**
+ * Finds the destination of a folder that is put. The path names the folder itself, whether it exists or not, so the same put
+ * can be repeated. Only if the path ends with a slash, the folder keeps its own name inside it.
+ *
+ * @throws NOT_FOUND or FAILED_PRECONDITION when the directory above doesn't exist
+ */
+export function folderDestinationOf(view: View, path: string, name: string): Destination {
+  return path.endsWith('/') ? destinationOf(view, path, name) : namedDestination(view, path)
+}
+
+function namedDestination(view: View, path: string): Destination {
+  const names = namesOfPath(path)
   const parent = existing(view, names.slice(0, -1))
   if (parent.kind !== 'directory') {
     const above = `/${names.slice(0, -1).join('/')}`

@@ -6,7 +6,13 @@ import { type EventQueue, type RunningOperations, streamEvents } from '../events
 import { checkSource, chunkingOf } from '../local/paths.js'
 import { StreamReader } from '../reader.js'
 import type { PublishSource } from '../types.js'
-import { type Destination, destinationOf, placeOf, plainPath } from './paths.js'
+import {
+  type Destination,
+  destinationOf,
+  folderDestinationOf,
+  placeOf,
+  plainPath,
+} from './paths.js'
 import { copiesOfPut, policyOfNew } from './policies.js'
 import { PutRun, type PutRunComponents } from './put-run.js'
 import { checkRoom, type Room, roomAt, within } from './quotas.js'
@@ -41,7 +47,7 @@ export class Putter {
       const file = await this.#checkSource(source, options.recursive)
       const name = options.name ?? basename(resolvePath(file.path))
       const view = await this.#components.authority.read({ signal })
-      const at = destinationOf(view, path, name)
+      const at = (file.stats.isDirectory() ? folderDestinationOf : destinationOf)(view, path, name)
       if (file.stats.isFile()) checkRoom(roomAt(view, at.place), Number(file.stats.size))
       const run = await begin(view, at)
       if (options.total) run.progress.expect([file])

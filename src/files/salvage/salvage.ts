@@ -4,7 +4,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, toDpsError, writeSparse } from '../../base/index.js'
 import {
   cidOf,
   cidOfBytes,
@@ -163,7 +163,9 @@ export class Salvage {
         if (bytes === undefined) {
           const { offset } = chunk
           bytes = await load(cidOf('chunk', chunk.digest), { offset }).catch(unlessLost)
-          if (bytes !== undefined) await writeAt(to, bytes, offset)
+          // Wrong bytes of an earlier attempt must be overwritten, also with zeros.
+          if (bytes !== undefined && offset < writtenBytes) await writeAt(to, bytes, offset)
+          else if (bytes !== undefined) await writeSparse(to, [bytes], offset)
         }
         onBytes(chunk.sizeBytes)
         if (bytes === undefined) continue

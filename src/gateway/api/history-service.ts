@@ -1,13 +1,15 @@
 /** The methods of the API that list, make and check the blocks of the history. */
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
+import type { ExportedContents } from '../../files/index.js'
 import type { SignedBlock } from '../../metadata/index.js'
-import type { ArchiveControl, HistoryControl } from '../services.js'
+import type { ArchiveControl, CopiesControl, HistoryControl } from '../services.js'
 import { type HistoryService, sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 
 export function historyService(
   history: HistoryControl,
   archive: ArchiveControl,
+  copies: Pick<CopiesControl, 'marginOf'>,
 ): ServiceMethods<typeof HistoryService> {
   return {
     async *listBlocks(request, { options }) {
@@ -34,8 +36,16 @@ export function historyService(
       return history.restore(sizeFromWire(height, 'height'), path, { ...to, ...options })
     },
     seal: async (_, { options }) => ({ block: blockToWire(await history.seal(options)) }),
-    async *exportHistory({ withContents }, { options }) {
-      for await (const lines of archive.export({ withContents, ...options })) yield { lines }
+    async *exportHistory({ withContents, timeoutMs }, { options }) {
+      const missing: { path: string; reason: string }[] = []
+      const contents: ExportedContents = {
+        timeoutMs,
+        isUnavailable: async (cid) => ((await copies.marginOf(cid, options)) ?? 0) < 0,
+        onMissing: (path, { message }) => missing.push({ path, reason: message }),
+      }
+      for await (const lines of archive.export({ ...options, ...(withContents && { contents }) })) {
+        yield { lines, missing: missing.splice(0) }
+      }
     },
     async importHistory({ path, target }, { options }) {
       const imported = await archive.import(path, target, options)

@@ -124,7 +124,7 @@ export function apiMethods(
     ...methodsOf(
       HistoryService,
       HISTORY_RIGHTS,
-      historyService(services.history, services.archive),
+      historyService(services.history, services.archive, services.copies),
     ),
     ...methodsOf(VersionsService, VERSIONS_RIGHTS, versionsService(services.namespace.past)),
     ...methodsOf(S3Service, S3_RIGHTS, s3Service(services.s3Keys, s3Url)),

@@ -1,5 +1,5 @@
 /** Writes the blocks, the stored states and optionally the contents of files as text. */
-import { type AbortOptions, DpsError, turnsOf } from '../../base/index.js'
+import { type AbortOptions, DpsError, toDpsError, turnsOf } from '../../base/index.js'
 import {
   type Block,
   EXPORT_START,
@@ -13,16 +13,27 @@ import {
 } from '../../chain/index.js'
 import type { FileId } from '../contents/index.js'
 import type { Getter } from '../machine/view.js'
+import { pathOfNames } from '../namespace/bucket-names.js'
 import { ENTRIES } from '../namespace/codec.js'
 import { ALL_ENTRIES } from '../namespace/keys.js'
+import { walkEntries } from '../namespace/reads.js'
+import { ROOT_DIRECTORY } from '../namespace/types.js'
 import { blockAt, lastHeight } from './blocks.js'
 import type { PageStore } from './page-store.js'
+import { PastView } from './past-view.js'
 
 export interface ExportOptions extends AbortOptions {
   /** Encrypts pages and contents. Blocks stay readable: they contain no names. */
   key?: HistoryKey | undefined
-  /** Returns all chunks of these files. Without it, the contents of files are left out. */
-  contents?(fileIds: AsyncIterable<FileId>): AsyncIterable<Uint8Array>
+  /** Without it, the contents of files are left out. */
+  contents?: ContentSource
+}
+
+export interface ContentSource {
+  /** Returns the chunks and manifests of a file that it hasn't returned before. Throws if the file can't be read. */
+  chunksOf(fileId: FileId): AsyncIterable<Uint8Array>
+  /** Called for each file that can't be read. The export goes on without it. */
+  onMissing(path: string, error: DpsError): void
 }
 
 /** Reading this many pages takes about two milliseconds. */
@@ -38,12 +49,12 @@ export async function* exportLines(
 ): AsyncGenerator<string[], void, undefined> {
   yield [formatExportItem(EXPORT_START)]
   const blocks = lastHeight(view)
-  let root: PageName | undefined
+  let last: Block | undefined
   for (let height = 1; height <= blocks; height++) {
     const block = blockAt(view, height)
     if (block === undefined) throw new DpsError('DATA_LOSS', `block ${height} is missing`)
     const hasState = store.versions.some(({ index }) => index === block.index)
-    if (hasState) root = block.root
+    if (hasState) last = block
     yield [formatExportItem({ block: block.note, hasState })]
   }
   const names = await store.names()
@@ -65,13 +76,25 @@ export async function* exportLines(
     return
   }
   let chunks = 0
-  if (root !== undefined) {
-    for await (const chunk of contents(fileIdsOf(store, root, { ...(signal && { signal }) }))) {
-      chunks++
-      yield [formatExportItem(key ? { chunk: key.encrypt(chunk), key: key.id } : { chunk })]
+  let missing = 0
+  const options = { ...(signal && { signal }) }
+  const folders = last && walkEntries(new PastView(store, last), ROOT_DIRECTORY, options)
+  for await (const { folder, entries } of folders ?? []) {
+    for (const { name, fileId } of entries) {
+      if (fileId === undefined) continue
+      try {
+        for await (const chunk of contents.chunksOf(fileId)) {
+          chunks++
+          yield [formatExportItem(key ? { chunk: key.encrypt(chunk), key: key.id } : { chunk })]
+        }
+      } catch (error) {
+        signal?.throwIfAborted()
+        missing++
+        contents.onMissing(pathOfNames([...folder, name]), toDpsError(error))
+      }
     }
   }
-  yield [formatExportItem({ end: { blocks, pages, chunks } })]
+  yield [formatExportItem({ end: { blocks, pages, chunks, ...(missing > 0 && { missing }) } })]
 }
 
 /** The contents of all files in a sealed state. Some may be repeated. */

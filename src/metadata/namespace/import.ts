@@ -16,8 +16,8 @@ const UPLOAD_TTL_MS = 24 * 3600 * 1000
 export type ImportTarget = Pick<Authority, 'execute' | 'read'>
 
 export interface ImportOptions extends AbortOptions {
-  /** True if the holder has all contents, whatever `from` says about them. */
-  isStored?: boolean | undefined
+  /** Whether the holder has a content. @default what `from` says */
+  isStored?: ((fileId: Uint8Array) => boolean) | undefined
   /** Called for each entry that can't be copied. Without it, the first one stops the import. */
   onFailure?: ((item: PutItem, message: string) => void) | undefined
 }
@@ -75,7 +75,11 @@ export async function importNamespace(
   into: ImportTarget,
   under: string,
   holder: string,
-  { isStored = false, onFailure, ...options }: ImportOptions = {},
+  {
+    isStored = (fileId) => isPlacedOn(from, holder, fileId),
+    onFailure,
+    ...options
+  }: ImportOptions = {},
 ): Promise<{ files: number }> {
   const names = namesOfPath(under)
   const { uploadId } = await into.execute(
@@ -84,24 +88,24 @@ export async function importNamespace(
   )
   const close = { type: 'closeUploads' as const, uploadIds: [uploadId], expiredOnly: false }
   try {
-    return await copy(from, into, { names, uploadId, holder, isStored, onFailure }, options)
+    return await copy(from, into, { names, uploadId, isStored, onFailure }, options)
   } finally {
     // If closing fails, the upload expires by itself.
     await into.execute(close, options).catch(() => {})
   }
 }
 
-interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure'> {
+interface CopyInit extends Pick<ImportOptions, 'onFailure'> {
+  isStored(fileId: Uint8Array): boolean
   /** The path of the target directory. */
   names: readonly string[]
   uploadId: number
-  holder: string
 }
 
 async function copy(
   from: View,
   into: ImportTarget,
-  { names, uploadId, holder, isStored, onFailure }: CopyInit,
+  { names, uploadId, isStored, onFailure }: CopyInit,
   options: AbortOptions,
 ): Promise<{ files: number }> {
   const root = statEntry(from, { directoryId: ROOT_DIRECTORY, names: [] })
@@ -150,8 +154,15 @@ async function copy(
       // Buckets are always at the top.
       const above = isBucketName(path[0]) ? [] : names
       const place = { directoryId: ROOT_DIRECTORY, names: [...above, ...path] }
-      await batch.add(itemOf(from, info, place, isStored ? undefined : holder))
+      const item = itemOf(from, info, place)
       if (info.kind === 'file') files++
+      if (item.content.kind !== 'file' || isStored(item.content.fileId)) {
+        await batch.add(item)
+        continue
+      }
+      const message = `the content of /${place.names.join('/')} is not stored on this node`
+      if (onFailure === undefined) throw new DpsError('FAILED_PRECONDITION', message)
+      onFailure(item, message)
     }
   }
   await batch.flush()
@@ -160,26 +171,16 @@ async function copy(
   return { files }
 }
 
-/** @param holder must have the content; undefined: not checked */
-function itemOf(from: View, info: EntryInfo, place: Place, holder: string | undefined): PutItem {
+function itemOf(from: View, info: EntryInfo, place: Place): PutItem {
   const { attributes, kind } = info
   const common = { place, attributes, ...(kind !== 'directory' && { expected: 0 }) }
-  return { ...common, content: putContentOf(from, info, place, holder) }
+  return { ...common, content: putContentOf(from, info) }
 }
 
-function putContentOf(
-  from: View,
-  info: EntryInfo,
-  place: Place,
-  holder: string | undefined,
-): PutContent {
+function putContentOf(from: View, info: EntryInfo): PutContent {
   const { kind, fileId, sizeBytes, target = '', details } = info
   if (kind === 'directory') return { kind }
   if (kind === 'symlink' || fileId === undefined) return { kind: 'symlink', target }
-  if (holder !== undefined && !isPlacedOn(from, holder, fileId)) {
-    const path = `/${place.names.join('/')}`
-    throw new DpsError('FAILED_PRECONDITION', `the content of ${path} is not stored on this node`)
-  }
   const file = { kind, fileId, sizeBytes, policy: policyOfEntry(from, info) || DEFAULT_POLICY }
   return details === undefined ? file : { ...file, details }
 }

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/history.proto.
  */
 export const file_dps_api_v1_history: GenFile = /*@__PURE__*/
-  fileDesc("ChhkcHMvYXBpL3YxL2hpc3RvcnkucHJvdG8SCmRwcy5hcGkudjEipQEKBUJsb2NrEg4KBmhlaWdodBgBIAEoARIMCgRoYXNoGAIgASgJEgwKBHJvb3QYAyABKAkSDAoEdGltZRgEIAEoCRINCgVmaWxlcxgFIAEoARIPCgdmb2xkZXJzGAYgASgBEg0KBWxpbmtzGAcgASgBEhIKCnNpemVfYnl0ZXMYCCABKAESDwoHc2lnbmVycxgJIAMoCRIOCgZ2b3RlcnMYCiABKA0iMgoRTGlzdEJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWxpbWl0GAIgASgBIjcKEkxpc3RCbG9ja3NSZXNwb25zZRIhCgZibG9ja3MYASADKAsyES5kcHMuYXBpLnYxLkJsb2NrIiEKEFNob3dCbG9ja1JlcXVlc3QSDQoFYmxvY2sYASABKAkiQwoRU2hvd0Jsb2NrUmVzcG9uc2USIAoFYmxvY2sYASABKAsyES5kcHMuYXBpLnYxLkJsb2NrEgwKBG5vdGUYAiABKAkiMgoRRGlmZkJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWFmdGVyGAIgASgBIj4KEkRpZmZCbG9ja3NSZXNwb25zZRIoCgdjaGFuZ2VzGAEgAygLMhcuZHBzLmFwaS52MS5FbnRyeUNoYW5nZSJFChVSZXN0b3JlSGlzdG9yeVJlcXVlc3QSDgoGaGVpZ2h0GAEgASgBEgwKBHBhdGgYAiABKAkSDgoGdGFyZ2V0GAMgASgJImkKFlJlc3RvcmVIaXN0b3J5UmVzcG9uc2USDQoFZmlsZXMYASABKAESDwoHZm9sZGVycxgCIAEoARINCgVsaW5rcxgDIAEoARIOCgZmYWlsZWQYBCABKAESEAoIZmFpbHVyZXMYBSADKAkiDQoLU2VhbFJlcXVlc3QiMAoMU2VhbFJlc3BvbnNlEiAKBWJsb2NrGAEgASgLMhEuZHBzLmFwaS52MS5CbG9jayIxChRGaW5kSW5IaXN0b3J5UmVxdWVzdBIMCgRwYXRoGAEgASgJEgsKA2NpZBgCIAEoCSJAChVGaW5kSW5IaXN0b3J5UmVzcG9uc2USJwoFZm91bmQYASADKAsyGC5kcHMuYXBpLnYxLkZvdW5kQ29udGVudCKBAQoMRm91bmRDb250ZW50EgwKBHBhdGgYASABKAkSCwoDY2lkGAIgASgJEhQKDGZpcnN0X2hlaWdodBgDIAEoARIVCg1maXJzdF90aW1lX21zGAQgASgBEhMKC2xhc3RfaGVpZ2h0GAUgASgBEhQKDGxhc3RfdGltZV9tcxgGIAEoASI4CgxQdXJnZVJlcXVlc3QSDAoEcGF0aBgBIAEoCRILCgNjaWQYAiABKAkSDQoFZm9yY2UYAyABKAgiMAoNUHVyZ2VSZXNwb25zZRIQCghjb250ZW50cxgBIAEoARINCgVwYXRocxgCIAMoCSIWChRTaG93UmV0ZW50aW9uUmVxdWVzdCJ4CglSZXRlbnRpb24SDgoGYWxsX21zGAEgASgBEhEKCWhvdXJseV9tcxgCIAEoARIQCghkYWlseV9tcxgDIAEoARIRCgl3ZWVrbHlfbXMYBCABKAESEgoKbW9udGhseV9tcxgFIAEoARIPCgdsb2NrX21zGAYgASgBIhYKFFNldFJldGVudGlvblJlc3BvbnNlIi0KFEV4cG9ydEhpc3RvcnlSZXF1ZXN0EhUKDXdpdGhfY29udGVudHMYASABKAgiJgoVRXhwb3J0SGlzdG9yeVJlc3BvbnNlEg0KBWxpbmVzGAEgAygJIhYKFFZlcmlmeUhpc3RvcnlSZXF1ZXN0Iq4BChVWZXJpZnlIaXN0b3J5UmVzcG9uc2USKgoHZGFtYWdlZBgBIAEoCzIXLmRwcy5hcGkudjEuQmxvY2tEYW1hZ2VIABIzCgdzdW1tYXJ5GAIgASgLMiAuZHBzLmFwaS52MS5WZXJpZnlIaXN0b3J5U3VtbWFyeUgAEisKBnB1cmdlZBgDIAEoCzIZLmRwcy5hcGkudjEuUHVyZ2VkQ29udGVudEgAQgcKBWV2ZW50IisKC0Jsb2NrRGFtYWdlEg4KBmhlaWdodBgBIAEoARIMCgR3aGF0GAIgASgJIjkKDVB1cmdlZENvbnRlbnQSCwoDY2lkGAEgASgJEg8KB3RpbWVfbXMYAiABKAESCgoCYnkYAyABKAkiRwoUVmVyaWZ5SGlzdG9yeVN1bW1hcnkSDgoGYmxvY2tzGAEgASgBEg8KB2RhbWFnZWQYAiABKAESDgoGc3RhdGVzGAMgASgBIjQKFEltcG9ydEhpc3RvcnlSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGdGFyZ2V0GAIgASgJImYKFUltcG9ydEhpc3RvcnlSZXNwb25zZRIOCgZoZWlnaHQYASABKAESDAoEdGltZRgCIAEoCRINCgVmaWxlcxgDIAEoARIOCgZmYWlsZWQYBCABKAESEAoIZmFpbHVyZXMYBSADKAkiHgoOUmVidWlsZFJlcXVlc3QSDAoEcGF0aBgBIAEoCSKGAQoPUmVidWlsZFJlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSDgoGaGVpZ2h0GAIgASgBEgwKBHRpbWUYAyABKAkSDQoFZmlsZXMYBCABKAESDwoHZm9sZGVycxgFIAEoARINCgVsaW5rcxgGIAEoARISCgprZXB0X2FzaWRlGAcgASgJIh0KDUNvc2lnblJlcXVlc3QSDAoEcGF0aBgBIAEoCSJRCg5Db3NpZ25SZXNwb25zZRIOCgZoZWlnaHQYASABKAESDAoEaGFzaBgCIAEoCRIMCgRub3RlGAMgASgJEhMKC3NlZW5faGVpZ2h0GAQgASgBIhcKFVNob3dIaXN0b3J5S2V5UmVxdWVzdCIZChdDcmVhdGVIaXN0b3J5S2V5UmVxdWVzdCIlChRBZGRIaXN0b3J5S2V5UmVxdWVzdBINCgV3b3JkcxgBIAEoCSInCgpIaXN0b3J5S2V5EgoKAmlkGAEgASgJEg0KBXdvcmRzGAIgASgJMrYKCg5IaXN0b3J5U2VydmljZRJNCgpMaXN0QmxvY2tzEh0uZHBzLmFwaS52MS5MaXN0QmxvY2tzUmVxdWVzdBoeLmRwcy5hcGkudjEuTGlzdEJsb2Nrc1Jlc3BvbnNlMAESTQoJU2hvd0Jsb2NrEhwuZHBzLmFwaS52MS5TaG93QmxvY2tSZXF1ZXN0Gh0uZHBzLmFwaS52MS5TaG93QmxvY2tSZXNwb25zZSIDkAIBEk0KCkRpZmZCbG9ja3MSHS5kcHMuYXBpLnYxLkRpZmZCbG9ja3NSZXF1ZXN0Gh4uZHBzLmFwaS52MS5EaWZmQmxvY2tzUmVzcG9uc2UwARJXCg5SZXN0b3JlSGlzdG9yeRIhLmRwcy5hcGkudjEuUmVzdG9yZUhpc3RvcnlSZXF1ZXN0GiIuZHBzLmFwaS52MS5SZXN0b3JlSGlzdG9yeVJlc3BvbnNlEjkKBFNlYWwSFy5kcHMuYXBpLnYxLlNlYWxSZXF1ZXN0GhguZHBzLmFwaS52MS5TZWFsUmVzcG9uc2USVgoNRXhwb3J0SGlzdG9yeRIgLmRwcy5hcGkudjEuRXhwb3J0SGlzdG9yeVJlcXVlc3QaIS5kcHMuYXBpLnYxLkV4cG9ydEhpc3RvcnlSZXNwb25zZTABElkKDUZpbmRJbkhpc3RvcnkSIC5kcHMuYXBpLnYxLkZpbmRJbkhpc3RvcnlSZXF1ZXN0GiEuZHBzLmFwaS52MS5GaW5kSW5IaXN0b3J5UmVzcG9uc2UiA5ACARI8CgVQdXJnZRIYLmRwcy5hcGkudjEuUHVyZ2VSZXF1ZXN0GhkuZHBzLmFwaS52MS5QdXJnZVJlc3BvbnNlEk0KDVNob3dSZXRlbnRpb24SIC5kcHMuYXBpLnYxLlNob3dSZXRlbnRpb25SZXF1ZXN0GhUuZHBzLmFwaS52MS5SZXRlbnRpb24iA5ACARJHCgxTZXRSZXRlbnRpb24SFS5kcHMuYXBpLnYxLlJldGVudGlvbhogLmRwcy5hcGkudjEuU2V0UmV0ZW50aW9uUmVzcG9uc2USVAoNSW1wb3J0SGlzdG9yeRIgLmRwcy5hcGkudjEuSW1wb3J0SGlzdG9yeVJlcXVlc3QaIS5kcHMuYXBpLnYxLkltcG9ydEhpc3RvcnlSZXNwb25zZRI/CgZDb3NpZ24SGS5kcHMuYXBpLnYxLkNvc2lnblJlcXVlc3QaGi5kcHMuYXBpLnYxLkNvc2lnblJlc3BvbnNlEksKDlNob3dIaXN0b3J5S2V5EiEuZHBzLmFwaS52MS5TaG93SGlzdG9yeUtleVJlcXVlc3QaFi5kcHMuYXBpLnYxLkhpc3RvcnlLZXkSTwoQQ3JlYXRlSGlzdG9yeUtleRIjLmRwcy5hcGkudjEuQ3JlYXRlSGlzdG9yeUtleVJlcXVlc3QaFi5kcHMuYXBpLnYxLkhpc3RvcnlLZXkSSQoNQWRkSGlzdG9yeUtleRIgLmRwcy5hcGkudjEuQWRkSGlzdG9yeUtleVJlcXVlc3QaFi5kcHMuYXBpLnYxLkhpc3RvcnlLZXkSQgoHUmVidWlsZBIaLmRwcy5hcGkudjEuUmVidWlsZFJlcXVlc3QaGy5kcHMuYXBpLnYxLlJlYnVpbGRSZXNwb25zZRJWCg1WZXJpZnlIaXN0b3J5EiAuZHBzLmFwaS52MS5WZXJpZnlIaXN0b3J5UmVxdWVzdBohLmRwcy5hcGkudjEuVmVyaWZ5SGlzdG9yeVJlc3BvbnNlMAFiBnByb3RvMw", [file_dps_api_v1_namespace]);
+  fileDesc("ChhkcHMvYXBpL3YxL2hpc3RvcnkucHJvdG8SCmRwcy5hcGkudjEipQEKBUJsb2NrEg4KBmhlaWdodBgBIAEoARIMCgRoYXNoGAIgASgJEgwKBHJvb3QYAyABKAkSDAoEdGltZRgEIAEoCRINCgVmaWxlcxgFIAEoARIPCgdmb2xkZXJzGAYgASgBEg0KBWxpbmtzGAcgASgBEhIKCnNpemVfYnl0ZXMYCCABKAESDwoHc2lnbmVycxgJIAMoCRIOCgZ2b3RlcnMYCiABKA0iMgoRTGlzdEJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWxpbWl0GAIgASgBIjcKEkxpc3RCbG9ja3NSZXNwb25zZRIhCgZibG9ja3MYASADKAsyES5kcHMuYXBpLnYxLkJsb2NrIiEKEFNob3dCbG9ja1JlcXVlc3QSDQoFYmxvY2sYASABKAkiQwoRU2hvd0Jsb2NrUmVzcG9uc2USIAoFYmxvY2sYASABKAsyES5kcHMuYXBpLnYxLkJsb2NrEgwKBG5vdGUYAiABKAkiMgoRRGlmZkJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWFmdGVyGAIgASgBIj4KEkRpZmZCbG9ja3NSZXNwb25zZRIoCgdjaGFuZ2VzGAEgAygLMhcuZHBzLmFwaS52MS5FbnRyeUNoYW5nZSJFChVSZXN0b3JlSGlzdG9yeVJlcXVlc3QSDgoGaGVpZ2h0GAEgASgBEgwKBHBhdGgYAiABKAkSDgoGdGFyZ2V0GAMgASgJImkKFlJlc3RvcmVIaXN0b3J5UmVzcG9uc2USDQoFZmlsZXMYASABKAESDwoHZm9sZGVycxgCIAEoARINCgVsaW5rcxgDIAEoARIOCgZmYWlsZWQYBCABKAESEAoIZmFpbHVyZXMYBSADKAkiDQoLU2VhbFJlcXVlc3QiMAoMU2VhbFJlc3BvbnNlEiAKBWJsb2NrGAEgASgLMhEuZHBzLmFwaS52MS5CbG9jayIxChRGaW5kSW5IaXN0b3J5UmVxdWVzdBIMCgRwYXRoGAEgASgJEgsKA2NpZBgCIAEoCSJAChVGaW5kSW5IaXN0b3J5UmVzcG9uc2USJwoFZm91bmQYASADKAsyGC5kcHMuYXBpLnYxLkZvdW5kQ29udGVudCKBAQoMRm91bmRDb250ZW50EgwKBHBhdGgYASABKAkSCwoDY2lkGAIgASgJEhQKDGZpcnN0X2hlaWdodBgDIAEoARIVCg1maXJzdF90aW1lX21zGAQgASgBEhMKC2xhc3RfaGVpZ2h0GAUgASgBEhQKDGxhc3RfdGltZV9tcxgGIAEoASI4CgxQdXJnZVJlcXVlc3QSDAoEcGF0aBgBIAEoCRILCgNjaWQYAiABKAkSDQoFZm9yY2UYAyABKAgiMAoNUHVyZ2VSZXNwb25zZRIQCghjb250ZW50cxgBIAEoARINCgVwYXRocxgCIAMoCSIWChRTaG93UmV0ZW50aW9uUmVxdWVzdCJ4CglSZXRlbnRpb24SDgoGYWxsX21zGAEgASgBEhEKCWhvdXJseV9tcxgCIAEoARIQCghkYWlseV9tcxgDIAEoARIRCgl3ZWVrbHlfbXMYBCABKAESEgoKbW9udGhseV9tcxgFIAEoARIPCgdsb2NrX21zGAYgASgBIhYKFFNldFJldGVudGlvblJlc3BvbnNlIkEKFEV4cG9ydEhpc3RvcnlSZXF1ZXN0EhUKDXdpdGhfY29udGVudHMYASABKAgSEgoKdGltZW91dF9tcxgCIAEoDSJTChVFeHBvcnRIaXN0b3J5UmVzcG9uc2USDQoFbGluZXMYASADKAkSKwoHbWlzc2luZxgCIAMoCzIaLmRwcy5hcGkudjEuTWlzc2luZ0NvbnRlbnQiLgoOTWlzc2luZ0NvbnRlbnQSDAoEcGF0aBgBIAEoCRIOCgZyZWFzb24YAiABKAkiFgoUVmVyaWZ5SGlzdG9yeVJlcXVlc3QirgEKFVZlcmlmeUhpc3RvcnlSZXNwb25zZRIqCgdkYW1hZ2VkGAEgASgLMhcuZHBzLmFwaS52MS5CbG9ja0RhbWFnZUgAEjMKB3N1bW1hcnkYAiABKAsyIC5kcHMuYXBpLnYxLlZlcmlmeUhpc3RvcnlTdW1tYXJ5SAASKwoGcHVyZ2VkGAMgASgLMhkuZHBzLmFwaS52MS5QdXJnZWRDb250ZW50SABCBwoFZXZlbnQiKwoLQmxvY2tEYW1hZ2USDgoGaGVpZ2h0GAEgASgBEgwKBHdoYXQYAiABKAkiOQoNUHVyZ2VkQ29udGVudBILCgNjaWQYASABKAkSDwoHdGltZV9tcxgCIAEoARIKCgJieRgDIAEoCSJHChRWZXJpZnlIaXN0b3J5U3VtbWFyeRIOCgZibG9ja3MYASABKAESDwoHZGFtYWdlZBgCIAEoARIOCgZzdGF0ZXMYAyABKAEiNAoUSW1wb3J0SGlzdG9yeVJlcXVlc3QSDAoEcGF0aBgBIAEoCRIOCgZ0YXJnZXQYAiABKAkiZgoVSW1wb3J0SGlzdG9yeVJlc3BvbnNlEg4KBmhlaWdodBgBIAEoARIMCgR0aW1lGAIgASgJEg0KBWZpbGVzGAMgASgBEg4KBmZhaWxlZBgEIAEoARIQCghmYWlsdXJlcxgFIAMoCSIeCg5SZWJ1aWxkUmVxdWVzdBIMCgRwYXRoGAEgASgJIoYBCg9SZWJ1aWxkUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIOCgZoZWlnaHQYAiABKAESDAoEdGltZRgDIAEoCRINCgVmaWxlcxgEIAEoARIPCgdmb2xkZXJzGAUgASgBEg0KBWxpbmtzGAYgASgBEhIKCmtlcHRfYXNpZGUYByABKAkiHQoNQ29zaWduUmVxdWVzdBIMCgRwYXRoGAEgASgJIlEKDkNvc2lnblJlc3BvbnNlEg4KBmhlaWdodBgBIAEoARIMCgRoYXNoGAIgASgJEgwKBG5vdGUYAyABKAkSEwoLc2Vlbl9oZWlnaHQYBCABKAEiFwoVU2hvd0hpc3RvcnlLZXlSZXF1ZXN0IhkKF0NyZWF0ZUhpc3RvcnlLZXlSZXF1ZXN0IiUKFEFkZEhpc3RvcnlLZXlSZXF1ZXN0Eg0KBXdvcmRzGAEgASgJIicKCkhpc3RvcnlLZXkSCgoCaWQYASABKAkSDQoFd29yZHMYAiABKAkytgoKDkhpc3RvcnlTZXJ2aWNlEk0KCkxpc3RCbG9ja3MSHS5kcHMuYXBpLnYxLkxpc3RCbG9ja3NSZXF1ZXN0Gh4uZHBzLmFwaS52MS5MaXN0QmxvY2tzUmVzcG9uc2UwARJNCglTaG93QmxvY2sSHC5kcHMuYXBpLnYxLlNob3dCbG9ja1JlcXVlc3QaHS5kcHMuYXBpLnYxLlNob3dCbG9ja1Jlc3BvbnNlIgOQAgESTQoKRGlmZkJsb2NrcxIdLmRwcy5hcGkudjEuRGlmZkJsb2Nrc1JlcXVlc3QaHi5kcHMuYXBpLnYxLkRpZmZCbG9ja3NSZXNwb25zZTABElcKDlJlc3RvcmVIaXN0b3J5EiEuZHBzLmFwaS52MS5SZXN0b3JlSGlzdG9yeVJlcXVlc3QaIi5kcHMuYXBpLnYxLlJlc3RvcmVIaXN0b3J5UmVzcG9uc2USOQoEU2VhbBIXLmRwcy5hcGkudjEuU2VhbFJlcXVlc3QaGC5kcHMuYXBpLnYxLlNlYWxSZXNwb25zZRJWCg1FeHBvcnRIaXN0b3J5EiAuZHBzLmFwaS52MS5FeHBvcnRIaXN0b3J5UmVxdWVzdBohLmRwcy5hcGkudjEuRXhwb3J0SGlzdG9yeVJlc3BvbnNlMAESWQoNRmluZEluSGlzdG9yeRIgLmRwcy5hcGkudjEuRmluZEluSGlzdG9yeVJlcXVlc3QaIS5kcHMuYXBpLnYxLkZpbmRJbkhpc3RvcnlSZXNwb25zZSIDkAIBEjwKBVB1cmdlEhguZHBzLmFwaS52MS5QdXJnZVJlcXVlc3QaGS5kcHMuYXBpLnYxLlB1cmdlUmVzcG9uc2USTQoNU2hvd1JldGVudGlvbhIgLmRwcy5hcGkudjEuU2hvd1JldGVudGlvblJlcXVlc3QaFS5kcHMuYXBpLnYxLlJldGVudGlvbiIDkAIBEkcKDFNldFJldGVudGlvbhIVLmRwcy5hcGkudjEuUmV0ZW50aW9uGiAuZHBzLmFwaS52MS5TZXRSZXRlbnRpb25SZXNwb25zZRJUCg1JbXBvcnRIaXN0b3J5EiAuZHBzLmFwaS52MS5JbXBvcnRIaXN0b3J5UmVxdWVzdBohLmRwcy5hcGkudjEuSW1wb3J0SGlzdG9yeVJlc3BvbnNlEj8KBkNvc2lnbhIZLmRwcy5hcGkudjEuQ29zaWduUmVxdWVzdBoaLmRwcy5hcGkudjEuQ29zaWduUmVzcG9uc2USSwoOU2hvd0hpc3RvcnlLZXkSIS5kcHMuYXBpLnYxLlNob3dIaXN0b3J5S2V5UmVxdWVzdBoWLmRwcy5hcGkudjEuSGlzdG9yeUtleRJPChBDcmVhdGVIaXN0b3J5S2V5EiMuZHBzLmFwaS52MS5DcmVhdGVIaXN0b3J5S2V5UmVxdWVzdBoWLmRwcy5hcGkudjEuSGlzdG9yeUtleRJJCg1BZGRIaXN0b3J5S2V5EiAuZHBzLmFwaS52MS5BZGRIaXN0b3J5S2V5UmVxdWVzdBoWLmRwcy5hcGkudjEuSGlzdG9yeUtleRJCCgdSZWJ1aWxkEhouZHBzLmFwaS52MS5SZWJ1aWxkUmVxdWVzdBobLmRwcy5hcGkudjEuUmVidWlsZFJlc3BvbnNlElYKDVZlcmlmeUhpc3RvcnkSIC5kcHMuYXBpLnYxLlZlcmlmeUhpc3RvcnlSZXF1ZXN0GiEuZHBzLmFwaS52MS5WZXJpZnlIaXN0b3J5UmVzcG9uc2UwAWIGcHJvdG8z", [file_dps_api_v1_namespace]);
 
 /**
  * @generated from message dps.api.v1.Block
@@ -540,6 +540,13 @@ export type ExportHistoryRequest = Message<"dps.api.v1.ExportHistoryRequest"> & 
    * @generated from field: bool with_contents = 1;
    */
   withContents: boolean;
+
+  /**
+   * How long to wait for a peer with the next bytes of a file. 0: the default.
+   *
+   * @generated from field: uint32 timeout_ms = 2;
+   */
+  timeoutMs: number;
 };
 
 /**
@@ -557,6 +564,13 @@ export type ExportHistoryResponse = Message<"dps.api.v1.ExportHistoryResponse"> 
    * @generated from field: repeated string lines = 1;
    */
   lines: string[];
+
+  /**
+   * Files whose contents can't be read. The export goes on without them.
+   *
+   * @generated from field: repeated dps.api.v1.MissingContent missing = 2;
+   */
+  missing: MissingContent[];
 };
 
 /**
@@ -565,6 +579,28 @@ export type ExportHistoryResponse = Message<"dps.api.v1.ExportHistoryResponse"> 
  */
 export const ExportHistoryResponseSchema: GenMessage<ExportHistoryResponse> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_history, 20);
+
+/**
+ * @generated from message dps.api.v1.MissingContent
+ */
+export type MissingContent = Message<"dps.api.v1.MissingContent"> & {
+  /**
+   * @generated from field: string path = 1;
+   */
+  path: string;
+
+  /**
+   * @generated from field: string reason = 2;
+   */
+  reason: string;
+};
+
+/**
+ * Describes the message dps.api.v1.MissingContent.
+ * Use `create(MissingContentSchema)` to create a new message.
+ */
+export const MissingContentSchema: GenMessage<MissingContent> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_history, 21);
 
 /**
  * @generated from message dps.api.v1.VerifyHistoryRequest
@@ -577,7 +613,7 @@ export type VerifyHistoryRequest = Message<"dps.api.v1.VerifyHistoryRequest"> & 
  * Use `create(VerifyHistoryRequestSchema)` to create a new message.
  */
 export const VerifyHistoryRequestSchema: GenMessage<VerifyHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 21);
+  messageDesc(file_dps_api_v1_history, 22);
 
 /**
  * @generated from message dps.api.v1.VerifyHistoryResponse
@@ -612,7 +648,7 @@ export type VerifyHistoryResponse = Message<"dps.api.v1.VerifyHistoryResponse"> 
  * Use `create(VerifyHistoryResponseSchema)` to create a new message.
  */
 export const VerifyHistoryResponseSchema: GenMessage<VerifyHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 22);
+  messageDesc(file_dps_api_v1_history, 23);
 
 /**
  * @generated from message dps.api.v1.BlockDamage
@@ -634,7 +670,7 @@ export type BlockDamage = Message<"dps.api.v1.BlockDamage"> & {
  * Use `create(BlockDamageSchema)` to create a new message.
  */
 export const BlockDamageSchema: GenMessage<BlockDamage> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 23);
+  messageDesc(file_dps_api_v1_history, 24);
 
 /**
  * A content that was destroyed on purpose. It is not damaged.
@@ -665,7 +701,7 @@ export type PurgedContent = Message<"dps.api.v1.PurgedContent"> & {
  * Use `create(PurgedContentSchema)` to create a new message.
  */
 export const PurgedContentSchema: GenMessage<PurgedContent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 24);
+  messageDesc(file_dps_api_v1_history, 25);
 
 /**
  * @generated from message dps.api.v1.VerifyHistorySummary
@@ -694,7 +730,7 @@ export type VerifyHistorySummary = Message<"dps.api.v1.VerifyHistorySummary"> & 
  * Use `create(VerifyHistorySummarySchema)` to create a new message.
  */
 export const VerifyHistorySummarySchema: GenMessage<VerifyHistorySummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 25);
+  messageDesc(file_dps_api_v1_history, 26);
 
 /**
  * @generated from message dps.api.v1.ImportHistoryRequest
@@ -720,7 +756,7 @@ export type ImportHistoryRequest = Message<"dps.api.v1.ImportHistoryRequest"> & 
  * Use `create(ImportHistoryRequestSchema)` to create a new message.
  */
 export const ImportHistoryRequestSchema: GenMessage<ImportHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 26);
+  messageDesc(file_dps_api_v1_history, 27);
 
 /**
  * @generated from message dps.api.v1.ImportHistoryResponse
@@ -763,7 +799,7 @@ export type ImportHistoryResponse = Message<"dps.api.v1.ImportHistoryResponse"> 
  * Use `create(ImportHistoryResponseSchema)` to create a new message.
  */
 export const ImportHistoryResponseSchema: GenMessage<ImportHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 27);
+  messageDesc(file_dps_api_v1_history, 28);
 
 /**
  * @generated from message dps.api.v1.RebuildRequest
@@ -782,7 +818,7 @@ export type RebuildRequest = Message<"dps.api.v1.RebuildRequest"> & {
  * Use `create(RebuildRequestSchema)` to create a new message.
  */
 export const RebuildRequestSchema: GenMessage<RebuildRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 28);
+  messageDesc(file_dps_api_v1_history, 29);
 
 /**
  * @generated from message dps.api.v1.RebuildResponse
@@ -833,7 +869,7 @@ export type RebuildResponse = Message<"dps.api.v1.RebuildResponse"> & {
  * Use `create(RebuildResponseSchema)` to create a new message.
  */
 export const RebuildResponseSchema: GenMessage<RebuildResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 29);
+  messageDesc(file_dps_api_v1_history, 30);
 
 /**
  * @generated from message dps.api.v1.CosignRequest
@@ -852,7 +888,7 @@ export type CosignRequest = Message<"dps.api.v1.CosignRequest"> & {
  * Use `create(CosignRequestSchema)` to create a new message.
  */
 export const CosignRequestSchema: GenMessage<CosignRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 30);
+  messageDesc(file_dps_api_v1_history, 31);
 
 /**
  * @generated from message dps.api.v1.CosignResponse
@@ -888,7 +924,7 @@ export type CosignResponse = Message<"dps.api.v1.CosignResponse"> & {
  * Use `create(CosignResponseSchema)` to create a new message.
  */
 export const CosignResponseSchema: GenMessage<CosignResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 31);
+  messageDesc(file_dps_api_v1_history, 32);
 
 /**
  * @generated from message dps.api.v1.ShowHistoryKeyRequest
@@ -901,7 +937,7 @@ export type ShowHistoryKeyRequest = Message<"dps.api.v1.ShowHistoryKeyRequest"> 
  * Use `create(ShowHistoryKeyRequestSchema)` to create a new message.
  */
 export const ShowHistoryKeyRequestSchema: GenMessage<ShowHistoryKeyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 32);
+  messageDesc(file_dps_api_v1_history, 33);
 
 /**
  * @generated from message dps.api.v1.CreateHistoryKeyRequest
@@ -914,7 +950,7 @@ export type CreateHistoryKeyRequest = Message<"dps.api.v1.CreateHistoryKeyReques
  * Use `create(CreateHistoryKeyRequestSchema)` to create a new message.
  */
 export const CreateHistoryKeyRequestSchema: GenMessage<CreateHistoryKeyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 33);
+  messageDesc(file_dps_api_v1_history, 34);
 
 /**
  * @generated from message dps.api.v1.AddHistoryKeyRequest
@@ -933,7 +969,7 @@ export type AddHistoryKeyRequest = Message<"dps.api.v1.AddHistoryKeyRequest"> & 
  * Use `create(AddHistoryKeyRequestSchema)` to create a new message.
  */
 export const AddHistoryKeyRequestSchema: GenMessage<AddHistoryKeyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 34);
+  messageDesc(file_dps_api_v1_history, 35);
 
 /**
  * @generated from message dps.api.v1.HistoryKey
@@ -959,7 +995,7 @@ export type HistoryKey = Message<"dps.api.v1.HistoryKey"> & {
  * Use `create(HistoryKeySchema)` to create a new message.
  */
 export const HistoryKeySchema: GenMessage<HistoryKey> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 35);
+  messageDesc(file_dps_api_v1_history, 36);
 
 /**
  * @generated from service dps.api.v1.HistoryService

@@ -26,7 +26,7 @@ export type PutPathRequest = Message<"dps.api.v1.PutPathRequest"> & {
   source?: PublishPathsRequest_Source | undefined;
 
   /**
-   * A directory takes it under its own name.
+   * A directory takes a file under its own name. A folder becomes this path, or goes into it if the path ends with a slash.
    *
    * @generated from field: string path = 2;
    */
