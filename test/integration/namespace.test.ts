@@ -77,7 +77,7 @@ test('namespace: every command, through a node and on the directory alone', asyn
     if (!running) await node.stop()
     const root = running ? '/on' : '/off'
     await node.ok(['mkdir', '-p', `${root}/deep`])
-    const put = await node.ok(['put', '-r', '--json', join(source, 'photos'), root])
+    const put = await node.ok(['put', '-r', '--json', join(source, 'photos'), `${root}/`])
     expect(lastLine(put.stdout)).toMatchObject({
       event: 'summary',
       path: `${root}/photos`,
@@ -175,7 +175,15 @@ test('kill -9 during put: each file is complete or missing, and no chunks are le
     if (!byNode && node.running) await node.stop()
     const target = `/try ${attempt}`
     await node.ok(['mkdir', target])
-    const command = spawnCli(['put', '-r', source, target, '--json', '--data-dir', node.dataDir])
+    const command = spawnCli([
+      'put',
+      '-r',
+      source,
+      `${target}/`,
+      '--json',
+      '--data-dir',
+      node.dataDir,
+    ])
     let told = ''
     command.stdout?.on('data', (bytes: Buffer) => {
       told += bytes.toString()
