@@ -4,6 +4,18 @@ export interface Clock {
   now(): number
   /** Milliseconds since an arbitrary start. Never goes back. */
   monotonicMs(): number
+  /** See {@link confirmedNow}. Missing if the clock believes every jump. */
+  confirmedNow?(sinceMs: number): number
+}
+
+/**
+ * The time that has certainly come: `now` without the jumps ahead that are not confirmed yet. Whatever deletes by a
+ * date compares it with this time, because a wrong clock must not delete anything.
+ *
+ * @param sinceMs when the period began whose end is in question. Earlier jumps don't shorten it. 0 if it is not known
+ */
+export function confirmedNow(clock: Pick<Clock, 'now' | 'confirmedNow'>, sinceMs = 0): number {
+  return clock.confirmedNow?.(sinceMs) ?? clock.now()
 }
 
 export const systemClock: Clock = {
@@ -14,6 +26,16 @@ export const systemClock: Clock = {
 export const MINUTE_MS = 60_000
 export const HOUR_MS = 60 * MINUTE_MS
 export const DAY_MS = 24 * HOUR_MS
+
+/** Larger than the differences between correctly set clocks. */
+export const CLOCK_TOLERANCE_MS = MINUTE_MS
+/** This program is younger, so a clock that shows an earlier date is wrong. */
+export const EARLIEST_MS = Date.UTC(2026, 0, 1)
+
+/** Whether the date of a past event must be from a wrong clock: it is in the future, or before {@link EARLIEST_MS}. */
+export function isWrongDate(dateMs: number, nowMs: number): boolean {
+  return nowMs >= EARLIEST_MS && (dateMs > nowMs + CLOCK_TOLERANCE_MS || dateMs < EARLIEST_MS)
+}
 
 /** The longest delay of `setTimeout`. With a longer one it fires at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1

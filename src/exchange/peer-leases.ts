@@ -87,7 +87,7 @@ export class PeerLeases {
       known.lease.catch(() => uploads.delete(upload))
     }
     known.bytes += sizeBytes
-    known.expiresAtMs = this.#clock.now() + this.#ttlMs
+    known.expiresAtMs = this.#clock.monotonicMs() + this.#ttlMs
     const lease = await known.lease
     // Each use extends the lease.
     lease.protect([])
@@ -146,8 +146,8 @@ export class PeerLeases {
 
   /** Asks the disk at most once in {@link FREE_BYTES_MS}, because each message of an upload asks for it. */
   async #freeBytes(options: AbortOptions): Promise<number> {
-    const nowMs = this.#clock.now()
-    if (this.#free === undefined || Math.abs(nowMs - this.#free.atMs) >= FREE_BYTES_MS) {
+    const nowMs = this.#clock.monotonicMs()
+    if (this.#free === undefined || nowMs - this.#free.atMs >= FREE_BYTES_MS) {
       const stats = await this.#components.store.stats(options)
       const bytes = Math.min(stats.freeBytes, stats.capacityBytes - stats.usedBytes)
       this.#free = { bytes, atMs: nowMs }
@@ -160,7 +160,7 @@ export class PeerLeases {
   }
 
   #isExpired({ expiresAtMs }: PeerUpload): boolean {
-    return expiresAtMs <= this.#clock.now()
+    return expiresAtMs <= this.#clock.monotonicMs()
   }
 }
 

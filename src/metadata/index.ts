@@ -44,7 +44,6 @@ export { Replica, type ReplicaComponents, type ReplicaInit } from './authority/r
 export { type Change, ChangeFeed, type FeedPage, type FeedPosition } from './changes/feed.js'
 export { AutomaticJoin } from './cluster/automatic-join.js'
 export { CLUSTER_METHOD, type ClusterNetwork } from './cluster/calls.js'
-export { type ClockDeviation, ClusterClock, timeFactsOf } from './cluster/clock.js'
 export { Cluster, type ClusterComponents, type ClusterInit } from './cluster/cluster.js'
 export {
   type DiskReport,
@@ -281,3 +280,10 @@ export {
 } from './namespace/versioning.js'
 export { type S3Key, S3Keys, type S3KeyWithSecret } from './s3/keys.js'
 export { SessionSweeper } from './sessions/sweeper.js'
+export {
+  type ClockDeviation,
+  ClusterClock,
+  type SavedClock,
+  timeFactsOf,
+} from './time/cluster-clock.js'
+export { savedClockOf, TimeKeeper } from './time/time-keeper.js'

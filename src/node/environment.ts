@@ -1,3 +1,4 @@
+import type { ClusterClock } from '../metadata/index.js'
 import type { Identity, Table } from '../network/index.js'
 import type { Log, Metrics, UserDelays } from '../observability/index.js'
 import type { DataDir, MetaDb } from '../store/index.js'
@@ -12,11 +13,13 @@ export interface Environment {
   readonly dir: DataDir
   /** The database for everything small: pins, references, known peers. */
   readonly meta: MetaDb
+  /** The cluster's time. Dates that are stored, or by which something expires, come from it. */
+  readonly clock: ClusterClock
   readonly log: Log
   readonly metrics: Metrics
   readonly userDelays: UserDelays
 }
 
-export function tableOf({ meta }: Environment, name: string): Table {
+export function tableOf({ meta }: Pick<Environment, 'meta'>, name: string): Table {
   return meta.sublevel<string, Uint8Array>(name, { keyEncoding: 'utf8', valueEncoding: 'view' })
 }

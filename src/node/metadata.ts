@@ -9,11 +9,10 @@ import {
   CLUSTER_METHOD,
   Cluster,
   ClusterClient,
-  ClusterClock,
   type ClusterMembers,
   ClusterServer,
   Cosigner,
-  CurrentReplica,
+  type CurrentReplica,
   Drills,
   History,
   MemberKeys,
@@ -26,8 +25,8 @@ import {
   S3Keys,
   SealSchedule,
   SessionSweeper,
+  TimeKeeper,
   TokenSweeper,
-  timeFactsOf,
   usableFeatureLevel,
 } from '../metadata/index.js'
 import { type Host, ownMacs, wakeOnLan } from '../network/index.js'
@@ -42,6 +41,7 @@ export interface MetadataPlaneInit {
   /** Undefined without a network. */
   host: Host | undefined
   members: ClusterMembers
+  current: CurrentReplica
 }
 
 export type MetadataPlane = ReturnType<typeof metadataPlane>
@@ -50,12 +50,10 @@ export type MetadataPlane = ReturnType<typeof metadataPlane>
 const TICK_MS_MAX = 125
 
 export function metadataPlane(environment: Environment, init: MetadataPlaneInit) {
-  const { host, members, storage } = init
-  const { settings, dir, identity, peerId, log, metrics } = environment
+  const { host, members, storage, current } = init
+  const { settings, dir, identity, peerId, clock, log, metrics } = environment
   const signer = { peerId, sign: (bytes: Uint8Array) => identity.privateKey.sign(bytes) }
   const client = host && new ClusterClient({ streams: host, log, metrics })
-  const current = new CurrentReplica()
-  const clock = new ClusterClock(systemClock, () => timeFactsOf(current, members))
   const shared = { clock, timers: systemTimers, random: systemRandom, log, metrics }
   const direct = new Authority({
     ...shared,
@@ -90,6 +88,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       current,
       network,
       clockDeviations: () => clock.deviations(),
+      timeDoubt: () => clock.doubt(),
       makeReplica: ({ clusterId, nodeId: id, boot }, path) =>
         new Replica(
           {
@@ -131,6 +130,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   )
   /** Parts that must start before those that use the authority. */
   const parts: Part[] = [
+    new TimeKeeper({ ...shared, authority: direct, table: tableOf(environment, 'time') }),
     new SessionSweeper({ ...shared, authority }),
     new TokenSweeper({ ...shared, authority }),
   ]

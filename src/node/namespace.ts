@@ -8,7 +8,6 @@ import {
   type Clock,
   DpsError,
   type Part,
-  systemClock,
   systemTimers,
   withDeadline,
 } from '../base/index.js'
@@ -147,7 +146,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const uploads = new Uploads({
     ...{ ...init, ...namespace.copying, hasher, placementSync },
     table: init.uploadTable,
-    clock: systemClock,
+    clock,
   })
   const editing = new OpenFiles({
     ...{ ...init, ...namespace.copying, hasher, placementSync, namespace },

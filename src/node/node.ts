@@ -2,10 +2,18 @@
  * Composition root: creates the planes of a node in the order of their dependencies, then starts
  * their parts in the same order.
  */
+
 import { randomUUID } from 'node:crypto'
-import { DpsError, Lifecycle, systemTime, toDpsError } from '../base/index.js'
+import { uptime } from 'node:os'
+import { DpsError, Lifecycle, systemClock, systemTime, toDpsError } from '../base/index.js'
 import type { ApiServer } from '../gateway/index.js'
-import { ClusterMembers } from '../metadata/index.js'
+import {
+  ClusterClock,
+  ClusterMembers,
+  CurrentReplica,
+  savedClockOf,
+  timeFactsOf,
+} from '../metadata/index.js'
 import { Host, loadIdentity } from '../network/index.js'
 import { createLog, Metrics, UserDelays } from '../observability/index.js'
 import { DataDir, openMeta } from '../store/index.js'
@@ -151,13 +159,20 @@ async function startParts(
  * Creates all parts without starting them. Each plane is given those that it needs when it is
  * created, so nothing is set later.
  */
-async function createParts(environment: Environment, askToStop: () => void) {
-  const { settings, peerId } = environment
+async function createParts(opened: Omit<Environment, 'clock'>, askToStop: () => void) {
+  const { settings, peerId } = opened
   const isOnline = !settings.offline && settings.node.mode !== 'local_only'
   const members = new ClusterMembers(peerId)
+  const current = new CurrentReplica()
+  const clock = new ClusterClock(
+    { ...systemClock, uptimeMs: () => uptime() * 1000 },
+    () => timeFactsOf(current, members),
+    await savedClockOf(tableOf(opened, 'time')),
+  )
+  const environment = { ...opened, clock }
   const storage = storageOf(environment, { isOnline })
   const host = isOnline ? hostOf(environment, members) : undefined
-  const metadata = metadataPlane(environment, { storage, host, members })
+  const metadata = metadataPlane(environment, { storage, host, members, current })
   const data = dataPlane(environment, { storage, host, metadata })
   const durability = durabilityPlane(environment, { storage, host, metadata, data })
   const planes = { storage, host, metadata, data, durability }

@@ -9,7 +9,7 @@ export type Storage = ReturnType<typeof storageOf>
 
 /** @param isOnline whether other nodes may ask for chunks */
 export function storageOf(environment: Environment, { isOnline }: { isOnline: boolean }) {
-  const { settings, dir, meta, log, metrics } = environment
+  const { settings, dir, meta, clock, log, metrics } = environment
   const disks = new Disks(
     { log, metrics, ...(settings.reportsDamage && { onDamage: () => {} }) },
     {
@@ -20,7 +20,7 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
     },
   )
   const store = disks.chunks
-  const references = new References({ meta, store }, { serves: isOnline })
+  const references = new References({ meta, store, clock }, { serves: isOnline })
   const hashes = new HashPool()
   const known = new KnownFiles({ meta, store })
   const hashing: Part = { serviceId: 'hashes', stop: async () => hashes.close() }

@@ -116,7 +116,7 @@ describe('codec: refused', () => {
 })
 
 test('codec: an entry of a newer format is an error', () => {
-  expect(() => codec.decodeEntry(of('02 0000000000000102 abcd'))).toThrow(
+  expect(() => codec.decodeEntry(of('03 0000000000000102 abcd'))).toThrow(
     expect.objectContaining({ code: 'UNIMPLEMENTED' }),
   )
 })

@@ -115,8 +115,8 @@ export function linkProblem(block: Block, previous: Block | undefined): string |
   if (block.height !== expected.height) return `its height is not ${expected.height}`
   if (block.previous !== expected.hash) return 'it names another block before it'
   if (previous === undefined) return undefined
-  const isLater =
-    block.index > previous.index && block.term >= previous.term && block.timeMs >= previous.timeMs
+  // The time is not compared: the clock may have been ahead when the previous block was signed.
+  const isLater = block.index > previous.index && block.term >= previous.term
   return isLater ? undefined : 'it is older than the block before it'
 }
 

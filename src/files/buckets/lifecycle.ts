@@ -2,6 +2,7 @@
 import {
   type AbortOptions,
   type Clock,
+  confirmedNow,
   DAY_MS,
   PacedWorker,
   type Part,
@@ -66,7 +67,7 @@ export class BucketLifecycle implements Part {
   }
 
   async #apply(bucket: string, rule: LifecycleRule, options: AbortOptions): Promise<void> {
-    const nowMs = this.#components.clock.now()
+    const nowMs = confirmedNow(this.#components.clock)
     await expireObjects(this.#components.buckets, bucket, rule, { nowMs, ...options })
     await expireVersions(this.#components, bucket, rule, { nowMs, ...options })
     await expireUploads(this.#components.buckets, bucket, rule, { nowMs, ...options })

@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
 import {
   type Clock,
+  confirmedNow,
   DpsError,
   HOUR_MS,
   PacedWorker,
@@ -199,17 +200,17 @@ export class Uploads implements Part {
   /** @throws NOT_FOUND when it has expired, or never existed */
   #find(id: string): Promise<ResumableUpload> {
     const open = this.#open.get(id) ?? { upload: this.#load(id), usedMs: 0 }
-    open.usedMs = this.#components.clock.now()
+    open.usedMs = this.#components.clock.monotonicMs()
     this.#open.set(id, open)
     open.upload.catch(() => this.#open.delete(id))
     return open.upload
   }
 
   async #load(id: string): Promise<ResumableUpload> {
-    const { references, table, clock } = this.#components
+    const { references, table } = this.#components
     const bytes = await table.get(id)
     const found = bytes && decodeRecord(bytes)
-    if (found === undefined || found.expiresMs < clock.now()) throw notFound()
+    if (found === undefined || this.#hasExpired(found.expiresMs)) throw notFound()
     const init = { ttlMs: INTERRUPTED_MS, purpose: LEASE_PURPOSE, subject: found.path }
     const lease = await references.openLease(init)
     const record = { ...(await this.#checked(found, lease)), leaseId: lease.id }
@@ -269,9 +270,13 @@ export class Uploads implements Part {
     if (bytes !== undefined) await this.#releaseLease(decodeRecord(bytes))
   }
 
+  #hasExpired(expiresMs: number): boolean {
+    return expiresMs < confirmedNow(this.#components.clock, expiresMs - INTERRUPTED_MS)
+  }
+
   /** Closes unused uploads, and removes expired ones. */
   async #tidy(): Promise<number> {
-    const nowMs = this.#components.clock.now()
+    const nowMs = this.#components.clock.monotonicMs()
     for (const [id, open] of [...this.#open]) {
       const upload = await open.upload.catch(() => undefined)
       if (upload === undefined || upload.isBusy || nowMs - open.usedMs < IDLE_MS) continue
@@ -283,7 +288,7 @@ export class Uploads implements Part {
     const known = await this.#known()
     for (const [id, expiresMs] of [...known]) {
       const isTooMany = known.size > UPLOADS_MAX
-      if ((isTooMany || expiresMs < nowMs) && !this.#open.has(id)) await this.#delete(id)
+      if ((isTooMany || this.#hasExpired(expiresMs)) && !this.#open.has(id)) await this.#delete(id)
     }
     return IDLE_MS
   }

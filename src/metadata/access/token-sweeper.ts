@@ -1,5 +1,5 @@
 /** Runs on the leader: removes tokens and links that expired long ago. */
-import { type Clock, PacedWorker, type Part, type Timers } from '../../base/index.js'
+import { type Clock, confirmedNow, PacedWorker, type Part, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type Authority, isLeading } from '../authority/authority.js'
 import { TOKENS_REMOVED_MAX } from './limits.js'
@@ -43,7 +43,7 @@ export class TokenSweeper implements Part {
     const { authority, clock } = this.#components
     if (!isLeading(authority)) return INTERVAL_MS
     const tokens = await listTokens(await authority.read(options), options)
-    const ids = unneededTokens(tokens, clock.now() - KEPT_MS).slice(0, TOKENS_REMOVED_MAX)
+    const ids = unneededTokens(tokens, confirmedNow(clock) - KEPT_MS).slice(0, TOKENS_REMOVED_MAX)
     if (ids.length > 0) await authority.execute({ type: 'removeTokens', ids }, options)
     return INTERVAL_MS
   }

@@ -2,7 +2,9 @@
 import {
   type AbortOptions,
   backoffMs,
+  CLOCK_TOLERANCE_MS,
   type Clock,
+  confirmedNow,
   DpsError,
   type Part,
   type Random,
@@ -17,6 +19,7 @@ import {
   decodeProposal,
   encodeEntry,
   encodeProposal,
+  type Proposal,
   type ProposeTarget,
 } from '../machine/codec.js'
 import {
@@ -42,7 +45,10 @@ export interface AuthorityReplica {
     RaftRunner,
     'id' | 'propose' | 'readBarrier' | 'status' | 'failure' | 'onChange'
   >
-  readonly machine: Pick<MetadataMachine, 'get' | 'range' | 'page' | 'appliedIndex' | 'onApplied'>
+  readonly machine: Pick<
+    MetadataMachine,
+    'get' | 'range' | 'page' | 'appliedIndex' | 'mark' | 'onApplied'
+  >
 }
 
 export interface AuthorityComponents {
@@ -357,7 +363,7 @@ export class Authority implements Part, ProposalReceiver {
       const leader = this.#leader
       if (this.#leading) {
         sent.proposed = true
-        return runner.propose(encodeEntry(this.#nowMs(), sent), { deadline })
+        return runner.propose(this.#entryOf(sent), { deadline })
       }
       if (leader === undefined || leader === runner.id) throw new NotLeaderError(undefined)
       return this.#forward({ clusterId, to: leader }, sent, deadline)
@@ -389,9 +395,14 @@ export class Authority implements Part, ProposalReceiver {
     }
   }
 
-  /** This node's clock, for the log entry. The state machine keeps the state's time from going back. */
-  #nowMs(): number {
-    return Math.max(0, Math.floor(this.#components.clock.now()))
+  /** Adds the cluster's time. The state machine keeps the state's time from going back. */
+  #entryOf(proposal: Proposal | Uint8Array): Uint8Array {
+    const { clock, level = () => FEATURE_LEVEL } = this.#components
+    const nowMs = Math.max(0, Math.floor(clock.now()))
+    const confirmedMs = Math.max(0, Math.floor(confirmedNow(clock)))
+    const timeMs = Math.max(nowMs, this.#here().machine.mark.timeMs)
+    const isDoubted = confirmedMs < timeMs - CLOCK_TOLERANCE_MS && level() >= FEATURE_LEVEL
+    return encodeEntry(nowMs, proposal, isDoubted ? confirmedMs : undefined)
   }
 
   #isRetried(error: unknown): boolean {
@@ -447,7 +458,7 @@ export class Authority implements Part, ProposalReceiver {
       )
     }
     handlerOf(decodeProposal(proposal))
-    const data = encodeEntry(this.#nowMs(), proposal)
+    const data = this.#entryOf(proposal)
     return (await runner.propose(data, signal === undefined ? {} : { signal })).result
   }
 

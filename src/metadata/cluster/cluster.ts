@@ -16,8 +16,8 @@ import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { Authority } from '../authority/authority.js'
 import { type AuthorityClient, AuthorityOnDemand } from '../authority/authority-on-demand.js'
 import { newSeal } from '../history/seal.js'
+import type { ClockDeviation, TimeDoubt } from '../time/cluster-clock.js'
 import { type ClusterNetwork, MemberClient, MemberServer } from './calls.js'
-import type { ClockDeviation } from './clock.js'
 import { encodeToken, SECRET_BYTES, TOKEN_ADDRS_MAX } from './codec.js'
 import { checkMajorityWithout } from './majority.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
@@ -26,7 +26,7 @@ import { measureCluster } from './metrics.js'
 import { ClusterMoves, type JoinOptions } from './moves.js'
 import { onlyCopiesOf, onlyCopyPaths } from './only-copies.js'
 import { readCluster } from './records.js'
-import { clockWarnings, clusterStatus, roleOf, warningsOf } from './status.js'
+import { clockWarnings, clusterStatus, roleOf, timeWarnings, warningsOf } from './status.js'
 import type {
   ClusterStatus,
   ClusterWarning,
@@ -55,6 +55,8 @@ export interface ClusterComponents {
   metrics?: Metrics
   /** Returns the voters whose clocks are wrong. */
   clockDeviations?: () => readonly ClockDeviation[]
+  /** Returns why the time on which the voters agree may be wrong. */
+  timeDoubt?: () => TimeDoubt | undefined
 }
 
 export interface ClusterInit extends MembershipInit {
@@ -208,7 +210,11 @@ export class Cluster implements Part {
 
   #warnings(): ClusterWarning[] {
     const deviations = this.#components.clockDeviations?.() ?? []
-    return [...warningsOf(this.#membership), ...clockWarnings(this.#membership, deviations)]
+    return [
+      ...warningsOf(this.#membership),
+      ...clockWarnings(this.#membership, deviations),
+      ...timeWarnings(this.#membership, this.#components.timeDoubt?.()),
+    ]
   }
 
   async status(options: AbortOptions = {}): Promise<ClusterStatus> {

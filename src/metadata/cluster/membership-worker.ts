@@ -8,6 +8,7 @@
 import {
   type Clock,
   childController,
+  confirmedNow,
   DpsError,
   PacedWorker,
   type Part,
@@ -267,7 +268,7 @@ export class MembershipWorker implements Part {
     if (nowMs - this.#prunedAtMs < PRUNE_EVERY_MS) return
     this.#prunedAtMs = nowMs
     const view = await this.#components.authority.read({ stale: true, signal })
-    const wallMs = this.#components.clock.now()
+    const wallMs = confirmedNow(this.#components.clock)
     const all = await listInvitations(view, { signal })
     const ids = all.filter(({ expiresAtMs }) => expiresAtMs <= wallMs).map(({ id }) => id)
     if (ids.length === 0) return

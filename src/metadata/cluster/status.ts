@@ -1,8 +1,8 @@
 /** Combines what this node and its leader know for `cluster status`. */
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, DAY_MS } from '../../base/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
+import type { ClockDeviation, TimeDoubt } from '../time/cluster-clock.js'
 import type { MemberClient } from './calls.js'
-import type { ClockDeviation } from './clock.js'
 import type { Probe } from './codec.js'
 import type { ClusterMembership } from './membership.js'
 import { hasMajority } from './plan.js'
@@ -236,8 +236,40 @@ export function clockWarnings(
   })
 }
 
+/** A shorter gap at the start is a machine that was off for the night or the weekend. */
+const OFF_MS_USUAL = 3 * DAY_MS
+
+/** Says why the cluster's time may be wrong, and what this node does about it. */
+export function timeWarnings(
+  membership: ClusterMembership,
+  doubt: TimeDoubt | undefined,
+): ClusterWarning[] {
+  if (doubt === undefined) return []
+  const correct = 'correct it, for example with: timedatectl set-ntp true'
+  if (doubt.kind === 'impossible') {
+    const day = new Date(doubt.clockMs).toISOString().slice(0, 10)
+    return [{ message: `the clock is not set: it shows ${day}`, hint: correct, problem: true }]
+  }
+  const [size, left] = [roughly(doubt.sizeMs), roughly(doubt.leftMs)]
+  if (doubt.kind === 'behind') {
+    const message = `the clock went back by ${size}; the cluster keeps its own time for another ${left}`
+    const hint = `if the clock is right, there is nothing to do. Otherwise ${correct}`
+    return [{ message, hint, problem: true }]
+  }
+  // Only the leader deletes, and a member that returns to a running cluster has seen no jump.
+  const isLeader = membership.status()?.role === 'leader'
+  if (doubt.isAtStart && (doubt.sizeMs < OFF_MS_USUAL || !isLeader)) return []
+  const what = doubt.isAtStart
+    ? `this node was off for ${size}, or the clock jumped ahead`
+    : `the clock jumped ahead by ${size}`
+  const message = `${what}; for another ${left}, nothing is deleted because of this`
+  const hint = `if the clock is right, there is nothing to do. Otherwise ${correct}`
+  return [{ message, hint, problem: false }]
+}
+
 function roughly(ms: number): string {
   const minutes = Math.round(ms / 60_000)
+  if (minutes < 2) return '1 minute'
   if (minutes < 120) return `${minutes} minutes`
   return minutes < 2_880
     ? `${Math.round(minutes / 60)} hours`

@@ -1,5 +1,5 @@
 /** Runs on the leader: seals the metadata some time after it has changed, and releases old states. */
-import { type Clock, PacedWorker, type Part, type Timers } from '../../base/index.js'
+import { type Clock, confirmedNow, PacedWorker, type Part, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { isLeading } from '../authority/authority.js'
 import type { AuthorityClient } from '../authority/authority-on-demand.js'
@@ -104,7 +104,7 @@ export class SealSchedule implements Part {
     if (!isLeading(authority)) return soonMs
     const state = await authority.read({ stale: true })
     await this.#countRunning(state, signal)
-    const heights = releasedBlocks(retainedBlocks(state), clock.now(), retentionOf(state))
+    const heights = releasedBlocks(retainedBlocks(state), confirmedNow(clock), retentionOf(state))
     if (heights.length > 0) await authority.execute({ type: 'releaseBlocks', heights }, { signal })
     if (this.#intervalMs === 0) return soonMs
     const seal = readSeal(state)

@@ -13,8 +13,9 @@ export interface LoggedProposal {
   term: number
   /** The voters of the cluster. */
   voters: readonly string[]
-  /** The leader's time, in milliseconds. Never earlier than the time of an entry that was applied before. */
+  /** The leader's time, in milliseconds. See `ApplyContext`. */
   timeMs: number
+  confirmedMs?: number | undefined
   proposal: Proposal
 }
 

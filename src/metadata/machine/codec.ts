@@ -24,6 +24,8 @@ import { briefBytes, PackedReader } from './packed.js'
 import type { RecordCodec } from './state-value.js'
 
 const ENTRY_FORMAT = 1
+/** Has the confirmed time in 8 more bytes at the end. */
+const DOUBTED_ENTRY_FORMAT = 2
 const ENTRY_HEAD_BYTES = 9
 const PROPOSAL_HEAD_BYTES = 28
 const SESSION_BYTES = 24
@@ -86,12 +88,23 @@ export function decodeProposal(bytes: Uint8Array): Proposal {
   return { session, seq, lowest, tag, version, body: bytes.subarray(PROPOSAL_HEAD_BYTES) }
 }
 
-/** Encodes the data of a log entry. @param proposal a proposal, or its encoded bytes */
-export function encodeEntry(timeMs: number, proposal: Proposal | Uint8Array): Uint8Array {
+/**
+ * Encodes the data of a log entry.
+ *
+ * @param proposal a proposal, or its encoded bytes
+ * @param confirmedMs the time that has certainly come, if the leader doubts `timeMs`
+ */
+export function encodeEntry(
+  timeMs: number,
+  proposal: Proposal | Uint8Array,
+  confirmedMs?: number,
+): Uint8Array {
   const encoded = proposal instanceof Uint8Array
   const sizeBytes = encoded ? proposal.byteLength : PROPOSAL_HEAD_BYTES + proposal.body.byteLength
-  const data = briefBytes(ENTRY_HEAD_BYTES + sizeBytes)
-  data[0] = ENTRY_FORMAT
+  const end = ENTRY_HEAD_BYTES + sizeBytes
+  const data = briefBytes(confirmedMs === undefined ? end : end + 8)
+  data[0] = confirmedMs === undefined ? ENTRY_FORMAT : DOUBTED_ENTRY_FORMAT
+  if (confirmedMs !== undefined) writeU64(data, end, confirmedMs)
   writeU64(data, 1, timeMs)
   if (encoded) data.set(proposal, ENTRY_HEAD_BYTES)
   else writeProposal(data, ENTRY_HEAD_BYTES, proposal)
@@ -104,16 +117,23 @@ export function commandNumberOf(data: Uint8Array): number {
 }
 
 /** @throws UNIMPLEMENTED for a newer format, INVALID_ARGUMENT for malformed bytes */
-export function decodeEntry(data: Uint8Array): { timeMs: number; proposal: Proposal } {
+export function decodeEntry(data: Uint8Array): {
+  timeMs: number
+  confirmedMs?: number
+  proposal: Proposal
+} {
   const format = data[0]
-  if (format !== ENTRY_FORMAT) {
+  if (format !== ENTRY_FORMAT && format !== DOUBTED_ENTRY_FORMAT) {
     throw new DpsError('UNIMPLEMENTED', `unknown format ${format} of a log entry`, {
       hint: 'another member runs a newer dps-node: update this one',
     })
   }
-  if (data.byteLength < ENTRY_HEAD_BYTES) throw bad('log entry: too short')
+  const end = format === ENTRY_FORMAT ? data.byteLength : data.byteLength - 8
+  if (end < ENTRY_HEAD_BYTES) throw bad('log entry: too short')
   const timeMs = exactU64('log entry', data, 1)
-  return { timeMs, proposal: decodeProposal(data.subarray(ENTRY_HEAD_BYTES)) }
+  const proposal = decodeProposal(data.subarray(ENTRY_HEAD_BYTES, end))
+  if (format === ENTRY_FORMAT) return { timeMs, proposal }
+  return { timeMs, confirmedMs: exactU64('log entry', data, end), proposal }
 }
 
 const STATUSES = ['done', 'refused', 'unknownSession', 'forgotten', 'tooManyOpen'] as const

@@ -23,6 +23,8 @@ export const COMMAND_NUMBERS = {
   setNode: 34,
   setNodeMacs: 35,
   raiseLevel: 36,
+  correctTime: 44,
+  correctDates: 45,
 
   put: 50,
   mkdir: 51,

@@ -13,8 +13,10 @@ export interface ApplyContext {
   readonly term: number
   /** The voters in the cluster's configuration at this entry. */
   readonly voters: readonly string[]
-  /** The leader's time when it accepted the command, in milliseconds since the epoch. Never goes back. */
+  /** The leader's time when it accepted the command, in milliseconds since the epoch. Only `correctTime` sets it back. */
   readonly timeMs: number
+  /** The time that has certainly come, if the leader doubts a jump of the clocks. Otherwise that is `timeMs`. */
+  readonly confirmedMs?: number | undefined
   /** The version with which the command was proposed. The behaviour of a released version never changes. */
   readonly commandVersion: number
 }

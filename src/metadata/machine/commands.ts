@@ -8,6 +8,7 @@ import { LOCK_COMMANDS } from '../locks/commands/table.js'
 import { NAMESPACE_COMMANDS } from '../namespace/commands/table.js'
 import { S3_COMMANDS } from '../s3/commands.js'
 import { SESSION_COMMANDS } from '../sessions/commands.js'
+import { TIME_COMMANDS } from '../time/commands.js'
 import type { CommandHandler } from './command.js'
 import { FEATURE_LEVEL, raiseLevel, requiredLevel } from './feature-level.js'
 
@@ -22,6 +23,7 @@ export const COMMANDS = [
   ...LOCK_COMMANDS,
   ...S3_COMMANDS,
   ...ACCESS_COMMANDS,
+  ...TIME_COMMANDS,
 ] as const
 
 type Handlers = (typeof COMMANDS)[number]

@@ -20,6 +20,7 @@ import {
 import type { Change } from '../changes/feed.js'
 import { apply } from './apply.js'
 import { decodeEntry, decodeMark, encodeMark, type StateMark } from './codec.js'
+import { COMMAND_NUMBERS } from './command-numbers.js'
 import { schemaAfter } from './commands.js'
 import { GenerationInstall } from './install.js'
 import { bytesOfKey, type KeyText, keyAfter, STATE_RANGE } from './keys.js'
@@ -325,11 +326,19 @@ export class MetadataMachine implements StateMachine, View {
       this.#mark = markAt(mark, index, term, mark.timeMs)
       return undefined
     }
-    const { timeMs: leadersMs, proposal } = decodeEntry(entry.data)
-    // The clocks of leaders differ, but the state's time never goes back.
-    const timeMs = Math.max(mark.timeMs, leadersMs)
+    const { timeMs: leadersMs, confirmedMs, proposal } = decodeEntry(entry.data)
+    // The clocks of leaders differ, but only a correction sets the state's time back.
+    const isCorrection = proposal.tag === COMMAND_NUMBERS.correctTime
+    const timeMs = isCorrection ? leadersMs : Math.max(mark.timeMs, leadersMs)
     const { voters } = mark.configuration
-    const { writes, changes, result } = apply(this, { index, term, timeMs, voters, proposal })
+    const { writes, changes, result } = apply(this, {
+      index,
+      term,
+      timeMs,
+      confirmedMs,
+      voters,
+      proposal,
+    })
     this.#overlay.add(writes)
     const schema = Math.max(mark.schema, schemaAfter(proposal))
     this.#mark = markAt({ ...mark, schema }, index, term, timeMs)

@@ -4,7 +4,9 @@
  */
 import {
   type AbortOptions,
+  CLOCK_TOLERANCE_MS,
   type Clock,
+  confirmedNow,
   PacedWorker,
   type Part,
   type Timers,
@@ -14,8 +16,10 @@ import { type Authority, isLeading } from '../authority/authority.js'
 import { NUMBERED_CONTENTS_MAX, unnumberedContents } from '../contents/index.js'
 import { isRetained, retainedBlocks } from '../history/retention.js'
 import { abandonedLocks } from '../locks/reads.js'
+import { bytesOfKey, type KeyText } from '../machine/keys.js'
+import type { Getter } from '../machine/view.js'
 import { spanOf } from './commands/past.js'
-import { isExpiryKey, touchesTrash } from './keys.js'
+import { isExpiryKey, readExpiryKey, touchesTrash } from './keys.js'
 import { CLOSE_UPLOADS_MAX, EXPIRED_MAX, PRUNE_NAMES_MAX } from './limits.js'
 import { pastVersions, undoWindowMs } from './past-versions.js'
 import { detachedDirectories, expiredEntries, namesOf, uploads } from './reads.js'
@@ -45,6 +49,8 @@ export class NamespaceJanitor implements Part {
   readonly #numbering: PacedWorker
   readonly #dropping: PacedWorker
   readonly #expiring: PacedWorker
+  /** When the expiries were set that are younger than an unconfirmed jump of the clock, by their keys. */
+  readonly #expirySetMs = new Map<KeyText, number>()
   #unhook: () => void = () => {}
 
   constructor(components: NamespaceJanitorComponents) {
@@ -81,9 +87,11 @@ export class NamespaceJanitor implements Part {
       this.#numbering.wake()
       this.#expiring.wake()
     })
-    const offApplied = authority.onApplied((keys) => {
+    const offApplied = authority.onApplied((keys, state) => {
       if (keys === 'all' || touchesTrash(keys)) this.#pruning.wake()
-      if (keys === 'all' || keys.some(isExpiryKey)) this.#expiring.wake()
+      if (keys !== 'all' && !keys.some(isExpiryKey)) return
+      this.#noteExpiries(keys, state)
+      this.#expiring.wake()
     })
     this.#unhook = () => {
       offChange()
@@ -146,7 +154,8 @@ export class NamespaceJanitor implements Part {
     const { authority, clock } = this.#components
     if (!isLeading(authority)) return INTERVAL_MS
     const view = await authority.read({ stale: true })
-    const endedBeforeMs = clock.now() - undoWindowMs(view)
+    const windowMs = undoWindowMs(view)
+    const endedBeforeMs = clock.now() - windowMs
     let versions: number[] = []
     let isLeft = false
     const drop = async () => {
@@ -160,7 +169,7 @@ export class NamespaceJanitor implements Part {
     const blocks = retainedBlocks(view)
     for await (const page of pastVersions(view, options)) {
       for (const version of page) {
-        const isRecent = version.endedAtMs > endedBeforeMs
+        const isRecent = version.endedAtMs + windowMs > confirmedNow(clock, version.endedAtMs)
         if (isRecent || isRetained(blocks, spanOf(version))) continue
         if (isKeptVersion(versioningOf(view, version.directoryId), version)) continue
         versions.push(version.number)
@@ -172,12 +181,29 @@ export class NamespaceJanitor implements Part {
     return isLeft ? 0 : INTERVAL_MS
   }
 
+  #noteExpiries(keys: readonly KeyText[] | 'all', state: Getter): void {
+    const { clock } = this.#components
+    const nowMs = clock.now()
+    if (keys === 'all' || confirmedNow(clock) >= nowMs) {
+      this.#expirySetMs.clear()
+      return
+    }
+    for (const key of keys.filter(isExpiryKey)) {
+      if (state.get(key) === undefined) this.#expirySetMs.delete(key)
+      // An expiry that is over already was only moved.
+      else if (readExpiryKey(bytesOfKey(key)).expiresAtMs > nowMs - CLOCK_TOLERANCE_MS)
+        this.#expirySetMs.set(key, nowMs)
+    }
+  }
+
   async #expire(options: { signal: AbortSignal }): Promise<number | undefined> {
     const { authority, clock } = this.#components
     if (!isLeading(authority)) return undefined
     const view = await authority.read({ stale: true })
     const nowMs = clock.now()
-    const due = await expiredEntries(view, { nowMs, limit: EXPIRED_MAX, ...options })
+    const isDue = (key: KeyText, expiresAtMs: number) =>
+      expiresAtMs <= confirmedNow(clock, this.#expirySetMs.get(key))
+    const due = await expiredEntries(view, { nowMs, isDue, limit: EXPIRED_MAX, ...options })
     const { entries, nextMs } = due
     if (entries.length > 0) await authority.execute({ type: 'expire', entries }, options)
     // The clock may be corrected meanwhile.
@@ -193,9 +219,9 @@ export class NamespaceJanitor implements Part {
       expired = []
       await authority.execute({ type: 'closeUploads', uploadIds, expiredOnly: true }, options)
     }
-    const nowMs = clock.now()
-    for await (const { uploadId, expiresAtMs } of uploads(await authority.read({ stale: true }))) {
-      if (expiresAtMs > nowMs) continue
+    const view = await authority.read({ stale: true })
+    for await (const { uploadId, startedAtMs, expiresAtMs } of uploads(view)) {
+      if (expiresAtMs > confirmedNow(clock, startedAtMs)) continue
       expired.push(uploadId)
       if (expired.length === CLOSE_UPLOADS_MAX) await close()
     }

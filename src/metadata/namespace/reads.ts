@@ -1,6 +1,7 @@
 /** Functions that read the namespace from a view of the state. */
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import { contentOf, type FileId } from '../contents/index.js'
+import { type KeyText, textOfKey } from '../machine/keys.js'
 import type { Getter, PageRange, View } from '../machine/view.js'
 import { CHANGED_FOLDER, ENTRIES, FOLDER_POLICIES, UPLOADS } from './codec.js'
 import {
@@ -315,20 +316,34 @@ export async function* uploads(
 /**
  * The entries that have expired, at most `limit`, and the time at which the next one expires. Undefined: none
  * does.
+ *
+ * @param isDue false holds back an entry whose time is over. The caller should then look again later
  */
 export async function expiredEntries(
   view: View,
-  { nowMs, limit, ...options }: AbortOptions & { nowMs: number; limit: number },
+  {
+    nowMs,
+    limit,
+    isDue = () => true,
+    ...options
+  }: AbortOptions & {
+    nowMs: number
+    limit: number
+    isDue?(key: KeyText, expiresAtMs: number): boolean
+  },
 ): Promise<{ entries: { directoryId: DirectoryId; name: string }[]; nextMs: number | undefined }> {
   const entries: { directoryId: DirectoryId; name: string }[] = []
-  for await (const rows of view.range({ ...EXPIRY_RANGE, limit }, options)) {
+  let nextMs: number | undefined
+  for await (const rows of view.range(EXPIRY_RANGE, options)) {
     for (const [key] of rows) {
       const { expiresAtMs, ...entry } = readExpiryKey(key)
       if (expiresAtMs > nowMs) return { entries, nextMs: expiresAtMs }
-      entries.push(entry)
+      if (isDue(textOfKey(key), expiresAtMs)) entries.push(entry)
+      else nextMs = Number.POSITIVE_INFINITY
+      if (entries.length === limit) return { entries, nextMs: nowMs }
     }
   }
-  return { entries, nextMs: entries.length === limit ? nowMs : undefined }
+  return { entries, nextMs }
 }
 
 export function uploadOf(state: Getter, uploadId: number): UploadRecord | undefined {

@@ -2,6 +2,7 @@
 import {
   type AbortOptions,
   type Clock,
+  confirmedNow,
   PacedWorker,
   type Part,
   type Timers,
@@ -66,10 +67,11 @@ export class SessionSweeper implements Part {
   /** Finds candidates by this node's clock. The command checks them again by the state's time. */
   async *#idle(options: AbortOptions): AsyncGenerator<number, void, undefined> {
     const view = await this.#components.authority.read({ stale: true })
-    const nowMs = this.#components.clock.now()
+    const { clock } = this.#components
     for await (const rows of view.range(rangeOf(PREFIX.sessions), options)) {
       for (const [key, value] of rows) {
-        if (nowMs - SESSIONS.decode(value).activeMs < SESSION_TTL_MS) continue
+        const { activeMs } = SESSIONS.decode(value)
+        if (confirmedNow(clock, activeMs) - activeMs < SESSION_TTL_MS) continue
         yield readU64(key, PREFIX.sessions.length)
       }
     }

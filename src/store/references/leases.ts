@@ -3,7 +3,7 @@
  * database.
  */
 import { randomUUID } from 'node:crypto'
-import type { Clock } from '../../base/index.js'
+import { type Clock, confirmedNow, isWrongDate } from '../../base/index.js'
 import { type Digest, digestHex, digestKey } from '../../content/index.js'
 import type { ChunkInfo } from '../chunks/chunk-store.js'
 import type { Lease } from './lease.js'
@@ -129,7 +129,12 @@ export class Leases {
   async expire(): Promise<void> {
     const now = this.#clock.now()
     for (const lease of [...this.#held.values()]) {
-      if (lease.row.expiresAt <= now) await this.#release(lease)
+      const { row } = lease
+      const usedAt = row.expiresAt - row.ttlMs
+      if (isWrongDate(usedAt, now)) {
+        row.expiresAt = now + row.ttlMs
+        await this.#save(lease)
+      } else if (row.expiresAt <= confirmedNow(this.#clock, usedAt)) await this.#release(lease)
     }
   }
 

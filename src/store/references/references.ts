@@ -5,8 +5,16 @@
  * marks the chunk for deletion; see {@link Sweep}.
  */
 import type { CID } from 'multiformats/cid'
-import type { AbortOptions, Clock, Part } from '../../base/index.js'
-import { type DpsError, SerialQueue, systemClock } from '../../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  type DpsError,
+  EARLIEST_MS,
+  isWrongDate,
+  type Part,
+  SerialQueue,
+  systemClock,
+} from '../../base/index.js'
 import { type Digest, digestKey, digestOf } from '../../content/index.js'
 import type { ChunkStore } from '../chunks/chunk-store.js'
 import { Callers } from './callers.js'
@@ -445,13 +453,28 @@ export class References implements Part {
     await this.#leases.expire()
     const now = this.#clock.now()
     let expired = 0
-    for await (const { cid, expiresAt } of this.#roots.allPins()) {
+    for await (const { cid, ...row } of this.#roots.allPins()) {
       options.signal?.throwIfAborted()
-      if (expiresAt === undefined || expiresAt > now) continue
+      if (row.expiresAt !== undefined && isWrongDate(row.createdAt, now)) await this.#redate(cid)
+      if (!this.#roots.isExpired(row)) continue
       await this.#change(() => this.#unpin(cid))
       expired++
     }
     return expired
+  }
+
+  /** Lets the time of a pin begin again, because it was made while the clock was wrong. */
+  #redate(cid: CID): Promise<void> {
+    return this.#change(async () => {
+      const pin = await this.pinOf(cid)
+      if (pin?.expiresAt === undefined) return
+      const createdAt = this.#clock.now()
+      // It may have been extended after the clock was set.
+      const isExtended = pin.createdAt < EARLIEST_MS && pin.expiresAt >= EARLIEST_MS
+      const expiresAt = isExtended ? pin.expiresAt : createdAt + pin.expiresAt - pin.createdAt
+      const row = { name: pin.name, createdAt, expiresAt }
+      await this.#write([cid], (batch) => this.#roots.putPin(batch, cid, row))
+    })
   }
 
   /** Begins a run of the collector. Takes effect at once. Call `end` in a `finally` block. */

@@ -8,7 +8,13 @@
  * they stay until the next collection.
  */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  confirmedNow,
+  DpsError,
+  isWrongDate,
+} from '../../base/index.js'
 import {
   cidOf,
   cidOfBytes,
@@ -99,7 +105,7 @@ export class Roots {
     const text = await this.#pins.get(key)
     if (text === undefined) return undefined
     const row = rowOf(key, text)
-    return this.#isExpired(row) ? undefined : { cid, ...row }
+    return this.isExpired(row) ? undefined : { cid, ...row }
   }
 
   /** Lists pins in the order of the CIDs' text, including expired ones. */
@@ -111,11 +117,12 @@ export class Roots {
   }
 
   async *pins(options: AbortOptions = {}): AsyncGenerator<Pin> {
-    for await (const pin of this.allPins(options)) if (!this.#isExpired(pin)) yield pin
+    for await (const pin of this.allPins(options)) if (!this.isExpired(pin)) yield pin
   }
 
-  #isExpired({ expiresAt }: PinRow): boolean {
-    return expiresAt !== undefined && expiresAt <= this.#clock.now()
+  isExpired({ createdAt, expiresAt }: PinRow): boolean {
+    if (expiresAt === undefined || isWrongDate(createdAt, this.#clock.now())) return false
+    return expiresAt <= confirmedNow(this.#clock, createdAt)
   }
 
   /** Lists placed contents in byte order of their CIDs. */

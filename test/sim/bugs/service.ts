@@ -141,8 +141,8 @@ export const SERVICE_BUGS: readonly Bug[] = [
     story: 'Applying uses a value that differs between replicas, so their states differ.',
     patches: patch(
       'metadata/machine/machine.ts',
-      'const timeMs = Math.max(mark.timeMs, leadersMs)',
-      'const timeMs = Math.max(mark.timeMs, leadersMs) + (this.#durable.index % 3)',
+      ': Math.max(mark.timeMs, leadersMs)',
+      ': Math.max(mark.timeMs, leadersMs) + (this.#durable.index % 3)',
     ),
     by: 'state-machine-safety',
     also: without('state-machine-safety'),

@@ -115,7 +115,7 @@ export const countRunning = defineCommand<CountRunningCommand, Record<never, nev
     const before = retentionOf(view)
     if (before.lockMs === 0) return {}
     // The cluster's time must have passed too, so that reports can't be repeated.
-    const addedMs = Math.min(ranMs, REPORT_MS_MAX, timeMs - before.countedMs)
+    const addedMs = Math.min(ranMs, REPORT_MS_MAX, Math.max(0, timeMs - before.countedMs))
     const next = { ...before, ranMs: before.ranMs + addedMs, countedMs: timeMs }
     view.putRecord(RETENTION_KEY, next, RETENTION)
     return {}

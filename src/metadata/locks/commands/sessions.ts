@@ -6,7 +6,7 @@ import { packed, readMessage } from '../../machine/packed.js'
 import { LocksDraft, sessionOver } from './draft.js'
 
 const HOLDER_CHARS_MAX = 128
-const TTL_MS_MAX = 3_600_000
+export const LOCK_SESSION_TTL_MS_MAX = 3_600_000
 const UPLOADS_MAX = 256
 const SESSIONS_MAX = 1024
 
@@ -121,6 +121,6 @@ export const endLockSessions = defineCommand<EndLockSessionsCommand, Record<neve
 })
 
 function checkTtl(ttlMs: number): number {
-  if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return ttlMs
+  if (ttlMs > 0 && ttlMs <= LOCK_SESSION_TTL_MS_MAX) return ttlMs
   throw new DpsError('INVALID_ARGUMENT', `a session of locks can't last ${ttlMs} ms`)
 }

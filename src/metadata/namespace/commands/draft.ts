@@ -72,6 +72,8 @@ export class NamespaceDraft implements NamespaceTree {
   readonly version: number
   /** The leader's time. */
   readonly nowMs: number
+  /** The time that has certainly come. Locks of objects end by it. */
+  readonly confirmedMs: number
   /** The version with which the command was proposed. */
   readonly commandVersion: number
   readonly #records: RecordDraft
@@ -106,6 +108,7 @@ export class NamespaceDraft implements NamespaceTree {
     })
     this.quotas = new QuotaDraft({ records: this.#records, tree: this, version: index })
     this.nowMs = timeMs
+    this.confirmedMs = context.confirmedMs ?? timeMs
     // Cut to 64 bits, as the codec does, so that an absurd clock gives the same value before and after
     // writing.
     this.nowNs = BigInt.asIntN(64, BigInt(Math.trunc(timeMs)) * 1_000_000n)
@@ -450,7 +453,10 @@ export class NamespaceDraft implements NamespaceTree {
     if (added.length === 0) return
     const note = { ...author, index: this.version, timeMs: this.nowMs, added }
     const movedFrom = move && { directoryId: move.from.directoryId, name: move.from.name }
-    new NotesDraft(this.#records).add(movedFrom ? { ...note, movedFrom } : note, undoWindowMs)
+    new NotesDraft(this.#records).add(
+      movedFrom ? { ...note, movedFrom } : note,
+      this.confirmedMs - undoWindowMs,
+    )
   }
 
   *#added(): Generator<NotedEntry> {

@@ -23,8 +23,8 @@ export class NotesDraft {
     this.#records = records
   }
 
-  /** @param windowMs how long notes are kept */
-  add({ added, ...head }: ChangeNote, windowMs: number): void {
+  /** @param keptSinceMs earlier notes are dropped */
+  add({ added, ...head }: ChangeNote, keptSinceMs: number): void {
     const kept = this.#records.slot(NOTES_KEPT_KEY, NOTES_KEPT, { first: 1, next: 1 })
     let { first, next } = kept.now!
     for (let at = 0; at < added.length; at += NOTE_ENTRIES_MAX) {
@@ -34,7 +34,7 @@ export class NotesDraft {
     }
     for (let left = DROPPED_MAX; left > 0 && first < next; left--) {
       const oldest = this.#records.slot(noteKey(first), NOTES)
-      const isOld = (oldest.now?.timeMs ?? 0) + windowMs < head.timeMs
+      const isOld = (oldest.now?.timeMs ?? 0) < keptSinceMs
       if (!isOld && next - first <= NOTES_MAX) break
       this.#records.set(oldest, undefined)
       first++

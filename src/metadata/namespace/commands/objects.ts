@@ -140,7 +140,7 @@ export const describeObject = namespaceCommand<DescribeObjectCommand, EntryChang
   ...ENTRY_CHANGE,
   apply: (draft, { place, details, expected, past, mayShorten = false }) => {
     checkNames(draft, place)
-    const { version, nowMs } = draft
+    const { version, confirmedMs: nowMs } = draft
     const described = (entry: NamespaceEntry | undefined) => {
       checkExpected(draft, place, entry, expected)
       if (entry === undefined) throw notFound(draft, place)

@@ -45,7 +45,7 @@ export const dropVersions = namespaceCommand<DropVersionsCommand, { dropped: num
       const past = draft.pastVersion(number)
       if (past === undefined) continue
       if (expiredOnly && past.endedAtMs + draft.undoWindowMs > draft.nowMs) continue
-      if (draft.isLocked(spanOf(past)) || isLockedEntry(past.entry, draft.nowMs)) continue
+      if (draft.isLocked(spanOf(past)) || isLockedEntry(past.entry, draft.confirmedMs)) continue
       draft.takePastVersion(number)
       releasePast(draft, past.entry)
       dropped++

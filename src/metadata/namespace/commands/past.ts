@@ -39,7 +39,8 @@ export function endEntry(
   if (entry === undefined) return
   if (isLockedBucket(draft, entry)) throw lockedObject()
   // A locked history needs the content, whatever else is set.
-  const isKept = (by !== undefined && draft.undoWindowMs > 0) || isLockedEntry(entry, draft.nowMs)
+  const isKept =
+    (by !== undefined && draft.undoWindowMs > 0) || isLockedEntry(entry, draft.confirmedMs)
   if (!isKept && draft.retention.lockMs === 0) {
     releaseEntry(draft, entry)
     return

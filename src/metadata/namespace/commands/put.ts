@@ -145,7 +145,7 @@ function putItem(
       details === undefined &&
       entry?.kind === 'file' &&
       isSameFile(entry.fileId, fileId) &&
-      !isLockedEntry(entry, draft.nowMs)
+      !isLockedEntry(entry, draft.confirmedMs)
     const origin = isSame ? entry.origin : by === undefined ? by : originOf(draft, by)
     const file = { kind: 'file' as const, fileId, sizeBytes, ...carried, ...common }
     draft.setEntry(directoryId, name, origin === undefined ? file : { ...file, origin })

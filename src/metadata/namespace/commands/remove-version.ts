@@ -91,7 +91,7 @@ function applyRemoveVersion(
   if (marker !== undefined) applyMoveMarker(draft, marker)
   else if (past !== undefined) removePast(draft, past, heir)
   else if (entry?.kind === 'file') {
-    const isLocked = isLockedEntry(entry, draft.nowMs) || draft.isLocked(spanOfEntry(entry))
+    const isLocked = isLockedEntry(entry, draft.confirmedMs) || draft.isLocked(spanOfEntry(entry))
     if (isLocked) throw lockedObject()
     draft.setEntry(directoryId, name, undefined)
     draft.unrefer(entry)
@@ -103,7 +103,8 @@ function applyRemoveVersion(
 function removePast(draft: NamespaceDraft, number: number, heir: number | undefined): void {
   const past = draft.pastVersion(number)
   if (past === undefined) return
-  if (isLockedEntry(past.entry, draft.nowMs) || draft.isLocked(spanOf(past))) throw lockedObject()
+  if (isLockedEntry(past.entry, draft.confirmedMs) || draft.isLocked(spanOf(past)))
+    throw lockedObject()
   // The object stays removed, also if this version is gone.
   applyMoveMarker(draft, number, heir)
   draft.takePastVersion(number)

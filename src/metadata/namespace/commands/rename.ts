@@ -75,7 +75,7 @@ function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange
   const source = spotAt(draft, from)
   if (source.entry === undefined) throw notFound(draft, from)
   checkExpected(draft, from, source.entry, expectedFrom)
-  if (isLockedEntry(source.entry, draft.nowMs)) throw lockedObject()
+  if (isLockedEntry(source.entry, draft.confirmedMs)) throw lockedObject()
   const { spot: target, place: to } = targetOf(draft, command, source.name)
   checkExpected(draft, to, target.entry, expectedTo)
   const { names } = to

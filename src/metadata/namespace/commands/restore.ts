@@ -107,7 +107,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   }
   const spot = spotAt(draft, place)
   const isElsewhere = spot.directoryId !== past.directoryId || spot.name !== past.name
-  if (isElsewhere && isLockedEntry(past.entry, draft.nowMs)) throw lockedObject()
+  if (isElsewhere && isLockedEntry(past.entry, draft.confirmedMs)) throw lockedObject()
   checkExpected(draft, place, spot.entry, item.expected)
   const isReplaced = spot.entry !== undefined
   if (isReplaced && past.entry.kind === 'directory') {

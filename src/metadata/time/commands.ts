@@ -1,0 +1,313 @@
+/**
+ * `correctTime` and `correctDates`: after a wrong clock was corrected, they correct the state's time, and the dates
+ * that the clock has written into records. Pure.
+ */
+import { decodeToken, encodeToken } from '../access/codec.js'
+import { CLUSTER_KEY } from '../cluster/records.js'
+import {
+  decodeCluster,
+  decodeInvitation,
+  decodeNode,
+  encodeCluster,
+  encodeInvitation,
+  encodeNode,
+} from '../cluster/records-codec.js'
+import { RETAINED, RETAINED_KEY, RETENTION, RETENTION_KEY } from '../history/retention.js'
+import { LOCK_SESSIONS } from '../locks/codec.js'
+import { LOCK_SESSION_TTL_MS_MAX } from '../locks/commands/sessions.js'
+import { SESSIONS } from '../machine/codec.js'
+import { defineCommand } from '../machine/command.js'
+import { COMMAND_NUMBERS } from '../machine/command-numbers.js'
+import type { Draft } from '../machine/draft.js'
+import { bytesOfKey, type KeyText, keyOf, PREFIX, textOfKey } from '../machine/keys.js'
+import {
+  checkLayout,
+  type PackedReader,
+  type PackedWriter,
+  packed,
+  readMessage,
+  readRecord,
+} from '../machine/packed.js'
+import { encodeRecord, type RecordCodec } from '../machine/state-value.js'
+import type { Getter } from '../machine/view.js'
+import { NOTES, NOTES_KEPT, NOTES_KEPT_KEY, noteKey } from '../namespace/change-notes.js'
+import { DIRECTORIES, ENTRIES, PAST_VERSIONS, UPLOADS } from '../namespace/codec.js'
+import { entryDirectoryOf, entryNameOf, expiryKey, TOTALS_KEY } from '../namespace/keys.js'
+import { UPLOAD_TTL_MS_MAX } from '../namespace/limits.js'
+import type { Attributes, NamespaceEntry } from '../namespace/types.js'
+import type { TimeShift } from './timeline.js'
+
+/** A correction whose dates are not all corrected yet. */
+export interface TimeCorrection extends TimeShift {
+  /** The right time when the correction began. */
+  atMs: number
+}
+
+export const CORRECTION_KEY = keyOf(PREFIX.meta, 'time')
+/** The most records that one command corrects. */
+export const CORRECTED_MAX = 256
+
+const LAYOUT = 1
+const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
+
+function writeShift(into: PackedWriter, { shiftMs, notBeforeMs }: TimeShift): void {
+  into.u8(shiftMs < 0 ? 1 : 0)
+  into.u64(Math.round(Math.abs(shiftMs)))
+  into.u64(Math.round(notBeforeMs))
+}
+
+function readShift(from: PackedReader): TimeShift {
+  const sign = from.u8() === 0 ? 1 : -1
+  return { shiftMs: sign * from.u64() || 0, notBeforeMs: from.u64() }
+}
+
+const CORRECTION: RecordCodec<TimeCorrection> = {
+  encode: (correction, into) => {
+    into.u8(LAYOUT)
+    writeShift(into, correction)
+    into.u64(correction.atMs)
+  },
+  decode: (bytes) =>
+    readRecord('correction of the time', bytes, (from) => {
+      checkLayout(from, LAYOUT)
+      return { ...readShift(from), atMs: from.u64() }
+    }),
+  bytesMax: () => 26,
+}
+
+export function readCorrection(state: Getter): TimeCorrection | undefined {
+  return state.get(CORRECTION_KEY)?.record(CORRECTION)
+}
+
+/** Corrects single dates. A date that is right, or was corrected before, stays as it is. */
+export class Dates {
+  readonly #correction: TimeCorrection
+  readonly nowMs: number
+
+  constructor(correction: TimeCorrection, nowMs: number) {
+    this.#correction = correction
+    this.nowMs = nowMs
+  }
+
+  /** For the date of an event. */
+  past(timeMs: number): number {
+    const { shiftMs, notBeforeMs, atMs } = this.#correction
+    // After a clock that was behind, the wrong dates are much nearer to its time than to the right one.
+    const isWrong = shiftMs < 0 ? timeMs > this.nowMs : timeMs < atMs - shiftMs / 2
+    if (!isWrong) return timeMs
+    // If the clock was wrong in several ways, the latest possible date keeps things for long enough.
+    return timeMs + shiftMs < notBeforeMs ? atMs : Math.min(atMs, timeMs + shiftMs)
+  }
+
+  pastNs(timeNs: bigint): bigint {
+    const timeMs = Number(timeNs / 1_000_000n)
+    return timeNs + BigInt(this.past(timeMs) - timeMs) * 1_000_000n
+  }
+
+  /** For a deadline that was set at the date `setMs`, or later. */
+  deadline(timeMs: number, setMs: number): number {
+    return timeMs > setMs ? timeMs + this.past(setMs) - setMs : timeMs
+  }
+
+  /** For a deadline of which it is not known when it was set. It may come too soon. */
+  shortDeadline(timeMs: number): number {
+    const { shiftMs, notBeforeMs, atMs } = this.#correction
+    const isWrong = shiftMs < 0 ? timeMs + shiftMs >= notBeforeMs : timeMs < atMs - shiftMs / 2
+    return isWrong ? timeMs + shiftMs : timeMs
+  }
+
+  /** For the end of a lease, which its holder renews. */
+  lease(timeMs: number, ttlMsMax: number): number {
+    if (this.#correction.shiftMs < 0) return Math.min(timeMs, this.nowMs + ttlMsMax)
+    return this.shortDeadline(timeMs)
+  }
+}
+
+/** Programs may give a file any time. Only one that is about the time of the change is from the clock. */
+function timesOf(
+  dates: Dates,
+  { attributes, ctimeNs }: { attributes: Attributes; ctimeNs: bigint },
+): { attributes: Attributes; ctimeNs: bigint } {
+  const corrected = dates.pastNs(ctimeNs)
+  const ageNs = ctimeNs - attributes.mtimeNs
+  const isFromClock = ageNs > -60_000_000_000n && ageNs < 60_000_000_000n
+  const mtimeNs = attributes.mtimeNs + (isFromClock ? corrected - ctimeNs : 0n)
+  return { attributes: { ...attributes, mtimeNs }, ctimeNs: corrected }
+}
+
+function entryOf(dates: Dates, entry: NamespaceEntry): NamespaceEntry {
+  if (entry.kind === 'directory') return entry
+  const times = timesOf(dates, entry)
+  if (entry.kind === 'symlink' || entry.origin === undefined) return { ...entry, ...times }
+  const { origin, expiresAtMs } = entry
+  return {
+    ...entry,
+    ...times,
+    origin: { ...origin, timeMs: dates.past(origin.timeMs) },
+    ...(expiresAtMs !== undefined && { expiresAtMs: dates.deadline(expiresAtMs, origin.timeMs) }),
+  }
+}
+
+type Correct = (dates: Dates, bytes: Uint8Array) => Uint8Array
+
+function withCodec<T>(codec: RecordCodec<T>, correct: (dates: Dates, record: T) => T): Correct {
+  return (dates, bytes) => encodeRecord(codec, correct(dates, codec.decode(bytes)))
+}
+
+/**
+ * The records whose dates decide something, by the beginning of their keys. They are corrected in this order: first
+ * those that give access, and last the record by which the leader sees that a correction is needed.
+ */
+export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
+  [PREFIX.tokens]: (dates, bytes) => {
+    const token = decodeToken('', bytes)
+    const expiresAtMs = dates.deadline(token.expiresAtMs, token.createdAtMs)
+    return encodeToken({ ...token, createdAtMs: dates.past(token.createdAtMs), expiresAtMs })
+  },
+  [PREFIX.invitations]: (dates, bytes) => {
+    const invitation = decodeInvitation('', bytes)
+    return encodeInvitation({
+      ...invitation,
+      expiresAtMs: dates.shortDeadline(invitation.expiresAtMs),
+    })
+  },
+  [PREFIX.nodes]: (dates, bytes) => {
+    const node = decodeNode('', bytes)
+    const stateSinceMs = dates.past(node.stateSinceMs)
+    return encodeNode({ ...node, stateSinceMs, joinedAtMs: dates.past(node.joinedAtMs) })
+  },
+  [PREFIX.sessions]: withCodec(SESSIONS, (dates, session) => ({
+    ...session,
+    activeMs: dates.past(session.activeMs),
+  })),
+  [PREFIX.lockSessions]: withCodec(LOCK_SESSIONS, (dates, session) => ({
+    ...session,
+    expiresAtMs: dates.lease(session.expiresAtMs, LOCK_SESSION_TTL_MS_MAX),
+  })),
+  [PREFIX.uploads]: withCodec(UPLOADS, (dates, upload) => ({
+    ...upload,
+    startedAtMs: dates.past(upload.startedAtMs),
+    expiresAtMs: dates.lease(upload.expiresAtMs, UPLOAD_TTL_MS_MAX),
+  })),
+  [RETAINED_KEY]: withCodec(RETAINED, (dates, blocks) =>
+    blocks.map((block) => ({ ...block, timeMs: dates.past(block.timeMs) })),
+  ),
+  [RETENTION_KEY]: withCodec(RETENTION, (dates, retention) => ({
+    ...retention,
+    countedMs: Math.min(retention.countedMs, dates.nowMs),
+  })),
+  [PREFIX.entries]: withCodec(ENTRIES, entryOf),
+  [PREFIX.directories]: withCodec(DIRECTORIES, (dates, directory) => ({
+    ...directory,
+    ...timesOf(dates, directory),
+  })),
+  [PREFIX.pastVersions]: withCodec(PAST_VERSIONS, (dates, version) => ({
+    ...version,
+    entry: entryOf(dates, version.entry),
+    endedAtMs: dates.past(version.endedAtMs),
+  })),
+  [CLUSTER_KEY]: (dates, bytes) => {
+    const cluster = decodeCluster(bytes)
+    return encodeCluster({ ...cluster, createdAtMs: dates.past(cluster.createdAtMs) })
+  },
+}
+
+/** Returns the record with corrected dates. Undefined if it has no wrong ones. */
+export function correctedRecord(
+  dates: Dates,
+  key: KeyText,
+  bytes: Uint8Array,
+): Uint8Array | undefined {
+  if (key === TOTALS_KEY) return undefined
+  const corrected = (DATED_RECORDS[key] ?? DATED_RECORDS[key.slice(0, 2)])?.(dates, bytes)
+  return corrected && Buffer.compare(corrected, bytes) !== 0 ? corrected : undefined
+}
+
+/** The only command whose time may be before the state's time. It replaces an unfinished correction. */
+export interface CorrectTimeCommand extends TimeShift {
+  type: 'correctTime'
+}
+
+const correctTime = defineCommand<CorrectTimeCommand, Record<never, never>>({
+  type: 'correctTime',
+  tag: COMMAND_NUMBERS.correctTime,
+  encode: (command) => packed((into) => writeShift(into, command)),
+  decode: (bytes) =>
+    readMessage('correct time', bytes, (from) => ({ type: 'correctTime', ...readShift(from) })),
+  apply: ({ view, timeMs }, { shiftMs, notBeforeMs }) => {
+    const correction = { shiftMs, notBeforeMs, atMs: timeMs }
+    view.putRecord(CORRECTION_KEY, correction, CORRECTION)
+    correctNotes(view, new Dates(correction, timeMs))
+    return {}
+  },
+  ...NOTHING,
+})
+
+/** Each member has its own notes for `undo`, so the leader can't name them. */
+function correctNotes(view: Draft, dates: Dates): void {
+  const { first = 0, next = 0 } = view.get(NOTES_KEPT_KEY)?.record(NOTES_KEPT) ?? {}
+  for (let number = first; number < next; number++) {
+    const note = view.get(noteKey(number))?.record(NOTES)
+    if (note === undefined) continue
+    const timeMs = dates.past(note.timeMs)
+    if (timeMs !== note.timeMs) view.putRecord(noteKey(number), { ...note, timeMs }, NOTES)
+  }
+}
+
+/** Keys of records without wrong dates are skipped. */
+export interface CorrectDatesCommand {
+  type: 'correctDates'
+  /** Names the correction. The command does nothing if another one has replaced it. */
+  atMs: number
+  keys: readonly KeyText[]
+  /** Ends the correction. */
+  isLast: boolean
+}
+
+const correctDates = defineCommand<CorrectDatesCommand, Record<never, never>>({
+  type: 'correctDates',
+  tag: COMMAND_NUMBERS.correctDates,
+  encode: ({ atMs, keys, isLast }) =>
+    packed((into) => {
+      into.u64(atMs)
+      into.u8(isLast ? 1 : 0)
+      into.length(keys.length)
+      for (const key of keys) {
+        into.length(key.length)
+        into.bytes(bytesOfKey(key))
+      }
+    }),
+  decode: (bytes) =>
+    readMessage('correct dates', bytes, (from) => ({
+      type: 'correctDates',
+      atMs: from.u64(),
+      isLast: from.u8() !== 0,
+      keys: Array.from({ length: from.length(CORRECTED_MAX) }, () =>
+        textOfKey(from.bytes(from.length())),
+      ),
+    })),
+  apply: ({ view, timeMs }, { atMs, keys, isLast }) => {
+    const correction = readCorrection(view)
+    if (correction?.atMs !== atMs) return {}
+    const dates = new Dates(correction, timeMs)
+    for (const key of keys) {
+      const before = view.get(key)?.bytes
+      const after = before && correctedRecord(dates, key, before)
+      if (before === undefined || after === undefined) continue
+      view.put(key, after)
+      if (key.startsWith(PREFIX.entries)) moveExpiry(view, bytesOfKey(key), before, after)
+    }
+    if (isLast) view.delete(CORRECTION_KEY)
+    return {}
+  },
+  ...NOTHING,
+})
+
+function moveExpiry(view: Draft, key: Uint8Array, before: Uint8Array, after: Uint8Array): void {
+  const [old, next] = [ENTRIES.decode(before).expiresAtMs, ENTRIES.decode(after).expiresAtMs]
+  if (old === undefined || next === undefined || old === next) return
+  view.delete(expiryKey(old, entryDirectoryOf(key), entryNameOf(key)))
+  view.put(expiryKey(next, entryDirectoryOf(key), entryNameOf(key)), new Uint8Array(0))
+}
+
+export const TIME_COMMANDS = [correctTime, correctDates] as const

@@ -1,0 +1,152 @@
+/**
+ * Saves what the cluster's clock must know after a restart. On the leader, it also corrects the dates that a wrong
+ * clock has written, as soon as the time is right again.
+ */
+import {
+  type AbortOptions,
+  MINUTE_MS,
+  PacedWorker,
+  type Part,
+  type Timers,
+} from '../../base/index.js'
+import type { Log } from '../../observability/index.js'
+import { type Authority, isLeading } from '../authority/authority.js'
+import { readCluster } from '../cluster/records.js'
+import { bytesOfKey, type KeyText, prefixEnd, textOfKey } from '../machine/keys.js'
+import type { View } from '../machine/view.js'
+import type { ClusterClock, SavedClock } from './cluster-clock.js'
+import {
+  CORRECTED_MAX,
+  correctedRecord,
+  DATED_RECORDS,
+  Dates,
+  readCorrection,
+  type TimeCorrection,
+} from './commands.js'
+
+interface ClockTable {
+  get(key: string): Promise<Uint8Array | undefined>
+  put(key: string, value: Uint8Array): Promise<void>
+}
+
+export interface TimeKeeperComponents {
+  authority: Pick<Authority, 'status' | 'read' | 'execute' | 'onChange'>
+  clock: ClusterClock
+  timers: Pick<Timers, 'after'>
+  table: ClockTable
+  log: Log
+}
+
+const KEY = 'clock'
+const LOOK_MS = 1_000
+/** Without a jump, a later save only tells more exactly how long the machine was off. */
+const SAVE_MS = 10 * MINUTE_MS
+
+/** Undefined at the first start, or if the record is damaged. */
+export async function savedClockOf(table: ClockTable): Promise<SavedClock | undefined> {
+  const bytes = await table.get(KEY)
+  try {
+    return bytes && JSON.parse(Buffer.from(bytes).toString())
+  } catch {
+    return undefined
+  }
+}
+
+export class TimeKeeper implements Part {
+  readonly serviceId = 'time-keeper'
+  readonly #components: TimeKeeperComponents
+  readonly #saving: PacedWorker
+  readonly #correcting: PacedWorker
+  #saved = { atMs: Number.NEGATIVE_INFINITY, doubts: '' }
+  #unhook = () => {}
+
+  constructor(components: TimeKeeperComponents) {
+    this.#components = components
+    const report = (what: string) => (err: unknown) =>
+      components.log.debug({ component: 'metadata', err }, `could not ${what}; trying again`)
+    this.#saving = new PacedWorker(components, () => this.#saveIfChanged(), {
+      retryMinMs: MINUTE_MS,
+      onError: report('save the time'),
+    })
+    this.#correcting = new PacedWorker(components, (signal) => this.#correct({ signal }), {
+      onError: report('correct the dates of a wrong clock'),
+    })
+  }
+
+  async start(): Promise<void> {
+    this.#unhook = this.#components.authority.onChange(() => this.#correcting.wake())
+    this.#saving.start()
+    this.#correcting.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#unhook()
+    await Promise.all([this.#saving.stop(), this.#correcting.stop()])
+    // On a full disk, the next process knows less exactly how long the node was stopped.
+    await this.#save(this.#components.clock.save()).catch(() => {})
+  }
+
+  async #saveIfChanged(): Promise<number> {
+    const { clock, log } = this.#components
+    const doubt = clock.doubt()
+    const saved = clock.save()
+    const { jumps, behindSinceMs, setBackMs } = saved.timeline
+    const doubts = JSON.stringify([doubt?.kind, jumps, behindSinceMs, setBackMs])
+    const isChanged = doubts !== this.#saved.doubts
+    if (!isChanged && clock.monotonicMs() - this.#saved.atMs < SAVE_MS) return LOOK_MS
+    if (isChanged && doubt !== undefined && !(doubt.kind === 'ahead' && doubt.isAtStart)) {
+      log.warn({ component: 'metadata', doubt }, 'the clock may be wrong')
+    }
+    await this.#save(saved)
+    this.#saved = { atMs: clock.monotonicMs(), doubts }
+    return LOOK_MS
+  }
+
+  #save(saved: SavedClock): Promise<void> {
+    return this.#components.table.put(KEY, Buffer.from(JSON.stringify(saved)))
+  }
+
+  async #correct(options: AbortOptions): Promise<number | undefined> {
+    const { authority, clock, log } = this.#components
+    if (!isLeading(authority)) return undefined
+    const view = await authority.read({ stale: true })
+    const cluster = readCluster(view)
+    if (cluster === undefined) return LOOK_MS
+    const correction = readCorrection(view)
+    const shift = clock.neededShift(cluster.createdAtMs)
+    // A shift ahead is needed until its correction has ended.
+    if (shift !== undefined && (correction === undefined || shift.shiftMs < 0)) {
+      // A new leader may not have applied the correction of the former one yet.
+      const index = view.appliedIndex
+      if ((await authority.read(options)).appliedIndex !== index && shift.shiftMs > 0) return 0
+      if (clock.neededShift(cluster.createdAtMs) === undefined) return 0
+      await authority.execute({ type: 'correctTime', ...shift }, options)
+      const shiftMs = Math.round(shift.shiftMs)
+      log.warn({ component: 'metadata', shiftMs }, 'the clock was wrong; correcting its dates')
+      return 0
+    }
+    if (correction !== undefined) await this.#correctDates(view, correction, options)
+    return LOOK_MS
+  }
+
+  /** After a change of the leader, the next one begins again. Correcting a date twice is harmless. */
+  async #correctDates(view: View, correction: TimeCorrection, options: AbortOptions) {
+    const { authority, clock } = this.#components
+    const { atMs } = correction
+    const keys: KeyText[] = []
+    const send = (isLast: boolean) =>
+      authority.execute({ type: 'correctDates', atMs, keys: keys.splice(0), isLast }, options)
+    for (const prefix of Object.keys(DATED_RECORDS)) {
+      const gte = bytesOfKey(prefix)
+      for await (const rows of view.range({ gte, lt: prefixEnd(gte) }, options)) {
+        const dates = new Dates(correction, clock.now())
+        for (const [key, bytes] of rows) {
+          if (correctedRecord(dates, textOfKey(key), bytes)) keys.push(textOfKey(key))
+          if (keys.length === CORRECTED_MAX) await send(false)
+        }
+      }
+      if (keys.length > 0) await send(false)
+    }
+    await send(true)
+  }
+}
