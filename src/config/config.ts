@@ -3,11 +3,13 @@
  * names its key. One table is the source of parsing, validation, the commented `config.toml` that
  * `init` writes, `config show` and the table in the documentation.
  */
+
 import { existsSync, readFileSync } from 'node:fs'
-import { homedir, hostname } from 'node:os'
+import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { DpsError, HIDDEN } from '../base/index.js'
+import { hostNameAsName } from '../node/index.js'
 import { nearestOf } from './shapes.js'
 import {
   BY_KEY,
@@ -146,13 +148,9 @@ function assemble(dataDir: string, values: ReadonlyMap<string, unknown>): Settin
     section[row.property] = Array.isArray(value) ? [...value] : value
   }
   const result = settings as unknown as Settings
-  if (result.node.name === '') result.node.name = hostNameAsName()
+  if (result.node.name === '')
+    Object.assign(result.node, { name: hostNameAsName(), isHostName: true })
   return result
-}
-
-function hostNameAsName(): string {
-  const name = (hostname().split('.')[0] ?? '').replace(/[^A-Za-z0-9_-]+/g, '-').slice(0, 63)
-  return name.replace(/^[-_]+/, '') || 'node'
 }
 
 /** Called for each wrong value or unknown key. Without it, the first problem is thrown. */

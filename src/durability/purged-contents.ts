@@ -100,11 +100,11 @@ export class PurgedContents implements Part {
     return RETRY_MS
   }
 
-  /** The time of the latest purge, as it is stored in the table. */
+  /** Changes with each purge, as it is stored in the table. The latest time would not, after a clock that was ahead. */
   async #latestPurge(options: AbortOptions): Promise<Buffer> {
     const all = await purges(await this.#components.authority.read({ ...options, stale: true }))
-    const latestMs = all.reduce((latest, { timeMs }) => Math.max(latest, timeMs), 0)
-    return all.length === 0 ? NO_PURGE : Buffer.from(String(latestMs))
+    const sum = all.reduce((sum, { timeMs }) => sum + BigInt(timeMs), 0n)
+    return all.length === 0 ? NO_PURGE : Buffer.from(String(sum))
   }
 
   /** Counts the purged contents that are still on this disk. */

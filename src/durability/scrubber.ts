@@ -133,9 +133,13 @@ export class Scrubber implements Part {
     const { store, clock } = this.#components
     const progress = this.#progress
     if (progress.isPaused) return undefined
-    // The clock may have been set back.
-    const startedMs = Math.min(progress.startedMs, clock.now())
-    const due = (clock.now() - startedMs) / this.#periodMs
+    // The clock may have been set back. The pass then continues where it is.
+    const doneMs = this.status().done * this.#periodMs
+    if (progress.startedMs > clock.now()) {
+      await this.#save({ startedMs: Math.floor(clock.now() - doneMs) })
+      return 0
+    }
+    const due = (clock.now() - progress.startedMs) / this.#periodMs
     let { after, checked, damaged } = progress
     let [bytes, isEnd] = [0, true]
     const range =
@@ -152,7 +156,7 @@ export class Scrubber implements Part {
     // Another pass has begun meanwhile.
     if (this.#progress !== progress) return 0
     const found = damaged - progress.damaged
-    if (bytes > 0) await this.#save({ startedMs, after, checked, damaged })
+    if (bytes > 0) await this.#save({ after, checked, damaged })
     if (found > 0) await this.#repair(found, signal)
     if (isEnd && due >= 1) await this.#endPass()
     return bytes >= STEP_BYTES ? 0 : LOOK_MS

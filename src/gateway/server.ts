@@ -82,7 +82,7 @@ export interface ApiServerInit {
   /** PEM files for connections of other machines. @default the authority of the cluster signs a certificate */
   certificateFiles?: { certificate: string; key: string }
   /** Name of the node, for its certificate. */
-  name?: string
+  name?: () => string
   /** Folder of the built web app. @default none, and `/` shows a plain page */
   webDir?: string | undefined
   /** The server at which people may log in with their account there. @default none */
@@ -142,11 +142,12 @@ export class ApiServer implements Part {
     const { token, allowedHosts, allowedOrigins } = init
     const { sessions, people } = components
     this.#sessions = sessions
-    const principals = new Principals({ records: people, clock: systemClock })
+    const { clock = systemClock } = components
+    const principals = new Principals({ records: people, clock })
     const names = { host: this.#host, allowedHosts, allowedOrigins }
     this.#access = new AccessControl({ token, ...names, sessions, principals })
     this.#recorder = new CallRecorder(this.#log, components)
-    this.#runner = new CallRunner(this.#recorder)
+    this.#runner = new CallRunner(this.#recorder, clock)
     principals.onEnded((ended) => this.#runner.endCallsOf(ended))
     this.#connectionInit = {
       headersTimeoutMs: init.headersTimeoutMs ?? 10_000,
@@ -177,10 +178,10 @@ export class ApiServer implements Part {
     const hosts = [this.#host, init.s3Address?.host ?? 'localhost']
     if (authorities !== undefined && hosts.some(isForOthers)) {
       this.#certificates = new Certificates(
-        { authorities, clock: systemClock, timers: systemTimers, log: this.#log },
+        { authorities, clock, timers: systemTimers, log: this.#log },
         {
           files: init.certificateFiles,
-          name: init.name ?? '',
+          name: init.name ?? (() => ''),
           hosts: allowedHosts ?? [],
           onChange: (context) => {
             this.#listener.setCertificate(context)

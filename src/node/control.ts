@@ -24,7 +24,7 @@ import type { AutomaticJoin, Cluster } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import type { NamespaceParts } from './namespace.js'
-import { type NodeSettings, withoutSecretSettings } from './settings.js'
+import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
 
 /** Default number of pings, sent one after the other as ping(8) does. */
 const PING_COUNT = 4
@@ -92,7 +92,7 @@ export class Control implements NodeControl {
     const { settings, peerId, instanceId } = this.#init
     return {
       peerId,
-      name: settings.node.name,
+      name: nodeNameOf(settings),
       addrs: host?.addrs() ?? [],
       version: settings.version,
       protocols: host?.protocols() ?? [],
@@ -120,7 +120,7 @@ export class Control implements NodeControl {
     const reachability = host?.reachability()
     return {
       peerId,
-      name: settings.node.name,
+      name: nodeNameOf(settings),
       version: settings.version,
       // Without a network the mode is always local_only, whatever the cluster's state says.
       mode: isLocal ? settings.node.mode : mode,
@@ -272,7 +272,10 @@ export class Control implements NodeControl {
   ): AsyncGenerator<PingResult> {
     const host = this.#host()
     const { peerId: self, settings } = this.#init
-    if (peer === settings.node.name || (peer.length >= PREFIX_CHARS_MIN && self.startsWith(peer))) {
+    if (
+      peer === nodeNameOf(settings) ||
+      (peer.length >= PREFIX_CHARS_MIN && self.startsWith(peer))
+    ) {
       throw new DpsError('INVALID_ARGUMENT', `${peer} is this node itself`, {
         hint: 'list the others with: dps-node swarm peers',
       })

@@ -1,7 +1,7 @@
 /** The gateway of a node: its API, and the file by which commands find it. */
 import { randomBytes } from 'node:crypto'
 import { rename, rm, writeFile } from 'node:fs/promises'
-import { type Part, systemClock } from '../base/index.js'
+import type { Clock, Part } from '../base/index.js'
 import type { ImaginedFailure } from '../durability/index.js'
 import { AuditLog, BrowserSessions, type CallOptions, loadApiServer } from '../gateway/index.js'
 import { namespaceTotals } from '../metadata/index.js'
@@ -12,7 +12,7 @@ import type { DurabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
 import { retireDisk } from './retire-disk.js'
-import { splitHostPort } from './settings.js'
+import { nodeNameOf, splitHostPort } from './settings.js'
 import type { Storage } from './storage.js'
 
 export interface GatewayPlaneInit {
@@ -56,9 +56,15 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   const { namespace, uploads, editing, pins, keptFolders, archive, buckets, quotas, pathLocks } =
     paths
   const table = tableOf(environment, 'browser-sessions')
-  const sessions = new BrowserSessions({ clock: systemClock, table })
-  const audit = new AuditLog({ clock: systemClock, log }, dir.paths.audit)
+  const clock: Clock = {
+    now: () => metadata.clock.latestNow(),
+    monotonicMs: () => metadata.clock.monotonicMs(),
+    confirmedNow: (sinceMs) => metadata.clock.confirmedNow(sinceMs),
+  }
+  const sessions = new BrowserSessions({ clock, table })
+  const audit = new AuditLog({ clock, log }, dir.paths.audit)
   const services = {
+    clock,
     audit,
     files,
     ipfs,
@@ -144,7 +150,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       ...(settings.offline ? { host: '127.0.0.1', port: 0 } : splitHostPort(settings.api.listen)!),
       s3Address: settings.offline ? undefined : splitHostPort(settings.s3.listen),
       webDir: settings.webDir,
-      name: settings.node.name,
+      name: () => nodeNameOf(settings),
       ...(certificate !== '' && { certificateFiles: { certificate, key } }),
       ...(issuer !== '' && { openId: { issuer, clientId, clientSecret, claim } }),
       ...(sharedKeyAddress && {

@@ -33,7 +33,7 @@ import { type Host, ownMacs, wakeOnLan } from '../network/index.js'
 import { Libp2pTransport, type Transport } from '../raft/index.js'
 import { type Environment, tableOf } from './environment.js'
 import { MachineReporter } from './machine-report.js'
-import type { NodeSettings } from './settings.js'
+import { type NodeSettings, nodeNameOf } from './settings.js'
 import type { Storage } from './storage.js'
 
 export interface MetadataPlaneInit {
@@ -104,6 +104,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       path: dir.paths.raft,
       peerId,
       ...settings.node,
+      currentName: () => nodeNameOf(settings),
       ...settings.cluster,
       lazy: settings.offline,
     },
@@ -145,7 +146,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   })
   const people = new AccessDirectory({ authority, current })
   const authorities = new AuthorityStore({ authority, memberKeys })
-  const history = new History({ authority, current, peerId, memberKeys })
+  const history = new History({ authority, current, clock, peerId, memberKeys })
   const s3Keys = new S3Keys({ ...shared, authority, memberKeys })
   if (!settings.offline) {
     parts.push(s3Keys, new SealSchedule({ ...shared, authority }, settings.history))

@@ -198,7 +198,15 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
   const knownPeers = tableOf(environment, 'known-peers')
   const reachability = { upnp: network.upnp && network.announce.length === 0 }
   return new Host(
-    { identity, dhtPath: dir.paths.dht, knownPeers, members, log, metrics },
+    {
+      identity,
+      dhtPath: dir.paths.dht,
+      knownPeers,
+      clusterClock: environment.clock,
+      members,
+      log,
+      metrics,
+    },
     {
       listen: network.listen,
       announce: network.announce,

@@ -1,5 +1,6 @@
 /** The settings that a node runs with, already validated. */
 import { isIP } from 'node:net'
+import { hostname } from 'node:os'
 import { HIDDEN } from '../base/index.js'
 import type { LogLevel } from '../observability/index.js'
 
@@ -24,7 +25,8 @@ export interface NodeSettings {
   reportsDamage?: boolean
   /** The settings that no report may contain, as `section.property`. */
   secrets: readonly string[]
-  node: { name: string; zone: string; mode: Mode }
+  /** With `isHostName`, no name was chosen: see {@link nodeNameOf}. */
+  node: { name: string; isHostName?: boolean; zone: string; mode: Mode }
   network: {
     listen: string[]
     announce: string[]
@@ -143,4 +145,15 @@ export function withoutSecretSettings(settings: NodeSettings): unknown {
     copy[section]![property] &&= HIDDEN
   }
   return copy
+}
+
+/** The name of a node for which none was chosen. */
+export function hostNameAsName(): string {
+  const name = (hostname().split('.')[0] ?? '').replace(/[^A-Za-z0-9_-]+/g, '-').slice(0, 63)
+  return name.replace(/^[-_]+/, '') || 'node'
+}
+
+/** The name of the node now. The machine can get another name while the node runs. */
+export function nodeNameOf({ node }: Pick<NodeSettings, 'node'>): string {
+  return node.isHostName ? hostNameAsName() : node.name
 }

@@ -9,7 +9,7 @@ import type { CliCommand, Session } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, humanBytes, localDay, localMinute, shown } from '../output/format.js'
-import { pastTime } from '../program/options.js'
+import { sinceOf } from '../program/options.js'
 import { entryAt, isoTime } from './paths.js'
 
 /** With more entries than this, `undo` prints only their number. */
@@ -18,13 +18,13 @@ const NAMED_MAX = 20
 export const undo: CliCommand = async (session, [given], options) => {
   const path = given === undefined ? '' : clusterPath(String(given))
   const { since } = options as { since?: string }
-  const sinceMs = since === undefined ? 0 : pastTime('--since', since)
+  const when = since === undefined ? {} : sinceOf(since)
   const { client } = await session.node()
   const { signal, json } = session
   let undone = 0
   const failures: string[] = []
   session.progress.waiting('undoing')
-  for await (const { entries } of client.versions.undo({ path, sinceMs }, { signal })) {
+  for await (const { entries } of client.versions.undo({ path, ...when }, { signal })) {
     for (const entry of entries) {
       const { path, error, hint, movedTo } = entry
       if (error !== '') {

@@ -110,13 +110,21 @@ export function pastTime(flag: string, text: string): number {
   throw badArgument(flag, text, 'a time (2026-12-22 09:00), or how long ago (2h, 7d)')
 }
 
+/** Reads `--since`. A duration stays one, so that the node counts it back from the cluster's time. */
+export function sinceOf(text: string): { agoMs: number } | { sinceMs: number } {
+  const agoMs = parseDuration(text)
+  return agoMs === undefined ? { sinceMs: pastTime('--since', text) } : { agoMs }
+}
+
 /**
  * Reads `--at`.
  *
- * @returns the height or hash of a block as it was given, or a time in ISO 8601
+ * @returns the height or hash of a block as it was given, a time in ISO 8601, or `5000ms ago`
  */
 export function momentArgument(text: string): string {
   if (/^(\d{1,15}|[0-9a-f]{6,64})$/.test(text)) return text
+  const agoMs = parseDuration(text)
+  if (agoMs !== undefined) return `${Math.round(agoMs)}ms ago`
   const timeMs = parsePastTime(text)
   if (timeMs !== undefined) return new Date(timeMs).toISOString()
   throw badArgument(

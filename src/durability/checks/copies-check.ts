@@ -7,6 +7,7 @@
  */
 import {
   type AbortOptions,
+  CLOCK_TOLERANCE_MS,
   type Clock,
   DAY_MS,
   DpsError,
@@ -143,8 +144,9 @@ export class CopiesCheck implements Part {
     }
     const stored = await table.get(KEY)
     const lastMs = stored === undefined ? clock.now() : Number(Buffer.from(stored).toString())
-    const leftMs = Math.min(DAY_MS, lastMs + DAY_MS - clock.now())
-    if (stored !== undefined && leftMs > 0) return leftMs
+    const leftMs = lastMs + DAY_MS - clock.now()
+    // More than a day is left if the clock was ahead at the last check.
+    if (stored !== undefined && leftMs > 0 && leftMs <= DAY_MS + CLOCK_TOLERANCE_MS) return leftMs
     if (stored !== undefined) {
       await this.#repairOwn(signal)
       for (const peerId of members.others()) {

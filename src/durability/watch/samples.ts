@@ -1,5 +1,5 @@
 /** Keeps measurements of the cluster for charts: the last hour in detail, older ones as averages. */
-import { HOUR_MS } from '../../base/index.js'
+import { CLOCK_TOLERANCE_MS, HOUR_MS } from '../../base/index.js'
 
 export interface ClusterSample {
   timeMs: number
@@ -31,9 +31,13 @@ export class Samples {
     RANGES_MS.forEach((rangeMs, level) => {
       const open = this.#open[level]!
       const stepMs = rangeMs / SAMPLES
+      const samples = this.#levels[level]!
+      // Samples from a clock that was ahead would stay at the end of every chart.
+      for (const list of [samples, open]) {
+        while ((list.at(-1)?.timeMs ?? 0) > sample.timeMs + CLOCK_TOLERANCE_MS) list.pop()
+      }
       const [first] = open
       if (first && Math.floor(first.timeMs / stepMs) !== Math.floor(sample.timeMs / stepMs)) {
-        const samples = this.#levels[level]!
         samples.push(average(open))
         if (samples.length > SAMPLES) samples.shift()
         open.length = 0

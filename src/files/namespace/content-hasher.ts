@@ -72,7 +72,8 @@ export class ContentHasher implements Part {
     if (key === undefined) return undefined
     const addedAt = Number(new DataView(key.buffer, key.byteOffset).getBigUint64(0))
     const leftMs = addedAt + this.#restMs - Date.now()
-    if (leftMs > 0) return Math.min(leftMs, this.#restMs)
+    // More is left only if the clock was ahead when the content was added.
+    if (leftMs > 0 && leftMs <= this.#restMs) return leftMs
     const cid = cidOfBytes(key.slice(TIME_BYTES))
     const { authority } = this.#components
     const view = await authority.read({ signal })

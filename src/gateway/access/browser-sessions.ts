@@ -7,9 +7,12 @@
 import { createHash, randomBytes } from 'node:crypto'
 import {
   type AbortOptions,
+  CLOCK_TOLERANCE_MS,
   type Clock,
+  confirmedNow,
   DAY_MS,
   HOUR_MS,
+  isWrongDate,
   raceSignal,
   SerialQueue,
 } from '../../base/index.js'
@@ -30,7 +33,7 @@ const SAVE_MS = DAY_MS
 const KEY = 'sessions'
 
 export interface BrowserSessionsComponents {
-  clock: Pick<Clock, 'now'>
+  clock: Pick<Clock, 'now' | 'confirmedNow'>
   table: {
     get(key: string): Promise<Uint8Array | undefined>
     put(key: string, value: Uint8Array): Promise<void>
@@ -111,6 +114,7 @@ export class BrowserSessions {
     const nowMs = this.#components.clock.now()
     this.#logins.delete(key)
     if (login === undefined || login.expiresMs <= nowMs) return undefined
+    if (login.expiresMs > nowMs + LOGIN_MS + CLOCK_TOLERANCE_MS) return undefined
     const secret = await this.#create()
     login.onUsed()
     return secret
@@ -138,10 +142,15 @@ export class BrowserSessions {
    */
   use(secret: string): SessionUser | 'owner' | undefined {
     const session = this.#sessions.get(hash(secret))
-    if (session === undefined || this.#hasEnded(session)) return undefined
-    session.usedMs = this.#components.clock.now()
+    const nowMs = this.#components.clock.now()
+    if (session === undefined) return undefined
+    // A clock that was ahead must not make the session last longer.
+    if (isWrongDate(session.createdMs, nowMs)) session.createdMs = nowMs
+    if (isWrongDate(session.usedMs, nowMs)) session.usedMs = nowMs
+    if (hasEnded(session, nowMs)) return undefined
+    session.usedMs = nowMs
     // An error is ignored. Its only effect is that the session may end earlier after a restart.
-    if (session.usedMs - this.#savedMs > SAVE_MS) this.#save().catch(() => {})
+    if (Math.abs(nowMs - this.#savedMs) > SAVE_MS) this.#save().catch(() => {})
     return session.user ?? 'owner'
   }
 
@@ -149,14 +158,10 @@ export class BrowserSessions {
     if (this.#sessions.delete(hash(secret))) await this.#save()
   }
 
-  #hasEnded({ createdMs, usedMs }: Session): boolean {
-    const nowMs = this.#components.clock.now()
-    return nowMs - usedMs > IDLE_MS || nowMs - createdMs > SESSION_MS
-  }
-
   #removeEnded(): void {
+    const nowMs = confirmedNow(this.#components.clock)
     for (const [key, session] of this.#sessions) {
-      if (this.#hasEnded(session)) this.#sessions.delete(key)
+      if (hasEnded(session, nowMs)) this.#sessions.delete(key)
     }
   }
 
@@ -174,6 +179,10 @@ export class BrowserSessions {
     const text = JSON.stringify([...this.#sessions])
     return this.#writes.run(() => table.put(KEY, Buffer.from(text)))
   }
+}
+
+function hasEnded({ createdMs, usedMs }: Session, nowMs: number): boolean {
+  return nowMs - usedMs > IDLE_MS || nowMs - createdMs > SESSION_MS
 }
 
 /** The code is in the fragment of the address, because browsers never send fragments over the network. */

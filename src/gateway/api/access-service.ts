@@ -1,6 +1,6 @@
 /** The API methods that log browsers in, and manage people and tokens. */
 import type { MessageInitShape } from '@bufbuild/protobuf'
-import { DpsError } from '../../base/index.js'
+import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import {
   type AccessToken,
   ROLES,
@@ -28,6 +28,7 @@ import {
 import type { ServiceMethods } from './methods.js'
 
 export interface AccessServiceComponents {
+  clock?: Clock
   sessions: Pick<BrowserSessions, 'login'>
   people: PeopleControl
   audit?: Pick<AuditLog, 'list'>
@@ -40,7 +41,7 @@ export interface RemoteAddress {
 }
 
 export function accessService(
-  { sessions, people, audit }: AccessServiceComponents,
+  { sessions, people, audit, clock = systemClock }: AccessServiceComponents,
   url: () => string,
   remote: () => RemoteAddress | undefined,
 ): ServiceMethods<typeof AccessService> {
@@ -118,7 +119,7 @@ export function accessService(
         {
           type: 'createToken',
           ...token,
-          ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms')),
+          ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms'), clock),
         },
         options,
       )
@@ -141,7 +142,7 @@ export function accessService(
         {
           ...{ type: 'setLink', id, share },
           ...(ttlMs !== undefined && {
-            ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms')),
+            ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms'), clock),
           }),
           ...(password !== undefined && {
             password: password === '' ? 'none' : await hashPassword(password),
@@ -213,9 +214,9 @@ function describeChange({ name, role, paths, password, newPassword }: SetUserReq
 }
 
 /** A token can't create one that is valid for longer. 0: for ever. */
-function lifetimeFor({ expiresAtMs }: Principal, wantedMs: number): number {
+function lifetimeFor({ expiresAtMs }: Principal, wantedMs: number, clock: Clock): number {
   if (expiresAtMs === undefined) return wantedMs
-  const leftMs = Math.max(1, expiresAtMs - Date.now())
+  const leftMs = Math.max(1, expiresAtMs - clock.now())
   return wantedMs === 0 ? leftMs : Math.min(wantedMs, leftMs)
 }
 

@@ -122,10 +122,9 @@ export class ApiCall implements Action {
     this.#controller.abort(reason)
   }
 
-  /** Ends the call when the rights of its sender end, in milliseconds since the epoch. */
-  limitTo(expiresAtMs: number | undefined): void {
-    if (expiresAtMs === undefined) return
-    const endMs = performance.now() + expiresAtMs - Date.now()
+  /** Ends the call when the rights of its sender end, `leftMs` from now. */
+  limitTo(leftMs: number): void {
+    const endMs = performance.now() + leftMs
     if (endMs >= this.deadlineMs) return
     this.deadlineMs = endMs
     this.#hasExpiringRights = true

@@ -2,7 +2,7 @@
  * The one way that every call takes, whatever its protocol: authenticate, authorise, limit, run,
  * audit, and map the error.
  */
-import { DpsError, TIMER_MS_MAX } from '../../base/index.js'
+import { type Clock, DpsError, systemClock, TIMER_MS_MAX } from '../../base/index.js'
 import { networkOf } from '../access/login-limits.js'
 import { authorise, isKnown, type Principal } from '../access/principal.js'
 import { fromConnectError } from '../contract/codec.js'
@@ -15,6 +15,7 @@ const ALL_CALLS_MAX = 4096
 
 export class CallRunner {
   readonly #recorder: CallRecorder
+  readonly #clock: Pick<Clock, 'now'>
   readonly #running = new Set<ApiCall>()
   /** Number of running calls by principal, by connection, and for unknown callers by network. */
   readonly #counts = new Map<object | string, number>()
@@ -23,7 +24,9 @@ export class CallRunner {
   #deadlineMs = 0
   #stopReason: DpsError | undefined
 
-  constructor(recorder: CallRecorder) {
+  /** @param clock the time by which rights end */
+  constructor(recorder: CallRecorder, clock: Pick<Clock, 'now'> = systemClock) {
+    this.#clock = clock
     this.#recorder = recorder
     recorder.running = this.#running
   }
@@ -40,7 +43,8 @@ export class CallRunner {
       // Without `await` if possible, which most calls would notice.
       call.principal = principal instanceof Promise ? await principal : principal
       authorise(call.principal, call)
-      call.limitTo(call.principal.expiresAtMs)
+      const { expiresAtMs } = call.principal
+      if (expiresAtMs !== undefined) call.limitTo(expiresAtMs - this.#clock.now())
       this.#admit(call)
       const result = await this.#untilCancelled(call, work)
       this.#recorder.record(call)

@@ -1,4 +1,5 @@
 /** All methods of the API, with the services behind them. */
+import type { Clock } from '../../base/index.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import {
@@ -75,6 +76,8 @@ import { s3Service } from './s3-service.js'
 import { versionsService } from './versions-service.js'
 
 export interface Services extends ContentServiceComponents {
+  /** The cluster's time. @default this machine's */
+  clock?: Clock
   node: NodeControl
   cluster: ClusterControl
   namespace: NamespaceFiles
@@ -126,7 +129,11 @@ export function apiMethods(
       HISTORY_RIGHTS,
       historyService(services.history, services.archive, services.copies),
     ),
-    ...methodsOf(VersionsService, VERSIONS_RIGHTS, versionsService(services.namespace.past)),
+    ...methodsOf(
+      VersionsService,
+      VERSIONS_RIGHTS,
+      versionsService(services.namespace.past, services.clock),
+    ),
     ...methodsOf(S3Service, S3_RIGHTS, s3Service(services.s3Keys, s3Url)),
     ...methodsOf(AccessService, ACCESS_RIGHTS, accessService(services, url, remote)),
   ]

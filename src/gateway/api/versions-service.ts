@@ -1,5 +1,7 @@
 /** The methods of the API that list and restore past versions. */
+
 import type { MessageInitShape } from '@bufbuild/protobuf'
+import { type Clock, systemClock } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { PastEntry } from '../../files/index.js'
 import { mayUse } from '../access/principal.js'
@@ -7,7 +9,10 @@ import type { VersionFiles } from '../services.js'
 import { type PastVersionSchema, sizeFromWire, type VersionsService } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 
-export function versionsService(past: VersionFiles): ServiceMethods<typeof VersionsService> {
+export function versionsService(
+  past: VersionFiles,
+  clock: Clock = systemClock,
+): ServiceMethods<typeof VersionsService> {
   return {
     async listVersions({ path }, call) {
       return { versions: (await past.versions(path, call.options)).map(versionToWire) }
@@ -22,8 +27,11 @@ export function versionsService(past: VersionFiles): ServiceMethods<typeof Versi
       const options = { ...(wanted > 0 && { number: wanted }), ...(to !== '' && { to }) }
       return past.restore(path, { ...options, ...call.options })
     },
-    async *undo({ path, sinceMs, change: number }, call) {
-      const since = sizeFromWire(sinceMs, 'since_ms')
+    async *undo({ path, sinceMs, agoMs, change: number }, call) {
+      const since =
+        agoMs === undefined
+          ? sizeFromWire(sinceMs, 'since_ms')
+          : Math.max(1, clock.now() - sizeFromWire(agoMs, 'ago_ms'))
       const change = sizeFromWire(number, 'change')
       const options = {
         ...(since > 0 && { sinceMs: since }),

@@ -6,7 +6,7 @@
  * attempts have files of their own, so they can't displace changes.
  */
 import { join } from 'node:path'
-import { type Clock, type ErrorCode, turnsOf } from '../../base/index.js'
+import { CLOCK_TOLERANCE_MS, type Clock, type ErrorCode, turnsOf } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { BoundedLog } from './bounded-log.js'
 
@@ -72,7 +72,8 @@ export class AuditLog {
     let failedMs = Number.NEGATIVE_INFINITY
     const onError = (error: unknown) => {
       // A full disk would otherwise cause a line for each call.
-      if (clock.now() - failedMs > COUNTED_MS) log.warn({ err: error }, 'audit entries are lost')
+      if (Math.abs(clock.now() - failedMs) > COUNTED_MS)
+        log.warn({ err: error }, 'audit entries are lost')
       failedMs = clock.now()
     }
     const init = { onError, dir: join(dir, 'changes'), bytesMax: CHANGES_BYTES_MAX }
@@ -127,14 +128,17 @@ export class AuditLog {
   #writeCounts(nowMs: number): void {
     // The oldest are first.
     for (const [key, { call, untilMs, more }] of this.#attempts) {
-      if (untilMs > nowMs) return
+      // The second comparison fails after the clock was set back.
+      if (untilMs > nowMs && untilMs <= nowMs + COUNTED_MS) return
       this.#attempts.delete(key)
       if (more > 0) this.#refused.append(this.#lineOf(call, more))
     }
   }
 
   #lineOf(call: AuditedCall, count?: number): string {
-    this.#lastUs = Math.max(this.#lastUs + 1, this.#clock.now() * 1000)
+    const nowUs = this.#clock.now() * 1000
+    const isSetBack = nowUs < this.#lastUs - CLOCK_TOLERANCE_MS * 1000
+    this.#lastUs = isSetBack ? nowUs : Math.max(this.#lastUs + 1, nowUs)
     return JSON.stringify({ timeUs: this.#lastUs, ...call, count })
   }
 }
@@ -163,11 +167,15 @@ function shortened(text: string): string {
 async function newest(log: BoundedLog, filter: AuditFilter, limit: number): Promise<AuditEntry[]> {
   const found: AuditEntry[] = []
   const turn = turnsOf(1000)
+  let laterUs = Number.POSITIVE_INFINITY
   for await (const lines of log.newestFirst()) {
     for (const line of lines) {
       await turn()
       const entry = entryOf(line)
       if (entry === undefined) continue
+      // An entry from a clock that was ahead gets the latest possible time, so that the pages stay in order.
+      entry.timeUs = Math.min(entry.timeUs, laterUs - 1)
+      laterUs = entry.timeUs
       if (filter.sinceMs !== undefined && entry.timeUs < filter.sinceMs * 1000) return found
       if (matches(entry, filter)) found.push(entry)
       if (found.length >= limit) return found

@@ -10,26 +10,36 @@ import type { SecureContextOptions } from 'node:tls'
 import {
   type AbortOptions,
   type Clock,
+  confirmedNow,
   DAY_MS,
-  HOUR_MS,
   PacedWorker,
+  systemClock,
   type Timers,
 } from '../../base/index.js'
 import type { AuthorityStore, CertificateAuthority } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { createAuthority, createNodeCertificate, isLocalHost } from './x509.js'
 
-const AUTHORITY_MS = 20 * 365 * DAY_MS
+/**
+ * People install the authority once, so no clock may decide when it is valid. RFC 5280, 4.1.2.5, gives this end to a
+ * certificate that doesn't expire.
+ */
+const AUTHORITY_VALIDITY = { fromMs: 0, untilMs: Date.UTC(9999, 11, 31, 23, 59, 59) }
 /** Clocks differ. */
 const EARLIER_MS = 2 * DAY_MS
 const NODE_MS = 90 * DAY_MS
-/** The addresses of this machine or the given files may have changed. */
-const RENEW_MS = HOUR_MS
+/** The most that a certificate reaches back. Apple's systems refuse those that are valid for more than 825 days. */
+const DOUBT_MS_MAX = 700 * DAY_MS
+/** The addresses, the name and the clock of this machine, or the given files, may have changed. */
+const LOOK_MS = 10_000
 const RETRY_MS = 5_000
 
 export interface CertificatesComponents {
   authorities: Pick<AuthorityStore, 'open'>
+  /** The cluster's time. */
   clock: Clock
+  /** @default those of the system */
+  machine?: { now(): number; hostname(): string; addresses(): string[] }
   timers: Timers
   log: Log
 }
@@ -37,8 +47,8 @@ export interface CertificatesComponents {
 export interface CertificatesInit {
   /** PEM files. Without them, the cluster's own authority signs. */
   files: { certificate: string; key: string } | undefined
-  /** Name of this node. May be empty. */
-  name: string
+  /** Returns the name of this node. May be empty. */
+  name(): string
   /** Further names of this machine. */
   hosts: readonly string[]
   /** Called with each new certificate. */
@@ -52,12 +62,14 @@ export class Certificates {
   readonly #key: KeyObject
   readonly #publicKey: KeyObject
   #authority: CertificateAuthority | undefined
-  #signedFor = ''
-  #signedMs = 0
+  readonly #machine: NonNullable<CertificatesComponents['machine']>
+  /** Describes the current certificate, to see whether a new one would differ. */
+  #current = { text: '', hosts: [] as string[], fromMs: 0, untilMs: 0 }
 
   constructor(components: CertificatesComponents, init: CertificatesInit) {
     this.#components = components
     this.#init = init
+    this.#machine = components.machine ?? { now: systemClock.now, hostname, addresses }
     const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
     this.#key = privateKey
     this.#publicKey = publicKey
@@ -91,8 +103,14 @@ export class Certificates {
     const known = this.#authority?.hosts
     // The cluster's authority signs for no public address.
     const isSigned = (host: string) => known === undefined || isLocalHost(host, known)
-    const addresses = this.#addresses().filter((own) => isIPv4(own) && !own.startsWith('127.'))
-    const host = [...this.#init.hosts, ...addresses].find(isSigned) ?? hostname()
+    const addresses = this.#machine
+      .addresses()
+      .filter((own) => isIPv4(own) && !own.startsWith('127.'))
+    const name = this.#machine.hostname().toLowerCase()
+    const host =
+      [...this.#init.hosts, ...addresses, name].find(isSigned) ?? `${name.split('.')[0]}.local`
+    // The address may be newer than the certificate.
+    if (known !== undefined && !this.#current.hosts.includes(host)) this.#worker.wake()
     return { url: `https://${host}:${port}`, ca: this.authority?.fingerprint ?? '' }
   }
 
@@ -101,26 +119,38 @@ export class Certificates {
     if (files === undefined) await this.#sign(options)
     else {
       const [cert, key] = await Promise.all([readFile(files.certificate), readFile(files.key)])
-      this.#init.onChange({ cert, key })
+      const text = createHash('sha256').update(cert).update(key).digest('hex')
+      if (text !== this.#current.text) this.#init.onChange({ cert, key })
+      this.#current.text = text
     }
-    return RENEW_MS
+    return LOOK_MS
   }
 
   async #sign(options: AbortOptions): Promise<void> {
-    const nowMs = this.#components.clock.now()
     const authority = await this.#components.authorities.open(() => this.#newAuthority(), options)
     this.#authority = authority
     const hosts = this.#hosts().filter((host) => isLocalHost(host, authority.hosts))
     const text = `${fingerprintOf(authority.certificate)} ${hosts.join(' ')}`
-    if (text === this.#signedFor && nowMs - this.#signedMs < NODE_MS / 2) return
-    const validity = { fromMs: nowMs - EARLIER_MS, untilMs: nowMs + NODE_MS }
+    const validity = this.#validity()
+    const { text: before, fromMs, untilMs } = this.#current
+    const isValid =
+      fromMs < validity.fromMs + EARLIER_MS / 2 && untilMs > validity.untilMs - NODE_MS / 2
+    if (text === before && isValid) return
     const certificate = createNodeCertificate(this.#publicKey, authority, { hosts, ...validity })
-    this.#signedFor = text
-    this.#signedMs = nowMs
+    this.#current = { text, hosts, ...validity }
     this.#init.onChange({
       cert: pemOf(certificate) + pemOf(authority.certificate),
       key: this.#key.export({ type: 'pkcs8', format: 'pem' }),
     })
+  }
+
+  /** If the time is in doubt, the certificate is valid at each of the times that may be the right one. */
+  #validity(): { fromMs: number; untilMs: number } {
+    const { clock } = this.#components
+    const nowMs = clock.now()
+    const earliestMs = Math.min(confirmedNow(clock), this.#machine.now())
+    const fromMs = Math.max(earliestMs, nowMs - DOUBT_MS_MAX) - EARLIER_MS
+    return { fromMs, untilMs: nowMs + NODE_MS }
   }
 
   #newAuthority(): CertificateAuthority {
@@ -128,28 +158,33 @@ export class Certificates {
     const nowMs = this.#components.clock.now()
     const name = `dps-node ${new Date(nowMs).toISOString().slice(0, 10)}`
     const hosts = [...new Set([...this.#names(), ...this.#init.hosts])]
-    const validity = { fromMs: nowMs - EARLIER_MS, untilMs: nowMs + AUTHORITY_MS }
-    const certificate = createAuthority(name, privateKey, { names: hosts, ...validity })
+    const certificate = createAuthority(name, privateKey, { names: hosts, ...AUTHORITY_VALIDITY })
     return { name, certificate, hosts, key: privateKey.export({ type: 'pkcs8', format: 'der' }) }
   }
 
   #names(): string[] {
-    const names = [this.#init.name, hostname()].map((name) => name.toLowerCase())
+    const names = [this.#init.name(), this.#machine.hostname()].map((name) => name.toLowerCase())
     return names.filter((name) => /^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/.test(name))
   }
 
   #hosts(): string[] {
     const names = this.#names()
     const local = names.map((name) => `${name.split('.')[0]}.local`)
-    const known = ['localhost', ...names, ...local, ...this.#init.hosts, ...this.#addresses()]
+    const known = [
+      'localhost',
+      ...names,
+      ...local,
+      ...this.#init.hosts,
+      ...this.#machine.addresses(),
+    ]
     return [...new Set(known)]
   }
+}
 
-  #addresses(): string[] {
-    return Object.values(networkInterfaces()).flatMap((own = []) =>
-      own.map(({ address }) => address.replace(/%.*/, '')),
-    )
-  }
+function addresses(): string[] {
+  return Object.values(networkInterfaces()).flatMap((own = []) =>
+    own.map(({ address }) => address.replace(/%.*/, '')),
+  )
 }
 
 function pemOf(certificate: Uint8Array): string {

@@ -64,6 +64,8 @@ export interface ClusterInit extends MembershipInit {
   path: string
   peerId: string
   name: string
+  /** Returns the name if it can change while the node runs. */
+  currentName?(): string
   zone: string
   /** The mode of a cluster that this node creates. */
   mode: string

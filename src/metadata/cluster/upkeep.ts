@@ -36,6 +36,7 @@ export interface UpkeepComponents {
 export interface UpkeepInit {
   peerId: string
   name: string
+  currentName?(): string
   zone: string
   /** The mode from this node's settings. */
   mode: string
@@ -43,7 +44,7 @@ export interface UpkeepInit {
   lazy: boolean
 }
 
-/** Milliseconds between regular checks, which find changed addresses of this machine. */
+/** Milliseconds between regular checks, which find changed addresses and names of this machine. */
 const LOOK_MS = 30_000
 /** Milliseconds until the leader asks again whether all members were updated. */
 const LEVEL_MS = 5_000
@@ -209,8 +210,8 @@ export class ClusterUpkeep implements Part {
   }
 
   #description(): { name: string; zone: string; addrs: readonly string[] } {
-    const { name, zone } = this.#init
-    return { name, zone, addrs: this.#components.network?.addrs() ?? [] }
+    const { name, currentName, zone } = this.#init
+    return { name: currentName?.() ?? name, zone, addrs: this.#components.network?.addrs() ?? [] }
   }
 
   /** Gives the network the addresses of all members, so that it can connect to them without the DHT. */

@@ -1,5 +1,12 @@
 /** The history of the metadata, as the API calls it: lists, makes and checks blocks. */
-import { type AbortOptions, DpsError, turnsOf, withDeadline } from '../../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  DpsError,
+  systemClock,
+  turnsOf,
+  withDeadline,
+} from '../../base/index.js'
 import { type ChainFault, type ChainSummary, checkChain } from '../../chain/index.js'
 import type { AuthorityClient } from '../authority/authority-on-demand.js'
 import type { CurrentReplica } from '../authority/current-replica.js'
@@ -25,6 +32,8 @@ import { SIGNING_MS } from './seal-schedule.js'
 export interface HistoryComponents {
   authority: AuthorityClient
   current: CurrentReplica
+  /** The cluster's time. @default this machine's */
+  clock?: Pick<Clock, 'now'>
   /** Peer id of this node. */
   peerId: string
   memberKeys?: Pick<MemberKeys, 'current'>
@@ -68,13 +77,16 @@ export class History {
   }
 
   /**
-   * @param name a height, the beginning of a block's hash, or a time (ISO 8601): then the last block until then
+   * @param name a height, the beginning of a block's hash, or a time (ISO 8601, or `5000ms ago`): then the last block until then
    * whose state is kept
    * @throws NOT_FOUND, INVALID_ARGUMENT if several blocks have this beginning
    */
   async show(name: string, options: AbortOptions = {}): Promise<SignedBlock> {
     const view = await this.#read(options)
     if (ISO_TIME.test(name)) return blockUntil(view, Date.parse(name))
+    const [, agoMs] = /^(\d{1,15})ms ago$/.exec(name) ?? []
+    const { clock = systemClock } = this.#components
+    if (agoMs !== undefined) return blockUntil(view, Math.max(0, clock.now() - Number(agoMs)))
     const found = /^\d{1,15}$/.test(name) ? blockAt(view, Number(name)) : undefined
     const block = found ?? (await blockByHash(view, name, options))
     if (block !== undefined) return block

@@ -9,6 +9,7 @@ import {
   type Clock,
   DpsError,
   delay,
+  HOUR_MS,
   PacedWorker,
   type Part,
   type Random,
@@ -303,6 +304,7 @@ export class Discovery implements Part {
     // No event arrived: keys became due because time passed.
     else if (this.#queue.waiting === 0 && this.#isDue()) await this.#queue.recount()
     this.#hasNews = false
+    await this.#queue.recall()
   }
 
   /** Returns the keys whose content is still stored here, and stops announcing the others. */
@@ -323,7 +325,8 @@ export class Discovery implements Part {
       return Math.min(TABLE_POLL_MS * 2 ** this.#emptyPolls++, TABLE_POLL_MAX_MS)
     }
     if (nextAtMs === undefined) return this.#gatherMs
-    return Math.max(this.#gatherMs, nextAtMs - this.#clock.now())
+    // The clock may be corrected meanwhile.
+    return Math.max(this.#gatherMs, Math.min(HOUR_MS, nextAtMs - this.#clock.now()))
   }
 
   #isDue(): boolean {

@@ -5,7 +5,7 @@
  * Rows: `k<key>` → due time (8 bytes, big-endian milliseconds), and `t<due time, 16 hex
  * digits><key>` → empty, which sorts the keys by due time. `<key>` is the multihash in base32.
  */
-import { type Clock, SerialQueue } from '../../base/index.js'
+import { type Clock, HOUR_MS, SerialQueue } from '../../base/index.js'
 import type { Table, TableOp } from '../table.js'
 import { type ProvideKey, provideKey } from './keys.js'
 
@@ -138,6 +138,19 @@ export class ProvideQueue {
   done(keys: readonly ProvideKey[]): Promise<string[]> {
     const now = this.#clock.now()
     return this.#move(keys, (key) => nextSlot(key.kadId, now, this.#cycleMs, this.#gapMs))
+  }
+
+  /** Makes the keys due that were scheduled by a clock that was ahead. Otherwise their records would expire. */
+  async recall(): Promise<void> {
+    const now = this.#clock.now()
+    const gte = `t${hex(now + this.#cycleMs + this.#gapMs + HOUR_MS)}`
+    for (;;) {
+      const keys: ProvideKey[] = []
+      for await (const [row] of this.#table.iterator({ gte, lt: 'u', limit: BATCH_KEYS })) {
+        keys.push(provideKey(row.slice(17)))
+      }
+      if ((await this.#move(keys, () => now)).length < BATCH_KEYS) return
+    }
   }
 
   /** Makes keys that could not be announced due again at `dueAtMs`. */

@@ -87,7 +87,7 @@ export class Host implements Part, StreamOpener {
     this.#clock = components.clock ?? systemClock
     this.#dialTimeoutMs = init.dialTimeoutMs ?? DIAL_TIMEOUT_MS
     this.#addressAgeMs = init.addressAgeMs ?? ADDRESS_AGE_MS
-    this.#known = new KnownPeers(components.knownPeers, this.#clock, {
+    this.#known = new KnownPeers(components.knownPeers, components.clusterClock ?? this.#clock, {
       isMember: (peerId) => this.#members.isMember(peerId),
       isConnected: (peerId) => this.isConnected(peerId),
     })

@@ -20,6 +20,8 @@ export interface HostComponents {
   log: Log
   metrics?: Metrics
   clock?: Clock
+  /** Dates the known peers, which are forgotten after a time. @default `clock` */
+  clusterClock?: Clock
   random?: Random
 }
 

@@ -2,7 +2,7 @@
  * Peers that this node has met, with their addresses, kept across restarts. libp2p's own peer store
  * forgets addresses. With this list, a node can find its swarm again.
  */
-import type { Clock } from '../../base/index.js'
+import { type Clock, confirmedNow } from '../../base/index.js'
 import type { Table, TableOp } from '../table.js'
 import { PEER_ADDRS_MAX } from './peer-store.js'
 
@@ -62,7 +62,7 @@ export class KnownPeers {
   /** Reads the list from disk. Deletes entries that are damaged or too old. */
   async load(): Promise<void> {
     const drop: TableOp[] = []
-    const oldest = this.#clock.now() - FORGET_AFTER_MS
+    const oldest = confirmedNow(this.#clock) - FORGET_AFTER_MS
     for await (const [key, value] of this.#table.iterator({})) {
       const peer = decode(key, value)
       if (peer === undefined || (!peer.explicit && peer.seenAtMs < oldest)) {

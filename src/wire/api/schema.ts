@@ -468,7 +468,7 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "ListTrashRequest": "all bool 1",
   "RestoreRequest": "path string 1, number double 2, to string 3",
   "RestoreResponse": "path string 1, version double 2, replaced bool 3",
-  "UndoRequest": "path string 1, sinceMs double 2, change double 3",
+  "UndoRequest": "path string 1, sinceMs double 2, change double 3, agoMs double? 4",
   "UndoResponse": "entries UndoResponse.Restored[] 1",
   "UndoResponse.Restored": "path string 1, error string 2, hint string 3, wasReplaced bool 4, endedAtMs double 5, change string 6, movedTo string 7",
   "EmptyTrashRequest": "all bool 1",
