@@ -1,0 +1,120 @@
+/** A whole node whose clock is wrong for a while. */
+import { afterEach, expect, test, vi } from 'vitest'
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../src/base/index.js'
+import { type LocalPeer, startPeer } from './support/nodes.js'
+import { eventually } from './support/temp.js'
+
+const trueNow = Date.now.bind(Date)
+
+function setClock(aheadMs: number): void {
+  vi.spyOn(Date, 'now').mockImplementation(() => trueNow() + aheadMs)
+}
+
+afterEach(() => void vi.restoreAllMocks())
+
+function request(
+  { node }: LocalPeer,
+  path: string,
+  init: RequestInit = {},
+  token = node.api.token,
+) {
+  return fetch(node.api.url + path, { ...init, headers: { authorization: `Bearer ${token}` } })
+}
+
+async function put(peer: LocalPeer, path: string, body: string): Promise<void> {
+  const answer = await request(peer, `/v1/files${path}`, { method: 'PUT', body })
+  expect(await answer.text()).toContain('summary')
+}
+
+async function statusOf(peer: LocalPeer, path: string, token?: string): Promise<number> {
+  const answer = await request(peer, `/v1/files${path}`, {}, token)
+  await answer.arrayBuffer()
+  return answer.status
+}
+
+async function problemsOf({ client }: LocalPeer): Promise<string> {
+  const { problems } = await client.node.health({})
+  return problems.map(({ message }) => message).join('\n')
+}
+
+/** Whether all versions of the path were replaced in the last minutes, by the true time. */
+async function hasRightDates({ client }: LocalPeer, path: string): Promise<boolean> {
+  const { versions } = await client.versions.listVersions({ path })
+  const past = versions.filter(({ endedAtMs }) => endedAtMs > 0)
+  const isRight = (ms: number) => Math.abs(ms - trueNow()) < 10 * MINUTE_MS
+  return past.length > 0 && past.every(({ endedAtMs }) => isRight(endedAtMs))
+}
+
+test('a clock that was ahead removes nothing, and leaves no dates in the future', async () => {
+  const peer = await startPeer('a')
+  const { client } = peer
+  await put(peer, '/expiring', 'x')
+  await client.namespace.setExpiry({ path: '/expiring', ttlMs: DAY_MS })
+  const before = await client.access.createToken({ ttlMs: DAY_MS })
+
+  setClock(400 * DAY_MS)
+  await put(peer, '/during', 'one')
+  await put(peer, '/during', 'two')
+  await client.history.seal({})
+  const during = await client.access.createToken({ label: 'during', ttlMs: HOUR_MS })
+  expect(await problemsOf(peer)).toContain('the clock jumped ahead by 400 days')
+  expect(await statusOf(peer, '/during', before.secret)).toBe(401)
+  // What begins after the jump ends on time. The janitor has passed the older expiry on its way.
+  await put(peer, '/brief', 'x')
+  await client.namespace.setExpiry({ path: '/brief', ttlMs: 1 })
+  await eventually('the new expiry works', async () => (await statusOf(peer, '/brief')) === 404)
+  expect(await statusOf(peer, '/expiring')).toBe(200)
+
+  setClock(0)
+  await eventually('the dates are corrected', () => hasRightDates(peer, '/during'))
+  expect(await problemsOf(peer)).not.toContain('clock')
+  expect(await statusOf(peer, '/during', before.secret)).toBe(200)
+  expect(await statusOf(peer, '/during', during.secret)).toBe(200)
+  const { tokens } = await client.access.listTokens({})
+  const { expiresAtMs } = tokens.find(({ label }) => label === 'during')!
+  expect(expiresAtMs).toBeLessThanOrEqual(trueNow() + HOUR_MS)
+  const head = await request(peer, '/v1/files/during', { method: 'HEAD' })
+  expect(Date.parse(head.headers.get('last-modified')!)).toBeLessThanOrEqual(trueNow())
+
+  const sinceMs = trueNow() + 1
+  await eventually('a later moment', () => trueNow() > sinceMs)
+  await put(peer, '/after', 'x')
+  const undone = await Array.fromAsync(client.versions.undo({ sinceMs }))
+  expect(undone.flatMap(({ entries }) => entries.map(({ path }) => path))).toEqual(['/after'])
+  await client.history.seal({})
+  const events = await Array.fromAsync(client.history.verifyHistory({}))
+  expect(JSON.stringify(events)).not.toContain('older')
+  const { entries } = await client.access.listAudit({})
+  expect(entries.filter(({ timeUs }) => timeUs / 1000 > trueNow() + MINUTE_MS)).toEqual([])
+})
+
+test('a clock that falls back to 1970 brings no token back, and undo still counts from now', async () => {
+  const peer = await startPeer('a')
+  const { client } = peer
+  await put(peer, '/old', 'one')
+  const { secret } = await client.access.createToken({ ttlMs: 1 })
+  await eventually('the token expires', async () => (await statusOf(peer, '/old', secret)) === 401)
+
+  setClock(DAY_MS - trueNow())
+  expect(await problemsOf(peer)).toContain('the clock is not set: it shows 1970-01-02')
+  expect(await statusOf(peer, '/old', secret)).toBe(401)
+  expect(await Array.fromAsync(client.versions.undo({ agoMs: 0 }))).toEqual([])
+  await put(peer, '/old', 'two')
+  expect(await hasRightDates(peer, '/old')).toBe(true)
+})
+
+test('the dates of a first start in 1970 are corrected when the clock is set', async () => {
+  setClock(DAY_MS - trueNow())
+  const peer = await startPeer('a')
+  await put(peer, '/doc', 'one')
+  await put(peer, '/doc', 'two')
+  await peer.client.namespace.setExpiry({ path: '/doc', ttlMs: DAY_MS })
+  const { secret } = await peer.client.access.createToken({ ttlMs: DAY_MS })
+
+  setClock(0)
+  await eventually('the dates are corrected', () => hasRightDates(peer, '/doc'))
+  expect(await statusOf(peer, '/doc', secret)).toBe(200)
+  const { entry } = await peer.client.namespace.stat({ path: '/doc' })
+  expect(entry!.expiresAtMs - trueNow()).toBeGreaterThan(DAY_MS - 10 * MINUTE_MS)
+  expect(await problemsOf(peer)).not.toContain('clock')
+})
