@@ -33,8 +33,8 @@ async function statusOf(peer: LocalPeer, path: string, token?: string): Promise<
 }
 
 async function problemsOf({ client }: LocalPeer): Promise<string> {
-  const { problems } = await client.node.health({})
-  return problems.map(({ message }) => message).join('\n')
+  const { health } = await client.node.status({})
+  return health!.problems.map(({ message }) => message).join('\n')
 }
 
 /** Whether all versions of the path were replaced in the last minutes, by the true time. */
@@ -83,7 +83,7 @@ test('a clock that was ahead removes nothing, and leaves no dates in the future'
   expect(undone.flatMap(({ entries }) => entries.map(({ path }) => path))).toEqual(['/after'])
   await client.history.seal({})
   const events = await Array.fromAsync(client.history.verifyHistory({}))
-  expect(JSON.stringify(events)).not.toContain('older')
+  expect(events.at(-1)!.event).toMatchObject({ case: 'summary', value: { blocks: 2, damaged: 0 } })
   const { entries } = await client.access.listAudit({})
   expect(entries.filter(({ timeUs }) => timeUs / 1000 > trueNow() + MINUTE_MS)).toEqual([])
 })
@@ -114,7 +114,7 @@ test('the dates of a first start in 1970 are corrected when the clock is set', a
   setClock(0)
   await eventually('the dates are corrected', () => hasRightDates(peer, '/doc'))
   expect(await statusOf(peer, '/doc', secret)).toBe(200)
-  const { entry } = await peer.client.namespace.stat({ path: '/doc' })
+  const { entry } = await peer.client.namespace.statPath({ path: '/doc' })
   expect(entry!.expiresAtMs - trueNow()).toBeGreaterThan(DAY_MS - 10 * MINUTE_MS)
   expect(await problemsOf(peer)).not.toContain('clock')
 })

@@ -42,7 +42,7 @@ export interface ControlComponents {
   disks: Pick<Disks, 'list' | 'problems'>
   meta: { problem(): DpsError | undefined }
   references: Pick<References, 'countKeptRoots' | 'pinOf' | 'placements' | 'share'>
-  cluster: Pick<Cluster, 'brief' | 'problems' | 'open'>
+  cluster: Pick<Cluster, 'brief' | 'timeWarnings' | 'problems' | 'open'>
   /** Undefined if the settings name no cluster to join. */
   automaticJoin: Pick<AutomaticJoin, 'isPending' | 'problems'> | undefined
   paths: Pick<NamespaceParts, 'problems'> & { namespace: Pick<Namespace, 'past'> }
@@ -165,6 +165,8 @@ export class Control implements NodeControl {
     const ok = problems.length === 0
     // This node works. Only the return of other nodes can help.
     for (const { message, hint } of this.#components.paths.problems()) add('files', message, hint)
+    for (const { message, hint, problem } of cluster.timeWarnings())
+      if (!problem) add('cluster', message, hint)
     for (const sender of this.#components.alertSenders)
       for (const { message, hint } of sender.problems()) add('alerts', message, hint)
     if (failing.length === 0) await this.#warnOfFullDisk(add)

@@ -210,12 +210,17 @@ export class Cluster implements Part {
     return this.#warnings().filter(({ problem }) => problem)
   }
 
+  /** Says why the cluster's time may be wrong. */
+  timeWarnings(): ClusterWarning[] {
+    return timeWarnings(this.#membership, this.#components.timeDoubt?.())
+  }
+
   #warnings(): ClusterWarning[] {
     const deviations = this.#components.clockDeviations?.() ?? []
     return [
       ...warningsOf(this.#membership),
       ...clockWarnings(this.#membership, deviations),
-      ...timeWarnings(this.#membership, this.#components.timeDoubt?.()),
+      ...this.timeWarnings(),
     ]
   }
 
