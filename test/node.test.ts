@@ -113,6 +113,7 @@ test('node: only stored content is announced', async () => {
       cluster: {
         open: async () => {},
         brief: () => ({ id: 'c1', leader: 'p', role: 'voter', mode: 'hybrid' }),
+        timeWarnings: () => [],
         problems: () => [],
       },
       automaticJoin: undefined,

@@ -32,6 +32,12 @@ async function statusOf(peer: LocalPeer, path: string, token?: string): Promise<
   return answer.status
 }
 
+async function all<T>(stream: AsyncIterable<T>): Promise<T[]> {
+  const items: T[] = []
+  for await (const item of stream) items.push(item)
+  return items
+}
+
 async function problemsOf({ client }: LocalPeer): Promise<string> {
   const { health } = await client.node.status({})
   return health!.problems.map(({ message }) => message).join('\n')
@@ -73,16 +79,16 @@ test('a clock that was ahead removes nothing, and leaves no dates in the future'
   const { tokens } = await client.access.listTokens({})
   const { expiresAtMs } = tokens.find(({ label }) => label === 'during')!
   expect(expiresAtMs).toBeLessThanOrEqual(trueNow() + HOUR_MS)
-  const head = await request(peer, '/v1/files/during', { method: 'HEAD' })
-  expect(Date.parse(head.headers.get('last-modified')!)).toBeLessThanOrEqual(trueNow())
+  const { entry } = await client.namespace.statPath({ path: '/during' })
+  expect(Number(entry!.mtimeNs) / 1e6).toBeLessThanOrEqual(trueNow())
 
   const sinceMs = trueNow() + 1
   await eventually('a later moment', () => trueNow() > sinceMs)
   await put(peer, '/after', 'x')
-  const undone = await Array.fromAsync(client.versions.undo({ sinceMs }))
+  const undone = await all(client.versions.undo({ sinceMs }))
   expect(undone.flatMap(({ entries }) => entries.map(({ path }) => path))).toEqual(['/after'])
   await client.history.seal({})
-  const events = await Array.fromAsync(client.history.verifyHistory({}))
+  const events = await all(client.history.verifyHistory({}))
   expect(events.at(-1)!.event).toMatchObject({ case: 'summary', value: { blocks: 2, damaged: 0 } })
   const { entries } = await client.access.listAudit({})
   expect(entries.filter(({ timeUs }) => timeUs / 1000 > trueNow() + MINUTE_MS)).toEqual([])
@@ -98,7 +104,7 @@ test('a clock that falls back to 1970 brings no token back, and undo still count
   setClock(DAY_MS - trueNow())
   expect(await problemsOf(peer)).toContain('the clock is not set: it shows 1970-01-02')
   expect(await statusOf(peer, '/old', secret)).toBe(401)
-  expect(await Array.fromAsync(client.versions.undo({ agoMs: 0 }))).toEqual([])
+  expect(await all(client.versions.undo({ agoMs: 0 }))).toEqual([])
   await put(peer, '/old', 'two')
   expect(await hasRightDates(peer, '/old')).toBe(true)
 })
