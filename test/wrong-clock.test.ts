@@ -2,6 +2,7 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../src/base/index.js'
 import { type LocalPeer, startPeer } from './support/nodes.js'
+import { S3Client } from './support/s3-client.js'
 import { eventually } from './support/temp.js'
 
 const trueNow = Date.now.bind(Date)
@@ -92,6 +93,28 @@ test('a clock that was ahead removes nothing, and leaves no dates in the future'
   expect(events.at(-1)!.event).toMatchObject({ case: 'summary', value: { blocks: 2, damaged: 0 } })
   const { entries } = await client.access.listAudit({})
   expect(entries.filter(({ timeUs }) => timeUs / 1000 > trueNow() + MINUTE_MS)).toEqual([])
+})
+
+test('a clock that is ahead ends no lock of an object, and makes none longer', async () => {
+  const { client } = await startPeer('a')
+  const s3 = new S3Client(await client.s3.createKey({}))
+  await s3.send('PUT', '/locked', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
+  const rule = '<DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention>'
+  const body = `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>${rule}</Rule></ObjectLockConfiguration>`
+  await s3.send('PUT', '/locked?object-lock', { body })
+  const { headers } = await s3.send('PUT', '/locked/before', { body: 'x' })
+  const version = `/locked/before?versionId=${headers.get('x-amz-version-id')}`
+
+  setClock(400 * DAY_MS)
+  expect((await s3.send('DELETE', version)).code).toBe('AccessDenied')
+  expect((await s3.send('PUT', '/locked/during', { body: 'x' })).status).toBe(200)
+
+  setClock(0)
+  const dateOf = async (name: string) =>
+    Date.parse((await s3.send('HEAD', '/locked/during')).headers.get(name)!)
+  await eventually('it is corrected', async () => (await dateOf('last-modified')) <= trueNow())
+  const leftMs = (await dateOf('x-amz-object-lock-retain-until-date')) - trueNow()
+  expect(Math.round(leftMs / HOUR_MS)).toBe(24)
 })
 
 test('a clock that falls back to 1970 brings no token back, and undo still counts from now', async () => {

@@ -90,7 +90,7 @@ export class S3Client {
 }
 
 function now(region = 'us-east-1') {
-  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '')
+  const time = new Date(Date.now()).toISOString().replace(/[-:]|\.\d+/g, '')
   return { time, scope: `${time.slice(0, 8)}/${region}/s3/aws4_request` }
 }
 

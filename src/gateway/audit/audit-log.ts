@@ -117,7 +117,9 @@ export class AuditLog {
     const limit = Math.min(filter.limit || PAGE_MAX, PAGE_MAX)
     this.#writeCounts(this.#clock.now())
     const logs = filter.isRefused ? [this.#refused] : [this.#changes, this.#refused]
-    const found = await Promise.all(logs.map((log) => newest(log, filter, limit)))
+    const found = await Promise.all(
+      logs.map((log) => newest(log, { ...filter, limit }, this.#nowUs() + 1)),
+    )
     return found
       .flat()
       .sort((a, b) => b.timeUs - a.timeUs)
@@ -135,10 +137,15 @@ export class AuditLog {
     }
   }
 
-  #lineOf(call: AuditedCall, count?: number): string {
+  /** Later than the last entry, unless the clock was set back. */
+  #nowUs(): number {
     const nowUs = this.#clock.now() * 1000
     const isSetBack = nowUs < this.#lastUs - CLOCK_TOLERANCE_MS * 1000
-    this.#lastUs = isSetBack ? nowUs : Math.max(this.#lastUs + 1, nowUs)
+    return isSetBack ? nowUs : Math.max(this.#lastUs + 1, nowUs)
+  }
+
+  #lineOf(call: AuditedCall, count?: number): string {
+    this.#lastUs = this.#nowUs()
     return JSON.stringify({ timeUs: this.#lastUs, ...call, count })
   }
 }
@@ -164,10 +171,15 @@ function shortened(text: string): string {
   return `${Buffer.from(text.slice(0, TEXT_CHARACTERS_MAX)).toString()}…`
 }
 
-async function newest(log: BoundedLog, filter: AuditFilter, limit: number): Promise<AuditEntry[]> {
+/** @param endUs all entries were written before this time */
+async function newest(
+  log: BoundedLog,
+  filter: AuditFilter & { limit: number },
+  endUs: number,
+): Promise<AuditEntry[]> {
   const found: AuditEntry[] = []
   const turn = turnsOf(1000)
-  let laterUs = Number.POSITIVE_INFINITY
+  let laterUs = endUs
   for await (const lines of log.newestFirst()) {
     for (const line of lines) {
       await turn()
@@ -178,7 +190,7 @@ async function newest(log: BoundedLog, filter: AuditFilter, limit: number): Prom
       laterUs = entry.timeUs
       if (filter.sinceMs !== undefined && entry.timeUs < filter.sinceMs * 1000) return found
       if (matches(entry, filter)) found.push(entry)
-      if (found.length >= limit) return found
+      if (found.length >= filter.limit) return found
     }
   }
   return found
