@@ -284,6 +284,18 @@ describe('get', () => {
     }
   })
 
+  test.skipIf(process.platform !== 'linux')(
+    'get --force: names that differ in case are both saved where they can be',
+    async () => {
+      const { cli } = await fakeNode({ files: treeFiles({ A: 'upper', a: 'lower' }) })
+      const cwd = await tempDir()
+      for (const flags of [[], ['--force']]) {
+        expect(await cli(['get', DIR, '-o', 'out', ...flags], { cwd })).toMatchObject({ code: 0 })
+        expect(await readdir(join(cwd, 'out'))).toEqual(['A', 'a'])
+      }
+    },
+  )
+
   test('get: without a provider, the exit code is 4, also with --json', async () => {
     const hint = 'is a node that has it connected?'
     const files: Partial<ContentFiles> = {

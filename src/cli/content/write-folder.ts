@@ -2,9 +2,9 @@
  * Writes a folder from the node to a path. An entry that can't be read or written is left out, and the others are saved.
  * Symlinks come last, and only those that stay inside the folder.
  */
-import { lstatSync, renameSync } from 'node:fs'
+import { lstatSync, readdirSync, renameSync } from 'node:fs'
 import { lstat, mkdir, rename, rm, rmdir, symlink } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { DpsError, Limit, toDpsError } from '../../base/index.js'
 import { localPath, nameOfBytes, readableName } from '../../content/index.js'
 import type { ApiClient } from '../../gateway/index.js'
@@ -185,8 +185,8 @@ class FolderWriter {
   readonly #downloads = new Limit(DOWNLOADS_AT_ONCE)
   readonly #small: SmallFileReader | undefined
   readonly #maxEntries: number
-  /** The inode numbers of the files that a merge has written. */
-  readonly #merged = new Set<bigint>()
+  /** The entries that a merge has written: their names by {@link twinKey}. */
+  readonly #merged = new Map<string, string>()
   #entries = 0
   #hasWaited: boolean
   #onFileEnded = () => {}
@@ -246,8 +246,8 @@ class FolderWriter {
 
   /** Some file systems, such as FAT, have no permissions. The bytes matter more. */
   async #restoreAttributes(path: string, attributes: FileAttributes): Promise<void> {
-    await restoreAttributes(path, attributes).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EPERM' && error.code !== 'ENOTSUP') throw error
+    await restoreAttributes(path, attributes).catch((error) => {
+      if (!isUnsupported(error)) throw error
     })
   }
 
@@ -263,6 +263,7 @@ class FolderWriter {
     attributes: FileAttributes | undefined,
   ): Promise<boolean> {
     const path = join(this.#root, ...names)
+    if (this.#merge) this.#claim(path)
     const stats = this.#merge ? await lstat(localPath(path)).catch(() => undefined) : undefined
     // A symlink to a folder doesn't count, because it may lead anywhere.
     if (stats?.isDirectory()) return false
@@ -308,7 +309,10 @@ class FolderWriter {
       if (bytes !== undefined) writeBytes(bytes, init)
       else await this.#downloads.run(() => this.#download(entry, init))
       if (attributes !== undefined) await this.#restoreAttributes(place, attributes)
-      if (this.#merge) this.#replace(path, place)
+      if (this.#merge) {
+        this.#claim(path)
+        renameSync(localPath(place), localPath(path))
+      }
     } catch (error) {
       // If the name was taken, the file belongs to another entry.
       if (this.#merge || !isNameTaken(error)) await rm(localPath(place)).catch(() => {})
@@ -334,17 +338,22 @@ class FolderWriter {
     return (await isUnavailable().catch(() => false)) ? UNAVAILABLE_TIMEOUT_MS : undefined
   }
 
-  /** Synchronous, so that no other entry takes the name between the check and the rename. */
-  #replace(path: string, temporary: string): void {
-    this.#refuseTwin(path)
-    renameSync(localPath(temporary), localPath(path))
-    this.#merged.add(lstatSync(localPath(path), { bigint: true }).ino)
-  }
-
-  /** @throws if this merge has written the file under another name, which the file system doesn't tell apart */
-  #refuseTwin(path: string): void {
-    const { ino } = lstatSync(localPath(path), { bigint: true, throwIfNoEntry: false }) ?? {}
-    if (ino && this.#merged.has(ino)) throw new DpsError('ALREADY_EXISTS', NAME_TAKEN)
+  /**
+   * Notes that a merge writes an entry now. Synchronous, so that no other entry comes between this and a rename.
+   * Inode numbers can't tell twins apart: exfat-fuse 1.3.0 gives each spelling of a name its own.
+   *
+   * @throws if the merge has written an entry whose name the file system doesn't tell from this one
+   */
+  #claim(path: string): void {
+    const key = twinKey(path)
+    const name = basename(path)
+    const twin = this.#merged.get(key)
+    if (twin === undefined) this.#merged.set(key, name)
+    else if (lstatSync(localPath(path), { throwIfNoEntry: false }) !== undefined) {
+      const listed = readdirSync(localPath(dirname(path)), { encoding: 'buffer' }).map(nameOfBytes)
+      const hasBoth = name !== twin && listed.includes(name) && listed.includes(twin)
+      if (!hasBoth) throw new NameTakenError()
+    }
   }
 
   async #makeLink(link: FetchedSymlink): Promise<void> {
@@ -360,14 +369,14 @@ class FolderWriter {
         this.#refuse(names, 'a folder is in the way of the symlink')
         return
       }
-      this.#refuseTwin(path)
+      this.#claim(path)
       await rm(localPath(path), { force: true })
     }
     try {
       await symlink(localPath(target), localPath(path))
     } catch (error) {
       // Windows requires a privilege for symlinks.
-      if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error
+      if (!isUnsupported(error)) throw error
       this.#refuse(names, 'this system refuses to make symlinks')
     }
   }
@@ -392,12 +401,23 @@ class FolderWriter {
 
 const NAME_TAKEN = "this file system doesn't tell its name from that of another entry"
 
+class NameTakenError extends Error {}
+
+/** Equal for the entries of a folder whose names differ only in case or Unicode normalization. */
+function twinKey(path: string): string {
+  return join(dirname(path), basename(path).normalize('NFD').toUpperCase())
+}
+
 function isLocal(error: unknown): error is NodeJS.ErrnoException {
   return error instanceof Error && 'syscall' in error
 }
 
+function isUnsupported(error: unknown): boolean {
+  return isLocal(error) && ['EPERM', 'ENOTSUP', 'ENOSYS'].includes(error.code ?? '')
+}
+
 function isNameTaken(error: unknown): boolean {
-  return isLocal(error) && error.code === 'EEXIST'
+  return error instanceof NameTakenError || (isLocal(error) && error.code === 'EEXIST')
 }
 
 /** Whether the node has answered that it can't get the bytes. */
