@@ -60,6 +60,13 @@ export class DpsError extends Error {
   }
 }
 
+/** A disk of this node has no room for a write. Other limits, for example quotas, have the same code. */
+export class DiskFullError extends DpsError {
+  constructor(message: string, options: DpsErrorOptions = {}) {
+    super('RESOURCE_EXHAUSTED', message, options)
+  }
+}
+
 export function isErrorCode(value: unknown): value is ErrorCode {
   return typeof value === 'string' && Object.hasOwn(ERROR_CODES, value)
 }

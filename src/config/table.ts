@@ -238,6 +238,12 @@ const TABLE: Table = {
       fallback: 0,
       shape: size({ word: 'auto', minBytes: 1024 ** 2 }),
     },
+    dropPastWhenFull: {
+      key: 'store.drop_past_when_full',
+      doc: 'When this node and the cluster are full, drop the oldest versions and trash of the whole cluster before their time, if that makes room. The history loses them too, unless it is locked. The audit log of this node lists them.',
+      fallback: false,
+      shape: boolean,
+    },
   },
   provide: {
     strategy: {
@@ -316,7 +322,7 @@ const TABLE: Table = {
   gc: {
     intervalMs: {
       key: 'gc.interval',
-      doc: 'How often unneeded chunks are deleted; never: only by `dps-node gc`.',
+      doc: 'Longest time between two garbage collections; they come sooner while files change; never: only by `dps-node gc`.',
       fallback: HOUR_MS,
       shape: duration({ word: 'never', minMs: MINUTE_MS, maxMs: INTERVAL_MS_MAX }),
     },

@@ -1,12 +1,14 @@
 /** Garbage collection: frees unneeded chunks on demand and at regular intervals. */
 import {
   type AbortOptions,
+  type Clock,
   childController,
   DpsError,
   PacedWorker,
   type Part,
   SerialQueue,
   systemTime,
+  type Timers,
 } from '../base/index.js'
 import type { Digest } from '../content/index.js'
 import { type Log, silentLog } from '../observability/index.js'
@@ -18,6 +20,7 @@ import {
   type References,
   type Sweep,
 } from '../store/index.js'
+import type { CachedContents } from './space/cached-contents.js'
 
 export type CollectEvent =
   | { type: 'progress'; checked: number; total: number }
@@ -57,6 +60,13 @@ export interface CollectorComponents {
   settled?: (options: AbortOptions) => Promise<void>
   /** Called before a collection. Throws if the node must not free anything yet. @default always allowed */
   check?: (options: AbortOptions) => Promise<void>
+  /** Tells which unreferenced chunks background runs may keep. @default all */
+  cache?: Pick<CachedContents, 'find'>
+  /** Returns another number whenever there may be new garbage. Then the next background run comes sooner. */
+  changes?: () => number
+  /** Tries to free a little space on a full disk, because a collection begins with writes. */
+  makeRoom?: () => Promise<unknown>
+  time?: { clock: Pick<Clock, 'monotonicMs'>; timers: Pick<Timers, 'after'> }
   /** True if this node has hardly any space left. Then it keeps no cache. */
   isNearlyFull?: () => boolean
   /** Called after chunks were freed. If it fails, the error is logged. */
@@ -73,18 +83,25 @@ export interface CollectOptions extends AbortOptions {
 }
 
 export interface CollectorInit {
-  /** Time between two background runs; 0: only on demand. @default 0 */
+  /** Longest time between two background runs; 0: only on demand. @default 0 */
   intervalMs?: number
   /**
-   * Amount of unreferenced data that background runs keep as a cache, newest first, because it
-   * may be read again. 0: a tenth of the disk. @default 0
+   * Size of the cache that background runs keep, newest first, because it may be read
+   * again. 0: a tenth of the disk. @default 0
    */
   cacheBytesMax?: number
 }
 
 const CACHE_SHARE = 10
-/** Interval between two background runs on a nearly full disk. */
+/** Longest time between two background runs on a nearly full disk. */
 const FULL_INTERVAL_MS = 60_000
+/** Time between two background runs while files change. */
+const CHANGED_INTERVAL_MS = 5 * 60_000
+/** The same on a nearly full disk. The worker looks this often whether a run is due. */
+const LOOK_MS = 5_000
+/** Runs that come sooner take at most this share of the time. */
+const SHARE = 0.02
+const SHARE_IF_FULL = 0.2
 /** Garbage is summed up for each such part of the log, to find out how much of it is how old. */
 const AGE_STEP = 64 * 1024 * 1024
 const PROGRESS_EVERY_CHUNKS = 4096
@@ -107,6 +124,10 @@ export class Collector implements Part {
    * freeing.
    */
   readonly #collecting = new SerialQueue()
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  #wasRefused = false
+  /** The last background run. */
+  #last = { endedMs: 0, tookMs: 0, changes: 0, wasFull: false }
 
   constructor(components: CollectorComponents, init: CollectorInit = {}) {
     this.#components = components
@@ -116,14 +137,18 @@ export class Collector implements Part {
     })
     this.#intervalMs = init.intervalMs ?? 0
     this.#cacheBytesMax = init.cacheBytesMax ?? 0
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#collectInBackground(signal), {
-      retryMinMs: this.#intervalMs,
+    const { time = systemTime } = components
+    this.#clock = time.clock
+    this.#worker = new PacedWorker(time, (signal) => this.#collectInBackground(signal), {
+      retryMinMs: Math.min(FULL_INTERVAL_MS, this.#intervalMs),
+      retryMaxMs: Math.min(CHANGED_INTERVAL_MS, this.#intervalMs),
       onError: (err) => this.#log.warn({ err }, 'could not collect garbage'),
     })
   }
 
   async start(): Promise<void> {
-    if (this.#intervalMs > 0) this.#worker.start(this.#intervalMs)
+    this.#last.endedMs = this.#clock.monotonicMs()
+    if (this.#intervalMs > 0) this.#worker.start(Math.min(LOOK_MS, this.#intervalMs))
   }
 
   async stop(): Promise<void> {
@@ -132,14 +157,45 @@ export class Collector implements Part {
     await this.#collecting.close()
   }
 
+  /** Call it when a write was refused. The next background run then comes within seconds, and keeps no cache. */
+  hurry(): void {
+    this.#wasRefused = true
+  }
+
+  /** Runs `work` while no collection runs. */
+  exclusive<T>(work: () => Promise<T>): Promise<T> {
+    return this.#collecting.run(work)
+  }
+
   async #collectInBackground(signal: AbortSignal): Promise<number> {
-    const summary = await this.#collecting.run(() => this.#trim(signal))
-    if (summary.chunks > 0) this.#log.info({ ...summary }, 'collected garbage')
-    return this.#isNearlyFull ? Math.min(FULL_INTERVAL_MS, this.#intervalMs) : this.#intervalMs
+    const { settled, changes = () => 0 } = this.#components
+    if (this.#isDue(changes())) {
+      // Ends the leases of failed uploads. Without a quorum, the rest can be freed all the same.
+      await settled?.({ signal }).catch(() => signal.throwIfAborted())
+      const startedMs = this.#clock.monotonicMs()
+      const before = { changes: changes(), wasFull: this.#isNearlyFull }
+      const summary = await this.#collecting.run(() => this.#trim(signal))
+      if (summary.chunks > 0) this.#log.info({ ...summary }, 'collected garbage')
+      if (before.wasFull) this.#wasRefused = false
+      const endedMs = this.#clock.monotonicMs()
+      this.#last = { ...before, endedMs, tookMs: endedMs - startedMs }
+    }
+    return Math.min(LOOK_MS, this.#intervalMs)
+  }
+
+  #isDue(changes: number): boolean {
+    const { endedMs, tookMs, ...last } = this.#last
+    const hasChanged = changes !== last.changes
+    let waitMs = this.#intervalMs
+    if (this.#isNearlyFull) {
+      const isUrgent = hasChanged || !last.wasFull
+      waitMs = Math.max(isUrgent ? LOOK_MS : FULL_INTERVAL_MS, tookMs / SHARE_IF_FULL)
+    } else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
+    return this.#clock.monotonicMs() - endedMs >= Math.min(waitMs, this.#intervalMs)
   }
 
   get #isNearlyFull(): boolean {
-    return this.#components.isNearlyFull?.() === true
+    return this.#wasRefused || this.#components.isNearlyFull?.() === true
   }
 
   /**
@@ -184,7 +240,8 @@ export class Collector implements Part {
     progress: LatestProgress,
     { dryRun = false, former = false, all = false }: CollectOptions,
   ): Promise<Totals & { reclaimedBytes: number; leased: LeasedSpace[] }> {
-    const { store, references, settled, check } = this.#components
+    const { store, references, settled, check, makeRoom } = this.#components
+    await makeRoom?.()
     if (!dryRun) await check?.({ signal })
     await settled?.({ signal })
     if (former) await references.releaseFormer({ signal })
@@ -223,18 +280,24 @@ export class Collector implements Part {
     })
   }
 
-  /** Frees the oldest unreferenced chunks until the rest fits into the cache. */
+  /** Frees all garbage, and the oldest chunks of the cache until the rest fits. */
   async #trim(signal: AbortSignal): Promise<Totals & { reclaimedBytes: number }> {
-    const { store, references, check } = this.#components
+    const { store, references, check, cache } = this.#components
     await check?.({ signal })
     await references.expire({ signal })
     return this.#sweep(async (sweep) => {
       const { capacityBytes } = await store.stats({ signal })
       const cacheBytes = this.#cacheBytesMax || Math.floor(capacityBytes / CACHE_SHARE)
-      const keepBytes = this.#isNearlyFull ? 0 : cacheBytes
+      const isFull = this.#isNearlyFull
+      const keepBytes = isFull ? 0 : cacheBytes
+      const isCached = (await cache?.find({ signal })) ?? (() => true)
+      let hasGarbage = false
       const ages = new Map<number, number>()
       let bytes = 0
-      for await (const { sequence, sizeBytes } of garbage(store, references, sweep, { signal })) {
+      for await (const chunk of garbage(store, references, sweep, { signal })) {
+        const { sequence, sizeBytes } = chunk
+        hasGarbage ||= !isCached(chunk)
+        if (!isCached(chunk)) continue
         const age = Math.floor(sequence / AGE_STEP)
         ages.set(age, (ages.get(age) ?? 0) + sizeBytes)
         bytes += sizeBytes
@@ -245,9 +308,15 @@ export class Collector implements Part {
         bytes -= ageBytes
         before = (age + 1) * AGE_STEP
       }
-      if (before === 0) return { chunks: 0, bytes: 0, reclaimedBytes: 0 }
-      await references.endShares({ signal, before })
-      return this.#free(older(garbage(store, references, sweep, { signal }), before), sweep, signal)
+      if (before === 0 && !hasGarbage) {
+        // A full disk is worth the space that earlier runs have left between the chunks.
+        const reclaimed =
+          isFull && !this.#last.wasFull ? await store.reclaim({ signal }) : undefined
+        return { chunks: 0, bytes: 0, reclaimedBytes: reclaimed?.reclaimedBytes ?? 0 }
+      }
+      const goes = (chunk: ChunkInfo) => chunk.sequence < before || !isCached(chunk)
+      await references.endShares({ signal, ends: goes })
+      return this.#free(only(garbage(store, references, sweep, { signal }), goes), sweep, signal)
     })
   }
 
@@ -288,8 +357,11 @@ async function* digestsOf(chunks: AsyncIterable<ChunkInfo>): AsyncGenerator<Dige
   for await (const { digest } of chunks) yield digest
 }
 
-async function* older(chunks: AsyncIterable<ChunkInfo>, before: number): AsyncGenerator<ChunkInfo> {
-  for await (const chunk of chunks) if (chunk.sequence < before) yield chunk
+async function* only(
+  chunks: AsyncIterable<ChunkInfo>,
+  isWanted: (chunk: ChunkInfo) => boolean,
+): AsyncGenerator<ChunkInfo> {
+  for await (const chunk of chunks) if (isWanted(chunk)) yield chunk
 }
 
 /**

@@ -41,6 +41,8 @@ export interface FetchRunComponents {
   slabs: SlabPool
   /** Returns the sha2-256 of a composed file, if the cluster knows it. */
   hashOf?(cid: CID): Promise<Digest | undefined>
+  /** Whether the cluster has this content, and so vouches for its size. */
+  isOfCluster?(cid: CID): Promise<boolean>
 }
 
 interface ChunkRef {
@@ -66,6 +68,8 @@ interface FileInit {
 export class FetchRun {
   /** Limit for the entries of a folder; undefined for the default. */
   maxEntries: number | undefined
+  /** True if the content need not be stored here. */
+  isOptional = false
   fetchedBytes = 0
   chunks = 0
   readonly #components: FetchRunComponents
@@ -115,8 +119,10 @@ export class FetchRun {
 
   /** Refuses content that claims to be larger than the disk, before anything is written. */
   async #refuseWhatCannotFit(cid: CID, sizeBytes: number): Promise<void> {
-    const { freeBytes, bytes } = await this.#components.store.stats()
+    const { store, isOfCluster } = this.#components
+    const { freeBytes, bytes } = await store.stats()
     if (sizeBytes <= freeBytes + bytes) return
+    if (this.isOptional && (await isOfCluster?.(cid))) return
     throw new DpsError(
       'RESOURCE_EXHAUSTED',
       `the content has ${sizeBytes} bytes, but the disk has only ${freeBytes} free`,

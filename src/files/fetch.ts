@@ -12,6 +12,7 @@ import {
 } from '../content/index.js'
 import { requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
+import { CacheWrites, NOT_CACHED, unlessFull } from './cache-writes.js'
 import { type RunningOperations, streamEvents } from './events.js'
 import { type FetchedRoot, FetchRun, type FetchRunComponents, getOrDamaged } from './fetch-run.js'
 import { OutputFile } from './local/output-file.js'
@@ -30,11 +31,15 @@ export interface FetcherComponents extends FetchRunComponents {
   references: Pick<References, 'openLease' | 'suspendedLeases' | 'pin'>
   running: RunningOperations
   network: FilesNetwork
+  /** Called for a content of which blocks are about to be stored as cache. */
+  noteCached?(cid: CID): void
 }
 
 export interface BlockOptions extends AbortOptions, Omit<BlockRef, 'cid'> {
   /** Resolves before the bytes are stored, for callers that only read. */
   ahead?: boolean
+  /** Stores the bytes only if there is room. With `ahead`, a full disk is no error either. */
+  cache?: CacheWrites | undefined
 }
 
 export class Fetcher {
@@ -47,16 +52,24 @@ export class Fetcher {
     this.#components = components
   }
 
-  /** Stores everything below `cid`: durable (and pinned if requested) when the summary comes. */
+  /**
+   * Stores everything below `cid`: durable (and pinned if requested) when the summary comes. Without a pin, a full
+   * disk is no error: `into` gets the bytes all the same, and a notice says that they were not stored.
+   */
   fetch(
     cid: CID,
     options: FetchOptions & { from?: string; pin?: { name: string; ttlMs?: number } } = {},
   ): AsyncGenerator<FetchEvent> {
     return streamEvents<FetchEvent>(
       async (push, signal) => {
-        const { references, store, network } = this.#components
+        const { references, network, noteCached } = this.#components
         const subject = formatCid(cid)
-        const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'get', subject })
+        const isOptional = options.pin === undefined
+        const cache = isOptional ? new CacheWrites(this.#components.store) : undefined
+        const store = cache ?? this.#components.store
+        if (isOptional) noteCached?.(options.root ?? cid)
+        const init = { ttlMs: LEASE_TTL_MS, purpose: 'get', subject, isOptional }
+        const lease = await references.openLease(init)
         const session = network.openSession(options.root ?? cid, {
           timeoutMs: options.timeoutMs || FETCH_TIMEOUT_MS,
           ...(options.from !== undefined && { from: options.from }),
@@ -64,12 +77,13 @@ export class Fetcher {
         })
         try {
           const run = new FetchRun(
-            this.loader(session, lease),
-            this.#components,
+            (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache }),
+            { ...this.#components, store },
             session,
             lease,
             push,
           )
+          run.isOptional = isOptional
           run.maxEntries = options.maxEntries
           const { kind, sizeBytes, isWritten } = await writing(options.into, (into) =>
             run.root(cid, signal, into),
@@ -80,7 +94,8 @@ export class Fetcher {
           if (earlier) await push(longerPinNotice(formatCid(cid), earlier))
           // Announced, because the original publisher may disappear.
           if (options.pin !== undefined) network.announceLater([cid])
-          else await network.announceCopy(cid)
+          else if (cache?.isFull) await push(NOT_CACHED)
+          else await network.announceCopy(cid).catch(unlessFull)
           await push({
             type: 'summary',
             cid: formatCid(cid),
@@ -93,12 +108,13 @@ export class Fetcher {
           })
           // The content is complete, so leases of earlier attempts are not needed.
           for (const left of references.suspendedLeases()) {
-            if (left.purpose === 'get' && left.subject === subject) await left.release()
+            if (left.purpose === 'get' && left.subject === subject)
+              await left.release().catch(unlessFull)
           }
-          await lease.release()
+          await lease.release().catch(unlessFull)
         } catch (error) {
           // The lease stays, so that the next attempt finds the chunks fetched so far.
-          await lease.suspend()
+          await lease.suspend().catch(unlessFull)
           throw error
         } finally {
           session.close()
@@ -124,9 +140,10 @@ export class Fetcher {
     ).root(cid, signal)
   }
 
-  /** Returns a function that loads manifests from the store or from peers, and stores them. */
+  /** Returns a function that loads manifests from the store or from peers, and stores them: without a lease only if there is room. */
   loader(session: ContentSession, lease?: Lease): LoadManifest {
-    return (cid, options) => this.loadBlock(cid, session, lease, options)
+    const cache = lease === undefined ? new CacheWrites(this.#components.store) : undefined
+    return (cid, options) => this.loadBlock(cid, session, lease, { ...options, cache })
   }
 
   /** Like {@link loader}, for callers that only read. */
@@ -160,7 +177,8 @@ export class Fetcher {
     const room = this.#arrivingBytes + bytes.length <= ARRIVING_BYTES_MAX
     if (options.ahead && room) this.#keepLater(cid, bytes)
     else {
-      await store.put([{ digest: digestOf(cid), kind: kindOf(cid), bytes }], {
+      const into = options.cache ?? (options.ahead ? new CacheWrites(store) : store)
+      await into.put([{ digest: digestOf(cid), kind: kindOf(cid), bytes }], {
         ...(signal && { signal }),
         ...(lease && { lease }),
       })

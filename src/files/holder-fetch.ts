@@ -14,6 +14,7 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
+  DiskFullError,
   DpsError,
   PacedWorker,
   type Part,
@@ -115,6 +116,8 @@ export class HolderFetch implements Part {
   readonly #worker: PacedWorker
   /** By the text of the CID. */
   readonly #failures = new Map<string, Failure>()
+  /** True if the last fetch failed because the disk is full. */
+  #lacksRoom = false
   readonly #confirmations: Confirmations
   readonly #sliceCheck: SliceCheck
   /** When to look for damaged chunks next. */
@@ -161,6 +164,10 @@ export class HolderFetch implements Part {
 
   /** Reports files that must be here and that nobody could send at the last attempt. */
   problems(): { message: string; hint: string }[] {
+    if (this.#lacksRoom && this.#failures.size > 0) {
+      const message = `this node has no room for its copies of some files (${this.#failures.size})`
+      return [{ message, hint: 'give the node more space; see what takes it: dps-node status' }]
+    }
     const hint = 'start the nodes that have them; see: dps-node cluster status'
     const named = [...this.#failures.values()].slice(0, NAMED_MAX)
     const problems = named.flatMap(({ cid, missing, paths }) => {
@@ -296,10 +303,12 @@ export class HolderFetch implements Part {
     })
     try {
       await this.#fetcher.complete(cid, session, { lease, signal })
+      this.#lacksRoom = false
       this.#log.info({ cid: formatCid(cid), peers: session.peers() }, 'completed a file')
       return true
     } catch (error) {
       signal.throwIfAborted()
+      this.#lacksRoom = error instanceof DiskFullError
       this.#log.debug({ cid: formatCid(cid), err: toDpsError(error) }, 'could not complete a file')
       return false
     } finally {

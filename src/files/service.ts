@@ -80,6 +80,10 @@ export interface FilesComponents {
   network: FilesNetwork
   /** Returns the sha2-256 of a composed file, if the cluster knows it. */
   hashOf?(cid: CID): Promise<Digest | undefined>
+  /** Whether the cluster has this content. */
+  isOfCluster?(cid: CID): Promise<boolean>
+  /** Called for a content of which blocks are about to be stored as cache. */
+  noteCached?(cid: CID): void
   /** Peer id of this node, shown among the copies in `stat`. */
   peerId: string
 }
@@ -445,11 +449,22 @@ export class FilesService {
 
   #session(cid: CID, options: FetchOptions): ContentSession {
     const { root, timeoutMs, membersOnly } = options
-    return this.#components.network.openSession(root ?? cid, {
+    const { network, noteCached } = this.#components
+    const session = network.openSession(root ?? cid, {
       timeoutMs: timeoutMs || FETCH_TIMEOUT_MS,
       ...requestIdsOf(options),
       ...(membersOnly !== undefined && { membersOnly }),
     })
+    let isNoted = false
+    return {
+      fetch: (ref, into, abort) => {
+        if (!isNoted) noteCached?.(root ?? cid)
+        isNoted = true
+        return session.fetch(ref, into, abort)
+      },
+      peers: () => session.peers(),
+      close: () => session.close(),
+    }
   }
 
   async #withSession<T>(

@@ -19,7 +19,7 @@ import { isKnown } from './access/principal.js'
 import { Principals } from './access/principals.js'
 import { CallConnection, type CallConnectionInit } from './api/call-connection.js'
 import { CallRecorder } from './api/call-recorder.js'
-import { CallRunner } from './api/call-runner.js'
+import { CallRunner, type ExplainFull } from './api/call-runner.js'
 import { connectRoutes } from './api/connect.js'
 import type { ApiMethod } from './api/methods.js'
 import { apiMethods, type Services } from './api/services.js'
@@ -57,6 +57,8 @@ export interface ApiServerComponents extends Services {
   hashes: BodyHashes
   /** For WebDAV. */
   pathLocks: Pick<PathLocks, 'lock' | 'refresh' | 'unlock' | 'on'>
+  /** Adds to the error of a full disk what takes the space. Never rejects. */
+  explainFull?: ExplainFull
   /** @default none are recorded */
   spans?: SpanRecorder
   userDelays?: Pick<UserDelays, 'observe'>
@@ -147,7 +149,7 @@ export class ApiServer implements Part {
     const names = { host: this.#host, allowedHosts, allowedOrigins }
     this.#access = new AccessControl({ token, ...names, sessions, principals })
     this.#recorder = new CallRecorder(this.#log, components)
-    this.#runner = new CallRunner(this.#recorder, clock)
+    this.#runner = new CallRunner(this.#recorder, clock, components.explainFull)
     principals.onEnded((ended) => this.#runner.endCallsOf(ended))
     this.#connectionInit = {
       headersTimeoutMs: init.headersTimeoutMs ?? 10_000,

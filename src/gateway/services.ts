@@ -33,7 +33,14 @@ import type {
   Quotas,
   Uploads,
 } from '../files/index.js'
-import type { AccessDirectory, Cluster, History, PastSpace, S3Keys } from '../metadata/index.js'
+import type {
+  AccessDirectory,
+  Cluster,
+  History,
+  PastSpace,
+  S3Keys,
+  SpaceUse,
+} from '../metadata/index.js'
 
 export type { CallOptions, OpenPath, PathInfo }
 
@@ -221,6 +228,8 @@ export interface NodeStatus {
   /** Whether the node has a network. */
   online: boolean
   instanceId: string
+  /** What takes the space on this node's disks, if it is measured. */
+  space?: SpaceUse
   /** The space that past versions hold in the whole cluster, if this node has its state. */
   past?: PastSpace & { windowMs: number }
   /** Whether the internet can reach this node. Only in the mode cloud. */

@@ -1,7 +1,7 @@
 /** Opens LevelDB databases with byte keys and values, and translates LevelDB's errors. */
 import { readdir } from 'node:fs/promises'
 import { Level } from 'level'
-import { DpsError } from '../base/index.js'
+import { DiskFullError, DpsError } from '../base/index.js'
 
 const EXIT_IN_USE = 11
 
@@ -88,7 +88,7 @@ export function levelError(error: unknown, what: string, hint?: string): DpsErro
     })
   }
   if (isDiskFull(error)) {
-    return new DpsError('RESOURCE_EXHAUSTED', `${what}: the disk is full`, {
+    return new DiskFullError(`${what}: the disk is full`, {
       cause: error,
       hint: 'free space on that disk, then try again',
     })

@@ -42,22 +42,35 @@ export type ReopeningLevel<K, V> = Level<K, V> & {
   problem(): DpsError | undefined
 }
 
-/** Creates a database that is not open yet, like `new Level(path)`. */
-export function reopeningLevel<K, V>(path: string, options: Encodings): ReopeningLevel<K, V> {
+/** Tries to have so many bytes free on the disk. */
+type MakeRoom = (neededBytes: number) => Promise<unknown>
+
+/**
+ * Creates a database that is not open yet, like `new Level(path)`.
+ *
+ * @param makeRoom called before the files are opened again after a failure
+ */
+export function reopeningLevel<K, V>(
+  path: string,
+  options: Encodings,
+  makeRoom?: MakeRoom,
+): ReopeningLevel<K, V> {
   // It has the same methods and options as Level, but is another class.
-  return new Reopening<K, V>(path, options) as unknown as ReopeningLevel<K, V>
+  return new Reopening<K, V>(path, options, makeRoom) as unknown as ReopeningLevel<K, V>
 }
 
 class Reopening<K, V> extends AbstractLevel<Format, K, V> {
   readonly #path: string
+  readonly #makeRoom: MakeRoom | undefined
   #files: Files
   #failure: DpsError | undefined
   #reopening: Promise<void> | undefined
   #triedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(path: string, options: Encodings) {
+  constructor(path: string, options: Encodings, makeRoom: MakeRoom | undefined) {
     super({ encodings: { utf8: true, view: true }, has: true }, options)
     this.#path = path
+    this.#makeRoom = makeRoom
     this.#files = new Level(path)
   }
 
@@ -145,6 +158,7 @@ class Reopening<K, V> extends AbstractLevel<Format, K, V> {
 
   async #reopen(): Promise<void> {
     try {
+      await this.#makeRoom?.(1.5 * FREE_BYTES_MIN)
       const { bavail, bsize } = await statfs(this.#path)
       if (bavail * bsize < FREE_BYTES_MIN) return
       await this.#files.close()

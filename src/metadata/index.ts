@@ -54,6 +54,7 @@ export {
   REPORTED_DISKS_MAX,
   REPORTED_LINKS_MAX,
   REPORTED_PATH_CHARS_MAX,
+  type SpaceUse,
 } from './cluster/codec.js'
 export { Drills } from './cluster/drills.js'
 export { ClusterMembers } from './cluster/members.js'
@@ -71,7 +72,13 @@ export {
 } from './cluster/peers.js'
 export { recordsWithoutLeader } from './cluster/presence.js'
 export { listNodes, readCluster, readNode } from './cluster/records.js'
-export { isNearlyFull, NodeReports, type OwnReport, UNKNOWN_SPACE } from './cluster/reports.js'
+export {
+  isNearlyFull,
+  NodeReports,
+  nearlyFullBytes,
+  type OwnReport,
+  UNKNOWN_SPACE,
+} from './cluster/reports.js'
 export { readSavedMetadata, type SavedMetadata } from './cluster/saved-metadata.js'
 export type * from './cluster/types.js'
 export {
@@ -123,6 +130,7 @@ export {
   lossesToDestroy,
   marginOfPolicy,
   maySlicesShareNodes,
+  type NumberedContent,
   type PatchedParts,
   type PlacedHolder,
   type PlacedSlice,
@@ -137,6 +145,7 @@ export {
   policiesOf,
   policyNamed,
   policyUses,
+  referencesOf,
   sliceNumber,
   sliceSourcesOf,
   storedAs,
@@ -155,6 +164,7 @@ export { PastView } from './history/past-view.js'
 export { isPurgeKey, purgeOf, purges } from './history/purges.js'
 export { SealSchedule } from './history/seal-schedule.js'
 export type { BlockSigner } from './history/state-sealer.js'
+export { PAGES_DIRECTORY } from './history/stored-pages.js'
 export { fileLocksKey } from './locks/codec.js'
 export type { LockAction } from './locks/commands/set-lock.js'
 export { abandonedLocks, lockedFiles, lockSessionOf, lockSessions, locksOf } from './locks/reads.js'
@@ -231,6 +241,8 @@ export {
 export { LOCK_MODES } from './namespace/object-lock.js'
 export {
   historyUntilMs,
+  isOnlyForHistory,
+  mayDropEarly,
   type NumberedVersion,
   type PastSpace,
   pastNames,

@@ -7,7 +7,7 @@ import os from 'node:os'
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../base/index.js'
 import { digestOf, formatCid } from '../content/index.js'
-import type { AlertSender, CopiesService } from '../durability/index.js'
+import type { AlertSender, CopiesService, SpaceMeter } from '../durability/index.js'
 import type { Reputation } from '../exchange/index.js'
 import type { Namespace } from '../files/index.js'
 import type {
@@ -25,11 +25,10 @@ import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import type { NamespaceParts } from './namespace.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
+import type { SpaceParts } from './space.js'
 
 /** Default number of pings, sent one after the other as ping(8) does. */
 const PING_COUNT = 4
-/** Health warns when less than this, or a tenth of a small disk, is free above the reserve. */
-const ALMOST_FULL_BYTES = 1024 ** 3
 /** Shorter texts are not treated as the beginning of a peer id, because they may be a name. */
 const PREFIX_CHARS_MIN = 6
 /** Largest number of damaged chunks that are listed one by one. */
@@ -46,6 +45,7 @@ export interface ControlComponents {
   /** Undefined if the settings name no cluster to join. */
   automaticJoin: Pick<AutomaticJoin, 'isPending' | 'problems'> | undefined
   paths: Pick<NamespaceParts, 'problems'> & { namespace: Pick<Namespace, 'past'> }
+  space: Pick<SpaceParts, 'problems'> & { meter: Pick<SpaceMeter, 'current'> }
   copies: Pick<CopiesService, 'health'>
   alertSenders: readonly Pick<AlertSender, 'problems'>[]
   /** Undefined without a network. */
@@ -112,6 +112,7 @@ export class Control implements NodeControl {
     await cluster.open()
     const { mode, ...place } = cluster.brief()
     const isLocal = settings.node.mode === 'local_only'
+    const space = await this.#components.space.meter.current()
     const health = await this.health(call)
     const past = await paths.namespace.past.space(call).catch(() => {
       call.signal?.throwIfAborted()
@@ -139,6 +140,7 @@ export class Control implements NodeControl {
       online: host !== undefined,
       instanceId,
       ...(past && { past }),
+      ...(space && { space }),
       ...(reachability && { reachability }),
     }
   }
@@ -169,21 +171,12 @@ export class Control implements NodeControl {
       if (!problem) add('cluster', message, hint)
     for (const sender of this.#components.alertSenders)
       for (const { message, hint } of sender.problems()) add('alerts', message, hint)
-    if (failing.length === 0) await this.#warnOfFullDisk(add)
+    if (failing.length === 0) {
+      for (const { message, hint } of await this.#components.space.problems())
+        add('store', message, hint)
+    }
     const { margin, summary = '' } = this.#components.copies.health() ?? {}
     return { ok, margin, summary, problems }
-  }
-
-  /** Warns about a disk that is almost full. Health stays "ok", because everything still works. */
-  async #warnOfFullDisk(add: (serviceId: string, message: string, hint: string) => void) {
-    const { leftBytes, capacityBytes } = await this.#components.store.stats()
-    if (leftBytes >= Math.min(ALMOST_FULL_BYTES, capacityBytes / 10)) return
-    const megabytes = Math.floor(leftBytes / 1024 ** 2)
-    add(
-      'store',
-      `the disk is almost full: ${megabytes} MB can still be stored`,
-      'free space on that disk, or run: dps-node gc',
-    )
   }
 
   async swarmPeers(): Promise<SwarmPeer[]> {

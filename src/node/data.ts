@@ -2,8 +2,10 @@
  * The data plane of a node: files by content and by path, and the exchange of chunks with other
  * nodes.
  */
+
 import { type AbortOptions, type Part, systemTime } from '../base/index.js'
 import { DIGEST_BYTES } from '../content/index.js'
+import { CachedContents } from '../durability/index.js'
 import { ChunkClient, ChunkServer, PeerLeases, Reputation } from '../exchange/index.js'
 import {
   BitswapServer,
@@ -42,16 +44,27 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const swarm = host && swarmOf(environment, { ...init, host })
   const network = swarm?.network ?? offlineNetwork(settings.dataDir)
   const shared = { store, references, known, hashes, network, peerId }
-  const files = new FilesService({ ...shared, hashOf: (cid) => hashHere(metadata, cid) })
+  const { authority } = metadata
+  const cache = new CachedContents({
+    authority,
+    store,
+    references,
+    table: tableOf(environment, 'cached'),
+  })
+  const files = new FilesService({
+    ...shared,
+    hashOf: (cid) => hashHere(metadata, cid),
+    isOfCluster: (cid) => cache.isOfCluster(cid),
+    noteCached: (cid) => void cache.note(cid),
+  })
   const lazy = settings.offline
   const uploadTable = tableOf(environment, 'uploads')
   const keptTable = tableOf(environment, 'kept-folders')
   const nodes = () => nodesOf(metadata, host, peerId)
-  const isFull = () => metadata.reports.isClusterFull()
-  const own = { files, meta, log, lazy, nodes, uploadTable, keptTable, isFull, userDelays }
+  const own = { files, meta, log, lazy, nodes, uploadTable, keptTable, userDelays }
   const paths = namespaceParts({ ...shared, ...metadata, ...own })
   const peerLeases = new PeerLeases({ references, store, ended: paths.endedUploads })
-  const parts: Part[] = [...(swarm?.parts ?? []), files, ...paths.parts]
+  const parts: Part[] = [cache, ...(swarm?.parts ?? []), files, ...paths.parts]
   if (host !== undefined) {
     parts.push(chunkServerOf(environment, { ...init, host, files, peerLeases }))
   }
@@ -64,6 +77,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   }
   return {
     files,
+    cache,
     ipfs: ipfs.contents,
     paths,
     peerLeases,

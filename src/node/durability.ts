@@ -28,12 +28,14 @@ import {
 import { isNearlyFull, recordsWithoutLeader } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { peerOf } from '../raft/index.js'
+import { TIGHT_BYTES } from '../store/index.js'
 import type { DataPlane } from './data.js'
 import { type Environment, tableOf } from './environment.js'
 import { mailReceiver } from './mail.js'
 import type { MetadataPlane } from './metadata.js'
 import { postJson } from './post-json.js'
 import type { NodeSettings } from './settings.js'
+import { spaceParts } from './space.js'
 import type { Storage } from './storage.js'
 
 export interface DurabilityPlaneInit {
@@ -53,7 +55,7 @@ export function durabilityPlane(
   const { settings, dir, peerId, log, metrics } = environment
   const { reports, cluster } = metadata
   const { store, references } = storage
-  const { files, paths, peerLeases, discovery } = data
+  const { files, paths, peerLeases, discovery, cache } = data
   const reportOf = (peerId: string) => reports.of(peerId)
   const records = () =>
     host === undefined || cluster.brief().leader !== undefined
@@ -69,6 +71,9 @@ export function durabilityPlane(
     await paths.settled(options)
     await peerLeases.releaseEnded(options)
   }
+  let applied = 0
+  metadata.authority.onApplied(() => applied++)
+  const changes = () => applied + references.changes + store.nextSequence
   const uncleanStart = new UncleanStart(
     {
       // Copies on other kinds of nodes don't count, so nothing depends on them. Such a node may be off for weeks.
@@ -87,6 +92,9 @@ export function durabilityPlane(
       references,
       log,
       settled,
+      cache,
+      changes,
+      makeRoom: () => storage.makeRoom(TIGHT_BYTES),
       check: (options) => uncleanStart.check(options),
       isNearlyFull: () => {
         const own = reports.of(peerId)
@@ -96,6 +104,7 @@ export function durabilityPlane(
     },
     { intervalMs: settings.gc.intervalMs, cacheBytesMax: settings.store.cacheMaxBytes },
   )
+  const space = spaceParts(environment, { storage, metadata, data, collector, changes })
   const purged = new PurgedContents({
     authority: metadata.authority,
     store,
@@ -186,6 +195,7 @@ export function durabilityPlane(
   const parts: Part[] = [
     uncleanStart,
     collector,
+    ...space.parts,
     ...(settings.offline
       ? []
       : [scrubber, reports, overview, worker, slicer, copiesCheck, monitor]),
@@ -196,7 +206,7 @@ export function durabilityPlane(
   const balancer = new Balancer({ authority, overview, members, ...systemTime })
   const policies = new Policies({ authority, members })
   const services = { collector, verifier, scrubber, copiesCheck, copies, drains, policies }
-  return { ...services, balancer, monitor, watch, failures, alertSenders, parts }
+  return { ...services, space, balancer, monitor, watch, failures, alertSenders, parts }
 }
 
 function alertReceivers({ offline, alerts }: NodeSettings): AlertReceiver[] {

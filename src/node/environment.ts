@@ -1,3 +1,4 @@
+import type { AuditLog } from '../gateway/index.js'
 import type { ClusterClock } from '../metadata/index.js'
 import type { Identity, Table } from '../network/index.js'
 import type { Log, Metrics, UserDelays } from '../observability/index.js'
@@ -16,6 +17,7 @@ export interface Environment {
   /** The cluster's time. Dates that are stored, or by which something expires, come from it. */
   readonly clock: ClusterClock
   readonly log: Log
+  readonly audit: AuditLog
   readonly metrics: Metrics
   readonly userDelays: UserDelays
 }

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { rename, rm, writeFile } from 'node:fs/promises'
 import type { Clock, Part } from '../base/index.js'
 import type { ImaginedFailure } from '../durability/index.js'
-import { AuditLog, BrowserSessions, type CallOptions, loadApiServer } from '../gateway/index.js'
+import { BrowserSessions, type CallOptions, loadApiServer } from '../gateway/index.js'
 import { namespaceTotals } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { Control } from './control.js'
@@ -26,7 +26,7 @@ export interface GatewayPlaneInit {
 }
 
 export async function gatewayPlane(environment: Environment, init: GatewayPlaneInit) {
-  const { settings, instanceId, peerId, dir, meta, log, metrics } = environment
+  const { settings, instanceId, peerId, dir, meta, log, audit, metrics } = environment
   const { storage, host, metadata, data, durability, askToStop } = init
   const { disks, store, references } = storage
   const { automaticJoin, cluster, people, history, s3Keys } = metadata
@@ -45,6 +45,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       automaticJoin,
       paths,
       copies,
+      space: durability.space,
       alertSenders,
       reputation,
       askToStop,
@@ -62,7 +63,6 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     confirmedNow: (sinceMs) => metadata.clock.confirmedNow(sinceMs),
   }
   const sessions = new BrowserSessions({ clock, table })
-  const audit = new AuditLog({ clock, log }, dir.paths.audit)
   const services = {
     clock,
     audit,
@@ -136,6 +136,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     {
       ...services,
       ...(spans && { spans }),
+      explainFull: durability.space.explain,
       userDelays: environment.userDelays,
       authorities: metadata.authorities,
       sessions,
@@ -169,6 +170,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     serviceId: 'ready',
     start: async () => {
       metadata.machine.apiPort = Number(new URL(api.url).port)
+      metadata.machine.space = () => durability.space.meter.latest()
       control.started()
     },
     stop: async () => control.stopping(),

@@ -6,6 +6,7 @@ import {
   REPORTED_DISKS_MAX,
   REPORTED_LINKS_MAX,
   REPORTED_PATH_CHARS_MAX,
+  type SpaceUse,
 } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import type { Metrics } from '../observability/index.js'
@@ -23,6 +24,8 @@ export interface MachineReporterComponents {
 export class MachineReporter {
   /** Set when the API has started. */
   apiPort = 0
+  /** Set when the part that measures the space exists. */
+  space: () => SpaceUse | undefined = () => undefined
   readonly #components: MachineReporterComponents
   readonly #version: string
   readonly #rates = new Map<string, { bytes: number; atMs: number }>()
@@ -35,7 +38,9 @@ export class MachineReporter {
   async report(): Promise<MachineReport> {
     const { storage, cluster } = this.#components
     const disks = await storage.disks.list()
+    const space = this.space()
     return {
+      ...(space && { space }),
       version: this.#version,
       uptimeMs: Math.round(process.uptime() * 1000),
       disks: disks.slice(0, REPORTED_DISKS_MAX).map(({ path, ...disk }) => {

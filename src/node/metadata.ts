@@ -89,6 +89,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       network,
       clockDeviations: () => clock.deviations(),
       timeDoubt: () => clock.doubt(),
+      makeRoom: storage.makeRoom,
       makeReplica: ({ clusterId, nodeId: id, boot }, path) =>
         new Replica(
           {

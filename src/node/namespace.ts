@@ -84,8 +84,6 @@ export interface NamespacePartsInit {
   log: Log
   /** Reads the cluster's state only when it is needed. */
   lazy: boolean
-  /** True if the nodes have no room for new files. */
-  isFull(): boolean
 }
 
 export interface NamespaceParts {
@@ -120,11 +118,6 @@ export interface NamespaceParts {
 
 /** Without a quorum the cluster's state is never certain, so waiting must end. */
 const SETTLE_TIMEOUT_MS = 20_000
-
-const FULL = {
-  message: 'the disks are nearly full: new files are refused when they do not fit',
-  hint: 'add a node, remove files, or run: dps-node trash empty',
-}
 
 export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const { authority, cluster, clock, references, store, network, peerId, log, lazy } = init
@@ -198,7 +191,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       const { appliedIndex } = await authority.read({ ...options, stale: true })
       await placementSync.place(cids, undefined, appliedIndex, { isComplete: false })
     },
-    problems: () => [...(init.isFull() ? [FULL] : []), ...holderFetch.problems()],
+    problems: () => holderFetch.problems(),
     endedUploads: async (leases, options) => {
       const view = await authority.read(options)
       const { clusterId } = authority.status()

@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { uptime } from 'node:os'
 import { DpsError, Lifecycle, systemClock, systemTime, toDpsError } from '../base/index.js'
-import type { ApiServer } from '../gateway/index.js'
+import { type ApiServer, AuditLog } from '../gateway/index.js'
 import {
   ClusterClock,
   ClusterMembers,
@@ -16,7 +16,7 @@ import {
 } from '../metadata/index.js'
 import { Host, loadIdentity } from '../network/index.js'
 import { createLog, Metrics, UserDelays } from '../observability/index.js'
-import { DataDir, openMeta } from '../store/index.js'
+import { DataDir, makeRoom, openMeta } from '../store/index.js'
 import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
@@ -140,7 +140,7 @@ async function startParts(
     const log = await createLog({ level, format, bindings })
     const metrics = new Metrics()
     metrics.collectProcess()
-    const meta = await openMeta(dir.paths.meta)
+    const meta = await openMeta(dir.paths.meta, (bytes) => makeRoom(dir.paths.disk, bytes))
     undo.push(() => meta.close())
     const userDelays = new UserDelays(systemTime)
     const shared = { settings, instanceId, identity, peerId, dir, meta, log, metrics, userDelays }
@@ -159,7 +159,7 @@ async function startParts(
  * Creates all parts without starting them. Each plane is given those that it needs when it is
  * created, so nothing is set later.
  */
-async function createParts(opened: Omit<Environment, 'clock'>, askToStop: () => void) {
+async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToStop: () => void) {
   const { settings, peerId } = opened
   const isOnline = !settings.offline && settings.node.mode !== 'local_only'
   const members = new ClusterMembers(peerId)
@@ -169,7 +169,9 @@ async function createParts(opened: Omit<Environment, 'clock'>, askToStop: () => 
     () => timeFactsOf(current, members),
     await savedClockOf(tableOf(opened, 'time')),
   )
-  const environment = { ...opened, clock }
+  const auditClock = { now: () => clock.latestNow() }
+  const audit = new AuditLog({ clock: auditClock, log: opened.log }, opened.dir.paths.audit)
+  const environment = { ...opened, clock, audit }
   const storage = storageOf(environment, { isOnline })
   const host = isOnline ? hostOf(environment, members) : undefined
   const metadata = metadataPlane(environment, { storage, host, members, current })

@@ -2,7 +2,7 @@
 import type { Part } from '../base/index.js'
 import { HashPool } from '../content/index.js'
 import { KnownFiles } from '../files/index.js'
-import { Disks, References } from '../store/index.js'
+import { Disks, makeRoom, References } from '../store/index.js'
 import type { Environment } from './environment.js'
 
 export type Storage = ReturnType<typeof storageOf>
@@ -30,5 +30,13 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
     start: async () => disks.watch(() => references.incomplete.addAll(references.placed())),
   }
   const parts: Part[] = [references, hashing, ...(settings.offline ? [] : [watching])]
-  return { disks, store, references, hashes, known, parts }
+  return {
+    makeRoom: (neededBytes: number) => makeRoom(dir.paths.disk, neededBytes),
+    disks,
+    store,
+    references,
+    hashes,
+    known,
+    parts,
+  }
 }

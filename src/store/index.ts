@@ -22,6 +22,7 @@ export {
 export { MemoryChunkStore } from './chunks/memory-chunk-store.js'
 export { openSavedDisk } from './chunks/saved-disk.js'
 export { DataDir, type DataDirPaths } from './disk/data-dir.js'
+export { makeRoom, TIGHT_BYTES } from './disk/disk-space.js'
 export { writeFileDurably } from './disk/write-file.js'
 export { diskIdOf, otherDisks } from './disks/disk-list.js'
 export { type DiskInfo, Disks, type RetireProgress } from './disks/disks.js'

@@ -62,6 +62,7 @@ describe('status and id', () => {
       cluster: { id: 'c1', leader: null, role: 'voter' },
       providing: { roots: 4, waiting: 5, nextAt: null },
       past: null,
+      space: null,
     })
   })
 
@@ -80,6 +81,14 @@ describe('status and id', () => {
       'Health     ok',
       '',
     ])
+  })
+
+  test('status: explains the space on this node', async () => {
+    const space = { filesBytes: 2048, versionsBytes: 1024, garbageBytes: 512 }
+    const { stdout } = await run({ status: async () => ({ ...STATUS, space }) as never }, 'status')
+    expect(stdout).toContain(
+      'Space      3.5 KiB on this node: files 2.0 KiB, versions and trash 1.0 KiB, garbage 512 B\n',
+    )
   })
 
   test('status: says how much space the trash needs, and for how long it is kept', async () => {

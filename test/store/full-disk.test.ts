@@ -132,7 +132,8 @@ test.runIf(mountable)(
     expect(freeBytes(path)).toBe(0)
     const full = await openStore(path)
     cleanUp(() => full.stop())
-    await expect(stat(ballast)).rejects.toThrow()
+    // Opening needs 96 MiB of it.
+    expect((await stat(ballast)).size).toBeLessThanOrEqual(4 * MIB)
     await expectAll(full, [chunk])
     await expect(full.put([randomChunk(MIB)])).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
   },

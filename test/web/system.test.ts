@@ -33,6 +33,8 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
   await page.getByRole('heading', { name: /^Any 1 node may fail/ }).waitFor()
   const card = page.getByRole('link', { name: 'studio' })
   await card.getByText('disk 1').waitFor()
+  await attic!.ok(['status'])
+  await page.getByRole('row', { name: /^Versions and trash/ }).waitFor()
   expect(await barriers(page)).toEqual([])
 
   await card.click()

@@ -90,6 +90,7 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
         hint,
       })),
     },
+    space: answer.space === undefined ? null : spaceJson(answer.space),
     past: answer.past === undefined ? null : pastJson(answer.past),
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     instanceId: answer.instanceId,
@@ -102,6 +103,31 @@ function reachabilityJson({
   router,
 }: NonNullable<StatusResponse['reachability']>) {
   return { reachable: reachable ?? null, detail, router }
+}
+
+type SpaceUse = NonNullable<StatusResponse['space']>
+
+const SPACE_PARTS = [
+  ['filesBytes', 'files'],
+  ['versionsBytes', 'versions and trash'],
+  ['historyBytes', 'history'],
+  ['uploadsBytes', 'unfinished uploads'],
+  ['cacheBytes', 'cache'],
+  ['garbageBytes', 'garbage'],
+  ['metadataBytes', 'metadata'],
+  ['ballastBytes', 'ballast for a full disk'],
+] as const
+
+function spaceJson(space: SpaceUse) {
+  return Object.fromEntries(SPACE_PARTS.map(([field]) => [field, space[field]]))
+}
+
+/** For example `1.5 GiB on this node: files 1.2 GiB, cache 300 MiB`. Empty parts are left out. */
+function spaceLine(space: SpaceUse): string {
+  const used = SPACE_PARTS.filter(([field]) => space[field] > 0)
+  const totalBytes = used.reduce((sum, [field]) => sum + space[field], 0)
+  const parts = used.map(([field, name]) => `${name} ${humanBytes(space[field])}`)
+  return `${humanBytes(totalBytes)} on this node: ${parts.join(', ')}`
 }
 
 function pastJson({ historyUntilMs, ...past }: StatusResponse_Past) {
@@ -146,6 +172,7 @@ function statusScreen(session: Session, answer: StatusResponse): void {
     const marks = disk.state === '' || disk.state === 'ok' ? '' : `  ${disk.state}`
     row('Disk', `${tilde(disk.path)}  ${space} of ${humanBytes(disk.capacityBytes)}${marks}`)
   }
+  if (answer.space !== undefined) row('Space', spaceLine(answer.space))
   if (content !== undefined) {
     const { files, chunks, bytes } = content
     row('Content', `${count(files, 'file')}, ${count(chunks, 'chunk')}, ${humanBytes(bytes)}`)

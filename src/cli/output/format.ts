@@ -1,19 +1,7 @@
 /** Formats numbers and text for people. */
+import { humanBytes } from '../../base/index.js'
 
-const UNITS = ['KiB', 'MiB', 'GiB', 'TiB', 'PiB']
-
-/** For example `512 B` or `1.5 MiB`, with about three digits. */
-export function humanBytes(bytes: number): string {
-  if (bytes < 1024) return `${Math.round(bytes)} B`
-  let value = bytes
-  let unit = -1
-  // 1023.96 would print as "1024.0".
-  while (value >= 1023.95 && unit < UNITS.length - 1) {
-    value /= 1024
-    unit++
-  }
-  return `${value.toFixed(value >= 99.95 ? 0 : 1)} ${UNITS[unit]}`
-}
+export { humanBytes }
 
 /** `4s`, `3m 05s`, `2h 10m`, `3d 4h`. */
 export function humanTime(ms: number): string {

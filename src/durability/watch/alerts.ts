@@ -1,5 +1,6 @@
 /** Finds what needs the attention of a person. Pure. */
 import type { FilesHealth } from '../copies/health.js'
+import { explainSpace } from '../space/explain.js'
 import type { Alert, WatchedNode } from './watched-cluster.js'
 
 export interface AlertsInput {
@@ -68,9 +69,16 @@ export function alertsOf({ files, nodes, isLeaderless, damagedBlocks }: AlertsIn
         const problem = state === 'failing' ? 'does not work' : 'is not there'
         add('critical', id(`disk/${disk.id}`), `${title} ${problem}`, disk.path, node.peerId)
       } else if (capacityBytes > 0 && leftBytes < (1 - NEARLY_FULL) * capacityBytes) {
-        warn(`full/${disk.id}`, `${title} is nearly full`, 'add a disk: dps-node disk add DIR')
+        warn(`full/${disk.id}`, `${title} is nearly full`, fullHint(node.space))
       }
     })
   }
   return alerts.sort((a, b) => Number(b.level === 'critical') - Number(a.level === 'critical'))
+}
+
+function fullHint(space: WatchedNode['space']): string {
+  const addDisk = 'add a disk: dps-node disk add DIR'
+  return space === undefined
+    ? addDisk
+    : `it holds ${explainSpace(space).parts}; free some of it, or ${addDisk}`
 }

@@ -1,5 +1,5 @@
 /** The state of the cluster and its nodes, as a dashboard shows it. */
-import type { NodeReport } from '../../metadata/index.js'
+import type { NodeReport, SpaceUse } from '../../metadata/index.js'
 import type { FilesHealth } from '../copies/health.js'
 import type { NodeOverview } from '../copies/service.js'
 
@@ -54,6 +54,8 @@ export interface WatchedNode extends NodeOverview {
   /** Bytes that the node still has to fetch, and the nodes that have them. */
   pendingBytes: number
   sources: string[]
+  /** Undefined until the node has measured it. */
+  space?: SpaceUse
 }
 
 export interface WatchedDisk {
@@ -81,6 +83,7 @@ type MachineState = Pick<
   | 'clientOutRate'
   | 'peerRate'
   | 'writeMs'
+  | 'space'
 >
 
 const UNKNOWN: MachineState = {
@@ -97,7 +100,7 @@ const UNKNOWN: MachineState = {
 /** Converts what a node has reported about its machine. */
 export function machineOf(report: NodeReport | undefined, nowMs: number): MachineState {
   if (report?.machine === undefined) return UNKNOWN
-  const { version, uptimeMs, disks, links, writeUs, ...rates } = report.machine
+  const { version, uptimeMs, disks, links, writeUs, space, ...rates } = report.machine
   const startedMs = nowMs - report.ageMs - uptimeMs
   return {
     version,
@@ -108,6 +111,7 @@ export function machineOf(report: NodeReport | undefined, nowMs: number): Machin
     clientOutRate: rounded(rates.clientOutRate),
     peerRate: rounded(rates.peerRate),
     writeMs: rounded(writeUs / 1000),
+    ...(space && { space }),
   }
 }
 

@@ -67,6 +67,8 @@ export class ApiCall implements Action {
   readonly callersSpan: string | undefined
   /** Set by the runner. A call that is over can't be cancelled. */
   isOver = false
+  /** Returns the error as the caller should get it. Set by the runner, for protocols that send errors themselves. */
+  explain: (thrown: unknown) => unknown = asItIs
   readonly #controller = new AbortController()
   readonly #timeoutMs: number | undefined
   #paths: readonly string[]
@@ -137,4 +139,8 @@ export class ApiCall implements Action {
     }
     this.cancel(new DpsError('DEADLINE_EXCEEDED', `not done within ${this.#timeoutMs} ms`))
   }
+}
+
+function asItIs(thrown: unknown): unknown {
+  return thrown
 }

@@ -2,7 +2,7 @@
  * The one way that every call takes, whatever its protocol: authenticate, authorise, limit, run,
  * audit, and map the error.
  */
-import { type Clock, DpsError, systemClock, TIMER_MS_MAX } from '../../base/index.js'
+import { type Clock, DiskFullError, DpsError, systemClock, TIMER_MS_MAX } from '../../base/index.js'
 import { networkOf } from '../access/login-limits.js'
 import { authorise, isKnown, type Principal } from '../access/principal.js'
 import { fromConnectError } from '../contract/codec.js'
@@ -13,7 +13,10 @@ import type { CallRecorder } from './call-recorder.js'
 /** Largest number of calls that run at the same time, of all clients together. */
 const ALL_CALLS_MAX = 4096
 
+export type ExplainFull = (error: DiskFullError) => Promise<DpsError>
+
 export class CallRunner {
+  readonly #explain: ApiCall['explain']
   readonly #recorder: CallRecorder
   readonly #clock: Pick<Clock, 'now'>
   readonly #running = new Set<ApiCall>()
@@ -25,8 +28,14 @@ export class CallRunner {
   #stopReason: DpsError | undefined
 
   /** @param clock the time by which rights end */
-  constructor(recorder: CallRecorder, clock: Pick<Clock, 'now'> = systemClock) {
+  constructor(
+    recorder: CallRecorder,
+    clock: Pick<Clock, 'now'> = systemClock,
+    explainFull?: ExplainFull,
+  ) {
     this.#clock = clock
+    this.#explain = (error) =>
+      error instanceof DiskFullError && explainFull ? explainFull(error) : error
     this.#recorder = recorder
     recorder.running = this.#running
   }
@@ -38,6 +47,7 @@ export class CallRunner {
    * rejects at once and doesn't wait for `work`.
    */
   async run<T>(call: ApiCall, work: () => Promise<T>): Promise<T> {
+    call.explain = this.#explain
     try {
       const principal = call.authenticate()
       // Without `await` if possible, which most calls would notice.
@@ -52,7 +62,7 @@ export class CallRunner {
     } catch (thrown) {
       const error = fromConnectError(thrown)
       this.#recorder.record(call, error, thrown)
-      throw error
+      throw error instanceof DiskFullError ? await this.#explain(error) : error
     } finally {
       call.isOver = true
       this.#leave(call)

@@ -87,7 +87,8 @@ function implementationOf(method: ApiMethod) {
     current.isDecoded = true
     return current
   }
-  const failed = (current: ConnectCall, thrown: unknown) => {
+  const failed = async (current: ConnectCall, error: unknown) => {
+    const thrown = await current.call.explain(error)
     current.failure = { thrown }
     return toConnectError(thrown)
   }
@@ -97,7 +98,7 @@ function implementationOf(method: ApiMethod) {
       try {
         return await method.invoke(request, current.call)
       } catch (thrown) {
-        throw failed(current, thrown)
+        throw await failed(current, thrown)
       }
     }
   }
@@ -107,7 +108,7 @@ function implementationOf(method: ApiMethod) {
       const messages = method.invoke(request, current.call) as AsyncIterable<unknown>
       yield* untilAborted(messages, current.call.options.signal)
     } catch (thrown) {
-      throw failed(current, thrown)
+      throw await failed(current, thrown)
     }
   }
 }

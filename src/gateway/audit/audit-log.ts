@@ -6,7 +6,13 @@
  * attempts have files of their own, so they can't displace changes.
  */
 import { join } from 'node:path'
-import { CLOCK_TOLERANCE_MS, type Clock, type ErrorCode, turnsOf } from '../../base/index.js'
+import {
+  CLOCK_TOLERANCE_MS,
+  type Clock,
+  DpsError,
+  type ErrorCode,
+  turnsOf,
+} from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { BoundedLog } from './bounded-log.js'
 
@@ -93,6 +99,19 @@ export class AuditLog {
   /** Records a change, or a change that has failed. */
   change(call: AuditedCall): void {
     this.#changes.append(this.#lineOf(limited(call)))
+  }
+
+  /**
+   * Records changes that the node is about to make by itself, and waits until they are in the file.
+   *
+   * @throws UNAVAILABLE if some may be lost. Then the changes must not be made
+   */
+  async announce(calls: readonly AuditedCall[]): Promise<void> {
+    const { losses } = this.#changes
+    for (const call of calls) this.change(call)
+    await this.#changes.settled()
+    if (this.#changes.losses > losses)
+      throw new DpsError('UNAVAILABLE', "the audit log can't be written")
   }
 
   /** Records a refused attempt. */

@@ -47,6 +47,7 @@ export interface ClusterComponents {
   members: ClusterMembershipComponents['members']
   current: ClusterMembershipComponents['current']
   makeReplica: ClusterMembershipComponents['makeReplica']
+  makeRoom?: ClusterMembershipComponents['makeRoom']
   /** Undefined without a network. Then no node can join, and this node can't join another cluster. */
   network: ClusterNetwork | undefined
   clock: Clock
@@ -98,7 +99,7 @@ export class Cluster implements Part {
 
   constructor(components: ClusterComponents, init: ClusterInit) {
     const log = components.log.child({ component: 'cluster', service_id: this.serviceId })
-    const { members, current, network, clock, timers, makeReplica } = components
+    const { members, current, network, clock, timers, makeReplica, makeRoom } = components
     const authority = init.lazy
       ? new AuthorityOnDemand(components.authority, this)
       : components.authority
@@ -107,7 +108,16 @@ export class Cluster implements Part {
     this.#init = init
     const { path, peerId, mode } = init
     this.#membership = new ClusterMembership(
-      { authority: components.authority, members, current, makeReplica, clock, timers, log },
+      {
+        authority: components.authority,
+        members,
+        current,
+        makeReplica,
+        makeRoom,
+        clock,
+        timers,
+        log,
+      },
       { path, peerId, mode },
     )
     const membership = this.#membership

@@ -289,6 +289,28 @@ export interface MachineReport {
   peerRate: number
   /** How long the last write of metadata took until it was on disk. 0 while it is not known. */
   writeUs: number
+  /** Undefined until it is measured. */
+  space?: SpaceUse
+}
+
+/** What takes the space on the disks of one node, in bytes. The parts add up to the size of all its files. */
+export interface SpaceUse {
+  /** Current files, pins and kept folders. */
+  filesBytes: number
+  /** What only earlier versions and the trash need. */
+  versionsBytes: number
+  /** Sealed states, and versions that only they still need. */
+  historyBytes: number
+  /** Unfinished uploads and other unfinished transfers. */
+  uploadsBytes: number
+  /** Copies of what was read through this node. */
+  cacheBytes: number
+  /** Deleted data that is not freed yet. */
+  garbageBytes: number
+  /** Databases, indexes and logs. */
+  metadataBytes: number
+  /** Files that the node deletes to keep working on a full disk. */
+  ballastBytes: number
 }
 
 export interface DiskReport {

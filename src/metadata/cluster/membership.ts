@@ -24,6 +24,8 @@ export interface ClusterMembershipComponents {
   timers: Timers
   /** Creates a replica for the files in `path` without starting it. */
   makeReplica(membership: Membership, path: string): Replica
+  /** Tries to have so many bytes free. Returns whether there is more now. */
+  makeRoom?: ((neededBytes: number) => Promise<boolean>) | undefined
   log: Log
 }
 
@@ -137,7 +139,11 @@ export class ClusterMembership {
     await this.dir.update({ started: true })
     this.#components.current.replica = replica
     void replica.damaged.then(() => this.#heal(replica))
-    void replica.runner.failed.then((error) => this.#reopenAfter(error))
+    void replica.runner.failed.then(async (error) => {
+      // Commands that free space must not wait longer than necessary.
+      const hasRoom = await this.#components.makeRoom?.(1.25 * REOPEN_FREE_BYTES).catch(() => false)
+      if (replica === this.replica) this.#reopenAfter(error, hasRoom ? 0 : REOPEN_MS)
+    })
     this.#unhook = [
       replica.runner.onChange(() => this.#onRaft()),
       authority.onApplied((keys) => {
@@ -174,9 +180,9 @@ export class ClusterMembership {
    * acknowledge entries that it doesn't have. When the disk has free space again, a new replica opens the
    * same files.
    */
-  #reopenAfter(error: DpsError): void {
+  #reopenAfter(error: DpsError, delayMs = REOPEN_MS): void {
     if (error.code !== 'RESOURCE_EXHAUSTED' && error.code !== 'UNAVAILABLE') return
-    this.#cancelReopen = this.#components.timers.after(REOPEN_MS, () => {
+    this.#cancelReopen = this.#components.timers.after(delayMs, () => {
       void this.#moving
         .run(async () => {
           const { bavail, bsize } = await statfs(this.dir.path)

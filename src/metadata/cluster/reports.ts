@@ -48,8 +48,13 @@ const NEARLY_FULL_BYTES = 2 ** 30
 const NEARLY_FULL_SHARE = 0.01
 
 /** Whether a member has so little space left that it should delete what nobody needs now. */
-export function isNearlyFull({ freeBytes, capacityBytes }: OwnReport): boolean {
-  return freeBytes < Math.min(NEARLY_FULL_BYTES, capacityBytes * NEARLY_FULL_SHARE)
+export function isNearlyFull(report: OwnReport): boolean {
+  return report.freeBytes < nearlyFullBytes(report)
+}
+
+/** With less free space than this, a member is nearly full. */
+export function nearlyFullBytes({ capacityBytes }: OwnReport): number {
+  return Math.min(NEARLY_FULL_BYTES, capacityBytes * NEARLY_FULL_SHARE)
 }
 
 const REPORT_EVERY_MS = 5_000

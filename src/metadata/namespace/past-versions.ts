@@ -1,7 +1,13 @@
 /** Functions that read past versions from a view of the state. */
 import type { AbortOptions } from '../../base/index.js'
 import { contentOf, isPastPolicy, partsOf, referencesOf } from '../contents/index.js'
-import { retainedBlocks, retainedUntilMs, retentionOf } from '../history/retention.js'
+import {
+  isRetained,
+  lockedBlocks,
+  retainedBlocks,
+  retainedUntilMs,
+  retentionOf,
+} from '../history/retention.js'
 import type { Getter, KeyRange, View } from '../machine/view.js'
 import { PAST_VERSIONS, UNDO_WINDOW } from './codec.js'
 import { spanOf } from './commands/past.js'
@@ -18,8 +24,10 @@ import {
   UNDO_WINDOW_KEY,
 } from './keys.js'
 import { UNDO_WINDOW_MS } from './limits.js'
+import { isLockedEntry } from './object-lock.js'
 import { namespaceTree } from './reads.js'
 import type { DirectoryId, PastVersion, Place } from './types.js'
+import { isKeptVersion, versioningOf } from './versioning.js'
 
 export interface NumberedVersion extends PastVersion {
   /** Restores and drops name a past version by this number. */
@@ -111,6 +119,20 @@ function isBefore(a: string, b: string): boolean {
 /** The latest time until which sealed states may need the content of a past version. 0 if they don't. */
 export function historyUntilMs(state: Getter, version: PastVersion): number {
   return retainedUntilMs(retainedBlocks(state), retentionOf(state), spanOf(version))
+}
+
+/** Whether only the history still needs a past version, because its own time has passed. */
+export function isOnlyForHistory(state: Getter, version: PastVersion, nowMs: number): boolean {
+  const isExpired = version.endedAtMs + undoWindowMs(state) <= nowMs
+  const isOfBucket = isKeptVersion(versioningOf(state, version.directoryId), version)
+  return isExpired && !isOfBucket && isRetained(retainedBlocks(state), spanOf(version))
+}
+
+/** Whether a past version may be dropped before its time: no lock and no bucket with versioning keeps it. */
+export function mayDropEarly(state: Getter, version: PastVersion, nowMs: number): boolean {
+  const locked = lockedBlocks(retainedBlocks(state), retentionOf(state))
+  if (isRetained(locked, spanOf(version)) || isLockedEntry(version.entry, nowMs)) return false
+  return !isKeptVersion(versioningOf(state, version.directoryId), version)
 }
 
 export interface PastSpace {

@@ -146,3 +146,8 @@ export interface ChunkStore {
 
   stats(options?: AbortOptions): Promise<StoreStats>
 }
+
+/** Whether less than 1 GiB, or a tenth of a small disk, can still be stored. */
+export function isAlmostFull({ leftBytes, capacityBytes }: StoreStats): boolean {
+  return leftBytes < Math.min(1024 ** 3, capacityBytes / 10)
+}

@@ -82,12 +82,12 @@ export class Databases {
     // Recovery writes to the disk. When the disk is full, deleting the ballast file makes space
     // for that.
     const { space } = this.#components
-    if ((await space.freeBytes()) < BALLAST_BYTES) await space.dropBallast()
+    await space.makeRoom(BALLAST_BYTES)
     try {
       await this.#openBoth(0)
     } catch (error) {
       const full = error instanceof DpsError && error.code === 'RESOURCE_EXHAUSTED'
-      if (!full || !(await space.dropBallast())) throw error
+      if (!full || !(await space.makeRoom())) throw error
       await this.#openBoth(0)
     }
     this.#opened = true
@@ -154,9 +154,8 @@ export class Databases {
     if ((await this.#readMarker()) !== this.#marker) {
       throw new DpsError('UNAVAILABLE', `the disk of ${this.#path} is missing`)
     }
-    const free = await space.freeBytes()
     // Recovery writes to the disk, so without free space it would only fail again.
-    if (free < BALLAST_BYTES && !(await space.dropBallast())) return
+    if (!(await space.makeRoomToReopen(['chunks', 'index']))) return
     await this.#components.closing()
     const { nextSequence } = this.#log
     this.#opened = false

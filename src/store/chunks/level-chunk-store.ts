@@ -9,10 +9,10 @@
  * interrupted.
  */
 import type { AbortOptions, Clock, Part } from '../../base/index.js'
-import { DpsError, raceSignal, SerialQueue, systemClock } from '../../base/index.js'
+import { DiskFullError, DpsError, raceSignal, SerialQueue, systemClock } from '../../base/index.js'
 import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
-import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES } from '../disk/disk-space.js'
+import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES, TIGHT_BYTES } from '../disk/disk-space.js'
 import { Lookups } from '../lookups.js'
 import { checksums } from './checksums.js'
 import type { IndexEntry } from './chunk-index.js'
@@ -29,6 +29,7 @@ import type {
   StoredChunk,
   StoreStats,
 } from './chunk-store.js'
+import { isAlmostFull } from './chunk-store.js'
 import { Databases } from './databases.js'
 import { GroupBarrier } from './group-barrier.js'
 import type { Location } from './keys.js'
@@ -370,8 +371,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     candidates: AsyncIterable<Digest>,
     options: ChunkCollectOptions,
   ): Promise<{ chunks: number; bytes: number }> {
-    return this.#freeing.run(async () => {
-      await this.#settle(options)
+    return this.#whileFreeing(options, async () => {
       const freed = { chunks: 0, bytes: 0 }
       let batch: Digest[] = []
       const free = async () => {
@@ -412,13 +412,27 @@ export class LevelChunkStore implements ChunkStore, Part {
     }
   }
 
-  reclaim(options: AbortOptions = {}): Promise<{ reclaimedBytes: number }> {
+  #whileFreeing<T>(options: AbortOptions, work: () => Promise<T>): Promise<T> {
     return this.#freeing.run(async () => {
+      // Freeing begins with writes.
+      await this.#space.makeRoom(TIGHT_BYTES)
       await this.#settle(options)
+      return work().catch((error) => {
+        if (error instanceof DiskFullError) this.#databases.reportFailure(error)
+        throw error
+      })
+    })
+  }
+
+  reclaim(options: AbortOptions = {}): Promise<{ reclaimedBytes: number }> {
+    return this.#whileFreeing(options, async () => {
       return reclaim(
         {
           databases: this.#databases,
           reads: this.#reads,
+          freeBytes: () => this.#space.freeBytes(),
+          makeRoom: (bytes) => this.#space.makeRoom(bytes),
+          isAlmostFull: isAlmostFull(await this.stats()),
           indexedBelow: () => this.#firstUnindexed(),
           damaged: async (digest, { at, reason }) => {
             await this.#databases.index.quarantine(digest, at, reason)
@@ -435,7 +449,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const usedBytes = await this.#space.usedBytes(['chunks', 'index'])
     const freeBytes = await this.#space.freeBytes()
     const capacityBytes = this.#init.capacityBytes || usedBytes + freeBytes
-    const reserveBytes = this.#init.reserveBytes ?? RESERVE_BYTES
+    const { reserveBytes } = this.#space
     const leftBytes = Math.max(0, Math.min(freeBytes - reserveBytes, capacityBytes - usedBytes))
     return { ...(await this.#totals()), usedBytes, freeBytes, leftBytes, capacityBytes }
   }

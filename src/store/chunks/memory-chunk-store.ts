@@ -1,7 +1,7 @@
 /** Stores chunks in memory only, for tests and for nodes that keep nothing. */
 import { crc32c } from '@node-rs/crc32'
 import type { AbortOptions } from '../../base/index.js'
-import { DpsError } from '../../base/index.js'
+import { DiskFullError, DpsError } from '../../base/index.js'
 import {
   type ChunkKind,
   compareDigests,
@@ -63,7 +63,7 @@ export class MemoryChunkStore implements ChunkStore {
         return { stored: false }
       }
       if (this.#bytes + bytes.length > this.#capacityBytes) {
-        throw new DpsError('RESOURCE_EXHAUSTED', 'the memory store is full')
+        throw new DiskFullError('the memory store is full')
       }
       if (held !== undefined) this.#drop(key, held)
       const sequence = this.nextSequence

@@ -22,6 +22,10 @@ export const SEGMENT_BYTES = 64 * 1024 * 1024
  * each byte gained.
  */
 const LIVE_SHARE_MAX = 2 / 3
+/** The same on a disk that is nearly full. */
+const LIVE_SHARE_MAX_IF_FULL = 0.9
+/** Free space that copying leaves for the databases. */
+const SPARE_BYTES = 4 * 1024 * 1024
 /**
  * The segment that is being written is closed early only when it has at least this many dead
  * bytes.
@@ -34,6 +38,11 @@ const COPY_BYTES_AT_ONCE = 8 * 1024 * 1024
 export interface ReclaimComponents {
   databases: Databases
   reads: RecordReader
+  freeBytes(): Promise<number>
+  /** Tries to have so many bytes free. */
+  makeRoom(bytes: number): Promise<unknown>
+  /** Whether space is so short that it is worth more copying. */
+  isAlmostFull: boolean
   /** Every live record with a smaller sequence is in the index. */
   indexedBelow(): number
   damaged(digest: Digest, read: Damaged): Promise<void>
@@ -47,8 +56,14 @@ export async function reclaim(
   // first.
   await components.databases.log.flush()
   let reclaimedBytes = 0
-  for (const range of await sparseRanges(components, signal)) {
+  const ranges = await sparseRanges(components, signal)
+  // The emptiest first, because they make room for the copies of the others.
+  for (const range of ranges.sort((a, b) => a.liveBytes - b.liveBytes)) {
     signal?.throwIfAborted()
+    const neededBytes = range.liveBytes + SPARE_BYTES
+    // Clearing may also rewrite the tables at both edges.
+    await components.makeRoom(neededBytes + SEGMENT_BYTES)
+    if (range.liveBytes > 0 && (await components.freeBytes()) < neededBytes) break
     reclaimedBytes += await clearRange(components, range, signal)
   }
   return { reclaimedBytes }
@@ -59,10 +74,18 @@ interface Range {
   to: number
 }
 
+interface SparseRange extends Range {
+  liveBytes: number
+}
+
 async function sparseRanges(
-  { databases, indexedBelow }: ReclaimComponents,
+  { databases, indexedBelow, freeBytes, isAlmostFull }: ReclaimComponents,
   signal: AbortSignal | undefined,
-): Promise<Range[]> {
+): Promise<SparseRange[]> {
+  const shareMax = isAlmostFull ? LIVE_SHARE_MAX_IF_FULL : LIVE_SHARE_MAX
+  const isSparse = (liveBytes: number, bytes: number, deadBytesMin: number) =>
+    liveBytes <= bytes * shareMax && bytes - liveBytes > deadBytesMin
+  const copiedBytesMax = (await freeBytes()) / 2
   const { log, index } = databases
   const live = new Map<number, number>()
   for await (const entries of index.list({ ...(signal && { signal }) })) {
@@ -77,7 +100,7 @@ async function sparseRanges(
     log.skipTo((openSegment + 1) * SEGMENT_BYTES)
   }
   const end = Math.floor(Math.min(indexedBelow(), log.nextSequence) / SEGMENT_BYTES)
-  const ranges: Range[] = []
+  const ranges: SparseRange[] = []
   let segment = 0
   while (true) {
     // Finds the next segment that has any record, and so skips segments that were cleared before.
@@ -92,17 +115,17 @@ async function sparseRanges(
     const to = from + SEGMENT_BYTES
     // Other disks of the node have the rest of the segment.
     const bytes = Math.min(SEGMENT_BYTES, await log.sizeBytes(from, to))
-    if (isSparse(live.get(segment) ?? 0, bytes, 0)) {
+    const liveBytes = live.get(segment) ?? 0
+    if (isSparse(liveBytes, bytes, 0)) {
       const last = ranges.at(-1)
-      if (last?.to === from && to - last.from <= SEGMENTS_AT_ONCE * SEGMENT_BYTES) last.to = to
-      else ranges.push({ from, to })
+      const isNext = last?.to === from && to - last.from <= SEGMENTS_AT_ONCE * SEGMENT_BYTES
+      if (isNext && last.liveBytes + liveBytes <= copiedBytesMax) {
+        last.to = to
+        last.liveBytes += liveBytes
+      } else ranges.push({ from, to, liveBytes })
     }
     segment++
   }
-}
-
-function isSparse(liveBytes: number, bytes: number, deadBytesMin: number): boolean {
-  return liveBytes <= bytes * LIVE_SHARE_MAX && bytes - liveBytes > deadBytesMin
 }
 
 /** @returns the number of bytes gained: the size of the range's tables minus the copied bytes. */

@@ -3,7 +3,7 @@ import { chmod, mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { diskIdOf, eraseDisk, otherDisks } from '../disks/disk-list.js'
-import { makeRoomToOpen } from './disk-space.js'
+import { makeRoom } from './disk-space.js'
 import { LockFile } from './lock-file.js'
 import { writeFileDurably } from './write-file.js'
 
@@ -101,7 +101,7 @@ export class DataDir {
     }
     const lock = await takeLock(paths)
     try {
-      await makeRoomToOpen(paths.disk)
+      await makeRoom(paths.disk)
       await checkVersion(paths, create)
     } catch (error) {
       await lock.release()
@@ -239,7 +239,7 @@ async function takeLock(paths: DataDirPaths): Promise<LockFile> {
     return await LockFile.take(paths.lock, paths.root)
   } catch (error) {
     if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
-    if (await makeRoomToOpen(paths.disk)) return await LockFile.take(paths.lock, paths.root)
+    if (await makeRoom(paths.disk)) return await LockFile.take(paths.lock, paths.root)
     throw new DpsError('RESOURCE_EXHAUSTED', `the disk of ${paths.root} is full`, {
       cause: error,
       hint: 'free space on that disk, then try again',

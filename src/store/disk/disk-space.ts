@@ -1,8 +1,8 @@
 /** Watches the free disk space: puts leave a reserve, and a ballast file can be deleted in need. */
 import { existsSync } from 'node:fs'
-import { open, readdir, rm, stat, statfs } from 'node:fs/promises'
+import { open, readdir, rm, stat, statfs, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { DiskFullError, DpsError } from '../../base/index.js'
 
 /**
  * Space that LevelDB may need besides the records: the logs of both memtables and their tables,
@@ -18,6 +18,12 @@ export const BALLAST_BYTES = 96 * 1024 * 1024
  * writes none.
  */
 const BALLAST_DELAY_MS = 10_000
+/** A ballast file that was shrunk grows again within this time after there is room. */
+const BALLAST_EVERY_MS = 60_000
+/** Opening writes the log files as tables, and needs this much besides. */
+const OPENING_BYTES = 4 * 1024 * 1024
+/** With less free space, the databases may not be able to record that something is deleted. */
+export const TIGHT_BYTES = 16 * 1024 * 1024
 const CHECK_EVERY_BYTES = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 500
 const USED_EVERY_MS = 2000
@@ -39,6 +45,9 @@ export class DiskSpace {
   #ballast: NodeJS.Timeout | undefined
   #writing: Promise<void> = Promise.resolve()
   #stopped = false
+  #hadBallast = false
+  /** The part of the ballast file that is missing. Puts leave this space, so that it can be written again. */
+  #owedBytes = 0
 
   constructor(init: DiskSpaceInit) {
     this.#init = init
@@ -53,25 +62,28 @@ export class DiskSpace {
     const { capacityBytes } = this.#init
     const used = capacityBytes === 0 ? 0 : await storedBytes()
     if (capacityBytes > 0 && used + bytes > capacityBytes) {
-      throw new DpsError(
-        'RESOURCE_EXHAUSTED',
-        `the store is full: ${used} of ${capacityBytes} bytes are used`,
-        { hint: 'run: dps-node gc, or raise store.capacity' },
-      )
+      throw new DiskFullError(`the store is full: ${used} of ${capacityBytes} bytes are used`, {
+        hint: 'raise store.capacity, or run: dps-node gc',
+      })
     }
     const aged = performance.now() - this.#checkedAtMs > CHECK_EVERY_MS
     if (aged || this.#sinceCheckBytes > CHECK_EVERY_BYTES) await this.freeBytes()
     this.#sinceCheckBytes += bytes
-    const { path, reserveBytes } = this.#init
+    const { path } = this.#init
+    const { reserveBytes } = this
     if (this.#freeBytes - this.#sinceCheckBytes >= reserveBytes) return
     // Forces a new measurement at the next call, so that space freed now is noticed at once.
     this.#checkedAtMs = Number.NEGATIVE_INFINITY
-    throw new DpsError(
-      'RESOURCE_EXHAUSTED',
+    throw new DiskFullError(
       `the disk of ${path} is full: ${megabytes(this.#freeBytes)} free, of which ` +
         `${megabytes(reserveBytes)} are kept in reserve`,
       { hint: 'free space on that disk, or run: dps-node gc' },
     )
+  }
+
+  /** The free space that puts don't use, as of the last call of {@link freeBytes}. */
+  get reserveBytes(): number {
+    return this.#init.reserveBytes + this.#owedBytes
   }
 
   async freeBytes(): Promise<number> {
@@ -79,6 +91,8 @@ export class DiskSpace {
     const { bavail, bsize } = await statfs(path).catch((cause) => {
       throw new DpsError('UNAVAILABLE', `the disk of ${path} is missing or fails`, { cause })
     })
+    if (this.#hadBallast)
+      this.#owedBytes = Math.max(0, this.#init.ballastBytes - (await this.#ballastSize()))
     this.#freeBytes = bavail * bsize
     this.#checkedAtMs = performance.now()
     this.#sinceCheckBytes = 0
@@ -96,42 +110,61 @@ export class DiskSpace {
     return this.#used.bytes
   }
 
-  /** Writes the ballast file later, in the background, if there is enough free space. */
-  keepBallast(): void {
-    if (this.#init.ballastBytes === 0) return
+  /** Whether the databases in these directories can be opened again. Shrinks the ballast file if that is needed. */
+  async makeRoomToReopen(directories: readonly string[]): Promise<boolean> {
+    let bytes = OPENING_BYTES
+    for (const name of directories)
+      bytes += await directoryBytes(join(this.#init.path, name), '.log')
+    await this.makeRoom(bytes + TIGHT_BYTES)
+    return (await this.freeBytes()) >= bytes
+  }
+
+  /** Writes the ballast file in the background, whenever it is missing and there is enough free space. */
+  keepBallast(delayMs = BALLAST_DELAY_MS): void {
+    if (this.#init.ballastBytes === 0 || this.#stopped) return
     this.#ballast = setTimeout(() => {
-      this.#writing = this.#writeBallast().catch(() => {})
-    }, BALLAST_DELAY_MS)
+      this.#writing = this.#writeBallast()
+        .catch(() => {})
+        .then(() => this.keepBallast(BALLAST_EVERY_MS))
+    }, delayMs)
     this.#ballast.unref()
   }
 
   async #writeBallast(): Promise<void> {
     const { ballastBytes, reserveBytes } = this.#init
     const path = this.#ballastPath
-    const size = await stat(path).then(
-      (stats) => stats.size,
-      () => 0,
-    )
-    if (size >= ballastBytes) return
+    const sizeBytes = await this.#ballastSize()
+    this.#hadBallast ||= sizeBytes > 0
+    if (sizeBytes >= ballastBytes) return
     // The disk may have been emptied or removed meanwhile.
     if (!existsSync(join(this.#init.path, 'chunks'))) return
-    if ((await this.freeBytes()) < reserveBytes + 2 * ballastBytes) return
-    const file = await open(path, 'w', 0o600)
+    const freeBytes = await this.freeBytes()
+    // The first ballast takes room from new files. Later it only takes the room that was left for it.
+    if (!this.#hadBallast && freeBytes < reserveBytes + 2 * ballastBytes) return
+    const bytes = Math.min(
+      ballastBytes - sizeBytes,
+      this.#hadBallast ? freeBytes - BALLAST_BYTES / 2 : ballastBytes,
+    )
+    const file = await open(path, 'a', 0o600)
     try {
       const block = Buffer.alloc(1024 * 1024, 'ballast ')
-      for (let at = 0; at < ballastBytes && !this.#stopped; at += block.length) {
-        await file.write(block, 0, Math.min(block.length, ballastBytes - at), at)
+      for (let at = 0; at < bytes && !this.#stopped; at += block.length) {
+        await file.write(block, 0, Math.min(block.length, bytes - at))
       }
     } finally {
       await file.close()
     }
+    this.#hadBallast = true
   }
 
-  /** Deletes the ballast file to make space for opening. @returns whether there was one. */
-  async dropBallast(): Promise<boolean> {
-    const dropped = await dropBallastOf(this.#init.path)
-    if (dropped) this.#checkedAtMs = Number.NEGATIVE_INFINITY
-    return dropped
+  async #ballastSize(): Promise<number> {
+    return (await stat(this.#ballastPath).catch(() => undefined))?.size ?? 0
+  }
+
+  /** Shrinks the ballast file until so many bytes are free. By default it is deleted. @returns whether there is more space now */
+  async makeRoom(neededBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
+    this.#checkedAtMs = Number.NEGATIVE_INFINITY
+    return makeRoom(this.#init.path, neededBytes)
   }
 
   async stop(): Promise<void> {
@@ -149,28 +182,29 @@ function ballastOf(diskPath: string): string {
   return join(diskPath, 'ballast')
 }
 
-async function dropBallastOf(diskPath: string): Promise<boolean> {
+/**
+ * Shrinks the ballast file until so many bytes are free, or it is gone. The rest stays, because the program that has
+ * filled the disk may take the new space too.
+ *
+ * @param neededBytes by default enough to open all databases: the lock, `meta/` and the store
+ * @returns whether there is more space now
+ */
+export async function makeRoom(diskPath: string, neededBytes = BALLAST_BYTES): Promise<boolean> {
   const path = ballastOf(diskPath)
-  const stats = await stat(path).catch(() => undefined)
-  if (stats === undefined || stats.size === 0) return false
-  await rm(path, { force: true })
+  const [space, stats] = await Promise.all([statfs(diskPath), stat(path)]).catch(() => [])
+  if (space === undefined || stats === undefined) return false
+  const lackingBytes = neededBytes - space.bavail * space.bsize
+  if (lackingBytes <= 0 || stats.size === 0) return false
+  if (lackingBytes >= stats.size) await rm(path, { force: true })
+  // File systems that copy on write may need space even to shorten a file.
+  else await truncate(path, stats.size - lackingBytes).catch(() => rm(path, { force: true }))
   return true
 }
 
-/**
- * Deletes the ballast file when there is too little space to open the databases. Files that are
- * opened before the store (the lock, `meta/`) need that space as well.
- * @returns whether there is more space now
- */
-export async function makeRoomToOpen(diskPath: string): Promise<boolean> {
-  const space = await statfs(diskPath).catch(() => undefined)
-  if (space === undefined || space.bavail * space.bsize >= BALLAST_BYTES) return false
-  return dropBallastOf(diskPath)
-}
-
-async function directoryBytes(path: string): Promise<number> {
+async function directoryBytes(path: string, ending = ''): Promise<number> {
   let bytes = 0
   for (const name of await readdir(path).catch((): string[] => [])) {
+    if (!name.endsWith(ending)) continue
     // A table may be deleted between readdir and stat.
     const stats = await stat(join(path, name)).catch(() => undefined)
     if (stats?.isFile()) bytes += stats.size

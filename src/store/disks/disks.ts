@@ -8,6 +8,7 @@ import { stat } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import {
   type AbortOptions,
+  DiskFullError,
   DpsError,
   PacedWorker,
   type Part,
@@ -22,7 +23,7 @@ import type { Damage } from '../chunks/chunk-store.js'
 import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
 import type { DataDirPaths } from '../disk/data-dir.js'
-import { makeRoomToOpen } from '../disk/disk-space.js'
+import { makeRoom } from '../disk/disk-space.js'
 import {
   DiskList,
   type DiskMarker,
@@ -165,7 +166,8 @@ export class Disks implements Part {
         const space = { usedBytes, freeBytes, leftBytes, capacityBytes, ...drive }
         let state: DiskInfo['state'] = leftBytes < FULL_BYTES ? 'full' : 'ok'
         if (!opened.takesNew) state = 'retiring'
-        if (store.problem() !== undefined) state = 'failing'
+        const failure = store.problem()
+        if (failure !== undefined) state = failure instanceof DiskFullError ? 'full' : 'failing'
         return { id, path, ...space, state }
       }),
     )
@@ -194,7 +196,7 @@ export class Disks implements Part {
       // Listed first, so that no chunk is ever on a disk that the next start doesn't know.
       this.#disks.push(disk)
       try {
-        await makeRoomToOpen(this.#init.paths.disk)
+        await makeRoom(this.#init.paths.disk)
         await this.#save()
         await this.#open(disk)
         if (disk.opened === undefined) throw disk.problem

@@ -6,7 +6,14 @@
  * on two disks. Until a barrier has made chunks durable, they are also kept in memory,
  * so that they can be written to another disk when the first one fails.
  */
-import { type AbortOptions, copyOf, DpsError, type Random, toDpsError } from '../../base/index.js'
+import {
+  type AbortOptions,
+  copyOf,
+  DiskFullError,
+  DpsError,
+  type Random,
+  toDpsError,
+} from '../../base/index.js'
 import { compareDigests, type Digest, digestKey } from '../../content/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
 import type {
@@ -141,7 +148,7 @@ export class JoinedChunkStore implements ChunkStore {
       }
       member = await this.#target(bytes, tried)
     }
-    throw failure ?? new DpsError('RESOURCE_EXHAUSTED', 'no disk of this node takes new chunks')
+    throw failure ?? new DiskFullError('no disk of this node takes new chunks')
   }
 
   /** Chooses by free space, among those disks that were not tried. */

@@ -3,7 +3,7 @@
  * database.
  */
 import { randomUUID } from 'node:crypto'
-import { type Clock, confirmedNow, isWrongDate } from '../../base/index.js'
+import { type Clock, confirmedNow, DiskFullError, isWrongDate } from '../../base/index.js'
 import { type Digest, digestHex, digestKey } from '../../content/index.js'
 import type { ChunkInfo } from '../chunks/chunk-store.js'
 import type { Lease } from './lease.js'
@@ -61,11 +61,15 @@ export class Leases {
     }
   }
 
-  async open({ ttlMs, purpose, subject = '' }: LeaseInit): Promise<Lease> {
+  async open({ ttlMs, purpose, subject = '', isOptional = false }: LeaseInit): Promise<Lease> {
     const startSequence = this.#nextSequence()
     const expiresAt = this.#clock.now() + ttlMs
     const lease = this.#hold(randomUUID(), { purpose, subject, startSequence, expiresAt, ttlMs })
-    await this.#save(lease)
+    await this.#save(lease).catch((error) => {
+      if (isOptional && error instanceof DiskFullError) return
+      this.#held.delete(lease.id)
+      throw error
+    })
     return lease
   }
 
@@ -159,6 +163,8 @@ export interface LeaseInit {
   ttlMs: number
   purpose: string
   subject?: string
+  /** True if the lease need not outlive the process, so that a full disk is no error. */
+  isOptional?: boolean
 }
 
 interface LeaseOwner {

@@ -9,12 +9,20 @@ export type MetaDb = ReopeningLevel<string, Uint8Array>
 /**
  * Opens the database, and creates it if needed. Close it with `db.close()`.
  *
+ * @param makeRoom tries to free space after a write has failed
  * @throws FAILED_PRECONDITION (exit 11) when another process uses it; DATA_LOSS when it is
  * damaged. A damaged database is never recreated automatically, because it holds the pins.
  */
-export async function openMeta(path: string): Promise<MetaDb> {
+export async function openMeta(
+  path: string,
+  makeRoom?: (neededBytes: number) => Promise<unknown>,
+): Promise<MetaDb> {
   const make = () =>
-    reopeningLevel<string, Uint8Array>(path, { keyEncoding: 'utf8', valueEncoding: 'view' })
+    reopeningLevel<string, Uint8Array>(
+      path,
+      { keyEncoding: 'utf8', valueEncoding: 'view' },
+      makeRoom,
+    )
   return openLevel(make, path, {
     hint: `move ${path} aside and start again: chunks stay, pins must be added again`,
   })

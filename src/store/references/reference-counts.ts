@@ -267,6 +267,39 @@ export class ReferenceCounts {
     }
   }
 
+  /**
+   * Calculates what the release of roots would free, without changing anything. The returned function takes one more
+   * root, and returns the bytes that are then free in addition. Chunks that other contents share don't count.
+   */
+  imagineReleases(): (root: Digest) => Promise<number> {
+    /** Only entries that have lost a reference and are still needed. */
+    const changed = new Map<string, Entry>()
+    return async (root) => {
+      let bytes = 0
+      const todo = [{ digests: [root], isRoot: true }]
+      for (let next = todo.pop(); next !== undefined; next = todo.pop()) {
+        await this.#load(next.digests, changed)
+        const freed: Digest[] = []
+        for (const digest of next.digests) {
+          const entry = changed.get(digestKey(digest))
+          if (entry === undefined) continue
+          const wasNeeded = entry.isRoot || entry.edges > 0
+          if (next.isRoot) entry.isRoot = false
+          else entry.edges--
+          if (entry.isRoot || entry.edges > 0) continue
+          changed.delete(digestKey(digest))
+          if (!wasNeeded) continue
+          freed.push(digest)
+          const children = entry.expanded ? await this.#children(digest) : undefined
+          if (children === undefined || children instanceof DpsError) continue
+          todo.push({ digests: [...children].map((child) => child.digest), isRoot: false })
+        }
+        for (const info of await this.#store.info(freed)) bytes += info?.sizeBytes ?? 0
+      }
+      return bytes
+    }
+  }
+
   /** Returns the keys of those digests that something refers to. `sorted` must not be empty. */
   async referenced(sorted: readonly Digest[]): Promise<Set<string>> {
     const keys = new Set<string>()

@@ -16,7 +16,7 @@ import {
   systemClock,
 } from '../../base/index.js'
 import { type Digest, digestKey, digestOf } from '../../content/index.js'
-import type { ChunkStore } from '../chunks/chunk-store.js'
+import type { ChunkInfo, ChunkStore } from '../chunks/chunk-store.js'
 import { Callers } from './callers.js'
 import type { HeldContents } from './held-contents.js'
 import { IncompleteContents } from './incomplete.js'
@@ -207,19 +207,24 @@ export class References implements Part {
   /**
    * Ends the sharing of fetched copies, because the collector is about to free them.
    *
-   * @param options.before only copies that were stored before this sequence
+   * @param options.ends chooses the copies by their first block. @default all
    */
   async endShares({
-    before = Number.POSITIVE_INFINITY,
+    ends = () => true,
     ...options
-  }: AbortOptions & { before?: number } = {}): Promise<void> {
+  }: AbortOptions & { ends?: (root: ChunkInfo) => boolean } = {}): Promise<void> {
     for await (const cids of this.#roots.shared(options)) {
       const infos = await this.#store.info(cids.map(digestOf))
-      const ended = cids.filter((_, i) => (infos[i]?.sequence ?? 0) < before)
+      const ended = cids.filter((_, i) => infos[i] === undefined || ends(infos[i]))
       if (ended.length === 0) continue
       const remove = (batch: MetaBatch, cid: CID) => this.#roots.deleteShared(batch, cid)
       await this.#change(() => this.#write(ended, remove))
     }
+  }
+
+  /** Lists the shared copies in batches. */
+  shared(options: AbortOptions = {}): AsyncGenerator<CID[]> {
+    return this.#roots.shared(options)
   }
 
   /** Whether the CID is public as a root, not only because a public manifest refers to it. */
@@ -437,10 +442,30 @@ export class References implements Part {
     return this.#counts.referenced(sorted)
   }
 
+  /**
+   * Calculates what the end of placements would free, without changing anything. Call {@link settle} first.
+   *
+   * @returns a function that takes one more content, each only once, and returns the bytes that are then free in addition
+   */
+  imagineUnplacing(): (cid: CID) => Promise<number> {
+    const release = this.#counts.imagineReleases()
+    return async (cid) => ((await this.#roots.isOnlyPlaced(cid)) ? release(digestOf(cid)) : 0)
+  }
+
   /** The lease covers everything stored from now on. It expires `ttlMs` after its last use. */
   openLease(init: LeaseInit, options: AbortOptions = {}): Promise<Lease> {
     options.signal?.throwIfAborted()
     return this.#leases.open(init)
+  }
+
+  /** Returns a lease that protects the chunk, if there is one. */
+  leaseOf(chunk: ChunkInfo): Lease | undefined {
+    return this.#leases.leaseOf(chunk)
+  }
+
+  /** Grows with each change of the pins and placements. */
+  get changes(): number {
+    return this.#changes
   }
 
   /** Leases of an earlier process, and of interrupted operations that may be resumed. */

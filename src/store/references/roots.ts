@@ -171,6 +171,14 @@ export class Roots {
     return rows.map((row) => row && { isPublic: row.length > 0 })
   }
 
+  /** Whether the content is placed here, and has no other reason to stay. */
+  async isOnlyPlaced(cid: CID): Promise<boolean> {
+    const [isPlaced] = await this.arePlaced([cid])
+    if (!isPlaced || (await this.#pins.has(formatCid(cid)))) return false
+    const notes = await Promise.all([this.former.notesOf([cid]), this.kept.notesOf([cid])])
+    return !notes.flat().some(isThere)
+  }
+
   /** Faster than {@link placements}. */
   arePlaced(cids: readonly CID[]): Promise<boolean[]> {
     return this.#placed.hasMany(cids.map(({ bytes }) => bytes))

@@ -2008,6 +2008,46 @@ export namespace ReportRequest {
     value: number
   }
 
+  export interface ReportRequestOwnMachineSpaceFilesBytesFieldEvent {
+    field: '$.own.machine.space.filesBytes'
+    value: number
+  }
+
+  export interface ReportRequestOwnMachineSpaceVersionsBytesFieldEvent {
+    field: '$.own.machine.space.versionsBytes'
+    value: number
+  }
+
+  export interface ReportRequestOwnMachineSpaceHistoryBytesFieldEvent {
+    field: '$.own.machine.space.historyBytes'
+    value: number
+  }
+
+  export interface ReportRequestOwnMachineSpaceUploadsBytesFieldEvent {
+    field: '$.own.machine.space.uploadsBytes'
+    value: number
+  }
+
+  export interface ReportRequestOwnMachineSpaceCacheBytesFieldEvent {
+    field: '$.own.machine.space.cacheBytes'
+    value: number
+  }
+
+  export interface ReportRequestOwnMachineSpaceGarbageBytesFieldEvent {
+    field: '$.own.machine.space.garbageBytes'
+    value: number
+  }
+
+  export interface ReportRequestOwnMachineSpaceMetadataBytesFieldEvent {
+    field: '$.own.machine.space.metadataBytes'
+    value: number
+  }
+
+  export interface ReportRequestOwnMachineSpaceBallastBytesFieldEvent {
+    field: '$.own.machine.space.ballastBytes'
+    value: number
+  }
+
   export function encode (obj: Partial<ReportRequest>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ReportRequest.codec())
   }
@@ -2016,7 +2056,7 @@ export namespace ReportRequest {
     return decodeMessage(buf, ReportRequest.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportRequest>): Generator<ReportRequestClusterIdFieldEvent | ReportRequestOwnPeerIdFieldEvent | ReportRequestOwnFreeBytesFieldEvent | ReportRequestOwnUsedBytesFieldEvent | ReportRequestOwnCapacityBytesFieldEvent | ReportRequestOwnCompleteFieldEvent | ReportRequestOwnAgeMsFieldEvent | ReportRequestOwnServedBytesFieldEvent | ReportRequestOwnProvenRangesFieldEvent | ReportRequestOwnMachineVersionFieldEvent | ReportRequestOwnMachineUptimeMsFieldEvent | ReportRequestOwnMachineDisksIdFieldEvent | ReportRequestOwnMachineDisksPathFieldEvent | ReportRequestOwnMachineDisksStateFieldEvent | ReportRequestOwnMachineDisksUsedBytesFieldEvent | ReportRequestOwnMachineDisksLeftBytesFieldEvent | ReportRequestOwnMachineDisksCapacityBytesFieldEvent | ReportRequestOwnMachineDisksCelsiusFieldEvent | ReportRequestOwnMachineDisksHoursOnFieldEvent | ReportRequestOwnMachineLinksPeerIdFieldEvent | ReportRequestOwnMachineLinksLatencyUsFieldEvent | ReportRequestOwnMachineApiPortFieldEvent | ReportRequestOwnMachineClientInRateFieldEvent | ReportRequestOwnMachineClientOutRateFieldEvent | ReportRequestOwnMachinePeerRateFieldEvent | ReportRequestOwnMachineWriteUsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportRequest>): Generator<ReportRequestClusterIdFieldEvent | ReportRequestOwnPeerIdFieldEvent | ReportRequestOwnFreeBytesFieldEvent | ReportRequestOwnUsedBytesFieldEvent | ReportRequestOwnCapacityBytesFieldEvent | ReportRequestOwnCompleteFieldEvent | ReportRequestOwnAgeMsFieldEvent | ReportRequestOwnServedBytesFieldEvent | ReportRequestOwnProvenRangesFieldEvent | ReportRequestOwnMachineVersionFieldEvent | ReportRequestOwnMachineUptimeMsFieldEvent | ReportRequestOwnMachineDisksIdFieldEvent | ReportRequestOwnMachineDisksPathFieldEvent | ReportRequestOwnMachineDisksStateFieldEvent | ReportRequestOwnMachineDisksUsedBytesFieldEvent | ReportRequestOwnMachineDisksLeftBytesFieldEvent | ReportRequestOwnMachineDisksCapacityBytesFieldEvent | ReportRequestOwnMachineDisksCelsiusFieldEvent | ReportRequestOwnMachineDisksHoursOnFieldEvent | ReportRequestOwnMachineLinksPeerIdFieldEvent | ReportRequestOwnMachineLinksLatencyUsFieldEvent | ReportRequestOwnMachineApiPortFieldEvent | ReportRequestOwnMachineClientInRateFieldEvent | ReportRequestOwnMachineClientOutRateFieldEvent | ReportRequestOwnMachinePeerRateFieldEvent | ReportRequestOwnMachineWriteUsFieldEvent | ReportRequestOwnMachineSpaceFilesBytesFieldEvent | ReportRequestOwnMachineSpaceVersionsBytesFieldEvent | ReportRequestOwnMachineSpaceHistoryBytesFieldEvent | ReportRequestOwnMachineSpaceUploadsBytesFieldEvent | ReportRequestOwnMachineSpaceCacheBytesFieldEvent | ReportRequestOwnMachineSpaceGarbageBytesFieldEvent | ReportRequestOwnMachineSpaceMetadataBytesFieldEvent | ReportRequestOwnMachineSpaceBallastBytesFieldEvent> {
     return streamMessage(buf, ReportRequest.codec(), opts)
   }
 }
@@ -2265,6 +2305,54 @@ export namespace ReportReply {
     index: number
   }
 
+  export interface ReportReplyNodesMachineSpaceFilesBytesFieldEvent {
+    field: '$.nodes[].machine.space.filesBytes'
+    value: number
+    index: number
+  }
+
+  export interface ReportReplyNodesMachineSpaceVersionsBytesFieldEvent {
+    field: '$.nodes[].machine.space.versionsBytes'
+    value: number
+    index: number
+  }
+
+  export interface ReportReplyNodesMachineSpaceHistoryBytesFieldEvent {
+    field: '$.nodes[].machine.space.historyBytes'
+    value: number
+    index: number
+  }
+
+  export interface ReportReplyNodesMachineSpaceUploadsBytesFieldEvent {
+    field: '$.nodes[].machine.space.uploadsBytes'
+    value: number
+    index: number
+  }
+
+  export interface ReportReplyNodesMachineSpaceCacheBytesFieldEvent {
+    field: '$.nodes[].machine.space.cacheBytes'
+    value: number
+    index: number
+  }
+
+  export interface ReportReplyNodesMachineSpaceGarbageBytesFieldEvent {
+    field: '$.nodes[].machine.space.garbageBytes'
+    value: number
+    index: number
+  }
+
+  export interface ReportReplyNodesMachineSpaceMetadataBytesFieldEvent {
+    field: '$.nodes[].machine.space.metadataBytes'
+    value: number
+    index: number
+  }
+
+  export interface ReportReplyNodesMachineSpaceBallastBytesFieldEvent {
+    field: '$.nodes[].machine.space.ballastBytes'
+    value: number
+    index: number
+  }
+
   export function encode (obj: Partial<ReportReply>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ReportReply.codec())
   }
@@ -2273,7 +2361,7 @@ export namespace ReportReply {
     return decodeMessage(buf, ReportReply.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportReply>): Generator<ReportReplyNodesPeerIdFieldEvent | ReportReplyNodesFreeBytesFieldEvent | ReportReplyNodesUsedBytesFieldEvent | ReportReplyNodesCapacityBytesFieldEvent | ReportReplyNodesCompleteFieldEvent | ReportReplyNodesAgeMsFieldEvent | ReportReplyNodesServedBytesFieldEvent | ReportReplyNodesProvenRangesFieldEvent | ReportReplyNodesMachineVersionFieldEvent | ReportReplyNodesMachineUptimeMsFieldEvent | ReportReplyNodesMachineDisksIdFieldEvent | ReportReplyNodesMachineDisksPathFieldEvent | ReportReplyNodesMachineDisksStateFieldEvent | ReportReplyNodesMachineDisksUsedBytesFieldEvent | ReportReplyNodesMachineDisksLeftBytesFieldEvent | ReportReplyNodesMachineDisksCapacityBytesFieldEvent | ReportReplyNodesMachineDisksCelsiusFieldEvent | ReportReplyNodesMachineDisksHoursOnFieldEvent | ReportReplyNodesMachineLinksPeerIdFieldEvent | ReportReplyNodesMachineLinksLatencyUsFieldEvent | ReportReplyNodesMachineApiPortFieldEvent | ReportReplyNodesMachineClientInRateFieldEvent | ReportReplyNodesMachineClientOutRateFieldEvent | ReportReplyNodesMachinePeerRateFieldEvent | ReportReplyNodesMachineWriteUsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportReply>): Generator<ReportReplyNodesPeerIdFieldEvent | ReportReplyNodesFreeBytesFieldEvent | ReportReplyNodesUsedBytesFieldEvent | ReportReplyNodesCapacityBytesFieldEvent | ReportReplyNodesCompleteFieldEvent | ReportReplyNodesAgeMsFieldEvent | ReportReplyNodesServedBytesFieldEvent | ReportReplyNodesProvenRangesFieldEvent | ReportReplyNodesMachineVersionFieldEvent | ReportReplyNodesMachineUptimeMsFieldEvent | ReportReplyNodesMachineDisksIdFieldEvent | ReportReplyNodesMachineDisksPathFieldEvent | ReportReplyNodesMachineDisksStateFieldEvent | ReportReplyNodesMachineDisksUsedBytesFieldEvent | ReportReplyNodesMachineDisksLeftBytesFieldEvent | ReportReplyNodesMachineDisksCapacityBytesFieldEvent | ReportReplyNodesMachineDisksCelsiusFieldEvent | ReportReplyNodesMachineDisksHoursOnFieldEvent | ReportReplyNodesMachineLinksPeerIdFieldEvent | ReportReplyNodesMachineLinksLatencyUsFieldEvent | ReportReplyNodesMachineApiPortFieldEvent | ReportReplyNodesMachineClientInRateFieldEvent | ReportReplyNodesMachineClientOutRateFieldEvent | ReportReplyNodesMachinePeerRateFieldEvent | ReportReplyNodesMachineWriteUsFieldEvent | ReportReplyNodesMachineSpaceFilesBytesFieldEvent | ReportReplyNodesMachineSpaceVersionsBytesFieldEvent | ReportReplyNodesMachineSpaceHistoryBytesFieldEvent | ReportReplyNodesMachineSpaceUploadsBytesFieldEvent | ReportReplyNodesMachineSpaceCacheBytesFieldEvent | ReportReplyNodesMachineSpaceGarbageBytesFieldEvent | ReportReplyNodesMachineSpaceMetadataBytesFieldEvent | ReportReplyNodesMachineSpaceBallastBytesFieldEvent> {
     return streamMessage(buf, ReportReply.codec(), opts)
   }
 }
@@ -2629,6 +2717,46 @@ export namespace NodeReport {
     value: number
   }
 
+  export interface NodeReportMachineSpaceFilesBytesFieldEvent {
+    field: '$.machine.space.filesBytes'
+    value: number
+  }
+
+  export interface NodeReportMachineSpaceVersionsBytesFieldEvent {
+    field: '$.machine.space.versionsBytes'
+    value: number
+  }
+
+  export interface NodeReportMachineSpaceHistoryBytesFieldEvent {
+    field: '$.machine.space.historyBytes'
+    value: number
+  }
+
+  export interface NodeReportMachineSpaceUploadsBytesFieldEvent {
+    field: '$.machine.space.uploadsBytes'
+    value: number
+  }
+
+  export interface NodeReportMachineSpaceCacheBytesFieldEvent {
+    field: '$.machine.space.cacheBytes'
+    value: number
+  }
+
+  export interface NodeReportMachineSpaceGarbageBytesFieldEvent {
+    field: '$.machine.space.garbageBytes'
+    value: number
+  }
+
+  export interface NodeReportMachineSpaceMetadataBytesFieldEvent {
+    field: '$.machine.space.metadataBytes'
+    value: number
+  }
+
+  export interface NodeReportMachineSpaceBallastBytesFieldEvent {
+    field: '$.machine.space.ballastBytes'
+    value: number
+  }
+
   export function encode (obj: Partial<NodeReport>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, NodeReport.codec())
   }
@@ -2637,7 +2765,7 @@ export namespace NodeReport {
     return decodeMessage(buf, NodeReport.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeReport>): Generator<NodeReportPeerIdFieldEvent | NodeReportFreeBytesFieldEvent | NodeReportUsedBytesFieldEvent | NodeReportCapacityBytesFieldEvent | NodeReportCompleteFieldEvent | NodeReportAgeMsFieldEvent | NodeReportServedBytesFieldEvent | NodeReportProvenRangesFieldEvent | NodeReportMachineVersionFieldEvent | NodeReportMachineUptimeMsFieldEvent | NodeReportMachineDisksIdFieldEvent | NodeReportMachineDisksPathFieldEvent | NodeReportMachineDisksStateFieldEvent | NodeReportMachineDisksUsedBytesFieldEvent | NodeReportMachineDisksLeftBytesFieldEvent | NodeReportMachineDisksCapacityBytesFieldEvent | NodeReportMachineDisksCelsiusFieldEvent | NodeReportMachineDisksHoursOnFieldEvent | NodeReportMachineLinksPeerIdFieldEvent | NodeReportMachineLinksLatencyUsFieldEvent | NodeReportMachineApiPortFieldEvent | NodeReportMachineClientInRateFieldEvent | NodeReportMachineClientOutRateFieldEvent | NodeReportMachinePeerRateFieldEvent | NodeReportMachineWriteUsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeReport>): Generator<NodeReportPeerIdFieldEvent | NodeReportFreeBytesFieldEvent | NodeReportUsedBytesFieldEvent | NodeReportCapacityBytesFieldEvent | NodeReportCompleteFieldEvent | NodeReportAgeMsFieldEvent | NodeReportServedBytesFieldEvent | NodeReportProvenRangesFieldEvent | NodeReportMachineVersionFieldEvent | NodeReportMachineUptimeMsFieldEvent | NodeReportMachineDisksIdFieldEvent | NodeReportMachineDisksPathFieldEvent | NodeReportMachineDisksStateFieldEvent | NodeReportMachineDisksUsedBytesFieldEvent | NodeReportMachineDisksLeftBytesFieldEvent | NodeReportMachineDisksCapacityBytesFieldEvent | NodeReportMachineDisksCelsiusFieldEvent | NodeReportMachineDisksHoursOnFieldEvent | NodeReportMachineLinksPeerIdFieldEvent | NodeReportMachineLinksLatencyUsFieldEvent | NodeReportMachineApiPortFieldEvent | NodeReportMachineClientInRateFieldEvent | NodeReportMachineClientOutRateFieldEvent | NodeReportMachinePeerRateFieldEvent | NodeReportMachineWriteUsFieldEvent | NodeReportMachineSpaceFilesBytesFieldEvent | NodeReportMachineSpaceVersionsBytesFieldEvent | NodeReportMachineSpaceHistoryBytesFieldEvent | NodeReportMachineSpaceUploadsBytesFieldEvent | NodeReportMachineSpaceCacheBytesFieldEvent | NodeReportMachineSpaceGarbageBytesFieldEvent | NodeReportMachineSpaceMetadataBytesFieldEvent | NodeReportMachineSpaceBallastBytesFieldEvent> {
     return streamMessage(buf, NodeReport.codec(), opts)
   }
 }
@@ -2652,6 +2780,7 @@ export interface MachineReport {
   clientOutRate: number
   peerRate: number
   writeUs: number
+  space?: SpaceReport
 }
 
 export namespace MachineReport {
@@ -2711,6 +2840,11 @@ export namespace MachineReport {
         if ((obj.writeUs != null && obj.writeUs !== 0)) {
           w.uint32(72)
           w.uint64Number(obj.writeUs)
+        }
+
+        if (obj.space != null) {
+          w.uint32(122)
+          SpaceReport.codec().encode(obj.space, w)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -2781,6 +2915,12 @@ export namespace MachineReport {
             }
             case 9: {
               obj.writeUs = reader.uint64Number()
+              break
+            }
+            case 15: {
+              obj.space = SpaceReport.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.space
+              })
               break
             }
             default: {
@@ -2886,6 +3026,13 @@ export namespace MachineReport {
                 field: `${prefix}.writeUs`,
                 value: reader.uint64Number()
               }
+              break
+            }
+            case 15: {
+              yield * SpaceReport.codec().stream(reader, reader.uint32(), `${prefix}.space`, {
+                limits: opts.limits?.space
+              })
+
               break
             }
             default: {
@@ -2995,6 +3142,46 @@ export namespace MachineReport {
     value: number
   }
 
+  export interface MachineReportSpaceFilesBytesFieldEvent {
+    field: '$.space.filesBytes'
+    value: number
+  }
+
+  export interface MachineReportSpaceVersionsBytesFieldEvent {
+    field: '$.space.versionsBytes'
+    value: number
+  }
+
+  export interface MachineReportSpaceHistoryBytesFieldEvent {
+    field: '$.space.historyBytes'
+    value: number
+  }
+
+  export interface MachineReportSpaceUploadsBytesFieldEvent {
+    field: '$.space.uploadsBytes'
+    value: number
+  }
+
+  export interface MachineReportSpaceCacheBytesFieldEvent {
+    field: '$.space.cacheBytes'
+    value: number
+  }
+
+  export interface MachineReportSpaceGarbageBytesFieldEvent {
+    field: '$.space.garbageBytes'
+    value: number
+  }
+
+  export interface MachineReportSpaceMetadataBytesFieldEvent {
+    field: '$.space.metadataBytes'
+    value: number
+  }
+
+  export interface MachineReportSpaceBallastBytesFieldEvent {
+    field: '$.space.ballastBytes'
+    value: number
+  }
+
   export function encode (obj: Partial<MachineReport>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, MachineReport.codec())
   }
@@ -3003,8 +3190,258 @@ export namespace MachineReport {
     return decodeMessage(buf, MachineReport.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MachineReport>): Generator<MachineReportVersionFieldEvent | MachineReportUptimeMsFieldEvent | MachineReportDisksIdFieldEvent | MachineReportDisksPathFieldEvent | MachineReportDisksStateFieldEvent | MachineReportDisksUsedBytesFieldEvent | MachineReportDisksLeftBytesFieldEvent | MachineReportDisksCapacityBytesFieldEvent | MachineReportDisksCelsiusFieldEvent | MachineReportDisksHoursOnFieldEvent | MachineReportLinksPeerIdFieldEvent | MachineReportLinksLatencyUsFieldEvent | MachineReportApiPortFieldEvent | MachineReportClientInRateFieldEvent | MachineReportClientOutRateFieldEvent | MachineReportPeerRateFieldEvent | MachineReportWriteUsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<MachineReport>): Generator<MachineReportVersionFieldEvent | MachineReportUptimeMsFieldEvent | MachineReportDisksIdFieldEvent | MachineReportDisksPathFieldEvent | MachineReportDisksStateFieldEvent | MachineReportDisksUsedBytesFieldEvent | MachineReportDisksLeftBytesFieldEvent | MachineReportDisksCapacityBytesFieldEvent | MachineReportDisksCelsiusFieldEvent | MachineReportDisksHoursOnFieldEvent | MachineReportLinksPeerIdFieldEvent | MachineReportLinksLatencyUsFieldEvent | MachineReportApiPortFieldEvent | MachineReportClientInRateFieldEvent | MachineReportClientOutRateFieldEvent | MachineReportPeerRateFieldEvent | MachineReportWriteUsFieldEvent | MachineReportSpaceFilesBytesFieldEvent | MachineReportSpaceVersionsBytesFieldEvent | MachineReportSpaceHistoryBytesFieldEvent | MachineReportSpaceUploadsBytesFieldEvent | MachineReportSpaceCacheBytesFieldEvent | MachineReportSpaceGarbageBytesFieldEvent | MachineReportSpaceMetadataBytesFieldEvent | MachineReportSpaceBallastBytesFieldEvent> {
     return streamMessage(buf, MachineReport.codec(), opts)
+  }
+}
+
+export interface SpaceReport {
+  filesBytes: number
+  versionsBytes: number
+  historyBytes: number
+  uploadsBytes: number
+  cacheBytes: number
+  garbageBytes: number
+  metadataBytes: number
+  ballastBytes: number
+}
+
+export namespace SpaceReport {
+  let _codec: Codec<SpaceReport>
+
+  export const codec = (): Codec<SpaceReport> => {
+    if (_codec == null) {
+      _codec = message<SpaceReport>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.filesBytes != null && obj.filesBytes !== 0)) {
+          w.uint32(8)
+          w.uint64Number(obj.filesBytes)
+        }
+
+        if ((obj.versionsBytes != null && obj.versionsBytes !== 0)) {
+          w.uint32(16)
+          w.uint64Number(obj.versionsBytes)
+        }
+
+        if ((obj.historyBytes != null && obj.historyBytes !== 0)) {
+          w.uint32(24)
+          w.uint64Number(obj.historyBytes)
+        }
+
+        if ((obj.uploadsBytes != null && obj.uploadsBytes !== 0)) {
+          w.uint32(32)
+          w.uint64Number(obj.uploadsBytes)
+        }
+
+        if ((obj.cacheBytes != null && obj.cacheBytes !== 0)) {
+          w.uint32(40)
+          w.uint64Number(obj.cacheBytes)
+        }
+
+        if ((obj.garbageBytes != null && obj.garbageBytes !== 0)) {
+          w.uint32(48)
+          w.uint64Number(obj.garbageBytes)
+        }
+
+        if ((obj.metadataBytes != null && obj.metadataBytes !== 0)) {
+          w.uint32(56)
+          w.uint64Number(obj.metadataBytes)
+        }
+
+        if ((obj.ballastBytes != null && obj.ballastBytes !== 0)) {
+          w.uint32(64)
+          w.uint64Number(obj.ballastBytes)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          filesBytes: 0,
+          versionsBytes: 0,
+          historyBytes: 0,
+          uploadsBytes: 0,
+          cacheBytes: 0,
+          garbageBytes: 0,
+          metadataBytes: 0,
+          ballastBytes: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.filesBytes = reader.uint64Number()
+              break
+            }
+            case 2: {
+              obj.versionsBytes = reader.uint64Number()
+              break
+            }
+            case 3: {
+              obj.historyBytes = reader.uint64Number()
+              break
+            }
+            case 4: {
+              obj.uploadsBytes = reader.uint64Number()
+              break
+            }
+            case 5: {
+              obj.cacheBytes = reader.uint64Number()
+              break
+            }
+            case 6: {
+              obj.garbageBytes = reader.uint64Number()
+              break
+            }
+            case 7: {
+              obj.metadataBytes = reader.uint64Number()
+              break
+            }
+            case 8: {
+              obj.ballastBytes = reader.uint64Number()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.filesBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.versionsBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.historyBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 4: {
+              yield {
+                field: `${prefix}.uploadsBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 5: {
+              yield {
+                field: `${prefix}.cacheBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 6: {
+              yield {
+                field: `${prefix}.garbageBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 7: {
+              yield {
+                field: `${prefix}.metadataBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 8: {
+              yield {
+                field: `${prefix}.ballastBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface SpaceReportFilesBytesFieldEvent {
+    field: '$.filesBytes'
+    value: number
+  }
+
+  export interface SpaceReportVersionsBytesFieldEvent {
+    field: '$.versionsBytes'
+    value: number
+  }
+
+  export interface SpaceReportHistoryBytesFieldEvent {
+    field: '$.historyBytes'
+    value: number
+  }
+
+  export interface SpaceReportUploadsBytesFieldEvent {
+    field: '$.uploadsBytes'
+    value: number
+  }
+
+  export interface SpaceReportCacheBytesFieldEvent {
+    field: '$.cacheBytes'
+    value: number
+  }
+
+  export interface SpaceReportGarbageBytesFieldEvent {
+    field: '$.garbageBytes'
+    value: number
+  }
+
+  export interface SpaceReportMetadataBytesFieldEvent {
+    field: '$.metadataBytes'
+    value: number
+  }
+
+  export interface SpaceReportBallastBytesFieldEvent {
+    field: '$.ballastBytes'
+    value: number
+  }
+
+  export function encode (obj: Partial<SpaceReport>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, SpaceReport.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SpaceReport>): SpaceReport {
+    return decodeMessage(buf, SpaceReport.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SpaceReport>): Generator<SpaceReportFilesBytesFieldEvent | SpaceReportVersionsBytesFieldEvent | SpaceReportHistoryBytesFieldEvent | SpaceReportUploadsBytesFieldEvent | SpaceReportCacheBytesFieldEvent | SpaceReportGarbageBytesFieldEvent | SpaceReportMetadataBytesFieldEvent | SpaceReportBallastBytesFieldEvent> {
+    return streamMessage(buf, SpaceReport.codec(), opts)
   }
 }
 

@@ -213,4 +213,9 @@ export const FILES_BUGS: readonly FilesBug[] = [
     ),
     from: 23,
   },
+  {
+    name: 'full disks drop past versions although nobody has allowed it',
+    patches: patch('node/space.ts', 'settings.store.dropPastWhenFull && ', ''),
+    from: 100,
+  },
 ]

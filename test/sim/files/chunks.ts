@@ -1,5 +1,5 @@
 /** The chunks of a node on a simulated disk. A power cut takes back the chunks after the last barrier. */
-import { DpsError } from '../../../src/base/index.js'
+import { DiskFullError } from '../../../src/base/index.js'
 import type { Digest } from '../../../src/content/index.js'
 import { digestKey } from '../../../src/content/index.js'
 import { type ChunkStore, MemoryChunkStore } from '../../../src/store/index.js'
@@ -76,7 +76,7 @@ export function chunksOf(disk: ChunkDisk, life: Life): ChunkStore {
     put: async (chunks, options) => {
       await life.check()
       if (disk.isFilled && (await store.has(chunks.map(({ digest }) => digest))).includes(false)) {
-        throw new DpsError('RESOURCE_EXHAUSTED', 'the disk is full')
+        throw new DiskFullError('the disk is full')
       }
       for (const { digest, bytes } of chunks) archive.set(digestKey(digest), bytes.slice())
       const damaged = new Set<string>()

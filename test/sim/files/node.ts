@@ -223,7 +223,6 @@ export class SimNode {
     const paths: NamespaceParts = namespaceParts({
       ...{ ...shared, ...metadata, files, meta, log },
       lazy: false,
-      isFull: () => reports.isClusterFull(),
       nodes: () => nodesOf({ members: members as never, reports }, host, peerId),
       uploadTable: meta.sublevel('uploads', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       keptTable: meta.sublevel('kept', { keyEncoding: 'utf8', valueEncoding: 'view' }),
@@ -238,6 +237,7 @@ export class SimNode {
       {
         ...{ peerId, log, meta },
         metrics: { gauge: () => ({ set: () => {}, remove: () => {} }) },
+        audit: { announce: async () => {} },
         dir: { wasUnclean: this.#wasUnclean },
         settings: {
           offline: false,
@@ -249,7 +249,12 @@ export class SimNode {
         },
       } as never,
       {
-        storage: { store, references } as never,
+        storage: {
+          store,
+          references,
+          disks: { list: async () => [] },
+          makeRoom: async () => false,
+        } as never,
         host: undefined,
         metadata: { ...metadata, reports } as never,
         data: { files, paths, peerLeases, discovery: undefined } as never,

@@ -58,6 +58,26 @@ export interface DiskState {
   hoursOn?: number
 }
 
+/** What takes the space on the disks of one node, in bytes. The parts add up to the size of all its files. */
+export interface SpaceUse {
+  /** Current files, pins and kept folders. */
+  filesBytes: number
+  /** What only earlier versions and the trash need. */
+  versionsBytes: number
+  /** Sealed states, and versions that only they still need. */
+  historyBytes: number
+  /** Unfinished uploads and other unfinished transfers. */
+  uploadsBytes: number
+  /** Copies of what was read through this node. */
+  cacheBytes: number
+  /** Deleted data that is not freed yet. */
+  garbageBytes: number
+  /** Databases, indexes and logs. */
+  metadataBytes: number
+  /** Files that the node deletes to keep working on a full disk. */
+  ballastBytes: number
+}
+
 export interface NodeState {
   peerId: string
   name: string
@@ -85,6 +105,8 @@ export interface NodeState {
   /** Bytes that the node still has to fetch, and the nodes that have them. */
   pendingBytes: number
   sources: string[]
+  /** Missing until the node has measured it. Parts without bytes are missing too. */
+  space?: Partial<SpaceUse>
 }
 
 export interface ClusterChanges {

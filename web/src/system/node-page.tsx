@@ -13,6 +13,7 @@ import { DrillNote } from './drill'
 import { absenceOf, DiskBar, NodeTags } from './node-card'
 import { NodeSettingsForm } from './node-settings'
 import { capitalised } from './sentence'
+import { Space } from './space'
 import { WhatIf } from './what-if'
 
 export function NodePage({ node, watched }: { node: NodeState; watched: Watched }) {
@@ -38,6 +39,7 @@ export function NodePage({ node, watched }: { node: NodeState; watched: Watched 
         <DrillNote node={node} />
         <WhatIf node={node} watched={watched} />
         {node.kind !== 'witness' && <Disks node={node} />}
+        <Space nodes={[node]} />
         <ForAdmins>
           <NodeSettingsForm key={`${node.name} ${node.zone} ${node.kind}`} node={node} />
         </ForAdmins>

@@ -14,6 +14,7 @@ import { Latency } from './latency'
 import { NodeCard } from './node-card'
 import type { PageProps } from './pages'
 import { sentenceParts } from './sentence'
+import { Space } from './space'
 import { Topology } from './topology'
 import { WorthKnowing } from './worth-knowing'
 
@@ -56,6 +57,7 @@ export function Overview({ watched }: PageProps) {
       <Charts>
         <Latency watched={watched} />
       </Charts>
+      <Space nodes={nodes} />
     </div>
   )
 }

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/api.proto.
  */
 export const file_dps_api_v1_api: GenFile = /*@__PURE__*/
-  fileDesc("ChRkcHMvYXBpL3YxL2FwaS5wcm90bxIKZHBzLmFwaS52MSILCglJZFJlcXVlc3QiiQEKCklkUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWFkZHJzGAMgAygJEg8KB3ZlcnNpb24YBCABKAkSEQoJcHJvdG9jb2xzGAUgAygJEhMKC2luc3RhbmNlX2lkGAYgASgJEhQKDG5vZGVfdmVyc2lvbhgHIAEoCSIPCg1TdGF0dXNSZXF1ZXN0IqQICg5TdGF0dXNSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHdmVyc2lvbhgDIAEoCRIMCgRtb2RlGAQgASgJEjMKB2NsdXN0ZXIYBSABKAsyIi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkNsdXN0ZXISDQoFcGVlcnMYBiABKA0SLgoFZGlza3MYByADKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkRpc2sSMwoHY29udGVudBgIIAEoCzIiLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuQ29udGVudBIiCgZoZWFsdGgYCSABKAsyEi5kcHMuYXBpLnYxLkhlYWx0aBINCgVhZGRycxgKIAMoCRIRCgl1cHRpbWVfbXMYCyABKAESNwoJcHJvdmlkaW5nGAwgASgLMiQuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5Qcm92aWRpbmcSDgoGb25saW5lGA0gASgIEhMKC2luc3RhbmNlX2lkGA4gASgJEi0KBHBhc3QYECABKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLlBhc3QSPQoMcmVhY2hhYmlsaXR5GBEgASgLMicuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5SZWFjaGFiaWxpdHkaVAoMUmVhY2hhYmlsaXR5EhYKCXJlYWNoYWJsZRgBIAEoCEgAiAEBEg4KBmRldGFpbBgCIAEoCRIOCgZyb3V0ZXIYAyABKAlCDAoKX3JlYWNoYWJsZRqVAQoEUGFzdBIPCgdyZW1vdmVkGAEgASgBEhAKCHJlcGxhY2VkGAIgASgBEhIKCnNpemVfYnl0ZXMYAyABKAESEgoKaXNfcGFydGlhbBgEIAEoCBIRCgl3aW5kb3dfbXMYBSABKAESFQoNaGlzdG9yeV9ieXRlcxgGIAEoARIYChBoaXN0b3J5X3VudGlsX21zGAcgASgBGkMKB0NsdXN0ZXISCgoCaWQYASABKAkSEwoGbGVhZGVyGAIgASgJSACIAQESDAoEcm9sZRgDIAEoCUIJCgdfbGVhZGVyGm8KBERpc2sSCgoCaWQYASABKAkSDAoEcGF0aBgCIAEoCRISCgp1c2VkX2J5dGVzGAMgASgBEhIKCmZyZWVfYnl0ZXMYBCABKAESFgoOY2FwYWNpdHlfYnl0ZXMYBSABKAESDQoFc3RhdGUYBiABKAkaNwoHQ29udGVudBINCgVmaWxlcxgBIAEoARIOCgZjaHVua3MYAiABKAESDQoFYnl0ZXMYAyABKAEaPAoJUHJvdmlkaW5nEg0KBXJvb3RzGAEgASgBEg8KB3dhaXRpbmcYAiABKAESDwoHbmV4dF9hdBgDIAEoCSKxAQoGSGVhbHRoEgoKAm9rGAEgASgIEiwKCHByb2JsZW1zGAIgAygLMhouZHBzLmFwaS52MS5IZWFsdGguUHJvYmxlbRITCgZtYXJnaW4YAyABKAFIAIgBARIPCgdzdW1tYXJ5GAQgASgJGjwKB1Byb2JsZW0SEgoKc2VydmljZV9pZBgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEgwKBGhpbnQYAyABKAlCCQoHX21hcmdpbiINCgtTdG9wUmVxdWVzdCIOCgxTdG9wUmVzcG9uc2UiEwoRU3dhcm1QZWVyc1JlcXVlc3QirgIKElN3YXJtUGVlcnNSZXNwb25zZRIyCgVwZWVycxgBIAMoCzIjLmRwcy5hcGkudjEuU3dhcm1QZWVyc1Jlc3BvbnNlLlBlZXIa4wEKBFBlZXISDwoHcGVlcl9pZBgBIAEoCRIMCgRhZGRyGAIgASgJEhEKCWRpcmVjdGlvbhgDIAEoCRIXCgpsYXRlbmN5X21zGAQgASgBSACIAQESDQoFYWdlbnQYBSABKAkSFAoMY29ubmVjdGVkX21zGAYgASgBEh0KEGJ5dGVzX3Blcl9zZWNvbmQYByABKAFIAYgBARIYCgtyZWxpYWJpbGl0eRgIIAEoAUgCiAEBQg0KC19sYXRlbmN5X21zQhMKEV9ieXRlc19wZXJfc2Vjb25kQg4KDF9yZWxpYWJpbGl0eSITChFTd2FybUFkZHJzUmVxdWVzdCJyChJTd2FybUFkZHJzUmVzcG9uc2USMwoFa25vd24YASADKAsyJC5kcHMuYXBpLnYxLlN3YXJtQWRkcnNSZXNwb25zZS5Lbm93bhonCgVLbm93bhIPCgdwZWVyX2lkGAEgASgJEg0KBWFkZHJzGAIgAygJIiMKE1N3YXJtQ29ubmVjdFJlcXVlc3QSDAoEYWRkchgBIAEoCSInChRTd2FybUNvbm5lY3RSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJIiYKFlN3YXJtRGlzY29ubmVjdFJlcXVlc3QSDAoEcGVlchgBIAEoCSIqChdTd2FybURpc2Nvbm5lY3RSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJIjIKFEZpbmRQcm92aWRlcnNSZXF1ZXN0EgsKA2NpZBgBIAEoCRINCgVsaW1pdBgCIAEoDSIqCghQcm92aWRlchIPCgdwZWVyX2lkGAEgASgJEg0KBWFkZHJzGAIgAygJIh0KDlByb3ZpZGVSZXF1ZXN0EgsKA2NpZBgBIAEoCSIgCg9Qcm92aWRlUmVzcG9uc2USDQoFcGVlcnMYASABKA0iKgoLUGluZ1JlcXVlc3QSDAoEcGVlchgBIAEoCRINCgVjb3VudBgCIAEoDSJICglQaW5nUmVwbHkSDwoHcGVlcl9pZBgBIAEoCRILCgNzZXEYAiABKA0SDgoGcnR0X21zGAMgASgBEg0KBWVycm9yGAQgASgJIhEKD0RpYWdub3NlUmVxdWVzdCIgChBEaWFnbm9zZVJlc3BvbnNlEgwKBGpzb24YASABKAkiowEKDlB1Ymxpc2hPcHRpb25zEhgKEGNodW5rX3NpemVfYnl0ZXMYASABKA0SDwoHY2h1bmtlchgCIAEoCRIRCglvbmx5X2hhc2gYAyABKAgSDgoGbm9fcGluGAQgASgIEhEKCXJlcGxpY2F0ZRgFIAEoDRIOCgZ0dGxfbXMYBiABKAESDAoEbmFtZRgHIAEoCRISCgpmb3JjZV9yZWFkGAggASgIIuYBChNQdWJsaXNoUGF0aHNSZXF1ZXN0EjcKB3NvdXJjZXMYASADKAsyJi5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QuU291cmNlEhEKCXJlY3Vyc2l2ZRgCIAEoCBIrCgdvcHRpb25zGAMgASgLMhouZHBzLmFwaS52MS5QdWJsaXNoT3B0aW9ucxITCgtwcm9ncmVzc19oehgEIAEoDRIPCgdiYXRjaGVzGAUgASgIGjAKBlNvdXJjZRIMCgRwYXRoGAEgASgJEgsKA2RldhgCIAEoCRILCgNpbm8YAyABKAkiagoXUHVibGlzaERpcmVjdG9yeVJlcXVlc3QSIgoHZW50cmllcxgBIAMoCzIRLmRwcy5hcGkudjEuRW50cnkSKwoHb3B0aW9ucxgCIAEoCzIaLmRwcy5hcGkudjEuUHVibGlzaE9wdGlvbnMi8AEKDFB1Ymxpc2hFdmVudBIvCghwcm9ncmVzcxgBIAEoCzIbLmRwcy5hcGkudjEuUHVibGlzaFByb2dyZXNzSAASIgoFYWRkZWQYAiABKAsyES5kcHMuYXBpLnYxLkFkZGVkSAASLQoHc3VtbWFyeRgDIAEoCzIaLmRwcy5hcGkudjEuUHVibGlzaFN1bW1hcnlIABIkCgZub3RpY2UYBCABKAsyEi5kcHMuYXBpLnYxLk5vdGljZUgAEi0KC2FkZGVkX2JhdGNoGAUgASgLMhYuZHBzLmFwaS52MS5BZGRlZEJhdGNoSABCBwoFZXZlbnQiLgoKQWRkZWRCYXRjaBIgCgVhZGRlZBgBIAMoCzIRLmRwcy5hcGkudjEuQWRkZWQiXwoPUHVibGlzaFByb2dyZXNzEhIKCmRvbmVfYnl0ZXMYASABKAESEwoLdG90YWxfYnl0ZXMYAiABKAESDQoFZmlsZXMYAyABKAESFAoMdW5yZWFkX2J5dGVzGAQgASgBImcKBUFkZGVkEgsKA2NpZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKCnNpemVfYnl0ZXMYAyABKAESDgoGY2h1bmtzGAQgASgBEhEKCW5ld19ieXRlcxgFIAEoARIMCgRraW5kGAYgASgJIrABCg5QdWJsaXNoU3VtbWFyeRIMCgRyb290GAEgASgJEg0KBWZpbGVzGAIgASgBEhIKCnNpemVfYnl0ZXMYAyABKAESEQoJbmV3X2J5dGVzGAQgASgBEhEKCWFubm91bmNlZBgFIAEoCBIgCgZjb3BpZXMYBiADKAsyEC5kcHMuYXBpLnYxLkNvcHkSFQoNY29waWVzX3dhbnRlZBgHIAEoDRIOCgZmYWlsZWQYCCABKAEiQwoEQ29weRIPCgdwZWVyX2lkGAEgASgJEg0KBXdoZXJlGAIgASgJEg0KBWVycm9yGAMgASgJEgwKBGNvZGUYBCABKAkiNQoGTm90aWNlEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRwYXRoGAMgASgJIlkKDEZldGNoUmVxdWVzdBILCgNjaWQYASABKAkSEgoKdGltZW91dF9tcxgCIAEoARITCgtwcm9ncmVzc19oehgDIAEoDRITCgttYXhfZW50cmllcxgEIAEoASJxChBGZXRjaEludG9SZXF1ZXN0EicKBWZldGNoGAEgASgLMhguZHBzLmFwaS52MS5GZXRjaFJlcXVlc3QSNAoEaW50bxgCIAEoCzImLmRwcy5hcGkudjEuUHVibGlzaFBhdGhzUmVxdWVzdC5Tb3VyY2UilwEKCkZldGNoRXZlbnQSLQoIcHJvZ3Jlc3MYASABKAsyGS5kcHMuYXBpLnYxLkZldGNoUHJvZ3Jlc3NIABIrCgdzdW1tYXJ5GAIgASgLMhguZHBzLmFwaS52MS5GZXRjaFN1bW1hcnlIABIkCgZub3RpY2UYAyABKAsyEi5kcHMuYXBpLnYxLk5vdGljZUgAQgcKBWV2ZW50IjgKDUZldGNoUHJvZ3Jlc3MSEgoKZG9uZV9ieXRlcxgBIAEoARITCgt0b3RhbF9ieXRlcxgCIAEoASJ3CgxGZXRjaFN1bW1hcnkSCwoDY2lkGAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAESFQoNcmVzdW1lZF9ieXRlcxgDIAEoARINCgVwZWVycxgEIAMoCRIMCgRraW5kGAUgASgJEhIKCmlzX3dyaXR0ZW4YBiABKAgiOQoVUmVhZFNtYWxsRmlsZXNSZXF1ZXN0EgwKBGNpZHMYASADKAkSEgoKdGltZW91dF9tcxgCIAEoASI+ChZSZWFkU21hbGxGaWxlc1Jlc3BvbnNlEiQKBWZpbGVzGAEgAygLMhUuZHBzLmFwaS52MS5TbWFsbEZpbGUiGQoJU21hbGxGaWxlEgwKBGRhdGEYASABKAwiPAoSTGlzdENodW5rc1Jlc3BvbnNlEiYKBmNodW5rcxgBIAMoCzIWLmRwcy5hcGkudjEuQ2h1bmtQbGFjZSJdCgpDaHVua1BsYWNlEg0KBWluZGV4GAEgASgBEgsKA2NpZBgCIAEoCRIOCgZvZmZzZXQYAyABKAESEgoKc2l6ZV9ieXRlcxgEIAEoARIPCgdob2xkZXJzGAUgAygJIi4KC0xpc3RSZXF1ZXN0EgsKA2NpZBgBIAEoCRISCgp0aW1lb3V0X21zGAIgASgBIqgBCgVFbnRyeRIMCgRuYW1lGAEgASgJEgwKBGtpbmQYAiABKAkSCwoDY2lkGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESDgoGdGFyZ2V0GAUgASgJEhcKCm5hbWVfYnl0ZXMYBiABKAxIAIgBARIZCgx0YXJnZXRfYnl0ZXMYByABKAxIAYgBAUINCgtfbmFtZV9ieXRlc0IPCg1fdGFyZ2V0X2J5dGVzIi4KC1N0YXRSZXF1ZXN0EgsKA2NpZBgBIAEoCRISCgp0aW1lb3V0X21zGAIgASgBIpECCgxTdGF0UmVzcG9uc2USCwoDY2lkGAEgASgJEgwKBGtpbmQYAiABKAkSEgoKc2l6ZV9ieXRlcxgDIAEoARIOCgZjaHVua3MYBCABKAESGAoQY2h1bmtfc2l6ZV9ieXRlcxgFIAEoARIOCgZzaGEyNTYYBiABKAkSIAoGY29waWVzGAcgAygLMhAuZHBzLmFwaS52MS5Db3B5EhAKCGNodW5raW5nGAggASgJEhMKC2xvY2FsX2J5dGVzGAkgASgBEg4KBnBpbm5lZBgKIAEoCRIPCgdlbnRyaWVzGAsgASgBEg4KBnBvbGljeRgMIAEoCRITCgZtYXJnaW4YDSABKAFIAIgBAUIJCgdfbWFyZ2luIiEKEk9mZmVyVG9JcGZzUmVxdWVzdBILCgNjaWQYASABKAkiNwoTT2ZmZXJUb0lwZnNSZXNwb25zZRILCgNjaWQYASABKAkSEwoLaGFzX2dhdGV3YXkYAiABKAgiiAEKDVBpbkFkZFJlcXVlc3QSCwoDY2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDgoGdHRsX21zGAMgASgBEhIKCnRpbWVvdXRfbXMYBCABKAESEwoLcHJvZ3Jlc3NfaHoYBSABKA0SEwoLbWF4X2VudHJpZXMYBiABKAESDgoGcG9saWN5GAcgASgJIh8KEFBpblJlbW92ZVJlcXVlc3QSCwoDY2lkGAEgASgJIhMKEVBpblJlbW92ZVJlc3BvbnNlIhAKDlBpbkxpc3RSZXF1ZXN0InoKA1BpbhILCgNjaWQYASABKAkSDAoEbmFtZRgCIAEoCRIMCgRraW5kGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESEgoKY3JlYXRlZF9hdBgFIAEoCRISCgpleHBpcmVzX2F0GAYgASgJEg4KBnBvbGljeRgHIAEoCSIhChFLZWVwRm9sZGVyUmVxdWVzdBIMCgRwYXRoGAEgASgJIiQKFFJlbGVhc2VGb2xkZXJSZXF1ZXN0EgwKBHBhdGgYASABKAkiFwoVUmVsZWFzZUZvbGRlclJlc3BvbnNlIhQKEktlcHRGb2xkZXJzUmVxdWVzdCI+ChNLZXB0Rm9sZGVyc1Jlc3BvbnNlEicKB2ZvbGRlcnMYASADKAsyFi5kcHMuYXBpLnYxLktlcHRGb2xkZXIiZQoKS2VwdEZvbGRlchIMCgRwYXRoGAEgASgJEg0KBWZpbGVzGAIgASgBEhIKCnNpemVfYnl0ZXMYAyABKAESFQoNbWlzc2luZ19maWxlcxgEIAEoARIPCgdpc19idXN5GAUgASgIIj4KDkNvbGxlY3RSZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgSDgoGZm9ybWVyGAIgASgIEgsKA2FsbBgDIAEoCCJ3CgxDb2xsZWN0RXZlbnQSLwoIcHJvZ3Jlc3MYASABKAsyGy5kcHMuYXBpLnYxLkNvbGxlY3RQcm9ncmVzc0gAEi0KB3N1bW1hcnkYAiABKAsyGi5kcHMuYXBpLnYxLkNvbGxlY3RTdW1tYXJ5SABCBwoFZXZlbnQiMQoPQ29sbGVjdFByb2dyZXNzEg8KB2NoZWNrZWQYASABKAESDQoFdG90YWwYAiABKAEicQoOQ29sbGVjdFN1bW1hcnkSDgoGY2h1bmtzGAEgASgBEg0KBWJ5dGVzGAIgASgBEhcKD3JlY2xhaW1lZF9ieXRlcxgDIAEoARInCgZsZWFzZWQYBCADKAsyFy5kcHMuYXBpLnYxLkxlYXNlZFNwYWNlInQKC0xlYXNlZFNwYWNlEg8KB3B1cnBvc2UYASABKAkSDwoHc3ViamVjdBgCIAEoCRIOCgZjaHVua3MYAyABKAESDQoFYnl0ZXMYBCABKAESEAoIdW50aWxfbXMYBSABKAESEgoKaXNfcnVubmluZxgGIAEoCCJBCg1WZXJpZnlSZXF1ZXN0EgsKA2NpZBgBIAEoCRIOCgZyZXBhaXIYAiABKAgSEwoLcHJvZ3Jlc3NfaHoYAyABKA0inAEKC1ZlcmlmeUV2ZW50Ei4KCHByb2dyZXNzGAEgASgLMhouZHBzLmFwaS52MS5WZXJpZnlQcm9ncmVzc0gAEiYKB2RhbWFnZWQYAiABKAsyEy5kcHMuYXBpLnYxLkRhbWFnZWRIABIsCgdzdW1tYXJ5GAMgASgLMhkuZHBzLmFwaS52MS5WZXJpZnlTdW1tYXJ5SABCBwoFZXZlbnQiPwoOVmVyaWZ5UHJvZ3Jlc3MSDwoHY2hlY2tlZBgBIAEoARINCgV0b3RhbBgCIAEoARINCgVieXRlcxgDIAEoASJHCgdEYW1hZ2VkEgsKA2NpZBgBIAEoCRIOCgZyZWFzb24YAiABKAkSEAoIcmVwYWlyZWQYAyABKAgSDQoFZmlsZXMYBCADKAkiQwoNVmVyaWZ5U3VtbWFyeRIPCgdjaGVja2VkGAEgASgBEg8KB2RhbWFnZWQYAiABKAESEAoIcmVwYWlyZWQYAyABKAEiLAoJRXJyb3JJbmZvEgwKBGhpbnQYASABKAkSEQoJZXhpdF9jb2RlGAIgASgNMqsGCgtOb2RlU2VydmljZRI4CgJJZBIVLmRwcy5hcGkudjEuSWRSZXF1ZXN0GhYuZHBzLmFwaS52MS5JZFJlc3BvbnNlIgOQAgESRAoGU3RhdHVzEhkuZHBzLmFwaS52MS5TdGF0dXNSZXF1ZXN0GhouZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZSIDkAIBEjkKBFN0b3ASFy5kcHMuYXBpLnYxLlN0b3BSZXF1ZXN0GhguZHBzLmFwaS52MS5TdG9wUmVzcG9uc2USUAoKU3dhcm1QZWVycxIdLmRwcy5hcGkudjEuU3dhcm1QZWVyc1JlcXVlc3QaHi5kcHMuYXBpLnYxLlN3YXJtUGVlcnNSZXNwb25zZSIDkAIBElAKClN3YXJtQWRkcnMSHS5kcHMuYXBpLnYxLlN3YXJtQWRkcnNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5Td2FybUFkZHJzUmVzcG9uc2UiA5ACARJRCgxTd2FybUNvbm5lY3QSHy5kcHMuYXBpLnYxLlN3YXJtQ29ubmVjdFJlcXVlc3QaIC5kcHMuYXBpLnYxLlN3YXJtQ29ubmVjdFJlc3BvbnNlEloKD1N3YXJtRGlzY29ubmVjdBIiLmRwcy5hcGkudjEuU3dhcm1EaXNjb25uZWN0UmVxdWVzdBojLmRwcy5hcGkudjEuU3dhcm1EaXNjb25uZWN0UmVzcG9uc2USSQoNRmluZFByb3ZpZGVycxIgLmRwcy5hcGkudjEuRmluZFByb3ZpZGVyc1JlcXVlc3QaFC5kcHMuYXBpLnYxLlByb3ZpZGVyMAESQgoHUHJvdmlkZRIaLmRwcy5hcGkudjEuUHJvdmlkZVJlcXVlc3QaGy5kcHMuYXBpLnYxLlByb3ZpZGVSZXNwb25zZRI4CgRQaW5nEhcuZHBzLmFwaS52MS5QaW5nUmVxdWVzdBoVLmRwcy5hcGkudjEuUGluZ1JlcGx5MAESRQoIRGlhZ25vc2USGy5kcHMuYXBpLnYxLkRpYWdub3NlUmVxdWVzdBocLmRwcy5hcGkudjEuRGlhZ25vc2VSZXNwb25zZTLZCQoOQ29udGVudFNlcnZpY2USSwoMUHVibGlzaFBhdGhzEh8uZHBzLmFwaS52MS5QdWJsaXNoUGF0aHNSZXF1ZXN0GhguZHBzLmFwaS52MS5QdWJsaXNoRXZlbnQwARJTChBQdWJsaXNoRGlyZWN0b3J5EiMuZHBzLmFwaS52MS5QdWJsaXNoRGlyZWN0b3J5UmVxdWVzdBoYLmRwcy5hcGkudjEuUHVibGlzaEV2ZW50MAESOwoFRmV0Y2gSGC5kcHMuYXBpLnYxLkZldGNoUmVxdWVzdBoWLmRwcy5hcGkudjEuRmV0Y2hFdmVudDABEkMKCUZldGNoSW50bxIcLmRwcy5hcGkudjEuRmV0Y2hJbnRvUmVxdWVzdBoWLmRwcy5hcGkudjEuRmV0Y2hFdmVudDABElwKDlJlYWRTbWFsbEZpbGVzEiEuZHBzLmFwaS52MS5SZWFkU21hbGxGaWxlc1JlcXVlc3QaIi5kcHMuYXBpLnYxLlJlYWRTbWFsbEZpbGVzUmVzcG9uc2UiA5ACARI0CgRMaXN0EhcuZHBzLmFwaS52MS5MaXN0UmVxdWVzdBoRLmRwcy5hcGkudjEuRW50cnkwARI+CgRTdGF0EhcuZHBzLmFwaS52MS5TdGF0UmVxdWVzdBoYLmRwcy5hcGkudjEuU3RhdFJlc3BvbnNlIgOQAgESRwoKTGlzdENodW5rcxIXLmRwcy5hcGkudjEuTGlzdFJlcXVlc3QaHi5kcHMuYXBpLnYxLkxpc3RDaHVua3NSZXNwb25zZTABEk4KC09mZmVyVG9JcGZzEh4uZHBzLmFwaS52MS5PZmZlclRvSXBmc1JlcXVlc3QaHy5kcHMuYXBpLnYxLk9mZmVyVG9JcGZzUmVzcG9uc2USPQoGUGluQWRkEhkuZHBzLmFwaS52MS5QaW5BZGRSZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESSAoJUGluUmVtb3ZlEhwuZHBzLmFwaS52MS5QaW5SZW1vdmVSZXF1ZXN0Gh0uZHBzLmFwaS52MS5QaW5SZW1vdmVSZXNwb25zZRI4CgdQaW5MaXN0EhouZHBzLmFwaS52MS5QaW5MaXN0UmVxdWVzdBoPLmRwcy5hcGkudjEuUGluMAESRQoKS2VlcEZvbGRlchIdLmRwcy5hcGkudjEuS2VlcEZvbGRlclJlcXVlc3QaFi5kcHMuYXBpLnYxLktlcHRGb2xkZXIwARJUCg1SZWxlYXNlRm9sZGVyEiAuZHBzLmFwaS52MS5SZWxlYXNlRm9sZGVyUmVxdWVzdBohLmRwcy5hcGkudjEuUmVsZWFzZUZvbGRlclJlc3BvbnNlElMKC0tlcHRGb2xkZXJzEh4uZHBzLmFwaS52MS5LZXB0Rm9sZGVyc1JlcXVlc3QaHy5kcHMuYXBpLnYxLktlcHRGb2xkZXJzUmVzcG9uc2UiA5ACARJBCgdDb2xsZWN0EhouZHBzLmFwaS52MS5Db2xsZWN0UmVxdWVzdBoYLmRwcy5hcGkudjEuQ29sbGVjdEV2ZW50MAESPgoGVmVyaWZ5EhkuZHBzLmFwaS52MS5WZXJpZnlSZXF1ZXN0GhcuZHBzLmFwaS52MS5WZXJpZnlFdmVudDABYgZwcm90bzM");
+  fileDesc("ChRkcHMvYXBpL3YxL2FwaS5wcm90bxIKZHBzLmFwaS52MSILCglJZFJlcXVlc3QiiQEKCklkUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWFkZHJzGAMgAygJEg8KB3ZlcnNpb24YBCABKAkSEQoJcHJvdG9jb2xzGAUgAygJEhMKC2luc3RhbmNlX2lkGAYgASgJEhQKDG5vZGVfdmVyc2lvbhgHIAEoCSIPCg1TdGF0dXNSZXF1ZXN0IskICg5TdGF0dXNSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHdmVyc2lvbhgDIAEoCRIMCgRtb2RlGAQgASgJEjMKB2NsdXN0ZXIYBSABKAsyIi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkNsdXN0ZXISDQoFcGVlcnMYBiABKA0SLgoFZGlza3MYByADKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkRpc2sSMwoHY29udGVudBgIIAEoCzIiLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuQ29udGVudBIiCgZoZWFsdGgYCSABKAsyEi5kcHMuYXBpLnYxLkhlYWx0aBINCgVhZGRycxgKIAMoCRIRCgl1cHRpbWVfbXMYCyABKAESNwoJcHJvdmlkaW5nGAwgASgLMiQuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5Qcm92aWRpbmcSDgoGb25saW5lGA0gASgIEhMKC2luc3RhbmNlX2lkGA4gASgJEi0KBHBhc3QYECABKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLlBhc3QSPQoMcmVhY2hhYmlsaXR5GBEgASgLMicuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5SZWFjaGFiaWxpdHkSIwoFc3BhY2UYGSABKAsyFC5kcHMuYXBpLnYxLlNwYWNlVXNlGlQKDFJlYWNoYWJpbGl0eRIWCglyZWFjaGFibGUYASABKAhIAIgBARIOCgZkZXRhaWwYAiABKAkSDgoGcm91dGVyGAMgASgJQgwKCl9yZWFjaGFibGUalQEKBFBhc3QSDwoHcmVtb3ZlZBgBIAEoARIQCghyZXBsYWNlZBgCIAEoARISCgpzaXplX2J5dGVzGAMgASgBEhIKCmlzX3BhcnRpYWwYBCABKAgSEQoJd2luZG93X21zGAUgASgBEhUKDWhpc3RvcnlfYnl0ZXMYBiABKAESGAoQaGlzdG9yeV91bnRpbF9tcxgHIAEoARpDCgdDbHVzdGVyEgoKAmlkGAEgASgJEhMKBmxlYWRlchgCIAEoCUgAiAEBEgwKBHJvbGUYAyABKAlCCQoHX2xlYWRlchpvCgREaXNrEgoKAmlkGAEgASgJEgwKBHBhdGgYAiABKAkSEgoKdXNlZF9ieXRlcxgDIAEoARISCgpmcmVlX2J5dGVzGAQgASgBEhYKDmNhcGFjaXR5X2J5dGVzGAUgASgBEg0KBXN0YXRlGAYgASgJGjcKB0NvbnRlbnQSDQoFZmlsZXMYASABKAESDgoGY2h1bmtzGAIgASgBEg0KBWJ5dGVzGAMgASgBGjwKCVByb3ZpZGluZxINCgVyb290cxgBIAEoARIPCgd3YWl0aW5nGAIgASgBEg8KB25leHRfYXQYAyABKAkiwAEKCFNwYWNlVXNlEhMKC2ZpbGVzX2J5dGVzGAEgASgBEhYKDnZlcnNpb25zX2J5dGVzGAIgASgBEhUKDWhpc3RvcnlfYnl0ZXMYAyABKAESFQoNdXBsb2Fkc19ieXRlcxgEIAEoARITCgtjYWNoZV9ieXRlcxgFIAEoARIVCg1nYXJiYWdlX2J5dGVzGAYgASgBEhYKDm1ldGFkYXRhX2J5dGVzGAcgASgBEhUKDWJhbGxhc3RfYnl0ZXMYCCABKAEisQEKBkhlYWx0aBIKCgJvaxgBIAEoCBIsCghwcm9ibGVtcxgCIAMoCzIaLmRwcy5hcGkudjEuSGVhbHRoLlByb2JsZW0SEwoGbWFyZ2luGAMgASgBSACIAQESDwoHc3VtbWFyeRgEIAEoCRo8CgdQcm9ibGVtEhIKCnNlcnZpY2VfaWQYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRoaW50GAMgASgJQgkKB19tYXJnaW4iDQoLU3RvcFJlcXVlc3QiDgoMU3RvcFJlc3BvbnNlIhMKEVN3YXJtUGVlcnNSZXF1ZXN0Iq4CChJTd2FybVBlZXJzUmVzcG9uc2USMgoFcGVlcnMYASADKAsyIy5kcHMuYXBpLnYxLlN3YXJtUGVlcnNSZXNwb25zZS5QZWVyGuMBCgRQZWVyEg8KB3BlZXJfaWQYASABKAkSDAoEYWRkchgCIAEoCRIRCglkaXJlY3Rpb24YAyABKAkSFwoKbGF0ZW5jeV9tcxgEIAEoAUgAiAEBEg0KBWFnZW50GAUgASgJEhQKDGNvbm5lY3RlZF9tcxgGIAEoARIdChBieXRlc19wZXJfc2Vjb25kGAcgASgBSAGIAQESGAoLcmVsaWFiaWxpdHkYCCABKAFIAogBAUINCgtfbGF0ZW5jeV9tc0ITChFfYnl0ZXNfcGVyX3NlY29uZEIOCgxfcmVsaWFiaWxpdHkiEwoRU3dhcm1BZGRyc1JlcXVlc3QicgoSU3dhcm1BZGRyc1Jlc3BvbnNlEjMKBWtub3duGAEgAygLMiQuZHBzLmFwaS52MS5Td2FybUFkZHJzUmVzcG9uc2UuS25vd24aJwoFS25vd24SDwoHcGVlcl9pZBgBIAEoCRINCgVhZGRycxgCIAMoCSIjChNTd2FybUNvbm5lY3RSZXF1ZXN0EgwKBGFkZHIYASABKAkiJwoUU3dhcm1Db25uZWN0UmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCSImChZTd2FybURpc2Nvbm5lY3RSZXF1ZXN0EgwKBHBlZXIYASABKAkiKgoXU3dhcm1EaXNjb25uZWN0UmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCSIyChRGaW5kUHJvdmlkZXJzUmVxdWVzdBILCgNjaWQYASABKAkSDQoFbGltaXQYAiABKA0iKgoIUHJvdmlkZXISDwoHcGVlcl9pZBgBIAEoCRINCgVhZGRycxgCIAMoCSIdCg5Qcm92aWRlUmVxdWVzdBILCgNjaWQYASABKAkiIAoPUHJvdmlkZVJlc3BvbnNlEg0KBXBlZXJzGAEgASgNIioKC1BpbmdSZXF1ZXN0EgwKBHBlZXIYASABKAkSDQoFY291bnQYAiABKA0iSAoJUGluZ1JlcGx5Eg8KB3BlZXJfaWQYASABKAkSCwoDc2VxGAIgASgNEg4KBnJ0dF9tcxgDIAEoARINCgVlcnJvchgEIAEoCSIRCg9EaWFnbm9zZVJlcXVlc3QiIAoQRGlhZ25vc2VSZXNwb25zZRIMCgRqc29uGAEgASgJIqMBCg5QdWJsaXNoT3B0aW9ucxIYChBjaHVua19zaXplX2J5dGVzGAEgASgNEg8KB2NodW5rZXIYAiABKAkSEQoJb25seV9oYXNoGAMgASgIEg4KBm5vX3BpbhgEIAEoCBIRCglyZXBsaWNhdGUYBSABKA0SDgoGdHRsX21zGAYgASgBEgwKBG5hbWUYByABKAkSEgoKZm9yY2VfcmVhZBgIIAEoCCLmAQoTUHVibGlzaFBhdGhzUmVxdWVzdBI3Cgdzb3VyY2VzGAEgAygLMiYuZHBzLmFwaS52MS5QdWJsaXNoUGF0aHNSZXF1ZXN0LlNvdXJjZRIRCglyZWN1cnNpdmUYAiABKAgSKwoHb3B0aW9ucxgDIAEoCzIaLmRwcy5hcGkudjEuUHVibGlzaE9wdGlvbnMSEwoLcHJvZ3Jlc3NfaHoYBCABKA0SDwoHYmF0Y2hlcxgFIAEoCBowCgZTb3VyY2USDAoEcGF0aBgBIAEoCRILCgNkZXYYAiABKAkSCwoDaW5vGAMgASgJImoKF1B1Ymxpc2hEaXJlY3RvcnlSZXF1ZXN0EiIKB2VudHJpZXMYASADKAsyES5kcHMuYXBpLnYxLkVudHJ5EisKB29wdGlvbnMYAiABKAsyGi5kcHMuYXBpLnYxLlB1Ymxpc2hPcHRpb25zIvABCgxQdWJsaXNoRXZlbnQSLwoIcHJvZ3Jlc3MYASABKAsyGy5kcHMuYXBpLnYxLlB1Ymxpc2hQcm9ncmVzc0gAEiIKBWFkZGVkGAIgASgLMhEuZHBzLmFwaS52MS5BZGRlZEgAEi0KB3N1bW1hcnkYAyABKAsyGi5kcHMuYXBpLnYxLlB1Ymxpc2hTdW1tYXJ5SAASJAoGbm90aWNlGAQgASgLMhIuZHBzLmFwaS52MS5Ob3RpY2VIABItCgthZGRlZF9iYXRjaBgFIAEoCzIWLmRwcy5hcGkudjEuQWRkZWRCYXRjaEgAQgcKBWV2ZW50Ii4KCkFkZGVkQmF0Y2gSIAoFYWRkZWQYASADKAsyES5kcHMuYXBpLnYxLkFkZGVkIl8KD1B1Ymxpc2hQcm9ncmVzcxISCgpkb25lX2J5dGVzGAEgASgBEhMKC3RvdGFsX2J5dGVzGAIgASgBEg0KBWZpbGVzGAMgASgBEhQKDHVucmVhZF9ieXRlcxgEIAEoASJnCgVBZGRlZBILCgNjaWQYASABKAkSDAoEbmFtZRgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgBEg4KBmNodW5rcxgEIAEoARIRCgluZXdfYnl0ZXMYBSABKAESDAoEa2luZBgGIAEoCSKwAQoOUHVibGlzaFN1bW1hcnkSDAoEcm9vdBgBIAEoCRINCgVmaWxlcxgCIAEoARISCgpzaXplX2J5dGVzGAMgASgBEhEKCW5ld19ieXRlcxgEIAEoARIRCglhbm5vdW5jZWQYBSABKAgSIAoGY29waWVzGAYgAygLMhAuZHBzLmFwaS52MS5Db3B5EhUKDWNvcGllc193YW50ZWQYByABKA0SDgoGZmFpbGVkGAggASgBIkMKBENvcHkSDwoHcGVlcl9pZBgBIAEoCRINCgV3aGVyZRgCIAEoCRINCgVlcnJvchgDIAEoCRIMCgRjb2RlGAQgASgJIjUKBk5vdGljZRIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSDAoEcGF0aBgDIAEoCSJZCgxGZXRjaFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAESEwoLcHJvZ3Jlc3NfaHoYAyABKA0SEwoLbWF4X2VudHJpZXMYBCABKAEicQoQRmV0Y2hJbnRvUmVxdWVzdBInCgVmZXRjaBgBIAEoCzIYLmRwcy5hcGkudjEuRmV0Y2hSZXF1ZXN0EjQKBGludG8YAiABKAsyJi5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QuU291cmNlIpcBCgpGZXRjaEV2ZW50Ei0KCHByb2dyZXNzGAEgASgLMhkuZHBzLmFwaS52MS5GZXRjaFByb2dyZXNzSAASKwoHc3VtbWFyeRgCIAEoCzIYLmRwcy5hcGkudjEuRmV0Y2hTdW1tYXJ5SAASJAoGbm90aWNlGAMgASgLMhIuZHBzLmFwaS52MS5Ob3RpY2VIAEIHCgVldmVudCI4Cg1GZXRjaFByb2dyZXNzEhIKCmRvbmVfYnl0ZXMYASABKAESEwoLdG90YWxfYnl0ZXMYAiABKAEidwoMRmV0Y2hTdW1tYXJ5EgsKA2NpZBgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgBEhUKDXJlc3VtZWRfYnl0ZXMYAyABKAESDQoFcGVlcnMYBCADKAkSDAoEa2luZBgFIAEoCRISCgppc193cml0dGVuGAYgASgIIjkKFVJlYWRTbWFsbEZpbGVzUmVxdWVzdBIMCgRjaWRzGAEgAygJEhIKCnRpbWVvdXRfbXMYAiABKAEiPgoWUmVhZFNtYWxsRmlsZXNSZXNwb25zZRIkCgVmaWxlcxgBIAMoCzIVLmRwcy5hcGkudjEuU21hbGxGaWxlIhkKCVNtYWxsRmlsZRIMCgRkYXRhGAEgASgMIjwKEkxpc3RDaHVua3NSZXNwb25zZRImCgZjaHVua3MYASADKAsyFi5kcHMuYXBpLnYxLkNodW5rUGxhY2UiXQoKQ2h1bmtQbGFjZRINCgVpbmRleBgBIAEoARILCgNjaWQYAiABKAkSDgoGb2Zmc2V0GAMgASgBEhIKCnNpemVfYnl0ZXMYBCABKAESDwoHaG9sZGVycxgFIAMoCSIuCgtMaXN0UmVxdWVzdBILCgNjaWQYASABKAkSEgoKdGltZW91dF9tcxgCIAEoASKoAQoFRW50cnkSDAoEbmFtZRgBIAEoCRIMCgRraW5kGAIgASgJEgsKA2NpZBgDIAEoCRISCgpzaXplX2J5dGVzGAQgASgBEg4KBnRhcmdldBgFIAEoCRIXCgpuYW1lX2J5dGVzGAYgASgMSACIAQESGQoMdGFyZ2V0X2J5dGVzGAcgASgMSAGIAQFCDQoLX25hbWVfYnl0ZXNCDwoNX3RhcmdldF9ieXRlcyIuCgtTdGF0UmVxdWVzdBILCgNjaWQYASABKAkSEgoKdGltZW91dF9tcxgCIAEoASKRAgoMU3RhdFJlc3BvbnNlEgsKA2NpZBgBIAEoCRIMCgRraW5kGAIgASgJEhIKCnNpemVfYnl0ZXMYAyABKAESDgoGY2h1bmtzGAQgASgBEhgKEGNodW5rX3NpemVfYnl0ZXMYBSABKAESDgoGc2hhMjU2GAYgASgJEiAKBmNvcGllcxgHIAMoCzIQLmRwcy5hcGkudjEuQ29weRIQCghjaHVua2luZxgIIAEoCRITCgtsb2NhbF9ieXRlcxgJIAEoARIOCgZwaW5uZWQYCiABKAkSDwoHZW50cmllcxgLIAEoARIOCgZwb2xpY3kYDCABKAkSEwoGbWFyZ2luGA0gASgBSACIAQFCCQoHX21hcmdpbiIhChJPZmZlclRvSXBmc1JlcXVlc3QSCwoDY2lkGAEgASgJIjcKE09mZmVyVG9JcGZzUmVzcG9uc2USCwoDY2lkGAEgASgJEhMKC2hhc19nYXRld2F5GAIgASgIIogBCg1QaW5BZGRSZXF1ZXN0EgsKA2NpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg4KBnR0bF9tcxgDIAEoARISCgp0aW1lb3V0X21zGAQgASgBEhMKC3Byb2dyZXNzX2h6GAUgASgNEhMKC21heF9lbnRyaWVzGAYgASgBEg4KBnBvbGljeRgHIAEoCSIfChBQaW5SZW1vdmVSZXF1ZXN0EgsKA2NpZBgBIAEoCSITChFQaW5SZW1vdmVSZXNwb25zZSIQCg5QaW5MaXN0UmVxdWVzdCJ6CgNQaW4SCwoDY2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEa2luZBgDIAEoCRISCgpzaXplX2J5dGVzGAQgASgBEhIKCmNyZWF0ZWRfYXQYBSABKAkSEgoKZXhwaXJlc19hdBgGIAEoCRIOCgZwb2xpY3kYByABKAkiIQoRS2VlcEZvbGRlclJlcXVlc3QSDAoEcGF0aBgBIAEoCSIkChRSZWxlYXNlRm9sZGVyUmVxdWVzdBIMCgRwYXRoGAEgASgJIhcKFVJlbGVhc2VGb2xkZXJSZXNwb25zZSIUChJLZXB0Rm9sZGVyc1JlcXVlc3QiPgoTS2VwdEZvbGRlcnNSZXNwb25zZRInCgdmb2xkZXJzGAEgAygLMhYuZHBzLmFwaS52MS5LZXB0Rm9sZGVyImUKCktlcHRGb2xkZXISDAoEcGF0aBgBIAEoCRINCgVmaWxlcxgCIAEoARISCgpzaXplX2J5dGVzGAMgASgBEhUKDW1pc3NpbmdfZmlsZXMYBCABKAESDwoHaXNfYnVzeRgFIAEoCCI+Cg5Db2xsZWN0UmVxdWVzdBIPCgdkcnlfcnVuGAEgASgIEg4KBmZvcm1lchgCIAEoCBILCgNhbGwYAyABKAgidwoMQ29sbGVjdEV2ZW50Ei8KCHByb2dyZXNzGAEgASgLMhsuZHBzLmFwaS52MS5Db2xsZWN0UHJvZ3Jlc3NIABItCgdzdW1tYXJ5GAIgASgLMhouZHBzLmFwaS52MS5Db2xsZWN0U3VtbWFyeUgAQgcKBWV2ZW50IjEKD0NvbGxlY3RQcm9ncmVzcxIPCgdjaGVja2VkGAEgASgBEg0KBXRvdGFsGAIgASgBInEKDkNvbGxlY3RTdW1tYXJ5Eg4KBmNodW5rcxgBIAEoARINCgVieXRlcxgCIAEoARIXCg9yZWNsYWltZWRfYnl0ZXMYAyABKAESJwoGbGVhc2VkGAQgAygLMhcuZHBzLmFwaS52MS5MZWFzZWRTcGFjZSJ0CgtMZWFzZWRTcGFjZRIPCgdwdXJwb3NlGAEgASgJEg8KB3N1YmplY3QYAiABKAkSDgoGY2h1bmtzGAMgASgBEg0KBWJ5dGVzGAQgASgBEhAKCHVudGlsX21zGAUgASgBEhIKCmlzX3J1bm5pbmcYBiABKAgiQQoNVmVyaWZ5UmVxdWVzdBILCgNjaWQYASABKAkSDgoGcmVwYWlyGAIgASgIEhMKC3Byb2dyZXNzX2h6GAMgASgNIpwBCgtWZXJpZnlFdmVudBIuCghwcm9ncmVzcxgBIAEoCzIaLmRwcy5hcGkudjEuVmVyaWZ5UHJvZ3Jlc3NIABImCgdkYW1hZ2VkGAIgASgLMhMuZHBzLmFwaS52MS5EYW1hZ2VkSAASLAoHc3VtbWFyeRgDIAEoCzIZLmRwcy5hcGkudjEuVmVyaWZ5U3VtbWFyeUgAQgcKBWV2ZW50Ij8KDlZlcmlmeVByb2dyZXNzEg8KB2NoZWNrZWQYASABKAESDQoFdG90YWwYAiABKAESDQoFYnl0ZXMYAyABKAEiRwoHRGFtYWdlZBILCgNjaWQYASABKAkSDgoGcmVhc29uGAIgASgJEhAKCHJlcGFpcmVkGAMgASgIEg0KBWZpbGVzGAQgAygJIkMKDVZlcmlmeVN1bW1hcnkSDwoHY2hlY2tlZBgBIAEoARIPCgdkYW1hZ2VkGAIgASgBEhAKCHJlcGFpcmVkGAMgASgBIiwKCUVycm9ySW5mbxIMCgRoaW50GAEgASgJEhEKCWV4aXRfY29kZRgCIAEoDTKrBgoLTm9kZVNlcnZpY2USOAoCSWQSFS5kcHMuYXBpLnYxLklkUmVxdWVzdBoWLmRwcy5hcGkudjEuSWRSZXNwb25zZSIDkAIBEkQKBlN0YXR1cxIZLmRwcy5hcGkudjEuU3RhdHVzUmVxdWVzdBoaLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UiA5ACARI5CgRTdG9wEhcuZHBzLmFwaS52MS5TdG9wUmVxdWVzdBoYLmRwcy5hcGkudjEuU3RvcFJlc3BvbnNlElAKClN3YXJtUGVlcnMSHS5kcHMuYXBpLnYxLlN3YXJtUGVlcnNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5Td2FybVBlZXJzUmVzcG9uc2UiA5ACARJQCgpTd2FybUFkZHJzEh0uZHBzLmFwaS52MS5Td2FybUFkZHJzUmVxdWVzdBoeLmRwcy5hcGkudjEuU3dhcm1BZGRyc1Jlc3BvbnNlIgOQAgESUQoMU3dhcm1Db25uZWN0Eh8uZHBzLmFwaS52MS5Td2FybUNvbm5lY3RSZXF1ZXN0GiAuZHBzLmFwaS52MS5Td2FybUNvbm5lY3RSZXNwb25zZRJaCg9Td2FybURpc2Nvbm5lY3QSIi5kcHMuYXBpLnYxLlN3YXJtRGlzY29ubmVjdFJlcXVlc3QaIy5kcHMuYXBpLnYxLlN3YXJtRGlzY29ubmVjdFJlc3BvbnNlEkkKDUZpbmRQcm92aWRlcnMSIC5kcHMuYXBpLnYxLkZpbmRQcm92aWRlcnNSZXF1ZXN0GhQuZHBzLmFwaS52MS5Qcm92aWRlcjABEkIKB1Byb3ZpZGUSGi5kcHMuYXBpLnYxLlByb3ZpZGVSZXF1ZXN0GhsuZHBzLmFwaS52MS5Qcm92aWRlUmVzcG9uc2USOAoEUGluZxIXLmRwcy5hcGkudjEuUGluZ1JlcXVlc3QaFS5kcHMuYXBpLnYxLlBpbmdSZXBseTABEkUKCERpYWdub3NlEhsuZHBzLmFwaS52MS5EaWFnbm9zZVJlcXVlc3QaHC5kcHMuYXBpLnYxLkRpYWdub3NlUmVzcG9uc2Uy2QkKDkNvbnRlbnRTZXJ2aWNlEksKDFB1Ymxpc2hQYXRocxIfLmRwcy5hcGkudjEuUHVibGlzaFBhdGhzUmVxdWVzdBoYLmRwcy5hcGkudjEuUHVibGlzaEV2ZW50MAESUwoQUHVibGlzaERpcmVjdG9yeRIjLmRwcy5hcGkudjEuUHVibGlzaERpcmVjdG9yeVJlcXVlc3QaGC5kcHMuYXBpLnYxLlB1Ymxpc2hFdmVudDABEjsKBUZldGNoEhguZHBzLmFwaS52MS5GZXRjaFJlcXVlc3QaFi5kcHMuYXBpLnYxLkZldGNoRXZlbnQwARJDCglGZXRjaEludG8SHC5kcHMuYXBpLnYxLkZldGNoSW50b1JlcXVlc3QaFi5kcHMuYXBpLnYxLkZldGNoRXZlbnQwARJcCg5SZWFkU21hbGxGaWxlcxIhLmRwcy5hcGkudjEuUmVhZFNtYWxsRmlsZXNSZXF1ZXN0GiIuZHBzLmFwaS52MS5SZWFkU21hbGxGaWxlc1Jlc3BvbnNlIgOQAgESNAoETGlzdBIXLmRwcy5hcGkudjEuTGlzdFJlcXVlc3QaES5kcHMuYXBpLnYxLkVudHJ5MAESPgoEU3RhdBIXLmRwcy5hcGkudjEuU3RhdFJlcXVlc3QaGC5kcHMuYXBpLnYxLlN0YXRSZXNwb25zZSIDkAIBEkcKCkxpc3RDaHVua3MSFy5kcHMuYXBpLnYxLkxpc3RSZXF1ZXN0Gh4uZHBzLmFwaS52MS5MaXN0Q2h1bmtzUmVzcG9uc2UwARJOCgtPZmZlclRvSXBmcxIeLmRwcy5hcGkudjEuT2ZmZXJUb0lwZnNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5PZmZlclRvSXBmc1Jlc3BvbnNlEj0KBlBpbkFkZBIZLmRwcy5hcGkudjEuUGluQWRkUmVxdWVzdBoWLmRwcy5hcGkudjEuRmV0Y2hFdmVudDABEkgKCVBpblJlbW92ZRIcLmRwcy5hcGkudjEuUGluUmVtb3ZlUmVxdWVzdBodLmRwcy5hcGkudjEuUGluUmVtb3ZlUmVzcG9uc2USOAoHUGluTGlzdBIaLmRwcy5hcGkudjEuUGluTGlzdFJlcXVlc3QaDy5kcHMuYXBpLnYxLlBpbjABEkUKCktlZXBGb2xkZXISHS5kcHMuYXBpLnYxLktlZXBGb2xkZXJSZXF1ZXN0GhYuZHBzLmFwaS52MS5LZXB0Rm9sZGVyMAESVAoNUmVsZWFzZUZvbGRlchIgLmRwcy5hcGkudjEuUmVsZWFzZUZvbGRlclJlcXVlc3QaIS5kcHMuYXBpLnYxLlJlbGVhc2VGb2xkZXJSZXNwb25zZRJTCgtLZXB0Rm9sZGVycxIeLmRwcy5hcGkudjEuS2VwdEZvbGRlcnNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5LZXB0Rm9sZGVyc1Jlc3BvbnNlIgOQAgESQQoHQ29sbGVjdBIaLmRwcy5hcGkudjEuQ29sbGVjdFJlcXVlc3QaGC5kcHMuYXBpLnYxLkNvbGxlY3RFdmVudDABEj4KBlZlcmlmeRIZLmRwcy5hcGkudjEuVmVyaWZ5UmVxdWVzdBoXLmRwcy5hcGkudjEuVmVyaWZ5RXZlbnQwAWIGcHJvdG8z");
 
 /**
  * @generated from message dps.api.v1.IdRequest
@@ -175,6 +175,13 @@ export type StatusResponse = Message<"dps.api.v1.StatusResponse"> & {
    * @generated from field: dps.api.v1.StatusResponse.Reachability reachability = 17;
    */
   reachability?: StatusResponse_Reachability | undefined;
+
+  /**
+   * Absent until it is measured. On a node with very many chunks it may be some minutes old.
+   *
+   * @generated from field: dps.api.v1.SpaceUse space = 25;
+   */
+  space?: SpaceUse | undefined;
 };
 
 /**
@@ -400,6 +407,76 @@ export const StatusResponse_ProvidingSchema: GenMessage<StatusResponse_Providing
   messageDesc(file_dps_api_v1_api, 3, 5);
 
 /**
+ * What takes the space on the disks of one node, in bytes. The parts add up to the size of all its files.
+ *
+ * @generated from message dps.api.v1.SpaceUse
+ */
+export type SpaceUse = Message<"dps.api.v1.SpaceUse"> & {
+  /**
+   * Current files, pins and kept folders.
+   *
+   * @generated from field: double files_bytes = 1;
+   */
+  filesBytes: number;
+
+  /**
+   * What only earlier versions and the trash need.
+   *
+   * @generated from field: double versions_bytes = 2;
+   */
+  versionsBytes: number;
+
+  /**
+   * Sealed states, and versions that only they still need.
+   *
+   * @generated from field: double history_bytes = 3;
+   */
+  historyBytes: number;
+
+  /**
+   * Unfinished uploads and other unfinished transfers.
+   *
+   * @generated from field: double uploads_bytes = 4;
+   */
+  uploadsBytes: number;
+
+  /**
+   * Copies of what was read through this node.
+   *
+   * @generated from field: double cache_bytes = 5;
+   */
+  cacheBytes: number;
+
+  /**
+   * Deleted data that is not freed yet.
+   *
+   * @generated from field: double garbage_bytes = 6;
+   */
+  garbageBytes: number;
+
+  /**
+   * Databases, indexes and logs.
+   *
+   * @generated from field: double metadata_bytes = 7;
+   */
+  metadataBytes: number;
+
+  /**
+   * Files that the node deletes to keep working on a full disk.
+   *
+   * @generated from field: double ballast_bytes = 8;
+   */
+  ballastBytes: number;
+};
+
+/**
+ * Describes the message dps.api.v1.SpaceUse.
+ * Use `create(SpaceUseSchema)` to create a new message.
+ */
+export const SpaceUseSchema: GenMessage<SpaceUse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_api, 4);
+
+/**
  * @generated from message dps.api.v1.Health
  */
 export type Health = Message<"dps.api.v1.Health"> & {
@@ -434,7 +511,7 @@ export type Health = Message<"dps.api.v1.Health"> & {
  * Use `create(HealthSchema)` to create a new message.
  */
 export const HealthSchema: GenMessage<Health> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 4);
+  messageDesc(file_dps_api_v1_api, 5);
 
 /**
  * @generated from message dps.api.v1.Health.Problem
@@ -461,7 +538,7 @@ export type Health_Problem = Message<"dps.api.v1.Health.Problem"> & {
  * Use `create(Health_ProblemSchema)` to create a new message.
  */
 export const Health_ProblemSchema: GenMessage<Health_Problem> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 4, 0);
+  messageDesc(file_dps_api_v1_api, 5, 0);
 
 /**
  * @generated from message dps.api.v1.StopRequest
@@ -474,7 +551,7 @@ export type StopRequest = Message<"dps.api.v1.StopRequest"> & {
  * Use `create(StopRequestSchema)` to create a new message.
  */
 export const StopRequestSchema: GenMessage<StopRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 5);
+  messageDesc(file_dps_api_v1_api, 6);
 
 /**
  * @generated from message dps.api.v1.StopResponse
@@ -487,7 +564,7 @@ export type StopResponse = Message<"dps.api.v1.StopResponse"> & {
  * Use `create(StopResponseSchema)` to create a new message.
  */
 export const StopResponseSchema: GenMessage<StopResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 6);
+  messageDesc(file_dps_api_v1_api, 7);
 
 /**
  * @generated from message dps.api.v1.SwarmPeersRequest
@@ -500,7 +577,7 @@ export type SwarmPeersRequest = Message<"dps.api.v1.SwarmPeersRequest"> & {
  * Use `create(SwarmPeersRequestSchema)` to create a new message.
  */
 export const SwarmPeersRequestSchema: GenMessage<SwarmPeersRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 7);
+  messageDesc(file_dps_api_v1_api, 8);
 
 /**
  * @generated from message dps.api.v1.SwarmPeersResponse
@@ -517,7 +594,7 @@ export type SwarmPeersResponse = Message<"dps.api.v1.SwarmPeersResponse"> & {
  * Use `create(SwarmPeersResponseSchema)` to create a new message.
  */
 export const SwarmPeersResponseSchema: GenMessage<SwarmPeersResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 8);
+  messageDesc(file_dps_api_v1_api, 9);
 
 /**
  * @generated from message dps.api.v1.SwarmPeersResponse.Peer
@@ -573,7 +650,7 @@ export type SwarmPeersResponse_Peer = Message<"dps.api.v1.SwarmPeersResponse.Pee
  * Use `create(SwarmPeersResponse_PeerSchema)` to create a new message.
  */
 export const SwarmPeersResponse_PeerSchema: GenMessage<SwarmPeersResponse_Peer> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 8, 0);
+  messageDesc(file_dps_api_v1_api, 9, 0);
 
 /**
  * @generated from message dps.api.v1.SwarmAddrsRequest
@@ -586,7 +663,7 @@ export type SwarmAddrsRequest = Message<"dps.api.v1.SwarmAddrsRequest"> & {
  * Use `create(SwarmAddrsRequestSchema)` to create a new message.
  */
 export const SwarmAddrsRequestSchema: GenMessage<SwarmAddrsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 9);
+  messageDesc(file_dps_api_v1_api, 10);
 
 /**
  * @generated from message dps.api.v1.SwarmAddrsResponse
@@ -603,7 +680,7 @@ export type SwarmAddrsResponse = Message<"dps.api.v1.SwarmAddrsResponse"> & {
  * Use `create(SwarmAddrsResponseSchema)` to create a new message.
  */
 export const SwarmAddrsResponseSchema: GenMessage<SwarmAddrsResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 10);
+  messageDesc(file_dps_api_v1_api, 11);
 
 /**
  * @generated from message dps.api.v1.SwarmAddrsResponse.Known
@@ -625,7 +702,7 @@ export type SwarmAddrsResponse_Known = Message<"dps.api.v1.SwarmAddrsResponse.Kn
  * Use `create(SwarmAddrsResponse_KnownSchema)` to create a new message.
  */
 export const SwarmAddrsResponse_KnownSchema: GenMessage<SwarmAddrsResponse_Known> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 10, 0);
+  messageDesc(file_dps_api_v1_api, 11, 0);
 
 /**
  * @generated from message dps.api.v1.SwarmConnectRequest
@@ -642,7 +719,7 @@ export type SwarmConnectRequest = Message<"dps.api.v1.SwarmConnectRequest"> & {
  * Use `create(SwarmConnectRequestSchema)` to create a new message.
  */
 export const SwarmConnectRequestSchema: GenMessage<SwarmConnectRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 11);
+  messageDesc(file_dps_api_v1_api, 12);
 
 /**
  * @generated from message dps.api.v1.SwarmConnectResponse
@@ -659,7 +736,7 @@ export type SwarmConnectResponse = Message<"dps.api.v1.SwarmConnectResponse"> & 
  * Use `create(SwarmConnectResponseSchema)` to create a new message.
  */
 export const SwarmConnectResponseSchema: GenMessage<SwarmConnectResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 12);
+  messageDesc(file_dps_api_v1_api, 13);
 
 /**
  * A peer is given by any unambiguous prefix (6 characters or more) of its id, or by its name.
@@ -678,7 +755,7 @@ export type SwarmDisconnectRequest = Message<"dps.api.v1.SwarmDisconnectRequest"
  * Use `create(SwarmDisconnectRequestSchema)` to create a new message.
  */
 export const SwarmDisconnectRequestSchema: GenMessage<SwarmDisconnectRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 13);
+  messageDesc(file_dps_api_v1_api, 14);
 
 /**
  * @generated from message dps.api.v1.SwarmDisconnectResponse
@@ -695,7 +772,7 @@ export type SwarmDisconnectResponse = Message<"dps.api.v1.SwarmDisconnectRespons
  * Use `create(SwarmDisconnectResponseSchema)` to create a new message.
  */
 export const SwarmDisconnectResponseSchema: GenMessage<SwarmDisconnectResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 14);
+  messageDesc(file_dps_api_v1_api, 15);
 
 /**
  * @generated from message dps.api.v1.FindProvidersRequest
@@ -717,7 +794,7 @@ export type FindProvidersRequest = Message<"dps.api.v1.FindProvidersRequest"> & 
  * Use `create(FindProvidersRequestSchema)` to create a new message.
  */
 export const FindProvidersRequestSchema: GenMessage<FindProvidersRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 15);
+  messageDesc(file_dps_api_v1_api, 16);
 
 /**
  * @generated from message dps.api.v1.Provider
@@ -739,7 +816,7 @@ export type Provider = Message<"dps.api.v1.Provider"> & {
  * Use `create(ProviderSchema)` to create a new message.
  */
 export const ProviderSchema: GenMessage<Provider> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 16);
+  messageDesc(file_dps_api_v1_api, 17);
 
 /**
  * @generated from message dps.api.v1.ProvideRequest
@@ -756,7 +833,7 @@ export type ProvideRequest = Message<"dps.api.v1.ProvideRequest"> & {
  * Use `create(ProvideRequestSchema)` to create a new message.
  */
 export const ProvideRequestSchema: GenMessage<ProvideRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 17);
+  messageDesc(file_dps_api_v1_api, 18);
 
 /**
  * @generated from message dps.api.v1.ProvideResponse
@@ -773,7 +850,7 @@ export type ProvideResponse = Message<"dps.api.v1.ProvideResponse"> & {
  * Use `create(ProvideResponseSchema)` to create a new message.
  */
 export const ProvideResponseSchema: GenMessage<ProvideResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 18);
+  messageDesc(file_dps_api_v1_api, 19);
 
 /**
  * @generated from message dps.api.v1.PingRequest
@@ -795,7 +872,7 @@ export type PingRequest = Message<"dps.api.v1.PingRequest"> & {
  * Use `create(PingRequestSchema)` to create a new message.
  */
 export const PingRequestSchema: GenMessage<PingRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 19);
+  messageDesc(file_dps_api_v1_api, 20);
 
 /**
  * @generated from message dps.api.v1.PingReply
@@ -829,7 +906,7 @@ export type PingReply = Message<"dps.api.v1.PingReply"> & {
  * Use `create(PingReplySchema)` to create a new message.
  */
 export const PingReplySchema: GenMessage<PingReply> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 20);
+  messageDesc(file_dps_api_v1_api, 21);
 
 /**
  * @generated from message dps.api.v1.DiagnoseRequest
@@ -842,7 +919,7 @@ export type DiagnoseRequest = Message<"dps.api.v1.DiagnoseRequest"> & {
  * Use `create(DiagnoseRequestSchema)` to create a new message.
  */
 export const DiagnoseRequestSchema: GenMessage<DiagnoseRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 21);
+  messageDesc(file_dps_api_v1_api, 22);
 
 /**
  * @generated from message dps.api.v1.DiagnoseResponse
@@ -859,7 +936,7 @@ export type DiagnoseResponse = Message<"dps.api.v1.DiagnoseResponse"> & {
  * Use `create(DiagnoseResponseSchema)` to create a new message.
  */
 export const DiagnoseResponseSchema: GenMessage<DiagnoseResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 22);
+  messageDesc(file_dps_api_v1_api, 23);
 
 /**
  * @generated from message dps.api.v1.PublishOptions
@@ -919,7 +996,7 @@ export type PublishOptions = Message<"dps.api.v1.PublishOptions"> & {
  * Use `create(PublishOptionsSchema)` to create a new message.
  */
 export const PublishOptionsSchema: GenMessage<PublishOptions> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 23);
+  messageDesc(file_dps_api_v1_api, 24);
 
 /**
  * @generated from message dps.api.v1.PublishPathsRequest
@@ -960,7 +1037,7 @@ export type PublishPathsRequest = Message<"dps.api.v1.PublishPathsRequest"> & {
  * Use `create(PublishPathsRequestSchema)` to create a new message.
  */
 export const PublishPathsRequestSchema: GenMessage<PublishPathsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 24);
+  messageDesc(file_dps_api_v1_api, 25);
 
 /**
  * @generated from message dps.api.v1.PublishPathsRequest.Source
@@ -987,7 +1064,7 @@ export type PublishPathsRequest_Source = Message<"dps.api.v1.PublishPathsRequest
  * Use `create(PublishPathsRequest_SourceSchema)` to create a new message.
  */
 export const PublishPathsRequest_SourceSchema: GenMessage<PublishPathsRequest_Source> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 24, 0);
+  messageDesc(file_dps_api_v1_api, 25, 0);
 
 /**
  * @generated from message dps.api.v1.PublishDirectoryRequest
@@ -1009,7 +1086,7 @@ export type PublishDirectoryRequest = Message<"dps.api.v1.PublishDirectoryReques
  * Use `create(PublishDirectoryRequestSchema)` to create a new message.
  */
 export const PublishDirectoryRequestSchema: GenMessage<PublishDirectoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 25);
+  messageDesc(file_dps_api_v1_api, 26);
 
 /**
  * @generated from message dps.api.v1.PublishEvent
@@ -1056,7 +1133,7 @@ export type PublishEvent = Message<"dps.api.v1.PublishEvent"> & {
  * Use `create(PublishEventSchema)` to create a new message.
  */
 export const PublishEventSchema: GenMessage<PublishEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 26);
+  messageDesc(file_dps_api_v1_api, 27);
 
 /**
  * @generated from message dps.api.v1.AddedBatch
@@ -1073,7 +1150,7 @@ export type AddedBatch = Message<"dps.api.v1.AddedBatch"> & {
  * Use `create(AddedBatchSchema)` to create a new message.
  */
 export const AddedBatchSchema: GenMessage<AddedBatch> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 27);
+  messageDesc(file_dps_api_v1_api, 28);
 
 /**
  * @generated from message dps.api.v1.PublishProgress
@@ -1109,7 +1186,7 @@ export type PublishProgress = Message<"dps.api.v1.PublishProgress"> & {
  * Use `create(PublishProgressSchema)` to create a new message.
  */
 export const PublishProgressSchema: GenMessage<PublishProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 28);
+  messageDesc(file_dps_api_v1_api, 29);
 
 /**
  * @generated from message dps.api.v1.Added
@@ -1151,7 +1228,7 @@ export type Added = Message<"dps.api.v1.Added"> & {
  * Use `create(AddedSchema)` to create a new message.
  */
 export const AddedSchema: GenMessage<Added> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 29);
+  messageDesc(file_dps_api_v1_api, 30);
 
 /**
  * @generated from message dps.api.v1.PublishSummary
@@ -1205,7 +1282,7 @@ export type PublishSummary = Message<"dps.api.v1.PublishSummary"> & {
  * Use `create(PublishSummarySchema)` to create a new message.
  */
 export const PublishSummarySchema: GenMessage<PublishSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 30);
+  messageDesc(file_dps_api_v1_api, 31);
 
 /**
  * @generated from message dps.api.v1.Copy
@@ -1241,7 +1318,7 @@ export type Copy = Message<"dps.api.v1.Copy"> & {
  * Use `create(CopySchema)` to create a new message.
  */
 export const CopySchema: GenMessage<Copy> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 31);
+  messageDesc(file_dps_api_v1_api, 32);
 
 /**
  * Something the person should know that is no failure: a skipped socket, a peer that refused.
@@ -1270,7 +1347,7 @@ export type Notice = Message<"dps.api.v1.Notice"> & {
  * Use `create(NoticeSchema)` to create a new message.
  */
 export const NoticeSchema: GenMessage<Notice> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 32);
+  messageDesc(file_dps_api_v1_api, 33);
 
 /**
  * @generated from message dps.api.v1.FetchRequest
@@ -1306,7 +1383,7 @@ export type FetchRequest = Message<"dps.api.v1.FetchRequest"> & {
  * Use `create(FetchRequestSchema)` to create a new message.
  */
 export const FetchRequestSchema: GenMessage<FetchRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 33);
+  messageDesc(file_dps_api_v1_api, 34);
 
 /**
  * @generated from message dps.api.v1.FetchIntoRequest
@@ -1330,7 +1407,7 @@ export type FetchIntoRequest = Message<"dps.api.v1.FetchIntoRequest"> & {
  * Use `create(FetchIntoRequestSchema)` to create a new message.
  */
 export const FetchIntoRequestSchema: GenMessage<FetchIntoRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 34);
+  messageDesc(file_dps_api_v1_api, 35);
 
 /**
  * @generated from message dps.api.v1.FetchEvent
@@ -1365,7 +1442,7 @@ export type FetchEvent = Message<"dps.api.v1.FetchEvent"> & {
  * Use `create(FetchEventSchema)` to create a new message.
  */
 export const FetchEventSchema: GenMessage<FetchEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 35);
+  messageDesc(file_dps_api_v1_api, 36);
 
 /**
  * @generated from message dps.api.v1.FetchProgress
@@ -1387,7 +1464,7 @@ export type FetchProgress = Message<"dps.api.v1.FetchProgress"> & {
  * Use `create(FetchProgressSchema)` to create a new message.
  */
 export const FetchProgressSchema: GenMessage<FetchProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 36);
+  messageDesc(file_dps_api_v1_api, 37);
 
 /**
  * @generated from message dps.api.v1.FetchSummary
@@ -1433,7 +1510,7 @@ export type FetchSummary = Message<"dps.api.v1.FetchSummary"> & {
  * Use `create(FetchSummarySchema)` to create a new message.
  */
 export const FetchSummarySchema: GenMessage<FetchSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 37);
+  messageDesc(file_dps_api_v1_api, 38);
 
 /**
  * @generated from message dps.api.v1.ReadSmallFilesRequest
@@ -1455,7 +1532,7 @@ export type ReadSmallFilesRequest = Message<"dps.api.v1.ReadSmallFilesRequest"> 
  * Use `create(ReadSmallFilesRequestSchema)` to create a new message.
  */
 export const ReadSmallFilesRequestSchema: GenMessage<ReadSmallFilesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 38);
+  messageDesc(file_dps_api_v1_api, 39);
 
 /**
  * @generated from message dps.api.v1.ReadSmallFilesResponse
@@ -1474,7 +1551,7 @@ export type ReadSmallFilesResponse = Message<"dps.api.v1.ReadSmallFilesResponse"
  * Use `create(ReadSmallFilesResponseSchema)` to create a new message.
  */
 export const ReadSmallFilesResponseSchema: GenMessage<ReadSmallFilesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 39);
+  messageDesc(file_dps_api_v1_api, 40);
 
 /**
  * @generated from message dps.api.v1.SmallFile
@@ -1491,7 +1568,7 @@ export type SmallFile = Message<"dps.api.v1.SmallFile"> & {
  * Use `create(SmallFileSchema)` to create a new message.
  */
 export const SmallFileSchema: GenMessage<SmallFile> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 40);
+  messageDesc(file_dps_api_v1_api, 41);
 
 /**
  * @generated from message dps.api.v1.ListChunksResponse
@@ -1508,7 +1585,7 @@ export type ListChunksResponse = Message<"dps.api.v1.ListChunksResponse"> & {
  * Use `create(ListChunksResponseSchema)` to create a new message.
  */
 export const ListChunksResponseSchema: GenMessage<ListChunksResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 41);
+  messageDesc(file_dps_api_v1_api, 42);
 
 /**
  * @generated from message dps.api.v1.ChunkPlace
@@ -1549,7 +1626,7 @@ export type ChunkPlace = Message<"dps.api.v1.ChunkPlace"> & {
  * Use `create(ChunkPlaceSchema)` to create a new message.
  */
 export const ChunkPlaceSchema: GenMessage<ChunkPlace> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 42);
+  messageDesc(file_dps_api_v1_api, 43);
 
 /**
  * @generated from message dps.api.v1.ListRequest
@@ -1571,7 +1648,7 @@ export type ListRequest = Message<"dps.api.v1.ListRequest"> & {
  * Use `create(ListRequestSchema)` to create a new message.
  */
 export const ListRequestSchema: GenMessage<ListRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 43);
+  messageDesc(file_dps_api_v1_api, 44);
 
 /**
  * @generated from message dps.api.v1.Entry
@@ -1626,7 +1703,7 @@ export type Entry = Message<"dps.api.v1.Entry"> & {
  * Use `create(EntrySchema)` to create a new message.
  */
 export const EntrySchema: GenMessage<Entry> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 44);
+  messageDesc(file_dps_api_v1_api, 45);
 
 /**
  * @generated from message dps.api.v1.StatRequest
@@ -1648,7 +1725,7 @@ export type StatRequest = Message<"dps.api.v1.StatRequest"> & {
  * Use `create(StatRequestSchema)` to create a new message.
  */
 export const StatRequestSchema: GenMessage<StatRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 45);
+  messageDesc(file_dps_api_v1_api, 46);
 
 /**
  * @generated from message dps.api.v1.StatResponse
@@ -1731,7 +1808,7 @@ export type StatResponse = Message<"dps.api.v1.StatResponse"> & {
  * Use `create(StatResponseSchema)` to create a new message.
  */
 export const StatResponseSchema: GenMessage<StatResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 46);
+  messageDesc(file_dps_api_v1_api, 47);
 
 /**
  * @generated from message dps.api.v1.OfferToIpfsRequest
@@ -1748,7 +1825,7 @@ export type OfferToIpfsRequest = Message<"dps.api.v1.OfferToIpfsRequest"> & {
  * Use `create(OfferToIpfsRequestSchema)` to create a new message.
  */
 export const OfferToIpfsRequestSchema: GenMessage<OfferToIpfsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 47);
+  messageDesc(file_dps_api_v1_api, 48);
 
 /**
  * @generated from message dps.api.v1.OfferToIpfsResponse
@@ -1774,7 +1851,7 @@ export type OfferToIpfsResponse = Message<"dps.api.v1.OfferToIpfsResponse"> & {
  * Use `create(OfferToIpfsResponseSchema)` to create a new message.
  */
 export const OfferToIpfsResponseSchema: GenMessage<OfferToIpfsResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 48);
+  messageDesc(file_dps_api_v1_api, 49);
 
 /**
  * @generated from message dps.api.v1.PinAddRequest
@@ -1825,7 +1902,7 @@ export type PinAddRequest = Message<"dps.api.v1.PinAddRequest"> & {
  * Use `create(PinAddRequestSchema)` to create a new message.
  */
 export const PinAddRequestSchema: GenMessage<PinAddRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 49);
+  messageDesc(file_dps_api_v1_api, 50);
 
 /**
  * @generated from message dps.api.v1.PinRemoveRequest
@@ -1842,7 +1919,7 @@ export type PinRemoveRequest = Message<"dps.api.v1.PinRemoveRequest"> & {
  * Use `create(PinRemoveRequestSchema)` to create a new message.
  */
 export const PinRemoveRequestSchema: GenMessage<PinRemoveRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 50);
+  messageDesc(file_dps_api_v1_api, 51);
 
 /**
  * @generated from message dps.api.v1.PinRemoveResponse
@@ -1855,7 +1932,7 @@ export type PinRemoveResponse = Message<"dps.api.v1.PinRemoveResponse"> & {
  * Use `create(PinRemoveResponseSchema)` to create a new message.
  */
 export const PinRemoveResponseSchema: GenMessage<PinRemoveResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 51);
+  messageDesc(file_dps_api_v1_api, 52);
 
 /**
  * @generated from message dps.api.v1.PinListRequest
@@ -1868,7 +1945,7 @@ export type PinListRequest = Message<"dps.api.v1.PinListRequest"> & {
  * Use `create(PinListRequestSchema)` to create a new message.
  */
 export const PinListRequestSchema: GenMessage<PinListRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 52);
+  messageDesc(file_dps_api_v1_api, 53);
 
 /**
  * @generated from message dps.api.v1.Pin
@@ -1919,7 +1996,7 @@ export type Pin = Message<"dps.api.v1.Pin"> & {
  * Use `create(PinSchema)` to create a new message.
  */
 export const PinSchema: GenMessage<Pin> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 53);
+  messageDesc(file_dps_api_v1_api, 54);
 
 /**
  * @generated from message dps.api.v1.KeepFolderRequest
@@ -1938,7 +2015,7 @@ export type KeepFolderRequest = Message<"dps.api.v1.KeepFolderRequest"> & {
  * Use `create(KeepFolderRequestSchema)` to create a new message.
  */
 export const KeepFolderRequestSchema: GenMessage<KeepFolderRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 54);
+  messageDesc(file_dps_api_v1_api, 55);
 
 /**
  * @generated from message dps.api.v1.ReleaseFolderRequest
@@ -1955,7 +2032,7 @@ export type ReleaseFolderRequest = Message<"dps.api.v1.ReleaseFolderRequest"> & 
  * Use `create(ReleaseFolderRequestSchema)` to create a new message.
  */
 export const ReleaseFolderRequestSchema: GenMessage<ReleaseFolderRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 55);
+  messageDesc(file_dps_api_v1_api, 56);
 
 /**
  * @generated from message dps.api.v1.ReleaseFolderResponse
@@ -1968,7 +2045,7 @@ export type ReleaseFolderResponse = Message<"dps.api.v1.ReleaseFolderResponse"> 
  * Use `create(ReleaseFolderResponseSchema)` to create a new message.
  */
 export const ReleaseFolderResponseSchema: GenMessage<ReleaseFolderResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 56);
+  messageDesc(file_dps_api_v1_api, 57);
 
 /**
  * @generated from message dps.api.v1.KeptFoldersRequest
@@ -1981,7 +2058,7 @@ export type KeptFoldersRequest = Message<"dps.api.v1.KeptFoldersRequest"> & {
  * Use `create(KeptFoldersRequestSchema)` to create a new message.
  */
 export const KeptFoldersRequestSchema: GenMessage<KeptFoldersRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 57);
+  messageDesc(file_dps_api_v1_api, 58);
 
 /**
  * @generated from message dps.api.v1.KeptFoldersResponse
@@ -1998,7 +2075,7 @@ export type KeptFoldersResponse = Message<"dps.api.v1.KeptFoldersResponse"> & {
  * Use `create(KeptFoldersResponseSchema)` to create a new message.
  */
 export const KeptFoldersResponseSchema: GenMessage<KeptFoldersResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 58);
+  messageDesc(file_dps_api_v1_api, 59);
 
 /**
  * @generated from message dps.api.v1.KeptFolder
@@ -2039,7 +2116,7 @@ export type KeptFolder = Message<"dps.api.v1.KeptFolder"> & {
  * Use `create(KeptFolderSchema)` to create a new message.
  */
 export const KeptFolderSchema: GenMessage<KeptFolder> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 59);
+  messageDesc(file_dps_api_v1_api, 60);
 
 /**
  * @generated from message dps.api.v1.CollectRequest
@@ -2070,7 +2147,7 @@ export type CollectRequest = Message<"dps.api.v1.CollectRequest"> & {
  * Use `create(CollectRequestSchema)` to create a new message.
  */
 export const CollectRequestSchema: GenMessage<CollectRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 60);
+  messageDesc(file_dps_api_v1_api, 61);
 
 /**
  * @generated from message dps.api.v1.CollectEvent
@@ -2099,7 +2176,7 @@ export type CollectEvent = Message<"dps.api.v1.CollectEvent"> & {
  * Use `create(CollectEventSchema)` to create a new message.
  */
 export const CollectEventSchema: GenMessage<CollectEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 61);
+  messageDesc(file_dps_api_v1_api, 62);
 
 /**
  * @generated from message dps.api.v1.CollectProgress
@@ -2121,7 +2198,7 @@ export type CollectProgress = Message<"dps.api.v1.CollectProgress"> & {
  * Use `create(CollectProgressSchema)` to create a new message.
  */
 export const CollectProgressSchema: GenMessage<CollectProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 62);
+  messageDesc(file_dps_api_v1_api, 63);
 
 /**
  * @generated from message dps.api.v1.CollectSummary
@@ -2155,7 +2232,7 @@ export type CollectSummary = Message<"dps.api.v1.CollectSummary"> & {
  * Use `create(CollectSummarySchema)` to create a new message.
  */
 export const CollectSummarySchema: GenMessage<CollectSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 63);
+  messageDesc(file_dps_api_v1_api, 64);
 
 /**
  * Chunks that nothing refers to, kept for unfinished work.
@@ -2205,7 +2282,7 @@ export type LeasedSpace = Message<"dps.api.v1.LeasedSpace"> & {
  * Use `create(LeasedSpaceSchema)` to create a new message.
  */
 export const LeasedSpaceSchema: GenMessage<LeasedSpace> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 64);
+  messageDesc(file_dps_api_v1_api, 65);
 
 /**
  * @generated from message dps.api.v1.VerifyRequest
@@ -2232,7 +2309,7 @@ export type VerifyRequest = Message<"dps.api.v1.VerifyRequest"> & {
  * Use `create(VerifyRequestSchema)` to create a new message.
  */
 export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 65);
+  messageDesc(file_dps_api_v1_api, 66);
 
 /**
  * @generated from message dps.api.v1.VerifyEvent
@@ -2267,7 +2344,7 @@ export type VerifyEvent = Message<"dps.api.v1.VerifyEvent"> & {
  * Use `create(VerifyEventSchema)` to create a new message.
  */
 export const VerifyEventSchema: GenMessage<VerifyEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 66);
+  messageDesc(file_dps_api_v1_api, 67);
 
 /**
  * @generated from message dps.api.v1.VerifyProgress
@@ -2294,7 +2371,7 @@ export type VerifyProgress = Message<"dps.api.v1.VerifyProgress"> & {
  * Use `create(VerifyProgressSchema)` to create a new message.
  */
 export const VerifyProgressSchema: GenMessage<VerifyProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 67);
+  messageDesc(file_dps_api_v1_api, 68);
 
 /**
  * @generated from message dps.api.v1.Damaged
@@ -2328,7 +2405,7 @@ export type Damaged = Message<"dps.api.v1.Damaged"> & {
  * Use `create(DamagedSchema)` to create a new message.
  */
 export const DamagedSchema: GenMessage<Damaged> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 68);
+  messageDesc(file_dps_api_v1_api, 69);
 
 /**
  * @generated from message dps.api.v1.VerifySummary
@@ -2355,7 +2432,7 @@ export type VerifySummary = Message<"dps.api.v1.VerifySummary"> & {
  * Use `create(VerifySummarySchema)` to create a new message.
  */
 export const VerifySummarySchema: GenMessage<VerifySummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 69);
+  messageDesc(file_dps_api_v1_api, 70);
 
 /**
  * Carried as an error detail, so that a client can show the hint and use the exit code.
@@ -2379,7 +2456,7 @@ export type ErrorInfo = Message<"dps.api.v1.ErrorInfo"> & {
  * Use `create(ErrorInfoSchema)` to create a new message.
  */
 export const ErrorInfoSchema: GenMessage<ErrorInfo> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 70);
+  messageDesc(file_dps_api_v1_api, 71);
 
 /**
  * @generated from service dps.api.v1.NodeService

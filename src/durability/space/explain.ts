@@ -1,0 +1,35 @@
+/** Says in words what takes the space of a full node, and how to free it. Pure. */
+import { humanBytes } from '../../base/index.js'
+import type { SpaceUse } from '../../metadata/index.js'
+
+/** Smaller parts are not worth a word. */
+const SHARE_MIN = 0.01
+
+/** For example `60 MiB are versions and trash, 4 MiB files`, with the command for the largest part that can go. */
+export function explainSpace(use: SpaceUse): { parts: string; hint: string | undefined } {
+  const all = [
+    {
+      name: 'files',
+      bytes: use.filesBytes,
+      hint: 'remove files and empty the trash; find large ones: dps-node du',
+    },
+    {
+      name: 'versions and trash',
+      bytes: use.versionsBytes,
+      hint: 'delete all earlier versions and the trash for good: dps-node trash empty --all',
+    },
+    {
+      name: 'history',
+      bytes: use.historyBytes,
+      hint: 'keep the history for a shorter time; see: dps-node history retention show',
+    },
+    { name: 'unfinished uploads', bytes: use.uploadsBytes },
+    { name: 'cache', bytes: use.cacheBytes, hint: 'free the cache: dps-node gc' },
+    { name: 'garbage', bytes: use.garbageBytes, hint: 'free the garbage: dps-node gc' },
+    { name: 'metadata', bytes: use.metadataBytes },
+  ].sort((a, b) => b.bytes - a.bytes)
+  const totalBytes = all.reduce((sum, { bytes }) => sum + bytes, 0)
+  const large = all.filter(({ bytes }) => bytes >= totalBytes * SHARE_MIN)
+  const parts = large.map(({ name, bytes }) => `${name} ${humanBytes(bytes)}`).join(', ')
+  return { parts, hint: large.find(({ hint }) => hint !== undefined)?.hint }
+}

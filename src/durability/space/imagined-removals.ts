@@ -1,0 +1,99 @@
+/** Calculates how much space the removal of entries would free on this node. Changes nothing. */
+import { type AbortOptions, toDpsError } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
+import {
+  contentOf,
+  type DirectoryId,
+  extentOf,
+  extentsOf,
+  type FileId,
+  isNumbered,
+  listEntries,
+  type NumberedContent,
+  partOf,
+  partsOf,
+  referencesOf,
+  type View,
+} from '../../metadata/index.js'
+import type { References } from '../../store/index.js'
+
+export interface ImaginedRemovalsInit {
+  view: View
+  references: Pick<References, 'imagineUnplacing'>
+  peerId: string
+  /** Also counts the share of a file in erasure coded slices that other files still need. */
+  countsShares: boolean
+}
+
+export class ImaginedRemovals {
+  readonly #init: ImaginedRemovalsInit
+  readonly #unplace: ReturnType<References['imagineUnplacing']>
+  /** For contents that are still needed, the number of references that they have lost. */
+  readonly #lost = new Map<string, number>()
+
+  constructor(init: ImaginedRemovalsInit) {
+    this.#init = init
+    this.#unplace = init.references.imagineUnplacing()
+  }
+
+  /** Takes one more file or folder. @returns the bytes that are then free in addition */
+  async remove(
+    entry: { kind: string; fileId?: FileId; directoryId?: DirectoryId },
+    options: AbortOptions = {},
+  ): Promise<number> {
+    options.signal?.throwIfAborted()
+    if (entry.fileId !== undefined) return this.#release(entry.fileId)
+    let bytes = 0
+    const todo = entry.directoryId === undefined ? [] : [entry.directoryId]
+    for (let id = todo.pop(); id !== undefined; id = todo.pop()) {
+      try {
+        for await (const page of listEntries(this.#init.view, id, {
+          ...options,
+          isRemoved: true,
+        })) {
+          for (const { fileId, directoryId } of page) {
+            if (fileId !== undefined) bytes += await this.#release(fileId)
+            if (directoryId !== undefined) todo.push(directoryId)
+          }
+        }
+      } catch (error) {
+        // The folder was dropped meanwhile.
+        if (toDpsError(error).code !== 'NOT_FOUND') throw error
+      }
+    }
+    return bytes
+  }
+
+  async #release(fileId: FileId): Promise<number> {
+    const { view } = this.#init
+    const content = contentOf(view, fileId)
+    if (content === undefined) return 0
+    const key = Buffer.from(fileId).toString('latin1')
+    const lost = (this.#lost.get(key) ?? 0) + 1
+    this.#lost.set(key, lost)
+    if (lost < referencesOf(content)) return 0
+    this.#lost.delete(key)
+    const parts = partsOf(view, fileId)
+    if (parts !== undefined) {
+      return (await this.#release(parts.base.fileId)) + (await this.#release(parts.patch.fileId))
+    }
+    const wholeBytes = await this.#unplace(cidOfBytes(fileId))
+    return wholeBytes + (isNumbered(content) ? await this.#releaseSlices(content) : 0)
+  }
+
+  async #releaseSlices(content: NumberedContent): Promise<number> {
+    const { view, peerId, countsShares } = this.#init
+    let bytes = 0
+    for (const extent of extentsOf(content)) {
+      const { coding, holders = [], contents } = extentOf(view, extent) ?? {}
+      if (coding === undefined) continue
+      const { fromBytes, toBytes } = partOf(content, extent)
+      for (const { slice, state } of holders.filter((each) => each.peerId === peerId)) {
+        if (slice === undefined || state === 'pending') continue
+        if (contents === 1) bytes += await this.#unplace(cidOfBytes(coding.slices[slice]!))
+        else if (countsShares) bytes += Math.floor((toBytes - fromBytes) / coding.needed)
+      }
+    }
+    return bytes
+  }
+}

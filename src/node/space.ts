@@ -1,0 +1,142 @@
+/** The parts of a node that explain what takes its space, and what to do when none is left. */
+import { lstat, readdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type DiskFullError, DpsError, humanBytes, systemTimers } from '../base/index.js'
+import {
+  type Collector,
+  EarlyDrop,
+  explainSpace,
+  type FolderBytes,
+  SpaceMeter,
+} from '../durability/index.js'
+import { isNearlyFull, nearlyFullBytes, PAGES_DIRECTORY, type SpaceUse } from '../metadata/index.js'
+import { type DataDirPaths, isAlmostFull } from '../store/index.js'
+import type { DataPlane } from './data.js'
+import type { Environment } from './environment.js'
+import type { MetadataPlane } from './metadata.js'
+import type { Storage } from './storage.js'
+
+export interface SpacePartsInit {
+  storage: Storage
+  metadata: MetadataPlane
+  data: DataPlane
+  collector: Collector
+  /** Returns another number whenever the stored chunks or their references may have changed. */
+  changes(): number
+}
+
+export type SpaceParts = ReturnType<typeof spaceParts>
+
+export function spaceParts(environment: Environment, init: SpacePartsInit) {
+  const { settings, dir, peerId, log, audit } = environment
+  const { storage, metadata, data, collector, changes } = init
+  const { disks, store, references } = storage
+  const { authority, clock, reports } = metadata
+  const shared = { authority, store, references, collector, clock }
+  const folders = async () =>
+    folderBytes(
+      dir.paths,
+      (await disks.list()).map(({ path }) => path),
+    )
+  const meter = new SpaceMeter({ ...shared, cache: data.cache, folders, changes }, { peerId })
+
+  /** Another program may have taken a part of the reserve. That part must be freed first. */
+  const lackingBytes = async () => {
+    const isFull = () => reports.isClusterFull() && isNearlyFull(reports.of(peerId)!)
+    if (reports.of(peerId) === undefined || !isFull()) return 0
+    await reports.refresh()
+    if (!isFull()) return 0
+    const own = reports.of(peerId)!
+    const working = (await disks.list()).filter(({ state }) => state === 'ok' || state === 'full')
+    const ofReserves = working.map(({ freeBytes }) =>
+      Math.max(0, settings.store.reserveBytes - freeBytes),
+    )
+    const overBytes = Math.max(
+      own.usedBytes - own.capacityBytes,
+      ofReserves.reduce((sum, each) => sum + each, 0),
+    )
+    return Math.ceil(overBytes + nearlyFullBytes(own) - own.freeBytes)
+  }
+  const earlyDrop = new EarlyDrop(
+    {
+      ...shared,
+      lackingBytes,
+      audit: (versions) =>
+        audit.announce(
+          versions.map(({ path, name }) => ({ ...EARLY_DROP, paths: [path || name] })),
+        ),
+      timers: systemTimers,
+      log,
+    },
+    { peerId },
+  )
+  const dropsEarly = settings.store.dropPastWhenFull && !settings.offline
+
+  const advice = (use: SpaceUse | undefined, otherwise: string) => {
+    if (use === undefined) return { holds: '', hint: otherwise }
+    const { parts, hint } = explainSpace(use)
+    return {
+      holds: `; this node holds ${parts}`,
+      hint: hint ? `${MORE_SPACE}, or ${hint}` : MORE_SPACE,
+    }
+  }
+  return {
+    meter,
+    parts: [meter, ...(dropsEarly ? [earlyDrop] : [])],
+    /** Call it when a write was refused. Adds to its error what takes the space, and how to free it. */
+    explain: async (error: DiskFullError) => {
+      collector.hurry()
+      const { holds, hint } = advice(await meter.current(), error.hint ?? MORE_SPACE)
+      return new DpsError(error.code, `${error.message}${holds}`, { hint, cause: error })
+    },
+    /** Warnings for `status` and `/health`. Everything still works, except storing more. */
+    problems: async (): Promise<{ message: string; hint: string }[]> => {
+      const stats = await store.stats()
+      const { holds, hint } = advice(meter.latest(), `${MORE_SPACE}, or run: dps-node gc`)
+      const own = `the disk is almost full: ${humanBytes(stats.leftBytes)} can still be stored${holds}`
+      const past = dropsEarly
+        ? 'this node drops old versions and trash early if that makes room'
+        : 'nothing is dropped early'
+      const cluster = `the cluster is full: new files may be refused, and ${past}`
+      return [
+        ...(isAlmostFull(stats) ? [{ message: own, hint }] : []),
+        ...(reports.isClusterFull()
+          ? [{ message: cluster, hint: 'see which nodes are full: dps-node node ls' }]
+          : []),
+      ]
+    },
+  }
+}
+
+const MORE_SPACE = 'give the node more space'
+
+const EARLY_DROP = {
+  who: 'this node',
+  from: '',
+  method: 'DropVersionEarly',
+  subject: 'the disks are full (store.drop_past_when_full)',
+  code: 'OK',
+  requestId: '',
+} as const
+
+/** Adds up the files in the data directory and on the other disks. */
+async function folderBytes(paths: DataDirPaths, disks: readonly string[]): Promise<FolderBytes> {
+  const sums = { chunks: 0, history: 0, ballast: 0, other: 0 }
+  const kinds = new Map<string, keyof FolderBytes>([[join(paths.raft, PAGES_DIRECTORY), 'history']])
+  for (const disk of disks)
+    kinds.set(join(disk, 'chunks'), 'chunks').set(join(disk, 'ballast'), 'ballast')
+  const roots = new Set([paths.root, ...disks])
+  const add = async (folder: string, inherited: keyof FolderBytes): Promise<void> => {
+    // Files may be deleted meanwhile.
+    for (const name of await readdir(folder).catch((): string[] => [])) {
+      const path = join(folder, name)
+      if (roots.has(path)) continue
+      const kind = kinds.get(path) ?? inherited
+      const stats = await lstat(path).catch(() => undefined)
+      if (stats?.isDirectory()) await add(path, kind)
+      else sums[kind] += stats?.size ?? 0
+    }
+  }
+  for (const root of roots) await add(root, 'other')
+  return sums
+}

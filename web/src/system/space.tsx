@@ -1,0 +1,47 @@
+/** What takes the space on the disks of one node or of all. */
+import type { NodeState, SpaceUse } from '../api/monitor'
+import { Bar } from '../ui/blocks'
+import { formatBytes, plural } from '../ui/format'
+
+const PARTS: [keyof SpaceUse, name: string, note: string][] = [
+  ['filesBytes', 'Files', 'with all their copies'],
+  ['versionsBytes', 'Versions and trash', 'what only they need'],
+  ['historyBytes', 'History', 'sealed states, and older versions that they contain'],
+  ['uploadsBytes', 'Unfinished uploads', 'freed when they expire'],
+  ['cacheBytes', 'Cache', 'freed when space is short'],
+  ['garbageBytes', 'Garbage', 'deleted data; most of it is freed within minutes'],
+  ['metadataBytes', 'Metadata', 'databases, indexes and logs'],
+  ['ballastBytes', 'Ballast', 'lets a node free space on a full disk'],
+]
+
+export function Space({ nodes }: { nodes: readonly NodeState[] }) {
+  const measured = nodes.flatMap(({ space }) => space ?? [])
+  if (measured.length === 0) return null
+  const bytesOf = (part: keyof SpaceUse) =>
+    measured.reduce((sum, space) => sum + (space[part] ?? 0), 0)
+  const totalBytes = PARTS.reduce((sum, [part]) => sum + bytesOf(part), 0)
+  const unknown = nodes.length - measured.length
+  return (
+    <section>
+      <h2>What takes the space</h2>
+      <table className="plain">
+        <tbody>
+          {PARTS.map(([part, name, note]) => (
+            <tr key={part}>
+              <th scope="row">
+                <b>{name}</b>
+                <br />
+                <span className="caption">{note}</span>
+              </th>
+              <td className="space">
+                <Bar value={bytesOf(part) / Math.max(1, totalBytes)} label={name} />
+              </td>
+              <td className="num">{formatBytes(bytesOf(part))}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {unknown > 0 && <p className="muted small">Not known for {plural(unknown, 'node')}.</p>}
+    </section>
+  )
+}
