@@ -92,7 +92,7 @@ export type NamespaceFiles = Pick<
 
 export type VersionFiles = Pick<
   Namespace['past'],
-  'versions' | 'trash' | 'restore' | 'undo' | 'empty' | 'setWindow'
+  'versions' | 'trash' | 'restore' | 'undo' | 'empty' | 'sealedInTrash' | 'windows' | 'setWindow'
 >
 
 export type QuotaControl = Pick<Quotas, 'list' | 'set'>
@@ -145,6 +145,7 @@ export type HistoryControl = Pick<
   | 'restore'
   | 'seal'
   | 'find'
+  | 'contents'
   | 'purge'
   | 'verify'
   | 'retention'

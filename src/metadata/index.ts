@@ -161,8 +161,10 @@ export { keyOfWords, wordsOfKey } from './history/key-words.js'
 export { MemberKeys } from './history/member-keys.js'
 export { PageCalls } from './history/page-calls.js'
 export { PastView } from './history/past-view.js'
+export type { PurgeItem } from './history/purge-plan.js'
 export { isPurgeKey, purgeOf, purges } from './history/purges.js'
 export { SealSchedule } from './history/seal-schedule.js'
+export { type SealedFiles, sealedAmong, sealedBelow } from './history/sealed-files.js'
 export type { BlockSigner } from './history/state-sealer.js'
 export { PAGES_DIRECTORY } from './history/stored-pages.js'
 export { fileLocksKey } from './locks/codec.js'
@@ -203,6 +205,7 @@ export {
   isBucketName,
   isForS3Only,
   nameOfS3Bucket,
+  namesInPath,
   pathOfNames,
   S3_LOCK_ATTRIBUTE,
   S3_SETTINGS_ATTRIBUTE,
@@ -249,7 +252,6 @@ export {
   pastSpace,
   pastVersionOf,
   pastVersions,
-  undoWindowMs,
   versionsAt,
 } from './namespace/past-versions.js'
 export { type ClusterPin, clusterPinOf, clusterPins } from './namespace/pins.js'
@@ -284,6 +286,7 @@ export {
   type PutItem,
   ROOT_DIRECTORY,
 } from './namespace/types.js'
+export { UndoWindows, undoWindows } from './namespace/undo-windows.js'
 export {
   isKeptVersion,
   isVersioned,

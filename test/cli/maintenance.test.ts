@@ -43,13 +43,26 @@ test('history retention set: changes only what is given', async () => {
     monthlyMs: 0,
     lockMs: 0,
   }
+  const contents = {
+    states: 0,
+    unreadStates: 0,
+    incompleteStates: 0,
+    purged: 0,
+    deleted: 0,
+    lost: 0,
+  }
   const history = {
     retention: async () => ({ ...retention, ranMs: 0, countedMs: 0 }),
     setRetention: async (given: typeof retention) => {
       retention = given
+      return 0
     },
+    contents: async () => ({ ...contents, files: [] }),
   }
-  const { cli } = await fakeNode({ history })
+  const { cli } = await fakeNode({
+    history,
+    namespace: { past: { windows: async () => [] } as never },
+  })
   const { code, stdout } = await cli([
     'history',
     'retention',
@@ -67,11 +80,12 @@ test('history retention set: changes only what is given', async () => {
       'Daily states    kept for 90d',
       'Weekly states   not kept',
       'Monthly states  not kept',
-      'Lock            nobody can delete them for 10d\n',
+      'Lock            nobody can delete them for 10d',
+      'Contents        no state is sealed yet\n',
     ].join('\n'),
   )
   const shown = await cli(['history', 'retention', 'show', '--json'])
-  expect(jsonLines(shown.stdout)).toEqual([retention])
+  expect(jsonLines(shown.stdout)).toEqual([{ ...retention, foldersNotKept: [], contents }])
   expect((await cli(['history', 'retention', 'set'])).code).toBe(2)
   const wrong = await cli(['history', 'retention', 'set', '--daily', 'soon'])
   expect([wrong.code, wrong.stderr]).toEqual([2, expect.stringContaining('--daily')])

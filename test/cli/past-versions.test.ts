@@ -38,7 +38,9 @@ test('rm says until when a file can be brought back, and its command works', asy
 
 test('trash empty says that the locked history keeps files', async () => {
   const { cli } = await fakeNode({
-    namespace: { past: { empty: async () => 0 } as never },
+    namespace: {
+      past: { empty: async () => 0, sealedInTrash: async () => ({ files: 0 }) } as never,
+    },
     history: { retention: async () => ({ ...DEFAULT_RETENTION, lockMs: 1 }) },
   })
   const { stdout, stderr } = await cli(['trash', 'empty'])

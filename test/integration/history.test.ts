@@ -138,7 +138,7 @@ test('history: paths can be read as they were', async () => {
     expect.objectContaining({ path: '/notes/a.txt', firstHeight: 1, lastHeight: 1 }),
     expect.objectContaining({ path: '/b.txt', firstHeight: 2, lastHeight: 3 }),
   ])
-  expect(await text(['purge', '/old/a.txt', '--force'])).toContain('for good\n')
+  expect(await text(['purge', cid, '--force'])).toContain('for good\n')
   const purged = await node.run(['cat', '/notes/a.txt', '--at', '1'])
   expect(purged.stderr).toMatch(/this version of \/notes\/a.txt was purged on 20/)
   expect(await text(['history', 'verify'])).toMatch(

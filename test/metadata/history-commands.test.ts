@@ -4,12 +4,14 @@ import { beforeEach, describe, expect, test } from 'vitest'
 import { ChainCheck, formatBlock } from '../../src/chain/index.js'
 import { PastVersions } from '../../src/files/namespace/past-versions.js'
 import { blockAt, lastHeight, noteAt } from '../../src/metadata/history/blocks.js'
-import { purgeContents, usesOf } from '../../src/metadata/history/purge.js'
+import { purgeFiles } from '../../src/metadata/history/purge.js'
 import { purgeOf } from '../../src/metadata/history/purges.js'
 import { retainedBlocks } from '../../src/metadata/history/retention.js'
 import { readSeal } from '../../src/metadata/history/seal.js'
 import { contentOf, pastVersions } from '../../src/metadata/index.js'
 import type { Command } from '../../src/metadata/machine/commands.js'
+import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import { numberOfKey } from '../../src/metadata/namespace/keys.js'
 import { nodeIdOf } from '../../src/raft/index.js'
 import { newSigner, SIGNERS, type Signer } from '../chain/support.js'
 import {
@@ -157,17 +159,34 @@ describe('blocks', () => {
       ).toEqual([true, true, false])
     })
 
+    test('a state that is still being signed keeps a version that is deleted', () => {
+      putText(state, '/a', 'first')
+      seal()
+      putText(state, '/a', 'second')
+      const versions = state.keys('v/').map((key) => numberOfKey(bytesOfKey(key)))
+      state.run({ type: 'dropVersions', versions, expiredOnly: false, keepsHistory: true })
+      expect(state.keys('p/')).toEqual([])
+      expect(contentOf(state, fileId('first'))).toBeDefined()
+      checkLedger(state)
+    })
+
     test('a purge is refused while a locked block needs the content', async () => {
       putText(state, '/a', 'first')
       block()
       state.run(lock(DAY_MS))
-      const [uses] = await usesOf(state, [fileId('first')])
-      const purge = { type: 'purge', by: 'x', ...uses! } as const
+      const entries = [{ directoryId: 0, name: 'a' }]
+      const purge = {
+        type: 'purge',
+        by: 'x',
+        fileId: fileId('first'),
+        entries,
+        versions: [],
+      } as const
       expect(state.refusal(purge)).toBe('FAILED_PRECONDITION')
       expect(contentOf(state, fileId('first'))).toBeDefined()
 
       for (const text of ['second', 'third']) putText(state, '/a', text)
-      const purged = purgeContents(authority(), { path: '/a', by: 'x' })
+      const purged = purgeFiles(authority(), { path: '/a', by: 'x', nowMs: 0 })
       await expect(purged).rejects.toThrow('a locked block of the history contains this file')
       // Not even a version that no locked block contains is destroyed.
       expect(contentOf(state, fileId('second'))).toBeDefined()
@@ -178,10 +197,8 @@ describe('blocks', () => {
     for (const path of ['/a', '/b/c/d', '/e/f', '/g']) putText(state, path, 'secret')
     putText(state, '/a', 'other')
     state.run({ type: 'remove', place: place('/b'), recursive: true, by: 'x' })
-    const target = { path: '/g', by: 'x' }
-    await expect(purgeContents(authority(), target)).rejects.toThrow('/e/f has the same content')
-    const purged = await purgeContents(authority(), { ...target, force: true })
-    expect(purged).toEqual({ contents: 1, paths: ['/g', '/e/f'] })
+    const { items } = await purgeFiles(authority(), { fileId: fileId('secret'), by: 'x', nowMs: 0 })
+    expect(items.map(({ path }) => path)).toEqual(['/g', '/b/c/d', '/e/f', '/a'])
     expect(contentOf(state, fileId('secret'))).toBeUndefined()
     expect(contentOf(state, fileId('other'))).toBeDefined()
     expect(purgeOf(state, fileId('secret'))).toEqual({ timeMs: state.timeMs, by: 'x' })
@@ -198,8 +215,8 @@ describe('blocks', () => {
     for (const some of [items.slice(0, 600), items.slice(600)]) {
       state.run({ type: 'put', uploadId, items: some, closes: false, by: 'x' })
     }
-    const { contents } = await purgeContents(authority(), { path: '/diary', by: 'x' })
-    expect(contents).toBe(3)
+    const purged = await purgeFiles(authority(), { path: '/diary', by: 'x', nowMs: 0 })
+    expect(purged.items).toHaveLength(texts.length)
     expect(state.keys('c/')).toEqual([])
   })
 })

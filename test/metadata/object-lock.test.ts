@@ -83,6 +83,14 @@ describe('a locked object', () => {
     checkLedger(state)
   })
 
+  test('stays in its bucket if it was stored and removed after the bucket was found empty', () => {
+    const state = bucketWith({ legalHold: true })
+    const { ctimeNs: emptySinceNs } = statEntry(state, place('/b'))
+    state.run({ type: 'remove', place: place('/b/f'), recursive: false, by: BY })
+    const removal = { type: 'remove', place: place('/b'), recursive: false, by: BY } as const
+    expect(state.refusal({ ...removal, emptySinceNs })).toBe('PERMISSION_DENIED')
+  })
+
   test('can be locked for longer, and for a shorter time only with the mode GOVERNANCE', () => {
     const state = bucketWith({ lockMode: 'COMPLIANCE', retainDays: 30 })
     const compliance = (retainDays: number) => ({ lockMode: 'COMPLIANCE', retainDays })

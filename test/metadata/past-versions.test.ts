@@ -247,3 +247,22 @@ describe('restoring', () => {
     },
   )
 })
+
+test('a version keeps the time of the folder in which it ended, wherever the folder goes', async () => {
+  const state = new NamespaceState()
+  put(state, '/long/dir/a', 'one')
+  put(state, '/short/b', 'short')
+  state.run({ type: 'setFolderWindow', place: place('/long'), windowMs: 4 * WEEK_MS })
+  state.run({ type: 'setFolderWindow', place: place('/short'), windowMs: 1000 })
+  put(state, '/long/dir/a', 'two')
+  put(state, '/short/b', 'other')
+  state.run({ type: 'rename', from: place('/long/dir'), to: place('/short/dir'), into: false })
+  const versions: number[] = []
+  for await (const page of pastVersions(state)) versions.push(...page.map(({ number }) => number))
+  const droppedAfter = (ms: number) => {
+    state.timeMs += ms
+    return state.run({ type: 'dropVersions', versions, expiredOnly: true }).dropped
+  }
+  expect([0, 1000, 3 * WEEK_MS, WEEK_MS].map(droppedAfter)).toEqual([0, 1, 0, 1])
+  checkLedger(state)
+})

@@ -14,6 +14,7 @@ import { readStateOf } from '../namespace/paths.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, grouped, humanBytes, localTime, shown } from '../output/format.js'
 import { momentArgument } from '../program/options.js'
+import { contentsJson, contentsLine, SCAN_TIMEOUT_MS } from './retention.js'
 
 /**
  * A block needs the signatures of a majority. The first one takes longest, because the voters read the whole
@@ -136,7 +137,7 @@ function contentsOf({ files, folders, sizeBytes }: Block): string {
   return `${count(files, 'file')} in ${count(folders, 'folder')}, ${humanBytes(sizeBytes)}`
 }
 
-/** Exits with 3 if something is damaged. An exported file needs neither a node nor a data directory. */
+/** Exits with 3 if something is damaged or lost. An exported file needs neither a node nor a data directory. */
 export const historyVerify: CliCommand = async (session, [file], { against }) => {
   const path = file === undefined ? undefined : resolve(session.io.cwd, String(file))
   let steps: AsyncGenerator<ChainFault | PurgedContent, ChainSummary> =
@@ -147,7 +148,11 @@ export const historyVerify: CliCommand = async (session, [file], { against }) =>
   }
   for (;;) {
     const { done, value } = await steps.next()
-    if (done) return summarize(session, value, file === undefined ? 'this node' : 'the file')
+    if (done) {
+      const exitCode = summarize(session, value, file === undefined ? 'this node' : 'the file')
+      // Damaged states can't be searched.
+      return file === undefined && exitCode === 0 ? checkContents(session) : exitCode
+    }
     if ('cid' in value) {
       purgedLine(session, value)
       continue
@@ -156,6 +161,22 @@ export const historyVerify: CliCommand = async (session, [file], { against }) =>
     if (session.json) session.value({ event: 'damaged', height, what })
     else session.line(`damaged: block ${grouped(height)}: ${what}`)
   }
+}
+
+/** Files that somebody has deleted or purged on purpose are listed, but only lost ones are a failure. */
+async function checkContents(session: Session): Promise<number> {
+  const { client } = await session.node()
+  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
+  const contents = await client.history.checkSealedContents({}, call)
+  for (const { path, cause, firstHeight, lastHeight } of contents.files) {
+    const blocks =
+      firstHeight === lastHeight ? `block ${firstHeight}` : `blocks ${firstHeight} to ${lastHeight}`
+    if (session.json) session.value({ event: 'missing', path, cause, firstHeight, lastHeight })
+    else session.line(`${cause}: ${shown(path)} of ${blocks}`)
+  }
+  if (session.json) session.value({ event: 'contents', ...contentsJson(contents) })
+  else session.line(contentsLine(contents))
+  return contents.lost === 0 ? 0 : EXIT_PARTLY
 }
 
 function purgedLine(session: Session, { cid, timeMs, by }: PurgedContent): void {

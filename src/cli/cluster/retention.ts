@@ -1,9 +1,12 @@
 /** The commands `history retention show` and `set`, `history find`, and `purge`. */
+import { shellWord } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
-import type { CliCommand } from '../api/session.js'
+import type { PurgeResponse, SealedContents } from '../../gateway/index.js'
+import type { CliCommand, Session } from '../api/session.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
-import { count, localMinute, shown } from '../output/format.js'
+import { count, grouped, humanBytes, localMinute, shown } from '../output/format.js'
+import { confirmLoss } from '../output/questions.js'
 
 /** The fields of the API, with the options and labels that stand for them. */
 const PERIODS = [
@@ -16,19 +19,54 @@ const PERIODS = [
 
 export const retentionShow: CliCommand = async (session) => {
   const { client } = await session.node()
-  const retention = await client.history.showRetention({}, { signal: session.signal })
+  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
+  const retention = await client.history.showRetention({}, call)
   const { lockMs } = retention
+  const { windows } = await client.versions.listUndoWindows({}, call)
+  // A lock keeps the files of these folders too.
+  const unkept = windows
+    .filter(({ windowMs }) => windowMs === 0 && lockMs === 0)
+    .map(({ path }) => path)
+  const contents = await client.history.checkSealedContents({}, call)
   if (session.json) {
-    const periods = PERIODS.map(([field]) => [field, retention[field]])
-    session.value({ ...Object.fromEntries(periods), lockMs })
+    const periods = Object.fromEntries(PERIODS.map(([field]) => [field, retention[field]]))
+    session.value({ ...periods, lockMs, foldersNotKept: unkept, contents: contentsJson(contents) })
     return
   }
+  const row = (label: string, text: string) => session.line(`${label.padEnd(16)}${text}`)
   for (const [field, , label] of PERIODS) {
     const ms = retention[field]
-    session.line(`${label.padEnd(16)}${ms === 0 ? 'not kept' : `kept for ${formatDuration(ms)}`}`)
+    row(label, ms === 0 ? 'not kept' : `kept for ${formatDuration(ms)}`)
   }
-  const lock = `nobody can delete them for ${formatDuration(lockMs)}`
-  session.line(`${'Lock'.padEnd(16)}${lockMs === 0 ? 'none' : lock}`)
+  row('Lock', lockMs === 0 ? 'none' : `nobody can delete them for ${formatDuration(lockMs)}`)
+  row('Contents', contentsLine(contents))
+  for (const path of unkept) {
+    row(
+      'Not protected',
+      `${shown(path)}: the states lose its files when they are replaced or removed`,
+    )
+  }
+  if (contents.incompleteStates > 0) session.note('list these files with: dps-node history verify')
+}
+
+export function contentsJson(contents: SealedContents) {
+  const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
+  return { states, unreadStates, incompleteStates, purged, deleted, lost }
+}
+
+/** For example `2 files in 1 of 3 kept states can't be restored: 2 deleted`. */
+export function contentsLine(contents: SealedContents): string {
+  const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
+  const unread =
+    unreadStates === 0 ? '' : `; this node doesn't have ${count(unreadStates, 'kept state')} yet`
+  if (states === 0) return unreadStates === 0 ? 'no state is sealed yet' : `unknown${unread}`
+  if (incompleteStates === 0)
+    return `the cluster has all files of ${count(states, 'kept state')}${unread}`
+  const causes = Object.entries({ lost, deleted, purged })
+    .filter(([, files]) => files > 0)
+    .map(([cause, files]) => `${grouped(files)} ${cause}`)
+  const where = `${grouped(incompleteStates)} of ${count(states, 'kept state')}`
+  return `${count(lost + deleted + purged, 'file')} in ${where} can't be restored: ${causes.join(', ')}${unread}`
 }
 
 export const retentionSet: CliCommand = async (session, _, options) => {
@@ -44,7 +82,21 @@ export const retentionSet: CliCommand = async (session, _, options) => {
   const { client } = await session.node()
   const { signal } = session
   const before = await client.history.showRetention({}, { signal })
-  await client.history.setRetention({ ...before, ...changes }, { signal })
+  const rule = {
+    ...Object.fromEntries(PERIODS.map(([field]) => [field, before[field]])),
+    lockMs: before.lockMs,
+    ...changes,
+  }
+  const { endingStates } = await client.history.setRetention({ ...rule, dryRun: true }, { signal })
+  const force = options.force === true
+  if (endingStates > 0) {
+    await confirmLoss(session, {
+      warning: `${count(endingStates, 'sealed state')} will be deleted now, with the files that only these have`,
+      force,
+      hint: 'to set it anyway, add --force',
+    })
+  }
+  await client.history.setRetention({ ...rule, force: force || endingStates > 0 }, { signal })
   await retentionShow(session, _, options)
 }
 
@@ -53,7 +105,7 @@ export const historyFind: CliCommand = async (session, [given]) => {
   const target = isClusterPath(text) ? { path: text } : { cid: (await parseTarget(text)).ref }
   const { client } = await session.node()
   session.progress.waiting('searching the history')
-  const options = { signal: session.signal, timeoutMs: PURGE_TIMEOUT_MS }
+  const options = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const { found } = await client.history.findInHistory(target, options)
   if (session.json) {
     for (const { path, cid, firstHeight, lastHeight, ...times } of found) {
@@ -73,26 +125,85 @@ export const historyFind: CliCommand = async (session, [given]) => {
 }
 
 /** Reading all paths of a large cluster takes some time, and so does the new block. */
-const PURGE_TIMEOUT_MS = 3600_000
-const NAMED_MAX = 20
+export const SCAN_TIMEOUT_MS = 3600_000
 
-export const purge: CliCommand = async (session, [given], { force }) => {
+const KINDS: Record<string, string> = {
+  file: 'file',
+  version: 'earlier version',
+  removed: 'in the trash',
+  pin: 'pin',
+}
+
+/**
+ * Always asks on a terminal. A script needs `--force` if sealed states lose a file, or if more than one current file is
+ * destroyed.
+ */
+export const purge: CliCommand = async (session, [given], options) => {
   const text = String(given)
   const target = isClusterPath(text) ? { path: text } : { cid: (await parseTarget(text)).ref }
   const { client } = await session.node()
+  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
   session.progress.waiting('searching all paths')
-  const { contents, paths } = await client.history.purge(
-    { ...target, force: force === true },
-    { signal: session.signal, timeoutMs: PURGE_TIMEOUT_MS },
-  )
+  const plan = await client.history.purge({ ...target, dryRun: true }, call)
+  showPlan(session, plan)
+  if (options.dryRun === true) return
+  const { itemCount, fileCount, sealedCount, planId } = plan
+  const what = count(itemCount, 'file or version', 'files and versions')
+  const isAsking = session.io.stdin.isTTY === true && !session.json
+  if (options.force !== true && (isAsking || sealedCount > 0 || fileCount > 1)) {
+    const sealed =
+      sealedCount === 0 ? '' : `; sealed states of the history contain ${grouped(sealedCount)}`
+    await confirmLoss(session, {
+      warning: `this destroys ${what} for good${sealed}`,
+      force: false,
+      hint: `to destroy what is listed: dps-node purge ${shellWord(text)} --force`,
+    })
+  }
+  session.progress.waiting('purging')
+  await client.history.purge({ ...target, planId }, call)
   if (session.json) {
-    session.value({ event: 'purged', contents, paths })
+    session.value({ event: 'purged', items: itemCount })
     return
   }
-  for (const path of paths.slice(0, NAMED_MAX)) session.line(`removed ${shown(path)}`)
-  if (paths.length > NAMED_MAX) session.line(`removed ${count(paths.length, 'path')} in all`)
-  session.line(`purged ${count(contents, 'version')} for good`)
-  session.note('the nodes delete the bytes now; pinned, published and downloaded copies stay')
+  session.line(`purged ${what} for good`)
+  const bytes = plan.others.length === 0 ? 'the bytes' : 'the bytes that no other file has'
+  session.note(`the nodes delete ${bytes} now; pinned, published and downloaded copies stay`)
+}
+
+function showPlan(session: Session, { items, itemCount, dropped, others }: PurgeResponse): void {
+  if (session.json) {
+    for (const [event, list] of [
+      ['listed', items],
+      ['stays', others],
+    ] as const) {
+      for (const { path, kind, cid, sizeBytes, isSealed } of list) {
+        session.value({ event, path, kind, cid, sizeBytes, sealed: isSealed })
+      }
+    }
+    for (const path of dropped) session.value({ event: 'listed', path, kind: 'removed' })
+    return
+  }
+  const rows = items.map(({ path, kind, sizeBytes, isSealed }) => [
+    `  ${shown(path)}`,
+    KINDS[kind] ?? kind,
+    kind === 'pin' ? '' : humanBytes(sizeBytes),
+    isSealed ? 'in sealed states' : '',
+  ])
+  session.line('to be destroyed:')
+  session.table(
+    [...rows, ...dropped.map((path) => [`  ${shown(path)}`, KINDS.removed!, '', ''])],
+    0,
+  )
+  if (itemCount > items.length) session.line(`  and ${grouped(itemCount - items.length)} more`)
+  if (others.length === 0) return
+  session.line('these have the same bytes, and stay:')
+  session.table(
+    others.map(({ path, kind }) => [`  ${shown(path)}`, KINDS[kind] ?? kind]),
+    0,
+  )
+  session.note(
+    `to destroy a content wherever it is, name its CID: dps-node purge ${others[0]!.cid}`,
+  )
 }
 
 function durationOf(name: string, text: string): number {

@@ -4,11 +4,12 @@
  */
 import { shellWord } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
-import type { PastVersion, UndoResponse_Restored } from '../../gateway/index.js'
+import type { PastVersion, SealedFiles, UndoResponse_Restored } from '../../gateway/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, humanBytes, localDay, localMinute, shown } from '../output/format.js'
+import { confirmLoss } from '../output/questions.js'
 import { sinceOf } from '../program/options.js'
 import { entryAt, isoTime } from './paths.js'
 
@@ -126,37 +127,99 @@ export const trashList: CliCommand = async (session, _, options) => {
   }
 }
 
-export const trashEmpty: CliCommand = async (session, _, options) => {
-  const all = options.all === true
+/** Reading all files of a large trash, or of a large folder, takes some time. */
+const SCAN_TIMEOUT_MS = 3600_000
+
+export const trashEmpty: CliCommand = async (session, [given], options) => {
+  const path = given === undefined ? '' : clusterPath(String(given))
+  const selection = { all: options.all === true, path }
+  const [force, keepHistory] = [options.force === true, options.keepHistory === true]
+  if (force && keepHistory) throw usageError('--force and --keep-history exclude each other')
   const { client } = await session.node()
-  const { dropped } = await client.versions.emptyTrash({ all }, { signal: session.signal })
+  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
+  const preview = await client.versions.emptyTrash({ ...selection, force, dryRun: true }, call)
+  const sealed = preview.sealed?.files ? preview.sealed : undefined
+  const isTaken = sealed !== undefined && preview.mayForce && !keepHistory
+  if (isTaken) {
+    await confirmLoss(session, {
+      warning: `sealed states of the history lose ${sealedFiles(sealed)}`,
+      force,
+      hint: 'add --keep-history to leave these in the trash, or --force to destroy them too',
+    })
+  }
+  const request = { ...selection, force: force || isTaken, keepHistory }
+  const { dropped } = await client.versions.emptyTrash(request, call)
   if (session.json) session.value({ event: 'emptied', dropped })
   else session.line(dropped === 0 ? 'nothing was dropped' : `dropped ${count(dropped, 'item')}`)
-  const { signal } = session
-  const retention = await client.history.showRetention({}, { signal }).catch(() => undefined)
+  if (sealed !== undefined && !isTaken) {
+    const who = preview.mayForce ? '' : '; only an admin can destroy them'
+    session.note(`kept for the sealed states of the history: ${sealedFiles(sealed)}${who}`)
+  }
+  const retention = await client.history.showRetention({}, call).catch(() => undefined)
   if (retention !== undefined && retention.lockMs > 0) {
     session.note('the locked history keeps its files; see: dps-node history retention show')
   }
 }
 
-export const trashKeep: CliCommand = async (session, [given]) => {
+/** For example `7 files (2 MiB): /a, /b and others`. */
+function sealedFiles({ files, sizeBytes, examples }: SealedFiles): string {
+  const more = files > examples.length ? ' and others' : ''
+  return `${count(files, 'file')} (${humanBytes(sizeBytes)}): ${examples.map(shown).join(', ')}${more}`
+}
+
+export const trashKeep: CliCommand = async (session, [given, folder], options) => {
+  if (given === undefined) return showWindows(session)
   const text = String(given)
-  const windowMs = text === '0' ? 0 : parseDuration(text)
+  const inherit = text === 'default'
+  const windowMs = text === '0' || inherit ? 0 : parseDuration(text)
   if (windowMs === undefined) {
-    throw usageError(`bad duration: ${JSON.stringify(text)}`, 'accepted: 0, or a duration like 30d')
+    const accepted = 'accepted: 0, a duration like 30d, or for a folder "default"'
+    throw usageError(`bad duration: ${JSON.stringify(text)}`, accepted)
   }
+  const path = folder === undefined ? '/' : clusterPath(String(folder))
   const { client } = await session.node()
-  await client.versions.setUndoWindow({ windowMs }, { signal: session.signal })
-  const { signal } = session
-  const retention = await client.history.showRetention({}, { signal }).catch(() => undefined)
+  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
+  const request = { windowMs, path, inherit }
+  const { sealed } = await client.versions.setUndoWindow({ ...request, dryRun: true }, call)
+  if (sealed?.files) {
+    await confirmLoss(session, {
+      warning: `sealed states of the history lose each file as soon as it is replaced or removed. They contain ${sealedFiles(sealed)}`,
+      force: options.force === true,
+      hint: `to set it anyway: dps-node trash keep ${text} ${shellWord(path)} --force`,
+    })
+  }
+  const force = options.force === true || Boolean(sealed?.files)
+  await client.versions.setUndoWindow({ ...request, force }, call)
+  const files = `removed and replaced files${path === '/' ? '' : ` in ${shown(path)}`}`
+  if (session.json) session.value({ event: 'set', path, windowMs: inherit ? null : windowMs })
+  else if (inherit) session.line(`${files} are kept as long as in the folder above`)
+  else if (windowMs === 0) session.line(`${files} are no longer kept, not even for the history`)
+  else session.line(`${files} are kept for ${formatDuration(windowMs)}`)
+  if (path !== '/') {
+    session.note(
+      `what is in the trash already keeps at least its time; to free it now: dps-node trash empty ${shellWord(path)} --all`,
+    )
+  }
+  const retention = await client.history.showRetention({}, call).catch(() => undefined)
   const { hourlyMs = 0, dailyMs = 0, weeklyMs = 0, monthlyMs = 0 } = retention ?? {}
   const longestMs = Math.max(hourlyMs, dailyMs, weeklyMs, monthlyMs)
-  if (session.json) session.value({ event: 'set', windowMs })
-  else if (windowMs === 0) session.line('removed and replaced files are no longer kept')
-  else session.line(`removed and replaced files are kept for ${formatDuration(windowMs)}`)
   if (windowMs === 0 || longestMs <= windowMs) return
   session.note(
     `the history may keep them for up to ${formatDuration(longestMs)}; see: dps-node history retention show`,
+  )
+}
+
+async function showWindows(session: Session): Promise<undefined> {
+  const { client } = await session.node()
+  const { windows } = await client.versions.listUndoWindows({}, { signal: session.signal })
+  if (session.json) {
+    for (const { path, windowMs } of windows) session.value({ path, windowMs })
+    return
+  }
+  const kept = (ms: number) => (ms === 0 ? 'not kept' : `kept for ${formatDuration(ms)}`)
+  session.table(
+    windows.map(({ path, windowMs }) => [shown(path), kept(windowMs)]),
+    0,
   )
 }
 

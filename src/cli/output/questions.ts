@@ -1,4 +1,5 @@
 /** Reads answers from the terminal or from a pipe. */
+import { DpsError } from '../../base/index.js'
 import type { Session } from '../api/session.js'
 
 /** More than any token needs. */
@@ -19,4 +20,21 @@ export async function isConfirmed(session: Session, question: string): Promise<b
   if (session.io.stdin.isTTY !== true || session.json) return false
   session.io.stderr.write(`${question} [y/N] `)
   return /^y(es)?$/i.test(await firstLine(session.io.stdin))
+}
+
+/**
+ * Says what a command will destroy, and asks whether to go on.
+ *
+ * @param force true if the user has given `--force`. Then the warning is only printed
+ * @param hint how to go on without a terminal
+ * @throws FAILED_PRECONDITION unless the user agrees
+ */
+export async function confirmLoss(
+  session: Session,
+  { warning, force, hint }: { warning: string; force: boolean; hint: string },
+): Promise<void> {
+  if (force) session.note(`warning: ${warning}`)
+  else if (!(await isConfirmed(session, `${warning}\ngo on?`))) {
+    throw new DpsError('FAILED_PRECONDITION', warning, { hint: `nothing was changed; ${hint}` })
+  }
 }

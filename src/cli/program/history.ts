@@ -9,9 +9,11 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'purge <cid|path>',
-      'destroy a file for good, with all its earlier versions. The history records only that this happened',
+      'destroy a file for good, with all its earlier versions; lists them and asks first. The history records only that this happened',
       'purge /letters/private.txt',
-    ).option('--force', 'also remove other paths with the same content'),
+    )
+      .option('--dry-run', 'only list what would be destroyed')
+      .option('--force', 'do not ask'),
     async () => (await import('../cluster/retention.js')).purge,
   )
   const history = group(
@@ -53,7 +55,7 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       history,
       'verify [file]',
-      'check the blocks, their signatures and the sealed states, on this node or in an exported file',
+      'check the blocks, their signatures and the sealed states, on this node or in an exported file. On a node, also whether their files are still there',
       'history verify',
     ).option(
       '--against <text>',
@@ -124,7 +126,7 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       retention,
       'show',
-      'show for how long the states of the past are kept',
+      'show for how long the states of the past are kept, and whether their files are still there',
       'history retention show',
     ),
     async () => (await retentionCommands()).retentionShow,
@@ -144,7 +146,8 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
       .option(
         '--lock <duration>',
         'for this long nobody can delete these states and their files. A lock can never be shortened or removed',
-      ),
+      )
+      .option('--force', 'do not ask if kept states end because of it'),
     async () => (await retentionCommands()).retentionSet,
   )
   act(

@@ -39,19 +39,22 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
   act(
     leaf(
       trash,
-      'empty',
-      'free the space of removed files and folders for good',
+      'empty [path]',
+      'free the space of removed files and folders for good; asks first if sealed states lose files',
       'trash empty',
-    ).option('--all', 'also free the space of the earlier versions of files'),
+    )
+      .option('--all', 'also free the space of the earlier versions of files')
+      .option('--keep-history', 'leave the files that sealed states contain')
+      .option('--force', 'take files out of sealed states without asking (admins only)'),
     async () => (await past()).trashEmpty,
   )
   act(
     leaf(
       trash,
-      'keep <duration>',
-      'set for how long the cluster keeps removed and replaced files; 0: not at all',
+      'keep [duration] [folder]',
+      'show or set for how long the cluster, or one folder, keeps removed and replaced files; 0: not at all; default: as the folder above',
       'trash keep 30d',
-    ),
+    ).option('--force', 'set 0 without asking, although sealed states lose files'),
     async () => (await past()).trashKeep,
   )
 }

@@ -10,6 +10,7 @@ import {
   nameOfS3Bucket,
   pathOfNames,
   ROOT_DIRECTORY,
+  S3_LOCK_ATTRIBUTE,
   s3BucketName,
   type View,
 } from '../../metadata/index.js'
@@ -126,16 +127,18 @@ export class Buckets {
 
   /** Empty folders don't count. @throws FAILED_PRECONDITION if the bucket has objects or versions, NOT_FOUND */
   async remove(name: string, options: CallOptions = {}): Promise<void> {
+    const { authority, peerId: by } = this.#components
+    const found = bucketIn(await authority.read(options), name)
     const all = { prefix: '', delimiter: '', after: '', limit: 1 }
     const { items } = await this.keys(name, all, options)
     const any = { prefix: '', delimiter: '', after: { key: '', id: '' }, limit: 1 }
     const versions = items.length > 0 ? items : (await this.versions.list(name, any, options)).items
     if (versions.length > 0) throw new DpsError('FAILED_PRECONDITION', `${name} is not empty`)
-    const { authority, peerId: by } = this.#components
-    const found = bucketIn(await authority.read({ ...options, stale: true }), name)
     const place = { directoryId: ROOT_DIRECTORY, names: found?.names ?? [name] }
     const recursive = found?.hasKeys === false
-    await authority.execute({ type: 'remove', place, recursive, by }, options)
+    const hasLock = found?.info.attributes.user?.has(S3_LOCK_ATTRIBUTE)
+    const empty = hasLock ? { emptySinceNs: found!.info.ctimeNs } : {}
+    await authority.execute({ type: 'remove', place, recursive, by, ...empty }, options)
     // Otherwise a new bucket with this name would have them.
     const uploads = await this.multipart.list(name, options)
     for (const upload of uploads) await this.multipart.abort(upload, options)

@@ -114,8 +114,8 @@ async function expireVersions(
     const versions = page.items.flatMap((item) =>
       'id' in item && item.past !== undefined && item.endedMs! <= oldestMs ? item.past : [],
     )
-    // Locked versions stay.
-    const drop = { type: 'dropVersions' as const, versions, expiredOnly: false }
+    // Locked versions stay. Any key can set these rules, so they must not shorten the history.
+    const drop = { type: 'dropVersions' as const, versions, expiredOnly: false, keepsHistory: true }
     if (versions.length > 0) await authority.execute(drop, options)
     const last = page.items.at(-1)
     after = page.isTruncated && last !== undefined && 'id' in last ? last : undefined

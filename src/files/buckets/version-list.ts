@@ -15,8 +15,6 @@ import { objectOf, type StoredObject } from './entries.js'
 import { compareKeys } from './folder-keys.js'
 import { objectKeys } from './object-keys.js'
 
-/** The most versions of one key that are listed. */
-const VERSIONS_MAX = 10_000
 /** How often the versions of a key are read while others change it. */
 const ATTEMPTS = 16
 /** The id of versions that were stored while the bucket kept none. Each key has at most one. */
@@ -57,12 +55,12 @@ export async function* allKeys(
   }
 }
 
-/** All versions of a key, the newest first. */
+/** All versions of a key, the newest first. With a limit by default, many new versions would hide a locked one. */
 export async function versionsOf(
   view: View,
   directoryId: number,
   key: string,
-  limit = VERSIONS_MAX,
+  limit = Number.POSITIVE_INFINITY,
 ): Promise<ObjectVersion[]> {
   for (let attempt = 1; ; attempt++) {
     const info = entryIn(view, directoryId, key)

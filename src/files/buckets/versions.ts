@@ -8,7 +8,7 @@ import {
   type AuthorityClient,
   ROOT_DIRECTORY,
   S3_VERSIONS_ATTRIBUTE,
-  undoWindowMs,
+  undoWindows,
   versioningOf,
 } from '../../metadata/index.js'
 import type { ContentHandle } from '../handles/handle.js'
@@ -73,10 +73,14 @@ export class ObjectVersions {
     if (!hasKeys) {
       throw new DpsError('UNIMPLEMENTED', `${bucket} is a folder, and can't keep versions for ever`)
     }
-    if (undoWindowMs(view) === 0) {
-      throw new DpsError('FAILED_PRECONDITION', 'the cluster keeps no earlier versions', {
-        hint: 'change this first: dps-node trash keep 7d',
-      })
+    if (undoWindows(view).windowMs(info.directoryId!) === 0) {
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `the cluster keeps no earlier versions in ${bucket}`,
+        {
+          hint: `change this first: dps-node trash keep 7d ${names[0]}`,
+        },
+      )
     }
     const before = versioningOf(view, info.directoryId!) ?? []
     const { appliedIndex: now } = view

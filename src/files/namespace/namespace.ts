@@ -26,7 +26,7 @@ import {
   ROOT_DIRECTORY,
   searchEntries,
   statEntry,
-  undoWindowMs,
+  undoWindows,
   type View,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -323,15 +323,11 @@ export class Namespace {
       call,
     )
     const view = await authority.read({ stale: true })
-    const windowMs = undoWindowMs(view)
-    // Only versions of this command have its number. Others may have ended since.
-    const latest: NumberedVersion[] = []
-    for await (const page of pastVersions(view, { newestFirst: true, limit: 10 }))
-      latest.push(...page)
-    const version = latest.find((each) => each.change === change)
+    const version = await versionEndedBy(view, change)
+    const keptUntilMs = version === undefined ? 0 : undoWindows(view).keptUntilMs(version)
     return {
       change,
-      keptUntilMs: windowMs === 0 ? 0 : Date.now() + windowMs,
+      keptUntilMs: keptUntilMs > (version?.endedAtMs ?? 0) ? keptUntilMs : 0,
       historyUntilMs: version === undefined ? 0 : historyUntilMs(view, version),
     }
   }
@@ -483,6 +479,18 @@ export class Namespace {
   #read({ stale = false, at = 0, signal }: ReadPathOptions): Promise<View> {
     if (at > 0) return this.#components.history.stateAt(at, abortOf(signal))
     return this.#components.authority.read({ stale, ...abortOf(signal) })
+  }
+}
+
+/** The past version that this removal has made, if it made one. Others may have ended since. */
+async function versionEndedBy(view: View, change: number): Promise<NumberedVersion | undefined> {
+  for (let limit = 10; ; limit *= 10) {
+    const latest: NumberedVersion[] = []
+    for await (const page of pastVersions(view, { newestFirst: true, limit })) latest.push(...page)
+    const listed = latest.filter(({ isHistoryOnly }) => !isHistoryOnly)
+    const found = listed.find((each) => each.change === change)
+    if (found || latest.length < limit || listed.some((each) => each.untilIndex < change))
+      return found
   }
 }
 

@@ -3,10 +3,13 @@ import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   type Authority,
+  type DirectoryId,
   historyUntilMs,
-  isKeptVersion,
   listEntries,
+  mayDropEarly,
   type NumberedVersion,
+  namesInPath,
+  PAST_VERSIONS_MAX,
   type PastSpace,
   pastSpace,
   pastVersionOf,
@@ -15,8 +18,14 @@ import {
   pathOfNames,
   type RestoreItem,
   ROOT_DIRECTORY,
+  readDirectory,
+  type SealedFiles,
+  sealedAmong,
+  sealedBelow,
+  statEntry,
   UNDO_AUTHOR,
-  undoWindowMs,
+  UndoWindows,
+  undoWindows,
   type View,
   versioningOf,
   versionsAt,
@@ -67,7 +76,7 @@ export class PastVersions {
   }: CallOptions & { all?: boolean } = {}): AsyncGenerator<PastEntry[]> {
     const view = await this.#components.authority.read(call)
     for await (const page of pastVersions(view, { ...call, newestFirst: true })) {
-      const listed = page.filter(({ isReplaced }) => all || !isReplaced)
+      const listed = page.filter((each) => !each.isHistoryOnly && (all || !each.isReplaced))
       if (listed.length > 0) yield listed.map((version) => pastEntry(view, version))
     }
   }
@@ -173,24 +182,43 @@ export class PastVersions {
     return { path: pathAt(await authority.read({ ...call, stale: true }), to) ?? path, ...moved }
   }
 
+  /** The files that sealed states would lose if the trash were emptied. */
+  async sealedInTrash(options: TrashSelection & CallOptions = {}): Promise<SealedFiles> {
+    const view = await this.#components.authority.read(options)
+    return (await sealedAmong(view, await droppable(view, options), options)).lost
+  }
+
   /**
    * Drops removed entries for good, except those that a locked block of the history contains, and the versions in buckets
    * that keep them.
    *
-   * @param options.all also drops the earlier versions of files
+   * @param options.sealed what happens to files that sealed states contain: `drop` takes them out of these states, and
+   * `keep` leaves them in the trash. Without it, sealed states must not lose anything
    * @returns how many were dropped
+   * @throws FAILED_PRECONDITION if sealed states would lose files. Then nothing is dropped
    */
-  async empty({ all = false, ...call }: CallOptions & { all?: boolean } = {}): Promise<number> {
+  async empty({
+    sealed: choice,
+    ...options
+  }: TrashSelection & CallOptions & { sealed?: 'drop' | 'keep' } = {}): Promise<number> {
+    const view = await this.#components.authority.read(options)
+    const versions = await droppable(view, options)
+    const numbers = versions.map(({ number }) => number)
+    if (choice === 'drop') return this.#drop(numbers, false, options)
+    const { sealed, lost } = await sealedAmong(view, versions, options)
+    if (choice === undefined && lost.files > 0) throw takesFromHistory(lost)
+    const unsealed = numbers.filter((number) => !sealed.has(number))
+    const dropped = await this.#drop(unsealed, false, options)
+    // Other files have these contents now, but may be removed before the sealed states end.
+    return dropped + (choice === 'keep' ? 0 : await this.#drop([...sealed], true, options))
+  }
+
+  async #drop(numbers: number[], keepsHistory: boolean, call: CallOptions): Promise<number> {
     const { authority } = this.#components
-    const view = await authority.read(call)
     let dropped = 0
-    for await (const page of pastVersions(view, call)) {
-      let versions = page
-        .filter(({ isReplaced }) => all || !isReplaced)
-        .filter((version) => !isKeptVersion(versioningOf(view, version.directoryId), version))
-        .map(({ number }) => number)
-      while (versions.length > 0) {
-        const drop = { type: 'dropVersions' as const, versions, expiredOnly: false }
+    for (let at = 0; at < numbers.length; at += PAST_VERSIONS_MAX) {
+      for (let versions = numbers.slice(at, at + PAST_VERSIONS_MAX); versions.length > 0; ) {
+        const drop = { type: 'dropVersions' as const, versions, expiredOnly: false, keepsHistory }
         const result = await authority.execute(drop, call)
         // The others are locked.
         if (result.dropped === 0) break
@@ -210,24 +238,121 @@ export class PastVersions {
     if (this.#counted?.view !== view || this.#counted.index !== index) {
       this.#counted = { view, index, space: await pastSpace(view, call) }
     }
-    return { ...this.#counted.space, windowMs: undoWindowMs(view) }
+    return { ...this.#counted.space, windowMs: undoWindows(view).clusterMs }
   }
 
-  /** Sets for how long the cluster keeps past versions. With 0 it keeps none from now on. */
-  async setWindow(windowMs: number, call: CallOptions = {}): Promise<void> {
+  /** The undo window of the cluster, with the path `/`, and those that folders have of their own. */
+  async windows(call: CallOptions = {}): Promise<{ path: string; windowMs: number }[]> {
+    const view = await this.#components.authority.read(call)
+    const { clusterMs, folders } = undoWindows(view)
+    const own = [...folders].flatMap(([directoryId, windowMs]) => {
+      const path = pathAt(view, { directoryId, names: [] })
+      return path === undefined ? [] : [{ path, windowMs }]
+    })
+    own.sort((a, b) => (a.path < b.path ? -1 : 1))
+    return [{ path: '/', windowMs: clusterMs }, ...own]
+  }
+
+  /**
+   * Sets for how long the past versions below a folder are kept. With 0, files are destroyed as soon as they are replaced
+   * or removed, also for the sealed states that contain them.
+   *
+   * @param windowMs undefined: as long as in the folder above
+   * @param options.force sets 0 although sealed states contain files of this folder
+   * @param options.dryRun changes nothing
+   * @returns the files that sealed states lose when they are replaced or removed
+   * @throws FAILED_PRECONDITION if there are such files, or if a bucket would no longer keep its versions
+   */
+  async setWindow(
+    windowMs: number | undefined,
+    {
+      path = '/',
+      force = false,
+      dryRun = false,
+      ...call
+    }: CallOptions & { path?: string; force?: boolean; dryRun?: boolean } = {},
+  ): Promise<SealedFiles> {
     const { authority } = this.#components
-    if (windowMs === 0) await checkBuckets(await authority.read(call), call)
-    await authority.execute({ type: 'setUndoWindow', windowMs }, call)
+    const view = await authority.read(call)
+    const place = placeOf(path)
+    const { directoryId } = statEntry(view, place)
+    if (directoryId === undefined)
+      throw new DpsError('FAILED_PRECONDITION', `${path} is not a folder`)
+    const isRoot = directoryId === ROOT_DIRECTORY
+    if (isRoot && windowMs === undefined) {
+      throw new DpsError('INVALID_ARGUMENT', 'the top folder has no folder above it')
+    }
+    const after = windowsWith(view, directoryId, windowMs)
+    await checkBuckets(view, after, call)
+    const isSwitchedOff =
+      after.windowMs(directoryId) === 0 && undoWindows(view).windowMs(directoryId) > 0
+    const sealed = isSwitchedOff
+      ? await sealedBelow(view, { directoryId, names: place.names }, call)
+      : { files: 0, sizeBytes: 0, examples: [] }
+    if (dryRun) return sealed
+    if (sealed.files > 0 && !force) throw takesFromHistory(sealed)
+    const window = windowMs === undefined ? {} : { windowMs }
+    if (isRoot) await authority.execute({ type: 'setUndoWindow', windowMs: windowMs! }, call)
+    else await authority.execute({ type: 'setFolderWindow', place, ...window }, call)
+    return sealed
   }
 }
 
+export interface TrashSelection {
+  /** Also the earlier versions of files. */
+  all?: boolean
+  /** Only what was at this path, or below it. */
+  path?: string
+}
+
+/** The selected past versions, without those that no command may drop. */
+async function droppable(
+  view: View,
+  { all = false, path = '/', signal }: TrashSelection & CallOptions,
+): Promise<NumberedVersion[]> {
+  const { names } = placeOf(path)
+  const found: NumberedVersion[] = []
+  for await (const page of pastVersions(view, signal && { signal })) {
+    for (const version of page) {
+      if (version.isReplaced && !all) continue
+      const own = namesInPath(version.path)
+      if (!names.every((name, at) => own[at] === name)) continue
+      // The command checks the dates of locks, with the time of the cluster.
+      if (mayDropEarly(view, version, Number.POSITIVE_INFINITY)) found.push(version)
+    }
+  }
+  return found
+}
+
+function takesFromHistory({ files, examples }: SealedFiles): DpsError {
+  const what = files === 1 ? examples[0] : `${files} files, for example ${examples[0]}`
+  return new DpsError('FAILED_PRECONDITION', `sealed states of the history would lose ${what}`, {
+    hint: 'nothing was changed; an admin can force it',
+  })
+}
+
+function windowsWith(view: View, id: DirectoryId, windowMs: number | undefined): UndoWindows {
+  const before = undoWindows(view)
+  const folders = new Map(before.folders)
+  if (windowMs === undefined) folders.delete(id)
+  else if (id !== ROOT_DIRECTORY) folders.set(id, windowMs)
+  const clusterMs = id === ROOT_DIRECTORY ? windowMs! : before.clusterMs
+  return new UndoWindows({ directory: (each) => readDirectory(view, each) }, { clusterMs, folders })
+}
+
 /** Without past versions, buckets would lose the versions that they must keep. @throws FAILED_PRECONDITION */
-async function checkBuckets(view: View, options: AbortOptions): Promise<void> {
+async function checkBuckets(
+  view: View,
+  windows: UndoWindows,
+  options: AbortOptions,
+): Promise<void> {
+  if (windows.shortestMs > 0) return
   for await (const page of listEntries(view, ROOT_DIRECTORY, options)) {
     for (const { name, directoryId } of page) {
       if (directoryId === undefined || versioningOf(view, directoryId) === undefined) continue
+      if (windows.windowMs(directoryId) > 0) continue
       throw new DpsError('FAILED_PRECONDITION', `${name} keeps all versions of its objects`, {
-        hint: 'choose a short time: dps-node trash keep 1m',
+        hint: `give it a short time of its own: dps-node trash keep 1m ${shellWord(pathOfNames([name]))}`,
       })
     }
   }
@@ -263,6 +388,7 @@ async function versionsOfPath(
   const found: NumberedVersion[] = []
   for await (const page of pastVersions(view, { ...abort, newestFirst: true })) {
     for (const version of page) {
+      if (version.isHistoryOnly) continue
       if (version.path === wanted) found.push(version)
       const isAbove = version.entry.kind === 'directory' && wanted.startsWith(`${version.path}/`)
       if (isAbove && found.length === 0) throw inRemovedFolder(wanted, version.path)
@@ -302,7 +428,7 @@ function pastEntry(view: View, version: NumberedVersion): PastEntry {
     isReplaced,
     endedAtMs,
     endedBy,
-    keptUntilMs: endedAtMs + undoWindowMs(view),
+    keptUntilMs: undoWindows(view).keptUntilMs(version),
     historyUntilMs: historyUntilMs(view, version),
   }
 }

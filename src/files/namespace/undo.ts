@@ -117,6 +117,7 @@ async function* newestEvents(view: View, abort: AbortOptions): AsyncGenerator<Ev
   try {
     for await (const page of pastVersions(view, { ...abort, newestFirst: true })) {
       for (const past of page) {
+        if (past.isHistoryOnly) continue
         for (; !next.done && next.value.index >= past.untilIndex; next = await notes.next()) {
           yield { index: next.value.index, note: next.value }
         }

@@ -20,6 +20,8 @@ import {
   type LockKind,
   type LockRange,
   leastRoom,
+  S3_LOCK_ATTRIBUTE,
+  S3_VERSIONS_ATTRIBUTE,
   type View,
   withUserAttribute,
 } from '../../metadata/index.js'
@@ -389,6 +391,9 @@ export class OpenFiles implements Part {
     attribute: Pick<CommandOf<'setUserAttribute'>, 'name' | 'value' | 'exists'>,
     call: CallOptions = {},
   ): Promise<{ version: number }> {
+    if (attribute.name === S3_LOCK_ATTRIBUTE || attribute.name === S3_VERSIONS_ATTRIBUTE) {
+      throw new DpsError('PERMISSION_DENIED', `only S3 clients can change ${attribute.name}`)
+    }
     const view = await this.#components.authority.read({ stale: true })
     const place = placeOf(path)
     const named = place.names.length > 0 && this.#files.at(spotOf(view, path))

@@ -1,10 +1,14 @@
 /** The methods of the API that list, make and check the blocks of the history. */
+import { DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
 import type { ExportedContents } from '../../files/index.js'
-import type { SignedBlock } from '../../metadata/index.js'
+import type { PurgeItem, SignedBlock } from '../../metadata/index.js'
 import type { ArchiveControl, CopiesControl, HistoryControl } from '../services.js'
 import { type HistoryService, sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+
+/** Keeps the answer to a purge below the limit of a message. */
+const LISTED_MAX = 10_000
 
 export function historyService(
   history: HistoryControl,
@@ -73,17 +77,31 @@ export function historyService(
         })),
       }
     },
-    purge({ path, cid, force }, { options }) {
+    async purge({ path, cid, dryRun, planId }, { options }) {
+      if ((path === '') === (cid === '')) {
+        throw new DpsError('INVALID_ARGUMENT', 'a purge needs either a path or a CID')
+      }
       const target = cid === '' ? { path } : { fileId: parseCid(cid).bytes }
-      return history.purge({ ...target, force }, options)
+      const request = { ...target, dryRun, ...(planId !== '' && { planId }) }
+      const { items, others, dropped, ...purged } = await history.purge(request, options)
+      return {
+        items: items.slice(0, LISTED_MAX).map(purgeItemToWire),
+        itemCount: items.length,
+        fileCount: items.filter(({ kind }) => kind === 'file').length,
+        sealedCount: items.filter(({ isSealed }) => isSealed).length,
+        dropped: dropped.slice(0, LISTED_MAX),
+        others: others.slice(0, LISTED_MAX).map(purgeItemToWire),
+        planId: purged.planId,
+      }
     },
+    checkSealedContents: (_, { options }) => history.contents(options),
     showRetention: (_, { options }) => history.retention(options),
     async setRetention(request, { options }) {
       const { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs, lockMs } = request
       const given = { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs, lockMs }
       for (const [name, ms] of Object.entries(given)) sizeFromWire(ms, name)
-      await history.setRetention(given, options)
-      return {}
+      const { force, dryRun } = request
+      return { endingStates: await history.setRetention(given, { force, dryRun, ...options }) }
     },
     async *verifyHistory(_, { options }) {
       for await (const event of history.verify(options)) {
@@ -95,6 +113,10 @@ export function historyService(
       }
     },
   }
+}
+
+function purgeItemToWire({ path, kind, fileId, sizeBytes, isSealed }: PurgeItem) {
+  return { path, kind, cid: formatCid(cidOfBytes(fileId)), sizeBytes, isSealed }
 }
 
 function blockToWire(block: SignedBlock) {

@@ -165,10 +165,11 @@ export const HISTORY_RIGHTS: ServiceRights<typeof HistoryService> = {
   addHistoryKey: 'local',
   verifyHistory: 'manage',
   findInHistory: { verb: 'read', ...everything },
-  // Also destroys equal files at other paths.
+  // Also destroys the versions that a file had at other paths.
   purge: { verb: 'manage', ...everything },
   showRetention: { verb: 'read', ...everything },
   setRetention: 'manage',
+  checkSealedContents: { verb: 'read', ...everything },
 }
 
 const path = (request: { path: string }) => [request.path]
@@ -259,6 +260,8 @@ export const VERSIONS_RIGHTS: ServiceRights<typeof VersionsService> = {
   },
   restore: { verb: 'write', paths: ({ path, to }) => (to === '' ? [path] : [path, to]) },
   undo: { verb: 'write', paths: ({ path }) => [path === '' ? '/' : path] },
+  // The method lets only admins take files out of sealed states.
   emptyTrash: { verb: 'write', ...everything },
   setUndoWindow: 'manage',
+  listUndoWindows: { verb: 'read', ...everything },
 }

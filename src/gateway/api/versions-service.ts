@@ -1,10 +1,10 @@
 /** The methods of the API that list and restore past versions. */
 
 import type { MessageInitShape } from '@bufbuild/protobuf'
-import { type Clock, systemClock } from '../../base/index.js'
+import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { PastEntry } from '../../files/index.js'
-import { mayUse } from '../access/principal.js'
+import { authorise, EVERYTHING, mayUse } from '../access/principal.js'
 import type { VersionFiles } from '../services.js'
 import { type PastVersionSchema, sizeFromWire, type VersionsService } from './codec.js'
 import type { ServiceMethods } from './methods.js'
@@ -48,13 +48,24 @@ export function versionsService(
         yield { entries }
       }
     },
-    async emptyTrash({ all }, call) {
-      return { dropped: await past.empty({ all, ...call.options }) }
+    async emptyTrash({ all, path, force, keepHistory, dryRun }, { principal, options }) {
+      if (force) authorise(principal, { verb: 'manage', paths: EVERYTHING })
+      if (force && keepHistory) {
+        throw new DpsError('INVALID_ARGUMENT', 'force and keep_history exclude each other')
+      }
+      const mayForce = principal.verbs.has('manage')
+      const selection = { all, path: path || '/', ...options }
+      if (dryRun) return { mayForce, sealed: await past.sealedInTrash(selection) }
+      const sealed = force ? 'drop' : keepHistory || !mayForce ? 'keep' : undefined
+      return { mayForce, dropped: await past.empty({ ...selection, ...(sealed && { sealed }) }) }
     },
-    async setUndoWindow({ windowMs }, call) {
-      await past.setWindow(sizeFromWire(windowMs, 'window_ms'), call.options)
-      return {}
+    async setUndoWindow({ windowMs, path, inherit, force, dryRun }, { options }) {
+      const wanted = inherit ? undefined : sizeFromWire(windowMs, 'window_ms')
+      return {
+        sealed: await past.setWindow(wanted, { path: path || '/', force, dryRun, ...options }),
+      }
     },
+    listUndoWindows: async (_, { options }) => ({ windows: await past.windows(options) }),
   }
 }
 

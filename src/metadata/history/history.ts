@@ -1,4 +1,5 @@
 /** The history of the metadata, as the API calls it: lists, makes and checks blocks. */
+
 import {
   type AbortOptions,
   type Clock,
@@ -16,16 +17,24 @@ import { namesOfPath } from '../namespace/import.js'
 import { statEntry } from '../namespace/reads.js'
 import { ROOT_DIRECTORY } from '../namespace/types.js'
 import { blockAt, blocksBelow, lastHeight, noteAt, type SignedBlock } from './blocks.js'
+import { checkLock } from './commands/set-retention.js'
 import { diffStates } from './diff.js'
 import { type ExportOptions, exportLines } from './export.js'
 import { type FoundContent, findContent, findPath, type KeptState } from './find.js'
 import type { MemberKeys } from './member-keys.js'
+import { findMissing, type SealedContents } from './missing-contents.js'
 import type { PageStore, SealedVersion } from './page-store.js'
 import { PastView } from './past-view.js'
-import { type Purged, type PurgeTarget, purgeContents } from './purge.js'
+import { type Purged, type PurgeRequest, purgeFiles } from './purge.js'
 import { purges } from './purges.js'
 import { type Restored, restorePath } from './restore.js'
-import { type Retention, type RetentionRule, retainedBlocks, retentionOf } from './retention.js'
+import {
+  type Retention,
+  type RetentionRule,
+  releasedBlocks,
+  retainedBlocks,
+  retentionOf,
+} from './retention.js'
 import { agreedRoot, newSeal, readSeal, SEAL_KEY } from './seal.js'
 import { SIGNING_MS } from './seal-schedule.js'
 
@@ -148,27 +157,28 @@ export class History {
   ): Promise<FoundContent[]> {
     const { view, store, done } = await this.#open(options)
     try {
-      const states = retainedBlocks(view).flatMap(({ height, timeMs, index }): KeptState[] => {
-        const version = store.versions.find((stored) => stored.index === index)
-        return version === undefined ? [] : [{ height, timeMs, version }]
-      })
+      const states = keptStates(view, store)
       const place = { directoryId: ROOT_DIRECTORY, names: namesOfPath(path ?? '/') }
       const steps =
         fileId === undefined
           ? findPath(store, states, { path: path ?? '/', place })
           : findContent(store, states, fileId)
-      const turn = turnsOf(TURN_ROWS)
-      for (;;) {
-        const { done: isDone, value } = steps.next()
-        if (isDone && value.length > 0) return value
-        if (isDone) {
-          throw new DpsError('NOT_FOUND', 'no sealed state contains it', {
-            hint: 'list the blocks with: dps-node history ls',
-          })
-        }
-        options.signal?.throwIfAborted()
-        await turn()
-      }
+      const found = await inTurns(steps, options)
+      if (found.length > 0) return found
+      throw new DpsError('NOT_FOUND', 'no sealed state contains it', {
+        hint: 'list the blocks with: dps-node history ls',
+      })
+    } finally {
+      done()
+    }
+  }
+
+  /** Finds the files of kept states that can't be restored, because the cluster no longer has their contents. */
+  async contents(options: AbortOptions = {}): Promise<SealedContents> {
+    const { view, store, done } = await this.#open(options)
+    try {
+      const found = await inTurns(findMissing(store, keptStates(view, store), view), options)
+      return { ...found, unreadStates: retainedBlocks(view).length - found.states }
     } finally {
       done()
     }
@@ -314,14 +324,14 @@ export class History {
   }
 
   /**
-   * Destroys contents for good, and seals that this happened. The members delete the bytes in the background.
+   * Destroys files for good, and seals that this happened. The members delete the bytes in the background.
    *
-   * @throws the errors of {@link purgeContents}
+   * @throws the errors of {@link purgeFiles}
    */
-  async purge(target: PurgeTarget, options: AbortOptions = {}): Promise<Purged> {
-    const { authority, peerId: by } = this.#components
-    const purged = await purgeContents(authority, { ...target, by }, options)
-    await this.seal(options)
+  async purge(request: PurgeRequest, options: AbortOptions = {}): Promise<Purged> {
+    const { authority, clock = systemClock, peerId: by } = this.#components
+    const purged = await purgeFiles(authority, { ...request, by, nowMs: clock.now() }, options)
+    if (!request.dryRun) await this.seal(options)
     return purged
   }
 
@@ -332,17 +342,60 @@ export class History {
   /**
    * Sets for how long sealed states are kept, and locked.
    *
-   * @throws FAILED_PRECONDITION if this would weaken the lock
+   * @param options.force also if kept states end because of it
+   * @param options.dryRun changes nothing
+   * @returns the number of states that end now, and would have stayed
+   * @throws FAILED_PRECONDITION if there are such states, or if this would weaken the lock
    */
   async setRetention(
     retention: RetentionRule & { lockMs: number },
-    options: AbortOptions = {},
-  ): Promise<void> {
-    await this.#components.authority.execute({ type: 'setRetention', ...retention }, options)
+    {
+      force = false,
+      dryRun = false,
+      ...options
+    }: AbortOptions & { force?: boolean; dryRun?: boolean } = {},
+  ): Promise<number> {
+    const { authority, clock = systemClock } = this.#components
+    const view = await authority.read(options)
+    const [blocks, nowMs] = [retainedBlocks(view), clock.now()]
+    checkLock(retentionOf(view), retention)
+    const anyway = new Set(releasedBlocks(blocks, nowMs, retentionOf(view)))
+    const ending = releasedBlocks(blocks, nowMs, retention).filter((height) => !anyway.has(height))
+    if (dryRun) return ending.length
+    if (ending.length > 0 && !force) {
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `${ending.length} of the sealed states would end now`,
+        {
+          hint: 'nothing was changed; an admin can force it',
+        },
+      )
+    }
+    await authority.execute({ type: 'setRetention', ...retention }, options)
+    return ending.length
   }
 
   #read({ signal }: AbortOptions): Promise<View> {
     return this.#components.authority.read({ stale: true, ...(signal && { signal }) })
+  }
+}
+
+/** The kept states that this node has, the oldest first. */
+function keptStates(view: View, store: PageStore): KeptState[] {
+  return retainedBlocks(view).flatMap(({ height, timeMs, index }) => {
+    const version = store.versions.find((stored) => stored.index === index)
+    return version === undefined ? [] : [{ height, timeMs, version }]
+  })
+}
+
+/** Runs a search that yields after each row, and lets other work run in between. */
+async function inTurns<T>(steps: Generator<void, T, undefined>, options: AbortOptions): Promise<T> {
+  const turn = turnsOf(TURN_ROWS)
+  for (;;) {
+    const step = steps.next()
+    if (step.done) return step.value
+    options.signal?.throwIfAborted()
+    await turn()
   }
 }
 

@@ -11,6 +11,7 @@ import { keyOf, PREFIX } from '../machine/keys.js'
 import { checkLayout, readRecord, unreadable } from '../machine/packed.js'
 import type { RecordCodec } from '../machine/state-value.js'
 import type { Getter } from '../machine/view.js'
+import { agreedRoot, readSeal } from './seal.js'
 
 export interface RetainedBlock {
   readonly height: number
@@ -69,6 +70,13 @@ export function retainedBlocks(state: Getter): readonly RetainedBlock[] {
   return state.get(RETAINED_KEY)?.record(RETAINED) ?? []
 }
 
+/** The log indexes of the kept states, and of the state that the voters are still signing. */
+export function sealedStates(state: Getter): readonly { index: number }[] {
+  const seal = readSeal(state)
+  const isPending = seal !== undefined && agreedRoot(seal) === undefined
+  return isPending ? [...retainedBlocks(state), seal.block] : retainedBlocks(state)
+}
+
 export function retentionOf(state: Getter): Retention {
   return state.get(RETENTION_KEY)?.record(RETENTION) ?? DEFAULT_RETENTION
 }
@@ -80,7 +88,7 @@ export interface Span {
 }
 
 /** Whether a kept state contains an entry that existed between these log indexes. */
-export function isRetained(blocks: readonly RetainedBlock[], { from, until }: Span): boolean {
+export function isRetained(blocks: readonly { index: number }[], { from, until }: Span): boolean {
   return blocks.some(({ index }) => index >= from && index < until)
 }
 

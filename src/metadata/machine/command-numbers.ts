@@ -73,6 +73,7 @@ export const COMMAND_NUMBERS = {
   countRunning: 125,
   purge: 126,
   setHistoryKey: 127,
+  setFolderWindow: 128,
 
   createS3Key: 160,
   removeS3Key: 161,

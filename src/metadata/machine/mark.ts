@@ -16,8 +16,9 @@ import { bytesOfKey, keyOf, PREFIX } from './keys.js'
  * 13: nodes have MAC addresses, and the stored history can be encrypted.
  * 14: entries can contain what S3 keeps about them. 15: entries can have `user.*` attributes.
  * 16: the cluster can pin published contents. 17: files can be patched.
+ * 18: folders have undo windows, and past versions can be kept for the history only.
  */
-export const SCHEMA_VERSION = 17
+export const SCHEMA_VERSION = 18
 
 export const MARK_KEY: Uint8Array = bytesOfKey(keyOf(PREFIX.meta, 'state'))
 

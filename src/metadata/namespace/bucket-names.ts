@@ -43,7 +43,12 @@ export const S3_UPLOADS_FOLDER = '.s3-uploads'
 
 /** Whether only S3 programs should see this path in a listing of the folder above it. */
 export function isForS3Only(path: string): boolean {
-  return /^\/?s3:\/\//.test(path) || `${path}/`.startsWith(`/${S3_UPLOADS_FOLDER}/`)
+  return /^\/?s3:\/\//.test(path) || isUploadPath(path)
+}
+
+/** Whether this is the folder of unfinished uploads, or a path below it. */
+export function isUploadPath(path: string): boolean {
+  return `${path}/`.startsWith(`/${S3_UPLOADS_FOLDER}/`)
 }
 
 /** The attribute of a bucket that keeps all versions of its objects. `versioning.ts` reads it. */

@@ -210,7 +210,12 @@ export const PAST_VERSIONS: RecordCodec<PastVersion> = {
     into.u64(version.untilIndex)
     into.u64(version.endedAtMs)
     into.u64(version.change)
-    into.u8((version.isReplaced ? 1 : 0) | (version.isUndone ? 2 : 0))
+    const { isReplaced, isUndone, isHistoryOnly, windowMs } = version
+    const hasWindow = windowMs !== undefined
+    into.u8(
+      (isReplaced ? 1 : 0) | (isUndone ? 2 : 0) | (isHistoryOnly ? 4 : 0) | (hasWindow ? 8 : 0),
+    )
+    if (hasWindow) into.u64(windowMs)
     into.u64(version.directoryId)
     into.text(version.name)
     into.text(version.path)
@@ -219,7 +224,7 @@ export const PAST_VERSIONS: RecordCodec<PastVersion> = {
   },
   decode: (bytes) => readRecord('past version', bytes, readPastVersion),
   bytesMax: ({ name, path, endedBy, entry }) =>
-    34 +
+    42 +
     [name, path, endedBy].reduce((sum, text) => sum + textBytesMax(text), ENTRIES.bytesMax(entry)),
 }
 
@@ -231,11 +236,13 @@ function readPastVersion(from: PackedReader): PastVersion {
     change: from.u64(),
   }
   const bits = from.u8()
-  if (bits > 3) throw unreadable(`unknown flags ${bits}`)
+  if (bits > 15) throw unreadable(`unknown flags ${bits}`)
   return {
     ...times,
     isReplaced: (bits & 1) !== 0,
     isUndone: (bits & 2) !== 0,
+    ...(bits & 4 ? { isHistoryOnly: true } : {}),
+    ...(bits & 8 ? { windowMs: from.u64() } : {}),
     directoryId: from.u64(),
     name: from.text(),
     path: from.text(),
@@ -318,6 +325,25 @@ export const UNDO_WINDOW: RecordCodec<number> = {
       return from.u64()
     }),
   bytesMax: () => 9,
+}
+
+/** One number for each of some folders. */
+export const FOLDER_NUMBERS: RecordCodec<ReadonlyMap<DirectoryId, number>> = {
+  encode: (numbers, into) => {
+    into.u8(LAYOUT)
+    into.length(numbers.size)
+    for (const [id, number] of numbers) {
+      into.u64(id)
+      into.u64(number)
+    }
+  },
+  decode: (bytes) =>
+    readRecord('numbers of folders', bytes, (from) => {
+      checkLayout(from, LAYOUT)
+      const length = from.length(bytes.byteLength)
+      return new Map(Array.from({ length }, () => [from.u64(), from.u64()]))
+    }),
+  bytesMax: ({ size }) => 8 + 16 * size,
 }
 
 export const TOTALS: RecordCodec<NamespaceTotals> = {

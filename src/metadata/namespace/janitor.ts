@@ -21,8 +21,9 @@ import type { Getter } from '../machine/view.js'
 import { spanOf } from './commands/past.js'
 import { isExpiryKey, readExpiryKey, touchesTrash } from './keys.js'
 import { CLOSE_UPLOADS_MAX, EXPIRED_MAX, PRUNE_NAMES_MAX } from './limits.js'
-import { pastVersions, undoWindowMs } from './past-versions.js'
+import { pastVersions } from './past-versions.js'
 import { detachedDirectories, expiredEntries, namesOf, uploads } from './reads.js'
+import { undoWindows } from './undo-windows.js'
 import { isKeptVersion, versioningOf } from './versioning.js'
 
 export interface NamespaceJanitorComponents {
@@ -154,8 +155,8 @@ export class NamespaceJanitor implements Part {
     const { authority, clock } = this.#components
     if (!isLeading(authority)) return INTERVAL_MS
     const view = await authority.read({ stale: true })
-    const windowMs = undoWindowMs(view)
-    const endedBeforeMs = clock.now() - windowMs
+    const nowMs = clock.now()
+    const windows = undoWindows(view)
     let versions: number[] = []
     let isLeft = false
     const drop = async () => {
@@ -169,13 +170,13 @@ export class NamespaceJanitor implements Part {
     const blocks = retainedBlocks(view)
     for await (const page of pastVersions(view, options)) {
       for (const version of page) {
-        const isRecent = version.endedAtMs + windowMs > confirmedNow(clock, version.endedAtMs)
+        const isRecent = windows.keptUntilMs(version) > confirmedNow(clock, version.endedAtMs)
         if (isRecent || isRetained(blocks, spanOf(version))) continue
         if (isKeptVersion(versioningOf(view, version.directoryId), version)) continue
         versions.push(version.number)
         if (versions.length === DROPPED_AT_ONCE) await drop()
       }
-      if (page.at(-1)!.endedAtMs > endedBeforeMs) break
+      if (page.at(-1)!.endedAtMs > nowMs - windows.shortestMs) break
     }
     if (versions.length > 0) await drop()
     return isLeft ? 0 : INTERVAL_MS

@@ -134,6 +134,10 @@ export function isExpiryKey(key: KeyText): boolean {
 }
 
 export const UNDO_WINDOW_KEY = keyOf(PREFIX.meta, 'undo')
+/** The folders that have an undo window of their own. */
+export const FOLDER_WINDOWS_KEY = keyOf(PREFIX.meta, 'undo-folders')
+/** For folders with the undo window 0: the log index at which an entry was last moved into them. */
+export const MOVED_IN_KEY = keyOf(PREFIX.meta, 'undo-moves')
 
 export function trashKey(id: DirectoryId): KeyText {
   return keyOf(PREFIX.detached, id)

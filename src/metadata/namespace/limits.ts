@@ -44,3 +44,6 @@ export const UPLOAD_TTL_MS_MAX = 7 * 24 * 3600 * 1000
 export const USER_ATTRIBUTES_BYTES_MAX = 4096
 /** Linux's XATTR_NAME_MAX. */
 export const ATTRIBUTE_NAME_BYTES_MAX = 255
+
+/** The most folders with an undo window of their own. One record lists them, and each removal reads it. */
+export const FOLDER_WINDOWS_MAX = 1000

@@ -3,8 +3,10 @@
  * The lock is a part of the details that S3 keeps about an object. Pure.
  */
 import { DAY_MS, DpsError } from '../../base/index.js'
+import { S3_LOCK_ATTRIBUTE } from './bucket-names.js'
 import { decodeLock } from './codec.js'
-import type { NamespaceEntry } from './types.js'
+import type { NamespaceTree } from './commands/records.js'
+import type { DirectoryId, NamespaceEntry } from './types.js'
 
 export const LOCK_MODES = ['GOVERNANCE', 'COMPLIANCE'] as const
 
@@ -51,4 +53,26 @@ export function checkLockChange(
 
 export function lockedObject(): DpsError {
   return new DpsError('PERMISSION_DENIED', 'Access Denied because object protected by object lock.')
+}
+
+/** Whether this is a bucket whose objects can be locked. */
+export function hasObjectLock(tree: Pick<NamespaceTree, 'directory'>, id: DirectoryId): boolean {
+  return tree.directory(id)?.attributes.user?.has(S3_LOCK_ATTRIBUTE) === true
+}
+
+/**
+ * Whether this is the entry of a bucket whose objects can be locked. A command can't list the past versions of a bucket,
+ * so it must assume that one of them is locked, also if the bucket has no entries.
+ */
+export function isLockedBucket(
+  tree: Pick<NamespaceTree, 'directory'>,
+  entry: NamespaceEntry | undefined,
+): boolean {
+  return entry?.kind === 'directory' && hasObjectLock(tree, entry.directoryId)
+}
+
+export function lockedBucket(name: string): DpsError {
+  return new DpsError('PERMISSION_DENIED', `${name} is protected by object lock`, {
+    hint: "it can't be renamed or replaced; an S3 client can delete it after its last version is deleted",
+  })
 }

@@ -9,7 +9,7 @@ import {
   retentionOf,
 } from '../history/retention.js'
 import type { Getter, KeyRange, View } from '../machine/view.js'
-import { PAST_VERSIONS, UNDO_WINDOW } from './codec.js'
+import { PAST_VERSIONS } from './codec.js'
 import { spanOf } from './commands/past.js'
 import { spotAt } from './commands/walk.js'
 import { FolderSizes } from './folder-sizes.js'
@@ -21,12 +21,11 @@ import {
   pastNameRange,
   pastNamesRange,
   pastVersionKey,
-  UNDO_WINDOW_KEY,
 } from './keys.js'
-import { UNDO_WINDOW_MS } from './limits.js'
 import { isLockedEntry } from './object-lock.js'
 import { namespaceTree } from './reads.js'
 import type { DirectoryId, PastVersion, Place } from './types.js'
+import { undoWindows } from './undo-windows.js'
 import { isKeptVersion, versioningOf } from './versioning.js'
 
 export interface NumberedVersion extends PastVersion {
@@ -34,17 +33,12 @@ export interface NumberedVersion extends PastVersion {
   number: number
 }
 
-/** Milliseconds for which the cluster keeps past versions. */
-export function undoWindowMs(state: Getter): number {
-  return state.get(UNDO_WINDOW_KEY)?.record(UNDO_WINDOW) ?? UNDO_WINDOW_MS
-}
-
 export function pastVersionOf(state: Getter, number: number): NumberedVersion | undefined {
   const version = state.get(pastVersionKey(number))?.record(PAST_VERSIONS)
   return version && { ...version, number }
 }
 
-/** All past versions in pages, in the order in which they ended. */
+/** All past versions in pages, in the order in which they ended. Includes those that only the history keeps. */
 export async function* pastVersions(
   view: View,
   {
@@ -123,7 +117,7 @@ export function historyUntilMs(state: Getter, version: PastVersion): number {
 
 /** Whether only the history still needs a past version, because its own time has passed. */
 export function isOnlyForHistory(state: Getter, version: PastVersion, nowMs: number): boolean {
-  const isExpired = version.endedAtMs + undoWindowMs(state) <= nowMs
+  const isExpired = undoWindows(state).keptUntilMs(version) <= nowMs
   const isOfBucket = isKeptVersion(versioningOf(state, version.directoryId), version)
   return isExpired && !isOfBucket && isRetained(retainedBlocks(state), spanOf(version))
 }

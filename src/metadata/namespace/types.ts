@@ -131,6 +131,10 @@ export interface PastVersion {
   endedAtMs: number
   /** Peer id of the node that replaced or removed the entry. */
   endedBy: string
+  /** The undo window that a folder had of its own when the entry ended. Undefined: that of the cluster applies. */
+  windowMs?: number
+  /** True if the version was deleted, and stays only because sealed states need its content. It isn't listed. */
+  isHistoryOnly?: boolean
 }
 
 /**

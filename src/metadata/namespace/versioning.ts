@@ -2,7 +2,7 @@
 import type { Getter } from '../machine/view.js'
 import { S3_VERSIONS_ATTRIBUTE } from './bucket-names.js'
 import { readDirectory } from './commands/records.js'
-import type { DirectoryId, PastVersion } from './types.js'
+import type { DirectoryId, DirectoryRecord, PastVersion } from './types.js'
 
 /**
  * The log indexes at which a bucket began to keep versions, stopped, began again, and so on. Between them, versions have
@@ -12,8 +12,11 @@ export type Versioning = readonly number[]
 
 /** Undefined if the bucket has never kept versions. */
 export function versioningOf(state: Getter, directoryId: DirectoryId): Versioning | undefined {
-  const { user } = readDirectory(state, directoryId)?.attributes ?? {}
-  const value = user?.get(S3_VERSIONS_ATTRIBUTE)
+  return versioningIn(readDirectory(state, directoryId))
+}
+
+export function versioningIn(bucket: DirectoryRecord | undefined): Versioning | undefined {
+  const value = bucket?.attributes.user?.get(S3_VERSIONS_ATTRIBUTE)
   return value === undefined ? undefined : Buffer.from(value).toString().split(',').map(Number)
 }
 
@@ -25,9 +28,9 @@ export function isVersioned(versioning: Versioning, index: number): boolean {
 /** Whether only S3 programs may drop this past version. Others are dropped after some time. */
 export function isKeptVersion(
   versioning: Versioning | undefined,
-  { entry, untilIndex }: Pick<PastVersion, 'entry' | 'untilIndex'>,
+  { entry, untilIndex, isHistoryOnly }: PastVersion,
 ): boolean {
-  if (versioning === undefined) return false
+  if (versioning === undefined || isHistoryOnly) return false
   const madeAt = entry.kind === 'file' ? (entry.origin?.index ?? 0) : 0
   return isVersioned(versioning, madeAt) || isVersioned(versioning, untilIndex)
 }

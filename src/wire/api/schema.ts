@@ -135,7 +135,8 @@ export const METHODS = {
     "findInHistory": "FindInHistory FindInHistoryRequest FindInHistoryResponse",
     "purge": "Purge PurgeRequest PurgeResponse",
     "showRetention": "ShowRetention ShowRetentionRequest Retention",
-    "setRetention": "SetRetention Retention SetRetentionResponse",
+    "setRetention": "SetRetention SetRetentionRequest SetRetentionResponse",
+    "checkSealedContents": "CheckSealedContents CheckSealedContentsRequest SealedContents",
     "importHistory": "ImportHistory ImportHistoryRequest ImportHistoryResponse",
     "cosign": "Cosign CosignRequest CosignResponse",
     "showHistoryKey": "ShowHistoryKey ShowHistoryKeyRequest HistoryKey",
@@ -161,7 +162,8 @@ export const METHODS = {
     "restore": "Restore RestoreRequest RestoreResponse",
     "undo": "Undo UndoRequest stream UndoResponse",
     "emptyTrash": "EmptyTrash EmptyTrashRequest EmptyTrashResponse",
-    "setUndoWindow": "SetUndoWindow SetUndoWindowRequest SetUndoWindowResponse"
+    "setUndoWindow": "SetUndoWindow SetUndoWindowRequest SetUndoWindowResponse",
+    "listUndoWindows": "ListUndoWindows ListUndoWindowsRequest ListUndoWindowsResponse"
   }
 } as const
 
@@ -419,11 +421,16 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "FindInHistoryRequest": "path string 1, cid string 2",
   "FindInHistoryResponse": "found FoundContent[] 1",
   "FoundContent": "path string 1, cid string 2, firstHeight double 3, firstTimeMs double 4, lastHeight double 5, lastTimeMs double 6",
-  "PurgeRequest": "path string 1, cid string 2, force bool 3",
-  "PurgeResponse": "contents double 1, paths string[] 2",
+  "PurgeRequest": "path string 1, cid string 2, dryRun bool 4, planId string 5",
+  "PurgeResponse": "items PurgeItem[] 3, itemCount double 4, fileCount double 5, sealedCount double 6, dropped string[] 7, others PurgeItem[] 8, planId string 9",
+  "PurgeItem": "path string 1, kind string 2, cid string 3, sizeBytes double 4, isSealed bool 5",
+  "CheckSealedContentsRequest": "",
+  "SealedContents": "states double 1, unreadStates double 2, incompleteStates double 3, purged double 4, deleted double 5, lost double 6, files SealedContents.MissingFile[] 7",
+  "SealedContents.MissingFile": "path string 1, cause string 2, firstHeight double 3, lastHeight double 4",
   "ShowRetentionRequest": "",
   "Retention": "allMs double 1, hourlyMs double 2, dailyMs double 3, weeklyMs double 4, monthlyMs double 5, lockMs double 6",
-  "SetRetentionResponse": "",
+  "SetRetentionRequest": "allMs double 1, hourlyMs double 2, dailyMs double 3, weeklyMs double 4, monthlyMs double 5, lockMs double 6, force bool 7, dryRun bool 8",
+  "SetRetentionResponse": "endingStates double 1",
   "ExportHistoryRequest": "withContents bool 1, timeoutMs uint32 2",
   "ExportHistoryResponse": "lines string[] 1, missing MissingContent[] 2",
   "MissingContent": "path string 1, reason string 2",
@@ -472,8 +479,12 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "UndoRequest": "path string 1, sinceMs double 2, change double 3, agoMs double? 4",
   "UndoResponse": "entries UndoResponse.Restored[] 1",
   "UndoResponse.Restored": "path string 1, error string 2, hint string 3, wasReplaced bool 4, endedAtMs double 5, change string 6, movedTo string 7",
-  "EmptyTrashRequest": "all bool 1",
-  "EmptyTrashResponse": "dropped double 1",
-  "SetUndoWindowRequest": "windowMs double 1",
-  "SetUndoWindowResponse": ""
+  "SealedFiles": "files double 1, sizeBytes double 2, examples string[] 3",
+  "EmptyTrashRequest": "all bool 1, path string 2, force bool 3, keepHistory bool 4, dryRun bool 5",
+  "EmptyTrashResponse": "dropped double 1, sealed SealedFiles? 2, mayForce bool 3",
+  "SetUndoWindowRequest": "windowMs double 1, path string 2, inherit bool 3, force bool 4, dryRun bool 5",
+  "SetUndoWindowResponse": "sealed SealedFiles? 1",
+  "ListUndoWindowsRequest": "",
+  "ListUndoWindowsResponse": "windows UndoWindow[] 1",
+  "UndoWindow": "path string 1, windowMs double 2"
 }

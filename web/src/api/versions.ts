@@ -74,6 +74,23 @@ export async function undoChange(change: number): Promise<void> {
   if (failure !== undefined) throw new ApiError('failed_precondition', failure)
 }
 
-export async function emptyTrash(): Promise<void> {
-  await call('VersionsService/EmptyTrash', {})
+/** What emptying the trash would take out of the sealed states of the history. */
+export interface SealedInTrash {
+  files: number
+  /** Only admins may. For other people these files stay in the trash. */
+  mayDestroy: boolean
+}
+
+export async function sealedInTrash(): Promise<SealedInTrash> {
+  const answer = await call<{ sealed?: { files?: number }; mayForce?: boolean }>(
+    'VersionsService/EmptyTrash',
+    { dryRun: true },
+  )
+  return { files: answer.sealed?.files ?? 0, mayDestroy: answer.mayForce === true }
+}
+
+/** @param sealed what happens to files that sealed states contain. Without it, the call fails if there are some */
+export async function emptyTrash(sealed?: 'destroy' | 'keep'): Promise<void> {
+  const choice = { force: sealed === 'destroy', keepHistory: sealed === 'keep' }
+  await call('VersionsService/EmptyTrash', choice)
 }

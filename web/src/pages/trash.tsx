@@ -1,9 +1,15 @@
 /** The trash: deleted files and folders that can still be restored. */
 import { useCallback, useEffect, useState } from 'react'
 import { parentOf } from '../api/drive'
-import { emptyTrash, listTrash, type PastVersion } from '../api/versions'
+import {
+  emptyTrash,
+  listTrash,
+  type PastVersion,
+  type SealedInTrash,
+  sealedInTrash,
+} from '../api/versions'
 import { KindGlyph } from '../drive/row'
-import { bringBack, nameOf } from '../state/actions'
+import { bringBack, nameOf, report } from '../state/actions'
 import { folderStore } from '../state/folders'
 import { useStore } from '../state/store'
 import { ForWriters } from '../ui/allowed'
@@ -14,7 +20,8 @@ const SHOWN_MAX = 500
 
 export function Trash() {
   const [versions, setVersions] = useState<readonly PastVersion[]>()
-  const [isAsking, setAsking] = useState(false)
+  /** Set while the page asks whether to empty the trash. */
+  const [sealed, setSealed] = useState<SealedInTrash>()
   const read = useCallback((signal?: AbortSignal) => {
     listTrash(signal ? { signal } : {}).then(setVersions, () => {})
   }, [])
@@ -26,9 +33,10 @@ export function Trash() {
     read(reading.signal)
     return () => reading.abort()
   }, [read, top])
-  const empty = async () => {
-    setAsking(false)
-    await emptyTrash()
+  const ask = () => sealedInTrash().then(setSealed, report)
+  const empty = async (choice?: 'destroy' | 'keep') => {
+    setSealed(undefined)
+    await emptyTrash(choice).catch(report)
     read()
   }
   return (
@@ -39,25 +47,19 @@ export function Trash() {
         </div>
         {versions !== undefined && versions.length > 0 && (
           <ForWriters path="/">
-            <button type="button" className="btn line" onClick={() => setAsking(true)}>
+            <button type="button" className="btn line" onClick={ask}>
               Empty the trash
             </button>
           </ForWriters>
         )}
       </header>
-      {isAsking && (
-        <div className="note warn" role="alert">
-          <Icon name="alert" small />
-          <p className="grow">
-            <b>{plural(versions?.length ?? 0, 'item')} will be gone for good.</b>
-          </p>
-          <button type="button" className="btn tiny" onClick={() => setAsking(false)}>
-            Keep
-          </button>
-          <button type="button" className="btn tiny danger" onClick={empty}>
-            Delete for good
-          </button>
-        </div>
+      {sealed !== undefined && (
+        <Question
+          items={versions?.length ?? 0}
+          sealed={sealed}
+          onKeep={() => setSealed(undefined)}
+          onEmpty={empty}
+        />
       )}
       <div className="scroll">
         {versions?.length === 0 && (
@@ -74,6 +76,47 @@ export function Trash() {
         </ul>
       </div>
     </>
+  )
+}
+
+interface QuestionProps {
+  items: number
+  sealed: SealedInTrash
+  onKeep(): void
+  onEmpty(choice?: 'destroy' | 'keep'): void
+}
+
+function Question({ items, sealed: { files, mayDestroy }, onKeep, onEmpty }: QuestionProps) {
+  const isTaken = files > 0 && mayDestroy
+  const isKept = files > 0 && !mayDestroy
+  return (
+    <div className="note warn" role="alert">
+      <Icon name="alert" small />
+      <p className="grow">
+        <b>
+          {isKept ? 'What the history doesn’t contain' : plural(items, 'item')} will be gone for
+          good.
+        </b>
+        {isTaken &&
+          ` The history loses ${plural(files, 'file')}: going back in time won’t bring ${files === 1 ? 'it' : 'them'} back.`}
+        {isKept && ` Only an admin can delete the ${plural(files, 'file')} that it contains.`}
+      </p>
+      <button type="button" className="btn tiny" onClick={onKeep}>
+        Keep
+      </button>
+      {isTaken && (
+        <button type="button" className="btn tiny" onClick={() => onEmpty('keep')}>
+          Delete only the rest
+        </button>
+      )}
+      <button
+        type="button"
+        className="btn tiny danger"
+        onClick={() => onEmpty(isTaken ? 'destroy' : undefined)}
+      >
+        Delete for good
+      </button>
+    </div>
   )
 }
 

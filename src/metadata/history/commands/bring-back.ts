@@ -2,7 +2,7 @@
 import { DpsError } from '../../../base/index.js'
 import { namespaceCommand } from '../../namespace/commands/define.js'
 import type { NamespaceDraft } from '../../namespace/commands/draft.js'
-import { checkAuthor, endEntry } from '../../namespace/commands/past.js'
+import { checkAuthor, endEntry, originOf } from '../../namespace/commands/past.js'
 import { applyItems, PUT_CODEC } from '../../namespace/commands/put-codec.js'
 import {
   checkNewPlace,
@@ -29,6 +29,8 @@ export interface BringBackCommand {
 
 export const bringBack = namespaceCommand<BringBackCommand, PutResult>({
   type: 'bringBack',
+  // In version 1 the files had no origin, and so no version id in a bucket.
+  version: 2,
   schemaOf: () => 6,
   ...PUT_CODEC,
   encode: ({ items, by }) => PUT_CODEC.encode({ type: 'put', items, by, closes: false }),
@@ -68,7 +70,8 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
     }
     // Adds the new reference before the old one is removed, because both may refer to the same content.
     const file = draft.referCopy({ kind: 'file', fileId, sizeBytes, policy, ...common })
-    draft.setEntry(directoryId, name, file)
+    const origin = draft.commandVersion < 2 ? {} : { origin: originOf(draft, by) }
+    draft.setEntry(directoryId, name, { ...file, ...origin })
   }
   endEntry(draft, spot, { by, isReplaced: true })
   return { version, replaced }

@@ -1,11 +1,11 @@
-/** `purge` removes a content from all paths and past versions, and records that it did. Pure. */
+/** `purge` removes a content from some paths and past versions. If these were the last ones, it records that. Pure. */
 import { DpsError } from '../../../base/index.js'
 import { isSameFile } from '../../contents/index.js'
 import { FILE_EXTENTS_MAX, FILE_ID_BYTES_MAX } from '../../contents/limits.js'
 import { packedBriefly, readMessage } from '../../machine/packed.js'
 import { namespaceCommand } from '../../namespace/commands/define.js'
 import type { NamespaceDraft } from '../../namespace/commands/draft.js'
-import { checkAuthor, releasePast, spanOf, spanOfEntry } from '../../namespace/commands/past.js'
+import { checkAuthor, dropPast, spanOf, spanOfEntry } from '../../namespace/commands/past.js'
 import { isLockedEntry, lockedObject } from '../../namespace/object-lock.js'
 import type { DirectoryId, NamespaceEntry } from '../../namespace/types.js'
 import { PURGES, purgeKey } from '../purges.js'
@@ -28,6 +28,8 @@ export const PURGE_ITEMS_MAX = 256
 /** @throws FAILED_PRECONDITION if a locked block needs the content */
 export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
   type: 'purge',
+  // Version 1 also recorded a content that other files still had.
+  version: 2,
   schemaOf: () => 11,
   encode: ({ fileId, entries, versions, by }) =>
     packedBriefly((into) => {
@@ -68,11 +70,13 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
       const past = draft.pastVersion(number)
       if (past?.entry.kind !== 'file' || !isSameFile(past.entry.fileId, fileId)) continue
       checkLock(draft, past.entry, spanOf(past))
-      draft.takePastVersion(number)
-      releasePast(draft, past.entry)
+      dropPast(draft, number, past)
     }
-    draft.setRecord(purgeKey(fileId), { timeMs: draft.nowMs, by }, PURGES)
-    return { isGone: !draft.hasContent(fileId) }
+    const isGone = !draft.hasContent(fileId)
+    if (isGone || draft.commandVersion < 2) {
+      draft.setRecord(purgeKey(fileId), { timeMs: draft.nowMs, by }, PURGES)
+    }
+    return { isGone }
   },
   encodeResult: ({ isGone }) => Uint8Array.of(isGone ? 1 : 0),
   decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ isGone: from.u8() === 1 })),

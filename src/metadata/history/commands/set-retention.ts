@@ -79,7 +79,8 @@ export const setRetention = defineCommand<SetRetentionCommand, Record<never, nev
   decodeResult: () => ({}),
 })
 
-function checkLock(before: Retention, wanted: Omit<SetRetentionCommand, 'type'>): void {
+/** @throws FAILED_PRECONDITION if the wanted rule would weaken the lock */
+export function checkLock(before: Retention, wanted: Omit<SetRetentionCommand, 'type'>): void {
   const { lockMs } = before
   const refuse = (what: string) => {
     throw new DpsError('FAILED_PRECONDITION', `the history is locked: ${what}`, {

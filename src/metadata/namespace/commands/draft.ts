@@ -26,6 +26,7 @@ import {
   RETENTION_KEY,
   type Retention,
   type Span,
+  sealedStates,
 } from '../../history/retention.js'
 import type { ApplyContext } from '../../machine/command.js'
 import type { KeyText } from '../../machine/keys.js'
@@ -33,11 +34,21 @@ import { RecordDraft, type Slot } from '../../machine/record-draft.js'
 import type { RecordCodec } from '../../machine/state-value.js'
 import { isBucketName } from '../bucket-names.js'
 import { identityOf, type NotedEntry } from '../change-notes.js'
-import { DIRECTORIES, ENTRIES, PAST_VERSIONS, TOTALS, UNDO_WINDOW, UPLOADS } from '../codec.js'
+import {
+  DIRECTORIES,
+  ENTRIES,
+  FOLDER_NUMBERS,
+  PAST_VERSIONS,
+  TOTALS,
+  UNDO_WINDOW,
+  UPLOADS,
+} from '../codec.js'
 import {
   directoryKey,
   entryKey,
   expiryKey,
+  FOLDER_WINDOWS_KEY,
+  MOVED_IN_KEY,
   pastNameKey,
   pastVersionKey,
   TOTALS_KEY,
@@ -56,6 +67,7 @@ import {
   ROOT_DIRECTORY,
   type UploadRecord,
 } from '../types.js'
+import { NO_FOLDERS, UndoWindows } from '../undo-windows.js'
 import { FolderPolicyDraft } from './folder-policy-draft.js'
 import { NotesDraft } from './notes-draft.js'
 import { QuotaDraft } from './quota-draft.js'
@@ -160,6 +172,7 @@ export class NamespaceDraft implements NamespaceTree {
     assert(this.directory(id)?.entries === 0, `directory ${id} goes with entries in it`)
     this.#set(this.#directory(id), undefined)
     this.policies.release(id)
+    this.setFolderWindow(id, undefined)
     if (this.quotas.get(id) !== undefined) this.quotas.set(id, undefined)
     this.#count({ directories: -1 })
   }
@@ -386,7 +399,14 @@ export class NamespaceDraft implements NamespaceTree {
   addPastVersion(version: PastVersion): void {
     const number = this.#next()
     this.#set(this.#records.newSlot(pastVersionKey(number), PAST_VERSIONS), version)
+    if (version.isHistoryOnly) return
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), true)
+  }
+
+  /** Takes a past version out of all listings. It keeps its content until it is dropped. */
+  keepForHistory(number: number, version: PastVersion): void {
+    this.changePastVersion(number, { ...version, isHistoryOnly: true })
+    this.#records.flag(pastNameKey(version.directoryId, version.name, number), false)
   }
 
   changePastVersion(number: number, version: PastVersion): void {
@@ -403,12 +423,52 @@ export class NamespaceDraft implements NamespaceTree {
     return version
   }
 
-  get undoWindowMs(): number {
-    return this.#slot(UNDO_WINDOW_KEY, UNDO_WINDOW, UNDO_WINDOW_MS).now!
+  get windows(): UndoWindows {
+    const clusterMs = this.#slot(UNDO_WINDOW_KEY, UNDO_WINDOW, UNDO_WINDOW_MS).now!
+    return new UndoWindows(this, { clusterMs, folders: this.#folderNumbers(FOLDER_WINDOWS_KEY) })
   }
 
   setUndoWindow(windowMs: number): void {
     this.#set(this.#slot(UNDO_WINDOW_KEY, UNDO_WINDOW), windowMs)
+  }
+
+  /** With undefined, the folder has the window of the folder above it. */
+  setFolderWindow(id: DirectoryId, windowMs: number | undefined): void {
+    this.#setFolderNumber(FOLDER_WINDOWS_KEY, id, windowMs)
+    if (windowMs === undefined) this.#setFolderNumber(MOVED_IN_KEY, id, undefined)
+  }
+
+  /**
+   * Call it when an entry comes into a folder from another window, or from a past version. The window 0 destroys files at
+   * once, and this must not let a writer take a file of another folder out of the states that were sealed before.
+   */
+  noteMoveInto(id: DirectoryId): void {
+    const { windows } = this
+    if (windows.windowMs(id) > 0) return
+    this.#setFolderNumber(MOVED_IN_KEY, windows.sourceOf(id), this.version)
+  }
+
+  /** The log index of the last {@link noteMoveInto} where the window of this folder applies. 0: there was none. */
+  movedInAt(source: DirectoryId): number {
+    return this.#folderNumbers(MOVED_IN_KEY).get(source) ?? 0
+  }
+
+  #folderNumbers(key: KeyText): ReadonlyMap<DirectoryId, number> {
+    return this.record(key, FOLDER_NUMBERS) ?? NO_FOLDERS
+  }
+
+  #setFolderNumber(key: KeyText, id: DirectoryId, number: number | undefined): void {
+    const before = this.#folderNumbers(key)
+    if (before.get(id) === number) return
+    const numbers = new Map(before)
+    if (number === undefined) numbers.delete(id)
+    else numbers.set(id, number)
+    this.setRecord(key, numbers.size === 0 ? undefined : numbers, FOLDER_NUMBERS)
+  }
+
+  /** Whether a kept state, or one that is being signed, contains an entry that existed in this span. */
+  isSealed(span: Span): boolean {
+    return isRetained(sealedStates(this.#ledger.view), span)
   }
 
   /** Whether a sealed state that nobody can delete yet contains an entry that existed in this span. */
@@ -446,17 +506,17 @@ export class NamespaceDraft implements NamespaceTree {
 
   /** Notes what the command has added or moved, so that it can be undone. */
   note(): void {
-    const { author, move, undoWindowMs } = this
+    const { author, move } = this
+    if (author === undefined) return
+    const { windows } = this
+    const changed = move === undefined ? [...this.#added()] : [this.#noted(move.to)]
     // Without a trash, undoing an addition would destroy it.
-    if (author === undefined || undoWindowMs === 0) return
-    const added = move === undefined ? [...this.#added()] : [this.#noted(move.to)]
+    const added = changed.filter(({ directoryId }) => windows.windowMs(directoryId) > 0)
     if (added.length === 0) return
     const note = { ...author, index: this.version, timeMs: this.nowMs, added }
     const movedFrom = move && { directoryId: move.from.directoryId, name: move.from.name }
-    new NotesDraft(this.#records).add(
-      movedFrom ? { ...note, movedFrom } : note,
-      this.confirmedMs - undoWindowMs,
-    )
+    const keptSinceMs = this.confirmedMs - windows.longestMs
+    new NotesDraft(this.#records).add(movedFrom ? { ...note, movedFrom } : note, keptSinceMs)
   }
 
   *#added(): Generator<NotedEntry> {

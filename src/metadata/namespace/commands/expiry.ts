@@ -3,11 +3,12 @@ import { DpsError } from '../../../base/index.js'
 import { FILE_EXTENTS_MAX } from '../../contents/limits.js'
 import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
 import { EXPIRED_MAX, EXPIRY_AUTHOR, UNDO_WINDOW_MS_MAX } from '../limits.js'
+import { isLockedBucket } from '../object-lock.js'
 import type { DirectoryId, Place } from '../types.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { readPlace, writePlace } from './fields.js'
-import { endEntry, isLockedBucket, withoutExpiry } from './past.js'
+import { endEntry, withoutExpiry } from './past.js'
 import { checkNames, isAttached, notFound, spotAt } from './walk.js'
 
 export const EXPIRY_SCHEMA = 11

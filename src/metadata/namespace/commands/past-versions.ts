@@ -1,12 +1,14 @@
-/** The commands `dropVersions` and `setUndoWindow`. Pure. */
+/** The commands `dropVersions`, `setUndoWindow` and `setFolderWindow`. Pure. */
 import { DpsError } from '../../../base/index.js'
 import { FILE_EXTENTS_MAX } from '../../contents/limits.js'
 import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
-import { PAST_VERSIONS_MAX, UNDO_WINDOW_MS_MAX } from '../limits.js'
+import { FOLDER_WINDOWS_MAX, PAST_VERSIONS_MAX, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
+import { type Place, ROOT_DIRECTORY } from '../types.js'
 import { namespaceCommand } from './define.js'
-import { flags, flagsOf } from './fields.js'
-import { releasePast, spanOf } from './past.js'
+import { flags, flagsOf, readPlace, writePlace } from './fields.js'
+import { deletePast, dropPast, spanOf } from './past.js'
+import { checkNames, directoryAt } from './walk.js'
 
 /**
  * Drops past versions for good. Numbers of versions that don't exist any more are skipped, and so are those that a
@@ -17,37 +19,47 @@ export interface DropVersionsCommand {
   versions: readonly number[]
   /** True: drops only versions that are older than the undo window. */
   expiredOnly: boolean
+  /** True: versions that sealed states contain are only taken out of the listings, and keep their contents. */
+  keepsHistory?: boolean
 }
 
 export const dropVersions = namespaceCommand<DropVersionsCommand, { dropped: number }>({
   type: 'dropVersions',
-  schemaOf: () => 6,
-  encode: ({ versions, expiredOnly }) =>
+  // Version 2 added `keepsHistory`.
+  version: 2,
+  leastVersion: ({ keepsHistory }) => (keepsHistory ? 2 : 1),
+  schemaOf: (version) => (version < 2 ? 6 : 18),
+  encode: ({ versions, expiredOnly, keepsHistory = false }) =>
     packedBriefly((into) => {
-      into.u8(flags(expiredOnly))
+      into.u8(flags(expiredOnly, keepsHistory))
       into.length(versions.length)
       for (const number of versions) into.u64(number)
     }),
   decode: (bytes) =>
     readMessage('drop versions', bytes, (from) => {
-      const expiredOnly = flagsOf(from, 1) === 1
+      const bits = flagsOf(from, 2)
       const versions: number[] = []
       for (let left = from.length(PAST_VERSIONS_MAX); left > 0; left--) versions.push(from.u64())
-      return { type: 'dropVersions', versions, expiredOnly }
+      return {
+        type: 'dropVersions',
+        versions,
+        expiredOnly: (bits & 1) !== 0,
+        ...(bits & 2 ? { keepsHistory: true } : {}),
+      }
     }),
   encodeResult: ({ dropped }) => packed((into) => into.u64(dropped)),
   decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ dropped: from.u64() })),
-  apply: (draft, { versions, expiredOnly }) => {
+  apply: (draft, { versions, expiredOnly, keepsHistory }) => {
     let dropped = 0
     for (const number of versions) {
       // Large files have many extents. The others are dropped by the next command.
       if (draft.extentChanges >= FILE_EXTENTS_MAX) break
       const past = draft.pastVersion(number)
-      if (past === undefined) continue
-      if (expiredOnly && past.endedAtMs + draft.undoWindowMs > draft.nowMs) continue
+      if (past === undefined || (keepsHistory && past.isHistoryOnly)) continue
+      if (expiredOnly && draft.windows.keptUntilMs(past) > draft.nowMs) continue
       if (draft.isLocked(spanOf(past)) || isLockedEntry(past.entry, draft.confirmedMs)) continue
-      draft.takePastVersion(number)
-      releasePast(draft, past.entry)
+      if (keepsHistory) deletePast(draft, number, past)
+      else dropPast(draft, number, past)
       dropped++
     }
     return { dropped }
@@ -72,10 +84,55 @@ export const setUndoWindow = namespaceCommand<SetUndoWindowCommand, Record<never
   encodeResult: () => new Uint8Array(0),
   decodeResult: () => ({}),
   apply: (draft, { windowMs }) => {
-    if (windowMs > UNDO_WINDOW_MS_MAX) {
-      throw new DpsError('INVALID_ARGUMENT', 'past versions can be kept for at most 100 years')
-    }
+    checkWindow(windowMs)
     draft.setUndoWindow(windowMs)
     return {}
   },
 })
+
+/** Sets for how long the past versions that end below a folder from now on are kept. */
+export interface SetFolderWindowCommand {
+  type: 'setFolderWindow'
+  place: Place
+  /** Undefined: the folder has the window of the folder above it again. */
+  windowMs?: number
+}
+
+export const setFolderWindow = namespaceCommand<SetFolderWindowCommand, Record<never, never>>({
+  type: 'setFolderWindow',
+  schemaOf: () => 18,
+  encode: ({ place, windowMs }) =>
+    packedBriefly((into) => {
+      into.u8(flags(windowMs !== undefined))
+      writePlace(into, place)
+      if (windowMs !== undefined) into.u64(windowMs)
+    }),
+  decode: (bytes) =>
+    readMessage('set folder window', bytes, (from) => {
+      const hasWindow = flagsOf(from, 1) === 1
+      const place = readPlace(from)
+      return { type: 'setFolderWindow', place, ...(hasWindow && { windowMs: from.u64() }) }
+    }),
+  encodeResult: () => new Uint8Array(0),
+  decodeResult: () => ({}),
+  apply: (draft, { place, windowMs }) => {
+    checkNames(draft, place)
+    checkWindow(windowMs ?? 0)
+    const id = directoryAt(draft, place)
+    if (id === ROOT_DIRECTORY) {
+      throw new DpsError('INVALID_ARGUMENT', 'the top folder has no folder above it')
+    }
+    const { folders } = draft.windows
+    if (windowMs !== undefined && !folders.has(id) && folders.size >= FOLDER_WINDOWS_MAX) {
+      const message = `${FOLDER_WINDOWS_MAX} folders have a time of their own already`
+      throw new DpsError('RESOURCE_EXHAUSTED', message)
+    }
+    draft.setFolderWindow(id, windowMs)
+    return {}
+  },
+})
+
+function checkWindow(windowMs: number): void {
+  if (windowMs <= UNDO_WINDOW_MS_MAX) return
+  throw new DpsError('INVALID_ARGUMENT', 'past versions can be kept for at most 100 years')
+}

@@ -2,10 +2,17 @@
 import { DpsError } from '../../../base/index.js'
 import { pastPolicy } from '../../contents/index.js'
 import type { Span } from '../../history/retention.js'
-import { S3_LOCK_ATTRIBUTE } from '../bucket-names.js'
+import { isUploadPath, S3_UPLOADS_FOLDER } from '../bucket-names.js'
 import { AUTHOR_BYTES_MAX, TARGET_BYTES_MAX } from '../limits.js'
-import { isLockedEntry, lockedObject } from '../object-lock.js'
-import type { Author, FileEntry, NamespaceEntry, Origin, PastVersion } from '../types.js'
+import { hasObjectLock, isLockedBucket, isLockedEntry, lockedBucket } from '../object-lock.js'
+import {
+  type Author,
+  type FileEntry,
+  type NamespaceEntry,
+  type Origin,
+  type PastVersion,
+  ROOT_DIRECTORY,
+} from '../types.js'
 import type { NamespaceDraft } from './draft.js'
 import { pathOf, type Spot } from './walk.js'
 
@@ -25,26 +32,73 @@ export interface Ending {
   isUndone?: boolean
   /** @default the log index of the command */
   change?: number
+  /** True for a bucket of which the caller knows that it has no versions, and so no locked ones. */
+  isEmptyBucket?: boolean
 }
 
 /**
- * Ends an entry that is no longer in its directory. With an author it becomes a past version, unless the cluster
+ * Ends an entry that is no longer in its directory. With an author it becomes a past version, unless its folder
  * keeps none.
  */
-export function endEntry(
-  draft: NamespaceDraft,
-  { directoryId, name, entry }: Spot,
-  { by, isReplaced, isUndone = false, change = draft.version }: Ending,
-): void {
+export function endEntry(draft: NamespaceDraft, spot: Spot, ending: Ending): void {
+  const { directoryId, name, entry } = spot
   if (entry === undefined) return
-  if (isLockedBucket(draft, entry)) throw lockedObject()
+  if (isLockedBucket(draft, entry) && !ending.isEmptyBucket) throw lockedBucket(name)
+  const { windows } = draft
+  // A removed folder is one past version, so it gets the longest window of all that is in it.
+  const sources =
+    entry.kind === 'directory'
+      ? windows.sourcesBelow(entry.directoryId)
+      : [windows.sourceOf(directoryId)]
+  const windowMs = Math.max(...sources.map((id) => windows.windowMs(id)))
+  const hasAuthor = ending.by !== undefined
   // A locked history needs the content, whatever else is set.
-  const isKept =
-    (by !== undefined && draft.undoWindowMs > 0) || isLockedEntry(entry, draft.confirmedMs)
-  if (!isKept && draft.retention.lockMs === 0) {
-    releaseEntry(draft, entry)
+  const isLocked = isLockedEntry(entry, draft.confirmedMs) || draft.retention.lockMs > 0
+  if ((hasAuthor && windowMs > 0) || isLocked) {
+    const isOwn = sources.some((id) => id !== ROOT_DIRECTORY)
+    addPast(draft, spot, ending, isOwn ? { windowMs } : {})
     return
   }
+  const untilIndex = hasAuthor ? Math.max(...sources.map((id) => draft.movedInAt(id))) : 0
+  deleteEntry(draft, spot, ending, untilIndex)
+}
+
+/**
+ * Deletes an entry that is no longer in its directory. Its content stays for the states that were sealed with it before
+ * the log index `untilIndex`.
+ */
+export function deleteEntry(
+  draft: NamespaceDraft,
+  spot: Spot,
+  ending: Ending,
+  untilIndex: number,
+): void {
+  const entry = spot.entry!
+  const isSealed = untilIndex > 0 && draft.isSealed(spanOf({ entry, untilIndex }))
+  if (isSealed) addPast(draft, spot, ending, { untilIndex, isHistoryOnly: true })
+  else releaseEntry(draft, entry)
+}
+
+/** Deletes a past version. Its content stays for the sealed states that contain it. */
+export function deletePast(draft: NamespaceDraft, number: number, past: PastVersion): void {
+  if (draft.isSealed(spanOf(past))) draft.keepForHistory(number, past)
+  else dropPast(draft, number, past)
+}
+
+/** Drops a past version and releases its content, also if sealed states contain it. */
+export function dropPast(draft: NamespaceDraft, number: number, { entry }: PastVersion): void {
+  draft.takePastVersion(number)
+  releaseEntry(draft, entry.kind === 'file' ? withPastPolicy(entry) : entry)
+}
+
+function addPast(
+  draft: NamespaceDraft,
+  spot: Spot,
+  { by, isReplaced, isUndone = false, change = draft.version }: Ending,
+  more: Partial<Pick<PastVersion, 'untilIndex' | 'windowMs' | 'isHistoryOnly'>>,
+): void {
+  const { directoryId, name } = spot
+  const entry = spot.entry!
   if (entry.kind === 'directory') draft.setAside(entry.directoryId)
   const path = pathOf(draft, { directoryId, names: [name] })
   draft.addPastVersion({
@@ -59,14 +113,25 @@ export function endEntry(
     untilIndex: draft.version,
     endedAtMs: draft.nowMs,
     endedBy: by ?? '',
+    ...more,
   })
 }
 
-/** Whether this is a bucket whose objects may be locked. It can be removed only when it is empty. */
-export function isLockedBucket(draft: NamespaceDraft, entry: NamespaceEntry): boolean {
-  if (entry.kind !== 'directory') return false
-  const { attributes, entries = 0 } = draft.directory(entry.directoryId) ?? {}
-  return entries > 0 && attributes?.user?.has(S3_LOCK_ATTRIBUTE) === true
+/**
+ * Checks the place to which an entry is moved. A moved file keeps its origin, which is its version id in a bucket. So it
+ * could hide a locked version with the same id. The parts of uploads are removed without past versions.
+ *
+ * @throws PERMISSION_DENIED
+ */
+export function checkMoveTo(draft: NamespaceDraft, { directoryId, name }: Spot): void {
+  const path = pathOf(draft, { directoryId, names: [name] })
+  if (isUploadPath(path)) {
+    throw new DpsError('PERMISSION_DENIED', `/${S3_UPLOADS_FOLDER} is only for uploads of S3`)
+  }
+  if (!hasObjectLock(draft, directoryId)) return
+  throw new DpsError('PERMISSION_DENIED', `${path} is in a bucket with object lock`, {
+    hint: 'copy the file there instead',
+  })
 }
 
 export function withoutExpiry({ expiresAtMs: _, ...entry }: NamespaceEntry): NamespaceEntry {
@@ -85,18 +150,13 @@ function releaseEntry(draft: NamespaceDraft, entry: NamespaceEntry): void {
  * The log indexes between which an entry had its content. The version of the entry is not enough, because it also
  * changes with the attributes and the path, while the content stays.
  */
-export function spanOf({ entry, untilIndex }: PastVersion): Span {
+export function spanOf({ entry, untilIndex }: Pick<PastVersion, 'entry' | 'untilIndex'>): Span {
   return { from: entry.kind === 'file' ? (entry.origin?.index ?? 0) : 0, until: untilIndex }
 }
 
 /** The same for a current entry. */
 export function spanOfEntry({ origin }: FileEntry): Span {
   return { from: origin?.index ?? 0, until: Number.POSITIVE_INFINITY }
-}
-
-/** Releases the content of a past version. */
-export function releasePast(draft: NamespaceDraft, entry: NamespaceEntry): void {
-  releaseEntry(draft, entry.kind === 'file' ? withPastPolicy(entry) : entry)
 }
 
 function withPastPolicy(file: FileEntry): FileEntry {

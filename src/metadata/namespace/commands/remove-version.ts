@@ -1,4 +1,4 @@
-/** `removeVersion` removes one version or delete marker of an S3 object, in one step. Pure. */
+/** `removeVersion` removes one version or delete marker of an S3 object, in one step. Sealed states keep its content. Pure. */
 import { DpsError } from '../../../base/index.js'
 import { packedBriefly, readMessage } from '../../machine/packed.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
@@ -7,7 +7,7 @@ import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { flags, flagsOf, readPlace, writePlace } from './fields.js'
 import { applyMoveMarker } from './markers.js'
-import { checkAuthor, releasePast, spanOf, spanOfEntry } from './past.js'
+import { checkAuthor, deleteEntry, deletePast, spanOf, spanOfEntry } from './past.js'
 import { restoreItem } from './restore.js'
 import { checkExpected, spotAt } from './walk.js'
 
@@ -43,7 +43,7 @@ export interface RemoveVersionCommand {
 
 export const removeVersion = namespaceCommand<RemoveVersionCommand, Record<never, never>>({
   type: 'removeVersion',
-  schemaOf: () => 6,
+  schemaOf: () => 18,
   encode: ({ place, expected, seen, past, marker, heir, isLatest, by }) =>
     packedBriefly((into) => {
       into.u8(flags(past !== undefined, marker !== undefined, heir !== undefined, isLatest))
@@ -83,9 +83,10 @@ function applyRemoveVersion(
   { place, expected, seen, past, marker, heir, isLatest, by }: RemoveVersionCommand,
 ): Record<never, never> {
   checkAuthor(by)
-  const { directoryId, name, entry } = spotAt(draft, place)
+  const spot = spotAt(draft, place)
+  const { directoryId, name, entry } = spot
   checkExpected(draft, place, entry, expected)
-  if (seen.some(({ number, isReplaced }) => draft.pastVersion(number)?.isReplaced !== isReplaced)) {
+  if (!seen.every((each) => isAsSeen(draft, each))) {
     throw new DpsError('ABORTED', 'the versions of this object have changed')
   }
   if (marker !== undefined) applyMoveMarker(draft, marker)
@@ -94,7 +95,7 @@ function applyRemoveVersion(
     const isLocked = isLockedEntry(entry, draft.confirmedMs) || draft.isLocked(spanOfEntry(entry))
     if (isLocked) throw lockedObject()
     draft.setEntry(directoryId, name, undefined)
-    draft.unrefer(entry)
+    deleteEntry(draft, spot, { by, isReplaced: true }, draft.version)
   }
   if (isLatest && heir !== undefined) restoreItem(draft, { past: heir, expected: 0 }, by)
   return {}
@@ -107,6 +108,10 @@ function removePast(draft: NamespaceDraft, number: number, heir: number | undefi
     throw lockedObject()
   // The object stays removed, also if this version is gone.
   applyMoveMarker(draft, number, heir)
-  draft.takePastVersion(number)
-  releasePast(draft, past.entry)
+  deletePast(draft, number, { ...past, isReplaced: true })
+}
+
+function isAsSeen(draft: NamespaceDraft, { number, isReplaced }: SeenPast): boolean {
+  const past = draft.pastVersion(number)
+  return past?.isReplaced === isReplaced && !past.isHistoryOnly
 }

@@ -23,6 +23,11 @@ export interface RemoveCommand {
   recursive: boolean
   expected?: Expected
   by?: Author
+  /**
+   * Needed for a bucket with Object Lock: the `ctimeNs` that it had before the caller found no version in it. Every new
+   * object changes this time.
+   */
+  emptySinceNs?: bigint
 }
 
 export interface RemoveResult {
@@ -32,23 +37,27 @@ export interface RemoveResult {
 
 export const remove = namespaceCommand<RemoveCommand, RemoveResult>({
   type: 'remove',
-  // Version 1 kept no past versions.
-  version: 2,
+  // Version 1 kept no past versions. Version 3 added `emptySinceNs`.
+  version: 3,
+  leastVersion: ({ emptySinceNs }) => (emptySinceNs === undefined ? 2 : 3),
   schemaOf: (version) => (version < 2 ? 1 : 6),
-  encode: ({ place, recursive, expected, by }) =>
+  encode: ({ place, recursive, expected, by, emptySinceNs }) =>
     packedBriefly((into) => {
-      into.u8(flags(recursive, expected !== undefined, by !== undefined))
+      const given = [expected, by, emptySinceNs].map((value) => value !== undefined)
+      into.u8(flags(recursive, ...given))
       writePlace(into, place)
       if (expected !== undefined) into.u64(expected)
       if (by !== undefined) into.text(by)
+      if (emptySinceNs !== undefined) into.i64(emptySinceNs)
     }),
   decode: (bytes) =>
     readMessage('remove', bytes, (from) => {
-      const bits = flagsOf(from, 3)
+      const bits = flagsOf(from, 4)
       const place = readPlace(from)
       const expected = bits & 2 ? { expected: from.u64() } : {}
       const by = bits & 4 ? { by: from.text() } : {}
-      return { type: 'remove', place, recursive: (bits & 1) !== 0, ...expected, ...by }
+      const empty = bits & 8 ? { emptySinceNs: from.i64() } : {}
+      return { type: 'remove', place, recursive: (bits & 1) !== 0, ...expected, ...by, ...empty }
     }),
   encodeResult: ({ change }) =>
     change === undefined ? new Uint8Array(0) : packed((into) => into.u64(change)),
@@ -59,7 +68,7 @@ export const remove = namespaceCommand<RemoveCommand, RemoveResult>({
 
 function applyRemove(
   draft: NamespaceDraft,
-  { place, recursive, expected, by }: RemoveCommand,
+  { place, recursive, expected, by, emptySinceNs }: RemoveCommand,
 ): RemoveResult {
   checkNames(draft, place)
   checkAuthor(by)
@@ -67,17 +76,16 @@ function applyRemove(
   const { directoryId, name, entry } = spot
   if (entry === undefined) throw notFound(draft, place)
   checkExpected(draft, place, entry, expected)
-  if (entry.kind === 'directory') {
-    const isEmpty = draft.directory(entry.directoryId)?.entries === 0
-    if (!isEmpty && !recursive) {
-      const path = pathOf(draft, place)
-      throw new DpsError('FAILED_PRECONDITION', `${path} is not empty`, {
-        hint: `remove it with all that is in it: dps-node rm -r ${shellWord(path)}`,
-      })
-    }
+  const folder = entry.kind === 'directory' ? draft.directory(entry.directoryId) : undefined
+  if (folder !== undefined && folder.entries > 0 && !recursive) {
+    const path = pathOf(draft, place)
+    throw new DpsError('FAILED_PRECONDITION', `${path} is not empty`, {
+      hint: `remove it with all that is in it: dps-node rm -r ${shellWord(path)}`,
+    })
   }
+  const isEmptyBucket = folder?.entries === 0 && folder.ctimeNs === emptySinceNs
   draft.setEntry(directoryId, name, undefined)
-  endEntry(draft, spot, { by, isReplaced: false })
+  endEntry(draft, spot, { by, isReplaced: false, isEmptyBucket })
   return draft.commandVersion < 2 ? {} : { change: draft.version }
 }
 

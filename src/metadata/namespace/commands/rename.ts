@@ -2,12 +2,12 @@
 import { assert, DpsError } from '../../../base/index.js'
 import { packedBriefly, readMessage } from '../../machine/packed.js'
 import { isBucketName } from '../bucket-names.js'
-import { isLockedEntry, lockedObject } from '../object-lock.js'
+import { isLockedBucket, isLockedEntry, lockedBucket, lockedObject } from '../object-lock.js'
 import type { Author, EntryChange, Expected, NamespaceEntry, Place } from '../types.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { checkAuthor, endEntry } from './past.js'
+import { checkAuthor, checkMoveTo, endEntry } from './past.js'
 import {
   checkExpected,
   checkNames,
@@ -83,6 +83,10 @@ function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange
     const version = versionOf(draft, source.entry)
     return { ...idOf(source.entry), version, replaced: true, names }
   }
+  for (const { entry, name } of [source, target]) {
+    if (isLockedBucket(draft, entry)) throw lockedBucket(name)
+  }
+  checkMoveTo(draft, target)
   if (source.entry.kind === 'directory') {
     if (isWithin(draft, target.directoryId, source.entry.directoryId)) {
       const paths = `${pathOf(draft, from)} to ${pathOf(draft, to)}`
@@ -131,6 +135,10 @@ function move(draft: NamespaceDraft, source: Spot, target: Spot, by: Author): nu
   assert(entry !== undefined, 'what is moved exists')
   const { version } = draft
   draft.move = { from: source, to: target }
+  const { windows } = draft
+  const hasOwnWindow = entry.kind === 'directory' && windows.folders.has(entry.directoryId)
+  const isSameWindow = windows.sourceOf(source.directoryId) === windows.sourceOf(target.directoryId)
+  if (!isSameWindow && !hasOwnWindow) draft.noteMoveInto(target.directoryId)
   draft.setEntry(source.directoryId, source.name, undefined)
   const moved = entry.kind === 'directory' ? entry : { ...entry, version, ctimeNs: draft.nowNs }
   draft.setEntry(target.directoryId, target.name, moved)

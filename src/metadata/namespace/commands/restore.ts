@@ -19,10 +19,11 @@ import {
   type PutResult,
   ROOT_DIRECTORY,
 } from '../types.js'
+import { isKeptVersion, versioningIn } from '../versioning.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { checkAuthor, endEntry } from './past.js'
+import { checkAuthor, checkMoveTo, endEntry } from './past.js'
 import { applyItems, PUT_CODEC } from './put-codec.js'
 import {
   checkExpected,
@@ -94,7 +95,7 @@ function readItem(from: PackedReader): RestoreItem {
 export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {
   if (item.past === undefined) return removeAdded(draft, item, by)
   const past = draft.takePastVersion(item.past)
-  if (past === undefined) {
+  if (past === undefined || past.isHistoryOnly) {
     throw new DpsError('NOT_FOUND', 'this version is no longer kept', {
       hint: 'list what can be restored: dps-node trash ls',
     })
@@ -108,6 +109,9 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   const spot = spotAt(draft, place)
   const isElsewhere = spot.directoryId !== past.directoryId || spot.name !== past.name
   if (isElsewhere && isLockedEntry(past.entry, draft.confirmedMs)) throw lockedObject()
+  // A version that the bucket keeps has its id already.
+  const versioning = versioningIn(draft.directory(spot.directoryId))
+  if (isElsewhere || !isKeptVersion(versioning, past)) checkMoveTo(draft, spot)
   checkExpected(draft, place, spot.entry, item.expected)
   const isReplaced = spot.entry !== undefined
   if (isReplaced && past.entry.kind === 'directory') {
@@ -123,6 +127,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
     draft.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
   }
   endEntry(draft, spot, { by, isReplaced, isUndone: true })
+  draft.noteMoveInto(spot.directoryId)
   const names = namesInPath(pathOf(draft, place))
   return { version: draft.version, replaced: isReplaced, names }
 }

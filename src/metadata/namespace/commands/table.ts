@@ -5,7 +5,7 @@ import { expire, setExpiry } from './expiry.js'
 import { moveMarker } from './markers.js'
 import { mkdir } from './mkdir.js'
 import { copyObject, describeObject, putObject } from './objects.js'
-import { dropVersions, setUndoWindow } from './past-versions.js'
+import { dropVersions, setFolderWindow, setUndoWindow } from './past-versions.js'
 import { mergePatch, putPatched } from './patches.js'
 import { pinContent, unpinContent } from './pins.js'
 import { applyPolicy, inheritPolicy } from './policies.js'
@@ -32,6 +32,7 @@ export const NAMESPACE_COMMANDS = [
   restore,
   dropVersions,
   setUndoWindow,
+  setFolderWindow,
   applyPolicy,
   inheritPolicy,
   setExpiry,

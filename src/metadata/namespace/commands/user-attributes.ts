@@ -1,7 +1,7 @@
 /** `setUserAttribute` sets or removes a `user.*` attribute of an entry. Pure. */
 import { DpsError } from '../../../base/index.js'
 import { packedBriefly, readMessage } from '../../machine/packed.js'
-import { S3_LOCK_ATTRIBUTE } from '../bucket-names.js'
+import { S3_LOCK_ATTRIBUTE, S3_VERSIONS_ATTRIBUTE } from '../bucket-names.js'
 import { ATTRIBUTE_NAME_BYTES_MAX, USER_ATTRIBUTES_BYTES_MAX } from '../limits.js'
 import { lockedObject } from '../object-lock.js'
 import type { Attributes, EntryChange, Place, UserAttributes } from '../types.js'
@@ -81,6 +81,8 @@ export function withUserAttribute(
   }
   const isThere = before?.has(name) === true
   if (name === S3_LOCK_ATTRIBUTE && isThere && value === undefined) throw lockedObject()
+  // S3 finds the versions, and their ids, by this attribute.
+  if (name === S3_VERSIONS_ATTRIBUTE && before?.has(S3_LOCK_ATTRIBUTE)) throw lockedObject()
   if (exists === false && isThere) throw new DpsError('ALREADY_EXISTS', `${path} has ${name}`)
   if (!isThere && (exists || value === undefined)) {
     throw new DpsError('FAILED_PRECONDITION', `${path} has no attribute ${name}`)

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/history.proto.
  */
 export const file_dps_api_v1_history: GenFile = /*@__PURE__*/
-  fileDesc("ChhkcHMvYXBpL3YxL2hpc3RvcnkucHJvdG8SCmRwcy5hcGkudjEipQEKBUJsb2NrEg4KBmhlaWdodBgBIAEoARIMCgRoYXNoGAIgASgJEgwKBHJvb3QYAyABKAkSDAoEdGltZRgEIAEoCRINCgVmaWxlcxgFIAEoARIPCgdmb2xkZXJzGAYgASgBEg0KBWxpbmtzGAcgASgBEhIKCnNpemVfYnl0ZXMYCCABKAESDwoHc2lnbmVycxgJIAMoCRIOCgZ2b3RlcnMYCiABKA0iMgoRTGlzdEJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWxpbWl0GAIgASgBIjcKEkxpc3RCbG9ja3NSZXNwb25zZRIhCgZibG9ja3MYASADKAsyES5kcHMuYXBpLnYxLkJsb2NrIiEKEFNob3dCbG9ja1JlcXVlc3QSDQoFYmxvY2sYASABKAkiQwoRU2hvd0Jsb2NrUmVzcG9uc2USIAoFYmxvY2sYASABKAsyES5kcHMuYXBpLnYxLkJsb2NrEgwKBG5vdGUYAiABKAkiMgoRRGlmZkJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWFmdGVyGAIgASgBIj4KEkRpZmZCbG9ja3NSZXNwb25zZRIoCgdjaGFuZ2VzGAEgAygLMhcuZHBzLmFwaS52MS5FbnRyeUNoYW5nZSJFChVSZXN0b3JlSGlzdG9yeVJlcXVlc3QSDgoGaGVpZ2h0GAEgASgBEgwKBHBhdGgYAiABKAkSDgoGdGFyZ2V0GAMgASgJImkKFlJlc3RvcmVIaXN0b3J5UmVzcG9uc2USDQoFZmlsZXMYASABKAESDwoHZm9sZGVycxgCIAEoARINCgVsaW5rcxgDIAEoARIOCgZmYWlsZWQYBCABKAESEAoIZmFpbHVyZXMYBSADKAkiDQoLU2VhbFJlcXVlc3QiMAoMU2VhbFJlc3BvbnNlEiAKBWJsb2NrGAEgASgLMhEuZHBzLmFwaS52MS5CbG9jayIxChRGaW5kSW5IaXN0b3J5UmVxdWVzdBIMCgRwYXRoGAEgASgJEgsKA2NpZBgCIAEoCSJAChVGaW5kSW5IaXN0b3J5UmVzcG9uc2USJwoFZm91bmQYASADKAsyGC5kcHMuYXBpLnYxLkZvdW5kQ29udGVudCKBAQoMRm91bmRDb250ZW50EgwKBHBhdGgYASABKAkSCwoDY2lkGAIgASgJEhQKDGZpcnN0X2hlaWdodBgDIAEoARIVCg1maXJzdF90aW1lX21zGAQgASgBEhMKC2xhc3RfaGVpZ2h0GAUgASgBEhQKDGxhc3RfdGltZV9tcxgGIAEoASI4CgxQdXJnZVJlcXVlc3QSDAoEcGF0aBgBIAEoCRILCgNjaWQYAiABKAkSDQoFZm9yY2UYAyABKAgiMAoNUHVyZ2VSZXNwb25zZRIQCghjb250ZW50cxgBIAEoARINCgVwYXRocxgCIAMoCSIWChRTaG93UmV0ZW50aW9uUmVxdWVzdCJ4CglSZXRlbnRpb24SDgoGYWxsX21zGAEgASgBEhEKCWhvdXJseV9tcxgCIAEoARIQCghkYWlseV9tcxgDIAEoARIRCgl3ZWVrbHlfbXMYBCABKAESEgoKbW9udGhseV9tcxgFIAEoARIPCgdsb2NrX21zGAYgASgBIhYKFFNldFJldGVudGlvblJlc3BvbnNlIkEKFEV4cG9ydEhpc3RvcnlSZXF1ZXN0EhUKDXdpdGhfY29udGVudHMYASABKAgSEgoKdGltZW91dF9tcxgCIAEoDSJTChVFeHBvcnRIaXN0b3J5UmVzcG9uc2USDQoFbGluZXMYASADKAkSKwoHbWlzc2luZxgCIAMoCzIaLmRwcy5hcGkudjEuTWlzc2luZ0NvbnRlbnQiLgoOTWlzc2luZ0NvbnRlbnQSDAoEcGF0aBgBIAEoCRIOCgZyZWFzb24YAiABKAkiFgoUVmVyaWZ5SGlzdG9yeVJlcXVlc3QirgEKFVZlcmlmeUhpc3RvcnlSZXNwb25zZRIqCgdkYW1hZ2VkGAEgASgLMhcuZHBzLmFwaS52MS5CbG9ja0RhbWFnZUgAEjMKB3N1bW1hcnkYAiABKAsyIC5kcHMuYXBpLnYxLlZlcmlmeUhpc3RvcnlTdW1tYXJ5SAASKwoGcHVyZ2VkGAMgASgLMhkuZHBzLmFwaS52MS5QdXJnZWRDb250ZW50SABCBwoFZXZlbnQiKwoLQmxvY2tEYW1hZ2USDgoGaGVpZ2h0GAEgASgBEgwKBHdoYXQYAiABKAkiOQoNUHVyZ2VkQ29udGVudBILCgNjaWQYASABKAkSDwoHdGltZV9tcxgCIAEoARIKCgJieRgDIAEoCSJHChRWZXJpZnlIaXN0b3J5U3VtbWFyeRIOCgZibG9ja3MYASABKAESDwoHZGFtYWdlZBgCIAEoARIOCgZzdGF0ZXMYAyABKAEiNAoUSW1wb3J0SGlzdG9yeVJlcXVlc3QSDAoEcGF0aBgBIAEoCRIOCgZ0YXJnZXQYAiABKAkiZgoVSW1wb3J0SGlzdG9yeVJlc3BvbnNlEg4KBmhlaWdodBgBIAEoARIMCgR0aW1lGAIgASgJEg0KBWZpbGVzGAMgASgBEg4KBmZhaWxlZBgEIAEoARIQCghmYWlsdXJlcxgFIAMoCSIeCg5SZWJ1aWxkUmVxdWVzdBIMCgRwYXRoGAEgASgJIoYBCg9SZWJ1aWxkUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIOCgZoZWlnaHQYAiABKAESDAoEdGltZRgDIAEoCRINCgVmaWxlcxgEIAEoARIPCgdmb2xkZXJzGAUgASgBEg0KBWxpbmtzGAYgASgBEhIKCmtlcHRfYXNpZGUYByABKAkiHQoNQ29zaWduUmVxdWVzdBIMCgRwYXRoGAEgASgJIlEKDkNvc2lnblJlc3BvbnNlEg4KBmhlaWdodBgBIAEoARIMCgRoYXNoGAIgASgJEgwKBG5vdGUYAyABKAkSEwoLc2Vlbl9oZWlnaHQYBCABKAEiFwoVU2hvd0hpc3RvcnlLZXlSZXF1ZXN0IhkKF0NyZWF0ZUhpc3RvcnlLZXlSZXF1ZXN0IiUKFEFkZEhpc3RvcnlLZXlSZXF1ZXN0Eg0KBXdvcmRzGAEgASgJIicKCkhpc3RvcnlLZXkSCgoCaWQYASABKAkSDQoFd29yZHMYAiABKAkytgoKDkhpc3RvcnlTZXJ2aWNlEk0KCkxpc3RCbG9ja3MSHS5kcHMuYXBpLnYxLkxpc3RCbG9ja3NSZXF1ZXN0Gh4uZHBzLmFwaS52MS5MaXN0QmxvY2tzUmVzcG9uc2UwARJNCglTaG93QmxvY2sSHC5kcHMuYXBpLnYxLlNob3dCbG9ja1JlcXVlc3QaHS5kcHMuYXBpLnYxLlNob3dCbG9ja1Jlc3BvbnNlIgOQAgESTQoKRGlmZkJsb2NrcxIdLmRwcy5hcGkudjEuRGlmZkJsb2Nrc1JlcXVlc3QaHi5kcHMuYXBpLnYxLkRpZmZCbG9ja3NSZXNwb25zZTABElcKDlJlc3RvcmVIaXN0b3J5EiEuZHBzLmFwaS52MS5SZXN0b3JlSGlzdG9yeVJlcXVlc3QaIi5kcHMuYXBpLnYxLlJlc3RvcmVIaXN0b3J5UmVzcG9uc2USOQoEU2VhbBIXLmRwcy5hcGkudjEuU2VhbFJlcXVlc3QaGC5kcHMuYXBpLnYxLlNlYWxSZXNwb25zZRJWCg1FeHBvcnRIaXN0b3J5EiAuZHBzLmFwaS52MS5FeHBvcnRIaXN0b3J5UmVxdWVzdBohLmRwcy5hcGkudjEuRXhwb3J0SGlzdG9yeVJlc3BvbnNlMAESWQoNRmluZEluSGlzdG9yeRIgLmRwcy5hcGkudjEuRmluZEluSGlzdG9yeVJlcXVlc3QaIS5kcHMuYXBpLnYxLkZpbmRJbkhpc3RvcnlSZXNwb25zZSIDkAIBEjwKBVB1cmdlEhguZHBzLmFwaS52MS5QdXJnZVJlcXVlc3QaGS5kcHMuYXBpLnYxLlB1cmdlUmVzcG9uc2USTQoNU2hvd1JldGVudGlvbhIgLmRwcy5hcGkudjEuU2hvd1JldGVudGlvblJlcXVlc3QaFS5kcHMuYXBpLnYxLlJldGVudGlvbiIDkAIBEkcKDFNldFJldGVudGlvbhIVLmRwcy5hcGkudjEuUmV0ZW50aW9uGiAuZHBzLmFwaS52MS5TZXRSZXRlbnRpb25SZXNwb25zZRJUCg1JbXBvcnRIaXN0b3J5EiAuZHBzLmFwaS52MS5JbXBvcnRIaXN0b3J5UmVxdWVzdBohLmRwcy5hcGkudjEuSW1wb3J0SGlzdG9yeVJlc3BvbnNlEj8KBkNvc2lnbhIZLmRwcy5hcGkudjEuQ29zaWduUmVxdWVzdBoaLmRwcy5hcGkudjEuQ29zaWduUmVzcG9uc2USSwoOU2hvd0hpc3RvcnlLZXkSIS5kcHMuYXBpLnYxLlNob3dIaXN0b3J5S2V5UmVxdWVzdBoWLmRwcy5hcGkudjEuSGlzdG9yeUtleRJPChBDcmVhdGVIaXN0b3J5S2V5EiMuZHBzLmFwaS52MS5DcmVhdGVIaXN0b3J5S2V5UmVxdWVzdBoWLmRwcy5hcGkudjEuSGlzdG9yeUtleRJJCg1BZGRIaXN0b3J5S2V5EiAuZHBzLmFwaS52MS5BZGRIaXN0b3J5S2V5UmVxdWVzdBoWLmRwcy5hcGkudjEuSGlzdG9yeUtleRJCCgdSZWJ1aWxkEhouZHBzLmFwaS52MS5SZWJ1aWxkUmVxdWVzdBobLmRwcy5hcGkudjEuUmVidWlsZFJlc3BvbnNlElYKDVZlcmlmeUhpc3RvcnkSIC5kcHMuYXBpLnYxLlZlcmlmeUhpc3RvcnlSZXF1ZXN0GiEuZHBzLmFwaS52MS5WZXJpZnlIaXN0b3J5UmVzcG9uc2UwAWIGcHJvdG8z", [file_dps_api_v1_namespace]);
+  fileDesc("ChhkcHMvYXBpL3YxL2hpc3RvcnkucHJvdG8SCmRwcy5hcGkudjEipQEKBUJsb2NrEg4KBmhlaWdodBgBIAEoARIMCgRoYXNoGAIgASgJEgwKBHJvb3QYAyABKAkSDAoEdGltZRgEIAEoCRINCgVmaWxlcxgFIAEoARIPCgdmb2xkZXJzGAYgASgBEg0KBWxpbmtzGAcgASgBEhIKCnNpemVfYnl0ZXMYCCABKAESDwoHc2lnbmVycxgJIAMoCRIOCgZ2b3RlcnMYCiABKA0iMgoRTGlzdEJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWxpbWl0GAIgASgBIjcKEkxpc3RCbG9ja3NSZXNwb25zZRIhCgZibG9ja3MYASADKAsyES5kcHMuYXBpLnYxLkJsb2NrIiEKEFNob3dCbG9ja1JlcXVlc3QSDQoFYmxvY2sYASABKAkiQwoRU2hvd0Jsb2NrUmVzcG9uc2USIAoFYmxvY2sYASABKAsyES5kcHMuYXBpLnYxLkJsb2NrEgwKBG5vdGUYAiABKAkiMgoRRGlmZkJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWFmdGVyGAIgASgBIj4KEkRpZmZCbG9ja3NSZXNwb25zZRIoCgdjaGFuZ2VzGAEgAygLMhcuZHBzLmFwaS52MS5FbnRyeUNoYW5nZSJFChVSZXN0b3JlSGlzdG9yeVJlcXVlc3QSDgoGaGVpZ2h0GAEgASgBEgwKBHBhdGgYAiABKAkSDgoGdGFyZ2V0GAMgASgJImkKFlJlc3RvcmVIaXN0b3J5UmVzcG9uc2USDQoFZmlsZXMYASABKAESDwoHZm9sZGVycxgCIAEoARINCgVsaW5rcxgDIAEoARIOCgZmYWlsZWQYBCABKAESEAoIZmFpbHVyZXMYBSADKAkiDQoLU2VhbFJlcXVlc3QiMAoMU2VhbFJlc3BvbnNlEiAKBWJsb2NrGAEgASgLMhEuZHBzLmFwaS52MS5CbG9jayIxChRGaW5kSW5IaXN0b3J5UmVxdWVzdBIMCgRwYXRoGAEgASgJEgsKA2NpZBgCIAEoCSJAChVGaW5kSW5IaXN0b3J5UmVzcG9uc2USJwoFZm91bmQYASADKAsyGC5kcHMuYXBpLnYxLkZvdW5kQ29udGVudCKBAQoMRm91bmRDb250ZW50EgwKBHBhdGgYASABKAkSCwoDY2lkGAIgASgJEhQKDGZpcnN0X2hlaWdodBgDIAEoARIVCg1maXJzdF90aW1lX21zGAQgASgBEhMKC2xhc3RfaGVpZ2h0GAUgASgBEhQKDGxhc3RfdGltZV9tcxgGIAEoASJRCgxQdXJnZVJlcXVlc3QSDAoEcGF0aBgBIAEoCRILCgNjaWQYAiABKAkSDwoHZHJ5X3J1bhgEIAEoCBIPCgdwbGFuX2lkGAUgASgJSgQIAxAEIsgBCg1QdXJnZVJlc3BvbnNlEiQKBWl0ZW1zGAMgAygLMhUuZHBzLmFwaS52MS5QdXJnZUl0ZW0SEgoKaXRlbV9jb3VudBgEIAEoARISCgpmaWxlX2NvdW50GAUgASgBEhQKDHNlYWxlZF9jb3VudBgGIAEoARIPCgdkcm9wcGVkGAcgAygJEiUKBm90aGVycxgIIAMoCzIVLmRwcy5hcGkudjEuUHVyZ2VJdGVtEg8KB3BsYW5faWQYCSABKAlKBAgBEAJKBAgCEAMiWwoJUHVyZ2VJdGVtEgwKBHBhdGgYASABKAkSDAoEa2luZBgCIAEoCRILCgNjaWQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoARIRCglpc19zZWFsZWQYBSABKAgiHAoaQ2hlY2tTZWFsZWRDb250ZW50c1JlcXVlc3QijwIKDlNlYWxlZENvbnRlbnRzEg4KBnN0YXRlcxgBIAEoARIVCg11bnJlYWRfc3RhdGVzGAIgASgBEhkKEWluY29tcGxldGVfc3RhdGVzGAMgASgBEg4KBnB1cmdlZBgEIAEoARIPCgdkZWxldGVkGAUgASgBEgwKBGxvc3QYBiABKAESNQoFZmlsZXMYByADKAsyJi5kcHMuYXBpLnYxLlNlYWxlZENvbnRlbnRzLk1pc3NpbmdGaWxlGlUKC01pc3NpbmdGaWxlEgwKBHBhdGgYASABKAkSDQoFY2F1c2UYAiABKAkSFAoMZmlyc3RfaGVpZ2h0GAMgASgBEhMKC2xhc3RfaGVpZ2h0GAQgASgBIhYKFFNob3dSZXRlbnRpb25SZXF1ZXN0IngKCVJldGVudGlvbhIOCgZhbGxfbXMYASABKAESEQoJaG91cmx5X21zGAIgASgBEhAKCGRhaWx5X21zGAMgASgBEhEKCXdlZWtseV9tcxgEIAEoARISCgptb250aGx5X21zGAUgASgBEg8KB2xvY2tfbXMYBiABKAEiogEKE1NldFJldGVudGlvblJlcXVlc3QSDgoGYWxsX21zGAEgASgBEhEKCWhvdXJseV9tcxgCIAEoARIQCghkYWlseV9tcxgDIAEoARIRCgl3ZWVrbHlfbXMYBCABKAESEgoKbW9udGhseV9tcxgFIAEoARIPCgdsb2NrX21zGAYgASgBEg0KBWZvcmNlGAcgASgIEg8KB2RyeV9ydW4YCCABKAgiLQoUU2V0UmV0ZW50aW9uUmVzcG9uc2USFQoNZW5kaW5nX3N0YXRlcxgBIAEoASJBChRFeHBvcnRIaXN0b3J5UmVxdWVzdBIVCg13aXRoX2NvbnRlbnRzGAEgASgIEhIKCnRpbWVvdXRfbXMYAiABKA0iUwoVRXhwb3J0SGlzdG9yeVJlc3BvbnNlEg0KBWxpbmVzGAEgAygJEisKB21pc3NpbmcYAiADKAsyGi5kcHMuYXBpLnYxLk1pc3NpbmdDb250ZW50Ii4KDk1pc3NpbmdDb250ZW50EgwKBHBhdGgYASABKAkSDgoGcmVhc29uGAIgASgJIhYKFFZlcmlmeUhpc3RvcnlSZXF1ZXN0Iq4BChVWZXJpZnlIaXN0b3J5UmVzcG9uc2USKgoHZGFtYWdlZBgBIAEoCzIXLmRwcy5hcGkudjEuQmxvY2tEYW1hZ2VIABIzCgdzdW1tYXJ5GAIgASgLMiAuZHBzLmFwaS52MS5WZXJpZnlIaXN0b3J5U3VtbWFyeUgAEisKBnB1cmdlZBgDIAEoCzIZLmRwcy5hcGkudjEuUHVyZ2VkQ29udGVudEgAQgcKBWV2ZW50IisKC0Jsb2NrRGFtYWdlEg4KBmhlaWdodBgBIAEoARIMCgR3aGF0GAIgASgJIjkKDVB1cmdlZENvbnRlbnQSCwoDY2lkGAEgASgJEg8KB3RpbWVfbXMYAiABKAESCgoCYnkYAyABKAkiRwoUVmVyaWZ5SGlzdG9yeVN1bW1hcnkSDgoGYmxvY2tzGAEgASgBEg8KB2RhbWFnZWQYAiABKAESDgoGc3RhdGVzGAMgASgBIjQKFEltcG9ydEhpc3RvcnlSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGdGFyZ2V0GAIgASgJImYKFUltcG9ydEhpc3RvcnlSZXNwb25zZRIOCgZoZWlnaHQYASABKAESDAoEdGltZRgCIAEoCRINCgVmaWxlcxgDIAEoARIOCgZmYWlsZWQYBCABKAESEAoIZmFpbHVyZXMYBSADKAkiHgoOUmVidWlsZFJlcXVlc3QSDAoEcGF0aBgBIAEoCSKGAQoPUmVidWlsZFJlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSDgoGaGVpZ2h0GAIgASgBEgwKBHRpbWUYAyABKAkSDQoFZmlsZXMYBCABKAESDwoHZm9sZGVycxgFIAEoARINCgVsaW5rcxgGIAEoARISCgprZXB0X2FzaWRlGAcgASgJIh0KDUNvc2lnblJlcXVlc3QSDAoEcGF0aBgBIAEoCSJRCg5Db3NpZ25SZXNwb25zZRIOCgZoZWlnaHQYASABKAESDAoEaGFzaBgCIAEoCRIMCgRub3RlGAMgASgJEhMKC3NlZW5faGVpZ2h0GAQgASgBIhcKFVNob3dIaXN0b3J5S2V5UmVxdWVzdCIZChdDcmVhdGVIaXN0b3J5S2V5UmVxdWVzdCIlChRBZGRIaXN0b3J5S2V5UmVxdWVzdBINCgV3b3JkcxgBIAEoCSInCgpIaXN0b3J5S2V5EgoKAmlkGAEgASgJEg0KBXdvcmRzGAIgASgJMqALCg5IaXN0b3J5U2VydmljZRJNCgpMaXN0QmxvY2tzEh0uZHBzLmFwaS52MS5MaXN0QmxvY2tzUmVxdWVzdBoeLmRwcy5hcGkudjEuTGlzdEJsb2Nrc1Jlc3BvbnNlMAESTQoJU2hvd0Jsb2NrEhwuZHBzLmFwaS52MS5TaG93QmxvY2tSZXF1ZXN0Gh0uZHBzLmFwaS52MS5TaG93QmxvY2tSZXNwb25zZSIDkAIBEk0KCkRpZmZCbG9ja3MSHS5kcHMuYXBpLnYxLkRpZmZCbG9ja3NSZXF1ZXN0Gh4uZHBzLmFwaS52MS5EaWZmQmxvY2tzUmVzcG9uc2UwARJXCg5SZXN0b3JlSGlzdG9yeRIhLmRwcy5hcGkudjEuUmVzdG9yZUhpc3RvcnlSZXF1ZXN0GiIuZHBzLmFwaS52MS5SZXN0b3JlSGlzdG9yeVJlc3BvbnNlEjkKBFNlYWwSFy5kcHMuYXBpLnYxLlNlYWxSZXF1ZXN0GhguZHBzLmFwaS52MS5TZWFsUmVzcG9uc2USVgoNRXhwb3J0SGlzdG9yeRIgLmRwcy5hcGkudjEuRXhwb3J0SGlzdG9yeVJlcXVlc3QaIS5kcHMuYXBpLnYxLkV4cG9ydEhpc3RvcnlSZXNwb25zZTABElkKDUZpbmRJbkhpc3RvcnkSIC5kcHMuYXBpLnYxLkZpbmRJbkhpc3RvcnlSZXF1ZXN0GiEuZHBzLmFwaS52MS5GaW5kSW5IaXN0b3J5UmVzcG9uc2UiA5ACARI8CgVQdXJnZRIYLmRwcy5hcGkudjEuUHVyZ2VSZXF1ZXN0GhkuZHBzLmFwaS52MS5QdXJnZVJlc3BvbnNlEk0KDVNob3dSZXRlbnRpb24SIC5kcHMuYXBpLnYxLlNob3dSZXRlbnRpb25SZXF1ZXN0GhUuZHBzLmFwaS52MS5SZXRlbnRpb24iA5ACARJRCgxTZXRSZXRlbnRpb24SHy5kcHMuYXBpLnYxLlNldFJldGVudGlvblJlcXVlc3QaIC5kcHMuYXBpLnYxLlNldFJldGVudGlvblJlc3BvbnNlEl4KE0NoZWNrU2VhbGVkQ29udGVudHMSJi5kcHMuYXBpLnYxLkNoZWNrU2VhbGVkQ29udGVudHNSZXF1ZXN0GhouZHBzLmFwaS52MS5TZWFsZWRDb250ZW50cyIDkAIBElQKDUltcG9ydEhpc3RvcnkSIC5kcHMuYXBpLnYxLkltcG9ydEhpc3RvcnlSZXF1ZXN0GiEuZHBzLmFwaS52MS5JbXBvcnRIaXN0b3J5UmVzcG9uc2USPwoGQ29zaWduEhkuZHBzLmFwaS52MS5Db3NpZ25SZXF1ZXN0GhouZHBzLmFwaS52MS5Db3NpZ25SZXNwb25zZRJLCg5TaG93SGlzdG9yeUtleRIhLmRwcy5hcGkudjEuU2hvd0hpc3RvcnlLZXlSZXF1ZXN0GhYuZHBzLmFwaS52MS5IaXN0b3J5S2V5Ek8KEENyZWF0ZUhpc3RvcnlLZXkSIy5kcHMuYXBpLnYxLkNyZWF0ZUhpc3RvcnlLZXlSZXF1ZXN0GhYuZHBzLmFwaS52MS5IaXN0b3J5S2V5EkkKDUFkZEhpc3RvcnlLZXkSIC5kcHMuYXBpLnYxLkFkZEhpc3RvcnlLZXlSZXF1ZXN0GhYuZHBzLmFwaS52MS5IaXN0b3J5S2V5EkIKB1JlYnVpbGQSGi5kcHMuYXBpLnYxLlJlYnVpbGRSZXF1ZXN0GhsuZHBzLmFwaS52MS5SZWJ1aWxkUmVzcG9uc2USVgoNVmVyaWZ5SGlzdG9yeRIgLmRwcy5hcGkudjEuVmVyaWZ5SGlzdG9yeVJlcXVlc3QaIS5kcHMuYXBpLnYxLlZlcmlmeUhpc3RvcnlSZXNwb25zZTABYgZwcm90bzM", [file_dps_api_v1_namespace]);
 
 /**
  * @generated from message dps.api.v1.Block
@@ -408,7 +408,8 @@ export const FoundContentSchema: GenMessage<FoundContent> = /*@__PURE__*/
  */
 export type PurgeRequest = Message<"dps.api.v1.PurgeRequest"> & {
   /**
-   * Either a path, for all contents that it has and had, or a CID.
+   * Either a path or a CID. A path stands for a file with its earlier versions, or for all files in a folder, also in the
+   * trash. Other files with the same bytes stay. A CID stands for all files and versions that have this content.
    *
    * @generated from field: string path = 1;
    */
@@ -420,11 +421,18 @@ export type PurgeRequest = Message<"dps.api.v1.PurgeRequest"> & {
   cid: string;
 
   /**
-   * With a path: also removes other paths with the same content.
+   * Only lists what would be destroyed.
    *
-   * @generated from field: bool force = 3;
+   * @generated from field: bool dry_run = 4;
    */
-  force: boolean;
+  dryRun: boolean;
+
+  /**
+   * From the answer to a dry run. If the list has changed since, the call fails with ABORTED and destroys nothing.
+   *
+   * @generated from field: string plan_id = 5;
+   */
+  planId: string;
 };
 
 /**
@@ -435,20 +443,53 @@ export const PurgeRequestSchema: GenMessage<PurgeRequest> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_history, 14);
 
 /**
+ * Each list has at most 10,000 items.
+ *
  * @generated from message dps.api.v1.PurgeResponse
  */
 export type PurgeResponse = Message<"dps.api.v1.PurgeResponse"> & {
   /**
-   * @generated from field: double contents = 1;
+   * What is destroyed.
+   *
+   * @generated from field: repeated dps.api.v1.PurgeItem items = 3;
    */
-  contents: number;
+  items: PurgeItem[];
 
   /**
-   * The paths that were removed.
+   * The number of all items, of the current files among them, and of those that sealed states contain.
    *
-   * @generated from field: repeated string paths = 2;
+   * @generated from field: double item_count = 4;
    */
-  paths: string[];
+  itemCount: number;
+
+  /**
+   * @generated from field: double file_count = 5;
+   */
+  fileCount: number;
+
+  /**
+   * @generated from field: double sealed_count = 6;
+   */
+  sealedCount: number;
+
+  /**
+   * The paths of removed folders and symlinks that leave the trash.
+   *
+   * @generated from field: repeated string dropped = 7;
+   */
+  dropped: string[];
+
+  /**
+   * Other files and pins with the same contents. They stay, and so do their bytes.
+   *
+   * @generated from field: repeated dps.api.v1.PurgeItem others = 8;
+   */
+  others: PurgeItem[];
+
+  /**
+   * @generated from field: string plan_id = 9;
+   */
+  planId: string;
 };
 
 /**
@@ -457,6 +498,153 @@ export type PurgeResponse = Message<"dps.api.v1.PurgeResponse"> & {
  */
 export const PurgeResponseSchema: GenMessage<PurgeResponse> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_history, 15);
+
+/**
+ * @generated from message dps.api.v1.PurgeItem
+ */
+export type PurgeItem = Message<"dps.api.v1.PurgeItem"> & {
+  /**
+   * For a pin, the CID.
+   *
+   * @generated from field: string path = 1;
+   */
+  path: string;
+
+  /**
+   * "file", "version" (it was replaced), "removed" (it is in the trash) or "pin".
+   *
+   * @generated from field: string kind = 2;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: string cid = 3;
+   */
+  cid: string;
+
+  /**
+   * @generated from field: double size_bytes = 4;
+   */
+  sizeBytes: number;
+
+  /**
+   * Whether a sealed state contains it.
+   *
+   * @generated from field: bool is_sealed = 5;
+   */
+  isSealed: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.PurgeItem.
+ * Use `create(PurgeItemSchema)` to create a new message.
+ */
+export const PurgeItemSchema: GenMessage<PurgeItem> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_history, 16);
+
+/**
+ * @generated from message dps.api.v1.CheckSealedContentsRequest
+ */
+export type CheckSealedContentsRequest = Message<"dps.api.v1.CheckSealedContentsRequest"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.CheckSealedContentsRequest.
+ * Use `create(CheckSealedContentsRequestSchema)` to create a new message.
+ */
+export const CheckSealedContentsRequestSchema: GenMessage<CheckSealedContentsRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_history, 17);
+
+/**
+ * @generated from message dps.api.v1.SealedContents
+ */
+export type SealedContents = Message<"dps.api.v1.SealedContents"> & {
+  /**
+   * The kept states that were read, and those that this node doesn't have yet.
+   *
+   * @generated from field: double states = 1;
+   */
+  states: number;
+
+  /**
+   * @generated from field: double unread_states = 2;
+   */
+  unreadStates: number;
+
+  /**
+   * The states in which at least one file has no content.
+   *
+   * @generated from field: double incomplete_states = 3;
+   */
+  incompleteStates: number;
+
+  /**
+   * The numbers of such files, by their cause.
+   *
+   * @generated from field: double purged = 4;
+   */
+  purged: number;
+
+  /**
+   * @generated from field: double deleted = 5;
+   */
+  deleted: number;
+
+  /**
+   * @generated from field: double lost = 6;
+   */
+  lost: number;
+
+  /**
+   * The first 1,000 of them.
+   *
+   * @generated from field: repeated dps.api.v1.SealedContents.MissingFile files = 7;
+   */
+  files: SealedContents_MissingFile[];
+};
+
+/**
+ * Describes the message dps.api.v1.SealedContents.
+ * Use `create(SealedContentsSchema)` to create a new message.
+ */
+export const SealedContentsSchema: GenMessage<SealedContents> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_history, 18);
+
+/**
+ * @generated from message dps.api.v1.SealedContents.MissingFile
+ */
+export type SealedContents_MissingFile = Message<"dps.api.v1.SealedContents.MissingFile"> & {
+  /**
+   * @generated from field: string path = 1;
+   */
+  path: string;
+
+  /**
+   * "purged", "deleted" (taken out of the trash, or not kept at all) or "lost" (no member has it).
+   *
+   * @generated from field: string cause = 2;
+   */
+  cause: string;
+
+  /**
+   * The first and the last block whose state has it.
+   *
+   * @generated from field: double first_height = 3;
+   */
+  firstHeight: number;
+
+  /**
+   * @generated from field: double last_height = 4;
+   */
+  lastHeight: number;
+};
+
+/**
+ * Describes the message dps.api.v1.SealedContents.MissingFile.
+ * Use `create(SealedContents_MissingFileSchema)` to create a new message.
+ */
+export const SealedContents_MissingFileSchema: GenMessage<SealedContents_MissingFile> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_history, 18, 0);
 
 /**
  * @generated from message dps.api.v1.ShowRetentionRequest
@@ -469,7 +657,7 @@ export type ShowRetentionRequest = Message<"dps.api.v1.ShowRetentionRequest"> & 
  * Use `create(ShowRetentionRequestSchema)` to create a new message.
  */
 export const ShowRetentionRequestSchema: GenMessage<ShowRetentionRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 16);
+  messageDesc(file_dps_api_v1_history, 19);
 
 /**
  * Milliseconds for which the last state of each period is kept.
@@ -515,12 +703,76 @@ export type Retention = Message<"dps.api.v1.Retention"> & {
  * Use `create(RetentionSchema)` to create a new message.
  */
 export const RetentionSchema: GenMessage<Retention> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 17);
+  messageDesc(file_dps_api_v1_history, 20);
+
+/**
+ * The first six fields are those of Retention.
+ *
+ * @generated from message dps.api.v1.SetRetentionRequest
+ */
+export type SetRetentionRequest = Message<"dps.api.v1.SetRetentionRequest"> & {
+  /**
+   * @generated from field: double all_ms = 1;
+   */
+  allMs: number;
+
+  /**
+   * @generated from field: double hourly_ms = 2;
+   */
+  hourlyMs: number;
+
+  /**
+   * @generated from field: double daily_ms = 3;
+   */
+  dailyMs: number;
+
+  /**
+   * @generated from field: double weekly_ms = 4;
+   */
+  weeklyMs: number;
+
+  /**
+   * @generated from field: double monthly_ms = 5;
+   */
+  monthlyMs: number;
+
+  /**
+   * @generated from field: double lock_ms = 6;
+   */
+  lockMs: number;
+
+  /**
+   * Needed if kept states end now because of the new rule.
+   *
+   * @generated from field: bool force = 7;
+   */
+  force: boolean;
+
+  /**
+   * Changes nothing.
+   *
+   * @generated from field: bool dry_run = 8;
+   */
+  dryRun: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.SetRetentionRequest.
+ * Use `create(SetRetentionRequestSchema)` to create a new message.
+ */
+export const SetRetentionRequestSchema: GenMessage<SetRetentionRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_history, 21);
 
 /**
  * @generated from message dps.api.v1.SetRetentionResponse
  */
 export type SetRetentionResponse = Message<"dps.api.v1.SetRetentionResponse"> & {
+  /**
+   * The number of states that end now because of the new rule.
+   *
+   * @generated from field: double ending_states = 1;
+   */
+  endingStates: number;
 };
 
 /**
@@ -528,7 +780,7 @@ export type SetRetentionResponse = Message<"dps.api.v1.SetRetentionResponse"> & 
  * Use `create(SetRetentionResponseSchema)` to create a new message.
  */
 export const SetRetentionResponseSchema: GenMessage<SetRetentionResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 18);
+  messageDesc(file_dps_api_v1_history, 22);
 
 /**
  * @generated from message dps.api.v1.ExportHistoryRequest
@@ -554,7 +806,7 @@ export type ExportHistoryRequest = Message<"dps.api.v1.ExportHistoryRequest"> & 
  * Use `create(ExportHistoryRequestSchema)` to create a new message.
  */
 export const ExportHistoryRequestSchema: GenMessage<ExportHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 19);
+  messageDesc(file_dps_api_v1_history, 23);
 
 /**
  * @generated from message dps.api.v1.ExportHistoryResponse
@@ -578,7 +830,7 @@ export type ExportHistoryResponse = Message<"dps.api.v1.ExportHistoryResponse"> 
  * Use `create(ExportHistoryResponseSchema)` to create a new message.
  */
 export const ExportHistoryResponseSchema: GenMessage<ExportHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 20);
+  messageDesc(file_dps_api_v1_history, 24);
 
 /**
  * @generated from message dps.api.v1.MissingContent
@@ -600,7 +852,7 @@ export type MissingContent = Message<"dps.api.v1.MissingContent"> & {
  * Use `create(MissingContentSchema)` to create a new message.
  */
 export const MissingContentSchema: GenMessage<MissingContent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 21);
+  messageDesc(file_dps_api_v1_history, 25);
 
 /**
  * @generated from message dps.api.v1.VerifyHistoryRequest
@@ -613,7 +865,7 @@ export type VerifyHistoryRequest = Message<"dps.api.v1.VerifyHistoryRequest"> & 
  * Use `create(VerifyHistoryRequestSchema)` to create a new message.
  */
 export const VerifyHistoryRequestSchema: GenMessage<VerifyHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 22);
+  messageDesc(file_dps_api_v1_history, 26);
 
 /**
  * @generated from message dps.api.v1.VerifyHistoryResponse
@@ -648,7 +900,7 @@ export type VerifyHistoryResponse = Message<"dps.api.v1.VerifyHistoryResponse"> 
  * Use `create(VerifyHistoryResponseSchema)` to create a new message.
  */
 export const VerifyHistoryResponseSchema: GenMessage<VerifyHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 23);
+  messageDesc(file_dps_api_v1_history, 27);
 
 /**
  * @generated from message dps.api.v1.BlockDamage
@@ -670,7 +922,7 @@ export type BlockDamage = Message<"dps.api.v1.BlockDamage"> & {
  * Use `create(BlockDamageSchema)` to create a new message.
  */
 export const BlockDamageSchema: GenMessage<BlockDamage> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 24);
+  messageDesc(file_dps_api_v1_history, 28);
 
 /**
  * A content that was destroyed on purpose. It is not damaged.
@@ -701,7 +953,7 @@ export type PurgedContent = Message<"dps.api.v1.PurgedContent"> & {
  * Use `create(PurgedContentSchema)` to create a new message.
  */
 export const PurgedContentSchema: GenMessage<PurgedContent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 25);
+  messageDesc(file_dps_api_v1_history, 29);
 
 /**
  * @generated from message dps.api.v1.VerifyHistorySummary
@@ -730,7 +982,7 @@ export type VerifyHistorySummary = Message<"dps.api.v1.VerifyHistorySummary"> & 
  * Use `create(VerifyHistorySummarySchema)` to create a new message.
  */
 export const VerifyHistorySummarySchema: GenMessage<VerifyHistorySummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 26);
+  messageDesc(file_dps_api_v1_history, 30);
 
 /**
  * @generated from message dps.api.v1.ImportHistoryRequest
@@ -756,7 +1008,7 @@ export type ImportHistoryRequest = Message<"dps.api.v1.ImportHistoryRequest"> & 
  * Use `create(ImportHistoryRequestSchema)` to create a new message.
  */
 export const ImportHistoryRequestSchema: GenMessage<ImportHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 27);
+  messageDesc(file_dps_api_v1_history, 31);
 
 /**
  * @generated from message dps.api.v1.ImportHistoryResponse
@@ -799,7 +1051,7 @@ export type ImportHistoryResponse = Message<"dps.api.v1.ImportHistoryResponse"> 
  * Use `create(ImportHistoryResponseSchema)` to create a new message.
  */
 export const ImportHistoryResponseSchema: GenMessage<ImportHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 28);
+  messageDesc(file_dps_api_v1_history, 32);
 
 /**
  * @generated from message dps.api.v1.RebuildRequest
@@ -818,7 +1070,7 @@ export type RebuildRequest = Message<"dps.api.v1.RebuildRequest"> & {
  * Use `create(RebuildRequestSchema)` to create a new message.
  */
 export const RebuildRequestSchema: GenMessage<RebuildRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 29);
+  messageDesc(file_dps_api_v1_history, 33);
 
 /**
  * @generated from message dps.api.v1.RebuildResponse
@@ -869,7 +1121,7 @@ export type RebuildResponse = Message<"dps.api.v1.RebuildResponse"> & {
  * Use `create(RebuildResponseSchema)` to create a new message.
  */
 export const RebuildResponseSchema: GenMessage<RebuildResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 30);
+  messageDesc(file_dps_api_v1_history, 34);
 
 /**
  * @generated from message dps.api.v1.CosignRequest
@@ -888,7 +1140,7 @@ export type CosignRequest = Message<"dps.api.v1.CosignRequest"> & {
  * Use `create(CosignRequestSchema)` to create a new message.
  */
 export const CosignRequestSchema: GenMessage<CosignRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 31);
+  messageDesc(file_dps_api_v1_history, 35);
 
 /**
  * @generated from message dps.api.v1.CosignResponse
@@ -924,7 +1176,7 @@ export type CosignResponse = Message<"dps.api.v1.CosignResponse"> & {
  * Use `create(CosignResponseSchema)` to create a new message.
  */
 export const CosignResponseSchema: GenMessage<CosignResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 32);
+  messageDesc(file_dps_api_v1_history, 36);
 
 /**
  * @generated from message dps.api.v1.ShowHistoryKeyRequest
@@ -937,7 +1189,7 @@ export type ShowHistoryKeyRequest = Message<"dps.api.v1.ShowHistoryKeyRequest"> 
  * Use `create(ShowHistoryKeyRequestSchema)` to create a new message.
  */
 export const ShowHistoryKeyRequestSchema: GenMessage<ShowHistoryKeyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 33);
+  messageDesc(file_dps_api_v1_history, 37);
 
 /**
  * @generated from message dps.api.v1.CreateHistoryKeyRequest
@@ -950,7 +1202,7 @@ export type CreateHistoryKeyRequest = Message<"dps.api.v1.CreateHistoryKeyReques
  * Use `create(CreateHistoryKeyRequestSchema)` to create a new message.
  */
 export const CreateHistoryKeyRequestSchema: GenMessage<CreateHistoryKeyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 34);
+  messageDesc(file_dps_api_v1_history, 38);
 
 /**
  * @generated from message dps.api.v1.AddHistoryKeyRequest
@@ -969,7 +1221,7 @@ export type AddHistoryKeyRequest = Message<"dps.api.v1.AddHistoryKeyRequest"> & 
  * Use `create(AddHistoryKeyRequestSchema)` to create a new message.
  */
 export const AddHistoryKeyRequestSchema: GenMessage<AddHistoryKeyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 35);
+  messageDesc(file_dps_api_v1_history, 39);
 
 /**
  * @generated from message dps.api.v1.HistoryKey
@@ -995,7 +1247,7 @@ export type HistoryKey = Message<"dps.api.v1.HistoryKey"> & {
  * Use `create(HistoryKeySchema)` to create a new message.
  */
 export const HistoryKeySchema: GenMessage<HistoryKey> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 36);
+  messageDesc(file_dps_api_v1_history, 40);
 
 /**
  * @generated from service dps.api.v1.HistoryService
@@ -1071,7 +1323,7 @@ export const HistoryService: GenService<{
     output: typeof FindInHistoryResponseSchema;
   },
   /**
-   * Destroys a content for good: all paths and past versions with it are removed. A block records this.
+   * Destroys a file with its earlier versions, the files of a folder, or a content wherever it is. A block records this.
    *
    * @generated from rpc dps.api.v1.HistoryService.Purge
    */
@@ -1093,8 +1345,18 @@ export const HistoryService: GenService<{
    */
   setRetention: {
     methodKind: "unary";
-    input: typeof RetentionSchema;
+    input: typeof SetRetentionRequestSchema;
     output: typeof SetRetentionResponseSchema;
+  },
+  /**
+   * Finds the files of kept states whose contents the cluster no longer has. It reads no bytes of files.
+   *
+   * @generated from rpc dps.api.v1.HistoryService.CheckSealedContents
+   */
+  checkSealedContents: {
+    methodKind: "unary";
+    input: typeof CheckSealedContentsRequestSchema;
+    output: typeof SealedContentsSchema;
   },
   /**
    * Adds the files of an exported history to the namespace. Existing entries stay.

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/versions.proto.
  */
 export const file_dps_api_v1_versions: GenFile = /*@__PURE__*/
-  fileDesc("ChlkcHMvYXBpL3YxL3ZlcnNpb25zLnByb3RvEgpkcHMuYXBpLnYxIvkBCgtQYXN0VmVyc2lvbhIOCgZudW1iZXIYASABKAESDAoEcGF0aBgCIAEoCRIMCgRraW5kGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESCwoDY2lkGAUgASgJEhAKCG10aW1lX25zGAYgASgDEg4KBnB1dF9ieRgHIAEoCRITCgtpc19yZXBsYWNlZBgIIAEoCBIOCgZjaGFuZ2UYCSABKAESEwoLZW5kZWRfYXRfbXMYCiABKAESEAoIZW5kZWRfYnkYCyABKAkSFQoNa2VwdF91bnRpbF9tcxgMIAEoARIYChBoaXN0b3J5X3VudGlsX21zGA0gASgBIjkKDFBhc3RWZXJzaW9ucxIpCgh2ZXJzaW9ucxgBIAMoCzIXLmRwcy5hcGkudjEuUGFzdFZlcnNpb24iIwoTTGlzdFZlcnNpb25zUmVxdWVzdBIMCgRwYXRoGAEgASgJIh8KEExpc3RUcmFzaFJlcXVlc3QSCwoDYWxsGAEgASgIIjoKDlJlc3RvcmVSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGbnVtYmVyGAIgASgBEgoKAnRvGAMgASgJIkIKD1Jlc3RvcmVSZXNwb25zZRIMCgRwYXRoGAEgASgJEg8KB3ZlcnNpb24YAiABKAESEAoIcmVwbGFjZWQYAyABKAgiXQoLVW5kb1JlcXVlc3QSDAoEcGF0aBgBIAEoCRIQCghzaW5jZV9tcxgCIAEoARIOCgZjaGFuZ2UYAyABKAESEwoGYWdvX21zGAQgASgBSACIAQFCCQoHX2Fnb19tcyLHAQoMVW5kb1Jlc3BvbnNlEjIKB2VudHJpZXMYASADKAsyIS5kcHMuYXBpLnYxLlVuZG9SZXNwb25zZS5SZXN0b3JlZBqCAQoIUmVzdG9yZWQSDAoEcGF0aBgBIAEoCRINCgVlcnJvchgCIAEoCRIMCgRoaW50GAMgASgJEhQKDHdhc19yZXBsYWNlZBgEIAEoCBITCgtlbmRlZF9hdF9tcxgFIAEoARIOCgZjaGFuZ2UYBiABKAkSEAoIbW92ZWRfdG8YByABKAkiIAoRRW1wdHlUcmFzaFJlcXVlc3QSCwoDYWxsGAEgASgIIiUKEkVtcHR5VHJhc2hSZXNwb25zZRIPCgdkcm9wcGVkGAEgASgBIikKFFNldFVuZG9XaW5kb3dSZXF1ZXN0EhEKCXdpbmRvd19tcxgBIAEoASIXChVTZXRVbmRvV2luZG93UmVzcG9uc2UyzAMKD1ZlcnNpb25zU2VydmljZRJOCgxMaXN0VmVyc2lvbnMSHy5kcHMuYXBpLnYxLkxpc3RWZXJzaW9uc1JlcXVlc3QaGC5kcHMuYXBpLnYxLlBhc3RWZXJzaW9ucyIDkAIBEkUKCUxpc3RUcmFzaBIcLmRwcy5hcGkudjEuTGlzdFRyYXNoUmVxdWVzdBoYLmRwcy5hcGkudjEuUGFzdFZlcnNpb25zMAESQgoHUmVzdG9yZRIaLmRwcy5hcGkudjEuUmVzdG9yZVJlcXVlc3QaGy5kcHMuYXBpLnYxLlJlc3RvcmVSZXNwb25zZRI7CgRVbmRvEhcuZHBzLmFwaS52MS5VbmRvUmVxdWVzdBoYLmRwcy5hcGkudjEuVW5kb1Jlc3BvbnNlMAESSwoKRW1wdHlUcmFzaBIdLmRwcy5hcGkudjEuRW1wdHlUcmFzaFJlcXVlc3QaHi5kcHMuYXBpLnYxLkVtcHR5VHJhc2hSZXNwb25zZRJUCg1TZXRVbmRvV2luZG93EiAuZHBzLmFwaS52MS5TZXRVbmRvV2luZG93UmVxdWVzdBohLmRwcy5hcGkudjEuU2V0VW5kb1dpbmRvd1Jlc3BvbnNlYgZwcm90bzM");
+  fileDesc("ChlkcHMvYXBpL3YxL3ZlcnNpb25zLnByb3RvEgpkcHMuYXBpLnYxIvkBCgtQYXN0VmVyc2lvbhIOCgZudW1iZXIYASABKAESDAoEcGF0aBgCIAEoCRIMCgRraW5kGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESCwoDY2lkGAUgASgJEhAKCG10aW1lX25zGAYgASgDEg4KBnB1dF9ieRgHIAEoCRITCgtpc19yZXBsYWNlZBgIIAEoCBIOCgZjaGFuZ2UYCSABKAESEwoLZW5kZWRfYXRfbXMYCiABKAESEAoIZW5kZWRfYnkYCyABKAkSFQoNa2VwdF91bnRpbF9tcxgMIAEoARIYChBoaXN0b3J5X3VudGlsX21zGA0gASgBIjkKDFBhc3RWZXJzaW9ucxIpCgh2ZXJzaW9ucxgBIAMoCzIXLmRwcy5hcGkudjEuUGFzdFZlcnNpb24iIwoTTGlzdFZlcnNpb25zUmVxdWVzdBIMCgRwYXRoGAEgASgJIh8KEExpc3RUcmFzaFJlcXVlc3QSCwoDYWxsGAEgASgIIjoKDlJlc3RvcmVSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGbnVtYmVyGAIgASgBEgoKAnRvGAMgASgJIkIKD1Jlc3RvcmVSZXNwb25zZRIMCgRwYXRoGAEgASgJEg8KB3ZlcnNpb24YAiABKAESEAoIcmVwbGFjZWQYAyABKAgiXQoLVW5kb1JlcXVlc3QSDAoEcGF0aBgBIAEoCRIQCghzaW5jZV9tcxgCIAEoARIOCgZjaGFuZ2UYAyABKAESEwoGYWdvX21zGAQgASgBSACIAQFCCQoHX2Fnb19tcyLHAQoMVW5kb1Jlc3BvbnNlEjIKB2VudHJpZXMYASADKAsyIS5kcHMuYXBpLnYxLlVuZG9SZXNwb25zZS5SZXN0b3JlZBqCAQoIUmVzdG9yZWQSDAoEcGF0aBgBIAEoCRINCgVlcnJvchgCIAEoCRIMCgRoaW50GAMgASgJEhQKDHdhc19yZXBsYWNlZBgEIAEoCBITCgtlbmRlZF9hdF9tcxgFIAEoARIOCgZjaGFuZ2UYBiABKAkSEAoIbW92ZWRfdG8YByABKAkiQgoLU2VhbGVkRmlsZXMSDQoFZmlsZXMYASABKAESEgoKc2l6ZV9ieXRlcxgCIAEoARIQCghleGFtcGxlcxgDIAMoCSJkChFFbXB0eVRyYXNoUmVxdWVzdBILCgNhbGwYASABKAgSDAoEcGF0aBgCIAEoCRINCgVmb3JjZRgDIAEoCBIUCgxrZWVwX2hpc3RvcnkYBCABKAgSDwoHZHJ5X3J1bhgFIAEoCCJhChJFbXB0eVRyYXNoUmVzcG9uc2USDwoHZHJvcHBlZBgBIAEoARInCgZzZWFsZWQYAiABKAsyFy5kcHMuYXBpLnYxLlNlYWxlZEZpbGVzEhEKCW1heV9mb3JjZRgDIAEoCCJoChRTZXRVbmRvV2luZG93UmVxdWVzdBIRCgl3aW5kb3dfbXMYASABKAESDAoEcGF0aBgCIAEoCRIPCgdpbmhlcml0GAMgASgIEg0KBWZvcmNlGAQgASgIEg8KB2RyeV9ydW4YBSABKAgiQAoVU2V0VW5kb1dpbmRvd1Jlc3BvbnNlEicKBnNlYWxlZBgBIAEoCzIXLmRwcy5hcGkudjEuU2VhbGVkRmlsZXMiGAoWTGlzdFVuZG9XaW5kb3dzUmVxdWVzdCJCChdMaXN0VW5kb1dpbmRvd3NSZXNwb25zZRInCgd3aW5kb3dzGAEgAygLMhYuZHBzLmFwaS52MS5VbmRvV2luZG93Ii0KClVuZG9XaW5kb3cSDAoEcGF0aBgBIAEoCRIRCgl3aW5kb3dfbXMYAiABKAEyrQQKD1ZlcnNpb25zU2VydmljZRJOCgxMaXN0VmVyc2lvbnMSHy5kcHMuYXBpLnYxLkxpc3RWZXJzaW9uc1JlcXVlc3QaGC5kcHMuYXBpLnYxLlBhc3RWZXJzaW9ucyIDkAIBEkUKCUxpc3RUcmFzaBIcLmRwcy5hcGkudjEuTGlzdFRyYXNoUmVxdWVzdBoYLmRwcy5hcGkudjEuUGFzdFZlcnNpb25zMAESQgoHUmVzdG9yZRIaLmRwcy5hcGkudjEuUmVzdG9yZVJlcXVlc3QaGy5kcHMuYXBpLnYxLlJlc3RvcmVSZXNwb25zZRI7CgRVbmRvEhcuZHBzLmFwaS52MS5VbmRvUmVxdWVzdBoYLmRwcy5hcGkudjEuVW5kb1Jlc3BvbnNlMAESSwoKRW1wdHlUcmFzaBIdLmRwcy5hcGkudjEuRW1wdHlUcmFzaFJlcXVlc3QaHi5kcHMuYXBpLnYxLkVtcHR5VHJhc2hSZXNwb25zZRJUCg1TZXRVbmRvV2luZG93EiAuZHBzLmFwaS52MS5TZXRVbmRvV2luZG93UmVxdWVzdBohLmRwcy5hcGkudjEuU2V0VW5kb1dpbmRvd1Jlc3BvbnNlEl8KD0xpc3RVbmRvV2luZG93cxIiLmRwcy5hcGkudjEuTGlzdFVuZG9XaW5kb3dzUmVxdWVzdBojLmRwcy5hcGkudjEuTGlzdFVuZG9XaW5kb3dzUmVzcG9uc2UiA5ACAWIGcHJvdG8z");
 
 /**
  * @generated from message dps.api.v1.PastVersion
@@ -341,6 +341,39 @@ export const UndoResponse_RestoredSchema: GenMessage<UndoResponse_Restored> = /*
   messageDesc(file_dps_api_v1_versions, 7, 0);
 
 /**
+ * Files that sealed states of the history contain. Equal contents are counted once.
+ *
+ * @generated from message dps.api.v1.SealedFiles
+ */
+export type SealedFiles = Message<"dps.api.v1.SealedFiles"> & {
+  /**
+   * @generated from field: double files = 1;
+   */
+  files: number;
+
+  /**
+   * @generated from field: double size_bytes = 2;
+   */
+  sizeBytes: number;
+
+  /**
+   * The paths of a few of them.
+   *
+   * @generated from field: repeated string examples = 3;
+   */
+  examples: string[];
+};
+
+/**
+ * Describes the message dps.api.v1.SealedFiles.
+ * Use `create(SealedFilesSchema)` to create a new message.
+ */
+export const SealedFilesSchema: GenMessage<SealedFiles> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_versions, 8);
+
+/**
+ * Fails with FAILED_PRECONDITION if sealed states would lose files, unless `force` or `keep_history` is set.
+ *
  * @generated from message dps.api.v1.EmptyTrashRequest
  */
 export type EmptyTrashRequest = Message<"dps.api.v1.EmptyTrashRequest"> & {
@@ -350,6 +383,34 @@ export type EmptyTrashRequest = Message<"dps.api.v1.EmptyTrashRequest"> & {
    * @generated from field: bool all = 1;
    */
   all: boolean;
+
+  /**
+   * Only what was at this path or below it. Empty is everything.
+   *
+   * @generated from field: string path = 2;
+   */
+  path: string;
+
+  /**
+   * Also takes the files out of sealed states. Only for admins.
+   *
+   * @generated from field: bool force = 3;
+   */
+  force: boolean;
+
+  /**
+   * Leaves files that sealed states contain in the trash. Always so for callers who aren't admins.
+   *
+   * @generated from field: bool keep_history = 4;
+   */
+  keepHistory: boolean;
+
+  /**
+   * Changes nothing, and answers with `sealed`.
+   *
+   * @generated from field: bool dry_run = 5;
+   */
+  dryRun: boolean;
 };
 
 /**
@@ -357,7 +418,7 @@ export type EmptyTrashRequest = Message<"dps.api.v1.EmptyTrashRequest"> & {
  * Use `create(EmptyTrashRequestSchema)` to create a new message.
  */
 export const EmptyTrashRequestSchema: GenMessage<EmptyTrashRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 8);
+  messageDesc(file_dps_api_v1_versions, 9);
 
 /**
  * @generated from message dps.api.v1.EmptyTrashResponse
@@ -367,6 +428,20 @@ export type EmptyTrashResponse = Message<"dps.api.v1.EmptyTrashResponse"> & {
    * @generated from field: double dropped = 1;
    */
   dropped: number;
+
+  /**
+   * Only in a dry run: the files that sealed states would lose with `force`.
+   *
+   * @generated from field: dps.api.v1.SealedFiles sealed = 2;
+   */
+  sealed?: SealedFiles | undefined;
+
+  /**
+   * Whether the caller may use `force`.
+   *
+   * @generated from field: bool may_force = 3;
+   */
+  mayForce: boolean;
 };
 
 /**
@@ -374,18 +449,47 @@ export type EmptyTrashResponse = Message<"dps.api.v1.EmptyTrashResponse"> & {
  * Use `create(EmptyTrashResponseSchema)` to create a new message.
  */
 export const EmptyTrashResponseSchema: GenMessage<EmptyTrashResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 9);
+  messageDesc(file_dps_api_v1_versions, 10);
 
 /**
  * @generated from message dps.api.v1.SetUndoWindowRequest
  */
 export type SetUndoWindowRequest = Message<"dps.api.v1.SetUndoWindowRequest"> & {
   /**
-   * Milliseconds for which the cluster keeps past versions. 0: it keeps none from now on.
+   * Milliseconds for which past versions are kept. 0: files are destroyed when they are replaced or removed, also for
+   * sealed states.
    *
    * @generated from field: double window_ms = 1;
    */
   windowMs: number;
+
+  /**
+   * A folder or bucket. Empty is the cluster.
+   *
+   * @generated from field: string path = 2;
+   */
+  path: string;
+
+  /**
+   * The folder has the window of the folder above it again. `window_ms` is ignored.
+   *
+   * @generated from field: bool inherit = 3;
+   */
+  inherit: boolean;
+
+  /**
+   * Needed for the window 0 if sealed states contain files of the folder.
+   *
+   * @generated from field: bool force = 4;
+   */
+  force: boolean;
+
+  /**
+   * Changes nothing.
+   *
+   * @generated from field: bool dry_run = 5;
+   */
+  dryRun: boolean;
 };
 
 /**
@@ -393,12 +497,18 @@ export type SetUndoWindowRequest = Message<"dps.api.v1.SetUndoWindowRequest"> & 
  * Use `create(SetUndoWindowRequestSchema)` to create a new message.
  */
 export const SetUndoWindowRequestSchema: GenMessage<SetUndoWindowRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 10);
+  messageDesc(file_dps_api_v1_versions, 11);
 
 /**
  * @generated from message dps.api.v1.SetUndoWindowResponse
  */
 export type SetUndoWindowResponse = Message<"dps.api.v1.SetUndoWindowResponse"> & {
+  /**
+   * The files that sealed states lose as soon as they are replaced or removed.
+   *
+   * @generated from field: dps.api.v1.SealedFiles sealed = 1;
+   */
+  sealed?: SealedFiles | undefined;
 };
 
 /**
@@ -406,7 +516,61 @@ export type SetUndoWindowResponse = Message<"dps.api.v1.SetUndoWindowResponse"> 
  * Use `create(SetUndoWindowResponseSchema)` to create a new message.
  */
 export const SetUndoWindowResponseSchema: GenMessage<SetUndoWindowResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 11);
+  messageDesc(file_dps_api_v1_versions, 12);
+
+/**
+ * @generated from message dps.api.v1.ListUndoWindowsRequest
+ */
+export type ListUndoWindowsRequest = Message<"dps.api.v1.ListUndoWindowsRequest"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.ListUndoWindowsRequest.
+ * Use `create(ListUndoWindowsRequestSchema)` to create a new message.
+ */
+export const ListUndoWindowsRequestSchema: GenMessage<ListUndoWindowsRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_versions, 13);
+
+/**
+ * @generated from message dps.api.v1.ListUndoWindowsResponse
+ */
+export type ListUndoWindowsResponse = Message<"dps.api.v1.ListUndoWindowsResponse"> & {
+  /**
+   * The first one is that of the cluster, with the path "/".
+   *
+   * @generated from field: repeated dps.api.v1.UndoWindow windows = 1;
+   */
+  windows: UndoWindow[];
+};
+
+/**
+ * Describes the message dps.api.v1.ListUndoWindowsResponse.
+ * Use `create(ListUndoWindowsResponseSchema)` to create a new message.
+ */
+export const ListUndoWindowsResponseSchema: GenMessage<ListUndoWindowsResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_versions, 14);
+
+/**
+ * @generated from message dps.api.v1.UndoWindow
+ */
+export type UndoWindow = Message<"dps.api.v1.UndoWindow"> & {
+  /**
+   * @generated from field: string path = 1;
+   */
+  path: string;
+
+  /**
+   * @generated from field: double window_ms = 2;
+   */
+  windowMs: number;
+};
+
+/**
+ * Describes the message dps.api.v1.UndoWindow.
+ * Use `create(UndoWindowSchema)` to create a new message.
+ */
+export const UndoWindowSchema: GenMessage<UndoWindow> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_versions, 15);
 
 /**
  * A past version can be restored until the cluster's undo window has passed. Restoring copies no
@@ -455,7 +619,7 @@ export const VersionsService: GenService<{
     output: typeof UndoResponseSchema;
   },
   /**
-   * Drops removed files and folders for good.
+   * Drops removed files and folders for good. Only admins can take files out of sealed states.
    *
    * @generated from rpc dps.api.v1.VersionsService.EmptyTrash
    */
@@ -465,12 +629,24 @@ export const VersionsService: GenService<{
     output: typeof EmptyTrashResponseSchema;
   },
   /**
+   * Sets for how long the cluster, or one folder, keeps past versions.
+   *
    * @generated from rpc dps.api.v1.VersionsService.SetUndoWindow
    */
   setUndoWindow: {
     methodKind: "unary";
     input: typeof SetUndoWindowRequestSchema;
     output: typeof SetUndoWindowResponseSchema;
+  },
+  /**
+   * The undo window of the cluster, and those that folders have of their own.
+   *
+   * @generated from rpc dps.api.v1.VersionsService.ListUndoWindows
+   */
+  listUndoWindows: {
+    methodKind: "unary";
+    input: typeof ListUndoWindowsRequestSchema;
+    output: typeof ListUndoWindowsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_dps_api_v1_versions, 0);

@@ -1,0 +1,315 @@
+/** Finds what a purge destroys. Reads all entries and past versions, because there is no index by content. */
+import { createHash } from 'node:crypto'
+import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
+import { cidOfBytes, formatCid } from '../../content/index.js'
+import { type FileId, isSameFile, patchedFiles } from '../contents/index.js'
+import { textOfKey } from '../machine/keys.js'
+import type { View } from '../machine/view.js'
+import { isBucketName, namesInPath, pathOfNames } from '../namespace/bucket-names.js'
+import { type ChangeNote, changeNotes, identityOf } from '../namespace/change-notes.js'
+import { ENTRIES } from '../namespace/codec.js'
+import { DETACHED, readDirectory } from '../namespace/commands/records.js'
+import { namesOfPath } from '../namespace/import.js'
+import { ALL_ENTRIES, entryDirectoryOf, entryNameOf } from '../namespace/keys.js'
+import { isLockedEntry, lockedObject } from '../namespace/object-lock.js'
+import { type NumberedVersion, pastVersions } from '../namespace/past-versions.js'
+import { clusterPinOf } from '../namespace/pins.js'
+import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from '../namespace/types.js'
+import { lockedContent } from './commands/purge.js'
+import { isRetained, lockedBlocks, retainedBlocks, retentionOf, sealedStates } from './retention.js'
+
+export interface PurgeTarget {
+  /** A file with its earlier versions, or all files in a folder. It may have been removed. Alternatively `fileId`. */
+  path?: string
+  /** A content, with all files, past versions and the pin that have it. */
+  fileId?: FileId
+}
+
+export interface PurgeItem {
+  /** For a pin, the CID. */
+  path: string
+  /** `version`: it was replaced. `removed`: it is in the trash, alone or with its folder. */
+  kind: 'file' | 'version' | 'removed' | 'pin'
+  fileId: FileId
+  sizeBytes: number
+  /** Whether a sealed state contains it. */
+  isSealed: boolean
+}
+
+/** A file that is an entry of a current or removed folder, or a past version. */
+export interface KeptFile extends PurgeItem {
+  names: readonly string[]
+  entry: FileEntry
+  directoryId: DirectoryId
+  name: string
+  /** Undefined for an entry. */
+  version?: NumberedVersion
+  /** The log index at which the file or its folder ended. */
+  untilIndex: number
+}
+
+export interface PurgePlan {
+  files: KeptFile[]
+  /** The pin that is removed. Only for a content. */
+  pins: PurgeItem[]
+  /** Removed folders and symlinks that leave the trash. */
+  dropped: NumberedVersion[]
+  /** Other files and pins with the same contents. They stay, and so do their bytes. */
+  others: PurgeItem[]
+  /** Changes with the list of what is destroyed. */
+  id: string
+}
+
+/**
+ * @param options.nowMs the cluster's time, for locks. The commands check them again
+ * @throws NOT_FOUND; PERMISSION_DENIED for a locked object; FAILED_PRECONDITION if a locked block needs a file, or a
+ * patched file that would stay
+ */
+export async function planPurge(
+  view: View,
+  { path = '/', fileId }: PurgeTarget,
+  { nowMs, ...options }: AbortOptions & { nowMs: number },
+): Promise<PurgePlan> {
+  const kept = await KeptFiles.read(view, options)
+  const { files, dropped } =
+    fileId === undefined
+      ? await atPath(view, kept, namesOfPath(path), options)
+      : { files: await kept.where((file) => isSameFile(file.fileId, fileId)), dropped: [] }
+  const pins = fileId === undefined ? [] : pinsOf(view, [fileId])
+  if (files.length + pins.length + dropped.length === 0) {
+    const what = fileId === undefined ? `at ${path}` : 'with this content'
+    throw new DpsError('NOT_FOUND', `there is no file and no past version ${what}`)
+  }
+  const locked = lockedBlocks(retainedBlocks(view), retentionOf(view))
+  if (files.some(({ entry }) => isLockedEntry(entry, nowMs))) throw lockedObject()
+  if (files.some((file) => isRetained(locked, spanOfFile(file)))) throw lockedContent()
+  const others = fileId === undefined ? await othersOf(view, kept, files) : []
+  const gone = new Set([...files, ...pins].map((each) => textOfKey(each.fileId)))
+  for (const other of others) gone.delete(textOfKey(other.fileId))
+  await checkPatched(view, kept, gone, options)
+  const listed = [files.map(keyOfFile).sort(), pins.length, dropped.map(({ number }) => number)]
+  const id = createHash('sha256').update(JSON.stringify(listed)).digest('hex')
+  return { files, pins, dropped, others, id }
+}
+
+/** The files that the cluster keeps, with the paths that they have or would get back. */
+class KeptFiles {
+  readonly versions: readonly NumberedVersion[]
+  readonly #view: View
+  readonly #options: AbortOptions
+  readonly #states: readonly { index: number }[]
+  /** The past version of each removed folder. */
+  readonly #removed = new Map<DirectoryId, NumberedVersion>()
+  readonly #folders = new Map<DirectoryId, Folder | undefined>()
+
+  static async read(view: View, options: AbortOptions): Promise<KeptFiles> {
+    const versions: NumberedVersion[] = []
+    for await (const page of pastVersions(view, options)) versions.push(...page)
+    return new KeptFiles(view, versions, options)
+  }
+
+  private constructor(view: View, versions: readonly NumberedVersion[], options: AbortOptions) {
+    this.versions = versions
+    this.#view = view
+    this.#options = options
+    this.#states = sealedStates(view)
+    for (const version of versions) {
+      if (version.entry.kind === 'directory') this.#removed.set(version.entry.directoryId, version)
+    }
+  }
+
+  /** Entries first, then past versions, the oldest first. */
+  async where(isWanted: (file: KeptFile) => boolean): Promise<KeptFile[]> {
+    const found: KeptFile[] = []
+    for await (const rows of this.#view.range(ALL_ENTRIES, this.#options)) {
+      for (const [key, value] of rows) {
+        const entry = ENTRIES.decode(value)
+        if (entry.kind !== 'file') continue
+        const [directoryId, name] = [entryDirectoryOf(key), entryNameOf(key)]
+        const folder = this.#folder(directoryId)
+        const { untilIndex = 0, names = [] } = folder ?? {}
+        const kind = untilIndex === Number.POSITIVE_INFINITY ? 'file' : 'removed'
+        const file = this.#file({
+          entry,
+          directoryId,
+          name,
+          names: [...names, name],
+          kind,
+          untilIndex,
+        })
+        // A folder that the leader is pruning has no path.
+        if (folder === undefined) file.names = []
+        if (isWanted(file)) found.push(file)
+      }
+    }
+    return [...found, ...this.pastFiles().filter(isWanted)]
+  }
+
+  pastFiles(): KeptFile[] {
+    return this.versions.flatMap((version) => {
+      const { entry, directoryId, name, untilIndex } = version
+      if (entry.kind !== 'file') return []
+      const kind = version.isReplaced ? 'version' : 'removed'
+      const names = this.namesOf(version)
+      return [this.#file({ entry, directoryId, name, names, kind, untilIndex, version })]
+    })
+  }
+
+  namesOf({ directoryId, name, path }: NumberedVersion): readonly string[] {
+    const folder = this.#folder(directoryId)
+    return folder === undefined ? namesInPath(path || `/${name}`) : [...folder.names, name]
+  }
+
+  #file(file: Omit<KeptFile, 'path' | 'fileId' | 'sizeBytes' | 'isSealed'>): KeptFile {
+    const { fileId, sizeBytes } = file.entry
+    const isSealed = isRetained(this.#states, spanOfFile(file))
+    return { ...file, path: pathOfNames(file.names), fileId, sizeBytes, isSealed }
+  }
+
+  /** Undefined if the folder is gone for good. */
+  #folder(id: DirectoryId): Folder | undefined {
+    if (id === ROOT_DIRECTORY) return { names: [], untilIndex: Number.POSITIVE_INFINITY }
+    if (!this.#folders.has(id)) {
+      // Two removed folders can each have been in the other.
+      this.#folders.set(id, undefined)
+      this.#folders.set(id, this.#readFolder(id))
+    }
+    return this.#folders.get(id)
+  }
+
+  #readFolder(id: DirectoryId): Folder | undefined {
+    const record = readDirectory(this.#view, id)
+    if (record === undefined) return undefined
+    if (record.parentId === DETACHED) {
+      const version = this.#removed.get(id)
+      return version && { names: this.namesOf(version), untilIndex: version.untilIndex }
+    }
+    const above = this.#folder(record.parentId)
+    return above && { ...above, names: [...above.names, record.name] }
+  }
+}
+
+interface Folder {
+  names: readonly string[]
+  /** The log index at which it, or a folder above it, was removed. Infinity for a current folder. */
+  untilIndex: number
+}
+
+function spanOfFile({ entry, untilIndex }: Pick<KeptFile, 'entry' | 'untilIndex'>) {
+  return { from: entry.origin?.index ?? 0, until: untilIndex }
+}
+
+function keyOfFile({ version, directoryId, name, entry }: KeptFile): string {
+  return version ? String(version.number) : `${directoryId} ${entry.version} ${name}`
+}
+
+async function atPath(
+  view: View,
+  kept: KeptFiles,
+  target: readonly string[],
+  options: AbortOptions,
+): Promise<Pick<PurgePlan, 'files' | 'dropped'>> {
+  const isWithin = (names: readonly string[]) =>
+    target.every((name, at) => names[at] === name) &&
+    // Buckets are not shown below the top folder.
+    (target.length > 0 || (names.length > 0 && !isBucketName(names[0])))
+  let files = await kept.where(({ names }) => isWithin(names))
+  const dropped = kept.versions.filter(
+    (version) => version.entry.kind !== 'file' && isWithin(kept.namesOf(version)),
+  )
+  // The trash shows the path that a file had, also if its folder was moved since.
+  if (files.length + dropped.length === 0) {
+    files = kept.pastFiles().filter(({ version }) => version!.path === pathOfNames(target))
+  }
+  return { files: [...files, ...(await underOtherNames(view, kept, files, options))], dropped }
+}
+
+/**
+ * Follows renames. Finds the versions that these files replaced under their earlier names, and files that an editor moved
+ * from one of these names to a backup name beside it, and then removed. Only this member's notes tell of renames.
+ */
+async function underOtherNames(
+  view: View,
+  kept: KeptFiles,
+  files: readonly KeptFile[],
+  options: AbortOptions,
+): Promise<KeptFile[]> {
+  const at = ({ directoryId, name }: { directoryId: DirectoryId; name: string }) =>
+    `${directoryId}/${name}`
+  const listed = new Set(files.map(keyOfFile))
+  const past = new Map<string, KeptFile[]>()
+  for (const file of kept.pastFiles()) {
+    if (!past.has(at(file))) past.set(at(file), [])
+    past.get(at(file))!.push(file)
+  }
+  const names = new Set(files.map(at))
+  /** The places that the files had at the time of the note that is read, each with the identity of the file. */
+  const trail = new Set(files.map((file) => `${identityOf(file.entry)} ${at(file)}`))
+  const found: KeptFile[] = []
+  const add = (file: KeptFile) => {
+    if (!listed.has(keyOfFile(file))) found.push(file)
+    listed.add(keyOfFile(file))
+    trail.add(`${identityOf(file.entry)} ${at(file)}`)
+  }
+  const follow = ({ movedFrom: from, added: [to], index }: ChangeNote) => {
+    if (from === undefined || to === undefined || to.isDirectory) return
+    if (names.has(at(from)) && from.directoryId === to.directoryId) {
+      const backup = past
+        .get(at(to))
+        ?.find((file) => identityOf(file.entry) === to.identity && file.untilIndex > index)
+      if (backup !== undefined) add(backup)
+    }
+    if (!trail.has(`${to.identity} ${at(to)}`)) return
+    trail.add(`${to.identity} ${at(from)}`)
+    let since = to.identity
+    for (const file of (past.get(at(from)) ?? []).toReversed()) {
+      if (file.untilIndex >= index) continue
+      if (file.kind !== 'version' || file.untilIndex < since) break
+      add(file)
+      since = identityOf(file.entry)
+    }
+  }
+  for await (const notes of changeNotes(view, options)) notes.forEach(follow)
+  return found
+}
+
+async function othersOf(
+  view: View,
+  kept: KeptFiles,
+  files: readonly KeptFile[],
+): Promise<PurgeItem[]> {
+  const listed = new Set(files.map(keyOfFile))
+  // An empty file tells nothing about another one.
+  const filled = files.filter(({ sizeBytes }) => sizeBytes > 0)
+  const contents = new Map(filled.map(({ fileId }) => [textOfKey(fileId), fileId]))
+  const others = await kept.where(
+    (file) => contents.has(textOfKey(file.fileId)) && !listed.has(keyOfFile(file)),
+  )
+  return [...others, ...pinsOf(view, [...contents.values()])]
+}
+
+function pinsOf(view: View, fileIds: readonly FileId[]): PurgeItem[] {
+  return fileIds
+    .filter((fileId) => clusterPinOf(view, fileId) !== undefined)
+    .map((fileId) => {
+      const path = formatCid(cidOfBytes(fileId))
+      return { path, kind: 'pin', fileId, sizeBytes: 0, isSealed: false }
+    })
+}
+
+/** @throws FAILED_PRECONDITION if one of the contents is the base of a patched file that would stay */
+async function checkPatched(
+  view: View,
+  kept: KeptFiles,
+  gone: ReadonlySet<string>,
+  options: AbortOptions,
+): Promise<void> {
+  for await (const { fileId, base } of patchedFiles(view, options)) {
+    if (!gone.has(textOfKey(base.fileId)) || gone.has(textOfKey(fileId))) continue
+    const [file] = await kept.where((each) => isSameFile(each.fileId, fileId))
+    const other = file?.kind === 'file' ? file.path : formatCid(cidOfBytes(fileId))
+    throw new DpsError('FAILED_PRECONDITION', `${other} is stored as changes to this content`, {
+      hint: `get a copy of it if you need one, then purge it too: dps-node purge ${shellWord(other)}`,
+    })
+  }
+}

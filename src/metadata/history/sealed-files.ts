@@ -1,0 +1,128 @@
+/** Finds the files that sealed states would lose, so that a person can be asked first. */
+import type { AbortOptions } from '../../base/index.js'
+import { contentOf, type FileId, referencesOf } from '../contents/index.js'
+import type { View } from '../machine/view.js'
+import { isUploadPath, namesInPath, pathOfNames } from '../namespace/bucket-names.js'
+import { spanOf } from '../namespace/commands/past.js'
+import type { NumberedVersion } from '../namespace/past-versions.js'
+import { type EntryInfo, listEntries } from '../namespace/reads.js'
+import type { DirectoryId } from '../namespace/types.js'
+import { undoWindows } from '../namespace/undo-windows.js'
+import { isRetained, sealedStates } from './retention.js'
+
+/** Files of sealed states, with equal contents counted once. */
+export interface SealedFiles {
+  files: number
+  sizeBytes: number
+  /** The paths of a few of them. */
+  examples: string[]
+}
+
+const EXAMPLES = 5
+
+interface FoundFile {
+  path: string
+  fileId: FileId
+  sizeBytes: number
+  /** The log index since which the file had its content. */
+  since: number
+}
+
+/**
+ * Reads past versions with all files in removed folders.
+ *
+ * @returns `sealed`: the numbers of the versions of which a sealed state contains a file. `lost`: those of these files
+ * whose contents would be gone if all of `versions` were dropped
+ */
+export async function sealedAmong(
+  view: View,
+  versions: readonly NumberedVersion[],
+  options: AbortOptions = {},
+): Promise<{ sealed: Set<number>; lost: SealedFiles }> {
+  const states = sealedStates(view)
+  const sealed = new Set<number>()
+  const contents = new Map<string, { references: number; sealedAs?: FoundFile }>()
+  for (const version of states.length === 0 ? [] : versions) {
+    for await (const file of filesOfVersion(view, version, options)) {
+      const content = contents.get(keyOfFile(file)) ?? { references: 0 }
+      contents.set(keyOfFile(file), content)
+      content.references++
+      if (!isRetained(states, { from: file.since, until: version.untilIndex })) continue
+      sealed.add(version.number)
+      content.sealedAs ??= file
+    }
+  }
+  const lost = [...contents.values()].flatMap(({ references, sealedAs }) => {
+    const content = sealedAs && contentOf(view, sealedAs.fileId)
+    return content && referencesOf(content) <= references ? [sealedAs] : []
+  })
+  return { sealed, lost: summaryOf(lost) }
+}
+
+/** The current files below a folder that sealed states contain. Leaves out folders with their own undo window. */
+export async function sealedBelow(
+  view: View,
+  folder: { directoryId: DirectoryId; names: readonly string[] },
+  options: AbortOptions = {},
+): Promise<SealedFiles> {
+  const states = sealedStates(view)
+  if (states.length === 0) return summaryOf([])
+  const found = new Map<string, FoundFile>()
+  const skipped = undoWindows(view).folders
+  for await (const file of filesBelow(view, folder, { ...options, skipped })) {
+    const isSealed = isRetained(states, { from: file.since, until: Number.POSITIVE_INFINITY })
+    if (isSealed && !isUploadPath(file.path)) found.set(keyOfFile(file), file)
+  }
+  return summaryOf([...found.values()])
+}
+
+function summaryOf(files: readonly { path: string; sizeBytes: number }[]): SealedFiles {
+  return {
+    files: files.length,
+    sizeBytes: files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    examples: [...new Set(files.map(({ path }) => path))].slice(0, EXAMPLES),
+  }
+}
+
+function keyOfFile({ fileId }: FoundFile): string {
+  return Buffer.from(fileId).toString('latin1')
+}
+
+async function* filesOfVersion(
+  view: View,
+  version: NumberedVersion,
+  options: AbortOptions,
+): AsyncGenerator<FoundFile> {
+  const { entry, name } = version
+  const path = version.path || `/${name}`
+  if (entry.kind === 'file') {
+    yield { path, fileId: entry.fileId, sizeBytes: entry.sizeBytes, since: spanOf(version).from }
+  } else if (entry.kind === 'directory') {
+    yield* filesBelow(view, { directoryId: entry.directoryId, names: namesInPath(path) }, options)
+  }
+}
+
+/** Also reads a removed folder. */
+async function* filesBelow(
+  view: View,
+  top: { directoryId: DirectoryId; names: readonly string[] },
+  { skipped, ...abort }: AbortOptions & { skipped?: ReadonlyMap<DirectoryId, unknown> },
+): AsyncGenerator<FoundFile> {
+  const todo = [top]
+  for (let folder = todo.pop(); folder !== undefined; folder = todo.pop()) {
+    const pages: AsyncIterable<EntryInfo[]> = listEntries(view, folder.directoryId, {
+      ...abort,
+      isRemoved: true,
+    })
+    for await (const page of pages) {
+      for (const { name, directoryId, fileId, sizeBytes, origin } of page) {
+        const names = [...folder.names, name]
+        if (directoryId !== undefined && !skipped?.has(directoryId)) {
+          todo.push({ directoryId, names })
+        }
+        if (fileId === undefined) continue
+        yield { path: pathOfNames(names), fileId, sizeBytes, since: origin?.index ?? 0 }
+      }
+    }
+  }
+}

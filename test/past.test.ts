@@ -1,0 +1,301 @@
+/** Only an admin who was asked can take files out of the past. Commands and S3, with a whole node in this process. */
+import { Readable } from 'node:stream'
+import { describe, expect, test } from 'vitest'
+import { ApiClient } from '../src/gateway/index.js'
+import { type CliOptions, jsonLines, cli as runCli } from './cli/support.js'
+import { startPeer } from './support/nodes.js'
+import { S3Client } from './support/s3-client.js'
+import { cleanUp } from './support/temp.js'
+
+const answering = (text: string): CliOptions => ({
+  stdinTty: true,
+  stdin: [Buffer.from(`${text}\n`)],
+})
+
+async function start() {
+  const { node, client, dataDir } = await startPeer('past')
+  const cli = (line: string, options?: CliOptions) =>
+    runCli(['--data-dir', dataDir, ...line.split(' ')], options)
+  const ok = async (line: string, options?: CliOptions) => {
+    const result = await cli(line, options)
+    expect(result, line).toMatchObject({ code: 0 })
+    return result.stdout
+  }
+  return {
+    client,
+    cli,
+    ok,
+    async put(path: string, text: string) {
+      await client.namespace.mkdir({ path: path.replace(/[^/]*$/, ''), parents: true })
+      for await (const _ of client.put(Readable.from([Buffer.from(text)]), path));
+    },
+    seal: async () => (await client.history.seal({})).block!.height,
+    /** The text of a file in a sealed state, or `gone`. */
+    async sealed(path: string, height: number) {
+      const restored = await client.history.restoreHistory({ height, path, target: '/probe' })
+      if (restored.failed > 0) return 'gone'
+      return await ok('cat /probe')
+    },
+    trash: async () => jsonLines(await ok('trash ls --all --json')).map(({ path }) => path),
+    async writer() {
+      const { secret: token } = await client.access.createToken({ role: 'writer' })
+      const writer = new ApiClient({ ...node.api, token })
+      cleanUp(() => writer.close())
+      return writer
+    },
+    s3: async () => new S3Client(await client.s3.createKey({})),
+  }
+}
+
+const VERSIONING = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+
+describe('trash empty', () => {
+  test('asks only if sealed states lose a file, and verify names the files that they have lost', async () => {
+    const { cli, ok, put, seal, trash, client } = await start()
+    await put('/dir/old', 'old')
+    await seal()
+    await put('/new/file', 'new')
+    await ok('rm -r /new')
+    expect(await ok('trash empty')).toBe('dropped 1 item\n')
+    expect(await ok('history retention show')).toContain('has all files of 1 kept state')
+
+    await put('/other', 'other')
+    await ok('rm -r /dir /other')
+    const refused = await cli('trash empty')
+    expect(refused.code).toBe(1)
+    expect(refused.stderr).toContain('sealed states of the history lose 1 file (3 B): /dir/old')
+    expect((await cli('trash empty', answering('n'))).code).toBe(1)
+    await expect(client.versions.emptyTrash({})).rejects.toMatchObject({
+      code: 'FAILED_PRECONDITION',
+    })
+    expect(await trash()).toEqual(['/other', '/dir'])
+    await ok('trash empty --keep-history')
+    expect(await trash()).toEqual(['/dir'])
+    expect(await ok('trash empty', answering('y'))).toBe('dropped 1 item\n')
+
+    const summary = "1 file in 1 of 1 kept state can't be restored: 1 deleted"
+    expect(await ok('history retention show')).toContain(summary)
+    expect(await ok('history verify')).toContain(`deleted: /dir/old of block 1\n${summary}`)
+  })
+
+  test('keeps a sealed content that a copy has, also after the copy is gone', async () => {
+    const { cli, ok, put, seal, sealed, trash } = await start()
+    await put('/a', 'text')
+    const height = await seal()
+    await put('/b', 'text')
+    for (const line of ['rm /a', 'trash empty']) await ok(line)
+    expect(await trash()).toEqual([])
+    expect((await cli('restore /a')).code).toBe(4)
+    for (const line of ['rm /b', 'trash empty /b']) await ok(line)
+    expect(await sealed('/a', height)).toBe('text')
+  })
+})
+
+describe('somebody who is no admin', () => {
+  test('empties the trash without the files that sealed states contain', async () => {
+    const { put, seal, sealed, writer, trash } = await start()
+    await put('/doc', 'original')
+    const height = await seal()
+    for (const text of ['scrambled', 'again']) await put('/doc', text)
+    const { versions } = await writer()
+    const denied = { code: 'PERMISSION_DENIED' }
+    await expect(versions.emptyTrash({ all: true, force: true })).rejects.toMatchObject(denied)
+    await expect(versions.setUndoWindow({ path: '/', force: true })).rejects.toMatchObject(denied)
+    expect(await versions.emptyTrash({ all: true })).toMatchObject({ dropped: 1, mayForce: false })
+    expect(await trash()).toEqual(['/doc'])
+    expect(await sealed('/doc', height)).toBe('original')
+  })
+
+  test('deletes versions with S3, and sealed states keep them', async () => {
+    const it = await start()
+    const s3 = await it.s3()
+    await s3.send('PUT', '/bucket')
+    await s3.send('PUT', '/bucket?versioning', { body: VERSIONING })
+    const versions: { height: number; target: string }[] = []
+    for (const body of ['earlier', 'current']) {
+      const { headers } = await s3.send('PUT', '/bucket/k', { body })
+      const target = `/bucket/k?versionId=${headers.get('x-amz-version-id')}`
+      versions.push({ height: await it.seal(), target })
+    }
+    for (const { target } of versions) {
+      expect((await s3.send('DELETE', target)).status).toBe(204)
+      expect((await s3.send('GET', target)).code).toBe('NoSuchVersion')
+    }
+    expect(await it.trash()).toEqual([])
+    expect(await it.sealed('s3://bucket/k', versions[0]!.height)).toBe('earlier')
+    expect(await it.sealed('s3://bucket/k', versions[1]!.height)).toBe('current')
+    expect((await s3.send('DELETE', '/bucket')).status).toBe(204)
+  })
+
+  test('takes nothing out of sealed states by way of a folder that keeps no versions', async () => {
+    const { cli, ok, put, seal, sealed } = await start()
+    await ok('mkdir /scratch /.s3-uploads')
+    await ok('trash keep 0 /scratch')
+    for (const path of ['/file', '/dir/file', '/trashed']) await put(path, path)
+    const height = await seal()
+    expect((await cli('mv /file /.s3-uploads/file')).stderr).toContain('only for uploads')
+    for (const line of ['rm /trashed', 'restore /trashed --to /scratch/t', 'rm /scratch/t'])
+      await ok(line)
+    for (const line of ['mv /file /scratch/f', 'mv /dir /scratch/d', 'rm /scratch/f'])
+      await ok(line)
+    await ok('rm /scratch/d/file')
+    for (const path of ['/file', '/dir/file', '/trashed'])
+      expect(await sealed(path, height)).toBe(path)
+  })
+})
+
+test('no command makes a locked version unreachable through S3', async () => {
+  const it = await start()
+  const s3 = await it.s3()
+  await it.put('/older', 'without a version id')
+  await s3.send('PUT', '/other')
+  await s3.send('PUT', '/vault', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
+  const hold = { 'x-amz-object-lock-legal-hold': 'ON' }
+  const { headers } = await s3.send('PUT', '/vault/k', { body: 'locked', headers: hold })
+  const id = `versionId=${headers.get('x-amz-version-id')}`
+  await it.ok('rm s3://vault/k')
+  for (const line of [
+    'rm s3://vault',
+    'rm -r s3://vault',
+    'mv s3://vault s3://elsewhere',
+    'mv /older s3://vault/k',
+    'restore s3://vault/k --to /k',
+    'purge s3://vault --force',
+  ]) {
+    expect((await it.cli(line)).stderr, line).toContain('object lock')
+  }
+  const { namespace, edit } = it.client
+  const replacing = namespace.move({ from: 's3://other', to: 's3://vault', exactly: true })
+  await expect(replacing).rejects.toThrow('object lock')
+  const forgetting = edit.setUserAttribute({
+    path: 's3://vault',
+    name: 'user.s3-versions',
+    remove: true,
+  })
+  await expect(forgetting).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
+  await it.cli('undo --since 1h')
+  await it.ok('trash empty --all --force')
+  expect((await s3.send('GET', `/vault/k?${id}`)).text).toBe('locked')
+
+  const body = '<LegalHold><Status>OFF</Status></LegalHold>'
+  expect((await s3.send('PUT', `/vault/k?legal-hold&${id}`, { body })).status).toBe(200)
+  expect((await s3.send('DELETE', `/vault/k?${id}`)).status).toBe(204)
+  expect((await s3.send('DELETE', '/vault')).status).toBe(204)
+})
+
+describe('trash keep', () => {
+  test('sets the time for one folder, and asks before 0 takes files out of sealed states', async () => {
+    const { cli, ok, put, seal, sealed, trash } = await start()
+    for (const path of ['/restic/pack', '/restic/keys/key', '/doc']) await put(path, path)
+    const height = await seal()
+    await ok('trash keep 30d /restic/keys')
+    expect((await cli('trash keep 0 /restic')).stderr).toContain(
+      'They contain 1 file (12 B): /restic/pack\n',
+    )
+    expect((await cli('trash keep 0')).stderr).toContain('They contain 2 files')
+    await ok('trash keep 0 /restic --force')
+    expect(await ok('trash keep')).toMatch(
+      /^\/ +kept for 1w\n\/restic +not kept\n\/restic\/keys +kept for 30d\n$/,
+    )
+    expect(await ok('history retention show')).toContain('Not protected   /restic:')
+
+    expect((await cli('rm /restic/pack')).stderr).toBe('')
+    await ok('rm /doc')
+    // The folder contains one that keeps its files.
+    await ok('rm -r /restic')
+    expect(await trash()).toEqual(['/restic', '/doc'])
+    expect(await sealed('/restic/pack', height)).toBe('gone')
+    await ok('restore /restic')
+    await ok('trash keep default /restic')
+    expect(await ok('trash keep')).not.toContain('not kept')
+    expect((await cli('trash keep default')).code).toBe(2)
+  })
+
+  test('refuses 0 for a bucket that keeps versions, and not for other buckets', async () => {
+    const { cli, ok, s3: connect } = await start()
+    const s3 = await connect()
+    for (const bucket of ['/kept', '/restic']) await s3.send('PUT', bucket)
+    await s3.send('PUT', '/kept?versioning', { body: VERSIONING })
+    expect((await cli('trash keep 0 s3://kept')).stderr).toContain('keeps all versions')
+    await ok('trash keep 0 s3://restic')
+    expect((await s3.send('PUT', '/restic?versioning', { body: VERSIONING })).status).not.toBe(200)
+  })
+})
+
+test('history retention set asks before it ends sealed states', async () => {
+  const { cli, ok, put, seal } = await start()
+  for (const text of ['one', 'two']) {
+    await put('/a', text)
+    await seal()
+  }
+  await ok('history retention set --monthly 52w')
+  const shorter = 'history retention set --all 0 --hourly 0 --daily 0 --monthly 0'
+  expect((await cli(shorter)).stderr).toContain('1 sealed state will be deleted now')
+  await ok(shorter, answering('y'))
+})
+
+describe('purge', () => {
+  const listed = (stdout: string, event = 'listed') =>
+    jsonLines(stdout).flatMap((line) => (line.event === event ? [`${line.kind} ${line.path}`] : []))
+
+  test('leaves the files of others that have the same bytes, and empty ones', async () => {
+    const { cli, ok, put, seal, sealed } = await start()
+    for (const text of ['', 'template', 'private']) await put('/mira/report', text)
+    await put('/noor/form', 'template')
+    await put('/noor/.gitkeep', '')
+    const height = await seal()
+    await ok('rm /noor/form')
+    const plan = await ok('purge /mira/report --dry-run --json')
+    expect(listed(plan)).toEqual(
+      ['file', 'version', 'version'].map((kind) => `${kind} /mira/report`),
+    )
+    expect(listed(plan, 'stays')).toEqual(['removed /noor/form'])
+    expect((await cli('purge /mira/report')).stderr).toContain(
+      'sealed states of the history contain 1',
+    )
+    expect(await ok('cat /mira/report')).toBe('private')
+
+    await ok('purge /mira/report --force')
+    await ok('restore /noor/form')
+    expect(await ok('cat /noor/form')).toBe('template')
+    await ok('stat /noor/.gitkeep')
+    expect(await sealed('/mira/report', height)).toBe('gone')
+    expect((await ok('history verify')).match(/^purged on/gm)).toHaveLength(1)
+  })
+
+  test('finds versions from before a rename, backups of editors, and files in removed folders', async () => {
+    const { cli, ok, put, trash } = await start()
+    await put('/draft', 'another file')
+    await ok('rm /draft')
+    for (const text of ['one', 'two']) await put('/draft', text)
+    for (const line of ['mv /draft /final', 'mv /final /final~']) await ok(line)
+    await put('/final', 'three')
+    await ok('rm /final~')
+    expect(listed(await ok('purge /final --json'))).toEqual([
+      'file /final',
+      'removed /final~',
+      'version /draft',
+    ])
+    expect(await trash()).toEqual(['/draft'])
+
+    for (const path of ['/s/secret', '/s/deep/other']) await put(path, path)
+    await ok('rm -r /s')
+    expect(listed(await ok('purge /s/secret --json'))).toEqual(['removed /s/secret'])
+    expect(listed(await ok('purge /s --json'))).toEqual(['removed /s/deep/other', 'removed /s'])
+    expect(await trash()).toEqual(['/draft'])
+    expect((await cli('purge /s')).code).toBe(4)
+  })
+
+  test('destroys nothing that was not listed', async () => {
+    const { cli, ok, put, client } = await start()
+    await put('/dir/a', 'a')
+    const { planId } = await client.history.purge({ path: '/dir', dryRun: true })
+    await put('/dir/b', 'b')
+    await expect(client.history.purge({ path: '/dir', planId })).rejects.toMatchObject({
+      code: 'ABORTED',
+    })
+    expect((await cli('purge /dir')).code).toBe(1)
+    expect((await cli('purge /dir/a', answering('n'))).code).toBe(1)
+    expect(await ok('cat /dir/a')).toBe('a')
+  })
+})
