@@ -119,7 +119,7 @@ test('node: only stored content is announced', async () => {
       automaticJoin: undefined,
       paths: { problems: () => [], namespace: {} as Namespace },
       copies: { health: () => undefined },
-      space: { problems: async () => [], meter: { current: async () => undefined } },
+      space: { problems: async () => [], meter: { ageMs: 0, current: async () => undefined } },
       alertSenders: [],
       askToStop: () => {},
     },

@@ -140,7 +140,7 @@ export class Collector implements Part {
     const { time = systemTime } = components
     this.#clock = time.clock
     this.#worker = new PacedWorker(time, (signal) => this.#collectInBackground(signal), {
-      retryMinMs: Math.min(FULL_INTERVAL_MS, this.#intervalMs),
+      retryMinMs: Math.min(LOOK_MS, this.#intervalMs),
       retryMaxMs: Math.min(CHANGED_INTERVAL_MS, this.#intervalMs),
       onError: (err) => this.#log.warn({ err }, 'could not collect garbage'),
     })

@@ -231,6 +231,8 @@ export interface NodeStatus {
   instanceId: string
   /** What takes the space on this node's disks, if it is measured. */
   space?: SpaceUse
+  /** Milliseconds since it was measured. */
+  spaceAgeMs?: number
   /** The space that past versions hold in the whole cluster, if this node has its state. */
   past?: PastSpace & { windowMs: number }
   /** Whether the internet can reach this node. Only in the mode cloud. */

@@ -45,7 +45,7 @@ export interface ControlComponents {
   /** Undefined if the settings name no cluster to join. */
   automaticJoin: Pick<AutomaticJoin, 'isPending' | 'problems'> | undefined
   paths: Pick<NamespaceParts, 'problems'> & { namespace: Pick<Namespace, 'past'> }
-  space: Pick<SpaceParts, 'problems'> & { meter: Pick<SpaceMeter, 'current'> }
+  space: Pick<SpaceParts, 'problems'> & { meter: Pick<SpaceMeter, 'current' | 'ageMs'> }
   copies: Pick<CopiesService, 'health'>
   alertSenders: readonly Pick<AlertSender, 'problems'>[]
   /** Undefined without a network. */
@@ -140,7 +140,7 @@ export class Control implements NodeControl {
       online: host !== undefined,
       instanceId,
       ...(past && { past }),
-      ...(space && { space }),
+      ...(space && { space, spaceAgeMs: this.#components.space.meter.ageMs }),
       ...(reachability && { reachability }),
     }
   }

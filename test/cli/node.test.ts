@@ -85,9 +85,12 @@ describe('status and id', () => {
 
   test('status: explains the space on this node', async () => {
     const space = { filesBytes: 2048, versionsBytes: 1024, garbageBytes: 512 }
-    const { stdout } = await run({ status: async () => ({ ...STATUS, space }) as never }, 'status')
+    const { stdout } = await run(
+      { status: async () => ({ ...STATUS, space, spaceAgeMs: 61_000 }) as never },
+      'status',
+    )
     expect(stdout).toContain(
-      'Space      3.5 KiB on this node: files 2.0 KiB, versions and trash 1.0 KiB, garbage 512 B\n',
+      'Space      3.5 KiB on this node: files 2.0 KiB, versions and trash 1.0 KiB, garbage 512 B (measured 1m 01s ago)\n',
     )
   })
 

@@ -90,7 +90,8 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
         hint,
       })),
     },
-    space: answer.space === undefined ? null : spaceJson(answer.space),
+    space:
+      answer.space === undefined ? null : { ...spaceJson(answer.space), ageMs: answer.spaceAgeMs },
     past: answer.past === undefined ? null : pastJson(answer.past),
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     instanceId: answer.instanceId,
@@ -106,6 +107,9 @@ function reachabilityJson({
 }
 
 type SpaceUse = NonNullable<StatusResponse['space']>
+
+/** An older measurement is shown with its age. */
+const SPACE_FRESH_MS = 5_000
 
 const SPACE_PARTS = [
   ['filesBytes', 'files'],
@@ -123,11 +127,12 @@ function spaceJson(space: SpaceUse) {
 }
 
 /** For example `1.5 GiB on this node: files 1.2 GiB, cache 300 MiB`. Empty parts are left out. */
-function spaceLine(space: SpaceUse): string {
+function spaceLine(space: SpaceUse, ageMs: number): string {
   const used = SPACE_PARTS.filter(([field]) => space[field] > 0)
   const totalBytes = used.reduce((sum, [field]) => sum + space[field], 0)
   const parts = used.map(([field, name]) => `${name} ${humanBytes(space[field])}`)
-  return `${humanBytes(totalBytes)} on this node: ${parts.join(', ')}`
+  const age = ageMs > SPACE_FRESH_MS ? ` (measured ${humanTime(ageMs)} ago)` : ''
+  return `${humanBytes(totalBytes)} on this node: ${parts.join(', ')}${age}`
 }
 
 function pastJson({ historyUntilMs, ...past }: StatusResponse_Past) {
@@ -172,7 +177,7 @@ function statusScreen(session: Session, answer: StatusResponse): void {
     const marks = disk.state === '' || disk.state === 'ok' ? '' : `  ${disk.state}`
     row('Disk', `${tilde(disk.path)}  ${space} of ${humanBytes(disk.capacityBytes)}${marks}`)
   }
-  if (answer.space !== undefined) row('Space', spaceLine(answer.space))
+  if (answer.space !== undefined) row('Space', spaceLine(answer.space, answer.spaceAgeMs))
   if (content !== undefined) {
     const { files, chunks, bytes } = content
     row('Content', `${count(files, 'file')}, ${count(chunks, 'chunk')}, ${humanBytes(bytes)}`)

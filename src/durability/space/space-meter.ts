@@ -42,6 +42,8 @@ export interface SpaceMeterComponents {
 
 /** A measurement reads the index of all chunks. Those for dashboards take at most this share of the time. */
 const SHARE = 0.01
+/** The same for slow measurements that callers ask for. */
+const SHARE_ON_DEMAND = 0.2
 /** Time between two measurements for dashboards, while something changes and otherwise. */
 const CHANGED_MS = 15_000
 const UNCHANGED_MS = 60 * 60_000
@@ -73,16 +75,21 @@ export class SpaceMeter implements Part {
 
   /** Returns the last result at once, and starts a new measurement if one is due. Undefined before the first. */
   latest(): SpaceUse | undefined {
-    const { endedMs, tookMs, changes } = this.#last
+    const { tookMs, changes } = this.#last
     const waitMs = changes === this.#components.changes() ? UNCHANGED_MS : CHANGED_MS
-    const ageMs = this.#components.clock.monotonicMs() - endedMs
-    if (ageMs >= Math.max(waitMs, tookMs / SHARE)) void this.#refresh()
+    if (this.ageMs >= Math.max(waitMs, tookMs / SHARE)) void this.#refresh()
     return this.#use
   }
 
-  /** Measures now if that is quick. Otherwise like {@link latest}. */
+  /** The time since the last result, in milliseconds. */
+  get ageMs(): number {
+    return this.#components.clock.monotonicMs() - this.#last.endedMs
+  }
+
+  /** Measures now, and returns the last result if that takes long. */
   async current(): Promise<SpaceUse | undefined> {
-    if (this.#last.tookMs > WAIT_MS) return this.latest()
+    const { tookMs } = this.#last
+    if (tookMs > WAIT_MS && this.ageMs < tookMs / SHARE_ON_DEMAND) return this.#use
     await raceSignal(this.#refresh(), AbortSignal.timeout(WAIT_MS)).catch(() => {})
     return this.#use
   }

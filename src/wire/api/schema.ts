@@ -200,7 +200,7 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "IdRequest": "",
   "IdResponse": "peerId string 1, name string 2, addrs string[] 3, version string 4, protocols string[] 5, instanceId string 6, nodeVersion string 7",
   "StatusRequest": "",
-  "StatusResponse": "peerId string 1, name string 2, version string 3, mode string 4, cluster StatusResponse.Cluster? 5, peers uint32 6, disks StatusResponse.Disk[] 7, content StatusResponse.Content? 8, health Health? 9, addrs string[] 10, uptimeMs double 11, providing StatusResponse.Providing? 12, online bool 13, instanceId string 14, past StatusResponse.Past? 16, reachability StatusResponse.Reachability? 17, space SpaceUse? 25",
+  "StatusResponse": "peerId string 1, name string 2, version string 3, mode string 4, cluster StatusResponse.Cluster? 5, peers uint32 6, disks StatusResponse.Disk[] 7, content StatusResponse.Content? 8, health Health? 9, addrs string[] 10, uptimeMs double 11, providing StatusResponse.Providing? 12, online bool 13, instanceId string 14, past StatusResponse.Past? 16, reachability StatusResponse.Reachability? 17, space SpaceUse? 25, spaceAgeMs double 26",
   "StatusResponse.Reachability": "reachable bool? 1, detail string 2, router string 3",
   "StatusResponse.Past": "removed double 1, replaced double 2, sizeBytes double 3, isPartial bool 4, windowMs double 5, historyBytes double 6, historyUntilMs double 7",
   "StatusResponse.Cluster": "id string 1, leader string? 2, role string 3",
