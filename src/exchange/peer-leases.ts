@@ -109,7 +109,8 @@ export class PeerLeases {
         uploads.delete(name)
         await (await upload.lease).release()
       }
-      if (uploads.size === 0) this.#peers.delete(peer)
+      // The peer may have begun other uploads meanwhile, in a new map.
+      if (this.#peers.get(peer)?.size === 0) this.#peers.delete(peer)
     }
   }
 

@@ -1,5 +1,5 @@
 /** Chunks that peers store here during their uploads, with real references and their garbage. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { PeerLeases } from '../../src/exchange/index.js'
 import { garbage, MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
 import { all, newChunk } from '../support/chunk-store-suite.js'
@@ -109,4 +109,20 @@ test('uploads of peers: each peer has limits of its own; ended uploads make room
   await it.store('c/3', 'more', 'another')
   it.ended.add('c/2')
   await it.store('c/4', 'more')
+})
+
+test('peer leases: an upload that begins while others are released is released too when it ends', async () => {
+  const { leases, ended } = await world()
+  const first = (await leases.leaseOf('p', 'first', 1)).lease
+  let second = first
+  ended.add('first')
+  first.release = async () => {
+    await leases.releaseEnded()
+    second = (await leases.leaseOf('p', 'second', 1)).lease
+  }
+  await leases.releaseEnded()
+  const release = vi.spyOn(second, 'release')
+  ended.add('second')
+  await leases.releaseEnded()
+  expect(release).toHaveBeenCalledOnce()
 })
