@@ -8,7 +8,7 @@ const WEB = ['test/web/**/*.test.ts']
 /** Whole nodes and clusters in one process, real connections and databases, and long random tests. */
 const CLUSTER = [
   'test/{node,node-api,open-files,people,private-contents,put-copies,s3,s3-versions,webdav}.test.ts',
-  'test/{coded-files,past,space,wrong-clock}.test.ts',
+  'test/{coded-files,past,space,stale-reads,wrong-clock}.test.ts',
   'test/content/walk.test.ts',
   'test/durability/{copies-sim,sweep-stress}.test.ts',
   'test/exchange/{exchange,session}.test.ts',

@@ -21,6 +21,7 @@ import type { HintContext } from './output/hints.js'
 import { type Io, Output } from './output/io.js'
 import { settingFlags } from './program/options.js'
 import { buildProgram, commandPath, type Invocation } from './program/program.js'
+import { READING_COMMANDS } from './program/reading.js'
 
 /** The abort reason if nobody reads stdout any more. */
 const READER_GONE = new DpsError('CANCELLED', 'the reader of the output has gone')
@@ -142,6 +143,7 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
     ...loaded,
     signal,
     hints: style.hints,
+    acceptsStale: READING_COMMANDS.has(nameOf(command)),
     remote: remoteOf(globals.node ?? io.env.DPS_NODE, io.env),
     colors: {
       out: useColors(io.stdout, io) && !style.json,
@@ -158,6 +160,12 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
   }
   await session.close()
   return code
+}
+
+/** For example `trash ls`. */
+function nameOf(command: Command): string {
+  const { parent } = command
+  return parent?.parent ? `${nameOf(parent)} ${command.name()}` : command.name()
 }
 
 /** Returns the option with which another command uses the same node. */

@@ -158,6 +158,18 @@ const TABLE: Table = {
       fallback: '',
       shape: text.key,
     },
+    staleReadsMs: {
+      key: 'api.stale_reads_for',
+      doc: 'For how long a node without a quorum lets users, tokens and S3 keys read. It cannot hear of revoked rights meanwhile. Its owner can always read.',
+      fallback: 24 * HOUR_MS,
+      shape: duration({ word: 'never', minMs: MINUTE_MS }),
+    },
+    guestStaleReadsMs: {
+      key: 'api.guest_stale_reads_for',
+      doc: 'For how long a node without a quorum lets guests with a link read. Never longer than api.stale_reads_for.',
+      fallback: HOUR_MS,
+      shape: duration({ word: 'never', minMs: MINUTE_MS }),
+    },
     allowedOrigins: {
       key: 'api.allowed_origins',
       doc: 'Web origins whose pages may call the API. Empty: none.',
@@ -197,6 +209,12 @@ const TABLE: Table = {
       doc: 'HOST:PORT for programs that speak S3, besides the port of the API. Empty: none. 0.0.0.0 also lets other machines connect, with TLS.',
       fallback: '',
       shape: text.hostPortOrNone,
+    },
+    staleReads: {
+      key: 's3.stale_reads',
+      doc: 'Without a quorum, S3 clients read the replica of this node, which may be out of date. Otherwise they get 503.',
+      fallback: false,
+      shape: boolean,
     },
   },
   ipfs: {

@@ -141,7 +141,10 @@ export interface StatResult {
 }
 
 /** Passed on with a request, up to the last peer that it reaches. */
-export interface CallOptions extends AbortOptions, RequestIds {}
+export interface CallOptions extends AbortOptions, RequestIds {
+  /** Set for calls that only read, if their caller accepts a stale answer. See `ReadOptions` of the metadata. */
+  onStale?: (() => void) | undefined
+}
 
 export interface FetchOptions extends CallOptions {
   /** The call fails when no peer answers for this long. @default 30_000 */

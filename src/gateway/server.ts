@@ -17,6 +17,7 @@ import { OpenIdLogins, type OpenIdSettings } from './access/openid.js'
 import { Passkeys } from './access/passkeys.js'
 import { isKnown } from './access/principal.js'
 import { Principals } from './access/principals.js'
+import { type QuorumFacts, type StaleReadLimits, StaleReads } from './access/stale-reads.js'
 import { CallConnection, type CallConnectionInit } from './api/call-connection.js'
 import { CallRecorder } from './api/call-recorder.js'
 import { CallRunner, type ExplainFull } from './api/call-runner.js'
@@ -52,6 +53,8 @@ export interface ApiServerComponents extends Services {
   thumbnails?: ThumbnailTable
   /** Signs certificates for connections of other machines. Without it, only this machine can connect. */
   authorities?: Pick<AuthorityStore, 'open'>
+  /** @default the node is never cut off from a quorum */
+  quorumContact?: QuorumFacts
   buckets: Buckets
   /** Hashes large objects of S3. */
   hashes: BodyHashes
@@ -89,6 +92,8 @@ export interface ApiServerInit {
   webDir?: string | undefined
   /** The server at which people may log in with their account there. @default none */
   openId?: OpenIdSettings | undefined
+  /** What a node without a quorum serves. @default all reads are linearizable */
+  staleReads?: StaleReadLimits & { isForS3: boolean }
   /** Origins of web pages that may call the API. @default none */
   allowedOrigins?: readonly string[]
   /**
@@ -149,7 +154,10 @@ export class ApiServer implements Part {
     const names = { host: this.#host, allowedHosts, allowedOrigins }
     this.#access = new AccessControl({ token, ...names, sessions, principals })
     this.#recorder = new CallRecorder(this.#log, components)
-    this.#runner = new CallRunner(this.#recorder, clock, components.explainFull)
+    const { quorumContact } = components
+    const staleReads =
+      quorumContact && init.staleReads && new StaleReads(quorumContact, init.staleReads)
+    this.#runner = new CallRunner(this.#recorder, clock, components.explainFull, staleReads)
     principals.onEnded((ended) => this.#runner.endCallsOf(ended))
     this.#connectionInit = {
       headersTimeoutMs: init.headersTimeoutMs ?? 10_000,
@@ -199,7 +207,10 @@ export class ApiServer implements Part {
     const logins = new BasicLogins({ access: this.#access, principals, people, limits })
     const { editing, pathLocks: locks } = components
     const thumbnails = thumbnailRoutes({ namespace, thumbnails: this.#thumbnails })
-    const s3 = new S3Api({ buckets, transfer, hashes, s3Keys, clock: systemClock })
+    const s3 = new S3Api(
+      { buckets, transfer, hashes, s3Keys, clock: systemClock },
+      { allowsStaleReads: init.staleReads?.isForS3 ?? false },
+    )
     const http = new HttpServer(
       {
         access: this.#access,
@@ -219,6 +230,7 @@ export class ApiServer implements Part {
             ...paths,
             ...guestRoutes({
               ...{ principals, people, passwords, namespace, transfer },
+              staleReads,
               sendPath: paths[0]!.handler,
               sendThumbnail: thumbnails[0]!.handler,
             }),

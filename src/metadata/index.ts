@@ -40,6 +40,7 @@ export {
 } from './authority/authority.js'
 export type { AuthorityClient } from './authority/authority-on-demand.js'
 export { CurrentReplica } from './authority/current-replica.js'
+export { QuorumContact } from './authority/quorum-contact.js'
 export { Replica, type ReplicaComponents, type ReplicaInit } from './authority/replica.js'
 export { type Change, ChangeFeed, type FeedPage, type FeedPosition } from './changes/feed.js'
 export { AutomaticJoin } from './cluster/automatic-join.js'

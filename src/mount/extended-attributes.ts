@@ -8,6 +8,8 @@ import type { Tree } from './tree.js'
 const PREFIX = 'user.'
 /** Facts about the file, which can't be set. */
 const OWN_PREFIX = 'user.dps.'
+/** Only exists while the node has no quorum. It is not listed, because programs that copy files would keep it. */
+const STALE_SINCE = 'user.dps.stale_since'
 const CREATE = 1
 const REPLACE = 2
 
@@ -61,12 +63,15 @@ export class ExtendedAttributes {
   }
 
   async #ownValue(inode: Inode, name: string): Promise<string | undefined> {
-    if (inode.facts.kind !== 'file' || isRemoved(inode)) return undefined
+    if ((inode.facts.kind !== 'file' && name !== STALE_SINCE) || isRemoved(inode)) return undefined
+    const before = this.#link.lastStale
     const path = this.#tree.pathOf(inode)
     const request = { path, at: inode.height, stale: inode.height > 0 }
     const { entry, policy, holders } = await this.#link.call(({ namespace }, options) =>
       namespace.statPath(request, options),
     )
+    const { lastStale } = this.#link
+    if (name === STALE_SINCE) return lastStale === before ? undefined : lastStale?.since
     const values = new Map([
       ['cid', entry?.cid],
       ['policy', policy],

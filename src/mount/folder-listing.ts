@@ -126,9 +126,9 @@ export function folderLoader(tree: Tree, folder: Inode): FolderListingInit['load
   return async (after, limit) => {
     if (after === lastNew) return []
     const request = { path: tree.pathOf(folder), after, limit, at: folder.height }
-    const listed = await tree.reads.read(folder.height, async (client, stale, options) => {
+    const listed = await tree.link.call(async (client, options) => {
       const entries: ListedEntry[] = []
-      const reading = { ...request, stale }
+      const reading = { ...request, stale: folder.height > 0 }
       for await (const page of client.namespace.listPath(reading, options)) {
         for (const entry of page.entries) entries.push({ name: entry.name, facts: factsOf(entry) })
       }

@@ -10,8 +10,12 @@ const RETRY_MS = 100
 const CALL_MS = 60_000
 
 export interface NodeLinkInit {
-  /** Returns a client of the running node, or undefined if none runs. */
-  connect(): Promise<ApiClient | undefined>
+  /**
+   * Returns a client of the running node, or undefined if none runs.
+   *
+   * @param onStale for the client, if it may read without a quorum
+   */
+  connect(onStale: (since: string) => void): Promise<ApiClient | undefined>
   /** @default 30_000 */
   patienceMs?: number
 }
@@ -24,6 +28,8 @@ export interface CallAttempt {
 }
 
 export class NodeLink {
+  /** Set by each answer that a node without a quorum gives: changes after `since` (ISO 8601) may be missing. Always a new object. */
+  lastStale: { since: string } | undefined
   readonly #init: NodeLinkInit
   readonly #stopped = childController()
   #client: Promise<ApiClient | undefined> | undefined
@@ -69,7 +75,9 @@ export class NodeLink {
 
   /** Returns the client of the running node. All calls share it. */
   async client(): Promise<ApiClient | undefined> {
-    this.#client ??= this.#init.connect()
+    this.#client ??= this.#init.connect((since) => {
+      this.lastStale = { since }
+    })
     const connecting = this.#client
     const client = await connecting.catch(() => undefined)
     if (client === undefined && this.#client === connecting) this.#client = undefined

@@ -15,7 +15,7 @@ import type { Inode } from './inodes.js'
 import { MountJournal } from './journal.js'
 import { MountLocks } from './locks.js'
 import { MountedFiles } from './mounted-files.js'
-import { NodeLink } from './node-link.js'
+import { NodeLink, type NodeLinkInit } from './node-link.js'
 import { Notifier } from './notifier.js'
 import { encodeInit } from './protocol/answers.js'
 import { type ErrnoName, FEATURES, MINOR } from './protocol/numbers.js'
@@ -31,16 +31,13 @@ export interface MountServerInit {
   fd: number
   /** A duplicate of `fd`, from which the requests are read. */
   readFd: number
-  /** Returns a client of the running node, or undefined if none runs. */
-  connect(): Promise<ApiClient | undefined>
+  connect: NodeLinkInit['connect']
   /** The folder of the cluster that is mounted. */
   path: string
   /** The block whose state is shown. 0: the present. */
   height: number
   /** Asks the node at each access. */
   isStrict: boolean
-  /** Shows what the node knows while the cluster doesn't answer. */
-  isOffline: boolean
   /** Memory for parts of files that were read. */
   cacheBytes: number
   /** Called for each failure that programs only see as an input/output error. */
@@ -88,9 +85,9 @@ interface StartComponents {
 
 /** @throws UNAVAILABLE without a node */
 async function start(init: MountServerInit, { link, journal, notifier }: StartComponents) {
-  const { path, height, isStrict, isOffline, isSuccessor } = init
+  const { path, height, isStrict, isSuccessor } = init
   const root = await rootOf(link, init)
-  const tree = new Tree({ link, path, root, height, isStrict, isOffline, journal })
+  const tree = new Tree({ link, path, root, height, isStrict, journal })
   const history = height === 0 ? await historyOf(tree, link, path) : undefined
   const reader = new ContentReader(link, new BlockCache(init.cacheBytes))
   const forget = ({ node }: Pick<Inode, 'node'>) =>

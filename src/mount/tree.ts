@@ -5,7 +5,6 @@ import { Refusal } from './errors.js'
 import { type EntryFacts, FRESH_MS, type Inode, Inodes, isRemoved } from './inodes.js'
 import type { MountJournal } from './journal.js'
 import type { NodeLink } from './node-link.js'
-import { PathReads } from './path-reads.js'
 import { type EntryAnswer, encodeEntry, type InodeAttributes } from './protocol/answers.js'
 import { FILE_TYPE } from './protocol/numbers.js'
 
@@ -26,15 +25,13 @@ export interface TreeInit {
   height: number
   /** Asks the node each time, so that each change of another machine is seen at once. */
   isStrict: boolean
-  /** Shows what the node knows while the cluster doesn't answer. */
-  isOffline: boolean
 }
 
 export class Tree {
   readonly inodes: Inodes
   readonly #init: TreeInit
   readonly isStrict: boolean
-  readonly reads: PathReads
+  readonly link: NodeLink
   /** Whether changes by others are reported. Otherwise the node is asked each time. */
   isFollowed = false
   /** Paths that this mount is creating. The change may be reported before the call returns. */
@@ -43,7 +40,7 @@ export class Tree {
   constructor(init: TreeInit) {
     this.#init = init
     this.isStrict = init.isStrict
-    this.reads = new PathReads(init.link, init)
+    this.link = init.link
     this.inodes = new Inodes(factsOf(init.root), init.height, init.journal)
   }
 
@@ -122,8 +119,8 @@ export class Tree {
   }
 
   #stat(path: string, height: number): Promise<PathEntry> {
-    return this.reads.read(height, async (client, stale, { signal, timeoutMs }) => {
-      const request = { path, at: height, stale }
+    return this.link.call(async (client, { signal, timeoutMs }) => {
+      const request = { path, at: height, stale: height > 0 }
       const { entry } = await client.namespace.statPath(request, { signal, timeoutMs })
       if (entry === undefined) throw new DpsError('INTERNAL', `no answer for ${path}`)
       return entry

@@ -139,6 +139,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       explainFull: durability.space.explain,
       userDelays: environment.userDelays,
       authorities: metadata.authorities,
+      quorumContact: metadata.quorumContact,
       sessions,
       thumbnails: tableOf(environment, 'thumbnails'),
       log,
@@ -157,6 +158,11 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       ...(sharedKeyAddress && {
         sharedKey: { ...sharedKeyAddress, key: Buffer.from(sharedKey, 'hex') },
       }),
+      staleReads: {
+        usersMs: settings.api.staleReadsMs,
+        guestsMs: settings.api.guestStaleReadsMs,
+        isForS3: settings.s3.staleReads,
+      },
       allowedHosts: settings.api.allowedHosts,
       allowedOrigins: settings.api.allowedOrigins,
     },

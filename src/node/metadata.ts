@@ -21,6 +21,7 @@ import {
   type OwnReport,
   PageCalls,
   type Peers,
+  QuorumContact,
   Replica,
   S3Keys,
   SealSchedule,
@@ -130,9 +131,25 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     },
     { peerId },
   )
+  const quorumContact = new QuorumContact(
+    {
+      authority,
+      replica: () => {
+        if (current.replica === undefined) return undefined
+        const { clusterId, machine } = current.replica
+        return { clusterId, index: machine.appliedIndex, timeMs: machine.mark.timeMs }
+      },
+      table: tableOf(environment, 'quorum-contact'),
+      clock: systemClock,
+      timers: systemTimers,
+      log,
+    },
+    { isPassive: settings.offline },
+  )
   /** Parts that must start before those that use the authority. */
   const parts: Part[] = [
     new TimeKeeper({ ...shared, authority: direct, table: tableOf(environment, 'time') }),
+    quorumContact,
     new SessionSweeper({ ...shared, authority }),
     new TokenSweeper({ ...shared, authority }),
   ]
@@ -192,6 +209,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     cosigner,
     memberKeys,
     members,
+    quorumContact,
     s3Keys,
   }
   return { ...services, machine, drills, reports, clock, feed, contribution, early, parts }

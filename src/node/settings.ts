@@ -51,9 +51,13 @@ export interface NodeSettings {
     /** 64 hexadecimal digits. */
     sharedKey: string
     allowedOrigins: string[]
+    /** For how long a node without a quorum serves users, tokens and S3 keys. */
+    staleReadsMs: number
+    /** For how long it serves guests with a link. */
+    guestStaleReadsMs: number
   }
   /** HOST:PORT for S3 programs only. Empty: they use the port of the API. */
-  s3: { listen: string }
+  s3: { listen: string; staleReads: boolean }
   ipfs: {
     /** Whether the port of the API answers requests for IPFS blocks. */
     gateway: boolean

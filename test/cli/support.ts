@@ -23,6 +23,7 @@ export interface CliOptions {
   tty?: boolean
   /** Stdin is a terminal: a person can be asked. */
   stdinTty?: boolean
+  hasBattery?: boolean
   /** Of stdout's terminal. @default 100 */
   columns?: number
   /** Sends a signal when called. */
@@ -50,6 +51,7 @@ export async function cli(argv: readonly string[], options: CliOptions = {}): Pr
   const exits: number[] = []
   const stdin = options.stdin === undefined ? new PassThrough().end() : Readable.from(options.stdin)
   const io: Io = {
+    hasBattery: async () => options.hasBattery ?? false,
     stdin: Object.assign(stdin, { isTTY: options.stdinTty ?? false }),
     stdout: out.stream,
     stderr: err.stream,

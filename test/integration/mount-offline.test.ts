@@ -14,15 +14,21 @@ test.skipIf(noMountReason !== undefined)(
     const [a, b] = await Promise.all([spawnNode(), spawnNode()])
     const token = (await a.ok(['cluster', 'invite'])).stdout.trim()
     await b.ok(['cluster', 'join', token])
-    const folder = await mountNode(a, '--offline')
+    const folder = await mountNode(a)
     writeFileSync(join(folder, 'text'), 'still here')
     await eventually('the file is committed', async () => {
       return (await b.run(['cat', '/text'])).stdout === 'still here'
     })
+    const run = (command: string) => promisify(execFile)('sh', ['-c', command], { cwd: folder })
+    const staleSince = () =>
+      run(`python3 -c 'import os; print(os.getxattr(".", "user.dps.stale_since").decode())'`)
+    await expect(staleSince()).rejects.toThrow('No data available')
     await b.kill()
     // In another process: the mounted folder answers only after some seconds.
-    const { stdout } = await promisify(execFile)('sh', ['-c', 'ls; cat text'], { cwd: folder })
+    const { stdout } = await run('ls; cat text')
     expect(stdout).toBe('text\nstill here')
+    expect(Date.parse((await staleSince()).stdout.trim())).toBeLessThan(Date.now())
+    await expect(run('echo new > other')).rejects.toThrow(/I\/O error|Input\/output error/)
   },
   180_000,
 )

@@ -75,6 +75,13 @@ function input(members: string, nodes: Node[], extra: Partial<PlanInput> = {}): 
 
 const nodes = (text: string): Node[] => text.split(' ').map((peerId) => ({ peerId }))
 
+const laptop = (peerId: string, rest: Partial<Node> = {}): Node => ({
+  peerId,
+  kind: 'part-time',
+  ...rest,
+})
+const ASLEEP = { online: false, state: 'offline', stateSinceMs: NOW_MS - REPLACE_MS } as const
+
 test('voters: their number for each number of members', () => {
   expect([1, 2, 3, 4, 5, 6, 7, 100].map(votersWanted)).toEqual([1, 2, 3, 3, 5, 5, 5, 5])
 })
@@ -89,13 +96,53 @@ describe('the next step', () => {
       { kind: 'addLearner', id: id('b') },
     ],
     [
-      'a part-time node never votes',
-      input('a* b* c', [{ peerId: 'a' }, { peerId: 'b' }, { peerId: 'c', kind: 'part-time' }]),
+      'a part-time node does not vote beside one node',
+      input('a* c', [...nodes('a'), laptop('c')]),
       undefined,
     ],
     [
+      'two part-time nodes do not vote beside one node',
+      input('a* c d', [...nodes('a'), laptop('c'), laptop('d')]),
+      undefined,
+    ],
+    [
+      'a part-time node votes beside two nodes',
+      input('a* b* c', [...nodes('a b'), laptop('c')]),
+      { kind: 'promote', id: id('c') },
+    ],
+    [
+      'only one part-time node votes',
+      input('a* b* d* c', [...nodes('a b'), laptop('c'), laptop('d')]),
+      undefined,
+    ],
+    [
+      'a part-time node keeps its vote while it is off',
+      input('a* b* c*', [...nodes('a b'), laptop('c', ASLEEP)]),
+      undefined,
+    ],
+    [
+      'a part-time node that is off for long gives its vote to one that is on',
+      input('a* b* c* d', [...nodes('a b'), laptop('c', ASLEEP), laptop('d')]),
+      { kind: 'demote', id: id('c') },
+    ],
+    [
+      'a part-time node loses its vote when a third node has one',
+      input('a* b* c* d*', [...nodes('a b d'), laptop('c')]),
+      { kind: 'demote', id: id('c') },
+    ],
+    [
+      'a part-time node that is off loses its vote before one of the two nodes leaves',
+      input('a* b* c*', [...nodes('a'), { peerId: 'b', leaving: true }, laptop('c', ASLEEP)]),
+      { kind: 'demote', id: id('c') },
+    ],
+    [
+      'a part-time node passes the leadership on',
+      input('c* a* b*', [...nodes('a b'), laptop('c')]),
+      { kind: 'transfer', target: id('a') },
+    ],
+    [
       'a voter that became a part-time node is demoted',
-      input('a* b* c*', [{ peerId: 'a' }, { peerId: 'b' }, { peerId: 'c', kind: 'part-time' }]),
+      input('a* c*', [...nodes('a'), laptop('c')]),
       { kind: 'demote', id: id('c') },
     ],
     [

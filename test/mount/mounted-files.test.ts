@@ -62,7 +62,7 @@ function mountOf(
   successorOf?.journal.flush()
   const path = successorOf?.path ?? join(tempDir(), 'journal')
   const journal = new MountJournal(path, successorOf !== undefined)
-  const init = { path: '/', height: 0, isStrict, isOffline: false }
+  const init = { path: '/', height: 0, isStrict }
   const tree = new Tree({ ...init, link, root: ROOT as never, journal })
   const reader = { read: ({ cid }: { cid: string }) => [Buffer.from(cid)] }
   const forget = async () => void calls.push('forget')

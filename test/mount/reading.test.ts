@@ -79,7 +79,9 @@ function folderOf(count: number) {
     yield { entries: Array.from({ length }, (_, i) => entryAt(i)) }
   }
   const tree = new Tree({
-    ...{ path: '/', height: 0, isStrict: false, isOffline: false },
+    path: '/',
+    height: 0,
+    isStrict: false,
     link: linkTo({ namespace: { listPath } }),
     root: { ...ENTRY, kind: 'directory' } as never,
     journal: new MountJournal(join(tempDir(), 'journal'), false),

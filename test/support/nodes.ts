@@ -10,7 +10,7 @@ export interface LocalPeer {
   dataDir: string
 }
 
-export async function startPeer(name: string, flags = {}): Promise<LocalPeer> {
+export async function startPeer(name: string, flags = {}, dataDir = tempDir()): Promise<LocalPeer> {
   const common = {
     'node.name': name,
     'network.listen': ['/ip4/127.0.0.1/tcp/0'],
@@ -19,7 +19,6 @@ export async function startPeer(name: string, flags = {}): Promise<LocalPeer> {
     'log.level': 'error',
     ...flags,
   }
-  const dataDir = tempDir()
   const settings = await loadSettings({ dataDir, flags: common, env: {} })
   const node = await createNode(settings)
   cleanUp(() => node.stop())

@@ -15,12 +15,17 @@ import { offerSharing, uploadShared } from './state/shared-files'
 /** A guest has opened a link. */
 const link = linkInAddress()
 
-type State = 'opening' | 'open' | 'closed' | 'away'
+type State = 'opening' | 'open' | 'closed' | 'away' | 'cut off'
 
 /** Logs in once for each page load, because the code in the address works only once. */
 const session = openSession().then(learnPerson)
 // The app shows this error.
 session.catch(() => {})
+
+function stateAfter(error: unknown): State {
+  if (!(error instanceof ApiError) || error.code === 'offline') return 'away'
+  return error.code === 'unavailable' ? 'cut off' : 'closed'
+}
 
 export function App() {
   const [state, setState] = useState<State>('opening')
@@ -39,8 +44,7 @@ export function App() {
   useEffect(() => {
     session.then(
       () => setState('open'),
-      (error) =>
-        setState(error instanceof ApiError && error.code !== 'offline' ? 'closed' : 'away'),
+      (error) => setState(stateAfter(error)),
     )
   }, [])
   useEffect(() => {
@@ -54,5 +58,6 @@ export function App() {
   if (isTrust) return <Trust />
   if (state === 'opening') return null
   if (state === 'open') return <Home />
+  if (state === 'cut off') return <Away isCutOff />
   return state === 'away' ? <Away /> : <Login onOpen={enter} />
 }

@@ -4,7 +4,7 @@ import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import type { Settings, Source } from '../../config/index.js'
 import { ApiClient, type ApiClientInit, trustedBy, trustedWithKey } from '../../gateway/index.js'
 import { tilde } from '../output/errors.js'
-import { columns, fittedColumns, peerPrefixes, shown } from '../output/format.js'
+import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../output/format.js'
 import { completeCommands, completeHint, type HintContext } from '../output/hints.js'
 import type { Io, Output } from '../output/io.js'
 import { ProgressBar } from '../output/progress.js'
@@ -28,6 +28,8 @@ export interface SessionInit {
   sources: ReadonlyMap<string, Source>
   signal: AbortSignal
   hints: HintContext
+  /** Whether the command may show the node's own replica while there is no quorum. @default false */
+  acceptsStale?: boolean
   /** A node on another machine. Undefined: the one on the data directory. */
   remote?: RemoteNode | undefined
   colors: { out: boolean; err: boolean }
@@ -62,6 +64,8 @@ export class Session {
   readonly progress: ProgressBar
   readonly #hints: HintContext
   readonly #remote: RemoteNode | undefined
+  readonly #acceptsStale: boolean
+  #saidStale = false
   #connection: Connection | undefined
   readonly #closers: (() => Promise<void>)[] = []
 
@@ -75,10 +79,16 @@ export class Session {
     this.colors = init.colors
     this.#hints = init.hints
     this.#remote = init.remote
+    this.#acceptsStale = init.acceptsStale ?? false
     this.progress = new ProgressBar(init.err, {
       enabled: init.err.isTTY && init.settings.output.progress && !init.settings.output.json,
       colors: init.colors.err,
     })
+  }
+
+  /** Whether the node was named by its address, and may run on another machine. */
+  get isRemote(): boolean {
+    return this.#remote !== undefined
   }
 
   get json(): boolean {
@@ -217,10 +227,22 @@ export class Session {
   }
 
   async #connect({ url, token, tls }: ApiClientInit, offline: boolean): Promise<Connection> {
-    const client = new ApiClient({ url, token, tls })
+    const onStale = this.#acceptsStale
+      ? (since: string) => this.#sayStale(since, offline)
+      : undefined
+    const client = new ApiClient({ url, token, tls, onStale })
     this.#closers.push(async () => client.close())
     this.#connection = { client, offline, url }
     return this.#connection
+  }
+
+  #sayStale(since: string, offline: boolean): void {
+    if (this.#saidStale) return
+    this.#saidStale = true
+    const why = offline ? 'the node is not running' : 'the node has no quorum'
+    const warning = `this may be out of date: ${why}, so changes since ${localTime(since)} are not known here`
+    if (this.json) this.err.line(JSON.stringify({ warning, staleSince: since }))
+    else this.note(`warning: ${warning}`)
   }
 
   /** Translates errors of the node inside this process, which the user doesn't know about. */

@@ -1,11 +1,12 @@
 /** The `cluster` commands. They call the API and print its answers. */
 
-import { DpsError } from '../../base/index.js'
-import type { ClusterStatusResponse, MemberResponse } from '../../gateway/index.js'
+import { DpsError, shellWord } from '../../base/index.js'
+import type { ApiClient, ClusterStatusResponse, MemberResponse } from '../../gateway/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { tilde, usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, humanTime, localTime, shown } from '../output/format.js'
-import { firstLine, isConfirmed } from '../output/questions.js'
+import { firstLine, isAccepted, isConfirmed } from '../output/questions.js'
+import { availabilityOf } from './availability.js'
 import { nodeKindOf } from './durability.js'
 
 /** Without a running node, it shows what is on the disk of this node. */
@@ -96,16 +97,23 @@ export const clusterJoin: CliCommand = async (session, [argument], options) => {
   const importUnder = (options.importUnder as string | undefined) ?? ''
   const token = argument === '-' ? await firstLine(session.io.stdin) : String(argument)
   if (token === '') throw usageError('no token came from stdin')
-  const { kind = '', capacityBytes = 0 } = nodeKindOf(options)
+  const { kind: given, capacityBytes = 0 } = nodeKindOf(options)
+  const isLaptop = given === undefined && !session.isRemote && (await session.io.hasBattery())
+  // Reading the token has closed stdin.
+  const isPartTime =
+    isLaptop && argument !== '-' ? await isAccepted(session, PART_TIME_PROPOSAL) : undefined
+  const kind = given ?? (isPartTime ? 'part-time' : '')
   const request = { token, importUnder, kind, capacityBytes }
   const answer = await client.cluster.join(request, longCall(session))
   const { clusterId, caughtUp, imported, keptAside, usableBytes } = answer
   if (session.json) {
     const space = { usableBytes: usableBytes ?? null }
     session.value({ event: 'joined', clusterId, caughtUp, imported, keptAside, ...space })
-    return
-  }
-  session.line(`joined ${clusterId}`)
+  } else session.line(`joined ${clusterId}`)
+  await noteAvailability(session, client, {
+    proposesPartTime: isLaptop && isPartTime === undefined,
+  })
+  if (session.json) return
   if (usableBytes !== undefined && usableBytes >= MIB) {
     session.note(`with this node, the cluster can store ${humanBytes(usableBytes)} more`)
   } else if (usableBytes !== undefined) {
@@ -115,6 +123,41 @@ export const clusterJoin: CliCommand = async (session, [argument], options) => {
   noteKept(session, keptAside)
   if (!caughtUp) {
     session.note(`this node is still catching up; see: dps-node cluster status`)
+  }
+}
+
+const PART_TIME_PROPOSAL =
+  'This machine has a battery. As a part-time node it may be off at any time, and its copies of files are extra ones.\nJoin as a part-time node?'
+
+/** Says what works while a machine is off. Says nothing if the members are not known yet. */
+async function noteAvailability(
+  session: Session,
+  client: ApiClient,
+  { proposesPartTime = false } = {},
+): Promise<void> {
+  const call = { signal: session.signal }
+  const known = await Promise.all([
+    client.durability.listNodes({}, call),
+    client.cluster.clusterStatus({}, call),
+  ]).catch(() => session.signal.throwIfAborted())
+  if (!known || known[0].nodes.length < 2) return
+  const [{ nodes }, { members, peerId: self }] = known
+  const machines = nodes.map(({ peerId, name, kind }) => ({
+    peerId,
+    kind,
+    name: name !== '' && nodes.filter((node) => node.name === name).length === 1 ? name : peerId,
+    mayVote: members.find((member) => member.peerId === peerId)?.wantedRole !== 'learner',
+  }))
+  session.note(availabilityOf(machines))
+  const own = machines.find(({ peerId }) => peerId === self)
+  if (proposesPartTime && own?.kind === 'full-time') {
+    session.note(
+      `this machine has a battery; if it is often off, run: dps-node node set ${shellWord(own.name)} --part-time`,
+    )
+  } else if (machines.length === 2 && machines.every(({ kind }) => kind === 'full-time')) {
+    session.note(
+      'if one of them is often off, let the other work alone with: dps-node node set NAME --part-time',
+    )
   }
 }
 

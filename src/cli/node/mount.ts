@@ -97,7 +97,6 @@ interface ServerOptions {
   path: string
   height: number
   isStrict: boolean
-  isOffline: boolean
   cacheBytes: number
   journalPath: string
 }
@@ -108,8 +107,7 @@ function serverOptions(path: string, height: number, options: Options) {
     throw usageError(`bad value for --consistency: ${consistency}`, 'accepted: close, strict')
   }
   const cacheBytes = Number(options.cache ?? CACHE_BYTES)
-  const isOffline = options.offline === true
-  return { path, height, isStrict: consistency === 'strict', isOffline, cacheBytes }
+  return { path, height, isStrict: consistency === 'strict', cacheBytes }
 }
 
 /** Runs in the process that the keeper starts. */
@@ -118,9 +116,17 @@ async function serve({ settings, io, err }: Session, options: Options): Promise<
     '../../mount/index.js'
   )
   const given = JSON.parse(String(options.serve)) as ServerOptions
-  const connect = async () => {
+  let loggedSince: string | undefined
+  const connect = async (report: (since: string) => void) => {
     const found = readApiFile(settings.dataDir)
-    return found && isAlive(found.pid) ? new ApiClient(found) : undefined
+    if (!found || !isAlive(found.pid)) return undefined
+    const onStale = (since: string) => {
+      report(since)
+      if (since === loggedSince) return
+      loggedSince = since
+      err.line(`${new Date().toISOString()} no quorum: changes since ${since} are not known here`)
+    }
+    return new ApiClient(given.isStrict ? found : { ...found, onStale })
   }
   const isSuccessor = io.env[SUCCESSOR_VARIABLE] !== undefined
   const onFailure = (thrown: unknown) => {

@@ -14,6 +14,8 @@ export interface Io {
   onSignal(listener: (signal: NodeJS.Signals) => void): () => void
   /** Ends the process at once, after the second signal. */
   exit(code: number): void
+  /** Whether this machine is a laptop. */
+  hasBattery(): Promise<boolean>
 }
 
 export function processIo(): Io {
@@ -26,6 +28,7 @@ export function processIo(): Io {
     stderr: process.stderr,
     env: process.env,
     cwd: process.cwd(),
+    hasBattery: async () => (await import('./battery.js')).hasBattery(),
     onSignal(listener) {
       process.on('SIGINT', listener)
       process.on('SIGTERM', listener)

@@ -15,6 +15,13 @@ export async function firstLine(stdin: Session['io']['stdin']): Promise<string> 
   return text.split('\n', 1)[0]!.trim()
 }
 
+/** Makes a proposal on the terminal, which Enter accepts. Returns undefined if stdin is not a terminal. */
+export async function isAccepted(session: Session, question: string): Promise<boolean | undefined> {
+  if (session.io.stdin.isTTY !== true || session.json) return undefined
+  session.io.stderr.write(`${question} [Y/n] `)
+  return /^(y(es)?)?$/i.test(await firstLine(session.io.stdin))
+}
+
 /** Asks for a confirmation on the terminal. Returns false if stdin is not a terminal. */
 export async function isConfirmed(session: Session, question: string): Promise<boolean> {
   if (session.io.stdin.isTTY !== true || session.json) return false

@@ -128,7 +128,6 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
   )
   act(
     nodeKindOptions(set)
-      .option('--full-time', 'the node is always on and stores files')
       .option(
         '--zone <zone>',
         'failure zone (rack, building, site); "" for the one in its settings',

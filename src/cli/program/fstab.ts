@@ -5,7 +5,7 @@ const SWITCHES: Readonly<Record<string, string>> = {
   ro: '--read-only',
   allow_other: '--allow-other',
 }
-const OWN = new Set(['data-dir', 'at', 'cache', 'consistency', 'offline'])
+const OWN = new Set(['data-dir', 'at', 'cache', 'consistency'])
 const SOURCE = 'dps:'
 
 /** Translates the arguments that `mount` gives this program: `dps:/PATH FOLDER -o OPTIONS`. Returns others unchanged. */

@@ -33,7 +33,6 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
         '--consistency <kind>',
         'close: see what others have closed; strict: ask the cluster at each access (default: close)',
       )
-      .option('--offline', 'without a majority, show the files as this machine knows them')
       .option('--wait', 'wait for the node, for up to two minutes; for the start of the machine')
       .addOption(new Option('--serve <options>').hideHelp()),
     async () => (await mounts()).mount,

@@ -70,6 +70,7 @@ export function nodeKindOptions(command: Command): Command {
       'the node votes and stores no files: with it, 2 other nodes survive the loss of one',
     )
     .option('--part-time', 'the node is often off: it stores extra copies, which never count')
+    .option('--full-time', 'the node is always on and stores files')
     .option(
       '--capacity <size>',
       'the most that files of the cluster may use on the node; 0: no limit but its own',

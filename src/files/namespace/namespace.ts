@@ -183,10 +183,15 @@ export class Namespace {
     return this.#putter.stream(source, path, options, signal)
   }
 
-  /** Follows the changes of all entries until the signal aborts. See {@link ChangeFeed}. */
-  follow(options: CallOptions & { since?: FeedPosition } = {}): AsyncIterable<FeedPage> {
-    const { since, signal } = options
-    return this.#components.feed.read({ ...(since && { since }), ...abortOf(signal) })
+  /**
+   * Follows the changes of all entries until the signal aborts. See {@link ChangeFeed}.
+   *
+   * @throws UNAVAILABLE at the start without a quorum, unless `onStale` is set. A sync client would take the silence for "no changes"
+   */
+  async *follow(options: CallOptions & { since?: FeedPosition } = {}): AsyncIterable<FeedPage> {
+    const { since, signal, onStale } = options
+    if (onStale === undefined) await this.#read(options)
+    yield* this.#components.feed.read({ ...(since && { since }), ...abortOf(signal) })
   }
 
   /**
@@ -461,7 +466,7 @@ export class Namespace {
    * the content
    */
   async open(path: string, options: ReadPathOptions & FetchOptions = {}): Promise<OpenPath> {
-    const { stale: _, at = 0, ...fetching } = options
+    const { stale: _, onStale: _onStale, at = 0, ...fetching } = options
     const { cid, info } = await this.#fileAt(path, options)
     if (at > 0) {
       const now = await this.#read({ ...options, at: 0 })
@@ -476,9 +481,9 @@ export class Namespace {
     return { cid: cidOfBytes(found.fileId), info: pathInfo(plainPath(path), found) }
   }
 
-  #read({ stale = false, at = 0, signal }: ReadPathOptions): Promise<View> {
+  #read({ stale = false, at = 0, signal, onStale }: ReadPathOptions): Promise<View> {
     if (at > 0) return this.#components.history.stateAt(at, abortOf(signal))
-    return this.#components.authority.read({ stale, ...abortOf(signal) })
+    return this.#components.authority.read({ stale, onStale, ...abortOf(signal) })
   }
 }
 

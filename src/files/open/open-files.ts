@@ -135,7 +135,7 @@ export class OpenFiles implements Part {
   ): Promise<{ handle: Handle; created: boolean }> {
     const client = this.#handles.clientOf(clientId, owner)
     this.#handles.checkRoom(client)
-    const { named, created } = await this.#find(path, options, abortOf(call))
+    const { named, created } = await this.#find(path, options, call)
     const { truncate = false, append: appends = false, wait = false } = options
     const openedPath = named.path
     const isWriting = created || (truncate && canWrite)

@@ -15,6 +15,8 @@ import {
   ACCEPT_ERROR_HEADER,
   BODY_BYTES_HEADER,
   REQUEST_ID_HEADER,
+  STALE_READS_HEADER,
+  STALE_SINCE_HEADER,
   VERSION_HEADER,
 } from '../contract/codec.js'
 import { type HttpRequest, type HttpResponse, isSecure } from '../http/http.js'
@@ -138,6 +140,7 @@ const ALLOWED_HEADERS = [
   'Traceparent',
   REQUEST_ID_HEADER,
   ACCEPT_ERROR_HEADER,
+  STALE_READS_HEADER,
   'Tus-Resumable',
   'Upload-Length',
   'Upload-Metadata',
@@ -154,6 +157,7 @@ const EXPOSED_HEADERS = [
   REQUEST_ID_HEADER,
   BODY_BYTES_HEADER,
   VERSION_HEADER,
+  STALE_SINCE_HEADER,
   'Content-Location',
   'Location',
   'Tus-Resumable',

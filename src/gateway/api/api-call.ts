@@ -30,6 +30,11 @@ export interface ApiCallInit {
   from: string
   /** Whether the call certainly changes nothing, although its verb allows it. @default false */
   isSafe?: boolean | undefined
+  /**
+   * Set if the client accepts an answer from this node's replica while there is no quorum. Tells the client that changes
+   * after `sinceMs` (since the epoch) may be missing. Ignored for calls that may change something.
+   */
+  reportStale?: ((sinceMs: number) => void) | undefined
   /** As the client sent them. Invalid ones are replaced. */
   requestId: unknown
   /** Header of W3C Trace Context. */
@@ -44,7 +49,12 @@ export interface ServiceOptions {
   readonly signal: AbortSignal
   readonly requestId: string
   readonly traceId: string
+  /** Allows stale reads of the metadata. Set by the runner. */
+  onStale?: () => void
 }
+
+/** The verbs of calls that change no files. */
+const READING: ReadonlySet<Verb> = new Set(['read', 'guest', 'view'])
 
 export class ApiCall implements Action {
   readonly name: string
@@ -52,6 +62,8 @@ export class ApiCall implements Action {
   readonly connection: object
   readonly from: string
   readonly isSafe: boolean
+  /** Undefined if the call must not get a stale answer. */
+  readonly reportStale: ApiCallInit['reportStale']
   /** For the audit log: the name of a changed user, node or other thing without a path. Must not contain secrets. */
   subject = ''
   readonly options: ServiceOptions
@@ -82,6 +94,7 @@ export class ApiCall implements Action {
     this.connection = connection
     this.from = init.from
     this.isSafe = init.isSafe ?? false
+    this.reportStale = this.isSafe || READING.has(verb) ? init.reportStale : undefined
     this.authenticate = init.authenticate
     this.options = {
       signal: this.#controller.signal,

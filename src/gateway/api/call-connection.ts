@@ -61,6 +61,7 @@ export class CallConnection {
   /** Size of the messages of all running calls. */
   #runningBytes = 0
   #token = ''
+  #acceptsStale = false
   #wasIdle = false
   #saidGoodbye = false
   #isClosing = false
@@ -131,6 +132,7 @@ export class CallConnection {
       this.#principal = principal
     } else if (kind === KIND.call) this.#begin(id, body)
     else if (kind === KIND.cancel) this.#cancel(id)
+    else if (kind === KIND.acceptStale) this.#acceptsStale = true
     else throw new DpsError('INVALID_ARGUMENT', `api: unknown kind of frame: ${kind}`)
   }
 
@@ -157,6 +159,7 @@ export class CallConnection {
       connection: this,
       from: this.#from,
       isSafe: method?.isSafe,
+      reportStale: this.#acceptsStale ? (sinceMs) => this.#writeStale(id, sinceMs) : undefined,
       requestId,
       traceparent,
       timeoutMs: timeoutMs > 0 ? timeoutMs : this.#init.unaryTimeoutMs,
@@ -208,6 +211,10 @@ export class CallConnection {
     if (call === undefined) return
     this.#running.delete(id)
     call.cancel(clientGone())
+  }
+
+  #writeStale(id: number, sinceMs: number): void {
+    this.#writer.write(KIND.stale, id, Buffer.from(new Date(sinceMs).toISOString()))
   }
 
   #writeFailure(id: number, thrown: unknown): void {

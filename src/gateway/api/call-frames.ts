@@ -19,8 +19,19 @@ export const CALLS_PREFACE = Buffer.from('DPS-CALLS/2\r\n')
  * - answer: the message
  * - failure: Connect's error as JSON; with call id 0 it says why the connection ends
  * - goodbye: empty; the server accepts no new calls on this connection
+ * - acceptStale: empty; the following calls that only read may be answered without a quorum
+ * - stale: a time in ISO 8601; precedes such an answer, in which later changes may be missing
  */
-export const KIND = { hello: 1, call: 2, cancel: 3, answer: 4, failure: 5, goodbye: 6 } as const
+export const KIND = {
+  hello: 1,
+  call: 2,
+  cancel: 3,
+  answer: 4,
+  failure: 5,
+  goodbye: 6,
+  acceptStale: 7,
+  stale: 8,
+} as const
 
 /** Largest number of running calls on one connection. Further calls wait in the client. */
 export const CALLS_MAX = 1024

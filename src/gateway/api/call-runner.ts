@@ -5,6 +5,7 @@
 import { type Clock, DiskFullError, DpsError, systemClock, TIMER_MS_MAX } from '../../base/index.js'
 import { networkOf } from '../access/login-limits.js'
 import { authorise, isKnown, type Principal } from '../access/principal.js'
+import type { StaleReads } from '../access/stale-reads.js'
 import { fromConnectError } from '../contract/codec.js'
 import type { ApiCall } from './api-call.js'
 import { CALLS_MAX } from './call-frames.js'
@@ -19,6 +20,7 @@ export class CallRunner {
   readonly #explain: ApiCall['explain']
   readonly #recorder: CallRecorder
   readonly #clock: Pick<Clock, 'now'>
+  readonly #staleReads: StaleReads | undefined
   readonly #running = new Set<ApiCall>()
   /** Number of running calls by principal, by connection, and for unknown callers by network. */
   readonly #counts = new Map<object | string, number>()
@@ -27,15 +29,20 @@ export class CallRunner {
   #deadlineMs = 0
   #stopReason: DpsError | undefined
 
-  /** @param clock the time by which rights end */
+  /**
+   * @param clock the time by which rights end
+   * @param staleReads undefined: all reads are linearizable
+   */
   constructor(
     recorder: CallRecorder,
     clock: Pick<Clock, 'now'> = systemClock,
     explainFull?: ExplainFull,
+    staleReads?: StaleReads,
   ) {
     this.#clock = clock
     this.#explain = (error) =>
       error instanceof DiskFullError && explainFull ? explainFull(error) : error
+    this.#staleReads = staleReads
     this.#recorder = recorder
     recorder.running = this.#running
   }
@@ -56,7 +63,7 @@ export class CallRunner {
       const { expiresAtMs } = call.principal
       if (expiresAtMs !== undefined) call.limitTo(expiresAtMs - this.#clock.now())
       this.#admit(call)
-      const result = await this.#untilCancelled(call, work)
+      const result = await this.#untilCancelled(call, () => this.#begin(call, work))
       this.#recorder.record(call)
       return result
     } catch (thrown) {
@@ -67,6 +74,22 @@ export class CallRunner {
       call.isOver = true
       this.#leave(call)
     }
+  }
+
+  /** Starts the work, and applies the rules for a node without a quorum. */
+  #begin<T>(call: ApiCall, work: () => Promise<T>): Promise<T> {
+    const staleReads = this.#staleReads
+    if (staleReads === undefined) return work()
+    const { principal, reportStale, options } = call
+    if (call.verb !== 'probe' && staleReads.isOverdue(principal)) {
+      // If the quorum brings news of changed rights, the call is cancelled meanwhile.
+      return staleReads.confirm(options).then(() => {
+        options.signal.throwIfAborted()
+        return work()
+      })
+    }
+    if (reportStale !== undefined) options.onStale = () => reportStale(staleReads.sinceMs)
+    return work()
   }
 
   /** Cancels all running calls, and refuses new ones with `reason`. */

@@ -54,6 +54,8 @@ export function connectRoutes(methods: readonly ApiMethod[], init: ConnectInit):
       isSafe,
       paths: () => firstPaths,
       hasDeadline: isUnary,
+      // Programs that synchronise files must not take an old listing for the current one.
+      staleReads: 'on-request' as const,
       handler: (http: HttpCall, call: ApiCall) => {
         handler ??= connectHandler(method, init)
         return serve(handler, http, call, limits)

@@ -38,6 +38,8 @@ export interface CallLinkInit {
   token: string
   /** Undefined: without TLS. */
   tls?: ConnectionOptions | undefined
+  /** See `ApiClientInit`. */
+  onStale?: ((since: string) => void) | undefined
 }
 
 // All sockets share this read buffer. Data that is needed later is copied.
@@ -52,12 +54,14 @@ export class CallLink {
   readonly #socket: Socket
   readonly #writer: CallFrameWriter
   readonly #calls = new Map<number, PendingCall>()
+  readonly #onStale: CallLinkInit['onStale']
   #nextId = 1
   #open = true
   /** Why the server closed the connection, if it said so. */
   #reason: unknown
 
-  constructor({ host, port, token, tls }: CallLinkInit) {
+  constructor({ host, port, token, tls, onStale }: CallLinkInit) {
+    this.#onStale = onStale
     readBuffer ??= Buffer.allocUnsafeSlow(READ_BYTES)
     const reader = new CallFrameReader({
       bodyBytesMax: ANSWER_BYTES_MAX,
@@ -85,6 +89,7 @@ export class CallLink {
     // Sent before the connection is established, which saves a round trip.
     this.#socket.write(CALLS_PREFACE)
     this.#writer.write(KIND.hello, 0, Buffer.from(token))
+    if (onStale !== undefined) this.#writer.write(KIND.acceptStale, 0)
     // An idle connection must not keep the process alive.
     this.#socket.unref()
   }
@@ -152,6 +157,7 @@ export class CallLink {
     else if (kind === KIND.failure && id !== 0) this.#remove(id)?.onFailure(errorOf(body))
     else if (kind === KIND.failure) this.#reason = errorOf(body)
     else if (kind === KIND.goodbye) this.closeWhenIdle()
+    else if (kind === KIND.stale) this.#onStale?.(body.toString())
     else throw unknownProtocol()
   }
 

@@ -29,6 +29,8 @@ import {
   errorFromJson,
   errorFromTrailer,
   REQUEST_ID_HEADER,
+  STALE_READS_HEADER,
+  STALE_SINCE_HEADER,
 } from '../contract/http.js'
 import { StreamPieces } from '../http/body.js'
 import { answersOf, brokenOff, streamRequest } from './answer-stream.js'
@@ -44,6 +46,11 @@ export interface ApiClientInit {
   tls?: ConnectionOptions | undefined
   /** Sent with each call, so that the call can be found in the logs. */
   requestId?: string
+  /**
+   * Accepts answers from the node's own replica while it has no quorum, and is called before each of them. Changes after
+   * `since` (ISO 8601) may be missing. @default reads are linearizable, and fail without a quorum
+   */
+  onStale?: ((since: string) => void) | undefined
 }
 
 export interface DownloadOptions extends AbortOptions {
@@ -117,17 +124,20 @@ export class ApiClient {
   readonly #headers: Record<string, string>
   readonly #unary: UnaryClient
   readonly #tls: ConnectionOptions | undefined
+  readonly #onStale: ApiClientInit['onStale']
   #agent: Agent | undefined
 
-  constructor({ url, token, requestId, tls = {} }: ApiClientInit) {
+  constructor({ url, token, requestId, tls = {}, onStale }: ApiClientInit) {
+    this.#onStale = onStale
     this.url = url.replace(/\/$/, '')
     this.#tls = this.url.startsWith('https:') ? tls : undefined
     this.#headers = {
       authorization: `Bearer ${token}`,
+      [STALE_READS_HEADER]: onStale === undefined ? 'refuse' : 'accept',
       ...(requestId !== undefined && { [REQUEST_ID_HEADER]: requestId }),
     }
     const explain = (thrown: unknown) => this.#explain(thrown)
-    this.#unary = new UnaryClient(this.url, { token, requestId, explain, tls: this.#tls })
+    this.#unary = new UnaryClient(this.url, { token, requestId, explain, tls: this.#tls, onStale })
     this.node = this.#clientOf('NodeService')
     this.content = this.#clientOf('ContentService')
     this.cluster = this.#clientOf('ClusterService')
@@ -318,12 +328,15 @@ export class ApiClient {
   async #send(options: RequestOptions & AbortOptions, body?: Buffer): Promise<IncomingMessage> {
     try {
       const message = await this.#request(options)
-      return await new Promise<IncomingMessage>((resolve, reject) => {
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
         message.once('response', resolve)
         // Stays registered: a later error without a listener would end the process.
         message.on('error', reject)
         message.end(body)
       })
+      const since = response.headers[STALE_SINCE_HEADER]
+      if (typeof since === 'string') this.#onStale?.(since)
+      return response
     } catch (thrown) {
       throw options.signal?.aborted ? options.signal.reason : this.#explain(thrown)
     }

@@ -14,6 +14,8 @@ import { type ApiMessage, decode, encode, type Method } from './codec.js'
 export interface UnaryClientInit {
   token: string
   tls?: ConnectionOptions | undefined
+  /** See `ApiClientInit`. */
+  onStale?: ((since: string) => void) | undefined
   /** Request id for calls that have none of their own. */
   requestId?: string | undefined
   /** Converts a failure into the error that the call rejects with. */
@@ -111,8 +113,8 @@ export class UnaryClient {
 
   #openLink(): CallLink {
     if (this.#link === undefined || !this.#link.open) {
-      const { token, tls } = this.#init
-      this.#link = new CallLink({ host: this.#host, port: this.#port, token, tls })
+      const { token, tls, onStale } = this.#init
+      this.#link = new CallLink({ host: this.#host, port: this.#port, token, tls, onStale })
     }
     return this.#link
   }

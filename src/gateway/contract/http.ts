@@ -15,6 +15,13 @@ export const ERROR_TRAILER = 'dps-error'
 export const BODY_BYTES_HEADER = 'dps-content-length'
 /** Version of the entry whose file is sent. */
 export const VERSION_HEADER = 'dps-version'
+/**
+ * Whether the client takes an answer from the node's own replica while there is no quorum: `accept` or `refuse`. Without
+ * the header, routes for files and WebDAV accept it, and methods of the API refuse it.
+ */
+export const STALE_READS_HEADER = 'dps-stale-reads'
+/** Marks such an answer. Changes after this time (ISO 8601) may be missing in it. */
+export const STALE_SINCE_HEADER = 'dps-stale-since'
 
 export interface ErrorJson {
   code: string

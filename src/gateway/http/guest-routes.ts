@@ -12,6 +12,7 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import type { LinkPasswords } from '../access/link-passwords.js'
 import { NOBODY } from '../access/principal.js'
 import type { Principals } from '../access/principals.js'
+import type { StaleReads } from '../access/stale-reads.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { NamespaceFiles, PathInfo, PeopleControl } from '../services.js'
 import { smallJson } from './body.js'
@@ -29,6 +30,7 @@ export interface GuestRoutesComponents {
   principals: Pick<Principals, 'ofLink'>
   people: Pick<PeopleControl, 'token'>
   passwords: LinkPasswords
+  staleReads: Pick<StaleReads, 'confirm'> | undefined
   namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'putStream'>
   transfer: ByteTransfer
   /** Sends a file or a folder of the namespace, as for people who have logged in. */
@@ -41,10 +43,15 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
   const route = (prefix: string) => ({
     path: `${prefix}/*`,
     paths: () => [],
-    authenticate: async ({ path, request }: HttpCall) =>
-      principals.ofLink(segments(path, prefix)[0] ?? '', (link) =>
-        passwords.isOpen(request, link),
-      ) ?? NOBODY,
+    authenticate: async ({ path, request }: HttpCall) => {
+      const secret = segments(path, prefix)[0] ?? ''
+      const find = () => principals.ofLink(secret, (link) => passwords.isOpen(request, link))
+      const known = find()
+      if (known !== undefined) return known
+      // Another node may have created or extended the link. Only a quorum knows that it has ended.
+      await components.staleReads?.confirm()
+      return find() ?? NOBODY
+    },
   })
   return [
     {

@@ -4,7 +4,7 @@ import type { AccessControl } from '../access/access-control.js'
 import { isKnown, type Principal } from '../access/principal.js'
 import { ApiCall } from '../api/api-call.js'
 import type { CallRunner } from '../api/call-runner.js'
-import { REQUEST_ID_HEADER } from '../contract/codec.js'
+import { REQUEST_ID_HEADER, STALE_READS_HEADER, STALE_SINCE_HEADER } from '../contract/codec.js'
 import { clientGone } from './body.js'
 import {
   abortResponse,
@@ -59,6 +59,9 @@ export class HttpServer {
       connection: connectionOf(request),
       from: addressOf(request.socket),
       isSafe: route.isSafe ?? ['GET', 'HEAD'].includes(request.method ?? ''),
+      reportStale: acceptsStale(route, request)
+        ? (sinceMs) => markStale(response, sinceMs)
+        : undefined,
       requestId: request.headers[REQUEST_ID_HEADER],
       traceparent: request.headers.traceparent,
       timeoutMs: timeoutMs || (route.hasDeadline ? this.#init.unaryTimeoutMs : undefined),
@@ -105,6 +108,16 @@ export class HttpServer {
     if (isKnown(principal)) onAuthenticated(request.socket)
     return principal
   }
+}
+
+function acceptsStale({ staleReads = 'default' }: Route, { headers }: HttpRequest): boolean {
+  const wish = headers[STALE_READS_HEADER]
+  if (wish === undefined) return staleReads === 'default'
+  return wish === 'accept' && staleReads !== 'never'
+}
+
+function markStale(response: HttpResponse, sinceMs: number): void {
+  if (!response.headersSent) response.setHeader(STALE_SINCE_HEADER, new Date(sinceMs).toISOString())
 }
 
 /** Tells the client that its call has failed, as well as the state of the answer allows. */

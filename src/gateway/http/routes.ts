@@ -23,6 +23,11 @@ export interface Route {
   readonly hasDeadline?: boolean
   /** Whether the request changes nothing. @default for `GET` */
   readonly isSafe?: boolean
+  /**
+   * Whether a read may be answered from this node's replica while there is no quorum. `default`: unless the request refuses
+   * it with a header. `on-request`: if it asks for it. @default 'default'
+   */
+  readonly staleReads?: 'default' | 'on-request' | 'never'
   /** Answers the request. Errors that it throws are sent to the client. */
   handler(http: HttpCall, call: ApiCall): Promise<void>
   /** Finds out who sends the request. @default by the token or cookie of the API */

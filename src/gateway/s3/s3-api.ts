@@ -48,9 +48,11 @@ interface KnownKey {
 
 export class S3Api {
   readonly #components: S3ApiComponents
+  readonly #allowsStaleReads: boolean
   readonly #known = new WeakMap<S3KeyWithSecret, KnownKey>()
 
-  constructor(components: S3ApiComponents) {
+  constructor(components: S3ApiComponents, { allowsStaleReads = false } = {}) {
+    this.#allowsStaleReads = allowsStaleReads
     this.#components = components
   }
 
@@ -90,6 +92,7 @@ export class S3Api {
       name: `S3/${name}`,
       verb,
       asksForBody: true,
+      staleReads: this.#allowsStaleReads ? 'default' : 'never',
       authenticate: async () => {
         if (verb === 'probe') return NOBODY
         const { principal, ...found } = await this.#authenticate(signed)

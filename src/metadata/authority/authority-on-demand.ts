@@ -41,8 +41,16 @@ export class AuthorityOnDemand implements AuthorityClient {
 
   async read(options?: ReadOptions): Promise<View> {
     await this.#cluster.open()
-    if (options?.stale !== true) this.#checkAlone()
-    return this.#authority.read(options)
+    const { onStale, ...rest } = options ?? {}
+    if (onStale !== undefined && this.#cluster.others().length > 0) {
+      const view = await this.#authority.read({ ...rest, stale: true })
+      if (view.appliedIndex > 0) {
+        onStale()
+        return view
+      }
+    }
+    if (rest.stale !== true) this.#checkAlone()
+    return this.#authority.read(rest)
   }
 
   status(): AuthorityStatus {
@@ -65,7 +73,7 @@ export class AuthorityOnDemand implements AuthorityClient {
       'UNAVAILABLE',
       `the cluster has ${members} members, so this needs a running node`,
       {
-        hint: 'start it with: npx dps-node; to read the last state of this directory: --stale',
+        hint: 'start it with: npx dps-node',
       },
     )
   }

@@ -68,6 +68,8 @@ export interface AuthorityInit {
   attemptTimeoutMs?: number
   /** Milliseconds without a leader until commands fail. Elections take less. @default 10_000 */
   leaderlessMs?: number
+  /** Milliseconds without a leader until reads with `onStale` use the local state. @default 3_000 */
+  staleAfterMs?: number
 }
 
 export interface ExecuteOptions extends AbortOptions, RequestIds {
@@ -79,6 +81,11 @@ export interface ExecuteOptions extends AbortOptions, RequestIds {
 export interface ReadOptions extends AbortOptions {
   /** Reads the local state, even if it is far behind. @default false */
   stale?: boolean
+  /**
+   * Allows a stale read: without a quorum, the read returns the local state instead of failing, and calls this first. If this
+   * throws, the read fails with that error. Never set it for a read on which a change, a lock or a deletion depends.
+   */
+  onStale?: (() => void) | undefined
   timeoutMs?: number
 }
 
@@ -103,10 +110,11 @@ const RETRIED: ReadonlySet<string> = new Set([
 /** The first wait before a retry. It doubles up to `BACKOFF_MS_MAX`, and a change of leader ends it early. */
 const BACKOFF_MS = 10
 const BACKOFF_MS_MAX = 1_000
+/** Interval at which a waiting read with `onStale` checks whether the quorum is gone. */
+const STALE_CHECK_MS = 250
 
 const NO_LEADER = 'the cluster has no leader: too few of its voters are online'
 const SEE_STATUS = 'see which members are offline: dps-node cluster status'
-const STALE = `${SEE_STATUS}; to read the last state of this node: --stale`
 
 /**
  * Applies each command once, however often it is sent: it has a number in this node's session, and the state
@@ -129,6 +137,8 @@ export class Authority implements Part, ProposalReceiver {
   #leading = false
   /** Monotonic time at which the leader was lost. Undefined while there is one. */
   #leaderlessMs: number | undefined
+  /** True from a read that a known leader did not confirm in time, until one is confirmed or the leader changes. */
+  #isUnconfirmed = false
   readonly #session: CurrentSession
   /** Forwarded proposals, with the leader to which each was sent. */
   readonly #forwarded = new Set<{ to: NodeId; abort: AbortController }>()
@@ -138,7 +148,13 @@ export class Authority implements Part, ProposalReceiver {
 
   constructor(components: AuthorityComponents, init: AuthorityInit = {}) {
     this.#components = components
-    this.#init = { timeoutMs: 30_000, attemptTimeoutMs: 5_000, leaderlessMs: 10_000, ...init }
+    this.#init = {
+      timeoutMs: 30_000,
+      attemptTimeoutMs: 5_000,
+      leaderlessMs: 10_000,
+      staleAfterMs: 3_000,
+      ...init,
+    }
     this.#deadlines = new Deadlines(components, this.#init.timeoutMs, true)
     this.#session = new CurrentSession(
       () => this.#open(),
@@ -179,7 +195,9 @@ export class Authority implements Part, ProposalReceiver {
   #onChange(): void {
     const status = this.#replica?.runner.status()
     const works = status?.state === 'running'
-    this.#leader = works ? status.leader : undefined
+    const leader = works ? status.leader : undefined
+    if (leader !== this.#leader) this.#isUnconfirmed = false
+    this.#leader = leader
     this.#leading = works && status.role === 'leader'
     if (this.#leader !== undefined) this.#leaderlessMs = undefined
     else this.#leaderlessMs ??= this.#components.clock.monotonicMs()
@@ -413,7 +431,7 @@ export class Authority implements Part, ProposalReceiver {
    * @throws UNAVAILABLE if there has been no leader for so long that waiting is pointless, RESOURCE_EXHAUSTED
    * if this node's disk is full
    */
-  #checkLed(cause: unknown, { uncertain = false, hint = SEE_STATUS } = {}): void {
+  #checkLed(cause: unknown, { uncertain = false } = {}): void {
     const failure = this.#replica?.runner.failure
     // Waiting doesn't help, but the user can free disk space.
     if (failure?.code === 'RESOURCE_EXHAUSTED' && !uncertain) throw failure
@@ -421,7 +439,7 @@ export class Authority implements Part, ProposalReceiver {
     if (this.#components.clock.monotonicMs() - sinceMs < this.#init.leaderlessMs) return
     if (uncertain) throw unknown('the cluster has no leader', cause)
     const what = this.#replica === undefined ? 'this node has no metadata' : NO_LEADER
-    throw new DpsError('UNAVAILABLE', what, { cause, hint })
+    throw new DpsError('UNAVAILABLE', what, { cause, hint: SEE_STATUS })
   }
 
   /** Waits before a retry. A change of leader ends the wait early. */
@@ -463,20 +481,25 @@ export class Authority implements Part, ProposalReceiver {
   }
 
   /**
-   * Returns the state with every change that any member acknowledged before this call.
+   * Returns the state with every change that any member acknowledged before this call. See {@link ReadOptions} for
+   * the exceptions.
    *
    * @throws UNAVAILABLE or DEADLINE_EXCEEDED while no majority answers; the signal's reason
    */
   async read(options: ReadOptions = {}): Promise<View> {
+    const { onStale } = options
+    if (onStale !== undefined && this.#isCutOff()) return this.#staleView(onStale)
     if (options.stale) return this.#here().machine
     const deadline = this.#deadline(options)
-    deadline.hint = STALE
+    deadline.hint = SEE_STATUS
+    const endWatch = onStale && this.#watchQuorum(deadline)
     try {
       for (let attempt = 0; ; attempt++) {
-        this.#checkLed(deadline.lastError, { hint: STALE })
+        this.#checkLed(deadline.lastError)
         try {
           const { runner, machine } = this.#here()
           await deadline.race(runner.readBarrier())
+          this.#isUnconfirmed = false
           return machine
         } catch (error) {
           deadline.check()
@@ -485,9 +508,49 @@ export class Authority implements Part, ProposalReceiver {
         }
         await deadline.race(this.#pause(attempt))
       }
+    } catch (error) {
+      options.signal?.throwIfAborted()
+      if (onStale === undefined || !this.#isRetried(error) || !this.#hasState()) throw error
+      return this.#staleView(onStale)
     } finally {
+      endWatch?.()
       deadline.clear()
     }
+  }
+
+  #staleView(onStale: () => void): View {
+    const { machine } = this.#here()
+    onStale()
+    return machine
+  }
+
+  /** False while a new or repaired replica waits for its first entries. It would show a drive without files. */
+  #hasState(): boolean {
+    return (this.#replica?.machine.appliedIndex ?? 0) > 0
+  }
+
+  /** Whether waiting for a quorum is pointless, and the local state can answer instead. */
+  #isCutOff(): boolean {
+    if (this.#leaderlessMs === undefined) return this.#isUnconfirmed && this.#hasState()
+    const forMs = this.#components.clock.monotonicMs() - this.#leaderlessMs
+    return forMs >= this.#init.staleAfterMs && this.#hasState()
+  }
+
+  /**
+   * Ends the deadline of a read as soon as the quorum is gone. A leader that is only slow gets more time than an election.
+   *
+   * @returns ends the watch
+   */
+  #watchQuorum(deadline: Deadline): () => void {
+    const { clock, timers } = this.#components
+    const endMs = clock.monotonicMs() + this.#init.leaderlessMs
+    const check = () => {
+      if (clock.monotonicMs() >= endMs) this.#isUnconfirmed = true
+      if (this.#isCutOff()) deadline.exceed()
+      else cancel = timers.after(STALE_CHECK_MS, check)
+    }
+    let cancel = timers.after(STALE_CHECK_MS, check)
+    return () => cancel()
   }
 }
 

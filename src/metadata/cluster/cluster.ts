@@ -341,7 +341,8 @@ export class Cluster implements Part {
     this.#memberNeeded()
     const { peerId, incarnation, kind } = await this.#find(peer, options)
     if (kind !== 'full-time') {
-      const does = kind === 'witness' ? 'always votes' : 'never votes'
+      const does =
+        kind === 'witness' ? 'always votes' : 'votes only beside exactly two other voters'
       throw new DpsError('FAILED_PRECONDITION', `${peer} is a ${kind} node, which ${does}`, {
         hint: `change that with: dps-node node set ${peer} --full-time`,
       })

@@ -25,8 +25,11 @@ export async function checkMajorityWithout(
   const { members } = components.membership
   const { voters, learners } = members.configuration
   if (!voters.includes(id)) return
-  const after = voters.filter((voter) => voter !== id)
   const alive = await aliveMembers(components, options)
+  // A part-time node votes only beside two others. If it is off, the membership worker takes its vote first.
+  const losesVote = (voter: NodeId) =>
+    members.recordOf(voter)?.kind === 'part-time' && !alive.has(voter)
+  const after = voters.filter((voter) => voter !== id && !losesVote(voter))
   const canBecomeVoter = (learner: NodeId) => {
     const { wantedRole, kind } = members.recordOf(learner) ?? {}
     return alive.has(learner) && wantedRole !== 'learner' && kind !== 'part-time'

@@ -93,12 +93,12 @@ export function nextStep(input: PlanInput): MembershipStep | undefined {
   return handOver(input, staying)
 }
 
-/** A witness passes the leadership to a node that stores files, because a witness may be a slow machine. */
+/** Passes the leadership to a full-time node: a witness may be a slow machine, and a part-time node will be switched off. */
 function handOver(
   { self, configuration, facts }: PlanInput,
   staying: ReadonlyMap<NodeId, NodeRecord>,
 ): MembershipStep | undefined {
-  if (staying.get(self)?.kind !== 'witness') return undefined
+  if ((staying.get(self)?.kind ?? 'full-time') === 'full-time') return undefined
   const target = configuration.voters.find((id) => {
     const { online = false, caughtUp = false } = facts.get(id) ?? {}
     return online && caughtUp && staying.get(id)?.kind === 'full-time'
@@ -111,19 +111,21 @@ function votersOf(input: PlanInput, staying: ReadonlyMap<NodeId, NodeRecord>): S
   const { configuration, facts, nowMs, replaceAfterMs, self } = input
   const alive: Candidate[] = []
   const gone: Candidate[] = []
+  const partTime = { alive: [] as Candidate[], gone: [] as Candidate[] }
   for (const [id, record] of staying) {
     const isVoter = configuration.voters.includes(id)
     const { zone, joinedAtMs, kind, wantedRole } = record
-    if (kind === 'part-time' || (wantedRole === 'learner' && kind !== 'witness')) continue
+    if (wantedRole === 'learner' && kind !== 'witness') continue
+    const lists = kind === 'part-time' ? partTime : { alive, gone }
     const isPinned = wantedRole === 'voter' || kind === 'witness'
     const candidate: Candidate = { id, zone, joinedAtMs, isVoter, isPinned }
     const { online = false, caughtUp = false } = facts.get(id) ?? {}
     if (isVoter) {
       const { state, stateSinceMs } = record
       const silent = id !== self && state === 'offline' && nowMs - stateSinceMs >= replaceAfterMs
-      ;(silent ? gone : alive).push(candidate)
+      ;(silent ? lists.gone : lists.alive).push(candidate)
     } else if (configuration.learners.includes(id) && online && caughtUp) {
-      alive.push(candidate)
+      lists.alive.push(candidate)
     }
   }
   const count = votersWanted(
@@ -137,6 +139,12 @@ function votersOf(input: PlanInput, staying: ReadonlyMap<NodeId, NodeRecord>): S
   }
   // A silent voter is better than none: it may come back, and there is no other candidate.
   for (const candidate of gone) if (chosen.length < count) chosen.push(candidate)
+  // Two voters need each other. A third vote lets either of them fail while it is on, and costs nothing while it is off.
+  // With any other number of voters, a vote that is often missing would make the cluster survive less.
+  if (chosen.length === 2) {
+    partTime.alive.sort((a, b) => preference(a, b, [], self))
+    chosen.push(...[...partTime.alive, ...partTime.gone].slice(0, 1))
+  }
   return new Set(chosen.map(({ id }) => id))
 }
 

@@ -194,7 +194,7 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
   const { voters } = members.configuration
   if (membership.leaderlessMs > LEADERLESS_MS && status?.state !== 'failed') {
     warnings.push({
-      message: 'no leader: the metadata can only be read, with --stale',
+      message: 'no leader: files can only be read, and may be out of date',
       hint: 'see which members are offline: dps-node cluster status',
       problem: true,
     })

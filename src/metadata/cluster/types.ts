@@ -11,7 +11,7 @@ export type NodeState = 'joining' | 'online' | 'suspect' | 'offline' | 'removed'
 
 /**
  * `full-time`: is always on and stores files. `part-time`: is often off, like a laptop, and stores extra copies that never
- * count. `witness`: votes and keeps the metadata, but stores no files.
+ * count; it votes only as the third beside two others. `witness`: votes and keeps the metadata, but stores no files.
  */
 export type NodeKind = (typeof NODE_KINDS)[number]
 

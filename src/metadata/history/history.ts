@@ -9,6 +9,7 @@ import {
   withDeadline,
 } from '../../base/index.js'
 import { type ChainFault, type ChainSummary, checkChain } from '../../chain/index.js'
+import type { ReadOptions } from '../authority/authority.js'
 import type { AuthorityClient } from '../authority/authority-on-demand.js'
 import type { CurrentReplica } from '../authority/current-replica.js'
 import type { Change } from '../changes/feed.js'
@@ -375,8 +376,8 @@ export class History {
     return ending.length
   }
 
-  #read({ signal }: AbortOptions): Promise<View> {
-    return this.#components.authority.read({ stale: true, ...(signal && { signal }) })
+  #read({ signal, onStale }: ReadOptions): Promise<View> {
+    return this.#components.authority.read({ stale: true, onStale, ...(signal && { signal }) })
   }
 }
 

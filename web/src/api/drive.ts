@@ -59,6 +59,8 @@ function placementOf({ holders = [], pendingHolders = [] }: Partial<Placement>):
 
 interface Options {
   signal?: AbortSignal
+  /** Fails instead of reading a node without a quorum. */
+  isCurrent?: boolean
 }
 
 /** Yields the entries of a folder in several parts, in byte order of their names. */

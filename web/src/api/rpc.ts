@@ -16,6 +16,8 @@ export class ApiError extends Error {
 
 interface Options {
   signal?: AbortSignal | undefined
+  /** Fails instead of reading a node without a quorum. For reads on which a change depends. */
+  isCurrent?: boolean
 }
 
 const STATUS_CODES: Record<number, string> = {
@@ -25,8 +27,15 @@ const STATUS_CODES: Record<number, string> = {
   409: 'already_exists',
   412: 'already_exists',
   429: 'resource_exhausted',
+  503: 'unavailable',
   507: 'resource_exhausted',
 }
+
+/**
+ * Listens for answers that a node without a quorum gives from its own replica. It gets the time after which changes may be
+ * missing, in milliseconds since the epoch.
+ */
+export const staleAnswers = new Set<(sinceMs: number) => void>()
 
 /** Like `fetch`, but throws an {@link ApiError} when the node can't be reached or refuses. */
 export async function request(url: string, init: RequestInit): Promise<Response> {
@@ -37,6 +46,8 @@ export async function request(url: string, init: RequestInit): Promise<Response>
     init.signal?.throwIfAborted()
     throw Object.assign(new ApiError('offline', 'The node does not answer.'), { cause })
   }
+  const since = response.headers.get('dps-stale-since')
+  if (since !== null) for (const listener of staleAnswers) listener(Date.parse(since))
   if (response.ok) return response
   const body = await response.json().catch(() => ({}))
   throw errorOf(body, codeOf(response.status))
@@ -54,11 +65,17 @@ export function errorOf(body: unknown, fallback: string): ApiError {
   return new ApiError(code?.toLowerCase() ?? fallback, message ?? 'The node refused this.')
 }
 
+function headersOf(type: string, { isCurrent }: Options) {
+  const staleReads = isCurrent ? 'refuse' : 'accept'
+  return { 'content-type': type, 'connect-protocol-version': '1', 'dps-stale-reads': staleReads }
+}
+
 /** Calls a method that has one answer. @throws ApiError */
-export async function call<T>(method: string, message: object, { signal }: Options = {}) {
+export async function call<T>(method: string, message: object, options: Options = {}) {
+  const { signal } = options
   const response = await request(`/dps.api.v1.${method}`, {
     method: 'POST',
-    headers: { 'content-type': 'application/json', 'connect-protocol-version': '1' },
+    headers: headersOf('application/json', options),
     body: JSON.stringify(message),
     signal: signal ?? null,
   })
@@ -73,15 +90,16 @@ const HEADER_BYTES = 5
 export async function* stream<T>(
   method: string,
   message: object,
-  { signal }: Options = {},
+  options: Options = {},
 ): AsyncGenerator<T> {
+  const { signal } = options
   const body = new TextEncoder().encode(JSON.stringify(message))
   const framed = new Uint8Array(HEADER_BYTES + body.length)
   new DataView(framed.buffer).setUint32(1, body.length)
   framed.set(body, HEADER_BYTES)
   const response = await request(`/dps.api.v1.${method}`, {
     method: 'POST',
-    headers: { 'content-type': 'application/connect+json', 'connect-protocol-version': '1' },
+    headers: headersOf('application/connect+json', options),
     body: framed,
     signal: signal ?? null,
   })

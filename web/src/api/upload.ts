@@ -37,7 +37,7 @@ export async function uploadFile(
  * them.
  */
 export async function isUploaded(file: File, path: string): Promise<boolean> {
-  const { entry } = await statPath(path)
+  const { entry } = await statPath(path, { isCurrent: true })
   return (
     entry.kind === 'file' &&
     entry.sizeBytes === file.size &&

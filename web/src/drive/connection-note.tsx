@@ -1,15 +1,37 @@
-/** A message for the time while the drive can't be reached. */
+/** A message for the time while the drive can't be reached, or may be out of date. */
+import { statPath } from '../api/drive'
 import { connection } from '../state/follow'
+import { useStaleSince } from '../state/stale'
 import { useStore } from '../state/store'
+import { formatTimeInSentence } from '../ui/format'
 import { Icon } from '../ui/icons'
+
+const probe = () => statPath('/')
 
 export function ConnectionNote() {
   const state = useStore(connection)
-  if (state === 'here') return null
+  const sinceMs = useStaleSince(probe)
+  if (state === 'here') {
+    if (sinceMs === undefined) return null
+    return (
+      <div className="note warn" role="status">
+        <Icon name="alert" small />
+        <p>
+          <b>This may be out of date.</b> Too few of the other machines have answered since{' '}
+          {formatTimeInSentence(sinceMs)}. You can open the files that are on this machine, but change nothing.
+        </p>
+      </div>
+    )
+  }
   return (
     <div className="note" role="status">
       <Icon name="info" small />
-      {state === 'away' ? (
+      {state === 'cut off' ? (
+        <p>
+          <b>This node is cut off from the other machines.</b> Nothing is lost. It goes on by itself
+          when they are back.
+        </p>
+      ) : state === 'away' ? (
         <p>
           <b>This node does not answer.</b> Nothing is lost. It goes on by itself when the node is
           back.

@@ -19,6 +19,8 @@ interface DetailsProps {
   /** Shown while nothing is selected. */
   title: string
   entries: readonly Entry[]
+  /** False while `entries` is still being read, and if that has failed. */
+  isKnown: boolean
   chosen: readonly Entry[]
   onOpen(entry: Entry): void
   onDownload(chosen: readonly Entry[]): void
@@ -26,7 +28,7 @@ interface DetailsProps {
 }
 
 export function Details(props: DetailsProps) {
-  const { title, entries, chosen, onClose } = props
+  const { chosen, onClose } = props
   const [entry] = chosen
   return (
     <aside className="sheet pane" aria-label="Details">
@@ -41,7 +43,7 @@ export function Details(props: DetailsProps) {
       {chosen.length === 1 && entry ? (
         <OneEntry key={`${entry.version} ${entry.path}`} {...props} entry={entry} />
       ) : (
-        <Several title={title} entries={entries} chosen={chosen} />
+        <Several {...props} />
       )}
     </aside>
   )
@@ -50,7 +52,7 @@ export function Details(props: DetailsProps) {
 const PICTURES_MAX = 4
 
 /** Several selected entries, or the whole folder while nothing is selected. */
-function Several({ title, entries, chosen }: Pick<DetailsProps, 'title' | 'entries' | 'chosen'>) {
+function Several({ title, entries, isKnown, chosen }: DetailsProps) {
   const isFolder = chosen.length === 0
   const shown = isFolder ? entries : chosen
   const folders = shown.filter(({ kind }) => kind === 'directory').length
@@ -71,7 +73,7 @@ function Several({ title, entries, chosen }: Pick<DetailsProps, 'title' | 'entri
       <section>
         <h2 className="lead">{isFolder ? title : `${chosen.length} selected`}</h2>
         <p className="small muted">
-          {shown.length === 0 ? 'Empty' : `${counts.join(', ')} · ${totalOf(shown)}`}
+          {shown.length === 0 ? isKnown && 'Empty' : `${counts.join(', ')} · ${totalOf(shown)}`}
         </p>
       </section>
       {isFolder && entries.length > 0 && (

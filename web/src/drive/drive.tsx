@@ -109,7 +109,8 @@ export function Drive() {
     setWanted('')
   }, [shown])
 
-  const found = useSearch(isFolder ? folder : '/', listing.entries, wanted)
+  const { found, error: searchError } = useSearch(isFolder ? folder : '/', listing.entries, wanted)
+  const error = listing.error ?? searchError
   const isByDay = useMemo(() => isGrid && arePhotos(found), [isGrid, found])
   const entries = useMemo(() => {
     const isInOrder = shown === 'recent' && wanted === ''
@@ -177,6 +178,7 @@ export function Drive() {
       <Side folder={folder} onNewFolder={addFolder} />
       {!hasFiles ? (
         <main className="sheet">
+          <ConnectionNote />
           {shown === 'trash' && <Trash />}
           {shown === 'links' && <Links />}
           {shown === 'history' && (
@@ -247,8 +249,8 @@ export function Drive() {
                 onMenu={openMenu}
               />
             </RenamingContext>
-            {listing.isComplete && entries.length === 0 && (
-              <Empty page={shown} folder={folder} wanted={wanted} error={listing.error} />
+            {(listing.isComplete || error !== undefined) && entries.length === 0 && (
+              <Empty page={shown} folder={folder} wanted={wanted} error={error} />
             )}
           </FileArea>
           <ToastRegion />
@@ -259,6 +261,7 @@ export function Drive() {
         <Details
           title={title}
           entries={entries}
+          isKnown={listing.isComplete && error === undefined}
           chosen={chosen}
           onOpen={open}
           onDownload={download}

@@ -1,5 +1,5 @@
 import type { ApiError } from '../api/rpc'
-import { nameOf, sentenceOf } from '../state/actions'
+import { nameOf, readErrorOf } from '../state/actions'
 import { mayChange, person } from '../state/person'
 import type { Page } from '../state/place'
 import { useStore } from '../state/store'
@@ -32,7 +32,7 @@ export function Empty({ page, folder, wanted, error }: EmptyProps) {
     return (
       <div className="empty" role="alert">
         <Icon name="error" />
-        <b>{sentenceOf(error)}</b>
+        <b>{readErrorOf(error)}</b>
       </div>
     )
   }

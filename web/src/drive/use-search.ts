@@ -1,6 +1,7 @@
 /** Finds entries by their names, also in the folders below. */
 import { useEffect, useMemo, useState } from 'react'
 import { type Entry, searchPaths } from '../api/drive'
+import type { ApiError } from '../api/rpc'
 
 /** The search is sent to the node after a pause of this length in typing. */
 const PAUSE_MS = 150
@@ -17,17 +18,19 @@ function matcherOf(text: string): (entry: Entry) => boolean {
 
 /**
  * @param entries the entries of the folder, which are searched without the node
- * @returns all of them while nothing is searched for
+ * @returns all of them while nothing is searched for. With `error`, the folders below were not searched
  */
 export function useSearch(
   folder: string,
   entries: readonly Entry[],
   text: string,
-): readonly Entry[] {
+): { found: readonly Entry[]; error: ApiError | undefined } {
+  const [error, setError] = useState<ApiError>()
   const [below, setBelow] = useState<readonly Entry[]>([])
   const isUsed = text.trim() !== ''
   // biome-ignore lint/correctness/useExhaustiveDependencies: the entries change when something below does
   useEffect(() => {
+    setError(undefined)
     if (!isUsed) {
       setBelow([])
       return
@@ -37,18 +40,19 @@ export function useSearch(
       searchPaths(folder, text, { signal: searching.signal })
         .then(setBelow)
         // On an error, the results from the folder itself stay.
-        .catch(() => {})
+        .catch((thrown) => searching.signal.aborted || setError(thrown))
     }, PAUSE_MS)
     return () => {
       clearTimeout(timer)
       searching.abort()
     }
   }, [folder, text, isUsed, entries])
-  return useMemo(() => {
+  const matches = useMemo(() => {
     if (!isUsed) return entries
     const found = new Map(
       [...entries, ...below].filter(matcherOf(text)).map((entry) => [entry.path, entry]),
     )
     return [...found.values()]
   }, [entries, below, text, isUsed])
+  return { found: matches, error }
 }

@@ -78,16 +78,25 @@ export function loginError(thrown: unknown, whenWrong: string): string {
   if (code === 'unauthenticated') return whenWrong
   if (thrown instanceof PasskeyError) return thrown.message
   if (code === 'resource_exhausted') return 'Too many attempts. Wait a minute, then try again.'
+  if (code === 'unavailable')
+    return 'This node is cut off from the other machines. Try again later.'
   return 'The node does not answer.'
 }
 
 /** Shown while the node can't be reached. */
-export function Away() {
+export function Away({ isCutOff = false }) {
   return (
     <main className="center">
       <Mark state="away" />
-      <h1>This node does not answer.</h1>
-      <p>It was stopped, or is starting. Nothing is lost.</p>
+      <h1>
+        {isCutOff ? 'This node is cut off from the other machines.' : 'This node does not answer.'}
+      </h1>
+      <p>
+        {isCutOff
+          ? 'It can’t check your access until they are back.'
+          : 'It was stopped, or is starting.'}{' '}
+        Nothing is lost.
+      </p>
       <button type="button" className="btn line" onClick={() => location.reload()}>
         Try again
       </button>

@@ -11,32 +11,47 @@ import {
   sharedUrl,
 } from '../api/share'
 import { previewOf } from '../preview/kinds'
+import { useStaleSince } from '../state/stale'
 import { changeTheme } from '../state/theme'
 import { useAnswer } from '../state/use-answer'
-import { formatBytes, formatTime } from '../ui/format'
+import { formatBytes, formatTime, formatTimeInSentence } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
 import { Mark } from '../ui/mark'
 import { loginError } from './login'
+
+interface Refusal {
+  title: string
+  advice: string
+}
+
+/** Only a node that has asked its cluster answers `unauthenticated`. No other error means that the link has ended. */
+function refusalOf(thrown: unknown): Refusal {
+  const code = thrown instanceof ApiError ? thrown.code : ''
+  const ask = 'Ask the person who gave you the link.'
+  if (code === 'unauthenticated') return { title: 'This link has ended.', advice: ask }
+  if (code === 'not_found') return { title: 'The shared files are not here.', advice: ask }
+  const title =
+    code === 'offline' ? 'This drive does not answer.' : 'This drive can’t open the link now.'
+  return { title, advice: 'Keep the link, and try again later.' }
+}
 
 /** @param link the secret of the link */
 export function Share({ link }: { link: string }) {
   const [folder, setFolder] = useState('')
   const [share, setShare] = useState<Shared>()
-  const [error, setError] = useState<string>()
+  const [error, setError] = useState<Refusal>()
+  const sinceMs = useStaleSince()
   const [opened, setOpened] = useState(0)
   // biome-ignore lint/correctness/useExhaustiveDependencies: read again after the password was entered
   useEffect(() => {
-    readShare(link, folder).then(setShare, (thrown) => {
-      const isAway = thrown instanceof ApiError && thrown.code === 'offline'
-      setError(isAway ? 'This drive does not answer.' : 'This link has ended.')
-    })
+    readShare(link, folder).then(setShare, (thrown) => setError(refusalOf(thrown)))
   }, [link, folder, opened])
   if (error !== undefined) {
     return (
       <main className="center">
         <Mark state="away" />
-        <h1>{error}</h1>
-        <p>Ask the person who gave you the link.</p>
+        <h1>{error.title}</h1>
+        <p>{error.advice}</p>
       </main>
     )
   }
@@ -66,6 +81,12 @@ export function Share({ link }: { link: string }) {
         </button>
       </header>
       <main>
+        {sinceMs !== undefined && (
+          <p className="note warn" role="status">
+            This may be out of date: changes since {formatTimeInSentence(sinceMs)} are not known
+            here.
+          </p>
+        )}
         <div className="head">
           <div className="grow">
             <h1>{folder === '' ? share.name : folder.split('/').at(-1)}</h1>

@@ -9,7 +9,7 @@ import {
   sealedInTrash,
 } from '../api/versions'
 import { KindGlyph } from '../drive/row'
-import { bringBack, nameOf, report } from '../state/actions'
+import { bringBack, nameOf, readErrorOf, report } from '../state/actions'
 import { folderStore } from '../state/folders'
 import { useStore } from '../state/store'
 import { ForWriters } from '../ui/allowed'
@@ -20,10 +20,17 @@ const SHOWN_MAX = 500
 
 export function Trash() {
   const [versions, setVersions] = useState<readonly PastVersion[]>()
+  const [error, setError] = useState<string>()
   /** Set while the page asks whether to empty the trash. */
   const [sealed, setSealed] = useState<SealedInTrash>()
   const read = useCallback((signal?: AbortSignal) => {
-    listTrash(signal ? { signal } : {}).then(setVersions, () => {})
+    listTrash(signal ? { signal } : {}).then(
+      (found) => {
+        setVersions(found)
+        setError(undefined)
+      },
+      (thrown) => signal?.aborted || setError(readErrorOf(thrown)),
+    )
   }, [])
   // The listing of `/` is read again after every change. Then the trash may have changed too.
   const top = useStore(folderStore('/'))
@@ -62,7 +69,12 @@ export function Trash() {
         />
       )}
       <div className="scroll">
-        {versions?.length === 0 && (
+        {error !== undefined && (
+          <p className="note warn" role="alert">
+            {error}
+          </p>
+        )}
+        {error === undefined && versions?.length === 0 && (
           <div className="empty">
             <Icon name="trash" />
             <b>Nothing in the trash</b>

@@ -39,6 +39,13 @@ export function report(error: unknown): void {
   showToast(error instanceof ApiError ? sentenceOf(error) : String(error))
 }
 
+/** Like {@link sentenceOf}, for something that could not be read. */
+export function readErrorOf({ code, message }: ApiError): string {
+  if (code === 'offline') return 'The node does not answer.'
+  if (code !== 'unavailable' && code !== 'deadline_exceeded') return message
+  return 'This can’t be shown now: the node does not reach the other machines.'
+}
+
 /** Messages for common errors. */
 export function sentenceOf({ code, message }: ApiError): string {
   if (code === 'offline') return 'The node does not answer. Nothing was changed.'

@@ -18,6 +18,7 @@ const KEPT_MAX = 40
 const UNREAD: Folder = { entries: [], isComplete: false }
 /** While a folder keeps changing, this is the shortest time between two readings. */
 const PAUSE_MS = 150
+const RETRY_MS = 5_000
 
 const folders = new Map<string, Store<Folder>>()
 const readings = new Map<string, Promise<void>>()
@@ -87,6 +88,9 @@ async function readOnce(path: string): Promise<void> {
     // Without a connection, the last listing stays.
     const known = error.code === 'offline' ? store.value : { entries: [], isComplete: true }
     store.set({ ...known, error })
+    // No change is reported when the other machines are back.
+    if (error.code === 'unavailable')
+      setTimeout(() => store.isFollowed && readFolder(path), RETRY_MS)
   }
 }
 

@@ -6,7 +6,7 @@ import { Store } from './store'
 const RETRY_MS = 2_000
 
 /** Whether the node answers, and still knows this browser. */
-export const connection = new Store<'here' | 'away' | 'logged out'>('here')
+export const connection = new Store<'here' | 'away' | 'cut off' | 'logged out'>('here')
 
 async function follow(read: Reader, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
@@ -14,8 +14,10 @@ async function follow(read: Reader, signal: AbortSignal): Promise<void> {
       await read(signal)
     } catch (error) {
       if (signal.aborted) return
-      const isLoggedOut = error instanceof ApiError && error.code === 'unauthenticated'
-      connection.set(isLoggedOut ? 'logged out' : 'away')
+      const code = error instanceof ApiError ? error.code : ''
+      // A node that stops ends its streams with `unavailable` too, so only a refused new stream counts.
+      const isCutOff = code === 'unavailable' && connection.value !== 'here'
+      connection.set(code === 'unauthenticated' ? 'logged out' : isCutOff ? 'cut off' : 'away')
     }
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS))
   }

@@ -1,7 +1,7 @@
 /** Reads something from the node for a component. What was read before stays until the new answer is there. */
 import { useEffect, useState } from 'react'
 import { ApiError } from '../api/rpc'
-import { sentenceOf } from './actions'
+import { readErrorOf } from './actions'
 
 export interface Answer<T> {
   value?: T
@@ -31,7 +31,7 @@ export function useAnswer<T>(
         (value) => setAnswer({ value }),
         (error) => {
           if (asking.signal.aborted) return
-          const reason = error instanceof ApiError ? sentenceOf(error) : String(error)
+          const reason = error instanceof ApiError ? readErrorOf(error) : String(error)
           setAnswer((before) => ({ ...before, error: reason }))
         },
       )

@@ -1,0 +1,38 @@
+/** Says in a sentence what works while a machine of the cluster is off. */
+
+export interface Machine {
+  name: string
+  /** `full-time`, `part-time` or `witness`. */
+  kind: string
+  /** False if a person has demoted it. */
+  mayVote: boolean
+}
+
+const list = (machines: readonly Machine[], type: 'conjunction' | 'disjunction') =>
+  new Intl.ListFormat('en-GB', { type }).format(machines.map(({ name }) => name))
+
+/** Describes the voters that the leader will choose (`plan.ts` of the metadata), which may take it some seconds. */
+export function availabilityOf(machines: readonly Machine[]): string {
+  const voting = machines.filter(({ kind, mayVote }) => mayVote || kind === 'witness')
+  const steady = voting.filter(({ kind }) => kind !== 'part-time')
+  const partTime = voting.filter(({ kind }) => kind === 'part-time')
+  const storing = machines.filter(({ kind }) => kind === 'full-time')
+  const others = machines.filter((machine) => !steady.includes(machine))
+  if (steady.length === 1) {
+    const one = list(steady, 'conjunction')
+    const [who, have] =
+      others.length === 1 ? [others[0]!.name, 'it has'] : ['the others', 'they have']
+    return `while ${list(others, 'disjunction')} is off, ${one} reads and writes; while ${one} is off, ${who} can only read the files that ${have}`
+  }
+  if (steady.length === 2 && partTime.length === 0) {
+    return `while ${list(steady, 'disjunction')} is off, nothing can be changed, and the other one can only read the files that it has`
+  }
+  if (storing.length === 1) {
+    return `while ${storing[0]!.name} is off, the files are missing that no other machine has; while any other one is off, the rest read and write`
+  }
+  if (steady.length === 2) {
+    const third = partTime.length === 1 ? partTime[0]!.name : 'the part-time node that votes'
+    return `while any one machine is off, the others read and write; while ${third} and one of ${list(steady, 'conjunction')} are off, nothing can be changed`
+  }
+  return 'while any one machine is off, the others read and write'
+}

@@ -1,0 +1,62 @@
+import { expect, test } from 'vitest'
+import { systemTimers } from '../../src/base/index.js'
+import { QuorumContact } from '../../src/metadata/index.js'
+
+const HOUR_MS = 3_600_000
+
+function machine() {
+  const records = new Map<string, Uint8Array>()
+  const now = { wallMs: 100 * HOUR_MS, monotonicMs: 0, hasQuorum: true }
+  const replica = { clusterId: 'c1', index: 7, timeMs: 50 * HOUR_MS }
+  const start = async () => {
+    const read = async ({ onStale }: { onStale?: (() => void) | undefined } = {}) => {
+      if (!now.hasQuorum) onStale?.()
+      return { appliedIndex: replica.index } as never
+    }
+    const contact = new QuorumContact(
+      {
+        authority: { read, onChange: () => () => {} },
+        replica: () => replica,
+        table: {
+          get: async (key) => records.get(key),
+          put: async (key, value) => void records.set(key, value),
+        },
+        clock: { now: () => now.wallMs, monotonicMs: () => now.monotonicMs },
+        timers: systemTimers,
+        log: {} as never,
+      },
+      { isPassive: true },
+    )
+    await contact.start()
+    return contact
+  }
+  return { now, replica, start }
+}
+
+test('quorum contact: the age counts sleep, and time that a clock was set back by', async () => {
+  const { now, start } = machine()
+  const contact = await start()
+  expect(await contact.confirm()).toBe(true)
+  now.hasQuorum = false
+  now.wallMs += 2 * HOUR_MS
+  expect(await contact.confirm()).toBe(false)
+  expect([contact.currentAtMs, contact.ageMs]).toEqual([100 * HOUR_MS, 2 * HOUR_MS])
+  now.monotonicMs += 3 * HOUR_MS
+  expect(contact.ageMs).toBe(3 * HOUR_MS)
+  now.wallMs = 99 * HOUR_MS
+  expect(contact.ageMs).toBe(Number.POSITIVE_INFINITY)
+})
+
+test('quorum contact: survives a restart, unless the replica has lost entries or is of another cluster', async () => {
+  const { now, replica, start } = machine()
+  const first = await start()
+  await first.confirm()
+  await first.stop()
+  now.wallMs += HOUR_MS
+  const contact = await start()
+  expect([contact.currentAtMs, contact.ageMs]).toEqual([100 * HOUR_MS, HOUR_MS])
+  replica.index = 6
+  expect(contact.currentAtMs).toBe(50 * HOUR_MS)
+  Object.assign(replica, { index: 9, clusterId: 'c2' })
+  expect([contact.currentAtMs, contact.ageMs]).toEqual([50 * HOUR_MS, 51 * HOUR_MS])
+})

@@ -1,0 +1,35 @@
+/** The web app on a node that has no quorum. */
+import { afterAll, expect, test } from 'vitest'
+import { TestCluster } from '../support/test-cluster.js'
+import { closeBrowser, hasBrowser, openDrive, openPage, putFiles, row } from './browser.js'
+
+afterAll(closeBrowser)
+
+test.skipIf(!hasBrowser)(
+  'without a quorum, the drive shows its files, and no link has "ended"',
+  async () => {
+    const [node, other] = (await TestCluster.start(2)).nodes
+    await node!.ok(['mkdir', '/photos'])
+    await putFiles(node!, { '/photos/a.txt': 'a', '/plan.txt': 'b' })
+    const link = /\S+#share=\S+/.exec((await node!.ok(['share', '/photos'])).stdout)![0]
+    await other!.kill()
+
+    const { page } = await openDrive({ node: node! })
+    await page.getByText('This may be out of date.').waitFor()
+    await row(page, 'plan.txt').waitFor()
+
+    await page.route('**/ListPath', (route) => route.fulfill({ status: 503, body: '{}' }))
+    await page.reload()
+    await page.getByText('This can’t be shown now').waitFor()
+    const details = page.getByRole('complementary', { name: 'Details' })
+    if (!(await details.isVisible()))
+      await page.getByRole('button', { name: 'Details', exact: true }).click()
+    expect(await details.textContent()).not.toContain('Empty')
+
+    const guest = (await openPage(link)).page
+    await guest.getByText('a.txt').first().waitFor()
+    await guest.getByText('This may be out of date').waitFor()
+    const stranger = (await openPage(link.replace(/dps_\w{10}/, 'dps_0123456789'))).page
+    await stranger.getByRole('heading', { name: 'This drive can’t open the link now.' }).waitFor()
+  },
+)
