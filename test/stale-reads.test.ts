@@ -7,7 +7,7 @@ import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
 import { S3Client } from './support/s3-client.js'
 import { eventually } from './support/temp.js'
 
-const FAST = { 'raft.election_timeout': '300ms' }
+const FAST = { 'raft.election_timeout': 300 }
 const HOUR_MS = 3_600_000
 const SINCE = 'dps-stale-since'
 

@@ -162,13 +162,13 @@ const TABLE: Table = {
       key: 'api.stale_reads_for',
       doc: 'For how long a node without a quorum lets users, tokens and S3 keys read. It cannot hear of revoked rights meanwhile. Its owner can always read.',
       fallback: 24 * HOUR_MS,
-      shape: duration({ word: 'never', minMs: MINUTE_MS }),
+      shape: duration({ word: 'off', minMs: MINUTE_MS }),
     },
     guestStaleReadsMs: {
       key: 'api.guest_stale_reads_for',
       doc: 'For how long a node without a quorum lets guests with a link read. Never longer than api.stale_reads_for.',
       fallback: HOUR_MS,
-      shape: duration({ word: 'never', minMs: MINUTE_MS }),
+      shape: duration({ word: 'off', minMs: MINUTE_MS }),
     },
     allowedOrigins: {
       key: 'api.allowed_origins',

@@ -1,6 +1,5 @@
 /** Serves a mounted folder until it is unmounted. */
 import { DpsError } from '../base/index.js'
-import type { ApiClient } from '../gateway/index.js'
 import { BlockCache } from './block-cache.js'
 import { ChangeFollower } from './changes.js'
 import { ContentReader } from './content-reader.js'

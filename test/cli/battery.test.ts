@@ -5,7 +5,7 @@ import { hasBattery } from '../../src/cli/output/battery.js'
 import { fakeNode, tempDir } from './support.js'
 
 test.runIf(process.platform === 'linux')('a UPS or a mouse does not make a laptop', async () => {
-  const supplies = tempDir()
+  const supplies = await tempDir()
   const add = (name: string, files: Record<string, string>) => {
     mkdirSync(join(supplies, name))
     for (const [file, text] of Object.entries(files))

@@ -324,7 +324,7 @@ describe('authority: leaders', () => {
     await expect(authority.execute(open)).rejects.toMatchObject(noLeader)
     await expect(authority.read()).rejects.toMatchObject({
       ...noLeader,
-      hint: expect.stringContaining('--stale'),
+      hint: expect.stringContaining('cluster status'),
     })
     group.elect('m3:1')
     await authority.execute(open)
