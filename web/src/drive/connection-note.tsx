@@ -18,7 +18,8 @@ export function ConnectionNote() {
         <Icon name="alert" small />
         <p>
           <b>This may be out of date.</b> Too few of the other machines have answered since{' '}
-          {formatTimeInSentence(sinceMs)}. You can open the files that are on this machine, but change nothing.
+          {formatTimeInSentence(sinceMs)}. You can open the files that are on this machine, but
+          change nothing.
         </p>
       </div>
     )
