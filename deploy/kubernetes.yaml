@@ -62,8 +62,15 @@ spec:
           ports:
             - { name: peers, containerPort: 4101 }
             - { name: api, containerPort: 4180 }
+          # Don't use /health here. It also fails because of other nodes, and a restart would make that worse.
+          livenessProbe:
+            httpGet: { path: /live, port: api, scheme: HTTPS }
+            timeoutSeconds: 10
+            periodSeconds: 20
+            failureThreshold: 6
           readinessProbe:
             httpGet: { path: /ready, port: api, scheme: HTTPS }
+            timeoutSeconds: 5
           startupProbe:
             # A node with much data may need minutes for its first check after a crash.
             tcpSocket: { port: api }

@@ -16,7 +16,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Some files can't be read"
-          description: 'Start the nodes that are away. `dps-node status` says more.'
+          description: 'Start the nodes that are away. `dps-node repair ls` lists the files.'
 
       - alert: DpsNoNodeMayFail
         expr: max(dps_files_margin) == 0 and max(dps_cluster_members) > 1

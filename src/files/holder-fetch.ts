@@ -24,6 +24,10 @@ import {
 import { cidOf, formatCid, type HashPool, SlabPool } from '../content/index.js'
 import {
   type AuthorityClient,
+  contentOf,
+  holdersOf,
+  isOnlyCopy,
+  isOnlyPast,
   isPlacedOn,
   isSlice,
   isSliced,
@@ -179,6 +183,24 @@ export class HolderFetch implements Part {
     const { size } = this.#failures
     if (size > NAMED_MAX) problems.push({ message: `${size} files are incomplete in total`, hint })
     return problems
+  }
+
+  /**
+   * The file ids of current files that this node has lost as their last holder. The state doesn't show this: a last
+   * holder stays confirmed, so that the other files of its extents still get their copies.
+   */
+  async lostContents(): Promise<Uint8Array[]> {
+    if (this.#failures.size === 0) return []
+    const view = await this.#components.authority.read({ stale: true }).catch(() => undefined)
+    if (view === undefined) return []
+    const self = this.#peerId
+    return [...this.#failures.values()]
+      .map(({ cid }) => cid.bytes)
+      .filter((fileId) => {
+        const policies = contentOf(view, fileId)?.policies.map(({ policy }) => policy) ?? []
+        if (isOnlyPast(policies)) return false
+        return holdersOf(view, fileId).includes(self) && isOnlyCopy(view, self, fileId)
+      })
   }
 
   /**

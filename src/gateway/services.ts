@@ -192,7 +192,7 @@ export interface ClusterMonitor
   /** Lets a node act as if it had failed. @param durationMs 0 is the default */
   drill(node: string, durationMs: number, call?: CallOptions): ReturnType<Failures['drill']>
 }
-export type CopiesControl = Pick<CopiesService, 'health' | 'marginOf' | 'nodes'>
+export type CopiesControl = Pick<CopiesService, 'health' | 'endangered' | 'marginOf' | 'nodes'>
 export type GarbageCollector = Pick<Collector, 'collect'>
 export type ContentVerifier = Pick<Verifier, 'verify'>
 export type CopiesCheckControl = Pick<CopiesCheck, 'run'>
@@ -217,7 +217,8 @@ export interface NodeStatus {
   cluster: { id: string; leader?: string | undefined; role: string }
   peers: number
   disks: DiskStatus[]
-  content: { files: number; chunks: number; bytes: number }
+  /** Undefined while the disks hang or fail. */
+  content?: { files: number; chunks: number; bytes: number }
   health: NodeHealth
   addrs: string[]
   uptimeMs: number
@@ -294,7 +295,10 @@ export interface NodeControl {
   status(call?: CallOptions): Promise<NodeStatus>
   /** Must be cheap, because probes call it often. */
   health(call?: CallOptions): Promise<NodeHealth>
-  /** True when everything has started and the node is not stopping. */
+  /**
+   * Readiness: true when the node has started, is not stopping, and its own disks and replica work. Other nodes don't
+   * matter.
+   */
   ready(): boolean
   /** Starts to stop the node. Called after the caller got its answer. Never throws. */
   stop(): void

@@ -5,9 +5,9 @@
 import { statfs } from 'node:fs/promises'
 import os from 'node:os'
 import type { CID } from 'multiformats/cid'
-import { DpsError } from '../base/index.js'
+import { childController, DpsError, delay, toDpsError, withDeadline } from '../base/index.js'
 import { digestOf, formatCid } from '../content/index.js'
-import type { AlertSender, CopiesService, SpaceMeter } from '../durability/index.js'
+import type { AlertSender, ClusterWatch, SpaceMeter } from '../durability/index.js'
 import type { Reputation } from '../exchange/index.js'
 import type { Namespace } from '../files/index.js'
 import type {
@@ -33,20 +33,26 @@ const PING_COUNT = 4
 const PREFIX_CHARS_MIN = 6
 /** Largest number of damaged chunks that are listed one by one. */
 const DAMAGED_NAMED_MAX = 3
+/** The health waits this long for the disks, so that probes get an answer before they give up. */
+const DISKS_WAIT_MS = 10_000
+/** While the status waits for the disks, it checks at this interval whether they hang. */
+const HANG_POLL_MS = 500
+/** The summary and the problems of the cluster say the same as these alerts. */
+const REPEATED_ALERTS = ['margin', 'no-leader']
 
 export interface ControlComponents {
   host: Host | undefined
   discovery: Discovery | undefined
   store: Pick<ChunkStore, 'stats' | 'damaged' | 'has'>
-  disks: Pick<Disks, 'list' | 'problems'>
+  disks: Pick<Disks, 'list' | 'problems' | 'isHanging'>
   meta: { problem(): DpsError | undefined }
   references: Pick<References, 'countKeptRoots' | 'pinOf' | 'placements' | 'share'>
-  cluster: Pick<Cluster, 'brief' | 'timeWarnings' | 'problems' | 'open'>
+  cluster: Pick<Cluster, 'brief' | 'timeWarnings' | 'problems' | 'failure' | 'open'>
   /** Undefined if the settings name no cluster to join. */
   automaticJoin: Pick<AutomaticJoin, 'isPending' | 'problems'> | undefined
   paths: Pick<NamespaceParts, 'problems'> & { namespace: Pick<Namespace, 'past'> }
   space: Pick<SpaceParts, 'problems'> & { meter: Pick<SpaceMeter, 'current' | 'ageMs'> }
-  copies: Pick<CopiesService, 'health'>
+  watch: Pick<ClusterWatch, 'cluster'>
   alertSenders: readonly Pick<AlertSender, 'problems'>[]
   /** Undefined without a network. */
   reputation: Pick<Reputation, 'recordOf'> | undefined
@@ -64,6 +70,8 @@ export class Control implements NodeControl {
   readonly #init: ControlInit
   readonly #startedAtMs = performance.now()
   #ready = false
+  /** Shared by all callers, because each call that hangs blocks a thread. */
+  #findingDamage: Promise<NodeHealth['problems']> | undefined
 
   constructor(components: ControlComponents, init: ControlInit) {
     this.#components = components
@@ -79,7 +87,10 @@ export class Control implements NodeControl {
   }
 
   ready(): boolean {
-    return this.#ready && this.#components.automaticJoin?.isPending !== true
+    const { automaticJoin, disks, cluster } = this.#components
+    // With a full disk the node still reads, and people must reach it to free space.
+    const isStopped = cluster.failure !== undefined && cluster.failure.code !== 'RESOURCE_EXHAUSTED'
+    return this.#ready && automaticJoin?.isPending !== true && !disks.isHanging && !isStopped
   }
 
   stop(): void {
@@ -104,20 +115,24 @@ export class Control implements NodeControl {
   async status(call: CallOptions = {}): Promise<NodeStatus> {
     const { host, discovery, disks, store, references, cluster, paths } = this.#components
     const { settings, peerId, instanceId } = this.#init
-    const stats = await store.stats(call)
-    const files = await references.countKeptRoots(call)
+    const content = await this.#unlessDisksFail(call, async () => {
+      const { chunks, bytes } = await store.stats(call)
+      return { files: await references.countKeptRoots(call), chunks, bytes }
+    })
     const providing: DiscoveryStatus = discovery?.status() ?? { roots: 0, waiting: 0 }
     // When no node is running, the command itself opens the cluster data here, to show its last
     // known state.
-    await cluster.open()
+    await this.#unlessDisksFail(call, () => cluster.open())
     const { mode, ...place } = cluster.brief()
     const isLocal = settings.node.mode === 'local_only'
-    const space = await this.#components.space.meter.current()
+    const space = await this.#unlessDisksFail(call, () => this.#components.space.meter.current())
     const health = await this.health(call)
-    const past = await paths.namespace.past.space(call).catch(() => {
-      call.signal?.throwIfAborted()
-      return undefined
-    })
+    const past = await this.#unlessDisksFail(call, () => paths.namespace.past.space(call)).catch(
+      () => {
+        call.signal?.throwIfAborted()
+        return undefined
+      },
+    )
     const reachability = host?.reachability()
     return {
       peerId,
@@ -127,8 +142,8 @@ export class Control implements NodeControl {
       mode: isLocal ? settings.node.mode : mode,
       cluster: place,
       peers: host?.peers().length ?? 0,
-      disks: await disks.list(call),
-      content: { files, chunks: stats.chunks, bytes: stats.bytes },
+      disks: (await this.#unlessDisksFail(call, () => disks.list(call))) ?? [],
+      ...(content && { content }),
       health,
       addrs: host?.addrs() ?? [],
       uptimeMs: performance.now() - this.#startedAtMs,
@@ -145,38 +160,87 @@ export class Control implements NodeControl {
     }
   }
 
+  /** @returns undefined if the disks hang or fail. The status is needed most then, and its health says why */
+  async #unlessDisksFail<T>(call: CallOptions, work: () => Promise<T>): Promise<T | undefined> {
+    const { disks } = this.#components
+    if (disks.isHanging) return undefined
+    const waiting = childController(call.signal)
+    const hang = async () => {
+      while (!disks.isHanging) await delay(HANG_POLL_MS, waiting)
+      return undefined
+    }
+    try {
+      return await Promise.race([work(), hang()])
+    } catch (error) {
+      if (toDpsError(error).code === 'UNAVAILABLE' && disks.problems().length > 0) return undefined
+      throw error
+    } finally {
+      waiting.abort()
+      waiting.dispose()
+    }
+  }
+
+  /**
+   * Combines all that this node knows about itself and its cluster. `/health`, `diag healthy` and `status` show it. It
+   * is not ok if this node doesn't work, if nothing can be changed, or if something can't be read. Other problems are
+   * warnings.
+   */
   async health(call: CallOptions = {}): Promise<NodeHealth> {
-    const { disks, store } = this.#components
+    const { disks, space, watch } = this.#components
     const problems: NodeHealth['problems'] = []
     const add = (serviceId: string, message: string, hint = '') =>
       problems.push({ serviceId, message, hint })
     const failing = disks.problems()
     const meta = this.#components.meta.problem()
     if (failing.length === 0 && meta !== undefined) failing.push(meta)
-    for (const { message, hint } of failing) add('store', message, hint)
-    let damaged = 0
-    for await (const { reason } of store.damaged(call)) {
-      damaged++
-      if (damaged <= DAMAGED_NAMED_MAX) add('store', reason, 'run: dps-node verify --repair')
+    try {
+      if (!disks.isHanging) problems.push(...(await this.#damage(call)))
+    } catch (error) {
+      call.signal?.throwIfAborted()
+      if (failing.length === 0) failing.push(toDpsError(error))
     }
-    if (damaged > DAMAGED_NAMED_MAX) add('store', `${damaged} chunks are damaged in total`)
+    for (const { message, hint } of failing) add('store', message, hint)
+    const doesStoreWork = failing.length === 0
     const { cluster, automaticJoin } = this.#components
     for (const { message, hint } of [...cluster.problems(), ...(automaticJoin?.problems() ?? [])])
       add('cluster', message, hint)
     if (!this.#ready) add('node', 'the node is starting or stopping')
-    const ok = problems.length === 0
-    // This node works. Only the return of other nodes can help.
+    const { files, alerts, peerId } = watch.cluster()
+    // Without a running node, nothing is known about the others. The problems of this node are listed above.
+    const ofOthers = this.#init.settings.offline
+      ? []
+      : alerts.filter(({ id, node }) => node !== peerId && !REPEATED_ALERTS.includes(id))
+    const isClusterHurt = ofOthers.some(({ level, node }) => level === 'critical' && node === '')
+    const ok = problems.length === 0 && !isClusterHurt
+    for (const { message, hint } of ofOthers) add('cluster', message, hint)
     for (const { message, hint } of this.#components.paths.problems()) add('files', message, hint)
     for (const { message, hint, problem } of cluster.timeWarnings())
       if (!problem) add('cluster', message, hint)
     for (const sender of this.#components.alertSenders)
       for (const { message, hint } of sender.problems()) add('alerts', message, hint)
-    if (failing.length === 0) {
-      for (const { message, hint } of await this.#components.space.problems())
-        add('store', message, hint)
+    const ofSpace = doesStoreWork && (await this.#unlessDisksFail(call, () => space.problems()))
+    for (const { message, hint } of ofSpace || []) add('store', message, hint)
+    return { ok, margin: files?.margin, summary: files?.summary ?? '', problems }
+  }
+
+  /** The damaged chunks as problems. @throws DEADLINE_EXCEEDED if the disks don't answer, and their errors */
+  #damage(call: CallOptions): Promise<NodeHealth['problems']> {
+    const find = async () => {
+      const found: NodeHealth['problems'] = []
+      const add = (message: string, hint = '') => found.push({ serviceId: 'store', message, hint })
+      let damaged = 0
+      for await (const { reason } of this.#components.store.damaged()) {
+        damaged++
+        if (damaged <= DAMAGED_NAMED_MAX) add(reason, 'run: dps-node verify --repair')
+      }
+      if (damaged > DAMAGED_NAMED_MAX) add(`${damaged} chunks are damaged in total`)
+      return found
     }
-    const { margin, summary = '' } = this.#components.copies.health() ?? {}
-    return { ok, margin, summary, problems }
+    this.#findingDamage ??= find().finally(() => {
+      this.#findingDamage = undefined
+    })
+    const finding = this.#findingDamage
+    return withDeadline(DISKS_WAIT_MS, 'the disks of this node', () => finding, call)
   }
 
   async swarmPeers(): Promise<SwarmPeer[]> {

@@ -56,6 +56,7 @@ export function durabilityPlane(
   const { reports, cluster } = metadata
   const { store, references } = storage
   const { files, paths, peerLeases, discovery, cache } = data
+  reports.findLost = paths.lostContents
   const reportOf = (peerId: string) => reports.of(peerId)
   const records = () =>
     host === undefined || cluster.brief().leader !== undefined

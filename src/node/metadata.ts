@@ -123,6 +123,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const reports = new NodeReports(
     {
       ...{ ...shared, cluster, members, network },
+      hasDiskTrouble: () => storage.disks.isHanging || !storage.disks.areCompared,
       own: async () => ({
         ...(await ownReport(peerId, storage, members)),
         ...contribution,

@@ -112,6 +112,7 @@ export interface NamespaceParts {
   repairSlice: HolderFetch['repairSlice']
   /** Files that must be stored on this node, and that no connected member can send it. */
   problems(): { message: string; hint: string }[]
+  lostContents: HolderFetch['lostContents']
   /** Returns the paths of these contents, according to this node's replica. */
   pathsOf(cids: readonly CID[], options: AbortOptions): Promise<ReadonlyMap<string, string[]>>
 }
@@ -192,6 +193,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       await placementSync.place(cids, undefined, appliedIndex, { isComplete: false })
     },
     problems: () => holderFetch.problems(),
+    lostContents: () => holderFetch.lostContents(),
     endedUploads: async (leases, options) => {
       const view = await authority.read(options)
       const { clusterId } = authority.status()
@@ -254,7 +256,8 @@ export function nodesOf(
     if (peerId === self) return [{ ...place, isOnline: true }]
     // A leaving or drained node is left out, because its files move to other nodes.
     if (record?.leaving || record?.draining || !isCounted) return []
-    const isOnline = (record?.state ?? 'online') === 'online' && host?.isConnected(peerId) === true
+    const isThere = (record?.state ?? 'online') === 'online' && host?.isConnected(peerId) === true
+    const isOnline = isThere && reports.of(peerId)?.diskTroubleMs === undefined
     return [{ ...place, isOnline }]
   })
 }

@@ -41,7 +41,7 @@ function healthOf(members: string, extents: string[], rateBytesPerSecond = 0): F
   return filesHealth({ groups, members: all, rateBytesPerSecond })
 }
 
-const MISSING_NODE = 'Some copies are missing: start the missing node again, or add a disk'
+const MISSING_NODE = 'Some copies are missing: start the missing node again, or add a node'
 
 test.each([
   [['a'], '0: Only this node has its files'],
@@ -55,20 +55,29 @@ test.each([
     '0: No node may fail (2 again in about 2 min): some files have no copy to spare',
   ],
   [['a b c d e', 'abc', 'ade'], '2: Any 2 nodes may fail'],
-  [['a b c*', 'abc'], `1: Any 1 node may fail, but then files can only be read. ${MISSING_NODE}`],
-  [['a b* c*', 'abc'], '0: Files can only be read: most of the voters are away'],
+  [
+    ['a b c*', 'abc'],
+    `1: 1 of 3 nodes is offline. If another one fails, files can only be read. ${MISSING_NODE}`,
+  ],
+  [
+    ['a b* c*', 'abc'],
+    '0: 2 of 3 nodes are offline. Files can only be read: too few voters answer',
+  ],
   [['a b c*', 'c'], "-1: Some files can't be read: the nodes that have them are away"],
   [['a b c d e f', '4abcdef'], '2: Any 2 nodes may fail'],
   [['a b c d e f', '4abcdef?', 'abc'], '1: Any 1 node may fail (2 again in less than a minute)'],
   [
     ['a b c d e* f*', '4abcdef'],
-    '0: No node may fail (1 again in about 10 min): some files have no copy to spare',
+    '0: 2 of 6 nodes are offline. No node may fail (1 again in about 10 min): some files have no copy to spare',
   ],
   [
     ['a b c d e* f*', '4abcdab'],
-    `1: Any 1 node may fail, but then files can only be read. ${MISSING_NODE}`,
+    `1: 2 of 6 nodes are offline. If another one fails, files can only be read. ${MISSING_NODE}`,
   ],
-  [['a b c d*', '3abcd'], `0: No node may fail: some files have no copy to spare. ${MISSING_NODE}`],
+  [
+    ['a b c d*', '3abcd'],
+    `0: 1 of 4 nodes is offline. No node may fail: some files have no copy to spare. ${MISSING_NODE}`,
+  ],
   [
     ['a b c d* e* f*', '4abcdef'],
     "-1: Some files can't be read: the nodes that have them are away",
@@ -79,13 +88,29 @@ test.each([
   [['a b c (P*)', 'abcP'], '2: Any 1 node may fail. If 2 fail, files can only be read'],
   [
     ['a b* c (P)', 'bP'],
-    `0: No node may fail (1 again in about 11 min): some files have no copy to spare`,
+    `0: 1 of 3 nodes is offline. No node may fail (1 again in about 11 min): some files have no copy to spare`,
   ],
   // A removed node is no member.
-  [['a b', 'c'], "-1: Some files can't be read: the nodes that have them are away"],
+  [['a b', 'c'], '-1: Some files are lost: no member has them'],
+  [['a b c*', '2cde'], '-1: Some files are lost: no member has them'],
+  // Disks don't help if nodes are missing.
+  [
+    ['a b', '2abc'],
+    '0: No node may fail: some files have no copy to spare. 2+1 needs a third node: add 1 node, or choose another policy',
+  ],
+  [
+    ['a b c d', '4abcdab'],
+    '1: Any 1 node may fail. 4+2 needs 6 nodes, not 4: add 2 nodes, or choose another policy',
+  ],
   // The copies of d are made again on e when it has been away for 10 more minutes.
-  [['a b c d* e', 'abd'], '1: Any 1 node may fail (2 again in about 11 min)'],
-  [['a b c d! e', 'abd'], '1: Any 1 node may fail (2 again in less than a minute)'],
+  [
+    ['a b c d* e', 'abd'],
+    '1: 1 of 5 nodes is offline. Any 1 node may fail (2 again in about 11 min)',
+  ],
+  [
+    ['a b c d! e', 'abd'],
+    '1: 1 of 5 nodes is offline. Any 1 node may fail (2 again in less than a minute)',
+  ],
   [['a b c= d= e=', 'ab'], '1: Any 1 node may fail. There is no room for more copies: add a disk'],
   // 1 MB is free on d, and 1 GB must be copied.
   [['a= b= c= d~', 'ab'], '1: Any 1 node may fail. There is no room for more copies: add a disk'],
@@ -112,4 +137,44 @@ test('health: says how much is left, and for how long', () => {
 
 test('health: copies that nobody can send are not promised', () => {
   expect(healthOf('a b c d*', ['abc', 'd'])).toMatchObject({ margin: -1, marginAfterRepair: -1 })
+})
+
+const extentOn = (peerIds: string[], more: Partial<ExtentGroup> = {}, isComplete = true) => ({
+  holders: peerIds.map(
+    (peerId): GroupHolder => ({ peerId, state: 'confirmed', isComplete, hasSlice: false }),
+  ),
+  policies: ['default'],
+  needed: 0,
+  extents: 1,
+  sizeBytes: GB,
+  ...more,
+})
+const healthWith = (group: ExtentGroup, c: Partial<CopyMember> = {}) => {
+  const all = [member('a'), member('b'), member('c', c)]
+  const members = new Map(all.map((each) => [each.peerId, each]))
+  return filesHealth({ groups: [group], members, rateBytesPerSecond: 0 })
+}
+
+test('health: a node whose disk hangs still votes, but its copies do not count', () => {
+  const health = healthWith(extentOn(['a', 'b', 'c']), { answers: false, absence: 'disk' })
+  expect(health.margin).toBe(1)
+  expect(health.summary).toMatch(
+    /^1 of 3 nodes has a disk that does not answer. Any 1 node may fail\./,
+  )
+})
+
+test('health: files are readable if each holder lacks another one', () => {
+  const marginWith = (lackingMax: number) =>
+    healthWith(extentOn(['a', 'b', 'c'], { lackingMax }, false)).margin
+  expect([marginWith(1), marginWith(3)]).toEqual([0, -1])
+})
+
+test('health: lost files that are only in the trash are reported apart', () => {
+  const past = ['past:default', 'base:past:2+1']
+  expect(healthWith(extentOn(['gone'], { policies: past }))).toMatchObject({
+    margin: 2,
+    isPastUnreadable: true,
+  })
+  const mixed = healthWith(extentOn(['gone'], { policies: ['default', ...past] }))
+  expect(mixed).toMatchObject({ margin: -1, unreadable: 'lost' })
 })

@@ -213,27 +213,36 @@ describe('door: probes need no token', () => {
     const well = await ask(url, '/health')
     expect([well.status, JSON.parse(well.text)]).toEqual([200, { ok: true, problems: [] }])
     ok = false
-    const ill = await ask(url, '/health')
+    const ill = await ask(url, '/health', auth())
     expect([ill.status, JSON.parse(ill.text)]).toEqual([503, { ok: false, problems }])
   })
 
-  test('health names paths and CIDs only to who has the token', async () => {
+  test('health shows its details only to who has the token', async () => {
     const problems = [
       { serviceId: 'store', message: 'disk of /home/ann/.dps is full', hint: '' },
       { serviceId: 'store', message: `chunk ${SOME_CID_TEXT} is damaged`, hint: '' },
-      { serviceId: 'cluster', message: '1 of 3 voters is offline', hint: 'run: dps-node status' },
+      { serviceId: 'cluster', message: 'attic does not answer', hint: 'start attic' },
+      { serviceId: 'alerts', message: 'mail.example.org refuses the login', hint: '' },
     ]
     const { url } = await startApi({ node: { health: async () => ({ ok: false, problems }) } })
-    const { text } = await ask(url, '/health')
-    expect(text).not.toContain('/home')
-    expect(text).not.toContain(SOME_CID_TEXT)
-    const shown = JSON.parse(text).problems
-    expect(shown.map((one: { serviceId: string }) => one.serviceId)).toEqual([
-      ...['store', 'store', 'cluster'],
-    ])
-    expect(shown[2]).toEqual(problems[2])
+    const hidden = {
+      message: 'details are shown only with the token',
+      hint: 'run: dps-node status',
+    }
+    expect(JSON.parse((await ask(url, '/health')).text)).toEqual({
+      ok: false,
+      problems: ['store', 'cluster', 'alerts'].map((serviceId) => ({ serviceId, ...hidden })),
+    })
     const full = await ask(url, '/health', auth())
     expect(JSON.parse(full.text)).toEqual({ ok: false, problems })
+  })
+
+  test('a node that is neither ready nor healthy is still live', async () => {
+    const { url } = await startApi({
+      node: { ready: () => false, health: async () => ({ ok: false, problems: [] }) },
+    })
+    const answers = await Promise.all(['/live', '/ready', '/health'].map((path) => ask(url, path)))
+    expect(answers.map(({ status }) => status)).toEqual([200, 503, 503])
   })
 
   test('health that fails is unhealthy', async () => {

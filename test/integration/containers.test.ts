@@ -73,7 +73,8 @@ test.skipIf(!canRun)(
       ({ kind }) => kind === 'StatefulSet',
     )
     const { containers: specs, securityContext } = spec.template.spec
-    const [{ env: variables, ports, readinessProbe }] = specs
+    const [{ env: variables, ports, readinessProbe, livenessProbe }] = specs
+    expect(livenessProbe.httpGet).toEqual({ ...readinessProbe.httpGet, path: '/live' })
     expect(securityContext.runAsUser).toBe(IMAGE.uid)
     const probe = readinessProbe.httpGet
     const port = ports.find(({ name }: Variable) => name === probe.port).containerPort

@@ -307,7 +307,7 @@ test(
     await expectWholeAt(second)
     stage('four nodes get all six slices')
     await untilMargin(second, 1, { hasTooFewNodes: true })
-    expect((await second.ok(['status'])).stdout).toMatch(/^Any 1 node may fail/)
+    expect((await second.ok(['status'])).stdout).toMatch(/^2 of 6 nodes are offline\. /)
 
     stage('the zone returns')
     for (const node of zone) await node.start()

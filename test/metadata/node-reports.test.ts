@@ -15,6 +15,8 @@ class Reporters {
   leader: string | undefined = 'a'
   readonly voters: string[] = []
   clusterId = 'c1'
+  /** Called before a node tells its space. */
+  readonly disks = new Map<string, () => Promise<void>>()
 
   async add(peerId: string, freeBytes: number): Promise<NodeReports> {
     this.members.add(peerId)
@@ -36,6 +38,7 @@ class Reporters {
           },
         },
         own: async () => {
+          await this.disks.get(peerId)?.()
           const space = { freeBytes, usedBytes: 1, capacityBytes: 1000 }
           return { ...space, complete: true, servedBytes: 5, provenRanges: 6 }
         },
@@ -115,4 +118,27 @@ test.for([
     nowMs: 100_000,
   })
   expect(seen!.state).toBe(expected)
+})
+
+test.for([
+  ['fail', () => Promise.reject(new Error('EIO'))],
+  ['hang', () => new Promise<void>(() => {})],
+] as const)('reports: a node whose disks %s tells the others', async ([, disk]) => {
+  const cluster = new Reporters()
+  const a = await cluster.add('a', 10)
+  await cluster.add('b', 20)
+  await eventually('b has reported', async () => a.of('b')?.complete)
+  expect(a.of('b')!.diskTroubleMs).toBeUndefined()
+  cluster.disks.set('b', disk)
+  let nowMs = 0
+  await eventually(
+    'a knows',
+    async () => {
+      nowMs += 1_000
+      cluster.time.goTo(nowMs)
+      return a.of('b')?.diskTroubleMs !== undefined
+    },
+    { everyMs: 1 },
+  )
+  expect(a.of('b')).toMatchObject({ complete: false, freeBytes: 20 })
 })

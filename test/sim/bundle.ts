@@ -82,7 +82,8 @@ const replacements: Plugin = {
       return { path: 'network', namespace: 'stub' }
     })
     build.onLoad({ filter: /^network$/, namespace: 'stub' }, () => ({
-      contents: 'exports.PeerViolationError = class extends Error {}',
+      contents: `exports.PeerViolationError = class extends Error {}
+        exports.CallClient = exports.CallServer = class { start() {} }`,
     }))
   },
 }

@@ -39,11 +39,17 @@ test('sim: no file is lost while no more nodes fail than may fail', async () => 
   }
 }, 1_200_000)
 
-test('sim: past versions stay as long as promised, also on full disks', async () => {
+test('sim: past versions stay as long as promised, and health is true, also if disks fill up or hang', async () => {
   const worker = await cleanWorker()
   const { failures, counts } = await runSeeds({ worker, from: 100, count: 7, firstOnly: true })
   expect(failures.map(({ seed, failure }) => `seed ${seed}: ${failure!.message}`)).toEqual([])
-  for (const what of ['filled disk', 'expired']) expect(counts[what], what).toBeGreaterThan(0)
+  for (const what of [
+    'filled disk',
+    'expired',
+    'health during silence',
+    'health during hanging disk',
+  ])
+    expect(counts[what], what).toBeGreaterThan(0)
 }, 1_200_000)
 
 test('sim: equal seeds of files are equal runs', async () => {

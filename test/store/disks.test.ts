@@ -1,5 +1,6 @@
 /** The disks of a node: one chunk store over several folders, of which some fail, fill up or disappear. */
-import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { execFileSync } from 'node:child_process'
+import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { digestHex } from '../../src/content/index.js'
@@ -14,9 +15,9 @@ import { damageOnDisk, openStore } from './level-support.js'
 const OWNER = { peerId: 'p1', clusterId: 'c1', capacityBytes: 2 ** 40 }
 
 /** @param runBytes so small that each chunk may go to another disk */
-async function openDisks(root: string, runBytes = 10_000): Promise<Disks> {
+async function openDisks(root: string, runBytes = 10_000, times = {}): Promise<Disks> {
   const limits = { capacityBytes: 0, reserveBytes: 0, repair: false, runBytes }
-  const init = { paths: DataDir.pathsOf(root), ...limits }
+  const init = { paths: DataDir.pathsOf(root), ...limits, ...times }
   const disks = new Disks({ log: silentLog }, init)
   await disks.start()
   cleanUp(() => disks.stop())
@@ -261,3 +262,35 @@ test('disks: only an empty folder or an own disk can be added', async () => {
     'disk of another node',
   )
 })
+
+test.skipIf(process.platform === 'win32')(
+  'disks: one that hangs is reported and left out, until it answers again',
+  async () => {
+    const disks = await openDisks(tempDir(), 10_000, { hangAfterMs: 1_000, checkMs: 50 })
+    const folder = tempDir()
+    await disks.add(folder, OWNER)
+    // Reading a named pipe waits until somebody writes to it.
+    const [marker, pipe] = [join(folder, 'disk.json'), join(folder, 'pipe')]
+    const text = await readFile(marker)
+    await rename(marker, `${marker}.kept`)
+    execFileSync('mkfifo', [marker])
+    execFileSync('ln', [marker, pipe])
+    const answer = async () => {
+      await rename(`${marker}.kept`, marker)
+      await writeFile(pipe, text)
+    }
+    disks.watch(async () => {})
+    try {
+      await eventually('it is left out', () => !disks.areCompared && !disks.isHanging)
+      expect(disks.problems().map(({ message }) => message)).toEqual([
+        expect.stringContaining(`the disk of ${folder} hangs`),
+      ])
+      expect((await disks.list()).map(({ state }) => state)).toEqual(['ok', 'failing'])
+      await disks.chunks.put(Array.from({ length: 10 }, () => randomChunk(10_000)))
+      await disks.chunks.barrier()
+    } finally {
+      await answer()
+    }
+    await eventually('it is used again', () => disks.areCompared && disks.problems().length === 0)
+  },
+)

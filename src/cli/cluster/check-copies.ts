@@ -3,6 +3,7 @@ import type { NodeCheck } from '../../gateway/index.js'
 import type { Session } from '../api/session.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, shown } from '../output/format.js'
+import { reportUnreadable } from './lost-files.js'
 
 export async function checkCopies(session: Session): Promise<number> {
   const { client } = await session.running()
@@ -27,7 +28,8 @@ export async function checkCopies(session: Session): Promise<number> {
       1,
     )
   }
-  return isWhole ? 0 : EXIT_PARTLY
+  const isUnreadable = await reportUnreadable(session)
+  return isWhole && !isUnreadable ? 0 : EXIT_PARTLY
 }
 
 /** Longer than the deadline that the node itself sets for the check. */

@@ -265,7 +265,7 @@ function noteLeased(session: Session, leased: readonly LeasedSpace[]): void {
   session.note('hint: free it now with: dps-node gc --all')
 }
 
-/** The exit code is 3 if damaged chunks remain. Repaired chunks are listed, but are no failure. */
+/** The exit code is 3 if damaged chunks remain or files can't be read. Repaired chunks are listed, but are no failure. */
 export const verify: CliCommand = async (session, [given], options) => {
   const cid = given === undefined ? '' : await canonicalCid(String(given))
   if (options.quick === true) {
@@ -280,7 +280,11 @@ export const verify: CliCommand = async (session, [given], options) => {
   if (remaining > 0 && !session.json) {
     session.note(`hint: ${repairHint({ repair, offline })}`)
   }
-  return remaining > 0 ? EXIT_PARTLY : 0
+  if (remaining > 0) return EXIT_PARTLY
+  if (offline || cid !== '') return 0
+  // Intact chunks on this node don't prove that the files of the cluster can be read.
+  const { reportUnreadable } = await import('../cluster/lost-files.js')
+  return (await reportUnreadable(session)) ? EXIT_PARTLY : 0
 }
 
 /** Shows the events of a check. @returns the number of chunks that are still damaged */

@@ -17,8 +17,16 @@ async function healthy(session: Session): Promise<void> {
   const { client } = await session.running()
   const { health } = await client.node.status({}, { signal: session.signal })
   if (health?.ok) {
-    if (session.json) session.value({ ok: true, problems: [] })
-    else session.line('healthy')
+    const problems = health.problems.map(({ serviceId, message, hint }) => ({
+      serviceId,
+      message,
+      hint,
+    }))
+    if (session.json) session.value({ ok: true, problems })
+    else {
+      session.line('healthy')
+      for (const { message } of problems) session.note(`warning: ${shown(message)}`)
+    }
     return
   }
   const problems = (health?.problems ?? []).map(({ serviceId, message, hint }) => {

@@ -6,7 +6,7 @@ import { formatDuration } from '../../config/index.js'
 import type { StatusResponse, StatusResponse_Past } from '../../gateway/index.js'
 import { isAlive, readApiFile } from '../api/node-process.js'
 import { type CliCommand, noNodeError, type Session } from '../api/session.js'
-import { tilde } from '../output/errors.js'
+import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import {
   columns,
   count,
@@ -39,11 +39,13 @@ export const id: CliCommand = async (session) => {
   for (const protocol of protocols) session.line(`Protocol   ${protocol}`)
 }
 
+/** The exit code is 3 if files can't be read. */
 export const status: CliCommand = async (session) => {
   const { client } = await session.node()
   const answer = await client.node.status({}, { signal: session.signal })
   if (session.json) session.value(statusJson(answer))
   else statusScreen(session, answer)
+  return (answer.health?.margin ?? 0) < 0 ? EXIT_PARTLY : 0
 }
 
 function statusJson(answer: StatusResponse): Record<string, unknown> {
@@ -188,7 +190,9 @@ function statusScreen(session: Session, answer: StatusResponse): void {
     const waiting = providing.waiting > 0 ? `, ${left} waiting` : ''
     row('Announcing', `${count(providing.roots, 'root')}${waiting}`)
   }
-  const [word, color] = health?.ok ? ['ok', 32] : ['problems', 31]
+  const well: [string, number] =
+    health?.problems.length === 0 ? ['ok', 32] : ['ok, with warnings', 33]
+  const [word, color] = health?.ok ? well : ['problems', 31]
   row('Health', session.colors.out ? `\x1b[${color}m${word}\x1b[0m` : word)
   const problems = (health?.problems ?? []).map(({ serviceId, message, hint: given }) => {
     const hint = session.hint(given)

@@ -229,6 +229,25 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     ),
     async () => (await durability()).repairStatus,
   )
+  const lostFiles = async () => await import('../cluster/lost-files.js')
+  act(
+    leaf(
+      repair,
+      'ls [path]',
+      "list the files that are lost, that can't be read now, or that have no copy to spare",
+      'repair ls /photos',
+    ),
+    async () => (await lostFiles()).repairList,
+  )
+  act(
+    leaf(
+      repair,
+      'give-up [path]',
+      "move the files that can't be read to the trash; lists them and asks first",
+      'repair give-up /photos',
+    ).option('--force', "don't ask"),
+    async () => (await lostFiles()).repairGiveUp,
+  )
   act(
     leaf(
       program,

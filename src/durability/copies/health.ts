@@ -5,6 +5,7 @@
 import {
   copiesWanted,
   type ExtentGroup,
+  isOnlyPast,
   lossesOfSlices,
   type PolicyLookup,
 } from '../../metadata/index.js'
@@ -30,15 +31,24 @@ export interface FilesHealth {
   secondsLeft: number | undefined
   /** Whether the other nodes have room for the copies of any lost node. */
   canHeal: boolean
+  /** Why files can't be read. `away`: members that have them don't answer. `lost`: no member has some of them. */
+  unreadable?: 'away' | 'lost'
+  /** Set if removed or replaced versions can't be read. They don't count for the margin then. */
+  isPastUnreadable?: true
 }
 
 export interface HealthInput {
   /** The extents to consider: all extents of the cluster, or those of one file. */
-  groups: readonly Pick<ExtentGroup, 'holders' | 'needed' | 'extents' | 'sizeBytes' | 'policies'>[]
+  groups: readonly Pick<
+    ExtentGroup,
+    'holders' | 'needed' | 'extents' | 'sizeBytes' | 'policies' | 'lackingMax'
+  >[]
   members: ReadonlyMap<string, CopyMember>
   /** @default only the built-in policies */
   policyOf?: PolicyLookup
   rateBytesPerSecond: number
+  /** True if a last holder has reported that it has lost a file. The groups don't show this. */
+  hasLosses?: boolean
 }
 
 /** The speed that is assumed until copies were made. An old disk or a busy network is this slow. */
@@ -51,23 +61,34 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const staying = [...countedMembers(members).values()].filter(({ leaves }) => !leaves)
   const answering = all.filter(({ answers, kind }) => answers && kind === 'full-time').length
   // Without any node nothing can be read, even if there are no files.
-  const spare = answering === 0 && all.some(({ answers }) => answers) ? 0 : answering - 1
-  let margin = spare
-  let marginAfterRepair = spare
+  const isEmpty = all.every(({ answers, absence }) => !answers && absence === undefined)
+  let margin = input.hasLosses || isEmpty ? -1 : Math.max(0, answering - 1)
+  let marginAfterRepair = margin
+  let isLost = input.hasLosses === true
+  let isPastUnreadable = false
+  const allBack = new Map(all.map((each) => [each.peerId, { ...each, answers: true }]))
   const health = { extents: 0, underReplicated: 0, leftBytes: 0 }
   let waitMs = 0
-  let isShort = false
+  /** The extents that can't get all their copies, with the number of nodes that each needs. */
+  const short: { group: Group; nodes: number }[] = []
+  let lacksRoom = false
   for (const group of groups) {
     const { holders, extents } = group
-    const now = marginOf(group, members)
+    const now = marginNow(group, members)
+    health.extents += extents
+    if (now < 0 && isOnlyPast(group.policies)) {
+      isPastUnreadable = true
+      continue
+    }
+    isLost ||= now < 0 && marginNow(group, allBack) < 0
     const later = now < 0 ? now : Math.max(now, laterMargin(group, input))
     const copies = Math.min(copiesWanted(group.policies, policyOf), staying.length)
     const wantedMargin = isWhole(group) ? copies - 1 : sliceCount(group) - group.needed
     margin = Math.min(margin, now)
     marginAfterRepair = Math.min(marginAfterRepair, later)
-    health.extents += extents
     if (now < wantedMargin) health.underReplicated += extents
-    isShort ||= later < wantedMargin
+    if (later < wantedMargin)
+      short.push({ group, nodes: isWhole(group) ? copies : sliceCount(group) })
     if (later === now) continue
     health.leftBytes += (later - now) * bytesPerHolder(group)
     for (const { peerId } of holders) {
@@ -80,29 +101,60 @@ export function filesHealth(input: HealthInput): FilesHealth {
   if (health.leftBytes > roomBytes) {
     health.leftBytes = 0
     marginAfterRepair = margin
-    isShort = true
+    lacksRoom = true
   }
   const hasRoom = canHeal(input)
   const rate = rateBytesPerSecond || SLOW_BYTES_PER_SECOND
   const secondsLeft = health.leftBytes > 0 ? waitMs / 1000 + health.leftBytes / rate : undefined
   const voters = all.filter(({ votes }) => votes)
   const majority = Math.floor(voters.length / 2) + 1
-  const lackOf = () => {
+  const lackOf = (): Outlook['lack'] => {
     if (health.underReplicated === 0) return hasRoom ? undefined : 'spare'
-    if (!isShort) return undefined
-    return staying.every(({ answers }) => answers) ? 'disk' : 'node'
+    const [widest] = short.sort((a, b) => b.nodes - a.nodes)
+    if (widest === undefined) return lacksRoom ? 'disk' : undefined
+    const { group, nodes } = widest
+    if (nodes > staying.length) return { needed: group.needed, nodes, has: staying.length }
+    return nodes > staying.filter(({ answers }) => answers).length ? 'node' : 'disk'
   }
+  // Part-time nodes are often off. That matters only if they vote.
+  const expected = all.filter(({ kind, votes, absence }) => {
+    return absence !== 'joining' && (kind !== 'part-time' || votes)
+  })
+  const away = expected.filter(({ answers }) => !answers)
+  const troubled = away.filter(({ absence }) => absence === 'disk').length
+  const voting = voters.filter(({ answers, absence }) => answers || absence === 'disk')
   const outlook: Outlook = {
     margin,
     marginAfterRepair,
     secondsLeft,
-    spareVoters: voters.filter(({ answers }) => answers).length - majority,
+    spareVoters: voting.length - majority,
     members: all.length,
+    absent: { of: expected.length, offline: away.length - troubled, troubled },
+    isLost,
     lack: lackOf(),
   }
   const summary = summaryOf(outlook)
-  const outcome = { margin, marginAfterRepair, summary, ...health, canHeal: hasRoom }
-  return { ...outcome, rateBytesPerSecond, secondsLeft }
+  return {
+    margin,
+    marginAfterRepair,
+    summary,
+    ...health,
+    canHeal: hasRoom,
+    rateBytesPerSecond,
+    secondsLeft,
+    ...(margin < 0 && { unreadable: isLost ? 'lost' : 'away' }),
+    ...(isPastUnreadable && { isPastUnreadable }),
+  }
+}
+
+/** Like `marginOf`, but an extent also counts as readable if no holder has all of it, and each file is on some holder. */
+function marginNow(group: Group, members: HealthInput['members']): number {
+  const margin = marginOf(group, members)
+  if (margin >= 0 || group.needed > 0) return margin
+  const there = group.holders.filter(({ peerId, state }) => {
+    return state !== 'pending' && members.get(peerId)?.answers === true
+  })
+  return there.length > (group.lackingMax ?? there.length) ? 0 : margin
 }
 
 type Group = HealthInput['groups'][number]

@@ -13,6 +13,8 @@ export interface CopyMember {
   kind: NodeKind
   /** True if the member answers the leader, so that others can read its copies. */
   answers: boolean
+  /** Set if a member that doesn't answer is not offline: it is joining, or it votes but has trouble with a disk. */
+  absence?: 'joining' | 'disk'
   /**
    * True if copies on the member count. False if the member will be removed, or has been offline for too
    * long.
@@ -43,7 +45,9 @@ export interface MemberInput {
   /** Peer ids. */
   voters: ReadonlySet<string>
   /** The latest report of a member. */
-  reportOf(peerId: string): Pick<NodeReport, 'freeBytes' | 'capacityBytes'> | undefined
+  reportOf(
+    peerId: string,
+  ): Pick<NodeReport, 'freeBytes' | 'capacityBytes' | 'diskTroubleMs'> | undefined
   /** The current time, by the clock that set the times in the records. */
   nowMs: number
   /** The copies of a node that is offline for longer are replaced. */
@@ -62,8 +66,9 @@ export function copyMembers(input: MemberInput): Map<string, CopyMember> {
   for (const { peerId, zone, kind, state, stateSinceMs, leaving, draining } of records) {
     if (state === 'removed') continue
     const leaves = leaving || draining || kind === 'witness'
-    const answers = state === 'online'
-    const awayMs = state === 'offline' ? nowMs - stateSinceMs : 0
+    const troubleMs = state === 'online' ? reportOf(peerId)?.diskTroubleMs : undefined
+    const answers = state === 'online' && troubleMs === undefined
+    const awayMs = state === 'offline' ? nowMs - stateSinceMs : (troubleMs ?? 0)
     const graceLeftMs = answers || leaves ? 0 : Math.max(0, graceMs - awayMs)
     const { freeBytes, capacityBytes } = reportOf(peerId) ?? UNKNOWN_SPACE
     members.set(peerId, {
@@ -71,6 +76,8 @@ export function copyMembers(input: MemberInput): Map<string, CopyMember> {
       zone,
       kind,
       answers,
+      ...(state === 'joining' && { absence: state }),
+      ...(troubleMs !== undefined && { absence: 'disk' }),
       keeps: !leaves && (answers || graceLeftMs > 0),
       leaves,
       takes: !leaves && answers,

@@ -12,12 +12,14 @@ import {
   groupHolder,
   isNumbered,
   isUnnumbered,
+  lackingOf,
   type NodeKind,
   type NodeRecord,
   type NodeReport,
   storedAs,
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
+import { type EndangeredFile, endangeredFiles } from './endangered.js'
 import { type FilesHealth, filesHealth, type HealthInput } from './health.js'
 import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
@@ -51,6 +53,12 @@ export interface NodeOverview {
   placedBytes: number
 }
 
+export interface EndangeredPage {
+  files: EndangeredFile[]
+  /** By the name of a member: how many more files it has lost, anywhere in the namespace. */
+  unlisted: { node: string; files: number }[]
+}
+
 export class CopiesService {
   readonly #components: CopiesServiceComponents
 
@@ -62,7 +70,35 @@ export class CopiesService {
   /** Undefined until the state was read. */
   health(): FilesHealth | undefined {
     const { index } = this.#components.overview
-    return index && this.#healthOf(index.groups())
+    if (index === undefined || this.#components.records().length === 0) return undefined
+    return this.#healthOf(index.groups(), this.#losses().length > 0)
+  }
+
+  /**
+   * Lists the files at or below a path that are lost or at risk, according to this node's replica. The last page names
+   * the members that have lost more files than they could tell this node.
+   *
+   * @throws NOT_FOUND, INVALID_ARGUMENT
+   */
+  async *endangered(path: string, options: AbortOptions = {}): AsyncGenerator<EndangeredPage> {
+    const { authority, members } = this.#components
+    const view = await authority.read({ ...options, stale: true })
+    const losses = this.#losses()
+    const input = { view, members: members(), lost: losses.flatMap(({ lost }) => lost) }
+    for await (const files of endangeredFiles(input, path, options)) yield { files, unlisted: [] }
+    const unlisted = losses
+      .map(({ node, lost, lostCount }) => ({ node, files: lostCount - lost.length }))
+      .filter(({ files }) => files > 0)
+    if (unlisted.length > 0) yield { files: [], unlisted }
+  }
+
+  /** The members that have lost contents as their last holder. */
+  #losses() {
+    const { records, reportOf } = this.#components
+    return records().flatMap(({ peerId, name }) => {
+      const { lost = [], lostCount = 0 } = reportOf(peerId) ?? {}
+      return lostCount === 0 ? [] : { node: name || peerId, lost, lostCount }
+    })
   }
 
   /** All members, with their disk space. */
@@ -80,11 +116,12 @@ export class CopiesService {
       const member = known.get(peerId)
       if (member === undefined) return []
       const report = reportOf(peerId)
+      const shownState = member.absence === 'disk' ? 'suspect' : state
       return {
         peerId,
         name,
         zone,
-        state: leaving ? 'leaving' : draining ? 'draining' : state,
+        state: leaving ? 'leaving' : draining ? 'draining' : shownState,
         role: member.votes ? 'voter' : 'learner',
         kind,
         capacityBytes: report?.capacityBytes,
@@ -100,14 +137,20 @@ export class CopiesService {
   /** The number of nodes that may fail before this content can't be read. Undefined if the cluster doesn't have it. */
   async marginOf(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
     const state = await this.#components.authority.read({ ...options, stale: true })
-    const groups = storedAs(state, cid.bytes).flatMap((fileId) => groupsOf(state, fileId))
-    return groups.length === 0 ? undefined : this.#healthOf(groups).margin
+    const parts = storedAs(state, cid.bytes)
+    const groups = parts.flatMap((fileId) => groupsOf(state, fileId))
+    if (groups.length === 0) return undefined
+    const lost = this.#losses().flatMap(({ lost }) => lost)
+    const isLost = lost.some((each) => parts.some((part) => Buffer.compare(part, each) === 0))
+    const { margin, isPastUnreadable } = this.#healthOf(groups, isLost)
+    return isPastUnreadable ? -1 : margin
   }
 
-  #healthOf(groups: HealthInput['groups']): FilesHealth {
+  #healthOf(groups: HealthInput['groups'], hasLosses: boolean): FilesHealth {
     const { members, overview } = this.#components
     return filesHealth({
       groups,
+      hasLosses,
       members: members(),
       ...(overview.index && { policyOf: overview.index.policies.of }),
       rateBytesPerSecond: overview.rate.bytesPerSecond,
@@ -135,7 +178,8 @@ function groupOf(record: ExtentRecord | undefined): HealthInput['groups'][number
   const holders = (record?.holders ?? []).map(groupHolder)
   const needed = record?.coding?.needed ?? 0
   const policies = (record?.policies ?? []).map(({ policy }) => policy)
-  return { holders, policies, needed, extents: 1, sizeBytes: record?.sizeBytes ?? 0 }
+  const sizeBytes = record?.sizeBytes ?? 0
+  return { holders, policies, needed, extents: 1, sizeBytes, ...lackingOf(record?.holders ?? []) }
 }
 
 /** The first gauge computes the health and sets the others too, because they are read after it. */

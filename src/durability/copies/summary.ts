@@ -7,35 +7,63 @@ export interface Outlook {
   /** The number of voters that may fail before there is no majority. */
   spareVoters: number
   members: number
+  /** Of the nodes that should answer: how many are offline, and how many have trouble with a disk. */
+  absent: { of: number; offline: number; troubled: number }
+  /** True if some files stay unreadable when all members are back. */
+  isLost: boolean
   /**
    * The reason why not more nodes may fail. `node`: copies are missing, and an offline node has them. `disk`:
    * there is no room for the missing copies. `spare`: after the loss of a node, there would be no room to
-   * replace its copies.
+   * replace its copies. Numbers: an erasure code of `needed` data slices wants more nodes than the cluster has.
    */
-  lack: keyof typeof ADVICE | undefined
+  lack: keyof typeof ADVICE | { needed: number; nodes: number; has: number } | undefined
 }
 
 const ADVICE = {
-  node: 'Some copies are missing: start the missing node again, or add a disk',
+  node: 'Some copies are missing: start the missing node again, or add a node',
   disk: 'There is no room for more copies: add a disk',
   spare: 'There is no room to replace a lost node: add a disk',
 }
 
+/** The worst fact comes first, and only a cluster whose nodes all work begins with "Any". */
 export function summaryOf(outlook: Outlook): string {
-  const { margin, marginAfterRepair, secondsLeft, spareVoters, members, lack } = outlook
+  const { margin, absent, isLost } = outlook
+  if (margin < 0 && isLost) return 'Some files are lost: no member has them'
+  if (margin < 0 && absent.troubled > 0) return "Some files can't be read: a disk does not answer"
   if (margin < 0) return "Some files can't be read: the nodes that have them are away"
-  if (spareVoters < 0) return 'Files can only be read: most of the voters are away'
-  if (margin === 0 && members === 1) return 'Only this node has its files'
-  if (marginAfterRepair > margin && secondsLeft !== undefined) {
-    return mayFail(margin, spareVoters, ` (${marginAfterRepair} again in ${roughly(secondsLeft)})`)
-  }
-  const advice = lack === undefined ? '' : `. ${ADVICE[lack]}`
-  return `${mayFail(margin, spareVoters, '')}${advice}`
+  return [...absences(absent), ...toleranceOf(outlook)].join('. ')
+}
+
+function absences({ of, offline, troubled }: Outlook['absent']): string[] {
+  const some = (count: number, one: string, several: string) =>
+    count === 0 ? [] : [`${count} of ${nodes(of)} ${count === 1 ? one : several}`]
+  const trouble = 'a disk that does not answer'
+  return [
+    ...some(offline, 'is offline', 'are offline'),
+    ...some(troubled, `has ${trouble}`, `have ${trouble}`),
+  ]
+}
+
+function toleranceOf(outlook: Outlook): string[] {
+  const { margin, marginAfterRepair, secondsLeft, spareVoters, members, lack } = outlook
+  if (spareVoters < 0) return ['Files can only be read: too few voters answer']
+  if (margin === 0 && members === 1) return ['Only this node has its files']
+  if (marginAfterRepair > margin && secondsLeft !== undefined)
+    return [mayFail(outlook, ` (${marginAfterRepair} again in ${roughly(secondsLeft)})`)]
+  return [mayFail(outlook, ''), ...(lack === undefined ? [] : [adviceOf(lack)])]
+}
+
+function adviceOf(lack: NonNullable<Outlook['lack']>): string {
+  if (typeof lack === 'string') return ADVICE[lack]
+  const { needed, nodes: wanted, has } = lack
+  const more = wanted === 3 && has === 2 ? 'a third node' : `${wanted} nodes, not ${has}`
+  return `${needed}+${wanted - needed} needs ${more}: add ${nodes(wanted - has)}, or choose another policy`
 }
 
 /** @param soon a note about the time after the missing copies were made */
-function mayFail(margin: number, spareVoters: number, soon: string): string {
+function mayFail({ margin, spareVoters, absent }: Outlook, soon: string): string {
   if (margin === 0) return `No node may fail${soon}: some files have no copy to spare`
+  if (spareVoters === 0 && absent.offline > 0) return 'If another one fails, files can only be read'
   const any = `Any ${nodes(margin)} may fail${soon}`
   if (spareVoters >= margin) return any
   if (spareVoters === 0) return `${any}, but then files can only be read`

@@ -11,18 +11,25 @@ export interface AlertsInput {
   isLeaderless: boolean
   /** The number of blocks of the history that were damaged at the last check. */
   damagedBlocks: number
+  /** Why the replica of this node takes no part in the cluster. What it knows of the others may then be old. */
+  failure?: { peerId: string; message: string; hint: string } | undefined
 }
 
 /** Share of a disk from which it counts as nearly full. */
 const NEARLY_FULL = 0.9
 
 /** The most urgent first. */
-export function alertsOf({ files, nodes, isLeaderless, damagedBlocks }: AlertsInput): Alert[] {
+export function alertsOf(input: AlertsInput): Alert[] {
+  const { files, nodes, isLeaderless, damagedBlocks, failure } = input
   const alerts: Alert[] = []
   const add = (level: Alert['level'], id: string, message: string, hint: string, node = '') =>
     alerts.push({ id, level, message, hint, node })
   const isAlone = nodes.length < 2
-  if (isLeaderless && !isAlone) {
+  if (failure !== undefined) {
+    const { peerId, message, hint } = failure
+    const name = nodes.find((node) => node.peerId === peerId)?.name || peerId
+    add('critical', `replica/${peerId}`, `On ${name}, ${message}`, hint, peerId)
+  } else if (isLeaderless && !isAlone) {
     add(
       'critical',
       'no-leader',
@@ -31,9 +38,16 @@ export function alertsOf({ files, nodes, isLeaderless, damagedBlocks }: AlertsIn
     )
   }
   if (files !== undefined && files.margin < 0) {
-    add('critical', 'unreadable', "Some files can't be read", 'start the nodes that are away')
+    const isLost = files.unreadable === 'lost'
+    const message = isLost ? 'Some files are lost' : "Some files can't be read"
+    const first = isLost ? '' : 'bring back the nodes or disks that are away; '
+    add('critical', 'unreadable', message, `${first}list the files: dps-node repair ls`)
   } else if (files?.margin === 0 && !isAlone && !isLeaderless) {
-    add('critical', 'margin', 'No node may fail now', 'start the nodes that are away, or add one')
+    add('critical', 'margin', 'No node may fail now', marginHint(files, nodes))
+  }
+  if (files?.isPastUnreadable) {
+    const hint = 'they can be restored if their nodes return; see them: dps-node trash ls'
+    add('warning', 'past', "Some removed or replaced files can't be read", hint)
   }
   if (damagedBlocks > 0) {
     const what = damagedBlocks === 1 ? '1 block' : `${damagedBlocks} blocks`
@@ -57,6 +71,13 @@ export function alertsOf({ files, nodes, isLeaderless, damagedBlocks }: AlertsIn
         // Without a leader, nothing can be removed.
         isLeaderless ? 'start it' : `start it, or remove it: dps-node node remove ${name}`,
       )
+    if (
+      node.hasDiskTrouble &&
+      node.disks.every(({ state }) => state !== 'failing' && state !== 'missing')
+    ) {
+      const hint = `run on ${name}: dps-node status`
+      add('critical', id('disks'), `A disk of ${name} does not answer`, hint, node.peerId)
+    }
     if (node.clockAheadMs !== 0) {
       const minutes = Math.round(Math.abs(node.clockAheadMs) / 60_000)
       const where = node.clockAheadMs > 0 ? 'fast' : 'slow'
@@ -81,4 +102,13 @@ function fullHint(space: WatchedNode['space']): string {
   return space === undefined
     ? addDisk
     : `it holds ${explainSpace(space).parts}; free some of it, or ${addDisk}`
+}
+
+function marginHint({ underReplicated }: FilesHealth, nodes: AlertsInput['nodes']): string {
+  const storing = nodes.filter(({ kind }) => kind === 'full-time')
+  if (storing.some(({ state }) => state === 'offline' || state === 'suspect'))
+    return 'start the nodes that are away, or add one'
+  if (underReplicated > 0) return 'see what is missing: dps-node repair status'
+  if (storing.length < 2) return 'add a second full-time node: dps-node cluster invite'
+  return 'some files have a policy with one copy; see: dps-node policy ls'
 }

@@ -17,7 +17,7 @@ import { alertsOf } from './alerts.js'
 import { machineOf, type WatchedCluster, type WatchedNode } from './watched-cluster.js'
 
 export interface ClusterWatchComponents {
-  cluster: Pick<Cluster, 'brief' | 'term' | 'leaderlessMs'>
+  cluster: Pick<Cluster, 'brief' | 'term' | 'leaderlessMs'> & Partial<Pick<Cluster, 'failure'>>
   records(): readonly NodeRecord[]
   copies: Pick<CopiesService, 'health' | 'nodes'>
   overview: Pick<ExtentOverview, 'index'>
@@ -102,7 +102,12 @@ export class ClusterWatch {
       }
     const nodes = this.nodes()
     const isLeaderless = cluster.leaderlessMs > LEADERLESS_MS
-    const alerts = alertsOf({ files, nodes, isLeaderless, damagedBlocks: damagedBlocks() })
+    const failure = cluster.failure && {
+      peerId: this.#peerId,
+      message: cluster.failure.message,
+      hint: cluster.failure.hint ?? '',
+    }
+    const alerts = alertsOf({ files, nodes, isLeaderless, failure, damagedBlocks: damagedBlocks() })
     const freeBytes = nodes.reduce((total, { freeBytes = 0 }) => total + freeBytes, 0)
     const state = { files, alerts, fullInMs: fullInMs(freeBytes) }
     return { clusterId, peerId: this.#peerId, leader, term: cluster.term, ...state }
@@ -118,6 +123,7 @@ export class ClusterWatch {
       pendingBytes: pending.get(node.peerId)?.bytes ?? 0,
       sources: [...(pending.get(node.peerId)?.sources ?? [])].sort(),
       ...machineOf(reportOf(node.peerId), clock.now()),
+      ...(reportOf(node.peerId)?.diskTroubleMs !== undefined && { hasDiskTrouble: true }),
       stateSinceMs: since.get(node.peerId) ?? 0,
       clockAheadMs: wrong.get(node.peerId) ?? 0,
     }))

@@ -36,6 +36,8 @@ export interface WatchedFiles extends FilesHealth {
 
 export interface WatchedNode extends NodeOverview {
   stateSinceMs: number
+  /** Set while a disk hangs or has just gone. The copies on the node don't count meanwhile. */
+  hasDiskTrouble?: true
   /** Empty if it is not known. */
   version: string
   /** 0 if it is not known. */

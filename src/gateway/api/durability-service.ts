@@ -39,6 +39,7 @@ export function durabilityService({
       if (health !== undefined) return health
       throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
     },
+    listEndangeredFiles: ({ path }, { options }) => copies.endangered(path || '/', options),
     async balanceStatus(_, { options }) {
       const status = await balancer.status(options)
       if (status !== undefined) return status

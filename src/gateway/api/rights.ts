@@ -87,6 +87,7 @@ export const CLUSTER_RIGHTS: ServiceRights<typeof ClusterService> = {
 
 export const DURABILITY_RIGHTS: ServiceRights<typeof DurabilityService> = {
   repairStatus: 'read',
+  listEndangeredFiles: 'read',
   balanceStatus: 'read',
   balance: 'manage',
   listNodes: 'read',

@@ -1,4 +1,7 @@
-/** Routes without a token: whether the node works, and its metrics for programs on this machine. */
+/**
+ * Routes without a token. `/live` (liveness): the process answers. `/ready` (readiness): this node can serve requests.
+ * `/health`: the state of this node and its cluster. `/metrics` is for programs on this machine.
+ */
 import { DpsError } from '../../base/index.js'
 import type { Metrics } from '../../observability/index.js'
 import { isKnown, seesEverything } from '../access/principal.js'
@@ -22,6 +25,8 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     handler,
   })
   return [
+    // A restart mends neither a disk nor another node, so nothing else counts here.
+    probe('/live', 'live', async ({ response }) => sendJson(response, 200, { ok: true })),
     probe('/ready', 'ready', async ({ response }) => {
       const ok = node.ready()
       sendJson(response, ok ? 200 : 503, { ok })
@@ -37,7 +42,7 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     probe('/health', 'health', async ({ response }, { options, principal }) => {
       try {
         const { ok, margin, summary, problems } = await node.health(options)
-        const shown = seesEverything(principal) ? problems : problems.map(withoutPrivateNames)
+        const shown = seesEverything(principal) ? problems : withoutDetails(problems)
         sendJson(response, ok ? 200 : 503, { ok, margin, summary, problems: shown })
       } catch (thrown) {
         sendJson(response, 500, { ok: false })
@@ -49,16 +54,14 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
 
 type Problem = NodeHealth['problems'][number]
 
-/** Matches a path, or a word as long as a CID or a peer id. */
-const PRIVATE_NAME = /(^|[\s"'(])([~/]|[A-Z]:\\)|\w{40}/i
-
-/** Removes paths and ids from a problem, because anyone on this machine may read it. */
-function withoutPrivateNames(problem: Problem): Problem {
-  const { serviceId, message, hint } = problem
-  if (!PRIVATE_NAME.test(message) && !PRIVATE_NAME.test(hint)) return problem
-  return {
+/**
+ * Says only which parts have problems. The texts may name paths, nodes and servers, and behind a proxy even a caller
+ * on this machine may be a stranger.
+ */
+function withoutDetails(problems: readonly Problem[]): Problem[] {
+  return [...new Set(problems.map(({ serviceId }) => serviceId))].map((serviceId) => ({
     serviceId,
     message: 'details are shown only with the token',
     hint: 'run: dps-node status',
-  }
+  }))
 }

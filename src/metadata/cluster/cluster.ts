@@ -26,7 +26,14 @@ import { measureCluster } from './metrics.js'
 import { ClusterMoves, type JoinOptions } from './moves.js'
 import { onlyCopiesOf, onlyCopyPaths } from './only-copies.js'
 import { readCluster } from './records.js'
-import { clockWarnings, clusterStatus, roleOf, timeWarnings, warningsOf } from './status.js'
+import {
+  clockWarnings,
+  clusterStatus,
+  replicaFailureOf,
+  roleOf,
+  timeWarnings,
+  warningsOf,
+} from './status.js'
 import type {
   ClusterStatus,
   ClusterWarning,
@@ -213,6 +220,11 @@ export class Cluster implements Part {
   /** How long the last write of the log took until it was on disk. 0 without a replica. */
   get writeMs(): number {
     return this.#membership.status()?.timings.saveMs ?? 0
+  }
+
+  /** Why the replica of this node takes no part in the cluster: it has stopped, or its disk hangs. */
+  get failure(): DpsError | undefined {
+    return replicaFailureOf(this.#membership)
   }
 
   /** The problems that this node knows of without asking others. */

@@ -272,6 +272,15 @@ export interface NodeReport {
   provenRanges: number
   /** What dashboards show. Undefined if the member runs an older program. */
   machine?: MachineReport | undefined
+  /**
+   * For how many milliseconds a disk has been hanging or away, while the state still counts its files. Undefined if
+   * there is no such disk.
+   */
+  diskTroubleMs?: number | undefined
+  /** The number of contents of which the member was the last holder, and which it has lost. */
+  lostCount?: number | undefined
+  /** Their file ids. Other members learn only the first 16. */
+  lost?: readonly Uint8Array[]
 }
 
 export interface MachineReport {
@@ -337,30 +346,36 @@ export interface LinkReport {
 export const REPORTED_DISKS_MAX = 8
 export const REPORTED_LINKS_MAX = 32
 export const REPORTED_PATH_CHARS_MAX = 100
-const MACHINE_LIMITS = {
+const REPORTED_LOST_MAX = 16
+const REPORT_LIMITS = {
+  lost: REPORTED_LOST_MAX,
   machine: { disks: REPORTED_DISKS_MAX, links: REPORTED_LINKS_MAX },
 }
 
+function reportToWire({ lost = [], ...report }: NodeReport) {
+  return { ...report, lost: lost.slice(0, REPORTED_LOST_MAX).map(wireBytes) }
+}
+
 export function encodeReportRequest(clusterId: string, own: NodeReport): Uint8Array {
-  return ReportRequest.encode({ clusterId, own })
+  return ReportRequest.encode({ clusterId, own: reportToWire(own) })
 }
 
 export function decodeReportRequest(bytes: Uint8Array): { clusterId: string; own: NodeReport } {
   return read('report', () => {
-    const { clusterId, own } = ReportRequest.decode(bytes, { limits: { own: MACHINE_LIMITS } })
+    const { clusterId, own } = ReportRequest.decode(bytes, { limits: { own: REPORT_LIMITS } })
     if (own === undefined) throw bad('it is empty')
     return { clusterId: idFrom(clusterId), own: { ...own, peerId: idFrom(own.peerId) } }
   })
 }
 
 export function encodeReports(nodes: readonly NodeReport[]): Uint8Array {
-  return ReportReply.encode({ nodes: nodes.slice(0, MEMBERS_MAX) })
+  return ReportReply.encode({ nodes: nodes.slice(0, MEMBERS_MAX).map(reportToWire) })
 }
 
 export function decodeReports(bytes: Uint8Array): NodeReport[] {
   return read('reports', () =>
     ReportReply.decode(bytes, {
-      limits: { nodes: MEMBERS_MAX, nodes$: MACHINE_LIMITS },
+      limits: { nodes: MEMBERS_MAX, nodes$: REPORT_LIMITS },
     }).nodes.map((node) => ({ ...node, peerId: idFrom(node.peerId) })),
   )
 }

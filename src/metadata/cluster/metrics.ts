@@ -24,7 +24,7 @@ export function measureCluster(
   metrics?.gauge({
     name: 'dps_cluster_has_leader',
     help: '1 if this node knows a leader, otherwise 0. Without a leader the metadata is read-only.',
-    collect: (gauge) => gauge.set(membership.status()?.leader === undefined ? 0 : 1),
+    collect: (gauge) => gauge.set(membership.leader === undefined ? 0 : 1),
   })
   metrics?.gauge({
     name: 'dps_cluster_applied_index',

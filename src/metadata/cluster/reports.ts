@@ -33,8 +33,10 @@ export interface NodeReportsComponents {
   members: Pick<ClusterMembers, 'isMember' | 'records' | 'configuration'>
   /** Undefined without a network. */
   network: Pick<ClusterNetwork, 'call'> | undefined
-  /** Returns the current disk space of this node. */
+  /** Returns the current disk space of this node. If it fails or hangs, the node reports trouble with its disks. */
   own(): Promise<OwnReport>
+  /** True while a disk hangs, or is away and its files are not yet marked as incomplete. */
+  hasDiskTrouble?(): boolean
   clock: Pick<Clock, 'monotonicMs'>
   timers: Pick<Timers, 'after'>
   log: Log
@@ -61,6 +63,10 @@ const REPORT_EVERY_MS = 5_000
 /** Interval while there is no leader, or while the leader doesn't answer. */
 const RETRY_MS = 1_000
 const TIMEOUT_MS = 2_000
+/** A report doesn't wait longer for the disks, because the others must keep hearing of this node. */
+const OWN_WAIT_MS = 1_000
+/** Disks that haven't told their free space for this long are in trouble. */
+const OWN_SILENT_MS = 30_000
 
 export class NodeReports implements Part {
   readonly serviceId = 'node-reports'
@@ -72,6 +78,14 @@ export class NodeReports implements Part {
   /** Members that have reported, since this node started, that they have all their files. */
   readonly #complete = new Set<string>()
   #startedMs = Number.POSITIVE_INFINITY
+  /** The latest answer of the disks. */
+  #own: OwnReport | undefined
+  /** The question to the disks that is not answered yet. */
+  #asking: { sinceMs: number; answered: Promise<void> } | undefined
+  #hasFailed = false
+  #troubleSinceMs: number | undefined
+  /** Finds the contents of which this node was the last holder, and which it has lost. Set by the part that knows. */
+  findLost: () => Promise<Uint8Array[]> = async () => []
 
   constructor(components: NodeReportsComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -140,8 +154,10 @@ export class NodeReports implements Part {
   }
 
   async #report(signal: AbortSignal): Promise<number> {
-    const { cluster, members, own } = this.#components
-    const report = { ...(await own()), peerId: this.#peerId, ageMs: 0 }
+    const { cluster, members } = this.#components
+    const own = await this.#ownReport()
+    if (own === undefined) return RETRY_MS
+    const report = { ...own, peerId: this.#peerId, ageMs: 0 }
     this.#learn(report)
     const { id, leader } = cluster.brief()
     if (leader !== undefined) {
@@ -151,6 +167,41 @@ export class NodeReports implements Part {
     const voters = members.configuration.voters.map(peerOf)
     await Promise.allSettled(voters.map((voter) => this.#exchange(voter, id, report, signal)))
     return RETRY_MS
+  }
+
+  /** @returns undefined while the first answer of the disks is not overdue */
+  async #ownReport(): Promise<OwnReport | undefined> {
+    const { clock, timers, hasDiskTrouble } = this.#components
+    if (this.#asking === undefined) {
+      this.#asking = { sinceMs: clock.monotonicMs(), answered: this.#askDisks() }
+      const { answered } = this.#asking
+      await new Promise<void>((resolve) => {
+        const cancel = timers.after(OWN_WAIT_MS, resolve)
+        void answered.then(cancel).then(resolve)
+      })
+    }
+    const nowMs = clock.monotonicMs()
+    const isSilent = nowMs - (this.#asking?.sinceMs ?? nowMs) >= OWN_SILENT_MS
+    if (!isSilent && !this.#hasFailed && hasDiskTrouble?.() !== true) {
+      this.#troubleSinceMs = undefined
+      // An earlier answer doesn't prove that the node has all its files now.
+      return this.#own && { ...this.#own, complete: this.#own.complete && !this.#asking }
+    }
+    this.#troubleSinceMs ??= nowMs
+    const known = this.#own ?? { ...UNKNOWN_SPACE, usedBytes: 0, servedBytes: 0, provenRanges: 0 }
+    return { ...known, complete: false, diskTroubleMs: Math.round(nowMs - this.#troubleSinceMs) }
+  }
+
+  async #askDisks(): Promise<void> {
+    try {
+      const [own, lost] = await Promise.all([this.#components.own(), this.findLost()])
+      this.#own = lost.length === 0 ? own : { ...own, lost, lostCount: lost.length }
+      this.#hasFailed = false
+    } catch (err) {
+      this.#components.log.debug({ err }, 'the disks could not tell how much space is left')
+      this.#hasFailed = true
+    }
+    this.#asking = undefined
   }
 
   async #exchange(to: string, clusterId: string, report: NodeReport, signal: AbortSignal) {

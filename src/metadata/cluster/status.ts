@@ -1,5 +1,5 @@
 /** Combines what this node and its leader know for `cluster status`. */
-import { type AbortOptions, DAY_MS } from '../../base/index.js'
+import { type AbortOptions, DAY_MS, DpsError } from '../../base/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/cluster-clock.js'
 import type { MemberClient } from './calls.js'
@@ -18,6 +18,8 @@ import type {
 const PROBE_TIMEOUT_MS = 1_000
 /** Milliseconds without a leader until it is reported as a problem. Elections take less. */
 const LEADERLESS_MS = 5_000
+/** No disk that works takes this many milliseconds for a write. */
+const STALLED_MS = 30_000
 
 export interface StatusInput {
   membership: ClusterMembership
@@ -148,6 +150,27 @@ export function roleOf(membership: ClusterMembership, nodeId: NodeId): MemberRol
   return membership.members.configuration.voters.includes(nodeId) ? 'voter' : 'learner'
 }
 
+/** Why the replica of this node takes no part in the cluster: it has stopped, or its disk hangs. Cheap. */
+export function replicaFailureOf(membership: ClusterMembership): DpsError | undefined {
+  const status = membership.status()
+  if (status === undefined ? membership.failure !== undefined : status.state === 'failed') {
+    const failure = status?.failure ?? membership.failure
+    const message = `the replica of the metadata has stopped: ${failure?.message ?? 'it stopped'}`
+    return new DpsError(failure?.code ?? 'INTERNAL', message, {
+      hint: failure?.hint ?? 'restart the node',
+    })
+  }
+  if (status === undefined || status.diskStalledMs < STALLED_MS) return undefined
+  const seconds = Math.round(status.diskStalledMs / 1000)
+  return new DpsError(
+    'UNAVAILABLE',
+    `the metadata has been waiting for the disk for ${seconds} s`,
+    {
+      hint: 'check the disk of the data directory',
+    },
+  )
+}
+
 /** The problems that this node knows of without asking others. Cheap. */
 export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
   const { current, members } = membership
@@ -163,15 +186,9 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
   const status = membership.status()
   const warnings: ClusterWarning[] = []
   if (status === undefined && membership.failure === undefined) return warnings
-  if (status === undefined || status.state === 'failed') {
-    const failure = status?.failure ?? membership.failure
-    const { message, hint } = failure ?? { message: 'it stopped', hint: undefined }
-    warnings.push({
-      message: `the replica of the metadata has stopped: ${message}`,
-      hint: hint ?? 'restart the node',
-      problem: true,
-    })
-  }
+  const failure = replicaFailureOf(membership)
+  if (failure !== undefined)
+    warnings.push({ message: failure.message, hint: failure.hint ?? '', problem: true })
   if (status?.healing) {
     warnings.push({
       message: 'the log of this node was damaged: it does not vote until it has caught up',

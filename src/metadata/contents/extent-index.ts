@@ -27,6 +27,8 @@ interface GroupKey {
   readonly policies: readonly string[]
   /** The number of slices from which erasure coded extents can be read; 0 for others. */
   readonly needed: number
+  /** The largest number of holders that lack the same file. Only set if several holders lack files. */
+  readonly lackingMax?: number
 }
 
 /** Extents with the same holders in the same states, and the same policies. */
@@ -174,7 +176,18 @@ function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
     needed: coding?.needed ?? 0,
     holders: all.sort((a, b) => (a.peerId < b.peerId ? -1 : 1)),
     policies: policies.map(({ policy }) => policy),
+    ...lackingOf(holders),
   }
+}
+
+/** After puts through different nodes, each holder may lack another file, although every file has its copies. */
+export function lackingOf(holders: readonly Holder[]): Pick<GroupKey, 'lackingMax'> {
+  const lacking = holders.filter(({ missing }) => missing.length > 0)
+  if (lacking.length < 2) return {}
+  const counts = new Map<string, number>()
+  for (const key of lacking.flatMap(({ missing }) => missing.map(textOfKey)))
+    counts.set(key, (counts.get(key) ?? 0) + 1)
+  return { lackingMax: Math.max(...counts.values()) }
 }
 
 export function groupHolder({ peerId, state, missing, slice }: Holder): GroupHolder {
@@ -188,9 +201,14 @@ function withoutNumber({ slice: _, ...holder }: GroupHolder): GroupHolder {
 }
 
 /** Policies may contain any character, so they are at the end and have their lengths. */
-function textOf({ holders, policies, needed }: GroupKey): string {
+function textOf({ holders, policies, needed, lackingMax }: GroupKey): string {
   const texts = holders.map(({ peerId, state, isComplete, hasSlice, slice }) => {
     return `${peerId} ${state} ${isComplete} ${slice ?? hasSlice}`
   })
-  return [needed, ...texts, ...policies.map((policy) => `${policy.length}:${policy}`)].join()
+  return [
+    needed,
+    lackingMax,
+    ...texts,
+    ...policies.map((policy) => `${policy.length}:${policy}`),
+  ].join()
 }

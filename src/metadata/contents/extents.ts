@@ -87,6 +87,11 @@ export function isPastPolicy(policy: string): boolean {
   return policy.startsWith(PAST)
 }
 
+/** Whether only past versions refer to a content or an extent with these policies, also through patched files. */
+export function isOnlyPast(policies: readonly string[]): boolean {
+  return policies.length > 0 && policies.every((policy) => `:${policy}`.includes(`:${PAST}`))
+}
+
 /**
  * The policy under which a pin of the cluster refers to a content. The content was published, so everybody may read it
  * unless a path keeps it private.

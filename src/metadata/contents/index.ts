@@ -15,7 +15,13 @@ export type { ExtentPlacement } from './commands/place-extents.js'
 export { maySlicesShareNodes } from './commands/place-extents.js'
 export { checkPolicy } from './commands/policies.js'
 export type { PlacedSlice } from './commands/slice-extent.js'
-export { type ExtentGroup, ExtentIndex, type GroupHolder, groupHolder } from './extent-index.js'
+export {
+  type ExtentGroup,
+  ExtentIndex,
+  type GroupHolder,
+  groupHolder,
+  lackingOf,
+} from './extent-index.js'
 export {
   extentCount,
   extentsOf,
@@ -24,6 +30,7 @@ export {
   holderOn,
   isBasePolicy,
   isNumbered,
+  isOnlyPast,
   isPastPolicy,
   isPinPolicy,
   isReadableFrom,

@@ -337,6 +337,7 @@ export class RaftRunner implements Part {
       failure: this.#failure,
       heardMs,
       durableIndex: this.#components.machine.durableIndex,
+      diskStalledMs: driver.diskStalledMs,
       timings: { saveMs: driver.saveMs, applyMs: driver.applyMs, tickLagMs: ticker.lagMs },
     }
   }

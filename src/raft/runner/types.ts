@@ -75,6 +75,8 @@ export interface RunnerStatus extends RaftStatus {
   heardMs: Map<NodeId, number>
   /** The index up to which the state machine's data survives power loss. */
   durableIndex: number
+  /** For how many milliseconds the oldest unfinished write to the log or the state has been running. */
+  diskStalledMs: number
   timings: RunnerTimings
 }
 

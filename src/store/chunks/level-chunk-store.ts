@@ -13,6 +13,7 @@ import { DiskFullError, DpsError, raceSignal, SerialQueue, systemClock } from '.
 import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
 import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES, TIGHT_BYTES } from '../disk/disk-space.js'
+import { StallWatch } from '../disk/stall-watch.js'
 import { Lookups } from '../lookups.js'
 import { checksums } from './checksums.js'
 import type { IndexEntry } from './chunk-index.js'
@@ -46,6 +47,8 @@ export interface LevelChunkStoreComponents {
   metrics?: Metrics
   /** Called for every record found damaged. Without it, the damage is written to the log. */
   onDamage?(damage: Damage): void
+  /** Gets all reads and writes, to notice when the disk hangs. */
+  stalls?: StallWatch
 }
 
 export interface LevelChunkStoreInit {
@@ -86,7 +89,8 @@ export class LevelChunkStore implements ChunkStore, Part {
   readonly #space: DiskSpace
   readonly #databases: Databases
   readonly #barrier: GroupBarrier
-  readonly #lookups = new Lookups((digests) => this.#locateAll(digests))
+  readonly #lookups = new Lookups((digests) => this.#stalls.track(this.#locateAll(digests)))
+  readonly #stalls: StallWatch
   readonly #reads: RecordReader
   readonly #ownWrites: OwnWrites
   readonly #recent = new RecentChunks()
@@ -107,6 +111,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       service_id: this.serviceId,
     })
     this.#onDamage = components.onDamage
+    this.#stalls = components.stalls ?? new StallWatch({ path: init.path })
     this.#space = new DiskSpace({
       path: init.path,
       reserveBytes: init.reserveBytes ?? RESERVE_BYTES,
@@ -134,7 +139,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   /** Returns why nothing can be stored, or `undefined` when the store works. */
   problem(): DpsError | undefined {
-    return this.#databases.problem() ?? this.#lost.problem()
+    return this.#stalls.problem() ?? this.#databases.problem() ?? this.#lost.problem()
   }
 
   get nextSequence(): number {
@@ -238,7 +243,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   }
 
   #write(records: readonly NewRecord[], chunks: readonly RecentChunk[]): Promise<void> {
-    const written = this.#databases.log.append(records).then(
+    const written = this.#stalls.track(this.#databases.log.append(records)).then(
       () => {
         this.#recent.markWritten(chunks)
         const { writtenBytes, writtenChunks } = this.#recent
@@ -265,7 +270,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     await this.#databases.writable()
     const chunks = this.#recent.takeWritten()
     try {
-      await this.#databases.log.sync()
+      await this.#stalls.track(this.#databases.log.sync())
     } catch (error) {
       this.#databases.reportFailure()
       throw error
@@ -322,7 +327,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     options.signal?.throwIfAborted()
     const at = await this.#lookups.find(digest)
     if (at === undefined) return undefined
-    const read = await this.#reads.read(digest, at)
+    const read = await this.#stalls.track(this.#reads.read(digest, at))
     if (read === undefined) return undefined
     if ('bytes' in read) return { kind: read.at.kind, bytes: read.bytes }
     await this.#databases.index.quarantine(digest, read.at, read.reason)
@@ -334,7 +339,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async getPart(digest: Digest, range: PartOfChunk): Promise<Uint8Array | undefined> {
     const at = await this.#lookups.find(digest)
-    return at && this.#reads.readPart(digest, at, range)
+    return at && this.#stalls.track(this.#reads.readPart(digest, at, range))
   }
 
   async *list(options: AbortOptions & { after?: Digest } = {}): AsyncGenerator<ChunkInfo> {

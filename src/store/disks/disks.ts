@@ -16,6 +16,7 @@ import {
   systemRandom,
   systemTime,
   toDpsError,
+  withDeadline,
 } from '../../base/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
@@ -24,6 +25,7 @@ import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
 import type { DataDirPaths } from '../disk/data-dir.js'
 import { makeRoom } from '../disk/disk-space.js'
+import { StallWatch } from '../disk/stall-watch.js'
 import {
   DiskList,
   type DiskMarker,
@@ -50,6 +52,10 @@ export interface DisksInit {
   repair: boolean
   /** Bytes that go to one disk before another is chosen. @default 64 MiB */
   runBytes?: number
+  /** A disk hangs if an operation takes this many milliseconds. @default 30_000 */
+  hangAfterMs?: number
+  /** Milliseconds between two checks of the disks. @default 5_000 */
+  checkMs?: number
 }
 
 export interface DiskInfo extends DriveState {
@@ -75,6 +81,11 @@ interface Disk {
   /** The reason why the disk isn't open. */
   problem?: DpsError | undefined
   downSinceMs: number
+  stalls: StallWatch
+  /** Set while a check waits for the disk. */
+  looking?: Promise<unknown> | undefined
+  /** Set until the store of a broken disk is closed. That takes as long as the disk hangs. */
+  closing?: Promise<void> | undefined
 }
 
 const CHECK_MS = 5_000
@@ -94,6 +105,8 @@ export class Disks implements Part {
   readonly #changing = new SerialQueue()
   readonly #watcher: PacedWorker
   #disks: Disk[] = []
+  /** For the disk of the data directory, which has the metadata. */
+  readonly #rootStalls: StallWatch
   readonly #sensors = new DriveSensors()
   #onLost: () => Promise<void> = async () => {}
 
@@ -102,18 +115,19 @@ export class Disks implements Part {
     this.#init = init
     const { root, disk, disks } = init.paths
     this.#list = new DiskList({ file: disks, root, own: disk })
+    this.#rootStalls = new StallWatch({ path: root, hangAfterMs: init.hangAfterMs })
     this.chunks = new JoinedChunkStore(this.#sequence, systemRandom, init.runBytes)
     if (components.metrics !== undefined) storeMetrics(components.metrics, this.chunks)
     this.#watcher = new PacedWorker(systemTime, async () => {
       await this.#changing.run(() => this.#check())
-      return CHECK_MS
+      return init.checkMs ?? CHECK_MS
     })
   }
 
   /** @throws the error of the first disk if none can be opened */
   async start(): Promise<void> {
     await this.#list.load()
-    this.#disks = this.#list.disks.map((listed) => ({ listed, downSinceMs: now() }))
+    this.#disks = this.#list.disks.map((listed) => this.#diskOf(listed))
     this.chunks.hasSeveral = this.#disks.length > 1
     for (const disk of this.#disks) await this.#open(disk)
     if (this.#disks.some(({ opened }) => opened !== undefined)) return
@@ -123,7 +137,13 @@ export class Disks implements Part {
   async stop(): Promise<void> {
     await this.#watcher.stop()
     await this.#changing.close()
-    for (const { opened } of this.#disks) await opened?.store.stop()
+    for (const { opened, closing } of this.#disks) await (opened?.store.stop() ?? closing)
+  }
+
+  #diskOf(listed: ListedDisk): Disk {
+    const path = this.#list.pathOf(listed)
+    const stalls = new StallWatch({ path, hangAfterMs: this.#init.hangAfterMs })
+    return { listed, downSinceMs: now(), stalls }
   }
 
   /**
@@ -145,12 +165,25 @@ export class Disks implements Part {
 
   /** Why disks can't be used now. */
   problems(): DpsError[] {
-    return this.#disks.flatMap(({ opened, problem }) => opened?.store.problem() ?? problem ?? [])
+    const found = this.#disks.flatMap(({ opened, problem, stalls }) => {
+      return stalls.problem() ?? opened?.store.problem() ?? problem ?? []
+    })
+    // Mostly the data directory is on one of the disks.
+    const isNamed = this.#disks.some(({ listed, stalls }) => isOwn(listed) && stalls.problem())
+    const ofRoot = isNamed ? undefined : this.#rootStalls.problem()
+    return ofRoot === undefined ? found : [ofRoot, ...found]
+  }
+
+  /** True while a disk that is in use doesn't answer. Each call of the store or a database may then hang too. */
+  get isHanging(): boolean {
+    const used = this.#disks.filter(({ opened }) => opened !== undefined)
+    const watches = [this.#rootStalls, ...used.map(({ stalls }) => stalls)]
+    return watches.some((stalls) => stalls.problem() !== undefined)
   }
 
   async list(options: AbortOptions = {}): Promise<DiskInfo[]> {
     return Promise.all(
-      this.#disks.map(async ({ listed, opened, problem }): Promise<DiskInfo> => {
+      this.#disks.map(async ({ listed, opened, problem, stalls }): Promise<DiskInfo> => {
         const path = this.#list.pathOf(listed)
         const drive = this.#sensors.stateOf(path)
         const none = { usedBytes: 0, freeBytes: 0, leftBytes: 0, capacityBytes: 0, ...drive }
@@ -159,6 +192,7 @@ export class Disks implements Part {
           return { id: listed.id ?? '', path, ...none, state }
         }
         const { id, store } = opened
+        if (stalls.problem() !== undefined) return { id, path, ...none, state: 'failing' }
         const found = await store.stats(options).catch(unlessUnavailable)
         if (found === undefined) return { id, path, ...none, state: 'failing' }
         const { usedBytes, leftBytes, capacityBytes, ...stats } = found
@@ -191,7 +225,7 @@ export class Disks implements Part {
       }
       if (capacityBytes === 0) await this.#refuseSameDisk(path)
       const { id } = await markDisk(path, owner)
-      const disk: Disk = { listed: { id, path, capacityBytes }, downSinceMs: now() }
+      const disk = this.#diskOf({ id, path, capacityBytes })
       this.chunks.hasSeveral = true
       // Listed first, so that no chunk is ever on a disk that the next start doesn't know.
       this.#disks.push(disk)
@@ -334,7 +368,7 @@ export class Disks implements Part {
         })
       }
       const store = new LevelChunkStore(
-        { log, ...(onDamage && { onDamage }) },
+        { log, stalls: disk.stalls, ...(onDamage && { onDamage }) },
         {
           path,
           reserveBytes,
@@ -356,26 +390,57 @@ export class Disks implements Part {
   }
 
   async #check(): Promise<void> {
+    void this.#rootStalls.probe()
     for (const disk of this.#disks) {
-      if (disk.opened !== undefined) await this.#closeBroken(disk, disk.opened)
-      if (disk.opened === undefined) await this.#open(disk)
+      const found = await this.#look(disk)
+      if (disk.opened !== undefined) await this.#closeBroken(disk, disk.opened, found)
+      const mayOpen = found !== undefined && disk.closing === undefined
+      if (disk.opened === undefined && mayOpen) await this.#open(disk)
       await this.#compare(disk)
     }
   }
 
-  async #closeBroken(disk: Disk, { id, store, leave }: Opened): Promise<void> {
+  /** Reads the id in the marker of a disk. @returns undefined if the disk doesn't answer now */
+  async #look(disk: Disk): Promise<{ id: string | undefined } | undefined> {
+    const { listed, stalls } = disk
+    // Each call that hangs blocks a thread, so no further one is made.
+    if (disk.looking !== undefined || stalls.problem() !== undefined) return undefined
+    const read = async () => {
+      await stalls.probe()
+      return { id: (await stalls.track(readMarker(this.#list.pathOf(listed))))?.id }
+    }
+    const looking = read().finally(() => {
+      disk.looking = undefined
+    })
+    disk.looking = looking
+    return withDeadline(this.#init.checkMs ?? CHECK_MS, 'a disk', () => looking).catch(
+      () => undefined,
+    )
+  }
+
+  async #closeBroken(
+    disk: Disk,
+    { id, store, leave }: Opened,
+    found: { id: string | undefined } | undefined,
+  ): Promise<void> {
     const path = this.#list.pathOf(disk.listed)
-    const isEmptied = (await readMarker(path))?.id !== id
+    const isEmptied = found !== undefined && found.id !== id
     // A single disk opens itself again, and so does a full one. Until then its chunks can be read.
-    const problem = this.#disks.length > 1 ? store.problem() : undefined
+    const hasOther = this.#disks.some((each) => each !== disk && !each.stalls.problem())
+    const problem = hasOther ? store.problem() : undefined
     const isBroken = problem !== undefined && problem.code !== 'RESOURCE_EXHAUSTED'
     if (!isEmptied && !isBroken) return
     const what = isEmptied ? 'a disk was emptied or removed' : 'a disk fails'
     this.#components.log.error({ disk: path, err: problem }, what)
     leave()
     disk.opened = undefined
+    disk.problem = problem
     disk.downSinceMs = isEmptied ? Number.NEGATIVE_INFINITY : now()
-    await store.stop().catch(() => {})
+    const closed = () => {
+      disk.closing = undefined
+    }
+    disk.closing = store.stop().then(closed, closed)
+    if (disk.stalls.problem() === undefined) await disk.closing
   }
 
   /** Reports a disk that was emptied or stays away, once. */

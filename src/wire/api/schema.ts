@@ -69,6 +69,7 @@ export const METHODS = {
   },
   "DurabilityService": {
     "repairStatus": "RepairStatus RepairStatusRequest RepairStatusResponse",
+    "listEndangeredFiles": "ListEndangeredFiles ListEndangeredFilesRequest stream ListEndangeredFilesResponse",
     "balanceStatus": "BalanceStatus BalanceStatusRequest BalanceStatusResponse",
     "balance": "Balance BalanceRequest stream BalanceStatusResponse",
     "listNodes": "ListNodes ListNodesRequest ListNodesResponse",
@@ -324,6 +325,10 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "UndrainNodeResponse": "peerId string 1",
   "RepairStatusRequest": "",
   "RepairStatusResponse": "margin double 1, marginAfterRepair double 2, summary string 3, extents double 4, underReplicated double 5, leftBytes double 6, rateBytesPerSecond double 7, secondsLeft double? 8, canHeal bool 9",
+  "ListEndangeredFilesRequest": "path string 1",
+  "ListEndangeredFilesResponse": "files EndangeredFile[] 1, unlisted ListEndangeredFilesResponse.Unlisted[] 2",
+  "ListEndangeredFilesResponse.Unlisted": "node string 1, files double 2",
+  "EndangeredFile": "path string 1, cid string 2, sizeBytes double 3, version double 4, state string 5, away string[] 6",
   "BalanceRequest": "",
   "BalanceStatusRequest": "",
   "BalanceStatusResponse": "movingBytes double 1, leftBytes double 2, rateBytesPerSecond double 3, secondsLeft double? 4, nodes NodeLoad[] 5",

@@ -2048,6 +2048,22 @@ export namespace ReportRequest {
     value: number
   }
 
+  export interface ReportRequestOwnDiskTroubleMsFieldEvent {
+    field: '$.own.diskTroubleMs'
+    value: number
+  }
+
+  export interface ReportRequestOwnLostCountFieldEvent {
+    field: '$.own.lostCount'
+    value: number
+  }
+
+  export interface ReportRequestOwnLostFieldEvent {
+    field: '$.own.lost[]'
+    index: number
+    value: Uint8Array<ArrayBuffer>
+  }
+
   export function encode (obj: Partial<ReportRequest>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ReportRequest.codec())
   }
@@ -2056,7 +2072,7 @@ export namespace ReportRequest {
     return decodeMessage(buf, ReportRequest.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportRequest>): Generator<ReportRequestClusterIdFieldEvent | ReportRequestOwnPeerIdFieldEvent | ReportRequestOwnFreeBytesFieldEvent | ReportRequestOwnUsedBytesFieldEvent | ReportRequestOwnCapacityBytesFieldEvent | ReportRequestOwnCompleteFieldEvent | ReportRequestOwnAgeMsFieldEvent | ReportRequestOwnServedBytesFieldEvent | ReportRequestOwnProvenRangesFieldEvent | ReportRequestOwnMachineVersionFieldEvent | ReportRequestOwnMachineUptimeMsFieldEvent | ReportRequestOwnMachineDisksIdFieldEvent | ReportRequestOwnMachineDisksPathFieldEvent | ReportRequestOwnMachineDisksStateFieldEvent | ReportRequestOwnMachineDisksUsedBytesFieldEvent | ReportRequestOwnMachineDisksLeftBytesFieldEvent | ReportRequestOwnMachineDisksCapacityBytesFieldEvent | ReportRequestOwnMachineDisksCelsiusFieldEvent | ReportRequestOwnMachineDisksHoursOnFieldEvent | ReportRequestOwnMachineLinksPeerIdFieldEvent | ReportRequestOwnMachineLinksLatencyUsFieldEvent | ReportRequestOwnMachineApiPortFieldEvent | ReportRequestOwnMachineClientInRateFieldEvent | ReportRequestOwnMachineClientOutRateFieldEvent | ReportRequestOwnMachinePeerRateFieldEvent | ReportRequestOwnMachineWriteUsFieldEvent | ReportRequestOwnMachineSpaceFilesBytesFieldEvent | ReportRequestOwnMachineSpaceVersionsBytesFieldEvent | ReportRequestOwnMachineSpaceHistoryBytesFieldEvent | ReportRequestOwnMachineSpaceUploadsBytesFieldEvent | ReportRequestOwnMachineSpaceCacheBytesFieldEvent | ReportRequestOwnMachineSpaceGarbageBytesFieldEvent | ReportRequestOwnMachineSpaceMetadataBytesFieldEvent | ReportRequestOwnMachineSpaceBallastBytesFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportRequest>): Generator<ReportRequestClusterIdFieldEvent | ReportRequestOwnPeerIdFieldEvent | ReportRequestOwnFreeBytesFieldEvent | ReportRequestOwnUsedBytesFieldEvent | ReportRequestOwnCapacityBytesFieldEvent | ReportRequestOwnCompleteFieldEvent | ReportRequestOwnAgeMsFieldEvent | ReportRequestOwnServedBytesFieldEvent | ReportRequestOwnProvenRangesFieldEvent | ReportRequestOwnMachineVersionFieldEvent | ReportRequestOwnMachineUptimeMsFieldEvent | ReportRequestOwnMachineDisksIdFieldEvent | ReportRequestOwnMachineDisksPathFieldEvent | ReportRequestOwnMachineDisksStateFieldEvent | ReportRequestOwnMachineDisksUsedBytesFieldEvent | ReportRequestOwnMachineDisksLeftBytesFieldEvent | ReportRequestOwnMachineDisksCapacityBytesFieldEvent | ReportRequestOwnMachineDisksCelsiusFieldEvent | ReportRequestOwnMachineDisksHoursOnFieldEvent | ReportRequestOwnMachineLinksPeerIdFieldEvent | ReportRequestOwnMachineLinksLatencyUsFieldEvent | ReportRequestOwnMachineApiPortFieldEvent | ReportRequestOwnMachineClientInRateFieldEvent | ReportRequestOwnMachineClientOutRateFieldEvent | ReportRequestOwnMachinePeerRateFieldEvent | ReportRequestOwnMachineWriteUsFieldEvent | ReportRequestOwnMachineSpaceFilesBytesFieldEvent | ReportRequestOwnMachineSpaceVersionsBytesFieldEvent | ReportRequestOwnMachineSpaceHistoryBytesFieldEvent | ReportRequestOwnMachineSpaceUploadsBytesFieldEvent | ReportRequestOwnMachineSpaceCacheBytesFieldEvent | ReportRequestOwnMachineSpaceGarbageBytesFieldEvent | ReportRequestOwnMachineSpaceMetadataBytesFieldEvent | ReportRequestOwnMachineSpaceBallastBytesFieldEvent | ReportRequestOwnDiskTroubleMsFieldEvent | ReportRequestOwnLostCountFieldEvent | ReportRequestOwnLostFieldEvent> {
     return streamMessage(buf, ReportRequest.codec(), opts)
   }
 }
@@ -2353,6 +2369,24 @@ export namespace ReportReply {
     index: number
   }
 
+  export interface ReportReplyNodesDiskTroubleMsFieldEvent {
+    field: '$.nodes[].diskTroubleMs'
+    value: number
+    index: number
+  }
+
+  export interface ReportReplyNodesLostCountFieldEvent {
+    field: '$.nodes[].lostCount'
+    value: number
+    index: number
+  }
+
+  export interface ReportReplyNodesLostFieldEvent {
+    field: '$.nodes[].lost[]'
+    index: number
+    value: Uint8Array<ArrayBuffer>
+  }
+
   export function encode (obj: Partial<ReportReply>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ReportReply.codec())
   }
@@ -2361,7 +2395,7 @@ export namespace ReportReply {
     return decodeMessage(buf, ReportReply.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportReply>): Generator<ReportReplyNodesPeerIdFieldEvent | ReportReplyNodesFreeBytesFieldEvent | ReportReplyNodesUsedBytesFieldEvent | ReportReplyNodesCapacityBytesFieldEvent | ReportReplyNodesCompleteFieldEvent | ReportReplyNodesAgeMsFieldEvent | ReportReplyNodesServedBytesFieldEvent | ReportReplyNodesProvenRangesFieldEvent | ReportReplyNodesMachineVersionFieldEvent | ReportReplyNodesMachineUptimeMsFieldEvent | ReportReplyNodesMachineDisksIdFieldEvent | ReportReplyNodesMachineDisksPathFieldEvent | ReportReplyNodesMachineDisksStateFieldEvent | ReportReplyNodesMachineDisksUsedBytesFieldEvent | ReportReplyNodesMachineDisksLeftBytesFieldEvent | ReportReplyNodesMachineDisksCapacityBytesFieldEvent | ReportReplyNodesMachineDisksCelsiusFieldEvent | ReportReplyNodesMachineDisksHoursOnFieldEvent | ReportReplyNodesMachineLinksPeerIdFieldEvent | ReportReplyNodesMachineLinksLatencyUsFieldEvent | ReportReplyNodesMachineApiPortFieldEvent | ReportReplyNodesMachineClientInRateFieldEvent | ReportReplyNodesMachineClientOutRateFieldEvent | ReportReplyNodesMachinePeerRateFieldEvent | ReportReplyNodesMachineWriteUsFieldEvent | ReportReplyNodesMachineSpaceFilesBytesFieldEvent | ReportReplyNodesMachineSpaceVersionsBytesFieldEvent | ReportReplyNodesMachineSpaceHistoryBytesFieldEvent | ReportReplyNodesMachineSpaceUploadsBytesFieldEvent | ReportReplyNodesMachineSpaceCacheBytesFieldEvent | ReportReplyNodesMachineSpaceGarbageBytesFieldEvent | ReportReplyNodesMachineSpaceMetadataBytesFieldEvent | ReportReplyNodesMachineSpaceBallastBytesFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportReply>): Generator<ReportReplyNodesPeerIdFieldEvent | ReportReplyNodesFreeBytesFieldEvent | ReportReplyNodesUsedBytesFieldEvent | ReportReplyNodesCapacityBytesFieldEvent | ReportReplyNodesCompleteFieldEvent | ReportReplyNodesAgeMsFieldEvent | ReportReplyNodesServedBytesFieldEvent | ReportReplyNodesProvenRangesFieldEvent | ReportReplyNodesMachineVersionFieldEvent | ReportReplyNodesMachineUptimeMsFieldEvent | ReportReplyNodesMachineDisksIdFieldEvent | ReportReplyNodesMachineDisksPathFieldEvent | ReportReplyNodesMachineDisksStateFieldEvent | ReportReplyNodesMachineDisksUsedBytesFieldEvent | ReportReplyNodesMachineDisksLeftBytesFieldEvent | ReportReplyNodesMachineDisksCapacityBytesFieldEvent | ReportReplyNodesMachineDisksCelsiusFieldEvent | ReportReplyNodesMachineDisksHoursOnFieldEvent | ReportReplyNodesMachineLinksPeerIdFieldEvent | ReportReplyNodesMachineLinksLatencyUsFieldEvent | ReportReplyNodesMachineApiPortFieldEvent | ReportReplyNodesMachineClientInRateFieldEvent | ReportReplyNodesMachineClientOutRateFieldEvent | ReportReplyNodesMachinePeerRateFieldEvent | ReportReplyNodesMachineWriteUsFieldEvent | ReportReplyNodesMachineSpaceFilesBytesFieldEvent | ReportReplyNodesMachineSpaceVersionsBytesFieldEvent | ReportReplyNodesMachineSpaceHistoryBytesFieldEvent | ReportReplyNodesMachineSpaceUploadsBytesFieldEvent | ReportReplyNodesMachineSpaceCacheBytesFieldEvent | ReportReplyNodesMachineSpaceGarbageBytesFieldEvent | ReportReplyNodesMachineSpaceMetadataBytesFieldEvent | ReportReplyNodesMachineSpaceBallastBytesFieldEvent | ReportReplyNodesDiskTroubleMsFieldEvent | ReportReplyNodesLostCountFieldEvent | ReportReplyNodesLostFieldEvent> {
     return streamMessage(buf, ReportReply.codec(), opts)
   }
 }
@@ -2376,6 +2410,9 @@ export interface NodeReport {
   servedBytes: number
   provenRanges: number
   machine?: MachineReport
+  diskTroubleMs?: number
+  lostCount?: number
+  lost: Uint8Array<ArrayBuffer>[]
 }
 
 export namespace NodeReport {
@@ -2433,6 +2470,23 @@ export namespace NodeReport {
           MachineReport.codec().encode(obj.machine, w)
         }
 
+        if (obj.diskTroubleMs != null) {
+          w.uint32(96)
+          w.uint64Number(obj.diskTroubleMs)
+        }
+
+        if (obj.lostCount != null) {
+          w.uint32(104)
+          w.uint64Number(obj.lostCount)
+        }
+
+        if (obj.lost != null && obj.lost.length > 0) {
+          for (const value of obj.lost) {
+            w.uint32(114)
+            w.bytes(value)
+          }
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -2445,7 +2499,8 @@ export namespace NodeReport {
           complete: false,
           ageMs: 0,
           servedBytes: 0,
-          provenRanges: 0
+          provenRanges: 0,
+          lost: []
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -2492,6 +2547,22 @@ export namespace NodeReport {
               })
               break
             }
+            case 12: {
+              obj.diskTroubleMs = reader.uint64Number()
+              break
+            }
+            case 13: {
+              obj.lostCount = reader.uint64Number()
+              break
+            }
+            case 14: {
+              if (opts.limits?.lost != null && obj.lost.length === opts.limits.lost) {
+                throw new MaxLengthError('Decode error - repeated field "lost" had too many elements')
+              }
+
+              obj.lost.push(reader.bytes())
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -2501,6 +2572,10 @@ export namespace NodeReport {
 
         return obj
       }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          lost: 0
+        }
+
         const end = length == null ? reader.len : reader.pos + length
 
         while (reader.pos < end) {
@@ -2567,6 +2642,35 @@ export namespace NodeReport {
               yield * MachineReport.codec().stream(reader, reader.uint32(), `${prefix}.machine`, {
                 limits: opts.limits?.machine
               })
+
+              break
+            }
+            case 12: {
+              yield {
+                field: `${prefix}.diskTroubleMs`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 13: {
+              yield {
+                field: `${prefix}.lostCount`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 14: {
+              if (opts.limits?.lost != null && obj.lost === opts.limits.lost) {
+                throw new MaxLengthError('Streaming decode error - repeated field "lost" had too many elements')
+              }
+
+              yield {
+                field: `${prefix}.lost[]`,
+                index: obj.lost,
+                value: reader.bytes()
+              }
+
+              obj.lost++
 
               break
             }
@@ -2757,6 +2861,22 @@ export namespace NodeReport {
     value: number
   }
 
+  export interface NodeReportDiskTroubleMsFieldEvent {
+    field: '$.diskTroubleMs'
+    value: number
+  }
+
+  export interface NodeReportLostCountFieldEvent {
+    field: '$.lostCount'
+    value: number
+  }
+
+  export interface NodeReportLostFieldEvent {
+    field: '$.lost[]'
+    index: number
+    value: Uint8Array<ArrayBuffer>
+  }
+
   export function encode (obj: Partial<NodeReport>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, NodeReport.codec())
   }
@@ -2765,7 +2885,7 @@ export namespace NodeReport {
     return decodeMessage(buf, NodeReport.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeReport>): Generator<NodeReportPeerIdFieldEvent | NodeReportFreeBytesFieldEvent | NodeReportUsedBytesFieldEvent | NodeReportCapacityBytesFieldEvent | NodeReportCompleteFieldEvent | NodeReportAgeMsFieldEvent | NodeReportServedBytesFieldEvent | NodeReportProvenRangesFieldEvent | NodeReportMachineVersionFieldEvent | NodeReportMachineUptimeMsFieldEvent | NodeReportMachineDisksIdFieldEvent | NodeReportMachineDisksPathFieldEvent | NodeReportMachineDisksStateFieldEvent | NodeReportMachineDisksUsedBytesFieldEvent | NodeReportMachineDisksLeftBytesFieldEvent | NodeReportMachineDisksCapacityBytesFieldEvent | NodeReportMachineDisksCelsiusFieldEvent | NodeReportMachineDisksHoursOnFieldEvent | NodeReportMachineLinksPeerIdFieldEvent | NodeReportMachineLinksLatencyUsFieldEvent | NodeReportMachineApiPortFieldEvent | NodeReportMachineClientInRateFieldEvent | NodeReportMachineClientOutRateFieldEvent | NodeReportMachinePeerRateFieldEvent | NodeReportMachineWriteUsFieldEvent | NodeReportMachineSpaceFilesBytesFieldEvent | NodeReportMachineSpaceVersionsBytesFieldEvent | NodeReportMachineSpaceHistoryBytesFieldEvent | NodeReportMachineSpaceUploadsBytesFieldEvent | NodeReportMachineSpaceCacheBytesFieldEvent | NodeReportMachineSpaceGarbageBytesFieldEvent | NodeReportMachineSpaceMetadataBytesFieldEvent | NodeReportMachineSpaceBallastBytesFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeReport>): Generator<NodeReportPeerIdFieldEvent | NodeReportFreeBytesFieldEvent | NodeReportUsedBytesFieldEvent | NodeReportCapacityBytesFieldEvent | NodeReportCompleteFieldEvent | NodeReportAgeMsFieldEvent | NodeReportServedBytesFieldEvent | NodeReportProvenRangesFieldEvent | NodeReportMachineVersionFieldEvent | NodeReportMachineUptimeMsFieldEvent | NodeReportMachineDisksIdFieldEvent | NodeReportMachineDisksPathFieldEvent | NodeReportMachineDisksStateFieldEvent | NodeReportMachineDisksUsedBytesFieldEvent | NodeReportMachineDisksLeftBytesFieldEvent | NodeReportMachineDisksCapacityBytesFieldEvent | NodeReportMachineDisksCelsiusFieldEvent | NodeReportMachineDisksHoursOnFieldEvent | NodeReportMachineLinksPeerIdFieldEvent | NodeReportMachineLinksLatencyUsFieldEvent | NodeReportMachineApiPortFieldEvent | NodeReportMachineClientInRateFieldEvent | NodeReportMachineClientOutRateFieldEvent | NodeReportMachinePeerRateFieldEvent | NodeReportMachineWriteUsFieldEvent | NodeReportMachineSpaceFilesBytesFieldEvent | NodeReportMachineSpaceVersionsBytesFieldEvent | NodeReportMachineSpaceHistoryBytesFieldEvent | NodeReportMachineSpaceUploadsBytesFieldEvent | NodeReportMachineSpaceCacheBytesFieldEvent | NodeReportMachineSpaceGarbageBytesFieldEvent | NodeReportMachineSpaceMetadataBytesFieldEvent | NodeReportMachineSpaceBallastBytesFieldEvent | NodeReportDiskTroubleMsFieldEvent | NodeReportLostCountFieldEvent | NodeReportLostFieldEvent> {
     return streamMessage(buf, NodeReport.codec(), opts)
   }
 }

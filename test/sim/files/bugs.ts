@@ -218,4 +218,14 @@ export const FILES_BUGS: readonly FilesBug[] = [
     patches: patch('node/space.ts', 'settings.store.dropPastWhenFull && ', ''),
     from: 100,
   },
+  {
+    name: 'an open connection counts as an answer',
+    patches: patch('metadata/cluster/presence.ts', '(ageMs ?? Infinity) < SILENT_MS', 'true'),
+    from: 101,
+  },
+  {
+    name: 'a node whose disk hangs repeats its last report',
+    patches: patch('metadata/cluster/reports.ts', '!isSilent && ', ''),
+    from: 101,
+  },
 ]

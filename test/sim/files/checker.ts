@@ -178,9 +178,14 @@ export class Checker {
    * Call it before a command is applied, and the returned function after it.
    *
    * @param nodes the number of nodes that can have copies
+   * @param removed nodes that are no longer members. Their copies are gone already
    * @returns what is wrong with the changes
    */
-  beforeCommand(command: Command, nodes: number): () => string | undefined {
+  beforeCommand(
+    command: Command,
+    nodes: number,
+    removed: readonly string[],
+  ): () => string | undefined {
     const extents =
       command.type === 'placeExtents' || command.type === 'confirmExtents'
         ? command.extents.map(({ extent }) => extent)
@@ -188,7 +193,7 @@ export class Checker {
           ? [command.extent]
           : []
     const records = extents.map((extent) => extentOf(this.#state, extent))
-    const before = records.map(copiesIn)
+    const before = records.map((record) => copiesIn(record, removed))
     const outdated =
       command.type === 'placeExtents'
         ? command.extents.filter(({ version }, i) => records[i]?.version !== version)
@@ -197,7 +202,7 @@ export class Checker {
       const lacking = extents.find((extent, i) => {
         const record = extentOf(this.#state, extent)
         if (record === undefined) return false
-        return copiesIn(record) < Math.min(before[i]!, enough(record), Math.max(1, nodes))
+        return copiesIn(record, removed) < Math.min(before[i]!, enough(record), Math.max(1, nodes))
       })
       if (lacking !== undefined) return `extent ${lacking} has lost a copy`
       const changed = outdated.find(({ extent }) => {
@@ -288,8 +293,10 @@ export class Checker {
 }
 
 /** The number of nodes that must be lost before the extent can't be read, according to the state. */
-function copiesIn(record: ExtentRecord | undefined): number {
-  const complete = (record?.holders ?? []).filter(({ state }) => state !== 'pending')
+function copiesIn(record: ExtentRecord | undefined, removed: readonly string[]): number {
+  const complete = (record?.holders ?? []).filter(
+    ({ state, peerId }) => state !== 'pending' && !removed.includes(peerId),
+  )
   const whole = complete.filter(({ slice }) => slice === undefined).length
   const needed = record?.coding?.needed ?? Number.POSITIVE_INFINITY
   return whole + Math.max(0, complete.length - whole - needed + 1)

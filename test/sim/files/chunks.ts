@@ -15,6 +15,8 @@ export class ChunkDisk {
   store = new MemoryChunkStore({ capacityBytes: DISK_BYTES })
   /** True while another program has taken all free space. */
   isFilled = false
+  /** Set while the disk hangs. Every call waits for it. */
+  hang: Promise<void> | undefined
   #unsynced = new Map<string, Digest>()
   /** Chunks that were damaged before they were stored again. Those that are not durable become damaged again. */
   readonly #repaired = new Set<string>()
@@ -69,12 +71,13 @@ export class ChunkDisk {
 /** The store as one process of the node sees it. */
 export function chunksOf(disk: ChunkDisk, life: Life): ChunkStore {
   const { store } = disk
+  const check = () => disk.hang?.then(() => life.check()) ?? life.check()
   return {
     get nextSequence() {
       return store.nextSequence
     },
     put: async (chunks, options) => {
-      await life.check()
+      await check()
       if (disk.isFilled && (await store.has(chunks.map(({ digest }) => digest))).includes(false)) {
         throw new DiskFullError('the disk is full')
       }
@@ -88,47 +91,49 @@ export function chunksOf(disk: ChunkDisk, life: Life): ChunkStore {
     },
     barrier: async () => {
       const synced = disk.barrier()
+      if (disk.hang !== undefined) await check()
       await life.disk()
       synced()
     },
     has: async (digests, options) => {
-      await life.check()
+      await check()
       return store.has(digests, options)
     },
     info: async (digests, options) => {
-      await life.check()
+      await check()
       return store.info(digests, options)
     },
     get: async (digest, options) => {
-      await life.check()
+      await check()
       return store.get(digest, options)
     },
     getPart: async (digest, range) => {
-      await life.check()
+      await check()
       return store.getPart(digest, range)
     },
     list: async function* (options) {
       for await (const info of store.list(options)) {
-        await life.check()
+        await check()
         yield info
       }
     },
     damaged: async function* () {
-      await life.check()
+      await check()
       yield* store.damaged()
     },
     quarantine: async (digest, reason) => {
-      await life.check()
+      await check()
       await store.quarantine(digest, reason)
     },
     collect: async (candidates, options) => {
-      await life.check()
+      await check()
       const isGarbage: typeof options.isGarbage = (chunk) =>
         !life.isOver && options.isGarbage(chunk)
       return store.collect(candidates, { ...options, isGarbage })
     },
     reclaim: async () => store.reclaim(),
     stats: async () => {
+      if (disk.hang !== undefined) await check()
       const stats = await store.stats()
       return disk.isFilled ? { ...stats, freeBytes: 0, leftBytes: 0 } : stats
     },

@@ -48,6 +48,10 @@ export interface Cluster {
   consensus: Consensus
   random: Rng
   nodes: ReadonlyMap<string, SimNode>
+  /** Milliseconds since some nodes are silent: their connections are open, but nothing arrives. Undefined if none is. */
+  silentMs(): number | undefined
+  /** Whether nodes may fall silent in this run. */
+  stalls: boolean
 }
 
 export interface NodeProcess {
@@ -140,7 +144,7 @@ export class SimNode {
   }
 
   async build(life: Life): Promise<NodeProcess> {
-    const { consensus } = this.#cluster
+    const { consensus, silentMs } = this.#cluster
     const { peerId, replica } = this
     const log = silentLog
     const meta = new MetaOnDisk(this.#meta, life) as unknown as MetaDb
@@ -173,7 +177,14 @@ export class SimNode {
       },
     }
     const cluster = {
-      brief: () => ({ id: CLUSTER_ID, leader: consensus.leader }),
+      brief: () => {
+        const { leader } = consensus
+        const isCutOff = silentMs() !== undefined && !consensus.isConnected(peerId, leader ?? '')
+        return { id: CLUSTER_ID, leader: isCutOff ? undefined : leader }
+      },
+      get leaderlessMs() {
+        return silentMs() ?? 0
+      },
       others: members.others,
       addressesOf: () => [],
       importing: false,
@@ -255,7 +266,12 @@ export class SimNode {
           disks: { list: async () => [] },
           makeRoom: async () => false,
         } as never,
-        host: undefined,
+        // Only used to tell who is there without a leader.
+        host: !this.#cluster.stalls
+          ? undefined
+          : ({
+              isConnected: (other: string) => silentMs() !== undefined || host.isConnected(other),
+            } as never),
         metadata: { ...metadata, reports } as never,
         data: { files, paths, peerLeases, discovery: undefined } as never,
       },

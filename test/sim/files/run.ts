@@ -49,6 +49,10 @@ type Fault = (typeof FAULTS)[number]
 const hasSurge = (seed: number) => seed % 36 === 23
 /** These runs keep past versions, and other programs fill their disks: seeds 100, 102, 104 and so on. */
 const keepsPast = (seed: number) => seed >= 100 && seed % 2 === 0
+/** In these runs a disk hangs, or nodes fall silent: seeds 101, 103, 105 and so on. */
+const stalls = (seed: number) => seed >= 100 && seed % 2 === 1 && !hasSurge(seed)
+/** By then, every node knows that a disk hangs. */
+const HANG_NOTICED_MS = 50_000
 const UNDO_WINDOW_MS = 45_000
 const SURGE_AT_MS = 25_000
 /** By then, the other nodes have the files of a drained node. */
@@ -71,6 +75,9 @@ class FilesRun {
   readonly #damaged = new Set<SimNode>()
   #lastLossMs = Number.NEGATIVE_INFINITY
   readonly #hasSurge: boolean
+  readonly #stalls: boolean
+  /** Nodes that neither answer nor fail. No other fault strikes meanwhile. */
+  #stall: { kind: 'hanging disk' | 'silence'; nodes: SimNode[]; sinceMs: number } | undefined
   readonly #undoWindowMs: number
   #names = 0
   /** One kind of fault that strikes much more often in this run. It changes from seed to seed. */
@@ -82,6 +89,7 @@ class FilesRun {
     enter(this.world)
     this.#often = FAULTS[seed % (FAULTS.length + 1)]
     this.#hasSurge = hasSurge(seed)
+    this.#stalls = stalls(seed)
     archive.clear()
     this.#random = this.world.stream('files')
     this.#consensus = new Consensus(this.world, (a, b) => this.#isConnected(a, b))
@@ -91,7 +99,10 @@ class FilesRun {
     this.#consensus.onCommit = (command) => {
       const name = `command ${command.type}`
       this.counts[name] = (this.counts[name] ?? 0) + 1
-      const applied = this.#checker.beforeCommand(command, this.#stayingNodes())
+      const removed = this.#consensus.records
+        .filter(({ state }) => state === 'removed')
+        .map(({ peerId }) => peerId)
+      const applied = this.#checker.beforeCommand(command, this.#stayingNodes(), removed)
       return () => {
         const fault = applied()
         if (fault !== undefined) this.#fail('kept', fault)
@@ -121,6 +132,8 @@ class FilesRun {
 
   #isConnected(a: string, b: string): boolean {
     if (!this.#nodes.get(a)?.isUp || !this.#nodes.get(b)?.isUp) return false
+    const isSilent = ({ peerId }: SimNode) => peerId === a || peerId === b
+    if (a !== b && this.#stall?.kind === 'silence' && this.#stall.nodes.some(isSilent)) return false
     return a === b || !this.#cuts.has([a, b].sort().join())
   }
 
@@ -163,6 +176,7 @@ class FilesRun {
     this.world.at(5_000_000, act)
     if (this.#hasSurge) this.world.at(SURGE_AT_MS * 1_000, () => this.#surge())
     if (this.#undoWindowMs > 0) this.#fillDisks(untilMs)
+    if (this.#stalls) this.#planStall(untilMs)
     this.#checkAlways()
     this.world.run(untilMs * 1_000)
     if (this.world.failure === undefined) this.#settle()
@@ -186,7 +200,8 @@ class FilesRun {
     }
     const often = this.#often
     const dice = random.below(100)
-    if (often !== undefined && dice < 25) this.#strike(often, node)
+    if (this.#stall !== undefined) dice < 50 ? this.#put(node) : this.#get(node)
+    else if (often !== undefined && dice < 25) this.#strike(often, node)
     else if (dice < 50) for (let left = random.between(1, 3); left > 0; left--) this.#put(node)
     else if (dice < 55) this.#get(node)
     else if (dice < 59) this.#remove(node)
@@ -442,6 +457,29 @@ class FilesRun {
     })
   }
 
+  /** Once in the run, a disk hangs or nodes fall silent. It ends before the faults stop. */
+  #planStall(untilMs: number): void {
+    const random = this.world.stream('stall')
+    const kind = untilMs > 60_000 && random.chance(0.7) ? 'hanging disk' : 'silence'
+    const forMs = kind === 'silence' ? 19_000 : 65_000
+    const fromMs = random.between(10_000, untilMs - forMs - 1)
+    this.world.at(fromMs * 1_000, () => {
+      this.#heal()
+      const there = random.shuffle(this.#there())
+      const nodes = there.slice(0, kind === 'silence' ? random.between(1, there.length) : 1)
+      this.#log(`${kind}: ${nodes.map(({ peerId }) => peerId)}`)
+      this.counts[kind] = nodes.length
+      this.#stall = { kind, nodes, sinceMs: this.#nowMs }
+      const end = this.world.sleep(forMs * 1_000).then(() => {
+        this.#log(`the ${kind} ends`)
+        this.#stall = undefined
+        for (const { chunks } of nodes) chunks.hang = undefined
+        this.#heal()
+      })
+      if (kind === 'hanging disk') nodes[0]!.chunks.hang = end
+    })
+  }
+
   #cut({ peerId }: SimNode): void {
     this.counts.cut = (this.counts.cut ?? 0) + 1
     for (const other of this.#nodes.keys()) {
@@ -467,7 +505,17 @@ class FilesRun {
       world: this.world,
       nodes: this.#nodes,
     }
-    const node = new SimNode(peerId, { consensus, world, nodes, random: world.stream(peerId) })
+    const silentMs = () =>
+      this.#stall?.kind === 'silence' ? this.#nowMs - this.#stall.sinceMs : undefined
+    const random = world.stream(peerId)
+    const node = new SimNode(peerId, {
+      consensus,
+      world,
+      nodes,
+      random,
+      silentMs,
+      stalls: this.#stalls,
+    })
     nodes.set(peerId, node)
     const described = { peerId, incarnation: 1, name: peerId, addrs: [], zone: '' }
     consensus.records = [...consensus.records, newNode(described, Date.now())]
@@ -529,6 +577,7 @@ class FilesRun {
     const look = async () => {
       await this.#checkConfirmed()
       await this.#checkMargin()
+      await this.#checkStall()
       await this.#checkKept()
       this.world.at(4_000_000, () => this.#go('look', look))
     }
@@ -554,6 +603,29 @@ class FilesRun {
     await this.#checker.look(nodes, this.#files)
     const { margin, path } = this.#checker.margin(nodes, this.#files, spare)
     if (margin < spare) this.#fail('margin', `${spare} nodes may fail, but only ${margin}: ${path}`)
+  }
+
+  /** No node shows a better health than the disks that it can really read from. */
+  async #checkStall(): Promise<void> {
+    const stall = this.#stall
+    if (stall === undefined || this.#suspects.size > 0) return
+    const noticedMs = stall.kind === 'silence' ? NOTICED_MS : HANG_NOTICED_MS
+    if (this.#nowMs - stall.sinceMs < noticedMs) return
+    for (const node of this.#up()) {
+      // A replica that is behind doesn't know all files.
+      if (node.replica.state.appliedIndex < this.#consensus.state.appliedIndex) continue
+      const shown = node.process?.durability.copies.health()?.margin ?? -1
+      if (shown < 0) continue
+      const files = [...this.#files]
+      const readable = this.#there().filter(({ peerId, chunks }) => {
+        return chunks.hang === undefined && this.#isConnected(node.peerId, peerId)
+      })
+      await this.#checker.look(readable, files)
+      const { margin, path } = this.#checker.margin(readable, files, shown)
+      this.counts[`health during ${stall.kind}`] = 1
+      if (margin < shown)
+        this.#fail('margin', `${node.peerId} shows ${shown}, but it is ${margin}: ${path}`)
+    }
   }
 
   /** Repair, drains and changed holders never take a copy that no other one replaces. */

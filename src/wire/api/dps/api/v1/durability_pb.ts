@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/durability.proto.
  */
 export const file_dps_api_v1_durability: GenFile = /*@__PURE__*/
-  fileDesc("ChtkcHMvYXBpL3YxL2R1cmFiaWxpdHkucHJvdG8SCmRwcy5hcGkudjEiogEKDlNldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSEQoEa2luZBgCIAEoCUgAiAEBEhsKDmNhcGFjaXR5X2J5dGVzGAMgASgBSAGIAQESEQoEbmFtZRgEIAEoCUgCiAEBEhEKBHpvbmUYBSABKAlIA4gBAUIHCgVfa2luZEIRCg9fY2FwYWNpdHlfYnl0ZXNCBwoFX25hbWVCBwoFX3pvbmUiIgoPU2V0Tm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiFQoTTGlzdFBvbGljaWVzUmVxdWVzdCI8ChRMaXN0UG9saWNpZXNSZXNwb25zZRIkCghwb2xpY2llcxgBIAMoCzISLmRwcy5hcGkudjEuUG9saWN5IjoKE0VzdGltYXRlUm9vbVJlcXVlc3QSDwoHcGVlcl9pZBgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgBIiwKFEVzdGltYXRlUm9vbVJlc3BvbnNlEhQKDHVzYWJsZV9ieXRlcxgBIAEoASIhChFTaG93UG9saWN5UmVxdWVzdBIMCgRuYW1lGAEgASgJIpgBChBTZXRQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkSDgoGbmVlZGVkGAIgASgNEg4KBnNoYXJkcxgDIAEoDRIXCgptaW5fY29waWVzGAQgASgNSACIAQESEgoFem9uZXMYBSABKA1IAYgBARIQCghhbm5vdW5jZRgGIAEoCEINCgtfbWluX2NvcGllc0IICgZfem9uZXMiMgoSQXBwbHlQb2xpY3lSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGcG9saWN5GAIgASgJIiMKE1JlbW92ZVBvbGljeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSIWChRSZW1vdmVQb2xpY3lSZXNwb25zZSLXAQoGUG9saWN5EgwKBG5hbWUYASABKAkSDgoGbmVlZGVkGAIgASgNEg4KBnNoYXJkcxgDIAEoDRIXCgptaW5fY29waWVzGAQgASgNSACIAQESEgoFem9uZXMYBSABKA1IAYgBARIQCghhbm5vdW5jZRgGIAEoCBITCgtpc19idWlsdF9pbhgHIAEoCBINCgVmaWxlcxgIIAEoARINCgVub2RlcxgJIAEoDRIUCgx1c2FibGVfYnl0ZXMYCiABKAFCDQoLX21pbl9jb3BpZXNCCAoGX3pvbmVzIiAKEERyYWluTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSJKChFEcmFpbk5vZGVSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJEhIKCmxlZnRfYnl0ZXMYAiABKAESEAoIaXNfZW1wdHkYAyABKAgiIgoSVW5kcmFpbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkiJgoTVW5kcmFpbk5vZGVSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJIhUKE1JlcGFpclN0YXR1c1JlcXVlc3Qi8AEKFFJlcGFpclN0YXR1c1Jlc3BvbnNlEg4KBm1hcmdpbhgBIAEoARIbChNtYXJnaW5fYWZ0ZXJfcmVwYWlyGAIgASgBEg8KB3N1bW1hcnkYAyABKAkSDwoHZXh0ZW50cxgEIAEoARIYChB1bmRlcl9yZXBsaWNhdGVkGAUgASgBEhIKCmxlZnRfYnl0ZXMYBiABKAESHQoVcmF0ZV9ieXRlc19wZXJfc2Vjb25kGAcgASgBEhkKDHNlY29uZHNfbGVmdBgIIAEoAUgAiAEBEhAKCGNhbl9oZWFsGAkgASgIQg8KDV9zZWNvbmRzX2xlZnQiEAoOQmFsYW5jZVJlcXVlc3QiFgoUQmFsYW5jZVN0YXR1c1JlcXVlc3QisQEKFUJhbGFuY2VTdGF0dXNSZXNwb25zZRIUCgxtb3ZpbmdfYnl0ZXMYASABKAESEgoKbGVmdF9ieXRlcxgCIAEoARIdChVyYXRlX2J5dGVzX3Blcl9zZWNvbmQYAyABKAESGQoMc2Vjb25kc19sZWZ0GAQgASgBSACIAQESIwoFbm9kZXMYBSADKAsyFC5kcHMuYXBpLnYxLk5vZGVMb2FkQg8KDV9zZWNvbmRzX2xlZnQiKQoITm9kZUxvYWQSDwoHcGVlcl9pZBgBIAEoCRIMCgRsb2FkGAIgASgBIhIKEExpc3ROb2Rlc1JlcXVlc3QiOwoRTGlzdE5vZGVzUmVzcG9uc2USJgoFbm9kZXMYASADKAsyFy5kcHMuYXBpLnYxLkNsdXN0ZXJOb2RlItUCCgtDbHVzdGVyTm9kZRIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEem9uZRgDIAEoCRINCgVzdGF0ZRgEIAEoCRIMCgRyb2xlGAUgASgJEhsKDmNhcGFjaXR5X2J5dGVzGAYgASgBSACIAQESFwoKdXNlZF9ieXRlcxgHIAEoAUgBiAEBEhcKCmZyZWVfYnl0ZXMYCCABKAFIAogBARIUCgxwbGFjZWRfYnl0ZXMYCSABKAESDAoEa2luZBgKIAEoCRIZCgxzZXJ2ZWRfYnl0ZXMYCyABKAFIA4gBARIaCg1wcm92ZW5fcmFuZ2VzGAwgASgBSASIAQFCEQoPX2NhcGFjaXR5X2J5dGVzQg0KC191c2VkX2J5dGVzQg0KC19mcmVlX2J5dGVzQg8KDV9zZXJ2ZWRfYnl0ZXNCEAoOX3Byb3Zlbl9yYW5nZXMiFAoSU2NydWJTdGF0dXNSZXF1ZXN0IqkBChNTY3J1YlN0YXR1c1Jlc3BvbnNlEg0KBXN0YXRlGAEgASgJEhEKCXBlcmlvZF9tcxgCIAEoARISCgpzdGFydGVkX21zGAMgASgBEgwKBGRvbmUYBCABKAESDwoHY2hlY2tlZBgFIAEoARIPCgdkYW1hZ2VkGAYgASgBEhoKDWxhc3RfZW5kZWRfbXMYByABKAFIAIgBAUIQCg5fbGFzdF9lbmRlZF9tcyImCg9SdW5TY3J1YlJlcXVlc3QSEwoLcHJvZ3Jlc3NfaHoYASABKA0iIwoRUGF1c2VTY3J1YlJlcXVlc3QSDgoGcGF1c2VkGAEgASgIIhQKEkNoZWNrQ29waWVzUmVxdWVzdCI7ChNDaGVja0NvcGllc1Jlc3BvbnNlEiQKBW5vZGVzGAEgAygLMhUuZHBzLmFwaS52MS5Ob2RlQ2hlY2sifgoJTm9kZUNoZWNrEg8KB3BlZXJfaWQYASABKAkSDQoFZXJyb3IYAiABKAkSDwoHY2hlY2tlZBgDIAEoARIPCgdtaXNzaW5nGAQgASgBEhAKCHJlcGFpcmVkGAUgASgBEg0KBWFza2VkGAYgASgBEg4KBmZhaWxlZBgHIAEoASIfCg9XYWtlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSIxChBXYWtlTm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkSDAoEbWFjcxgCIAMoCTKKCwoRRHVyYWJpbGl0eVNlcnZpY2USVgoMUmVwYWlyU3RhdHVzEh8uZHBzLmFwaS52MS5SZXBhaXJTdGF0dXNSZXF1ZXN0GiAuZHBzLmFwaS52MS5SZXBhaXJTdGF0dXNSZXNwb25zZSIDkAIBElkKDUJhbGFuY2VTdGF0dXMSIC5kcHMuYXBpLnYxLkJhbGFuY2VTdGF0dXNSZXF1ZXN0GiEuZHBzLmFwaS52MS5CYWxhbmNlU3RhdHVzUmVzcG9uc2UiA5ACARJKCgdCYWxhbmNlEhouZHBzLmFwaS52MS5CYWxhbmNlUmVxdWVzdBohLmRwcy5hcGkudjEuQmFsYW5jZVN0YXR1c1Jlc3BvbnNlMAESTQoJTGlzdE5vZGVzEhwuZHBzLmFwaS52MS5MaXN0Tm9kZXNSZXF1ZXN0Gh0uZHBzLmFwaS52MS5MaXN0Tm9kZXNSZXNwb25zZSIDkAIBEkoKCURyYWluTm9kZRIcLmRwcy5hcGkudjEuRHJhaW5Ob2RlUmVxdWVzdBodLmRwcy5hcGkudjEuRHJhaW5Ob2RlUmVzcG9uc2UwARJOCgtVbmRyYWluTm9kZRIeLmRwcy5hcGkudjEuVW5kcmFpbk5vZGVSZXF1ZXN0Gh8uZHBzLmFwaS52MS5VbmRyYWluTm9kZVJlc3BvbnNlEkIKB1NldE5vZGUSGi5kcHMuYXBpLnYxLlNldE5vZGVSZXF1ZXN0GhsuZHBzLmFwaS52MS5TZXROb2RlUmVzcG9uc2USRQoIV2FrZU5vZGUSGy5kcHMuYXBpLnYxLldha2VOb2RlUmVxdWVzdBocLmRwcy5hcGkudjEuV2FrZU5vZGVSZXNwb25zZRJWCgxMaXN0UG9saWNpZXMSHy5kcHMuYXBpLnYxLkxpc3RQb2xpY2llc1JlcXVlc3QaIC5kcHMuYXBpLnYxLkxpc3RQb2xpY2llc1Jlc3BvbnNlIgOQAgESRAoKU2hvd1BvbGljeRIdLmRwcy5hcGkudjEuU2hvd1BvbGljeVJlcXVlc3QaEi5kcHMuYXBpLnYxLlBvbGljeSIDkAIBElYKDEVzdGltYXRlUm9vbRIfLmRwcy5hcGkudjEuRXN0aW1hdGVSb29tUmVxdWVzdBogLmRwcy5hcGkudjEuRXN0aW1hdGVSb29tUmVzcG9uc2UiA5ACARI9CglTZXRQb2xpY3kSHC5kcHMuYXBpLnYxLlNldFBvbGljeVJlcXVlc3QaEi5kcHMuYXBpLnYxLlBvbGljeRJBCgtBcHBseVBvbGljeRIeLmRwcy5hcGkudjEuQXBwbHlQb2xpY3lSZXF1ZXN0GhIuZHBzLmFwaS52MS5Qb2xpY3kSUQoMUmVtb3ZlUG9saWN5Eh8uZHBzLmFwaS52MS5SZW1vdmVQb2xpY3lSZXF1ZXN0GiAuZHBzLmFwaS52MS5SZW1vdmVQb2xpY3lSZXNwb25zZRJTCgtTY3J1YlN0YXR1cxIeLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5TY3J1YlN0YXR1c1Jlc3BvbnNlIgOQAgESQgoIUnVuU2NydWISGy5kcHMuYXBpLnYxLlJ1blNjcnViUmVxdWVzdBoXLmRwcy5hcGkudjEuVmVyaWZ5RXZlbnQwARJMCgpQYXVzZVNjcnViEh0uZHBzLmFwaS52MS5QYXVzZVNjcnViUmVxdWVzdBofLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXNwb25zZRJOCgtDaGVja0NvcGllcxIeLmRwcy5hcGkudjEuQ2hlY2tDb3BpZXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5DaGVja0NvcGllc1Jlc3BvbnNlYgZwcm90bzM", [file_dps_api_v1_api]);
+  fileDesc("ChtkcHMvYXBpL3YxL2R1cmFiaWxpdHkucHJvdG8SCmRwcy5hcGkudjEiogEKDlNldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSEQoEa2luZBgCIAEoCUgAiAEBEhsKDmNhcGFjaXR5X2J5dGVzGAMgASgBSAGIAQESEQoEbmFtZRgEIAEoCUgCiAEBEhEKBHpvbmUYBSABKAlIA4gBAUIHCgVfa2luZEIRCg9fY2FwYWNpdHlfYnl0ZXNCBwoFX25hbWVCBwoFX3pvbmUiIgoPU2V0Tm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiFQoTTGlzdFBvbGljaWVzUmVxdWVzdCI8ChRMaXN0UG9saWNpZXNSZXNwb25zZRIkCghwb2xpY2llcxgBIAMoCzISLmRwcy5hcGkudjEuUG9saWN5IjoKE0VzdGltYXRlUm9vbVJlcXVlc3QSDwoHcGVlcl9pZBgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgBIiwKFEVzdGltYXRlUm9vbVJlc3BvbnNlEhQKDHVzYWJsZV9ieXRlcxgBIAEoASIhChFTaG93UG9saWN5UmVxdWVzdBIMCgRuYW1lGAEgASgJIpgBChBTZXRQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkSDgoGbmVlZGVkGAIgASgNEg4KBnNoYXJkcxgDIAEoDRIXCgptaW5fY29waWVzGAQgASgNSACIAQESEgoFem9uZXMYBSABKA1IAYgBARIQCghhbm5vdW5jZRgGIAEoCEINCgtfbWluX2NvcGllc0IICgZfem9uZXMiMgoSQXBwbHlQb2xpY3lSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGcG9saWN5GAIgASgJIiMKE1JlbW92ZVBvbGljeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSIWChRSZW1vdmVQb2xpY3lSZXNwb25zZSLXAQoGUG9saWN5EgwKBG5hbWUYASABKAkSDgoGbmVlZGVkGAIgASgNEg4KBnNoYXJkcxgDIAEoDRIXCgptaW5fY29waWVzGAQgASgNSACIAQESEgoFem9uZXMYBSABKA1IAYgBARIQCghhbm5vdW5jZRgGIAEoCBITCgtpc19idWlsdF9pbhgHIAEoCBINCgVmaWxlcxgIIAEoARINCgVub2RlcxgJIAEoDRIUCgx1c2FibGVfYnl0ZXMYCiABKAFCDQoLX21pbl9jb3BpZXNCCAoGX3pvbmVzIiAKEERyYWluTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSJKChFEcmFpbk5vZGVSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJEhIKCmxlZnRfYnl0ZXMYAiABKAESEAoIaXNfZW1wdHkYAyABKAgiIgoSVW5kcmFpbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkiJgoTVW5kcmFpbk5vZGVSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJIhUKE1JlcGFpclN0YXR1c1JlcXVlc3Qi8AEKFFJlcGFpclN0YXR1c1Jlc3BvbnNlEg4KBm1hcmdpbhgBIAEoARIbChNtYXJnaW5fYWZ0ZXJfcmVwYWlyGAIgASgBEg8KB3N1bW1hcnkYAyABKAkSDwoHZXh0ZW50cxgEIAEoARIYChB1bmRlcl9yZXBsaWNhdGVkGAUgASgBEhIKCmxlZnRfYnl0ZXMYBiABKAESHQoVcmF0ZV9ieXRlc19wZXJfc2Vjb25kGAcgASgBEhkKDHNlY29uZHNfbGVmdBgIIAEoAUgAiAEBEhAKCGNhbl9oZWFsGAkgASgIQg8KDV9zZWNvbmRzX2xlZnQiKgoaTGlzdEVuZGFuZ2VyZWRGaWxlc1JlcXVlc3QSDAoEcGF0aBgBIAEoCSK1AQobTGlzdEVuZGFuZ2VyZWRGaWxlc1Jlc3BvbnNlEikKBWZpbGVzGAEgAygLMhouZHBzLmFwaS52MS5FbmRhbmdlcmVkRmlsZRJCCgh1bmxpc3RlZBgCIAMoCzIwLmRwcy5hcGkudjEuTGlzdEVuZGFuZ2VyZWRGaWxlc1Jlc3BvbnNlLlVubGlzdGVkGicKCFVubGlzdGVkEgwKBG5vZGUYASABKAkSDQoFZmlsZXMYAiABKAEibQoORW5kYW5nZXJlZEZpbGUSDAoEcGF0aBgBIAEoCRILCgNjaWQYAiABKAkSEgoKc2l6ZV9ieXRlcxgDIAEoARIPCgd2ZXJzaW9uGAQgASgBEg0KBXN0YXRlGAUgASgJEgwKBGF3YXkYBiADKAkiEAoOQmFsYW5jZVJlcXVlc3QiFgoUQmFsYW5jZVN0YXR1c1JlcXVlc3QisQEKFUJhbGFuY2VTdGF0dXNSZXNwb25zZRIUCgxtb3ZpbmdfYnl0ZXMYASABKAESEgoKbGVmdF9ieXRlcxgCIAEoARIdChVyYXRlX2J5dGVzX3Blcl9zZWNvbmQYAyABKAESGQoMc2Vjb25kc19sZWZ0GAQgASgBSACIAQESIwoFbm9kZXMYBSADKAsyFC5kcHMuYXBpLnYxLk5vZGVMb2FkQg8KDV9zZWNvbmRzX2xlZnQiKQoITm9kZUxvYWQSDwoHcGVlcl9pZBgBIAEoCRIMCgRsb2FkGAIgASgBIhIKEExpc3ROb2Rlc1JlcXVlc3QiOwoRTGlzdE5vZGVzUmVzcG9uc2USJgoFbm9kZXMYASADKAsyFy5kcHMuYXBpLnYxLkNsdXN0ZXJOb2RlItUCCgtDbHVzdGVyTm9kZRIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEem9uZRgDIAEoCRINCgVzdGF0ZRgEIAEoCRIMCgRyb2xlGAUgASgJEhsKDmNhcGFjaXR5X2J5dGVzGAYgASgBSACIAQESFwoKdXNlZF9ieXRlcxgHIAEoAUgBiAEBEhcKCmZyZWVfYnl0ZXMYCCABKAFIAogBARIUCgxwbGFjZWRfYnl0ZXMYCSABKAESDAoEa2luZBgKIAEoCRIZCgxzZXJ2ZWRfYnl0ZXMYCyABKAFIA4gBARIaCg1wcm92ZW5fcmFuZ2VzGAwgASgBSASIAQFCEQoPX2NhcGFjaXR5X2J5dGVzQg0KC191c2VkX2J5dGVzQg0KC19mcmVlX2J5dGVzQg8KDV9zZXJ2ZWRfYnl0ZXNCEAoOX3Byb3Zlbl9yYW5nZXMiFAoSU2NydWJTdGF0dXNSZXF1ZXN0IqkBChNTY3J1YlN0YXR1c1Jlc3BvbnNlEg0KBXN0YXRlGAEgASgJEhEKCXBlcmlvZF9tcxgCIAEoARISCgpzdGFydGVkX21zGAMgASgBEgwKBGRvbmUYBCABKAESDwoHY2hlY2tlZBgFIAEoARIPCgdkYW1hZ2VkGAYgASgBEhoKDWxhc3RfZW5kZWRfbXMYByABKAFIAIgBAUIQCg5fbGFzdF9lbmRlZF9tcyImCg9SdW5TY3J1YlJlcXVlc3QSEwoLcHJvZ3Jlc3NfaHoYASABKA0iIwoRUGF1c2VTY3J1YlJlcXVlc3QSDgoGcGF1c2VkGAEgASgIIhQKEkNoZWNrQ29waWVzUmVxdWVzdCI7ChNDaGVja0NvcGllc1Jlc3BvbnNlEiQKBW5vZGVzGAEgAygLMhUuZHBzLmFwaS52MS5Ob2RlQ2hlY2sifgoJTm9kZUNoZWNrEg8KB3BlZXJfaWQYASABKAkSDQoFZXJyb3IYAiABKAkSDwoHY2hlY2tlZBgDIAEoARIPCgdtaXNzaW5nGAQgASgBEhAKCHJlcGFpcmVkGAUgASgBEg0KBWFza2VkGAYgASgBEg4KBmZhaWxlZBgHIAEoASIfCg9XYWtlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSIxChBXYWtlTm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkSDAoEbWFjcxgCIAMoCTL0CwoRRHVyYWJpbGl0eVNlcnZpY2USVgoMUmVwYWlyU3RhdHVzEh8uZHBzLmFwaS52MS5SZXBhaXJTdGF0dXNSZXF1ZXN0GiAuZHBzLmFwaS52MS5SZXBhaXJTdGF0dXNSZXNwb25zZSIDkAIBEmgKE0xpc3RFbmRhbmdlcmVkRmlsZXMSJi5kcHMuYXBpLnYxLkxpc3RFbmRhbmdlcmVkRmlsZXNSZXF1ZXN0GicuZHBzLmFwaS52MS5MaXN0RW5kYW5nZXJlZEZpbGVzUmVzcG9uc2UwARJZCg1CYWxhbmNlU3RhdHVzEiAuZHBzLmFwaS52MS5CYWxhbmNlU3RhdHVzUmVxdWVzdBohLmRwcy5hcGkudjEuQmFsYW5jZVN0YXR1c1Jlc3BvbnNlIgOQAgESSgoHQmFsYW5jZRIaLmRwcy5hcGkudjEuQmFsYW5jZVJlcXVlc3QaIS5kcHMuYXBpLnYxLkJhbGFuY2VTdGF0dXNSZXNwb25zZTABEk0KCUxpc3ROb2RlcxIcLmRwcy5hcGkudjEuTGlzdE5vZGVzUmVxdWVzdBodLmRwcy5hcGkudjEuTGlzdE5vZGVzUmVzcG9uc2UiA5ACARJKCglEcmFpbk5vZGUSHC5kcHMuYXBpLnYxLkRyYWluTm9kZVJlcXVlc3QaHS5kcHMuYXBpLnYxLkRyYWluTm9kZVJlc3BvbnNlMAESTgoLVW5kcmFpbk5vZGUSHi5kcHMuYXBpLnYxLlVuZHJhaW5Ob2RlUmVxdWVzdBofLmRwcy5hcGkudjEuVW5kcmFpbk5vZGVSZXNwb25zZRJCCgdTZXROb2RlEhouZHBzLmFwaS52MS5TZXROb2RlUmVxdWVzdBobLmRwcy5hcGkudjEuU2V0Tm9kZVJlc3BvbnNlEkUKCFdha2VOb2RlEhsuZHBzLmFwaS52MS5XYWtlTm9kZVJlcXVlc3QaHC5kcHMuYXBpLnYxLldha2VOb2RlUmVzcG9uc2USVgoMTGlzdFBvbGljaWVzEh8uZHBzLmFwaS52MS5MaXN0UG9saWNpZXNSZXF1ZXN0GiAuZHBzLmFwaS52MS5MaXN0UG9saWNpZXNSZXNwb25zZSIDkAIBEkQKClNob3dQb2xpY3kSHS5kcHMuYXBpLnYxLlNob3dQb2xpY3lSZXF1ZXN0GhIuZHBzLmFwaS52MS5Qb2xpY3kiA5ACARJWCgxFc3RpbWF0ZVJvb20SHy5kcHMuYXBpLnYxLkVzdGltYXRlUm9vbVJlcXVlc3QaIC5kcHMuYXBpLnYxLkVzdGltYXRlUm9vbVJlc3BvbnNlIgOQAgESPQoJU2V0UG9saWN5EhwuZHBzLmFwaS52MS5TZXRQb2xpY3lSZXF1ZXN0GhIuZHBzLmFwaS52MS5Qb2xpY3kSQQoLQXBwbHlQb2xpY3kSHi5kcHMuYXBpLnYxLkFwcGx5UG9saWN5UmVxdWVzdBoSLmRwcy5hcGkudjEuUG9saWN5ElEKDFJlbW92ZVBvbGljeRIfLmRwcy5hcGkudjEuUmVtb3ZlUG9saWN5UmVxdWVzdBogLmRwcy5hcGkudjEuUmVtb3ZlUG9saWN5UmVzcG9uc2USUwoLU2NydWJTdGF0dXMSHi5kcHMuYXBpLnYxLlNjcnViU3RhdHVzUmVxdWVzdBofLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXNwb25zZSIDkAIBEkIKCFJ1blNjcnViEhsuZHBzLmFwaS52MS5SdW5TY3J1YlJlcXVlc3QaFy5kcHMuYXBpLnYxLlZlcmlmeUV2ZW50MAESTAoKUGF1c2VTY3J1YhIdLmRwcy5hcGkudjEuUGF1c2VTY3J1YlJlcXVlc3QaHy5kcHMuYXBpLnYxLlNjcnViU3RhdHVzUmVzcG9uc2USTgoLQ2hlY2tDb3BpZXMSHi5kcHMuYXBpLnYxLkNoZWNrQ29waWVzUmVxdWVzdBofLmRwcy5hcGkudjEuQ2hlY2tDb3BpZXNSZXNwb25zZWIGcHJvdG8z", [file_dps_api_v1_api]);
 
 /**
  * Missing fields stay as they are.
@@ -514,6 +514,122 @@ export const RepairStatusResponseSchema: GenMessage<RepairStatusResponse> = /*@_
   messageDesc(file_dps_api_v1_durability, 17);
 
 /**
+ * @generated from message dps.api.v1.ListEndangeredFilesRequest
+ */
+export type ListEndangeredFilesRequest = Message<"dps.api.v1.ListEndangeredFilesRequest"> & {
+  /**
+   * A file or a folder. Empty or "/": all files, and the pins of the cluster.
+   *
+   * @generated from field: string path = 1;
+   */
+  path: string;
+};
+
+/**
+ * Describes the message dps.api.v1.ListEndangeredFilesRequest.
+ * Use `create(ListEndangeredFilesRequestSchema)` to create a new message.
+ */
+export const ListEndangeredFilesRequestSchema: GenMessage<ListEndangeredFilesRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_durability, 18);
+
+/**
+ * @generated from message dps.api.v1.ListEndangeredFilesResponse
+ */
+export type ListEndangeredFilesResponse = Message<"dps.api.v1.ListEndangeredFilesResponse"> & {
+  /**
+   * @generated from field: repeated dps.api.v1.EndangeredFile files = 1;
+   */
+  files: EndangeredFile[];
+
+  /**
+   * Members that have lost more files than they could tell this node. Ask them.
+   *
+   * @generated from field: repeated dps.api.v1.ListEndangeredFilesResponse.Unlisted unlisted = 2;
+   */
+  unlisted: ListEndangeredFilesResponse_Unlisted[];
+};
+
+/**
+ * Describes the message dps.api.v1.ListEndangeredFilesResponse.
+ * Use `create(ListEndangeredFilesResponseSchema)` to create a new message.
+ */
+export const ListEndangeredFilesResponseSchema: GenMessage<ListEndangeredFilesResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_durability, 19);
+
+/**
+ * @generated from message dps.api.v1.ListEndangeredFilesResponse.Unlisted
+ */
+export type ListEndangeredFilesResponse_Unlisted = Message<"dps.api.v1.ListEndangeredFilesResponse.Unlisted"> & {
+  /**
+   * @generated from field: string node = 1;
+   */
+  node: string;
+
+  /**
+   * @generated from field: double files = 2;
+   */
+  files: number;
+};
+
+/**
+ * Describes the message dps.api.v1.ListEndangeredFilesResponse.Unlisted.
+ * Use `create(ListEndangeredFilesResponse_UnlistedSchema)` to create a new message.
+ */
+export const ListEndangeredFilesResponse_UnlistedSchema: GenMessage<ListEndangeredFilesResponse_Unlisted> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_durability, 19, 0);
+
+/**
+ * @generated from message dps.api.v1.EndangeredFile
+ */
+export type EndangeredFile = Message<"dps.api.v1.EndangeredFile"> & {
+  /**
+   * Empty for a pin of the cluster.
+   *
+   * @generated from field: string path = 1;
+   */
+  path: string;
+
+  /**
+   * @generated from field: string cid = 2;
+   */
+  cid: string;
+
+  /**
+   * @generated from field: double size_bytes = 3;
+   */
+  sizeBytes: number;
+
+  /**
+   * The version of the entry. 0 for a pin.
+   *
+   * @generated from field: double version = 4;
+   */
+  version: number;
+
+  /**
+   * "lost": the members together don't have all of it. "unavailable": it can be read again when members return.
+   * "at-risk": unlike its policy demands, the failure of one more node may make it unreadable.
+   *
+   * @generated from field: string state = 5;
+   */
+  state: string;
+
+  /**
+   * Peer ids of the members that have bytes of it and don't answer.
+   *
+   * @generated from field: repeated string away = 6;
+   */
+  away: string[];
+};
+
+/**
+ * Describes the message dps.api.v1.EndangeredFile.
+ * Use `create(EndangeredFileSchema)` to create a new message.
+ */
+export const EndangeredFileSchema: GenMessage<EndangeredFile> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_durability, 20);
+
+/**
  * @generated from message dps.api.v1.BalanceRequest
  */
 export type BalanceRequest = Message<"dps.api.v1.BalanceRequest"> & {
@@ -524,7 +640,7 @@ export type BalanceRequest = Message<"dps.api.v1.BalanceRequest"> & {
  * Use `create(BalanceRequestSchema)` to create a new message.
  */
 export const BalanceRequestSchema: GenMessage<BalanceRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 18);
+  messageDesc(file_dps_api_v1_durability, 21);
 
 /**
  * @generated from message dps.api.v1.BalanceStatusRequest
@@ -537,7 +653,7 @@ export type BalanceStatusRequest = Message<"dps.api.v1.BalanceStatusRequest"> & 
  * Use `create(BalanceStatusRequestSchema)` to create a new message.
  */
 export const BalanceStatusRequestSchema: GenMessage<BalanceStatusRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 19);
+  messageDesc(file_dps_api_v1_durability, 22);
 
 /**
  * @generated from message dps.api.v1.BalanceStatusResponse
@@ -580,7 +696,7 @@ export type BalanceStatusResponse = Message<"dps.api.v1.BalanceStatusResponse"> 
  * Use `create(BalanceStatusResponseSchema)` to create a new message.
  */
 export const BalanceStatusResponseSchema: GenMessage<BalanceStatusResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 20);
+  messageDesc(file_dps_api_v1_durability, 23);
 
 /**
  * @generated from message dps.api.v1.NodeLoad
@@ -604,7 +720,7 @@ export type NodeLoad = Message<"dps.api.v1.NodeLoad"> & {
  * Use `create(NodeLoadSchema)` to create a new message.
  */
 export const NodeLoadSchema: GenMessage<NodeLoad> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 21);
+  messageDesc(file_dps_api_v1_durability, 24);
 
 /**
  * @generated from message dps.api.v1.ListNodesRequest
@@ -617,7 +733,7 @@ export type ListNodesRequest = Message<"dps.api.v1.ListNodesRequest"> & {
  * Use `create(ListNodesRequestSchema)` to create a new message.
  */
 export const ListNodesRequestSchema: GenMessage<ListNodesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 22);
+  messageDesc(file_dps_api_v1_durability, 25);
 
 /**
  * @generated from message dps.api.v1.ListNodesResponse
@@ -634,7 +750,7 @@ export type ListNodesResponse = Message<"dps.api.v1.ListNodesResponse"> & {
  * Use `create(ListNodesResponseSchema)` to create a new message.
  */
 export const ListNodesResponseSchema: GenMessage<ListNodesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 23);
+  messageDesc(file_dps_api_v1_durability, 26);
 
 /**
  * @generated from message dps.api.v1.ClusterNode
@@ -720,7 +836,7 @@ export type ClusterNode = Message<"dps.api.v1.ClusterNode"> & {
  * Use `create(ClusterNodeSchema)` to create a new message.
  */
 export const ClusterNodeSchema: GenMessage<ClusterNode> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 24);
+  messageDesc(file_dps_api_v1_durability, 27);
 
 /**
  * @generated from message dps.api.v1.ScrubStatusRequest
@@ -733,7 +849,7 @@ export type ScrubStatusRequest = Message<"dps.api.v1.ScrubStatusRequest"> & {
  * Use `create(ScrubStatusRequestSchema)` to create a new message.
  */
 export const ScrubStatusRequestSchema: GenMessage<ScrubStatusRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 25);
+  messageDesc(file_dps_api_v1_durability, 28);
 
 /**
  * @generated from message dps.api.v1.ScrubStatusResponse
@@ -790,7 +906,7 @@ export type ScrubStatusResponse = Message<"dps.api.v1.ScrubStatusResponse"> & {
  * Use `create(ScrubStatusResponseSchema)` to create a new message.
  */
 export const ScrubStatusResponseSchema: GenMessage<ScrubStatusResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 26);
+  messageDesc(file_dps_api_v1_durability, 29);
 
 /**
  * @generated from message dps.api.v1.RunScrubRequest
@@ -807,7 +923,7 @@ export type RunScrubRequest = Message<"dps.api.v1.RunScrubRequest"> & {
  * Use `create(RunScrubRequestSchema)` to create a new message.
  */
 export const RunScrubRequestSchema: GenMessage<RunScrubRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 27);
+  messageDesc(file_dps_api_v1_durability, 30);
 
 /**
  * @generated from message dps.api.v1.PauseScrubRequest
@@ -824,7 +940,7 @@ export type PauseScrubRequest = Message<"dps.api.v1.PauseScrubRequest"> & {
  * Use `create(PauseScrubRequestSchema)` to create a new message.
  */
 export const PauseScrubRequestSchema: GenMessage<PauseScrubRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 28);
+  messageDesc(file_dps_api_v1_durability, 31);
 
 /**
  * @generated from message dps.api.v1.CheckCopiesRequest
@@ -837,7 +953,7 @@ export type CheckCopiesRequest = Message<"dps.api.v1.CheckCopiesRequest"> & {
  * Use `create(CheckCopiesRequestSchema)` to create a new message.
  */
 export const CheckCopiesRequestSchema: GenMessage<CheckCopiesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 29);
+  messageDesc(file_dps_api_v1_durability, 32);
 
 /**
  * @generated from message dps.api.v1.CheckCopiesResponse
@@ -854,7 +970,7 @@ export type CheckCopiesResponse = Message<"dps.api.v1.CheckCopiesResponse"> & {
  * Use `create(CheckCopiesResponseSchema)` to create a new message.
  */
 export const CheckCopiesResponseSchema: GenMessage<CheckCopiesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 30);
+  messageDesc(file_dps_api_v1_durability, 33);
 
 /**
  * @generated from message dps.api.v1.NodeCheck
@@ -905,7 +1021,7 @@ export type NodeCheck = Message<"dps.api.v1.NodeCheck"> & {
  * Use `create(NodeCheckSchema)` to create a new message.
  */
 export const NodeCheckSchema: GenMessage<NodeCheck> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 31);
+  messageDesc(file_dps_api_v1_durability, 34);
 
 /**
  * @generated from message dps.api.v1.WakeNodeRequest
@@ -924,7 +1040,7 @@ export type WakeNodeRequest = Message<"dps.api.v1.WakeNodeRequest"> & {
  * Use `create(WakeNodeRequestSchema)` to create a new message.
  */
 export const WakeNodeRequestSchema: GenMessage<WakeNodeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 32);
+  messageDesc(file_dps_api_v1_durability, 35);
 
 /**
  * @generated from message dps.api.v1.WakeNodeResponse
@@ -946,7 +1062,7 @@ export type WakeNodeResponse = Message<"dps.api.v1.WakeNodeResponse"> & {
  * Use `create(WakeNodeResponseSchema)` to create a new message.
  */
 export const WakeNodeResponseSchema: GenMessage<WakeNodeResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 33);
+  messageDesc(file_dps_api_v1_durability, 36);
 
 /**
  * @generated from service dps.api.v1.DurabilityService
@@ -959,6 +1075,16 @@ export const DurabilityService: GenService<{
     methodKind: "unary";
     input: typeof RepairStatusRequestSchema;
     output: typeof RepairStatusResponseSchema;
+  },
+  /**
+   * Lists the files that are lost, that can't be read now, or that have no copy to spare. Needs no quorum.
+   *
+   * @generated from rpc dps.api.v1.DurabilityService.ListEndangeredFiles
+   */
+  listEndangeredFiles: {
+    methodKind: "server_streaming";
+    input: typeof ListEndangeredFilesRequestSchema;
+    output: typeof ListEndangeredFilesResponseSchema;
   },
   /**
    * How evenly the files are spread over the nodes.

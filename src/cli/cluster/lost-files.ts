@@ -1,0 +1,134 @@
+/** The commands `repair ls` and `repair give-up`: files that can't be read, or that have no copy to spare. */
+import { DpsError, shellWord, toDpsError } from '../../base/index.js'
+import type { EndangeredFile } from '../../gateway/index.js'
+import type { CliCommand, Session } from '../api/session.js'
+import { EXIT_PARTLY } from '../output/errors.js'
+import { count, humanBytes, shown } from '../output/format.js'
+import { isConfirmed } from '../output/questions.js'
+
+/** Reading a very large namespace takes minutes. */
+const LIST_TIMEOUT_MS = 3_600_000
+
+/** The exit code is 3 if a file can't be read. */
+export const repairList: CliCommand = async (session, [path = '/']) => {
+  const { files, unlisted } = await findFiles(session, String(path))
+  await showFiles(session, files)
+  const isWhole = unlisted === 0 && !files.some(isUnreadable)
+  if (session.json) return isWhole ? 0 : EXIT_PARTLY
+  if (files.length === 0 && isWhole) session.line('no file is lost or at risk')
+  if (files.some(({ state }) => state === 'unavailable'))
+    session.note('hint: start the nodes that are named; see: dps-node node ls')
+  if (files.some(({ state }) => state === 'lost')) {
+    session.note(
+      `hint: put lost files again, let a former member join again, or give them up: dps-node repair give-up ${shellWord(String(path))}`,
+    )
+  }
+  return isWhole ? 0 : EXIT_PARTLY
+}
+
+/** Moves unreadable files to the trash, so that they can still be restored if their bytes return. */
+export const repairGiveUp: CliCommand = async (session, [path = '/'], options) => {
+  const found = await findFiles(session, String(path))
+  const unreadable = found.files.filter(isUnreadable)
+  const files = unreadable.filter((file) => file.path !== '')
+  const pins = unreadable.filter((file) => file.path === '')
+  for (const { cid } of pins) session.note(`hint: give up the pin with: dps-node pin rm ${cid}`)
+  let left = pins.length + found.unlisted
+  if (files.length === 0) {
+    if (!session.json && left === 0) session.line('all files can be read: nothing is given up')
+    return left === 0 ? 0 : EXIT_PARTLY
+  }
+  if (options.force !== true) await confirm(session, files, String(path))
+  const { client } = await session.running()
+  for (const { path, version } of files) {
+    try {
+      // With its version, so that a file that was put again meanwhile stays.
+      const { keptUntilMs } = await client.namespace.removePath(
+        { path, version },
+        { signal: session.signal },
+      )
+      if (session.json) session.value({ event: 'removed', path })
+      else session.line(`${keptUntilMs === 0 ? 'removed' : 'moved to the trash:'} ${shown(path)}`)
+    } catch (error) {
+      const { code, message } = toDpsError(error)
+      if (session.signal.aborted || code === 'UNAVAILABLE' || code === 'PERMISSION_DENIED')
+        throw error
+      session.note(`${shown(path)} stays: ${shown(message)}`)
+      left++
+    }
+  }
+  return left === 0 ? 0 : EXIT_PARTLY
+}
+
+async function confirm(session: Session, files: EndangeredFile[], path: string): Promise<void> {
+  await showFiles(session, files)
+  const what = count(files.length, 'file')
+  const waiting = files.filter(({ state }) => state === 'unavailable').length
+  if (waiting > 0) session.note(`note: ${waiting} of them can be read again if their nodes return`)
+  if (await isConfirmed(session, `Remove ${what}, as rm does?`)) return
+  throw new DpsError('FAILED_PRECONDITION', `this would remove ${what}`, {
+    hint: `to do it: dps-node repair give-up ${shellWord(path)} --force`,
+  })
+}
+
+/** Says so if the cluster has files that can't be read. @returns whether it has */
+export async function reportUnreadable(session: Session): Promise<boolean> {
+  const { client } = await session.running()
+  const health = await client.durability
+    .repairStatus({}, { signal: session.signal })
+    .catch((error) => {
+      if (toDpsError(error).code !== 'UNAVAILABLE') throw error
+      session.note('note: this node does not know yet whether the files of its cluster can be read')
+      return undefined
+    })
+  if (health === undefined || health.margin >= 0) return false
+  if (session.json) session.value({ event: 'unreadable', summary: health.summary })
+  else {
+    session.line(shown(health.summary))
+    session.note('hint: list them with: dps-node repair ls')
+  }
+  return true
+}
+
+function isUnreadable({ state }: EndangeredFile): boolean {
+  return state !== 'at-risk'
+}
+
+const ORDER = ['lost', 'unavailable', 'at-risk']
+
+/** @returns the files, the worst first, and the number of lost ones that only another node can name */
+async function findFiles(session: Session, path: string) {
+  const { client } = await session.running()
+  const files: EndangeredFile[] = []
+  let unlisted = 0
+  const options = { signal: session.signal, timeoutMs: LIST_TIMEOUT_MS }
+  for await (const page of client.durability.listEndangeredFiles({ path }, options)) {
+    files.push(...page.files)
+    for (const { node, files } of page.unlisted) {
+      unlisted += files
+      session.note(
+        `note: ${shown(node)} has lost ${count(files, 'more file')}; run this command there`,
+      )
+    }
+  }
+  files.sort((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state))
+  return { files, unlisted }
+}
+
+async function showFiles(session: Session, files: readonly EndangeredFile[]): Promise<void> {
+  if (session.json) {
+    for (const { path, cid, sizeBytes, state, away } of files)
+      session.value({ path: path || null, cid, sizeBytes, state, away })
+    return
+  }
+  const { client } = await session.running()
+  const { nodes } = await client.durability.listNodes({}, { signal: session.signal })
+  const names = new Map(nodes.map(({ peerId, name }) => [peerId, shown(name) || peerId]))
+  const rows = files.map(({ path, cid, sizeBytes, state, away }) => [
+    state,
+    humanBytes(sizeBytes),
+    path === '' ? `pin ${cid}` : shown(path),
+    away.length === 0 ? '' : `waits for ${away.map((each) => names.get(each) ?? each).join(', ')}`,
+  ])
+  session.table(rows, 2)
+}

@@ -1,0 +1,76 @@
+/** What a node says about itself and its cluster when disks hang, its replica stops, or files can't be read. */
+import { expect, test } from 'vitest'
+import { DpsError } from '../src/base/index.js'
+import { loadSettings } from '../src/config/config.js'
+import { Control, type ControlComponents } from '../src/node/control.js'
+import { MemoryChunkStore } from '../src/store/index.js'
+import { tempDir } from './support/temp.js'
+
+const never = () => new Promise<never>(() => {})
+
+async function controlWith(given: Partial<Record<keyof ControlComponents, object>>) {
+  const parts = {
+    disks: { list: async () => [], problems: () => [], isHanging: false },
+    store: new MemoryChunkStore({ capacityBytes: 2 ** 40 }),
+    meta: { problem: () => undefined },
+    references: { countKeptRoots: async () => 0 },
+    cluster: clusterWith(undefined),
+    paths: { problems: () => [], namespace: { past: { space: async () => undefined } } },
+    watch: { cluster: () => ({ peerId: 'p', alerts: [] }) },
+    space: { problems: async () => [], meter: { current: async () => undefined } },
+    alertSenders: [],
+    ...given,
+  }
+  const settings = await loadSettings({ dataDir: tempDir(), flags: {}, env: {} })
+  const init = { settings, instanceId: 'i', peerId: 'p' }
+  const control = new Control(parts as unknown as ControlComponents, init)
+  control.started()
+  return control
+}
+
+function clusterWith(failure: DpsError | undefined) {
+  return {
+    open: async () => {},
+    brief: () => ({ id: 'c1', leader: 'p', role: 'voter', mode: 'hybrid' }),
+    problems: () => (failure === undefined ? [] : [{ message: failure.message, hint: '' }]),
+    timeWarnings: () => [],
+    failure,
+  }
+}
+
+test('health: a disk that hangs fails health and readiness, and the status still answers', async () => {
+  const problems = () => [new DpsError('UNAVAILABLE', 'the disk of /d hangs')]
+  const control = await controlWith({
+    disks: { list: never, problems, isHanging: true },
+    store: { stats: never, damaged: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }) },
+  })
+  const { health, content } = await control.status()
+  expect(health).toMatchObject({ ok: false, problems: [{ message: 'the disk of /d hangs' }] })
+  expect([content, control.ready()]).toEqual([undefined, false])
+})
+
+test('health: a node whose replica has stopped is not ready, unless people must reach it to free space', async () => {
+  const stateAfter = async (failure: DpsError | undefined) => {
+    const control = await controlWith({ cluster: clusterWith(failure) })
+    return { ok: (await control.health()).ok, ready: control.ready() }
+  }
+  expect(await stateAfter(undefined)).toEqual({ ok: true, ready: true })
+  expect(await stateAfter(new DpsError('INTERNAL', 'x'))).toEqual({ ok: false, ready: false })
+  expect(await stateAfter(new DpsError('RESOURCE_EXHAUSTED', 'x'))).toEqual({
+    ok: false,
+    ready: true,
+  })
+})
+
+test.for([
+  [{ id: 'unreadable', level: 'critical', node: '' }, false],
+  [{ id: 'history', level: 'critical', node: '' }, false],
+  [{ id: 'away/q', level: 'warning', node: 'q' }, true],
+  [{ id: 'disk/d/q', level: 'critical', node: 'q' }, true],
+] as const)('health: lists the alert %o of the dashboard, and stays ready', async ([alert, ok]) => {
+  const alerts = [{ ...alert, message: 'what', hint: 'how' }]
+  const control = await controlWith({ watch: { cluster: () => ({ peerId: 'p', alerts }) } })
+  const problems = [{ serviceId: 'cluster', message: 'what', hint: 'how' }]
+  expect(await control.health()).toMatchObject({ ok, problems })
+  expect(control.ready()).toBe(true)
+})
