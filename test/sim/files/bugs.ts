@@ -221,11 +221,11 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'an open connection counts as an answer',
     patches: patch('metadata/cluster/presence.ts', '(ageMs ?? Infinity) < SILENT_MS', 'true'),
-    from: 101,
+    from: 103,
   },
   {
     name: 'a node whose disk hangs repeats its last report',
     patches: patch('metadata/cluster/reports.ts', '!isSilent && ', ''),
-    from: 101,
+    from: 105,
   },
 ]

@@ -49,8 +49,12 @@ type Fault = (typeof FAULTS)[number]
 const hasSurge = (seed: number) => seed % 36 === 23
 /** These runs keep past versions, and other programs fill their disks: seeds 100, 102, 104 and so on. */
 const keepsPast = (seed: number) => seed >= 100 && seed % 2 === 0
-/** In these runs a disk hangs, or nodes fall silent: seeds 101, 103, 105 and so on. */
-const stalls = (seed: number) => seed >= 100 && seed % 2 === 1 && !hasSurge(seed)
+type StallKind = 'hanging disk' | 'silence'
+/** A disk hangs in the runs 101, 105 and so on. Nodes fall silent in the runs 103, 107 and so on. */
+function stallOf(seed: number): StallKind | undefined {
+  if (seed < 100 || seed % 2 === 0 || hasSurge(seed)) return undefined
+  return seed % 4 === 1 ? 'hanging disk' : 'silence'
+}
 /** By then, every node knows that a disk hangs. */
 const HANG_NOTICED_MS = 50_000
 const UNDO_WINDOW_MS = 45_000
@@ -75,9 +79,9 @@ class FilesRun {
   readonly #damaged = new Set<SimNode>()
   #lastLossMs = Number.NEGATIVE_INFINITY
   readonly #hasSurge: boolean
-  readonly #stalls: boolean
+  readonly #stallKind: StallKind | undefined
   /** Nodes that neither answer nor fail. No other fault strikes meanwhile. */
-  #stall: { kind: 'hanging disk' | 'silence'; nodes: SimNode[]; sinceMs: number } | undefined
+  #stall: { kind: StallKind; nodes: SimNode[]; sinceMs: number } | undefined
   readonly #undoWindowMs: number
   #names = 0
   /** One kind of fault that strikes much more often in this run. It changes from seed to seed. */
@@ -89,7 +93,7 @@ class FilesRun {
     enter(this.world)
     this.#often = FAULTS[seed % (FAULTS.length + 1)]
     this.#hasSurge = hasSurge(seed)
-    this.#stalls = stalls(seed)
+    this.#stallKind = stallOf(seed)
     archive.clear()
     this.#random = this.world.stream('files')
     this.#consensus = new Consensus(this.world, (a, b) => this.#isConnected(a, b))
@@ -166,7 +170,8 @@ class FilesRun {
       this.world.at(1_000_000, watch)
     }
     watch()
-    const untilMs = this.#losesDisks ? 90_000 : random.pick([30_000, 60_000, 120_000])
+    const isLong = this.#losesDisks || this.#stallKind === 'hanging disk'
+    const untilMs = isLong ? 90_000 : random.pick([30_000, 60_000, 120_000])
     const calmMs = random.pick([500, 1_000, 3_000])
     const act = () => {
       if (this.#nowMs >= untilMs) return
@@ -176,7 +181,7 @@ class FilesRun {
     this.world.at(5_000_000, act)
     if (this.#hasSurge) this.world.at(SURGE_AT_MS * 1_000, () => this.#surge())
     if (this.#undoWindowMs > 0) this.#fillDisks(untilMs)
-    if (this.#stalls) this.#planStall(untilMs)
+    if (this.#stallKind !== undefined) this.#planStall(this.#stallKind, untilMs)
     this.#checkAlways()
     this.world.run(untilMs * 1_000)
     if (this.world.failure === undefined) this.#settle()
@@ -458,9 +463,8 @@ class FilesRun {
   }
 
   /** Once in the run, a disk hangs or nodes fall silent. It ends before the faults stop. */
-  #planStall(untilMs: number): void {
+  #planStall(kind: StallKind, untilMs: number): void {
     const random = this.world.stream('stall')
-    const kind = untilMs > 60_000 && random.chance(0.7) ? 'hanging disk' : 'silence'
     const forMs = kind === 'silence' ? 19_000 : 65_000
     const fromMs = random.between(10_000, untilMs - forMs - 1)
     this.world.at(fromMs * 1_000, () => {
@@ -514,7 +518,7 @@ class FilesRun {
       nodes,
       random,
       silentMs,
-      stalls: this.#stalls,
+      stalls: this.#stallKind !== undefined,
     })
     nodes.set(peerId, node)
     const described = { peerId, incarnation: 1, name: peerId, addrs: [], zone: '' }
