@@ -69,10 +69,12 @@ test('space: a file that was read through a node is cache there, and garbage on 
     }
     return false
   })
-  await holder.namespace.removePath({ path: '/f' })
+  // The reader holds this file, and a lease of its upload that has ended.
+  await put(holder, '/g', 2, 2)
+  for (const path of ['/f', '/g']) await holder.namespace.removePath({ path })
   await holder.versions.emptyTrash({ all: true })
   for (const client of [holder, reader])
-    await expect.poll(() => spaceOf(client)).toEqual({ garbageBytes: 3 })
+    await expect.poll(() => spaceOf(client)).toEqual({ garbageBytes: 5 })
 })
 
 test.runIf(canMount())(

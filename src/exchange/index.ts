@@ -15,7 +15,12 @@
  */
 export { ChunkClient, type ChunkClientComponents } from './client.js'
 export type { PeerAddress, Replicated } from './codec.js'
-export { PeerLeases, type PeerLeasesComponents, type PeerLeasesInit } from './peer-leases.js'
+export {
+  PEER_UPLOAD_PURPOSE,
+  PeerLeases,
+  type PeerLeasesComponents,
+  type PeerLeasesInit,
+} from './peer-leases.js'
 export { type PeerRecord, Reputation } from './reputation.js'
 export { ChunkServer, type ChunkServerComponents, type ChunkServerInit } from './server.js'
 export {

@@ -9,8 +9,16 @@ import {
   type FolderBytes,
   SpaceMeter,
 } from '../durability/index.js'
-import { isNearlyFull, nearlyFullBytes, PAGES_DIRECTORY, type SpaceUse } from '../metadata/index.js'
-import { type DataDirPaths, isAlmostFull } from '../store/index.js'
+import { PEER_UPLOAD_PURPOSE } from '../exchange/index.js'
+import { isEnded } from '../files/index.js'
+import {
+  isNearlyFull,
+  nearlyFullBytes,
+  PAGES_DIRECTORY,
+  type SpaceUse,
+  type View,
+} from '../metadata/index.js'
+import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
 import type { DataPlane } from './data.js'
 import type { Environment } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
@@ -38,7 +46,12 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       dir.paths,
       (await disks.list()).map(({ path }) => path),
     )
-  const meter = new SpaceMeter({ ...shared, cache: data.cache, folders, changes }, { peerId })
+  const hasEnded = (view: View, { purpose, subject }: Lease) =>
+    purpose === PEER_UPLOAD_PURPOSE && isEnded(view, authority.status().clusterId, subject)
+  const meter = new SpaceMeter(
+    { ...shared, hasEnded, cache: data.cache, folders, changes },
+    { peerId },
+  )
 
   /** Another program may have taken a part of the reserve. That part must be freed first. */
   const lackingBytes = async () => {
@@ -72,9 +85,13 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   )
   const dropsEarly = settings.store.dropPastWhenFull && !settings.offline
 
-  const advice = (use: SpaceUse | undefined, otherwise: string) => {
+  const advice = async (use: SpaceUse | undefined, otherwise: string) => {
     if (use === undefined) return { holds: '', hint: otherwise }
     const { parts, hint } = explainSpace(use)
+    const { freeBytes = 0 } = await store.stats().catch(() => ({ freeBytes: undefined }))
+    // Deleting begins with writes, so no command of the node can help.
+    if (freeBytes + use.ballastBytes < TIGHT_BYTES)
+      return { holds: `; this node holds ${parts}`, hint: NO_BALLAST }
     return {
       holds: `; this node holds ${parts}`,
       hint: hint ? `${MORE_SPACE}, or ${hint}` : MORE_SPACE,
@@ -86,18 +103,18 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     /** Call it when a write was refused. Adds to its error what takes the space, and how to free it. */
     explain: async (error: DiskFullError) => {
       collector.hurry()
-      const { holds, hint } = advice(await meter.current(), error.hint ?? MORE_SPACE)
+      const { holds, hint } = await advice(await meter.current(), error.hint ?? MORE_SPACE)
       return new DpsError(error.code, `${error.message}${holds}`, { hint, cause: error })
     },
     /** Warnings for `status` and `/health`. Everything still works, except storing more. */
     problems: async (): Promise<{ message: string; hint: string }[]> => {
       const stats = await store.stats()
-      const { holds, hint } = advice(meter.latest(), `${MORE_SPACE}, or run: dps-node gc`)
+      const { holds, hint } = await advice(meter.latest(), `${MORE_SPACE}, or run: dps-node gc`)
       const own = `the disk is almost full: ${humanBytes(stats.leftBytes)} can still be stored${holds}`
       const past = dropsEarly
         ? 'this node drops old versions and trash early if that makes room'
         : 'nothing is dropped early'
-      const cluster = `the cluster is full: new files may be refused, and ${past}`
+      const cluster = `the cluster is full: new files are refused or get too few copies, and ${past}`
       return [
         ...(isAlmostFull(stats) ? [{ message: own, hint }] : []),
         ...(reports.isClusterFull()
@@ -109,6 +126,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
 }
 
 const MORE_SPACE = 'give the node more space'
+
+const NO_BALLAST = 'first free 32 MiB on that disk: the node needs them to delete its own data'
 
 const EARLY_DROP = {
   who: 'this node',

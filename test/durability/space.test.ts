@@ -45,7 +45,10 @@ async function setUp() {
     ballast: 0,
     other: 0,
   })
-  const meter = new SpaceMeter({ ...shared, folders, changes: () => 0 }, { peerId: SELF })
+  const meter = new SpaceMeter(
+    { ...shared, folders, hasEnded: () => false, changes: () => 0 },
+    { peerId: SELF },
+  )
   const put = async (path: string, bytes: Uint8Array) => {
     const events = namespace.putStream(pieces(bytes, CHUNK), path, { chunkSizeBytes: CHUNK })
     return (await collect(events)).flatMap((event) =>

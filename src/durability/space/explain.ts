@@ -23,7 +23,11 @@ export function explainSpace(use: SpaceUse): { parts: string; hint: string | und
       bytes: use.historyBytes,
       hint: 'keep the history for a shorter time; see: dps-node history retention show',
     },
-    { name: 'unfinished uploads', bytes: use.uploadsBytes },
+    {
+      name: 'unfinished uploads',
+      bytes: use.uploadsBytes,
+      hint: 'wait until the uploads expire; list them: dps-node gc --dry-run',
+    },
     { name: 'cache', bytes: use.cacheBytes, hint: 'free the cache: dps-node gc' },
     { name: 'garbage', bytes: use.garbageBytes, hint: 'free the garbage: dps-node gc' },
     { name: 'metadata', bytes: use.metadataBytes },

@@ -11,7 +11,7 @@ import {
   statEntry,
   type View,
 } from '../../metadata/index.js'
-import type { ChunkInfo, ChunkStore, References } from '../../store/index.js'
+import type { ChunkInfo, ChunkStore, Lease, References } from '../../store/index.js'
 import type { Collector } from '../collector.js'
 import type { CachedContents } from './cached-contents.js'
 import { ImaginedRemovals } from './imagined-removals.js'
@@ -33,6 +33,8 @@ export interface SpaceMeterComponents {
   references: Pick<References, 'settle' | 'referenced' | 'leaseOf' | 'imagineUnplacing'>
   cache: Pick<CachedContents, 'find'>
   collector: Pick<Collector, 'exclusive'>
+  /** Whether a lease belongs to a peer's upload that has ended. It is released by the next collection. */
+  hasEnded(view: View, lease: Lease): boolean
   folders(): Promise<FolderBytes>
   /** Returns another number whenever the result may have changed. */
   changes(): number
@@ -119,8 +121,9 @@ export class SpaceMeter implements Part {
     options.signal?.throwIfAborted()
     // On a full disk, the counts can't be brought up to date. They are still a good estimate.
     await references.settle(options).catch(() => {})
-    const chunks = await this.#sortChunks(options)
-    const past = await this.#measurePast(options)
+    const view = await this.#components.authority.read({ ...options, stale: true })
+    const chunks = await this.#sortChunks(view, options)
+    const past = await this.#measurePast(view, options)
     const files = await folders()
     const besideBytes = Math.max(0, files.chunks - chunks.allBytes)
     const recordBytes = Math.min(besideBytes, chunks.count * RECORD_BYTES)
@@ -137,8 +140,12 @@ export class SpaceMeter implements Part {
     }
   }
 
-  async #sortChunks(options: AbortOptions) {
-    const { store, references, cache } = this.#components
+  async #sortChunks(view: View, options: AbortOptions) {
+    const { store, references, cache, hasEnded } = this.#components
+    const isLeased = (chunk: ChunkInfo) => {
+      const lease = references.leaseOf(chunk)
+      return lease !== undefined && !hasEnded(view, lease)
+    }
     const isCached = await cache.find(options)
     const sums = {
       count: 0,
@@ -157,7 +164,7 @@ export class SpaceMeter implements Part {
         sums.allBytes += sizeBytes
         if (referenced.has(digestKey(digest))) sums.referencedBytes += sizeBytes
         else if (isCached(chunk)) sums.cacheBytes += sizeBytes
-        else if (references.leaseOf(chunk) !== undefined) sums.leasedBytes += sizeBytes
+        else if (isLeased(chunk)) sums.leasedBytes += sizeBytes
         else sums.garbageBytes += sizeBytes
       }
     }
@@ -167,9 +174,8 @@ export class SpaceMeter implements Part {
   }
 
   /** The referenced chunks that no current file needs. */
-  async #measurePast(options: AbortOptions) {
-    const { authority, references, clock } = this.#components
-    const view = await authority.read({ ...options, stale: true })
+  async #measurePast(view: View, options: AbortOptions) {
+    const { references, clock } = this.#components
     const removals = new ImaginedRemovals({
       view,
       references,
