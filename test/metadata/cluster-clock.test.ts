@@ -8,6 +8,7 @@ const TRUE_MS = 1_800_000_000_000
 class Voters {
   elapsedMs = 0
   stateMs = TRUE_MS
+  unconfirmedMs = 0
   foundedMs = TRUE_MS
   clusterId = 'c'
   /** Milliseconds by which each clock is ahead of the true time. */
@@ -48,7 +49,8 @@ class Voters {
     }
     const look = () => {
       const voters = this.aheadMs.map((_, at) => `m${at}:1`)
-      return { clusterId: this.clusterId, self: 'm0:1', voters, stateMs: this.stateMs }
+      const { clusterId, stateMs, unconfirmedMs } = this
+      return { clusterId, self: 'm0:1', voters, stateMs, unconfirmedMs }
     }
     return new ClusterClock(machine, look, saved)
   }
@@ -248,6 +250,15 @@ test.each([400 * DAY_MS, -200 * DAY_MS, -TRUE_MS + 1_000])(
     expect([voters.shifts, voters.leader.doubt()]).toEqual([[], undefined])
   },
 )
+
+test('clock: a node that joins while the time is in doubt shares the doubt', () => {
+  const voters = Voters.founded(400 * DAY_MS)
+  Object.assign(voters, { clusterId: 'd', unconfirmedMs: 400 * DAY_MS, foundedMs: TRUE_MS })
+  voters.aheadMs.push(400 * DAY_MS, 400 * DAY_MS)
+  expect([voters.after(DAY_MS), voters.confirmedAheadMs]).toEqual([400 * DAY_MS, 0])
+  voters.aheadMs.fill(0)
+  expect(voters.after(0)).toBe(0)
+})
 
 test('clock: a follower goes back when the leader has corrected the time', () => {
   const voters = new Voters(0, 0, 0)

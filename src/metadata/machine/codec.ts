@@ -55,6 +55,8 @@ export type Outcome =
 export interface StateMark extends SnapshotMeta {
   schema: number
   timeMs: number
+  /** The part of `timeMs` that the leader doubted. Missing if it is 0. */
+  unconfirmedMs?: number
 }
 
 export function encodeProposal(proposal: Proposal): Uint8Array {
@@ -230,16 +232,27 @@ export function decodeMark(bytes: Uint8Array): StateMark {
 
 const MARK_LIMITS = { limits: { voters: MEMBERS_MAX, learners: MEMBERS_MAX } }
 
-function markToWire({ schema, index, term, timeMs, configuration }: StateMark): WireMark {
+function markToWire({ configuration, unconfirmedMs = 0, ...mark }: StateMark): WireMark {
+  const { schema, index, term, timeMs } = mark
   const { voters, learners } = configuration
-  return { schema, index, term, timeMs, voters: [...voters], learners: [...learners] }
+  return {
+    schema,
+    index,
+    term,
+    timeMs,
+    unconfirmedMs,
+    voters: [...voters],
+    learners: [...learners],
+  }
 }
 
-function markFromWire({ schema, index, term, timeMs, voters, learners }: WireMark): StateMark {
-  for (const value of [schema, index, term, timeMs]) {
+function markFromWire({ voters, learners, ...mark }: WireMark): StateMark {
+  const { schema, index, term, timeMs, unconfirmedMs } = mark
+  for (const value of [schema, index, term, timeMs, unconfirmedMs]) {
     if (!Number.isSafeInteger(value)) throw bad('state mark: a number beyond 2^53')
   }
-  return { schema, index, term, timeMs, configuration: configurationOf(voters, learners) }
+  const configuration = configurationOf(voters, learners)
+  return { schema, index, term, timeMs, configuration, ...(unconfirmedMs > 0 && { unconfirmedMs }) }
 }
 
 export function encodeSnapshotHead(mark: StateMark): Uint8Array {

@@ -341,7 +341,8 @@ export class MetadataMachine implements StateMachine, View {
     })
     this.#overlay.add(writes)
     const schema = Math.max(mark.schema, schemaAfter(proposal))
-    this.#mark = markAt({ ...mark, schema }, index, term, timeMs)
+    const unconfirmedMs = timeMs - (confirmedMs ?? timeMs)
+    this.#mark = markAt({ ...mark, schema, unconfirmedMs }, index, term, timeMs)
     this.#components.feed?.add(changes)
     if (this.#appliedListeners.size > 0) {
       for (const key of writes.keys()) keys.push(key)

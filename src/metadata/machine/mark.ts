@@ -38,11 +38,12 @@ export function checkSchema({ schema, index }: StateMark): void {
 }
 
 export function markAt(
-  { schema, configuration }: StateMark,
+  { schema, configuration, unconfirmedMs = 0 }: StateMark,
   index: number,
   term: number,
   timeMs: number,
   changed = configuration,
 ): StateMark {
-  return { schema, index, term, timeMs, configuration: changed }
+  const mark = { schema, index, term, timeMs, configuration: changed }
+  return unconfirmedMs > 0 ? { ...mark, unconfirmedMs } : mark
 }

@@ -18,6 +18,8 @@ export interface ClusterTimeFacts {
   voters: readonly NodeId[]
   /** The time of the last command that this node applied. 0 before the first one. */
   stateMs: number
+  /** The part of `stateMs` that the leader doubted. @default 0 */
+  unconfirmedMs?: number
 }
 
 /** Undefined while no replica is open. */
@@ -28,7 +30,8 @@ export function timeFactsOf(
   if (replica === undefined) return undefined
   const { clusterId, runner, machine } = replica
   const { voters } = configuration
-  return { clusterId, self: runner.id, voters, stateMs: machine.mark.timeMs }
+  const { timeMs: stateMs, unconfirmedMs = 0 } = machine.mark
+  return { clusterId, self: runner.id, voters, stateMs, unconfirmedMs }
 }
 
 export interface MachineClock extends Clock {
@@ -63,7 +66,8 @@ export class ClusterClock implements Clock {
   readonly #machine: MachineClock
   readonly #look: () => ClusterTimeFacts | undefined
   readonly #timeline: Timeline
-  readonly #wasSaved: boolean
+  /** True while this node knows nothing about jumps from before it had the cluster's state. */
+  #isNew: boolean
   /** For each voter, its clock minus the steady time. */
   readonly #others = new Map<NodeId, number>()
   /** The steady time minus the monotonic clock. */
@@ -80,7 +84,7 @@ export class ClusterClock implements Clock {
   constructor(machine: MachineClock, look: () => ClusterTimeFacts | undefined, saved?: SavedClock) {
     this.#machine = machine
     this.#look = look
-    this.#wasSaved = saved !== undefined
+    this.#isNew = saved === undefined
     const [monotonicMs, uptimeMs] = [machine.monotonicMs(), machine.uptimeMs()]
     this.#compared = { clockMs: machine.now() - monotonicMs, uptimeMs: uptimeMs - monotonicMs }
     let steadyMs = 0
@@ -206,6 +210,7 @@ export class ClusterClock implements Clock {
     const timeMs = this.#agreedMs(facts, steadyMs)
     if (timeMs === undefined) {
       this.#agreed = undefined
+      this.#inheritDoubt(facts, steadyMs)
       return Math.floor(timeline.now(steadyMs))
     }
     const next = this.#next
@@ -214,11 +219,24 @@ export class ClusterClock implements Clock {
       // The time that this node had on its own says nothing about the cluster.
       Object.assign(timeline.state, { offsetMs: timeMs - steadyMs, jumps: [], bornMs: undefined })
       timeline.shift = undefined
+      this.#isNew = true
     }
     const how = { isAtStart: next === 'start', isBelieved: next === 'setBack' }
+    this.#inheritDoubt(facts, steadyMs)
     const isFollowed = timeline.follow(timeMs, steadyMs, how)
     this.#agreed = { timeMs, isFollowed }
     return Math.floor(isFollowed ? timeMs : timeline.now(steadyMs))
+  }
+
+  /** A node that begins during a doubt must share it, because it may become the leader. */
+  #inheritDoubt({ stateMs, unconfirmedMs = 0 }: ClusterTimeFacts, steadyMs: number): void {
+    if (!this.#isNew || unconfirmedMs === 0) return
+    const timeline = this.#timeline
+    // After the clocks were corrected, the state's time is still ahead for a moment.
+    const sizeMs = timeline.now(steadyMs) > stateMs - CLOCK_TOLERANCE_MS ? unconfirmedMs : 0
+    const missingMs = sizeMs - timeline.unconfirmedMs(steadyMs, 0)
+    if (missingMs > CLOCK_TOLERANCE_MS) timeline.doubt(missingMs, steadyMs, 'start')
+    this.#isNew = false
   }
 
   /** The state's time shows what leaders have believed, also while this node was away. */
@@ -228,7 +246,7 @@ export class ClusterClock implements Clock {
     this.#seen = { clusterId, stateMs }
     const timeline = this.#timeline
     const nowMs = timeline.now(steadyMs)
-    if (seen === undefined && !this.#wasSaved && stateMs > 0) {
+    if (seen === undefined && this.#isNew && stateMs > 0) {
       // Nothing else tells what time it was when the node last ran.
       timeline.state.offsetMs = stateMs - steadyMs
       return

@@ -110,16 +110,15 @@ export class TimeKeeper implements Part {
     const { authority, clock, log } = this.#components
     if (!isLeading(authority)) return undefined
     const view = await authority.read({ stale: true })
-    const cluster = readCluster(view)
-    if (cluster === undefined) return LOOK_MS
+    const foundedMs = readCluster(view)?.createdAtMs ?? Number.POSITIVE_INFINITY
     const correction = readCorrection(view)
-    const shift = clock.neededShift(cluster.createdAtMs)
+    const shift = clock.neededShift(foundedMs)
     // A shift ahead is needed until its correction has ended.
     if (shift !== undefined && (correction === undefined || shift.shiftMs < 0)) {
       // A new leader may not have applied the correction of the former one yet.
       const index = view.appliedIndex
       if ((await authority.read(options)).appliedIndex !== index && shift.shiftMs > 0) return 0
-      if (clock.neededShift(cluster.createdAtMs) === undefined) return 0
+      if (clock.neededShift(foundedMs) === undefined) return 0
       await authority.execute({ type: 'correctTime', ...shift }, options)
       const shiftMs = Math.round(shift.shiftMs)
       log.warn({ component: 'metadata', shiftMs }, 'the clock was wrong; correcting its dates')

@@ -118,8 +118,15 @@ export class Timeline {
       state.jumps = [{ toMs, sizeMs, untilMs: steadyMs + HOUR_MS, kind: 'set' }]
       return
     }
+    state.offsetMs += sizeMs
+    this.doubt(sizeMs, steadyMs, isAtStart ? 'start' : 'running')
+  }
+
+  /** Doubts the last `sizeMs` of the time, as after a jump just now. */
+  doubt(sizeMs: number, steadyMs: number, kind: Jump['kind']): void {
+    const { state } = this
     const untilMs = steadyMs + doubtMsOf(sizeMs)
-    state.jumps.push({ toMs, sizeMs, untilMs, kind: isAtStart ? 'start' : 'running' })
+    state.jumps.push({ toMs: this.now(steadyMs), sizeMs, untilMs, kind })
     if (state.jumps.length <= JUMPS_MAX) return
     const [oldest, next] = [state.jumps.shift()!, state.jumps[0]!]
     next.sizeMs += oldest.sizeMs

@@ -586,6 +586,7 @@ export interface StateMark {
   timeMs: number
   voters: string[]
   learners: string[]
+  unconfirmedMs: number
 }
 
 export namespace StateMark {
@@ -632,6 +633,11 @@ export namespace StateMark {
           }
         }
 
+        if ((obj.unconfirmedMs != null && obj.unconfirmedMs !== 0)) {
+          w.uint32(56)
+          w.uint64Number(obj.unconfirmedMs)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -642,7 +648,8 @@ export namespace StateMark {
           term: 0,
           timeMs: 0,
           voters: [],
-          learners: []
+          learners: [],
+          unconfirmedMs: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -681,6 +688,10 @@ export namespace StateMark {
               }
 
               obj.learners.push(reader.string())
+              break
+            }
+            case 7: {
+              obj.unconfirmedMs = reader.uint64Number()
               break
             }
             default: {
@@ -761,6 +772,13 @@ export namespace StateMark {
 
               break
             }
+            case 7: {
+              yield {
+                field: `${prefix}.unconfirmedMs`,
+                value: reader.uint64Number()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -805,6 +823,11 @@ export namespace StateMark {
     value: string
   }
 
+  export interface StateMarkUnconfirmedMsFieldEvent {
+    field: '$.unconfirmedMs'
+    value: number
+  }
+
   export function encode (obj: Partial<StateMark>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, StateMark.codec())
   }
@@ -813,7 +836,7 @@ export namespace StateMark {
     return decodeMessage(buf, StateMark.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<StateMark>): Generator<StateMarkSchemaFieldEvent | StateMarkIndexFieldEvent | StateMarkTermFieldEvent | StateMarkTimeMsFieldEvent | StateMarkVotersFieldEvent | StateMarkLearnersFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<StateMark>): Generator<StateMarkSchemaFieldEvent | StateMarkIndexFieldEvent | StateMarkTermFieldEvent | StateMarkTimeMsFieldEvent | StateMarkVotersFieldEvent | StateMarkLearnersFieldEvent | StateMarkUnconfirmedMsFieldEvent> {
     return streamMessage(buf, StateMark.codec(), opts)
   }
 }
@@ -921,6 +944,11 @@ export namespace SnapshotHead {
     value: string
   }
 
+  export interface SnapshotHeadMarkUnconfirmedMsFieldEvent {
+    field: '$.mark.unconfirmedMs'
+    value: number
+  }
+
   export function encode (obj: Partial<SnapshotHead>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, SnapshotHead.codec())
   }
@@ -929,7 +957,7 @@ export namespace SnapshotHead {
     return decodeMessage(buf, SnapshotHead.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SnapshotHead>): Generator<SnapshotHeadMarkSchemaFieldEvent | SnapshotHeadMarkIndexFieldEvent | SnapshotHeadMarkTermFieldEvent | SnapshotHeadMarkTimeMsFieldEvent | SnapshotHeadMarkVotersFieldEvent | SnapshotHeadMarkLearnersFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SnapshotHead>): Generator<SnapshotHeadMarkSchemaFieldEvent | SnapshotHeadMarkIndexFieldEvent | SnapshotHeadMarkTermFieldEvent | SnapshotHeadMarkTimeMsFieldEvent | SnapshotHeadMarkVotersFieldEvent | SnapshotHeadMarkLearnersFieldEvent | SnapshotHeadMarkUnconfirmedMsFieldEvent> {
     return streamMessage(buf, SnapshotHead.codec(), opts)
   }
 }

@@ -228,4 +228,18 @@ export const FILES_BUGS: readonly FilesBug[] = [
     patches: patch('metadata/cluster/reports.ts', '!isSilent && ', ''),
     from: 105,
   },
+  {
+    name: 'a jump of the clocks is believed at once',
+    patches: patch(
+      'metadata/time/timeline.ts',
+      'if (toMs > sinceMs) totalMs += sizeMs',
+      'totalMs += 0',
+    ),
+    from: 200,
+  },
+  {
+    name: 'the dates of a wrong clock are not corrected',
+    patches: patch('metadata/time/commands.ts', 'endedAtMs: dates.past(version.endedAtMs),', ''),
+    from: 200,
+  },
 ]

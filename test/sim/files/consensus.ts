@@ -3,7 +3,13 @@
  * of Raft tests the agreement itself. Here, a command is committed at once when the leader reaches a majority. Replicas
  * are behind by up to some seconds.
  */
-import { type AbortOptions, DpsError, delay, raceSignal } from '../../../src/base/index.js'
+import {
+  type AbortOptions,
+  CLOCK_TOLERANCE_MS,
+  DpsError,
+  delay,
+  raceSignal,
+} from '../../../src/base/index.js'
 import type {
   AppliedListener,
   Authority,
@@ -16,6 +22,7 @@ import type {
 import { NamespaceState } from '../../metadata/namespace-support.js'
 import type { Rng } from '../random.js'
 import type { World } from '../world.js'
+import type { Clocks } from './clocks.js'
 import type { Life } from './life.js'
 
 export const CLUSTER_ID = 'simulated'
@@ -23,6 +30,8 @@ export const CLUSTER_ID = 'simulated'
 interface Entry {
   command: Command
   timeMs: number
+  /** The part of the time that the leader doubts. */
+  unconfirmedMs: number
 }
 
 /** A replica that is this far behind gets the whole state. */
@@ -38,6 +47,8 @@ export class Consensus {
   /** The records of all members. Unlike in a real cluster, they are not part of the state. */
   records: NodeRecord[] = []
   leader: string | undefined
+  /** Undefined: all clocks are right, and the nodes use them directly. */
+  clocks: Clocks | undefined
   readonly world: World
   readonly random: Rng
   /** Whether two nodes can send messages to each other now. */
@@ -70,12 +81,17 @@ export class Consensus {
   /** Members that were away learn what they have missed, also if nothing new happens. */
   heartbeat(): void {
     this.elect()
+    this.clocks?.ping()
     for (const replica of this.replicas.values()) replica.receive()
   }
 
   commit<C extends Command>(command: C): ResultOf<C['type']> {
-    this.state.timeMs = Date.now()
-    this.log.push({ command, timeMs: this.state.timeMs })
+    const { nowMs = Date.now(), confirmedMs = nowMs } = this.clocks?.ofLeader() ?? {}
+    const earliestMs = command.type === 'correctTime' ? 0 : (this.log.at(-1)?.timeMs ?? 0)
+    const timeMs = Math.max(earliestMs, nowMs)
+    const unconfirmedMs = timeMs - confirmedMs > CLOCK_TOLERANCE_MS ? timeMs - confirmedMs : 0
+    this.state.timeMs = timeMs
+    this.log.push({ command, timeMs, unconfirmedMs })
     for (const replica of this.replicas.values()) {
       const ms = this.random.chance(LATE_SHARE) ? 3_000 : 5
       this.world.at(this.random.exponential(ms * 1_000), () => replica.receive())

@@ -16,7 +16,13 @@ import {
 import { digestOf, type HashPool, sha256 } from '../../../src/content/index.js'
 import { type ChunkClient, PeerLeases, Reputation } from '../../../src/exchange/index.js'
 import { FilesService, KnownFiles, SwarmNetwork } from '../../../src/files/index.js'
-import { type Authority, CLUSTER_METHOD, NodeReports } from '../../../src/metadata/index.js'
+import {
+  type Authority,
+  CLUSTER_METHOD,
+  NodeReports,
+  savedClockOf,
+  TimeKeeper,
+} from '../../../src/metadata/index.js'
 import { durabilityPlane } from '../../../src/node/durability.js'
 import {
   type NamespaceParts,
@@ -150,7 +156,13 @@ export class SimNode {
     const meta = new MetaOnDisk(this.#meta, life) as unknown as MetaDb
     await meta.open()
     const store = chunksOf(this.chunks, life)
-    const references = new References({ meta, store })
+    const table = meta.sublevel<string, Uint8Array>('time', {
+      keyEncoding: 'utf8',
+      valueEncoding: 'view',
+    })
+    const clusterClock = consensus.clocks?.start(peerId, replica, await savedClockOf(table))
+    const clock = clusterClock ?? systemClock
+    const references = new References({ meta, store, clock })
     const authority = authorityOf(consensus, replica, { life, peerId })
     const client = this.#client(life)
     const members = {
@@ -189,7 +201,7 @@ export class SimNode {
       addressesOf: () => [],
       importing: false,
     }
-    const metadata = { authority, members, cluster, clock: systemClock }
+    const metadata = { authority, members, cluster, clock }
     const network = new SwarmNetwork(
       {
         host: host as never,
@@ -277,6 +289,11 @@ export class SimNode {
       },
     )
     const parts: Part[] = [references, ...paths.parts, ...durability.parts]
+    if (clusterClock !== undefined) {
+      parts.unshift(
+        new TimeKeeper({ authority, clock: clusterClock, timers: systemTimers, table, log }),
+      )
+    }
     return {
       life,
       store,

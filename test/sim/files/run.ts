@@ -2,15 +2,18 @@
  * One run: users put, read and remove files, while nodes, disks, links and leaders fail. Then the faults stop, and every
  * file must get all its copies again.
  */
-import { DpsError, toDpsError } from '../../../src/base/index.js'
+import { CLOCK_TOLERANCE_MS, DAY_MS, DpsError, toDpsError } from '../../../src/base/index.js'
 import { erasureCodeOf, formatCid, parseCid } from '../../../src/content/index.js'
 import { newNode } from '../../../src/metadata/cluster/records.js'
 import { copiesWanted, type ExtentRecord, type NodeRecord } from '../../../src/metadata/index.js'
+import { PREFIX } from '../../../src/metadata/machine/keys.js'
+import { PAST_VERSIONS } from '../../../src/metadata/namespace/codec.js'
 import type { Rng } from '../random.js'
 import type { RunOptions, RunResult } from '../simulation.js'
 import { SimFailure, World } from '../world.js'
 import { type AcknowledgedFile, Checker } from './checker.js'
 import { archive } from './chunks.js'
+import { Clocks } from './clocks.js'
 import { Consensus } from './consensus.js'
 import { SimNode } from './node.js'
 import { PromisedPast } from './past.js'
@@ -57,6 +60,10 @@ function stallOf(seed: number): StallKind | undefined {
 }
 /** By then, every node knows that a disk hangs. */
 const HANG_NOTICED_MS = 50_000
+/** In these runs the clocks jump too: seeds 200, 204, 208 and so on. */
+const hasJumps = (seed: number) => seed >= 200 && seed % 4 === 0
+/** The last ones are before the earliest possible date. */
+const JUMPS_DAYS = [1, 30, 400, 400, -1, -30, -400, -20_000]
 const UNDO_WINDOW_MS = 45_000
 const SURGE_AT_MS = 25_000
 /** By then, the other nodes have the files of a drained node. */
@@ -98,6 +105,7 @@ class FilesRun {
     this.#random = this.world.stream('files')
     this.#consensus = new Consensus(this.world, (a, b) => this.#isConnected(a, b))
     this.#checker = new Checker(this.#consensus.state)
+    if (hasJumps(seed)) this.#consensus.clocks = new Clocks(this.#consensus)
     this.#undoWindowMs = keepsPast(seed) ? UNDO_WINDOW_MS : 0
     const past = new PromisedPast(this.#consensus.state, this.#undoWindowMs)
     this.#consensus.onCommit = (command) => {
@@ -182,6 +190,7 @@ class FilesRun {
     if (this.#hasSurge) this.world.at(SURGE_AT_MS * 1_000, () => this.#surge())
     if (this.#undoWindowMs > 0) this.#fillDisks(untilMs)
     if (this.#stallKind !== undefined) this.#planStall(this.#stallKind, untilMs)
+    if (this.#consensus.clocks) this.#jumpClocks(this.#consensus.clocks, untilMs)
     this.#checkAlways()
     this.world.run(untilMs * 1_000)
     if (this.world.failure === undefined) this.#settle()
@@ -484,6 +493,42 @@ class FilesRun {
     })
   }
 
+  /** Sets one clock or all clocks wrong, or right again, several times. In the end all are right. */
+  #jumpClocks(clocks: Clocks, untilMs: number): void {
+    const random = this.world.stream('clocks')
+    const jump = () => {
+      const isOver = this.#nowMs >= untilMs
+      const days = isOver || random.chance(0.3) ? 0 : random.pick(JUMPS_DAYS)
+      const node = isOver || random.chance(0.7) ? undefined : random.pick(this.#there())
+      this.#log(`the clock of ${node?.peerId ?? 'all'} is ${days} days ahead`)
+      const name = days === 0 ? 'clock right' : days > 0 ? 'clock ahead' : 'clock behind'
+      this.counts[name] = (this.counts[name] ?? 0) + 1
+      if (node !== undefined) clocks.aheadMs.set(node.peerId, days * DAY_MS)
+      else {
+        clocks.aheadMs.clear()
+        clocks.allAheadMs = days * DAY_MS
+      }
+      const nextMs = Math.min(random.between(5_000, 50_000), untilMs - this.#nowMs)
+      if (!isOver) this.world.at(Math.ceil(nextMs) * 1_000, jump)
+    }
+    this.world.at(random.between(8_000, 25_000) * 1_000, jump)
+  }
+
+  /** Once all clocks are right, the state's time becomes right too, and no version keeps a date in the future. */
+  #wrongTime(): string | undefined {
+    const { clocks, log, state } = this.#consensus
+    if (clocks === undefined) return undefined
+    const aheadMs = clocks.ofLeader().nowMs - Date.now()
+    if (Math.abs(aheadMs) > CLOCK_TOLERANCE_MS) return `the cluster's time is ${aheadMs} ms ahead`
+    const latestMs = Date.now() + CLOCK_TOLERANCE_MS
+    if (log.at(-1)!.timeMs > latestMs) return "the state's time is in the future"
+    const versions = state
+      .keys(PREFIX.pastVersions)
+      .map((key) => state.get(key)!.record(PAST_VERSIONS))
+    const late = versions.find(({ endedAtMs }) => endedAtMs > latestMs)
+    return late && `a version of ${late.path} has a date in the future`
+  }
+
   #cut({ peerId }: SimNode): void {
     this.counts.cut = (this.counts.cut ?? 0) + 1
     for (const other of this.#nodes.keys()) {
@@ -689,13 +734,14 @@ class FilesRun {
     this.#go('check', () => this.#checkReadable())
     let isDone = false
     const look = () => {
-      isDone = this.#unfinished() === undefined
+      isDone = (this.#unfinished() ?? this.#wrongTime()) === undefined
       world.at(1_000_000, look)
     }
     world.at(40_000_000, look)
     world.run(world.nowUs + SETTLE_MS * 1_000, () => isDone)
     if (world.failure !== undefined) return
-    if (!isDone) this.#fail('repair', this.#unfinished()!)
+    if (!isDone && this.#wrongTime() !== undefined) this.#fail('time', this.#wrongTime()!)
+    else if (!isDone) this.#fail('repair', this.#unfinished()!)
     else if (this.#hasSurge) this.#settleOnDisks()
     if (world.failure !== undefined) return
     let left = this.#files.length
