@@ -130,6 +130,8 @@ test('a clock that falls back to 1970 brings no token back, and undo still count
   expect(await all(client.versions.undo({ agoMs: 0 }))).toEqual([])
   await put(peer, '/old', 'two')
   expect(await hasRightDates(peer, '/old')).toBe(true)
+  const { entry } = await client.namespace.statPath({ path: '/old' })
+  expect(Number(entry!.mtimeNs) / 1e6).toBeGreaterThan(trueNow() - 10 * MINUTE_MS)
 })
 
 test('the dates of a first start in 1970 are corrected when the clock is set', async () => {

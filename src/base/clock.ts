@@ -23,6 +23,11 @@ export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
 }
 
+/** The time in nanoseconds since the epoch, as files have it. */
+export function nowNs(clock: Pick<Clock, 'now'> = systemClock): bigint {
+  return BigInt(Math.floor(clock.now())) * 1_000_000n
+}
+
 export const MINUTE_MS = 60_000
 export const HOUR_MS = 60 * MINUTE_MS
 export const DAY_MS = 24 * HOUR_MS

@@ -18,7 +18,7 @@ async function world() {
   const chunks = Array.from({ length: CHUNKS }, (_, seed) => newChunk(randomBytes(100, seed)))
   await store.put(chunks)
   const time = new ManualTime()
-  const clock = { ...time.clock, now: () => time.nowMs }
+  const clock = { ...time.clock, aheadMs: 0, now: (): number => time.nowMs + clock.aheadMs }
   const table = memoryTable()
   const repairs: object[] = []
   const verifier = {
@@ -41,7 +41,7 @@ async function world() {
       await rests()
     }
   }
-  return { store, chunks, scrubber, until, repairs, time }
+  return { store, chunks, scrubber, until, repairs, time, clock }
 }
 
 test('scrub: reads the chunks evenly over the period, also after a restart, and begins again', async () => {
@@ -69,6 +69,18 @@ test('scrub: reads the chunks evenly over the period, also after a restart, and 
   expect(lastEndedMs / DAY_MS).toBeCloseTo(30, 0)
   expect(next).toBeLessThan(CHUNKS / 10)
   await second.stop()
+})
+
+test('scrub: goes on after a clock that was ahead', async () => {
+  const { scrubber, until, clock } = await world()
+  clock.aheadMs = 400 * DAY_MS
+  const it = scrubber()
+  await it.start()
+  await until(6)
+  clock.aheadMs = 0
+  await until(15)
+  expect(it.status().done).toBeCloseTo(0.5, 1)
+  await it.stop()
 })
 
 test('scrub: damaged chunks are counted, and repaired at once', async () => {

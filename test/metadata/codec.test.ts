@@ -81,6 +81,9 @@ test('codec: encoded values are decoded unchanged', () => {
   const entry = codec.encodeEntry(258, codec.encodeProposal(proposal))
   expect(codec.encodeEntry(258, proposal)).toEqual(entry)
   expect(codec.decodeEntry(entry)).toEqual({ timeMs: 258, proposal })
+  const doubted = codec.encodeEntry(258, proposal, 7)
+  expect([...doubted]).toEqual([2, ...entry.subarray(1), 0, 0, 0, 0, 0, 0, 0, 7])
+  expect(codec.decodeEntry(doubted)).toEqual({ timeMs: 258, confirmedMs: 7, proposal })
   expect(codec.decodeMark(codec.encodeMark(mark))).toEqual(mark)
   expect(codec.decodeSnapshotHead(codec.encodeSnapshotHead(mark))).toEqual(mark)
   const outcomes: codec.Outcome[] = [

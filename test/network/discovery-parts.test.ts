@@ -158,6 +158,22 @@ test('queue: announced keys become due again, and a restart keeps their times', 
   expect(later).toEqual(order)
 })
 
+test('queue: keys that a clock has scheduled far ahead are due when it is corrected', async () => {
+  const clock = clockAt(1e12)
+  const { queue } = await queueAt(clock)
+  const keys = keysOf('c', 10)
+  await queue.add(
+    keys.map(({ text }) => text),
+    clock.ms,
+  )
+  await queue.done(keys.slice(0, 4))
+  clock.ms += 9_600 * HOUR_MS
+  await queue.done(keys.slice(4))
+  clock.ms = 1e12
+  await queue.recall()
+  expect(await queue.due(100)).toHaveLength(6)
+})
+
 test('queue: a key that is forgotten during its announcement stays forgotten', async () => {
   const clock = clockAt(1e12)
   const { queue } = await queueAt(clock)

@@ -1,8 +1,9 @@
 /** Hosts that listen on QUIC. They have the same rules and limits as on TCP. */
 import { once } from 'node:events'
+import os from 'node:os'
 import type { Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { canLoadQuic, QUIC_LOOPBACK } from '../support/quic.js'
 import { eventually } from '../support/temp.js'
 import { startHost, type TestHost, type TestHostInit } from './host-support.js'
@@ -23,6 +24,17 @@ async function streamBetween(): Promise<{ sender: Stream; receiver: Stream; a: T
 }
 
 describe.skipIf(!(await canLoadQuic()))('QUIC', () => {
+  test('a listener on all addresses reports those that the machine has now', async () => {
+    const { host } = await startQuic({ listen: ['/ip4/0.0.0.0/udp/0/quic-v1'] })
+    const changed = { eth0: [{ address: '192.0.2.7', family: 'IPv4' }] }
+    const spy = vi.spyOn(os, 'networkInterfaces').mockReturnValue(changed as never)
+    try {
+      expect(host.addrs()).toEqual([expect.stringMatching(/^\/ip4\/192\.0\.2\.7\/udp\/[1-9]/)])
+    } finally {
+      spy.mockRestore()
+    }
+  })
+
   test('a paused receiver slows down the sender, and loses nothing', async () => {
     const { sender, receiver, a } = await streamBetween()
     let received = 0

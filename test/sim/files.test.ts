@@ -52,6 +52,15 @@ test('sim: past versions stay as long as promised, and health is true, also if d
     expect(counts[what], what).toBeGreaterThan(0)
 }, 1_200_000)
 
+test('sim: clocks that jump drop nothing early, and leave no wrong dates', async () => {
+  const worker = await cleanWorker()
+  const { failures, counts } = await runSeeds({ worker, from: 200, count: 5, firstOnly: true })
+  expect(failures.map(({ seed, failure }) => `seed ${seed}: ${failure!.message}`)).toEqual([])
+  for (const what of ['clock ahead', 'clock behind', 'command correctTime']) {
+    expect(counts[what], what).toBeGreaterThan(0)
+  }
+}, 1_200_000)
+
 test('sim: equal seeds of files are equal runs', async () => {
   const worker = await cleanWorker()
   const run = async () => (await runSeeds({ worker, from: 1, count: 3, workers: 1 })).hashes

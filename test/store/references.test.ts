@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
-import type { Clock } from '../../src/base/index.js'
+import { type Clock, DAY_MS } from '../../src/base/index.js'
 import {
   cidOf,
   DirectoryTreeBuilder,
@@ -163,6 +163,37 @@ test('references: pins are listed with their names and times, and survive a rest
   expect(await it.references.pinOf(b.cid)).toBeUndefined()
   expect(await it.references.expire()).toBe(1)
   expect(await it.garbage()).toEqual(b.digests)
+})
+
+test('references: a wrong clock ends no pin and no lease, and makes none last longer', async () => {
+  const rightMs = Date.UTC(2027, 0, 1)
+  let [nowMs, jumpMs] = [1_000, 0]
+  const clock: Clock = {
+    now: () => nowMs + jumpMs,
+    monotonicMs: () => 0,
+    confirmedNow: (sinceMs) => (sinceMs > nowMs ? nowMs + jumpMs : nowMs),
+  }
+  const { store, references, garbage } = await world({ clock })
+  const keep = async (name: string) => {
+    await references.pin((await file(store, name, 1)).cid, { ttlMs: DAY_MS })
+    const lease = await references.openLease({ ttlMs: DAY_MS, purpose: 'publish' })
+    await store.put([randomChunk()], { lease })
+    await lease.suspend()
+  }
+  const left = async () => {
+    await references.expire()
+    return [(await all(references.pins())).length, references.suspendedLeases().length]
+  }
+  await keep('in 1970')
+  nowMs = rightMs
+  expect(await left()).toEqual([1, 1])
+  jumpMs = 400 * DAY_MS
+  await keep('ahead')
+  expect(await left()).toEqual([2, 2])
+  jumpMs = 0
+  expect([await left(), await garbage()]).toEqual([[2, 2], new Set()])
+  nowMs += DAY_MS
+  expect(await left()).toEqual([0, 0])
 })
 
 test('references: pinning again can only extend the time of a pin', async () => {

@@ -239,7 +239,7 @@ export async function composeObject(
   options: CallOptions,
 ): Promise<number> {
   const composition = await namespace.compose(options)
-  const mtimeNs = BigInt(Date.now()) * 1_000_000n
+  const mtimeNs = composition.nowNs()
   const item = {
     place: { directoryId: ROOT_DIRECTORY, names },
     parents,

@@ -2,7 +2,9 @@
  * Puts a file that is composed of parts: of parts that arrive in any order, or of an existing file
  * and what is changed in it. Only new bytes are stored.
  */
+
 import type { CID } from 'multiformats/cid'
+import { nowNs } from '../../base/index.js'
 import {
   AUTO_CHUNKING,
   type Composed,
@@ -83,6 +85,11 @@ export class Composition {
     this.#components = components
     this.#upload = upload
     this.#signal = signal
+  }
+
+  /** The cluster's time, for a file whose client gives none. */
+  nowNs(): bigint {
+    return nowNs(this.#components.clock)
   }
 
   /**

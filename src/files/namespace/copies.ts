@@ -7,7 +7,7 @@
  * `copiesMin` nodes have a file at its end, other nodes get it before the commit.
  */
 import type { CID } from 'multiformats/cid'
-import { copyOf, freeMemory, Limit, raceSignal } from '../../base/index.js'
+import { type Clock, copyOf, freeMemory, Limit, raceSignal } from '../../base/index.js'
 import type { Unsynced } from '../../exchange/index.js'
 import { EXTENT_BYTES, type PlacedHolder } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -37,6 +37,8 @@ const SYNCED_BYTES_MAX = 4 * 1024 * 1024
 const REPEATED_AT_ONCE = 8
 
 export interface CopiesComponents {
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
   holderChoice: Pick<
     HolderChoice,
     'next' | 'spare' | 'avoid' | 'isGood' | 'isOnline' | 'onlineCounter'

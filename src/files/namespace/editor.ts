@@ -1,4 +1,5 @@
 /** Changes files of the namespace in place. */
+import { nowNs } from '../../base/index.js'
 import { cidOfBytes, type FilePart, resizeParts, writeParts } from '../../content/index.js'
 import { DEFAULT_POLICY, fileAt, inheritsPolicy, policyOfEntry } from '../../metadata/index.js'
 import type { RunningOperations } from '../events.js'
@@ -101,7 +102,7 @@ export class Editor {
       }
       composition = await Composition.begin(this.#components, signal)
       for (const { cid } of sources) await composition.include(cid)
-      const mtimeNs = BigInt(Date.now()) * 1_000_000n
+      const mtimeNs = nowNs(this.#components.clock)
       const item = {
         place,
         // Otherwise the file would no longer follow its folder.

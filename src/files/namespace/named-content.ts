@@ -1,5 +1,7 @@
 /** Gives a published file or folder a path. Bytes that are stored here are not copied. */
+
 import type { CID } from 'multiformats/cid'
+import { nowNs } from '../../base/index.js'
 import { directoryEntries, isText, openRoot } from '../../content/index.js'
 import {
   type Attributes,
@@ -64,7 +66,7 @@ export async function nameContent(
   const commits = new Commits(components, { upload: name, lease: undefined, wanted, signal })
   const { load } = composeStoreOf(components, { lease, signal })
   const counts = { files: 0, directories: 0, leftOut: 0 }
-  const mtimeNs = BigInt(Date.now()) * 1_000_000n
+  const mtimeNs = nowNs(components.clock)
   let refusal: { error: unknown } | undefined
 
   const add = async (place: Place, content: PutContent, mode: number, file?: StoredFile) => {

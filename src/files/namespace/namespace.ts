@@ -1,6 +1,6 @@
 /** The namespace, which the API calls: maps paths to contents. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, Limit } from '../../base/index.js'
+import { type AbortOptions, type Clock, DpsError, Limit, nowNs } from '../../base/index.js'
 import { cidOfBytes, type HashPool, SlabPool } from '../../content/index.js'
 import {
   type Attributes,
@@ -74,6 +74,8 @@ const NEW_DIRECTORY_MODE = 0o755
 const SYMLINK_MODE = 0o777
 
 export interface NamespaceComponents {
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
   authority: Pick<Authority, 'execute' | 'read' | 'status'>
   placementSync: Pick<PlacementSync, 'ready' | 'place' | 'abandon'>
   files: Pick<FilesService, 'open' | 'complete'>
@@ -204,7 +206,7 @@ export class Namespace {
     call: CallOptions = {},
   ): Promise<{ path: string; version: number; created: boolean }> {
     const { parents = false, ttlMs } = options
-    const mtimeNs = BigInt(Date.now()) * 1_000_000n
+    const mtimeNs = nowNs(this.#components.clock)
     const attributes = { mode: NEW_DIRECTORY_MODE, uid: 0, gid: 0, mtimeNs, ...options.attributes }
     const place = placeOf(path)
     // `put` says who makes the change, so that it can be undone. `mkdir` doesn't.
@@ -228,7 +230,7 @@ export class Namespace {
     options: { attributes?: Partial<Attributes> } & ExpectedVersion = {},
     call: CallOptions = {},
   ): Promise<{ path: string; version: number; replaced: boolean }> {
-    const mtimeNs = BigInt(Date.now()) * 1_000_000n
+    const mtimeNs = nowNs(this.#components.clock)
     const attributes = { mode: SYMLINK_MODE, uid: 0, gid: 0, mtimeNs, ...options.attributes }
     const { version: expected } = options
     const content = { kind: 'symlink' as const, target }

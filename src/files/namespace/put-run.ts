@@ -1,7 +1,7 @@
 /** The state of one running put. */
 import { readlink } from 'node:fs/promises'
 import type { CID } from 'multiformats/cid'
-import { toDpsError } from '../../base/index.js'
+import { nowNs, toDpsError } from '../../base/index.js'
 import {
   type Chunking,
   formatCid,
@@ -143,7 +143,7 @@ export class PutRun {
     const { signal } = this.#init
     const copies = this.#copies.begin()
     const ingested = await this.#ingest.stream(reader, { signal, sink: copies })
-    const mtimeNs = BigInt(Date.now()) * 1_000_000n
+    const mtimeNs = nowNs(this.#components.clock)
     const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs }
     await this.#only({ ...ingested, copies }, at, attributes)
   }

@@ -4,7 +4,7 @@
  *
  * All objects of an upload are one change for `undo`. So files that people put are not put in this way.
  */
-import { raceSignal } from '../../base/index.js'
+import { nowNs, raceSignal } from '../../base/index.js'
 import type { HashPool } from '../../content/index.js'
 import { DEFAULT_POLICY, type PutFile, type PutItem } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
@@ -90,7 +90,7 @@ export class SmallPuts {
     const place = placeOf(path)
     checkRoom(roomAt(view, place), bytes.length)
     const wanted = copiesOfPut(view, policyOfNew(view, place))
-    const mtimeNs = BigInt(Date.now()) * 1_000_000n
+    const mtimeNs = nowNs(this.#components.clock)
     const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs }
     const itemOf: Waiting['itemOf'] = (file) => ({
       ...{ place, attributes, parents },

@@ -1,6 +1,13 @@
 /** One open file. All handles of this node share it, and each sees at once what the others write. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, freeMemory, SerialQueue } from '../../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  DpsError,
+  freeMemory,
+  nowNs,
+  SerialQueue,
+} from '../../base/index.js'
 import {
   AUTO_CHUNKING,
   buildPatch,
@@ -35,6 +42,8 @@ const PIECES_MAX = 8192
 const PATCH_SHARE_MAX = 1 / 2
 
 export interface OpenFileComponents extends RemoteBaseComponents {
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
   files: Pick<FilesService, 'open' | 'complete' | 'withLoader'>
   store: Pick<ChunkStore, 'put' | 'get' | 'barrier'>
   references: Pick<References, 'openLease' | 'placements' | 'incomplete'>
@@ -274,7 +283,7 @@ export class OpenFile {
   #changed(): void {
     this.#countMemory()
     this.#revision++
-    this.setAttributes({ mtimeNs: BigInt(Date.now()) * 1_000_000n })
+    this.setAttributes({ mtimeNs: nowNs(this.#components.clock) })
   }
 
   async #makeRoom(): Promise<void> {

@@ -2,6 +2,7 @@
 import {
   type AbortOptions,
   DpsError,
+  nowNs,
   PacedWorker,
   type Part,
   raceSignal,
@@ -437,7 +438,7 @@ export class OpenFiles implements Part {
     if (entry !== undefined && entry.fileId === undefined) {
       throw new DpsError('FAILED_PRECONDITION', `${path} is a ${entry.kind}`)
     }
-    const mtimeNs = BigInt(Date.now()) * 1_000_000n
+    const mtimeNs = nowNs(this.#components.clock)
     const file = new OpenFile(
       this.#components,
       entry === undefined ? { version: 0, sizeBytes: 0 } : committedOf(entry),

@@ -2,7 +2,9 @@
  * QUIC as a second transport beside TCP. Its compiled module exists only for common systems, and is
  * loaded only by a node that listens on a QUIC address.
  */
+import os from 'node:os'
 import type { quic } from '@chainsafe/libp2p-quic'
+import { multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 
@@ -41,7 +43,7 @@ export async function loadTransports(
       // Much more than one stream may have, so that paused streams don't stop the others.
       maxConnectionData: 64 * MIB,
     })
-    return { listen, announce, quic: transport }
+    return { listen, announce, quic: withCurrentAddresses(transport) }
   } catch (cause) {
     const problem = `QUIC is not available: its compiled module for ${process.platform}-${process.arch} is missing or does not load`
     const tcp = listen.filter((addr) => !isQuic(addr))
@@ -52,6 +54,36 @@ export async function loadTransports(
     log.warn(`${problem}. This node uses only TCP`)
     log.debug({ err: cause }, 'could not load QUIC')
     return { listen: tcp, announce: announce.filter((addr) => !isQuic(addr)) }
+  }
+}
+
+/**
+ * The library reads the machine's addresses only once, when it is loaded. With this, a listener on all addresses
+ * reports those that the machine has now.
+ */
+function withCurrentAddresses(create: ReturnType<typeof quic>): ReturnType<typeof quic> {
+  return (components) => {
+    const transport = create(components)
+    const createListener = transport.createListener.bind(transport)
+    transport.createListener = (options) => {
+      const listener = createListener(options)
+      const [listen, getAddrs] = [listener.listen.bind(listener), listener.getAddrs.bind(listener)]
+      let version: string | undefined
+      listener.listen = (addr) => {
+        version = /^\/ip([46])\/(0\.0\.0\.0|::)\//.exec(addr.toString())?.[1]
+        return listen(addr)
+      }
+      listener.getAddrs = () => {
+        const addrs = getAddrs()
+        const port = addrs[0]?.getComponents().find(({ name }) => name === 'udp')?.value
+        if (version === undefined || port === undefined) return addrs
+        return Object.values(os.networkInterfaces())
+          .flatMap((own = []) => own.filter(({ family }) => family === `IPv${version}`))
+          .map(({ address }) => multiaddr(`/ip${version}/${address}/udp/${port}/quic-v1`))
+      }
+      return listener
+    }
+    return transport
   }
 }
 
