@@ -5,6 +5,7 @@
 import {
   type AbortOptions,
   type Clock,
+  confirmedNow,
   PacedWorker,
   type Part,
   type Timers,
@@ -97,7 +98,7 @@ export class EarlyDrop implements Part {
     const gains = new Map<NumberedVersion, number>()
     let freedBytes = 0
     for await (const page of pastVersions(view, options)) {
-      for (const version of page.filter((each) => mayDropEarly(view, each, clock.now()))) {
+      for (const version of page.filter((each) => mayDropEarly(view, each, confirmedNow(clock)))) {
         const gain = await removals.remove(version.entry, options)
         gains.set(version, gain)
         freedBytes += gain

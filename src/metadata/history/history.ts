@@ -3,6 +3,7 @@
 import {
   type AbortOptions,
   type Clock,
+  confirmedNow,
   DpsError,
   systemClock,
   turnsOf,
@@ -43,7 +44,7 @@ export interface HistoryComponents {
   authority: AuthorityClient
   current: CurrentReplica
   /** The cluster's time. @default this machine's */
-  clock?: Pick<Clock, 'now'>
+  clock?: Pick<Clock, 'now' | 'confirmedNow'>
   /** Peer id of this node. */
   peerId: string
   memberKeys?: Pick<MemberKeys, 'current'>
@@ -331,7 +332,11 @@ export class History {
    */
   async purge(request: PurgeRequest, options: AbortOptions = {}): Promise<Purged> {
     const { authority, clock = systemClock, peerId: by } = this.#components
-    const purged = await purgeFiles(authority, { ...request, by, nowMs: clock.now() }, options)
+    const purged = await purgeFiles(
+      authority,
+      { ...request, by, nowMs: confirmedNow(clock) },
+      options,
+    )
     if (!request.dryRun) await this.seal(options)
     return purged
   }

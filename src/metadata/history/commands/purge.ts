@@ -83,7 +83,7 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
 })
 
 function checkLock(draft: NamespaceDraft, entry: NamespaceEntry, span: Span): void {
-  if (isLockedEntry(entry, draft.nowMs)) throw lockedObject()
+  if (isLockedEntry(entry, draft.confirmedMs)) throw lockedObject()
   if (draft.isLocked(span)) throw lockedContent()
 }
 
