@@ -107,7 +107,7 @@ test('a clock that is ahead ends no lock of an object, and makes none longer', a
 
   setClock(400 * DAY_MS)
   expect((await s3.send('DELETE', version)).code).toBe('AccessDenied')
-  await expect(client.history.purge({ path: '/locked/before', force: true })).rejects.toThrow(
+  await expect(client.history.purge({ path: '/locked/before' })).rejects.toThrow(
     'object lock',
   )
   expect((await s3.send('PUT', '/locked/during', { body: 'x' })).status).toBe(200)

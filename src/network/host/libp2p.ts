@@ -1,4 +1,7 @@
 /** Configures libp2p for this program, with the reason for each setting. */
+
+import os from 'node:os'
+import { PacedWorker, systemTime } from '../../base/index.js'
 import './polyfill.js'
 import { identify, identifyPush } from '@libp2p/identify'
 import type {
@@ -9,6 +12,7 @@ import type {
   MultiaddrConnection,
   PeerInfo,
   PrivateKey,
+  Startable,
   Upgrader,
   UpgraderOptions,
 } from '@libp2p/interface'
@@ -180,6 +184,34 @@ function lanDiscovery(settings: Libp2pSettings): DiscoveryFactory {
   return (components) => {
     const discovery = create(components)
     discovery.addEventListener('peer', (event) => settings.onMdnsPeer(event.detail))
+    followInterfaces(discovery as typeof discovery & Startable, settings.mdnsIntervalMs)
     return discovery
+  }
+}
+
+/**
+ * Starts mDNS again when the machine's interfaces change. The library joins the multicast group once for each address,
+ * so it hears nothing on an interface that comes back with an address from before.
+ */
+export function followInterfaces(discovery: Startable, intervalMs: number): void {
+  const [start, stop] = [discovery.start.bind(discovery), discovery.stop.bind(discovery)]
+  const look = () => JSON.stringify(os.networkInterfaces())
+  let known = ''
+  const worker = new PacedWorker(systemTime, async () => {
+    const current = look()
+    if (current === known) return intervalMs
+    await stop()
+    await start()
+    known = current
+    return intervalMs
+  })
+  discovery.start = async () => {
+    await start()
+    known = look()
+    worker.start(intervalMs)
+  }
+  discovery.stop = async () => {
+    await worker.stop()
+    await stop()
   }
 }

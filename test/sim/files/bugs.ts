@@ -235,11 +235,11 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (toMs > sinceMs) totalMs += sizeMs',
       'totalMs += 0',
     ),
-    from: 200,
+    from: 220,
   },
   {
     name: 'the dates of a wrong clock are not corrected',
     patches: patch('metadata/time/commands.ts', 'endedAtMs: dates.past(version.endedAtMs),', ''),
-    from: 200,
+    from: 204,
   },
 ]
