@@ -65,6 +65,8 @@ test('a clock that was ahead removes nothing, and leaves no dates in the future'
   await client.history.seal({})
   const during = await client.access.createToken({ label: 'during', ttlMs: HOUR_MS })
   expect(await problemsOf(peer)).toContain('the clock jumped ahead by 400 days')
+  const page = await request(peer, '/v1/admin/cluster')
+  expect(await page.text()).toContain('The clock jumped ahead')
   expect(await statusOf(peer, '/during', before.secret)).toBe(401)
   // What begins after the jump ends on time. The janitor has passed the older expiry on its way.
   await put(peer, '/brief', 'x')
@@ -107,9 +109,7 @@ test('a clock that is ahead ends no lock of an object, and makes none longer', a
 
   setClock(400 * DAY_MS)
   expect((await s3.send('DELETE', version)).code).toBe('AccessDenied')
-  await expect(client.history.purge({ path: '/locked/before' })).rejects.toThrow(
-    'object lock',
-  )
+  await expect(client.history.purge({ path: 's3://locked/before' })).rejects.toThrow('object lock')
   expect((await s3.send('PUT', '/locked/during', { body: 'x' })).status).toBe(200)
 
   setClock(0)

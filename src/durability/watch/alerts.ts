@@ -13,6 +13,8 @@ export interface AlertsInput {
   damagedBlocks: number
   /** Why the replica of this node takes no part in the cluster. What it knows of the others may then be old. */
   failure?: { peerId: string; message: string; hint: string } | undefined
+  /** Why this node doubts the time on which the voters agree. */
+  timeDoubt?: { peerId: string; message: string; hint: string } | undefined
 }
 
 /** Share of a disk from which it counts as nearly full. */
@@ -20,7 +22,7 @@ const NEARLY_FULL = 0.9
 
 /** The most urgent first. */
 export function alertsOf(input: AlertsInput): Alert[] {
-  const { files, nodes, isLeaderless, damagedBlocks, failure } = input
+  const { files, nodes, isLeaderless, damagedBlocks, failure, timeDoubt } = input
   const alerts: Alert[] = []
   const add = (level: Alert['level'], id: string, message: string, hint: string, node = '') =>
     alerts.push({ id, level, message, hint, node })
@@ -48,6 +50,10 @@ export function alertsOf(input: AlertsInput): Alert[] {
   if (files?.isPastUnreadable) {
     const hint = 'they can be restored if their nodes return; see them: dps-node trash ls'
     add('warning', 'past', "Some removed or replaced files can't be read", hint)
+  }
+  if (timeDoubt !== undefined) {
+    const { peerId, message, hint } = timeDoubt
+    add('warning', `time/${peerId}`, message[0]!.toUpperCase() + message.slice(1), hint, peerId)
   }
   if (damagedBlocks > 0) {
     const what = damagedBlocks === 1 ? '1 block' : `${damagedBlocks} blocks`

@@ -17,7 +17,8 @@ import { alertsOf } from './alerts.js'
 import { machineOf, type WatchedCluster, type WatchedNode } from './watched-cluster.js'
 
 export interface ClusterWatchComponents {
-  cluster: Pick<Cluster, 'brief' | 'term' | 'leaderlessMs'> & Partial<Pick<Cluster, 'failure'>>
+  cluster: Pick<Cluster, 'brief' | 'term' | 'leaderlessMs'> &
+    Partial<Pick<Cluster, 'failure' | 'timeWarnings'>>
   records(): readonly NodeRecord[]
   copies: Pick<CopiesService, 'health' | 'nodes'>
   overview: Pick<ExtentOverview, 'index'>
@@ -107,7 +108,16 @@ export class ClusterWatch {
       message: cluster.failure.message,
       hint: cluster.failure.hint ?? '',
     }
-    const alerts = alertsOf({ files, nodes, isLeaderless, failure, damagedBlocks: damagedBlocks() })
+    const [doubt] = cluster.timeWarnings?.() ?? []
+    const timeDoubt = doubt && { ...doubt, peerId: this.#peerId }
+    const alerts = alertsOf({
+      files,
+      nodes,
+      isLeaderless,
+      failure,
+      timeDoubt,
+      damagedBlocks: damagedBlocks(),
+    })
     const freeBytes = nodes.reduce((total, { freeBytes = 0 }) => total + freeBytes, 0)
     const state = { files, alerts, fullInMs: fullInMs(freeBytes) }
     return { clusterId, peerId: this.#peerId, leader, term: cluster.term, ...state }
