@@ -65,7 +65,7 @@ test('a clock that was ahead removes nothing, and leaves no dates in the future'
   await client.history.seal({})
   const during = await client.access.createToken({ label: 'during', ttlMs: HOUR_MS })
   expect(await problemsOf(peer)).toContain('the clock jumped ahead by 400 days')
-  const page = await request(peer, '/v1/admin/cluster')
+  const page = await request(peer, '/admin/summary')
   expect(await page.text()).toContain('The clock jumped ahead')
   expect(await statusOf(peer, '/during', before.secret)).toBe(401)
   // What begins after the jump ends on time. The janitor has passed the older expiry on its way.
