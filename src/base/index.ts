@@ -9,6 +9,7 @@
 export * from './abort.js'
 export * from './clock.js'
 export * from './copy-bytes.js'
+export { crc32c } from './crc32c.js'
 export * from './errors.js'
 export * from './free-memory.js'
 export * from './human-bytes.js'

@@ -3,10 +3,9 @@
  * other peers check the sha2-256.
  */
 
-import { DpsError } from '../base/index.js'
+import { crc32c, DpsError } from '../base/index.js'
 import { MAX_CHUNK_BYTES } from './chunking.js'
 import { type ChunkKind, DIGEST_BYTES, type Digest } from './cid.js'
-import { crc32c } from './crc32c.js'
 
 export const RECORD_HEADER_BYTES = 48
 export const RECORD_VERSION = 1

@@ -91,7 +91,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       clockDeviations: () => clock.deviations(),
       timeDoubt: () => clock.doubt(),
       makeRoom: storage.makeRoom,
-      makeReplica: ({ clusterId, nodeId: id, boot }, path) =>
+      makeReplica: ({ clusterId, nodeId: id, boot, diverged = false }, path) =>
         new Replica(
           {
             ...shared,
@@ -99,7 +99,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
             makeTransport: () => transportOf({ clusterId, id }),
             sealing: { authority: direct, signer, others: pageCalls, memberKeys },
           },
-          { path, clusterId, id, boot, ...ticksOf(settings) },
+          { path, clusterId, id, boot, diverged, ...ticksOf(settings) },
         ),
     },
     {

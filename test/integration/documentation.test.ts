@@ -1,6 +1,6 @@
 /** Runs the commands of the pages for users on a cluster, as its readers do. */
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { commandBlocks, completeWords, hasLine, runPage } from '../support/documented.js'
@@ -30,9 +30,14 @@ const ONE_NODE_PAGES = [
   'deploy/README.md',
 ]
 
+const PATIENT = { timeoutMs: 60_000 }
+
 /** Returns a function that replaces each key in a text by its value, one after the other. */
 const replacing = (values: Record<string, string>) => (text: string) =>
   Object.entries(values).reduce((all, [from, to]) => all.replaceAll(from, () => to), text)
+
+/** The section of docs/recovery.md that needs a cluster whose majority was restored. */
+const RESTORED = /^## When members were restored from backups$.*?(?=^## )/ms
 
 /** A node that answers by TLS too, and what its reader has. */
 async function oneNode() {
@@ -123,9 +128,66 @@ test('documentation: the commands of the reference pages work', async () => {
     'dps-node history cosign': 'export DPS_PATH=~/cosigner; dps-node init; dps-node history cosign',
   })
   const problems: string[] = []
-  for (const page of ONE_NODE_PAGES) problems.push(...(await runPage(page, { nodes, adapt })))
+  for (const page of ONE_NODE_PAGES) {
+    const init = { nodes, adapt: (text: string) => adapt(text.replace(RESTORED, '')) }
+    problems.push(...(await runPage(page, init)))
+  }
   expect(problems).toEqual([])
 })
+
+test('documentation: restored members catch up or step aside, and a clone is named', async () => {
+  const cluster = await TestCluster.start(3, (index) => ({ flags: ['--name', `node${index}`] }))
+  const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode]
+  const copyOf = ({ dataDir }: TestNode) => {
+    const copy = join(tempDir(), 'copy')
+    const lock = join(dataDir, 'lock')
+    const filter = (path: string) => !/(ballast|\.sock|api\.json)$/.test(path) && path !== lock
+    cpSync(dataDir, copy, { recursive: true, filter })
+    return copy
+  }
+  const restore = ({ dataDir }: TestNode, copy: string) => {
+    rmSync(dataDir, { recursive: true })
+    cpSync(copy, dataDir, { recursive: true })
+  }
+  const says = (node: TestNode, text: string) =>
+    eventually(text, async () => (await node.run(['status'])).stdout.includes(text), PATIENT)
+  await a.ok(['policy', 'set', 'default', '--replicas', '3'])
+  await Promise.all(cluster.nodes.map((node) => node.kill()))
+  const [oldA, oldB, oldC] = cluster.nodes.map(copyOf) as [string, string, string]
+  await Promise.all(cluster.nodes.map((node) => node.start()))
+  await cluster.leader()
+  await a.ok(['cluster', 'transfer', 'node0'])
+  await c.ok(['put', '-', '/letter.txt'], { input: 'a letter' })
+
+  // One member: the cluster still counts it as a holder of the file.
+  await c.kill()
+  restore(c, oldC)
+  await c.start()
+  await cluster.whole()
+  const isWhole = async () => (await c.run(['verify'])).code === 0
+  await eventually('it has its files again', isWhole, PATIENT)
+
+  const clone = await spawnNode({ dataDir: copyOf(c) })
+  await says(a, 'the data directory of node2 was cloned')
+  for (const node of [c, clone]) await says(node, 'the data directory of this node was cloned')
+  await clone.kill()
+
+  // The majority: only the third member has the file and its chunks.
+  await Promise.all(cluster.nodes.map((node) => node.kill()))
+  restore(a, oldA)
+  restore(b, oldB)
+  await Promise.all([a.start(), b.start()])
+  await a.ok(['mkdir', '/new'])
+  await c.start()
+  await says(c, 'this node has stepped aside')
+  const nodes = {
+    majority: { dataDir: a.dataDir, home: tempDir() },
+    diverged: { dataDir: c.dataDir, home: tempDir() },
+  }
+  const adapt = (page: string) => RESTORED.exec(page)![0]
+  expect(await runPage('docs/recovery.md', { nodes, adapt })).toEqual([])
+  expect((await b.ok(['cat', '/rescued/letter.txt'])).stdout).toBe('a letter')
+}, 300_000)
 
 test('documentation: the commands for S3 work', async ({ skip }) => {
   if (spawnSync('sh', ['-c', 'command -v aws']).status !== 0) return skip('there is no `aws`')

@@ -255,6 +255,23 @@ describe('authority: sessions', () => {
     expect(kept).toBe(1)
   })
 
+  test('authority: a command is applied although a lost future of this node has used its number', async () => {
+    const group = await new Group().open()
+    const authority = group.authority('m1:1')
+    await authority.execute(open)
+    for (const used of [1, 3]) {
+      const { session, seq } = group.proposals.at(-1)!
+      for (let next = seq + 1; next <= seq + used; next++) {
+        const command = encodeCommand({ type: 'expireSessions', sessions: [] })
+        const proposal = encodeProposal({ ...command, session, seq: next, lowest: next })
+        const index = group.machine.appliedIndex + 1
+        const data = encodeEntry(Date.now(), proposal)
+        await group.machine.apply([{ kind: 'command', index, term: 1, data }])
+      }
+      expect((await authority.execute(open)).session).toBe(group.machine.appliedIndex)
+    }
+  })
+
   test('authority: an expired session is replaced, unless a command may have been applied', async () => {
     const group = await new Group().open()
     const authority = group.authority('m1:1')

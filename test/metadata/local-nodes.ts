@@ -110,7 +110,7 @@ export class LocalNodes {
         current,
         metrics,
         network,
-        makeReplica: ({ clusterId, nodeId, boot }, path) =>
+        makeReplica: ({ clusterId, nodeId, boot, diverged = false }, path) =>
           new Replica(
             {
               ...parts,
@@ -128,6 +128,7 @@ export class LocalNodes {
               clusterId,
               id: nodeId,
               boot,
+              diverged,
               tickMs: 20,
               electionTicks: 10,
               heartbeatTicks: 2,

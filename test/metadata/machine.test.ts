@@ -404,3 +404,12 @@ test('machine: the time of the state never goes back', async () => {
   expect(machine.mark.timeMs).toBe(TIME_MS)
   await machine.close()
 })
+
+test('machine: a malformed entry is refused, and later ones are applied', async () => {
+  const machine = machineOn(new MemoryStateStore())
+  await machine.open(0)
+  const malformed = { kind: 'command' as const, index: 1, term: 1, data: Uint8Array.of(1, 2, 3) }
+  const results = await machine.apply([malformed, entryOf(2, open)])
+  expect(results.map((result) => decodeOutcome(result!).status)).toEqual(['refused', 'done'])
+  await machine.close()
+})

@@ -74,9 +74,19 @@ test('sessions: errors are stored too', () => {
   const state = withSession()
   const refused = state.apply(open, { session: 1, seq: 1, ...BROKEN })
   expect(refused.status).toBe('refused')
-  // With the same sequence number, a valid command gets the old answer too.
-  expect(state.apply(open, { session: 1, seq: 1 })).toEqual(refused)
+  expect(state.has(1, 1)).toBe(true)
+  expect(state.apply(open, { session: 1, seq: 1, ...BROKEN })).toEqual(refused)
   expect(state.session(1)).toMatchObject({ highest: 1 })
+})
+
+test('sessions: another command with a used number is neither applied nor told the stored answer', () => {
+  const state = withSession()
+  const expire = (session: number) => ({ type: 'expireSessions' as const, sessions: [session] })
+  expect(state.apply(expire(7), { session: 1, seq: 1 }).status).toBe('done')
+  const rows = state.rows.size
+  expect(state.apply(expire(8), { session: 1, seq: 1 })).toEqual({ status: 'forgotten' })
+  expect(state.apply(open, { session: 1, seq: 1 })).toEqual({ status: 'forgotten' })
+  expect(state.rows.size).toBe(rows)
 })
 
 test('sessions: received results are deleted', () => {

@@ -113,9 +113,10 @@ export class Member {
     disk.damaged = true
   }
 
-  persist({ hardState, snapshot, entries, healed }: Ready): void {
+  persist({ hardState, snapshot, entries, healed, damaged }: Ready): void {
     const { disk } = this
     if (healed) disk.damaged = false
+    if (damaged) disk.damaged = true
     if (hardState !== undefined) disk.hardState = hardState
     if (snapshot !== undefined) {
       disk.snapshot = snapshot

@@ -221,18 +221,38 @@ describe('raft codecs: messages', () => {
     } else expect(decoded).toEqual(message)
   })
 
+  test('raft codecs: named entries and conflicts arrive, and member ids must name a peer', () => {
+    const held = { index: 9, term: 2, checksum: 2 ** 32 - 1 }
+    const base = { ...BASE, term: 3 }
+    const append = { ...base, type: 'append' as const, prevIndex: 9, prevTerm: 2, commit: 8 }
+    const messages: Message[] = [
+      { ...append, prevChecksum: 7, entries: [] },
+      { ...base, type: 'heartbeat', commit: 8, round: 5, held },
+      { ...base, type: 'heartbeatReply', round: 0, held, conflict: true },
+    ]
+    for (const each of messages) expect(decodeMessage(encodeMessage(each).header)).toEqual(each)
+    const change = { kind: 'addLearner' as const, id: 'nobody', context: new Uint8Array(0) }
+    const entries = [{ kind: 'config' as const, index: 10, term: 3, change }]
+    const { header, body } = encodeMessage({ ...append, entries })
+    expect(() => decodeMessage(header, body)).toThrow('invalid member id')
+  })
+
   const number = fc.oneof(fc.nat(300), fc.maxSafeNat(), fc.constantFrom(0, 127, 128, 2 ** 32))
 
   test('raft codecs: our encoder writes the same bytes as protons', () => {
     const shorts: fc.Arbitrary<Message> = fc
-      .tuple(fc.nat(3), number, number, number, number)
-      .map(([kind, term, index, other, third]): Message => {
+      .tuple(fc.nat(6), number, number, number, number, fc.integer({ min: 0, max: 2 ** 32 - 1 }))
+      .map(([kind, term, index, other, third, checksum]): Message => {
         const base = { ...BASE, term }
+        const held = { index: third, term: other, checksum }
+        if (kind === 4) return { ...base, type: 'heartbeat', commit: index, round: other, held }
+        if (kind === 5) return { ...base, type: 'heartbeatReply', round: index, held }
         if (kind === 0) return { ...base, type: 'appendReply', rejected: false, index }
         if (kind === 1) return { ...base, type: 'heartbeat', commit: index, round: other }
         if (kind === 2) return { ...base, type: 'heartbeatReply', round: index }
         const [prevIndex, prevTerm, commit] = [index, other, third]
-        return { ...base, type: 'append', prevIndex, prevTerm, commit, entries: [] }
+        const checked = kind === 6 && { prevChecksum: checksum }
+        return { ...base, type: 'append', prevIndex, prevTerm, ...checked, commit, entries: [] }
       })
     fc.assert(
       fc.property(shorts, (message) => {

@@ -26,6 +26,7 @@ function linkOf(retryMs: number) {
       onUnreachable: () => world.refused++,
       onDropped: () => {},
       onClock: () => {},
+      onCloned: () => {},
     },
     {
       queueBytesMax: 1,

@@ -383,11 +383,17 @@ test('raft: after a lost connection, a follower is probed again', () => {
   expect(cluster.get('b').disk.state).toEqual(['x'])
 })
 
-test('raft: detects two leaders in one term', () => {
+test('raft: two leaders in one term end that term', () => {
   const cluster = led()
   const other = { type: 'heartbeat' as const, commit: 0, round: 0, from: 'c', term: 1 }
-  expect(() => cluster.raft('b').step({ ...other, to: 'b' })).toThrow('one leader in term 1')
-  expect(() => cluster.raft('a').step({ ...other, to: 'a' })).toThrow('one leader in term 1')
+  for (const to of ['b', 'a']) {
+    expect(cluster.raft(to).step({ ...other, to })).toBe('term 1 has another leader, a')
+    expect(cluster.raft(to).status()).toMatchObject({
+      term: 2,
+      role: 'follower',
+      leader: undefined,
+    })
+  }
 })
 
 test('raft: a message for another node is an error of the transport', () => {

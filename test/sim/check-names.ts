@@ -42,6 +42,16 @@ export const CHECKS = [
   'calm',
   /** The asserts in the code hold, and a replica fails only after a fault that explains it. */
   'asserts',
+  /**
+   * No node stops because of a message, even if the message is forged or the sender has another
+   * past.
+   */
+  'no-stop',
+  /**
+   * Once a leader has shown a member that it was set back, the member vouches for no candidate's log
+   * until it has caught up. All other checks go on, so nothing is lost.
+   */
+  'set-back',
 ] as const
 
 export type CheckName = (typeof CHECKS)[number]

@@ -5,6 +5,7 @@
  */
 import { RaftLog } from '../../src/raft/core/log.js'
 import { RaftState } from '../../src/raft/core/node-state.js'
+import { Raft } from '../../src/raft/core/raft.js'
 import {
   type Configuration,
   type ConfigurationEntry,
@@ -15,6 +16,7 @@ import {
 } from '../../src/raft/index.js'
 import type { CheckName } from './check-names.js'
 import type { DurableLog } from './log-store.js'
+import { SetBacks } from './set-backs.js'
 import { SimFailure, type World } from './world.js'
 
 /** The last state of a running core that the checks have seen. */
@@ -75,6 +77,9 @@ export class Checks {
   sealed = 0
   /** Includes campaigns that were lost. */
   campaigns = 0
+  readonly setBacks = new SetBacks(this)
+  /** True after something that Raft can't tolerate. Only `no-stop` is checked from then on. */
+  isExcused = false
 
   constructor(world: World, bounds: Bounds, off: ReadonlySet<CheckName> = new Set()) {
     this.#world = world
@@ -87,9 +92,16 @@ export class Checks {
   }
 
   fail(check: CheckName, message: string): void {
+    if (this.isExcused && check !== 'asserts') return
+    if (this.isExcused) check = 'no-stop'
     if (this.#off.has(check)) return
     this.#world.log?.(`FAILED ${check}: ${message}`)
     this.#world.fail(new SimFailure(check, message))
+  }
+
+  excuse(why: string): void {
+    if (!this.isExcused) this.#world.log?.(`only no-stop is checked from now on: ${why}`)
+    this.isExcused = true
   }
 
   must(condition: boolean, check: CheckName, message: () => string): void {
@@ -110,6 +122,7 @@ export class Checks {
   forget(id: NodeId): void {
     this.#seen.delete(id)
     this.#applied.delete(id)
+    this.setBacks.ended(id)
   }
 
   /** Called by every core at the end of a step. */
@@ -123,6 +136,7 @@ export class Checks {
       this.#onConfiguration(seen, state)
       for (let index = log.first; index <= log.last; index++) this.#examine(log, index, id)
     }
+    this.setBacks.stepped(state)
     if (term !== seen.term || vote !== seen.vote) this.#onTerm(seen, state)
     if (role !== seen.role) {
       if (role === 'leader') this.#onLeader(state)
@@ -150,6 +164,7 @@ export class Checks {
 
   #onLeader({ id, term, log }: RaftState): void {
     this.elections++
+    if (this.isExcused) return
     const known = this.#leaders.get(term) ?? id
     this.#leaders.set(term, id)
     this.must(known === id, 'election-safety', () => `${known} and ${id} lead term ${term}`)
@@ -166,6 +181,7 @@ export class Checks {
   #onCommit(seen: Seen, state: RaftState): void {
     const { id, log, role } = state
     const { committed: before } = seen
+    if (this.isExcused) return
     const { committed } = log
     this.must(committed >= before, 'monotonicity', () => `${id}: commit ${committed} < ${before}`)
     for (let index = before + 1; index <= committed; index++) {
@@ -212,7 +228,7 @@ export class Checks {
       const disk = this.disks.get(voter)
       if (disk === undefined) continue
       // A damaged disk counts: it held the entry when it acknowledged it.
-      if (disk.damaged || disk.holds(index, term)) held++
+      if (disk.damaged || this.setBacks.has(voter) || disk.holds(index, term)) held++
     }
     return held > voters.length / 2
   }
@@ -221,7 +237,7 @@ export class Checks {
     seen.configuration = tracker.configuration
     const text = JSON.stringify(tracker.configuration)
     this.#world.log?.(`${id} configuration ${text}`)
-    if (this.boot === undefined) return
+    if (this.boot === undefined || this.isExcused) return
     // While a snapshot is being installed, the configuration is that of the snapshot.
     const applied = log.installing?.index ?? log.applied
     let expected = this.boot
@@ -247,6 +263,7 @@ export class Checks {
 
   /** Called when entries were added to a log. */
   logged(log: RaftLog, entries: readonly Entry[]): void {
+    if (this.isExcused) return
     for (const { index } of entries) if (index >= log.first) this.#examine(log, index, 'a log')
   }
 
@@ -274,6 +291,7 @@ export class Checks {
     const { from, term, type } = message
     const disk = this.disks.get(from)
     if (disk === undefined) return
+    this.setBacks.sending(message)
     const { hardState } = disk
     const tells = (what: string) => `${from} tells ${message.to} ${what}`
     // A pre-vote carries a term that no node has entered yet.
@@ -370,6 +388,16 @@ const ownCheck = RaftState.prototype.check
 RaftState.prototype.check = function (this: RaftState) {
   ownCheck.call(this)
   watching?.step(this)
+}
+const ownStep = Raft.prototype.step
+Raft.prototype.step = function (this: Raft, message) {
+  watching?.setBacks.receiving(message)
+  return ownStep.call(this, message)
+}
+const ownSend = RaftState.prototype.send
+RaftState.prototype.send = function (this: RaftState, to, body, term) {
+  watching?.setBacks.deciding(this, body)
+  ownSend.call(this, to, body, term)
 }
 const ownAppend = RaftLog.prototype.append
 RaftLog.prototype.append = function (this: RaftLog, entries) {

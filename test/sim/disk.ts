@@ -36,6 +36,8 @@ export class SimDisk {
   full = false
   /** Makes the next write fail, although the disk may have stored it. */
   failing = false
+  /** Until this time, nothing that waits for the disk ends. */
+  hangsUntilUs = 0
   /** Total number of writes, for the tests of the simulator. */
   writes = 0
   #areas: DiskArea[] = []
@@ -53,6 +55,10 @@ export class SimDisk {
   }
 
   latencyUs(): number {
+    return Math.max(0, this.hangsUntilUs - this.world.nowUs) + this.#ownLatencyUs()
+  }
+
+  #ownLatencyUs(): number {
     const { syncMs, hiccupEvery, exact } = this.fault
     if (exact) return syncMs * 1_000
     const slow = hiccupEvery > 0 && this.random.below(hiccupEvery) === 0
@@ -123,7 +129,8 @@ export class DiskArea {
       return new Promise((resolve) => process.inputAfter(10, resolve))
     }
     const { nowUs } = disk.world
-    this.#busyUntilUs = Math.max(nowUs, this.#busyUntilUs) + disk.latencyUs()
+    const hangsUs = Math.max(0, disk.hangsUntilUs - nowUs)
+    this.#busyUntilUs = Math.max(nowUs + hangsUs, this.#busyUntilUs) + disk.latencyUs() - hangsUs
     return new Promise((resolve) => {
       disk.world.at(this.#busyUntilUs - nowUs, () => {
         this.#flush(write)

@@ -107,6 +107,19 @@ export class Host implements TransportEndpoint {
     this.#checks.disks.set(id, this.log)
   }
 
+  /** Copies the disk. @returns a function that stops the machine and sets its disk back to the copy */
+  backUp(): () => void {
+    const log = this.log.copy()
+    const state = new Map([...this.#state].map(([number, rows]) => [number, rows.copy()]))
+    return () => {
+      this.crash(true)
+      this.#checks.setBacks.add(this.id!)
+      this.log.restore(log)
+      this.#state = state
+      for (const rows of state.values()) rows.open()
+    }
+  }
+
   get up(): boolean {
     return this.process?.alive === true
   }

@@ -23,6 +23,15 @@ export class DurableLog {
   /** True when the hard state can't be read. */
   lost = false
 
+  copy(): DurableLog {
+    return Object.assign(new DurableLog(), this, { entries: [...this.entries] })
+  }
+
+  /** Sets the log back to a copy. */
+  restore(copy: DurableLog): void {
+    Object.assign(this, copy.copy())
+  }
+
   get last(): number {
     return this.entries.at(-1)?.index ?? this.snapshot?.index ?? 0
   }

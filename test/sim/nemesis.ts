@@ -142,6 +142,13 @@ export class Nemesis {
       }
       case 'damage':
         return this.#damage(victim)
+      case 'setBack':
+        return this.#setBack(victim)
+      case 'hangingDisk': {
+        const endUs = world.nowUs + random.between(300, 12_000) * 1_000
+        victim.disk.hangsUntilUs = Math.min(endUs, (plan.faultsUntilMs + 2_000) * 1_000)
+        return true
+      }
       case 'transfer': {
         const leader = simulation.leader()
         if (leader === undefined) return false
@@ -179,6 +186,29 @@ export class Nemesis {
       log.damage(this.#random.between(Math.max(first, log.last - 30), log.last))
     }
     this.#later(() => victim.start())
+    return true
+  }
+
+  /**
+   * Copies the disks of one or several machines, and later sets them back together. Several may
+   * leave a cluster that only a person can recover.
+   */
+  #setBack(victim: Host): boolean {
+    const { hosts, checks } = this.#simulation
+    const several = this.#random.chance(0.15)
+    const victims = hosts.filter((host) => host === victim || (several && this.#random.chance(0.6)))
+    const isBusy = () => hosts.some(({ id, log }) => log.damaged || checks.setBacks.has(id!))
+    if (isBusy()) return false
+    const setBacks = victims.map((host) => host.backUp())
+    this.#later(() => {
+      const hasAll = (host: Host) => host !== victim && checks.isComplete(host.id!)
+      if (!several && (isBusy() || !hosts.some(hasAll))) return
+      this.#simulation.world.log?.(`set back: ${victims.map(({ id }) => id)}`)
+      if (victims.length > 1 || isBusy() || !hosts.some(hasAll))
+        checks.excuse('several disks are set back')
+      for (const setBack of setBacks) setBack()
+      for (const host of victims) host.start()
+    })
     return true
   }
 

@@ -26,7 +26,10 @@ export const FAULTS = [
   'transfer',
 ] as const
 
-export type FaultKind = (typeof FAULTS)[number]
+/** Drawn from a stream of their own. */
+const ACCIDENTS = ['setBack', 'hangingDisk'] as const
+
+export type FaultKind = (typeof FAULTS | typeof ACCIDENTS)[number]
 
 export interface Plan {
   seed: number
@@ -86,6 +89,11 @@ export function planOf(seed: number): Plan {
     FAULTS.filter(() => random.chance(share)),
     random,
   )
+  const accidents = new Rng(seed, 'accidents')
+  const isSpare = !faults.some((kind) => EXCLUSIVE.includes(kind))
+  for (const kind of ACCIDENTS) {
+    if (accidents.chance(0.3) && (kind !== 'setBack' || isSpare)) faults.push(kind)
+  }
   const storms = faults.includes('linkStorm')
   return {
     seed,

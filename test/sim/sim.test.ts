@@ -40,7 +40,17 @@ test('sim: hundreds of clusters keep every promise in bad weather', async () => 
   expect(each('snapshots')).toBeGreaterThan(0.3)
   expect(each('changes')).toBeGreaterThan(0.3)
   expect(each('sealed'), 'states whose roots were compared').toBeGreaterThan(5)
-  for (const fault of ['damage', 'diskLoss', 'diskFull', 'blackout', 'partition', 'oneWay']) {
+  for (const fault of [
+    'damage',
+    'diskLoss',
+    'diskFull',
+    'blackout',
+    'partition',
+    'oneWay',
+    'setBack',
+    'hangingDisk',
+    'shown',
+  ]) {
     expect(counts[fault], fault).toBeGreaterThan(0)
   }
   expect(each('undecided'), 'histories that were too hard to check').toBeLessThan(0.02)
@@ -63,6 +73,9 @@ test('sim: the consensus core alone keeps every promise under random schedules',
   expect(each('reads')).toBeGreaterThan(1)
   expect(each('damages')).toBeGreaterThan(1)
   expect(each('changes')).toBeGreaterThan(1)
+  expect(each('forgeries')).toBeGreaterThan(1)
+  expect(each('shown'), 'set-backs that were noticed in time').toBeGreaterThan(0.03)
+  expect(each('excused'), 'runs that end with only one check').toBeLessThan(0.35)
 })
 
 test('sim: equal seeds are equal runs, traced or not', async () => {

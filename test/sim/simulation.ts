@@ -146,7 +146,7 @@ export function runSeed(seed: number, options: RunOptions = {}): RunResult {
     simulation.start()
     if (scenario === undefined) runFaults(simulation, nemesis)
     else Stage.play(scenario, simulation)
-    if (world.failure === undefined) clients.check()
+    if (world.failure === undefined && !checks.isExcused) clients.check()
   } finally {
     watch(undefined)
   }
@@ -169,6 +169,8 @@ export function runSeed(seed: number, options: RunOptions = {}): RunResult {
       snapshots: simulation.network.snapshots,
       changes: simulation.operator.changes,
       sealed: checks.sealed,
+      shown: checks.setBacks.shown,
+      excused: Number(checks.isExcused),
       lives: simulation.hosts.reduce((sum, { lives }) => sum + lives, 0),
       ...clients.counts,
       ...nemesis.counts,
@@ -189,7 +191,8 @@ function runFaults(simulation: Simulation, nemesis: Nemesis): void {
   clients.finish()
   let recovered = false
   const look = () => {
-    recovered = simulation.missing === undefined
+    const hasRun = checks.isExcused && world.nowUs > faultsUntilUs + 2e6
+    recovered = hasRun || simulation.missing === undefined
     world.at(20_000, look)
   }
   look()

@@ -280,7 +280,8 @@ export class Authority implements Part, ProposalReceiver {
             if (outcome.status === 'done') {
               return decodeResult(command.type, outcome.result) as ResultOf<C['type']>
             }
-            if (outcome.status === 'unknownSession') {
+            // Numbers are used twice if this process was resumed from a snapshot of its machine.
+            if (outcome.status === 'unknownSession' || outcome.status === 'forgotten') {
               this.#session.forget(session)
               if (sent.uncertain) throw unknown('its session has expired')
               // The command was certainly not applied, so it can be sent again in a new session.

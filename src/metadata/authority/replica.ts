@@ -78,6 +78,7 @@ export class Replica implements Part {
   refusal: string | undefined
   #runner: RaftRunner
   #machine: MetadataMachine
+  #transport: Transport | undefined
 
   constructor(components: ReplicaComponents, init: ReplicaInit) {
     this.#components = components
@@ -120,6 +121,11 @@ export class Replica implements Part {
 
   get machine(): MetadataMachine {
     return this.#machine
+  }
+
+  /** The members, perhaps including this node, whose id two running nodes use now. */
+  get clones(): NodeId[] {
+    return this.#transport?.clones?.() ?? []
   }
 
   get view(): View {
@@ -178,6 +184,7 @@ export class Replica implements Part {
     const { makeTransport, log, feed: _feed, sealing: _sealing, ...components } = this.#components
     const { path: _path, clusterId: _clusterId, ...init } = this.#init
     const transport = makeTransport()
+    this.#transport = transport
     const machine = this.#machine
     return new RaftRunner(
       { ...components, log: this.#makeLog(), machine, transport, logger: log },

@@ -36,7 +36,7 @@ export class Sent implements Proposal {
 /** The error that `execute` throws for an outcome other than `done`. */
 export function failureOf(outcome: Outcome): DpsError {
   if (outcome.status === 'refused') return refusal(outcome)
-  return unknown(outcome.status === 'forgotten' ? 'its answer is no longer known' : outcome.status)
+  return unknown(outcome.status)
 }
 
 function refusal({ code, message, hint }: Outcome & { status: 'refused' }): DpsError {

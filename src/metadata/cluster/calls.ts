@@ -270,6 +270,7 @@ export class MemberServer {
       heard,
       failed: status.state === 'failed',
       healing: status.healing,
+      ...(status.diverged && { diverged: true }),
       level: FEATURE_LEVEL,
     }
   }

@@ -191,6 +191,8 @@ export interface Probe {
   failed: boolean
   /** True if the log or state was damaged. The replica then doesn't vote yet. */
   healing: boolean
+  /** True if the member has stepped aside, because the majority has another past. */
+  diverged?: boolean
   /** The feature level of the member's program. */
   level: number
 }

@@ -41,6 +41,8 @@ export interface Membership {
   members: readonly MemberAddress[]
   /** True if this node knows that it was removed from the cluster. */
   removed: boolean
+  /** Set once this node has stepped aside, because the majority has another past. */
+  diverged?: true
   /** True once the log has been written. If the log is missing later, this node's votes are lost. */
   started: boolean
   /** Set while files of the former membership still have to be imported. */
@@ -131,7 +133,7 @@ export class MemberDir {
 
   /** Changes fields of the current membership on disk. */
   async update(
-    change: Partial<Pick<Membership, 'removed' | 'started' | 'members'>>,
+    change: Partial<Pick<Membership, 'removed' | 'diverged' | 'started' | 'members'>>,
   ): Promise<void> {
     const next = { ...this.#current, ...change }
     if (isDeepStrictEqual(next, this.#current)) return
@@ -236,7 +238,8 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
       hint: 'use the dps-node version that wrote it, or a newer one',
     })
   }
-  const { clusterId, nodeId, boot, mode, members, removed, started, pendingImport } = value
+  const { clusterId, nodeId, boot, mode, members, removed, diverged, started, pendingImport } =
+    value
   const isWhole =
     value.format === MEMBER_FORMAT &&
     typeof clusterId === 'string' &&
@@ -254,6 +257,7 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
     mode,
     members,
     removed,
+    ...(diverged === true && { diverged }),
     started,
     ...(pendingImport === undefined ? {} : { pendingImport }),
   }

@@ -165,6 +165,7 @@ export class ClusterMembership {
         // it.
         const canWait = 2 * others.length > voters.length
         const nowMs = this.#components.clock.monotonicMs()
+        if (this.current.diverged) return
         if (replica !== this.replica || !canWait || nowMs - this.#healedMs < HEAL_EVERY_MS) return
         this.#healedMs = nowMs
         // The new log may be empty. Until it contains the members again, use the current ones.
@@ -303,6 +304,7 @@ export class ClusterMembership {
     if (status === undefined) return
     this.members.setConfiguration(status.configuration)
     this.#saveMembers()
+    if (status.diverged) this.#saveDivergence()
     if (this.leader !== undefined) this.#leaderlessSinceMs = undefined
     else this.#leaderlessSinceMs ??= this.#components.clock.monotonicMs()
     this.#notify()
@@ -361,6 +363,19 @@ export class ClusterMembership {
         if (replica === this.replica) await this.dir.update({ members })
       })
       .catch((err) => this.#log.warn({ err }, 'the list of the members could not be saved'))
+  }
+
+  /**
+   * Records that this node has stepped aside. After a restart it might not see the difference any more, and
+   * would let the leader replace its state.
+   */
+  #saveDivergence(): void {
+    const replica = this.replica
+    void this.#moving
+      .run(async () => {
+        if (replica === this.replica) await this.dir.update({ diverged: true })
+      })
+      .catch((err) => this.#log.warn({ err }, 'could not record that this node has stepped aside'))
   }
 
   #notify(): void {

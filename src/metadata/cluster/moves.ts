@@ -24,6 +24,7 @@ import type { ClusterMembership } from './membership.js'
 import { onlyCopiesOf, onlyCopyPaths } from './only-copies.js'
 import { rebuildCluster } from './rebuild-move.js'
 import { assessRecovery, buildRecovered, openWhole } from './recover.js'
+import { DIVERGED_HINT } from './status.js'
 import type {
   JoinOutcome,
   LeaveOutcome,
@@ -125,6 +126,11 @@ export class ClusterMoves {
     const { membership } = this.#components
     const { clusterId } = token
     const known = membership.current
+    if (membership.status()?.diverged) {
+      throw new DpsError('FAILED_PRECONDITION', 'this node has changes that its cluster has lost', {
+        hint: DIVERGED_HINT,
+      })
+    }
     if (known.clusterId === clusterId && !known.removed) {
       const isLed = membership.status()?.leader !== undefined
       if (isLed || (await this.#isStillMember(token, options))) {

@@ -74,13 +74,22 @@ export async function assessRecovery(
       'this node is a cluster of one: there is nothing to recover',
     )
   }
+  if (own.diverged || own.conflictWith !== undefined) {
+    // The others can't repair this node, however many of them answer.
+    const lost = others.map(peerOf)
+    const warnings = [
+      'the other members have another past: their changes since the two separated are not in the new cluster',
+      `no longer members: ${lost.join(', ')}; they must leave their cluster, and join again by invitation`,
+    ]
+    return { lost, warnings }
+  }
   const probes = new Map<NodeId, Probe>()
   await Promise.all(
     others.map(async (id) => {
       const probe = await client
         ?.probe(peerOf(id), clusterId, { ...options, timeoutMs: PROBE_TIMEOUT_MS })
         .catch(() => undefined)
-      if (probe?.nodeId === id) probes.set(id, probe)
+      if (probe?.nodeId === id && !probe.diverged) probes.set(id, probe)
     }),
   )
   options.signal?.throwIfAborted()

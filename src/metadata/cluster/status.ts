@@ -1,5 +1,5 @@
 /** Combines what this node and its leader know for `cluster status`. */
-import { type AbortOptions, DAY_MS, DpsError } from '../../base/index.js'
+import { type AbortOptions, DAY_MS, DpsError, toDpsError } from '../../base/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/cluster-clock.js'
 import type { MemberClient } from './calls.js'
@@ -21,6 +21,10 @@ const LEADERLESS_MS = 5_000
 /** No disk that works takes this many milliseconds for a write. */
 const STALLED_MS = 30_000
 
+/** The way back into the cluster for a node whose past differs from the majority's. */
+export const DIVERGED_HINT =
+  'read docs/recovery.md. Save the files of this node before it leaves the cluster and joins again: dps-node get --stale / -o rescued'
+
 export interface StatusInput {
   membership: ClusterMembership
   peerId: string
@@ -41,26 +45,37 @@ export async function clusterStatus(
   const { current, members } = membership
   const { clusterId, nodeId, removed } = current
   const probes = new Map<string, Probe>()
+  /** The members that don't know this node. */
+  const strangers: string[] = []
   if (own !== undefined) probes.set(peerId, own)
   if (client !== undefined) {
     await Promise.all(
       members.others().map(async (other) => {
         const probe = await client
           .probe(other, clusterId, { ...options, timeoutMs: PROBE_TIMEOUT_MS })
-          .catch(() => undefined)
+          .catch((error) => {
+            if (toDpsError(error).code === 'PERMISSION_DENIED') strangers.push(other)
+            return undefined
+          })
         if (probe !== undefined) probes.set(other, probe)
       }),
     )
     options.signal?.throwIfAborted()
   }
-  const leaderId = leaderOf(own, probes)
+  // A node that has stepped aside follows no leader.
+  const leaderId = own?.diverged ? undefined : leaderOf(own, probes)
   const led = leaderId === undefined ? undefined : probes.get(peerOf(leaderId))
   // The leader observes the other members. Without a leader, or without a network to ask it, a member that
   // doesn't answer is shown as offline.
   const isAway = (nodeId: NodeId) =>
     (leaderId === undefined || client === undefined) && !probes.has(peerOf(nodeId))
   const shown = shownMembers({ membership, probes, led, isAway })
-  const warnings = [...known, ...silentOnes(shown), ...olderOnes(shown, probes)]
+  const warnings = [
+    ...known,
+    ...(leaderId === undefined ? [] : separateOnes(shown, probes, strangers)),
+    ...(own?.diverged ? [] : silentOnes(shown)),
+    ...olderOnes(shown, probes),
+  ]
   if (client === undefined && shown.length > 1) {
     const message = 'no node is running here: this is its last known state'
     warnings.unshift({ message, hint: 'start it with: npx dps-node', problem: false })
@@ -184,15 +199,44 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
     ]
   }
   const status = membership.status()
+  if (current.diverged || status?.diverged) {
+    return [
+      {
+        message:
+          'this node has stepped aside: it has changes that the majority has lost, probably because other members were restored from backups',
+        hint: DIVERGED_HINT,
+        problem: true,
+      },
+    ]
+  }
   const warnings: ClusterWarning[] = []
   if (status === undefined && membership.failure === undefined) return warnings
   const failure = replicaFailureOf(membership)
   if (failure !== undefined)
     warnings.push({ message: failure.message, hint: failure.hint ?? '', problem: true })
   if (status?.healing) {
+    const cause =
+      status.setBacks > 0
+        ? 'this node was set back to an earlier state'
+        : 'the log of this node was damaged or set back'
     warnings.push({
-      message: 'the log of this node was damaged: it does not vote until it has caught up',
+      message: `${cause}: it does not vote until it has caught up`,
       hint: '',
+      problem: true,
+    })
+  }
+  if (status?.conflictWith !== undefined) {
+    warnings.push({
+      message: `this node and ${nameOf(membership, status.conflictWith)} have different pasts, and no majority has decided between them`,
+      hint: 'start all members; if that does not help, read docs/recovery.md',
+      problem: true,
+    })
+  }
+  for (const nodeId of membership.replica?.clones ?? []) {
+    const name = nodeId === current.nodeId ? 'this node' : nameOf(membership, nodeId)
+    warnings.push({
+      message: `the data directory of ${name} was cloned: two running nodes have its identity`,
+      hint: 'stop the copy. To add a node, start it with an empty data directory and invite it: dps-node cluster invite',
       problem: true,
     })
   }
@@ -204,7 +248,7 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
   if (refusal !== undefined) {
     warnings.push({
       message: `this node can't catch up: ${refusal}`,
-      hint: 'compare the blocks of all members with: dps-node history ls',
+      hint: 'if members were restored from backups, read docs/recovery.md; compare the blocks of all members with: dps-node history ls',
       problem: true,
     })
   }
@@ -243,7 +287,7 @@ export function clockWarnings(
 ): ClusterWarning[] {
   return deviations.map(({ nodeId, aheadMs }) => {
     const isOwn = nodeId === membership.current.nodeId
-    const name = membership.members.recordOf(nodeId)?.name || peerOf(nodeId)
+    const name = nameOf(membership, nodeId)
     const where = aheadMs > 0 ? 'ahead of' : 'behind'
     return {
       message: `the clock of ${isOwn ? 'this node' : name} is ${roughly(Math.abs(aheadMs))} ${where} the other voters' clocks`,
@@ -291,6 +335,29 @@ function roughly(ms: number): string {
   return minutes < 2_880
     ? `${Math.round(minutes / 60)} hours`
     : `${Math.round(minutes / 1440)} days`
+}
+
+function nameOf(membership: ClusterMembership, nodeId: NodeId): string {
+  return membership.members.recordOf(nodeId)?.name || peerOf(nodeId)
+}
+
+/** Members that run, but take no part because they have another past. */
+function separateOnes(
+  members: readonly ClusterMember[],
+  probes: ReadonlyMap<string, Probe>,
+  strangers: readonly string[],
+): ClusterWarning[] {
+  return members.flatMap(({ name, peerId, state }) => {
+    const who = name || peerId
+    if (probes.get(peerId)?.diverged) {
+      const message = `${who} has stepped aside: it has changes that this cluster has lost`
+      return [{ message, hint: `see what to do on ${who}: dps-node status`, problem: false }]
+    }
+    // A member that is only behind learns of the others from the leader, and is online meanwhile.
+    if (!strangers.includes(peerId) || state === 'online' || state === 'joining') return []
+    const message = `${who} runs, but does not know this node: it may have been restored from a backup that is older than this member`
+    return [{ message, hint: 'read docs/recovery.md', problem: false }]
+  })
 }
 
 /** Members whose program doesn't know all commands that others know. The cluster can't use these yet. */

@@ -109,7 +109,8 @@ export class ClusterUpkeep implements Part {
     const { membership, isMoving, resume } = this.#components
     await this.#shareAddresses()
     const status = membership.status()
-    if (status === undefined || isMoving()) return
+    // A node that has stepped aside keeps its replica open, even after a removal: its files must stay readable.
+    if (status === undefined || status.diverged || isMoving()) return
     if (await this.#checkRemoved(signal)) return
     if (status.leader === undefined) return
     if (status.role === 'leader') {

@@ -47,7 +47,10 @@ export type Outcome =
   | { status: 'done'; result: Uint8Array }
   | { status: 'refused'; code: ErrorCode; message: string; hint: string }
   | { status: 'unknownSession' }
-  /** The command was applied, but its answer was deleted after the proposer had confirmed receiving it. */
+  /**
+   * The number was used before. Its answer was deleted after the proposer had confirmed receiving it, or
+   * belongs to another command.
+   */
   | { status: 'forgotten' }
   | { status: 'tooManyOpen' }
 

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { DpsError } from '../../base/index.js'
 import type { SnapshotMeta, StateInstall } from '../../raft/index.js'
 import { decodeSnapshotHead, decodeSnapshotTail, encodeMark, type StateMark } from './codec.js'
@@ -107,6 +108,10 @@ export class GenerationInstall implements StateInstall {
     const { index, term } = this.meta
     if (mark.index !== index || mark.term !== term) {
       throw broken(`of index ${mark.index}, term ${mark.term} instead of ${index}, ${term}`)
+    }
+    // Raft checks later changes of members against the configuration in `meta`.
+    if (!isDeepStrictEqual(mark.configuration, this.meta.configuration)) {
+      throw broken('its members are not those that were announced')
     }
     this.#mark = mark
   }

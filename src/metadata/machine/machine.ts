@@ -19,7 +19,14 @@ import {
 } from '../../raft/index.js'
 import type { Change } from '../changes/feed.js'
 import { apply } from './apply.js'
-import { decodeEntry, decodeMark, encodeMark, type StateMark } from './codec.js'
+import {
+  decodeEntry,
+  decodeMark,
+  encodeMark,
+  encodeOutcome,
+  type Outcome,
+  type StateMark,
+} from './codec.js'
 import { COMMAND_NUMBERS } from './command-numbers.js'
 import { schemaAfter } from './commands.js'
 import { GenerationInstall } from './install.js'
@@ -326,7 +333,12 @@ export class MetadataMachine implements StateMachine, View {
       this.#mark = markAt(mark, index, term, mark.timeMs)
       return undefined
     }
-    const { timeMs: leadersMs, confirmedMs, proposal } = decodeEntry(entry.data)
+    const decoded = unlessMalformed(entry.data)
+    if ('status' in decoded) {
+      this.#mark = markAt(mark, index, term, mark.timeMs)
+      return encodeOutcome(decoded)
+    }
+    const { timeMs: leadersMs, confirmedMs, proposal } = decoded
     // The clocks of leaders differ, but only a correction sets the state's time back.
     const isCorrection = proposal.tag === COMMAND_NUMBERS.correctTime
     const timeMs = isCorrection ? leadersMs : Math.max(mark.timeMs, leadersMs)
@@ -505,5 +517,19 @@ export class MetadataMachine implements StateMachine, View {
   #generation(): StateGeneration {
     if (this.#current === undefined) throw new DpsError('UNAVAILABLE', 'the state is not open')
     return this.#current
+  }
+}
+
+/**
+ * Decodes an entry. Every replica refuses a malformed one in the same way, so it need not stop them.
+ *
+ * @throws UNIMPLEMENTED for the format of a newer program
+ */
+function unlessMalformed(data: Uint8Array): ReturnType<typeof decodeEntry> | Outcome {
+  try {
+    return decodeEntry(data)
+  } catch (error) {
+    if (!(error instanceof DpsError) || error.code !== 'INVALID_ARGUMENT') throw error
+    return { status: 'refused', code: error.code, message: error.message, hint: '' }
   }
 }

@@ -1,4 +1,5 @@
 /** Decides whether a command of a session is new or was answered before (Raft dissertation, section 6.3). */
+import { crc32c } from '../../base/index.js'
 import { encodeOutcome, type Proposal, SESSIONS } from '../machine/codec.js'
 import type { Draft } from '../machine/draft.js'
 import { type KeyText, keyOf, PREFIX } from '../machine/keys.js'
@@ -8,6 +9,13 @@ export const SESSION_WINDOW = 4096
 
 /** An unused session is deleted after this time, which is much longer than any retry. */
 export const SESSION_TTL_MS = 3_600_000
+
+/**
+ * A stored answer begins with this byte, which is no status of an outcome, and the checksum of its
+ * command. Answers that earlier versions stored have neither.
+ */
+const CHECKED = 0xff
+const HEAD_BYTES = 5
 
 export function sessionKey(session: number): KeyText {
   return keyOf(PREFIX.sessions, session)
@@ -42,9 +50,24 @@ export function claim(view: Draft, proposal: Proposal, timeMs: number): Uint8Arr
   }
   view.putRecord(key, used, SESSIONS)
   // After retries, numbers can arrive out of order: a number below the highest may still be new.
-  return seq <= highest ? view.get(outcomeKey(session, seq))?.bytes : undefined
+  const stored = seq <= highest ? view.get(outcomeKey(session, seq))?.bytes : undefined
+  if (stored?.[0] !== CHECKED) return stored
+  // A resumed snapshot of a virtual machine uses its numbers again, for other commands.
+  const isSame = Buffer.compare(stored.subarray(0, HEAD_BYTES), headOf(proposal, 0)) === 0
+  return isSame ? stored.subarray(HEAD_BYTES) : encodeOutcome({ status: 'forgotten' })
 }
 
-export function remember(view: Draft, { session, seq }: Proposal, outcome: Uint8Array): void {
-  view.putNew(outcomeKey(session, seq), outcome)
+export function remember(view: Draft, proposal: Proposal, outcome: Uint8Array): void {
+  const stored = headOf(proposal, outcome.byteLength)
+  stored.set(outcome, HEAD_BYTES)
+  view.putNew(outcomeKey(proposal.session, proposal.seq), stored)
+}
+
+/** The beginning of a stored answer, followed by `roomBytes` zeros. */
+function headOf({ tag, body }: Proposal, roomBytes: number): Uint8Array {
+  const checksum = body.byteLength === 0 ? tag : crc32c(body, tag)
+  const bytes = new Uint8Array(HEAD_BYTES + roomBytes)
+  bytes[0] = CHECKED
+  for (let at = 1; at < HEAD_BYTES; at++) bytes[at] = checksum >>> (8 * (HEAD_BYTES - 1 - at))
+  return bytes
 }

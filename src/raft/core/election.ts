@@ -1,6 +1,7 @@
 /** Campaigns and votes. Pre-vote and check-quorum are always enabled, and only work together. */
 import { assert } from '../../base/index.js'
 import type { NodeId } from './configuration.js'
+import { isRefusedCandidate } from './conflicts.js'
 import { becomeLeader } from './leader.js'
 import type { RaftState } from './node-state.js'
 import type { Vote } from './tracker.js'
@@ -110,8 +111,9 @@ export function onVoteRequest(state: RaftState, message: Message & { type: 'vote
   // vote as `uncompared`. The candidate then needs enough compared votes from others (see
   // `Tracker.voteResult`).
   const compared = state.healing === undefined
-  if (!canVote || (compared && !state.log.isUpToDate(lastIndex, lastTerm))) {
-    learnCommit(state, message.commit, message.commitTerm)
+  const isRefused = isRefusedCandidate(state, from, lastTerm)
+  if (!canVote || isRefused || (compared && !state.log.isUpToDate(lastIndex, lastTerm))) {
+    if (!isRefused) learnCommit(state, message.commit, message.commitTerm)
     rejectVote(state, from, pre)
     return
   }

@@ -1,8 +1,9 @@
-import { assert } from '../../base/index.js'
 import type { NodeId } from './configuration.js'
+import { CONFLICT_CONTEXT, namedEntry, onConflictDecided } from './conflicts.js'
 import { campaign } from './election.js'
 import type { RaftState } from './node-state.js'
 import type { Message } from './types.js'
+import { defectOfChanges } from './validation.js'
 
 export function tickFollower(state: RaftState): void {
   state.electionElapsed++
@@ -33,6 +34,7 @@ export function stepFollower(state: RaftState, message: Message): void {
       return
     case 'readIndexReply':
       if (message.heal) onHealingTarget(state, message.context, message.index)
+      else if (message.context === CONFLICT_CONTEXT) onConflictDecided(state, message.from)
       else state.readStates.push({ context: message.context, index: message.index })
       return
     default:
@@ -45,30 +47,37 @@ export function stepFollower(state: RaftState, message: Message): void {
  * the election timer restarts.
  */
 export function heardFromLeader(state: RaftState, from: NodeId): void {
-  const known = state.leader ?? from
-  assert(known === from, `one leader in term ${state.term}: ${known} and ${from}`)
+  state.conflict = undefined
   if (state.role !== 'follower' || state.leader !== from) state.follow(state.term, from)
   state.electionElapsed = 0
 }
 
-export function onAppend(state: RaftState, message: Message & { type: 'append' }): void {
+/** @returns what is wrong with the message, if it was ignored */
+export function onAppend(
+  state: RaftState,
+  message: Message & { type: 'append' },
+): string | undefined {
   const { from, prevIndex, prevTerm, entries, commit } = message
   const { log } = state
   if (prevIndex < log.committed) {
     // Entries up to the commit index are the same in every leader's log, so there is nothing to
     // compare.
     state.send(from, { type: 'appendReply', rejected: false, index: log.committed })
-    return
+    return undefined
   }
-  const last = log.accept(prevIndex, prevTerm, entries)
+  const hasTerm = log.matches(prevIndex, prevTerm)
+  const isOther = log.hasOther(namedEntry(message)!)
+  const defect = hasTerm && !isOther ? defectOfChanges(state, message) : undefined
+  if (defect !== undefined) return defect
+  const last = hasTerm && isOther ? undefined : log.accept(prevIndex, prevTerm, entries)
   if (last !== undefined) {
     // Only the entries in this message are known to match the leader's; later ones in the log may
     // not.
     log.commitTo(Math.min(commit, last))
     state.send(from, { type: 'appendReply', rejected: false, index: last })
-    return
+    return undefined
   }
-  const hint = log.conflict(prevIndex, prevTerm)
+  const hint = log.conflict(hasTerm ? prevIndex - 1 : prevIndex, prevTerm)
   state.send(from, {
     type: 'appendReply',
     rejected: true,
@@ -77,17 +86,25 @@ export function onAppend(state: RaftState, message: Message & { type: 'append' }
     hintTerm: hint.term,
     lost: state.healing !== undefined,
   })
+  return undefined
 }
 
 export function onHeartbeat(state: RaftState, message: Message & { type: 'heartbeat' }): void {
-  const { from, commit, round } = message
-  const { healing, log } = state
+  const { from, commit, round, held } = message
+  const { log } = state
+  const acknowledged = Math.max(commit, held?.index ?? 0)
+  const isLost = acknowledged > log.last || (held !== undefined && log.hasOther(held))
+  // A node that heals already starts again if the loss goes beyond its target.
+  const covered = state.healing === undefined ? 0 : (state.healing.target ?? acknowledged)
+  if (isLost && acknowledged > covered) state.noticeSetBack()
+  const { healing } = state
   // After damage this log may be shorter than the leader believes, so the leader's commit index may
   // lie beyond its end.
   if (healing === undefined) log.commitTo(commit)
   // A read round only confirms that no later term exists, so a node with a damaged log may answer
   // it.
-  state.send(from, { type: 'heartbeatReply', round })
+  const last = log.lastTerm === state.term && { held: log.idAt(log.last) }
+  state.send(from, { type: 'heartbeatReply', round, ...last })
   if (healing !== undefined) {
     state.send(from, { type: 'readIndex', context: healing.context, heal: true })
   }

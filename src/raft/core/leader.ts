@@ -1,5 +1,6 @@
 import { assert, DpsError } from '../../base/index.js'
 import { type ConfigurationChange, changeConfiguration, type NodeId } from './configuration.js'
+import { CONFLICT_CONTEXT } from './conflicts.js'
 import { NotLeaderError } from './errors.js'
 import { Leadership } from './leadership.js'
 import type { RaftState } from './node-state.js'
@@ -8,6 +9,7 @@ import {
   commitAgreed,
   confirmReads,
   hasCommittedInTerm,
+  heartbeatFor,
   resumeSnapshot,
   sendHeartbeats,
 } from './replication.js'
@@ -27,9 +29,10 @@ export function becomeLeader(state: RaftState): void {
   assert(state.role === 'candidate', 'only a candidate is elected')
   const uncommitted = log.bytesBetween(log.committed, log.last)
   const leadership = new Leadership(log.last, uncommitted)
-  const pending = log.lastUnappliedConfiguration
-  leadership.leaving = pending?.kind === 'config' && excludes(pending.change, state.id)
+  const pending = log.unappliedConfigurations.at(-1)
+  leadership.leaving = pending !== undefined && excludes(pending.change, state.id)
   state.become('leader', state.id, leadership)
+  state.conflict = undefined
   tracker.startTracking(state.id, log.last)
   // Committing this entry also commits those of earlier terms, which might otherwise wait for ever.
   append(state, [{ kind: 'noop', index: log.last + 1, term: state.term }])
@@ -214,7 +217,10 @@ function onAppendReply(
     return
   }
   const { index } = message
-  assert(index <= log.last, `${message.from} acknowledged an entry that the leader doesn't have`)
+  if (index > log.last) {
+    state.noticeSetBack()
+    return
+  }
   const news = progress.acknowledged(index)
   if (!news && !(progress.state === 'probe' && progress.match === index)) return
   if (progress.state === 'probe') progress.becomeReplicate()
@@ -233,6 +239,22 @@ function onHeartbeatReply(
   progress: MemberProgress,
   message: Message & { type: 'heartbeatReply' },
 ): void {
+  const { log } = state
+  const { held, from } = message
+  const isUnknown = held !== undefined && (held.index > log.last || log.hasOther(held))
+  // The member has an entry that this leader wrote and has forgotten. But before an append has
+  // compared the two logs, the entry may also belong to another past with the same term.
+  const isCompared = progress.match > 0 || message.conflict
+  if (isUnknown && isCompared && held.term === state.term && held.index > log.committed) {
+    state.noticeSetBack()
+    return
+  }
+  if (message.conflict) {
+    // The member steps aside once a majority has confirmed this leader. It doesn't count as active,
+    // so a leader that most voters refuse steps down.
+    readAtLeader(state, CONFLICT_CONTEXT, from)
+    return
+  }
   progress.recentActive = true
   progress.paused = false
   if (progress.state === 'snapshot') {
@@ -242,7 +264,8 @@ function onHeartbeatReply(
     // finds out.
     progress.appendDue = true
   }
-  if (message.round > progress.confirmedRound) {
+  const confirms = !isUnknown && message.round <= state.leadership!.reads.round
+  if (confirms && message.round > progress.confirmedRound) {
     progress.confirmedRound = message.round
     confirmReads(state)
   }
@@ -256,7 +279,7 @@ export function notifyRemoved(state: RaftState, { kind, id }: ConfigurationChang
   const progress = state.tracker.progress.get(id)
   if (kind !== 'remove' || id === state.id || progress === undefined) return
   const commit = Math.min(progress.match, state.log.applied)
-  state.send(id, { type: 'heartbeat', commit, round: 0 })
+  state.send(id, heartbeatFor(state, progress, commit, 0))
 }
 
 /** Runs at the leader after a configuration took effect. */

@@ -5,14 +5,28 @@
  *     offset < … applied <= applying <= committed <= last
  *                                        stable   <= last
  */
-import { assert } from '../../base/index.js'
-import { type Entry, entryBytes, type SnapshotMeta } from './types.js'
+import { assert, crc32c } from '../../base/index.js'
+import {
+  type ConfigurationEntry,
+  type Entry,
+  type EntryId,
+  entryBytes,
+  type SnapshotMeta,
+} from './types.js'
 
 export interface LogStart {
   snapshot: SnapshotMeta
   entries: Entry[]
   commit: number
   applied: number
+}
+
+/** The CRC-32C of a command, or of the kind and the member of a change; 1 for a noop. Never 0. */
+function checksumOf(entry: Entry): number {
+  if (entry.kind === 'noop') return 1
+  const data =
+    entry.kind === 'command' ? entry.data : Buffer.from(`${entry.change.kind} ${entry.change.id}`)
+  return (data.length > 0 && crc32c(data)) || 2
 }
 
 export class RaftLog {
@@ -38,6 +52,8 @@ export class RaftLog {
   #bytes = 0
   /** Indexes of configuration entries above `applied`, ascending; at most one is uncommitted. */
   #configs: number[] = []
+  /** The last result of `idAt`. Most messages in a row name the same entry. */
+  #named: { entry: Entry; id: EntryId } | undefined
 
   constructor({ snapshot, entries, commit, applied }: LogStart) {
     this.#snapshot = snapshot
@@ -119,6 +135,45 @@ export class RaftLog {
     return this.term(index) === term
   }
 
+  idAt(index: number): EntryId {
+    const entry = this.#entries[index - this.#offset - 1]
+    if (entry === undefined) return { index, term: this.term(index) ?? 0, checksum: 0 }
+    if (this.#named?.entry !== entry) {
+      // All noops are equal, so the entry before them has to tell two pasts apart.
+      let at = index - this.#offset - 1
+      while (this.#entries[at]?.kind === 'noop') at--
+      const checksum = at < 0 ? 0 : checksumOf(this.#entries[at]!)
+      this.#named = { entry, id: { index, term: entry.term, checksum } }
+    }
+    return this.#named.id
+  }
+
+  /** Whether this log certainly has, or had before a compaction, another entry at that index. */
+  hasOther({ index, term, checksum }: EntryId): boolean {
+    if (term === 0 || index > this.last) return false
+    if (index < this.#offset) return term > this.#offsetTerm
+    if (!this.matches(index, term)) return true
+    const own = this.idAt(index).checksum
+    return checksum !== 0 && own !== 0 && checksum !== own
+  }
+
+  /** The position of the first of these entries that this log doesn't have; -1 if it has all. */
+  firstNew(entries: readonly Entry[]): number {
+    return entries.findIndex((entry) => {
+      const { index, term } = entry
+      const own = this.#entries[index - this.#offset - 1]
+      if (own !== undefined) return own.term !== term || checksumOf(own) !== checksumOf(entry)
+      return index > this.last || this.hasOther({ index, term, checksum: 0 })
+    })
+  }
+
+  /** The configuration entries that are not applied yet, in order. */
+  get unappliedConfigurations(): ConfigurationEntry[] {
+    return this.#configs.map(
+      (index) => this.#entries[index - this.#offset - 1] as ConfigurationEntry,
+    )
+  }
+
   /**
    * Whether a log that ends with this index and term holds every entry that this node may know as
    * committed (Raft paper, section 5.4.1).
@@ -152,12 +207,6 @@ export class RaftLog {
    */
   get commitLimit(): number {
     return this.#configs[0] ?? this.last
-  }
-
-  /** The configuration entry that will take effect last, if any is unapplied. */
-  get lastUnappliedConfiguration(): Entry | undefined {
-    const index = this.#configs.at(-1)
-    return index === undefined ? undefined : this.#entries[index - this.#offset - 1]
   }
 
   /** The entries from `from` on, up to `bytesMax`, but at least one if there is one. */
@@ -200,7 +249,7 @@ export class RaftLog {
    */
   accept(prevIndex: number, prevTerm: number, entries: readonly Entry[]): number | undefined {
     if (!this.matches(prevIndex, prevTerm)) return undefined
-    const skip = entries.findIndex(({ index, term }) => !this.matches(index, term))
+    const skip = this.firstNew(entries)
     if (skip !== -1) {
       const from = entries[skip]!.index
       if (from <= this.last) this.#truncate(from)

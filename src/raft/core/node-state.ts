@@ -5,7 +5,7 @@ import type { Leadership } from './leadership.js'
 import { RaftLog } from './log.js'
 import { type RaftInit, type RaftSettings, settingsOf } from './settings.js'
 import { Tracker } from './tracker.js'
-import type { Message, MessageBody, ReadState, Role } from './types.js'
+import type { EntryId, Message, MessageBody, ReadState, Role } from './types.js'
 
 /** The part of a damaged log that the node must recover before it votes and leads as usual. */
 export interface Healing {
@@ -15,6 +15,15 @@ export interface Healing {
    * has answered.
    */
   target: number | undefined
+}
+
+/** A leader whose log contradicts an entry that this node must not give up. */
+export interface Conflict {
+  readonly leader: NodeId
+  /** The leader's term. */
+  readonly term: number
+  /** This node's entry. */
+  readonly held: EntryId
 }
 
 /**
@@ -51,6 +60,12 @@ export class RaftState {
   leadership: Leadership | undefined
   /** Undefined when the log can be trusted. Invariant: a healing node is a follower. */
   healing: Healing | undefined
+  /** How often since the start a peer has shown that this node was set back. */
+  setBacks = 0
+  /** Set until this node hears a leader of a later term. */
+  conflict: Conflict | undefined
+  /** True once a majority is known to have another past. The node then takes no part any more. */
+  diverged: boolean
 
   /**
    * Ticks since this node last heard of the leader or started its campaign; at a leader, since the
@@ -76,6 +91,7 @@ export class RaftState {
     this.id = init.id
     this.settings = settingsOf(init)
     this.#random = init.random
+    this.diverged = init.diverged ?? false
     this.term = hardState.term
     this.vote = hardState.vote
     this.durableTerm = hardState.term
@@ -98,17 +114,18 @@ export class RaftState {
    */
   get promotable(): boolean {
     const { log, tracker, healing } = this
+    if (this.diverged) return false
     return tracker.isVoter(this.id) && log.installing === undefined && healing === undefined
   }
 
   /**
-   * The configuration after the change that is in the log but not yet in effect here, if there is
-   * one.
+   * The configuration after the changes that are in the log but not yet in effect here, if there
+   * are any.
    */
   get pendingConfiguration(): Configuration | undefined {
-    const entry = this.log.lastUnappliedConfiguration
-    if (entry?.kind !== 'config') return undefined
-    return changeConfiguration(this.tracker.configuration, entry.change)
+    const changes = this.log.unappliedConfigurations.map(({ change }) => change)
+    if (changes.length === 0) return undefined
+    return changes.reduce(changeConfiguration, this.tracker.configuration)
   }
 
   restartElectionTimer(): void {
@@ -150,6 +167,21 @@ export class RaftState {
   follow(term: number, leader: NodeId | undefined): void {
     this.enterTerm(term)
     this.become('follower', leader)
+  }
+
+  /**
+   * Called when a peer has shown that this node has forgotten entries, for example because its disk
+   * was restored from a backup. From now on its log counts as damaged. See
+   * docs/decisions/0080-members-that-were-set-back.md.
+   */
+  noticeSetBack(): void {
+    this.setBacks++
+    if (this.role !== 'follower') this.follow(this.term, undefined)
+    // The only voter would wait for ever, because no other member can lead.
+    const { voters } = this.tracker.configuration
+    if (this.leader === undefined && voters.every((id) => id === this.id)) return
+    const nonce = Math.floor(this.#random.next() * 2 ** 52).toString(36)
+    this.healing = { context: `heal/${this.term}/${this.setBacks}/${nonce}`, target: undefined }
   }
 
   /** Asserts the invariants of the fields. The cost grows only with the number of members. */

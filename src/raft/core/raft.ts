@@ -7,6 +7,7 @@
  */
 import { assert, DpsError } from '../../base/index.js'
 import type { Configuration, ConfigurationChange, NodeId } from './configuration.js'
+import { type LeaderMessage, refuseConflict } from './conflicts.js'
 import {
   campaign,
   countOwnVote,
@@ -42,6 +43,7 @@ import { replicate } from './replication.js'
 import type { RaftInit } from './settings.js'
 import { type RaftStatus, statusOf } from './status.js'
 import type { Entry, HardState, Message, ReadState, Ready, Role, SnapshotMeta } from './types.js'
+import { defectOf } from './validation.js'
 
 /** The outcome of a snapshot transfer that `ready` asked the runner to start. */
 export type SnapshotOutcome =
@@ -70,12 +72,13 @@ export class Raft {
   #hardState: HardState
   /** Role and leader at the last `ready`. A change needs a turn of the runner, which reports it. */
   #reported: { role: Role; leader: NodeId | undefined } = { role: 'follower', leader: undefined }
-  /** True from the end of healing until the next batch records it. */
-  #healed = false
+  /** Whether the mark of damage is on disk or in the current batch. */
+  #marked: boolean
 
   constructor(init: RaftInit) {
     this.#state = new RaftState(init)
     this.#hardState = this.#currentHardState()
+    this.#marked = this.#isHealing
     this.#state.check()
   }
 
@@ -104,6 +107,20 @@ export class Raft {
     return this.#state.log.committed
   }
 
+  /** See `RaftStatus`. */
+  get setBacks(): number {
+    return this.#state.setBacks
+  }
+
+  /** See `RaftStatus`. */
+  get diverged(): boolean {
+    return this.#state.diverged
+  }
+
+  get #isHealing(): boolean {
+    return this.#state.healing !== undefined
+  }
+
   get firstIndex(): number {
     return this.#state.log.first
   }
@@ -129,12 +146,21 @@ export class Raft {
     this.#state.check()
   }
 
-  /** Handles a message from another member. The transport has already checked the sender. */
-  step(message: Message): void {
+  /**
+   * Handles a message from another member. The transport has already checked the sender. No message
+   * that the codec accepts makes this throw.
+   *
+   * @returns what is wrong with the message, if it was ignored because no correct member sends it
+   */
+  step(message: Message): string | undefined {
     assert(message.to === this.id, `a message to ${message.to} reached ${this.id}`)
-    if (this.#agreeOnTerm(message)) this.#dispatch(message)
-    this.#settleHealing()
-    this.#state.check()
+    const state = this.#state
+    if (state.diverged) return undefined
+    let defect = defectOf(state, message)
+    if (defect === undefined && this.#agreeOnTerm(message)) defect = this.#dispatch(message)
+    if (isHealed(state)) state.healing = undefined
+    state.check()
+    return defect
   }
 
   /**
@@ -154,6 +180,10 @@ export class Raft {
       if (type === 'voteReply' && message.pre && message.granted) return true
       const leads = type === 'append' || type === 'heartbeat' || type === 'snapshot'
       state.follow(term, leads ? from : undefined)
+      // Only the leader of a term gets these, so this node has led a term that it has forgotten.
+      if (type === 'appendReply' || type === 'heartbeatReply' || type === 'readIndex') {
+        state.noticeSetBack()
+      }
     } else if (term < state.term) {
       this.#answerLowerTerm(message)
       return false
@@ -175,7 +205,8 @@ export class Raft {
     }
   }
 
-  #dispatch(message: Message): void {
+  /** @returns as `step` */
+  #dispatch(message: Message): string | undefined {
     const state = this.#state
     switch (message.type) {
       case 'vote':
@@ -187,27 +218,31 @@ export class Raft {
       case 'termNotice':
         break
       case 'append':
-        heardFromLeader(state, message.from)
-        onAppend(state, message)
-        break
       case 'heartbeat':
-        heardFromLeader(state, message.from)
-        onHeartbeat(state, message)
-        break
       case 'snapshot':
-        heardFromLeader(state, message.from)
-        onSnapshot(state, message)
-        break
+        return this.#fromLeader(message)
       default:
         if (state.role === 'leader') stepLeader(state, message)
         else stepFollower(state, message)
     }
+    return undefined
   }
 
-  #settleHealing(): void {
-    if (!isHealed(this.#state)) return
-    this.#state.healing = undefined
-    this.#healed = true
+  /** @returns as `step` */
+  #fromLeader(message: LeaderMessage): string | undefined {
+    const state = this.#state
+    const { leader, term } = state
+    if (leader !== undefined && leader !== message.from) {
+      // A voter has forgotten its vote. The next term ends both leaderships.
+      state.follow(term + 1, undefined)
+      return `term ${term} has another leader, ${leader}`
+    }
+    if (refuseConflict(state, message)) return undefined
+    heardFromLeader(state, message.from)
+    if (message.type === 'append') return onAppend(state, message)
+    if (message.type === 'heartbeat') onHeartbeat(state, message)
+    else onSnapshot(state, message)
+    return undefined
   }
 
   /** Campaigns at once, without an election timeout. Used at the first start and in tests. */
@@ -353,7 +388,7 @@ export class Raft {
       log.hasUnstable ||
       log.installing !== undefined ||
       log.hasApplicable ||
-      this.#healed ||
+      this.#marked !== this.#isHealing ||
       this.#hardStateChange() !== undefined ||
       this.#reported.role !== role ||
       this.#reported.leader !== leader
@@ -372,14 +407,14 @@ export class Raft {
     const snapshot = log.installing
     const committed = log.takeApplicable(state.settings.applyBytesMax)
     const voted = hardState !== undefined && this.#isPromise(hardState)
-    const healed = this.#healed
+    const marks = this.#marked !== this.#isHealing
     // A member that is told of its removal may leave. So the commit index must be on disk first:
     // otherwise this node might need that member's vote after a restart to learn of the removal.
     const changes = committed.some(({ kind }) => kind === 'config')
     if (changes) hardState ??= this.#currentHardState()
     this.#hardState = hardState ?? this.#hardState
     this.#reported = { role: state.role, leader: state.leader }
-    this.#healed = false
+    this.#marked = this.#isHealing
     this.#batch = {
       hardState: this.#hardState,
       lastIndex: log.last,
@@ -387,7 +422,7 @@ export class Raft {
       snapshot,
       handedOut: committed.at(-1)?.index ?? 0,
     }
-    const mustSync = voted || healed || changes || entries.length > 0 || snapshot !== undefined
+    const mustSync = voted || marks || changes || entries.length > 0 || snapshot !== undefined
     const readStates = this.takeReadStates()
     return {
       hardState,
@@ -398,7 +433,8 @@ export class Raft {
       committed,
       readStates,
       mustSync,
-      healed,
+      healed: marks && !this.#marked,
+      damaged: marks && this.#marked,
     }
   }
 

@@ -3,7 +3,7 @@ import { assert } from '../../base/index.js'
 import type { NodeId } from './configuration.js'
 import type { RaftState } from './node-state.js'
 import type { MemberProgress } from './progress.js'
-import { entryBytes } from './types.js'
+import { entryBytes, type MessageBody } from './types.js'
 
 /**
  * Prepares the appends that are due to each member. Runs when messages are taken, so that
@@ -49,7 +49,9 @@ function sendAppend(
   let bytes = 0
   for (const entry of entries) bytes += entryBytes(entry)
   const commit = log.announceable
-  state.send(to, { type: 'append', prevIndex, prevTerm, entries, commit })
+  const prevChecksum = log.idAt(prevIndex).checksum
+  const checked = prevChecksum !== 0 && { prevChecksum }
+  state.send(to, { type: 'append', prevIndex, prevTerm, ...checked, entries, commit })
   progress.sent(entries.length, bytes, commit)
   return true
 }
@@ -78,12 +80,25 @@ export function sendHeartbeats(state: RaftState): void {
   const round = leadership.reads.size > 0 ? leadership.reads.round : 0
   for (const id of tracker.others(state.id)) {
     const progress = tracker.progress.get(id)!
-    // At most the index that the member is known to hold: a heartbeat doesn't check whether the
-    // logs agree.
+    // At most the index that the member is known to hold: its later entries may be of other leaders.
     const commit = Math.min(progress.match, log.announceable)
-    state.send(id, { type: 'heartbeat', commit, round })
-    progress.sentCommit = Math.max(progress.sentCommit, commit)
+    const heartbeat = heartbeatFor(state, progress, commit, round)
+    state.send(id, heartbeat)
+    progress.sentCommit = Math.max(progress.sentCommit, heartbeat.commit)
   }
+}
+
+/** A heartbeat that lets the member check that it still has what it has acknowledged. */
+export function heartbeatFor(
+  { log }: RaftState,
+  { match }: MemberProgress,
+  commit: number,
+  round: number,
+): MessageBody & { type: 'heartbeat' } {
+  if (match === 0) return { type: 'heartbeat', commit, round }
+  const held = log.idAt(match)
+  // Without the term, a member that was set back could commit entries that were replaced since.
+  return { type: 'heartbeat', commit: held.term === 0 ? 0 : commit, round, held }
 }
 
 /**

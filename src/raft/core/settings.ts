@@ -31,6 +31,8 @@ export interface RaftStart {
 export interface RaftInit {
   id: NodeId
   start: RaftStart
+  /** True if this node has stepped aside before: see `RaftStatus.diverged`. @default false */
+  diverged?: boolean
   /** Source of the randomness in election timeouts. */
   random: Pick<Random, 'next'>
   /** Ticks without a leader before an election; each wait is drawn from [n, 2n). */
@@ -66,7 +68,7 @@ export interface RaftInit {
   announceTicks?: number
 }
 
-export type RaftSettings = Required<Omit<RaftInit, 'id' | 'start' | 'random'>>
+export type RaftSettings = Required<Omit<RaftInit, 'id' | 'start' | 'diverged' | 'random'>>
 
 const MIB = 2 ** 20
 

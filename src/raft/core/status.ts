@@ -30,6 +30,21 @@ export interface RaftStatus {
   snapshotIndex: number
   /** True while the log is damaged: the node can't lead, and its votes count as `uncompared`. */
   healing: boolean
+  /**
+   * How often since the start a peer has shown that this node had forgotten entries. It is then
+   * `healing`.
+   */
+  setBacks: number
+  /**
+   * The leader that this node refuses, because their logs contradict each other. It is not known yet
+   * which of the two has the majority on its side.
+   */
+  conflictWith: NodeId | undefined
+  /**
+   * True when a majority has committed other entries than this node. It has stepped aside: it keeps
+   * its log and state, and ignores all messages.
+   */
+  diverged: boolean
   /** Set only at a leader. */
   transferee: NodeId | undefined
   uncommittedBytes: number
@@ -66,6 +81,9 @@ export function statusOf(state: RaftState): RaftStatus {
     logBytes: log.sizeBytes,
     snapshotIndex: log.snapshot.index,
     healing: state.healing !== undefined,
+    setBacks: state.setBacks,
+    conflictWith: state.conflict?.leader,
+    diverged: state.diverged,
     transferee: leadership?.transferee,
     uncommittedBytes: leadership?.uncommittedBytes ?? 0,
     members,

@@ -42,6 +42,18 @@ export function entryBytes(entry: Entry): number {
   return entry.change.context.byteLength + entry.change.id.length + ENTRY_OVERHEAD_BYTES
 }
 
+/**
+ * Names an entry in a message. Index and term are enough while no disk is set back. A leader that
+ * was set back gives them to a second entry, and only the checksum tells the two apart.
+ */
+export interface EntryId {
+  index: number
+  /** 0 when the sender's log no longer has the entry. */
+  term: number
+  /** Of the entry's data; for a noop, of the last other entry before it. 0 when it is unknown. */
+  checksum: number
+}
+
 /** The data besides the log that must survive a crash. It is stored as one record. */
 export interface HardState {
   /** Highest term seen. Never decreases. */
@@ -94,7 +106,15 @@ export type MessageBody =
   | { type: 'voteReply'; pre: boolean; granted: true; compared: boolean }
   /** `commit`, `commitTerm`: those of the voter, as in a request. */
   | { type: 'voteReply'; pre: boolean; granted: false; commit: number; commitTerm: number }
-  | { type: 'append'; prevIndex: number; prevTerm: number; entries: Entry[]; commit: number }
+  /** `prevChecksum`: as in an `EntryId`. */
+  | {
+      type: 'append'
+      prevIndex: number
+      prevTerm: number
+      prevChecksum?: number
+      entries: Entry[]
+      commit: number
+    }
   /** The sender's log on disk holds the leader's entries up to `index`. */
   | { type: 'appendReply'; rejected: false; index: number }
   /**
@@ -110,9 +130,16 @@ export type MessageBody =
       hintTerm: number
       lost: boolean
     }
-  /** `round`: the read round that the reply will confirm; 0 for none. */
-  | { type: 'heartbeat'; commit: number; round: number }
-  | { type: 'heartbeatReply'; round: number }
+  /**
+   * `round`: the read round that the reply will confirm; 0 for none. `held`: the last entry that
+   * the receiver has acknowledged.
+   */
+  | { type: 'heartbeat'; commit: number; round: number; held?: EntryId }
+  /**
+   * `held`: the sender's last entry, if this leader wrote it. With `conflict`, the sender refuses
+   * this leader, and `held` is the entry in which their logs differ.
+   */
+  | { type: 'heartbeatReply'; round: number; held?: EntryId; conflict?: true }
   /** The receiver steps this message only after it has all bytes of the snapshot. */
   | { type: 'snapshot'; snapshot: SnapshotMeta }
   /** Tells the receiver to campaign at once, because the leader hands over to it. */
@@ -166,4 +193,9 @@ export interface Ready {
    * from the disk.
    */
   healed: boolean
+  /**
+   * True once, when a peer has shown that this node lost entries. The batch then also writes the
+   * mark of damage to the disk.
+   */
+  damaged: boolean
 }

@@ -194,7 +194,8 @@ export class CoreDriver {
     this.#init.observe()
   }
 
-  async #save({ hardState = this.#deferred, entries, snapshot, healed }: Ready): Promise<void> {
+  async #save(ready: Ready): Promise<void> {
+    const { hardState = this.#deferred, entries, snapshot, healed, damaged } = ready
     const { log, clock, receiver, metrics } = this.#components
     // Entries that were handed out belong to the old state. Wait until they are applied.
     if (snapshot !== undefined) await this.#applier.idle()
@@ -205,6 +206,7 @@ export class CoreDriver {
       ...(snapshot && {
         snapshot: { meta: snapshot, generation: receiver.generation(snapshot) },
       }),
+      ...(damaged && { damaged }),
       entries,
       healed,
       sync: true,

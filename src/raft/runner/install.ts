@@ -58,7 +58,7 @@ export class SnapshotReceiver {
    */
   #isKnown({ term, snapshot }: SnapshotMessage): boolean {
     const { raft } = this.#components
-    return term < raft.term || snapshot.index <= raft.committed
+    return raft.diverged || term < raft.term || snapshot.index <= raft.committed
   }
 
   /** See `Receiver.finishInstall`. */

@@ -37,12 +37,17 @@ const STUCK_DISK_MS = 10_000
 /** The least time for a handover. Elections may be much shorter, but the machine may be busy. */
 const HAND_OVER_MS_MIN = 500
 
+/** Time between two warnings about invalid messages, so that a member can't flood the log. */
+const WARN_EVERY_MS = 10_000
+
 /** The state that the listeners were last told. */
 interface Seen {
   role: Role
   term: number
   leader: NodeId | undefined
   configuration: Configuration
+  setBacks: number
+  diverged: boolean
 }
 
 export class RaftRunner implements Part {
@@ -63,6 +68,8 @@ export class RaftRunner implements Part {
   #reportFailure!: (error: DpsError) => void
   #parts: Parts | undefined
   #seen: Seen | undefined
+  /** Monotonic time of the last warning about an invalid message. */
+  #warnedMs = Number.NEGATIVE_INFINITY
   #stopping: Promise<void> | undefined
 
   constructor(components: RunnerComponents, init: RunnerInit) {
@@ -343,8 +350,8 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Calls the listener when the state, role, term, leader or configuration changed. @returns a
-   * function that removes the listener
+   * Calls the listener when the state, role, term, leader or configuration changed, and when this
+   * node turns out to be set back or diverged. @returns a function that removes the listener
    */
   onChange(listener: () => void): () => void {
     return this.#changes.on(listener)
@@ -384,7 +391,17 @@ export class RaftRunner implements Part {
     this.#heardMs.set(from, this.#components.clock.monotonicMs())
     // Drop entries while too many wait to be applied, to limit memory. The leader sends them again.
     if (message.type === 'append' && message.entries.length > 0 && driver.backlogged) return
-    this.#passToCore(() => raft.step(message))
+    this.#passToCore(() => {
+      const defect = raft.step(message)
+      if (defect !== undefined) this.#warnOfDefect(message, defect)
+    })
+  }
+
+  #warnOfDefect({ from, type }: Message, defect: string): void {
+    const { clock, logger } = this.#components
+    if (clock.monotonicMs() - this.#warnedMs < WARN_EVERY_MS) return
+    this.#warnedMs = clock.monotonicMs()
+    logger.warn({ peer: from, type }, `ignored a message of a member: ${defect}`)
   }
 
   get #isLive(): boolean {
@@ -459,11 +476,16 @@ export class RaftRunner implements Part {
   #observe(): void {
     if (!this.#isLive) return
     const { raft, reads, sender, driver, ticker } = this.#running()
-    const { role, term, leader, configuration } = raft
+    const { role, term, leader, configuration, setBacks, diverged } = raft
     const seen = this.#seen
     const same = seen?.role === role && seen.term === term && seen.leader === leader
-    if (same && seen.configuration === configuration) return
-    this.#seen = { role, term, leader, configuration }
+    const isSetBack = setBacks > (seen?.setBacks ?? 0)
+    const hasDiverged = diverged && seen?.diverged !== true
+    if (same && seen.configuration === configuration && !isSetBack && !hasDiverged) return
+    this.#seen = { role, term, leader, configuration, setBacks, diverged }
+    const { logger } = this.#components
+    if (isSetBack) logger.warn('this node was set back to an earlier state: it catches up now')
+    if (hasDiverged) logger.error('the majority has another past: this node has stepped aside')
     ticker.wake()
     if (seen !== undefined && seen.leader !== leader) this.#metrics.leaderChanged()
     if (!same) {

@@ -8,6 +8,7 @@ import { type Clock, DpsError, toDpsError } from '../../base/index.js'
 import { FrameReader, FrameWriter } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import type { NodeId } from '../core/configuration.js'
+import type { Clones } from './clones.js'
 import { RAFT_HEADER_BYTES_MAX } from './link.js'
 import {
   decodeFrame,
@@ -31,6 +32,7 @@ const HELLO_MS = 5000
 export interface IncomingComponents {
   clock: Pick<Clock, 'now'>
   log: Log
+  clones: Clones
   /** @throws DpsError with the reason why the stream is refused */
   check(peerId: string, hello: Hello): void
   /** Called when a new stream from a member was accepted. */
@@ -122,7 +124,11 @@ export class Incoming {
     } else if (this.#sessions.get(hello.from) !== session) {
       // The stream was refused or replaced. Ignore the frames that were still on their way.
     } else if (frame.kind === 'ping') {
-      session.writer.write({ header: encodePong(frame.number, this.#components.clock.now()) })
+      const { clock, clones } = this.#components
+      clones.heard(hello.from)
+      session.writer.write({
+        header: encodePong(frame.number, clock.now(), clones.has(hello.from)),
+      })
     } else if (frame.kind === 'message') {
       this.#receiver?.receive(messageFrom(frame.message, body(), hello))
     } else {
@@ -138,6 +144,14 @@ export class Incoming {
       this.#components.check(session.peerId, hello)
     } catch (error) {
       this.#refuse(session, toDpsError(error))
+      return
+    }
+    if (
+      hello.instance !== undefined &&
+      !this.#components.clones.admit(hello.from, hello.instance)
+    ) {
+      const error = new DpsError('ALREADY_EXISTS', `another running node has the id ${hello.from}`)
+      this.#refuse(session, error)
       return
     }
     const old = this.#sessions.get(hello.from)

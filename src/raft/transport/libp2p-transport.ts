@@ -21,6 +21,7 @@ import type { NodeId } from '../core/configuration.js'
 import type { SnapshotOutcome } from '../core/raft.js'
 import type { Message } from '../core/types.js'
 import type { StateSnapshot } from '../state-machine.js'
+import { Clones } from './clones.js'
 import { Incoming } from './incoming.js'
 import { type LinkSettings, type LinkStatus, MemberLink, RAFT_PROTOCOL } from './link.js'
 import type { Hello } from './message-codec.js'
@@ -73,6 +74,9 @@ export class Libp2pTransport implements Transport {
   readonly #init: Libp2pTransportInit
   readonly #settings: LinkSettings
   readonly #incoming: Incoming
+  readonly #clones: Clones
+  /** See `Hello`. */
+  readonly #instance: number
   readonly #snapshots: SnapshotCalls
   readonly #links = new Map<NodeId, MemberLink>()
   readonly #dropped: () => void
@@ -106,7 +110,10 @@ export class Libp2pTransport implements Transport {
     this.#dropped = () => dropped?.inc()
     const check = (peerId: string, hello: Hello) => this.#check(peerId, hello)
     const onAccepted = (from: NodeId) => this.#links.get(from)?.onPeerConnected()
-    this.#incoming = new Incoming({ log, check, clock: this.#components.clock, onAccepted })
+    const { clock, random } = this.#components
+    this.#instance = Math.floor(random.next() * 2 ** 32)
+    this.#clones = new Clones(clock)
+    this.#incoming = new Incoming({ log, check, clock, clones: this.#clones, onAccepted })
     this.#snapshots = new SnapshotCalls({ ...components, log, check }, init)
     this.#measure(metrics)
   }
@@ -157,6 +164,10 @@ export class Libp2pTransport implements Transport {
     if (this.#receiver !== undefined) for (const id of this.#members) this.#link(id)
   }
 
+  clones(): NodeId[] {
+    return this.#clones.list()
+  }
+
   /** The connection to each member, for status and measurements. */
   links(): Map<NodeId, LinkStatus> {
     return new Map([...this.#links].map(([id, link]) => [id, link.status()]))
@@ -205,9 +216,10 @@ export class Libp2pTransport implements Transport {
         onUnreachable: () => this.#receiver?.unreachable(id),
         onDropped: this.#dropped,
         onClock: (clockMs) => this.#init.onClock?.(id, clockMs),
+        onCloned: () => this.#clones.notice(own),
       },
       this.#settings,
-      { clusterId, from: own, to: id },
+      { clusterId, from: own, to: id, instance: this.#instance },
     )
     this.#links.set(id, link)
     return link

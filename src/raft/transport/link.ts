@@ -51,6 +51,8 @@ export interface LinkComponents {
   onDropped(): void
   /** Called with the current time on the member's wall clock. */
   onClock(clockMs: number): void
+  /** Called when the member sees a second running node with this node's id. */
+  onCloned(): void
 }
 
 export interface LinkStatus {
@@ -203,6 +205,7 @@ export class MemberLink {
       bodyBytesMax: 0,
       onHeader: (header) => ({ header: decodeFrame(header), body: 'drop' }),
       onFrame: (frame) => {
+        if (frame.kind === 'pong' && frame.cloned) this.#components.onCloned()
         if (frame.kind === 'pong') this.#onPong(open, frame.number, frame.clockMs)
         else if (frame.kind === 'refusal') this.#onRefusal(open, frame.error)
         else throw new DpsError('INVALID_ARGUMENT', `raft: unexpected ${frame.kind} frame`)
@@ -268,6 +271,7 @@ export class MemberLink {
       this.#components.log.warn({ err: error }, `${to} refuses messages from this node`)
     }
     this.#refusal = error.message
+    if (error.code === 'ALREADY_EXISTS') this.#components.onCloned()
     this.#lost(open, error, false)
   }
 

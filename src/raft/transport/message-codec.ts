@@ -10,7 +10,7 @@ import {
   type RaftMessage as WireMessage,
 } from '../../wire/raft/raft.js'
 import type { NodeId } from '../core/configuration.js'
-import type { Message, MessageBody } from '../core/types.js'
+import type { EntryId, Message, MessageBody } from '../core/types.js'
 import {
   CONFIGURATION_MEMBERS_MAX,
   configurationFrom,
@@ -20,7 +20,15 @@ import {
   invalid,
   nodeIdFrom,
 } from '../log/entry-codec.js'
-import { BLANK, decodeShort, encodeShort, FRAME_KIND, MESSAGE_TYPE } from './short-message-codec.js'
+import { peerOf } from './node-id.js'
+import {
+  BLANK,
+  decodeShort,
+  encodeShort,
+  FRAME_KIND,
+  fieldsOfHeld,
+  MESSAGE_TYPE,
+} from './short-message-codec.js'
 import type { SnapshotMessage } from './transport.js'
 
 /** Longest context of a read. The runner's contexts are much shorter. */
@@ -36,6 +44,8 @@ export interface Hello {
   clusterId: string
   from: NodeId
   to: NodeId
+  /** A random number for each start of the sender. */
+  instance?: number
 }
 
 /** The header of a frame. The entries of an append are in the frame's body. */
@@ -46,8 +56,9 @@ export type Frame =
   | { kind: 'ping'; number: number }
   /**
    * `clockMs`: the other member's wall clock; undefined from early versions, which didn't send it.
+   * `cloned`: the other member sees two running nodes with this node's id.
    */
-  | { kind: 'pong'; number: number; clockMs: number | undefined }
+  | { kind: 'pong'; number: number; clockMs: number | undefined; cloned?: true }
 
 export function encodeHello(hello: Hello): Uint8Array {
   return RaftFrame.encode({ kind: FRAME_KIND.hello, hello, number: 0 })
@@ -62,8 +73,9 @@ export function encodePing(number: number): Uint8Array {
   return RaftFrame.encode({ kind: FRAME_KIND.ping, number })
 }
 
-export function encodePong(number: number, clockMs: number): Uint8Array {
-  return RaftFrame.encode({ kind: FRAME_KIND.pong, number, clockMs: Math.max(0, clockMs) })
+export function encodePong(number: number, clockMs: number, cloned = false): Uint8Array {
+  const pong = { kind: FRAME_KIND.pong, number, clockMs: Math.max(0, clockMs) }
+  return RaftFrame.encode(cloned ? { ...pong, cloned } : pong)
 }
 
 /** Encodes a message without its sender and receiver, which the stream's hello names. */
@@ -102,6 +114,7 @@ function wireOf(message: Message): WireMessage {
     case 'append':
       wire.prevIndex = message.prevIndex
       wire.logTerm = message.prevTerm
+      wire.checksum = message.prevChecksum ?? 0
       wire.commit = message.commit
       break
     case 'appendReply':
@@ -116,9 +129,12 @@ function wireOf(message: Message): WireMessage {
     case 'heartbeat':
       wire.commit = message.commit
       wire.round = message.round
+      Object.assign(wire, fieldsOfHeld(message.held))
       break
     case 'heartbeatReply':
       wire.round = message.round
+      wire.rejected = message.conflict === true
+      Object.assign(wire, fieldsOfHeld(message.held))
       break
     case 'snapshot': {
       const { index, term: of, configuration } = message.snapshot
@@ -170,7 +186,12 @@ export function decodeInFull(bytes: Uint8Array): Frame {
     case FRAME_KIND.ping:
       return { kind: 'ping', number: wire.number }
     case FRAME_KIND.pong:
-      return { kind: 'pong', number: wire.number, clockMs: wire.clockMs }
+      return {
+        kind: 'pong',
+        number: wire.number,
+        clockMs: wire.clockMs,
+        ...(wire.cloned && { cloned: true }),
+      }
     case FRAME_KIND.hello:
       return { kind: 'hello', hello: helloFrom(wire.hello) }
     case FRAME_KIND.refusal: {
@@ -188,7 +209,8 @@ function helloFrom(wire: WireHello | undefined): Hello {
   const clusterId = wire?.clusterId ?? ''
   if (clusterId.length < 1 || clusterId.length > CLUSTER_ID_CHARS_MAX)
     throw invalid('the cluster id is missing or too long')
-  return { clusterId, from: nodeIdFrom(wire?.from ?? ''), to: nodeIdFrom(wire?.to ?? '') }
+  const hello = { clusterId, from: nodeIdFrom(wire?.from ?? ''), to: nodeIdFrom(wire?.to ?? '') }
+  return wire?.instance === undefined ? hello : { ...hello, instance: wire.instance }
 }
 
 /**
@@ -219,7 +241,9 @@ function bodyFrom(wire: WireMessage, body: Uint8Array): MessageBody {
       const entries = decodeEntries(body, prevIndex + 1, prevTerm)
       if ((entries.at(-1)?.term ?? 0) > wire.term)
         throw invalid('an entry has a later term than its message')
-      return { type: 'append', prevIndex, prevTerm, entries, commit }
+      for (const entry of entries) if (entry.kind === 'config') checkMemberId(entry.change.id)
+      const checked = wire.checksum !== 0 && { prevChecksum: wire.checksum }
+      return { type: 'append', prevIndex, prevTerm, ...checked, entries, commit }
     }
     case MESSAGE_TYPE.appendReply: {
       const { rejected, index, hintIndex, hintTerm, lost } = wire
@@ -227,9 +251,11 @@ function bodyFrom(wire: WireMessage, body: Uint8Array): MessageBody {
       return { type: 'appendReply', rejected, index, hintIndex, hintTerm, lost }
     }
     case MESSAGE_TYPE.heartbeat:
-      return { type: 'heartbeat', commit: wire.commit, round: wire.round }
-    case MESSAGE_TYPE.heartbeatReply:
-      return { type: 'heartbeatReply', round: wire.round }
+      return { type: 'heartbeat', commit: wire.commit, round: wire.round, ...heldFrom(wire) }
+    case MESSAGE_TYPE.heartbeatReply: {
+      const refused = wire.rejected && { conflict: true as const }
+      return { type: 'heartbeatReply', round: wire.round, ...heldFrom(wire), ...refused }
+    }
     case MESSAGE_TYPE.snapshot:
       return { type: 'snapshot', snapshot: snapshotFrom(wire) }
     case MESSAGE_TYPE.timeoutNow:
@@ -247,6 +273,15 @@ function bodyFrom(wire: WireMessage, body: Uint8Array): MessageBody {
     default:
       throw invalid(`unknown type of message: ${wire.type}`)
   }
+}
+
+function heldFrom({ prevIndex, logTerm, checksum }: WireMessage): { held: EntryId } | undefined {
+  return prevIndex === 0 ? undefined : { held: { index: prevIndex, term: logTerm, checksum } }
+}
+
+/** A member's id must name a peer, because the transport connects to it. @throws INVALID_ARGUMENT */
+function checkMemberId(id: NodeId): void {
+  peerOf(id)
 }
 
 function voteReplyFrom(wire: WireMessage): MessageBody {
@@ -271,7 +306,9 @@ function snapshotFrom({ snapshot, term: of }: WireMessage) {
     throw invalid(`invalid snapshot index ${index} or term ${term}`)
   }
   if (term > of) throw invalid('a snapshot has a later term than its message')
-  return { index, term, configuration: configurationFrom(snapshot.configuration) }
+  const configuration = configurationFrom(snapshot.configuration)
+  for (const id of [...configuration.voters, ...configuration.learners]) checkMemberId(id)
+  return { index, term, configuration }
 }
 
 export function encodeBegin(clusterId: string, message: SnapshotMessage): Uint8Array {

@@ -3,7 +3,7 @@
  * reads the same bytes as protons does for `RaftFrame`, at a tenth of the cost.
  */
 import { RaftMessage as WireMessage } from '../../wire/raft/raft.js'
-import type { Message } from '../core/types.js'
+import type { EntryId, Message } from '../core/types.js'
 
 export const FRAME_KIND = { hello: 1, message: 2, refusal: 3, ping: 4, pong: 5 } as const
 
@@ -39,10 +39,15 @@ const TAG = {
   prevIndex: 0x28,
   commit: 0x30,
   round: 0x38,
+  /** The first of two bytes. The second one is `CHECKSUM_TAG_END`. */
+  checksum: 0xa8,
 } as const
 
-/** Longest short frame: 6 bytes of header, then six numbers with their tags. */
-const BYTES_MAX = 6 + 6 * 9
+const CHECKSUM_TAG_END = 0x01
+const CHECKSUM_MAX = 2 ** 32 - 1
+
+/** Longest short frame: 6 bytes of header, then seven numbers with their tags. */
+const BYTES_MAX = 6 + 7 * 9
 const PREFIX_BYTES = 4
 /** Longest varint here: all numbers are below 2^53. */
 const VARINT_BYTES_MAX = 8
@@ -54,30 +59,38 @@ export function encodeShort(message: Message): Uint8Array | undefined {
   const { term } = message
   switch (message.type) {
     case 'append': {
-      const { prevIndex, prevTerm: logTerm, commit } = message
-      return frameOf(MESSAGE_TYPE.append, { term, logTerm, prevIndex, commit })
+      const { prevIndex, prevTerm: logTerm, prevChecksum: checksum = 0, commit } = message
+      return frameOf(MESSAGE_TYPE.append, { term, logTerm, prevIndex, commit, checksum })
     }
     case 'appendReply':
       if (message.rejected) return undefined
       return frameOf(MESSAGE_TYPE.appendReply, { term, index: message.index })
     case 'heartbeat': {
-      const { commit, round } = message
-      return frameOf(MESSAGE_TYPE.heartbeat, { term, commit, round })
+      const { commit, round, held } = message
+      return frameOf(MESSAGE_TYPE.heartbeat, { term, commit, round, ...fieldsOfHeld(held) })
     }
-    case 'heartbeatReply':
-      return frameOf(MESSAGE_TYPE.heartbeatReply, { term, round: message.round })
+    case 'heartbeatReply': {
+      const { round, held, conflict } = message
+      if (conflict) return undefined
+      return frameOf(MESSAGE_TYPE.heartbeatReply, { term, round, ...fieldsOfHeld(held) })
+    }
     default:
       return undefined
   }
 }
 
 type Numbers = Partial<
-  Record<'term' | 'index' | 'logTerm' | 'prevIndex' | 'commit' | 'round', number>
+  Record<'term' | 'index' | 'logTerm' | 'prevIndex' | 'commit' | 'round' | 'checksum', number>
 >
+
+/** The fields in which a heartbeat or its reply names an entry. */
+export function fieldsOfHeld(held: EntryId | undefined): Numbers | undefined {
+  return held && { prevIndex: held.index, logTerm: held.term, checksum: held.checksum }
+}
 
 function frameOf(
   type: number,
-  { term = 0, index = 0, logTerm = 0, prevIndex = 0, commit = 0, round = 0 }: Numbers,
+  { term = 0, index = 0, logTerm = 0, prevIndex = 0, commit = 0, round = 0, checksum = 0 }: Numbers,
 ): Uint8Array {
   const out = Buffer.allocUnsafe(BYTES_MAX)
   out[0] = TAG.kind
@@ -92,6 +105,10 @@ function frameOf(
   at = writeField(out, at, TAG.prevIndex, prevIndex)
   at = writeField(out, at, TAG.commit, commit)
   at = writeField(out, at, TAG.round, round)
+  if (checksum !== 0) {
+    out[at++] = TAG.checksum
+    at = writeField(out, at, CHECKSUM_TAG_END, checksum)
+  }
   out[3] = at - PREFIX_BYTES
   return out.subarray(0, at)
 }
@@ -119,6 +136,7 @@ export function decodeShort(bytes: Uint8Array): WireMessage | undefined {
   let at = 6
   while (at < length) {
     const tag = bytes[at++]!
+    if (tag === TAG.checksum && bytes[at++] !== CHECKSUM_TAG_END) return undefined
     let value = 0
     let factor = 1
     for (const end = at + VARINT_BYTES_MAX; ; factor *= ONE_BYTE) {
@@ -136,6 +154,7 @@ export function decodeShort(bytes: Uint8Array): WireMessage | undefined {
     else if (tag === TAG.prevIndex) message.prevIndex = value
     else if (tag === TAG.commit) message.commit = value
     else if (tag === TAG.round) message.round = value
+    else if (tag === TAG.checksum && value <= CHECKSUM_MAX) message.checksum = value
     else return undefined
   }
   return message

@@ -37,6 +37,8 @@ export interface Transport {
   ): Promise<SnapshotOutcome>
   /** Keeps connections to exactly these members from now on. This node's own id is ignored. */
   setMembers(members: Iterable<NodeId>): void
+  /** The members, perhaps including this node, whose id two running nodes use now. */
+  clones?(): NodeId[]
 }
 
 /** Receives what arrives. The runner implements it. Calls after `stop` are ignored or rejected. */

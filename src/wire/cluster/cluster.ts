@@ -1002,6 +1002,7 @@ export interface ProbeReply {
   failed: boolean
   healing: boolean
   level: number
+  diverged?: boolean
 }
 
 export namespace ProbeReply {
@@ -1079,6 +1080,11 @@ export namespace ProbeReply {
         if ((obj.level != null && obj.level !== 0)) {
           w.uint32(104)
           w.uint32(obj.level)
+        }
+
+        if (obj.diverged != null) {
+          w.uint32(112)
+          w.bool(obj.diverged)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -1163,6 +1169,10 @@ export namespace ProbeReply {
             }
             case 13: {
               obj.level = reader.uint32()
+              break
+            }
+            case 14: {
+              obj.diverged = reader.bool()
               break
             }
             default: {
@@ -1286,6 +1296,13 @@ export namespace ProbeReply {
               }
               break
             }
+            case 14: {
+              yield {
+                field: `${prefix}.diverged`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1376,6 +1393,11 @@ export namespace ProbeReply {
     value: number
   }
 
+  export interface ProbeReplyDivergedFieldEvent {
+    field: '$.diverged'
+    value: boolean
+  }
+
   export function encode (obj: Partial<ProbeReply>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ProbeReply.codec())
   }
@@ -1384,7 +1406,7 @@ export namespace ProbeReply {
     return decodeMessage(buf, ProbeReply.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ProbeReply>): Generator<ProbeReplyClusterIdFieldEvent | ProbeReplyNodeIdFieldEvent | ProbeReplyRoleFieldEvent | ProbeReplyLeaderFieldEvent | ProbeReplyTermFieldEvent | ProbeReplyLastIndexFieldEvent | ProbeReplyLastTermFieldEvent | ProbeReplyCommitIndexFieldEvent | ProbeReplyAppliedIndexFieldEvent | ProbeReplyHeardNodeIdFieldEvent | ProbeReplyHeardAgoMsFieldEvent | ProbeReplyHeardMatchIndexFieldEvent | ProbeReplyFailedFieldEvent | ProbeReplyHealingFieldEvent | ProbeReplyLevelFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ProbeReply>): Generator<ProbeReplyClusterIdFieldEvent | ProbeReplyNodeIdFieldEvent | ProbeReplyRoleFieldEvent | ProbeReplyLeaderFieldEvent | ProbeReplyTermFieldEvent | ProbeReplyLastIndexFieldEvent | ProbeReplyLastTermFieldEvent | ProbeReplyCommitIndexFieldEvent | ProbeReplyAppliedIndexFieldEvent | ProbeReplyHeardNodeIdFieldEvent | ProbeReplyHeardAgoMsFieldEvent | ProbeReplyHeardMatchIndexFieldEvent | ProbeReplyFailedFieldEvent | ProbeReplyHealingFieldEvent | ProbeReplyLevelFieldEvent | ProbeReplyDivergedFieldEvent> {
     return streamMessage(buf, ProbeReply.codec(), opts)
   }
 }

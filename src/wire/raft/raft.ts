@@ -10,6 +10,7 @@ export interface RaftFrame {
   refusal?: RaftRefusal
   number: number
   clockMs?: number
+  cloned?: boolean
 }
 
 export namespace RaftFrame {
@@ -50,6 +51,11 @@ export namespace RaftFrame {
         if (obj.clockMs != null) {
           w.uint32(48)
           w.uint64Number(obj.clockMs)
+        }
+
+        if (obj.cloned != null) {
+          w.uint32(56)
+          w.bool(obj.cloned)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -95,6 +101,10 @@ export namespace RaftFrame {
             }
             case 6: {
               obj.clockMs = reader.uint64Number()
+              break
+            }
+            case 7: {
+              obj.cloned = reader.bool()
               break
             }
             default: {
@@ -154,6 +164,13 @@ export namespace RaftFrame {
               }
               break
             }
+            case 7: {
+              yield {
+                field: `${prefix}.cloned`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -184,6 +201,11 @@ export namespace RaftFrame {
   export interface RaftFrameHelloToFieldEvent {
     field: '$.hello.to'
     value: string
+  }
+
+  export interface RaftFrameHelloInstanceFieldEvent {
+    field: '$.hello.instance'
+    value: number
   }
 
   export interface RaftFrameMessageTypeFieldEvent {
@@ -303,6 +325,11 @@ export namespace RaftFrame {
     value: number
   }
 
+  export interface RaftFrameMessageChecksumFieldEvent {
+    field: '$.message.checksum'
+    value: number
+  }
+
   export interface RaftFrameRefusalCodeFieldEvent {
     field: '$.refusal.code'
     value: string
@@ -323,6 +350,11 @@ export namespace RaftFrame {
     value: number
   }
 
+  export interface RaftFrameClonedFieldEvent {
+    field: '$.cloned'
+    value: boolean
+  }
+
   export function encode (obj: Partial<RaftFrame>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, RaftFrame.codec())
   }
@@ -331,7 +363,7 @@ export namespace RaftFrame {
     return decodeMessage(buf, RaftFrame.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RaftFrame>): Generator<RaftFrameKindFieldEvent | RaftFrameHelloClusterIdFieldEvent | RaftFrameHelloFromFieldEvent | RaftFrameHelloToFieldEvent | RaftFrameMessageTypeFieldEvent | RaftFrameMessageTermFieldEvent | RaftFrameMessageIndexFieldEvent | RaftFrameMessageLogTermFieldEvent | RaftFrameMessagePrevIndexFieldEvent | RaftFrameMessageCommitFieldEvent | RaftFrameMessageRoundFieldEvent | RaftFrameMessagePreFieldEvent | RaftFrameMessageTransferFieldEvent | RaftFrameMessageGrantedFieldEvent | RaftFrameMessageRejectedFieldEvent | RaftFrameMessageHintIndexFieldEvent | RaftFrameMessageHintTermFieldEvent | RaftFrameMessageLostFieldEvent | RaftFrameMessageContextFieldEvent | RaftFrameMessageHealFieldEvent | RaftFrameMessageTargetFieldEvent | RaftFrameMessageSnapshotIndexFieldEvent | RaftFrameMessageSnapshotTermFieldEvent | RaftFrameMessageSnapshotConfigurationVotersFieldEvent | RaftFrameMessageSnapshotConfigurationLearnersFieldEvent | RaftFrameMessageUncomparedFieldEvent | RaftFrameMessageCommitTermFieldEvent | RaftFrameRefusalCodeFieldEvent | RaftFrameRefusalMessageFieldEvent | RaftFrameNumberFieldEvent | RaftFrameClockMsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RaftFrame>): Generator<RaftFrameKindFieldEvent | RaftFrameHelloClusterIdFieldEvent | RaftFrameHelloFromFieldEvent | RaftFrameHelloToFieldEvent | RaftFrameHelloInstanceFieldEvent | RaftFrameMessageTypeFieldEvent | RaftFrameMessageTermFieldEvent | RaftFrameMessageIndexFieldEvent | RaftFrameMessageLogTermFieldEvent | RaftFrameMessagePrevIndexFieldEvent | RaftFrameMessageCommitFieldEvent | RaftFrameMessageRoundFieldEvent | RaftFrameMessagePreFieldEvent | RaftFrameMessageTransferFieldEvent | RaftFrameMessageGrantedFieldEvent | RaftFrameMessageRejectedFieldEvent | RaftFrameMessageHintIndexFieldEvent | RaftFrameMessageHintTermFieldEvent | RaftFrameMessageLostFieldEvent | RaftFrameMessageContextFieldEvent | RaftFrameMessageHealFieldEvent | RaftFrameMessageTargetFieldEvent | RaftFrameMessageSnapshotIndexFieldEvent | RaftFrameMessageSnapshotTermFieldEvent | RaftFrameMessageSnapshotConfigurationVotersFieldEvent | RaftFrameMessageSnapshotConfigurationLearnersFieldEvent | RaftFrameMessageUncomparedFieldEvent | RaftFrameMessageCommitTermFieldEvent | RaftFrameMessageChecksumFieldEvent | RaftFrameRefusalCodeFieldEvent | RaftFrameRefusalMessageFieldEvent | RaftFrameNumberFieldEvent | RaftFrameClockMsFieldEvent | RaftFrameClonedFieldEvent> {
     return streamMessage(buf, RaftFrame.codec(), opts)
   }
 }
@@ -340,6 +372,7 @@ export interface RaftHello {
   clusterId: string
   from: string
   to: string
+  instance?: number
 }
 
 export namespace RaftHello {
@@ -365,6 +398,11 @@ export namespace RaftHello {
         if ((obj.to != null && obj.to !== '')) {
           w.uint32(26)
           w.string(obj.to)
+        }
+
+        if (obj.instance != null) {
+          w.uint32(32)
+          w.uint32(obj.instance)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -393,6 +431,10 @@ export namespace RaftHello {
             }
             case 3: {
               obj.to = reader.string()
+              break
+            }
+            case 4: {
+              obj.instance = reader.uint32()
               break
             }
             default: {
@@ -431,6 +473,13 @@ export namespace RaftHello {
               }
               break
             }
+            case 4: {
+              yield {
+                field: `${prefix}.instance`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -458,6 +507,11 @@ export namespace RaftHello {
     value: string
   }
 
+  export interface RaftHelloInstanceFieldEvent {
+    field: '$.instance'
+    value: number
+  }
+
   export function encode (obj: Partial<RaftHello>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, RaftHello.codec())
   }
@@ -466,7 +520,7 @@ export namespace RaftHello {
     return decodeMessage(buf, RaftHello.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RaftHello>): Generator<RaftHelloClusterIdFieldEvent | RaftHelloFromFieldEvent | RaftHelloToFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RaftHello>): Generator<RaftHelloClusterIdFieldEvent | RaftHelloFromFieldEvent | RaftHelloToFieldEvent | RaftHelloInstanceFieldEvent> {
     return streamMessage(buf, RaftHello.codec(), opts)
   }
 }
@@ -604,6 +658,7 @@ export interface RaftMessage {
   snapshot?: RaftSnapshotMeta
   uncompared: boolean
   commitTerm: number
+  checksum: number
 }
 
 export namespace RaftMessage {
@@ -716,6 +771,11 @@ export namespace RaftMessage {
           w.uint64Number(obj.commitTerm)
         }
 
+        if ((obj.checksum != null && obj.checksum !== 0)) {
+          w.uint32(168)
+          w.uint32(obj.checksum)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -739,7 +799,8 @@ export namespace RaftMessage {
           heal: false,
           target: '',
           uncompared: false,
-          commitTerm: 0
+          commitTerm: 0,
+          checksum: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -828,6 +889,10 @@ export namespace RaftMessage {
             }
             case 20: {
               obj.commitTerm = reader.uint64Number()
+              break
+            }
+            case 21: {
+              obj.checksum = reader.uint32()
               break
             }
             default: {
@@ -985,6 +1050,13 @@ export namespace RaftMessage {
               }
               break
             }
+            case 21: {
+              yield {
+                field: `${prefix}.checksum`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1114,6 +1186,11 @@ export namespace RaftMessage {
     value: number
   }
 
+  export interface RaftMessageChecksumFieldEvent {
+    field: '$.checksum'
+    value: number
+  }
+
   export function encode (obj: Partial<RaftMessage>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, RaftMessage.codec())
   }
@@ -1122,7 +1199,7 @@ export namespace RaftMessage {
     return decodeMessage(buf, RaftMessage.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RaftMessage>): Generator<RaftMessageTypeFieldEvent | RaftMessageTermFieldEvent | RaftMessageIndexFieldEvent | RaftMessageLogTermFieldEvent | RaftMessagePrevIndexFieldEvent | RaftMessageCommitFieldEvent | RaftMessageRoundFieldEvent | RaftMessagePreFieldEvent | RaftMessageTransferFieldEvent | RaftMessageGrantedFieldEvent | RaftMessageRejectedFieldEvent | RaftMessageHintIndexFieldEvent | RaftMessageHintTermFieldEvent | RaftMessageLostFieldEvent | RaftMessageContextFieldEvent | RaftMessageHealFieldEvent | RaftMessageTargetFieldEvent | RaftMessageSnapshotIndexFieldEvent | RaftMessageSnapshotTermFieldEvent | RaftMessageSnapshotConfigurationVotersFieldEvent | RaftMessageSnapshotConfigurationLearnersFieldEvent | RaftMessageUncomparedFieldEvent | RaftMessageCommitTermFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RaftMessage>): Generator<RaftMessageTypeFieldEvent | RaftMessageTermFieldEvent | RaftMessageIndexFieldEvent | RaftMessageLogTermFieldEvent | RaftMessagePrevIndexFieldEvent | RaftMessageCommitFieldEvent | RaftMessageRoundFieldEvent | RaftMessagePreFieldEvent | RaftMessageTransferFieldEvent | RaftMessageGrantedFieldEvent | RaftMessageRejectedFieldEvent | RaftMessageHintIndexFieldEvent | RaftMessageHintTermFieldEvent | RaftMessageLostFieldEvent | RaftMessageContextFieldEvent | RaftMessageHealFieldEvent | RaftMessageTargetFieldEvent | RaftMessageSnapshotIndexFieldEvent | RaftMessageSnapshotTermFieldEvent | RaftMessageSnapshotConfigurationVotersFieldEvent | RaftMessageSnapshotConfigurationLearnersFieldEvent | RaftMessageUncomparedFieldEvent | RaftMessageCommitTermFieldEvent | RaftMessageChecksumFieldEvent> {
     return streamMessage(buf, RaftMessage.codec(), opts)
   }
 }
@@ -1657,6 +1734,11 @@ export namespace RaftSnapshotBegin {
     value: string
   }
 
+  export interface RaftSnapshotBeginHelloInstanceFieldEvent {
+    field: '$.hello.instance'
+    value: number
+  }
+
   export interface RaftSnapshotBeginMessageTypeFieldEvent {
     field: '$.message.type'
     value: number
@@ -1774,6 +1856,11 @@ export namespace RaftSnapshotBegin {
     value: number
   }
 
+  export interface RaftSnapshotBeginMessageChecksumFieldEvent {
+    field: '$.message.checksum'
+    value: number
+  }
+
   export function encode (obj: Partial<RaftSnapshotBegin>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, RaftSnapshotBegin.codec())
   }
@@ -1782,7 +1869,7 @@ export namespace RaftSnapshotBegin {
     return decodeMessage(buf, RaftSnapshotBegin.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RaftSnapshotBegin>): Generator<RaftSnapshotBeginHelloClusterIdFieldEvent | RaftSnapshotBeginHelloFromFieldEvent | RaftSnapshotBeginHelloToFieldEvent | RaftSnapshotBeginMessageTypeFieldEvent | RaftSnapshotBeginMessageTermFieldEvent | RaftSnapshotBeginMessageIndexFieldEvent | RaftSnapshotBeginMessageLogTermFieldEvent | RaftSnapshotBeginMessagePrevIndexFieldEvent | RaftSnapshotBeginMessageCommitFieldEvent | RaftSnapshotBeginMessageRoundFieldEvent | RaftSnapshotBeginMessagePreFieldEvent | RaftSnapshotBeginMessageTransferFieldEvent | RaftSnapshotBeginMessageGrantedFieldEvent | RaftSnapshotBeginMessageRejectedFieldEvent | RaftSnapshotBeginMessageHintIndexFieldEvent | RaftSnapshotBeginMessageHintTermFieldEvent | RaftSnapshotBeginMessageLostFieldEvent | RaftSnapshotBeginMessageContextFieldEvent | RaftSnapshotBeginMessageHealFieldEvent | RaftSnapshotBeginMessageTargetFieldEvent | RaftSnapshotBeginMessageSnapshotIndexFieldEvent | RaftSnapshotBeginMessageSnapshotTermFieldEvent | RaftSnapshotBeginMessageSnapshotConfigurationVotersFieldEvent | RaftSnapshotBeginMessageSnapshotConfigurationLearnersFieldEvent | RaftSnapshotBeginMessageUncomparedFieldEvent | RaftSnapshotBeginMessageCommitTermFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RaftSnapshotBegin>): Generator<RaftSnapshotBeginHelloClusterIdFieldEvent | RaftSnapshotBeginHelloFromFieldEvent | RaftSnapshotBeginHelloToFieldEvent | RaftSnapshotBeginHelloInstanceFieldEvent | RaftSnapshotBeginMessageTypeFieldEvent | RaftSnapshotBeginMessageTermFieldEvent | RaftSnapshotBeginMessageIndexFieldEvent | RaftSnapshotBeginMessageLogTermFieldEvent | RaftSnapshotBeginMessagePrevIndexFieldEvent | RaftSnapshotBeginMessageCommitFieldEvent | RaftSnapshotBeginMessageRoundFieldEvent | RaftSnapshotBeginMessagePreFieldEvent | RaftSnapshotBeginMessageTransferFieldEvent | RaftSnapshotBeginMessageGrantedFieldEvent | RaftSnapshotBeginMessageRejectedFieldEvent | RaftSnapshotBeginMessageHintIndexFieldEvent | RaftSnapshotBeginMessageHintTermFieldEvent | RaftSnapshotBeginMessageLostFieldEvent | RaftSnapshotBeginMessageContextFieldEvent | RaftSnapshotBeginMessageHealFieldEvent | RaftSnapshotBeginMessageTargetFieldEvent | RaftSnapshotBeginMessageSnapshotIndexFieldEvent | RaftSnapshotBeginMessageSnapshotTermFieldEvent | RaftSnapshotBeginMessageSnapshotConfigurationVotersFieldEvent | RaftSnapshotBeginMessageSnapshotConfigurationLearnersFieldEvent | RaftSnapshotBeginMessageUncomparedFieldEvent | RaftSnapshotBeginMessageCommitTermFieldEvent | RaftSnapshotBeginMessageChecksumFieldEvent> {
     return streamMessage(buf, RaftSnapshotBegin.codec(), opts)
   }
 }

@@ -4,7 +4,7 @@
  */
 import { type Bug, patch } from './bug.js'
 
-const DIVERGENCE = [
+export const DIVERGENCE = [
   'asserts',
   'state-machine-safety',
   'apply-order',

@@ -4,6 +4,7 @@ import { ELECTION_BUGS } from './elections.js'
 import { MEMBER_BUGS } from './members.js'
 import { REPLICATION_BUGS } from './replication.js'
 import { SERVICE_BUGS } from './service.js'
+import { SET_BACK_BUGS } from './set-backs.js'
 
 export type { Bug } from './bug.js'
 export const BUGS = [
@@ -11,5 +12,6 @@ export const BUGS = [
   ...REPLICATION_BUGS,
   ...MEMBER_BUGS,
   ...DAMAGE_BUGS,
+  ...SET_BACK_BUGS,
   ...SERVICE_BUGS,
 ]

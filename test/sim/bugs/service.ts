@@ -89,8 +89,8 @@ export const SERVICE_BUGS: readonly Bug[] = [
     patches: [
       ...patch(
         'metadata/sessions/rules.ts',
-        'return seq <= highest ? view.get(outcomeKey(session, seq))?.bytes : undefined',
-        'return undefined',
+        'seq <= highest ? view.get(outcomeKey(session, seq))?.bytes : undefined',
+        'undefined as Uint8Array | undefined',
       ),
       ...patch('metadata/sessions/rules.ts', 'view.putNew(', 'view.put('),
     ],
@@ -102,11 +102,14 @@ export const SERVICE_BUGS: readonly Bug[] = [
     name: 'two commands share a number',
     story:
       'The second of two concurrent commands is mistaken for the first one, and gets its answer.',
-    patches: patch(
-      'metadata/sessions/client-session.ts',
-      'const seq = this.#next++',
-      'const seq = this.#open.size > 0 ? this.#next - 1 : this.#next++',
-    ),
+    patches: [
+      ...patch(
+        'metadata/sessions/client-session.ts',
+        'const seq = this.#next++',
+        'const seq = this.#open.size > 0 ? this.#next - 1 : this.#next++',
+      ),
+      ...patch('metadata/sessions/rules.ts', 'return isSame ?', 'return true ?'),
+    ],
     by: 'linearizability',
     also: ['exactly-once'],
     seeds: 200,
@@ -262,8 +265,8 @@ export const SERVICE_BUGS: readonly Bug[] = [
     story: 'A postponed commit index is written together with its old term and vote.',
     patches: patch(
       'raft/runner/core-driver.ts',
-      'async #save({ hardState = this.#deferred, entries, snapshot, healed }: Ready): Promise<void> {',
-      `async #save({ hardState: newest, entries, snapshot, healed }: Ready): Promise<void> {
+      'const { hardState = this.#deferred, entries, snapshot, healed, damaged } = ready',
+      `const { hardState: newest, entries, snapshot, healed, damaged } = ready
     const hardState = this.#deferred ?? newest`,
     ),
     by: 'durable-promise',

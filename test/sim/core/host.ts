@@ -14,9 +14,10 @@ import type {
   SnapshotMeta,
 } from '../../../src/raft/index.js'
 import { damagedStartOf, startOf } from '../../../src/raft/runner/start.js'
-import type { Checks } from '../checks.js'
+import { type Checks, watch } from '../checks.js'
 import { DurableLog } from '../log-store.js'
 import type { Rng } from '../random.js'
+import { Recording } from './recording.js'
 
 export interface CoreHostComponents {
   checks: Checks
@@ -30,6 +31,8 @@ export interface CoreHostInit {
   electionTicks: number
   appendBytesMax: number
   inflightMessagesMax: number
+  /** Whether `backUp` may include the running process. This makes every call slower. */
+  recorded: boolean
 }
 
 export class CoreHost {
@@ -42,6 +45,7 @@ export class CoreHost {
   readsServed = 0
   readonly #components: CoreHostComponents
   readonly #init: CoreHostInit
+  #recording: Recording | undefined
   /** The batch that is being written. */
   #batch: Ready | undefined
   /**
@@ -67,7 +71,7 @@ export class CoreHost {
 
   start(): void {
     const { checks, random } = this.#components
-    const { boot, ...settings } = this.#init
+    const { boot, recorded, ...settings } = this.#init
     this.lives++
     this.#batch = undefined
     this.#deferred = undefined
@@ -75,7 +79,43 @@ export class CoreHost {
     this.#reads.clear()
     checks.forget(this.id)
     checks.opened(this.id, this.state.index)
-    this.raft = new Raft({ ...settings, heartbeatTicks: 1, random, start: this.#start(boot) })
+    const init = { ...settings, heartbeatTicks: 1, random, start: this.#start(boot) }
+    this.#recording = recorded ? new Recording(init) : undefined
+    this.raft = this.#recording?.raft ?? new Raft(init)
+  }
+
+  /**
+   * Copies the disk, and with `live` the running process too.
+   *
+   * @returns a function that sets this host back to the copy
+   */
+  backUp(live: boolean): () => void {
+    const { checks } = this.#components
+    const { state } = this
+    const log = this.log.copy()
+    const resume = live ? this.#recording?.mark() : undefined
+    const [batch, deferred, applying] = [this.#batch, this.#deferred, [...this.#applying]]
+    return () => {
+      checks.setBacks.add(this.id)
+      this.log.restore(log)
+      this.state = state
+      this.#former = []
+      if (resume === undefined) return this.start()
+      watch(undefined)
+      this.#recording = resume()
+      watch(checks)
+      this.raft = this.#recording.raft
+      // It may have sent entries that were not on its disk yet.
+      if (this.raft.role !== 'follower') checks.excuse(`${this.id} is resumed as ${this.raft.role}`)
+      this.#batch = batch
+      this.#deferred = deferred
+      this.#applying = [...applying]
+      this.#reads.clear()
+      checks.forget(this.id)
+      checks.opened(this.id, this.raft.status().applied)
+      // Shows the core to the checks.
+      this.raft.tick()
+    }
   }
 
   #start(boot: Configuration): RaftStart {
@@ -115,7 +155,8 @@ export class CoreHost {
     return this.#batch === undefined && this.#applying.length === 0 && !this.raft.hasReady
   }
 
-  #persist({ hardState = this.#deferred, entries, snapshot, healed, mustSync }: Ready): void {
+  #persist(batch: Ready): void {
+    const { hardState = this.#deferred, entries, snapshot, healed, damaged, mustSync } = batch
     this.#deferred = mustSync ? undefined : hardState
     if (!mustSync) return
     const first = entries[0]
@@ -125,6 +166,7 @@ export class CoreHost {
       ...(snapshot && { snapshot: { meta: snapshot, generation: 0 } }),
       entries,
       healed,
+      damaged,
       sync: true,
     })
     if (snapshot === undefined) return

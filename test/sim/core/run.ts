@@ -10,6 +10,7 @@ import { Checks, watch } from '../checks.js'
 import { Rng } from '../random.js'
 import type { RunOptions, RunResult } from '../simulation.js'
 import { SimFailure, World } from '../world.js'
+import { forge } from './forgery.js'
 import { CoreHost } from './host.js'
 
 const BOUNDS = {
@@ -35,6 +36,10 @@ interface CorePlan {
    * required. Without this, the cluster must also recover.
    */
   reckless: boolean
+  /** Share of the steps in which a host is copied, or set back to its copy. */
+  setBacks: number
+  /** Share of the steps in the second half in which a message is forged. */
+  forgeries: number
   changes: number
   transfers: number
   /** Share of its waiting entries that a state machine applies in one step. */
@@ -43,7 +48,7 @@ interface CorePlan {
   inflightMessagesMax: number
 }
 
-function corePlanOf(random: Rng): CorePlan {
+function corePlanOf(random: Rng, accidents: Rng): CorePlan {
   const share = (...choices: number[]) => random.pick(choices)
   const damage = share(0, 0.005, 0.015)
   return {
@@ -62,6 +67,8 @@ function corePlanOf(random: Rng): CorePlan {
     losses: share(0, 0.01, 0.05),
     damage,
     reckless: damage > 0 && random.chance(0.5),
+    setBacks: accidents.pick([0, 0, 0, 0, 0.01, 0.03]),
+    forgeries: accidents.chance(0.15) ? accidents.pick([0.03, 0.2]) : 0,
     changes: share(0, 0.01, 0.04),
     transfers: share(0, 0.01),
     applyPart: share(0.2, 1, 1),
@@ -84,14 +91,17 @@ class CoreRun {
   /** `from>to` pairs on which every message is lost. */
   readonly #cut = new Set<string>()
   #names = 0
-  readonly counts = { damages: 0, changes: 0 }
+  /** The functions that set hosts back to their copies. */
+  readonly #backups = new Map<CoreHost, () => void>()
+  #steps = 0
+  readonly counts = { damages: 0, changes: 0, setBacks: 0, forgeries: 0 }
 
   constructor(seed: number, { off, log }: RunOptions) {
     this.world = new World(seed, log)
     this.checks = new Checks(this.world, BOUNDS, off)
     watch(this.checks)
     this.#random = this.world.stream('core')
-    this.plan = corePlanOf(this.#random)
+    this.plan = corePlanOf(this.#random, new Rng(seed, 'accidents'))
     const { voters, spares, electionTicks, appendBytesMax, inflightMessagesMax } = this.plan
     const ids = Array.from({ length: voters + spares }, (_, at) => `n${at}:1`)
     const boot = configurationOf(ids.slice(0, voters))
@@ -99,7 +109,8 @@ class CoreRun {
     const send = (messages: readonly Message[]) => this.#send(messages)
     for (const id of ids) {
       const random = new Rng(seed, id)
-      const init = { id, boot, electionTicks, appendBytesMax, inflightMessagesMax }
+      const recorded = this.plan.setBacks > 0
+      const init = { id, boot, electionTicks, appendBytesMax, inflightMessagesMax, recorded }
       this.hosts.push(new CoreHost({ checks: this.checks, random, send }, init))
     }
   }
@@ -161,8 +172,13 @@ class CoreRun {
       [plan.crashes, () => host.crash(this.#random.chance(0.5))],
       [plan.cuts, () => this.#cutOrHeal(host)],
       [plan.damage, () => this.#damage(host)],
-      [plan.changes, () => this.#change()],
-      [plan.transfers, () => host.raft.transferLeader(this.#random.pick(this.hosts).id)],
+      [plan.setBacks, () => this.#backUpOrSetBack(host)],
+      [2 * this.#steps++ > plan.steps ? plan.forgeries : 0, () => this.#forge(host)],
+      [plan.changes, () => refusable(() => this.#change())],
+      [
+        plan.transfers,
+        () => refusable(() => host.raft.transferLeader(this.#random.pick(this.hosts).id)),
+      ],
       [plan.losses, () => this.#loseOrDouble()],
     ]
     let dice = this.#random.next()
@@ -189,8 +205,9 @@ class CoreRun {
     else if (kind < 67) host.apply(random.next())
     else if (kind < 73) for (const each of this.hosts) each.raft.tick()
     else if (kind < 75) for (let at = 0; at < this.plan.electionTicks; at++) raft.tick()
-    else if (kind < 84) (this.leader() ?? host).raft.propose(Buffer.from(`${this.#names++}`))
-    else if (kind < 87) host.read(`r${this.#names++}`)
+    else if (kind < 84)
+      refusable(() => (this.leader() ?? host).raft.propose(Buffer.from(`${this.#names++}`)))
+    else if (kind < 87) refusable(() => host.read(`r${this.#names++}`))
     else if (kind < 89) host.flush()
     else if (kind < 91) host.compact(random.below(5))
     else if (kind < 92) raft.reportUnreachable(random.pick(this.hosts).id)
@@ -235,7 +252,38 @@ class CoreRun {
   }
 
   get #isDamaged(): boolean {
-    return this.hosts.some(({ log }) => log.damaged)
+    return this.hosts.some(({ id, log }) => log.damaged || this.checks.setBacks.has(id))
+  }
+
+  /** In a reckless run, several hosts may be set back at once. */
+  #backUpOrSetBack(host: CoreHost): void {
+    const random = this.#random
+    const { reckless } = this.plan
+    const hosts = reckless
+      ? this.hosts.filter((each) => each === host || random.chance(0.4))
+      : [host]
+    if (!this.#backups.has(host)) {
+      // A copy with the mark of damage would be a second fault.
+      if (!reckless && this.#isDamaged) return
+      for (const each of hosts) this.#backups.set(each, each.backUp(random.chance(0.4)))
+    } else if (reckless || this.#canSpare(host)) {
+      for (const each of hosts) {
+        this.world.log?.(`${each.id} is set back`)
+        this.#backups.get(each)?.()
+        if (random.chance(0.7)) this.#backups.delete(each)
+      }
+      this.counts.setBacks++
+    }
+  }
+
+  #forge({ id }: CoreHost): void {
+    const ids = this.hosts.map((host) => host.id)
+    const message = forge(this.#random, this.checks.coreOf(id), ids)
+    if (message === undefined) return
+    this.checks.excuse('a message is forged')
+    this.world.log?.(`forged: ${JSON.stringify(message)}`)
+    this.counts.forgeries++
+    this.#deliver(message)
   }
 
   #damage(victim: CoreHost): void {
@@ -268,11 +316,7 @@ class CoreRun {
   run(): void {
     for (let at = 0; at < this.plan.steps && this.world.failure === undefined; at++) {
       this.world.nowUs += 1_000
-      try {
-        this.#step()
-      } catch (error) {
-        if (!(error instanceof DpsError)) throw error
-      }
+      this.#step()
     }
     if (this.world.failure === undefined) this.#recover()
   }
@@ -283,7 +327,8 @@ class CoreRun {
     world.log?.('faults are over')
     this.#cut.clear()
     let proposed = 0
-    for (let tick = 0; tick < RECOVERY_TICKS && world.failure === undefined; tick++) {
+    const ticks = () => (checks.isExcused ? RECOVERY_TICKS / 6 : RECOVERY_TICKS)
+    for (let tick = 0; tick < ticks() && world.failure === undefined; tick++) {
       world.nowUs += 1_000
       for (const { raft } of this.hosts) raft.tick()
       for (let round = 0; round < 20; round++) {
@@ -318,6 +363,15 @@ class CoreRun {
   }
 }
 
+/** Makes a call that the core may refuse, for example because it doesn't lead. */
+function refusable(call: () => unknown): void {
+  try {
+    call()
+  } catch (error) {
+    if (!(error instanceof DpsError)) throw error
+  }
+}
+
 /** Runs one seed with only the consensus core. */
 export function runCoreSeed(seed: number, options: RunOptions = {}): RunResult {
   const run = new CoreRun(seed, options)
@@ -344,6 +398,9 @@ export function runCoreSeed(seed: number, options: RunOptions = {}): RunResult {
     events: run.plan.steps,
     counts: {
       ...counts,
+      shown: checks.setBacks.shown,
+      excused: Number(checks.isExcused),
+      diverged: run.hosts.filter(({ raft }) => raft.diverged).length,
       committed: checks.highestCommit,
       elections: checks.elections,
       lives: run.hosts.reduce((sum, { lives }) => sum + lives, 0),
