@@ -2,7 +2,12 @@
 import { expect, test } from 'vitest'
 import { type FilesHealth, filesHealth } from '../../src/durability/copies/health.js'
 import type { CopyMember } from '../../src/durability/copies/members.js'
-import type { ExtentGroup, GroupHolder } from '../../src/metadata/index.js'
+import {
+  type ExtentGroup,
+  type GroupHolder,
+  type Holder,
+  lackingOf,
+} from '../../src/metadata/index.js'
 import { member } from './copies-support.js'
 
 const MINUTE_MS = 60_000
@@ -155,18 +160,22 @@ const healthWith = (group: ExtentGroup, c: Partial<CopyMember> = {}) => {
   return filesHealth({ groups: [group], members, rateBytesPerSecond: 0 })
 }
 
-test('health: a node whose disk hangs still votes, but its copies do not count', () => {
-  const health = healthWith(extentOn(['a', 'b', 'c']), { answers: false, absence: 'disk' })
-  expect(health.margin).toBe(1)
-  expect(health.summary).toMatch(
-    /^1 of 3 nodes has a disk that does not answer. Any 1 node may fail\./,
-  )
+test('health: a node whose disk hangs counts neither as a copy nor as a spare voter', () => {
+  expect(healthWith(extentOn(['a', 'b', 'c']), { answers: false, absence: 'disk' })).toMatchObject({
+    margin: 1,
+    summary:
+      '1 of 3 nodes has a disk that does not answer. If another one fails, changes may stop. Some copies are missing: check that disk',
+  })
 })
 
 test('health: files are readable if each holder lacks another one', () => {
-  const marginWith = (lackingMax: number) =>
-    healthWith(extentOn(['a', 'b', 'c'], { lackingMax }, false)).margin
-  expect([marginWith(1), marginWith(3)]).toEqual([0, -1])
+  const marginWith = (...lacked: number[]) => {
+    const holders = lacked.map((file, at): Holder => {
+      return { peerId: 'abc'[at]!, state: 'confirmed', missing: [Uint8Array.of(file)] }
+    })
+    return healthWith(extentOn(['a', 'b', 'c'], lackingOf(holders), false)).margin
+  }
+  expect([marginWith(1, 2, 3), marginWith(1, 1, 2), marginWith(1, 1, 1)]).toEqual([0, 0, -1])
 })
 
 test('health: lost files that are only in the trash are reported apart', () => {

@@ -122,12 +122,14 @@ export function filesHealth(input: HealthInput): FilesHealth {
   })
   const away = expected.filter(({ answers }) => !answers)
   const troubled = away.filter(({ absence }) => absence === 'disk').length
-  const voting = voters.filter(({ answers, absence }) => answers || absence === 'disk')
+  // A voter with a troubled disk may still vote, unless that disk has its log. So it is no spare one.
+  const spare = voters.filter(({ answers }) => answers).length - majority
+  const doubtful = voters.filter(({ absence }) => absence === 'disk').length
   const outlook: Outlook = {
     margin,
     marginAfterRepair,
     secondsLeft,
-    spareVoters: voting.length - majority,
+    spareVoters: Math.max(spare, Math.min(0, spare + doubtful)),
     members: all.length,
     absent: { of: expected.length, offline: away.length - troubled, troubled },
     isLost,

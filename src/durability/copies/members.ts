@@ -13,7 +13,7 @@ export interface CopyMember {
   kind: NodeKind
   /** True if the member answers the leader, so that others can read its copies. */
   answers: boolean
-  /** Set if a member that doesn't answer is not offline: it is joining, or it votes but has trouble with a disk. */
+  /** Set if a member that doesn't answer is not offline: it is joining, or it has trouble with a disk. */
   absence?: 'joining' | 'disk'
   /**
    * True if copies on the member count. False if the member will be removed, or has been offline for too

@@ -50,10 +50,12 @@ function toleranceOf(outlook: Outlook): string[] {
   if (margin === 0 && members === 1) return ['Only this node has its files']
   if (marginAfterRepair > margin && secondsLeft !== undefined)
     return [mayFail(outlook, ` (${marginAfterRepair} again in ${roughly(secondsLeft)})`)]
-  return [mayFail(outlook, ''), ...(lack === undefined ? [] : [adviceOf(lack)])]
+  return [mayFail(outlook, ''), ...(lack === undefined ? [] : [adviceOf(lack, outlook)])]
 }
 
-function adviceOf(lack: NonNullable<Outlook['lack']>): string {
+function adviceOf(lack: NonNullable<Outlook['lack']>, { absent }: Outlook): string {
+  if (lack === 'node' && absent.offline === 0 && absent.troubled > 0)
+    return 'Some copies are missing: check that disk'
   if (typeof lack === 'string') return ADVICE[lack]
   const { needed, nodes: wanted, has } = lack
   const more = wanted === 3 && has === 2 ? 'a third node' : `${wanted} nodes, not ${has}`
@@ -64,6 +66,7 @@ function adviceOf(lack: NonNullable<Outlook['lack']>): string {
 function mayFail({ margin, spareVoters, absent }: Outlook, soon: string): string {
   if (margin === 0) return `No node may fail${soon}: some files have no copy to spare`
   if (spareVoters === 0 && absent.offline > 0) return 'If another one fails, files can only be read'
+  if (spareVoters === 0 && absent.troubled > 0) return 'If another one fails, changes may stop'
   const any = `Any ${nodes(margin)} may fail${soon}`
   if (spareVoters >= margin) return any
   if (spareVoters === 0) return `${any}, but then files can only be read`
