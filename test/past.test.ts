@@ -3,9 +3,10 @@ import { Readable } from 'node:stream'
 import { describe, expect, test } from 'vitest'
 import { ApiClient } from '../src/gateway/index.js'
 import { type CliOptions, jsonLines, cli as runCli } from './cli/support.js'
-import { startPeer } from './support/nodes.js'
+import { MIB, randomBytes } from './support/data.js'
+import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
 import { S3Client } from './support/s3-client.js'
-import { cleanUp } from './support/temp.js'
+import { cleanUp, eventually } from './support/temp.js'
 
 const answering = (text: string): CliOptions => ({
   stdinTty: true,
@@ -297,5 +298,70 @@ describe('purge', () => {
     expect((await cli('purge /dir')).code).toBe(1)
     expect((await cli('purge /dir/a', answering('n'))).code).toBe(1)
     expect(await ok('cat /dir/a')).toBe('a')
+  })
+})
+
+describe('the last copies of files', () => {
+  const drain = async (events: AsyncIterable<unknown>) => {
+    for await (const _ of events);
+  }
+  const read = async ({ client }: LocalPeer, path: string) =>
+    Buffer.concat(await Readable.from((await client.downloadPath(path)).body).toArray())
+  const isHeldBy = async ({ client }: LocalPeer, path: string) => {
+    const { peerId } = await client.node.id({})
+    return (await client.namespace.statPath({ path })).holders.includes(peerId)
+  }
+
+  test('cluster remove names them and asks, and a cached one is saved', async () => {
+    const peers = await startPeers(3)
+    const [, holder] = peers as [LocalPeer, LocalPeer]
+    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
+    const [old, film] = [randomBytes(MIB, 1), randomBytes(MIB, 2)]
+    for (const bytes of [old, film]) await drain(holder.client.put(Readable.from([bytes]), '/film'))
+    const [reader] = peers as [LocalPeer]
+    expect(await isHeldBy(holder, '/film')).toBe(true)
+    await read(reader, '/film')
+
+    const remove = (...more: string[]) =>
+      runCli(['--data-dir', reader.dataDir, 'cluster', 'remove', 'n1', ...more])
+    const named = 'unreadable without n1: /film\nunreadable without n1: /film (earlier version)\n'
+    expect(await remove()).toMatchObject({ code: 1, stdout: named })
+    await expect(reader.client.cluster.remove({ peer: 'n1' })).rejects.toThrow('/film')
+    expect((await remove('--force')).code).toBe(0)
+    await holder.node.stop()
+    await drain(reader.client.content.collect({ all: true }))
+    await eventually('the reader holds the file', () => isHeldBy(reader, '/film'))
+    expect((await read(reader, '/film')).equals(film)).toBe(true)
+  })
+
+  test('after cluster recover, a whole copy that erasure coding has released is not collected', async () => {
+    const peers = await startPeers(3)
+    const [survivor, ...lost] = peers as [LocalPeer, ...LocalPeer[]]
+    const { client } = survivor
+    await client.durability.applyPolicy({ path: '/', policy: '2+1' })
+    const film = randomBytes(4 * MIB, 1)
+    await drain(client.put(Readable.from([film]), '/film'))
+    const placedMib = async () =>
+      (await client.durability.listNodes({})).nodes.map(({ placedBytes }) => placedBytes / MIB)
+    const slowly = { timeoutMs: 90_000 }
+    await eventually(
+      'only slices are placed',
+      async () => Math.max(...(await placedMib())) < 3,
+      slowly,
+    )
+    for (const { node } of lost) await node.stop()
+    await eventually(
+      'it is recovered',
+      () => client.cluster.recover({ force: true }).catch(() => undefined),
+      slowly,
+    )
+    await drain(client.content.collect({ all: true }))
+    expect((await read(survivor, '/film')).equals(film)).toBe(true)
+    await eventually(
+      'the survivor holds a whole copy',
+      async () => (await client.durability.repairStatus({})).margin === 0,
+    )
+    await drain(client.content.collect({ all: true }))
+    expect((await read(survivor, '/film')).equals(film)).toBe(true)
   })
 })

@@ -20,6 +20,7 @@ import {
   type References,
   type Sweep,
 } from '../store/index.js'
+import type { LastCopies } from './last-copies.js'
 import type { CachedContents } from './space/cached-contents.js'
 
 export type CollectEvent =
@@ -62,6 +63,8 @@ export interface CollectorComponents {
   check?: (options: AbortOptions) => Promise<void>
   /** Tells which unreferenced chunks background runs may keep. @default all */
   cache?: Pick<CachedContents, 'find'>
+  /** Tells which unreferenced chunks no collection may free, because files can't be read without them. @default none */
+  lastCopies?: Pick<LastCopies, 'find'>
   /** Returns another number whenever there may be new garbage. Then the next background run comes sooner. */
   changes?: () => number
   /** Tries to free a little space on a full disk, because a collection begins with writes. */
@@ -250,7 +253,7 @@ export class Collector implements Part {
     if (!dryRun) await references.endShares({ signal })
     const leased = new Map<Lease, LeasedSpace>()
     progress.total = (await store.stats({ signal })).chunks
-    return this.#sweep(async (sweep) => {
+    return this.#sweep(signal, async (sweep) => {
       const onChecked = (chunks: number) => progress.add(chunks)
       const onLeased = ({ sizeBytes }: ChunkInfo, lease: Lease) => {
         const space = leased.get(lease) ?? spaceOf(lease)
@@ -285,7 +288,7 @@ export class Collector implements Part {
     const { store, references, check, cache } = this.#components
     await check?.({ signal })
     await references.expire({ signal })
-    return this.#sweep(async (sweep) => {
+    return this.#sweep(signal, async (sweep) => {
       const { capacityBytes } = await store.stats({ signal })
       const cacheBytes = this.#cacheBytesMax || Math.floor(capacityBytes / CACHE_SHARE)
       const isFull = this.#isNearlyFull
@@ -339,10 +342,16 @@ export class Collector implements Part {
     return { ...freed, reclaimedBytes }
   }
 
-  async #sweep<T>(work: (sweep: Sweep) => Promise<T>): Promise<T> {
-    const sweep = this.#components.references.sweep()
+  async #sweep<T>(signal: AbortSignal, work: (sweep: Sweep) => Promise<T>): Promise<T> {
+    const { references, lastCopies } = this.#components
+    const sweep = references.sweep()
     try {
-      return await work(sweep)
+      const isLast = await lastCopies?.find({ signal, isFull: this.#isNearlyFull })
+      return await work({
+        mayFree: (chunk) => !isLast?.(chunk) && sweep.mayFree(chunk),
+        leaseOf: (chunk) => sweep.leaseOf(chunk),
+        end: () => sweep.end(),
+      })
     } finally {
       sweep.end()
     }

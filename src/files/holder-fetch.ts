@@ -25,8 +25,8 @@ import { cidOf, formatCid, type HashPool, SlabPool } from '../content/index.js'
 import {
   type AuthorityClient,
   contentOf,
+  copiesCount,
   holdersOf,
-  isOnlyCopy,
   isOnlyPast,
   isPlacedOn,
   isSlice,
@@ -198,8 +198,9 @@ export class HolderFetch implements Part {
       .map(({ cid }) => cid.bytes)
       .filter((fileId) => {
         const policies = contentOf(view, fileId)?.policies.map(({ policy }) => policy) ?? []
-        if (isOnlyPast(policies)) return false
-        return holdersOf(view, fileId).includes(self) && isOnlyCopy(view, self, fileId)
+        if (isOnlyPast(policies) || isSlice(view, fileId)) return false
+        const otherCopies = copiesCount(view, fileId, (peerId) => peerId !== self)
+        return holdersOf(view, fileId).includes(self) && otherCopies === 0
       })
   }
 

@@ -119,7 +119,6 @@ export {
   isBasePolicy,
   isCodeWanted,
   isNumbered,
-  isOnlyCopy,
   isOnlyPast,
   isPastPolicy,
   isPinPolicy,
@@ -155,17 +154,18 @@ export {
   storedAs,
   storedPolicies,
   unknownPolicy,
+  unreadableExtents,
   wholeHoldersOf,
 } from './contents/index.js'
 export type { SignedBlock } from './history/blocks.js'
 export { type CosignedBlock, Cosigner } from './history/cosigner.js'
 export { type ContentSource, checkExported, fileIdsOf, lastSealed } from './history/export.js'
 export { History, type HistoryVerifyEvent } from './history/history.js'
+export type { ContentUse } from './history/kept-files.js'
 export { keyOfWords, wordsOfKey } from './history/key-words.js'
 export { MemberKeys } from './history/member-keys.js'
 export { PageCalls } from './history/page-calls.js'
 export { PastView } from './history/past-view.js'
-export type { PurgeItem } from './history/purge-plan.js'
 export { isPurgeKey, purgeOf, purges } from './history/purges.js'
 export { SealSchedule } from './history/seal-schedule.js'
 export { type SealedFiles, sealedAmong, sealedBelow } from './history/sealed-files.js'

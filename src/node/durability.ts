@@ -2,7 +2,9 @@
  * The durability plane of a node: copies files to other nodes, frees unneeded chunks, and checks the
  * remaining ones.
  */
+
 import { type AbortOptions, type Part, systemClock, systemTime } from '../base/index.js'
+import { cidOfBytes } from '../content/index.js'
 import {
   type AlertReceiver,
   AlertSender,
@@ -16,6 +18,7 @@ import {
   Drains,
   ExtentOverview,
   Failures,
+  LastCopies,
   Monitor,
   Policies,
   PurgedContents,
@@ -25,6 +28,7 @@ import {
   UncleanStart,
   Verifier,
 } from '../durability/index.js'
+import { missingOf } from '../files/index.js'
 import { isNearlyFull, recordsWithoutLeader } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { peerOf } from '../raft/index.js'
@@ -87,6 +91,31 @@ export function durabilityPlane(
     },
     { wasUnclean: dir.wasUnclean },
   )
+  const { authority, clock } = metadata
+  const members = () =>
+    copyMembers({
+      records: records(),
+      voters: new Set(metadata.members.configuration.voters.map(peerOf)),
+      reportOf,
+      nowMs: clock.now(),
+      graceMs: settings.cluster.repairAfterMs,
+    })
+  const lastCopies: LastCopies = new LastCopies(
+    {
+      authority,
+      members,
+      cache,
+      isComplete: async (fileId, options) => {
+        if ((await missingOf(cidOfBytes(fileId), store, options)) !== undefined) return false
+        await store.barrier(options)
+        return true
+      },
+      protecting: (work, options) => collector.exclusive(() => work().then(() => settled(options))),
+      log,
+      ...systemTime,
+    },
+    { peerId },
+  )
   const collector = new Collector(
     {
       store,
@@ -94,6 +123,7 @@ export function durabilityPlane(
       log,
       settled,
       cache,
+      lastCopies,
       changes,
       makeRoom: () => storage.makeRoom(TIGHT_BYTES),
       check: (options) => uncleanStart.check(options),
@@ -127,15 +157,6 @@ export function durabilityPlane(
   })
   const table = tableOf(environment, 'durability')
   const scrubber = new Scrubber({ store, verifier, table, log, ...systemTime }, settings.scrub)
-  const { authority, clock } = metadata
-  const members = () =>
-    copyMembers({
-      records: records(),
-      voters: new Set(metadata.members.configuration.voters.map(peerOf)),
-      reportOf,
-      nowMs: clock.now(),
-      graceMs: settings.cluster.repairAfterMs,
-    })
   const overview = new ExtentOverview({ authority, log, ...systemTime })
   const worker = new CopiesWorker({ authority, overview, members, log, ...systemTime })
   const copies = new CopiesService({ authority, overview, members, records, reportOf, metrics })
@@ -200,7 +221,7 @@ export function durabilityPlane(
     ...(settings.offline
       ? []
       : [scrubber, reports, overview, worker, slicer, copiesCheck, monitor]),
-    ...(settings.offline ? [] : [purged, staleSlices]),
+    ...(settings.offline ? [] : [purged, staleSlices, lastCopies]),
     ...alertSenders,
   ]
   const drains = new Drains({ authority, overview, members: metadata.members, ...systemTime })

@@ -192,12 +192,12 @@ test.each([
   async (verb, event, role, line) => {
     const change = async (peer: string) => {
       expect(peer).toBe('nas')
-      return { peerId: 'peerA', role, onlyCopies: event === 'removed' ? 2 : 0 }
+      return { peerId: 'peerA', role, onlyCopies: 0, names: [] }
     }
     const node = await fakeNode({ cluster: { [verb]: change } })
     expect(await node.cli(['cluster', verb, 'nas'])).toMatchObject({ code: 0, stdout: line })
     const { stdout } = await node.cli(['cluster', verb, 'nas', '--json'])
-    const copies = event === 'removed' ? { onlyCopies: 2 } : {}
+    const copies = event === 'removed' ? { onlyCopies: 0 } : {}
     expect(jsonLines(stdout)).toEqual([{ event, peerId: 'peerA', role, ...copies }])
   },
 )

@@ -1,5 +1,6 @@
 /** `node ls` and `repair status`. */
 import { expect, test } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
 import type { CopiesControl, DrainControl } from '../../src/gateway/index.js'
 import { fakeNode } from './support.js'
 
@@ -110,9 +111,9 @@ test('node drain and remove: wait until nothing is left on the node', async () =
   const drains: Partial<DrainControl> = { drain: drained, undrain: async () => ({ peerId: 'p2' }) }
   const removed: string[] = []
   const cluster = {
-    remove: async (peerId: string) => {
-      removed.push(peerId)
-      return { peerId, role: '' as const, onlyCopies: 0 }
+    remove: async (peerId: string, { dryRun = false } = {}) => {
+      if (!dryRun) removed.push(peerId)
+      return { peerId, role: '' as const, onlyCopies: 0, names: [] }
     },
   }
   const id = { peerId: '12D3KooWself', name: 'desk', addrs: [], protocols: [] }
@@ -122,9 +123,41 @@ test('node drain and remove: wait until nothing is left on the node', async () =
   expect((await cli(['node', 'undrain', 'nas'])).stdout).toBe('nas gets files again\n')
   expect(removed).toEqual([])
   const json = await cli(['node', 'remove', 'nas', '--json'])
-  expect(json.stdout).toBe('{"event":"drained","peerId":"p2"}\n{"event":"removed","peerId":"p2"}\n')
+  expect(json.stdout).toBe(
+    '{"event":"drained","peerId":"p2"}\n{"event":"removed","peerId":"p2","role":"","onlyCopies":0}\n',
+  )
   expect(removed).toEqual(['p2'])
   const self = await cli(['node', 'remove', 'desk'])
   expect(self).toMatchObject({ code: 1, stdout: '' })
   expect(self.stderr).toContain('hint: use: dps-node cluster leave')
+})
+
+test('node remove: names the files that cannot be moved and exist nowhere else, and asks', async () => {
+  const stuck = new DpsError('RESOURCE_EXHAUSTED', 'nobody can send them')
+  let names: string[] = []
+  const forced: boolean[] = []
+  const cluster = {
+    remove: async (peerId: string, { dryRun = false, force = false } = {}) => {
+      if (!dryRun) forced.push(force)
+      return { peerId, role: '' as const, onlyCopies: names.length, names }
+    },
+  }
+  const drains: Partial<DrainControl> = {
+    async *drain() {
+      yield { peerId: 'p2', leftBytes: 1, isEmpty: false }
+      throw stuck
+    },
+  }
+  const id = { peerId: '12D3KooWself', name: 'desk', addrs: [], protocols: [] }
+  const node = { id: async () => ({ ...id, version: '1', instanceId: 'i', nodeVersion: 'v20' }) }
+  const { cli } = await fakeNode({ drains, cluster, node })
+  expect((await cli(['node', 'remove', 'nas', '--force'])).stderr).toContain(
+    'error: nobody can send',
+  )
+  names = ['/film']
+  const refused = await cli(['node', 'remove', 'nas'])
+  expect(refused).toMatchObject({ code: 1, stdout: 'unreadable without nas: /film\n' })
+  expect(forced).toEqual([])
+  await cli(['node', 'remove', 'nas'], { stdinTty: true, stdin: [Buffer.from('y\n')] })
+  expect(forced).toEqual([true])
 })

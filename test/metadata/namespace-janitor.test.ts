@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { onlyCopyPaths } from '../../src/metadata/cluster/only-copies.js'
-import { isOnlyCopy } from '../../src/metadata/contents/index.js'
+import { isOnlyCopy, onlyCopiesOf } from '../../src/metadata/cluster/only-copies.js'
 import { RETAINED, RETAINED_KEY, retainedBlocks } from '../../src/metadata/history/retention.js'
 import {
   type Command,
@@ -9,6 +8,7 @@ import {
   importNamespace,
   listEntries,
   NamespaceJanitor,
+  namespaceTotals,
   S3_VERSIONS_ATTRIBUTE,
   statEntry,
 } from '../../src/metadata/index.js'
@@ -158,15 +158,16 @@ describe('import', () => {
     return state
   }
 
-  test('a node that leaves names some of the files that only it has', async () => {
+  test('a node that leaves names the files that only it has', async () => {
     const state = former()
-    const paths = await onlyCopyPaths(state, 'me')
-    expect(paths).toHaveLength(5)
+    const { names: paths, onlyCopies } = await onlyCopiesOf(state, 'me')
+    expect(onlyCopies).toBe(namespaceTotals(state).files)
+    expect(paths).toHaveLength(onlyCopies)
     for (const path of paths) {
       const { fileId } = statEntry(state, place(path))
       expect(isOnlyCopy(state, 'me', fileId!)).toBe(true)
     }
-    expect(await onlyCopyPaths(state, 'another')).toEqual([])
+    expect(await onlyCopiesOf(state, 'another')).toEqual({ onlyCopies: 0, names: [] })
   })
 
   test('a namespace is imported completely below a path, and the import can be repeated', async () => {

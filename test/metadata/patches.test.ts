@@ -1,8 +1,8 @@
 /** Patched files in the ledger: they keep their parts, and pass their policies on to them. */
 import { expect, test } from 'vitest'
+import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
 import { newNode, nodeKey } from '../../src/metadata/cluster/records.js'
 import { encodeNode } from '../../src/metadata/cluster/records-codec.js'
-import { isOnlyCopy } from '../../src/metadata/contents/index.js'
 import {
   codeWanted,
   contentOf,

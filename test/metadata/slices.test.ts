@@ -1,6 +1,8 @@
 /** Erasure coded extents: the holders of the slices, and the release of the whole copies. */
 import { expect, test } from 'vitest'
-import { isOnlyCopy } from '../../src/metadata/contents/index.js'
+import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
+import { newNode, nodeKey } from '../../src/metadata/cluster/records.js'
+import { encodeNode } from '../../src/metadata/cluster/records-codec.js'
 import {
   contentOf,
   type ExtentRecord,
@@ -10,6 +12,7 @@ import {
   isPlacedOn,
   sliceSourcesOf,
 } from '../../src/metadata/index.js'
+import { StateValue } from '../../src/metadata/machine/state-value.js'
 import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namespace-support.js'
 
 const PEERS = ['a', 'b', 'c', 'd']
@@ -151,3 +154,21 @@ test('slices: they go with the file, and a lost file can be put again', () => {
     'x/next',
   ])
 })
+
+test.each(['removed', 'offline'] as const)(
+  'slices: the slice of a node that is %s saves no file',
+  (state) => {
+    const sliced = new Sliced()
+    sliced.confirm('a', 'b', 'c', 'd')
+    expect(isOnlyCopy(sliced.state, 'a', FILE)).toBe(false)
+    const away = {
+      ...newNode({ peerId: 'd', incarnation: 1, name: '', zone: '', addrs: [] }, 1),
+      state,
+    }
+    const view = {
+      get: (key: string) =>
+        key === nodeKey('d') ? StateValue.ofBytes(encodeNode(away)) : sliced.state.get(key),
+    }
+    expect(isOnlyCopy(view, 'a', FILE)).toBe(true)
+  },
+)

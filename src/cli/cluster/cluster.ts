@@ -8,6 +8,7 @@ import { count, grouped, humanBytes, humanTime, localTime, shown } from '../outp
 import { firstLine, isAccepted, isConfirmed } from '../output/questions.js'
 import { availabilityOf } from './availability.js'
 import { nodeKindOf } from './durability.js'
+import { removeMember } from './remove-member.js'
 
 /** Without a running node, it shows what is on the disk of this node. */
 export const clusterStatus: CliCommand = async (session) => {
@@ -200,14 +201,13 @@ export function someOf({
 
 export const clusterPromote = change('promoted', (session, peer) => call(session, 'promote', peer))
 export const clusterDemote = change('demoted', (session, peer) => call(session, 'demote', peer))
-export const clusterRemove = change('removed', (session, peer) => call(session, 'remove', peer))
 export const clusterTransfer = change('transferred', (session, peer) =>
   call(session, 'transfer', peer),
 )
 
 async function call(
   session: Session,
-  method: 'promote' | 'demote' | 'remove' | 'transfer',
+  method: 'promote' | 'demote' | 'transfer',
   peer: string,
 ): Promise<MemberResponse> {
   const { client } = await session.running()
@@ -219,16 +219,14 @@ function change(
   act: (session: Session, peer: string) => Promise<MemberResponse>,
 ): CliCommand {
   return async (session, [peer]) => {
-    const { peerId, role, onlyCopies } = await act(session, String(peer))
-    if (session.json) {
-      const copies = event === 'removed' ? { onlyCopies } : {}
-      session.value({ event, peerId, role, ...copies })
-      return
-    }
-    session.line(event === 'transferred' ? `${peerId} leads` : `${event} ${peerId}`)
-    warnOfCopies(session, onlyCopies)
+    const { peerId, role } = await act(session, String(peer))
+    if (session.json) session.value({ event, peerId, role })
+    else session.line(event === 'transferred' ? `${peerId} leads` : `${event} ${peerId}`)
   }
 }
+
+export const clusterRemove: CliCommand = (session, [peer], options) =>
+  removeMember(session, String(peer), options.force === true)
 
 export const clusterRecover: CliCommand = async (session, _, options) => {
   const { client } = await session.running()

@@ -1,10 +1,12 @@
 /** The commands `node` and `repair`: they list, drain and remove nodes, and show how many nodes may fail. */
-import { DpsError } from '../../base/index.js'
+
+import { DpsError, toDpsError } from '../../base/index.js'
 import type { ClusterNode } from '../../gateway/index.js'
 import type { CliCommand, Options, Session } from '../api/session.js'
 import { unfinished } from '../content/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { grouped, humanBytes, humanTime, shown } from '../output/format.js'
+import { filesOnlyOn, removeMember } from './remove-member.js'
 
 export const repairStatus: CliCommand = async (session) => {
   const { client } = await session.running()
@@ -142,7 +144,7 @@ export const nodeUndrain: CliCommand = async (session, [node]) => {
   else session.line(`${shown(String(node))} gets files again`)
 }
 
-export const nodeRemove: CliCommand = async (session, [given]) => {
+export const nodeRemove: CliCommand = async (session, [given], options) => {
   const { client } = await session.running()
   const { signal } = session
   const node = String(given)
@@ -152,16 +154,18 @@ export const nodeRemove: CliCommand = async (session, [given]) => {
       hint: 'use: dps-node cluster leave',
     })
   }
-  const peer = await drain(session, node)
-  await client.cluster.remove({ peer }, { signal, timeoutMs: REMOVE_TIMEOUT_MS })
-  if (session.json) session.value({ event: 'removed', peerId: peer })
-  else session.line(`removed ${peer}`)
+  const peer = await drain(session, node).catch(async (error) => {
+    // Files that can't be moved are a reason to ask, if only this node has them.
+    const isStuck = ['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)
+    if (!isStuck || (await filesOnlyOn(session, node)).onlyCopies === 0) throw error
+    session.note(toDpsError(error).message)
+    return node
+  })
+  await removeMember(session, peer, options.force === true)
 }
 
 /** A shorter text is always a node name, never the beginning of a peer id. */
 const PREFIX_CHARS_MIN = 6
-/** The cluster removes a member in less time. */
-const REMOVE_TIMEOUT_MS = 5 * 60_000
 
 /** @returns the peer id of the node, once it holds no files of the cluster */
 async function drain(session: Session, node: string): Promise<string> {

@@ -148,7 +148,7 @@ export const purge: CliCommand = async (session, [given], options) => {
   showPlan(session, plan)
   if (options.dryRun === true) return
   const { itemCount, fileCount, sealedCount, planId } = plan
-  const what = count(itemCount, 'file or version', 'files and versions')
+  const what = count(itemCount + plan.dropped.length, 'item')
   const isAsking = session.io.stdin.isTTY === true && !session.json
   if (options.force !== true && (isAsking || sealedCount > 0 || fileCount > 1)) {
     const sealed =

@@ -78,7 +78,12 @@ export function addClusterCommands({ program, act, leaf, group }: Build): void {
     async () => (await clusters()).clusterDemote,
   )
   act(
-    leaf(cluster, 'remove <peer>', 'remove a member from the cluster', 'cluster remove 12D3KooWJ7'),
+    leaf(
+      cluster,
+      'remove <peer>',
+      'remove a member from the cluster; asks first if files become unreadable',
+      'cluster remove 12D3KooWJ7',
+    ).option('--force', 'do not ask'),
     async () => (await clusters()).clusterRemove,
   )
   act(

@@ -88,7 +88,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'remove <node>',
       'move the files of the cluster from a node to others, then remove it from the cluster',
       'node remove nas',
-    ),
+    ).option('--force', 'do not ask if files that only this node has cannot be moved'),
     async () => (await durability()).nodeRemove,
   )
   act(

@@ -95,6 +95,13 @@ export class CachedContents implements Part {
     return ({ digest, sequence }) => sequence < this.#since || found.has(prefixOf(digest))
   }
 
+  /** Finds the chunks of these contents, as far as their manifests are stored. */
+  async chunksOf(cids: AsyncIterable<CID>, options: AbortOptions = {}): Promise<IsCached> {
+    const found = new Set<number>()
+    for await (const cid of cids) await this.#add(cid, found, options)
+    return ({ digest }) => found.has(prefixOf(digest))
+  }
+
   /** Adds the blocks of a content, as far as its manifests are stored. */
   async #add(root: CID, found: Set<number>, options: AbortOptions): Promise<void> {
     const todo = [{ digest: digestOf(root), kind: kindOf(root) }]

@@ -44,7 +44,8 @@ export function clusterService({
     onlyCopies: (_, { options }) => cluster.onlyCopies(options),
     promote: ({ peer }, { options }) => cluster.promote(peer, options),
     demote: ({ peer }, { options }) => cluster.demote(peer, options),
-    remove: ({ peer }, { options }) => cluster.remove(peer, options),
+    remove: ({ peer, force, dryRun }, { options }) =>
+      cluster.remove(peer, { force, dryRun, ...options }),
     transfer: ({ peer }, { options }) => cluster.transfer(peer, options),
     async recover({ force }, { options }) {
       const outcome = await cluster.recover({ force, ...options })

@@ -2,7 +2,7 @@
 import { DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
 import type { ExportedContents } from '../../files/index.js'
-import type { PurgeItem, SignedBlock } from '../../metadata/index.js'
+import type { ContentUse, SignedBlock } from '../../metadata/index.js'
 import type { ArchiveControl, CopiesControl, HistoryControl } from '../services.js'
 import { type HistoryService, sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
@@ -115,7 +115,7 @@ export function historyService(
   }
 }
 
-function purgeItemToWire({ path, kind, fileId, sizeBytes, isSealed }: PurgeItem) {
+function purgeItemToWire({ path, kind, fileId, sizeBytes, isSealed }: ContentUse) {
   return { path, kind, cid: formatCid(cidOfBytes(fileId)), sizeBytes, isSealed }
 }
 

@@ -24,7 +24,7 @@ import { ClusterMembership, type ClusterMembershipComponents } from './membershi
 import { type MembershipInit, MembershipWorker } from './membership-worker.js'
 import { measureCluster } from './metrics.js'
 import { ClusterMoves, type JoinOptions } from './moves.js'
-import { onlyCopiesOf, onlyCopyPaths } from './only-copies.js'
+import { EXAMPLES, type OnlyCopies, onlyCopiesOf } from './only-copies.js'
 import { readCluster } from './records.js'
 import {
   clockWarnings,
@@ -319,9 +319,8 @@ export class Cluster implements Part {
     await this.open()
     const view = await this.authority.read({ ...options, stale: true })
     const { peerId } = this.#init
-    const onlyCopies = await onlyCopiesOf(view, peerId, options)
-    const examples = onlyCopies === 0 ? [] : await onlyCopyPaths(view, peerId, options)
-    return { onlyCopies, examples }
+    const { onlyCopies, names } = await onlyCopiesOf(view, peerId, options)
+    return { onlyCopies, examples: names.slice(0, EXAMPLES) }
   }
 
   recover(options: AbortOptions & { force: boolean }): Promise<RecoverOutcome> {
@@ -413,8 +412,22 @@ export class Cluster implements Part {
     return { peerId, macs }
   }
 
-  /** Removes a member, which may be unreachable. For this node itself use `leave`. */
-  async remove(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {
+  /**
+   * Removes a member, which may be unreachable. For this node itself use `leave`.
+   *
+   * @param options.force also if files can't be read without the member
+   * @param options.dryRun changes nothing
+   * @returns these files
+   * @throws FAILED_PRECONDITION if there are such files
+   */
+  async remove(
+    peer: string,
+    {
+      force = false,
+      dryRun = false,
+      ...options
+    }: AbortOptions & { force?: boolean; dryRun?: boolean } = {},
+  ): Promise<MemberOutcome & OnlyCopies> {
     this.#memberNeeded()
     const { peerId, incarnation } = await this.#find(peer, options)
     if (peerId === this.#init.peerId) {
@@ -429,8 +442,14 @@ export class Cluster implements Part {
       'removing',
       options,
     )
-    const view = await this.authority.read({ ...options, stale: true })
-    const onlyCopies = await onlyCopiesOf(view, peerId, options)
+    const lost = await onlyCopiesOf(await this.authority.read(options), peerId, options)
+    if (dryRun) return { peerId, role: roleOf(this.#membership, id), ...lost }
+    if (lost.onlyCopies > 0 && !force) {
+      const some = lost.names.slice(0, EXAMPLES).join(', ')
+      throw new DpsError('FAILED_PRECONDITION', `files can't be read without ${peer}: ${some}`, {
+        hint: `move them to other nodes first: dps-node node remove ${peerId}`,
+      })
+    }
     // So that the history has the state from before.
     await this.authority.execute(newSeal(), options).catch((err) => {
       options.signal?.throwIfAborted()
@@ -439,7 +458,7 @@ export class Cluster implements Part {
     await this.authority.execute({ type: 'retireNode', peerId, incarnation }, options)
     const { members } = this.#membership
     await this.#until(() => members.isGone(id), `${peerId} has not been removed yet`, options)
-    return { peerId, role: '', onlyCopies }
+    return { peerId, role: '', ...lost }
   }
 
   async transfer(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {

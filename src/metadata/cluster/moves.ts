@@ -21,7 +21,7 @@ import { importFormerFiles } from './former-files.js'
 import { checkMajorityWithout } from './majority.js'
 import { foundingOf } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
-import { onlyCopiesOf, onlyCopyPaths } from './only-copies.js'
+import { EXAMPLES, onlyCopiesOf } from './only-copies.js'
 import { rebuildCluster } from './rebuild-move.js'
 import { assessRecovery, buildRecovered, openWhole } from './recover.js'
 import { DIVERGED_HINT } from './status.js'
@@ -334,7 +334,8 @@ export class ClusterMoves {
     const leftClusterId = current.clusterId
     const machine = membership.replica?.machine
     const { peerId: own } = this.#init
-    const onlyCopies = machine === undefined ? 0 : await onlyCopiesOf(machine, own, options)
+    const { onlyCopies = 0, names = [] } =
+      (machine && (await onlyCopiesOf(machine, own, options))) ?? {}
     const isLed = membership.status()?.leader !== undefined
     let examples: string[] = []
     if (!current.removed) {
@@ -345,8 +346,8 @@ export class ClusterMoves {
           'this node is a cluster of one: there is nothing to leave',
         )
       }
-      if (machine !== undefined && onlyCopies > 0) {
-        examples = await onlyCopyPaths(machine, own, options)
+      if (onlyCopies > 0) {
+        examples = names.slice(0, EXAMPLES)
         if (options.force !== true) {
           return { left: false, clusterId: '', leftClusterId, keptAside: '', onlyCopies, examples }
         }

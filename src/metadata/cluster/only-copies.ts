@@ -1,45 +1,63 @@
-/** Finds files of which one node has the only copy. The cluster loses them if that node leaves. */
+/** Finds the files that the cluster can't read any more if one node leaves. */
 import type { AbortOptions } from '../../base/index.js'
-import { contentsPlacedOn, isOnlyCopy } from '../contents/index.js'
-import type { View } from '../machine/view.js'
-import { walkEntries } from '../namespace/reads.js'
-import { ROOT_DIRECTORY } from '../namespace/types.js'
+import { cidOfBytes, formatCid } from '../../content/index.js'
+import { contentsPlacedOn, copiesCount, type FileId, isSlice } from '../contents/index.js'
+import { KeptFiles } from '../history/kept-files.js'
+import type { Getter, View } from '../machine/view.js'
+import { clusterPins } from '../namespace/pins.js'
+import { readNode } from './records.js'
 
-/** Counting stops here, because the number is only shown to people. */
-const COUNT_MAX = 100_000
-/** The number of example paths to show. */
-const EXAMPLES = 5
+export interface OnlyCopies {
+  /** The number of current files, past versions and pins. */
+  onlyCopies: number
+  /** The names of the first {@link NAMED_MAX}, current files first: `/a`, `/a (earlier version)`, or a CID. */
+  names: string[]
+}
 
-/** The number of contents of which no other node has a copy. */
+/** The number of names that fit into one line of a message. */
+export const EXAMPLES = 5
+const NAMED_MAX = 1000
+const SUFFIXES = { file: '', version: ' (earlier version)', removed: ' (in the trash)', pin: '' }
+
+/** Reads all entries and past versions, unless the other members have all contents of this node. */
 export async function onlyCopiesOf(
   view: View,
   peerId: string,
   options: AbortOptions = {},
-): Promise<number> {
-  // A large file is listed once for each extent.
-  const found = new Set<string>()
-  for await (const page of contentsPlacedOn(view, peerId, options)) {
-    for (const fileId of page) {
-      if (isOnlyCopy(view, peerId, fileId)) found.add(Buffer.from(fileId).toString('latin1'))
-      if (found.size >= COUNT_MAX) return found.size
+): Promise<OnlyCopies> {
+  const names: string[] = []
+  if (await hasOnlyCopy(view, peerId, options)) {
+    const kept = await KeptFiles.read(view, options)
+    const files = await kept.where(({ fileId }) => isOnlyCopy(view, peerId, fileId))
+    files.sort((a, b) => Number(a.kind !== 'file') - Number(b.kind !== 'file'))
+    for (const file of files) if (file.names.length > 0) names.push(file.path + SUFFIXES[file.kind])
+    for await (const { fileId } of clusterPins(view, options)) {
+      if (isOnlyCopy(view, peerId, fileId)) names.push(formatCid(cidOfBytes(fileId)))
     }
   }
-  return found.size
+  return { onlyCopies: names.length, names: names.slice(0, NAMED_MAX) }
 }
 
-/** Example paths of files that {@link onlyCopiesOf} counts. Reads the namespace until it has found enough. */
-export async function onlyCopyPaths(
-  view: View,
-  peerId: string,
-  options: AbortOptions = {},
-): Promise<string[]> {
-  const found: string[] = []
-  for await (const { folder, entries } of walkEntries(view, ROOT_DIRECTORY, options)) {
-    for (const { name, fileId } of entries) {
-      if (fileId === undefined || !isOnlyCopy(view, peerId, fileId)) continue
-      found.push(`/${[...folder, name].join('/')}`)
-      if (found.length === EXAMPLES) return found
-    }
+async function hasOnlyCopy(view: View, peerId: string, options: AbortOptions): Promise<boolean> {
+  for await (const page of contentsPlacedOn(view, peerId, options)) {
+    if (page.some((fileId) => !isSlice(view, fileId) && isOnlyCopy(view, peerId, fileId)))
+      return true
   }
-  return found
+  return false
+}
+
+/**
+ * Whether a file can be read with the node and not without it: from all members, or from those that are online now.
+ * Extents still name former members as holders, but their bytes don't count.
+ */
+export function isOnlyCopy(state: Getter, peerId: string, fileId: FileId): boolean {
+  // Nodes have no record before the cluster has its own.
+  const stateOf = (each: string) => readNode(state, each)?.state ?? 'online'
+  const isMember = (each: string) => each === peerId || stateOf(each) !== 'removed'
+  const isOnline = (each: string) => stateOf(each) !== 'removed' && stateOf(each) !== 'offline'
+  return [isMember, isOnline].some(
+    (counts) =>
+      copiesCount(state, fileId, (each) => each !== peerId && counts(each)) === 0 &&
+      copiesCount(state, fileId, counts) > 0,
+  )
 }

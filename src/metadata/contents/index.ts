@@ -75,13 +75,13 @@ export {
   copiesCount,
   extentOf,
   holdersOf,
-  isOnlyCopy,
   isPlacedOn,
   isSlice,
   isSliced,
   pendingHoldersOf,
   sliceSourcesOf,
   unnumberedContents,
+  unreadableExtents,
   wholeHoldersOf,
 } from './reads.js'
 export type {

@@ -13,11 +13,13 @@ import {
   sliceNumber,
 } from './extents.js'
 import {
+  ALL_EXTENTS,
   ALL_HOLDERS,
   contentKey,
   contentOfHolderKey,
   contentOfOwnHolderKey,
   extentKey,
+  extentOfKey,
   holderRange,
   placementKey,
 } from './keys.js'
@@ -139,19 +141,34 @@ export function isSliced(state: Getter, fileId: FileId): boolean {
   })
 }
 
-/** Whether this file can't be read without the node. */
-export function isOnlyCopy(state: Getter, peerId: string, fileId: FileId): boolean {
-  const content = contentOf(state, fileId)
-  if (content === undefined) return false
-  if (isUnnumbered(content)) return content.holders.every((holder) => holder === peerId)
-  if (!isNumbered(content)) {
-    return storedAs(state, fileId).some((part) => isOnlyCopy(state, peerId, part))
+/**
+ * The extents of which at least one file can't be read, in ascending order. Reads all extents.
+ *
+ * @param counts whether the bytes on a node count, for example because it is online
+ */
+export async function unreadableExtents(
+  view: View,
+  counts: (peerId: string) => boolean,
+  options: AbortOptions = {},
+): Promise<{ extent: ExtentNumber; record: ExtentRecord }[]> {
+  const found: { extent: ExtentNumber; record: ExtentRecord }[] = []
+  for await (const rows of view.range(ALL_EXTENTS, options)) {
+    for (const [key, value] of rows) {
+      const extent = extentOfKey(textOfKey(key))
+      if (extent === undefined) continue
+      const record = EXTENTS.decode(value)
+      const holders = record.holders.filter(({ peerId }) => counts(peerId))
+      const isReadable = (fileId: FileId) =>
+        isReadableFrom(
+          record,
+          holders.filter((each) => hasBytes(each, fileId)),
+        )
+      const lacking = holders.flatMap(({ missing }) => missing)
+      if (!isReadableFrom(record, holders) || !lacking.every(isReadable))
+        found.push({ extent, record })
+    }
   }
-  return extentRecords(state, content).some((record) => {
-    if (sliceNumber(record, fileId) !== undefined) return false
-    const others = record.holders.filter((each) => each.peerId !== peerId && hasBytes(each, fileId))
-    return !isReadableFrom(record, others)
-  })
+  return found
 }
 
 /** Whether this content, or an extent of it, is placed on the node. */

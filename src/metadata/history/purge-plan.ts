@@ -5,18 +5,16 @@ import { cidOfBytes, formatCid } from '../../content/index.js'
 import { type FileId, isSameFile, patchedFiles } from '../contents/index.js'
 import { textOfKey } from '../machine/keys.js'
 import type { View } from '../machine/view.js'
-import { isBucketName, namesInPath, pathOfNames } from '../namespace/bucket-names.js'
+import { isBucketName, pathOfNames } from '../namespace/bucket-names.js'
 import { type ChangeNote, changeNotes, identityOf } from '../namespace/change-notes.js'
-import { ENTRIES } from '../namespace/codec.js'
-import { DETACHED, readDirectory } from '../namespace/commands/records.js'
 import { namesOfPath } from '../namespace/import.js'
-import { ALL_ENTRIES, entryDirectoryOf, entryNameOf } from '../namespace/keys.js'
 import { isLockedEntry, lockedObject } from '../namespace/object-lock.js'
-import { type NumberedVersion, pastVersions } from '../namespace/past-versions.js'
+import type { NumberedVersion } from '../namespace/past-versions.js'
 import { clusterPinOf } from '../namespace/pins.js'
-import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from '../namespace/types.js'
+import type { DirectoryId } from '../namespace/types.js'
 import { lockedContent } from './commands/purge.js'
-import { isRetained, lockedBlocks, retainedBlocks, retentionOf, sealedStates } from './retention.js'
+import { type ContentUse, type KeptFile, KeptFiles, spanOfFile } from './kept-files.js'
+import { isRetained, lockedBlocks, retainedBlocks, retentionOf } from './retention.js'
 
 export interface PurgeTarget {
   /** A file with its earlier versions, or all files in a folder. It may have been removed. Alternatively `fileId`. */
@@ -25,37 +23,14 @@ export interface PurgeTarget {
   fileId?: FileId
 }
 
-export interface PurgeItem {
-  /** For a pin, the CID. */
-  path: string
-  /** `version`: it was replaced. `removed`: it is in the trash, alone or with its folder. */
-  kind: 'file' | 'version' | 'removed' | 'pin'
-  fileId: FileId
-  sizeBytes: number
-  /** Whether a sealed state contains it. */
-  isSealed: boolean
-}
-
-/** A file that is an entry of a current or removed folder, or a past version. */
-export interface KeptFile extends PurgeItem {
-  names: readonly string[]
-  entry: FileEntry
-  directoryId: DirectoryId
-  name: string
-  /** Undefined for an entry. */
-  version?: NumberedVersion
-  /** The log index at which the file or its folder ended. */
-  untilIndex: number
-}
-
 export interface PurgePlan {
   files: KeptFile[]
   /** The pin that is removed. Only for a content. */
-  pins: PurgeItem[]
+  pins: ContentUse[]
   /** Removed folders and symlinks that leave the trash. */
   dropped: NumberedVersion[]
   /** Other files and pins with the same contents. They stay, and so do their bytes. */
-  others: PurgeItem[]
+  others: ContentUse[]
   /** Changes with the list of what is destroyed. */
   id: string
 }
@@ -90,113 +65,6 @@ export async function planPurge(
   const listed = [files.map(keyOfFile).sort(), pins.length, dropped.map(({ number }) => number)]
   const id = createHash('sha256').update(JSON.stringify(listed)).digest('hex')
   return { files, pins, dropped, others, id }
-}
-
-/** The files that the cluster keeps, with the paths that they have or would get back. */
-class KeptFiles {
-  readonly versions: readonly NumberedVersion[]
-  readonly #view: View
-  readonly #options: AbortOptions
-  readonly #states: readonly { index: number }[]
-  /** The past version of each removed folder. */
-  readonly #removed = new Map<DirectoryId, NumberedVersion>()
-  readonly #folders = new Map<DirectoryId, Folder | undefined>()
-
-  static async read(view: View, options: AbortOptions): Promise<KeptFiles> {
-    const versions: NumberedVersion[] = []
-    for await (const page of pastVersions(view, options)) versions.push(...page)
-    return new KeptFiles(view, versions, options)
-  }
-
-  private constructor(view: View, versions: readonly NumberedVersion[], options: AbortOptions) {
-    this.versions = versions
-    this.#view = view
-    this.#options = options
-    this.#states = sealedStates(view)
-    for (const version of versions) {
-      if (version.entry.kind === 'directory') this.#removed.set(version.entry.directoryId, version)
-    }
-  }
-
-  /** Entries first, then past versions, the oldest first. */
-  async where(isWanted: (file: KeptFile) => boolean): Promise<KeptFile[]> {
-    const found: KeptFile[] = []
-    for await (const rows of this.#view.range(ALL_ENTRIES, this.#options)) {
-      for (const [key, value] of rows) {
-        const entry = ENTRIES.decode(value)
-        if (entry.kind !== 'file') continue
-        const [directoryId, name] = [entryDirectoryOf(key), entryNameOf(key)]
-        const folder = this.#folder(directoryId)
-        const { untilIndex = 0, names = [] } = folder ?? {}
-        const kind = untilIndex === Number.POSITIVE_INFINITY ? 'file' : 'removed'
-        const file = this.#file({
-          entry,
-          directoryId,
-          name,
-          names: [...names, name],
-          kind,
-          untilIndex,
-        })
-        // A folder that the leader is pruning has no path.
-        if (folder === undefined) file.names = []
-        if (isWanted(file)) found.push(file)
-      }
-    }
-    return [...found, ...this.pastFiles().filter(isWanted)]
-  }
-
-  pastFiles(): KeptFile[] {
-    return this.versions.flatMap((version) => {
-      const { entry, directoryId, name, untilIndex } = version
-      if (entry.kind !== 'file') return []
-      const kind = version.isReplaced ? 'version' : 'removed'
-      const names = this.namesOf(version)
-      return [this.#file({ entry, directoryId, name, names, kind, untilIndex, version })]
-    })
-  }
-
-  namesOf({ directoryId, name, path }: NumberedVersion): readonly string[] {
-    const folder = this.#folder(directoryId)
-    return folder === undefined ? namesInPath(path || `/${name}`) : [...folder.names, name]
-  }
-
-  #file(file: Omit<KeptFile, 'path' | 'fileId' | 'sizeBytes' | 'isSealed'>): KeptFile {
-    const { fileId, sizeBytes } = file.entry
-    const isSealed = isRetained(this.#states, spanOfFile(file))
-    return { ...file, path: pathOfNames(file.names), fileId, sizeBytes, isSealed }
-  }
-
-  /** Undefined if the folder is gone for good. */
-  #folder(id: DirectoryId): Folder | undefined {
-    if (id === ROOT_DIRECTORY) return { names: [], untilIndex: Number.POSITIVE_INFINITY }
-    if (!this.#folders.has(id)) {
-      // Two removed folders can each have been in the other.
-      this.#folders.set(id, undefined)
-      this.#folders.set(id, this.#readFolder(id))
-    }
-    return this.#folders.get(id)
-  }
-
-  #readFolder(id: DirectoryId): Folder | undefined {
-    const record = readDirectory(this.#view, id)
-    if (record === undefined) return undefined
-    if (record.parentId === DETACHED) {
-      const version = this.#removed.get(id)
-      return version && { names: this.namesOf(version), untilIndex: version.untilIndex }
-    }
-    const above = this.#folder(record.parentId)
-    return above && { ...above, names: [...above.names, record.name] }
-  }
-}
-
-interface Folder {
-  names: readonly string[]
-  /** The log index at which it, or a folder above it, was removed. Infinity for a current folder. */
-  untilIndex: number
-}
-
-function spanOfFile({ entry, untilIndex }: Pick<KeptFile, 'entry' | 'untilIndex'>) {
-  return { from: entry.origin?.index ?? 0, until: untilIndex }
 }
 
 function keyOfFile({ version, directoryId, name, entry }: KeptFile): string {
@@ -277,7 +145,7 @@ async function othersOf(
   view: View,
   kept: KeptFiles,
   files: readonly KeptFile[],
-): Promise<PurgeItem[]> {
+): Promise<ContentUse[]> {
   const listed = new Set(files.map(keyOfFile))
   // An empty file tells nothing about another one.
   const filled = files.filter(({ sizeBytes }) => sizeBytes > 0)
@@ -288,7 +156,7 @@ async function othersOf(
   return [...others, ...pinsOf(view, [...contents.values()])]
 }
 
-function pinsOf(view: View, fileIds: readonly FileId[]): PurgeItem[] {
+function pinsOf(view: View, fileIds: readonly FileId[]): ContentUse[] {
   return fileIds
     .filter((fileId) => clusterPinOf(view, fileId) !== undefined)
     .map((fileId) => {

@@ -9,13 +9,8 @@ import { readEntry } from '../namespace/commands/records.js'
 import { PAST_VERSIONS_MAX } from '../namespace/limits.js'
 import { pastVersionOf } from '../namespace/past-versions.js'
 import { PURGE_ITEMS_MAX } from './commands/purge.js'
-import {
-  type KeptFile,
-  type PurgeItem,
-  type PurgePlan,
-  type PurgeTarget,
-  planPurge,
-} from './purge-plan.js'
+import type { ContentUse, KeptFile } from './kept-files.js'
+import { type PurgePlan, type PurgeTarget, planPurge } from './purge-plan.js'
 
 export interface PurgeRequest extends PurgeTarget {
   /** True: only lists. */
@@ -26,11 +21,11 @@ export interface PurgeRequest extends PurgeTarget {
 
 export interface Purged {
   /** What is destroyed. */
-  items: PurgeItem[]
+  items: ContentUse[]
   /** The paths of removed folders and symlinks that leave the trash. */
   dropped: string[]
   /** Other files and pins with the same contents. They stay, and so do their bytes. */
-  others: PurgeItem[]
+  others: ContentUse[]
   planId: string
 }
 
@@ -68,12 +63,12 @@ async function destroy(
   by: string,
   options: AbortOptions,
 ): Promise<void> {
-  const contents = new Map<string, { item: PurgeItem; files: KeptFile[] }>()
+  const contents = new Map<string, { item: ContentUse; files: KeptFile[] }>()
   for (const item of [...files, ...pins]) contents.set(textOfKey(item.fileId), { item, files: [] })
   for (const file of files) contents.get(textOfKey(file.fileId))!.files.push(file)
   const before = await authority.read(options)
   // A base is only gone after its patched files.
-  const rank = ({ item }: { item: PurgeItem }) => (partsOf(before, item.fileId) ? 0 : 1)
+  const rank = ({ item }: { item: ContentUse }) => (partsOf(before, item.fileId) ? 0 : 1)
   const ordered = [...contents.values()].sort((a, b) => rank(a) - rank(b))
   for (const { fileId } of pins) await authority.execute({ type: 'unpinContent', fileId }, options)
   for (const { item, files } of ordered) {

@@ -58,7 +58,7 @@ export const METHODS = {
     "onlyCopies": "OnlyCopies OnlyCopiesRequest OnlyCopiesResponse",
     "promote": "Promote MemberRequest MemberResponse",
     "demote": "Demote MemberRequest MemberResponse",
-    "remove": "Remove MemberRequest MemberResponse",
+    "remove": "Remove RemoveMemberRequest MemberResponse",
     "transfer": "Transfer MemberRequest MemberResponse",
     "recover": "Recover RecoverRequest RecoverResponse"
   },
@@ -297,7 +297,8 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "OnlyCopiesRequest": "",
   "OnlyCopiesResponse": "onlyCopies double 1, examples string[] 2",
   "MemberRequest": "peer string 1",
-  "MemberResponse": "peerId string 1, role string 2, onlyCopies double 3",
+  "RemoveMemberRequest": "peer string 1, force bool 2, dryRun bool 3",
+  "MemberResponse": "peerId string 1, role string 2, onlyCopies double 3, names string[] 4",
   "RecoverRequest": "force bool 1",
   "RecoverResponse": "clusterId string 1, formerClusterId string 2, keptAside string 3, lost string[] 4, warnings string[] 5",
   "ListDisksRequest": "",

@@ -17,8 +17,21 @@ export async function undrainNode(node: string): Promise<void> {
   await call('DurabilityService/UndrainNode', { node })
 }
 
-export async function removeNode(peer: string): Promise<void> {
-  await call('ClusterService/Remove', { peer })
+/** The files that can't be read without a node: their number, and the names of some. */
+export interface OnlyCopies {
+  onlyCopies: number
+  names: string[]
+}
+
+export async function onlyCopiesOn(peer: string, options: Options): Promise<OnlyCopies> {
+  const request = { peer, dryRun: true }
+  const answer = await call<Partial<OnlyCopies>>('ClusterService/Remove', request, options)
+  return { onlyCopies: 0, names: [], ...answer }
+}
+
+/** @param force also if files can't be read without it */
+export async function removeNode(peer: string, force: boolean): Promise<void> {
+  await call('ClusterService/Remove', { peer, force })
 }
 
 export interface NodeSettings {

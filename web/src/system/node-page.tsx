@@ -1,12 +1,13 @@
 /** One node: what its failure would mean, its disks, and what the cluster uses it for. */
 import { useState } from 'react'
 import type { DiskState, NodeState } from '../api/monitor'
-import { drainNode, removeNode, undrainNode } from '../api/nodes'
+import { drainNode, onlyCopiesOn, removeNode, undrainNode } from '../api/nodes'
 import { report } from '../state/actions'
 import { titleOf, type Watched } from '../state/cluster'
 import { showToast } from '../state/toasts'
+import { useAnswer } from '../state/use-answer'
 import { ForAdmins } from '../ui/allowed'
-import { formatBytes, formatDuration } from '../ui/format'
+import { formatBytes, formatDuration, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { DrillNote } from './drill'
@@ -126,11 +127,6 @@ interface RemovalProps {
 /** Files are moved away first, so that removing a node never makes them less safe. */
 function Removal({ node, isOwn, hasFiles, onDrain, onClose }: RemovalProps) {
   const name = titleOf(node)
-  const remove = () => {
-    onClose()
-    location.hash = '#system/nodes'
-    removeNode(node.peerId).then(() => showToast(`${name} is removed`), report)
-  }
   if (isOwn) {
     return (
       <div className="ask-first">
@@ -162,15 +158,42 @@ function Removal({ node, isOwn, hasFiles, onDrain, onClose }: RemovalProps) {
       </div>
     )
   }
+  return <RemovalQuestion node={node} onClose={onClose} />
+}
+
+const NAMED_MAX = 10
+
+function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose'>) {
+  const name = titleOf(node)
+  const { value, error } = useAnswer((signal) => onlyCopiesOn(node.peerId, { signal }), node.peerId)
+  const { onlyCopies = 0, names = [] } = value ?? {}
+  const remove = () => {
+    onClose()
+    location.hash = '#system/nodes'
+    removeNode(node.peerId, onlyCopies > 0).then(() => showToast(`${name} is removed`), report)
+  }
+  const harmless =
+    node.placedBytes > 0
+      ? 'Its copies are made again from those on other nodes.'
+      : 'No file is on it. It can join again with an invitation.'
+  const more = onlyCopies > NAMED_MAX ? ', …' : ''
+  const harm = `${plural(onlyCopies, 'file')} can’t be read without it: ${names.slice(0, NAMED_MAX).join(', ')}${more}`
   return (
     <div className="ask-first">
       <h2>Remove {name}?</h2>
       <p className="muted">
-        {node.placedBytes > 0
-          ? 'Its copies are made again from those on other nodes. What only it has stays unreadable.'
-          : 'No file is on it. It can join again with an invitation.'}
+        {value === undefined
+          ? (error ?? 'Looking at its files…')
+          : onlyCopies > 0
+            ? harm
+            : harmless}
       </p>
-      <button type="button" className="btn line danger" onClick={remove}>
+      <button
+        type="button"
+        className="btn line danger"
+        disabled={value === undefined}
+        onClick={remove}
+      >
         Remove {name}
       </button>
     </div>

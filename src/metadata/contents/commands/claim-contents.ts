@@ -21,6 +21,9 @@ export interface ClaimContentsCommand {
 
 export const claimContents = contentCommand<ClaimContentsCommand, { looked: number }>({
   type: 'claimContents',
+  // Version 1 skipped extents for which the node was pending.
+  version: 2,
+  leastVersion: () => 1,
   schemaOf: () => 3,
   encode: ({ peerId, fileIds }) =>
     packed((into) => {
@@ -37,7 +40,7 @@ export const claimContents = contentCommand<ClaimContentsCommand, { looked: numb
       }
       return { type: 'claimContents', peerId, fileIds }
     }),
-  apply: (draft, { peerId, fileIds }) => {
+  apply: (draft, { peerId, fileIds }, { commandVersion }) => {
     checkHolders(draft.view, [peerId])
     let looked = 0
     for (const fileId of fileIds) {
@@ -48,6 +51,7 @@ export const claimContents = contentCommand<ClaimContentsCommand, { looked: numb
       if (content === undefined || !isNumbered(content)) continue
       addCopies(draft, fileId, content, {
         putter: peerId,
+        isRescue: commandVersion >= 2,
         copies: copiesWanted(keepingPolicies(content), policiesOf(draft.view)),
       })
     }

@@ -145,7 +145,7 @@ export function addCopies(
   draft: LedgerDraft,
   fileId: FileId,
   content: NumberedContent,
-  reference: Pick<NewReference, 'putter' | 'copies'>,
+  reference: NewCopy,
 ): void {
   for (const extent of extentsOf(content)) addCopy(draft, extent, fileId, content, reference)
 }
@@ -293,19 +293,27 @@ function isReadable(draft: LedgerDraft, extent: ExtentNumber): boolean {
   )
 }
 
+interface NewCopy extends Pick<NewReference, 'putter' | 'copies'> {
+  /** True: a pending holder doesn't wait for the other files of the extent if no online node has this one. */
+  isRescue?: boolean
+}
+
 /** Makes the putter of bytes that the cluster has already another holder, if copies are lacking. */
 function addCopy(
   draft: LedgerDraft,
   extent: ExtentNumber,
   fileId: FileId,
   content: NumberedContent,
-  { putter, copies }: Pick<NewReference, 'putter' | 'copies'>,
+  { putter, copies, isRescue = false }: NewCopy,
 ): void {
   const record = draft.extent(extent)
   // An erasure coded extent needs no whole copy, because its slices can be read.
   if (record.coding !== undefined) return
   const own = record.holders.find(({ peerId }) => peerId === putter)
-  if (own !== undefined && own.state !== 'leaving') {
+  const others = record.holders.filter((each) => each !== own)
+  const complete = others.filter((each) => hasBytes(each, fileId) && isOnline(draft, each))
+  const isStuck = isRescue && own?.state === 'pending' && complete.length === 0
+  if (own !== undefined && own.state !== 'leaving' && !isStuck) {
     // A pending holder confirms the extent itself, when it has all of it.
     const isLacking = own.state === 'confirmed' && !hasBytes(own, fileId)
     if (!isLacking) return
@@ -314,8 +322,6 @@ function addCopy(
     draft.setExtent(extent, { ...record, holders })
     return
   }
-  const others = record.holders.filter((each) => each !== own)
-  const complete = others.filter((each) => hasBytes(each, fileId) && isOnline(draft, each))
   if (complete.length >= copies || others.length >= HOLDERS_MAX) return
   const added: Holder = { peerId: putter, state: 'confirmed', missing: [] }
   if (record.contents === 1) {

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/cluster.proto.
  */
 export const file_dps_api_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChhkcHMvYXBpL3YxL2NsdXN0ZXIucHJvdG8SCmRwcy5hcGkudjEiFgoUQ2x1c3RlclN0YXR1c1JlcXVlc3QiqgQKFUNsdXN0ZXJTdGF0dXNSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEhMKBmxlYWRlchgCIAEoCUgAiAEBEgwKBHRlcm0YAyABKAESFAoMY29tbWl0X2luZGV4GAQgASgBEhUKDWFwcGxpZWRfaW5kZXgYBSABKAESOQoHbWVtYmVycxgGIAMoCzIoLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1Jlc3BvbnNlLk1lbWJlchI7Cgh3YXJuaW5ncxgHIAMoCzIpLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1Jlc3BvbnNlLldhcm5pbmcSDAoEcm9sZRgIIAEoCRIPCgdwZWVyX2lkGAkgASgJEgwKBG1vZGUYCiABKAka0gEKBk1lbWJlchIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEcm9sZRgDIAEoCRINCgVzdGF0ZRgEIAEoCRIaCg1hcHBsaWVkX2luZGV4GAUgASgBSACIAQESDAoEem9uZRgGIAEoCRINCgVhZGRycxgHIAMoCRIaCg1sYXN0X2hlYXJkX21zGAggASgBSAGIAQESEwoLd2FudGVkX3JvbGUYCSABKAlCEAoOX2FwcGxpZWRfaW5kZXhCEAoOX2xhc3RfaGVhcmRfbXMaKAoHV2FybmluZxIPCgdtZXNzYWdlGAEgASgJEgwKBGhpbnQYAiABKAlCCQoHX2xlYWRlciItCg1JbnZpdGVSZXF1ZXN0Eg4KBnR0bF9tcxgBIAEoARIMCgR1c2VzGAIgASgNIj4KDkludml0ZVJlc3BvbnNlEg0KBXRva2VuGAEgASgJEg8KB2V4cGlyZXMYAiABKAkSDAoEdXNlcxgDIAEoDSJYCgtKb2luUmVxdWVzdBINCgV0b2tlbhgBIAEoCRIUCgxpbXBvcnRfdW5kZXIYAiABKAkSDAoEa2luZBgDIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgEIAEoASKHAQoMSm9pblJlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJY2F1Z2h0X3VwGAIgASgIEhAKCGltcG9ydGVkGAMgASgBEhIKCmtlcHRfYXNpZGUYBCABKAkSGQoMdXNhYmxlX2J5dGVzGAUgASgBSACIAQFCDwoNX3VzYWJsZV9ieXRlcyIdCgxMZWF2ZVJlcXVlc3QSDQoFZm9yY2UYASABKAgihQEKDUxlYXZlUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIXCg9sZWZ0X2NsdXN0ZXJfaWQYAiABKAkSEgoKa2VwdF9hc2lkZRgDIAEoCRITCgtvbmx5X2NvcGllcxgEIAEoARIQCghleGFtcGxlcxgFIAMoCRIMCgRsZWZ0GAYgASgIIhMKEU9ubHlDb3BpZXNSZXF1ZXN0IjsKEk9ubHlDb3BpZXNSZXNwb25zZRITCgtvbmx5X2NvcGllcxgBIAEoARIQCghleGFtcGxlcxgCIAMoCSIdCg1NZW1iZXJSZXF1ZXN0EgwKBHBlZXIYASABKAkiRAoOTWVtYmVyUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRyb2xlGAIgASgJEhMKC29ubHlfY29waWVzGAMgASgBIh8KDlJlY292ZXJSZXF1ZXN0Eg0KBWZvcmNlGAEgASgIInQKD1JlY292ZXJSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEhkKEWZvcm1lcl9jbHVzdGVyX2lkGAIgASgJEhIKCmtlcHRfYXNpZGUYAyABKAkSDAoEbG9zdBgEIAMoCRIQCgh3YXJuaW5ncxgFIAMoCTLCBQoOQ2x1c3RlclNlcnZpY2USWQoNQ2x1c3RlclN0YXR1cxIgLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1JlcXVlc3QaIS5kcHMuYXBpLnYxLkNsdXN0ZXJTdGF0dXNSZXNwb25zZSIDkAIBEj8KBkludml0ZRIZLmRwcy5hcGkudjEuSW52aXRlUmVxdWVzdBoaLmRwcy5hcGkudjEuSW52aXRlUmVzcG9uc2USOQoESm9pbhIXLmRwcy5hcGkudjEuSm9pblJlcXVlc3QaGC5kcHMuYXBpLnYxLkpvaW5SZXNwb25zZRI8CgVMZWF2ZRIYLmRwcy5hcGkudjEuTGVhdmVSZXF1ZXN0GhkuZHBzLmFwaS52MS5MZWF2ZVJlc3BvbnNlElAKCk9ubHlDb3BpZXMSHS5kcHMuYXBpLnYxLk9ubHlDb3BpZXNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5Pbmx5Q29waWVzUmVzcG9uc2UiA5ACARJACgdQcm9tb3RlEhkuZHBzLmFwaS52MS5NZW1iZXJSZXF1ZXN0GhouZHBzLmFwaS52MS5NZW1iZXJSZXNwb25zZRI/CgZEZW1vdGUSGS5kcHMuYXBpLnYxLk1lbWJlclJlcXVlc3QaGi5kcHMuYXBpLnYxLk1lbWJlclJlc3BvbnNlEj8KBlJlbW92ZRIZLmRwcy5hcGkudjEuTWVtYmVyUmVxdWVzdBoaLmRwcy5hcGkudjEuTWVtYmVyUmVzcG9uc2USQQoIVHJhbnNmZXISGS5kcHMuYXBpLnYxLk1lbWJlclJlcXVlc3QaGi5kcHMuYXBpLnYxLk1lbWJlclJlc3BvbnNlEkIKB1JlY292ZXISGi5kcHMuYXBpLnYxLlJlY292ZXJSZXF1ZXN0GhsuZHBzLmFwaS52MS5SZWNvdmVyUmVzcG9uc2ViBnByb3RvMw");
+  fileDesc("ChhkcHMvYXBpL3YxL2NsdXN0ZXIucHJvdG8SCmRwcy5hcGkudjEiFgoUQ2x1c3RlclN0YXR1c1JlcXVlc3QiqgQKFUNsdXN0ZXJTdGF0dXNSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEhMKBmxlYWRlchgCIAEoCUgAiAEBEgwKBHRlcm0YAyABKAESFAoMY29tbWl0X2luZGV4GAQgASgBEhUKDWFwcGxpZWRfaW5kZXgYBSABKAESOQoHbWVtYmVycxgGIAMoCzIoLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1Jlc3BvbnNlLk1lbWJlchI7Cgh3YXJuaW5ncxgHIAMoCzIpLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1Jlc3BvbnNlLldhcm5pbmcSDAoEcm9sZRgIIAEoCRIPCgdwZWVyX2lkGAkgASgJEgwKBG1vZGUYCiABKAka0gEKBk1lbWJlchIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEcm9sZRgDIAEoCRINCgVzdGF0ZRgEIAEoCRIaCg1hcHBsaWVkX2luZGV4GAUgASgBSACIAQESDAoEem9uZRgGIAEoCRINCgVhZGRycxgHIAMoCRIaCg1sYXN0X2hlYXJkX21zGAggASgBSAGIAQESEwoLd2FudGVkX3JvbGUYCSABKAlCEAoOX2FwcGxpZWRfaW5kZXhCEAoOX2xhc3RfaGVhcmRfbXMaKAoHV2FybmluZxIPCgdtZXNzYWdlGAEgASgJEgwKBGhpbnQYAiABKAlCCQoHX2xlYWRlciItCg1JbnZpdGVSZXF1ZXN0Eg4KBnR0bF9tcxgBIAEoARIMCgR1c2VzGAIgASgNIj4KDkludml0ZVJlc3BvbnNlEg0KBXRva2VuGAEgASgJEg8KB2V4cGlyZXMYAiABKAkSDAoEdXNlcxgDIAEoDSJYCgtKb2luUmVxdWVzdBINCgV0b2tlbhgBIAEoCRIUCgxpbXBvcnRfdW5kZXIYAiABKAkSDAoEa2luZBgDIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgEIAEoASKHAQoMSm9pblJlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJY2F1Z2h0X3VwGAIgASgIEhAKCGltcG9ydGVkGAMgASgBEhIKCmtlcHRfYXNpZGUYBCABKAkSGQoMdXNhYmxlX2J5dGVzGAUgASgBSACIAQFCDwoNX3VzYWJsZV9ieXRlcyIdCgxMZWF2ZVJlcXVlc3QSDQoFZm9yY2UYASABKAgihQEKDUxlYXZlUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIXCg9sZWZ0X2NsdXN0ZXJfaWQYAiABKAkSEgoKa2VwdF9hc2lkZRgDIAEoCRITCgtvbmx5X2NvcGllcxgEIAEoARIQCghleGFtcGxlcxgFIAMoCRIMCgRsZWZ0GAYgASgIIhMKEU9ubHlDb3BpZXNSZXF1ZXN0IjsKEk9ubHlDb3BpZXNSZXNwb25zZRITCgtvbmx5X2NvcGllcxgBIAEoARIQCghleGFtcGxlcxgCIAMoCSIdCg1NZW1iZXJSZXF1ZXN0EgwKBHBlZXIYASABKAkiQwoTUmVtb3ZlTWVtYmVyUmVxdWVzdBIMCgRwZWVyGAEgASgJEg0KBWZvcmNlGAIgASgIEg8KB2RyeV9ydW4YAyABKAgiUwoOTWVtYmVyUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRyb2xlGAIgASgJEhMKC29ubHlfY29waWVzGAMgASgBEg0KBW5hbWVzGAQgAygJIh8KDlJlY292ZXJSZXF1ZXN0Eg0KBWZvcmNlGAEgASgIInQKD1JlY292ZXJSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEhkKEWZvcm1lcl9jbHVzdGVyX2lkGAIgASgJEhIKCmtlcHRfYXNpZGUYAyABKAkSDAoEbG9zdBgEIAMoCRIQCgh3YXJuaW5ncxgFIAMoCTLIBQoOQ2x1c3RlclNlcnZpY2USWQoNQ2x1c3RlclN0YXR1cxIgLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1JlcXVlc3QaIS5kcHMuYXBpLnYxLkNsdXN0ZXJTdGF0dXNSZXNwb25zZSIDkAIBEj8KBkludml0ZRIZLmRwcy5hcGkudjEuSW52aXRlUmVxdWVzdBoaLmRwcy5hcGkudjEuSW52aXRlUmVzcG9uc2USOQoESm9pbhIXLmRwcy5hcGkudjEuSm9pblJlcXVlc3QaGC5kcHMuYXBpLnYxLkpvaW5SZXNwb25zZRI8CgVMZWF2ZRIYLmRwcy5hcGkudjEuTGVhdmVSZXF1ZXN0GhkuZHBzLmFwaS52MS5MZWF2ZVJlc3BvbnNlElAKCk9ubHlDb3BpZXMSHS5kcHMuYXBpLnYxLk9ubHlDb3BpZXNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5Pbmx5Q29waWVzUmVzcG9uc2UiA5ACARJACgdQcm9tb3RlEhkuZHBzLmFwaS52MS5NZW1iZXJSZXF1ZXN0GhouZHBzLmFwaS52MS5NZW1iZXJSZXNwb25zZRI/CgZEZW1vdGUSGS5kcHMuYXBpLnYxLk1lbWJlclJlcXVlc3QaGi5kcHMuYXBpLnYxLk1lbWJlclJlc3BvbnNlEkUKBlJlbW92ZRIfLmRwcy5hcGkudjEuUmVtb3ZlTWVtYmVyUmVxdWVzdBoaLmRwcy5hcGkudjEuTWVtYmVyUmVzcG9uc2USQQoIVHJhbnNmZXISGS5kcHMuYXBpLnYxLk1lbWJlclJlcXVlc3QaGi5kcHMuYXBpLnYxLk1lbWJlclJlc3BvbnNlEkIKB1JlY292ZXISGi5kcHMuYXBpLnYxLlJlY292ZXJSZXF1ZXN0GhsuZHBzLmFwaS52MS5SZWNvdmVyUmVzcG9uc2ViBnByb3RvMw");
 
 /**
  * @generated from message dps.api.v1.ClusterStatusRequest
@@ -438,6 +438,37 @@ export const MemberRequestSchema: GenMessage<MemberRequest> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_cluster, 10);
 
 /**
+ * @generated from message dps.api.v1.RemoveMemberRequest
+ */
+export type RemoveMemberRequest = Message<"dps.api.v1.RemoveMemberRequest"> & {
+  /**
+   * @generated from field: string peer = 1;
+   */
+  peer: string;
+
+  /**
+   * Needed if files can't be read without the member. Otherwise the call fails with FAILED_PRECONDITION.
+   *
+   * @generated from field: bool force = 2;
+   */
+  force: boolean;
+
+  /**
+   * Changes nothing, and names these files.
+   *
+   * @generated from field: bool dry_run = 3;
+   */
+  dryRun: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.RemoveMemberRequest.
+ * Use `create(RemoveMemberRequestSchema)` to create a new message.
+ */
+export const RemoveMemberRequestSchema: GenMessage<RemoveMemberRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 11);
+
+/**
  * @generated from message dps.api.v1.MemberResponse
  */
 export type MemberResponse = Message<"dps.api.v1.MemberResponse"> & {
@@ -459,6 +490,13 @@ export type MemberResponse = Message<"dps.api.v1.MemberResponse"> & {
    * @generated from field: double only_copies = 3;
    */
   onlyCopies: number;
+
+  /**
+   * The names of the first 1,000 of them.
+   *
+   * @generated from field: repeated string names = 4;
+   */
+  names: string[];
 };
 
 /**
@@ -466,7 +504,7 @@ export type MemberResponse = Message<"dps.api.v1.MemberResponse"> & {
  * Use `create(MemberResponseSchema)` to create a new message.
  */
 export const MemberResponseSchema: GenMessage<MemberResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 11);
+  messageDesc(file_dps_api_v1_cluster, 12);
 
 /**
  * @generated from message dps.api.v1.RecoverRequest
@@ -483,7 +521,7 @@ export type RecoverRequest = Message<"dps.api.v1.RecoverRequest"> & {
  * Use `create(RecoverRequestSchema)` to create a new message.
  */
 export const RecoverRequestSchema: GenMessage<RecoverRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 12);
+  messageDesc(file_dps_api_v1_cluster, 13);
 
 /**
  * @generated from message dps.api.v1.RecoverResponse
@@ -522,7 +560,7 @@ export type RecoverResponse = Message<"dps.api.v1.RecoverResponse"> & {
  * Use `create(RecoverResponseSchema)` to create a new message.
  */
 export const RecoverResponseSchema: GenMessage<RecoverResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 13);
+  messageDesc(file_dps_api_v1_cluster, 14);
 
 /**
  * A member is given by any unambiguous prefix (6 characters or more) of its peer id, or by its
@@ -601,7 +639,7 @@ export const ClusterService: GenService<{
    */
   remove: {
     methodKind: "unary";
-    input: typeof MemberRequestSchema;
+    input: typeof RemoveMemberRequestSchema;
     output: typeof MemberResponseSchema;
   },
   /**
