@@ -78,14 +78,18 @@ test('without a quorum, a node serves its replica to people, says since when, an
     'node what-if': ['n1'],
     'policy show': ['default'],
   }
+  const silent: string[] = []
   for (const name of READING_COMMANDS) {
     // These two don't end.
     if (name === 'mount' || name === 'events') continue
     const { code, stderr } = await run(peer, ...name.split(' '), ...(operands[name] ?? []))
+    if (!stderr.includes('may be out of date')) silent.push(name)
     // `status` also reports the missing quorum with its exit code.
     if (name !== 'status') expect({ name, code }, stderr).toEqual({ name, code: 0 })
     expect(stderr).not.toContain('error')
   }
+  // These show what the node itself has or observes.
+  expect(silent).toEqual(['node ls', 'node what-if', 'repair status'])
   expect(await run(peer, 'cat', '/docs/a.txt')).toMatchObject({
     stdout: 'hello',
     stderr: expect.stringMatching(/^warning: this may be out of date: .* since \d{4}-.*\n$/),

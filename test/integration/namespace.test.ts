@@ -250,11 +250,12 @@ test('namespace: members see the same tree, and read files of each other', async
     (await first!.ok(['stat', '/renamed', '--json'])).stdout,
   )
   expect(holders.sort()).toEqual([first!.peerId, second!.peerId].sort())
-  // A directory of a cluster of two is worth nothing without the other: that is said.
+  // A directory of a cluster of two can only be read without its node, and may be out of date.
   await second!.stop()
-  const alone = await second!.run(['ls', '/', '--json'])
+  const alone = await second!.run(['mkdir', '/new', '--json'])
   expect({ exit: alone.code, code: errorOf(alone).code }).toEqual({ exit: 1, code: 'UNAVAILABLE' })
-  const stale = await second!.ok(['ls', '/', '--stale', '--json'])
+  const stale = await second!.ok(['ls', '/', '--json'])
+  expect(stale.stderr).toContain('may be out of date')
   expect(jsonLines<Listed>(stale.stdout).map(({ name }) => name)).toEqual(['data', 'renamed'])
 })
 

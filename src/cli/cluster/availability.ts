@@ -32,7 +32,7 @@ export function availabilityOf(machines: readonly Machine[]): string {
   }
   if (steady.length === 2) {
     const third = partTime.length === 1 ? partTime[0]!.name : 'the part-time node that votes'
-    return `while any one machine is off, the others read and write; while ${third} and one of ${list(steady, 'conjunction')} are off, nothing can be changed`
+    return `while any one machine is off, the others read and write; while ${third} and another one are off, nothing can be changed`
   }
   return 'while any one machine is off, the others read and write'
 }

@@ -23,6 +23,7 @@ export const READING_COMMANDS: ReadonlySet<string> = new Set([
   'node ls',
   'node what-if',
   'repair status',
+  'repair ls',
   'rebalance status',
   'policy ls',
   'policy show',
