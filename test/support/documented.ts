@@ -76,7 +76,7 @@ export function hasLine(output: string, line: string): boolean {
   const parts = line
     .split('…')
     .map((part) => part.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&').replace(/\s+/g, '\\s+'))
-  return new RegExp(`^${parts.join('.*')}\\s*$`, 'm').test(output)
+  return new RegExp(`^ *${parts.join('.*')}\\s*$`, 'm').test(output)
 }
 
 export interface PageInit {

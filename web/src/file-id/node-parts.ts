@@ -14,3 +14,8 @@ export function isUtf8(bytes: Uint8Array): boolean {
 
 /** Limits a warning that only Node.js gives. */
 export function setMaxListeners(): void {}
+
+/** Only imported, for a native checksum that CIDs don't use. */
+export function createRequire(): never {
+  throw new TypeError('native packages cannot be loaded in a browser')
+}
