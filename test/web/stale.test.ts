@@ -1,6 +1,7 @@
 /** The web app on a node that has no quorum. */
 import { afterAll, expect, test } from 'vitest'
-import { TestCluster } from '../support/test-cluster.js'
+import { spawnNode } from '../support/processes.js'
+import { eventually } from '../support/temp.js'
 import { closeBrowser, hasBrowser, openDrive, openPage, putFiles, row } from './browser.js'
 
 afterAll(closeBrowser)
@@ -8,13 +9,18 @@ afterAll(closeBrowser)
 test.skipIf(!hasBrowser)(
   'without a quorum, the drive shows its files, and no link has "ended"',
   async () => {
-    const [node, other] = (await TestCluster.start(2)).nodes
-    await node!.ok(['mkdir', '/photos'])
-    await putFiles(node!, { '/photos/a.txt': 'a', '/plan.txt': 'b' })
-    const link = /\S+#share=\S+/.exec((await node!.ok(['share', '/photos'])).stdout)![0]
-    await other!.kill()
+    const [node, other] = await Promise.all([spawnNode(), spawnNode()])
+    await other.ok(['cluster', 'join', (await node.ok(['cluster', 'invite'])).stdout.trim()])
+    await eventually('both vote', async () => {
+      const { members } = JSON.parse((await node.ok(['cluster', 'status', '--json'])).stdout)
+      return members.every(({ role }: { role: string }) => role === 'voter')
+    })
+    await node.ok(['mkdir', '/photos'])
+    await putFiles(node, { '/photos/a.txt': 'a', '/plan.txt': 'b' })
+    const link = /\S+#share=\S+/.exec((await node.ok(['share', '/photos'])).stdout)![0]
+    await other.kill()
 
-    const { page } = await openDrive({ node: node! })
+    const { page } = await openDrive({ node })
     await page.getByText('This may be out of date.').waitFor()
     await row(page, 'plan.txt').waitFor()
 
