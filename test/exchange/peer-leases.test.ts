@@ -114,6 +114,7 @@ test('uploads of peers: each peer has limits of its own; ended uploads make room
 test('peer leases: an upload that begins while others are released is released too when it ends', async () => {
   const { leases, ended } = await world()
   const first = (await leases.leaseOf('p', 'first', 1)).lease
+  await leases.leaseOf('other peer', 'running', 1)
   let second = first
   ended.add('first')
   first.release = async () => {
