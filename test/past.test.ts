@@ -76,7 +76,9 @@ describe('trash empty', () => {
 
     const summary = "1 file in 1 of 1 kept state can't be restored: 1 deleted"
     expect(await ok('history retention show')).toContain(summary)
-    expect(await ok('history verify')).toContain(`deleted: /dir/old of block 1\n${summary}`)
+    expect(await ok('history verify')).toContain(
+      `deleted: /dir/old of block 1\nchecked 1 block: all are intact\n${summary}`,
+    )
   })
 
   test('keeps a sealed content that a copy has, also after the copy is gone', async () => {

@@ -8,7 +8,10 @@ import {
   type ObjectDetails,
   type ObjectVersion,
 } from '../../src/files/index.js'
-import { ROOT_DIRECTORY } from '../../src/metadata/index.js'
+import { RETAINED, RETAINED_KEY } from '../../src/metadata/history/retention.js'
+import { contentOf, ROOT_DIRECTORY } from '../../src/metadata/index.js'
+import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import { packed } from '../../src/metadata/machine/packed.js'
 import { randomBytes } from '../support/data.js'
 import { eventually } from '../support/temp.js'
 import { NamespaceWorld, SELF } from './namespace-support.js'
@@ -220,5 +223,22 @@ test('after any changes, removing a version keeps the other objects with ids, an
     for (const choice of choices) await remove(key, choice)
     expect(await versions.of('logs', key), key).toEqual([])
   }
+  await worker.stop()
+})
+
+test('a rule removes earlier versions from the bucket, and not from sealed states', async () => {
+  const { state, buckets, look, put, rules, worker } = await start()
+  await buckets.versions.setStatus('logs', 'Enabled')
+  await put('a')
+  const [sealed] = await buckets.versions.of('logs', 'a')
+  const block = { height: 1, index: state.appliedIndex, timeMs: state.timeMs, ranMs: 0 }
+  const retained = packed((into) => RETAINED.encode([block], into))
+  state.rows.set(RETAINED_KEY, [bytesOfKey(RETAINED_KEY), retained])
+  await put('a')
+  await rules({ earlierDays: 1 })
+  state.timeMs += 2 * DAY_MS
+  await look()
+  expect(await buckets.versions.of('logs', 'a')).toHaveLength(1)
+  expect(contentOf(state, sealed!.object!.fileId)).toBeDefined()
   await worker.stop()
 })

@@ -142,7 +142,7 @@ test('history: paths can be read as they were', async () => {
   const purged = await node.run(['cat', '/notes/a.txt', '--at', '1'])
   expect(purged.stderr).toMatch(/this version of \/notes\/a.txt was purged on 20/)
   expect(await text(['history', 'verify'])).toMatch(
-    /^purged on .*\nchecked \d+ blocks: all are intact/,
+    /^purged on .*\n(purged: .*\n)+checked \d+ blocks: all are intact\n\d+ files in .* can't be restored/,
   )
   await eventually('the bytes are deleted', async () => {
     const { code, stderr } = await node.run(['verify', cid])
@@ -172,7 +172,9 @@ test('history: blocks can be read, made and checked without a running node', asy
     [2, 2],
     [1, 1],
   ])
-  expect((await node.ok(['history', 'verify'])).stdout).toBe('checked 2 blocks: all are intact\n')
+  expect((await node.ok(['history', 'verify'])).stdout).toBe(
+    'checked 2 blocks: all are intact\nthe cluster has all files of 2 kept states\n',
+  )
   const file = join(tempDir(), 'history.jsonl')
   await node.ok(['history', 'export', file])
   // Other users of this machine can't read the names of all files.

@@ -112,7 +112,11 @@ test('rebuild: all files are read again after every node has lost its metadata',
   expect(after.length).toBe(before.length + 1)
   expect(after.slice(1)).toEqual(before)
   const { stdout } = await b.ok(['history', 'verify'])
-  expect(stdout).toBe(`checked ${after.length} blocks: all are intact\n`)
+  expect(stdout).toMatch(
+    new RegExp(
+      `^checked ${after.length} blocks: all are intact\nthe cluster has all files of .*\n$`,
+    ),
+  )
   const { previous } = Object.fromEntries(
     JSON.parse((await b.ok(['history', 'show', String(after[0]!.height), '--json'])).stdout)
       .note.split('\n')

@@ -126,6 +126,18 @@ test.skipIf(!hasBrowser)('copies get free names, and the trash shows icons', asy
   const deleted = page.getByRole('listitem').filter({ hasText: 'Plan.png' })
   await deleted.locator('use[href="#image"]').waitFor({ state: 'attached' })
 
+  await node.ok(['put', '-', '/sealed.txt'], { input: 'sealed' })
+  await node.ok(['history', 'seal'])
+  await node.ok(['rm', '/sealed.txt'])
+  await page.getByRole('button', { name: 'Empty the trash' }).click()
+  await page.getByText('The history loses 1 file').waitFor()
+  await page.getByRole('button', { name: 'Delete only the rest' }).click()
+  await deleted.waitFor({ state: 'detached' })
+  await page.getByRole('listitem').filter({ hasText: 'sealed.txt' }).waitFor()
+  await page.getByRole('button', { name: 'Empty the trash' }).click()
+  await page.getByRole('button', { name: 'Delete for good' }).click()
+  await page.getByText('Nothing in the trash').waitFor()
+
   await page.getByRole('button', { name: 'Add a second machine' }).click()
   await page.getByRole('button', { name: 'Show the command' }).click()
   await page.getByRole('figure').waitFor()

@@ -3,7 +3,7 @@ import { rename, rm, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { shellWord } from '../../base/index.js'
 import { type ChainFault, type ChainSummary, checkFile, HistoryKeys } from '../../chain/index.js'
-import type { Block, PurgedContent } from '../../gateway/index.js'
+import type { Block, PurgedContent, SealedContents } from '../../gateway/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
 import { displayPath, refuseOverwrite } from '../content/get-place.js'
@@ -149,9 +149,10 @@ export const historyVerify: CliCommand = async (session, [file], { against }) =>
   for (;;) {
     const { done, value } = await steps.next()
     if (done) {
-      const exitCode = summarize(session, value, file === undefined ? 'this node' : 'the file')
       // Damaged states can't be searched.
-      return file === undefined && exitCode === 0 ? checkContents(session) : exitCode
+      const isSearched = file === undefined && value.damaged === 0
+      const contents = isSearched ? await checkContents(session) : undefined
+      return summarize(session, value, file === undefined ? 'this node' : 'the file', contents)
     }
     if ('cid' in value) {
       purgedLine(session, value)
@@ -163,8 +164,8 @@ export const historyVerify: CliCommand = async (session, [file], { against }) =>
   }
 }
 
-/** Files that somebody has deleted or purged on purpose are listed, but only lost ones are a failure. */
-async function checkContents(session: Session): Promise<number> {
+/** Lists the files of sealed states that can't be restored. */
+async function checkContents(session: Session): Promise<SealedContents> {
   const { client } = await session.node()
   const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const contents = await client.history.checkSealedContents({}, call)
@@ -174,9 +175,7 @@ async function checkContents(session: Session): Promise<number> {
     if (session.json) session.value({ event: 'missing', path, cause, firstHeight, lastHeight })
     else session.line(`${cause}: ${shown(path)} of ${blocks}`)
   }
-  if (session.json) session.value({ event: 'contents', ...contentsJson(contents) })
-  else session.line(contentsLine(contents))
-  return contents.lost === 0 ? 0 : EXIT_PARTLY
+  return contents
 }
 
 function purgedLine(session: Session, { cid, timeMs, by }: PurgedContent): void {
@@ -205,8 +204,10 @@ function summarize(
   session: Session,
   { blocks, damaged, states, unknownKey, missingFiles = 0 }: ChainSummary,
   place: string,
+  contents: SealedContents | undefined,
 ): number {
-  const exitCode = damaged + missingFiles === 0 ? 0 : EXIT_PARTLY
+  // Files that somebody has deleted or purged on purpose are no failure.
+  const exitCode = damaged + missingFiles + (contents?.lost ?? 0) === 0 ? 0 : EXIT_PARTLY
   if (session.json) {
     session.value({
       event: 'summary',
@@ -214,11 +215,13 @@ function summarize(
       damaged,
       states,
       ...(missingFiles > 0 && { missingFiles }),
+      ...(contents && { contents: contentsJson(contents) }),
     })
     return exitCode
   }
   const verdict = damaged === 0 ? 'all are intact' : `${grouped(damaged)} damaged`
   session.line(`checked ${count(blocks, 'block')}: ${verdict}`)
+  if (contents !== undefined) session.line(contentsLine(contents))
   if (missingFiles > 0)
     session.line(`${place} lacks the contents of ${count(missingFiles, 'file')}`)
   if (unknownKey !== undefined) {

@@ -360,7 +360,12 @@ async function checkBuckets(
 
 /** Errors that concern only one entry. The others are undone nevertheless. */
 const REFUSALS: ReadonlySet<string> = new Set([
-  ...['ABORTED', 'ALREADY_EXISTS', 'FAILED_PRECONDITION', 'INVALID_ARGUMENT', 'NOT_FOUND'],
+  'ABORTED',
+  'ALREADY_EXISTS',
+  'FAILED_PRECONDITION',
+  'INVALID_ARGUMENT',
+  'NOT_FOUND',
+  'PERMISSION_DENIED',
 ])
 
 function keptFolder({ path, timeMs }: UndoStep & { kind: 'keep' }): UndoneEntry {
