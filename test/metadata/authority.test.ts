@@ -391,6 +391,11 @@ describe('authority: leaders', () => {
     await expect(authority.receiveProposal(there, proposal(250))).rejects.toMatchObject({
       code: 'UNIMPLEMENTED',
     })
+    const raise = encodeCommand({ type: 'raiseLevel', level: 1_000 })
+    const tooHigh = encodeProposal({ ...raise, session: 0, seq: 0, lowest: 0 })
+    await expect(authority.receiveProposal(there, tooHigh)).rejects.toMatchObject({
+      code: 'UNIMPLEMENTED',
+    })
     await expect(authority.receiveProposal(there, new Uint8Array(3))).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
     })

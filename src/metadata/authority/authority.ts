@@ -30,7 +30,12 @@ import {
   type ResultOf,
   type WireCommand,
 } from '../machine/commands.js'
-import { FEATURE_LEVEL, requiredLevel } from '../machine/feature-level.js'
+import {
+  checkKnownLevel,
+  FEATURE_LEVEL,
+  raiseLevel,
+  requiredLevel,
+} from '../machine/feature-level.js'
 import type { KeyText } from '../machine/keys.js'
 import type { AppliedListener, MetadataMachine } from '../machine/machine.js'
 import type { Getter, View } from '../machine/view.js'
@@ -476,7 +481,10 @@ export class Authority implements Part, ProposalReceiver {
         `the proposal is for ${to} of cluster ${clusterId}, not for ${runner.id} of ${ours}`,
       )
     }
-    handlerOf(decodeProposal(proposal))
+    const decoded = decodeProposal(proposal)
+    // In the log, a command or a level that this program doesn't know would stop every replica.
+    handlerOf(decoded)
+    if (decoded.tag === raiseLevel.tag) checkKnownLevel(raiseLevel.decode(decoded.body).level)
     const data = this.#entryOf(proposal)
     return (await runner.propose(data, signal === undefined ? {} : { signal })).result
   }

@@ -69,6 +69,18 @@ export function usableFeatureLevel(
   return voters.length + learners.length === 1 ? FEATURE_LEVEL : readFeatureLevel(replica.machine)
 }
 
+/** @throws UNIMPLEMENTED for the level of a newer program */
+export function checkKnownLevel(level: number): void {
+  if (level <= FEATURE_LEVEL) return
+  throw new DpsError(
+    'UNIMPLEMENTED',
+    `the cluster has feature level ${level}, not ${FEATURE_LEVEL}`,
+    {
+      hint: 'the other members run a newer dps-node: update this one',
+    },
+  )
+}
+
 export interface RaiseLevel {
   type: 'raiseLevel'
   level: number
@@ -80,15 +92,7 @@ export const raiseLevel = defineCommand<RaiseLevel, object>({
   encode: ({ level }) => encodeLevel(level),
   decode: (bytes) => ({ type: 'raiseLevel', level: decodeLevel(bytes) }),
   apply: ({ view }, { level }) => {
-    if (level > FEATURE_LEVEL) {
-      throw new DpsError(
-        'UNIMPLEMENTED',
-        `the cluster has feature level ${level}, not ${FEATURE_LEVEL}`,
-        {
-          hint: 'the other members run a newer dps-node: update this one',
-        },
-      )
-    }
+    checkKnownLevel(level)
     if (level > readFeatureLevel(view)) view.put(LEVEL_KEY, encodeLevel(level))
     return {}
   },
