@@ -71,6 +71,9 @@ const REQUEST = {
   saved: [{ path: '/a' }],
 }
 
+/** A purge takes a path or a CID, not both. */
+const requestOf = ({ name }: DescMethod) => (name === 'Purge' ? { ...REQUEST, cid: '' } : REQUEST)
+
 async function finish(answer: unknown): Promise<unknown> {
   if (typeof answer !== 'object' || answer === null || !(Symbol.asyncIterator in answer)) {
     return answer
@@ -117,7 +120,7 @@ function rpc(make: (options: never) => Transport, options: object, isGrpc = fals
       const { service, method } = methods.get(name)!
       const client = createClient(service, transport) as unknown as Client
       try {
-        return await finish(client[method.localName]!(REQUEST, { signal }))
+        return await finish(client[method.localName]!(requestOf(method), { signal }))
       } catch (thrown) {
         throw fromConnectError(thrown)
       }
@@ -177,7 +180,9 @@ const ownClient: Transported = {
       method.methodKind === 'unary' ? Number(headers?.['connect-timeout-ms'] ?? 0) : 0
     const options = { headers, ...(signal && { signal }), ...(timeoutMs > 0 && { timeoutMs }) }
     try {
-      return await finish((client[part] as unknown as Client)[method.localName]!(REQUEST, options))
+      return await finish(
+        (client[part] as unknown as Client)[method.localName]!(requestOf(method), options),
+      )
     } finally {
       client.close()
     }
