@@ -14,6 +14,7 @@ import {
   systemTimers,
 } from '../../../src/base/index.js'
 import { digestOf, type HashPool, sha256 } from '../../../src/content/index.js'
+import { CachedContents } from '../../../src/durability/index.js'
 import { type ChunkClient, PeerLeases, Reputation } from '../../../src/exchange/index.js'
 import { FilesService, KnownFiles, SwarmNetwork } from '../../../src/files/index.js'
 import {
@@ -256,6 +257,9 @@ export class SimNode {
       cluster: cluster as never,
     })
     const peerLeases = new PeerLeases({ references, store, ended: paths.endedUploads })
+    const cached = new CachedContents({ authority, store, references, table })
+    // Nothing is noted as cached here, so all garbage counts as cache.
+    const cache = { chunksOf: cached.chunksOf.bind(cached), find: async () => () => true }
     const durability = durabilityPlane(
       {
         ...{ peerId, log, meta },
@@ -285,7 +289,7 @@ export class SimNode {
               isConnected: (other: string) => silentMs() !== undefined || host.isConnected(other),
             } as never),
         metadata: { ...metadata, reports } as never,
-        data: { files, paths, peerLeases, discovery: undefined } as never,
+        data: { files, paths, peerLeases, cache, discovery: undefined } as never,
       },
     )
     const parts: Part[] = [references, ...paths.parts, ...durability.parts]
