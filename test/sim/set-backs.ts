@@ -90,6 +90,9 @@ export class SetBacks {
 
   /** Called when a core makes a message, which it may send much later. */
   deciding({ id, term, log }: RaftState, message: MessageBody): void {
+    if (voteIn(message) !== undefined && this.#of(id)?.isShown === false) {
+      this.#checks.excuse(`${id} votes unnoticed`)
+    }
     if (voteIn(message) !== 'compared' || this.#of(id)?.isShown !== true) return
     // The log in memory counts, because the vote waits until the disk has its entries too.
     const hasAll = this.#of(id)!.former.every(
