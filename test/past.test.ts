@@ -336,6 +336,22 @@ describe('the last copies of files', () => {
     expect((await read(reader, '/film')).equals(film)).toBe(true)
   })
 
+  test('repair ls names a lost object of a bucket as S3 does, and give-up removes it', async () => {
+    const [other, holder] = (await startPeers(2)) as [LocalPeer, LocalPeer]
+    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
+    const s3 = new S3Client(await holder.client.s3.createKey({}))
+    await s3.send('PUT', '/bucket')
+    await s3.send('PUT', '/bucket/a/key', { body: 'only here' })
+    const cli = (...words: string[]) => runCli(['--data-dir', other.dataDir, ...words])
+    expect((await cli('cluster', 'remove', 'n1', '--force')).code).toBe(0)
+    await holder.node.stop()
+
+    const listed = jsonLines((await cli('repair', 'ls', '--json')).stdout)
+    expect(listed).toMatchObject([{ state: 'lost', path: 's3://bucket/a/key' }])
+    expect(await cli('repair', 'give-up', '--force')).toMatchObject({ code: 0 })
+    expect((await cli('repair', 'ls')).code).toBe(0)
+  })
+
   test('after cluster recover, a whole copy that erasure coding has released is not collected', async () => {
     const peers = await startPeers(3)
     const [survivor, ...lost] = peers as [LocalPeer, ...LocalPeer[]]

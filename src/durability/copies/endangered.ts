@@ -9,6 +9,7 @@ import {
   marginOfPolicy,
   namesOfPath,
   type PolicyLookup,
+  pathOfNames,
   policiesOf,
   policyOfEntry,
   ROOT_DIRECTORY,
@@ -66,7 +67,7 @@ export async function* endangeredFiles(
       const { name, fileId, sizeBytes, version } = entry
       const found = fileId && judge(fileId, policyOfEntry(view, entry))
       if (found === undefined) return []
-      return { ...found, path: `/${[...above, ...folder, name].join('/')}`, sizeBytes, version }
+      return { ...found, path: pathOfNames([...above, ...folder, name]), sizeBytes, version }
     })
     if (files.length > 0) yield files
   }
