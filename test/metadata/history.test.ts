@@ -2,6 +2,7 @@ import { sign } from 'node:crypto'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { DAY_MS } from '../../src/base/index.js'
 import {
   type Block,
   linkProblem,
@@ -140,6 +141,19 @@ test.each([
   for await (const event of new History(node).verify()) events.push(event)
   expect(events).toEqual([{ type: 'summary', blocks: 2, damaged: 0, states: 1 }])
   expect(await readdir(join(node.root, 'raft'))).toContain('pages.damaged')
+})
+
+test('history: a shorter rule needs force also while a clock that is ahead is doubted', async () => {
+  const node = await new LocalNodes({ signerOf }).start(SIGNERS[0]!.peerId)
+  for (const path of ['/one', '/two']) {
+    await mkdir(node, path)
+    await seal(node, 1)
+  }
+  const clock = { now: () => Date.now() + 400 * DAY_MS, confirmedNow: () => Date.now() }
+  const nothing = { allMs: 0, hourlyMs: 0, dailyMs: 0, weeklyMs: 0, monthlyMs: 0, lockMs: 0 }
+  await expect(new History({ ...node, clock }).setRetention(nothing)).rejects.toMatchObject({
+    code: 'FAILED_PRECONDITION',
+  })
 })
 
 test('history: a state is not deleted while somebody reads', async () => {

@@ -363,10 +363,14 @@ export class History {
   ): Promise<number> {
     const { authority, clock = systemClock } = this.#components
     const view = await authority.read(options)
-    const [blocks, nowMs] = [retainedBlocks(view), clock.now()]
+    const blocks = retainedBlocks(view)
     checkLock(retentionOf(view), retention)
-    const anyway = new Set(releasedBlocks(blocks, nowMs, retentionOf(view)))
-    const ending = releasedBlocks(blocks, nowMs, retention).filter((height) => !anyway.has(height))
+    const endingAt = (nowMs: number) => {
+      const anyway = new Set(releasedBlocks(blocks, nowMs, retentionOf(view)))
+      return releasedBlocks(blocks, nowMs, retention).filter((height) => !anyway.has(height))
+    }
+    // While a jump of the clock is doubted, either time may be the right one.
+    const ending = [...new Set([confirmedNow(clock), clock.now()].flatMap(endingAt))]
     if (dryRun) return ending.length
     if (ending.length > 0 && !force) {
       throw new DpsError(
