@@ -220,7 +220,7 @@ export class Nemesis {
     network.heal()
     const { drop, reorder, delayMs } = plan.link
     // No leader can stay if messages often take longer than an election timeout.
-    const isTooSlow = 20 * delayMs > plan.tickMs * plan.electionTicks
+    const isTooSlow = 20 * delayMs >= plan.tickMs * plan.electionTicks
     const calm = { drop: Math.min(drop, 0.001), reorder: isTooSlow ? 0 : reorder }
     Object.assign(network.fault, plan.link, calm)
     for (const host of hosts) {
