@@ -6,6 +6,7 @@
  */
 import {
   type AbortOptions,
+  CLOCK_TOLERANCE_MS,
   type Clock,
   DpsError,
   PacedWorker,
@@ -40,10 +41,8 @@ interface Confirmation {
 const KEY = 'confirmation'
 /** Interval of the confirmations. The time that users see is at most this much too early. */
 const CONFIRM_MS = 15_000
-/** Saved rarely, so that an idle disk may rest. After a crash, the time is at most this much too early. */
+/** Interval at which the time is saved. After a crash, it is at most this much too early. */
 const SAVE_MS = 5 * 60_000
-/** A clock that is set back by less than this is only being corrected. */
-const TOLERANCE_MS = 60_000
 
 export class QuorumContact implements Part {
   readonly serviceId = 'quorum-contact'
@@ -93,7 +92,7 @@ export class QuorumContact implements Part {
     const { clock } = this.#components
     // The monotonic clock stands still while the machine sleeps, and the other one can be set back.
     const wallMs = clock.now() - this.currentAtMs
-    if (wallMs < -TOLERANCE_MS) return Number.POSITIVE_INFINITY
+    if (wallMs < -CLOCK_TOLERANCE_MS) return Number.POSITIVE_INFINITY
     if (this.#valid() === undefined) return Math.max(0, wallMs)
     return Math.max(wallMs, this.#startAgeMs + clock.monotonicMs() - this.#latestMs)
   }
