@@ -352,7 +352,7 @@ class FolderWriter {
     else if (lstatSync(localPath(path), { throwIfNoEntry: false }) !== undefined) {
       const listed = readdirSync(localPath(dirname(path)), { encoding: 'buffer' }).map(nameOfBytes)
       const hasBoth = name !== twin && listed.includes(name) && listed.includes(twin)
-      if (!hasBoth) throw new NameTakenError()
+      if (!hasBoth) throw new DpsError('ALREADY_EXISTS', NAME_TAKEN)
     }
   }
 
@@ -391,7 +391,12 @@ class FolderWriter {
       throw error
     if (isNameTaken(error)) this.#refuse(names, NAME_TAKEN)
     // Node.js adds the call and the temporary path behind a comma.
-    else this.#refuse(names, isLocal(error) ? error.message.split(',')[0]! : message, true)
+    else
+      this.#refuse(
+        names,
+        isLocal(error) ? error.message.split(',')[0]! : message,
+        code !== 'ALREADY_EXISTS',
+      )
   }
 
   #refuse(names: readonly string[], reason: string, hasFailed = false): void {
@@ -400,8 +405,6 @@ class FolderWriter {
 }
 
 const NAME_TAKEN = "this file system doesn't tell its name from that of another entry"
-
-class NameTakenError extends Error {}
 
 /** Equal for the entries of a folder whose names differ only in case or Unicode normalization. */
 function twinKey(path: string): string {
@@ -417,7 +420,7 @@ function isUnsupported(error: unknown): boolean {
 }
 
 function isNameTaken(error: unknown): boolean {
-  return error instanceof NameTakenError || (isLocal(error) && error.code === 'EEXIST')
+  return isLocal(error) && error.code === 'EEXIST'
 }
 
 /** Whether the node has answered that it can't get the bytes. */
