@@ -162,7 +162,8 @@ export class Collector implements Part {
 
   /** Call it when a write was refused. The next background run then comes within seconds, and keeps no cache. */
   hurry(): void {
-    this.#wasRefused = true
+    // Without background runs, nothing would end the hurry.
+    this.#wasRefused = this.#intervalMs > 0
   }
 
   /** Runs `work` while no collection runs. */

@@ -9,6 +9,7 @@
 import {
   type AbortOptions,
   type Clock,
+  DpsError,
   PacedWorker,
   type Part,
   type Timers,
@@ -112,6 +113,11 @@ export class LastCopies implements Part {
       if (complete.length === 0 || (record.coding && complete.length < files.length)) continue
       const whole = { extent, version: record.version, holders: [this.#peerId] }
       await protecting(async () => {
+        // A collection that began before the holders left may have freed chunks since.
+        for (const fileId of complete) {
+          if (await this.#components.isComplete(fileId, options)) continue
+          throw new DpsError('ABORTED', 'chunks of a last copy were freed meanwhile')
+        }
         if (record.coding)
           await authority.execute({ type: 'unsliceExtents', extents: [whole] }, options)
         else await this.#claim(complete, options)

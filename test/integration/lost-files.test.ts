@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { cli } from '../cli/support.js'
 import type { TestNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
@@ -31,6 +32,17 @@ test('lost files: all checks fail until the files are given up', async () => {
   const results = await Promise.all(commands.map((each) => other.run(each.split(' '))))
   expect(results.map(({ code }) => code)).toEqual([3, 1, 3, 3])
   expect([await probe(other, '/live'), await probe(other, '/ready')]).toEqual([200, 200])
+
+  // The holder returns while the question is open.
+  async function* answer() {
+    await holder.start()
+    await eventually('it can be read', async () => (await listed(other)).length === 0)
+    yield Buffer.from('y\n')
+  }
+  const asked = { stdin: answer(), stdinTty: true }
+  const { stderr } = await cli(['repair', 'give-up', '--data-dir', other.dataDir], asked)
+  expect(stderr).toContain('/one stays: it can be read again')
+  await holder.kill()
 
   // The holder returns with an empty disk. The state still names it, because it was the last one.
   rmSync(join(holder.dataDir, 'disk'), { recursive: true })

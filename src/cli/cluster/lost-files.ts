@@ -2,6 +2,7 @@
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import type { EndangeredFile } from '../../gateway/index.js'
 import type { CliCommand, Session } from '../api/session.js'
+import { entryAt } from '../namespace/paths.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { isConfirmed } from '../output/questions.js'
@@ -28,9 +29,9 @@ export const repairList: CliCommand = async (session, [path = '/']) => {
 
 /** Moves unreadable files to the trash, so that they can still be restored if their bytes return. */
 export const repairGiveUp: CliCommand = async (session, [path = '/'], options) => {
-  const found = await findFiles(session, String(path))
+  const found = await findWithQuorum(session, String(path))
   const unreadable = found.files.filter(isUnreadable)
-  const files = unreadable.filter((file) => file.path !== '')
+  let files = unreadable.filter((file) => file.path !== '')
   const pins = unreadable.filter((file) => file.path === '')
   for (const { cid } of pins) session.note(`hint: give up the pin with: dps-node pin rm ${cid}`)
   let left = pins.length + found.unlisted
@@ -38,7 +39,16 @@ export const repairGiveUp: CliCommand = async (session, [path = '/'], options) =
     if (!session.json && left === 0) session.line('all files can be read: nothing is given up')
     return left === 0 ? 0 : EXIT_PARTLY
   }
-  if (options.force !== true) await confirm(session, files, String(path))
+  if (options.force !== true) {
+    await confirm(session, files, String(path))
+    // Their nodes may have returned while the question was open.
+    const again = await findWithQuorum(session, String(path))
+    const still = new Set(again.files.filter(isUnreadable).map((file) => file.path))
+    for (const { path } of files) {
+      if (!still.has(path)) session.note(`${shown(path)} stays: it can be read again`)
+    }
+    files = files.filter((file) => still.has(file.path))
+  }
   const { client } = await session.running()
   for (const { path, version } of files) {
     try {
@@ -58,6 +68,13 @@ export const repairGiveUp: CliCommand = async (session, [path = '/'], options) =
     }
   }
   return left === 0 ? 0 : EXIT_PARTLY
+}
+
+/** To a node that is cut off, healthy files on other nodes look unavailable. @throws UNAVAILABLE without a quorum */
+async function findWithQuorum(session: Session, path: string) {
+  const { client } = await session.running()
+  await entryAt(client, '/', { signal: session.signal })
+  return await findFiles(session, path)
 }
 
 async function confirm(session: Session, files: EndangeredFile[], path: string): Promise<void> {
