@@ -1,4 +1,5 @@
 /** Structured log lines with documented fields. */
+import { writeSync } from 'node:fs'
 import { pino } from 'pino'
 import { DpsError, toDpsError, withoutSecrets } from '../base/index.js'
 
@@ -65,6 +66,29 @@ export interface LogInit {
 }
 
 const STDERR = 2
+/** Time between two attempts to write to a pipe whose reader is slow. */
+const BUSY_MS = 10
+
+/** Writes synchronously. A line that can't be written, for example on a full disk, is dropped. */
+function descriptorDestination(descriptor: number): LogDestination {
+  /** True if only the beginning of the last line was written. */
+  let isTorn = false
+  return {
+    write(line) {
+      let rest = Buffer.from(isTorn ? `\n${line}` : line)
+      while (rest.length > 0) {
+        try {
+          rest = rest.subarray(writeSync(descriptor, rest))
+          isTorn = rest.length > 0
+        } catch (error) {
+          const { code } = error as NodeJS.ErrnoException
+          if (code !== 'EAGAIN' && code !== 'EBUSY') return
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BUSY_MS)
+        }
+      }
+    },
+  }
+}
 
 /**
  * Creates a node's log. Asynchronous because the pretty printer is only loaded if it is used. It
@@ -72,7 +96,7 @@ const STDERR = 2
  */
 export async function createLog(init: LogInit = {}): Promise<Log> {
   const { level = 'info', format = 'json', bindings = {}, colors = false } = init
-  const destination = init.destination ?? pino.destination({ dest: STDERR, sync: true })
+  const destination = init.destination ?? descriptorDestination(STDERR)
   return pino<never, boolean>(
     {
       level,

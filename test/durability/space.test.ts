@@ -1,5 +1,5 @@
 /** What takes the space of a node, what is freed by itself, and what may be dropped early. */
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { DiskFullError } from '../../src/base/index.js'
 import { cidOf, parseCid } from '../../src/content/index.js'
 import { CachedContents, Collector, EarlyDrop, SpaceMeter } from '../../src/durability/index.js'
@@ -89,6 +89,16 @@ test('space: each chunk counts once, for the reason that keeps it', async () => 
     uploadsBytes: 3,
     garbageBytes: 4,
   })
+})
+
+test('space: new files are no garbage when a full disk keeps them from being counted', async () => {
+  const { references, store, put, chunksUsed } = await setUp()
+  vi.spyOn(references, 'settle').mockRejectedValue(new DiskFullError('the disk is full'))
+  await store.put([randomChunk(CHUNK)])
+  await put('/a', chunks(2, 1))
+  await put('/a', Buffer.concat([chunks(3, 2), chunks(1, 3)]))
+  await put('/a', Buffer.concat([chunks(3, 2), chunks(2, 4)]))
+  expect(await chunksUsed()).toEqual({ filesBytes: 5, versionsBytes: 3, garbageBytes: 1 })
 })
 
 describe('background collections', () => {

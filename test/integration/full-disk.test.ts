@@ -2,13 +2,22 @@
  * A disk that is full, for real: a small file system of its own. Needs root for the mount, and
  * says so where it is skipped.
  */
-import { rmSync, statSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { closeSync, existsSync, openSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { MIB, sha256, writeRandomFile } from '../support/data.js'
-import { jsonLines, type RunResult, spawnNode, TestNode } from '../support/processes.js'
+import {
+  BIN,
+  jsonLines,
+  type RunResult,
+  runCli,
+  spawnNode,
+  TestNode,
+} from '../support/processes.js'
 import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
-import { eventually, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import {
   type Added,
   errorOf,
@@ -175,3 +184,26 @@ test('full disk: a node respects its capacity, and gc makes room', async () => {
   expect(await verify(node)).toMatchObject({ damaged: 0 })
   await node.stop()
 })
+
+test.runIf(existsSync('/dev/full'))(
+  'full disk: a node goes on without its output and its log',
+  async () => {
+    const dataDir = join(tempDir('dps-node-'), 'data')
+    const full = openSync('/dev/full', 'w')
+    const flags = ['--mode', 'local_only', '--api', '127.0.0.1:0', '--log-level', 'debug']
+    const child = spawn(process.execPath, [BIN, 'start', '--data-dir', dataDir, ...flags], {
+      stdio: ['ignore', full, full],
+    })
+    closeSync(full)
+    cleanUp(() => void child.kill('SIGKILL'))
+    const exited = once(child, 'exit')
+    const isReady = () => existsSync(join(dataDir, 'api.json'))
+    await eventually('the node is ready or has ended', () => isReady() || child.exitCode !== null, {
+      timeoutMs: 60_000,
+    })
+    expect((await runCli(['mkdir', '/a', '--data-dir', dataDir])).code).toBe(0)
+    expect(child.exitCode).toBeNull()
+    child.kill('SIGTERM')
+    expect(await exited).toEqual([0, null])
+  },
+)

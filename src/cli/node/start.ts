@@ -8,6 +8,8 @@ import { ensureDataDir } from './init.js'
 
 export const start: CliCommand = async (session) => {
   const { settings, signal } = session
+  // The output may go to a file on a full disk, and the node is needed to make room there.
+  session.out.isEssential = false
   checkMode(settings)
   if ((await findRunningNode(settings.dataDir)) !== undefined) {
     throw new DpsError(

@@ -52,6 +52,8 @@ const READER_GONE_CODES = ['EPIPE', 'ECONNRESET', 'EOF', 'ERR_STREAM_DESTROYED']
 export class Output {
   closed = false
   failure: DpsError | undefined
+  /** If false, an error other than the end of the reader only drops the output, and the command goes on. */
+  isEssential = true
   readonly #stream: OutStream
   #wake: (() => void) | undefined
 
@@ -63,6 +65,7 @@ export class Output {
       if (this.closed) return
       this.closed = true
       if (!READER_GONE_CODES.includes(error.code ?? '')) {
+        if (!this.isEssential) return this.#wake?.()
         const { code, message } = toDpsError(error)
         const what = `the output cannot be written: ${message}`
         this.failure = new DpsError(code, what, { cause: error, exitCode: 1 })

@@ -96,7 +96,10 @@ export class CachedContents implements Part {
   }
 
   /** Finds the chunks of these contents, as far as their manifests are stored. */
-  async chunksOf(cids: AsyncIterable<CID>, options: AbortOptions = {}): Promise<IsCached> {
+  async chunksOf(
+    cids: AsyncIterable<CID> | Iterable<CID>,
+    options: AbortOptions = {},
+  ): Promise<IsCached> {
     const found = new Set<number>()
     for await (const cid of cids) await this.#add(cid, found, options)
     return ({ digest }) => found.has(prefixOf(digest))

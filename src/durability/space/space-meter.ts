@@ -1,6 +1,7 @@
 /** Explains every byte that this node has on its disks. */
+import type { CID } from 'multiformats/cid'
 import { type AbortOptions, type Clock, DpsError, type Part, raceSignal } from '../../base/index.js'
-import { digestKey } from '../../content/index.js'
+import { digestKey, digestOf } from '../../content/index.js'
 import {
   type Authority,
   isOnlyForHistory,
@@ -30,8 +31,11 @@ export interface FolderBytes {
 export interface SpaceMeterComponents {
   authority: Pick<Authority, 'read'>
   store: Pick<ChunkStore, 'list'>
-  references: Pick<References, 'settle' | 'referenced' | 'leaseOf' | 'imagineUnplacing'>
-  cache: Pick<CachedContents, 'find'>
+  references: Pick<
+    References,
+    'settle' | 'uncounted' | 'referenced' | 'leaseOf' | 'imagineUnplacing'
+  >
+  cache: Pick<CachedContents, 'find' | 'chunksOf'>
   collector: Pick<Collector, 'exclusive'>
   /** Whether a lease belongs to a peer's upload that has ended. It is released by the next collection. */
   hasEnded(view: View, lease: Lease): boolean
@@ -119,18 +123,27 @@ export class SpaceMeter implements Part {
   async measure(options: AbortOptions = {}): Promise<SpaceUse> {
     const { references, folders } = this.#components
     options.signal?.throwIfAborted()
-    // On a full disk, the counts can't be brought up to date. They are still a good estimate.
-    await references.settle(options).catch(() => {})
+    // On a full disk, the counts can't be brought up to date. The newest contents are then missing in them.
+    const uncounted = await references.settle(options).then(
+      (): CID[] => [],
+      () => references.uncounted(),
+    )
     const view = await this.#components.authority.read({ ...options, stale: true })
-    const chunks = await this.#sortChunks(view, options)
-    const past = await this.#measurePast(view, options)
+    const current = new Map(uncounted.map((cid) => [digestKey(digestOf(cid)), cid]))
+    const onPast = (cid: CID) => current.delete(digestKey(digestOf(cid)))
+    const past = await this.#measurePast(view, onPast, options)
+    const chunks = await this.#sortChunks(
+      view,
+      { all: uncounted, current: [...current.values()] },
+      options,
+    )
     const files = await folders()
     const besideBytes = Math.max(0, files.chunks - chunks.allBytes)
     const recordBytes = Math.min(besideBytes, chunks.count * RECORD_BYTES)
     const pastBytes = past.versionsBytes + past.historyBytes + past.partsBytes
     return {
       filesBytes: Math.max(0, chunks.referencedBytes - pastBytes),
-      versionsBytes: past.versionsBytes,
+      versionsBytes: past.versionsBytes + chunks.uncountedPastBytes,
       historyBytes: past.historyBytes + files.history,
       uploadsBytes: past.partsBytes + chunks.leasedBytes,
       cacheBytes: chunks.cacheBytes,
@@ -140,17 +153,20 @@ export class SpaceMeter implements Part {
     }
   }
 
-  async #sortChunks(view: View, options: AbortOptions) {
+  async #sortChunks(view: View, uncounted: { all: CID[]; current: CID[] }, options: AbortOptions) {
     const { store, references, cache, hasEnded } = this.#components
     const isLeased = (chunk: ChunkInfo) => {
       const lease = references.leaseOf(chunk)
       return lease !== undefined && !hasEnded(view, lease)
     }
     const isCached = await cache.find(options)
+    const isUncounted = await cache.chunksOf(uncounted.all, options)
+    const isUncountedFile = await cache.chunksOf(uncounted.current, options)
     const sums = {
       count: 0,
       allBytes: 0,
       referencedBytes: 0,
+      uncountedPastBytes: 0,
       leasedBytes: 0,
       cacheBytes: 0,
       garbageBytes: 0,
@@ -162,7 +178,9 @@ export class SpaceMeter implements Part {
         const { digest, sizeBytes } = chunk
         sums.count++
         sums.allBytes += sizeBytes
-        if (referenced.has(digestKey(digest))) sums.referencedBytes += sizeBytes
+        if (referenced.has(digestKey(digest)) || isUncountedFile(chunk))
+          sums.referencedBytes += sizeBytes
+        else if (isUncounted(chunk)) sums.uncountedPastBytes += sizeBytes
         else if (isCached(chunk)) sums.cacheBytes += sizeBytes
         else if (isLeased(chunk)) sums.leasedBytes += sizeBytes
         else sums.garbageBytes += sizeBytes
@@ -173,12 +191,17 @@ export class SpaceMeter implements Part {
     return sums
   }
 
-  /** The referenced chunks that no current file needs. */
-  async #measurePast(view: View, options: AbortOptions) {
+  /** The referenced chunks that no current file needs. Calls `onPast` for each such content. */
+  async #measurePast(view: View, onPast: (cid: CID) => void, options: AbortOptions) {
     const { references, clock } = this.#components
+    const unplace = references.imagineUnplacing()
+    const imagineUnplacing = () => (cid: CID) => {
+      onPast(cid)
+      return unplace(cid)
+    }
     const removals = new ImaginedRemovals({
       view,
-      references,
+      references: { imagineUnplacing },
       peerId: this.#peerId,
       countsShares: true,
     })

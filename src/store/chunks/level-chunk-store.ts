@@ -431,6 +431,8 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   reclaim(options: AbortOptions = {}): Promise<{ reclaimedBytes: number }> {
     return this.#whileFreeing(options, async () => {
+      // A reclaim begins by writing the log files as tables, as opening does.
+      await this.#space.makeRoomToReopen(['chunks', 'index'])
       return reclaim(
         {
           databases: this.#databases,

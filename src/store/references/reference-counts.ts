@@ -10,6 +10,7 @@
  * Where that is not so, the work table lists the digest. One round does a part of this work and
  * writes all its results in one batch, so a crash never leaves half a round.
  */
+import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import { DpsError } from '../../base/index.js'
 import {
@@ -140,6 +141,17 @@ export class ReferenceCounts {
       // again.
       if (!hasEarlierWork && !(released && unreadable.length > 0)) return unreadable
     }
+  }
+
+  /** Lists the needed blocks that have pending work. They and their children may be missing in the counts. */
+  async uncounted(): Promise<CID[]> {
+    const rows = await this.#work.iterator().all()
+    const digests = rows.map(([digest]) => digest)
+    const roots = await this.#init.areRoots(digests)
+    const entries = await this.#entries.getMany(digests)
+    return rows
+      .filter((_, i) => roots[i] || decode(entries[i]).edges > 0)
+      .map(([digest, work]) => cidOf(work[0] === MANIFEST ? 'manifest' : 'chunk', digest))
   }
 
   get needsRecount(): boolean {

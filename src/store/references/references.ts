@@ -429,6 +429,11 @@ export class References implements Part {
     })
   }
 
+  /** Lists what is kept, but may be missing in {@link referenced} because {@link settle} has failed. Only reads. */
+  uncounted(): Promise<CID[]> {
+    return this.#counts.uncounted()
+  }
+
   /** Counts everything again from the roots. If interrupted, the next start repeats it. */
   async #recount(): Promise<void> {
     const flag = { sublevel: this.#flags }
