@@ -189,6 +189,7 @@ test.runIf(existsSync('/dev/full'))(
   'full disk: a node goes on without its output and its log',
   async () => {
     const dataDir = join(tempDir('dps-node-'), 'data')
+    ensureBuilt()
     const full = openSync('/dev/full', 'w')
     const flags = ['--mode', 'local_only', '--api', '127.0.0.1:0', '--log-level', 'debug']
     const child = spawn(process.execPath, [BIN, 'start', '--data-dir', dataDir, ...flags], {
