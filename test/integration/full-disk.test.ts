@@ -10,6 +10,7 @@ import { expect, test } from 'vitest'
 import { MIB, sha256, writeRandomFile } from '../support/data.js'
 import {
   BIN,
+  ensureBuilt,
   jsonLines,
   type RunResult,
   runCli,

@@ -140,14 +140,14 @@ test.runIf(mountable)(
 )
 
 test.runIf(mountable)(
-  'full disk: a reclaim takes enough of the ballast file to write the newest chunks as tables',
+  'full disk: freeing takes enough of the ballast file to write the newest chunks as tables',
   async () => {
     const path = smallDisk(200)
     const store = await openStore(path, { reserveBytes: 0 })
     cleanUp(() => store.stop())
     const [kept, ...dead] = Array.from({ length: 25 }, () => randomChunk(MIB))
+    // No barrier, because it would write the tables now.
     await store.put([kept!, ...dead])
-    await store.barrier()
     await writeFile(join(path, 'ballast'), Buffer.alloc(96 * MIB))
     await writeFile(join(path, 'filler'), Buffer.alloc(freeBytes(path)))
     await store.collect(each(dead.map(({ digest }) => digest)), { isGarbage: () => true })

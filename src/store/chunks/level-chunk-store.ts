@@ -12,7 +12,7 @@ import type { AbortOptions, Clock, Part } from '../../base/index.js'
 import { DiskFullError, DpsError, raceSignal, SerialQueue, systemClock } from '../../base/index.js'
 import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
-import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES, TIGHT_BYTES } from '../disk/disk-space.js'
+import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES } from '../disk/disk-space.js'
 import { StallWatch } from '../disk/stall-watch.js'
 import { Lookups } from '../lookups.js'
 import { checksums } from './checksums.js'
@@ -419,8 +419,8 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   #whileFreeing<T>(options: AbortOptions, work: () => Promise<T>): Promise<T> {
     return this.#freeing.run(async () => {
-      // Freeing begins with writes.
-      await this.#space.makeRoom(TIGHT_BYTES)
+      // Freeing begins by writing the log files as tables, as opening does.
+      await this.#space.makeRoomToReopen(['chunks', 'index']).catch(() => {})
       await this.#settle(options)
       return work().catch((error) => {
         if (error instanceof DiskFullError) this.#databases.reportFailure(error)
@@ -431,8 +431,6 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   reclaim(options: AbortOptions = {}): Promise<{ reclaimedBytes: number }> {
     return this.#whileFreeing(options, async () => {
-      // A reclaim begins by writing the log files as tables, as opening does.
-      await this.#space.makeRoomToReopen(['chunks', 'index'])
       return reclaim(
         {
           databases: this.#databases,
