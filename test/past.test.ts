@@ -1,4 +1,6 @@
 /** Only an admin who was asked can take files out of the past. Commands and S3, with a whole node in this process. */
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { describe, expect, test } from 'vitest'
 import { ApiClient } from '../src/gateway/index.js'
@@ -266,6 +268,20 @@ describe('purge', () => {
     expect((await ok('history verify')).match(/^purged on/gm)).toHaveLength(1)
   })
 
+  test('says that sealed states still show a file whose bytes another one has', async () => {
+    const { cli, ok, put, seal, sealed } = await start()
+    for (const path of ['/boss/s', '/mira/s']) await put(path, 'secret')
+    const height = await seal()
+    const { stdout, stderr } = await cli('purge /mira/s --force')
+    expect(stdout).toContain('purged 1 item, but not the bytes that other files have')
+    expect(stderr).toContain('sealed states can still show and restore')
+    expect(await sealed('/mira/s', height)).toBe('secret')
+    expect(await ok(`purge ${/dps-node purge (\S+)/.exec(stderr)![1]} --force`)).toContain(
+      'for good',
+    )
+    expect(await sealed('/mira/s', height)).toBe('gone')
+  })
+
   test('finds versions from before a rename, backups of editors, and files in removed folders', async () => {
     const { cli, ok, put, trash } = await start()
     await put('/draft', 'another file')
@@ -304,6 +320,7 @@ describe('purge', () => {
 })
 
 describe('the last copies of files', () => {
+  const slowly = { timeoutMs: 90_000 }
   const drain = async (events: AsyncIterable<unknown>) => {
     for await (const _ of events);
   }
@@ -352,6 +369,52 @@ describe('the last copies of files', () => {
     expect((await cli('repair', 'ls')).code).toBe(0)
   })
 
+  test('files that were given up are only a warning while their holder is offline', async () => {
+    const peers = await startPeers(3, { 'cluster.suspect_after': '1s' })
+    const [other, , holder] = peers as [LocalPeer, LocalPeer, LocalPeer]
+    const cli = (line: string) => runCli(['--data-dir', other.dataDir, ...line.split(' ')])
+    const exits = (line: string, code: number) =>
+      eventually(`${line} exits with ${code}`, async () => (await cli(line)).code === code, slowly)
+    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
+    for (const path of ['/x', '/y'])
+      await drain(holder.client.put(Readable.from([Buffer.from(path)]), path))
+    await holder.node.stop()
+    await exits('repair ls', 3)
+    await exits('repair give-up /x --force', 0)
+    expect((await cli('status')).code).toBe(3)
+    await exits('repair give-up --force', 0)
+    await exits('status', 0)
+    const { stdout, stderr } = await cli('status')
+    expect(stdout + stderr).toContain("Some removed or replaced files can't be read")
+    await exits('restore /y', 0)
+    expect((await cli('status')).code).toBe(3)
+  })
+
+  test('an emptied disk: the history names removed files as lost, and a file that is put again is not lost', async () => {
+    const [other, , holder] = (await startPeers(3)) as [LocalPeer, LocalPeer, LocalPeer]
+    const cli = (line: string) => runCli(['--data-dir', other.dataDir, ...line.split(' ')])
+    const put = ({ client }: LocalPeer, path: string) =>
+      drain(client.put(Readable.from([Buffer.from(path)]), path))
+    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
+    for (const path of ['/removed', '/again']) await put(holder, path)
+    await holder.client.history.seal({})
+    await holder.client.namespace.removePath({ path: '/removed' })
+    await holder.node.stop()
+    for (const name of ['chunks', 'index'])
+      rmSync(join(holder.dataDir, 'disk', name), { recursive: true })
+    const emptied = await startPeer('n2', {}, holder.dataDir)
+    const isListed = async () => (await cli('repair ls')).stdout.startsWith('lost')
+    await eventually('the loss is known', isListed, slowly)
+    await put(emptied, '/again')
+    await eventually('the file is back', async () => (await cli('status')).code === 0, slowly)
+
+    const verified = await cli('history verify')
+    expect(verified.code).toBe(3)
+    expect(verified.stdout.match(/^lost: \S+/gm)).toEqual(['lost: /removed'])
+    const { stdout, stderr } = await cli('status')
+    expect(stdout + stderr).toContain("Some removed or replaced files can't be read")
+  })
+
   test('after cluster recover, a whole copy that erasure coding has released is not collected', async () => {
     const peers = await startPeers(3)
     const [survivor, ...lost] = peers as [LocalPeer, ...LocalPeer[]]
@@ -361,7 +424,6 @@ describe('the last copies of files', () => {
     await drain(client.put(Readable.from([film]), '/film'))
     const placedMib = async () =>
       (await client.durability.listNodes({})).nodes.map(({ placedBytes }) => placedBytes / MIB)
-    const slowly = { timeoutMs: 90_000 }
     await eventually(
       'only slices are placed',
       async () => Math.max(...(await placedMib())) < 3,

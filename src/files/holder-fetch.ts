@@ -21,7 +21,7 @@ import {
   systemTime,
   toDpsError,
 } from '../base/index.js'
-import { cidOf, formatCid, type HashPool, SlabPool } from '../content/index.js'
+import { CODEC_RAW, cidOf, digestOf, formatCid, type HashPool, SlabPool } from '../content/index.js'
 import {
   type AuthorityClient,
   contentOf,
@@ -186,22 +186,48 @@ export class HolderFetch implements Part {
   }
 
   /**
-   * The file ids of current files that this node has lost as their last holder. The state doesn't show this: a last
-   * holder stays confirmed, so that the other files of its extents still get their copies.
+   * The file ids of the contents that this node has lost as their last holder; `past` if no current file has them. The
+   * state doesn't show this: a last holder stays confirmed, so that the other files of its extents still get their copies.
    */
-  async lostContents(): Promise<Uint8Array[]> {
-    if (this.#failures.size === 0) return []
+  async lostContents(): Promise<{ current: Uint8Array[]; past: Uint8Array[] }> {
+    const found = { current: [] as Uint8Array[], past: [] as Uint8Array[] }
+    if (this.#failures.size === 0) return found
     const view = await this.#components.authority.read({ stale: true }).catch(() => undefined)
-    if (view === undefined) return []
+    if (view === undefined) return found
     const self = this.#peerId
-    return [...this.#failures.values()]
-      .map(({ cid }) => cid.bytes)
-      .filter((fileId) => {
-        const policies = contentOf(view, fileId)?.policies.map(({ policy }) => policy) ?? []
-        if (isOnlyPast(policies) || isSlice(view, fileId)) return false
-        const otherCopies = copiesCount(view, fileId, (peerId) => peerId !== self)
-        return holdersOf(view, fileId).includes(self) && otherCopies === 0
-      })
+    const lost = [...this.#failures.values()].filter(({ cid: { bytes: fileId } }) => {
+      if (isSlice(view, fileId)) return false
+      const otherCopies = copiesCount(view, fileId, (peerId) => peerId !== self)
+      return holdersOf(view, fileId).includes(self) && otherCopies === 0
+    })
+    const returned = await this.#returned(lost).catch(() => new Set<Failure>())
+    for (const { cid } of lost.filter((each) => !returned.has(each))) {
+      const policies = contentOf(view, cid.bytes)?.policies.map(({ policy }) => policy) ?? []
+      found[isOnlyPast(policies) ? 'past' : 'current'].push(cid.bytes)
+    }
+    return found
+  }
+
+  /**
+   * Finds the contents that were put again since their last attempt, and makes them due. To stay cheap, it looks only
+   * at those whose first block was missing and is here now.
+   */
+  async #returned(failures: readonly Failure[]): Promise<Set<Failure>> {
+    const { store } = this.#components
+    const returned = new Set<Failure>()
+    const rootless = failures.filter(({ cid, missing }) => missing.isRoot || cid.code === CODEC_RAW)
+    if (rootless.length === 0) return returned
+    const here = await store.has(rootless.map(({ cid }) => digestOf(cid)))
+    for (const failure of rootless.filter((_, i) => here[i])) {
+      const missing = await missingOf(failure.cid, store)
+      if (missing !== undefined) failure.missing = missing
+      else {
+        failure.againAtMs = 0
+        returned.add(failure)
+      }
+    }
+    if (returned.size > 0) this.#worker.wake()
+    return returned
   }
 
   /**

@@ -165,8 +165,11 @@ export const purge: CliCommand = async (session, [given], options) => {
     session.value({ event: 'purged', items: itemCount })
     return
   }
-  session.line(`purged ${what} for good`)
-  const bytes = plan.others.length === 0 ? 'the bytes' : 'the bytes that no other file has'
+  const isShared = plan.others.length > 0
+  session.line(
+    `purged ${what}${isShared ? ', but not the bytes that other files have' : ' for good'}`,
+  )
+  const bytes = isShared ? 'the bytes that no other file has' : 'the bytes'
   session.note(`the nodes delete ${bytes} now; pinned, published and downloaded copies stay`)
 }
 
@@ -200,6 +203,9 @@ function showPlan(session: Session, { items, itemCount, dropped, others }: Purge
   session.table(
     others.map(({ path, kind }) => [`  ${shown(path)}`, KINDS[kind] ?? kind]),
     0,
+  )
+  session.note(
+    'note: while these bytes stay, sealed states can still show and restore the purged files that had them',
   )
   session.note(
     `to destroy a content wherever it is, name its CID: dps-node purge ${others[0]!.cid}`,

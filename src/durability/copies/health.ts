@@ -49,6 +49,10 @@ export interface HealthInput {
   rateBytesPerSecond: number
   /** True if a last holder has reported that it has lost a file. The groups don't show this. */
   hasLosses?: boolean
+  /** The same for a removed or replaced file. */
+  hasPastLosses?: boolean
+  /** Those of the groups that contain only removed or replaced files, although their policies don't show it. */
+  pastGroups?: ReadonlySet<object>
 }
 
 /** The speed that is assumed until copies were made. An old disk or a busy network is this slow. */
@@ -65,7 +69,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
   let margin = input.hasLosses || isEmpty ? -1 : Math.max(0, answering - 1)
   let marginAfterRepair = margin
   let isLost = input.hasLosses === true
-  let isPastUnreadable = false
+  let isPastUnreadable = input.hasPastLosses === true
   const allBack = new Map(all.map((each) => [each.peerId, { ...each, answers: true }]))
   const health = { extents: 0, underReplicated: 0, leftBytes: 0 }
   let waitMs = 0
@@ -76,7 +80,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
     const { holders, extents } = group
     const now = marginNow(group, members)
     health.extents += extents
-    if (now < 0 && isOnlyPast(group.policies)) {
+    if (now < 0 && (isOnlyPast(group.policies) || input.pastGroups?.has(group))) {
       isPastUnreadable = true
       continue
     }
@@ -150,7 +154,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
 }
 
 /** Like `marginOf`, but an extent also counts as readable if no holder has all of it, and each file is on some holder. */
-function marginNow(group: Group, members: HealthInput['members']): number {
+export function marginNow(group: Group, members: HealthInput['members']): number {
   const margin = marginOf(group, members)
   if (margin >= 0 || group.needed > 0) return margin
   const there = group.holders.filter(({ peerId, state }) => {

@@ -20,12 +20,13 @@ import {
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
 import { type EndangeredFile, endangeredFiles } from './endangered.js'
-import { type FilesHealth, filesHealth, type HealthInput } from './health.js'
+import { type FilesHealth, filesHealth, type HealthInput, marginNow } from './health.js'
 import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
+import { PastGroups } from './past-groups.js'
 
 export interface CopiesServiceComponents {
-  authority: Pick<AuthorityClient, 'read'>
+  authority: Pick<AuthorityClient, 'read' | 'onApplied'>
   overview: Pick<ExtentOverview, 'index' | 'rate'>
   members(): ReadonlyMap<string, CopyMember>
   records(): readonly NodeRecord[]
@@ -61,9 +62,11 @@ export interface EndangeredPage {
 
 export class CopiesService {
   readonly #components: CopiesServiceComponents
+  readonly #pastGroups: PastGroups
 
   constructor(components: CopiesServiceComponents) {
     this.#components = components
+    this.#pastGroups = new PastGroups(components)
     measure(components.metrics, () => this.health())
   }
 
@@ -71,7 +74,15 @@ export class CopiesService {
   health(): FilesHealth | undefined {
     const { index } = this.#components.overview
     if (index === undefined || this.#components.records().length === 0) return undefined
-    return this.#healthOf(index.groups(), this.#losses().length > 0)
+    const groups = index.groups()
+    const members = this.#components.members()
+    const losses = this.#losses()
+    return this.#healthOf({
+      groups,
+      hasLosses: losses.some(({ lostCount }) => lostCount > 0),
+      hasPastLosses: losses.some(({ lost, lostCount }) => lost.length > lostCount),
+      pastGroups: this.#pastGroups.among(groups.filter((group) => marginNow(group, members) < 0)),
+    })
   }
 
   /**
@@ -97,7 +108,7 @@ export class CopiesService {
     const { records, reportOf } = this.#components
     return records().flatMap(({ peerId, name }) => {
       const { lost = [], lostCount = 0 } = reportOf(peerId) ?? {}
-      return lostCount === 0 ? [] : { node: name || peerId, lost, lostCount }
+      return lostCount + lost.length === 0 ? [] : { node: name || peerId, lost, lostCount }
     })
   }
 
@@ -142,15 +153,14 @@ export class CopiesService {
     if (groups.length === 0) return undefined
     const lost = this.#losses().flatMap(({ lost }) => lost)
     const isLost = lost.some((each) => parts.some((part) => Buffer.compare(part, each) === 0))
-    const { margin, isPastUnreadable } = this.#healthOf(groups, isLost)
+    const { margin, isPastUnreadable } = this.#healthOf({ groups, hasLosses: isLost })
     return isPastUnreadable ? -1 : margin
   }
 
-  #healthOf(groups: HealthInput['groups'], hasLosses: boolean): FilesHealth {
+  #healthOf(files: Omit<HealthInput, 'members' | 'policyOf' | 'rateBytesPerSecond'>): FilesHealth {
     const { members, overview } = this.#components
     return filesHealth({
-      groups,
-      hasLosses,
+      ...files,
       members: members(),
       ...(overview.index && { policyOf: overview.index.policies.of }),
       rateBytesPerSecond: overview.rate.bytesPerSecond,

@@ -279,9 +279,9 @@ export interface NodeReport {
    * there is no such disk.
    */
   diskTroubleMs?: number | undefined
-  /** The number of contents of which the member was the last holder, and which it has lost. */
+  /** The number of contents of current files of which the member was the last holder, and which it has lost. */
   lostCount?: number | undefined
-  /** Their file ids. Other members learn only the first 16. */
+  /** Their file ids, followed by those of lost contents that only past versions have. Other members learn only the first 16. */
   lost?: readonly Uint8Array[]
 }
 

@@ -85,7 +85,10 @@ export class NodeReports implements Part {
   #hasFailed = false
   #troubleSinceMs: number | undefined
   /** Finds the contents of which this node was the last holder, and which it has lost. Set by the part that knows. */
-  findLost: () => Promise<Uint8Array[]> = async () => []
+  findLost: () => Promise<{ current: Uint8Array[]; past: Uint8Array[] }> = async () => ({
+    current: [],
+    past: [],
+  })
 
   constructor(components: NodeReportsComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -194,8 +197,9 @@ export class NodeReports implements Part {
 
   async #askDisks(): Promise<void> {
     try {
-      const [own, lost] = await Promise.all([this.#components.own(), this.findLost()])
-      this.#own = lost.length === 0 ? own : { ...own, lost, lostCount: lost.length }
+      const [own, { current, past }] = await Promise.all([this.#components.own(), this.findLost()])
+      const lost = [...current, ...past]
+      this.#own = lost.length === 0 ? own : { ...own, lost, lostCount: current.length }
       this.#hasFailed = false
     } catch (err) {
       this.#components.log.debug({ err }, 'the disks could not tell how much space is left')

@@ -46,7 +46,7 @@ export {
   referencesOf,
   sliceNumber,
 } from './extents.js'
-export { extentContentOf } from './keys.js'
+export { contentKey, extentContentOf, extentKey } from './keys.js'
 export {
   CHANGED_EXTENTS_MAX,
   CLAIMED_CONTENTS_MAX,

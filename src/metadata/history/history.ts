@@ -48,6 +48,8 @@ export interface HistoryComponents {
   /** Peer id of this node. */
   peerId: string
   memberKeys?: Pick<MemberKeys, 'current'>
+  /** The contents that their last holders have reported as lost. @default none */
+  reportedLost?: () => readonly Uint8Array[]
 }
 
 export type HistoryVerifyEvent =
@@ -179,7 +181,8 @@ export class History {
   async contents(options: AbortOptions = {}): Promise<SealedContents> {
     const { view, store, done } = await this.#open(options)
     try {
-      const found = await inTurns(findMissing(store, keptStates(view, store), view), options)
+      const lost = this.#components.reportedLost?.()
+      const found = await inTurns(findMissing(store, keptStates(view, store), view, lost), options)
       return { ...found, unreadStates: retainedBlocks(view).length - found.states }
     } finally {
       done()

@@ -1,6 +1,6 @@
 /** Finds the files of sealed states whose contents the cluster no longer has. */
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import { contentOf, copiesCount, type FileId } from '../contents/index.js'
+import { contentOf, copiesCount, type FileId, storedAs } from '../contents/index.js'
 import { type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
 import type { Getter } from '../machine/view.js'
 import { isUploadPath } from '../namespace/bucket-names.js'
@@ -50,16 +50,19 @@ const LISTED_MAX = 1000
  * of the others only what differs. Yields after each row, so that the caller can let other work run.
  *
  * @param states the oldest first
+ * @param reported contents that their last holder has lost, although the records say that it has them
  */
 export function* findMissing(
   pages: PageSource,
   states: readonly KeptState[],
   now: Getter,
+  reported: readonly FileId[] = [],
 ): Generator<void, Omit<SealedContents, 'unreadStates'>, undefined> {
+  const lost = new Set(reported.map(textOfKey))
   const places = new Map<KeyText, { place: Place; fileId: FileId; cause: MissingCause }>()
   const note = (key: Uint8Array, value: Uint8Array | undefined) => {
     const entry = value && ENTRIES.decode(value)
-    const cause = entry?.kind === 'file' ? causeOf(now, entry) : undefined
+    const cause = entry?.kind === 'file' ? causeOf(now, entry, lost) : undefined
     places.delete(textOfKey(key))
     if (entry?.kind !== 'file' || cause === undefined) return
     const place = { directoryId: entryDirectoryOf(key), names: [entryNameOf(key)] }
@@ -99,7 +102,10 @@ export function* findMissing(
 function causeOf(
   now: Getter,
   { fileId, sizeBytes }: { fileId: FileId; sizeBytes: number },
+  lost: ReadonlySet<KeyText>,
 ): MissingCause | undefined {
   if (contentOf(now, fileId) === undefined) return purgeOf(now, fileId) ? 'purged' : 'deleted'
+  if (lost.size > 0 && storedAs(now, fileId).some((part) => lost.has(textOfKey(part))))
+    return 'lost'
   return sizeBytes > 0 && copiesCount(now, fileId) === 0 ? 'lost' : undefined
 }

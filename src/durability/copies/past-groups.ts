@@ -1,0 +1,83 @@
+/**
+ * Tells which groups of extents contain only removed or replaced files. The policies of an extent don't show this, so
+ * its contents are read, in the background. Meant for the few groups that can't be read.
+ */
+import {
+  type AuthorityClient,
+  contentKey,
+  contentOf,
+  contentsOfExtents,
+  type ExtentGroup,
+  extentKey,
+  isOnlyPast,
+  isSlice,
+  type KeyText,
+} from '../../metadata/index.js'
+import type { ExtentOverview } from './overview.js'
+
+export interface PastGroupsComponents {
+  authority: Pick<AuthorityClient, 'read' | 'onApplied'>
+  overview: Pick<ExtentOverview, 'index'>
+}
+
+/** A group with more extents and contents counts as current. This limits the memory. */
+const WATCHED_MAX = 200_000
+
+interface Finding {
+  isOnlyPast: boolean
+  /** The number of extents that the group had. */
+  extents: number
+  /** The records on which the finding depends. */
+  keys: Set<KeyText>
+}
+
+export class PastGroups {
+  readonly #components: PastGroupsComponents
+  readonly #findings = new Map<ExtentGroup, Finding>()
+
+  constructor(components: PastGroupsComponents) {
+    this.#components = components
+    components.authority.onApplied((keys) => {
+      for (const [group, finding] of this.#findings) {
+        if (keys === 'all' || keys.some((key) => finding.keys.has(key)))
+          this.#findings.delete(group)
+      }
+    })
+  }
+
+  /** Returns those of the groups that are known to have no current file, and begins to read the unknown ones. */
+  among(groups: readonly ExtentGroup[]): Set<ExtentGroup> {
+    const asked = new Set(groups)
+    for (const [group, { extents }] of this.#findings) {
+      if (!asked.has(group) || extents !== group.extents) this.#findings.delete(group)
+    }
+    for (const group of groups) {
+      if (this.#findings.has(group)) continue
+      const finding: Finding = { isOnlyPast: false, extents: group.extents, keys: new Set() }
+      this.#findings.set(group, finding)
+      // The next call tries again.
+      this.#read(group, finding).catch(() => this.#findings.delete(group))
+    }
+    return new Set(groups.filter((group) => this.#findings.get(group)?.isOnlyPast))
+  }
+
+  async #read(group: ExtentGroup, finding: Finding): Promise<void> {
+    const { authority, overview } = this.#components
+    if (group.extents > WATCHED_MAX) return
+    const extents = overview.index?.extentsIn(new Set([group]), WATCHED_MAX) ?? []
+    for (const extent of extents) finding.keys.add(extentKey(extent))
+    const view = await authority.read({ stale: true })
+    let hasPast = false
+    const ascending = extents.sort((a, b) => a - b)
+    for await (const fileIds of contentsOfExtents(view, ascending)) {
+      if (this.#findings.get(group) !== finding || finding.keys.size > WATCHED_MAX) return
+      for (const fileId of fileIds) {
+        finding.keys.add(contentKey(fileId))
+        if (isSlice(view, fileId)) continue
+        if (!isOnlyPast(contentOf(view, fileId)?.policies.map(({ policy }) => policy) ?? [])) return
+        hasPast = true
+      }
+    }
+    finding.isOnlyPast = hasPast
+  }
+}
