@@ -32,7 +32,7 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       return others as [number, number]
     }
 
-    test('calls fail while the network is cut, and work again afterwards', async () => {
+    test('syncs fail while the network is cut, and work again afterwards', async () => {
       const { hosts, folders } = mounted
       const [here, there] = await followers()
       const at = (host: number, name: string) => join(folders[host]!, name)
@@ -43,7 +43,8 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       hosts.split([here])
       await file.write(' and during the cut')
       const calls = await Promise.allSettled([file.sync(), readFile(at(here, 'unknown'))])
-      expect(calls).toMatchObject([{ reason: { code: 'EIO' } }, { reason: { code: 'EIO' } }])
+      // The node answers the read from its own replica.
+      expect(calls).toMatchObject([{ reason: { code: 'EIO' } }, { reason: { code: 'ENOENT' } }])
       expect(await readFile(at(there, 'text'), 'utf8')).toBe('before')
 
       hosts.heal()
