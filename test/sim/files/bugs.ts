@@ -197,11 +197,15 @@ export const FILES_BUGS: readonly FilesBug[] = [
   },
   {
     name: 'after an unclean start, a node frees what others may have lost',
-    patches: patch(
-      'durability/unclean-start.ts',
-      'if (!this.#isWaiting) return',
-      'if (this.#isWaiting) return',
-    ),
+    patches: [
+      ...patch(
+        'durability/unclean-start.ts',
+        'if (!this.#isWaiting) return',
+        'if (this.#isWaiting) return',
+      ),
+      // The collector also spares the last copies of files, which would hide the bug.
+      ...patch('durability/collector.ts', '!isLast?.(chunk) && ', ''),
+    ],
     from: 59,
   },
   {
