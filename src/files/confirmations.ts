@@ -22,7 +22,6 @@ import {
   hasBytes,
   holderOn,
   isNumbered,
-  isPlacedOn,
   sliceNumber,
   type View,
 } from '../metadata/index.js'
@@ -92,8 +91,7 @@ export class Confirmations {
     if (content === undefined || !isNumbered(content)) return false
     return extentsOf(content).every((extent) => {
       const record = extentOf(view, extent)
-      const own = record && ownOf(record, this.#peerId, bytes)
-      return own === undefined || own.state === 'leaving'
+      return record === undefined || !this.#mustKeep(record, bytes)
     })
   }
 
@@ -114,7 +112,7 @@ export class Confirmations {
         // Removed before the check, because a file that becomes complete meanwhile adds it again.
         this.#extents.delete(extent)
         if (!this.#isOpen(record)) continue
-        const hasAll = await this.#hasAll(view, extent, options).catch((error) => {
+        const hasAll = await this.#hasAll(view, extent, record, options).catch((error) => {
           this.#extents.add(extent)
           throw error
         })
@@ -141,10 +139,21 @@ export class Confirmations {
     this.#isFirst = false
   }
 
-  async #hasAll(view: View, extent: ExtentNumber, options: AbortOptions): Promise<boolean> {
+  /** Nobody fetches what a leaving holder lacks, so its other record must not wait for that. */
+  #mustKeep(record: ExtentRecord, fileId: Uint8Array): boolean {
+    const own = ownOf(record, this.#peerId, fileId)
+    return own !== undefined && own.state !== 'leaving'
+  }
+
+  async #hasAll(
+    view: View,
+    extent: ExtentNumber,
+    record: ExtentRecord,
+    options: AbortOptions,
+  ): Promise<boolean> {
     const { references } = this.#components
     for await (const fileIds of contentsOfExtents(view, [extent], options)) {
-      const own = fileIds.filter((fileId) => isPlacedOn(view, this.#peerId, fileId))
+      const own = fileIds.filter((fileId) => this.#mustKeep(record, fileId))
       const cids = own.map((fileId) => cidOfBytes(fileId))
       if ((await references.areComplete(cids)).includes(false)) return false
     }

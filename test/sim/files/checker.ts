@@ -204,7 +204,10 @@ export class Checker {
         if (record === undefined) return false
         return copiesIn(record, removed) < Math.min(before[i]!, enough(record), Math.max(1, nodes))
       })
-      if (lacking !== undefined) return `extent ${lacking} has lost a copy`
+      if (lacking !== undefined) {
+        const [was, is] = [records[extents.indexOf(lacking)], extentOf(this.#state, lacking)]
+        return `extent ${lacking} has lost a copy by ${command.type}: ${holdersIn(was)}, now ${holdersIn(is)}`
+      }
       const changed = outdated.find(({ extent }) => {
         return extentOf(this.#state, extent)?.version !== records[extents.indexOf(extent)]?.version
       })
@@ -292,14 +295,25 @@ export class Checker {
   }
 }
 
-/** The number of nodes that must be lost before the extent can't be read, according to the state. */
+/**
+ * The number of nodes that must be lost before the extent can't be read, according to the state. While it has both whole
+ * copies and slices, the better form counts: one replaces the other, so their sum is never promised.
+ */
 function copiesIn(record: ExtentRecord | undefined, removed: readonly string[]): number {
   const complete = (record?.holders ?? []).filter(
     ({ state, peerId }) => state !== 'pending' && !removed.includes(peerId),
   )
   const whole = complete.filter(({ slice }) => slice === undefined).length
   const needed = record?.coding?.needed ?? Number.POSITIVE_INFINITY
-  return whole + Math.max(0, complete.length - whole - needed + 1)
+  return Math.max(whole, complete.length - whole - needed + 1)
+}
+
+/** For example `default on n0 confirmed, n1 pending`. */
+function holdersIn(record: ExtentRecord | undefined): string {
+  const holders = record?.holders.map(({ peerId, state, slice }) => {
+    return [peerId, state, ...(slice === undefined ? [] : [`slice ${slice}`])].join(' ')
+  })
+  return `${record?.policies.map(({ policy }) => policy).join('+')} on ${holders?.join(', ')}`
 }
 
 function enough({ policies, coding }: ExtentRecord): number {

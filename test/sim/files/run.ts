@@ -25,6 +25,8 @@ const OFFLINE_MS = 5_000
 const NOTICED_MS = 12_000
 /** After the last fault, every file has all its copies within this time. */
 const SETTLE_MS = 15 * 60_000
+/** A plan of the leader is in the log after this time. */
+const PLAN_MS = 500
 const CHUNK_BYTES = 1024
 const NODES_MAX = 8
 /** More files would make a run slower, and find nothing more. */
@@ -84,6 +86,8 @@ class FilesRun {
   /** Nodes whose disk may lack something that the cluster doesn't know about yet. */
   readonly #suspects = new Set<SimNode>()
   readonly #damaged = new Set<SimNode>()
+  /** When each node joined, or its drain last ended. */
+  readonly #staysSinceMs = new Map<string, number>()
   #lastLossMs = Number.NEGATIVE_INFINITY
   readonly #hasSurge: boolean
   readonly #stallKind: StallKind | undefined
@@ -114,7 +118,7 @@ class FilesRun {
       const removed = this.#consensus.records
         .filter(({ state }) => state === 'removed')
         .map(({ peerId }) => peerId)
-      const applied = this.#checker.beforeCommand(command, this.#stayingNodes(), removed)
+      const applied = this.#checker.beforeCommand(command, this.#knownNodes(), removed)
       return () => {
         const fault = applied()
         if (fault !== undefined) this.#fail('kept', fault)
@@ -566,6 +570,7 @@ class FilesRun {
       stalls: this.#stallKind !== undefined,
     })
     nodes.set(peerId, node)
+    this.#staysSinceMs.set(peerId, this.#nowMs)
     const described = { peerId, incarnation: 1, name: peerId, addrs: [], zone: '' }
     consensus.records = [...consensus.records, newNode(described, Date.now())]
     this.#start(node)
@@ -574,7 +579,11 @@ class FilesRun {
   #drain({ peerId }: SimNode): void {
     const { records } = this.#consensus
     const isFirst = records.every(({ draining }) => !draining)
-    this.#change(peerId, ({ draining }) => ({ draining: !draining && isFirst }))
+    this.#change(peerId, ({ draining }) => {
+      if (draining) this.#staysSinceMs.set(peerId, this.#nowMs)
+      if (draining || isFirst) this.#log(`${peerId} ${draining ? 'stays' : 'is drained'}`)
+      return { draining: !draining && isFirst }
+    })
   }
 
   /** People remove the lost nodes from the cluster. */
@@ -698,12 +707,14 @@ class FilesRun {
   /** The margin that the file should have, with the nodes that there are. */
   #marginMax({ policy }: AcknowledgedFile): number {
     const wanted = erasureCodeOf(policy)?.parity ?? copiesWanted([policy]) - 1
-    return Math.max(0, Math.min(wanted, this.#stayingNodes() - 1))
+    return Math.max(0, Math.min(wanted, this.#knownNodes() - 1))
   }
 
-  #stayingNodes(): number {
+  /** The nodes that stay, but for those that came after a plan was made which may still be on its way. */
+  #knownNodes(): number {
     const staying = this.#consensus.records.filter(({ state, draining, peerId }) => {
-      return state !== 'removed' && !draining && !this.#lost.has(peerId)
+      const isNew = this.#nowMs - this.#staysSinceMs.get(peerId)! < PLAN_MS
+      return state !== 'removed' && !draining && !this.#lost.has(peerId) && !isNew
     })
     return staying.length
   }
