@@ -1,5 +1,6 @@
 /** Erasure coded extents: the holders of the slices, and the release of the whole copies. */
 import { expect, test } from 'vitest'
+import { Confirmations } from '../../src/files/confirmations.js'
 import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
 import { newNode, nodeKey } from '../../src/metadata/cluster/records.js'
 import { encodeNode } from '../../src/metadata/cluster/records-codec.js'
@@ -10,6 +11,7 @@ import {
   holdersOf,
   isNumbered,
   isPlacedOn,
+  isSameFile,
   sliceSourcesOf,
 } from '../../src/metadata/index.js'
 import { StateValue } from '../../src/metadata/machine/state-value.js'
@@ -91,6 +93,31 @@ test('slices: the whole copy goes when all slices are confirmed', () => {
     false,
   ])
   expect(holdersOf(sliced.state, FILE)).toEqual(PEERS)
+})
+
+test('slices: a node confirms its slice also if the whole copy that it leaves lacks a file', async () => {
+  const sliced = new Sliced()
+  const { state } = sliced
+  const lacking = [FILE, fileId('slice 0')]
+  const send = () =>
+    new Confirmations(
+      {
+        authority: {
+          read: async () => state,
+          execute: async (command) => state.run(command),
+        },
+        references: {
+          areComplete: async (cids) =>
+            cids.map(({ bytes }) => !lacking.some((each) => isSameFile(each, bytes))),
+        },
+      },
+      'a',
+    ).send({})
+  await send()
+  expect(sliced.shown).toBe('0a? 1b? 2c? 3d? a-')
+  lacking.pop()
+  await send()
+  expect(sliced.shown).toBe('0a+ 1b? 2c? 3d? a-')
 })
 
 test('slices: a slice comes from the node with the whole copy at first, and later from its holder', () => {

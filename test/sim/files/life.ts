@@ -2,8 +2,6 @@ import { DpsError } from '../../../src/base/index.js'
 import type { Rng } from '../random.js'
 import type { World } from '../world.js'
 
-const never = new Promise<never>(() => {})
-
 /** One process of a node. After its end, nothing that it waits for happens any more. */
 export class Life {
   isOver = false
@@ -34,7 +32,8 @@ export class Life {
 
   /** Never resolves after the end of the process. */
   async check(): Promise<void> {
-    if (this.isOver) await never
+    // A shared promise would keep every ended process in memory.
+    if (this.isOver) await new Promise<never>(() => {})
   }
 
   /** Waits as long as a disk takes to sync a write. */

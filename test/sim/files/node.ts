@@ -2,6 +2,7 @@
  * A simulated node: its disks, and the process that runs on it, with the real parts of the data and the durability
  * plane. The network between nodes delivers calls after a random time.
  */
+import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
 import { Uint8ArrayList } from 'uint8arraylist'
 import {
@@ -320,6 +321,8 @@ export class SimNode {
     work: (process: NodeProcess) => Promise<T>,
   ): Promise<T> {
     signal?.throwIfAborted()
+    // As with real calls, many of them share a signal.
+    if (signal) setMaxListeners(0, signal)
     const { random, consensus, nodes } = this.#cluster
     const trip = async () => {
       await raceSignal(delay(random.exponential(1)), signal)
