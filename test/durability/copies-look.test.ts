@@ -256,3 +256,22 @@ test('copies: slices are not released for fewer copies, even if most nodes have 
     }
   }
 })
+
+test('copies: slices are not released for one copy because one of their nodes is away for a moment', () => {
+  const copies = new TestCopies('abc')
+  copies.put('file', 60 * MIB, 'a', '2+1')
+  const [extent] = copies.index.extentsIn(new Set(copies.index.groups()), 1)
+  const { version } = extentOf(copies.state, extent!)!
+  const slices = [...'abc'].map((peerId) => {
+    return { fileId: fileId(`slice ${peerId}`), sizeBytes: 30 * MIB, peerId }
+  })
+  copies.run({ type: 'sliceExtent', extent: extent!, version, needed: 2, slices })
+  copies.confirm()
+  copies.run({ type: 'applyPolicy', place: place('/file'), policy: '3-copies' })
+  const planned = () => extentsToUnslice(copies).map(({ holders }) => holders)
+  copies.set('b', { takes: false })
+  copies.set('c', { answers: false, takes: false })
+  expect(planned()).toEqual([])
+  copies.set('c', { answers: false, takes: false, keeps: false })
+  expect(planned()).toEqual([['a']])
+})

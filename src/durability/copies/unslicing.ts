@@ -51,6 +51,13 @@ export function wholeCopiesFor(
   const groups = index.groups()
   const policyOf = policiesOf(state)
   const counted = countedMembers(members)
+  // A node that is away for a moment comes back with its slices.
+  const returned = new Map(
+    [...members].map(([peerId, each]) => [
+      peerId,
+      { ...each, answers: each.answers || each.keeps },
+    ]),
+  )
   const receivers = new Map<number, Receivers>()
   const placements: ExtentPlacement[] = []
   for (const extent of extents.slice(0, CHANGED_EXTENTS_MAX)) {
@@ -58,8 +65,9 @@ export function wholeCopiesFor(
     if (record === undefined) continue
     const policies = record.policies.map(({ policy }) => policy)
     const holders = record.holders.map(groupHolder)
-    const margin = marginOf({ holders, needed: record.coding?.needed ?? 0 }, members)
-    if (margin < 0) continue
+    const needed = record.coding?.needed ?? 0
+    if (marginOf({ holders, needed }, members) < 0) continue
+    const margin = marginOf({ holders, needed }, returned)
     const shards = copiesWanted(policies, policyOf)
     const receiver = receivers.get(shards) ?? new Receivers(counted, groups, { shards, needed: 1 })
     receivers.set(shards, receiver)

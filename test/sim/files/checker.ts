@@ -178,13 +178,14 @@ export class Checker {
    * Call it before a command is applied, and the returned function after it.
    *
    * @param nodes the number of nodes that can have copies
-   * @param removed nodes that are no longer members. Their copies are gone already
+   * @param gone.removed nodes that are no longer members
+   * @param gone.lost these, and members that are gone for good. A command may drop their copies, but can't know of the loss
    * @returns what is wrong with the changes
    */
   beforeCommand(
     command: Command,
     nodes: number,
-    removed: readonly string[],
+    { removed, lost }: { removed: readonly string[]; lost: readonly string[] },
   ): () => string | undefined {
     const extents =
       command.type === 'placeExtents' || command.type === 'confirmExtents'
@@ -193,7 +194,7 @@ export class Checker {
           ? [command.extent]
           : []
     const records = extents.map((extent) => extentOf(this.#state, extent))
-    const before = records.map((record) => copiesIn(record, removed))
+    const before = records.map((record) => copiesIn(record, lost))
     const outdated =
       command.type === 'placeExtents'
         ? command.extents.filter(({ version }, i) => records[i]?.version !== version)
@@ -299,9 +300,9 @@ export class Checker {
  * The number of nodes that must be lost before the extent can't be read, according to the state. While it has both whole
  * copies and slices, the better form counts: one replaces the other, so their sum is never promised.
  */
-function copiesIn(record: ExtentRecord | undefined, removed: readonly string[]): number {
+function copiesIn(record: ExtentRecord | undefined, gone: readonly string[]): number {
   const complete = (record?.holders ?? []).filter(
-    ({ state, peerId }) => state !== 'pending' && !removed.includes(peerId),
+    ({ state, peerId }) => state !== 'pending' && !gone.includes(peerId),
   )
   const whole = complete.filter(({ slice }) => slice === undefined).length
   const needed = record?.coding?.needed ?? Number.POSITIVE_INFINITY

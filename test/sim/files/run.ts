@@ -118,7 +118,10 @@ class FilesRun {
       const removed = this.#consensus.records
         .filter(({ state }) => state === 'removed')
         .map(({ peerId }) => peerId)
-      const applied = this.#checker.beforeCommand(command, this.#knownNodes(), removed)
+      const applied = this.#checker.beforeCommand(command, this.#knownNodes(), {
+        removed,
+        lost: [...this.#lost],
+      })
       return () => {
         const fault = applied()
         if (fault !== undefined) this.#fail('kept', fault)
