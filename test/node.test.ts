@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { loadSettings } from '../src/config/config.js'
 import { cidOf, formatCid } from '../src/content/index.js'
-import type { Namespace } from '../src/files/index.js'
+import type { Buckets, Namespace } from '../src/files/index.js'
 import { ApiClient } from '../src/gateway/index.js'
 import type { Discovery } from '../src/network/index.js'
 import { Control } from '../src/node/control.js'
@@ -119,7 +119,7 @@ test('node: only stored content is announced', async () => {
         isElecting: false,
       },
       automaticJoin: undefined,
-      paths: { problems: () => [], namespace: {} as Namespace },
+      paths: { problems: () => [], namespace: {} as Namespace, buckets: {} as Buckets },
       space: { problems: async () => [], meter: { ageMs: 0, current: async () => undefined } },
       watch: { cluster: () => expect.unreachable() },
       alertSenders: [],

@@ -30,6 +30,7 @@ import type {
   OpenFiles,
   OpenPath,
   PathInfo,
+  PublicBucket,
   Quotas,
   Uploads,
 } from '../files/index.js'
@@ -233,6 +234,7 @@ export interface NodeStatus {
   /** Whether the node has a network. */
   online: boolean
   instanceId: string
+  publicBuckets?: PublicBucket[]
   /** What takes the space on this node's disks, if it is measured. */
   space?: SpaceUse
   /** Milliseconds since it was measured. */

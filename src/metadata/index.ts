@@ -159,6 +159,7 @@ export { MemberKeys } from './history/member-keys.js'
 export { PageCalls } from './history/page-calls.js'
 export { PastView } from './history/past-view.js'
 export { isPurgeKey, purgeOf, purges } from './history/purges.js'
+export { retentionOf } from './history/retention.js'
 export { SealSchedule } from './history/seal-schedule.js'
 export { type SealedFiles, sealedAmong, sealedBelow } from './history/sealed-files.js'
 export type { BlockSigner } from './history/state-sealer.js'
@@ -169,7 +170,6 @@ export { lockedFiles, lockSessionOf, locksOf } from './locks/reads.js'
 export { conflictOf } from './locks/rules.js'
 export type { FileLock, LockedFile, LockKind, LockRange } from './locks/types.js'
 export { END as END_OF_FILE } from './locks/types.js'
-
 export type { Command, CommandOf, ResultOf } from './machine/commands.js'
 export { FEATURE_LEVEL, usableFeatureLevel } from './machine/feature-level.js'
 export {
@@ -211,6 +211,7 @@ export {
 } from './namespace/change-notes.js'
 export type { CopyItem } from './namespace/commands/copy.js'
 export { mayPatch } from './namespace/commands/patches.js'
+export type { SetPublicAccessCommand } from './namespace/commands/public-access.js'
 export { putItemBytesMax } from './namespace/commands/put-codec.js'
 export { readDirectory } from './namespace/commands/records.js'
 export type { RestoreItem } from './namespace/commands/restore.js'
@@ -242,6 +243,21 @@ export {
   versionsAt,
 } from './namespace/past-versions.js'
 export { clusterPinOf, clusterPins } from './namespace/pins.js'
+export {
+  type BucketPolicy,
+  GRANTS_MAX,
+  isGranted,
+  listPublicAccess,
+  NO_PUBLIC_ACCESS,
+  PUBLIC_ACTIONS,
+  type PublicAccess,
+  type PublicAction,
+  type PublicGrant,
+  patternsOf,
+  publicAccessOf,
+  touchesPublicAccess,
+  uploadUseOf,
+} from './namespace/public-access.js'
 export { QuotaWorker } from './namespace/quota-worker.js'
 export { folderFull, leastRoom, quotas } from './namespace/quotas.js'
 export {

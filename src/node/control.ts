@@ -9,7 +9,7 @@ import { childController, DpsError, delay, toDpsError, withDeadline } from '../b
 import { digestOf, formatCid } from '../content/index.js'
 import type { AlertSender, ClusterWatch, SpaceMeter } from '../durability/index.js'
 import type { Reputation } from '../exchange/index.js'
-import type { Namespace } from '../files/index.js'
+import type { Buckets, Namespace } from '../files/index.js'
 import type {
   CallOptions,
   NodeControl,
@@ -53,7 +53,10 @@ export interface ControlComponents {
   cluster: Pick<Cluster, 'brief' | 'timeWarnings' | 'problems' | 'failure' | 'open' | 'isElecting'>
   /** Undefined if the settings name no cluster to join. */
   automaticJoin: Pick<AutomaticJoin, 'isPending' | 'problems'> | undefined
-  paths: Pick<NamespaceParts, 'problems'> & { namespace: Pick<Namespace, 'past'> }
+  paths: Pick<NamespaceParts, 'problems'> & {
+    namespace: Pick<Namespace, 'past'>
+    buckets: Pick<Buckets, 'public'>
+  }
   space: Pick<SpaceParts, 'problems'> & { meter: Pick<SpaceMeter, 'current' | 'ageMs'> }
   watch: Pick<ClusterWatch, 'cluster'>
   alertSenders: readonly Pick<AlertSender, 'problems'>[]
@@ -130,12 +133,13 @@ export class Control implements NodeControl {
     const isLocal = settings.node.mode === 'local_only'
     const space = await this.#unlessDisksFail(call, () => this.#components.space.meter.current())
     const health = await this.health(call)
-    const past = await this.#unlessDisksFail(call, () => paths.namespace.past.space(call)).catch(
-      () => {
+    const ifKnown = <T>(work: () => Promise<T>) =>
+      this.#unlessDisksFail(call, work).catch(() => {
         call.signal?.throwIfAborted()
         return undefined
-      },
-    )
+      })
+    const past = await ifKnown(() => paths.namespace.past.space(call))
+    const publicBuckets = await ifKnown(() => paths.buckets.public.list({ ...call, stale: true }))
     const reachability = host?.reachability()
     return {
       peerId,
@@ -158,6 +162,7 @@ export class Control implements NodeControl {
       online: host !== undefined,
       instanceId,
       ...(past && { past }),
+      ...(publicBuckets && { publicBuckets }),
       ...(space && { space, spaceAgeMs: this.#components.space.meter.ageMs }),
       ...(reachability && { reachability }),
     }

@@ -387,6 +387,18 @@ describe('namespace commands: golden bytes', () => {
       { type: 'copyObject', from: place, to: place, details: Uint8Array.of(7), by: 'x' },
       `0a ${PLACE} ${PLACE} 01 07 01 78`,
     ],
+    [
+      { type: 'setPublicAccess', directoryId: 3, hasPublicAcl: true, hasObjectAcls: false },
+      '0e 0000000000000003',
+    ],
+    [
+      {
+        type: 'setPublicAccess',
+        directoryId: 3,
+        policy: { text: '{}', grants: [{ action: 'PutObject', pattern: 'a*' }] },
+      },
+      '01 0000000000000003 02 7b7d 01 01 02 612a',
+    ],
     [{ type: 'stackMarker', past: 3, drop: 4 }, '01 0000000000000003 0000000000000004'],
     [{ type: 'moveMarker', from: 3 }, '00 0000000000000003'],
     [{ type: 'moveMarker', from: 3, to: 4 }, '01 0000000000000003 0000000000000004'],

@@ -16,6 +16,7 @@ import {
   localDay,
   shown,
 } from '../output/format.js'
+import { publicJson, rightsOf } from '../output/public-buckets.js'
 
 const STOP_POLL_MS = 25
 // Longer than the time after which the node itself gives up stopping its parts.
@@ -95,6 +96,7 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
     space:
       answer.space === undefined ? null : { ...spaceJson(answer.space), ageMs: answer.spaceAgeMs },
     past: answer.past === undefined ? null : pastJson(answer.past),
+    publicBuckets: answer.publicBuckets.map(publicJson),
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     instanceId: answer.instanceId,
   }
@@ -185,6 +187,9 @@ function statusScreen(session: Session, answer: StatusResponse): void {
     row('Content', `${count(files, 'file')}, ${count(chunks, 'chunk')}, ${humanBytes(bytes)}`)
   }
   if (past !== undefined && past.removed + past.replaced > 0) row('Trash', pastLine(past))
+  for (const bucket of answer.publicBuckets) {
+    row('Public', `${shown(bucket.path)}: anybody may ${rightsOf(bucket)}`)
+  }
   if (providing !== undefined && answer.online && session.verbose) {
     const left = grouped(providing.waiting)
     const waiting = providing.waiting > 0 ? `, ${left} waiting` : ''

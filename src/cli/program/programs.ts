@@ -38,4 +38,14 @@ export function addProgramCommands({ program, act, leaf, group }: Build): void {
     ),
     async () => (await load()).keyRemove,
   )
+  const open = group('public', 'buckets that anybody may use without a key', 's3 public ls', s3)
+  const loadPublic = async () => await import('../programs/s3-public.js')
+  act(
+    leaf(open, 'ls', 'list the public buckets, and what anybody may do there', 's3 public ls'),
+    async () => (await loadPublic()).publicList,
+  )
+  act(
+    leaf(open, 'rm <bucket>', 'make a bucket and all its objects private', 's3 public rm photos'),
+    async () => (await loadPublic()).publicRemove,
+  )
 }

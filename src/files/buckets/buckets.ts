@@ -37,6 +37,7 @@ import { ObjectLocks } from './locks.js'
 import { composeObject, type MultipartUpload, MultipartUploads } from './multipart.js'
 import { objectKeys } from './object-keys.js'
 import type { UploadedPart } from './part-lists.js'
+import { PublicBuckets } from './public-buckets.js'
 import { type BucketSettings, changeSettings, settingsIn } from './settings.js'
 import { ObjectVersions, type ObjectVersionsComponents } from './versions.js'
 
@@ -62,6 +63,7 @@ export class Buckets {
   readonly multipart: MultipartUploads
   readonly versions: ObjectVersions
   readonly locks: ObjectLocks
+  readonly public: PublicBuckets
   readonly #components: BucketsComponents
   readonly #reads = new Gathering<WaitingRead>({
     choose: (waiting) => [...waiting],
@@ -73,6 +75,7 @@ export class Buckets {
     this.multipart = new MultipartUploads(components)
     this.versions = new ObjectVersions(components)
     this.locks = new ObjectLocks(components)
+    this.public = new PublicBuckets({ authority: components.authority, multipart: this.multipart })
   }
 
   async list(options: CallOptions = {}): Promise<Bucket[]> {
@@ -161,7 +164,7 @@ export class Buckets {
   async object(
     bucket: string,
     key: string,
-    options: CallOptions = {},
+    options: BucketReadOptions = {},
   ): Promise<StoredObject | undefined> {
     const view = await this.#components.authority.read(options)
     const found = bucketIn(view, bucket)

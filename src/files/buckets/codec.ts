@@ -19,6 +19,8 @@ export interface ObjectDetails {
     | undefined
   /** Only a label. Undefined: `STANDARD`. */
   storageClass?: string | undefined
+  /** Set for the ACL `public-read`. `PublicRights` says whether it still counts. */
+  publicMark?: string | undefined
   /** Protects the object from deletion: until a time, or for some days after it was stored. */
   lock?: { mode?: string; untilMs?: number; days?: number; hasHold?: boolean } | undefined
   /** The sizes of the parts, if the object was uploaded in parts: each size and how often it follows. */
@@ -56,6 +58,7 @@ export function encodeDetails(details: ObjectDetails): Uint8Array {
     partSizes: [...partSizes],
     partChecksums: checksum?.parts?.map((each) => Buffer.from(each, 'base64')) ?? [],
     storageClass: details.storageClass ?? '',
+    publicMark: details.publicMark ?? '',
     uploadBucket: upload?.bucket ?? '',
     uploadKey: upload?.key ?? '',
     uploadId,
@@ -82,6 +85,7 @@ export function decodeDetails(bytes: Uint8Array): ObjectDetails {
       checksum: parts.length > 0 ? { ...checksum, parts } : checksum,
     }),
     ...(wire.storageClass !== '' && { storageClass: wire.storageClass }),
+    ...(wire.publicMark !== '' && { publicMark: wire.publicMark }),
     ...((mode !== '' || hasHold !== undefined) && { lock }),
     ...(partSizes.length > 0 && { partSizes }),
     ...(wire.uploadBucket !== '' && {

@@ -79,18 +79,31 @@ export class MultipartUploads {
 
   /**
    * Stores a part. It replaces an earlier one with the same number.
+   * @param options.keepsNoPast the earlier one doesn't go to the trash, where no quota would count it
    * @throws RESOURCE_EXHAUSTED if a folder above the object has no room for it and all other unfinished parts
    */
   async putPart(
     upload: MultipartUpload,
     number: number,
     source: AsyncIterable<Uint8Array>,
-    { details, ...options }: CallOptions & { details: () => ObjectDetails },
+    {
+      details,
+      keepsNoPast,
+      ...options
+    }: CallOptions & { details: () => ObjectDetails; keepsNoPast?: boolean },
   ): Promise<void> {
+    if (keepsNoPast) await this.#removePart(upload, number, options)
     const room = await this.#roomFor(upload, number, options)
     const limited = within(source, () => room)
-    await this.#put(upload.id, nameOf(number), limited, details, options)
+    await this.#put(upload.id, nameOf(number), limited, details, options, keepsNoPast)
     this.#prepareEnd(upload, number)
+  }
+
+  async #removePart({ id }: MultipartUpload, number: number, options: CallOptions): Promise<void> {
+    const { authority } = this.#components
+    const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id, nameOf(number)] }
+    if (lookUp(await authority.read({ ...options, stale: true }), place.names) === undefined) return
+    await authority.execute({ type: 'remove', place, recursive: false }, options)
   }
 
   /** Parts are stored elsewhere, so the quota of the object's folder doesn't count them by itself. */
@@ -138,8 +151,13 @@ export class MultipartUploads {
     source: AsyncIterable<Uint8Array>,
     details: () => ObjectDetails,
     options: CallOptions,
+    mustBeNew = false,
   ): Promise<void> {
-    const put = { exactly: true, details: () => encodeDetails(details()) }
+    const put = {
+      exactly: true,
+      details: () => encodeDetails(details()),
+      ...(mustBeNew && { version: 0 }),
+    }
     const path = `${folderOf(id)}/${name}`
     for await (const _ of this.#components.namespace.putStream(source, path, put, options));
   }

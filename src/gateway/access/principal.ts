@@ -81,6 +81,26 @@ export const STRANGER: Principal = { name: 'stranger', callsMax: 128, verbs: ver
  */
 export const IPFS_READER: Principal = { ...NOBODY, name: 'IPFS programs', callsMax: 1024 }
 
+/**
+ * Anybody who sends an S3 request without a signature. They have no paths, and so only the rights of public buckets. One
+ * address gets half of the calls. Uploads have a lower limit, because each takes memory.
+ */
+export const ANONYMOUS_READER: Principal = {
+  name: 'anonymous',
+  callsMax: 1024,
+  verbs: verbs('guest', 'read'),
+  paths: [],
+}
+export const ANONYMOUS_WRITER: Principal = {
+  ...ANONYMOUS_READER,
+  callsMax: 128,
+  verbs: verbs('guest', 'write'),
+}
+
+export function isAnonymous(principal: Principal): boolean {
+  return principal === ANONYMOUS_READER || principal === ANONYMOUS_WRITER
+}
+
 /** A program with an access key for the files below a path. */
 export function principalWith({
   name,
@@ -99,7 +119,7 @@ export function principalWith({
   }
 }
 
-/** Whether the principal has proved who it is. */
+/** Whether the principal can have any rights. All but the anonymous ones have proved who they are. */
 export function isKnown(principal: Principal): boolean {
   return principal !== NOBODY && principal !== STRANGER && principal !== IPFS_READER
 }
@@ -124,6 +144,8 @@ export interface Action {
    * its own.
    */
   readonly isFiltered?: boolean | undefined
+  /** Whether a bucket allows it to everybody. */
+  readonly isPublic?: boolean | undefined
 }
 
 /**
@@ -133,14 +155,20 @@ export interface Action {
  * @throws UNAUTHENTICATED when the caller must first show who it is, PERMISSION_DENIED when this
  * principal may not do it
  */
-export function authorise(principal: Principal, { verb, paths, isFiltered }: Action): void {
+export function authorise(
+  principal: Principal,
+  { verb, paths, isFiltered, isPublic }: Action,
+): void {
   if (principal === OWNER || verb === 'probe') return
   if (!isKnown(principal)) throw unknownCaller(principal)
   if (!principal.verbs.has(verb)) throw forbidden(principal, verb)
-  if (seesEverything(principal)) return
+  if (isPublic || seesEverything(principal)) return
   const may = isFiltered ? canSee : mayUse
   const path = paths.find((path) => !may(principal, path))
   if (path === undefined) return
+  if (isAnonymous(principal)) {
+    throw new DpsError('PERMISSION_DENIED', 'Access Denied', { hint: 'this needs an access key' })
+  }
   const what = path === '/' ? 'everything in the drive' : path.slice(0, 200)
   const who = verb === 'write' ? 'an admin or a writer' : 'somebody'
   const ask = path === '/' ? `; ask ${who} who may use all folders` : ''

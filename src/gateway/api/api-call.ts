@@ -85,6 +85,7 @@ export class ApiCall implements Action {
   readonly #timeoutMs: number | undefined
   #paths: readonly string[]
   #isFiltered = false
+  #isPublic = false
   #hasExpiringRights = false
 
   constructor(init: ApiCallInit) {
@@ -114,6 +115,10 @@ export class ApiCall implements Action {
     return this.#paths
   }
 
+  get isPublic(): boolean {
+    return this.#isPublic
+  }
+
   get isFiltered(): boolean {
     return this.#isFiltered
   }
@@ -127,6 +132,14 @@ export class ApiCall implements Action {
   usePaths(paths: readonly string[], isFiltered = false): void {
     this.#paths = paths
     this.#isFiltered = isFiltered
+    this.#isPublic = false
+    authorise(this.principal, this)
+  }
+
+  /** Like {@link usePaths}, for paths at which a bucket allows this call to everybody. */
+  usePublicPaths(paths: readonly string[]): void {
+    this.#paths = paths
+    this.#isPublic = true
     authorise(this.principal, this)
   }
 

@@ -4,7 +4,13 @@
  */
 import { type Clock, DiskFullError, DpsError, systemClock, TIMER_MS_MAX } from '../../base/index.js'
 import { networkOf } from '../access/login-limits.js'
-import { authorise, isKnown, type Principal, seesEverything } from '../access/principal.js'
+import {
+  authorise,
+  isAnonymous,
+  isKnown,
+  type Principal,
+  seesEverything,
+} from '../access/principal.js'
 import type { StaleReads } from '../access/stale-reads.js'
 import { fromConnectError } from '../contract/codec.js'
 import type { ApiCall } from './api-call.js'
@@ -192,7 +198,8 @@ export class CallRunner {
 }
 
 function unknownNetworkOf({ principal, from }: ApiCall): string | undefined {
-  return isKnown(principal) ? undefined : `${principal.name} ${networkOf(from)}`
+  if (isKnown(principal) && !isAnonymous(principal)) return undefined
+  return `${principal.name} ${principal.callsMax} ${networkOf(from)}`
 }
 
 function tooMany(max: number, where: string): DpsError {

@@ -30,8 +30,9 @@ export const NODE_RIGHTS: ServiceRights<typeof NodeService> = {
     verb: 'read',
     ...nothing,
     // Problems can name files, and the sums count those of other people.
-    visible: ({ health, past: _past, space: _space, ...status }) => ({
+    visible: ({ health, past: _past, space: _space, ...status }, canSee) => ({
       ...status,
+      publicBuckets: status.publicBuckets.filter(({ path }) => canSee(path)),
       ...(health && { health: { ...health, problems: [] } }),
     }),
   },
@@ -249,6 +250,15 @@ export const S3_RIGHTS: ServiceRights<typeof S3Service> = {
   createKey: 'login',
   listKeys: 'manage',
   removeKey: 'manage',
+  listPublic: {
+    verb: 'read',
+    paths: ({ path }) => [path || '/'],
+    visible: ({ buckets, isReadable }, canSee) => ({
+      buckets: buckets.filter(({ path }) => canSee(path)),
+      isReadable,
+    }),
+  },
+  withdrawPublic: { verb: 'manage', paths: ({ bucket }) => [`/${bucket}`] },
 }
 
 export const HEALTH_RIGHTS: ServiceRights<typeof Health> = { check: 'probe', watch: 'probe' }

@@ -1,4 +1,5 @@
-/** The API methods for the access keys of S3 programs. */
+/** The API methods for the access keys of S3 programs, and for public buckets. */
+import type { Buckets } from '../../files/index.js'
 import type { S3KeyControl } from '../services.js'
 import type { S3Service } from './codec.js'
 import type { ServiceMethods } from './methods.js'
@@ -8,7 +9,7 @@ export const S3_REGION = 'us-east-1'
 
 /** @param endpoint returns the address for S3 programs */
 export function s3Service(
-  keys: S3KeyControl,
+  { s3Keys: keys, buckets }: { s3Keys: S3KeyControl; buckets: Pick<Buckets, 'public'> },
   endpoint: () => string,
 ): ServiceMethods<typeof S3Service> {
   return {
@@ -29,6 +30,14 @@ export function s3Service(
     },
     async removeKey({ id }, { options }) {
       await keys.remove(id, options)
+      return {}
+    },
+    async listPublic({ path }, { options }) {
+      const isReadable = path !== '' && (await buckets.public.isReadable(path, options))
+      return { buckets: await buckets.public.list(options), isReadable }
+    },
+    async withdrawPublic({ bucket }, { options }) {
+      await buckets.public.withdraw(bucket, options)
       return {}
     },
   }

@@ -1,5 +1,6 @@
 /** All methods of the API, with the services behind them. */
 import type { Clock } from '../../base/index.js'
+import type { Buckets } from '../../files/index.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import {
@@ -99,6 +100,7 @@ export interface Services extends ContentServiceComponents {
   monitor: ClusterMonitor
   sessions: BrowserSessions
   s3Keys: S3KeyControl
+  buckets: Pick<Buckets, 'public'>
   people: PeopleControl
   audit?: AuditLog
 }
@@ -124,7 +126,7 @@ export function apiMethods(services: Services, addresses: NodeAddresses): ApiMet
       VERSIONS_RIGHTS,
       versionsService(services.namespace.past, services.clock),
     ),
-    ...methodsOf(S3Service, S3_RIGHTS, s3Service(services.s3Keys, addresses.s3)),
+    ...methodsOf(S3Service, S3_RIGHTS, s3Service(services, addresses.s3)),
     ...methodsOf(AccessService, ACCESS_RIGHTS, accessService(services, addresses)),
   ]
   const has = (name: string) => methods.some(({ desc }) => desc.parent.typeName === name)

@@ -1,6 +1,6 @@
 /** Decides which calls the audit log contains. */
 import type { DpsError, ErrorCode } from '../../base/index.js'
-import { EVERYTHING, type Verb } from '../access/principal.js'
+import { EVERYTHING, isAnonymous, type Verb } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { AuditedCall, AuditLog } from './audit-log.js'
 
@@ -40,7 +40,9 @@ export function audit(
   error?: DpsError,
 ): void {
   const isLogin = LOGINS.includes(call.name)
-  const isRefused = error !== undefined && (isLogin || REFUSALS.has(error.code))
+  // Anybody can cause these failures, so they must not displace the changes.
+  const isOfAnybody = isLogin || (isAnonymous(call.principal) && isChange(call))
+  const isRefused = error !== undefined && (isOfAnybody || REFUSALS.has(error.code))
   if (isRefused) log.refuse(audited(call, error.code))
   else if (isLogin || isChange(call)) log.change(audited(call, error?.code ?? 'OK'))
 }

@@ -39,6 +39,8 @@ export interface Route {
 /** A protocol whose requests are told from others by their headers, not by their paths. */
 export interface ProtocolRoutes {
   accepts(http: HttpCall): boolean
+  /** Like `accepts`, for a path that neither a route nor the web app has. */
+  acceptsUnknown(http: HttpCall): boolean
   routeOf(http: HttpCall): Route
 }
 
@@ -72,9 +74,12 @@ export class Routes {
     if (this.#protocol?.accepts(http)) return this.#protocol.routeOf(http)
     const { path, request } = http
     const { method = '', headers } = request
+    const here = this.#at(path)
+    if (here.length === 0 && !isOfWebApp(http) && this.#protocol?.acceptsUnknown(http)) {
+      return this.#protocol.routeOf(http)
+    }
     // The browser asks whether a web page may send the request that it wants to send.
     if (method === 'OPTIONS' && headers.origin !== undefined) return PREFLIGHT
-    const here = this.#at(path)
     if (here.length === 0) return this.#isForWebApp(path, request) ? this.#webApp! : UNKNOWN
     const wanted =
       here.some((route) => route.method === method) || method !== 'HEAD' ? method : 'GET'
@@ -96,6 +101,17 @@ export class Routes {
     if (exact !== undefined) return exact
     return this.#below.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
   }
+}
+
+/**
+ * The files of the web app, also those of its earlier versions: a bucket with the name `assets` must never supply its
+ * scripts. A browser that opens a single name gets the app too.
+ */
+function isOfWebApp({ path, request: { method, headers } }: HttpCall): boolean {
+  if (method !== 'GET' && method !== 'HEAD') return false
+  if (/^\/assets\/[^/]+-[\w-]{8}\.(js|css)$/.test(path)) return true
+  const isPage = headers.accept?.includes('text/html') === true
+  return (isPage ? /^\/[^/]*$/ : /^\/[^/]+\.\w+$/).test(path)
 }
 
 const UNKNOWN: Route = {

@@ -4,6 +4,7 @@ import { BUCKET_NAME, type Bucket } from '../../files/index.js'
 import { canSee } from '../access/principal.js'
 import { S3_REGION as REGION } from '../api/s3-service.js'
 import { elementsOf, textOf } from '../http/xml.js'
+import { checkAdmin, PUBLIC_READ, wantsPublicRead } from './acl.js'
 import { invalidArgument, S3Error } from './errors.js'
 import { headerOf, readXml, type S3Request, sendEmpty, sendXml } from './request.js'
 import { BUCKET_TAGS, tagsOfXml } from './tags.js'
@@ -29,7 +30,7 @@ export async function bucketOf(
   { buckets, bucket, call }: S3Request,
   { isPut = false } = {},
 ): Promise<Bucket> {
-  if (!canSee(call.principal, `/${bucket}`)) throw new S3Error('AccessDenied')
+  if (!call.isPublic && !canSee(call.principal, `/${bucket}`)) throw new S3Error('AccessDenied')
   if (!BUCKET_NAME.test(bucket)) throw new S3Error('NoSuchBucket')
   const found = await buckets[isPut ? 'findForPut' : 'find'](bucket, call.options)
   if (found === undefined) throw new S3Error('NoSuchBucket')
@@ -78,8 +79,14 @@ export async function createBucket(request: S3Request): Promise<void> {
     throw new S3Error('InvalidLocationConstraint')
   const [list] = elementsOf(configuration ?? {}, 'Tags')
   const tags = list && [...tagsOfXml(list, BUCKET_TAGS)]
+  const hasPublicAcl = wantsPublicRead(request)
+  if (hasPublicAcl) {
+    call.subject = PUBLIC_READ
+    checkAdmin(request, 'create a public bucket')
+  }
   try {
     await buckets.create(bucket, call.options)
+    if (hasPublicAcl) await buckets.public.set(bucket, { hasPublicAcl }, call.options)
     if (tags !== undefined) await buckets.set(bucket, { tags }, call.options)
     if (headerOf(request, 'x-amz-bucket-object-lock-enabled') === 'true') {
       await buckets.versions.setStatus(bucket, 'Enabled', call.options)

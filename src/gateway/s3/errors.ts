@@ -91,6 +91,8 @@ const ERRORS = {
   InvalidToken: ['INVALID_ARGUMENT', 400, 'The provided token is malformed or otherwise invalid.'],
   InvalidURI: ['INVALID_ARGUMENT', 400, "The specified URI couldn't be parsed."],
   KeyTooLongError: ['INVALID_ARGUMENT', 400, 'Your key is too long.'],
+  MalformedACLError: ['INVALID_ARGUMENT', 400, 'The ACL you provided was not well-formed.'],
+  MalformedPolicy: ['INVALID_ARGUMENT', 400, 'The policy is not valid.'],
   MalformedPOSTRequest: [
     'INVALID_ARGUMENT',
     400,
@@ -131,6 +133,11 @@ const ERRORS = {
     'NOT_FOUND',
     400,
     'The specified object does not have a ObjectLock configuration.',
+  ],
+  NoSuchPublicAccessBlockConfiguration: [
+    'NOT_FOUND',
+    404,
+    'The public access block configuration was not found',
   ],
   NoSuchTagSet: ['NOT_FOUND', 404, 'The TagSet does not exist.'],
   NoSuchUpload: [

@@ -2,6 +2,8 @@
 import { setMaxListeners } from 'node:events'
 import { toDpsError } from '../../base/index.js'
 import { pathOfObject } from '../../files/index.js'
+import { patternsOf } from '../../metadata/index.js'
+import { isAnonymous } from '../access/principal.js'
 import { elementsOf, textOf, type XmlElement, type XmlFields } from '../http/xml.js'
 import { bucketOf } from './bucket-operations.js'
 import { checksumFields } from './checksums.js'
@@ -21,12 +23,23 @@ const AT_ONCE = 32
 const OBJECT_FIELDS = ['Key', 'VersionId', 'ETag', 'Size', 'LastModifiedTime']
 
 export async function deleteObjects(request: S3Request): Promise<void> {
+  const { buckets, call, bucket, publicCalls } = request
+  if (isAnonymous(call.principal)) {
+    // Otherwise anybody could make any node parse large bodies.
+    const { grants } = (await buckets.public.rights(bucket, call.options)).access.policy
+    if (patternsOf(grants, 'DeleteObject').length === 0) throw new S3Error('AccessDenied')
+  }
   const body = await readXml(request, 'Delete')
   const objects = elementsOf(body ?? {}, 'Object')
   if (body === undefined || objects.length > KEYS_MAX) throw new S3Error('MalformedXML')
+  const named = objects.map((object) => textOf(object, 'Key') ?? '')
+  const hasOnlyKeys = objects.every((object) => Object.keys(object).join() === 'Key')
+  await publicCalls.authorise(request, {
+    action: hasOnlyKeys ? 'DeleteObject' : undefined,
+    keys: named,
+    paths: named.map((key) => pathOfObject(bucket, key)),
+  })
   await bucketOf(request)
-  const { call, bucket } = request
-  call.usePaths(objects.map((object) => pathOfObject(bucket, textOf(object, 'Key'))))
   // Each removal listens to it.
   setMaxListeners(0, call.options.signal)
   const results: XmlFields[] = []

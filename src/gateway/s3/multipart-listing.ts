@@ -3,7 +3,7 @@ import { compareKeys, type MultipartUpload } from '../../files/index.js'
 import { bucketOf, ownerOf } from './bucket-operations.js'
 import { checksumFields, listedChecksum } from './checksums.js'
 import { encoderOf, maxOf } from './list-operations.js'
-import { uploadOf } from './multipart-operations.js'
+import { isPlain, uploadOf } from './multipart-operations.js'
 import { PARTS_MAX, type S3Request, sendXml } from './request.js'
 import { storageClassOf } from './storage-classes.js'
 
@@ -54,8 +54,13 @@ export async function listMultipartUploads(request: S3Request): Promise<void> {
   ].map((name) => query.get(name) ?? '') as [string, string, string, string]
   await bucketOf(request)
   const all = await buckets.multipart.list(bucket, call.options)
+  const rights = call.isPublic ? await buckets.public.rights(bucket, call.options) : undefined
+  // `mc anonymous set upload` allows this listing for the whole bucket, also if it opens only a prefix.
+  const seen = rights
+    ? all.filter((each) => isPlain(each) && rights.allows('PutObject', each.key))
+    : all
   const after = { key: keyMarker, id: keyMarker === '' ? '' : idMarker }
-  const items = itemsOf(all, { prefix, delimiter, after })
+  const items = itemsOf(seen, { prefix, delimiter, after })
   const shown = items.slice(0, limit)
   const last = shown.at(-1)
   const isTruncated = items.length > limit

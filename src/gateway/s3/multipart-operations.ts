@@ -1,5 +1,6 @@
 /** Begins uploads in parts, stores their parts, and aborts them. */
 import type { MultipartUpload, ObjectDetails } from '../../files/index.js'
+import { aclOfObject } from './acl.js'
 import { bucketOf } from './bucket-operations.js'
 import { checksumFields, checksumNamed } from './checksums.js'
 import { invalidHeader, S3Error } from './errors.js'
@@ -26,7 +27,7 @@ export async function createMultipartUpload(request: S3Request): Promise<void> {
   await bucketOf(request)
   const checksum = wantedChecksum(request)
   const described = { ...describedIn(request), ...(await lockOfNew(request)) }
-  const details = { ...described, etag: '', checksum }
+  const details = { ...described, ...(await aclOfObject(request)), etag: '', checksum }
   const id = await buckets.multipart.create({ bucket, key, details }, call.options)
   if (checksum !== undefined) {
     const { algorithm, isComposite } = checksum
@@ -70,9 +71,14 @@ export async function uploadOf(request: S3Request): Promise<MultipartUpload> {
   const { buckets, bucket, key, call, http } = request
   const id = http.query.get('uploadId') ?? ''
   const found = await buckets.multipart.find(id, { bucket, key }, call.options)
-  if (found !== undefined) return found
+  if (found !== undefined && (!call.isPublic || isPlain(found))) return found
   await bucketOf(request)
   throw new S3Error('NoSuchUpload')
+}
+
+/** Whether anybody could have begun this upload. Otherwise a stranger's parts would get its ACL, tags or lock. */
+export function isPlain({ details: { publicMark, tags, lock } }: MultipartUpload): boolean {
+  return publicMark === undefined && tags.size === 0 && !lock?.untilMs && !lock?.hasHold
 }
 
 export async function uploadPart(request: S3Request): Promise<void> {
@@ -102,7 +108,7 @@ function checkAlgorithm(wanted: ObjectDetails['checksum'], algorithm: string | u
 }
 
 async function putPart(
-  { buckets, call }: S3Request,
+  { buckets, call, publicCalls }: S3Request,
   upload: MultipartUpload,
   number: number,
   body: AsyncIterable<Uint8Array>,
@@ -110,8 +116,9 @@ async function putPart(
 ): Promise<ObjectDetails> {
   const none = new Map<string, string>()
   let details: ObjectDetails | undefined
-  await buckets.multipart.putPart(upload, number, body, {
+  await buckets.multipart.putPart(upload, number, publicCalls.within(call, body), {
     ...call.options,
+    keepsNoPast: call.isPublic,
     details: () => {
       details = { headers: none, metadata: none, tags: none, ...sums() }
       return details

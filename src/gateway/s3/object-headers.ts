@@ -74,8 +74,12 @@ export function setObjectHeaders(request: S3Request, object: StoredObject): void
   response.setHeader('content-type', details.headers.get('content-type') ?? DEFAULT_TYPE)
   for (const [name, value] of details.headers) response.setHeader(name, value)
   for (const [name, value] of details.metadata) response.setHeader(`${METADATA}${name}`, value)
-  if (details.tags.size > 0) response.setHeader('x-amz-tagging-count', details.tags.size)
-  setLockHeaders(response, object)
+  if (!request.call.isPublic) {
+    if (details.tags.size > 0) response.setHeader('x-amz-tagging-count', details.tags.size)
+    setLockHeaders(response, object)
+  }
+  // Pages of other sites show public and presigned objects. No cookie gives access to them.
+  response.setHeader('cross-origin-resource-policy', 'cross-origin')
   response.setHeader('etag', `"${details.etag}"`)
   response.setHeader('last-modified', new Date(modifiedMs).toUTCString())
   response.setHeader('accept-ranges', 'bytes')

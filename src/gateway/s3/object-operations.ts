@@ -8,10 +8,12 @@ import {
   objectOf,
   type StoredObject,
 } from '../../files/index.js'
+import { isAnonymous } from '../access/principal.js'
 import { ResponseWriter } from '../http/body.js'
 import { unmetCondition } from '../http/conditions.js'
 import { matchesEtag } from '../http/http.js'
 import { type ByteRange, contentRange, parseRanges } from '../http/ranges.js'
+import { aclOfObject } from './acl.js'
 import { bucketOf } from './bucket-operations.js'
 import { checksumFields, checksumNamed, checksumOf } from './checksums.js'
 import { invalidArgument, S3Error, type S3ErrorCode } from './errors.js'
@@ -54,7 +56,7 @@ const CHANGING = ['x-amz-object-lock-mode', 'x-amz-checksum-algorithm', STORAGE_
 export const PUT_BYTES_MAX = 5 * 1024 ** 3
 
 export async function putObject(request: S3Request): Promise<void> {
-  const { buckets, bucket, key, call, http } = request
+  const { buckets, bucket, key, call, http, publicCalls } = request
   checkKey(key)
   await bucketOf(request, { isPut: true })
   const described = { ...describedIn(request), ...(await lockOfNew(request)) }
@@ -65,15 +67,18 @@ export async function putObject(request: S3Request): Promise<void> {
     throw new S3Error('EntityTooLarge')
   }
   const sizeBytes = await withObject(request, async (body) => {
+    const acl = await aclOfObject(request)
     const put = {
       ...expected,
       ...call.options,
       details: () => {
-        details = { ...described, ...sumsOf(body) }
+        details = { ...described, ...acl, ...sumsOf(body) }
         return details
       },
     }
-    version = await buckets.put(bucket, key, body, put).catch(asPrecondition(request))
+    version = await buckets
+      .put(bucket, key, publicCalls.within(call, body), put)
+      .catch(asPrecondition(request))
     return body.sizeBytes
   })
   await sendVersion(request, version)
@@ -159,7 +164,7 @@ export async function namedObject(
 
 export async function headObject(request: S3Request): Promise<void> {
   partOf(request)
-  const range = begin(request, await namedObject(request))
+  const range = await begin(request, await namedObject(request))
   if (range === undefined) return
   request.http.response.setHeader('content-length', range.length)
   request.http.response.end()
@@ -192,7 +197,7 @@ async function sendObject(
 ): Promise<void> {
   const { http, transfer, call } = request
   try {
-    const range = begin(request, object)
+    const range = await begin(request, object)
     if (range === undefined) return
     http.response.setHeader('content-length', range.length)
     await transfer.sendRange(content, range, new ResponseWriter(http.response), call)
@@ -203,7 +208,8 @@ async function sendObject(
 }
 
 /** Sets the status and headers of the answer. Returns `undefined` if the content isn't wanted. */
-function begin(request: S3Request, object: StoredObject): ByteRange | undefined {
+async function begin(request: S3Request, object: StoredObject): Promise<ByteRange | undefined> {
+  if (request.call.isPublic) await checkPublicRead(request, object)
   const { response, request: asked } = request.http
   const { sizeBytes, details, modifiedMs } = object
   const etag = `"${details.etag}"`
@@ -229,6 +235,20 @@ function begin(request: S3Request, object: StoredObject): ByteRange | undefined 
   response.statusCode = 206
   response.setHeader('content-range', contentRange(ranges[0]!, sizeBytes))
   return ranges[0]
+}
+
+/** A private object may have replaced the one for which the call was allowed. @throws S3Error */
+async function checkPublicRead(request: S3Request, object: StoredObject): Promise<void> {
+  const { buckets, bucket, call, http } = request
+  const rights = await buckets.public.rights(bucket, { ...call.options, stale: true })
+  if (!rights.mayRead(object)) throw new S3Error('AccessDenied')
+  const changesHeaders = [...http.query.keys()].some((name) => name.startsWith('response-'))
+  if (changesHeaders && isAnonymous(call.principal)) {
+    throw new S3Error(
+      'InvalidRequest',
+      'Only a signed request can choose the headers of its answer.',
+    )
+  }
 }
 
 /** Undefined if S3 sends the whole object: for several ranges, and for the last bytes of an empty object. */
@@ -373,6 +393,7 @@ export async function copyObject(request: S3Request): Promise<void> {
     ...(await checksumOfCopy(request, source, open)),
     ...(replaces ? given : { headers: copiedHeaders(source.details.headers, given.headers) }),
     ...(replacesTags && { tags: tagsOfHeader(headerOf(request, 'x-amz-tagging') ?? '') }),
+    ...(await aclOfObject(request)),
   }
   const options = { ...(await expectedVersion(request)), ...call.options, details }
   const { version } = source

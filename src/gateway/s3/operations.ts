@@ -1,5 +1,6 @@
 /** The list of all operations of S3 that exist here, and which request means which. */
 import type { HttpCall } from '../http/http.js'
+import { ACL_OPERATIONS } from './acl-operations.js'
 import {
   createBucket,
   deleteBucket,
@@ -30,6 +31,7 @@ import {
 } from './multipart-operations.js'
 import { checkVersionId } from './named-version.js'
 import { copyObject, deleteObject, getObject, headObject, putObject } from './object-operations.js'
+import { POLICY_OPERATIONS } from './policy-operations.js'
 import type { ObjectAddress, S3Operation } from './request.js'
 import { UNSET_OPERATIONS } from './unset-operations.js'
 import { refuseUnsupported } from './unsupported.js'
@@ -41,6 +43,8 @@ import {
 
 const OPERATIONS: readonly S3Operation[] = [
   ...UNSET_OPERATIONS,
+  ...POLICY_OPERATIONS,
+  ...ACL_OPERATIONS,
   ...LOCK_OPERATIONS,
   ...LIFECYCLE_OPERATIONS,
   ...BUCKET_TAG_OPERATIONS,
@@ -57,6 +61,7 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'bucket',
     selector: 'list-type',
     verb: 'read',
+    action: 'ListBucket',
     run: listObjectsV2,
   },
   {
@@ -113,6 +118,7 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'bucket',
     selector: 'location',
     verb: 'read',
+    action: 'GetBucketLocation',
     run: getBucketLocation,
   },
   {
@@ -120,6 +126,7 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'GET',
     on: 'bucket',
     verb: 'read',
+    action: 'ListBucket',
     run: listObjects,
   },
   {
@@ -128,9 +135,17 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'bucket',
     selector: 'uploads',
     verb: 'read',
+    action: 'ListBucketMultipartUploads',
     run: listMultipartUploads,
   },
-  { name: 'HeadBucket', method: 'HEAD', on: 'bucket', verb: 'read', run: headBucket },
+  {
+    name: 'HeadBucket',
+    method: 'HEAD',
+    on: 'bucket',
+    verb: 'read',
+    action: 'ListBucket',
+    run: headBucket,
+  },
   {
     name: 'CreateBucket',
     method: 'PUT',
@@ -144,6 +159,7 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'GET',
     on: 'object',
     verb: 'read',
+    action: 'GetObject',
     run: getObject,
   },
   {
@@ -151,6 +167,7 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'HEAD',
     on: 'object',
     verb: 'read',
+    action: 'GetObject',
     run: headObject,
   },
   {
@@ -201,6 +218,7 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploads',
     verb: 'write',
+    action: 'PutObject',
     run: createMultipartUpload,
   },
   {
@@ -209,6 +227,7 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploadId',
     verb: 'write',
+    action: 'PutObject',
     run: completeMultipartUpload,
   },
   {
@@ -217,6 +236,7 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploadId',
     verb: 'write',
+    action: 'AbortMultipartUpload',
     run: abortMultipartUpload,
   },
   {
@@ -225,6 +245,7 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploadId',
     verb: 'read',
+    action: 'ListMultipartUploadParts',
     run: listParts,
   },
   {
@@ -233,6 +254,7 @@ const OPERATIONS: readonly S3Operation[] = [
     on: 'object',
     selector: 'uploadId',
     verb: 'write',
+    action: 'PutObject',
     parameters: ['partNumber'],
     run: (request) =>
       request.http.request.headers['x-amz-copy-source'] === undefined
@@ -252,6 +274,7 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'PUT',
     on: 'object',
     verb: 'write',
+    action: 'PutObject',
     run: putObject,
   },
   {
@@ -259,6 +282,7 @@ const OPERATIONS: readonly S3Operation[] = [
     method: 'DELETE',
     on: 'object',
     verb: 'write',
+    action: 'DeleteObject',
     parameters: ['versionId'],
     run: deleteObject,
   },

@@ -1,11 +1,12 @@
-/** Stores objects that browsers send with an HTML form. The holder of a key has signed what the form may contain. */
+/** Stores objects that browsers send with an HTML form. The holder of a key has signed what the form may contain, unless anybody may upload. */
 import { pathOfObject } from '../../files/index.js'
 import { requestBody } from '../http/body.js'
 import type { HttpCall } from '../http/http.js'
+import { aclOfObject } from './acl.js'
 import { headerValueOf } from './amz-headers.js'
 import { bucketOf } from './bucket-operations.js'
 import { parseCredential } from './claim.js'
-import { errorWith, invalidArgument, S3Error } from './errors.js'
+import { errorWith, invalidArgument, type S3Error } from './errors.js'
 import { FormBody, type FormStart } from './form-body.js'
 import { lockOfNew } from './lock-operations.js'
 import { ObjectBody } from './object-body.js'
@@ -21,7 +22,7 @@ import { sendVersion } from './version-operations.js'
 
 /** The fields that mean the same as a header of PutObject. */
 const HEADERS =
-  /^(content-(type|disposition|encoding|language|md5)|cache-control|expires|x-amz-(meta-.+|tagging|storage-class|object-lock-.+|checksum-.+|website-redirect-location))$/
+  /^(content-(type|disposition|encoding|language|md5)|cache-control|expires|x-amz-(acl|meta-.+|tagging|storage-class|object-lock-.+|checksum-.+|website-redirect-location))$/
 
 const SIGNING = ['x-amz-algorithm', 'x-amz-credential', 'x-amz-date', 'policy', 'x-amz-signature']
 const SIGNING_V2 = ['awsaccesskeyid', 'signature', 'policy']
@@ -54,11 +55,14 @@ export function isFormV2({ fields }: PostForm): boolean {
   return !fields.has('x-amz-algorithm') && (fields.has('awsaccesskeyid') || fields.has('signature'))
 }
 
+export function isSignedForm({ fields }: PostForm): boolean {
+  return [...SIGNING, ...SIGNING_V2].some((name) => fields.has(name))
+}
+
 /** Returns the id of the key that has signed the form. The scope of version 2 is empty. @throws S3Error */
 export function claimOfForm(form: PostForm): Pick<Claim, 'accessKeyId' | 'scope'> {
   const { fields } = form
   const needed = isFormV2(form) ? SIGNING_V2 : SIGNING
-  if (!needed.some((name) => fields.has(name))) throw new S3Error('AccessDenied')
   const missing = needed.find((name) => !fields.has(name))
   if (missing !== undefined) throw missingField(missing)
   if (isFormV2(form)) return { accessKeyId: fields.get('awsaccesskeyid')!, scope: '' }
@@ -99,19 +103,22 @@ export function verifyForm(
 }
 
 export async function postObject(request: S3Request, form: PostForm): Promise<void> {
-  const { buckets, bucket, call, http } = request
+  const { buckets, bucket, call, http, publicCalls } = request
   const { fileName, file } = form
   const fields = new Map([...form.fields, ['bucket', bucket]])
-  const size = checkPolicy(fields.get('policy')!, fields, request.clock.now())
+  const size = isSignedForm(form)
+    ? checkPolicy(fields.get('policy')!, fields, request.clock.now())
+    : { bytesMin: 0, bytesMax: PUT_BYTES_MAX }
   const key = (fields.get('key') ?? '').replace(/\$\{filename\}/g, () => fileName)
   if (key === '') throw missingField('key')
   checkKey(key)
-  call.usePaths([pathOfObject(bucket, key)])
-  await bucketOf(request)
   const { headers } = http.request
   const sent = { ...headers }
   useFields(headers, fields)
   const tagging = fields.get('tagging')
+  const action = tagging === undefined ? 'PutObject' : undefined
+  await publicCalls.authorise(request, { action, keys: [key], paths: [pathOfObject(bucket, key)] })
+  await bucketOf(request)
   const tags = tagging !== undefined && { tags: tagsOfTagging(xmlOf(tagging, 'Tagging')) }
   const described = { ...describedIn(request), ...tags, ...(await lockOfNew(request)) }
   const signing = { ...request.signing, claim: { ...request.signing.claim, payload: UNSIGNED } }
@@ -120,13 +127,17 @@ export async function postObject(request: S3Request, form: PostForm): Promise<vo
     { ...headers, 'transfer-encoding': 'x' },
     { signing, hashes: request.hashes },
   )
+  const acl = await aclOfObject({ ...request, key })
   let etag = ''
   const details = () => {
     const sums = sumsOf(body)
     etag = sums.etag
-    return { ...described, ...sums }
+    return { ...described, ...acl, ...sums }
   }
-  const version = await buckets.put(bucket, key, body, { ...call.options, details })
+  const version = await buckets.put(bucket, key, publicCalls.within(call, body), {
+    ...call.options,
+    details,
+  })
   Object.assign(headers, sent)
   await sendVersion(request, version)
   answer(request, fields, { key, etag })
@@ -140,8 +151,12 @@ function useFields(
   for (const name of Object.keys(headers)) {
     if (HEADERS.test(name) || name === 'content-length') delete headers[name]
   }
-  refuseDemands('PutObject', [...fields, ['x-amz-acl', fields.get('acl') ?? 'private']])
-  for (const [name, value] of fields) {
+  const named = [...fields].map(([name, value]): [string, string] => [
+    name === 'acl' ? 'x-amz-acl' : name,
+    value,
+  ])
+  refuseDemands('PutObject', named)
+  for (const [name, value] of named) {
     if (HEADERS.test(name)) headers[name] = headerValueOf(name, value)
   }
 }

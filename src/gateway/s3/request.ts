@@ -1,6 +1,7 @@
 /** One request of S3: its bucket, key and parameters, and the forms of its answers. */
 import type { Clock } from '../../base/index.js'
 import type { Buckets } from '../../files/index.js'
+import type { PublicAction } from '../../metadata/index.js'
 import type { Verb } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { ByteTransfer } from '../http/byte-transfer.js'
@@ -10,10 +11,10 @@ import { dropPlaceholderChecksum } from './amz-headers.js'
 import type { BodyHashes } from './body-hash.js'
 import { S3Error } from './errors.js'
 import { type BodySigning, ObjectBody } from './object-body.js'
+import type { PublicCalls } from './public-calls.js'
 
 const NAMESPACE = 'http://s3.amazonaws.com/doc/2006-03-01/'
-const GRANTEE =
-  '<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser">'
+const GRANTEE = '<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type='
 /** Enough to delete 1,000 objects with the longest keys. */
 const XML_BYTES_MAX = 4 * 1024 * 1024
 
@@ -36,6 +37,7 @@ export interface S3Request extends ObjectAddress, S3Components {
   http: HttpCall
   call: ApiCall
   signing: BodySigning
+  publicCalls: PublicCalls
 }
 
 export interface S3Operation {
@@ -45,6 +47,8 @@ export interface S3Operation {
   /** The parameter or header that selects this operation among those with the same method. */
   readonly selector?: string
   readonly verb: Verb
+  /** What a policy must grant so that anybody may send it. Undefined: it is never public. */
+  readonly action?: PublicAction
   /** Further parameters of a PUT, POST or DELETE. Others are refused: see `unsupported.ts`. */
   readonly parameters?: readonly string[]
   run(request: S3Request): Promise<void>
@@ -90,7 +94,9 @@ export function headerOf({ http }: Pick<S3Request, 'http'>, name: string): strin
 
 export function sendXml({ http }: S3Request, name: string, fields: XmlFields, status = 200): void {
   // Programs read the type of a grantee, the only attribute that S3 has.
-  const text = xmlDocument(name, NAMESPACE, fields).replace('<Grantee>', GRANTEE)
+  const text = xmlDocument(name, NAMESPACE, fields)
+    .replace('<Grantee><ID>', `${GRANTEE}"CanonicalUser"><ID>`)
+    .replace('<Grantee><URI>', `${GRANTEE}"Group"><URI>`)
   send(http.response, status, 'application/xml', text)
 }
 
@@ -133,10 +139,16 @@ export function withObject<T>(
 
 /** Reads a body of XML. Undefined if it is empty. @throws S3Error */
 export async function readXml(request: S3Request, root: string): Promise<XmlElement | undefined> {
+  const text = await readText(request)
+  return text === '' ? undefined : xmlOf(text, root)
+}
+
+/** @throws S3Error */
+export async function readText(request: S3Request): Promise<string> {
   if (request.signing.claim.payload.startsWith('STREAMING-UNSIGNED')) {
     throw new S3Error('InvalidRequest', 'The value of x-amz-content-sha256 header is invalid.')
   }
-  const text = await withBody(request, async (body) => {
+  return withBody(request, async (body) => {
     const pieces: Uint8Array[] = []
     for await (const piece of body) {
       if (body.sizeBytes > XML_BYTES_MAX) throw new S3Error('EntityTooLarge')
@@ -144,7 +156,6 @@ export async function readXml(request: S3Request, root: string): Promise<XmlElem
     }
     return Buffer.concat(pieces).toString()
   })
-  return text === '' ? undefined : xmlOf(text, root)
 }
 
 /** @throws S3Error */

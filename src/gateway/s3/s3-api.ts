@@ -1,8 +1,14 @@
 /** Finds the route of each S3 request, and who sends it. */
 import { raceSignal, withDeadline } from '../../base/index.js'
-import { pathOfObject } from '../../files/index.js'
+import { BUCKET_NAME, pathOfObject } from '../../files/index.js'
 import type { S3Keys, S3KeyWithSecret } from '../../metadata/index.js'
-import { NOBODY, type Principal, principalWith } from '../access/principal.js'
+import {
+  ANONYMOUS_READER,
+  ANONYMOUS_WRITER,
+  NOBODY,
+  type Principal,
+  principalWith,
+} from '../access/principal.js'
 import type { HttpCall } from '../http/http.js'
 import type { Route } from '../http/routes.js'
 import { addPresigned, joinRepeated } from './amz-headers.js'
@@ -17,11 +23,13 @@ import {
   claimOfForm,
   isFormV2,
   isPostForm,
+  isSignedForm,
   type PostForm,
   postObject,
   readForm,
   verifyForm,
 } from './post-object.js'
+import { PublicCalls, type Wanted } from './public-calls.js'
 import { type ObjectAddress, type S3Components, type S3Operation, targetOf } from './request.js'
 import {
   ALGORITHM,
@@ -59,6 +67,7 @@ export class S3Api {
   readonly #allowsStaleReads: boolean
   readonly #allowsSignatureV2: boolean
   readonly #hosts: VirtualHosts
+  readonly #publicCalls: PublicCalls
   readonly #known = new WeakMap<S3KeyWithSecret, KnownKey>()
 
   constructor(components: S3ApiComponents, init: S3ApiInit) {
@@ -66,11 +75,17 @@ export class S3Api {
     this.#allowsSignatureV2 = init.allowsSignatureV2
     this.#hosts = new VirtualHosts(init)
     this.#components = components
+    this.#publicCalls = new PublicCalls(components.buckets)
   }
 
   /** Whether a request on the port of the node's API comes from an S3 program. */
   accepts(http: HttpCall): boolean {
-    return isSigned(signedPartOf(http)) || isPostForm(http)
+    return isSigned(signedPartOf(http)) || isPostForm(http) || this.#hosts.namesBucket(http)
+  }
+
+  /** Whether a request that no route of the API matches may be for a public bucket. */
+  acceptsUnknown({ request, path }: HttpCall): boolean {
+    return !request.headers.authorization && BUCKET_NAME.test(path.split('/')[1] ?? '')
   }
 
   /** Always returns a route: for requests that mean nothing, one that answers with an error. */
@@ -110,21 +125,41 @@ export class S3Api {
       staleReads: this.#allowsStaleReads ? 'default' : 'never',
       authenticate: async (http) => {
         if (verb === 'probe') return NOBODY
+        if (!signed.headers.authorization && !isSigned(signed)) {
+          signing = unsigned('', http.request.headers['x-amz-content-sha256'])
+          return verb === 'read' ? ANONYMOUS_READER : ANONYMOUS_WRITER
+        }
         const { principal, ...found } = await this.#authenticate(http, signed)
         signing = found
         return principal
       },
-      paths: (http) => pathsOf(operation, target, http),
+      // The rights may depend on the policy of the bucket, which the handler reads.
+      paths: () => [],
       handler: async (http, call) => {
-        const request = { ...this.#components, ...target, http, call, signing: signing! }
-        if (http.request.headers.origin !== undefined && verb !== 'probe') {
-          await allowOrigin(request, http.request.method ?? '')
+        const publicCalls = this.#publicCalls
+        const request = {
+          ...this.#components,
+          ...target,
+          http,
+          call,
+          signing: signing!,
+          publicCalls,
         }
-        if (verb !== 'probe') {
-          checkOwner(request)
+        if (verb === 'probe') return run(request)
+        try {
+          if (http.request.headers.origin !== undefined) {
+            await allowOrigin(request, http.request.method ?? '')
+          }
           await this.#hosts.checkBucket(request)
+          // The keys of DeleteObjects are in its body.
+          if (name !== 'DeleteObjects') {
+            await publicCalls.authorise(request, wantedBy(operation, target, http))
+          }
+          checkOwner(request)
+          await run(request)
+        } finally {
+          publicCalls.leave(call)
         }
-        await run(request)
       },
       sendError: sendS3Error,
     }
@@ -133,8 +168,7 @@ export class S3Api {
   /** A form contains its signature, so its fields are read before anything else. */
   #formRoute(target: ObjectAddress): Route {
     let form: PostForm
-    let signingKey: Buffer
-    let accessKeyId: string
+    let accessKeyId = ''
     return {
       method: 'POST',
       path: '*',
@@ -144,26 +178,26 @@ export class S3Api {
         form = await withDeadline(FORM_MS, 'fields of a form', (signal) =>
           raceSignal(readForm(http), signal),
         )
+        if (!isSignedForm(form)) return ANONYMOUS_WRITER
         if (isFormV2(form)) this.#checkV2Allowed()
         const claim = claimOfForm(form)
         const key = await this.#findKey(claim.accessKeyId)
         const known = this.#keyFor(key, claim)
-        signingKey = known.signingKey
         accessKeyId = claim.accessKeyId
-        verifyForm(form, key, signingKey)
+        verifyForm(form, key, known.signingKey)
         return known.principal
       },
       // The key of the object is a field. The operation checks the rights for it.
       paths: () => [],
       handler: async (http, call) => {
-        const claim = { accessKeyId, time: '', scope: '', signature: '', payload: UNSIGNED }
-        const signing = { claim, signingKey }
-        const request = { ...this.#components, ...target, http, call, signing }
+        const [signing, publicCalls] = [unsigned(accessKeyId), this.#publicCalls]
+        const request = { ...this.#components, ...target, http, call, signing, publicCalls }
         try {
           if (http.request.headers.origin !== undefined) await allowOrigin(request, 'POST')
           await this.#hosts.checkBucket(request)
           await postObject(request, form)
         } finally {
+          publicCalls.leave(call)
           await form.end()
         }
       },
@@ -222,13 +256,26 @@ export class S3Api {
   }
 }
 
+/** For a body that no signature covers. */
+function unsigned(accessKeyId: string, payload: unknown = UNSIGNED): BodySigning {
+  const claim = { accessKeyId, time: '', scope: '', signature: '', payload: `${payload}` }
+  return { claim, signingKey: new Uint8Array(0) }
+}
+
 function signedPartOf({ request, path }: HttpCall): SignedRequest {
   const [, search = ''] = (request.url ?? '').split(/\?(.*)/s, 2)
   return { method: request.method ?? '', path, search, headers: request.headers }
 }
 
-/** Operations that only need to see the bucket, or check the rights for each object themselves. */
-const LATER = ['HeadBucket', 'GetBucketLocation', 'DeleteObjects']
+function wantedBy(operation: S3Operation, target: ObjectAddress, http: HttpCall): Wanted {
+  const { name, on, action } = operation
+  const prefix = name.startsWith('List') ? (http.query.get('prefix') ?? '') : ''
+  const keys = [on === 'object' ? target.key : prefix]
+  return { action, keys, paths: pathsOf(operation, target, http) }
+}
+
+/** Operations that only need to see the bucket. */
+const SEEING = ['HeadBucket', 'GetBucketLocation']
 
 /** The paths that a request reads or changes. Empty: it only needs to see the bucket. */
 function pathsOf(
@@ -236,7 +283,7 @@ function pathsOf(
   { bucket, key }: ObjectAddress,
   http: HttpCall,
 ): string[] {
-  if (on === 'service' || LATER.includes(name)) return []
+  if (on === 'service' || SEEING.includes(name)) return []
   const prefix = name.startsWith('ListObject') ? (http.query.get('prefix') ?? '') : ''
   const path = pathOfObject(bucket, key || prefix.slice(0, prefix.lastIndexOf('/') + 1))
   if (http.request.headers['x-amz-copy-source'] === undefined) return [path]

@@ -30,7 +30,7 @@ interface Demand {
 
 const CREATING = ['PutObject', 'CopyObject', 'CreateMultipartUpload']
 const COPYING = ['CopyObject', 'UploadPart']
-const NO_GRANTS = 'Access keys decide who may do what.'
+const NO_GRANTS = 'Access keys and the bucket policy decide who may do what.'
 const NO_ENCRYPTION =
   'This node does not encrypt objects. Switch server-side encryption off in the client (OpenTofu and Terraform: encrypt = false; AWS CLI: no --sse; rclone: no server_side_encryption). Instead, encrypt in the client (restic, rclone crypt, the state encryption of OpenTofu), or encrypt the disks of the nodes.'
 const NO_CONDITION = 'It would not check this condition.'
@@ -42,8 +42,16 @@ const DEMANDS: readonly Demand[] = [
     hint: NO_ENCRYPTION,
   },
   { headers: /^x-amz-grant-/, hint: NO_GRANTS },
-  { headers: /^x-amz-acl$/, values: ['private', 'bucket-owner-full-control'], hint: NO_GRANTS },
-  { headers: /^x-amz-object-ownership$/, values: ['BucketOwnerEnforced'], hint: NO_GRANTS },
+  {
+    headers: /^x-amz-acl$/,
+    values: ['private', 'public-read', 'bucket-owner-read', 'bucket-owner-full-control'],
+    hint: NO_GRANTS,
+  },
+  {
+    headers: /^x-amz-object-ownership$/,
+    values: ['BucketOwnerEnforced', 'BucketOwnerPreferred', 'ObjectWriter'],
+    hint: NO_GRANTS,
+  },
   { headers: /^x-amz-object-lock-/, operations: CREATING, hint: 'It would lock nothing.' },
   {
     headers: /^x-amz-bucket-object-lock-enabled$/,

@@ -133,13 +133,13 @@ export async function nameMarker(request: S3Request, error: unknown): Promise<ne
   throw error
 }
 
-/** Undefined if the bucket keeps no versions. The caller has just read the key, so this node knows them. */
+/** Undefined if the bucket keeps no versions, or the caller may not see them. The caller has just read the key, so this node knows them. */
 async function latestVersion(
   { buckets, bucket, call }: S3Request,
   key: string,
 ): Promise<ObjectVersion | undefined> {
   const options = { ...call.options, stale: true }
-  if (!(await buckets.versions.status(bucket, options))) return undefined
+  if (call.isPublic || !(await buckets.versions.status(bucket, options))) return undefined
   const [latest] = await buckets.versions.of(bucket, key, { ...options, limit: 1 })
   return latest
 }
@@ -167,7 +167,7 @@ export async function sendVersion(
   { buckets, bucket, call, http }: S3Request,
   id: number | undefined,
 ): Promise<void> {
-  if (id === undefined) return
+  if (id === undefined || call.isPublic) return
   const status = await buckets.versions.status(bucket, { ...call.options, stale: true })
   if (status !== 'Enabled') return
   http.response.setHeader('x-amz-version-id', id)
@@ -189,7 +189,7 @@ export async function removeVersion(
     return { id, isMarker: removed !== undefined && removed.object === undefined }
   }
   const removal = await buckets.delete(bucket, key, { ...expected, ...call.options })
-  if (status === undefined) return { isMarker: false }
+  if (status === undefined || call.isPublic) return { isMarker: false }
   if (status === 'Suspended') return { id: 'null', isMarker: true }
   if (removal !== undefined) return { id: String(removal), isMarker: true }
   const marker = await buckets.versions.addMarker(bucket, key, call.options)

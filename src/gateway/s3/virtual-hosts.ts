@@ -37,6 +37,12 @@ export class VirtualHosts {
     return bucket ? `/${bucket}${http.path}` : http.path
   }
 
+  /** Whether the host is a bucket below one of the domains. */
+  namesBucket(http: HttpCall): boolean {
+    const host = hostOf(http)
+    return Boolean(this.#bucketIn(host)) && !this.#ownNames.includes(host)
+  }
+
   /** Returns the error for a request whose host is a bucket's name before a name or address of this machine. */
   refusalOf(http: HttpCall): S3Error | undefined {
     const found = this.#readings(http).find(
@@ -48,10 +54,13 @@ export class VirtualHosts {
   /** @throws S3Error if an unknown host begins with the name of an existing bucket, and the path names another one */
   async checkBucket({ http, buckets, bucket, call }: S3Request): Promise<void> {
     for (const reading of this.#readings(http)) {
-      if (reading.bucket === bucket || !canSee(call.principal, `/${reading.bucket}`)) continue
+      if (reading.bucket === bucket) continue
       // A linearizable read would slow down each request to a host with a dot.
-      const found = await buckets.find(reading.bucket, { ...call.options, stale: true })
-      if (found !== undefined) throw unknownDomain(reading)
+      const options = { ...call.options, stale: true }
+      const isKnown = canSee(call.principal, `/${reading.bucket}`)
+        ? (await buckets.find(reading.bucket, options)) !== undefined
+        : (await buckets.public.rights(reading.bucket, options)).isPublic
+      if (isKnown) throw unknownDomain(reading)
     }
   }
 

@@ -83,6 +83,7 @@ export const COMMAND_NUMBERS = {
   moveMarker: 165,
   removeVersion: 166,
   stackMarker: 167,
+  setPublicAccess: 168,
   setUser: 140,
   removeUser: 141,
   createToken: 142,

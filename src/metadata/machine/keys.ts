@@ -58,6 +58,10 @@ export const PREFIX = {
   lockSessions: 'y/',
   /** Access keys of S3 programs, by id. */
   s3Keys: 'K/',
+  /** What anybody may do in a bucket, by its name. */
+  publicAccess: 'A/',
+  /** What uploads without a key have added to a bucket, by its name. */
+  uploadUses: 'B/',
   /** Users by name. */
   users: 'U/',
   /** Tokens of users and programs, by id. */

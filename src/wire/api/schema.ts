@@ -155,7 +155,9 @@ export const METHODS = {
   "S3Service": {
     "createKey": "CreateKey CreateKeyRequest CreateKeyResponse",
     "listKeys": "ListKeys ListKeysRequest ListKeysResponse",
-    "removeKey": "RemoveKey RemoveKeyRequest RemoveKeyResponse"
+    "removeKey": "RemoveKey RemoveKeyRequest RemoveKeyResponse",
+    "listPublic": "ListPublic ListPublicRequest ListPublicResponse",
+    "withdrawPublic": "WithdrawPublic WithdrawPublicRequest WithdrawPublicResponse"
   },
   "VersionsService": {
     "listVersions": "ListVersions ListVersionsRequest PastVersions",
@@ -201,7 +203,8 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "IdRequest": "",
   "IdResponse": "peerId string 1, name string 2, addrs string[] 3, version string 4, protocols string[] 5, instanceId string 6, nodeVersion string 7",
   "StatusRequest": "",
-  "StatusResponse": "peerId string 1, name string 2, version string 3, mode string 4, cluster StatusResponse.Cluster? 5, peers uint32 6, disks StatusResponse.Disk[] 7, content StatusResponse.Content? 8, health Health? 9, addrs string[] 10, uptimeMs double 11, providing StatusResponse.Providing? 12, online bool 13, instanceId string 14, past StatusResponse.Past? 16, reachability StatusResponse.Reachability? 17, space SpaceUse? 25, spaceAgeMs double 26",
+  "PublicBucket": "path string 1, read string[] 2, list string[] 3, upload string[] 4, remove string[] 5, hasPublicObjects bool 6",
+  "StatusResponse": "peerId string 1, name string 2, version string 3, mode string 4, cluster StatusResponse.Cluster? 5, peers uint32 6, disks StatusResponse.Disk[] 7, content StatusResponse.Content? 8, health Health? 9, addrs string[] 10, uptimeMs double 11, providing StatusResponse.Providing? 12, online bool 13, instanceId string 14, past StatusResponse.Past? 16, reachability StatusResponse.Reachability? 17, space SpaceUse? 25, spaceAgeMs double 26, publicBuckets PublicBucket[] 27",
   "StatusResponse.Reachability": "reachable bool? 1, detail string 2, router string 3",
   "StatusResponse.Past": "removed double 1, replaced double 2, sizeBytes double 3, isPartial bool 4, windowMs double 5, historyBytes double 6, historyUntilMs double 7",
   "StatusResponse.Cluster": "id string 1, leader string? 2, role string 3",
@@ -476,6 +479,10 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "S3Key": "id string 1, path string 2, readOnly bool 3, created string 4",
   "RemoveKeyRequest": "id string 1",
   "RemoveKeyResponse": "",
+  "ListPublicRequest": "path string 1",
+  "ListPublicResponse": "buckets PublicBucket[] 1, isReadable bool 2",
+  "WithdrawPublicRequest": "bucket string 1",
+  "WithdrawPublicResponse": "",
   "PastVersion": "number double 1, path string 2, kind string 3, sizeBytes double 4, cid string 5, mtimeNs int64 6, putBy string 7, isReplaced bool 8, change double 9, endedAtMs double 10, endedBy string 11, keptUntilMs double 12, historyUntilMs double 13",
   "PastVersions": "versions PastVersion[] 1",
   "ListVersionsRequest": "path string 1",

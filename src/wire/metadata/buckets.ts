@@ -426,6 +426,7 @@ export interface ObjectDetails {
   legalHold?: boolean
   storageClass: string
   partChecksums: Uint8Array<ArrayBuffer>[]
+  publicMark: string
 }
 
 export namespace ObjectDetails {
@@ -869,6 +870,11 @@ export namespace ObjectDetails {
           }
         }
 
+        if ((obj.publicMark != null && obj.publicMark !== '')) {
+          w.uint32(146)
+          w.string(obj.publicMark)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -889,7 +895,8 @@ export namespace ObjectDetails {
           retainUntilMs: 0,
           retainDays: 0,
           storageClass: '',
-          partChecksums: []
+          partChecksums: [],
+          publicMark: ''
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -999,6 +1006,10 @@ export namespace ObjectDetails {
               }
 
               obj.partChecksums.push(reader.bytes())
+              break
+            }
+            case 18: {
+              obj.publicMark = reader.string()
               break
             }
             default: {
@@ -1183,6 +1194,13 @@ export namespace ObjectDetails {
 
               break
             }
+            case 18: {
+              yield {
+                field: `${prefix}.publicMark`,
+                value: reader.string()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1285,6 +1303,11 @@ export namespace ObjectDetails {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface ObjectDetailsPublicMarkFieldEvent {
+    field: '$.publicMark'
+    value: string
+  }
+
   export function encode (obj: Partial<ObjectDetails>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ObjectDetails.codec())
   }
@@ -1293,7 +1316,7 @@ export namespace ObjectDetails {
     return decodeMessage(buf, ObjectDetails.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ObjectDetails>): Generator<ObjectDetailsEtagFieldEvent | ObjectDetailsHeadersFieldEvent | ObjectDetailsMetadataFieldEvent | ObjectDetailsTagsFieldEvent | ObjectDetailsChecksumAlgorithmFieldEvent | ObjectDetailsChecksumFieldEvent | ObjectDetailsPartSizesFieldEvent | ObjectDetailsIsCompositeFieldEvent | ObjectDetailsUploadBucketFieldEvent | ObjectDetailsUploadKeyFieldEvent | ObjectDetailsUploadIdFieldEvent | ObjectDetailsLockModeFieldEvent | ObjectDetailsRetainUntilMsFieldEvent | ObjectDetailsRetainDaysFieldEvent | ObjectDetailsLegalHoldFieldEvent | ObjectDetailsStorageClassFieldEvent | ObjectDetailsPartChecksumsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ObjectDetails>): Generator<ObjectDetailsEtagFieldEvent | ObjectDetailsHeadersFieldEvent | ObjectDetailsMetadataFieldEvent | ObjectDetailsTagsFieldEvent | ObjectDetailsChecksumAlgorithmFieldEvent | ObjectDetailsChecksumFieldEvent | ObjectDetailsPartSizesFieldEvent | ObjectDetailsIsCompositeFieldEvent | ObjectDetailsUploadBucketFieldEvent | ObjectDetailsUploadKeyFieldEvent | ObjectDetailsUploadIdFieldEvent | ObjectDetailsLockModeFieldEvent | ObjectDetailsRetainUntilMsFieldEvent | ObjectDetailsRetainDaysFieldEvent | ObjectDetailsLegalHoldFieldEvent | ObjectDetailsStorageClassFieldEvent | ObjectDetailsPartChecksumsFieldEvent | ObjectDetailsPublicMarkFieldEvent> {
     return streamMessage(buf, ObjectDetails.codec(), opts)
   }
 }

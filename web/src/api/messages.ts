@@ -12,6 +12,7 @@ import type { DurabilityService } from '../../../src/wire/api/dps/api/v1/durabil
 import type { HistoryService } from '../../../src/wire/api/dps/api/v1/history_pb'
 import type { MonitorService } from '../../../src/wire/api/dps/api/v1/monitor_pb'
 import type { NamespaceService } from '../../../src/wire/api/dps/api/v1/namespace_pb'
+import type { S3Service } from '../../../src/wire/api/dps/api/v1/s3_pb'
 import type { VersionsService } from '../../../src/wire/api/dps/api/v1/versions_pb'
 
 type Methods = MethodsOf<'AccessService', typeof AccessService> &
@@ -20,6 +21,7 @@ type Methods = MethodsOf<'AccessService', typeof AccessService> &
   MethodsOf<'HistoryService', typeof HistoryService> &
   MethodsOf<'MonitorService', typeof MonitorService> &
   MethodsOf<'NamespaceService', typeof NamespaceService> &
+  MethodsOf<'S3Service', typeof S3Service> &
   MethodsOf<'NodeService', typeof NodeService> &
   MethodsOf<'VersionsService', typeof VersionsService>
 

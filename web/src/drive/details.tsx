@@ -13,6 +13,7 @@ import { copyText } from '../ui/copy-text'
 import { formatExactTime, formatTimeInSentence, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
 import { FolderLimit } from './folder-limit'
+import { PublicAccess } from './public-access'
 import { Glyph, sizeOf } from './row'
 import { totalOf } from './selection-bar'
 import { Versions } from './versions'
@@ -134,6 +135,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
           </button>
         </div>
       </section>
+      {isThere && <PublicAccess entry={entry} />}
       {known && known.holders.length > 0 && <CopyPlaces {...known} />}
       {entry.kind === 'file' && isThere && <Versions entry={entry} />}
       {entry.kind === 'directory' && isThere && <FolderLimit folder={entry} />}

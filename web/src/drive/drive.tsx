@@ -21,6 +21,7 @@ import { folderStore, readFolder } from '../state/folders'
 import { shareLink } from '../state/links'
 import { person } from '../state/person'
 import { foldersAbove, historyOf, openFolder, type Page, page, place } from '../state/place'
+import { useFollowPublic } from '../state/public'
 import { KeptStore, useStore } from '../state/store'
 import { system } from '../state/system'
 import { Icon } from '../ui/icons'
@@ -80,6 +81,7 @@ export function Drive() {
   const isWideOpen = useStore(wideDetails)
   const [isSheetOpen, setSheetOpen] = useState(false)
   const who = useStore(person)
+  useFollowPublic(shown)
   const hasFiles = !WITHOUT_FILES.includes(shown)
   const isFolder = collection === undefined
   const { members = [] } = useStore(system)?.cluster ?? {}

@@ -9,6 +9,7 @@ import { Copies } from '../ui/copies'
 import { formatBytes, formatExactTime, formatTime, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
 import { Name } from './name'
+import { PublicMark, useIsPublic } from './public-access'
 import { useThumbnail } from './use-thumbnail'
 
 export interface Renaming {
@@ -58,6 +59,7 @@ export function Row({ entry }: { entry: Entry }) {
   const renaming = useContext(RenamingContext)
   const shown = useStore(place)
   const isStarred = useStore(stars).includes(entry.path)
+  const isPublic = useIsPublic(entry)
   const folder = parentOf(entry.path)
   return (
     <>
@@ -71,9 +73,14 @@ export function Row({ entry }: { entry: Entry }) {
           <span className="under">{underline(entry)}</span>
         </div>
       )}
-      {isStarred && (
-        <span className="star" title="Starred">
-          <Icon name="star" small />
+      {(isPublic || isStarred) && (
+        <span className="marks">
+          {isPublic && <PublicMark />}
+          {isStarred && (
+            <span className="star" title="Starred">
+              <Icon name="star" small />
+            </span>
+          )}
         </span>
       )}
       <span className="changed" title={formatExactTime(entry.changedAt)}>

@@ -3,12 +3,14 @@ import { useContext } from 'react'
 import type { Entry } from '../api/drive'
 import { Icon } from '../ui/icons'
 import { Name } from './name'
+import { PublicMark, useIsPublic } from './public-access'
 import { Glyph, RenameField, RenamingContext } from './row'
 import { useThumbnail } from './use-thumbnail'
 
 export function Tile({ entry }: { entry: Entry }) {
   const renaming = useContext(RenamingContext)
   const picture = useThumbnail(entry)
+  const isPublic = useIsPublic(entry)
   return (
     <>
       {picture ? <img {...picture} alt="" /> : <Glyph entry={entry} />}
@@ -19,6 +21,7 @@ export function Tile({ entry }: { entry: Entry }) {
           <Name name={entry.name} />
         </span>
       )}
+      {isPublic && <PublicMark />}
       <span className="tick">
         <Icon name="check" small />
       </span>

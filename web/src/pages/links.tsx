@@ -1,10 +1,12 @@
-/** The links with which guests read or add files. */
+/** The links with which guests read or add files, and the public buckets. */
 import { useState } from 'react'
 import { type Link, listLinks, removeLink } from '../api/people'
 import { describeLink } from '../drive/link-box'
+import { PublicLines } from '../drive/public-access'
 import { nameOf, report } from '../state/actions'
 import { shownLink } from '../state/links'
 import { person } from '../state/person'
+import { publicBuckets } from '../state/public'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
@@ -15,6 +17,7 @@ export function Links() {
   const shown = useStore(shownLink)
   const key = shown === undefined ? '' : JSON.stringify(shown)
   const { value: links, error, read } = useAnswer((signal) => listLinks({ signal }), key)
+  const hasPublic = useStore(publicBuckets).length > 0
   const [nowMs] = useState(Date.now)
   const remove = ({ id, path }: Link) =>
     removeLink(id).then(() => {
@@ -30,7 +33,7 @@ export function Links() {
       </header>
       <div className="scroll">
         {error && <p className="note warn">{error}</p>}
-        {links?.length === 0 && (
+        {links?.length === 0 && !hasPublic && (
           <div className="empty">
             <Icon name="share" />
             <b>Nothing is shared with guests</b>
@@ -38,6 +41,7 @@ export function Links() {
           </div>
         )}
         <ul className="two-lines">
+          <PublicLines />
           {links?.map((link) => (
             <Line key={link.id} link={link} nowMs={nowMs} onRemove={remove} />
           ))}

@@ -70,6 +70,7 @@ import {
 import { NO_FOLDERS, UndoWindows } from '../undo-windows.js'
 import { FolderPolicyDraft } from './folder-policy-draft.js'
 import { NotesDraft } from './notes-draft.js'
+import { PublicAccessDraft } from './public-access-draft.js'
 import { QuotaDraft } from './quota-draft.js'
 import { DETACHED, FRESH_ROOT, FRESH_TOTALS, type NamespaceTree } from './records.js'
 
@@ -95,6 +96,7 @@ export class NamespaceDraft implements NamespaceTree {
   /** The policies of folders. */
   readonly policies: FolderPolicyDraft
   readonly quotas: QuotaDraft
+  readonly publicAccess: PublicAccessDraft
   /**
    * A second index of some slots. Commands look up the same directory several times, and building its key is
    * slower.
@@ -121,6 +123,11 @@ export class NamespaceDraft implements NamespaceTree {
       version: index,
     })
     this.quotas = new QuotaDraft({ records: this.#records, tree: this, version: index })
+    this.publicAccess = new PublicAccessDraft({
+      records: this.#records,
+      tree: this,
+      quotas: this.quotas,
+    })
     this.nowMs = timeMs
     this.confirmedMs = context.confirmedMs ?? timeMs
     this.isTimeEstimated = context.isTimeEstimated ?? false
@@ -243,6 +250,7 @@ export class NamespaceDraft implements NamespaceTree {
       throw new DpsError('FAILED_PRECONDITION', `a bucket can only contain files, no ${entry.kind}`)
     }
     this.quotas.changed(directory, before, entry)
+    this.publicAccess.entryChanged(directory, name, before, entry)
     this.setDirectory(directory, {
       ...parent,
       entries: parent.entries + by,
@@ -405,6 +413,7 @@ export class NamespaceDraft implements NamespaceTree {
   addPastVersion(version: PastVersion): void {
     const number = this.#next()
     this.#set(this.#records.newSlot(pastVersionKey(number), PAST_VERSIONS), version)
+    this.publicAccess.pastChanged(number, version, 1)
     if (version.isHistoryOnly) return
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), true)
   }
@@ -425,6 +434,7 @@ export class NamespaceDraft implements NamespaceTree {
     const version = slot.now
     if (version === undefined) return undefined
     this.#set(slot, undefined)
+    this.publicAccess.pastChanged(number, version, -1)
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), false)
     return version
   }

@@ -29,6 +29,11 @@ export class QuotaDraft {
     return this.#init.records.slot(QUOTA_FOLDERS_KEY, QUOTA_FOLDERS).now ?? NO_FOLDERS
   }
 
+  /** Whether any folder has a quota. */
+  get isUsed(): boolean {
+    return this.#folders.size > 0
+  }
+
   #slot(id: DirectoryId) {
     return this.#init.records.slot(quotaKey(id), QUOTA)
   }

@@ -9,6 +9,7 @@ import { dropVersions, setFolderWindow, setUndoWindow } from './past-versions.js
 import { mergePatch, putPatched } from './patches.js'
 import { pinContent, unpinContent } from './pins.js'
 import { applyPolicy, inheritPolicy } from './policies.js'
+import { setPublicAccess } from './public-access.js'
 import { put } from './put.js'
 import { countFolder, setQuota } from './quotas.js'
 import { prune, remove } from './remove.js'
@@ -48,6 +49,7 @@ export const NAMESPACE_COMMANDS = [
   unpinContent,
   setQuota,
   countFolder,
+  setPublicAccess,
   putPatched,
   mergePatch,
 ] as const

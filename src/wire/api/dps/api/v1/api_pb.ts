@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/api.proto.
  */
 export const file_dps_api_v1_api: GenFile = /*@__PURE__*/
-  fileDesc("ChRkcHMvYXBpL3YxL2FwaS5wcm90bxIKZHBzLmFwaS52MSILCglJZFJlcXVlc3QiiQEKCklkUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWFkZHJzGAMgAygJEg8KB3ZlcnNpb24YBCABKAkSEQoJcHJvdG9jb2xzGAUgAygJEhMKC2luc3RhbmNlX2lkGAYgASgJEhQKDG5vZGVfdmVyc2lvbhgHIAEoCSIPCg1TdGF0dXNSZXF1ZXN0It8ICg5TdGF0dXNSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHdmVyc2lvbhgDIAEoCRIMCgRtb2RlGAQgASgJEjMKB2NsdXN0ZXIYBSABKAsyIi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkNsdXN0ZXISDQoFcGVlcnMYBiABKA0SLgoFZGlza3MYByADKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkRpc2sSMwoHY29udGVudBgIIAEoCzIiLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuQ29udGVudBIiCgZoZWFsdGgYCSABKAsyEi5kcHMuYXBpLnYxLkhlYWx0aBINCgVhZGRycxgKIAMoCRIRCgl1cHRpbWVfbXMYCyABKAESNwoJcHJvdmlkaW5nGAwgASgLMiQuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5Qcm92aWRpbmcSDgoGb25saW5lGA0gASgIEhMKC2luc3RhbmNlX2lkGA4gASgJEi0KBHBhc3QYECABKAsyHy5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLlBhc3QSPQoMcmVhY2hhYmlsaXR5GBEgASgLMicuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5SZWFjaGFiaWxpdHkSIwoFc3BhY2UYGSABKAsyFC5kcHMuYXBpLnYxLlNwYWNlVXNlEhQKDHNwYWNlX2FnZV9tcxgaIAEoARpUCgxSZWFjaGFiaWxpdHkSFgoJcmVhY2hhYmxlGAEgASgISACIAQESDgoGZGV0YWlsGAIgASgJEg4KBnJvdXRlchgDIAEoCUIMCgpfcmVhY2hhYmxlGpUBCgRQYXN0Eg8KB3JlbW92ZWQYASABKAESEAoIcmVwbGFjZWQYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARISCgppc19wYXJ0aWFsGAQgASgIEhEKCXdpbmRvd19tcxgFIAEoARIVCg1oaXN0b3J5X2J5dGVzGAYgASgBEhgKEGhpc3RvcnlfdW50aWxfbXMYByABKAEaQwoHQ2x1c3RlchIKCgJpZBgBIAEoCRITCgZsZWFkZXIYAiABKAlIAIgBARIMCgRyb2xlGAMgASgJQgkKB19sZWFkZXIabwoERGlzaxIKCgJpZBgBIAEoCRIMCgRwYXRoGAIgASgJEhIKCnVzZWRfYnl0ZXMYAyABKAESEgoKZnJlZV9ieXRlcxgEIAEoARIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoARINCgVzdGF0ZRgGIAEoCRo3CgdDb250ZW50Eg0KBWZpbGVzGAEgASgBEg4KBmNodW5rcxgCIAEoARINCgVieXRlcxgDIAEoARo8CglQcm92aWRpbmcSDQoFcm9vdHMYASABKAESDwoHd2FpdGluZxgCIAEoARIPCgduZXh0X2F0GAMgASgJIsABCghTcGFjZVVzZRITCgtmaWxlc19ieXRlcxgBIAEoARIWCg52ZXJzaW9uc19ieXRlcxgCIAEoARIVCg1oaXN0b3J5X2J5dGVzGAMgASgBEhUKDXVwbG9hZHNfYnl0ZXMYBCABKAESEwoLY2FjaGVfYnl0ZXMYBSABKAESFQoNZ2FyYmFnZV9ieXRlcxgGIAEoARIWCg5tZXRhZGF0YV9ieXRlcxgHIAEoARIVCg1iYWxsYXN0X2J5dGVzGAggASgBIrEBCgZIZWFsdGgSCgoCb2sYASABKAgSLAoIcHJvYmxlbXMYAiADKAsyGi5kcHMuYXBpLnYxLkhlYWx0aC5Qcm9ibGVtEhMKBm1hcmdpbhgDIAEoAUgAiAEBEg8KB3N1bW1hcnkYBCABKAkaPAoHUHJvYmxlbRISCgpzZXJ2aWNlX2lkGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSDAoEaGludBgDIAEoCUIJCgdfbWFyZ2luIg0KC1N0b3BSZXF1ZXN0Ig4KDFN0b3BSZXNwb25zZSITChFTd2FybVBlZXJzUmVxdWVzdCKuAgoSU3dhcm1QZWVyc1Jlc3BvbnNlEjIKBXBlZXJzGAEgAygLMiMuZHBzLmFwaS52MS5Td2FybVBlZXJzUmVzcG9uc2UuUGVlchrjAQoEUGVlchIPCgdwZWVyX2lkGAEgASgJEgwKBGFkZHIYAiABKAkSEQoJZGlyZWN0aW9uGAMgASgJEhcKCmxhdGVuY3lfbXMYBCABKAFIAIgBARINCgVhZ2VudBgFIAEoCRIUCgxjb25uZWN0ZWRfbXMYBiABKAESHQoQYnl0ZXNfcGVyX3NlY29uZBgHIAEoAUgBiAEBEhgKC3JlbGlhYmlsaXR5GAggASgBSAKIAQFCDQoLX2xhdGVuY3lfbXNCEwoRX2J5dGVzX3Blcl9zZWNvbmRCDgoMX3JlbGlhYmlsaXR5IhMKEVN3YXJtQWRkcnNSZXF1ZXN0InIKElN3YXJtQWRkcnNSZXNwb25zZRIzCgVrbm93bhgBIAMoCzIkLmRwcy5hcGkudjEuU3dhcm1BZGRyc1Jlc3BvbnNlLktub3duGicKBUtub3duEg8KB3BlZXJfaWQYASABKAkSDQoFYWRkcnMYAiADKAkiIwoTU3dhcm1Db25uZWN0UmVxdWVzdBIMCgRhZGRyGAEgASgJIicKFFN3YXJtQ29ubmVjdFJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiJgoWU3dhcm1EaXNjb25uZWN0UmVxdWVzdBIMCgRwZWVyGAEgASgJIioKF1N3YXJtRGlzY29ubmVjdFJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiMgoURmluZFByb3ZpZGVyc1JlcXVlc3QSCwoDY2lkGAEgASgJEg0KBWxpbWl0GAIgASgNIioKCFByb3ZpZGVyEg8KB3BlZXJfaWQYASABKAkSDQoFYWRkcnMYAiADKAkiHQoOUHJvdmlkZVJlcXVlc3QSCwoDY2lkGAEgASgJIiAKD1Byb3ZpZGVSZXNwb25zZRINCgVwZWVycxgBIAEoDSIqCgtQaW5nUmVxdWVzdBIMCgRwZWVyGAEgASgJEg0KBWNvdW50GAIgASgNIkgKCVBpbmdSZXBseRIPCgdwZWVyX2lkGAEgASgJEgsKA3NlcRgCIAEoDRIOCgZydHRfbXMYAyABKAESDQoFZXJyb3IYBCABKAkiEQoPRGlhZ25vc2VSZXF1ZXN0IiAKEERpYWdub3NlUmVzcG9uc2USDAoEanNvbhgBIAEoCSKjAQoOUHVibGlzaE9wdGlvbnMSGAoQY2h1bmtfc2l6ZV9ieXRlcxgBIAEoDRIPCgdjaHVua2VyGAIgASgJEhEKCW9ubHlfaGFzaBgDIAEoCBIOCgZub19waW4YBCABKAgSEQoJcmVwbGljYXRlGAUgASgNEg4KBnR0bF9tcxgGIAEoARIMCgRuYW1lGAcgASgJEhIKCmZvcmNlX3JlYWQYCCABKAgi5gEKE1B1Ymxpc2hQYXRoc1JlcXVlc3QSNwoHc291cmNlcxgBIAMoCzImLmRwcy5hcGkudjEuUHVibGlzaFBhdGhzUmVxdWVzdC5Tb3VyY2USEQoJcmVjdXJzaXZlGAIgASgIEisKB29wdGlvbnMYAyABKAsyGi5kcHMuYXBpLnYxLlB1Ymxpc2hPcHRpb25zEhMKC3Byb2dyZXNzX2h6GAQgASgNEg8KB2JhdGNoZXMYBSABKAgaMAoGU291cmNlEgwKBHBhdGgYASABKAkSCwoDZGV2GAIgASgJEgsKA2lubxgDIAEoCSJqChdQdWJsaXNoRGlyZWN0b3J5UmVxdWVzdBIiCgdlbnRyaWVzGAEgAygLMhEuZHBzLmFwaS52MS5FbnRyeRIrCgdvcHRpb25zGAIgASgLMhouZHBzLmFwaS52MS5QdWJsaXNoT3B0aW9ucyLwAQoMUHVibGlzaEV2ZW50Ei8KCHByb2dyZXNzGAEgASgLMhsuZHBzLmFwaS52MS5QdWJsaXNoUHJvZ3Jlc3NIABIiCgVhZGRlZBgCIAEoCzIRLmRwcy5hcGkudjEuQWRkZWRIABItCgdzdW1tYXJ5GAMgASgLMhouZHBzLmFwaS52MS5QdWJsaXNoU3VtbWFyeUgAEiQKBm5vdGljZRgEIAEoCzISLmRwcy5hcGkudjEuTm90aWNlSAASLQoLYWRkZWRfYmF0Y2gYBSABKAsyFi5kcHMuYXBpLnYxLkFkZGVkQmF0Y2hIAEIHCgVldmVudCIuCgpBZGRlZEJhdGNoEiAKBWFkZGVkGAEgAygLMhEuZHBzLmFwaS52MS5BZGRlZCJfCg9QdWJsaXNoUHJvZ3Jlc3MSEgoKZG9uZV9ieXRlcxgBIAEoARITCgt0b3RhbF9ieXRlcxgCIAEoARINCgVmaWxlcxgDIAEoARIUCgx1bnJlYWRfYnl0ZXMYBCABKAEiZwoFQWRkZWQSCwoDY2lkGAEgASgJEgwKBG5hbWUYAiABKAkSEgoKc2l6ZV9ieXRlcxgDIAEoARIOCgZjaHVua3MYBCABKAESEQoJbmV3X2J5dGVzGAUgASgBEgwKBGtpbmQYBiABKAkisAEKDlB1Ymxpc2hTdW1tYXJ5EgwKBHJvb3QYASABKAkSDQoFZmlsZXMYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARIRCgluZXdfYnl0ZXMYBCABKAESEQoJYW5ub3VuY2VkGAUgASgIEiAKBmNvcGllcxgGIAMoCzIQLmRwcy5hcGkudjEuQ29weRIVCg1jb3BpZXNfd2FudGVkGAcgASgNEg4KBmZhaWxlZBgIIAEoASJDCgRDb3B5Eg8KB3BlZXJfaWQYASABKAkSDQoFd2hlcmUYAiABKAkSDQoFZXJyb3IYAyABKAkSDAoEY29kZRgEIAEoCSI1CgZOb3RpY2USDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEgwKBHBhdGgYAyABKAkiWQoMRmV0Y2hSZXF1ZXN0EgsKA2NpZBgBIAEoCRISCgp0aW1lb3V0X21zGAIgASgBEhMKC3Byb2dyZXNzX2h6GAMgASgNEhMKC21heF9lbnRyaWVzGAQgASgBInEKEEZldGNoSW50b1JlcXVlc3QSJwoFZmV0Y2gYASABKAsyGC5kcHMuYXBpLnYxLkZldGNoUmVxdWVzdBI0CgRpbnRvGAIgASgLMiYuZHBzLmFwaS52MS5QdWJsaXNoUGF0aHNSZXF1ZXN0LlNvdXJjZSKXAQoKRmV0Y2hFdmVudBItCghwcm9ncmVzcxgBIAEoCzIZLmRwcy5hcGkudjEuRmV0Y2hQcm9ncmVzc0gAEisKB3N1bW1hcnkYAiABKAsyGC5kcHMuYXBpLnYxLkZldGNoU3VtbWFyeUgAEiQKBm5vdGljZRgDIAEoCzISLmRwcy5hcGkudjEuTm90aWNlSABCBwoFZXZlbnQiOAoNRmV0Y2hQcm9ncmVzcxISCgpkb25lX2J5dGVzGAEgASgBEhMKC3RvdGFsX2J5dGVzGAIgASgBIncKDEZldGNoU3VtbWFyeRILCgNjaWQYASABKAkSEgoKc2l6ZV9ieXRlcxgCIAEoARIVCg1yZXN1bWVkX2J5dGVzGAMgASgBEg0KBXBlZXJzGAQgAygJEgwKBGtpbmQYBSABKAkSEgoKaXNfd3JpdHRlbhgGIAEoCCI5ChVSZWFkU21hbGxGaWxlc1JlcXVlc3QSDAoEY2lkcxgBIAMoCRISCgp0aW1lb3V0X21zGAIgASgBIj4KFlJlYWRTbWFsbEZpbGVzUmVzcG9uc2USJAoFZmlsZXMYASADKAsyFS5kcHMuYXBpLnYxLlNtYWxsRmlsZSIZCglTbWFsbEZpbGUSDAoEZGF0YRgBIAEoDCI8ChJMaXN0Q2h1bmtzUmVzcG9uc2USJgoGY2h1bmtzGAEgAygLMhYuZHBzLmFwaS52MS5DaHVua1BsYWNlIl0KCkNodW5rUGxhY2USDQoFaW5kZXgYASABKAESCwoDY2lkGAIgASgJEg4KBm9mZnNldBgDIAEoARISCgpzaXplX2J5dGVzGAQgASgBEg8KB2hvbGRlcnMYBSADKAkiLgoLTGlzdFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAEiqAEKBUVudHJ5EgwKBG5hbWUYASABKAkSDAoEa2luZBgCIAEoCRILCgNjaWQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoARIOCgZ0YXJnZXQYBSABKAkSFwoKbmFtZV9ieXRlcxgGIAEoDEgAiAEBEhkKDHRhcmdldF9ieXRlcxgHIAEoDEgBiAEBQg0KC19uYW1lX2J5dGVzQg8KDV90YXJnZXRfYnl0ZXMiLgoLU3RhdFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAEikQIKDFN0YXRSZXNwb25zZRILCgNjaWQYASABKAkSDAoEa2luZBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgBEg4KBmNodW5rcxgEIAEoARIYChBjaHVua19zaXplX2J5dGVzGAUgASgBEg4KBnNoYTI1NhgGIAEoCRIgCgZjb3BpZXMYByADKAsyEC5kcHMuYXBpLnYxLkNvcHkSEAoIY2h1bmtpbmcYCCABKAkSEwoLbG9jYWxfYnl0ZXMYCSABKAESDgoGcGlubmVkGAogASgJEg8KB2VudHJpZXMYCyABKAESDgoGcG9saWN5GAwgASgJEhMKBm1hcmdpbhgNIAEoAUgAiAEBQgkKB19tYXJnaW4iIQoST2ZmZXJUb0lwZnNSZXF1ZXN0EgsKA2NpZBgBIAEoCSI3ChNPZmZlclRvSXBmc1Jlc3BvbnNlEgsKA2NpZBgBIAEoCRITCgtoYXNfZ2F0ZXdheRgCIAEoCCKIAQoNUGluQWRkUmVxdWVzdBILCgNjaWQYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZ0dGxfbXMYAyABKAESEgoKdGltZW91dF9tcxgEIAEoARITCgtwcm9ncmVzc19oehgFIAEoDRITCgttYXhfZW50cmllcxgGIAEoARIOCgZwb2xpY3kYByABKAkiHwoQUGluUmVtb3ZlUmVxdWVzdBILCgNjaWQYASABKAkiEwoRUGluUmVtb3ZlUmVzcG9uc2UiEAoOUGluTGlzdFJlcXVlc3QiegoDUGluEgsKA2NpZBgBIAEoCRIMCgRuYW1lGAIgASgJEgwKBGtpbmQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoARISCgpjcmVhdGVkX2F0GAUgASgJEhIKCmV4cGlyZXNfYXQYBiABKAkSDgoGcG9saWN5GAcgASgJIiEKEUtlZXBGb2xkZXJSZXF1ZXN0EgwKBHBhdGgYASABKAkiJAoUUmVsZWFzZUZvbGRlclJlcXVlc3QSDAoEcGF0aBgBIAEoCSIXChVSZWxlYXNlRm9sZGVyUmVzcG9uc2UiFAoSS2VwdEZvbGRlcnNSZXF1ZXN0Ij4KE0tlcHRGb2xkZXJzUmVzcG9uc2USJwoHZm9sZGVycxgBIAMoCzIWLmRwcy5hcGkudjEuS2VwdEZvbGRlciJlCgpLZXB0Rm9sZGVyEgwKBHBhdGgYASABKAkSDQoFZmlsZXMYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARIVCg1taXNzaW5nX2ZpbGVzGAQgASgBEg8KB2lzX2J1c3kYBSABKAgiPgoOQ29sbGVjdFJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCBIOCgZmb3JtZXIYAiABKAgSCwoDYWxsGAMgASgIIncKDENvbGxlY3RFdmVudBIvCghwcm9ncmVzcxgBIAEoCzIbLmRwcy5hcGkudjEuQ29sbGVjdFByb2dyZXNzSAASLQoHc3VtbWFyeRgCIAEoCzIaLmRwcy5hcGkudjEuQ29sbGVjdFN1bW1hcnlIAEIHCgVldmVudCIxCg9Db2xsZWN0UHJvZ3Jlc3MSDwoHY2hlY2tlZBgBIAEoARINCgV0b3RhbBgCIAEoASJxCg5Db2xsZWN0U3VtbWFyeRIOCgZjaHVua3MYASABKAESDQoFYnl0ZXMYAiABKAESFwoPcmVjbGFpbWVkX2J5dGVzGAMgASgBEicKBmxlYXNlZBgEIAMoCzIXLmRwcy5hcGkudjEuTGVhc2VkU3BhY2UidAoLTGVhc2VkU3BhY2USDwoHcHVycG9zZRgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEg4KBmNodW5rcxgDIAEoARINCgVieXRlcxgEIAEoARIQCgh1bnRpbF9tcxgFIAEoARISCgppc19ydW5uaW5nGAYgASgIIkEKDVZlcmlmeVJlcXVlc3QSCwoDY2lkGAEgASgJEg4KBnJlcGFpchgCIAEoCBITCgtwcm9ncmVzc19oehgDIAEoDSKcAQoLVmVyaWZ5RXZlbnQSLgoIcHJvZ3Jlc3MYASABKAsyGi5kcHMuYXBpLnYxLlZlcmlmeVByb2dyZXNzSAASJgoHZGFtYWdlZBgCIAEoCzITLmRwcy5hcGkudjEuRGFtYWdlZEgAEiwKB3N1bW1hcnkYAyABKAsyGS5kcHMuYXBpLnYxLlZlcmlmeVN1bW1hcnlIAEIHCgVldmVudCI/Cg5WZXJpZnlQcm9ncmVzcxIPCgdjaGVja2VkGAEgASgBEg0KBXRvdGFsGAIgASgBEg0KBWJ5dGVzGAMgASgBIkcKB0RhbWFnZWQSCwoDY2lkGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIQCghyZXBhaXJlZBgDIAEoCBINCgVmaWxlcxgEIAMoCSJDCg1WZXJpZnlTdW1tYXJ5Eg8KB2NoZWNrZWQYASABKAESDwoHZGFtYWdlZBgCIAEoARIQCghyZXBhaXJlZBgDIAEoASIsCglFcnJvckluZm8SDAoEaGludBgBIAEoCRIRCglleGl0X2NvZGUYAiABKA0yqwYKC05vZGVTZXJ2aWNlEjgKAklkEhUuZHBzLmFwaS52MS5JZFJlcXVlc3QaFi5kcHMuYXBpLnYxLklkUmVzcG9uc2UiA5ACARJECgZTdGF0dXMSGS5kcHMuYXBpLnYxLlN0YXR1c1JlcXVlc3QaGi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlIgOQAgESOQoEU3RvcBIXLmRwcy5hcGkudjEuU3RvcFJlcXVlc3QaGC5kcHMuYXBpLnYxLlN0b3BSZXNwb25zZRJQCgpTd2FybVBlZXJzEh0uZHBzLmFwaS52MS5Td2FybVBlZXJzUmVxdWVzdBoeLmRwcy5hcGkudjEuU3dhcm1QZWVyc1Jlc3BvbnNlIgOQAgESUAoKU3dhcm1BZGRycxIdLmRwcy5hcGkudjEuU3dhcm1BZGRyc1JlcXVlc3QaHi5kcHMuYXBpLnYxLlN3YXJtQWRkcnNSZXNwb25zZSIDkAIBElEKDFN3YXJtQ29ubmVjdBIfLmRwcy5hcGkudjEuU3dhcm1Db25uZWN0UmVxdWVzdBogLmRwcy5hcGkudjEuU3dhcm1Db25uZWN0UmVzcG9uc2USWgoPU3dhcm1EaXNjb25uZWN0EiIuZHBzLmFwaS52MS5Td2FybURpc2Nvbm5lY3RSZXF1ZXN0GiMuZHBzLmFwaS52MS5Td2FybURpc2Nvbm5lY3RSZXNwb25zZRJJCg1GaW5kUHJvdmlkZXJzEiAuZHBzLmFwaS52MS5GaW5kUHJvdmlkZXJzUmVxdWVzdBoULmRwcy5hcGkudjEuUHJvdmlkZXIwARJCCgdQcm92aWRlEhouZHBzLmFwaS52MS5Qcm92aWRlUmVxdWVzdBobLmRwcy5hcGkudjEuUHJvdmlkZVJlc3BvbnNlEjgKBFBpbmcSFy5kcHMuYXBpLnYxLlBpbmdSZXF1ZXN0GhUuZHBzLmFwaS52MS5QaW5nUmVwbHkwARJFCghEaWFnbm9zZRIbLmRwcy5hcGkudjEuRGlhZ25vc2VSZXF1ZXN0GhwuZHBzLmFwaS52MS5EaWFnbm9zZVJlc3BvbnNlMtkJCg5Db250ZW50U2VydmljZRJLCgxQdWJsaXNoUGF0aHMSHy5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QaGC5kcHMuYXBpLnYxLlB1Ymxpc2hFdmVudDABElMKEFB1Ymxpc2hEaXJlY3RvcnkSIy5kcHMuYXBpLnYxLlB1Ymxpc2hEaXJlY3RvcnlSZXF1ZXN0GhguZHBzLmFwaS52MS5QdWJsaXNoRXZlbnQwARI7CgVGZXRjaBIYLmRwcy5hcGkudjEuRmV0Y2hSZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESQwoJRmV0Y2hJbnRvEhwuZHBzLmFwaS52MS5GZXRjaEludG9SZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESXAoOUmVhZFNtYWxsRmlsZXMSIS5kcHMuYXBpLnYxLlJlYWRTbWFsbEZpbGVzUmVxdWVzdBoiLmRwcy5hcGkudjEuUmVhZFNtYWxsRmlsZXNSZXNwb25zZSIDkAIBEjQKBExpc3QSFy5kcHMuYXBpLnYxLkxpc3RSZXF1ZXN0GhEuZHBzLmFwaS52MS5FbnRyeTABEj4KBFN0YXQSFy5kcHMuYXBpLnYxLlN0YXRSZXF1ZXN0GhguZHBzLmFwaS52MS5TdGF0UmVzcG9uc2UiA5ACARJHCgpMaXN0Q2h1bmtzEhcuZHBzLmFwaS52MS5MaXN0UmVxdWVzdBoeLmRwcy5hcGkudjEuTGlzdENodW5rc1Jlc3BvbnNlMAESTgoLT2ZmZXJUb0lwZnMSHi5kcHMuYXBpLnYxLk9mZmVyVG9JcGZzUmVxdWVzdBofLmRwcy5hcGkudjEuT2ZmZXJUb0lwZnNSZXNwb25zZRI9CgZQaW5BZGQSGS5kcHMuYXBpLnYxLlBpbkFkZFJlcXVlc3QaFi5kcHMuYXBpLnYxLkZldGNoRXZlbnQwARJICglQaW5SZW1vdmUSHC5kcHMuYXBpLnYxLlBpblJlbW92ZVJlcXVlc3QaHS5kcHMuYXBpLnYxLlBpblJlbW92ZVJlc3BvbnNlEjgKB1Bpbkxpc3QSGi5kcHMuYXBpLnYxLlBpbkxpc3RSZXF1ZXN0Gg8uZHBzLmFwaS52MS5QaW4wARJFCgpLZWVwRm9sZGVyEh0uZHBzLmFwaS52MS5LZWVwRm9sZGVyUmVxdWVzdBoWLmRwcy5hcGkudjEuS2VwdEZvbGRlcjABElQKDVJlbGVhc2VGb2xkZXISIC5kcHMuYXBpLnYxLlJlbGVhc2VGb2xkZXJSZXF1ZXN0GiEuZHBzLmFwaS52MS5SZWxlYXNlRm9sZGVyUmVzcG9uc2USUwoLS2VwdEZvbGRlcnMSHi5kcHMuYXBpLnYxLktlcHRGb2xkZXJzUmVxdWVzdBofLmRwcy5hcGkudjEuS2VwdEZvbGRlcnNSZXNwb25zZSIDkAIBEkEKB0NvbGxlY3QSGi5kcHMuYXBpLnYxLkNvbGxlY3RSZXF1ZXN0GhguZHBzLmFwaS52MS5Db2xsZWN0RXZlbnQwARI+CgZWZXJpZnkSGS5kcHMuYXBpLnYxLlZlcmlmeVJlcXVlc3QaFy5kcHMuYXBpLnYxLlZlcmlmeUV2ZW50MAFiBnByb3RvMw");
+  fileDesc("ChRkcHMvYXBpL3YxL2FwaS5wcm90bxIKZHBzLmFwaS52MSILCglJZFJlcXVlc3QiiQEKCklkUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWFkZHJzGAMgAygJEg8KB3ZlcnNpb24YBCABKAkSEQoJcHJvdG9jb2xzGAUgAygJEhMKC2luc3RhbmNlX2lkGAYgASgJEhQKDG5vZGVfdmVyc2lvbhgHIAEoCSIPCg1TdGF0dXNSZXF1ZXN0InQKDFB1YmxpY0J1Y2tldBIMCgRwYXRoGAEgASgJEgwKBHJlYWQYAiADKAkSDAoEbGlzdBgDIAMoCRIOCgZ1cGxvYWQYBCADKAkSDgoGcmVtb3ZlGAUgAygJEhoKEmhhc19wdWJsaWNfb2JqZWN0cxgGIAEoCCKRCQoOU3RhdHVzUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg8KB3ZlcnNpb24YAyABKAkSDAoEbW9kZRgEIAEoCRIzCgdjbHVzdGVyGAUgASgLMiIuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5DbHVzdGVyEg0KBXBlZXJzGAYgASgNEi4KBWRpc2tzGAcgAygLMh8uZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5EaXNrEjMKB2NvbnRlbnQYCCABKAsyIi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkNvbnRlbnQSIgoGaGVhbHRoGAkgASgLMhIuZHBzLmFwaS52MS5IZWFsdGgSDQoFYWRkcnMYCiADKAkSEQoJdXB0aW1lX21zGAsgASgBEjcKCXByb3ZpZGluZxgMIAEoCzIkLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuUHJvdmlkaW5nEg4KBm9ubGluZRgNIAEoCBITCgtpbnN0YW5jZV9pZBgOIAEoCRItCgRwYXN0GBAgASgLMh8uZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5QYXN0Ej0KDHJlYWNoYWJpbGl0eRgRIAEoCzInLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuUmVhY2hhYmlsaXR5EiMKBXNwYWNlGBkgASgLMhQuZHBzLmFwaS52MS5TcGFjZVVzZRIUCgxzcGFjZV9hZ2VfbXMYGiABKAESMAoOcHVibGljX2J1Y2tldHMYGyADKAsyGC5kcHMuYXBpLnYxLlB1YmxpY0J1Y2tldBpUCgxSZWFjaGFiaWxpdHkSFgoJcmVhY2hhYmxlGAEgASgISACIAQESDgoGZGV0YWlsGAIgASgJEg4KBnJvdXRlchgDIAEoCUIMCgpfcmVhY2hhYmxlGpUBCgRQYXN0Eg8KB3JlbW92ZWQYASABKAESEAoIcmVwbGFjZWQYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARISCgppc19wYXJ0aWFsGAQgASgIEhEKCXdpbmRvd19tcxgFIAEoARIVCg1oaXN0b3J5X2J5dGVzGAYgASgBEhgKEGhpc3RvcnlfdW50aWxfbXMYByABKAEaQwoHQ2x1c3RlchIKCgJpZBgBIAEoCRITCgZsZWFkZXIYAiABKAlIAIgBARIMCgRyb2xlGAMgASgJQgkKB19sZWFkZXIabwoERGlzaxIKCgJpZBgBIAEoCRIMCgRwYXRoGAIgASgJEhIKCnVzZWRfYnl0ZXMYAyABKAESEgoKZnJlZV9ieXRlcxgEIAEoARIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoARINCgVzdGF0ZRgGIAEoCRo3CgdDb250ZW50Eg0KBWZpbGVzGAEgASgBEg4KBmNodW5rcxgCIAEoARINCgVieXRlcxgDIAEoARo8CglQcm92aWRpbmcSDQoFcm9vdHMYASABKAESDwoHd2FpdGluZxgCIAEoARIPCgduZXh0X2F0GAMgASgJIsABCghTcGFjZVVzZRITCgtmaWxlc19ieXRlcxgBIAEoARIWCg52ZXJzaW9uc19ieXRlcxgCIAEoARIVCg1oaXN0b3J5X2J5dGVzGAMgASgBEhUKDXVwbG9hZHNfYnl0ZXMYBCABKAESEwoLY2FjaGVfYnl0ZXMYBSABKAESFQoNZ2FyYmFnZV9ieXRlcxgGIAEoARIWCg5tZXRhZGF0YV9ieXRlcxgHIAEoARIVCg1iYWxsYXN0X2J5dGVzGAggASgBIrEBCgZIZWFsdGgSCgoCb2sYASABKAgSLAoIcHJvYmxlbXMYAiADKAsyGi5kcHMuYXBpLnYxLkhlYWx0aC5Qcm9ibGVtEhMKBm1hcmdpbhgDIAEoAUgAiAEBEg8KB3N1bW1hcnkYBCABKAkaPAoHUHJvYmxlbRISCgpzZXJ2aWNlX2lkGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSDAoEaGludBgDIAEoCUIJCgdfbWFyZ2luIg0KC1N0b3BSZXF1ZXN0Ig4KDFN0b3BSZXNwb25zZSITChFTd2FybVBlZXJzUmVxdWVzdCKuAgoSU3dhcm1QZWVyc1Jlc3BvbnNlEjIKBXBlZXJzGAEgAygLMiMuZHBzLmFwaS52MS5Td2FybVBlZXJzUmVzcG9uc2UuUGVlchrjAQoEUGVlchIPCgdwZWVyX2lkGAEgASgJEgwKBGFkZHIYAiABKAkSEQoJZGlyZWN0aW9uGAMgASgJEhcKCmxhdGVuY3lfbXMYBCABKAFIAIgBARINCgVhZ2VudBgFIAEoCRIUCgxjb25uZWN0ZWRfbXMYBiABKAESHQoQYnl0ZXNfcGVyX3NlY29uZBgHIAEoAUgBiAEBEhgKC3JlbGlhYmlsaXR5GAggASgBSAKIAQFCDQoLX2xhdGVuY3lfbXNCEwoRX2J5dGVzX3Blcl9zZWNvbmRCDgoMX3JlbGlhYmlsaXR5IhMKEVN3YXJtQWRkcnNSZXF1ZXN0InIKElN3YXJtQWRkcnNSZXNwb25zZRIzCgVrbm93bhgBIAMoCzIkLmRwcy5hcGkudjEuU3dhcm1BZGRyc1Jlc3BvbnNlLktub3duGicKBUtub3duEg8KB3BlZXJfaWQYASABKAkSDQoFYWRkcnMYAiADKAkiIwoTU3dhcm1Db25uZWN0UmVxdWVzdBIMCgRhZGRyGAEgASgJIicKFFN3YXJtQ29ubmVjdFJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiJgoWU3dhcm1EaXNjb25uZWN0UmVxdWVzdBIMCgRwZWVyGAEgASgJIioKF1N3YXJtRGlzY29ubmVjdFJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiMgoURmluZFByb3ZpZGVyc1JlcXVlc3QSCwoDY2lkGAEgASgJEg0KBWxpbWl0GAIgASgNIioKCFByb3ZpZGVyEg8KB3BlZXJfaWQYASABKAkSDQoFYWRkcnMYAiADKAkiHQoOUHJvdmlkZVJlcXVlc3QSCwoDY2lkGAEgASgJIiAKD1Byb3ZpZGVSZXNwb25zZRINCgVwZWVycxgBIAEoDSIqCgtQaW5nUmVxdWVzdBIMCgRwZWVyGAEgASgJEg0KBWNvdW50GAIgASgNIkgKCVBpbmdSZXBseRIPCgdwZWVyX2lkGAEgASgJEgsKA3NlcRgCIAEoDRIOCgZydHRfbXMYAyABKAESDQoFZXJyb3IYBCABKAkiEQoPRGlhZ25vc2VSZXF1ZXN0IiAKEERpYWdub3NlUmVzcG9uc2USDAoEanNvbhgBIAEoCSKjAQoOUHVibGlzaE9wdGlvbnMSGAoQY2h1bmtfc2l6ZV9ieXRlcxgBIAEoDRIPCgdjaHVua2VyGAIgASgJEhEKCW9ubHlfaGFzaBgDIAEoCBIOCgZub19waW4YBCABKAgSEQoJcmVwbGljYXRlGAUgASgNEg4KBnR0bF9tcxgGIAEoARIMCgRuYW1lGAcgASgJEhIKCmZvcmNlX3JlYWQYCCABKAgi5gEKE1B1Ymxpc2hQYXRoc1JlcXVlc3QSNwoHc291cmNlcxgBIAMoCzImLmRwcy5hcGkudjEuUHVibGlzaFBhdGhzUmVxdWVzdC5Tb3VyY2USEQoJcmVjdXJzaXZlGAIgASgIEisKB29wdGlvbnMYAyABKAsyGi5kcHMuYXBpLnYxLlB1Ymxpc2hPcHRpb25zEhMKC3Byb2dyZXNzX2h6GAQgASgNEg8KB2JhdGNoZXMYBSABKAgaMAoGU291cmNlEgwKBHBhdGgYASABKAkSCwoDZGV2GAIgASgJEgsKA2lubxgDIAEoCSJqChdQdWJsaXNoRGlyZWN0b3J5UmVxdWVzdBIiCgdlbnRyaWVzGAEgAygLMhEuZHBzLmFwaS52MS5FbnRyeRIrCgdvcHRpb25zGAIgASgLMhouZHBzLmFwaS52MS5QdWJsaXNoT3B0aW9ucyLwAQoMUHVibGlzaEV2ZW50Ei8KCHByb2dyZXNzGAEgASgLMhsuZHBzLmFwaS52MS5QdWJsaXNoUHJvZ3Jlc3NIABIiCgVhZGRlZBgCIAEoCzIRLmRwcy5hcGkudjEuQWRkZWRIABItCgdzdW1tYXJ5GAMgASgLMhouZHBzLmFwaS52MS5QdWJsaXNoU3VtbWFyeUgAEiQKBm5vdGljZRgEIAEoCzISLmRwcy5hcGkudjEuTm90aWNlSAASLQoLYWRkZWRfYmF0Y2gYBSABKAsyFi5kcHMuYXBpLnYxLkFkZGVkQmF0Y2hIAEIHCgVldmVudCIuCgpBZGRlZEJhdGNoEiAKBWFkZGVkGAEgAygLMhEuZHBzLmFwaS52MS5BZGRlZCJfCg9QdWJsaXNoUHJvZ3Jlc3MSEgoKZG9uZV9ieXRlcxgBIAEoARITCgt0b3RhbF9ieXRlcxgCIAEoARINCgVmaWxlcxgDIAEoARIUCgx1bnJlYWRfYnl0ZXMYBCABKAEiZwoFQWRkZWQSCwoDY2lkGAEgASgJEgwKBG5hbWUYAiABKAkSEgoKc2l6ZV9ieXRlcxgDIAEoARIOCgZjaHVua3MYBCABKAESEQoJbmV3X2J5dGVzGAUgASgBEgwKBGtpbmQYBiABKAkisAEKDlB1Ymxpc2hTdW1tYXJ5EgwKBHJvb3QYASABKAkSDQoFZmlsZXMYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARIRCgluZXdfYnl0ZXMYBCABKAESEQoJYW5ub3VuY2VkGAUgASgIEiAKBmNvcGllcxgGIAMoCzIQLmRwcy5hcGkudjEuQ29weRIVCg1jb3BpZXNfd2FudGVkGAcgASgNEg4KBmZhaWxlZBgIIAEoASJDCgRDb3B5Eg8KB3BlZXJfaWQYASABKAkSDQoFd2hlcmUYAiABKAkSDQoFZXJyb3IYAyABKAkSDAoEY29kZRgEIAEoCSI1CgZOb3RpY2USDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEgwKBHBhdGgYAyABKAkiWQoMRmV0Y2hSZXF1ZXN0EgsKA2NpZBgBIAEoCRISCgp0aW1lb3V0X21zGAIgASgBEhMKC3Byb2dyZXNzX2h6GAMgASgNEhMKC21heF9lbnRyaWVzGAQgASgBInEKEEZldGNoSW50b1JlcXVlc3QSJwoFZmV0Y2gYASABKAsyGC5kcHMuYXBpLnYxLkZldGNoUmVxdWVzdBI0CgRpbnRvGAIgASgLMiYuZHBzLmFwaS52MS5QdWJsaXNoUGF0aHNSZXF1ZXN0LlNvdXJjZSKXAQoKRmV0Y2hFdmVudBItCghwcm9ncmVzcxgBIAEoCzIZLmRwcy5hcGkudjEuRmV0Y2hQcm9ncmVzc0gAEisKB3N1bW1hcnkYAiABKAsyGC5kcHMuYXBpLnYxLkZldGNoU3VtbWFyeUgAEiQKBm5vdGljZRgDIAEoCzISLmRwcy5hcGkudjEuTm90aWNlSABCBwoFZXZlbnQiOAoNRmV0Y2hQcm9ncmVzcxISCgpkb25lX2J5dGVzGAEgASgBEhMKC3RvdGFsX2J5dGVzGAIgASgBIncKDEZldGNoU3VtbWFyeRILCgNjaWQYASABKAkSEgoKc2l6ZV9ieXRlcxgCIAEoARIVCg1yZXN1bWVkX2J5dGVzGAMgASgBEg0KBXBlZXJzGAQgAygJEgwKBGtpbmQYBSABKAkSEgoKaXNfd3JpdHRlbhgGIAEoCCI5ChVSZWFkU21hbGxGaWxlc1JlcXVlc3QSDAoEY2lkcxgBIAMoCRISCgp0aW1lb3V0X21zGAIgASgBIj4KFlJlYWRTbWFsbEZpbGVzUmVzcG9uc2USJAoFZmlsZXMYASADKAsyFS5kcHMuYXBpLnYxLlNtYWxsRmlsZSIZCglTbWFsbEZpbGUSDAoEZGF0YRgBIAEoDCI8ChJMaXN0Q2h1bmtzUmVzcG9uc2USJgoGY2h1bmtzGAEgAygLMhYuZHBzLmFwaS52MS5DaHVua1BsYWNlIl0KCkNodW5rUGxhY2USDQoFaW5kZXgYASABKAESCwoDY2lkGAIgASgJEg4KBm9mZnNldBgDIAEoARISCgpzaXplX2J5dGVzGAQgASgBEg8KB2hvbGRlcnMYBSADKAkiLgoLTGlzdFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAEiqAEKBUVudHJ5EgwKBG5hbWUYASABKAkSDAoEa2luZBgCIAEoCRILCgNjaWQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoARIOCgZ0YXJnZXQYBSABKAkSFwoKbmFtZV9ieXRlcxgGIAEoDEgAiAEBEhkKDHRhcmdldF9ieXRlcxgHIAEoDEgBiAEBQg0KC19uYW1lX2J5dGVzQg8KDV90YXJnZXRfYnl0ZXMiLgoLU3RhdFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAEikQIKDFN0YXRSZXNwb25zZRILCgNjaWQYASABKAkSDAoEa2luZBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgBEg4KBmNodW5rcxgEIAEoARIYChBjaHVua19zaXplX2J5dGVzGAUgASgBEg4KBnNoYTI1NhgGIAEoCRIgCgZjb3BpZXMYByADKAsyEC5kcHMuYXBpLnYxLkNvcHkSEAoIY2h1bmtpbmcYCCABKAkSEwoLbG9jYWxfYnl0ZXMYCSABKAESDgoGcGlubmVkGAogASgJEg8KB2VudHJpZXMYCyABKAESDgoGcG9saWN5GAwgASgJEhMKBm1hcmdpbhgNIAEoAUgAiAEBQgkKB19tYXJnaW4iIQoST2ZmZXJUb0lwZnNSZXF1ZXN0EgsKA2NpZBgBIAEoCSI3ChNPZmZlclRvSXBmc1Jlc3BvbnNlEgsKA2NpZBgBIAEoCRITCgtoYXNfZ2F0ZXdheRgCIAEoCCKIAQoNUGluQWRkUmVxdWVzdBILCgNjaWQYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZ0dGxfbXMYAyABKAESEgoKdGltZW91dF9tcxgEIAEoARITCgtwcm9ncmVzc19oehgFIAEoDRITCgttYXhfZW50cmllcxgGIAEoARIOCgZwb2xpY3kYByABKAkiHwoQUGluUmVtb3ZlUmVxdWVzdBILCgNjaWQYASABKAkiEwoRUGluUmVtb3ZlUmVzcG9uc2UiEAoOUGluTGlzdFJlcXVlc3QiegoDUGluEgsKA2NpZBgBIAEoCRIMCgRuYW1lGAIgASgJEgwKBGtpbmQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoARISCgpjcmVhdGVkX2F0GAUgASgJEhIKCmV4cGlyZXNfYXQYBiABKAkSDgoGcG9saWN5GAcgASgJIiEKEUtlZXBGb2xkZXJSZXF1ZXN0EgwKBHBhdGgYASABKAkiJAoUUmVsZWFzZUZvbGRlclJlcXVlc3QSDAoEcGF0aBgBIAEoCSIXChVSZWxlYXNlRm9sZGVyUmVzcG9uc2UiFAoSS2VwdEZvbGRlcnNSZXF1ZXN0Ij4KE0tlcHRGb2xkZXJzUmVzcG9uc2USJwoHZm9sZGVycxgBIAMoCzIWLmRwcy5hcGkudjEuS2VwdEZvbGRlciJlCgpLZXB0Rm9sZGVyEgwKBHBhdGgYASABKAkSDQoFZmlsZXMYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARIVCg1taXNzaW5nX2ZpbGVzGAQgASgBEg8KB2lzX2J1c3kYBSABKAgiPgoOQ29sbGVjdFJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCBIOCgZmb3JtZXIYAiABKAgSCwoDYWxsGAMgASgIIncKDENvbGxlY3RFdmVudBIvCghwcm9ncmVzcxgBIAEoCzIbLmRwcy5hcGkudjEuQ29sbGVjdFByb2dyZXNzSAASLQoHc3VtbWFyeRgCIAEoCzIaLmRwcy5hcGkudjEuQ29sbGVjdFN1bW1hcnlIAEIHCgVldmVudCIxCg9Db2xsZWN0UHJvZ3Jlc3MSDwoHY2hlY2tlZBgBIAEoARINCgV0b3RhbBgCIAEoASJxCg5Db2xsZWN0U3VtbWFyeRIOCgZjaHVua3MYASABKAESDQoFYnl0ZXMYAiABKAESFwoPcmVjbGFpbWVkX2J5dGVzGAMgASgBEicKBmxlYXNlZBgEIAMoCzIXLmRwcy5hcGkudjEuTGVhc2VkU3BhY2UidAoLTGVhc2VkU3BhY2USDwoHcHVycG9zZRgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEg4KBmNodW5rcxgDIAEoARINCgVieXRlcxgEIAEoARIQCgh1bnRpbF9tcxgFIAEoARISCgppc19ydW5uaW5nGAYgASgIIkEKDVZlcmlmeVJlcXVlc3QSCwoDY2lkGAEgASgJEg4KBnJlcGFpchgCIAEoCBITCgtwcm9ncmVzc19oehgDIAEoDSKcAQoLVmVyaWZ5RXZlbnQSLgoIcHJvZ3Jlc3MYASABKAsyGi5kcHMuYXBpLnYxLlZlcmlmeVByb2dyZXNzSAASJgoHZGFtYWdlZBgCIAEoCzITLmRwcy5hcGkudjEuRGFtYWdlZEgAEiwKB3N1bW1hcnkYAyABKAsyGS5kcHMuYXBpLnYxLlZlcmlmeVN1bW1hcnlIAEIHCgVldmVudCI/Cg5WZXJpZnlQcm9ncmVzcxIPCgdjaGVja2VkGAEgASgBEg0KBXRvdGFsGAIgASgBEg0KBWJ5dGVzGAMgASgBIkcKB0RhbWFnZWQSCwoDY2lkGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIQCghyZXBhaXJlZBgDIAEoCBINCgVmaWxlcxgEIAMoCSJDCg1WZXJpZnlTdW1tYXJ5Eg8KB2NoZWNrZWQYASABKAESDwoHZGFtYWdlZBgCIAEoARIQCghyZXBhaXJlZBgDIAEoASIsCglFcnJvckluZm8SDAoEaGludBgBIAEoCRIRCglleGl0X2NvZGUYAiABKA0yqwYKC05vZGVTZXJ2aWNlEjgKAklkEhUuZHBzLmFwaS52MS5JZFJlcXVlc3QaFi5kcHMuYXBpLnYxLklkUmVzcG9uc2UiA5ACARJECgZTdGF0dXMSGS5kcHMuYXBpLnYxLlN0YXR1c1JlcXVlc3QaGi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlIgOQAgESOQoEU3RvcBIXLmRwcy5hcGkudjEuU3RvcFJlcXVlc3QaGC5kcHMuYXBpLnYxLlN0b3BSZXNwb25zZRJQCgpTd2FybVBlZXJzEh0uZHBzLmFwaS52MS5Td2FybVBlZXJzUmVxdWVzdBoeLmRwcy5hcGkudjEuU3dhcm1QZWVyc1Jlc3BvbnNlIgOQAgESUAoKU3dhcm1BZGRycxIdLmRwcy5hcGkudjEuU3dhcm1BZGRyc1JlcXVlc3QaHi5kcHMuYXBpLnYxLlN3YXJtQWRkcnNSZXNwb25zZSIDkAIBElEKDFN3YXJtQ29ubmVjdBIfLmRwcy5hcGkudjEuU3dhcm1Db25uZWN0UmVxdWVzdBogLmRwcy5hcGkudjEuU3dhcm1Db25uZWN0UmVzcG9uc2USWgoPU3dhcm1EaXNjb25uZWN0EiIuZHBzLmFwaS52MS5Td2FybURpc2Nvbm5lY3RSZXF1ZXN0GiMuZHBzLmFwaS52MS5Td2FybURpc2Nvbm5lY3RSZXNwb25zZRJJCg1GaW5kUHJvdmlkZXJzEiAuZHBzLmFwaS52MS5GaW5kUHJvdmlkZXJzUmVxdWVzdBoULmRwcy5hcGkudjEuUHJvdmlkZXIwARJCCgdQcm92aWRlEhouZHBzLmFwaS52MS5Qcm92aWRlUmVxdWVzdBobLmRwcy5hcGkudjEuUHJvdmlkZVJlc3BvbnNlEjgKBFBpbmcSFy5kcHMuYXBpLnYxLlBpbmdSZXF1ZXN0GhUuZHBzLmFwaS52MS5QaW5nUmVwbHkwARJFCghEaWFnbm9zZRIbLmRwcy5hcGkudjEuRGlhZ25vc2VSZXF1ZXN0GhwuZHBzLmFwaS52MS5EaWFnbm9zZVJlc3BvbnNlMtkJCg5Db250ZW50U2VydmljZRJLCgxQdWJsaXNoUGF0aHMSHy5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QaGC5kcHMuYXBpLnYxLlB1Ymxpc2hFdmVudDABElMKEFB1Ymxpc2hEaXJlY3RvcnkSIy5kcHMuYXBpLnYxLlB1Ymxpc2hEaXJlY3RvcnlSZXF1ZXN0GhguZHBzLmFwaS52MS5QdWJsaXNoRXZlbnQwARI7CgVGZXRjaBIYLmRwcy5hcGkudjEuRmV0Y2hSZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESQwoJRmV0Y2hJbnRvEhwuZHBzLmFwaS52MS5GZXRjaEludG9SZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESXAoOUmVhZFNtYWxsRmlsZXMSIS5kcHMuYXBpLnYxLlJlYWRTbWFsbEZpbGVzUmVxdWVzdBoiLmRwcy5hcGkudjEuUmVhZFNtYWxsRmlsZXNSZXNwb25zZSIDkAIBEjQKBExpc3QSFy5kcHMuYXBpLnYxLkxpc3RSZXF1ZXN0GhEuZHBzLmFwaS52MS5FbnRyeTABEj4KBFN0YXQSFy5kcHMuYXBpLnYxLlN0YXRSZXF1ZXN0GhguZHBzLmFwaS52MS5TdGF0UmVzcG9uc2UiA5ACARJHCgpMaXN0Q2h1bmtzEhcuZHBzLmFwaS52MS5MaXN0UmVxdWVzdBoeLmRwcy5hcGkudjEuTGlzdENodW5rc1Jlc3BvbnNlMAESTgoLT2ZmZXJUb0lwZnMSHi5kcHMuYXBpLnYxLk9mZmVyVG9JcGZzUmVxdWVzdBofLmRwcy5hcGkudjEuT2ZmZXJUb0lwZnNSZXNwb25zZRI9CgZQaW5BZGQSGS5kcHMuYXBpLnYxLlBpbkFkZFJlcXVlc3QaFi5kcHMuYXBpLnYxLkZldGNoRXZlbnQwARJICglQaW5SZW1vdmUSHC5kcHMuYXBpLnYxLlBpblJlbW92ZVJlcXVlc3QaHS5kcHMuYXBpLnYxLlBpblJlbW92ZVJlc3BvbnNlEjgKB1Bpbkxpc3QSGi5kcHMuYXBpLnYxLlBpbkxpc3RSZXF1ZXN0Gg8uZHBzLmFwaS52MS5QaW4wARJFCgpLZWVwRm9sZGVyEh0uZHBzLmFwaS52MS5LZWVwRm9sZGVyUmVxdWVzdBoWLmRwcy5hcGkudjEuS2VwdEZvbGRlcjABElQKDVJlbGVhc2VGb2xkZXISIC5kcHMuYXBpLnYxLlJlbGVhc2VGb2xkZXJSZXF1ZXN0GiEuZHBzLmFwaS52MS5SZWxlYXNlRm9sZGVyUmVzcG9uc2USUwoLS2VwdEZvbGRlcnMSHi5kcHMuYXBpLnYxLktlcHRGb2xkZXJzUmVxdWVzdBofLmRwcy5hcGkudjEuS2VwdEZvbGRlcnNSZXNwb25zZSIDkAIBEkEKB0NvbGxlY3QSGi5kcHMuYXBpLnYxLkNvbGxlY3RSZXF1ZXN0GhguZHBzLmFwaS52MS5Db2xsZWN0RXZlbnQwARI+CgZWZXJpZnkSGS5kcHMuYXBpLnYxLlZlcmlmeVJlcXVlc3QaFy5kcHMuYXBpLnYxLlZlcmlmeUV2ZW50MAFiBnByb3RvMw");
 
 /**
  * @generated from message dps.api.v1.IdRequest
@@ -89,6 +89,56 @@ export type StatusRequest = Message<"dps.api.v1.StatusRequest"> & {
  */
 export const StatusRequestSchema: GenMessage<StatusRequest> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_api, 2);
+
+/**
+ * What anybody may do in a bucket of S3, without a key. The lists have keys, or the beginnings of keys with a `*`.
+ *
+ * @generated from message dps.api.v1.PublicBucket
+ */
+export type PublicBucket = Message<"dps.api.v1.PublicBucket"> & {
+  /**
+   * `s3://photos`, or `/photos` for a folder.
+   *
+   * @generated from field: string path = 1;
+   */
+  path: string;
+
+  /**
+   * @generated from field: repeated string read = 2;
+   */
+  read: string[];
+
+  /**
+   * The prefixes that may be listed.
+   *
+   * @generated from field: repeated string list = 3;
+   */
+  list: string[];
+
+  /**
+   * @generated from field: repeated string upload = 4;
+   */
+  upload: string[];
+
+  /**
+   * @generated from field: repeated string remove = 5;
+   */
+  remove: string[];
+
+  /**
+   * Whether single objects have been given the ACL `public-read`.
+   *
+   * @generated from field: bool has_public_objects = 6;
+   */
+  hasPublicObjects: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.PublicBucket.
+ * Use `create(PublicBucketSchema)` to create a new message.
+ */
+export const PublicBucketSchema: GenMessage<PublicBucket> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_api, 3);
 
 /**
  * @generated from message dps.api.v1.StatusResponse
@@ -189,6 +239,13 @@ export type StatusResponse = Message<"dps.api.v1.StatusResponse"> & {
    * @generated from field: double space_age_ms = 26;
    */
   spaceAgeMs: number;
+
+  /**
+   * As this node knows them.
+   *
+   * @generated from field: repeated dps.api.v1.PublicBucket public_buckets = 27;
+   */
+  publicBuckets: PublicBucket[];
 };
 
 /**
@@ -196,7 +253,7 @@ export type StatusResponse = Message<"dps.api.v1.StatusResponse"> & {
  * Use `create(StatusResponseSchema)` to create a new message.
  */
 export const StatusResponseSchema: GenMessage<StatusResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 3);
+  messageDesc(file_dps_api_v1_api, 4);
 
 /**
  * @generated from message dps.api.v1.StatusResponse.Reachability
@@ -229,7 +286,7 @@ export type StatusResponse_Reachability = Message<"dps.api.v1.StatusResponse.Rea
  * Use `create(StatusResponse_ReachabilitySchema)` to create a new message.
  */
 export const StatusResponse_ReachabilitySchema: GenMessage<StatusResponse_Reachability> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 3, 0);
+  messageDesc(file_dps_api_v1_api, 4, 0);
 
 /**
  * The past versions of the whole cluster, and the space that they use.
@@ -288,7 +345,7 @@ export type StatusResponse_Past = Message<"dps.api.v1.StatusResponse.Past"> & {
  * Use `create(StatusResponse_PastSchema)` to create a new message.
  */
 export const StatusResponse_PastSchema: GenMessage<StatusResponse_Past> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 3, 1);
+  messageDesc(file_dps_api_v1_api, 4, 1);
 
 /**
  * @generated from message dps.api.v1.StatusResponse.Cluster
@@ -315,7 +372,7 @@ export type StatusResponse_Cluster = Message<"dps.api.v1.StatusResponse.Cluster"
  * Use `create(StatusResponse_ClusterSchema)` to create a new message.
  */
 export const StatusResponse_ClusterSchema: GenMessage<StatusResponse_Cluster> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 3, 2);
+  messageDesc(file_dps_api_v1_api, 4, 2);
 
 /**
  * @generated from message dps.api.v1.StatusResponse.Disk
@@ -357,7 +414,7 @@ export type StatusResponse_Disk = Message<"dps.api.v1.StatusResponse.Disk"> & {
  * Use `create(StatusResponse_DiskSchema)` to create a new message.
  */
 export const StatusResponse_DiskSchema: GenMessage<StatusResponse_Disk> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 3, 3);
+  messageDesc(file_dps_api_v1_api, 4, 3);
 
 /**
  * @generated from message dps.api.v1.StatusResponse.Content
@@ -384,7 +441,7 @@ export type StatusResponse_Content = Message<"dps.api.v1.StatusResponse.Content"
  * Use `create(StatusResponse_ContentSchema)` to create a new message.
  */
 export const StatusResponse_ContentSchema: GenMessage<StatusResponse_Content> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 3, 4);
+  messageDesc(file_dps_api_v1_api, 4, 4);
 
 /**
  * @generated from message dps.api.v1.StatusResponse.Providing
@@ -411,7 +468,7 @@ export type StatusResponse_Providing = Message<"dps.api.v1.StatusResponse.Provid
  * Use `create(StatusResponse_ProvidingSchema)` to create a new message.
  */
 export const StatusResponse_ProvidingSchema: GenMessage<StatusResponse_Providing> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 3, 5);
+  messageDesc(file_dps_api_v1_api, 4, 5);
 
 /**
  * What takes the space on the disks of one node, in bytes. The parts add up to the size of all its files.
@@ -481,7 +538,7 @@ export type SpaceUse = Message<"dps.api.v1.SpaceUse"> & {
  * Use `create(SpaceUseSchema)` to create a new message.
  */
 export const SpaceUseSchema: GenMessage<SpaceUse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 4);
+  messageDesc(file_dps_api_v1_api, 5);
 
 /**
  * @generated from message dps.api.v1.Health
@@ -518,7 +575,7 @@ export type Health = Message<"dps.api.v1.Health"> & {
  * Use `create(HealthSchema)` to create a new message.
  */
 export const HealthSchema: GenMessage<Health> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 5);
+  messageDesc(file_dps_api_v1_api, 6);
 
 /**
  * @generated from message dps.api.v1.Health.Problem
@@ -545,7 +602,7 @@ export type Health_Problem = Message<"dps.api.v1.Health.Problem"> & {
  * Use `create(Health_ProblemSchema)` to create a new message.
  */
 export const Health_ProblemSchema: GenMessage<Health_Problem> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 5, 0);
+  messageDesc(file_dps_api_v1_api, 6, 0);
 
 /**
  * @generated from message dps.api.v1.StopRequest
@@ -558,7 +615,7 @@ export type StopRequest = Message<"dps.api.v1.StopRequest"> & {
  * Use `create(StopRequestSchema)` to create a new message.
  */
 export const StopRequestSchema: GenMessage<StopRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 6);
+  messageDesc(file_dps_api_v1_api, 7);
 
 /**
  * @generated from message dps.api.v1.StopResponse
@@ -571,7 +628,7 @@ export type StopResponse = Message<"dps.api.v1.StopResponse"> & {
  * Use `create(StopResponseSchema)` to create a new message.
  */
 export const StopResponseSchema: GenMessage<StopResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 7);
+  messageDesc(file_dps_api_v1_api, 8);
 
 /**
  * @generated from message dps.api.v1.SwarmPeersRequest
@@ -584,7 +641,7 @@ export type SwarmPeersRequest = Message<"dps.api.v1.SwarmPeersRequest"> & {
  * Use `create(SwarmPeersRequestSchema)` to create a new message.
  */
 export const SwarmPeersRequestSchema: GenMessage<SwarmPeersRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 8);
+  messageDesc(file_dps_api_v1_api, 9);
 
 /**
  * @generated from message dps.api.v1.SwarmPeersResponse
@@ -601,7 +658,7 @@ export type SwarmPeersResponse = Message<"dps.api.v1.SwarmPeersResponse"> & {
  * Use `create(SwarmPeersResponseSchema)` to create a new message.
  */
 export const SwarmPeersResponseSchema: GenMessage<SwarmPeersResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 9);
+  messageDesc(file_dps_api_v1_api, 10);
 
 /**
  * @generated from message dps.api.v1.SwarmPeersResponse.Peer
@@ -657,7 +714,7 @@ export type SwarmPeersResponse_Peer = Message<"dps.api.v1.SwarmPeersResponse.Pee
  * Use `create(SwarmPeersResponse_PeerSchema)` to create a new message.
  */
 export const SwarmPeersResponse_PeerSchema: GenMessage<SwarmPeersResponse_Peer> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 9, 0);
+  messageDesc(file_dps_api_v1_api, 10, 0);
 
 /**
  * @generated from message dps.api.v1.SwarmAddrsRequest
@@ -670,7 +727,7 @@ export type SwarmAddrsRequest = Message<"dps.api.v1.SwarmAddrsRequest"> & {
  * Use `create(SwarmAddrsRequestSchema)` to create a new message.
  */
 export const SwarmAddrsRequestSchema: GenMessage<SwarmAddrsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 10);
+  messageDesc(file_dps_api_v1_api, 11);
 
 /**
  * @generated from message dps.api.v1.SwarmAddrsResponse
@@ -687,7 +744,7 @@ export type SwarmAddrsResponse = Message<"dps.api.v1.SwarmAddrsResponse"> & {
  * Use `create(SwarmAddrsResponseSchema)` to create a new message.
  */
 export const SwarmAddrsResponseSchema: GenMessage<SwarmAddrsResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 11);
+  messageDesc(file_dps_api_v1_api, 12);
 
 /**
  * @generated from message dps.api.v1.SwarmAddrsResponse.Known
@@ -709,7 +766,7 @@ export type SwarmAddrsResponse_Known = Message<"dps.api.v1.SwarmAddrsResponse.Kn
  * Use `create(SwarmAddrsResponse_KnownSchema)` to create a new message.
  */
 export const SwarmAddrsResponse_KnownSchema: GenMessage<SwarmAddrsResponse_Known> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 11, 0);
+  messageDesc(file_dps_api_v1_api, 12, 0);
 
 /**
  * @generated from message dps.api.v1.SwarmConnectRequest
@@ -726,7 +783,7 @@ export type SwarmConnectRequest = Message<"dps.api.v1.SwarmConnectRequest"> & {
  * Use `create(SwarmConnectRequestSchema)` to create a new message.
  */
 export const SwarmConnectRequestSchema: GenMessage<SwarmConnectRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 12);
+  messageDesc(file_dps_api_v1_api, 13);
 
 /**
  * @generated from message dps.api.v1.SwarmConnectResponse
@@ -743,7 +800,7 @@ export type SwarmConnectResponse = Message<"dps.api.v1.SwarmConnectResponse"> & 
  * Use `create(SwarmConnectResponseSchema)` to create a new message.
  */
 export const SwarmConnectResponseSchema: GenMessage<SwarmConnectResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 13);
+  messageDesc(file_dps_api_v1_api, 14);
 
 /**
  * A peer is given by any unambiguous prefix (6 characters or more) of its id, or by its name.
@@ -762,7 +819,7 @@ export type SwarmDisconnectRequest = Message<"dps.api.v1.SwarmDisconnectRequest"
  * Use `create(SwarmDisconnectRequestSchema)` to create a new message.
  */
 export const SwarmDisconnectRequestSchema: GenMessage<SwarmDisconnectRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 14);
+  messageDesc(file_dps_api_v1_api, 15);
 
 /**
  * @generated from message dps.api.v1.SwarmDisconnectResponse
@@ -779,7 +836,7 @@ export type SwarmDisconnectResponse = Message<"dps.api.v1.SwarmDisconnectRespons
  * Use `create(SwarmDisconnectResponseSchema)` to create a new message.
  */
 export const SwarmDisconnectResponseSchema: GenMessage<SwarmDisconnectResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 15);
+  messageDesc(file_dps_api_v1_api, 16);
 
 /**
  * @generated from message dps.api.v1.FindProvidersRequest
@@ -801,7 +858,7 @@ export type FindProvidersRequest = Message<"dps.api.v1.FindProvidersRequest"> & 
  * Use `create(FindProvidersRequestSchema)` to create a new message.
  */
 export const FindProvidersRequestSchema: GenMessage<FindProvidersRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 16);
+  messageDesc(file_dps_api_v1_api, 17);
 
 /**
  * @generated from message dps.api.v1.Provider
@@ -823,7 +880,7 @@ export type Provider = Message<"dps.api.v1.Provider"> & {
  * Use `create(ProviderSchema)` to create a new message.
  */
 export const ProviderSchema: GenMessage<Provider> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 17);
+  messageDesc(file_dps_api_v1_api, 18);
 
 /**
  * @generated from message dps.api.v1.ProvideRequest
@@ -840,7 +897,7 @@ export type ProvideRequest = Message<"dps.api.v1.ProvideRequest"> & {
  * Use `create(ProvideRequestSchema)` to create a new message.
  */
 export const ProvideRequestSchema: GenMessage<ProvideRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 18);
+  messageDesc(file_dps_api_v1_api, 19);
 
 /**
  * @generated from message dps.api.v1.ProvideResponse
@@ -857,7 +914,7 @@ export type ProvideResponse = Message<"dps.api.v1.ProvideResponse"> & {
  * Use `create(ProvideResponseSchema)` to create a new message.
  */
 export const ProvideResponseSchema: GenMessage<ProvideResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 19);
+  messageDesc(file_dps_api_v1_api, 20);
 
 /**
  * @generated from message dps.api.v1.PingRequest
@@ -879,7 +936,7 @@ export type PingRequest = Message<"dps.api.v1.PingRequest"> & {
  * Use `create(PingRequestSchema)` to create a new message.
  */
 export const PingRequestSchema: GenMessage<PingRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 20);
+  messageDesc(file_dps_api_v1_api, 21);
 
 /**
  * @generated from message dps.api.v1.PingReply
@@ -913,7 +970,7 @@ export type PingReply = Message<"dps.api.v1.PingReply"> & {
  * Use `create(PingReplySchema)` to create a new message.
  */
 export const PingReplySchema: GenMessage<PingReply> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 21);
+  messageDesc(file_dps_api_v1_api, 22);
 
 /**
  * @generated from message dps.api.v1.DiagnoseRequest
@@ -926,7 +983,7 @@ export type DiagnoseRequest = Message<"dps.api.v1.DiagnoseRequest"> & {
  * Use `create(DiagnoseRequestSchema)` to create a new message.
  */
 export const DiagnoseRequestSchema: GenMessage<DiagnoseRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 22);
+  messageDesc(file_dps_api_v1_api, 23);
 
 /**
  * @generated from message dps.api.v1.DiagnoseResponse
@@ -943,7 +1000,7 @@ export type DiagnoseResponse = Message<"dps.api.v1.DiagnoseResponse"> & {
  * Use `create(DiagnoseResponseSchema)` to create a new message.
  */
 export const DiagnoseResponseSchema: GenMessage<DiagnoseResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 23);
+  messageDesc(file_dps_api_v1_api, 24);
 
 /**
  * @generated from message dps.api.v1.PublishOptions
@@ -1003,7 +1060,7 @@ export type PublishOptions = Message<"dps.api.v1.PublishOptions"> & {
  * Use `create(PublishOptionsSchema)` to create a new message.
  */
 export const PublishOptionsSchema: GenMessage<PublishOptions> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 24);
+  messageDesc(file_dps_api_v1_api, 25);
 
 /**
  * @generated from message dps.api.v1.PublishPathsRequest
@@ -1044,7 +1101,7 @@ export type PublishPathsRequest = Message<"dps.api.v1.PublishPathsRequest"> & {
  * Use `create(PublishPathsRequestSchema)` to create a new message.
  */
 export const PublishPathsRequestSchema: GenMessage<PublishPathsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 25);
+  messageDesc(file_dps_api_v1_api, 26);
 
 /**
  * @generated from message dps.api.v1.PublishPathsRequest.Source
@@ -1071,7 +1128,7 @@ export type PublishPathsRequest_Source = Message<"dps.api.v1.PublishPathsRequest
  * Use `create(PublishPathsRequest_SourceSchema)` to create a new message.
  */
 export const PublishPathsRequest_SourceSchema: GenMessage<PublishPathsRequest_Source> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 25, 0);
+  messageDesc(file_dps_api_v1_api, 26, 0);
 
 /**
  * @generated from message dps.api.v1.PublishDirectoryRequest
@@ -1093,7 +1150,7 @@ export type PublishDirectoryRequest = Message<"dps.api.v1.PublishDirectoryReques
  * Use `create(PublishDirectoryRequestSchema)` to create a new message.
  */
 export const PublishDirectoryRequestSchema: GenMessage<PublishDirectoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 26);
+  messageDesc(file_dps_api_v1_api, 27);
 
 /**
  * @generated from message dps.api.v1.PublishEvent
@@ -1140,7 +1197,7 @@ export type PublishEvent = Message<"dps.api.v1.PublishEvent"> & {
  * Use `create(PublishEventSchema)` to create a new message.
  */
 export const PublishEventSchema: GenMessage<PublishEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 27);
+  messageDesc(file_dps_api_v1_api, 28);
 
 /**
  * @generated from message dps.api.v1.AddedBatch
@@ -1157,7 +1214,7 @@ export type AddedBatch = Message<"dps.api.v1.AddedBatch"> & {
  * Use `create(AddedBatchSchema)` to create a new message.
  */
 export const AddedBatchSchema: GenMessage<AddedBatch> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 28);
+  messageDesc(file_dps_api_v1_api, 29);
 
 /**
  * @generated from message dps.api.v1.PublishProgress
@@ -1193,7 +1250,7 @@ export type PublishProgress = Message<"dps.api.v1.PublishProgress"> & {
  * Use `create(PublishProgressSchema)` to create a new message.
  */
 export const PublishProgressSchema: GenMessage<PublishProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 29);
+  messageDesc(file_dps_api_v1_api, 30);
 
 /**
  * @generated from message dps.api.v1.Added
@@ -1235,7 +1292,7 @@ export type Added = Message<"dps.api.v1.Added"> & {
  * Use `create(AddedSchema)` to create a new message.
  */
 export const AddedSchema: GenMessage<Added> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 30);
+  messageDesc(file_dps_api_v1_api, 31);
 
 /**
  * @generated from message dps.api.v1.PublishSummary
@@ -1289,7 +1346,7 @@ export type PublishSummary = Message<"dps.api.v1.PublishSummary"> & {
  * Use `create(PublishSummarySchema)` to create a new message.
  */
 export const PublishSummarySchema: GenMessage<PublishSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 31);
+  messageDesc(file_dps_api_v1_api, 32);
 
 /**
  * @generated from message dps.api.v1.Copy
@@ -1325,7 +1382,7 @@ export type Copy = Message<"dps.api.v1.Copy"> & {
  * Use `create(CopySchema)` to create a new message.
  */
 export const CopySchema: GenMessage<Copy> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 32);
+  messageDesc(file_dps_api_v1_api, 33);
 
 /**
  * Something the person should know that is no failure: a skipped socket, a peer that refused.
@@ -1354,7 +1411,7 @@ export type Notice = Message<"dps.api.v1.Notice"> & {
  * Use `create(NoticeSchema)` to create a new message.
  */
 export const NoticeSchema: GenMessage<Notice> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 33);
+  messageDesc(file_dps_api_v1_api, 34);
 
 /**
  * @generated from message dps.api.v1.FetchRequest
@@ -1390,7 +1447,7 @@ export type FetchRequest = Message<"dps.api.v1.FetchRequest"> & {
  * Use `create(FetchRequestSchema)` to create a new message.
  */
 export const FetchRequestSchema: GenMessage<FetchRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 34);
+  messageDesc(file_dps_api_v1_api, 35);
 
 /**
  * @generated from message dps.api.v1.FetchIntoRequest
@@ -1414,7 +1471,7 @@ export type FetchIntoRequest = Message<"dps.api.v1.FetchIntoRequest"> & {
  * Use `create(FetchIntoRequestSchema)` to create a new message.
  */
 export const FetchIntoRequestSchema: GenMessage<FetchIntoRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 35);
+  messageDesc(file_dps_api_v1_api, 36);
 
 /**
  * @generated from message dps.api.v1.FetchEvent
@@ -1449,7 +1506,7 @@ export type FetchEvent = Message<"dps.api.v1.FetchEvent"> & {
  * Use `create(FetchEventSchema)` to create a new message.
  */
 export const FetchEventSchema: GenMessage<FetchEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 36);
+  messageDesc(file_dps_api_v1_api, 37);
 
 /**
  * @generated from message dps.api.v1.FetchProgress
@@ -1471,7 +1528,7 @@ export type FetchProgress = Message<"dps.api.v1.FetchProgress"> & {
  * Use `create(FetchProgressSchema)` to create a new message.
  */
 export const FetchProgressSchema: GenMessage<FetchProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 37);
+  messageDesc(file_dps_api_v1_api, 38);
 
 /**
  * @generated from message dps.api.v1.FetchSummary
@@ -1517,7 +1574,7 @@ export type FetchSummary = Message<"dps.api.v1.FetchSummary"> & {
  * Use `create(FetchSummarySchema)` to create a new message.
  */
 export const FetchSummarySchema: GenMessage<FetchSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 38);
+  messageDesc(file_dps_api_v1_api, 39);
 
 /**
  * @generated from message dps.api.v1.ReadSmallFilesRequest
@@ -1539,7 +1596,7 @@ export type ReadSmallFilesRequest = Message<"dps.api.v1.ReadSmallFilesRequest"> 
  * Use `create(ReadSmallFilesRequestSchema)` to create a new message.
  */
 export const ReadSmallFilesRequestSchema: GenMessage<ReadSmallFilesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 39);
+  messageDesc(file_dps_api_v1_api, 40);
 
 /**
  * @generated from message dps.api.v1.ReadSmallFilesResponse
@@ -1558,7 +1615,7 @@ export type ReadSmallFilesResponse = Message<"dps.api.v1.ReadSmallFilesResponse"
  * Use `create(ReadSmallFilesResponseSchema)` to create a new message.
  */
 export const ReadSmallFilesResponseSchema: GenMessage<ReadSmallFilesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 40);
+  messageDesc(file_dps_api_v1_api, 41);
 
 /**
  * @generated from message dps.api.v1.SmallFile
@@ -1575,7 +1632,7 @@ export type SmallFile = Message<"dps.api.v1.SmallFile"> & {
  * Use `create(SmallFileSchema)` to create a new message.
  */
 export const SmallFileSchema: GenMessage<SmallFile> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 41);
+  messageDesc(file_dps_api_v1_api, 42);
 
 /**
  * @generated from message dps.api.v1.ListChunksResponse
@@ -1592,7 +1649,7 @@ export type ListChunksResponse = Message<"dps.api.v1.ListChunksResponse"> & {
  * Use `create(ListChunksResponseSchema)` to create a new message.
  */
 export const ListChunksResponseSchema: GenMessage<ListChunksResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 42);
+  messageDesc(file_dps_api_v1_api, 43);
 
 /**
  * @generated from message dps.api.v1.ChunkPlace
@@ -1633,7 +1690,7 @@ export type ChunkPlace = Message<"dps.api.v1.ChunkPlace"> & {
  * Use `create(ChunkPlaceSchema)` to create a new message.
  */
 export const ChunkPlaceSchema: GenMessage<ChunkPlace> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 43);
+  messageDesc(file_dps_api_v1_api, 44);
 
 /**
  * @generated from message dps.api.v1.ListRequest
@@ -1655,7 +1712,7 @@ export type ListRequest = Message<"dps.api.v1.ListRequest"> & {
  * Use `create(ListRequestSchema)` to create a new message.
  */
 export const ListRequestSchema: GenMessage<ListRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 44);
+  messageDesc(file_dps_api_v1_api, 45);
 
 /**
  * @generated from message dps.api.v1.Entry
@@ -1710,7 +1767,7 @@ export type Entry = Message<"dps.api.v1.Entry"> & {
  * Use `create(EntrySchema)` to create a new message.
  */
 export const EntrySchema: GenMessage<Entry> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 45);
+  messageDesc(file_dps_api_v1_api, 46);
 
 /**
  * @generated from message dps.api.v1.StatRequest
@@ -1732,7 +1789,7 @@ export type StatRequest = Message<"dps.api.v1.StatRequest"> & {
  * Use `create(StatRequestSchema)` to create a new message.
  */
 export const StatRequestSchema: GenMessage<StatRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 46);
+  messageDesc(file_dps_api_v1_api, 47);
 
 /**
  * @generated from message dps.api.v1.StatResponse
@@ -1815,7 +1872,7 @@ export type StatResponse = Message<"dps.api.v1.StatResponse"> & {
  * Use `create(StatResponseSchema)` to create a new message.
  */
 export const StatResponseSchema: GenMessage<StatResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 47);
+  messageDesc(file_dps_api_v1_api, 48);
 
 /**
  * @generated from message dps.api.v1.OfferToIpfsRequest
@@ -1832,7 +1889,7 @@ export type OfferToIpfsRequest = Message<"dps.api.v1.OfferToIpfsRequest"> & {
  * Use `create(OfferToIpfsRequestSchema)` to create a new message.
  */
 export const OfferToIpfsRequestSchema: GenMessage<OfferToIpfsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 48);
+  messageDesc(file_dps_api_v1_api, 49);
 
 /**
  * @generated from message dps.api.v1.OfferToIpfsResponse
@@ -1858,7 +1915,7 @@ export type OfferToIpfsResponse = Message<"dps.api.v1.OfferToIpfsResponse"> & {
  * Use `create(OfferToIpfsResponseSchema)` to create a new message.
  */
 export const OfferToIpfsResponseSchema: GenMessage<OfferToIpfsResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 49);
+  messageDesc(file_dps_api_v1_api, 50);
 
 /**
  * @generated from message dps.api.v1.PinAddRequest
@@ -1909,7 +1966,7 @@ export type PinAddRequest = Message<"dps.api.v1.PinAddRequest"> & {
  * Use `create(PinAddRequestSchema)` to create a new message.
  */
 export const PinAddRequestSchema: GenMessage<PinAddRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 50);
+  messageDesc(file_dps_api_v1_api, 51);
 
 /**
  * @generated from message dps.api.v1.PinRemoveRequest
@@ -1926,7 +1983,7 @@ export type PinRemoveRequest = Message<"dps.api.v1.PinRemoveRequest"> & {
  * Use `create(PinRemoveRequestSchema)` to create a new message.
  */
 export const PinRemoveRequestSchema: GenMessage<PinRemoveRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 51);
+  messageDesc(file_dps_api_v1_api, 52);
 
 /**
  * @generated from message dps.api.v1.PinRemoveResponse
@@ -1939,7 +1996,7 @@ export type PinRemoveResponse = Message<"dps.api.v1.PinRemoveResponse"> & {
  * Use `create(PinRemoveResponseSchema)` to create a new message.
  */
 export const PinRemoveResponseSchema: GenMessage<PinRemoveResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 52);
+  messageDesc(file_dps_api_v1_api, 53);
 
 /**
  * @generated from message dps.api.v1.PinListRequest
@@ -1952,7 +2009,7 @@ export type PinListRequest = Message<"dps.api.v1.PinListRequest"> & {
  * Use `create(PinListRequestSchema)` to create a new message.
  */
 export const PinListRequestSchema: GenMessage<PinListRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 53);
+  messageDesc(file_dps_api_v1_api, 54);
 
 /**
  * @generated from message dps.api.v1.Pin
@@ -2003,7 +2060,7 @@ export type Pin = Message<"dps.api.v1.Pin"> & {
  * Use `create(PinSchema)` to create a new message.
  */
 export const PinSchema: GenMessage<Pin> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 54);
+  messageDesc(file_dps_api_v1_api, 55);
 
 /**
  * @generated from message dps.api.v1.KeepFolderRequest
@@ -2022,7 +2079,7 @@ export type KeepFolderRequest = Message<"dps.api.v1.KeepFolderRequest"> & {
  * Use `create(KeepFolderRequestSchema)` to create a new message.
  */
 export const KeepFolderRequestSchema: GenMessage<KeepFolderRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 55);
+  messageDesc(file_dps_api_v1_api, 56);
 
 /**
  * @generated from message dps.api.v1.ReleaseFolderRequest
@@ -2039,7 +2096,7 @@ export type ReleaseFolderRequest = Message<"dps.api.v1.ReleaseFolderRequest"> & 
  * Use `create(ReleaseFolderRequestSchema)` to create a new message.
  */
 export const ReleaseFolderRequestSchema: GenMessage<ReleaseFolderRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 56);
+  messageDesc(file_dps_api_v1_api, 57);
 
 /**
  * @generated from message dps.api.v1.ReleaseFolderResponse
@@ -2052,7 +2109,7 @@ export type ReleaseFolderResponse = Message<"dps.api.v1.ReleaseFolderResponse"> 
  * Use `create(ReleaseFolderResponseSchema)` to create a new message.
  */
 export const ReleaseFolderResponseSchema: GenMessage<ReleaseFolderResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 57);
+  messageDesc(file_dps_api_v1_api, 58);
 
 /**
  * @generated from message dps.api.v1.KeptFoldersRequest
@@ -2065,7 +2122,7 @@ export type KeptFoldersRequest = Message<"dps.api.v1.KeptFoldersRequest"> & {
  * Use `create(KeptFoldersRequestSchema)` to create a new message.
  */
 export const KeptFoldersRequestSchema: GenMessage<KeptFoldersRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 58);
+  messageDesc(file_dps_api_v1_api, 59);
 
 /**
  * @generated from message dps.api.v1.KeptFoldersResponse
@@ -2082,7 +2139,7 @@ export type KeptFoldersResponse = Message<"dps.api.v1.KeptFoldersResponse"> & {
  * Use `create(KeptFoldersResponseSchema)` to create a new message.
  */
 export const KeptFoldersResponseSchema: GenMessage<KeptFoldersResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 59);
+  messageDesc(file_dps_api_v1_api, 60);
 
 /**
  * @generated from message dps.api.v1.KeptFolder
@@ -2123,7 +2180,7 @@ export type KeptFolder = Message<"dps.api.v1.KeptFolder"> & {
  * Use `create(KeptFolderSchema)` to create a new message.
  */
 export const KeptFolderSchema: GenMessage<KeptFolder> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 60);
+  messageDesc(file_dps_api_v1_api, 61);
 
 /**
  * @generated from message dps.api.v1.CollectRequest
@@ -2154,7 +2211,7 @@ export type CollectRequest = Message<"dps.api.v1.CollectRequest"> & {
  * Use `create(CollectRequestSchema)` to create a new message.
  */
 export const CollectRequestSchema: GenMessage<CollectRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 61);
+  messageDesc(file_dps_api_v1_api, 62);
 
 /**
  * @generated from message dps.api.v1.CollectEvent
@@ -2183,7 +2240,7 @@ export type CollectEvent = Message<"dps.api.v1.CollectEvent"> & {
  * Use `create(CollectEventSchema)` to create a new message.
  */
 export const CollectEventSchema: GenMessage<CollectEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 62);
+  messageDesc(file_dps_api_v1_api, 63);
 
 /**
  * @generated from message dps.api.v1.CollectProgress
@@ -2205,7 +2262,7 @@ export type CollectProgress = Message<"dps.api.v1.CollectProgress"> & {
  * Use `create(CollectProgressSchema)` to create a new message.
  */
 export const CollectProgressSchema: GenMessage<CollectProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 63);
+  messageDesc(file_dps_api_v1_api, 64);
 
 /**
  * @generated from message dps.api.v1.CollectSummary
@@ -2239,7 +2296,7 @@ export type CollectSummary = Message<"dps.api.v1.CollectSummary"> & {
  * Use `create(CollectSummarySchema)` to create a new message.
  */
 export const CollectSummarySchema: GenMessage<CollectSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 64);
+  messageDesc(file_dps_api_v1_api, 65);
 
 /**
  * Chunks that nothing refers to, kept for unfinished work.
@@ -2289,7 +2346,7 @@ export type LeasedSpace = Message<"dps.api.v1.LeasedSpace"> & {
  * Use `create(LeasedSpaceSchema)` to create a new message.
  */
 export const LeasedSpaceSchema: GenMessage<LeasedSpace> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 65);
+  messageDesc(file_dps_api_v1_api, 66);
 
 /**
  * @generated from message dps.api.v1.VerifyRequest
@@ -2316,7 +2373,7 @@ export type VerifyRequest = Message<"dps.api.v1.VerifyRequest"> & {
  * Use `create(VerifyRequestSchema)` to create a new message.
  */
 export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 66);
+  messageDesc(file_dps_api_v1_api, 67);
 
 /**
  * @generated from message dps.api.v1.VerifyEvent
@@ -2351,7 +2408,7 @@ export type VerifyEvent = Message<"dps.api.v1.VerifyEvent"> & {
  * Use `create(VerifyEventSchema)` to create a new message.
  */
 export const VerifyEventSchema: GenMessage<VerifyEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 67);
+  messageDesc(file_dps_api_v1_api, 68);
 
 /**
  * @generated from message dps.api.v1.VerifyProgress
@@ -2378,7 +2435,7 @@ export type VerifyProgress = Message<"dps.api.v1.VerifyProgress"> & {
  * Use `create(VerifyProgressSchema)` to create a new message.
  */
 export const VerifyProgressSchema: GenMessage<VerifyProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 68);
+  messageDesc(file_dps_api_v1_api, 69);
 
 /**
  * @generated from message dps.api.v1.Damaged
@@ -2412,7 +2469,7 @@ export type Damaged = Message<"dps.api.v1.Damaged"> & {
  * Use `create(DamagedSchema)` to create a new message.
  */
 export const DamagedSchema: GenMessage<Damaged> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 69);
+  messageDesc(file_dps_api_v1_api, 70);
 
 /**
  * @generated from message dps.api.v1.VerifySummary
@@ -2439,7 +2496,7 @@ export type VerifySummary = Message<"dps.api.v1.VerifySummary"> & {
  * Use `create(VerifySummarySchema)` to create a new message.
  */
 export const VerifySummarySchema: GenMessage<VerifySummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 70);
+  messageDesc(file_dps_api_v1_api, 71);
 
 /**
  * Carried as an error detail, so that a client can show the hint and use the exit code.
@@ -2463,7 +2520,7 @@ export type ErrorInfo = Message<"dps.api.v1.ErrorInfo"> & {
  * Use `create(ErrorInfoSchema)` to create a new message.
  */
 export const ErrorInfoSchema: GenMessage<ErrorInfo> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 71);
+  messageDesc(file_dps_api_v1_api, 72);
 
 /**
  * @generated from service dps.api.v1.NodeService

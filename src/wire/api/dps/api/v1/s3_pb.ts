@@ -6,13 +6,15 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { PublicBucket } from "./api_pb.js";
+import { file_dps_api_v1_api } from "./api_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file dps/api/v1/s3.proto.
  */
 export const file_dps_api_v1_s3: GenFile = /*@__PURE__*/
-  fileDesc("ChNkcHMvYXBpL3YxL3MzLnByb3RvEgpkcHMuYXBpLnYxIjMKEENyZWF0ZUtleVJlcXVlc3QSDAoEcGF0aBgBIAEoCRIRCglyZWFkX29ubHkYAiABKAgiUQoRQ3JlYXRlS2V5UmVzcG9uc2USCgoCaWQYASABKAkSDgoGc2VjcmV0GAIgASgJEhAKCGVuZHBvaW50GAMgASgJEg4KBnJlZ2lvbhgEIAEoCSIRCg9MaXN0S2V5c1JlcXVlc3QiMwoQTGlzdEtleXNSZXNwb25zZRIfCgRrZXlzGAEgAygLMhEuZHBzLmFwaS52MS5TM0tleSJFCgVTM0tleRIKCgJpZBgBIAEoCRIMCgRwYXRoGAIgASgJEhEKCXJlYWRfb25seRgDIAEoCBIPCgdjcmVhdGVkGAQgASgJIh4KEFJlbW92ZUtleVJlcXVlc3QSCgoCaWQYASABKAkiEwoRUmVtb3ZlS2V5UmVzcG9uc2Uy6wEKCVMzU2VydmljZRJICglDcmVhdGVLZXkSHC5kcHMuYXBpLnYxLkNyZWF0ZUtleVJlcXVlc3QaHS5kcHMuYXBpLnYxLkNyZWF0ZUtleVJlc3BvbnNlEkoKCExpc3RLZXlzEhsuZHBzLmFwaS52MS5MaXN0S2V5c1JlcXVlc3QaHC5kcHMuYXBpLnYxLkxpc3RLZXlzUmVzcG9uc2UiA5ACARJICglSZW1vdmVLZXkSHC5kcHMuYXBpLnYxLlJlbW92ZUtleVJlcXVlc3QaHS5kcHMuYXBpLnYxLlJlbW92ZUtleVJlc3BvbnNlYgZwcm90bzM");
+  fileDesc("ChNkcHMvYXBpL3YxL3MzLnByb3RvEgpkcHMuYXBpLnYxIjMKEENyZWF0ZUtleVJlcXVlc3QSDAoEcGF0aBgBIAEoCRIRCglyZWFkX29ubHkYAiABKAgiUQoRQ3JlYXRlS2V5UmVzcG9uc2USCgoCaWQYASABKAkSDgoGc2VjcmV0GAIgASgJEhAKCGVuZHBvaW50GAMgASgJEg4KBnJlZ2lvbhgEIAEoCSIRCg9MaXN0S2V5c1JlcXVlc3QiMwoQTGlzdEtleXNSZXNwb25zZRIfCgRrZXlzGAEgAygLMhEuZHBzLmFwaS52MS5TM0tleSJFCgVTM0tleRIKCgJpZBgBIAEoCRIMCgRwYXRoGAIgASgJEhEKCXJlYWRfb25seRgDIAEoCBIPCgdjcmVhdGVkGAQgASgJIh4KEFJlbW92ZUtleVJlcXVlc3QSCgoCaWQYASABKAkiEwoRUmVtb3ZlS2V5UmVzcG9uc2UiIQoRTGlzdFB1YmxpY1JlcXVlc3QSDAoEcGF0aBgBIAEoCSJUChJMaXN0UHVibGljUmVzcG9uc2USKQoHYnVja2V0cxgBIAMoCzIYLmRwcy5hcGkudjEuUHVibGljQnVja2V0EhMKC2lzX3JlYWRhYmxlGAIgASgIIicKFVdpdGhkcmF3UHVibGljUmVxdWVzdBIOCgZidWNrZXQYASABKAkiGAoWV2l0aGRyYXdQdWJsaWNSZXNwb25zZTKWAwoJUzNTZXJ2aWNlEkgKCUNyZWF0ZUtleRIcLmRwcy5hcGkudjEuQ3JlYXRlS2V5UmVxdWVzdBodLmRwcy5hcGkudjEuQ3JlYXRlS2V5UmVzcG9uc2USSgoITGlzdEtleXMSGy5kcHMuYXBpLnYxLkxpc3RLZXlzUmVxdWVzdBocLmRwcy5hcGkudjEuTGlzdEtleXNSZXNwb25zZSIDkAIBEkgKCVJlbW92ZUtleRIcLmRwcy5hcGkudjEuUmVtb3ZlS2V5UmVxdWVzdBodLmRwcy5hcGkudjEuUmVtb3ZlS2V5UmVzcG9uc2USUAoKTGlzdFB1YmxpYxIdLmRwcy5hcGkudjEuTGlzdFB1YmxpY1JlcXVlc3QaHi5kcHMuYXBpLnYxLkxpc3RQdWJsaWNSZXNwb25zZSIDkAIBElcKDldpdGhkcmF3UHVibGljEiEuZHBzLmFwaS52MS5XaXRoZHJhd1B1YmxpY1JlcXVlc3QaIi5kcHMuYXBpLnYxLldpdGhkcmF3UHVibGljUmVzcG9uc2ViBnByb3RvMw", [file_dps_api_v1_api]);
 
 /**
  * @generated from message dps.api.v1.CreateKeyRequest
@@ -169,6 +171,81 @@ export const RemoveKeyResponseSchema: GenMessage<RemoveKeyResponse> = /*@__PURE_
   messageDesc(file_dps_api_v1_s3, 6);
 
 /**
+ * @generated from message dps.api.v1.ListPublicRequest
+ */
+export type ListPublicRequest = Message<"dps.api.v1.ListPublicRequest"> & {
+  /**
+   * Optional: the path of a file, for `is_readable`.
+   *
+   * @generated from field: string path = 1;
+   */
+  path: string;
+};
+
+/**
+ * Describes the message dps.api.v1.ListPublicRequest.
+ * Use `create(ListPublicRequestSchema)` to create a new message.
+ */
+export const ListPublicRequestSchema: GenMessage<ListPublicRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_s3, 7);
+
+/**
+ * @generated from message dps.api.v1.ListPublicResponse
+ */
+export type ListPublicResponse = Message<"dps.api.v1.ListPublicResponse"> & {
+  /**
+   * @generated from field: repeated dps.api.v1.PublicBucket buckets = 1;
+   */
+  buckets: PublicBucket[];
+
+  /**
+   * Whether anybody may read that file.
+   *
+   * @generated from field: bool is_readable = 2;
+   */
+  isReadable: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.ListPublicResponse.
+ * Use `create(ListPublicResponseSchema)` to create a new message.
+ */
+export const ListPublicResponseSchema: GenMessage<ListPublicResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_s3, 8);
+
+/**
+ * @generated from message dps.api.v1.WithdrawPublicRequest
+ */
+export type WithdrawPublicRequest = Message<"dps.api.v1.WithdrawPublicRequest"> & {
+  /**
+   * The name of the bucket, like `photos`.
+   *
+   * @generated from field: string bucket = 1;
+   */
+  bucket: string;
+};
+
+/**
+ * Describes the message dps.api.v1.WithdrawPublicRequest.
+ * Use `create(WithdrawPublicRequestSchema)` to create a new message.
+ */
+export const WithdrawPublicRequestSchema: GenMessage<WithdrawPublicRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_s3, 9);
+
+/**
+ * @generated from message dps.api.v1.WithdrawPublicResponse
+ */
+export type WithdrawPublicResponse = Message<"dps.api.v1.WithdrawPublicResponse"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.WithdrawPublicResponse.
+ * Use `create(WithdrawPublicResponseSchema)` to create a new message.
+ */
+export const WithdrawPublicResponseSchema: GenMessage<WithdrawPublicResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_s3, 10);
+
+/**
  * @generated from service dps.api.v1.S3Service
  */
 export const S3Service: GenService<{
@@ -195,6 +272,26 @@ export const S3Service: GenService<{
     methodKind: "unary";
     input: typeof RemoveKeyRequestSchema;
     output: typeof RemoveKeyResponseSchema;
+  },
+  /**
+   * Lists the buckets in which anybody may do something.
+   *
+   * @generated from rpc dps.api.v1.S3Service.ListPublic
+   */
+  listPublic: {
+    methodKind: "unary";
+    input: typeof ListPublicRequestSchema;
+    output: typeof ListPublicResponseSchema;
+  },
+  /**
+   * Ends the policy of a bucket, and the ACL `public-read` of the bucket and of all its objects.
+   *
+   * @generated from rpc dps.api.v1.S3Service.WithdrawPublic
+   */
+  withdrawPublic: {
+    methodKind: "unary";
+    input: typeof WithdrawPublicRequestSchema;
+    output: typeof WithdrawPublicResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_dps_api_v1_s3, 0);

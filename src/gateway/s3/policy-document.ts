@@ -1,0 +1,149 @@
+/**
+ * Reads a bucket policy. Only statements that allow something to everybody can be enforced, so a policy with any other
+ * part is refused whole. Pure. Source: the IAM JSON policy reference of AWS.
+ */
+import * as z from 'zod/mini'
+import {
+  GRANTS_MAX,
+  PUBLIC_ACTIONS,
+  type PublicAction,
+  type PublicGrant,
+} from '../../metadata/index.js'
+import { S3Error } from './errors.js'
+
+/** As at AWS. */
+const POLICY_BYTES_MAX = 20 * 1024
+/** For all patterns together. Several actions with the same resources multiply them. */
+const PATTERNS_BYTES_MAX = 128 * 1024
+const ON_BUCKET: readonly PublicAction[] = [
+  'ListBucket',
+  'ListBucketMultipartUploads',
+  'GetBucketLocation',
+]
+
+/** The policy language allows a single value instead of each list. */
+const listOf = <T extends z.ZodMiniType>(item: T) =>
+  z.pipe(
+    z.transform((value) => (value === undefined || Array.isArray(value) ? value : [value])),
+    z.array(item, 'is missing'),
+  )
+
+/** An object that has no other fields. */
+const only = <T extends z.core.$ZodLooseShape>(shape: T) =>
+  z.strictObject(shape, {
+    error: (issue) =>
+      issue.code === 'unrecognized_keys'
+        ? `has ${issue.keys.join(', ')}, but can only have ${Object.keys(shape).join(', ')}`
+        : 'must be an object',
+  })
+
+const TEXT = z.string('must be a text')
+const EVERYBODY = 'must be "*". For single programs, create keys: dps-node s3 key create --path'
+const PREFIXES = z.optional(only({ 's3:prefix': listOf(TEXT) }))
+
+const STATEMENT = only({
+  Sid: z.optional(TEXT),
+  Effect: z.literal('Allow', 'must be "Allow". Allow only the prefixes that are public'),
+  Principal: z.union(
+    [z.literal('*'), z.strictObject({ AWS: z.union([z.literal('*'), z.tuple([z.literal('*')])]) })],
+    EVERYBODY,
+  ),
+  Action: listOf(TEXT),
+  Resource: listOf(TEXT),
+  Condition: z.optional(only({ StringEquals: PREFIXES, StringLike: PREFIXES })),
+})
+
+const POLICY = only({
+  Version: z.optional(z.enum(['2012-10-17', '2008-10-17'], 'must be "2012-10-17"')),
+  Id: z.optional(TEXT),
+  // MinIO's programs write it like this.
+  ID: z.optional(TEXT),
+  Statement: listOf(STATEMENT),
+})
+
+/** Returns what the policy grants, without duplicates. @throws S3Error `MalformedPolicy` */
+export function grantsOfPolicy(text: string, bucket: string): PublicGrant[] {
+  if (Buffer.byteLength(text) > POLICY_BYTES_MAX) throw refused('It is larger than 20 KiB')
+  const { data, error } = POLICY.safeParse(jsonOf(text))
+  if (data === undefined) {
+    const { path, message } = error.issues.find(isUnknownField) ?? error.issues[0]!
+    throw refused(`${z.core.toDotPath(path) || 'It'} ${message}`)
+  }
+  const all = data.Statement.flatMap((statement) => grantsOf(statement, bucket))
+  const grants = [...new Map(all.map((each) => [`${each.action} ${each.pattern}`, each])).values()]
+  const bytes = grants.reduce((sum, { pattern }) => sum + Buffer.byteLength(pattern), 0)
+  if (grants.length <= GRANTS_MAX && bytes <= PATTERNS_BYTES_MAX) return grants
+  throw refused('It has too many resources')
+}
+
+/** `NotPrincipal` explains more than the `Principal` that is then missing. */
+function isUnknownField({ code }: z.core.$ZodIssue): boolean {
+  return code === 'unrecognized_keys'
+}
+
+function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    throw refused('It is not valid JSON')
+  }
+}
+
+function grantsOf(statement: z.infer<typeof STATEMENT>, bucket: string): PublicGrant[] {
+  const actions = [...new Set(statement.Action.map(actionOf))]
+  const resources = statement.Resource.map((resource) => keysOf(resource, bucket))
+  const keys = resources.filter((each) => each !== undefined)
+  const hasBucket = resources.includes(undefined)
+  const prefixes = prefixesOf(statement.Condition)
+  const grants = actions.flatMap((action) => {
+    if (prefixes !== undefined && !action.startsWith('ListBucket')) {
+      // Such a request has no prefix, so it never meets the condition.
+      return []
+    }
+    const patterns = !ON_BUCKET.includes(action) ? keys : hasBucket ? (prefixes ?? ['*']) : []
+    return patterns.map((pattern) => ({ action, pattern }))
+  })
+  if (grants.length > 0) return grants
+  const arn = `arn:aws:s3:::${bucket}`
+  throw refused(
+    `A statement allows nothing. s3:ListBucket needs the resource ${arn}, and actions on objects need one like ${arn}/* and no condition`,
+  )
+}
+
+function actionOf(name: string): PublicAction {
+  const action = PUBLIC_ACTIONS.find((each) => `s3:${each}`.toLowerCase() === name.toLowerCase())
+  if (action !== undefined) return action
+  const all = PUBLIC_ACTIONS.map((each) => `s3:${each}`).join(', ')
+  throw refused(`The action ${name} can't be public. These can: ${all}`)
+}
+
+/** The pattern of the keys. Undefined for the bucket itself. */
+function keysOf(resource: string, bucket: string): string | undefined {
+  const arn = `arn:aws:s3:::${bucket}`
+  if (resource === arn) return undefined
+  if (resource.startsWith(`${arn}/`)) return patternOf(resource.slice(arn.length + 1))
+  throw refused(`The resource ${resource} is not ${arn} or below it`)
+}
+
+/** Undefined without a condition. */
+function prefixesOf(condition: z.infer<typeof STATEMENT>['Condition']): string[] | undefined {
+  const equal = condition?.StringEquals?.['s3:prefix']
+  const like = condition?.StringLike?.['s3:prefix']
+  if (equal !== undefined && like !== undefined) {
+    throw refused('StringEquals and StringLike need a statement each')
+  }
+  if (equal?.some((prefix) => prefix.includes('*'))) {
+    throw refused('A prefix with a * needs StringLike, not StringEquals')
+  }
+  return (equal ?? like)?.map(patternOf)
+}
+
+function patternOf(text: string): string {
+  const pattern = text.replace(/\*+$/, '*')
+  if (!/\*.|\?|\$\{|\p{Surrogate}/su.test(pattern)) return pattern
+  throw refused(`${text} has a variable or a wildcard. Only a * at the end is possible`)
+}
+
+function refused(why: string): S3Error {
+  return new S3Error('MalformedPolicy', `The policy was not set. ${why}.`)
+}

@@ -1,0 +1,170 @@
+/**
+ * Requests that rely on what a bucket allows everybody: those without a signature, and those of keys for other folders.
+ * They never reach versions, tags, locks or the source of a copy.
+ */
+import { LRUCache } from 'lru-cache'
+import { DpsError } from '../../base/index.js'
+import { type Buckets, checkRoom, type PublicRights, type Room } from '../../files/index.js'
+import type { PublicAction } from '../../metadata/index.js'
+import { networkOf } from '../access/login-limits.js'
+import { canSee, isAnonymous, mayUse } from '../access/principal.js'
+import type { ApiCall } from '../api/api-call.js'
+import { S3Error } from './errors.js'
+import type { S3Request } from './request.js'
+
+/** What a request wants to do. */
+export interface Wanted {
+  /** Undefined: the operation is never public. */
+  action: PublicAction | undefined
+  /** The keys of the objects, or the prefix of a listing. */
+  keys: readonly string[]
+  /** What an access key needs for it. Empty: it only needs to see the bucket. */
+  paths: readonly string[]
+}
+
+/** Public changes from one address in a minute. */
+const CHANGES_MAX = 1200
+const ADDRESSES_MAX = 10_000
+const NEVER_PUBLIC = /^x-amz-(copy-source|tagging$|object-lock-|bypass-governance-retention$)/
+/** The answer to these tells something about the stored object. */
+const CONDITIONS = /^(x-amz-)?if-match/
+
+/** The public uploads to one bucket that run on this node. */
+interface Arrivals {
+  calls: number
+  receivedBytes: number
+  /** The part of `receivedBytes` whose calls have ended. The state has counted those that were stored. */
+  endedBytes: number
+}
+
+interface PublicCall {
+  request: S3Request
+  wanted: Wanted
+  upload?: { room: Room; arrivals: Arrivals; endedBefore: number; ownBytes: number }
+}
+
+export class PublicCalls {
+  readonly #buckets: Pick<Buckets, 'public' | 'object'>
+  readonly #running = new Map<ApiCall, PublicCall>()
+  readonly #arrivals = new Map<string, Arrivals>()
+  readonly #changes = new LRUCache<string, number>({
+    max: ADDRESSES_MAX,
+    ttl: 60_000,
+    noUpdateTTL: true,
+  })
+  #unhook: (() => void) | undefined
+
+  constructor(buckets: Pick<Buckets, 'public' | 'object'>) {
+    this.#buckets = buckets
+  }
+
+  /**
+   * Names the paths of the call, and lets it use the rights of everybody if its own are not enough. Call {@link leave} at its
+   * end. @throws PERMISSION_DENIED, RESOURCE_EXHAUSTED
+   */
+  async authorise(request: S3Request, wanted: Wanted): Promise<void> {
+    const { call, bucket } = request
+    const { principal } = call
+    const { action, paths } = wanted
+    const hasOwnRights =
+      !isAnonymous(principal) &&
+      canSee(principal, `/${bucket}`) &&
+      paths.every((path) => mayUse(principal, path))
+    if (hasOwnRights || action === undefined || !(await this.#enter(request, wanted))) {
+      call.usePaths(isAnonymous(principal) && paths.length === 0 ? [`/${bucket}`] : paths)
+      return
+    }
+    call.usePublicPaths(paths)
+    if (call.verb === 'write') this.#countChange(call.from)
+    if (action === 'PutObject') await this.#beginUpload(this.#running.get(call)!)
+  }
+
+  leave(call: ApiCall): void {
+    const { request, upload } = this.#running.get(call) ?? {}
+    if (request === undefined) return
+    this.#running.delete(call)
+    if (upload !== undefined) {
+      upload.arrivals.endedBytes += upload.ownBytes
+      if (--upload.arrivals.calls === 0) this.#arrivals.delete(request.bucket)
+    }
+    if (this.#running.size > 0) return
+    this.#unhook?.()
+    this.#unhook = undefined
+  }
+
+  /** Ends the bytes of a public upload with an error as soon as it and those beside it exceed the room. */
+  within(call: ApiCall, source: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+    const upload = this.#running.get(call)?.upload
+    if (upload === undefined) return source
+    return (async function* () {
+      for await (const piece of source) {
+        const { room, arrivals, endedBefore } = upload
+        checkRoom(room, arrivals.receivedBytes + piece.byteLength - endedBefore)
+        arrivals.receivedBytes += piece.byteLength
+        upload.ownBytes += piece.byteLength
+        yield piece
+      }
+    })()
+  }
+
+  /** The read is linearizable, so a withdrawal holds on all nodes as soon as it is answered. */
+  async #enter(request: S3Request, wanted: Wanted): Promise<boolean> {
+    const { call, bucket } = request
+    const { public: buckets } = this.#buckets
+    this.#running.set(call, { request, wanted })
+    this.#unhook ??= buckets.onChange(() => this.#endWithdrawn())
+    return this.#isAllowed({ request, wanted }, await buckets.rights(bucket, call.options))
+  }
+
+  #endWithdrawn(): void {
+    for (const [call, running] of this.#running) {
+      if (!call.isPublic) continue
+      this.#buckets.public
+        .rights(running.request.bucket, { stale: true })
+        .then((rights) => this.#isAllowed(running, rights))
+        .catch(() => false)
+        .then((isAllowed) => isAllowed || call.cancel(new S3Error('AccessDenied')))
+    }
+  }
+
+  async #isAllowed({ request, wanted }: PublicCall, rights: PublicRights): Promise<boolean> {
+    const { http, bucket, key, call } = request
+    const { action, keys } = wanted
+    const headers = Object.keys(http.request.headers)
+    const allows = (action: PublicAction) =>
+      keys.length > 0 && keys.every((each) => rights.allows(action, each))
+    if (http.query.get('versionId') || headers.some((name) => NEVER_PUBLIC.test(name))) return false
+    if (action !== 'GetObject') {
+      const needsRead = call.verb === 'write' && headers.some((name) => CONDITIONS.test(name))
+      return allows(action!) && (!needsRead || allows('GetObject'))
+    }
+    if (allows(action)) return true
+    if (rights.access.objectAclsSince === 0 && !allows('ListBucket')) return false
+    const options = { ...call.options, stale: true }
+    const object = await this.#buckets.object(bucket, key, options)
+    // Who may list the key may also learn that it is missing.
+    return object === undefined ? allows('ListBucket') : rights.hasPublicAcl(object)
+  }
+
+  #countChange(address: string): void {
+    const network = networkOf(address)
+    const count = (this.#changes.get(network) ?? 0) + 1
+    this.#changes.set(network, count)
+    if (count <= CHANGES_MAX) return
+    const what = `more than ${CHANGES_MAX} changes in a minute from your address without a key`
+    throw new DpsError('RESOURCE_EXHAUSTED', what, { hint: 'wait a minute' })
+  }
+
+  async #beginUpload(running: PublicCall): Promise<void> {
+    const { bucket, call } = running.request
+    // The parts are counted already.
+    if (call.name === 'S3/CompleteMultipartUpload') return
+    const arrivals = this.#arrivals.get(bucket) ?? { calls: 0, receivedBytes: 0, endedBytes: 0 }
+    this.#arrivals.set(bucket, arrivals)
+    arrivals.calls++
+    const none: Room = { bytes: 0, problem: new S3Error('AccessDenied') }
+    running.upload = { room: none, arrivals, endedBefore: arrivals.endedBytes, ownBytes: 0 }
+    const options = { ...call.options, beginsUpload: call.name === 'S3/CreateMultipartUpload' }
+    running.upload.room = await this.#buckets.public.room(bucket, running.wanted.keys[0]!, options)
+  }
+}

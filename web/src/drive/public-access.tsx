@@ -1,0 +1,77 @@
+/** Shows what anybody may do through S3, without a key. */
+import type { Entry } from '../api/drive'
+import { listPublic, type PublicBucket } from '../api/public'
+import { useIsAdmin } from '../state/person'
+import {
+  bucketOfPath,
+  describePublic,
+  isMarkedPublic,
+  makePrivate,
+  nameOfBucket,
+  publicBuckets,
+} from '../state/public'
+import { useStore } from '../state/store'
+import { useAnswer } from '../state/use-answer'
+import { Icon } from '../ui/icons'
+
+export function useIsPublic(entry: Entry): boolean {
+  return isMarkedPublic(useStore(publicBuckets), entry)
+}
+
+export function PublicMark() {
+  return (
+    <span className="public" title="Public" role="img" aria-label="Public">
+      <Icon name="globe" small />
+    </span>
+  )
+}
+
+/** A section of the details. */
+export function PublicAccess({ entry }: { entry: Entry }) {
+  const bucket = bucketOfPath(useStore(publicBuckets), entry.path)
+  return bucket === undefined ? null : <InBucket entry={entry} bucket={bucket} />
+}
+
+function InBucket({ entry, bucket }: { entry: Entry; bucket: PublicBucket }) {
+  const { path, kind } = entry
+  const { value } = useAnswer((signal) => listPublic(path, { signal }), JSON.stringify(bucket))
+  return (
+    <section>
+      <h2>Public through S3</h2>
+      {kind === 'file' && value && (
+        <p className="small">
+          {value.isReadable ? 'Anybody can read this file.' : 'Reading this file needs a key.'}
+        </p>
+      )}
+      <p className="small muted">
+        In “{nameOfBucket(bucket)}”: {describePublic(bucket)}
+      </p>
+      <div className="flex">
+        <MakePrivate bucket={bucket} />
+      </div>
+    </section>
+  )
+}
+
+/** The lines of the page of links. Buckets that are no folders appear only there. */
+export function PublicLines() {
+  return useStore(publicBuckets).map((bucket) => (
+    <li key={bucket.path}>
+      <Icon name="globe" />
+      <span className="grow">
+        <span className="cut what">{nameOfBucket(bucket)}</span>
+        <span className="cut caption">A public bucket of S3. {describePublic(bucket)}</span>
+      </span>
+      <MakePrivate bucket={bucket} />
+    </li>
+  ))
+}
+
+function MakePrivate({ bucket }: { bucket: PublicBucket }) {
+  if (!useIsAdmin()) return null
+  return (
+    <button type="button" className="btn tiny line" onClick={() => void makePrivate(bucket)}>
+      Make “{nameOfBucket(bucket)}” private
+    </button>
+  )
+}

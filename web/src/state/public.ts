@@ -1,0 +1,65 @@
+/** The buckets that anybody may use without a key. S3 programs make them public, and admins can end that here. */
+import { useEffect } from 'react'
+import type { Entry } from '../api/drive'
+import { listPublic, type PublicBucket, withdrawPublic } from '../api/public'
+import { report } from './actions'
+import { Store } from './store'
+import { showToast } from './toasts'
+import { useAnswer } from './use-answer'
+
+const EVERY_MS = 30_000
+const PATTERNS_SHOWN = 3
+
+export const publicBuckets = new Store<readonly PublicBucket[]>([])
+
+/** Keeps the store current. @param key it is also read when this changes */
+export function useFollowPublic(key: string): void {
+  const { value } = useAnswer((signal) => listPublic('', { signal }), key, EVERY_MS)
+  useEffect(() => publicBuckets.set(value?.buckets ?? []), [value])
+}
+
+export function nameOfBucket({ path }: PublicBucket): string {
+  return path.slice(path.lastIndexOf('/') + 1)
+}
+
+export function bucketOfPath(buckets: readonly PublicBucket[], path: string) {
+  return buckets.find((bucket) => `${path}/`.startsWith(`${bucket.path}/`))
+}
+
+/** True for the folder of a public bucket, and for entries at which its policy lets anybody read or change something. */
+export function isMarkedPublic(buckets: readonly PublicBucket[], { path, kind }: Entry): boolean {
+  const bucket = bucketOfPath(buckets, path)
+  if (bucket === undefined || bucket.path === path) return bucket !== undefined
+  const isFolder = kind === 'directory'
+  const key = `${path.slice(bucket.path.length + 1)}${isFolder ? '/' : ''}`
+  return [...bucket.read, ...bucket.upload, ...bucket.remove].some(
+    (pattern) =>
+      (pattern.endsWith('*') ? key.startsWith(pattern.slice(0, -1)) : key === pattern) ||
+      (isFolder && pattern.startsWith(key)),
+  )
+}
+
+/** For example `Anybody can read everything; upload inbox/*.` */
+export function describePublic({ read, list, upload, remove, hasPublicObjects }: PublicBucket) {
+  const rights = Object.entries({ read, list, upload, delete: remove })
+    .filter(([, patterns]) => patterns.length > 0)
+    .map(([verb, patterns]) => `${verb} ${patterns.includes('*') ? 'everything' : some(patterns)}`)
+  if (hasPublicObjects && !read.includes('*')) rights.push('read files with the ACL public-read')
+  return `Anybody can ${rights.join('; ') || 'use no files'}.`
+}
+
+function some(patterns: readonly string[]): string {
+  const first = patterns.slice(0, PATTERNS_SHOWN).map((pattern) => pattern || 'everything')
+  const more = patterns.length - first.length
+  return `${first.join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+}
+
+export async function makePrivate(bucket: PublicBucket): Promise<void> {
+  try {
+    await withdrawPublic(nameOfBucket(bucket))
+    publicBuckets.set(publicBuckets.value.filter(({ path }) => path !== bucket.path))
+    showToast(`“${nameOfBucket(bucket)}” is private now`)
+  } catch (error) {
+    report(error)
+  }
+}
