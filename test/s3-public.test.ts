@@ -197,9 +197,9 @@ test('rights end with the name of their bucket', async () => {
   await admin.send('DELETE', '/site')
   await admin.send('PUT', '/site')
   await client.namespace.move({ from: '/drive', to: '/moved' })
-  expect(await statusOf('GET', '/moved')).toBe(403)
+  expect(await statusOf('GET', '/moved/')).toBe(403)
   await client.namespace.move({ from: '/moved', to: '/drive' })
-  expect([await statusOf('GET', '/site'), await statusOf('GET', '/drive')]).toEqual([403, 403])
+  expect([await statusOf('GET', '/site/'), await statusOf('GET', '/drive/')]).toEqual([403, 403])
   expect((await client.s3.listPublic({})).buckets).toEqual([])
 })
 
@@ -275,20 +275,20 @@ test('a withdrawal holds on other nodes, ends running calls, and a node without 
   const open = () =>
     first.setPolicy('site', allow('s3:ListBucket', 'site'), allow(UPLOAD, 'site/*'))
   await open()
-  expect(await second.statusOf('GET', '/site')).toBe(200)
+  expect(await second.statusOf('GET', '/site/')).toBe(200)
   const headers = { expect: '100-continue', 'content-length': 2 }
   const upload = request(`${b.node.api.url}/site/a`, { method: 'PUT', headers, agent: false })
   await once(upload, 'continue')
   const answer = once(upload, 'response')
   await a.client.s3.withdrawPublic({ bucket: 'site' })
-  expect(await second.statusOf('GET', '/site')).toBe(403)
+  expect(await second.statusOf('GET', '/site/')).toBe(403)
   expect((await answer)[0].statusCode).toBe(403)
   upload.on('error', () => {}).destroy()
 
   await open()
   await a.node.stop()
   expect([503, 504]).toContain(
-    await second.statusOf('GET', '/site', '', { 'connect-timeout-ms': '500' }),
+    await second.statusOf('GET', '/site/', '', { 'connect-timeout-ms': '500' }),
   )
 })
 

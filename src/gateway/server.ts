@@ -59,6 +59,8 @@ export interface ApiServerComponents extends Services {
   /** @default the node is never cut off from a quorum */
   quorumContact?: QuorumFacts
   buckets: Buckets
+  /** As this node's replica knows it, without waiting. @default none is */
+  isPublicBucket?: (name: string) => boolean
   /** Hashes large objects of S3. */
   hashes: BodyHashes
   /** For WebDAV. */
@@ -228,8 +230,9 @@ export class ApiServer implements Part {
     const thumbnails = thumbnailRoutes({ namespace, thumbnails: this.#thumbnails })
     const machine = hostname()
     const publicName = new URL(publicUrl ?? 'http://localhost').hostname
+    const { isPublicBucket = () => false } = components
     const s3 = new S3Api(
-      { buckets, transfer, hashes, s3Keys, clock: systemClock },
+      { buckets, transfer, hashes, s3Keys, isPublicBucket, clock: systemClock },
       {
         allowsStaleReads: init.staleReads?.isForS3 ?? false,
         allowsSignatureV2: init.s3SignatureV2 ?? true,

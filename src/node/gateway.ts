@@ -80,6 +80,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     history,
     archive,
     buckets,
+    isPublicBucket: (name: string) => people.isPublicBucket(name),
     hashes: storage.hashes,
     quotas,
     pathLocks,

@@ -105,13 +105,11 @@ export class Routes {
 
 /**
  * The files of the web app, also those of its earlier versions: a bucket with the name `assets` must never supply its
- * scripts. A browser that opens a single name gets the app too.
+ * scripts.
  */
-function isOfWebApp({ path, request: { method, headers } }: HttpCall): boolean {
-  if (method !== 'GET' && method !== 'HEAD') return false
-  if (/^\/assets\/[^/]+-[\w-]{8}\.(js|css)$/.test(path)) return true
-  const isPage = headers.accept?.includes('text/html') === true
-  return (isPage ? /^\/[^/]*$/ : /^\/[^/]+\.\w+$/).test(path)
+function isOfWebApp({ path, request: { method } }: HttpCall): boolean {
+  const isRead = method === 'GET' || method === 'HEAD'
+  return isRead && /^\/([^/]+\.\w+|assets\/[^/]+-[\w-]{8}\.(js|css))$/.test(path)
 }
 
 const UNKNOWN: Route = {

@@ -9,8 +9,20 @@ import type { PublicAction } from '../../metadata/index.js'
 import { networkOf } from '../access/login-limits.js'
 import { canSee, isAnonymous, mayUse } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
+import type { HttpCall } from '../http/http.js'
 import { S3Error } from './errors.js'
-import type { S3Request } from './request.js'
+
+export interface PublicCallsComponents {
+  buckets: Pick<Buckets, 'public' | 'object'>
+  isPublicBucket(name: string): boolean
+}
+
+interface Asking {
+  http: HttpCall
+  call: ApiCall
+  bucket: string
+  key: string
+}
 
 /** What a request wants to do. */
 export interface Wanted {
@@ -38,13 +50,14 @@ interface Arrivals {
 }
 
 interface PublicCall {
-  request: S3Request
+  request: Asking
   wanted: Wanted
   upload?: { room: Room; arrivals: Arrivals; endedBefore: number; ownBytes: number }
 }
 
 export class PublicCalls {
   readonly #buckets: Pick<Buckets, 'public' | 'object'>
+  readonly #isPublicBucket: (name: string) => boolean
   readonly #running = new Map<ApiCall, PublicCall>()
   readonly #arrivals = new Map<string, Arrivals>()
   readonly #changes = new LRUCache<string, number>({
@@ -54,7 +67,8 @@ export class PublicCalls {
   })
   #unhook: (() => void) | undefined
 
-  constructor(buckets: Pick<Buckets, 'public' | 'object'>) {
+  constructor({ buckets, isPublicBucket }: PublicCallsComponents) {
+    this.#isPublicBucket = isPublicBucket
     this.#buckets = buckets
   }
 
@@ -62,7 +76,7 @@ export class PublicCalls {
    * Names the paths of the call, and lets it use the rights of everybody if its own are not enough. Call {@link leave} at its
    * end. @throws PERMISSION_DENIED, RESOURCE_EXHAUSTED
    */
-  async authorise(request: S3Request, wanted: Wanted): Promise<void> {
+  async authorise(request: Asking, wanted: Wanted): Promise<void> {
     const { call, bucket } = request
     const { principal } = call
     const { action, paths } = wanted
@@ -70,7 +84,10 @@ export class PublicCalls {
       !isAnonymous(principal) &&
       canSee(principal, `/${bucket}`) &&
       paths.every((path) => mayUse(principal, path))
-    if (hasOwnRights || action === undefined || !(await this.#enter(request, wanted))) {
+    // For anonymous callers the quorum is asked, because another node may have just made the bucket public.
+    const mayBePublic =
+      action !== undefined && (isAnonymous(principal) || this.#isPublicBucket(bucket))
+    if (hasOwnRights || !mayBePublic || !(await this.#enter(request, wanted))) {
       call.usePaths(isAnonymous(principal) && paths.length === 0 ? [`/${bucket}`] : paths)
       return
     }
@@ -108,7 +125,7 @@ export class PublicCalls {
   }
 
   /** The read is linearizable, so a withdrawal holds on all nodes as soon as it is answered. */
-  async #enter(request: S3Request, wanted: Wanted): Promise<boolean> {
+  async #enter(request: Asking, wanted: Wanted): Promise<boolean> {
     const { call, bucket } = request
     const { public: buckets } = this.#buckets
     this.#running.set(call, { request, wanted })

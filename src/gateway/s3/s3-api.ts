@@ -45,6 +45,7 @@ import { VirtualHosts, type VirtualHostsInit } from './virtual-hosts.js'
 
 export interface S3ApiComponents extends S3Components {
   s3Keys: Pick<S3Keys, 'find'>
+  isPublicBucket(name: string): boolean
 }
 
 export interface S3ApiInit extends VirtualHostsInit {
@@ -75,7 +76,7 @@ export class S3Api {
     this.#allowsSignatureV2 = init.allowsSignatureV2
     this.#hosts = new VirtualHosts(init)
     this.#components = components
-    this.#publicCalls = new PublicCalls(components.buckets)
+    this.#publicCalls = new PublicCalls(components)
   }
 
   /** Whether a request on the port of the node's API comes from an S3 program. */
@@ -83,9 +84,16 @@ export class S3Api {
     return isSigned(signedPartOf(http)) || isPostForm(http) || this.#hosts.namesBucket(http)
   }
 
-  /** Whether a request that no route of the API matches may be for a public bucket. */
-  acceptsUnknown({ request, path }: HttpCall): boolean {
-    return !request.headers.authorization && BUCKET_NAME.test(path.split('/')[1] ?? '')
+  /**
+   * Whether a request that no route of the API matches is for a public bucket. Programs that ask for an object or a
+   * listing get the errors of S3 for other buckets too.
+   */
+  acceptsUnknown({ request: { headers }, path, query }: HttpCall): boolean {
+    const [, bucket = '', key] = path.split('/')
+    if (headers.authorization || !BUCKET_NAME.test(bucket)) return false
+    if (this.#components.isPublicBucket(bucket)) return true
+    const mayBeForWebApp = headers.accept?.includes('text/html') || bucket === 'assets'
+    return !mayBeForWebApp && (key !== undefined || query.size > 0)
   }
 
   /** Always returns a route: for requests that mean nothing, one that answers with an error. */

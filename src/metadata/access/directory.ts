@@ -5,6 +5,8 @@ import type { AuthorityClient } from '../authority/authority-on-demand.js'
 import type { CurrentReplica } from '../authority/current-replica.js'
 import type { ResultOf } from '../machine/commands.js'
 import { PREFIX } from '../machine/keys.js'
+import { s3BucketName } from '../namespace/bucket-names.js'
+import { publicAccessKey } from '../namespace/public-access.js'
 import type { AccessCommand } from './codec.js'
 import { listTokens, listUsers, readToken, readUser } from './records.js'
 import type { AccessToken, User } from './types.js'
@@ -35,6 +37,13 @@ export class AccessDirectory {
   token(id: string): AccessToken | undefined {
     const { replica } = this.#components.current
     return replica && readToken(replica.machine, id)
+  }
+
+  /** Whether a bucket or folder with this name has a policy or a public ACL. */
+  isPublicBucket(name: string): boolean {
+    const { replica } = this.#components.current
+    const has = (name: string) => replica?.machine.get(publicAccessKey(name)) !== undefined
+    return has(s3BucketName(name)) || has(name)
   }
 
   async users(options: AbortOptions = {}): Promise<User[]> {
