@@ -25,10 +25,8 @@ test.skipIf(!hasBrowser)('the drive shows what is public, and an admin ends it',
   await row(page, 'open.txt').click()
   await page.getByText('Anybody can read this file.').waitFor()
   expect(await barriers(page)).toEqual([])
-  await page.screenshot({ path: '/tmp/policies/a.png' }) // SHOT
   await page.getByRole('link', { name: 'Links' }).click()
   await page.getByText('A public bucket of S3.').waitFor()
-  await page.screenshot({ path: '/tmp/policies/b.png' }) // SHOT
   await page.getByRole('button', { name: 'Make “site” private' }).click()
   await page.getByText('Nothing is shared with guests').waitFor()
   expect((await fetch(`${node.api}/site/open.txt`)).status).toBe(403)
