@@ -81,7 +81,7 @@ test('a policy opens what it names, and nothing else', async () => {
   const put = await admin.send('PUT', '/site/pub/a', { body: 'open', headers: page })
   await admin.send('PUT', '/site/secret', { body: 'closed' })
   expect(await statusOf('GET', '/site/pub/a')).toBe(403)
-  const Condition = { StringLike: { 's3:prefix': 'pub/*' } }
+  const Condition = { StringEquals: { 's3:prefix': 'pub' } }
   const statements = [
     allow('s3:GetObject', 'site/pub/*'),
     allow('s3:ListBucket', 'site', { Condition }),
@@ -105,12 +105,12 @@ test('a policy opens what it names, and nothing else', async () => {
   for (const path of closed.split(/\s+/)) expect(await statusOf('GET', path), path).toBe(403)
   for (const method of ['PUT', 'DELETE']) expect(await statusOf(method, '/site/pub/a')).toBe(403)
 
-  const shown = { path: 's3://site', read: ['pub/*'], list: ['pub/*'], upload: [] }
+  const shown = { path: 's3://site', read: ['pub/*'], list: ['pub'], upload: [] }
   expect((await client.node.status({})).publicBuckets).toMatchObject([shown])
   expect((await client.access.listAudit({})).entries).toContainEqual(
     expect.objectContaining({
       method: 'S3/PutBucketPolicy',
-      subject: 'GetObject pub/*, ListBucket pub/*',
+      subject: 'GetObject pub/*, ListBucket pub',
     }),
   )
   await admin.send('DELETE', '/site?policy')
@@ -211,6 +211,7 @@ test('public uploads need a quota, which also counts the trash and unfinished up
   )
   await client.namespace.setQuota({ path: 's3://site', limitBytes: 1000 })
   await setPolicy('site', allow(UPLOAD, 'site/in/*'))
+  expect((await client.namespace.listQuotas({})).quotas).toMatchObject([{ path: 's3://site' }])
   await admin.send('PUT', '/site/secret', { body: '' })
   const refused: Record<string, string>[] = [
     { 'x-amz-copy-source': '/site/secret' },

@@ -9,6 +9,8 @@ import { grantsOfPolicy } from './policy-document.js'
 import { readText, type S3Operation, type S3Request, sendEmpty, sendXml } from './request.js'
 
 const ON_POLICY = { on: 'bucket', selector: 'policy' } as const
+/** The other actions only go with these, and would make the lines of the audit log long. */
+const AUDITED = /^(\w+Object|ListBucket) /
 
 export const POLICY_OPERATIONS: readonly S3Operation[] = [
   { name: 'GetBucketPolicy', method: 'GET', ...ON_POLICY, verb: 'read', run: getPolicy },
@@ -55,7 +57,7 @@ async function setPolicy(request: S3Request, policy: BucketPolicy): Promise<void
   const [before, wanted] = [access.policy, policy].map(({ grants }) =>
     grants.map(({ action, pattern }) => `${action} ${pattern}`).sort(),
   )
-  call.subject = wanted!.join(', ')
+  call.subject = wanted!.filter((grant) => AUDITED.test(grant)).join(', ')
   // Apps set their policy at each start. With a limited key, that succeeds as long as it changes nothing.
   if (!isDeepStrictEqual(before, wanted)) checkAdmin(request, 'change the policy of a bucket')
   if (isAdmin(request)) await buckets.public.set(bucket, { policy }, call.options)

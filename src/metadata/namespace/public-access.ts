@@ -68,17 +68,20 @@ export const NO_PUBLIC_ACCESS: PublicAccess = {
 export const GRANTS_MAX = 4096
 const LAYOUT = 1
 
-/** Whether a grant allows an action for a key, or for the prefix of a listing. */
+/**
+ * Whether a grant allows an action for a key, or for the prefix of a listing. A longer prefix lists only a part of the same
+ * keys, so it is allowed too: `mc anonymous set` names only the shortest one.
+ */
 export function isGranted(
   grants: readonly PublicGrant[],
   wanted: PublicAction,
   key: string,
 ): boolean {
-  return grants.some(
-    ({ action, pattern }) =>
-      action === wanted &&
-      (pattern.endsWith('*') ? key.startsWith(pattern.slice(0, -1)) : key === pattern),
-  )
+  return grants.some(({ action, pattern }) => {
+    if (action !== wanted) return false
+    if (pattern.endsWith('*')) return key.startsWith(pattern.slice(0, -1))
+    return action === 'ListBucket' ? key.startsWith(pattern) : key === pattern
+  })
 }
 
 export function patternsOf(grants: readonly PublicGrant[], wanted: PublicAction): string[] {

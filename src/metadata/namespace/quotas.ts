@@ -1,6 +1,7 @@
 /** The largest sizes that folders may have, with everything below them. */
 import { DpsError } from '../../base/index.js'
 import type { Getter } from '../machine/view.js'
+import { pathOfNames } from './bucket-names.js'
 import { QUOTA, QUOTA_FOLDERS } from './codec.js'
 import { DETACHED, type NamespaceTree, readDirectory } from './commands/records.js'
 import { QUOTA_FOLDERS_KEY, quotaKey } from './keys.js'
@@ -21,10 +22,7 @@ export function* foldersFrom(
 
 export function folderPath(tree: Pick<NamespaceTree, 'directory'>, id: DirectoryId): string {
   const below = [...foldersFrom(tree, id)].filter((each) => each !== ROOT_DIRECTORY)
-  return `/${below
-    .map((each) => tree.directory(each)?.name)
-    .reverse()
-    .join('/')}`
+  return pathOfNames(below.map((each) => tree.directory(each)?.name ?? '').reverse())
 }
 
 export interface QuotaInfo extends FolderQuota {
