@@ -2,7 +2,9 @@
 import { once } from 'node:events'
 import { request } from 'node:http'
 import { expect, test } from 'vitest'
+import { ANONYMOUS_WRITER } from '../src/gateway/access/principal.js'
 import { grantsOfPolicy } from '../src/gateway/s3/policy-document.js'
+import { PublicCalls } from '../src/gateway/s3/public-calls.js'
 import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
 import { S3Client, sendAsIs, valuesOf } from './support/s3-client.js'
 
@@ -160,6 +162,7 @@ test('the ACL of an object is for these bytes at this key, until it is withdrawn
   await admin.send('PUT', '/drive/copy?acl', { headers: { 'x-amz-acl': 'private' } })
   expect(await statusOf('HEAD', '/drive/copy')).toBe(403)
 
+  expect((await sendAsIs(admin.presigned('PUT', '/drive/a'), 'PUT', PUBLIC)).status).toBe(403)
   await publish()
   await admin.send('PUT', '/drive/a', { body: 'private' })
   expect(await statusOf('GET', '/drive/a')).toBe(403)
@@ -302,4 +305,19 @@ test('a bucket never supplies the scripts of the web app', async () => {
   }
   expect((await anybody('GET', '/assets/logo.png')).text).toBe('stored')
   expect((await anybody('GET', '/assets/index-AAAAAAAA.js')).status).toBe(404)
+})
+
+test('one address can make 1,200 changes in a minute, and others go on', async () => {
+  const rights = async () => ({ allows: () => true })
+  const buckets = { public: { rights, onChange: () => () => {} } } as never
+  const calls = new PublicCalls({ buckets, isPublicBucket: () => true })
+  const remove = (from: string) => {
+    const call = { principal: ANONYMOUS_WRITER, verb: 'write', from, usePublicPaths: () => {} }
+    const http = { request: { headers: {} }, query: new URLSearchParams() }
+    const wanted = { action: 'DeleteObject' as const, keys: ['a'], paths: ['/site/a'] }
+    return calls.authorise({ http, call, bucket: 'site', key: 'a' } as never, wanted)
+  }
+  for (let count = 0; count < 1200; count++) await remove(`2001:db8::${count}`)
+  await expect(remove('2001:db8::1')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+  await remove('192.0.2.1')
 })

@@ -184,6 +184,28 @@ test('each deletion adds a delete marker, and the object is back when the last o
   expect([await ids(), (await s3.send('GET', '/stacked/a')).text]).toEqual([[one], 'one'])
 })
 
+test('a key without versions gets a delete marker too, which is not in the trash', async () => {
+  await s3.send('PUT', '/unborn', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
+  const change = async (method: string, query = '') =>
+    (await s3.send(method, `/unborn/a${query}`)).headers.get('x-amz-version-id')!
+  const ids = async () => valuesOf(await s3.send('GET', '/unborn?versions'), 'VersionId')
+  const [a, b] = [await change('DELETE'), await change('DELETE')]
+  await peer.client.versions.emptyTrash({ all: true, force: true, path: 's3://unborn' })
+  expect(await ids()).toEqual([b, a])
+  expect((await s3.send('HEAD', '/unborn/a')).headers.get('x-amz-delete-marker')).toBe('true')
+  await expect(peer.client.versions.restore({ path: 's3://unborn/a' })).rejects.toMatchObject({
+    code: 'NOT_FOUND',
+  })
+  const one = await change('PUT')
+  const c = await change('DELETE')
+  expect(await ids()).toEqual([one, c, b, a])
+  await change('DELETE', `?versionId=${one}`)
+  expect(await ids()).toEqual([c, b, a])
+  expect((await s3.send('DELETE', '/unborn')).code).toBe('BucketNotEmpty')
+  for (const id of [b, c, a]) await change('DELETE', `?versionId=${id}`)
+  expect((await s3.send('DELETE', '/unborn')).status).toBe(204)
+})
+
 test('a locked version can be deleted only as its lock allows', async () => {
   const headers = { 'x-amz-bucket-object-lock-enabled': 'true' }
   expect((await s3.send('PUT', '/locked', { headers })).status).toBe(200)

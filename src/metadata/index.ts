@@ -292,6 +292,7 @@ export {
 export { UndoWindows, undoWindows } from './namespace/undo-windows.js'
 export {
   isKeptVersion,
+  isOnlyMarker,
   isVersioned,
   versioningOf,
 } from './namespace/versioning.js'

@@ -242,3 +242,17 @@ test('a rule removes earlier versions from the bucket, and not from sealed state
   expect(contentOf(state, sealed!.object!.fileId)).toBeDefined()
   await worker.stop()
 })
+
+test('a rule removes the delete markers that hide nothing', async () => {
+  const { buckets, look, put, rules, worker } = await start()
+  await buckets.versions.setStatus('logs', 'Enabled')
+  await put('removed')
+  await buckets.delete('logs', 'removed')
+  await buckets.versions.addMarker('logs', 'never')
+  const count = async (key: string) => (await buckets.versions.of('logs', key)).length
+  expect(await count('never')).toBe(1)
+  await rules({ dropsMarkers: true })
+  await look()
+  expect([await count('removed'), await count('never')]).toEqual([2, 0])
+  await worker.stop()
+})

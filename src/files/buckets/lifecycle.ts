@@ -70,6 +70,7 @@ export class BucketLifecycle implements Part {
     const nowMs = confirmedNow(this.#components.clock)
     await expireObjects(this.#components.buckets, bucket, rule, { nowMs, ...options })
     await expireVersions(this.#components, bucket, rule, { nowMs, ...options })
+    await expireMarkers(this.#components.buckets, bucket, rule, options)
     await expireUploads(this.#components.buckets, bucket, rule, { nowMs, ...options })
   }
 }
@@ -119,6 +120,26 @@ async function expireVersions(
     if (versions.length > 0) await authority.execute(drop, options)
     const last = page.items.at(-1)
     after = page.isTruncated && last !== undefined && 'id' in last ? last : undefined
+  }
+}
+
+/** Removes the delete markers of keys that have no versions. As at AWS, a rule with `days` does that too. */
+async function expireMarkers(
+  { versions }: Buckets,
+  bucket: string,
+  { prefix, dropsMarkers, days }: LifecycleRule,
+  options: AbortOptions,
+): Promise<void> {
+  if (!dropsMarkers && days === undefined) return
+  if ((await versions.status(bucket, options)) === undefined) return
+  const list = { prefix, delimiter: '', limit: PAGE }
+  for (let after: { key: string; id: string } | undefined = { key: '', id: '' }; after; ) {
+    const page: VersionPage = await versions.list(bucket, { ...list, after }, options)
+    const listed = page.items.filter((item) => 'id' in item)
+    for (const marker of listed.filter(({ isOnlyMarker }) => isOnlyMarker)) {
+      await versions.remove(bucket, marker, options)
+    }
+    after = page.isTruncated ? { key: listed.at(-1)!.key, id: listed.at(-1)!.id } : undefined
   }
 }
 

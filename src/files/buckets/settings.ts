@@ -19,7 +19,7 @@ export interface LifecycleRule {
   /** Removes objects that are as old as this, or all objects from a date on. */
   days?: number
   dateMs?: number
-  /** Only shown. A delete marker always ends with the last version before it. */
+  /** Removes the delete markers of keys that never had a version. Others always end with the last version before them. */
   dropsMarkers?: boolean
   /** Removes earlier versions as many days after they were replaced or removed. */
   earlierDays?: number

@@ -3,6 +3,7 @@ import {
   type EntryInfo,
   entryIn,
   isKeptVersion,
+  isOnlyMarker,
   isVersioned,
   type NumberedVersion,
   pastNames,
@@ -35,6 +36,8 @@ export interface ObjectVersion {
   source?: Pick<NumberedVersion, 'number' | 'isReplaced'>
   /** Set for one of several markers of the same past version: the log index of its deletion. */
   stackedAt?: number
+  /** True for a marker that has no version before it, and so hides nothing. */
+  isOnlyMarker?: boolean
 }
 
 /** A bucket that is a folder keeps no versions, so each of its files is the only one. */
@@ -108,7 +111,7 @@ async function versionsWith(
   if (info !== undefined) addObject(info)
   for (const each of past) {
     const { entry, number, isReplaced, untilIndex } = each
-    if (untilIndex <= versioning![0]! || entry.kind !== 'file') continue
+    if (untilIndex <= versioning![0]! || (entry.kind !== 'file' && !isOnlyMarker(each))) continue
     const isKept = isKeptVersion(versioning, each)
     // The version that replaced this one was dropped after its own removal.
     const isRemoved = info === undefined && versions.length === 0 && (isKept || !isReplaced)
@@ -116,9 +119,16 @@ async function versionsWith(
     const markers = [{ index: untilIndex, timeMs: each.endedAtMs }, ...(each.laterMarkers ?? [])]
     for (const { index, timeMs } of !isReplaced || isRemoved ? markers.reverse() : []) {
       const stacked = markers.length > 1 && { stackedAt: index }
-      add({ key, id: isReplaced ? NO_ID : idOf(index), modifiedMs: timeMs, source, ...stacked })
+      add({
+        key,
+        id: isReplaced ? NO_ID : idOf(index),
+        modifiedMs: timeMs,
+        source,
+        ...stacked,
+        ...(isOnlyMarker(each) && { isOnlyMarker: true }),
+      })
     }
-    if (isKept)
+    if (isKept && entry.kind === 'file')
       addObject({ name: key, ...entry }, { past: number, endedMs: each.endedAtMs, source })
   }
   return versions.map((version, at) => ({ ...version, isLatest: at === 0 }))

@@ -6,6 +6,8 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   type AuthorityClient,
+  isKeptVersion,
+  pastVersionOf,
   ROOT_DIRECTORY,
   S3_VERSIONS_ATTRIBUTE,
   undoWindows,
@@ -184,9 +186,9 @@ export class ObjectVersions {
   }
 
   /**
-   * Adds a delete marker to an object that is removed already.
+   * Adds a delete marker to a key that has no current object.
    *
-   * @returns the id of the newest marker. Undefined if the key has no version, or another call has just changed it
+   * @returns the id of the newest marker. Undefined if another call has just changed the key
    */
   async addMarker(
     bucket: string,
@@ -195,13 +197,20 @@ export class ObjectVersions {
   ): Promise<string | undefined> {
     const versions = await this.of(bucket, key, options)
     const { source, id, object } = versions[0] ?? {}
-    if (source === undefined || object !== undefined) return undefined
+    if (object !== undefined) return undefined
+    const { authority } = this.#components
+    const view = await authority.read({ ...options, stale: true })
+    const past = source && pastVersionOf(view, source.number)
     // Otherwise the past version expires, and the new marker would end with it.
-    const isKept = versions.some(({ past }) => past === source.number)
-    if (source.isReplaced || !isKept) return id
-    const stack = { type: 'stackMarker' as const, past: source.number }
+    const isKept = past !== undefined && isKeptVersion(versioningOf(view, past.directoryId), past)
+    if (source !== undefined && (source.isReplaced || !isKept)) return id
+    const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
+    const command =
+      source === undefined
+        ? { type: 'firstMarker' as const, place }
+        : { type: 'stackMarker' as const, past: source.number }
     try {
-      return String((await this.#components.authority.execute(stack, options)).newest)
+      return String((await authority.execute(command, options)).newest)
     } catch (error) {
       if (toDpsError(error).code !== 'ABORTED') throw error
       return undefined

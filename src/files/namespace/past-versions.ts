@@ -394,7 +394,8 @@ async function versionsOfPath(
   options: AbortOptions & { limit: number },
 ): Promise<NumberedVersion[]> {
   try {
-    return await versionsAt(view, placeOf(path), options)
+    const found = await versionsAt(view, placeOf(path), options)
+    return found.filter(({ isHistoryOnly }) => !isHistoryOnly)
   } catch (error) {
     if (!(error instanceof DpsError && error.code === 'NOT_FOUND')) throw error
   }

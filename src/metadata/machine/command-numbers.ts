@@ -84,6 +84,7 @@ export const COMMAND_NUMBERS = {
   removeVersion: 166,
   stackMarker: 167,
   setPublicAccess: 168,
+  firstMarker: 169,
   setUser: 140,
   removeUser: 141,
   createToken: 142,

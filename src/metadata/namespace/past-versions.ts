@@ -26,7 +26,7 @@ import { isLockedEntry } from './object-lock.js'
 import { namespaceTree } from './reads.js'
 import type { DirectoryId, PastVersion, Place } from './types.js'
 import { undoWindows } from './undo-windows.js'
-import { isKeptVersion, versioningOf } from './versioning.js'
+import { isKeptVersion, isOnlyMarker, versioningOf } from './versioning.js'
 
 export interface NumberedVersion extends PastVersion {
   /** Restores and drops name a past version by this number. */
@@ -157,6 +157,7 @@ export async function pastSpace(
   for await (const page of pastVersions(view, { ...abort, limit: versionsMax + 1 })) {
     for (const version of page) {
       const { entry, isReplaced } = version
+      if (isOnlyMarker(version)) continue
       if (space.removed + space.replaced === versionsMax) return { ...space, isPartial: true }
       if (isReplaced) space.replaced++
       else space.removed++

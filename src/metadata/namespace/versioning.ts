@@ -25,12 +25,21 @@ export function isVersioned(versioning: Versioning, index: number): boolean {
   return versioning.filter((each) => each < index).length % 2 === 1
 }
 
+/**
+ * Whether this past version only carries the delete markers of a key that had no version. Its entry is a symlink without a
+ * target, which no real one can be. It has `isHistoryOnly`, so that it is not in the trash and can't be restored.
+ */
+export function isOnlyMarker({ entry }: Pick<PastVersion, 'entry'>): boolean {
+  return entry.kind === 'symlink' && entry.target === ''
+}
+
 /** Whether only S3 programs may drop this past version. Others are dropped after some time. */
 export function isKeptVersion(
   versioning: Versioning | undefined,
   { entry, untilIndex, isHistoryOnly }: PastVersion,
 ): boolean {
-  if (versioning === undefined || isHistoryOnly) return false
+  if (versioning === undefined) return false
+  if (isHistoryOnly) return isOnlyMarker({ entry })
   const madeAt = entry.kind === 'file' ? (entry.origin?.index ?? 0) : 0
   return isVersioned(versioning, madeAt) || isVersioned(versioning, untilIndex)
 }

@@ -68,6 +68,7 @@ import {
   type UploadRecord,
 } from '../types.js'
 import { NO_FOLDERS, UndoWindows } from '../undo-windows.js'
+import { isOnlyMarker } from '../versioning.js'
 import { FolderPolicyDraft } from './folder-policy-draft.js'
 import { NotesDraft } from './notes-draft.js'
 import { PublicAccessDraft } from './public-access-draft.js'
@@ -414,7 +415,7 @@ export class NamespaceDraft implements NamespaceTree {
     const number = this.#next()
     this.#set(this.#records.newSlot(pastVersionKey(number), PAST_VERSIONS), version)
     this.publicAccess.pastChanged(number, version, 1)
-    if (version.isHistoryOnly) return
+    if (version.isHistoryOnly && !isOnlyMarker(version)) return
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), true)
   }
 

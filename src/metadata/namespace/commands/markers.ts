@@ -5,10 +5,18 @@
 import { DpsError } from '../../../base/index.js'
 import { packed, readMessage } from '../../machine/packed.js'
 import { LATER_MARKERS_MAX } from '../limits.js'
-import type { DeleteMarker, PastVersion } from '../types.js'
+import type { DeleteMarker, PastVersion, Place } from '../types.js'
+import { isOnlyMarker } from '../versioning.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { flags, flagsOf } from './fields.js'
+import { flags, flagsOf, readPlace, writePlace } from './fields.js'
+import { checkNewPlace, pathOf, spotAt } from './walk.js'
+
+const NEWEST = {
+  encodeResult: ({ newest }: { newest: number }) => packed((into) => into.u64(newest)),
+  decodeResult: (bytes: Uint8Array) =>
+    readMessage('result', bytes, (from) => ({ newest: from.u64() })),
+}
 
 /** Only older logs contain it. Nodes now send `removeVersion`. */
 export interface MoveMarkerCommand {
@@ -66,11 +74,10 @@ export const stackMarker = namespaceCommand<StackMarkerCommand, { newest: number
       const drops = flagsOf(from, 1) === 1
       return { type: 'stackMarker', past: from.u64(), ...(drops && { drop: from.u64() }) }
     }),
-  encodeResult: ({ newest }) => packed((into) => into.u64(newest)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ newest: from.u64() })),
+  ...NEWEST,
   apply: (draft, { past: number, drop }) => {
     const past = draft.pastVersion(number)
-    if (past === undefined || past.isReplaced || past.isHistoryOnly) throw versionsChanged()
+    if (past === undefined || !isListed(past) || past.isReplaced) throw versionsChanged()
     const markers = markersOf(past).filter(({ index }) => index !== drop)
     if (drop === undefined) {
       if (draft.entry(past.directoryId, past.name) !== undefined) throw versionsChanged()
@@ -84,6 +91,48 @@ export const stackMarker = namespaceCommand<StackMarkerCommand, { newest: number
   },
 })
 
+/** Gives a key without versions a delete marker. Fails with ABORTED if it has an object by now. */
+export interface FirstMarkerCommand {
+  type: 'firstMarker'
+  place: Place
+}
+
+/** Returns the log index of the marker. */
+export const firstMarker = namespaceCommand<FirstMarkerCommand, { newest: number }>({
+  type: 'firstMarker',
+  schemaOf: () => 19,
+  encode: ({ place }) => packed((into) => writePlace(into, place)),
+  decode: (bytes) =>
+    readMessage('first marker', bytes, (from) => ({ type: 'firstMarker', place: readPlace(from) })),
+  ...NEWEST,
+  apply: (draft, { place }) => {
+    checkNewPlace(draft, place)
+    const { directoryId, name, entry } = spotAt(draft, place)
+    if (entry !== undefined) throw versionsChanged()
+    const { version, nowNs, nowMs } = draft
+    const attributes = { mode: 0, uid: 0, gid: 0, mtimeNs: nowNs }
+    draft.addPastVersion({
+      entry: { kind: 'symlink', target: '', attributes, ctimeNs: nowNs, version },
+      directoryId,
+      name,
+      path: pathOf(draft, place),
+      isReplaced: false,
+      isUndone: false,
+      isHistoryOnly: true,
+      change: version,
+      untilIndex: version,
+      endedAtMs: nowMs,
+      endedBy: '',
+    })
+    return { newest: version }
+  },
+})
+
+/** Whether S3 lists this past version or its markers. */
+export function isListed(past: PastVersion): boolean {
+  return !past.isHistoryOnly || isOnlyMarker(past)
+}
+
 export function versionsChanged(): DpsError {
   return new DpsError('ABORTED', 'the versions of this object have changed')
 }
@@ -92,7 +141,8 @@ export function versionsChanged(): DpsError {
 export function applyMoveMarker(draft: NamespaceDraft, from: number, to?: number): void {
   const ended = draft.pastVersion(from)
   if (ended === undefined || ended.isReplaced) return
-  draft.changePastVersion(from, withMarkers(ended, []))
+  if (isOnlyMarker(ended)) draft.takePastVersion(from)
+  else draft.changePastVersion(from, withMarkers(ended, []))
   const target = to === undefined ? undefined : draft.pastVersion(to)
   if (target === undefined) return
   const own = draft.commandVersion < 2 ? [] : markersOf(target)

@@ -5,7 +5,7 @@ import type { Place } from '../types.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { applyMoveMarker, versionsChanged } from './markers.js'
+import { applyMoveMarker, isListed, versionsChanged } from './markers.js'
 import { checkAuthor, deleteEntry, deletePast, spanOf, spanOfEntry } from './past.js'
 import { restoreItem } from './restore.js'
 import { checkExpected, spotAt } from './walk.js'
@@ -114,5 +114,5 @@ function removePast(draft: NamespaceDraft, number: number, heir: number | undefi
 
 function isAsSeen(draft: NamespaceDraft, { number, isReplaced }: SeenPast): boolean {
   const past = draft.pastVersion(number)
-  return past?.isReplaced === isReplaced && !past.isHistoryOnly
+  return past?.isReplaced === isReplaced && isListed(past)
 }

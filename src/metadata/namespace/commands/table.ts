@@ -2,7 +2,7 @@
 import { setAttributes } from './attributes.js'
 import { copy } from './copy.js'
 import { expire, setExpiry } from './expiry.js'
-import { moveMarker, stackMarker } from './markers.js'
+import { firstMarker, moveMarker, stackMarker } from './markers.js'
 import { mkdir } from './mkdir.js'
 import { copyObject, describeObject, putObject } from './objects.js'
 import { dropVersions, setFolderWindow, setUndoWindow } from './past-versions.js'
@@ -44,6 +44,7 @@ export const NAMESPACE_COMMANDS = [
   moveMarker,
   removeVersion,
   stackMarker,
+  firstMarker,
   setUserAttribute,
   pinContent,
   unpinContent,
