@@ -96,7 +96,7 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
     space:
       answer.space === undefined ? null : { ...spaceJson(answer.space), ageMs: answer.spaceAgeMs },
     past: answer.past === undefined ? null : pastJson(answer.past),
-    publicBuckets: answer.publicBuckets.map(publicJson),
+    ...(answer.publicBuckets.length > 0 && { publicBuckets: answer.publicBuckets.map(publicJson) }),
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     instanceId: answer.instanceId,
   }

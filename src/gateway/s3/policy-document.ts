@@ -38,7 +38,8 @@ const only = <T extends z.core.$ZodLooseShape>(shape: T) =>
   })
 
 const TEXT = z.string('must be a text')
-const EVERYBODY = 'must be "*". For single programs, create keys: dps-node s3 key create --path'
+const EVERYBODY =
+  'must be "*". For single programs, create keys: dps-node s3 key create --path /photos'
 const PREFIXES = z.optional(only({ 's3:prefix': listOf(TEXT) }))
 
 const STATEMENT = only({
