@@ -1,6 +1,6 @@
 /**
  * The path of a test file decides where it runs (docs/hacking.md#tests). `npm test` runs the projects `quick:*`, and
- * `npm run test:full` all of them.
+ * `npm run test:full` also `full:*`. Only `npm run test:clients` runs the project `clients`, because it needs a network.
  */
 import { defineConfig } from 'vitest/config'
 
@@ -8,7 +8,7 @@ const tests = (folder: string) => `test/${folder}/**/*.test.ts`
 /** A file with this ending is left to the full tests, although the other files of its folder are not. */
 const FULL = 'test/**/*.full.test.ts'
 const FULL_SIM = 'test/sim/**/*.full.test.ts'
-const OWN_PROJECTS = tests('{smoke,integration,interop,web}')
+const OWN_PROJECTS = tests('{smoke,integration,interop,web,clients}')
 
 // Limits of time only end a test that hangs. They are far above what a busy machine needs.
 const common = {
@@ -60,7 +60,9 @@ const projects = [
   },
 ]
 
-export default defineConfig({
+const clients = [{ name: 'clients', include: [tests('clients')], ...common }]
+
+export default defineConfig(({ mode }) => ({
   test: {
     // Keeps compiled sources in node_modules, which saves most of the time before the first test.
     experimental: { fsModuleCache: true },
@@ -72,6 +74,8 @@ export default defineConfig({
       reportOnFailure: true,
     },
     // They run one after the other, so that each has the cores to itself.
-    projects: projects.map((test, at) => ({ test: { ...test, sequence: { groupOrder: at + 1 } } })),
+    projects: (mode === 'clients' ? clients : projects).map((test, at) => ({
+      test: { ...test, sequence: { groupOrder: at + 1 } },
+    })),
   },
-})
+}))

@@ -389,11 +389,15 @@ test('each object in a folder has the version null', async () => {
   expect((await s3.send('GET', '/folder/a?versionId=null')).code).toBe('NoSuchVersion')
 })
 
-test('a program can create a bucket in the region that it is set up for', async () => {
-  const body =
-    '<CreateBucketConfiguration><LocationConstraint>eu-west-1</LocationConstraint></CreateBucketConfiguration>'
-  expect((await s3.send('PUT', '/abroad', { body })).code).toBe('InvalidLocationConstraint')
-  expect((await s3.send('PUT', '/abroad', { body, region: 'eu-west-1' })).status).toBe(200)
+test.for([
+  ['eu-west-1', 'eu-west-1'],
+  ['eu-west-2', 'us-east-1'],
+  ['', 'us-east-1'],
+  // As Apache Libcloud signs for MinIO.
+  ['nowhere', ''],
+] as const)('a bucket can be created in the region %j, signed for %j', async ([named, region]) => {
+  const body = `<CreateBucketConfiguration><LocationConstraint>${named}</LocationConstraint></CreateBucketConfiguration>`
+  expect((await s3.send('PUT', `/abroad${named}`, { body, region })).status).toBe(200)
 })
 
 test('keys that would lead out of a folder are refused', async () => {

@@ -542,6 +542,7 @@ test('programs learn that buckets have no versions and no settings', async () =>
   await bucketWith('plain', ['a'])
   expect(valuesOf(await s3.send('GET', '/plain?versions'), 'VersionId')).toEqual(['null'])
   expect((await s3.send('GET', '/plain?versioning')).status).toBe(200)
+  expect(valuesOf(await s3.send('GET', '/plain/a?acl'), 'Type')).toEqual(['CanonicalUser'])
   expect((await s3.send('GET', '/plain?cors')).code).toBe('NoSuchCORSConfiguration')
   expect((await s3.send('GET', '/plain/a?versionId=7')).code).toBe('NoSuchVersion')
   expect((await s3.send('DELETE', '/plain/a?versionId=null')).status).toBe(204)
@@ -568,6 +569,7 @@ test('a request is refused if ignoring a part of it would break a promise', asyn
     await put('x-amz-acl', 'authenticated-read'),
     await put('x-amz-write-offset-bytes', '1'),
     await put('x-amz-if-match-size', '7'),
+    await put('x-amz-meta-snowball-auto-extract', 'true'),
     await s3.send('PUT', '/strict/a?new=1', { body: 'new' }),
     await s3.send('DELETE', '/strict/a?new=1'),
     await s3.send('GET', '/strict?replication'),
@@ -656,6 +658,14 @@ test('an upload that the SDK for JavaScript has presigned accepts any body', asy
   const wanted = { headers: { 'x-amz-checksum-algorithm': 'CRC32' } }
   const [id] = valuesOf(await s3.send('POST', '/presigned/b?uploads', wanted), 'UploadId')
   expect(await put(`/presigned/b?uploadId=${id}&partNumber=1`, 'AAAAAA==')).toBe('')
+})
+
+test('a presigned upload may have the headers of its object as parameters', async () => {
+  await bucketWith('hoisted', [])
+  for (const name of ['response-content-type', 'Cache-Control', 'Content-Disposition']) {
+    const address = s3.presigned('PUT', '/hoisted/a', { [name]: 'value' })
+    expect((await sendAsIs(address, 'PUT', {}, name)).status, name).toBe(200)
+  }
 })
 
 test('a storage class is stored and returned', async () => {

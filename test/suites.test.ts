@@ -17,7 +17,7 @@ function listed(...args: string[]): string[] {
 
 const quick = listed('--project', 'quick:*')
 
-test('suites: each file with tests runs once, in npm test or in the rest', () => {
+test('suites: each file with tests runs once: in npm test, in the rest, or with the clients', () => {
   const withTests = ['test', 'src', 'web/src', 'bench', 'scripts']
     .flatMap((folder) =>
       readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((name) =>
@@ -25,7 +25,8 @@ test('suites: each file with tests runs once, in npm test or in the rest', () =>
       ),
     )
     .filter((path) => /\.(test|spec)\.\w+$/.test(path))
-  expect([...quick, ...listed('--project', 'full:*')].sort()).toEqual(withTests.sort())
+  const others = [...listed('--project', 'full:*'), ...listed('--mode', 'clients')]
+  expect([...quick, ...others].sort()).toEqual(withTests.sort())
 })
 
 test('suites: a test that needs root is not in npm test, but in a file *.full.test.ts', () => {

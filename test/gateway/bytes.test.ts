@@ -128,6 +128,7 @@ describe('download: headers', () => {
     expect(headers.get('content-type')).toBe('text/html; charset=utf-8')
     expect(headers.get('x-content-type-options')).toBe('nosniff')
     expect(headers.get('content-security-policy')).toMatch(/^sandbox; default-src 'none'/)
+    expect(headers.get('content-security-policy')).toMatch(/; frame-ancestors 'self'$/)
     expect(headers.get('content-disposition')).toMatch(/^attachment; /)
     expect(headers.get('cross-origin-resource-policy')).toBe('same-origin')
   })

@@ -90,10 +90,8 @@ describe.each(SCHEMES)('over %s', (scheme) => {
     'boto3 uses parts, checksums, versions and signed addresses',
     async () => {
       const variables = await variablesFor('aws', scheme)
-      const boto = programWith(python!, { ...variables, AWS_CA_BUNDLE: ca })
-      const payloads = await boto(join(import.meta.dirname, 's3_client.py'), `boto-${scheme}`)
-      // Over TLS, the checksum follows after the data.
-      expect(payloads.includes('STREAMING-UNSIGNED-PAYLOAD-TRAILER')).toBe(scheme === 'https')
+      const boto = programWith(python!, { ...variables, AWS_CA_BUNDLE: ca, SSL_CERT_FILE: ca })
+      await boto(join(import.meta.dirname, '../clients/stories/boto3_story.py'), `boto-${scheme}`)
     },
   )
 

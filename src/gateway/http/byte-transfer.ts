@@ -215,10 +215,8 @@ export function segments(path: string, prefix: string): string[] {
   })
 }
 
-const SANDBOXED =
-  "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'self'"
-const SELF_ONLY =
-  "default-src 'none'; style-src 'unsafe-inline'; img-src 'self'; media-src 'self'; frame-ancestors 'self'"
+const SANDBOXED = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:"
+const SELF_ONLY = "default-src 'none'; style-src 'unsafe-inline'; img-src 'self'; media-src 'self'"
 /** Exactly one type, without parameters. A browser requests such a file again to play or show it, with its cookies. */
 const MEDIA_TYPE = /^(audio|video|image)\/[\w.-]+$/
 
@@ -242,7 +240,7 @@ export function describeFile(
 ): string {
   const type = storedType(filename)
   response.setHeader('content-type', type)
-  response.setHeader('content-security-policy', policyOf(type))
+  response.setHeader('content-security-policy', `${policyOf(type)}; frame-ancestors 'self'`)
   const plain = filename.replace(/[^\x20-\x7e]|["\\%]/g, '_')
   const exact = encodeURIComponent(filename).replace(
     /['()*]/g,

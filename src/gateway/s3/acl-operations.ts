@@ -92,9 +92,10 @@ function isPublicList(request: S3Request, body: XmlElement): boolean {
 
 function sendAcl(request: S3Request, isPublic: boolean): void {
   const Owner = ownerOf(request)
+  // AWS has the type only as an attribute. The library of MinIO for Java needs it as an element.
   const Grant = [
-    ...(isPublic ? [{ Grantee: { URI: ALL_USERS }, Permission: 'READ' }] : []),
-    { Grantee: Owner, Permission: 'FULL_CONTROL' },
+    ...(isPublic ? [{ Grantee: { URI: ALL_USERS, Type: 'Group' }, Permission: 'READ' }] : []),
+    { Grantee: { ...Owner, Type: 'CanonicalUser' }, Permission: 'FULL_CONTROL' },
   ]
   sendXml(request, 'AccessControlPolicy', { Owner, AccessControlList: { Grant } })
 }

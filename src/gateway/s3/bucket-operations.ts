@@ -3,7 +3,7 @@ import { DpsError } from '../../base/index.js'
 import { BUCKET_NAME, type Bucket } from '../../files/index.js'
 import { canSee } from '../access/principal.js'
 import { S3_REGION as REGION } from '../api/s3-service.js'
-import { elementsOf, textOf } from '../http/xml.js'
+import { elementsOf } from '../http/xml.js'
 import { checkAdmin, PUBLIC_READ, wantsPublicRead } from './acl.js'
 import { invalidArgument, S3Error } from './errors.js'
 import { headerOf, readXml, type S3Request, sendEmpty, sendXml } from './request.js'
@@ -71,12 +71,8 @@ export async function listBuckets(request: S3Request): Promise<void> {
 export async function createBucket(request: S3Request): Promise<void> {
   const { buckets, bucket, call, http } = request
   if (!BUCKET_NAME.test(bucket)) throw new S3Error('InvalidBucketName')
+  // A cluster has no region, so `LocationConstraint` may name any.
   const configuration = await readXml(request, 'CreateBucketConfiguration')
-  // A cluster has no region, so a program may name the one with which it signs its requests. Version 2 names none.
-  const [, own] = request.signing.claim.scope.split('/')
-  const region = textOf(configuration ?? {}, 'LocationConstraint') ?? REGION
-  if (region !== REGION && region !== (own ?? region))
-    throw new S3Error('InvalidLocationConstraint')
   const [list] = elementsOf(configuration ?? {}, 'Tags')
   const tags = list && [...tagsOfXml(list, BUCKET_TAGS)]
   const hasPublicAcl = wantsPublicRead(request)

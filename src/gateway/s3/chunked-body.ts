@@ -15,7 +15,10 @@ export interface ChunkSigning {
 const EMPTY_SHA256 = createHash('sha256').digest('hex')
 /** Longest line between chunks: a size, a signature, or a header. */
 const LINE_BYTES_MAX = 4096
-/** Of all chunks but the last one. Each chunk costs two hashes and a signature. */
+/**
+ * Of all signed chunks but the last one, because each costs two hashes and a signature. Unlike at AWS, unsigned chunks
+ * may be smaller: the SDK for JavaScript sends each piece of a stream as it comes.
+ */
 const CHUNK_BYTES_MIN = 8192
 
 export class ChunkedBody implements AsyncIterable<Uint8Array> {
@@ -36,7 +39,7 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     for (let [chunk, before] = [1, CHUNK_BYTES_MIN]; ; chunk++) {
       const { size, signature } = this.#parseHead(await this.#line())
-      if (size > 0 && before < CHUNK_BYTES_MIN) {
+      if (this.#signing !== undefined && size > 0 && before < CHUNK_BYTES_MIN) {
         throw errorWith('InvalidChunkSizeError', { Chunk: chunk, BadChunkSize: before })
       }
       before = size

@@ -96,14 +96,14 @@ function expiresMsOf(seconds: string): number {
   )
 }
 
-/** Accepts every region, because a cluster has none, and programs have different defaults. */
+/** Accepts every region, also an empty one, because a cluster has none, and programs have different defaults. */
 export function parseCredential(
   credential: string,
   malformed: (why: string) => S3Error,
 ): Pick<Claim, 'accessKeyId' | 'scope'> {
   const parts = credential.split('/')
   const [accessKeyId = '', day = '', , service, terminal] = parts
-  if (parts.length !== 5 || parts.includes('')) {
+  if (parts.length !== 5 || [accessKeyId, day, service, terminal].includes('')) {
     throw malformed(
       'the Credential is mal-formed; expecting "<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request".',
     )

@@ -58,11 +58,6 @@ const ERRORS = {
     'Only the last chunk is allowed to have a size less than 8192 bytes',
   ],
   InvalidDigest: ['INVALID_ARGUMENT', 400, 'The Content-Md5 you specified is not valid.'],
-  InvalidLocationConstraint: [
-    'INVALID_ARGUMENT',
-    400,
-    'The specified location-constraint is not valid',
-  ],
   InvalidPart: [
     'INVALID_ARGUMENT',
     400,

@@ -17,6 +17,9 @@ export const SUBRESOURCES = new Set(
 )
 /** Parameters that any request may have: SDKs add `x-id`, and the others are headers or a signature of a presigned address. */
 const COMMON_PARAMETERS = /^(x-id|x-amz-.*|content-(type|md5)|AWSAccessKeyId|Signature|Expires)$/i
+/** SDKs also put these headers into presigned addresses of uploads (Bun: with `response-`). They select no operation. */
+const PRESIGNED_HEADERS =
+  /^(response-)?(cache-control|content-(type|disposition|encoding|language)|expires)$/i
 
 interface Demand {
   /** The headers that ask for it. */
@@ -60,6 +63,10 @@ const DEMANDS: readonly Demand[] = [
   },
   { headers: /^x-amz-mfa$/, hint: 'MFA Delete does not exist here.' },
   { headers: /^x-amz-write-offset-bytes$/, hint: 'It would replace the object, not append to it.' },
+  {
+    headers: /^x-amz-meta-snowball-auto-extract$/,
+    hint: 'MinIO unpacks such an archive, but this node would only store it. Upload its files one by one.',
+  },
   { headers: /^x-amz-rename-source/, hint: 'Copy the object, then delete it.' },
   { headers: /^x-amz-copy-source$/, operations: COPYING, hint: 'It would copy nothing.' },
   { headers: /^x-amz-copy-source-if-/, operations: COPYING, hint: NO_CONDITION },
@@ -93,6 +100,7 @@ export function refuseUnsupported(
   const isRead = method === 'GET' || method === 'HEAD'
   for (const name of query.keys()) {
     if (name === selector || parameters.includes(name) || COMMON_PARAMETERS.test(name)) continue
+    if (PRESIGNED_HEADERS.test(name)) continue
     // A change with an unknown parameter may mean another operation, and would overwrite or delete the object.
     if (isRead && !SUBRESOURCES.has(name)) continue
     const hint = name === 'encryption' ? ` ${NO_ENCRYPTION}` : ''
