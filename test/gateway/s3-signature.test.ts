@@ -188,6 +188,17 @@ test("the checksum after signed chunks must have its own signature, as in AWS's 
   })
 })
 
+test('unsigned chunks may be small, and are passed on in larger pieces', async () => {
+  const lines = Array.from({ length: 1000 }, (_, at) => `line ${at}`.padEnd(10))
+  const source = async function* () {
+    yield Buffer.from(`${lines.map((line) => `a\r\n${line}\r\n`).join('')}0\r\n\r\n`)
+  }
+  const pieces: Uint8Array[] = []
+  for await (const piece of new ChunkedBody(source(), undefined)) pieces.push(piece)
+  expect(Buffer.concat(pieces).toString()).toBe(lines.join(''))
+  expect(pieces).toHaveLength(2)
+})
+
 test('a request without a length has an empty body', async () => {
   const signing = {
     claim: { ...claimOf(GET), payload: 'UNSIGNED-PAYLOAD' },

@@ -35,8 +35,13 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
     this.#previous = signing?.claim.signature ?? ''
   }
 
-  /** @throws S3Error after the last byte of a chunk with a wrong signature */
+  /**
+   * Small chunks are joined, because readers keep an object for each piece.
+   * @throws S3Error for a chunk with a wrong signature. Its bytes may have been passed on by then
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
+    let held: Uint8Array[] = []
+    let heldBytes = 0
     for (let [chunk, before] = [1, CHUNK_BYTES_MIN]; ; chunk++) {
       const { size, signature } = this.#parseHead(await this.#line())
       if (this.#signing !== undefined && size > 0 && before < CHUNK_BYTES_MIN) {
@@ -48,12 +53,18 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
         const piece = await this.#take(left)
         left -= piece.byteLength
         hash?.update(piece)
-        yield piece
+        held.push(piece)
+        heldBytes += piece.byteLength
+        if (heldBytes < CHUNK_BYTES_MIN) continue
+        yield held.length === 1 ? piece : Buffer.concat(held)
+        held = []
+        heldBytes = 0
       }
       this.#checkChunk(hash, signature)
       if (size === 0) break
       if ((await this.#line()) !== '\r\n') throw incomplete()
     }
+    if (heldBytes > 0) yield Buffer.concat(held)
     await this.#readTrailer()
   }
 
