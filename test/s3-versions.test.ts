@@ -1,5 +1,6 @@
 /** Versions of objects in buckets of S3, their locks, and forms with which browsers store objects. */
 import { beforeAll, expect, test } from 'vitest'
+import { checkPolicy } from '../src/gateway/s3/post-policy.js'
 import { hmac, signingKeyOf } from '../src/gateway/s3/signature.js'
 import { startPeer } from './support/nodes.js'
 import { type S3Answer, S3Client, valuesOf } from './support/s3-client.js'
@@ -316,6 +317,9 @@ test('a browser can store what a signed form allows, and nothing else', async ()
   const type = { 'Content-Type': 'text/plain' }
   expect(await post({ ...signed([...rules, type]), key, ...type })).toBe(204)
   const stored = await s3.send('GET', '/forms/in/cat.txt')
+  expect(await post({ ...signed([['starts-with', '$key', 'in/cat']]), key })).toBe(204)
+  const local = { expiration: '2999-01-01T00:00:00', conditions: [] }
+  expect(() => checkPolicy(btoa(JSON.stringify(local)), new Map(), 0)).toThrow('expiration')
   expect([stored.text, stored.headers.get('content-type')]).toEqual(['a\r\n--b', 'text/plain'])
 
   expect(await post({ ...signed(rules), key, ...type })).toBe('AccessDenied')

@@ -106,10 +106,12 @@ export async function postObject(request: S3Request, form: PostForm): Promise<vo
   const { buckets, bucket, call, http, publicCalls } = request
   const { fileName, file } = form
   const fields = new Map([...form.fields, ['bucket', bucket]])
+  const key = (fields.get('key') ?? '').replace(/\$\{filename\}/g, () => fileName)
+  // As at AWS, the policy is about the key that the object gets.
+  if (fields.has('key')) fields.set('key', key)
   const size = isSignedForm(form)
     ? checkPolicy(fields.get('policy')!, fields, request.clock.now())
     : { bytesMin: 0, bytesMax: PUT_BYTES_MAX }
-  const key = (fields.get('key') ?? '').replace(/\$\{filename\}/g, () => fileName)
   if (key === '') throw missingField('key')
   checkKey(key)
   const { headers } = http.request

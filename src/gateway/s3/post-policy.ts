@@ -3,6 +3,7 @@ import { S3Error } from './errors.js'
 
 /** These fields need no condition. */
 const FREE = /^(x-amz-signature|signature|awsaccesskeyid|file|policy|x-ignore-.*)$/
+const WITH_ZONE = /^[\d-]+T[\d:.]+(Z|[+-]\d\d:?\d\d)$/
 
 /**
  * @param policy as it was signed, in base64
@@ -89,7 +90,8 @@ function parse(policy: string): { expiresMs: number; conditions: unknown[] } {
   if (unexpected !== undefined) throw invalid(`Unexpected: "${unexpected}"`)
   if (expiration === undefined) throw invalid('Policy missing expiration.')
   if (typeof expiration !== 'string') throw invalid()
-  const expiresMs = Date.parse(expiration)
+  // Without its zone, the time would be read in that of this machine.
+  const expiresMs = WITH_ZONE.test(expiration) ? Date.parse(expiration) : Number.NaN
   if (Number.isNaN(expiresMs)) throw invalid(`Invalid 'expiration' value: '${expiration}'`)
   if (conditions === undefined) throw invalid('Policy missing conditions.')
   if (!Array.isArray(conditions)) throw invalid("Invalid 'conditions' value: must be a List.")
