@@ -177,7 +177,11 @@ test('the ACL of an object is for these bytes at this key, until it is withdrawn
 
 test('the ACL of a bucket opens its listing, and an upload in parts keeps its ACL', async () => {
   const { admin, anybody, statusOf } = await start()
-  await admin.send('PUT', '/open', { headers: PUBLIC })
+  const create = async (acl: string) =>
+    (await admin.send('PUT', '/open', { headers: { 'x-amz-acl': acl } })).code
+  expect(await create('public')).toBe('InvalidArgument')
+  expect(await create('public-read-write')).toBe('NotImplemented')
+  expect(await create('public-read')).toBe('')
   await admin.send('PUT', '/open/closed', { body: 'x' })
   const [id] = valuesOf(
     await admin.send('POST', '/open/a?uploads', { headers: PUBLIC }),

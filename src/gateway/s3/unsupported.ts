@@ -5,7 +5,7 @@
  * Source of the names: the Amazon S3 API Reference.
  */
 import type { HttpCall } from '../http/http.js'
-import { S3Error } from './errors.js'
+import { invalidArgument, S3Error } from './errors.js'
 import type { S3Operation } from './request.js'
 
 /** Parameters that select another operation than the plain one. */
@@ -36,6 +36,8 @@ const COPYING = ['CopyObject', 'UploadPart']
 const NO_GRANTS = 'Access keys and the bucket policy decide who may do what.'
 const NO_ENCRYPTION =
   'This node does not encrypt objects. Switch server-side encryption off in the client (OpenTofu and Terraform: encrypt = false; AWS CLI: no --sse; rclone: no server_side_encryption). Instead, encrypt in the client (restic, rclone crypt, the state encryption of OpenTofu), or encrypt the disks of the nodes.'
+const CANNED_ACLS =
+  /^(private|public-read(-write)?|(authenticated|aws-exec|bucket-owner)-read|bucket-owner-full-control|log-delivery-write)$/
 const NO_CONDITION = 'It would not check this condition.'
 
 /** What a client relies on when it sends one of these headers. */
@@ -109,9 +111,12 @@ export function refuseUnsupported(
   refuseDemands(operation, Object.entries(headers))
 }
 
-/** @param headers with their names in lower case @throws S3Error `NotImplemented` */
+/** @param headers with their names in lower case @throws S3Error */
 export function refuseDemands(operation: string, headers: Iterable<[string, unknown]>): void {
   for (const [name, value] of headers) {
+    if (name === 'x-amz-acl' && !CANNED_ACLS.test(`${value}`)) {
+      throw invalidArgument(name, `${value}`, 'There is no such ACL. Use private or public-read.')
+    }
     const demand = DEMANDS.find((each) => each.headers.test(name))
     if (demand === undefined) continue
     const { operations, values, hint } = demand
