@@ -399,6 +399,7 @@ describe('namespace commands: golden bytes', () => {
       },
       '01 0000000000000003 02 7b7d 01 01 02 612a',
     ],
+    [{ type: 'firstMarker', place: { directoryId: 3, names: ['a'] } }, '0000000000000003 01 01 61'],
     [{ type: 'stackMarker', past: 3, drop: 4 }, '01 0000000000000003 0000000000000004'],
     [{ type: 'moveMarker', from: 3 }, '00 0000000000000003'],
     [{ type: 'moveMarker', from: 3, to: 4 }, '01 0000000000000003 0000000000000004'],
