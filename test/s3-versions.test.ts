@@ -413,3 +413,25 @@ test('keys that would lead out of a folder are refused', async () => {
     expect(code, key).toBe('InvalidArgument')
   }
 })
+
+test('settings of a bucket that are changed at the same time all take effect', async () => {
+  await bucketWith('together', [])
+  const settings = Object.entries({
+    cors: '<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>',
+    lifecycle:
+      '<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>',
+    tagging: '<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>',
+  })
+  // As Terraform sends them.
+  const sendAll = (method: string) =>
+    Promise.all(
+      settings.map(async ([name, body]) => {
+        const options = method === 'PUT' ? { body } : {}
+        return (await s3.send(method, `/together?${name}`, options)).status
+      }),
+    )
+  await sendAll('PUT')
+  expect(await sendAll('GET')).toEqual([200, 200, 200])
+  await sendAll('DELETE')
+  expect(await sendAll('GET')).toEqual([404, 404, 404])
+})

@@ -1,4 +1,4 @@
-/** The settings of a bucket, which programs make by S3. They are an attribute of its folder. */
+/** The settings of a bucket, which programs make by S3. They are attributes of its folder. */
 import { DpsError } from '../../base/index.js'
 import {
   type AuthorityClient,
@@ -49,9 +49,15 @@ export interface BucketSettings {
 }
 
 export function settingsIn({ attributes }: EntryInfo): BucketSettings {
-  const bytes = attributes.user?.get(S3_SETTINGS_ATTRIBUTE)
+  const names = [...(attributes.user?.keys() ?? [])]
+  const parts = names.filter((name) => name.startsWith(S3_SETTINGS_ATTRIBUTE)).sort()
+  const all = Object.assign({}, ...parts.map((name) => parsed(attributes.user!.get(name)!)))
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== null))
+}
+
+function parsed(bytes: Uint8Array): unknown {
   try {
-    return bytes === undefined ? {} : JSON.parse(Buffer.from(bytes).toString())
+    return JSON.parse(Buffer.from(bytes).toString())
   } catch {
     // A program has written something else by the mounted folder.
     return {}
@@ -67,8 +73,11 @@ export async function changeSettings(
 ): Promise<void> {
   const found = bucketIn(await authority.read(options), bucket)
   if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
-  const value = Buffer.from(JSON.stringify({ ...settingsIn(found.info), ...changes }))
   const place = { directoryId: ROOT_DIRECTORY, names: found.names }
-  const name = S3_SETTINGS_ATTRIBUTE
-  await authority.execute({ type: 'setUserAttribute', place, name, value }, options)
+  // Each setting has its own attribute, so that changes of different settings at the same time don't undo each other.
+  for (const [setting, changed = null] of Object.entries(changes)) {
+    const name = `${S3_SETTINGS_ATTRIBUTE}.${setting}`
+    const value = Buffer.from(JSON.stringify({ [setting]: changed }))
+    await authority.execute({ type: 'setUserAttribute', place, name, value }, options)
+  }
 }

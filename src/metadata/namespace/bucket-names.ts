@@ -54,7 +54,7 @@ export function isUploadPath(path: string): boolean {
 /** The attribute of a bucket that keeps all versions of its objects. `versioning.ts` reads it. */
 export const S3_VERSIONS_ATTRIBUTE = 'user.s3-versions'
 
-/** The attribute with the other settings of a bucket, as JSON. */
+/** Begins the names of the attributes with the other settings of a bucket. Each is an object of JSON. Later names win, and `null` removes a setting. */
 export const S3_SETTINGS_ATTRIBUTE = 'user.s3-settings'
 
 /** The attribute of a bucket whose objects can be locked. It can't be removed. The value is the lock of new objects. */
