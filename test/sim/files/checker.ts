@@ -79,14 +79,23 @@ export class Checker {
     this.#damaged.set(`${node.peerId} ${digestKey(digest)}`, info.sequence)
   }
 
-  /** Call it for a file that no disk has any more. Its extents are not expected to be complete. */
-  giveUp({ cid }: AcknowledgedFile): void {
-    this.#givenUp.add(textOfKey(cid.bytes))
+  /**
+   * Call it when only this disk is left. The extents of the contents that it lacks are not expected to be complete. These
+   * include contents whose put or removal was never answered.
+   */
+  async giveUpAllBut(left: SimNode): Promise<void> {
+    const contents = this.extents().flatMap(([, , fileIds]) => {
+      return fileIds.map((fileId) => ({ cid: cidOfBytes(fileId) }))
+    })
+    await this.look([left], contents)
+    for (const { cid } of contents) {
+      if (!this.isReadableFrom([left], { cid })) this.#givenUp.add(textOfKey(cid.bytes))
+    }
     this.#extents = undefined
   }
 
   /** Reads which chunks are on the disks of these nodes. */
-  async look(nodes: readonly SimNode[], files: readonly AcknowledgedFile[]): Promise<void> {
+  async look(nodes: readonly SimNode[], files: readonly { cid: CID }[]): Promise<void> {
     this.#nodes = nodes
     this.#onDisk = new Map()
     const all = new Map<string, Digest>()
@@ -125,7 +134,7 @@ export class Checker {
     return worst
   }
 
-  isReadableFrom(nodes: readonly SimNode[], { cid }: AcknowledgedFile): boolean {
+  isReadableFrom(nodes: readonly SimNode[], { cid }: { cid: CID }): boolean {
     return this.#isReadable(cid, this.#maskOf(nodes))
   }
 
@@ -168,7 +177,7 @@ export class Checker {
       )
       if (at < 0) continue
       const { extent, fileId, state } = found[at]!.placement
-      const what = `${formatCid(cidOfBytes(fileId))} of extent ${extent}, where it is ${state}`
+      const what = `${formatCid(cidOfBytes(fileId))} of extent ${extent}, where it is ${state} (${holdersIn(extentOf(this.#state, extent))})`
       return { peerId: node.peerId, what }
     }
     return undefined

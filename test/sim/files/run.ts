@@ -85,6 +85,8 @@ class FilesRun {
   readonly #files: AcknowledgedFile[] = []
   /** Nodes whose disk may lack something that the cluster doesn't know about yet. */
   readonly #suspects = new Set<SimNode>()
+  /** What each of them lacked at the last look. */
+  readonly #lacks = new Map<SimNode, string>()
   readonly #damaged = new Set<SimNode>()
   /** When each node joined, or its drain last ended. */
   readonly #staysSinceMs = new Map<string, number>()
@@ -432,9 +434,9 @@ class FilesRun {
       this.#suspects.add(node)
       node.replaceDisk()
     }
+    await this.#checker.giveUpAllBut(left)
     await this.#checker.look([left], this.#files)
     const kept = this.#files.filter((file) => this.#checker.isReadableFrom([left], file))
-    for (const file of this.#files) if (!kept.includes(file)) this.#checker.giveUp(file)
     this.#log(`${kept.length} of ${this.#files.length} files are left`)
     this.#files.splice(0, this.#files.length, ...kept)
     this.#heal()
@@ -652,7 +654,7 @@ class FilesRun {
         if (this.#nowMs - this.#lastLossMs >= NOTICED_MS) this.#suspects.delete(node)
       } else if (!this.#suspects.has(node)) {
         this.#fail('confirmed', `${lack.peerId} doesn't have all of ${lack.what}`)
-      }
+      } else this.#lacks.set(node, lack.what)
     }
   }
 
@@ -796,7 +798,7 @@ class FilesRun {
 
   #unfinished(): string | undefined {
     const [suspect] = this.#suspects
-    if (suspect !== undefined) return `${suspect.peerId} still lacks what its disk has lost`
+    if (suspect !== undefined) return `${suspect.peerId} still lacks ${this.#lacks.get(suspect)}`
     const able = this.#consensus.records.filter(({ state, draining }) => {
       return state === 'online' && !draining
     })
