@@ -138,12 +138,18 @@ export class Checker {
     return this.#isReadable(cid, this.#maskOf(nodes))
   }
 
-  /** The nodes that must keep what they have of a file. */
-  holdersOf({ cid }: AcknowledgedFile): string[] {
-    const content = contentOf(this.#state, cid.bytes)
-    if (content === undefined || !isNumbered(content)) return []
-    const { holders } = extentOf(this.#state, content.firstExtent)!
-    return holders.filter(({ state }) => state !== 'pending').map(({ peerId }) => peerId)
+  /**
+   * Like {@link margin}, but only with what these nodes must keep. They may have more by chance, for example the whole
+   * copy that they gave up for a slice.
+   */
+  keptMargin(nodes: readonly SimNode[], file: AcknowledgedFile, max: number): number {
+    const content = contentOf(this.#state, file.cid.bytes)
+    if (content === undefined || !isNumbered(content)) return -1
+    const record = extentOf(this.#state, content.firstExtent)!
+    const holders = record.holders.filter(({ state }) => state !== 'pending').map((h) => h.peerId)
+    const holding = nodes.filter(({ peerId }) => holders.includes(peerId))
+    const gone = holders.filter((holder) => holding.every(({ peerId }) => peerId !== holder))
+    return Math.min(this.margin(holding, [file], max).margin, copiesIn(record, gone) - 1)
   }
 
   /**

@@ -702,10 +702,7 @@ class FilesRun {
       if (margin < Math.min(file.margin, max)) {
         this.#fail('kept', `${file.margin} nodes could be lost, now ${margin}: ${file.path}`)
       }
-      // Other nodes may have copies by chance, which they don't need to keep.
-      const holders = this.#checker.holdersOf(file)
-      const holding = there.filter(({ peerId }) => holders.includes(peerId))
-      file.margin = this.#checker.margin(holding, [file], max).margin
+      file.margin = this.#checker.keptMargin(there, file, max)
     }
   }
 
