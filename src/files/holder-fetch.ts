@@ -410,7 +410,6 @@ export class HolderFetch implements Part {
     await store.barrier({ signal })
     await placementSync.place(cids, lease, view.appliedIndex)
     for (const cid of cids) this.#failures.delete(keyOf(cid))
-    this.#confirmations.add(view, cids)
   }
 
   #failed(cid: CID, missing: Missing): void {

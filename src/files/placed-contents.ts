@@ -80,7 +80,12 @@ export class PlacedContents {
   async #report(view: View, cids: readonly CID[]): Promise<void> {
     const isIncomplete = await this.#components.references.incomplete.includes(cids)
     const complete = cids.filter((_, i) => !isIncomplete[i])
-    for (const listener of this.#onAdded) listener(view, complete, true)
+    this.reportComplete(view, complete)
+  }
+
+  /** Tells the listeners that all chunks of these placed contents are stored here. */
+  reportComplete(view: View, cids: readonly CID[]): void {
+    for (const listener of this.#onAdded) listener(view, cids, true)
   }
 
   async #add(view: View, cids: readonly CID[], options: AbortOptions): Promise<void> {

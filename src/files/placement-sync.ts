@@ -206,6 +206,8 @@ export class PlacementSync implements Part {
       // content was kept here, so it is handled again.
       else if (view.appliedIndex >= index) this.#changes.addContent(cid.bytes)
     }
+    // The cluster may have been waiting for this node to fetch the same bytes.
+    if (isComplete) this.#placed.reportComplete(view, cids)
   }
 
   /**
@@ -218,8 +220,8 @@ export class PlacementSync implements Part {
   }
 
   /**
-   * Reports contents that the cluster has placed here, except those that a put on this node has
-   * committed. Returns a function that removes the listener.
+   * Reports contents that the cluster has placed here, and those that have become complete. Returns a function that
+   * removes the listener.
    */
   onAdded(listener: AddedListener): () => void {
     return this.#placed.onAdded(listener)

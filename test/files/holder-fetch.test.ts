@@ -201,11 +201,12 @@ describe('holders complete themselves', () => {
     expect(await isComplete(node)).toBe(true)
   })
 
-  test('a holder that lost its disk is pending in the state until it has the file again', async () => {
+  /** A node that the state names as a holder of a file, and that can't fetch it. */
+  async function pending() {
     const source = await NamespaceWorld.create()
     const cid = parseCid(await put(await source.start(), '/a'))
     const it = await NamespaceWorld.create()
-    await it.start()
+    const node = await it.start()
     const { authority } = it
     const { uploadId } = await authority.execute({
       type: 'openUpload',
@@ -219,8 +220,24 @@ describe('holders complete themselves', () => {
     await authority.execute({ type: 'put', uploadId, items, closes: true, placements: [both] })
     const states = () => extentOfFile(authority, cid).holders.map(({ state }) => state)
     await eventually('it is pending', () => states().join() === 'pending,confirmed')
+    return { source, it, node, cid, isConfirmed: () => states().join() === 'confirmed,confirmed' }
+  }
+
+  test('a holder that lost its disk is pending in the state until it has the file again', async () => {
+    const { source, it, isConfirmed } = await pending()
     it.connect(source.store)
-    await eventually('it is confirmed', () => states().join() === 'confirmed,confirmed')
+    await eventually('it is confirmed', isConfirmed)
+  })
+
+  test('a pending holder confirms a file that a put of its own has completed', async () => {
+    const { source, it, node, cid, isConfirmed } = await pending()
+    await eventually('it is reported', () => node.holderFetch.problems().length > 0)
+    const lease = await node.references.openLease({ ttlMs: 1e6, purpose: 'put' })
+    for await (const { digest } of source.store.list()) {
+      await it.store.put([{ digest, ...(await source.store.get(digest))! }], { lease })
+    }
+    await node.placementSync.place([cid], lease, it.authority.state.appliedIndex)
+    await eventually('it is confirmed', isConfirmed)
   })
 
   test('a new holder confirms an extent when it has all of its files, and so relieves the former one', async () => {
