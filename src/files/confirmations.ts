@@ -37,6 +37,8 @@ export class Confirmations {
   readonly #peerId: string
   /** Extents that may be complete now. */
   readonly #extents = new Set<ExtentNumber>()
+  /** Extents that lacked a content at their last check. */
+  readonly #lacking = new Set<ExtentNumber>()
   #isFirst = true
 
   constructor(components: ConfirmationsComponents, peerId: string) {
@@ -58,6 +60,12 @@ export class Confirmations {
         if (this.#isOpen(extentOf(view, extent))) this.#extents.add(extent)
       }
     }
+  }
+
+  /** Call it now and then. An extent also becomes complete when the content that it lacked is removed. */
+  checkAgain(): void {
+    for (const extent of this.#lacking) this.#extents.add(extent)
+    this.#lacking.clear()
   }
 
   /**
@@ -116,7 +124,10 @@ export class Confirmations {
           this.#extents.add(extent)
           throw error
         })
-        if (!hasAll) continue
+        if (!hasAll) {
+          this.#lacking.add(extent)
+          continue
+        }
         this.#extents.add(extent)
         extents.push({ extent, version: record.version })
       }

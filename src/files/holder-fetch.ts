@@ -66,7 +66,7 @@ const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 10 * 60 * 1000
 /** An extent is confirmed again after this time if it had changed meanwhile. */
 const CONFIRM_AGAIN_MS = 1_000
-/** Damaged chunks are looked for at this interval. */
+/** Damaged chunks, and extents that have become complete, are looked for at this interval. */
 const CHECK_MS = 60_000
 /** Contents whose failures are remembered. Beyond this number, they are tried again at each step. */
 const FAILURES_MAX = 10_000
@@ -271,6 +271,7 @@ export class HolderFetch implements Part {
   async #step(signal: AbortSignal): Promise<number> {
     const startedMs = systemTime.clock.monotonicMs()
     if (startedMs >= this.#damagedAtMs) {
+      this.#confirmations.checkAgain()
       await this.#replaceDamaged(signal)
       this.#damagedAtMs = startedMs + CHECK_MS
     }

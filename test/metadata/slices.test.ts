@@ -99,24 +99,24 @@ test('slices: a node confirms its slice also if the whole copy that it leaves la
   const sliced = new Sliced()
   const { state } = sliced
   const lacking = [FILE, fileId('slice 0')]
-  const send = () =>
-    new Confirmations(
-      {
-        authority: {
-          read: async () => state,
-          execute: async (command) => state.run(command),
-        },
-        references: {
-          areComplete: async (cids) =>
-            cids.map(({ bytes }) => !lacking.some((each) => isSameFile(each, bytes))),
-        },
+  const confirmations = new Confirmations(
+    {
+      authority: {
+        read: async () => state,
+        execute: async (command) => state.run(command),
       },
-      'a',
-    ).send({})
-  await send()
+      references: {
+        areComplete: async (cids) =>
+          cids.map(({ bytes }) => !lacking.some((each) => isSameFile(each, bytes))),
+      },
+    },
+    'a',
+  )
+  await confirmations.send({})
   expect(sliced.shown).toBe('0a? 1b? 2c? 3d? a-')
   lacking.pop()
-  await send()
+  confirmations.checkAgain()
+  await confirmations.send({})
   expect(sliced.shown).toBe('0a+ 1b? 2c? 3d? a-')
 })
 
