@@ -57,6 +57,7 @@ test.each([
   [{ Principal: { AWS: 'arn:aws:iam::1:root' } }, 'Principal must be "*"'],
   [{ Principal: undefined, NotPrincipal: '*' }, 'has NotPrincipal'],
   [{ Action: 's3:*' }, 's3:* can'],
+  [{ Resource: 'arn:aws:s3:::site/' }, 'needs a key'],
   [{ Action: undefined }, 'Action is missing'],
   [{ Action: ['s3:GetObject', 's3:GetObjectVersion'] }, 's3:GetObjectVersion can'],
   [{ Resource: 'arn:aws:s3:::site2/*' }, 'site2'],
@@ -228,11 +229,17 @@ test('public uploads need a quota, which also counts the trash and unfinished up
     PUBLIC,
   ]
   for (const headers of refused) expect(await statusOf('PUT', '/site/in/a', '', headers)).toBe(403)
+  for (const key of ['a%2F..%2Fb', 'a/'.repeat(32)]) {
+    expect((await anybody('PUT', `/site/in/${key}`)).text).toContain('key of a public upload')
+  }
   const deletion = (key: string) => `<Delete><Object><Key>${key}</Key></Object></Delete>`
   expect(await statusOf('POST', '/site?delete', deletion('secret'))).toBe(403)
 
   for (const fill of 'abc') expect(await statusOf('PUT', '/site/in/a', bytes(300, fill))).toBe(200)
   expect(await statusOf('GET', '/site/in/a')).toBe(403)
+  const { entries } = await client.access.listAudit({})
+  const stored = entries.filter(({ method, code }) => method === 'S3/PutObject' && code === 'OK')
+  expect(stored).toHaveLength(4)
   expect(await statusOf('POST', '/site?delete', deletion('in/a'))).toBe(200)
   // Apps set their policy at each start.
   await setPolicy('site', allow(UPLOAD, 'site/in/*'))
@@ -242,6 +249,9 @@ test('public uploads need a quota, which also counts the trash and unfinished up
   const [id] = valuesOf(await anybody('POST', '/site/in/b?uploads'), 'UploadId')
   const part = `/site/in/b?uploadId=${id}&partNumber=1`
   for (const fill of 'abc') expect(await statusOf('PUT', part, bytes(400, fill))).toBe(200)
+  const wrongSum = { 'content-md5': 'AAAAAAAAAAAAAAAAAAAAAA==' }
+  expect(await statusOf('PUT', part, 'x', wrongSum)).toBe(400)
+  expect(valuesOf(await admin.send('GET', `/site/in/b?uploadId=${id}`), 'Size')).toEqual(['400'])
   expect((await client.node.status({})).past?.replaced).toBe(0)
   expect(await statusOf('PUT', '/site/in/c', bytes(700))).toBe(429)
   expect(await statusOf('DELETE', `/site/in/b?uploadId=${id}`)).toBe(204)
@@ -309,6 +319,17 @@ test('a bucket never supplies the scripts of the web app', async () => {
   }
   expect((await anybody('GET', '/assets/logo.png')).text).toBe('stored')
   expect((await anybody('GET', '/assets/index-AAAAAAAA.js')).status).toBe(404)
+  const asScript = (site: string) =>
+    anybody('GET', '/assets/logo.png', '', { 'sec-fetch-dest': 'script', 'sec-fetch-site': site })
+  expect((await asScript('cross-site')).text).toBe('stored')
+  expect((await asScript('same-origin')).status).toBe(404)
+})
+
+test('a bucket that is named like a host can be listed', async () => {
+  const { admin, anybody, setPolicy } = await start()
+  await admin.send('PUT', '/cdn.example.org')
+  await setPolicy('cdn.example.org', allow('s3:ListBucket', 'cdn.example.org'))
+  expect(valuesOf(await anybody('GET', '/cdn.example.org'), 'Name')).toEqual(['cdn.example.org'])
 })
 
 test('one address can make 1,200 changes in a minute, and others go on', async () => {
@@ -318,10 +339,10 @@ test('one address can make 1,200 changes in a minute, and others go on', async (
   const remove = (from: string) => {
     const call = { principal: ANONYMOUS_WRITER, verb: 'write', from, usePublicPaths: () => {} }
     const http = { request: { headers: {} }, query: new URLSearchParams() }
-    const wanted = { action: 'DeleteObject' as const, keys: ['a'], paths: ['/site/a'] }
+    const wanted = { action: 'DeleteObject' as const, keys: ['a', 'b'], paths: ['/site/a'] }
     return calls.authorise({ http, call, bucket: 'site', key: 'a' } as never, wanted)
   }
-  for (let count = 0; count < 1200; count++) await remove(`2001:db8::${count}`)
+  for (let count = 0; count < 600; count++) await remove(`2001:db8::${count}`)
   await expect(remove('2001:db8::1')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
   await remove('192.0.2.1')
 })

@@ -92,10 +92,16 @@ export class MultipartUploads {
       ...options
     }: CallOptions & { details: () => ObjectDetails; keepsNoPast?: boolean },
   ): Promise<void> {
-    if (keepsNoPast) await this.#removePart(upload, number, options)
     const room = await this.#roomFor(upload, number, options)
     const limited = within(source, () => room)
-    await this.#put(upload.id, nameOf(number), limited, details, options, keepsNoPast)
+    const removeEarlier = () => this.#removePart(upload, number, options)
+    // Only after the last byte, so that a refused part leaves the earlier one.
+    async function* replacing() {
+      yield* limited
+      await removeEarlier()
+    }
+    const bytes = keepsNoPast ? replacing() : limited
+    await this.#put(upload.id, nameOf(number), bytes, details, options, keepsNoPast)
     this.#prepareEnd(upload, number)
   }
 

@@ -15,7 +15,7 @@ import type { ApiCall } from './api-call.js'
 
 export interface CallRecorderComponents {
   metrics: Metrics
-  audit?: Pick<AuditLog, 'change' | 'refuse'> | undefined
+  audit?: Pick<AuditLog, 'change' | 'changeAnonymously' | 'refuse'> | undefined
   spans?: SpanRecorder | undefined
   userDelays?: Pick<UserDelays, 'observe'> | undefined
 }
@@ -24,7 +24,7 @@ export class CallRecorder {
   /** The calls that are running now. Set by their runner. */
   running: Iterable<ApiCall> = []
   readonly #log: Log
-  readonly #audit: Pick<AuditLog, 'change' | 'refuse'> | undefined
+  readonly #audit: Pick<AuditLog, 'change' | 'changeAnonymously' | 'refuse'> | undefined
   readonly #spans: SpanRecorder | undefined
   readonly #userDelays: CallRecorderComponents['userDelays']
   readonly #seconds

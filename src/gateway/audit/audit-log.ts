@@ -3,7 +3,7 @@
  * address.
  *
  * Both are on the disk of this node, in files of limited size, so nobody can fill the disk by trying. Refused
- * attempts have files of their own, so they can't displace changes.
+ * attempts and anonymous changes have files of their own, so they can't displace the changes of people and programs.
  */
 import { join } from 'node:path'
 import {
@@ -18,6 +18,7 @@ import { BoundedLog } from './bounded-log.js'
 
 /** About 250,000 changes. */
 const CHANGES_BYTES_MAX = 64 * 1024 * 1024
+const ANONYMOUS_BYTES_MAX = 16 * 1024 * 1024
 const REFUSED_BYTES_MAX = 8 * 1024 * 1024
 /** Equal attempts within this time are counted together. */
 const COUNTED_MS = 60_000
@@ -68,6 +69,7 @@ export class AuditLog {
   readonly serviceId = 'audit'
   readonly #clock: Pick<Clock, 'now'>
   readonly #changes: BoundedLog
+  readonly #anonymous: BoundedLog
   readonly #refused: BoundedLog
   /** Attempts of the last minute, with their number after the first one. */
   readonly #attempts = new Map<string, { call: AuditedCall; untilMs: number; more: number }>()
@@ -84,6 +86,11 @@ export class AuditLog {
     }
     const init = { onError, dir: join(dir, 'changes'), bytesMax: CHANGES_BYTES_MAX }
     this.#changes = new BoundedLog(init)
+    this.#anonymous = new BoundedLog({
+      ...init,
+      dir: join(dir, 'anonymous'),
+      bytesMax: ANONYMOUS_BYTES_MAX,
+    })
     this.#refused = new BoundedLog({
       ...init,
       dir: join(dir, 'refused'),
@@ -93,12 +100,17 @@ export class AuditLog {
 
   async stop(): Promise<void> {
     this.#writeCounts(Number.POSITIVE_INFINITY)
-    await Promise.all([this.#changes.settled(), this.#refused.settled()])
+    await Promise.all([this.#changes, this.#anonymous, this.#refused].map((log) => log.settled()))
   }
 
   /** Records a change, or a change that has failed. */
   change(call: AuditedCall): void {
     this.#changes.append(this.#lineOf(limited(call)))
+  }
+
+  /** Records a change that somebody has made without a key, in a public bucket. */
+  changeAnonymously(call: AuditedCall): void {
+    this.#anonymous.append(this.#lineOf(limited(call)))
   }
 
   /**
@@ -135,7 +147,9 @@ export class AuditLog {
   async list(filter: AuditFilter = {}): Promise<AuditEntry[]> {
     const limit = Math.min(filter.limit || PAGE_MAX, PAGE_MAX)
     this.#writeCounts(this.#clock.now())
-    const logs = filter.isRefused ? [this.#refused] : [this.#changes, this.#refused]
+    const logs = filter.isRefused
+      ? [this.#refused]
+      : [this.#changes, this.#anonymous, this.#refused]
     const found = await Promise.all(
       logs.map((log) => newest(log, { ...filter, limit }, this.#nowUs() + 1)),
     )

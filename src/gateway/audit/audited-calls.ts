@@ -35,7 +35,7 @@ const LOGINS = ['Http/login', 'Http/openIdLogin']
 
 /** Adds a call that has ended to the log, if it belongs there. */
 export function audit(
-  log: Pick<AuditLog, 'change' | 'refuse'>,
+  log: Pick<AuditLog, 'change' | 'changeAnonymously' | 'refuse'>,
   call: ApiCall,
   error?: DpsError,
 ): void {
@@ -44,6 +44,7 @@ export function audit(
   const isOfAnybody = isLogin || (isAnonymous(call.principal) && isChange(call))
   const isRefused = error !== undefined && (isOfAnybody || REFUSALS.has(error.code))
   if (isRefused) log.refuse(audited(call, error.code))
+  else if (isOfAnybody && !isLogin) log.changeAnonymously(audited(call, 'OK'))
   else if (isLogin || isChange(call)) log.change(audited(call, error?.code ?? 'OK'))
 }
 

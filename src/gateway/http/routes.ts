@@ -109,8 +109,12 @@ export class Routes {
  */
 function isOfWebApp({ path, request: { method } }: HttpCall): boolean {
   const isRead = method === 'GET' || method === 'HEAD'
-  return isRead && /^\/([^/]+\.\w+|assets\/[^/]+-[\w-]{8}\.(js|css))$/.test(path)
+  return isRead && (ROOT_FILE.test(path) || ASSET.test(path))
 }
+
+/** Not every name with a dot: buckets are often named like hosts. */
+const ROOT_FILE = /^\/[^/]+\.(html|js|css|json|webmanifest|svg|png|ico|txt)$/
+const ASSET = /^\/assets\/[^/]+-[\w-]{8}\.(js|css)$/
 
 const UNKNOWN: Route = {
   method: '*',

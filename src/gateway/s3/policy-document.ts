@@ -122,6 +122,7 @@ function actionOf(name: string): PublicAction {
 function keysOf(resource: string, bucket: string): string | undefined {
   const arn = `arn:aws:s3:::${bucket}`
   if (resource === arn) return undefined
+  if (resource === `${arn}/`) throw refused(`The resource ${resource} needs a key, or a *`)
   if (resource.startsWith(`${arn}/`)) return patternOf(resource.slice(arn.length + 1))
   throw refused(`The resource ${resource} is not ${arn} or below it`)
 }

@@ -36,6 +36,8 @@ export interface Wanted {
 
 /** Public changes from one address in a minute. */
 const CHANGES_MAX = 1200
+/** In a bucket that is a folder, each level of a key takes an entry. */
+const KEY_LEVELS_MAX = 32
 const ADDRESSES_MAX = 10_000
 const NEVER_PUBLIC = /^x-amz-(copy-source|tagging$|object-lock-|bypass-governance-retention$)/
 /** The answer to these tells something about the stored object. */
@@ -92,8 +94,10 @@ export class PublicCalls {
       return
     }
     call.usePublicPaths(paths)
-    if (call.verb === 'write') this.#countChange(call.from)
-    if (action === 'PutObject') await this.#beginUpload(this.#running.get(call)!)
+    if (call.verb === 'write') this.#countChanges(call.from, wanted.keys.length)
+    if (action !== 'PutObject') return
+    checkPublicKey(wanted.keys[0]!)
+    await this.#beginUpload(this.#running.get(call)!)
   }
 
   leave(call: ApiCall): void {
@@ -163,9 +167,9 @@ export class PublicCalls {
     return object === undefined ? allows('ListBucket') : rights.hasPublicAcl(object)
   }
 
-  #countChange(address: string): void {
+  #countChanges(address: string, changes: number): void {
     const network = networkOf(address)
-    const count = (this.#changes.get(network) ?? 0) + 1
+    const count = (this.#changes.get(network) ?? 0) + changes
     this.#changes.set(network, count)
     if (count <= CHANGES_MAX) return
     const what = `more than ${CHANGES_MAX} changes in a minute from your address without a key`
@@ -184,4 +188,12 @@ export class PublicCalls {
     const options = { ...call.options, beginsUpload: call.name === 'S3/CreateMultipartUpload' }
     running.upload.room = await this.#buckets.public.room(bucket, running.wanted.keys[0]!, options)
   }
+}
+
+/** Programs that copy a bucket to a disk would write a key with `..` outside of the prefix that is open for uploads. */
+function checkPublicKey(key: string): void {
+  const names = key.split(/[/\\]/)
+  if (!names.includes('..') && names.length <= KEY_LEVELS_MAX) return
+  const rule = `can't have '..' as a name, nor more than ${KEY_LEVELS_MAX} levels`
+  throw new S3Error('AccessDenied', `The key of a public upload ${rule}.`)
 }

@@ -91,6 +91,9 @@ export class S3Api {
   acceptsUnknown({ request: { headers }, path, query }: HttpCall): boolean {
     const [, bucket = '', key] = path.split('/')
     if (headers.authorization || !BUCKET_NAME.test(bucket)) return false
+    // The web app trusts the scripts of its own origin, and strangers may have uploaded this one.
+    const isScript = /script|work/.test(String(headers['sec-fetch-dest']))
+    if (isScript && headers['sec-fetch-site'] === 'same-origin') return false
     if (this.#components.isPublicBucket(bucket)) return true
     const mayBeForWebApp = headers.accept?.includes('text/html') || bucket === 'assets'
     return !mayBeForWebApp && (key !== undefined || query.size > 0)
