@@ -104,6 +104,9 @@ export class LastCopies implements Part {
     const view = await authority.read(options)
     const isMember = (peerId: string) => members.has(peerId)
     for (const { extent, record } of await unreadableExtents(view, isMember, options)) {
+      // The read may have waited long for a quorum. If a holder has joined meanwhile, the next look decides.
+      const now = this.#components.members()
+      if (record.holders.some(({ peerId }) => now.has(peerId) && !members.has(peerId))) continue
       const files = await filesOf(view, extent, options)
       const complete: FileId[] = []
       for (const fileId of files) {

@@ -1,5 +1,7 @@
 /** Erasure coded extents: the holders of the slices, and the release of the whole copies. */
 import { expect, test } from 'vitest'
+import { systemTime } from '../../src/base/index.js'
+import { LastCopies } from '../../src/durability/last-copies.js'
 import { Confirmations } from '../../src/files/confirmations.js'
 import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
 import { newNode, nodeKey } from '../../src/metadata/cluster/records.js'
@@ -15,6 +17,8 @@ import {
   sliceSourcesOf,
 } from '../../src/metadata/index.js'
 import { StateValue } from '../../src/metadata/machine/state-value.js'
+import { silentLog } from '../../src/observability/index.js'
+import { eventually } from '../support/temp.js'
 import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namespace-support.js'
 
 const PEERS = ['a', 'b', 'c', 'd']
@@ -118,6 +122,37 @@ test('slices: a node confirms its slice also if the whole copy that it leaves la
   confirmations.checkAgain()
   await confirmations.send({})
   expect(sliced.shown).toBe('0a+ 1b? 2c? 3d? a-')
+})
+
+test('slices: a node with a released copy leaves them alone, also if their holders joined while it was cut off', async () => {
+  const sliced = new Sliced()
+  sliced.confirm(...PEERS)
+  let members = ['a']
+  let reads = 0
+  const lastCopies = new LastCopies(
+    {
+      authority: {
+        read: async () => {
+          members = PEERS
+          reads++
+          return sliced.state
+        },
+        execute: async (command) => sliced.state.run(command),
+      },
+      members: () => new Map(members.map((peerId) => [peerId, {} as never])),
+      cache: undefined as never,
+      isComplete: async () => true,
+      protecting: (work) => work(),
+      clock: systemTime.clock,
+      timers: { after: (_ms, run) => systemTime.timers.after(1, run) },
+      log: silentLog,
+    },
+    { peerId: 'a' },
+  )
+  await lastCopies.start()
+  await eventually('the first look has ended', () => reads > 1)
+  await lastCopies.stop()
+  expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
 })
 
 test('slices: a slice comes from the node with the whole copy at first, and later from its holder', () => {
