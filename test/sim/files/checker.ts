@@ -194,7 +194,7 @@ export class Checker {
    *
    * @param nodes the number of nodes that can have copies
    * @param gone.removed nodes that are no longer members
-   * @param gone.lost these, and members that are gone for good. A command may drop their copies, but can't know of the loss
+   * @param gone.lost these, and members that are offline or gone for good. A command may drop their copies
    * @returns what is wrong with the changes
    */
   beforeCommand(

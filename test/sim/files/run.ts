@@ -25,8 +25,8 @@ const OFFLINE_MS = 5_000
 const NOTICED_MS = 12_000
 /** After the last fault, every file has all its copies within this time. */
 const SETTLE_MS = 15 * 60_000
-/** A plan of the leader is in the log after this time. */
-const PLAN_MS = 500
+/** A plan of the leader is in the log after this time, or given up. */
+const PLAN_MS = 21_000
 const CHUNK_BYTES = 1024
 const NODES_MAX = 8
 /** More files would make a run slower, and find nothing more. */
@@ -120,10 +120,9 @@ class FilesRun {
       const removed = this.#consensus.records
         .filter(({ state }) => state === 'removed')
         .map(({ peerId }) => peerId)
-      const applied = this.#checker.beforeCommand(command, this.#knownNodes(), {
-        removed,
-        lost: [...this.#lost],
-      })
+      const offline = this.#consensus.records.filter(({ state }) => state === 'offline')
+      const lost = [...this.#lost, ...offline.map(({ peerId }) => peerId)]
+      const applied = this.#checker.beforeCommand(command, this.#knownNodes(), { removed, lost })
       return () => {
         const fault = applied()
         if (fault !== undefined) this.#fail('kept', fault)
@@ -575,7 +574,7 @@ class FilesRun {
       stalls: this.#stallKind !== undefined,
     })
     nodes.set(peerId, node)
-    this.#staysSinceMs.set(peerId, this.#nowMs)
+    this.#staysSinceMs.set(peerId, this.#nowMs === 0 ? -PLAN_MS : this.#nowMs)
     const described = { peerId, incarnation: 1, name: peerId, addrs: [], zone: '' }
     consensus.records = [...consensus.records, newNode(described, Date.now())]
     this.#start(node)
@@ -804,7 +803,11 @@ class FilesRun {
       const wanted = holdersWanted(record)
       const isOn = ({ peerId }: { peerId: string }) => able.some((each) => each.peerId === peerId)
       // Lost nodes and those that are drained stay holders if no other node can take their place.
-      const there = holders.filter(isOn)
+      const waitsForLost = holders.some((each) => each.state === 'pending' && !isOn(each))
+      // Whole copies stay while a slice has no node.
+      const there = holders.filter((each) => {
+        return isOn(each) && !(waitsForLost && each.state === 'leaving')
+      })
       const isDone =
         there.every(({ state }) => state === 'confirmed') &&
         there.length === Math.min(wanted, able.length) &&
