@@ -11,6 +11,7 @@ import { cidOfBytes } from '../content/index.js'
 import {
   type AuthorityClient,
   CHANGED_EXTENTS_MAX,
+  contentKey,
   contentOf,
   contentsOfExtents,
   type ExtentNumber,
@@ -22,14 +23,17 @@ import {
   hasBytes,
   holderOn,
   isNumbered,
+  lastToStay,
   sliceNumber,
   type View,
 } from '../metadata/index.js'
-import type { References } from '../store/index.js'
+import type { ChunkStore, References } from '../store/index.js'
+import { missingOf } from './missing.js'
 
 export interface ConfirmationsComponents {
   authority: Pick<AuthorityClient, 'read' | 'execute'>
   references: Pick<References, 'areComplete'>
+  store: Pick<ChunkStore, 'get' | 'has'>
 }
 
 export class Confirmations {
@@ -111,6 +115,8 @@ export class Confirmations {
     const { authority } = this.#components
     if (this.#isFirst) await this.#findAll(options)
     const candidates = [...this.#extents]
+    /** Whether contents could be read, by their ids. A large one is in many extents. */
+    const read = new Map<string, boolean>()
     while (candidates.length > 0) {
       // Linearizable, so that it includes what this node has withdrawn.
       const view = await authority.read(options)
@@ -120,7 +126,7 @@ export class Confirmations {
         // Removed before the check, because a file that becomes complete meanwhile adds it again.
         this.#extents.delete(extent)
         if (!this.#isOpen(record)) continue
-        const hasAll = await this.#hasAll(view, extent, record, options).catch((error) => {
+        const hasAll = await this.#hasAll(view, extent, record, read, options).catch((error) => {
           this.#extents.add(extent)
           throw error
         })
@@ -139,13 +145,13 @@ export class Confirmations {
 
   #isOpen(record: ExtentRecord | undefined): record is ExtentRecord {
     const own = record && holderOn(record, this.#peerId)
-    return own !== undefined && isUnconfirmed(own)
+    return own !== undefined && (isUnconfirmed(own) || own === lastToStay(record!.holders))
   }
 
   async #findAll(options: AbortOptions): Promise<void> {
     const view = await this.#components.authority.read(options)
     for await (const page of extentsPlacedOn(view, this.#peerId, options)) {
-      for (const { extent, own } of page) if (isUnconfirmed(own)) this.#extents.add(extent)
+      for (const { extent, record } of page) if (this.#isOpen(record)) this.#extents.add(extent)
     }
     this.#isFirst = false
   }
@@ -160,13 +166,21 @@ export class Confirmations {
     view: View,
     extent: ExtentNumber,
     record: ExtentRecord,
+    read: Map<string, boolean>,
     options: AbortOptions,
   ): Promise<boolean> {
-    const { references } = this.#components
+    const { references, store } = this.#components
     for await (const fileIds of contentsOfExtents(view, [extent], options)) {
       const own = fileIds.filter((fileId) => this.#mustKeep(record, fileId))
       const cids = own.map((fileId) => cidOfBytes(fileId))
       if ((await references.areComplete(cids)).includes(false)) return false
+      if (lastToStay(record.holders) === undefined) continue
+      for (const cid of cids) {
+        const key = contentKey(cid.bytes)
+        if (!read.has(key))
+          read.set(key, !(await missingOf(cid, store, { ...options, reads: true })))
+        if (!read.get(key)) return false
+      }
     }
     return true
   }

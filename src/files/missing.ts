@@ -24,11 +24,12 @@ export interface Missing {
  * Content with contradictory manifests counts as complete, because no other copy can be better.
  *
  * @param options.lease protects what is found
+ * @param options.reads reads the chunks too, which finds and quarantines damaged ones
  */
 export async function missingOf(
   cid: CID,
   store: Pick<ChunkStore, 'get' | 'has'>,
-  options: AbortOptions & { lease?: Lease } = {},
+  options: AbortOptions & { lease?: Lease; reads?: boolean } = {},
 ): Promise<Missing | undefined> {
   const { signal } = options
   const missing: Missing = { chunks: 0, sizeBytes: 0, isAll: true, isRoot: false }
@@ -47,6 +48,7 @@ export async function missingOf(
       // Manifests were read, so they are here.
       const chunks = batch.filter(({ kind }) => kind === 'chunk')
       const digests = chunks.map(({ digest }) => digest)
+      if (options.reads) for (const digest of digests) await getOrDamaged(store, digest, signal)
       const here = await store.has(digests, options)
       for (const [i, { digest, sizeBytes }] of chunks.entries()) {
         if (here[i]) continue

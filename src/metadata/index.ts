@@ -121,6 +121,7 @@ export {
   isUnnumbered,
   keepingPolicies,
   lackingOf,
+  lastToStay,
   lossesOfSlices,
   lossesToDestroy,
   marginOfPolicy,

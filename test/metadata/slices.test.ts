@@ -109,6 +109,7 @@ test('slices: a node confirms its slice also if the whole copy that it leaves la
         read: async () => state,
         execute: async (command) => state.run(command),
       },
+      store: undefined as never,
       references: {
         areComplete: async (cids) =>
           cids.map(({ bytes }) => !lacking.some((each) => isSameFile(each, bytes))),

@@ -234,6 +234,15 @@ function settled(holders: readonly Holder[]): readonly Holder[] {
   return isComplete && !hasRepeatedNode(staying.map(({ peerId }) => peerId)) ? staying : holders
 }
 
+/**
+ * The holder whose copy will be the only one when the leaving holders are released, if there are any. It reads all of
+ * that copy before it confirms: a damaged chunk that nobody has read yet would otherwise be lost.
+ */
+export function lastToStay(holders: readonly Holder[]): Holder | undefined {
+  const staying = holders.filter(({ state }) => state !== 'leaving')
+  return staying.length === 1 && holders.length > 1 ? staying[0] : undefined
+}
+
 /** The holders after one of them has confirmed the extent. */
 export function afterConfirming(holders: readonly Holder[], peerId: string): readonly Holder[] {
   return settled(
@@ -306,7 +315,8 @@ export function afterPlacingSlices(
 
 /**
  * The holders after whole copies were placed on other nodes. Those that stay keep their state, new ones are pending.
- * Former ones that have the bytes, and all slices, leave when all others are confirmed.
+ * Former ones that have the bytes, and all slices, leave when all others are confirmed. A single holder must confirm
+ * again: see {@link lastToStay}.
  */
 export function afterPlacing(
   holders: readonly Holder[],
@@ -324,6 +334,8 @@ export function afterPlacing(
       return each.state !== 'pending' && !isStaying
     })
     .map((each): Holder => ({ ...each, state: 'leaving' }))
+  // A new object counts as a change, of which the holder is notified.
+  if (staying.length === 1) return [{ ...staying[0]! }, ...leaving]
   return settled([...staying, ...leaving])
 }
 

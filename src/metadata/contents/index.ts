@@ -36,6 +36,7 @@ export {
   isSameFile,
   isUnnumbered,
   keepingPolicies,
+  lastToStay,
   lossesOfSlices,
   lossesToDestroy,
   partOf,
