@@ -1,6 +1,6 @@
 /**
- * The basis of all other modules: errors, lifecycle, abort, clock, random, a serial queue, a limit of tasks, a worker,
- * turns of the event loop, decoding of messages, copies of shared memory, commands in hints.
+ * The basis of all other modules: errors, lifecycle, abort, clock, random, a serial queue, a limit of tasks, workers and
+ * their registry, turns of the event loop, decoding of messages, copies of shared memory, commands in hints.
  *
  * Goals: one error type with one table of codes; cancellation through all layers; time and
  * randomness that can be replaced in tests.
@@ -23,3 +23,4 @@ export * from './secrets.js'
 export * from './serial-queue.js'
 export * from './sparse.js'
 export * from './turns.js'
+export * from './worker-registry.js'

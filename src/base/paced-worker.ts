@@ -1,6 +1,8 @@
 import type { AbortOptions } from './abort.js'
 import { type Clock, TIMER_MS_MAX, type Timers } from './clock.js'
-import { DpsError } from './errors.js'
+import { DpsError, toDpsError } from './errors.js'
+import { withoutSecrets } from './secrets.js'
+import type { WorkerRegistry, WorkerState, WorkerStatus } from './worker-registry.js'
 
 /**
  * One step of a background task. It stops early when the signal aborts.
@@ -13,9 +15,13 @@ export type Step = (signal: AbortSignal) => Promise<number | undefined>
 export interface PacedWorkerComponents {
   clock: Pick<Clock, 'monotonicMs'>
   timers: Pick<Timers, 'after'>
+  /** The log of the node, or a child of it. It leads to the registry of this node's workers. */
+  log: { readonly workers?: WorkerRegistry }
 }
 
 export interface PacedWorkerInit {
+  /** Shown by `diag workers` and in metrics. Unique in a node, in kebab-case: `garbage-collection`. */
+  name: string
   /**
    * The largest part of the time in which steps run, so that the requests of users stay fast. With
    * 0.25 the worker rests three seconds after a step of one second. @default 1
@@ -31,7 +37,7 @@ export interface PacedWorkerInit {
 
 /**
  * Repeats a background task: at intervals, after failures, and whenever something has changed. Steps
- * never overlap.
+ * never overlap. Between `start` and `stop`, the worker is in the registry of its node.
  */
 export class PacedWorker {
   readonly #components: PacedWorkerComponents
@@ -45,8 +51,14 @@ export class PacedWorker {
   #again = false
   /** Failed steps since the last successful one. */
   #failures = 0
+  readonly #totals = { steps: 0, failures: 0, busyMs: 0 }
+  /** Monotonic time at which the running step began. */
+  #stepStartedMs: number | undefined
+  /** Monotonic time of the next step, if a timer is set for it. */
+  #dueMs: number | undefined
+  #lastError: { error: DpsError; atMs: number } | undefined
 
-  constructor(components: PacedWorkerComponents, step: Step, init: PacedWorkerInit = {}) {
+  constructor(components: PacedWorkerComponents, step: Step, init: PacedWorkerInit) {
     this.#components = components
     this.#step = step
     this.#init = init
@@ -56,6 +68,7 @@ export class PacedWorker {
   start(delayMs = 0): void {
     if (this.#stopping !== undefined) return
     this.#stopping = new AbortController()
+    this.#components.log.workers?.add(this)
     if (delayMs === 0) this.wake()
     else this.#wakeAfter(delayMs)
   }
@@ -66,6 +79,7 @@ export class PacedWorker {
     this.#stopping?.abort(new DpsError('CANCELLED', 'the node is stopping'))
     await this.#running
     this.#stopping = undefined
+    this.#components.log.workers?.delete(this)
   }
 
   /** Takes a step now, or once more after the current one. Does nothing while stopped. */
@@ -75,6 +89,7 @@ export class PacedWorker {
     this.#again = true
     if (this.#running !== undefined) return
     this.#cancel()
+    this.#dueMs = undefined
     // Starts only after `#running` is set, because the step itself may call `wake`.
     this.#running = Promise.resolve().then(() => this.#run(signal))
   }
@@ -84,6 +99,28 @@ export class PacedWorker {
     while (this.#running !== undefined && !signal?.aborted) await this.#running
   }
 
+  status(): WorkerStatus {
+    const nowMs = this.#components.clock.monotonicMs()
+    const status: WorkerStatus = { name: this.#init.name, state: this.#state(), ...this.#totals }
+    if (this.#stepStartedMs !== undefined) {
+      status.stepMs = nowMs - this.#stepStartedMs
+      status.busyMs += status.stepMs
+    }
+    if (this.#dueMs !== undefined) status.nextInMs = Math.max(0, this.#dueMs - nowMs)
+    if (this.#lastError !== undefined) {
+      const { error, atMs } = this.#lastError
+      const message = withoutSecrets(error.message)
+      status.lastError = { code: error.code, message, ageMs: nowMs - atMs }
+    }
+    return status
+  }
+
+  #state(): WorkerState {
+    if (this.#failures > 0) return 'failing'
+    if (this.#running !== undefined) return 'working'
+    return this.#dueMs === undefined ? 'idle' : 'waiting'
+  }
+
   async #run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#components
     const { share = 1 } = this.#init
@@ -91,9 +128,14 @@ export class PacedWorker {
     while (this.#again && !signal.aborted) {
       this.#again = false
       const startedMs = clock.monotonicMs()
+      this.#stepStartedMs = startedMs
       delayMs = await this.#attempt(signal)
+      const tookMs = clock.monotonicMs() - startedMs
+      this.#stepStartedMs = undefined
+      this.#totals.steps++
+      this.#totals.busyMs += tookMs
       if (delayMs === 0) this.#again = true
-      const restMs = (clock.monotonicMs() - startedMs) * (1 / share - 1)
+      const restMs = tookMs * (1 / share - 1)
       // A step that found more to do may need events to make progress, so they get their turn.
       if (restMs > 0 || delayMs === 0) await this.#rest(restMs, signal)
     }
@@ -108,6 +150,8 @@ export class PacedWorker {
       return delayMs
     } catch (error) {
       if (signal.aborted) return undefined
+      this.#totals.failures++
+      this.#lastError = { error: toDpsError(error), atMs: this.#components.clock.monotonicMs() }
       const { retryMinMs = 1_000, retryMaxMs = retryMinMs, onError } = this.#init
       const retryMs = Math.min(retryMaxMs, retryMinMs * 2 ** this.#failures++)
       onError?.(error, { failures: this.#failures, retryMs })
@@ -129,6 +173,9 @@ export class PacedWorker {
   }
 
   #wakeAfter(delayMs: number): void {
-    this.#cancel = this.#components.timers.after(Math.min(delayMs, TIMER_MS_MAX), () => this.wake())
+    const { clock, timers } = this.#components
+    const waitMs = Math.min(delayMs, TIMER_MS_MAX)
+    this.#dueMs = clock.monotonicMs() + waitMs
+    this.#cancel = timers.after(waitMs, () => this.wake())
   }
 }

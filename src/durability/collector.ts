@@ -144,7 +144,9 @@ export class Collector implements Part {
     this.#cacheBytesMax = init.cacheBytesMax ?? 0
     const { time = systemTime } = components
     this.#clock = time.clock
-    this.#worker = new PacedWorker(time, (signal) => this.#collectInBackground(signal), {
+    const context = { ...time, log: this.#log }
+    this.#worker = new PacedWorker(context, (signal) => this.#collectInBackground(signal), {
+      name: 'garbage-collection',
       retryMinMs: Math.min(LOOK_MS, this.#intervalMs),
       retryMaxMs: Math.min(CHANGED_INTERVAL_MS, this.#intervalMs),
       onError: (err) => this.#log.warn({ err }, 'could not collect garbage'),

@@ -59,6 +59,7 @@ export class LastCopies implements Part {
     this.#peerId = peerId
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
+      name: 'last-copies',
       retryMinMs: LOOK_MS,
       onError: (err) => this.#log.debug({ err }, 'could not look for last copies; trying again'),
     })

@@ -47,6 +47,7 @@ export class PurgedContents implements Part {
   constructor(components: PurgedContentsComponents) {
     this.#components = components
     this.#worker = new PacedWorker(components, (signal) => this.#delete({ signal }), {
+      name: 'purge',
       retryMinMs: 10_000,
       onError: (err) => components.log.warn({ err }, 'could not delete purged contents yet'),
     })

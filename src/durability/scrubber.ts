@@ -83,6 +83,7 @@ export class Scrubber implements Part {
     this.#periodMs = periodMs
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
+      name: 'scrub',
       share: SHARE,
       retryMinMs: LOOK_MS,
       onError: (err) => this.#log.warn({ err }, 'could not check the stored chunks'),

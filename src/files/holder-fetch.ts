@@ -138,7 +138,9 @@ export class HolderFetch implements Part {
     this.#sliceCheck = new SliceCheck(components, peerId)
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#fetcher = new Fetcher({ ...components, slabs: this.#slabs, running: this.#running })
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#step(signal), {
+    const context = { ...systemTime, log: this.#log }
+    this.#worker = new PacedWorker(context, (signal) => this.#step(signal), {
+      name: 'holder-fetch',
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err) => this.#log.warn({ err }, 'could not look for incomplete files'),

@@ -99,7 +99,9 @@ export class KeptFolders implements Part {
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
     const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
     this.#fetcher = new Fetcher({ ...components, slabs, running: this.#running })
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#look(signal), {
+    const context = { ...systemTime, log: this.#log }
+    this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
+      name: 'kept-folders',
       retryMinMs: RETRY_MS,
       onError: (err) => this.#log.debug({ err }, 'could not look at the kept folders'),
     })

@@ -29,7 +29,9 @@ export class PinAnnouncer implements Part {
       }
       return undefined
     }
-    this.#worker = new PacedWorker(systemTime, announceAll, {
+    const context = { ...systemTime, log }
+    this.#worker = new PacedWorker(context, announceAll, {
+      name: 'pin-announcements',
       retryMinMs: RETRY_MS,
       onError: (err) =>
         log.warn({ component: 'files', err }, 'could not read the contents to announce'),

@@ -114,7 +114,9 @@ export class PlacementSync implements Part {
     this.#peerId = peerId
     this.#changes = new PlacementChanges(peerId)
     this.#lazy = lazy
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#work({ signal }), {
+    const context = { ...systemTime, log }
+    this.#worker = new PacedWorker(context, (signal) => this.#work({ signal }), {
+      name: 'placement-sync',
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err, { retryMs }) =>

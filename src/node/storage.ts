@@ -20,7 +20,7 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
     },
   )
   const store = disks.chunks
-  const references = new References({ meta, store, clock }, { serves: isOnline })
+  const references = new References({ meta, store, clock, log }, { serves: isOnline })
   const hashes = new HashPool()
   const known = new KnownFiles({ meta, store })
   const hashing: Part = { serviceId: 'hashes', stop: async () => hashes.close() }

@@ -1,7 +1,7 @@
 /** Structured log lines with documented fields. */
 import { writeSync } from 'node:fs'
 import { pino } from 'pino'
-import { DpsError, toDpsError, withoutSecrets } from '../base/index.js'
+import { DpsError, toDpsError, type WorkerRegistry, withoutSecrets } from '../base/index.js'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
@@ -45,6 +45,11 @@ export interface Log {
   child(fields: LogFields): Log
   /** Check this before a line that is expensive to build. */
   isLevelEnabled(level: LogLevel): boolean
+  /**
+   * Where the background workers of this node report. Children have the same registry, so every
+   * part that has a log can have workers. Missing for parts that are used without a node.
+   */
+  readonly workers?: WorkerRegistry
 }
 
 /** Receives complete lines, each with a newline at its end. */
@@ -63,6 +68,8 @@ export interface LogInit {
   colors?: boolean
   /** @default stderr, written synchronously, so that the last line before a crash is not lost */
   destination?: LogDestination
+  /** See {@link Log.workers}. */
+  workers?: WorkerRegistry
 }
 
 const STDERR = 2
@@ -97,7 +104,7 @@ function descriptorDestination(descriptor: number): LogDestination {
 export async function createLog(init: LogInit = {}): Promise<Log> {
   const { level = 'info', format = 'json', bindings = {}, colors = false } = init
   const destination = init.destination ?? descriptorDestination(STDERR)
-  return pino<never, boolean>(
+  const log = pino(
     {
       level,
       base: bindings,
@@ -109,6 +116,8 @@ export async function createLog(init: LogInit = {}): Promise<Log> {
     },
     format === 'json' ? destination : await prettyDestination(destination, colors),
   )
+  // A child of pino has its parent as its prototype. Its type takes every unknown property for a level.
+  return Object.assign(log as unknown as Log, init.workers && { workers: init.workers })
 }
 
 async function prettyDestination(

@@ -1,5 +1,11 @@
 import { expect, test } from 'vitest'
-import { DpsError, PacedWorker, type PacedWorkerInit, type Step } from '../../src/base/index.js'
+import {
+  DpsError,
+  PacedWorker,
+  type PacedWorkerInit,
+  type Step,
+  WorkerRegistry,
+} from '../../src/base/index.js'
 import { ManualTime } from '../support/manual-time.js'
 
 /** Timers that fire only when the test calls `fire`. */
@@ -22,7 +28,8 @@ function handTimers() {
 
 function recurring(step: Step) {
   const timers = handTimers()
-  return { timers, work: new PacedWorker({ clock: { monotonicMs: () => 0 }, timers }, step) }
+  const components = { clock: { monotonicMs: () => 0 }, timers, log: {} }
+  return { timers, work: new PacedWorker(components, step, { name: 'test' }) }
 }
 
 test('paced worker: looks at the start, then as often as the last look said', async () => {
@@ -92,9 +99,11 @@ test('paced worker: a stop ends the look, waits for it, and can be followed by a
   await work.stop()
 })
 
-function inManualTime(step: Step, init: PacedWorkerInit) {
+function inManualTime(step: Step, init: Partial<PacedWorkerInit>) {
   const time = new ManualTime()
-  return { time, work: new PacedWorker(time, step, init) }
+  const workers = new WorkerRegistry()
+  const components = { clock: time.clock, timers: time.timers, log: { workers } }
+  return { time, workers, work: new PacedWorker(components, step, { name: 'test', ...init }) }
 }
 
 /** Lets all promises continue that wait for nothing else. */
@@ -175,4 +184,40 @@ test('paced worker: a stop ends the rest after a step', async () => {
   expect(time.pending).toBe(1)
   await work.stop()
   expect(time.pending).toBe(0)
+})
+
+test('paced worker: the registry has its state, its totals and its last error, until it stops', async () => {
+  let succeed!: (delayMs: undefined) => void
+  let fail!: (error: Error) => void
+  const step: Step = () =>
+    new Promise((resolve, reject) => {
+      succeed = resolve
+      fail = reject
+    })
+  const { time, workers, work } = inManualTime(step, { retryMinMs: 100 })
+  expect(workers.list()).toEqual([])
+  work.start(10)
+  const fresh = { name: 'test', steps: 0, failures: 0, busyMs: 0 }
+  expect(workers.list()).toEqual([{ ...fresh, state: 'waiting', nextInMs: 10 }])
+
+  time.goTo(10)
+  await turn()
+  time.goTo(40)
+  expect(workers.list()).toEqual([{ ...fresh, state: 'working', busyMs: 30, stepMs: 30 }])
+
+  fail(new DpsError('UNAVAILABLE', 'no leader'))
+  await work.settled()
+  time.goTo(60)
+  const failed = { name: 'test', steps: 1, failures: 1, busyMs: 30 }
+  const lastError = { code: 'UNAVAILABLE', message: 'no leader', ageMs: 20 }
+  expect(workers.list()).toEqual([{ ...failed, state: 'failing', nextInMs: 80, lastError }])
+
+  work.wake()
+  await turn()
+  succeed(undefined)
+  await work.settled()
+  expect(workers.list()).toEqual([{ ...failed, state: 'idle', steps: 2, lastError }])
+
+  await work.stop()
+  expect(workers.list()).toEqual([])
 })

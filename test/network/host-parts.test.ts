@@ -361,7 +361,7 @@ test('mDNS starts again when the interfaces of the machine change, and only then
   const discovery = { start: () => void calls.push('start'), stop: () => void calls.push('stop') }
   const interfaces = vi.spyOn(os, 'networkInterfaces').mockReturnValue({})
   try {
-    followInterfaces(discovery, 1)
+    followInterfaces(discovery, 1, silentLog)
     await discovery.start()
     await eventually('some looks', () => interfaces.mock.calls.length > 3)
     expect(calls).toEqual(['start'])

@@ -108,6 +108,7 @@ export class CopiesCheck implements Part {
     }
     this.#server = streams && new CallServer({ streams, log }, { ...init, admit, handlers })
     this.#worker = new PacedWorker(components, (signal) => this.#daily(signal), {
+      name: 'copies-check',
       retryMinMs: RETRY_MS,
       retryMaxMs: DAY_MS,
       onError: (err) => log.warn({ err }, 'the daily check of the copies failed'),

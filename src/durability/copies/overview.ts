@@ -39,6 +39,7 @@ export class ExtentOverview implements Part {
     this.rate = new CopyRate(components.clock)
     const log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#loading = new PacedWorker(components, (signal) => this.#load({ signal }), {
+      name: 'extent-overview',
       onError: (err) => log.debug({ err }, 'could not read the extents; trying again'),
     })
   }

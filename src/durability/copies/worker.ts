@@ -48,6 +48,7 @@ export class CopiesWorker implements Part {
     this.#codingWait = new CodingWait(components.clock)
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
+      name: 'extent-placement',
       retryMinMs: LOOK_MS,
       onError: (err) => this.#log.debug({ err }, 'could not place extents; trying again'),
     })

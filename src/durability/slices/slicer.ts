@@ -109,6 +109,7 @@ export class Slicer implements Part {
     this.#peerId = peerId
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
+      name: 'erasure-coding',
       onError: (err) => this.#log.debug({ err }, 'could not erasure code; trying again'),
     })
   }

@@ -80,6 +80,7 @@ export class StaleSlices implements Part {
     this.#peerId = peerId
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
+      name: 'stale-slices',
       share: SHARE_OF_TIME,
       retryMinMs: LOOK_MS,
       onError: (err) => this.#log.debug({ err }, 'could not look for removed files in slices'),

@@ -51,6 +51,7 @@ export class EarlyDrop implements Part {
     this.#peerId = peerId
     const step = (signal: AbortSignal) => this.run({ signal }).then(() => INTERVAL_MS)
     this.#worker = new PacedWorker(components, step, {
+      name: 'early-version-drop',
       share: 0.2,
       retryMinMs: INTERVAL_MS,
       onError: (err) => components.log.warn({ err }, 'could not drop past versions to make room'),

@@ -56,6 +56,7 @@ export class AlertSender implements Part {
     const { setting } = components.receiver
     const log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
+      name: setting.replace('.', '-'),
       retryMinMs: LOOK_EVERY_MS,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err, { retryMs }) => {

@@ -47,9 +47,11 @@ export class Monitor implements Part {
     this.#components = components
     const log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#sampler = new PacedWorker(components, () => this.#sample(), {
+      name: 'health-samples',
       onError: (err) => log.debug({ err }, 'could not take a sample'),
     })
     this.#verifier = new PacedWorker(components, (signal) => this.#verify({ signal }), {
+      name: 'history-check',
       retryMinMs: VERIFY_FIRST_MS,
       onError: (err) => log.debug({ err }, 'could not check the history'),
     })

@@ -43,6 +43,7 @@ export class ConfiguredBuckets implements Part {
     this.#names = names
     const log = components.log.child({ component: 's3', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
+      name: 's3-configured-buckets',
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err, { retryMs }) =>

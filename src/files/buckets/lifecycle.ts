@@ -41,6 +41,7 @@ export class BucketLifecycle implements Part {
     this.#components = components
     // The next leader continues. Looking at the same objects twice is harmless.
     this.#worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
+      name: 's3-lifecycle',
       share: SHARE,
       retryMinMs: FIRST_MS,
       onError: (err) =>

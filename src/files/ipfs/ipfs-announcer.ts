@@ -39,6 +39,7 @@ export class IpfsAnnouncer implements Part {
     this.#components = components
     this.#log = components.log.child({ component: 'ipfs', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
+      name: 'ipfs-announcements',
       retryMinMs: RETRY_MIN_MS,
       retryMaxMs: HOUR_MS,
       onError: (error) => {

@@ -40,7 +40,9 @@ export class ContentHasher implements Part {
     this.#components = components
     this.#restMs = restMs
     this.#queue = queueOf(components.meta)
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#step(signal), {
+    const context = { ...systemTime, log: components.log }
+    this.#worker = new PacedWorker(context, (signal) => this.#step(signal), {
+      name: 'content-hashing',
       share: SHARE_OF_TIME,
       retryMinMs: RETRY_MS,
       onError: (err) => {

@@ -106,8 +106,10 @@ export class OpenFiles implements Part {
     this.#locks = new NodeLocks(components, () => this.#fence())
     const onGone = (named: NamedFile) => this.#files.forget(named)
     this.#writeBack = new WriteBack(this.#components, this.#locks, onGone)
-    const init = { retryMinMs: RETRY_MS }
-    this.#worker = new PacedWorker(systemTime, () => this.#tidy(), init)
+    this.#worker = new PacedWorker({ ...systemTime, log: components.log }, () => this.#tidy(), {
+      name: 'open-files',
+      retryMinMs: RETRY_MS,
+    })
   }
 
   async start(): Promise<void> {

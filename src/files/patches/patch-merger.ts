@@ -59,7 +59,9 @@ export class PatchMerger implements Part {
   constructor(components: PatchMergerComponents) {
     const log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#components = { ...components, log }
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#look(signal), {
+    const context = { ...systemTime, log }
+    this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
+      name: 'patch-merging',
       share: SHARE_OF_TIME,
       retryMinMs: LOOK_MS,
       retryMaxMs: RETRY_MS_MAX,

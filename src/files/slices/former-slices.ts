@@ -90,7 +90,9 @@ export class FormerSlices implements Part {
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
     const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
     this.#fetcher = new Fetcher({ ...components, slabs, running: this.#running })
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#look(signal), {
+    const context = { ...systemTime, log: this.#log }
+    this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
+      name: 'former-slices',
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err) => this.#log.debug({ err }, 'some erasure coded files are not restored yet'),

@@ -90,8 +90,11 @@ export class Uploads implements Part {
 
   constructor(components: UploadsComponents) {
     this.#components = { ...components, slabs: this.#slabs }
-    const time = { clock: components.clock, timers: systemTimers }
-    this.#worker = new PacedWorker(time, () => this.#tidy(), { retryMinMs: IDLE_MS })
+    const context = { clock: components.clock, timers: systemTimers, log: components.log }
+    this.#worker = new PacedWorker(context, () => this.#tidy(), {
+      name: 'resumable-upload-expiry',
+      retryMinMs: IDLE_MS,
+    })
   }
 
   async start(): Promise<void> {

@@ -76,6 +76,7 @@ export class Certificates {
     this.#key = privateKey
     this.#publicKey = publicKey
     this.#worker = new PacedWorker(components, (signal) => this.#renew({ signal }), {
+      name: 'tls-renewal',
       retryMinMs: RETRY_MS,
       onError: (err) =>
         components.log.warn(

@@ -25,6 +25,7 @@ export class TokenSweeper implements Part {
   constructor(components: TokenSweeperComponents) {
     this.#components = components
     this.#worker = new PacedWorker(components, (signal) => this.#sweep({ signal }), {
+      name: 'token-expiry',
       retryMinMs: INTERVAL_MS,
       onError: (err) =>
         components.log.debug({ component: 'metadata', err }, 'could not remove expired tokens'),

@@ -63,6 +63,7 @@ export class QuorumContact implements Part {
     this.#components = components
     if (isPassive) return
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
+      name: 'quorum-contact',
       retryMinMs: CONFIRM_MS,
     })
   }

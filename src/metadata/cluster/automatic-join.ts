@@ -36,6 +36,7 @@ export class AutomaticJoin implements Part {
     this.#token = decodeToken(token)
     const log = components.log.child({ component: 'cluster', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
+      name: 'automatic-join',
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err, { retryMs }) => {

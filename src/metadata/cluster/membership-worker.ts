@@ -84,6 +84,7 @@ export class MembershipWorker implements Part {
       ...init,
     }
     this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
+      name: 'membership',
       retryMinMs: this.#init.checkMs,
       onError: (err) =>
         this.#log.debug({ err }, 'a check of the members failed and will be repeated'),

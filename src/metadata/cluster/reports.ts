@@ -100,6 +100,7 @@ export class NodeReports implements Part {
     this.#awake = withoutPauses(components.clock, OWN_SILENT_MS / 3)
     const log = components.log.child({ component: 'cluster', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#report(signal), {
+      name: 'member-reports',
       retryMinMs: RETRY_MS,
       retryMaxMs: REPORT_EVERY_MS,
       onError: (err) => log.debug({ err }, 'could not tell the leader how much space is left'),

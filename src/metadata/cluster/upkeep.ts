@@ -72,6 +72,7 @@ export class ClusterUpkeep implements Part {
     this.#components = components
     this.#init = init
     this.#worker = new PacedWorker(components, (signal) => this.#runTasks(signal), {
+      name: 'member-upkeep',
       retryMinMs: RETRY_MS,
       onError: (err) =>
         components.log.debug({ err }, 'a regular task of the member failed and will be repeated'),

@@ -57,6 +57,7 @@ export class SealSchedule implements Part {
     this.#components = components
     this.#intervalMs = intervalMs
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
+      name: 'seal-schedule',
       retryMinMs: RETRY_MS,
       onError: (err) =>
         components.log.debug({ component: 'history', err }, 'could not seal the metadata'),

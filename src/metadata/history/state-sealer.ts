@@ -92,6 +92,7 @@ export class StateSealer implements Part {
   constructor(components: StateSealerComponents) {
     this.#components = components
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
+      name: 'sealed-states',
       retryMaxMs: RETRY_MAX_MS,
       onError: (err) =>
         components.log.debug({ component: 'history', err }, 'some sealed states are still missing'),

@@ -34,6 +34,7 @@ export class FolderPolicyWorker implements Part {
     this.#components = components
     // The next leader continues. Looking at the same files twice is harmless.
     this.#worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
+      name: 'folder-policies',
       share: SHARE,
       onError: (err) =>
         components.log.debug(

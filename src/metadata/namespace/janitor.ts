@@ -60,22 +60,27 @@ export class NamespaceJanitor implements Part {
       components.log.debug({ component: 'metadata', err }, `could not ${what}; trying again`)
     // The next leader continues. Pruning the same names twice is harmless.
     this.#pruning = new PacedWorker(components, (signal) => this.#prune({ signal }), {
+      name: 'removed-folders',
       share: PRUNE_SHARE,
       onError: report('delete the entries of removed folders'),
     })
     this.#sweeping = new PacedWorker(components, (signal) => this.#sweep({ signal }), {
+      name: 'upload-expiry',
       retryMinMs: INTERVAL_MS,
       onError: report('close expired uploads'),
     })
     this.#numbering = new PacedWorker(components, (signal) => this.#number({ signal }), {
+      name: 'content-numbering',
       share: PRUNE_SHARE,
       onError: report('convert the records of contents'),
     })
     this.#dropping = new PacedWorker(components, (signal) => this.#drop({ signal }), {
+      name: 'version-expiry',
       share: PRUNE_SHARE,
       onError: report('drop old past versions'),
     })
     this.#expiring = new PacedWorker(components, (signal) => this.#expire({ signal }), {
+      name: 'entry-expiry',
       retryMinMs: INTERVAL_MS,
       onError: report('remove expired entries'),
     })

@@ -28,6 +28,7 @@ export class QuotaWorker implements Part {
     this.#components = components
     const { log } = components
     this.#worker = new PacedWorker(components, (signal) => this.#count({ signal }), {
+      name: 'quota-counts',
       share: SHARE,
       onError: (err) => log.debug({ component: 'metadata', err }, 'could not count a folder'),
     })

@@ -74,6 +74,7 @@ export class S3Keys {
     this.#components = components
     // The member that has created the encryption key may be lost, so all others get it soon.
     this.#worker = new PacedWorker(components, (signal) => this.#learn({ signal }), {
+      name: 's3-keys',
       retryMinMs: RETRY_MS,
       onError: (err) =>
         components.log.debug({ component: 's3', err }, 'access keys are not readable yet'),

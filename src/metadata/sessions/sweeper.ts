@@ -32,6 +32,7 @@ export class SessionSweeper implements Part {
   constructor(components: SessionSweeperComponents) {
     this.#components = components
     this.#sweeping = new PacedWorker(components, (signal) => this.#sweep({ signal }), {
+      name: 'session-expiry',
       retryMinMs: INTERVAL_MS,
       onError: (err) =>
         components.log.debug({ component: 'metadata', err }, 'could not delete expired sessions'),

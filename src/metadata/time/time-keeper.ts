@@ -65,10 +65,12 @@ export class TimeKeeper implements Part {
     const report = (what: string) => (err: unknown) =>
       components.log.debug({ component: 'metadata', err }, `could not ${what}; trying again`)
     this.#saving = new PacedWorker(components, () => this.#saveIfChanged(), {
+      name: 'clock-saving',
       retryMinMs: MINUTE_MS,
       onError: report('save the time'),
     })
     this.#correcting = new PacedWorker(components, (signal) => this.#correct({ signal }), {
+      name: 'date-correction',
       onError: report('correct the dates of a wrong clock'),
     })
   }

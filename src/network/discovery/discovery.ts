@@ -142,8 +142,9 @@ export class Discovery implements Part {
     this.#metrics = components.metrics
     this.#gatherMs = init.gatherMs ?? Math.min(GATHER_MS, (init.intervalMs ?? Infinity) / 10)
     this.strategy = init.strategy ?? 'roots'
-    const time = { clock: this.#clock, timers: systemTimers }
-    this.#worker = new PacedWorker(time, (signal) => this.#announceDue(signal), {
+    const context = { clock: this.#clock, timers: systemTimers, log: this.#log }
+    this.#worker = new PacedWorker(context, (signal) => this.#announceDue(signal), {
+      name: 'dht-announcements',
       retryMinMs: RETRY_MIN_MS,
       retryMaxMs: RETRY_MAX_MS,
       onError: (err, { failures }) => {

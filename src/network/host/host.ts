@@ -152,6 +152,7 @@ export class Host implements Part, StreamOpener {
       this.#node = await createLibp2pNode({
         privateKey: identity.privateKey,
         store: this.#store,
+        log,
         logger: libp2pLogger(log, this.#clock, this.#stopping.signal),
         ...(await loadTransports(this.#init, this.#dialTimeoutMs, this.#log)),
         foundAddrs: () => this.#reachability?.addrs() ?? [],

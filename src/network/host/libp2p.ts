@@ -2,6 +2,7 @@
 
 import os from 'node:os'
 import { PacedWorker, systemTime } from '../../base/index.js'
+import type { Log } from '../../observability/index.js'
 import './polyfill.js'
 import { identify, identifyPush } from '@libp2p/identify'
 import type {
@@ -77,6 +78,7 @@ export type DpsLibp2p = Libp2p<DpsServices>
 export interface Libp2pSettings extends Transports {
   privateKey: PrivateKey
   store: HostStore
+  log: Log
   logger: ComponentLogger
   /** Public addresses that the node has found itself, without its peer id. */
   foundAddrs(): readonly string[]
@@ -182,7 +184,11 @@ function lanDiscovery(settings: Libp2pSettings): DiscoveryFactory {
   return (components) => {
     const discovery = create(components)
     discovery.addEventListener('peer', (event) => settings.onMdnsPeer(event.detail))
-    followInterfaces(discovery as typeof discovery & Startable, settings.mdnsIntervalMs)
+    followInterfaces(
+      discovery as typeof discovery & Startable,
+      settings.mdnsIntervalMs,
+      settings.log,
+    )
     return discovery
   }
 }
@@ -191,18 +197,19 @@ function lanDiscovery(settings: Libp2pSettings): DiscoveryFactory {
  * Starts mDNS again when the machine's interfaces change. The library joins the multicast group once for each address,
  * so it hears nothing on an interface that comes back with an address from before.
  */
-export function followInterfaces(discovery: Startable, intervalMs: number): void {
+export function followInterfaces(discovery: Startable, intervalMs: number, log: Log): void {
   const [start, stop] = [discovery.start.bind(discovery), discovery.stop.bind(discovery)]
   const look = () => JSON.stringify(os.networkInterfaces())
   let known = ''
-  const worker = new PacedWorker(systemTime, async () => {
+  const step = async () => {
     const current = look()
     if (current === known) return intervalMs
     await stop()
     await start()
     known = current
     return intervalMs
-  })
+  }
+  const worker = new PacedWorker({ ...systemTime, log }, step, { name: 'mdns-interfaces' })
   discovery.start = async () => {
     await start()
     known = look()

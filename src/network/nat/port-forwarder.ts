@@ -36,7 +36,9 @@ export class PortForwarder {
 
   constructor(parts: PortForwarderComponents) {
     this.#parts = parts
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#renew(signal), {
+    const context = { ...systemTime, log: parts.log }
+    this.#worker = new PacedWorker(context, (signal) => this.#renew(signal), {
+      name: 'port-forwarding',
       retryMinMs: RETRY_MIN_MS,
       retryMaxMs: RENEW_MS,
       onError: (error) => {

@@ -50,7 +50,9 @@ export class Reachability {
   constructor(parts: ReachabilityComponents, { upnp }: { upnp: boolean }) {
     const { libp2p, log } = parts
     this.#parts = parts
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#check(signal), {
+    const context = { ...systemTime, log }
+    this.#worker = new PacedWorker(context, (signal) => this.#check(signal), {
+      name: 'reachability',
       retryMinMs: CHECK_MIN_MS,
       onError: (err) => log.debug({ err }, 'could not check whether this node is reachable'),
     })

@@ -119,10 +119,12 @@ export class Disks implements Part {
     this.#rootStalls = new StallWatch({ path: root, hangAfterMs: init.hangAfterMs })
     this.chunks = new JoinedChunkStore(this.#sequence, systemRandom, init.runBytes)
     if (components.metrics !== undefined) storeMetrics(components.metrics, this.chunks)
-    this.#watcher = new PacedWorker(systemTime, async () => {
+    const check = async () => {
       await this.#changing.run(() => this.#check())
       return init.checkMs ?? CHECK_MS
-    })
+    }
+    const context = { ...systemTime, log: components.log }
+    this.#watcher = new PacedWorker(context, check, { name: 'disk-check' })
   }
 
   /** @throws the error of the first disk if none can be opened */

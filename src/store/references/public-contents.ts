@@ -13,6 +13,7 @@ import {
   systemTime,
 } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
+import type { Log } from '../../observability/index.js'
 import { Lookups } from '../lookups.js'
 import type { MetaDb } from './meta.js'
 import {
@@ -26,6 +27,7 @@ export interface PublicContentsInit {
   areRoots(digests: readonly Digest[]): Promise<boolean[]>
   roots(): AsyncIterable<RootDigest>
   exclusive<T>(work: () => Promise<T>): Promise<T>
+  log: Log
 }
 
 /** Present when the counts were once made from all roots. Older data directories don't have it. */
@@ -68,7 +70,9 @@ export class PublicContents {
       onRound: () => this.#notifyWaiting(),
     })
     // The store reports its own errors.
-    this.#worker = new PacedWorker(systemTime, (signal) => this.#work(signal), {
+    const context = { ...systemTime, log: init.log }
+    this.#worker = new PacedWorker(context, (signal) => this.#work(signal), {
+      name: 'public-chunk-counts',
       retryMinMs: RETRY_MS,
     })
   }

@@ -16,6 +16,7 @@ import {
   systemClock,
 } from '../../base/index.js'
 import { type Digest, digestKey, digestOf } from '../../content/index.js'
+import { type Log, silentLog } from '../../observability/index.js'
 import type { ChunkInfo, ChunkStore } from '../chunks/chunk-store.js'
 import { Callers } from './callers.js'
 import type { HeldContents } from './held-contents.js'
@@ -34,6 +35,7 @@ export interface ReferencesComponents {
   meta: MetaDb
   store: Pick<ChunkStore, 'get' | 'info' | 'nextSequence'>
   clock?: Clock
+  log?: Log
 }
 
 export interface ReferencesInit {
@@ -78,7 +80,7 @@ export class References implements Part {
   #sweeps = 0
 
   constructor(
-    { meta, store, clock = systemClock }: ReferencesComponents,
+    { meta, store, clock = systemClock, log = silentLog }: ReferencesComponents,
     { serves = false }: ReferencesInit = {},
   ) {
     this.#meta = meta
@@ -94,6 +96,7 @@ export class References implements Part {
       areRoots: (digests) => roots.arePublic(digests),
       roots: () => roots.allPublic(),
       exclusive: (work) => this.#changing.run(work),
+      log,
     })
     this.#counts = new ReferenceCounts(meta, store, {
       name: 'refs',
