@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { loadSettings } from '../src/config/config.js'
 import { ApiClient } from '../src/gateway/index.js'
 import { createNode, type DpsNode } from '../src/node/index.js'
-import { tempDir } from './support/temp.js'
+import { eventually, tempDir } from './support/temp.js'
 
 async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const all: T[] = []
@@ -71,6 +71,37 @@ test('node API: two nodes connect, see each other, find contents and disconnect'
   const [lost] = await collect(a.client.node.ping({ peer: peerId, count: 1 }))
   expect(lost).toMatchObject({ peerId, rttMs: 0 })
   expect(lost?.error).not.toBe('')
+})
+
+test('node API: each of two nodes in one process lists its own workers, also in its metrics', async () => {
+  const [a, b] = [await started('a'), await started('b', { 'node.mode': 'local_only' })]
+  const namesOf = async ({ client }: typeof a) =>
+    (await client.node.listWorkers({})).workers.map(({ name }) => name)
+  const names = await namesOf(a)
+  expect(names).toEqual([...new Set(names)].sort())
+  expect(names).toEqual(
+    expect.arrayContaining([
+      'dht-announcements',
+      'disk-check',
+      'garbage-collection',
+      'public-chunk-counts',
+      'scrub',
+    ]),
+  )
+  expect(await namesOf(b)).toContain('garbage-collection')
+  expect(await namesOf(b)).not.toContain('dht-announcements')
+
+  const scrape = async () => (await fetch(`${a.node.api.url}/metrics`)).text()
+  await eventually('a step of a worker', async () =>
+    /^dps_worker_steps_total\{worker="public-chunk-counts"\} [1-9]/m.test(await scrape()),
+  )
+  const text = await scrape()
+  expect(text).toContain('dps_worker_failing{worker="disk-check"} 0')
+  const { workers } = await a.client.node.listWorkers({})
+  // A scrape must not add the totals again.
+  expect(
+    Number(/^dps_worker_steps_total\{worker="public-chunk-counts"\} (\d+)/m.exec(text)![1]),
+  ).toBeLessThanOrEqual(workers.find(({ name }) => name === 'public-chunk-counts')!.steps)
 })
 
 test('node API: a node that should have no network says so', async () => {

@@ -27,7 +27,7 @@ describe('node: start and stop', () => {
   test('a stop during the start leaves nothing running', async () => {
     const dataDir = tempDir()
     const node = await newNode(dataDir)
-    const starting = node.start()
+    const starting = node.start()list: () => [] ,
     await node.stop()
     await starting
     expect(existsSync(join(dataDir, 'lock'))).toBe(false)
@@ -123,6 +123,7 @@ test('node: only stored content is announced', async () => {
       space: { problems: async () => [], meter: { ageMs: 0, current: async () => undefined } },
       watch: { cluster: () => expect.unreachable() },
       alertSenders: [],
+      workers: { list: () => [] },
       askToStop: () => {},
     },
     { settings: await settings(), instanceId: 'i', peerId: 'p' },

@@ -3,6 +3,7 @@
  * implements it is above the gateway.
  */
 import type { CID } from 'multiformats/cid'
+import type { WorkerStatus } from '../base/index.js'
 import type {
   Balancer,
   ClusterWatch,
@@ -318,4 +319,5 @@ export interface NodeControl {
   ping(peer: string, options?: CallOptions & { count?: number }): AsyncIterable<PingResult>
   /** Returns the data for a bug report, without secrets, ready for JSON. */
   diagnose(call?: CallOptions): Promise<unknown>
+  workers(): WorkerStatus[]
 }

@@ -5,7 +5,15 @@
 import { statfs } from 'node:fs/promises'
 import os from 'node:os'
 import type { CID } from 'multiformats/cid'
-import { childController, DpsError, delay, toDpsError, withDeadline } from '../base/index.js'
+import {
+  childController,
+  DpsError,
+  delay,
+  toDpsError,
+  type WorkerRegistry,
+  type WorkerStatus,
+  withDeadline,
+} from '../base/index.js'
 import { digestOf, formatCid } from '../content/index.js'
 import type { AlertSender, ClusterWatch, SpaceMeter } from '../durability/index.js'
 import type { Reputation } from '../exchange/index.js'
@@ -62,6 +70,7 @@ export interface ControlComponents {
   alertSenders: readonly Pick<AlertSender, 'problems'>[]
   /** Undefined without a network. */
   reputation: Pick<Reputation, 'recordOf'> | undefined
+  workers: Pick<WorkerRegistry, 'list'>
   askToStop(): void
 }
 
@@ -392,6 +401,7 @@ export class Control implements NodeControl {
       id: await this.id(),
       status: await this.status(call),
       peers: this.#components.host === undefined ? [] : await this.swarmPeers(),
+      workers: this.workers(),
       settings: withoutSecretSettings(settings),
       process: { memory, cpu: process.cpuUsage(), uptimeS: process.uptime() },
       machine: {
@@ -404,6 +414,10 @@ export class Control implements NodeControl {
         diskFreeBytes: bsize * bavail,
       },
     }
+  }
+
+  workers(): WorkerStatus[] {
+    return this.#components.workers.list()
   }
 
   #host(): Host {

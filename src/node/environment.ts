@@ -1,3 +1,4 @@
+import type { WorkerRegistry } from '../base/index.js'
 import type { AuditLog } from '../gateway/index.js'
 import type { ClusterClock } from '../metadata/index.js'
 import type { Identity, Table } from '../network/index.js'
@@ -19,6 +20,7 @@ export interface Environment {
   readonly log: Log
   readonly audit: AuditLog
   readonly metrics: Metrics
+  readonly workers: WorkerRegistry
   readonly userDelays: UserDelays
 }
 

@@ -49,6 +49,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       watch,
       alertSenders,
       reputation,
+      workers: environment.workers,
       askToStop,
     },
     { settings, instanceId, peerId },

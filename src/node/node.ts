@@ -5,7 +5,14 @@
 
 import { randomUUID } from 'node:crypto'
 import { uptime } from 'node:os'
-import { DpsError, Lifecycle, systemClock, systemTime, toDpsError } from '../base/index.js'
+import {
+  DpsError,
+  Lifecycle,
+  systemClock,
+  systemTime,
+  toDpsError,
+  WorkerRegistry,
+} from '../base/index.js'
 import { type ApiServer, AuditLog } from '../gateway/index.js'
 import {
   ClusterClock,
@@ -15,7 +22,7 @@ import {
   timeFactsOf,
 } from '../metadata/index.js'
 import { Host, loadIdentity } from '../network/index.js'
-import { createLog, Metrics, UserDelays } from '../observability/index.js'
+import { createLog, Metrics, UserDelays, workerMetrics } from '../observability/index.js'
 import { DataDir, makeRoom, openMeta } from '../store/index.js'
 import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
@@ -137,13 +144,26 @@ async function startParts(
     const { peerId } = identity
     const { level, format } = settings.log
     const bindings = { node_id: peerId, instance_id: instanceId }
-    const log = await createLog({ level, format, bindings })
+    const workers = new WorkerRegistry()
+    const log = await createLog({ level, format, bindings, workers })
     const metrics = new Metrics()
     metrics.collectProcess()
+    workerMetrics(metrics, workers)
     const meta = await openMeta(dir.paths.meta, (bytes) => makeRoom(dir.paths.disk, bytes))
     undo.push(() => meta.close())
     const userDelays = new UserDelays(systemTime)
-    const shared = { settings, instanceId, identity, peerId, dir, meta, log, metrics, userDelays }
+    const shared = {
+      settings,
+      instanceId,
+      identity,
+      peerId,
+      dir,
+      meta,
+      log,
+      metrics,
+      workers,
+      userDelays,
+    }
     const { parts, ...running } = await createParts(shared, askToStop)
     const lifecycle = new Lifecycle(parts)
     await lifecycle.start()

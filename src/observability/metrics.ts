@@ -11,6 +11,11 @@ export interface MetricInit<Label extends string> {
   labelNames?: readonly Label[]
 }
 
+export interface CounterInit<Label extends string> extends MetricInit<Label> {
+  /** For totals that are counted elsewhere. Called at each scrape, when the counter is empty. */
+  collect?: (counter: Counter<Label>) => void
+}
+
 export interface GaugeInit<Label extends string> extends MetricInit<Label> {
   /** Called at each scrape. If it rejects, the whole scrape fails, so catch expected errors. */
   collect?: (gauge: Gauge<Label>) => void | Promise<void>
@@ -40,13 +45,22 @@ export class Metrics {
     return this.#registry.contentType
   }
 
-  counter<Label extends string = never>(init: MetricInit<Label>): Counter<Label> {
+  counter<Label extends string = never>(init: CounterInit<Label>): Counter<Label> {
     const known = this.#registry.getSingleMetric(init.name)
     if (known !== undefined) {
       assert(known instanceof Counter, `metric ${init.name} is not a counter`)
       return known as Counter<Label>
     }
-    return new Counter({ ...plain(init), registers: [this.#registry] })
+    const { collect } = init
+    if (collect === undefined) return new Counter({ ...plain(init), registers: [this.#registry] })
+    return new Counter({
+      ...plain(init),
+      registers: [this.#registry],
+      collect() {
+        this.reset()
+        collect(this)
+      },
+    })
   }
 
   gauge<Label extends string = never>(init: GaugeInit<Label>): Gauge<Label> {

@@ -155,6 +155,28 @@ describe('status and id', () => {
     })
   })
 
+  test('diag workers: a line for each worker, with its last error', async () => {
+    const totals = { steps: 1200, failures: 2, busyMs: 65_000 }
+    const lastError = { code: 'UNAVAILABLE' as const, message: 'no\nleader', ageMs: 3_000 }
+    const node: Partial<NodeControl> = {
+      workers: () => [
+        { name: 'purge', state: 'failing', ...totals, nextInMs: 7_000, lastError },
+        { name: 'scrub', state: 'working', ...totals, stepMs: 0 },
+      ],
+    }
+    expect((await run(node, 'diag', 'workers')).stdout.split('\n')).toEqual([
+      'WORKER  STATE                       STEPS  FAILED    BUSY  LAST ERROR',
+      'purge   failing, next in 7s         1,200       2  1m 05s  3s ago: no\\nleader',
+      'scrub   working, step began 0s ago  1,200       2  1m 05s',
+      '',
+    ])
+    const lines = (await run(node, 'diag', 'workers', '--json')).stdout.trim().split('\n')
+    expect(lines.map((line) => JSON.parse(line))).toEqual([
+      { name: 'purge', state: 'failing', ...totals, stepMs: null, nextInMs: 7_000, lastError },
+      { name: 'scrub', state: 'working', ...totals, stepMs: 0, nextInMs: null, lastError: null },
+    ])
+  })
+
   test('an outdated token gives exit code 12', async () => {
     const { dataDir, cli } = await fakeNode({ node: { id: async () => ID } })
     const path = join(dataDir, 'api.json')

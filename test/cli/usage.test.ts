@@ -142,7 +142,7 @@ describe('usage errors', () => {
     ['pin zap', "unknown command 'pin zap'", 'see: dps-node pin --help'],
     ['help pubish', "unknown command 'pubish'", 'did you mean: dps-node help publish'],
     ['help swarm pers', "unknown command 'swarm pers'", 'did you mean: dps-node help swarm peers'],
-    ['diag sick', "unknown command 'diag sick'", 'there are: diag, diag healthy'],
+    ['diag sick', "unknown command 'diag sick'", 'there are: diag, diag healthy, diag workers'],
     ['completion tcsh', 'no completion for "tcsh"', 'accepted: bash, zsh, fish'],
     ['ping x -n 0', 'bad value for --count: "0"', 'accepted: a whole number from 1 to 1000000'],
     [
@@ -260,6 +260,7 @@ describe('no node, no data directory', () => {
     `routing findprovs ${CID}`,
     `routing provide ${CID}`,
     'diag healthy',
+    'diag workers',
   )
   test.each(needsNode)('no node: %s says so', async (argv) => {
     const dataDir = await tempDir()

@@ -115,6 +115,9 @@ test.skipIf(!hasBrowser)('an admin invites a person, who sees no buttons for adm
   await page.getByRole('link', { name: 'Audit log' }).click()
   await page.getByText('Set user noor: reader').first().waitFor()
   expect(await barriers(page)).toEqual([])
+  await page.getByRole('link', { name: 'Workers' }).click()
+  await page.getByRole('row', { name: /garbage-collection (working|waiting)/ }).waitFor()
+  expect(await barriers(page)).toEqual([])
   expect(errors).toEqual([])
 
   const phone = (await openPage(node.api, { width: 390, height: 844 })).page

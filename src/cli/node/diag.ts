@@ -1,15 +1,67 @@
-/** `diag` prints what a bug report needs. `diag healthy` sets the exit code, for supervisors. */
+/** `diag` prints what a bug report needs. `diag healthy` sets the exit code, for supervisors. `diag workers` lists the background workers. */
 import { cpus, freemem, release, totalmem } from 'node:os'
 import { DpsError } from '../../base/index.js'
 import { packageVersion, settingsTable, shownValue } from '../../config/index.js'
+import type { Worker } from '../../gateway/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { usageError } from '../output/errors.js'
-import { shown } from '../output/format.js'
+import { columns, grouped, humanTime, shown } from '../output/format.js'
 
 export const diag: CliCommand = async (session, [what]) => {
   if (what === undefined) return await bundle(session)
   if (what === 'healthy') return await healthy(session)
-  throw usageError(`unknown command 'diag ${String(what)}'`, 'there are: diag, diag healthy')
+  if (what === 'workers') return await workers(session)
+  throw usageError(
+    `unknown command 'diag ${String(what)}'`,
+    'there are: diag, diag healthy, diag workers',
+  )
+}
+
+async function workers(session: Session): Promise<void> {
+  const { client } = await session.running()
+  const { workers } = await client.node.listWorkers({}, { signal: session.signal })
+  if (session.json) {
+    for (const {
+      name,
+      state,
+      steps,
+      failures,
+      busyMs,
+      stepMs,
+      nextInMs,
+      lastError: last,
+    } of workers) {
+      const lastError = last ? { code: last.code, message: last.message, ageMs: last.ageMs } : null
+      session.value({
+        name,
+        state,
+        steps,
+        failures,
+        busyMs,
+        stepMs: stepMs ?? null,
+        nextInMs: nextInMs ?? null,
+        lastError,
+      })
+    }
+    return
+  }
+  const rows = workers.map((worker) => [
+    worker.name,
+    stateOf(worker),
+    grouped(worker.steps),
+    grouped(worker.failures),
+    humanTime(worker.busyMs),
+    worker.lastError
+      ? `${humanTime(worker.lastError.ageMs)} ago: ${shown(worker.lastError.message)}`
+      : '',
+  ])
+  const heading = ['WORKER', 'STATE', 'STEPS', 'FAILED', 'BUSY', 'LAST ERROR']
+  for (const line of columns([heading, ...rows], [2, 3, 4])) session.line(line)
+}
+
+function stateOf({ state, stepMs, nextInMs }: Worker): string {
+  if (stepMs !== undefined) return `${state}, step began ${humanTime(stepMs)} ago`
+  return nextInMs === undefined ? state : `${state}, next in ${humanTime(nextInMs)}`
 }
 
 /** @throws UNAVAILABLE (exit 1) with a list of the problems if the node is not healthy */

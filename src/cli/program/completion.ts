@@ -45,7 +45,7 @@ function operandsOf(path: string): string[] | undefined {
   if (path === 'completion') return [...SHELLS]
   if (path === 'config get' || path === 'config set') return settingsTable().map(({ key }) => key)
   if (path === 'help') return ['all']
-  if (path === 'diag') return ['healthy']
+  if (path === 'diag') return ['healthy', 'workers']
   return path === 'publish' || path === 'put' ? undefined : []
 }
 

@@ -337,7 +337,7 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'diag [what]',
-      'print a report for a bug report, without secrets; "diag healthy" exits with 0 if healthy',
+      'print a report for a bug report, without secrets; "diag healthy" exits with 0 if healthy; "diag workers" lists background work',
       'diag > report.json',
     ),
     async () => (await import('../node/diag.js')).diag,

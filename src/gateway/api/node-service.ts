@@ -34,5 +34,6 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
     async diagnose(_, { options }) {
       return { json: JSON.stringify(await node.diagnose(options)) }
     },
+    listWorkers: () => ({ workers: node.workers() }),
   }
 }

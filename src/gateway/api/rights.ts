@@ -45,6 +45,8 @@ export const NODE_RIGHTS: ServiceRights<typeof NodeService> = {
   provide: 'write',
   ping: 'read',
   diagnose: 'manage',
+  // Errors can name any path.
+  listWorkers: 'manage',
 }
 
 export const CONTENT_RIGHTS: ServiceRights<typeof ContentService> = {

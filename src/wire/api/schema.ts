@@ -26,7 +26,8 @@ export const METHODS = {
     "findProviders": "FindProviders FindProvidersRequest stream Provider",
     "provide": "Provide ProvideRequest ProvideResponse",
     "ping": "Ping PingRequest stream PingReply",
-    "diagnose": "Diagnose DiagnoseRequest DiagnoseResponse"
+    "diagnose": "Diagnose DiagnoseRequest DiagnoseResponse",
+    "listWorkers": "ListWorkers ListWorkersRequest ListWorkersResponse"
   },
   "ContentService": {
     "publishPaths": "PublishPaths PublishPathsRequest stream PublishEvent",
@@ -234,6 +235,10 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "PingReply": "peerId string 1, seq uint32 2, rttMs double 3, error string 4",
   "DiagnoseRequest": "",
   "DiagnoseResponse": "json string 1",
+  "ListWorkersRequest": "",
+  "ListWorkersResponse": "workers Worker[] 1",
+  "Worker": "name string 1, state string 2, steps double 3, failures double 4, busyMs double 5, stepMs double? 6, nextInMs double? 7, lastError WorkerError? 8",
+  "WorkerError": "code string 1, message string 2, ageMs double 3",
   "PublishOptions": "chunkSizeBytes uint32 1, chunker string 2, onlyHash bool 3, noPin bool 4, replicate uint32 5, ttlMs double 6, name string 7, forceRead bool 8",
   "PublishPathsRequest": "sources PublishPathsRequest.Source[] 1, recursive bool 2, options PublishOptions? 3, progressHz uint32 4, batches bool 5",
   "PublishPathsRequest.Source": "path string 1, dev string 2, ino string 3",

@@ -74,3 +74,10 @@ export async function readEndangered(limit: number, signal: AbortSignal) {
   }
   return { worst, total }
 }
+
+export type Worker = Answer<'NodeService/ListWorkers'>['workers'][number]
+
+/** The background workers of this node, sorted by name. Only for admins. @throws ApiError */
+export async function listWorkers(signal: AbortSignal): Promise<Worker[]> {
+  return (await call('NodeService/ListWorkers', {}, { signal })).workers
+}

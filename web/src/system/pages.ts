@@ -9,6 +9,7 @@ import { Overview } from './overview'
 import { People } from './people'
 import { Policies } from './policies'
 import { RecoveryGuide } from './recovery'
+import { Workers } from './workers'
 
 export interface PageProps {
   watched: Watched
@@ -49,6 +50,7 @@ export const PAGES: readonly SystemPage[] = [
   { name: 'policies', title: 'Policies', icon: 'policy', Content: Policies },
   { name: 'people', title: 'People', icon: 'people', Content: People, isForAdmins: true },
   { name: 'audit', title: 'Audit log', icon: 'audit', Content: Audit, isForAdmins: true },
+  { name: 'workers', title: 'Workers', icon: 'retry', Content: Workers, isForAdmins: true },
   {
     name: 'recovery',
     title: 'Recovery',

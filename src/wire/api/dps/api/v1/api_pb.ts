@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/api.proto.
  */
 export const file_dps_api_v1_api: GenFile = /*@__PURE__*/
-  fileDesc("ChRkcHMvYXBpL3YxL2FwaS5wcm90bxIKZHBzLmFwaS52MSILCglJZFJlcXVlc3QiiQEKCklkUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWFkZHJzGAMgAygJEg8KB3ZlcnNpb24YBCABKAkSEQoJcHJvdG9jb2xzGAUgAygJEhMKC2luc3RhbmNlX2lkGAYgASgJEhQKDG5vZGVfdmVyc2lvbhgHIAEoCSIPCg1TdGF0dXNSZXF1ZXN0InQKDFB1YmxpY0J1Y2tldBIMCgRwYXRoGAEgASgJEgwKBHJlYWQYAiADKAkSDAoEbGlzdBgDIAMoCRIOCgZ1cGxvYWQYBCADKAkSDgoGcmVtb3ZlGAUgAygJEhoKEmhhc19wdWJsaWNfb2JqZWN0cxgGIAEoCCKRCQoOU3RhdHVzUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg8KB3ZlcnNpb24YAyABKAkSDAoEbW9kZRgEIAEoCRIzCgdjbHVzdGVyGAUgASgLMiIuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5DbHVzdGVyEg0KBXBlZXJzGAYgASgNEi4KBWRpc2tzGAcgAygLMh8uZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5EaXNrEjMKB2NvbnRlbnQYCCABKAsyIi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkNvbnRlbnQSIgoGaGVhbHRoGAkgASgLMhIuZHBzLmFwaS52MS5IZWFsdGgSDQoFYWRkcnMYCiADKAkSEQoJdXB0aW1lX21zGAsgASgBEjcKCXByb3ZpZGluZxgMIAEoCzIkLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuUHJvdmlkaW5nEg4KBm9ubGluZRgNIAEoCBITCgtpbnN0YW5jZV9pZBgOIAEoCRItCgRwYXN0GBAgASgLMh8uZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5QYXN0Ej0KDHJlYWNoYWJpbGl0eRgRIAEoCzInLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuUmVhY2hhYmlsaXR5EiMKBXNwYWNlGBkgASgLMhQuZHBzLmFwaS52MS5TcGFjZVVzZRIUCgxzcGFjZV9hZ2VfbXMYGiABKAESMAoOcHVibGljX2J1Y2tldHMYGyADKAsyGC5kcHMuYXBpLnYxLlB1YmxpY0J1Y2tldBpUCgxSZWFjaGFiaWxpdHkSFgoJcmVhY2hhYmxlGAEgASgISACIAQESDgoGZGV0YWlsGAIgASgJEg4KBnJvdXRlchgDIAEoCUIMCgpfcmVhY2hhYmxlGpUBCgRQYXN0Eg8KB3JlbW92ZWQYASABKAESEAoIcmVwbGFjZWQYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARISCgppc19wYXJ0aWFsGAQgASgIEhEKCXdpbmRvd19tcxgFIAEoARIVCg1oaXN0b3J5X2J5dGVzGAYgASgBEhgKEGhpc3RvcnlfdW50aWxfbXMYByABKAEaQwoHQ2x1c3RlchIKCgJpZBgBIAEoCRITCgZsZWFkZXIYAiABKAlIAIgBARIMCgRyb2xlGAMgASgJQgkKB19sZWFkZXIabwoERGlzaxIKCgJpZBgBIAEoCRIMCgRwYXRoGAIgASgJEhIKCnVzZWRfYnl0ZXMYAyABKAESEgoKZnJlZV9ieXRlcxgEIAEoARIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoARINCgVzdGF0ZRgGIAEoCRo3CgdDb250ZW50Eg0KBWZpbGVzGAEgASgBEg4KBmNodW5rcxgCIAEoARINCgVieXRlcxgDIAEoARo8CglQcm92aWRpbmcSDQoFcm9vdHMYASABKAESDwoHd2FpdGluZxgCIAEoARIPCgduZXh0X2F0GAMgASgJIsABCghTcGFjZVVzZRITCgtmaWxlc19ieXRlcxgBIAEoARIWCg52ZXJzaW9uc19ieXRlcxgCIAEoARIVCg1oaXN0b3J5X2J5dGVzGAMgASgBEhUKDXVwbG9hZHNfYnl0ZXMYBCABKAESEwoLY2FjaGVfYnl0ZXMYBSABKAESFQoNZ2FyYmFnZV9ieXRlcxgGIAEoARIWCg5tZXRhZGF0YV9ieXRlcxgHIAEoARIVCg1iYWxsYXN0X2J5dGVzGAggASgBIrEBCgZIZWFsdGgSCgoCb2sYASABKAgSLAoIcHJvYmxlbXMYAiADKAsyGi5kcHMuYXBpLnYxLkhlYWx0aC5Qcm9ibGVtEhMKBm1hcmdpbhgDIAEoAUgAiAEBEg8KB3N1bW1hcnkYBCABKAkaPAoHUHJvYmxlbRISCgpzZXJ2aWNlX2lkGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSDAoEaGludBgDIAEoCUIJCgdfbWFyZ2luIg0KC1N0b3BSZXF1ZXN0Ig4KDFN0b3BSZXNwb25zZSITChFTd2FybVBlZXJzUmVxdWVzdCKuAgoSU3dhcm1QZWVyc1Jlc3BvbnNlEjIKBXBlZXJzGAEgAygLMiMuZHBzLmFwaS52MS5Td2FybVBlZXJzUmVzcG9uc2UuUGVlchrjAQoEUGVlchIPCgdwZWVyX2lkGAEgASgJEgwKBGFkZHIYAiABKAkSEQoJZGlyZWN0aW9uGAMgASgJEhcKCmxhdGVuY3lfbXMYBCABKAFIAIgBARINCgVhZ2VudBgFIAEoCRIUCgxjb25uZWN0ZWRfbXMYBiABKAESHQoQYnl0ZXNfcGVyX3NlY29uZBgHIAEoAUgBiAEBEhgKC3JlbGlhYmlsaXR5GAggASgBSAKIAQFCDQoLX2xhdGVuY3lfbXNCEwoRX2J5dGVzX3Blcl9zZWNvbmRCDgoMX3JlbGlhYmlsaXR5IhMKEVN3YXJtQWRkcnNSZXF1ZXN0InIKElN3YXJtQWRkcnNSZXNwb25zZRIzCgVrbm93bhgBIAMoCzIkLmRwcy5hcGkudjEuU3dhcm1BZGRyc1Jlc3BvbnNlLktub3duGicKBUtub3duEg8KB3BlZXJfaWQYASABKAkSDQoFYWRkcnMYAiADKAkiIwoTU3dhcm1Db25uZWN0UmVxdWVzdBIMCgRhZGRyGAEgASgJIicKFFN3YXJtQ29ubmVjdFJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiJgoWU3dhcm1EaXNjb25uZWN0UmVxdWVzdBIMCgRwZWVyGAEgASgJIioKF1N3YXJtRGlzY29ubmVjdFJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiMgoURmluZFByb3ZpZGVyc1JlcXVlc3QSCwoDY2lkGAEgASgJEg0KBWxpbWl0GAIgASgNIioKCFByb3ZpZGVyEg8KB3BlZXJfaWQYASABKAkSDQoFYWRkcnMYAiADKAkiHQoOUHJvdmlkZVJlcXVlc3QSCwoDY2lkGAEgASgJIiAKD1Byb3ZpZGVSZXNwb25zZRINCgVwZWVycxgBIAEoDSIqCgtQaW5nUmVxdWVzdBIMCgRwZWVyGAEgASgJEg0KBWNvdW50GAIgASgNIkgKCVBpbmdSZXBseRIPCgdwZWVyX2lkGAEgASgJEgsKA3NlcRgCIAEoDRIOCgZydHRfbXMYAyABKAESDQoFZXJyb3IYBCABKAkiEQoPRGlhZ25vc2VSZXF1ZXN0IiAKEERpYWdub3NlUmVzcG9uc2USDAoEanNvbhgBIAEoCSKjAQoOUHVibGlzaE9wdGlvbnMSGAoQY2h1bmtfc2l6ZV9ieXRlcxgBIAEoDRIPCgdjaHVua2VyGAIgASgJEhEKCW9ubHlfaGFzaBgDIAEoCBIOCgZub19waW4YBCABKAgSEQoJcmVwbGljYXRlGAUgASgNEg4KBnR0bF9tcxgGIAEoARIMCgRuYW1lGAcgASgJEhIKCmZvcmNlX3JlYWQYCCABKAgi5gEKE1B1Ymxpc2hQYXRoc1JlcXVlc3QSNwoHc291cmNlcxgBIAMoCzImLmRwcy5hcGkudjEuUHVibGlzaFBhdGhzUmVxdWVzdC5Tb3VyY2USEQoJcmVjdXJzaXZlGAIgASgIEisKB29wdGlvbnMYAyABKAsyGi5kcHMuYXBpLnYxLlB1Ymxpc2hPcHRpb25zEhMKC3Byb2dyZXNzX2h6GAQgASgNEg8KB2JhdGNoZXMYBSABKAgaMAoGU291cmNlEgwKBHBhdGgYASABKAkSCwoDZGV2GAIgASgJEgsKA2lubxgDIAEoCSJqChdQdWJsaXNoRGlyZWN0b3J5UmVxdWVzdBIiCgdlbnRyaWVzGAEgAygLMhEuZHBzLmFwaS52MS5FbnRyeRIrCgdvcHRpb25zGAIgASgLMhouZHBzLmFwaS52MS5QdWJsaXNoT3B0aW9ucyLwAQoMUHVibGlzaEV2ZW50Ei8KCHByb2dyZXNzGAEgASgLMhsuZHBzLmFwaS52MS5QdWJsaXNoUHJvZ3Jlc3NIABIiCgVhZGRlZBgCIAEoCzIRLmRwcy5hcGkudjEuQWRkZWRIABItCgdzdW1tYXJ5GAMgASgLMhouZHBzLmFwaS52MS5QdWJsaXNoU3VtbWFyeUgAEiQKBm5vdGljZRgEIAEoCzISLmRwcy5hcGkudjEuTm90aWNlSAASLQoLYWRkZWRfYmF0Y2gYBSABKAsyFi5kcHMuYXBpLnYxLkFkZGVkQmF0Y2hIAEIHCgVldmVudCIuCgpBZGRlZEJhdGNoEiAKBWFkZGVkGAEgAygLMhEuZHBzLmFwaS52MS5BZGRlZCJfCg9QdWJsaXNoUHJvZ3Jlc3MSEgoKZG9uZV9ieXRlcxgBIAEoARITCgt0b3RhbF9ieXRlcxgCIAEoARINCgVmaWxlcxgDIAEoARIUCgx1bnJlYWRfYnl0ZXMYBCABKAEiZwoFQWRkZWQSCwoDY2lkGAEgASgJEgwKBG5hbWUYAiABKAkSEgoKc2l6ZV9ieXRlcxgDIAEoARIOCgZjaHVua3MYBCABKAESEQoJbmV3X2J5dGVzGAUgASgBEgwKBGtpbmQYBiABKAkisAEKDlB1Ymxpc2hTdW1tYXJ5EgwKBHJvb3QYASABKAkSDQoFZmlsZXMYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARIRCgluZXdfYnl0ZXMYBCABKAESEQoJYW5ub3VuY2VkGAUgASgIEiAKBmNvcGllcxgGIAMoCzIQLmRwcy5hcGkudjEuQ29weRIVCg1jb3BpZXNfd2FudGVkGAcgASgNEg4KBmZhaWxlZBgIIAEoASJDCgRDb3B5Eg8KB3BlZXJfaWQYASABKAkSDQoFd2hlcmUYAiABKAkSDQoFZXJyb3IYAyABKAkSDAoEY29kZRgEIAEoCSI1CgZOb3RpY2USDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEgwKBHBhdGgYAyABKAkiWQoMRmV0Y2hSZXF1ZXN0EgsKA2NpZBgBIAEoCRISCgp0aW1lb3V0X21zGAIgASgBEhMKC3Byb2dyZXNzX2h6GAMgASgNEhMKC21heF9lbnRyaWVzGAQgASgBInEKEEZldGNoSW50b1JlcXVlc3QSJwoFZmV0Y2gYASABKAsyGC5kcHMuYXBpLnYxLkZldGNoUmVxdWVzdBI0CgRpbnRvGAIgASgLMiYuZHBzLmFwaS52MS5QdWJsaXNoUGF0aHNSZXF1ZXN0LlNvdXJjZSKXAQoKRmV0Y2hFdmVudBItCghwcm9ncmVzcxgBIAEoCzIZLmRwcy5hcGkudjEuRmV0Y2hQcm9ncmVzc0gAEisKB3N1bW1hcnkYAiABKAsyGC5kcHMuYXBpLnYxLkZldGNoU3VtbWFyeUgAEiQKBm5vdGljZRgDIAEoCzISLmRwcy5hcGkudjEuTm90aWNlSABCBwoFZXZlbnQiOAoNRmV0Y2hQcm9ncmVzcxISCgpkb25lX2J5dGVzGAEgASgBEhMKC3RvdGFsX2J5dGVzGAIgASgBIncKDEZldGNoU3VtbWFyeRILCgNjaWQYASABKAkSEgoKc2l6ZV9ieXRlcxgCIAEoARIVCg1yZXN1bWVkX2J5dGVzGAMgASgBEg0KBXBlZXJzGAQgAygJEgwKBGtpbmQYBSABKAkSEgoKaXNfd3JpdHRlbhgGIAEoCCI5ChVSZWFkU21hbGxGaWxlc1JlcXVlc3QSDAoEY2lkcxgBIAMoCRISCgp0aW1lb3V0X21zGAIgASgBIj4KFlJlYWRTbWFsbEZpbGVzUmVzcG9uc2USJAoFZmlsZXMYASADKAsyFS5kcHMuYXBpLnYxLlNtYWxsRmlsZSIZCglTbWFsbEZpbGUSDAoEZGF0YRgBIAEoDCI8ChJMaXN0Q2h1bmtzUmVzcG9uc2USJgoGY2h1bmtzGAEgAygLMhYuZHBzLmFwaS52MS5DaHVua1BsYWNlIl0KCkNodW5rUGxhY2USDQoFaW5kZXgYASABKAESCwoDY2lkGAIgASgJEg4KBm9mZnNldBgDIAEoARISCgpzaXplX2J5dGVzGAQgASgBEg8KB2hvbGRlcnMYBSADKAkiLgoLTGlzdFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAEiqAEKBUVudHJ5EgwKBG5hbWUYASABKAkSDAoEa2luZBgCIAEoCRILCgNjaWQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoARIOCgZ0YXJnZXQYBSABKAkSFwoKbmFtZV9ieXRlcxgGIAEoDEgAiAEBEhkKDHRhcmdldF9ieXRlcxgHIAEoDEgBiAEBQg0KC19uYW1lX2J5dGVzQg8KDV90YXJnZXRfYnl0ZXMiLgoLU3RhdFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAEikQIKDFN0YXRSZXNwb25zZRILCgNjaWQYASABKAkSDAoEa2luZBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgBEg4KBmNodW5rcxgEIAEoARIYChBjaHVua19zaXplX2J5dGVzGAUgASgBEg4KBnNoYTI1NhgGIAEoCRIgCgZjb3BpZXMYByADKAsyEC5kcHMuYXBpLnYxLkNvcHkSEAoIY2h1bmtpbmcYCCABKAkSEwoLbG9jYWxfYnl0ZXMYCSABKAESDgoGcGlubmVkGAogASgJEg8KB2VudHJpZXMYCyABKAESDgoGcG9saWN5GAwgASgJEhMKBm1hcmdpbhgNIAEoAUgAiAEBQgkKB19tYXJnaW4iIQoST2ZmZXJUb0lwZnNSZXF1ZXN0EgsKA2NpZBgBIAEoCSI3ChNPZmZlclRvSXBmc1Jlc3BvbnNlEgsKA2NpZBgBIAEoCRITCgtoYXNfZ2F0ZXdheRgCIAEoCCKIAQoNUGluQWRkUmVxdWVzdBILCgNjaWQYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZ0dGxfbXMYAyABKAESEgoKdGltZW91dF9tcxgEIAEoARITCgtwcm9ncmVzc19oehgFIAEoDRITCgttYXhfZW50cmllcxgGIAEoARIOCgZwb2xpY3kYByABKAkiHwoQUGluUmVtb3ZlUmVxdWVzdBILCgNjaWQYASABKAkiEwoRUGluUmVtb3ZlUmVzcG9uc2UiEAoOUGluTGlzdFJlcXVlc3QiegoDUGluEgsKA2NpZBgBIAEoCRIMCgRuYW1lGAIgASgJEgwKBGtpbmQYAyABKAkSEgoKc2l6ZV9ieXRlcxgEIAEoARISCgpjcmVhdGVkX2F0GAUgASgJEhIKCmV4cGlyZXNfYXQYBiABKAkSDgoGcG9saWN5GAcgASgJIiEKEUtlZXBGb2xkZXJSZXF1ZXN0EgwKBHBhdGgYASABKAkiJAoUUmVsZWFzZUZvbGRlclJlcXVlc3QSDAoEcGF0aBgBIAEoCSIXChVSZWxlYXNlRm9sZGVyUmVzcG9uc2UiFAoSS2VwdEZvbGRlcnNSZXF1ZXN0Ij4KE0tlcHRGb2xkZXJzUmVzcG9uc2USJwoHZm9sZGVycxgBIAMoCzIWLmRwcy5hcGkudjEuS2VwdEZvbGRlciJlCgpLZXB0Rm9sZGVyEgwKBHBhdGgYASABKAkSDQoFZmlsZXMYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARIVCg1taXNzaW5nX2ZpbGVzGAQgASgBEg8KB2lzX2J1c3kYBSABKAgiPgoOQ29sbGVjdFJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCBIOCgZmb3JtZXIYAiABKAgSCwoDYWxsGAMgASgIIncKDENvbGxlY3RFdmVudBIvCghwcm9ncmVzcxgBIAEoCzIbLmRwcy5hcGkudjEuQ29sbGVjdFByb2dyZXNzSAASLQoHc3VtbWFyeRgCIAEoCzIaLmRwcy5hcGkudjEuQ29sbGVjdFN1bW1hcnlIAEIHCgVldmVudCIxCg9Db2xsZWN0UHJvZ3Jlc3MSDwoHY2hlY2tlZBgBIAEoARINCgV0b3RhbBgCIAEoASJxCg5Db2xsZWN0U3VtbWFyeRIOCgZjaHVua3MYASABKAESDQoFYnl0ZXMYAiABKAESFwoPcmVjbGFpbWVkX2J5dGVzGAMgASgBEicKBmxlYXNlZBgEIAMoCzIXLmRwcy5hcGkudjEuTGVhc2VkU3BhY2UidAoLTGVhc2VkU3BhY2USDwoHcHVycG9zZRgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEg4KBmNodW5rcxgDIAEoARINCgVieXRlcxgEIAEoARIQCgh1bnRpbF9tcxgFIAEoARISCgppc19ydW5uaW5nGAYgASgIIkEKDVZlcmlmeVJlcXVlc3QSCwoDY2lkGAEgASgJEg4KBnJlcGFpchgCIAEoCBITCgtwcm9ncmVzc19oehgDIAEoDSKcAQoLVmVyaWZ5RXZlbnQSLgoIcHJvZ3Jlc3MYASABKAsyGi5kcHMuYXBpLnYxLlZlcmlmeVByb2dyZXNzSAASJgoHZGFtYWdlZBgCIAEoCzITLmRwcy5hcGkudjEuRGFtYWdlZEgAEiwKB3N1bW1hcnkYAyABKAsyGS5kcHMuYXBpLnYxLlZlcmlmeVN1bW1hcnlIAEIHCgVldmVudCI/Cg5WZXJpZnlQcm9ncmVzcxIPCgdjaGVja2VkGAEgASgBEg0KBXRvdGFsGAIgASgBEg0KBWJ5dGVzGAMgASgBIkcKB0RhbWFnZWQSCwoDY2lkGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIQCghyZXBhaXJlZBgDIAEoCBINCgVmaWxlcxgEIAMoCSJDCg1WZXJpZnlTdW1tYXJ5Eg8KB2NoZWNrZWQYASABKAESDwoHZGFtYWdlZBgCIAEoARIQCghyZXBhaXJlZBgDIAEoASIsCglFcnJvckluZm8SDAoEaGludBgBIAEoCRIRCglleGl0X2NvZGUYAiABKA0yqwYKC05vZGVTZXJ2aWNlEjgKAklkEhUuZHBzLmFwaS52MS5JZFJlcXVlc3QaFi5kcHMuYXBpLnYxLklkUmVzcG9uc2UiA5ACARJECgZTdGF0dXMSGS5kcHMuYXBpLnYxLlN0YXR1c1JlcXVlc3QaGi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlIgOQAgESOQoEU3RvcBIXLmRwcy5hcGkudjEuU3RvcFJlcXVlc3QaGC5kcHMuYXBpLnYxLlN0b3BSZXNwb25zZRJQCgpTd2FybVBlZXJzEh0uZHBzLmFwaS52MS5Td2FybVBlZXJzUmVxdWVzdBoeLmRwcy5hcGkudjEuU3dhcm1QZWVyc1Jlc3BvbnNlIgOQAgESUAoKU3dhcm1BZGRycxIdLmRwcy5hcGkudjEuU3dhcm1BZGRyc1JlcXVlc3QaHi5kcHMuYXBpLnYxLlN3YXJtQWRkcnNSZXNwb25zZSIDkAIBElEKDFN3YXJtQ29ubmVjdBIfLmRwcy5hcGkudjEuU3dhcm1Db25uZWN0UmVxdWVzdBogLmRwcy5hcGkudjEuU3dhcm1Db25uZWN0UmVzcG9uc2USWgoPU3dhcm1EaXNjb25uZWN0EiIuZHBzLmFwaS52MS5Td2FybURpc2Nvbm5lY3RSZXF1ZXN0GiMuZHBzLmFwaS52MS5Td2FybURpc2Nvbm5lY3RSZXNwb25zZRJJCg1GaW5kUHJvdmlkZXJzEiAuZHBzLmFwaS52MS5GaW5kUHJvdmlkZXJzUmVxdWVzdBoULmRwcy5hcGkudjEuUHJvdmlkZXIwARJCCgdQcm92aWRlEhouZHBzLmFwaS52MS5Qcm92aWRlUmVxdWVzdBobLmRwcy5hcGkudjEuUHJvdmlkZVJlc3BvbnNlEjgKBFBpbmcSFy5kcHMuYXBpLnYxLlBpbmdSZXF1ZXN0GhUuZHBzLmFwaS52MS5QaW5nUmVwbHkwARJFCghEaWFnbm9zZRIbLmRwcy5hcGkudjEuRGlhZ25vc2VSZXF1ZXN0GhwuZHBzLmFwaS52MS5EaWFnbm9zZVJlc3BvbnNlMtkJCg5Db250ZW50U2VydmljZRJLCgxQdWJsaXNoUGF0aHMSHy5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QaGC5kcHMuYXBpLnYxLlB1Ymxpc2hFdmVudDABElMKEFB1Ymxpc2hEaXJlY3RvcnkSIy5kcHMuYXBpLnYxLlB1Ymxpc2hEaXJlY3RvcnlSZXF1ZXN0GhguZHBzLmFwaS52MS5QdWJsaXNoRXZlbnQwARI7CgVGZXRjaBIYLmRwcy5hcGkudjEuRmV0Y2hSZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESQwoJRmV0Y2hJbnRvEhwuZHBzLmFwaS52MS5GZXRjaEludG9SZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESXAoOUmVhZFNtYWxsRmlsZXMSIS5kcHMuYXBpLnYxLlJlYWRTbWFsbEZpbGVzUmVxdWVzdBoiLmRwcy5hcGkudjEuUmVhZFNtYWxsRmlsZXNSZXNwb25zZSIDkAIBEjQKBExpc3QSFy5kcHMuYXBpLnYxLkxpc3RSZXF1ZXN0GhEuZHBzLmFwaS52MS5FbnRyeTABEj4KBFN0YXQSFy5kcHMuYXBpLnYxLlN0YXRSZXF1ZXN0GhguZHBzLmFwaS52MS5TdGF0UmVzcG9uc2UiA5ACARJHCgpMaXN0Q2h1bmtzEhcuZHBzLmFwaS52MS5MaXN0UmVxdWVzdBoeLmRwcy5hcGkudjEuTGlzdENodW5rc1Jlc3BvbnNlMAESTgoLT2ZmZXJUb0lwZnMSHi5kcHMuYXBpLnYxLk9mZmVyVG9JcGZzUmVxdWVzdBofLmRwcy5hcGkudjEuT2ZmZXJUb0lwZnNSZXNwb25zZRI9CgZQaW5BZGQSGS5kcHMuYXBpLnYxLlBpbkFkZFJlcXVlc3QaFi5kcHMuYXBpLnYxLkZldGNoRXZlbnQwARJICglQaW5SZW1vdmUSHC5kcHMuYXBpLnYxLlBpblJlbW92ZVJlcXVlc3QaHS5kcHMuYXBpLnYxLlBpblJlbW92ZVJlc3BvbnNlEjgKB1Bpbkxpc3QSGi5kcHMuYXBpLnYxLlBpbkxpc3RSZXF1ZXN0Gg8uZHBzLmFwaS52MS5QaW4wARJFCgpLZWVwRm9sZGVyEh0uZHBzLmFwaS52MS5LZWVwRm9sZGVyUmVxdWVzdBoWLmRwcy5hcGkudjEuS2VwdEZvbGRlcjABElQKDVJlbGVhc2VGb2xkZXISIC5kcHMuYXBpLnYxLlJlbGVhc2VGb2xkZXJSZXF1ZXN0GiEuZHBzLmFwaS52MS5SZWxlYXNlRm9sZGVyUmVzcG9uc2USUwoLS2VwdEZvbGRlcnMSHi5kcHMuYXBpLnYxLktlcHRGb2xkZXJzUmVxdWVzdBofLmRwcy5hcGkudjEuS2VwdEZvbGRlcnNSZXNwb25zZSIDkAIBEkEKB0NvbGxlY3QSGi5kcHMuYXBpLnYxLkNvbGxlY3RSZXF1ZXN0GhguZHBzLmFwaS52MS5Db2xsZWN0RXZlbnQwARI+CgZWZXJpZnkSGS5kcHMuYXBpLnYxLlZlcmlmeVJlcXVlc3QaFy5kcHMuYXBpLnYxLlZlcmlmeUV2ZW50MAFiBnByb3RvMw");
+  fileDesc("ChRkcHMvYXBpL3YxL2FwaS5wcm90bxIKZHBzLmFwaS52MSILCglJZFJlcXVlc3QiiQEKCklkUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWFkZHJzGAMgAygJEg8KB3ZlcnNpb24YBCABKAkSEQoJcHJvdG9jb2xzGAUgAygJEhMKC2luc3RhbmNlX2lkGAYgASgJEhQKDG5vZGVfdmVyc2lvbhgHIAEoCSIPCg1TdGF0dXNSZXF1ZXN0InQKDFB1YmxpY0J1Y2tldBIMCgRwYXRoGAEgASgJEgwKBHJlYWQYAiADKAkSDAoEbGlzdBgDIAMoCRIOCgZ1cGxvYWQYBCADKAkSDgoGcmVtb3ZlGAUgAygJEhoKEmhhc19wdWJsaWNfb2JqZWN0cxgGIAEoCCKRCQoOU3RhdHVzUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg8KB3ZlcnNpb24YAyABKAkSDAoEbW9kZRgEIAEoCRIzCgdjbHVzdGVyGAUgASgLMiIuZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5DbHVzdGVyEg0KBXBlZXJzGAYgASgNEi4KBWRpc2tzGAcgAygLMh8uZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5EaXNrEjMKB2NvbnRlbnQYCCABKAsyIi5kcHMuYXBpLnYxLlN0YXR1c1Jlc3BvbnNlLkNvbnRlbnQSIgoGaGVhbHRoGAkgASgLMhIuZHBzLmFwaS52MS5IZWFsdGgSDQoFYWRkcnMYCiADKAkSEQoJdXB0aW1lX21zGAsgASgBEjcKCXByb3ZpZGluZxgMIAEoCzIkLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuUHJvdmlkaW5nEg4KBm9ubGluZRgNIAEoCBITCgtpbnN0YW5jZV9pZBgOIAEoCRItCgRwYXN0GBAgASgLMh8uZHBzLmFwaS52MS5TdGF0dXNSZXNwb25zZS5QYXN0Ej0KDHJlYWNoYWJpbGl0eRgRIAEoCzInLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UuUmVhY2hhYmlsaXR5EiMKBXNwYWNlGBkgASgLMhQuZHBzLmFwaS52MS5TcGFjZVVzZRIUCgxzcGFjZV9hZ2VfbXMYGiABKAESMAoOcHVibGljX2J1Y2tldHMYGyADKAsyGC5kcHMuYXBpLnYxLlB1YmxpY0J1Y2tldBpUCgxSZWFjaGFiaWxpdHkSFgoJcmVhY2hhYmxlGAEgASgISACIAQESDgoGZGV0YWlsGAIgASgJEg4KBnJvdXRlchgDIAEoCUIMCgpfcmVhY2hhYmxlGpUBCgRQYXN0Eg8KB3JlbW92ZWQYASABKAESEAoIcmVwbGFjZWQYAiABKAESEgoKc2l6ZV9ieXRlcxgDIAEoARISCgppc19wYXJ0aWFsGAQgASgIEhEKCXdpbmRvd19tcxgFIAEoARIVCg1oaXN0b3J5X2J5dGVzGAYgASgBEhgKEGhpc3RvcnlfdW50aWxfbXMYByABKAEaQwoHQ2x1c3RlchIKCgJpZBgBIAEoCRITCgZsZWFkZXIYAiABKAlIAIgBARIMCgRyb2xlGAMgASgJQgkKB19sZWFkZXIabwoERGlzaxIKCgJpZBgBIAEoCRIMCgRwYXRoGAIgASgJEhIKCnVzZWRfYnl0ZXMYAyABKAESEgoKZnJlZV9ieXRlcxgEIAEoARIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoARINCgVzdGF0ZRgGIAEoCRo3CgdDb250ZW50Eg0KBWZpbGVzGAEgASgBEg4KBmNodW5rcxgCIAEoARINCgVieXRlcxgDIAEoARo8CglQcm92aWRpbmcSDQoFcm9vdHMYASABKAESDwoHd2FpdGluZxgCIAEoARIPCgduZXh0X2F0GAMgASgJIsABCghTcGFjZVVzZRITCgtmaWxlc19ieXRlcxgBIAEoARIWCg52ZXJzaW9uc19ieXRlcxgCIAEoARIVCg1oaXN0b3J5X2J5dGVzGAMgASgBEhUKDXVwbG9hZHNfYnl0ZXMYBCABKAESEwoLY2FjaGVfYnl0ZXMYBSABKAESFQoNZ2FyYmFnZV9ieXRlcxgGIAEoARIWCg5tZXRhZGF0YV9ieXRlcxgHIAEoARIVCg1iYWxsYXN0X2J5dGVzGAggASgBIrEBCgZIZWFsdGgSCgoCb2sYASABKAgSLAoIcHJvYmxlbXMYAiADKAsyGi5kcHMuYXBpLnYxLkhlYWx0aC5Qcm9ibGVtEhMKBm1hcmdpbhgDIAEoAUgAiAEBEg8KB3N1bW1hcnkYBCABKAkaPAoHUHJvYmxlbRISCgpzZXJ2aWNlX2lkGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSDAoEaGludBgDIAEoCUIJCgdfbWFyZ2luIg0KC1N0b3BSZXF1ZXN0Ig4KDFN0b3BSZXNwb25zZSITChFTd2FybVBlZXJzUmVxdWVzdCKuAgoSU3dhcm1QZWVyc1Jlc3BvbnNlEjIKBXBlZXJzGAEgAygLMiMuZHBzLmFwaS52MS5Td2FybVBlZXJzUmVzcG9uc2UuUGVlchrjAQoEUGVlchIPCgdwZWVyX2lkGAEgASgJEgwKBGFkZHIYAiABKAkSEQoJZGlyZWN0aW9uGAMgASgJEhcKCmxhdGVuY3lfbXMYBCABKAFIAIgBARINCgVhZ2VudBgFIAEoCRIUCgxjb25uZWN0ZWRfbXMYBiABKAESHQoQYnl0ZXNfcGVyX3NlY29uZBgHIAEoAUgBiAEBEhgKC3JlbGlhYmlsaXR5GAggASgBSAKIAQFCDQoLX2xhdGVuY3lfbXNCEwoRX2J5dGVzX3Blcl9zZWNvbmRCDgoMX3JlbGlhYmlsaXR5IhMKEVN3YXJtQWRkcnNSZXF1ZXN0InIKElN3YXJtQWRkcnNSZXNwb25zZRIzCgVrbm93bhgBIAMoCzIkLmRwcy5hcGkudjEuU3dhcm1BZGRyc1Jlc3BvbnNlLktub3duGicKBUtub3duEg8KB3BlZXJfaWQYASABKAkSDQoFYWRkcnMYAiADKAkiIwoTU3dhcm1Db25uZWN0UmVxdWVzdBIMCgRhZGRyGAEgASgJIicKFFN3YXJtQ29ubmVjdFJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiJgoWU3dhcm1EaXNjb25uZWN0UmVxdWVzdBIMCgRwZWVyGAEgASgJIioKF1N3YXJtRGlzY29ubmVjdFJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiMgoURmluZFByb3ZpZGVyc1JlcXVlc3QSCwoDY2lkGAEgASgJEg0KBWxpbWl0GAIgASgNIioKCFByb3ZpZGVyEg8KB3BlZXJfaWQYASABKAkSDQoFYWRkcnMYAiADKAkiHQoOUHJvdmlkZVJlcXVlc3QSCwoDY2lkGAEgASgJIiAKD1Byb3ZpZGVSZXNwb25zZRINCgVwZWVycxgBIAEoDSIqCgtQaW5nUmVxdWVzdBIMCgRwZWVyGAEgASgJEg0KBWNvdW50GAIgASgNIkgKCVBpbmdSZXBseRIPCgdwZWVyX2lkGAEgASgJEgsKA3NlcRgCIAEoDRIOCgZydHRfbXMYAyABKAESDQoFZXJyb3IYBCABKAkiEQoPRGlhZ25vc2VSZXF1ZXN0IiAKEERpYWdub3NlUmVzcG9uc2USDAoEanNvbhgBIAEoCSIUChJMaXN0V29ya2Vyc1JlcXVlc3QiOgoTTGlzdFdvcmtlcnNSZXNwb25zZRIjCgd3b3JrZXJzGAEgAygLMhIuZHBzLmFwaS52MS5Xb3JrZXIizgEKBldvcmtlchIMCgRuYW1lGAEgASgJEg0KBXN0YXRlGAIgASgJEg0KBXN0ZXBzGAMgASgBEhAKCGZhaWx1cmVzGAQgASgBEg8KB2J1c3lfbXMYBSABKAESFAoHc3RlcF9tcxgGIAEoAUgAiAEBEhcKCm5leHRfaW5fbXMYByABKAFIAYgBARIrCgpsYXN0X2Vycm9yGAggASgLMhcuZHBzLmFwaS52MS5Xb3JrZXJFcnJvckIKCghfc3RlcF9tc0INCgtfbmV4dF9pbl9tcyI8CgtXb3JrZXJFcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSDgoGYWdlX21zGAMgASgBIqMBCg5QdWJsaXNoT3B0aW9ucxIYChBjaHVua19zaXplX2J5dGVzGAEgASgNEg8KB2NodW5rZXIYAiABKAkSEQoJb25seV9oYXNoGAMgASgIEg4KBm5vX3BpbhgEIAEoCBIRCglyZXBsaWNhdGUYBSABKA0SDgoGdHRsX21zGAYgASgBEgwKBG5hbWUYByABKAkSEgoKZm9yY2VfcmVhZBgIIAEoCCLmAQoTUHVibGlzaFBhdGhzUmVxdWVzdBI3Cgdzb3VyY2VzGAEgAygLMiYuZHBzLmFwaS52MS5QdWJsaXNoUGF0aHNSZXF1ZXN0LlNvdXJjZRIRCglyZWN1cnNpdmUYAiABKAgSKwoHb3B0aW9ucxgDIAEoCzIaLmRwcy5hcGkudjEuUHVibGlzaE9wdGlvbnMSEwoLcHJvZ3Jlc3NfaHoYBCABKA0SDwoHYmF0Y2hlcxgFIAEoCBowCgZTb3VyY2USDAoEcGF0aBgBIAEoCRILCgNkZXYYAiABKAkSCwoDaW5vGAMgASgJImoKF1B1Ymxpc2hEaXJlY3RvcnlSZXF1ZXN0EiIKB2VudHJpZXMYASADKAsyES5kcHMuYXBpLnYxLkVudHJ5EisKB29wdGlvbnMYAiABKAsyGi5kcHMuYXBpLnYxLlB1Ymxpc2hPcHRpb25zIvABCgxQdWJsaXNoRXZlbnQSLwoIcHJvZ3Jlc3MYASABKAsyGy5kcHMuYXBpLnYxLlB1Ymxpc2hQcm9ncmVzc0gAEiIKBWFkZGVkGAIgASgLMhEuZHBzLmFwaS52MS5BZGRlZEgAEi0KB3N1bW1hcnkYAyABKAsyGi5kcHMuYXBpLnYxLlB1Ymxpc2hTdW1tYXJ5SAASJAoGbm90aWNlGAQgASgLMhIuZHBzLmFwaS52MS5Ob3RpY2VIABItCgthZGRlZF9iYXRjaBgFIAEoCzIWLmRwcy5hcGkudjEuQWRkZWRCYXRjaEgAQgcKBWV2ZW50Ii4KCkFkZGVkQmF0Y2gSIAoFYWRkZWQYASADKAsyES5kcHMuYXBpLnYxLkFkZGVkIl8KD1B1Ymxpc2hQcm9ncmVzcxISCgpkb25lX2J5dGVzGAEgASgBEhMKC3RvdGFsX2J5dGVzGAIgASgBEg0KBWZpbGVzGAMgASgBEhQKDHVucmVhZF9ieXRlcxgEIAEoASJnCgVBZGRlZBILCgNjaWQYASABKAkSDAoEbmFtZRgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgBEg4KBmNodW5rcxgEIAEoARIRCgluZXdfYnl0ZXMYBSABKAESDAoEa2luZBgGIAEoCSKwAQoOUHVibGlzaFN1bW1hcnkSDAoEcm9vdBgBIAEoCRINCgVmaWxlcxgCIAEoARISCgpzaXplX2J5dGVzGAMgASgBEhEKCW5ld19ieXRlcxgEIAEoARIRCglhbm5vdW5jZWQYBSABKAgSIAoGY29waWVzGAYgAygLMhAuZHBzLmFwaS52MS5Db3B5EhUKDWNvcGllc193YW50ZWQYByABKA0SDgoGZmFpbGVkGAggASgBIkMKBENvcHkSDwoHcGVlcl9pZBgBIAEoCRINCgV3aGVyZRgCIAEoCRINCgVlcnJvchgDIAEoCRIMCgRjb2RlGAQgASgJIjUKBk5vdGljZRIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSDAoEcGF0aBgDIAEoCSJZCgxGZXRjaFJlcXVlc3QSCwoDY2lkGAEgASgJEhIKCnRpbWVvdXRfbXMYAiABKAESEwoLcHJvZ3Jlc3NfaHoYAyABKA0SEwoLbWF4X2VudHJpZXMYBCABKAEicQoQRmV0Y2hJbnRvUmVxdWVzdBInCgVmZXRjaBgBIAEoCzIYLmRwcy5hcGkudjEuRmV0Y2hSZXF1ZXN0EjQKBGludG8YAiABKAsyJi5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QuU291cmNlIpcBCgpGZXRjaEV2ZW50Ei0KCHByb2dyZXNzGAEgASgLMhkuZHBzLmFwaS52MS5GZXRjaFByb2dyZXNzSAASKwoHc3VtbWFyeRgCIAEoCzIYLmRwcy5hcGkudjEuRmV0Y2hTdW1tYXJ5SAASJAoGbm90aWNlGAMgASgLMhIuZHBzLmFwaS52MS5Ob3RpY2VIAEIHCgVldmVudCI4Cg1GZXRjaFByb2dyZXNzEhIKCmRvbmVfYnl0ZXMYASABKAESEwoLdG90YWxfYnl0ZXMYAiABKAEidwoMRmV0Y2hTdW1tYXJ5EgsKA2NpZBgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgBEhUKDXJlc3VtZWRfYnl0ZXMYAyABKAESDQoFcGVlcnMYBCADKAkSDAoEa2luZBgFIAEoCRISCgppc193cml0dGVuGAYgASgIIjkKFVJlYWRTbWFsbEZpbGVzUmVxdWVzdBIMCgRjaWRzGAEgAygJEhIKCnRpbWVvdXRfbXMYAiABKAEiPgoWUmVhZFNtYWxsRmlsZXNSZXNwb25zZRIkCgVmaWxlcxgBIAMoCzIVLmRwcy5hcGkudjEuU21hbGxGaWxlIhkKCVNtYWxsRmlsZRIMCgRkYXRhGAEgASgMIjwKEkxpc3RDaHVua3NSZXNwb25zZRImCgZjaHVua3MYASADKAsyFi5kcHMuYXBpLnYxLkNodW5rUGxhY2UiXQoKQ2h1bmtQbGFjZRINCgVpbmRleBgBIAEoARILCgNjaWQYAiABKAkSDgoGb2Zmc2V0GAMgASgBEhIKCnNpemVfYnl0ZXMYBCABKAESDwoHaG9sZGVycxgFIAMoCSIuCgtMaXN0UmVxdWVzdBILCgNjaWQYASABKAkSEgoKdGltZW91dF9tcxgCIAEoASKoAQoFRW50cnkSDAoEbmFtZRgBIAEoCRIMCgRraW5kGAIgASgJEgsKA2NpZBgDIAEoCRISCgpzaXplX2J5dGVzGAQgASgBEg4KBnRhcmdldBgFIAEoCRIXCgpuYW1lX2J5dGVzGAYgASgMSACIAQESGQoMdGFyZ2V0X2J5dGVzGAcgASgMSAGIAQFCDQoLX25hbWVfYnl0ZXNCDwoNX3RhcmdldF9ieXRlcyIuCgtTdGF0UmVxdWVzdBILCgNjaWQYASABKAkSEgoKdGltZW91dF9tcxgCIAEoASKRAgoMU3RhdFJlc3BvbnNlEgsKA2NpZBgBIAEoCRIMCgRraW5kGAIgASgJEhIKCnNpemVfYnl0ZXMYAyABKAESDgoGY2h1bmtzGAQgASgBEhgKEGNodW5rX3NpemVfYnl0ZXMYBSABKAESDgoGc2hhMjU2GAYgASgJEiAKBmNvcGllcxgHIAMoCzIQLmRwcy5hcGkudjEuQ29weRIQCghjaHVua2luZxgIIAEoCRITCgtsb2NhbF9ieXRlcxgJIAEoARIOCgZwaW5uZWQYCiABKAkSDwoHZW50cmllcxgLIAEoARIOCgZwb2xpY3kYDCABKAkSEwoGbWFyZ2luGA0gASgBSACIAQFCCQoHX21hcmdpbiIhChJPZmZlclRvSXBmc1JlcXVlc3QSCwoDY2lkGAEgASgJIjcKE09mZmVyVG9JcGZzUmVzcG9uc2USCwoDY2lkGAEgASgJEhMKC2hhc19nYXRld2F5GAIgASgIIogBCg1QaW5BZGRSZXF1ZXN0EgsKA2NpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg4KBnR0bF9tcxgDIAEoARISCgp0aW1lb3V0X21zGAQgASgBEhMKC3Byb2dyZXNzX2h6GAUgASgNEhMKC21heF9lbnRyaWVzGAYgASgBEg4KBnBvbGljeRgHIAEoCSIfChBQaW5SZW1vdmVSZXF1ZXN0EgsKA2NpZBgBIAEoCSITChFQaW5SZW1vdmVSZXNwb25zZSIQCg5QaW5MaXN0UmVxdWVzdCJ6CgNQaW4SCwoDY2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEa2luZBgDIAEoCRISCgpzaXplX2J5dGVzGAQgASgBEhIKCmNyZWF0ZWRfYXQYBSABKAkSEgoKZXhwaXJlc19hdBgGIAEoCRIOCgZwb2xpY3kYByABKAkiIQoRS2VlcEZvbGRlclJlcXVlc3QSDAoEcGF0aBgBIAEoCSIkChRSZWxlYXNlRm9sZGVyUmVxdWVzdBIMCgRwYXRoGAEgASgJIhcKFVJlbGVhc2VGb2xkZXJSZXNwb25zZSIUChJLZXB0Rm9sZGVyc1JlcXVlc3QiPgoTS2VwdEZvbGRlcnNSZXNwb25zZRInCgdmb2xkZXJzGAEgAygLMhYuZHBzLmFwaS52MS5LZXB0Rm9sZGVyImUKCktlcHRGb2xkZXISDAoEcGF0aBgBIAEoCRINCgVmaWxlcxgCIAEoARISCgpzaXplX2J5dGVzGAMgASgBEhUKDW1pc3NpbmdfZmlsZXMYBCABKAESDwoHaXNfYnVzeRgFIAEoCCI+Cg5Db2xsZWN0UmVxdWVzdBIPCgdkcnlfcnVuGAEgASgIEg4KBmZvcm1lchgCIAEoCBILCgNhbGwYAyABKAgidwoMQ29sbGVjdEV2ZW50Ei8KCHByb2dyZXNzGAEgASgLMhsuZHBzLmFwaS52MS5Db2xsZWN0UHJvZ3Jlc3NIABItCgdzdW1tYXJ5GAIgASgLMhouZHBzLmFwaS52MS5Db2xsZWN0U3VtbWFyeUgAQgcKBWV2ZW50IjEKD0NvbGxlY3RQcm9ncmVzcxIPCgdjaGVja2VkGAEgASgBEg0KBXRvdGFsGAIgASgBInEKDkNvbGxlY3RTdW1tYXJ5Eg4KBmNodW5rcxgBIAEoARINCgVieXRlcxgCIAEoARIXCg9yZWNsYWltZWRfYnl0ZXMYAyABKAESJwoGbGVhc2VkGAQgAygLMhcuZHBzLmFwaS52MS5MZWFzZWRTcGFjZSJ0CgtMZWFzZWRTcGFjZRIPCgdwdXJwb3NlGAEgASgJEg8KB3N1YmplY3QYAiABKAkSDgoGY2h1bmtzGAMgASgBEg0KBWJ5dGVzGAQgASgBEhAKCHVudGlsX21zGAUgASgBEhIKCmlzX3J1bm5pbmcYBiABKAgiQQoNVmVyaWZ5UmVxdWVzdBILCgNjaWQYASABKAkSDgoGcmVwYWlyGAIgASgIEhMKC3Byb2dyZXNzX2h6GAMgASgNIpwBCgtWZXJpZnlFdmVudBIuCghwcm9ncmVzcxgBIAEoCzIaLmRwcy5hcGkudjEuVmVyaWZ5UHJvZ3Jlc3NIABImCgdkYW1hZ2VkGAIgASgLMhMuZHBzLmFwaS52MS5EYW1hZ2VkSAASLAoHc3VtbWFyeRgDIAEoCzIZLmRwcy5hcGkudjEuVmVyaWZ5U3VtbWFyeUgAQgcKBWV2ZW50Ij8KDlZlcmlmeVByb2dyZXNzEg8KB2NoZWNrZWQYASABKAESDQoFdG90YWwYAiABKAESDQoFYnl0ZXMYAyABKAEiRwoHRGFtYWdlZBILCgNjaWQYASABKAkSDgoGcmVhc29uGAIgASgJEhAKCHJlcGFpcmVkGAMgASgIEg0KBWZpbGVzGAQgAygJIkMKDVZlcmlmeVN1bW1hcnkSDwoHY2hlY2tlZBgBIAEoARIPCgdkYW1hZ2VkGAIgASgBEhAKCHJlcGFpcmVkGAMgASgBIiwKCUVycm9ySW5mbxIMCgRoaW50GAEgASgJEhEKCWV4aXRfY29kZRgCIAEoDTKABwoLTm9kZVNlcnZpY2USOAoCSWQSFS5kcHMuYXBpLnYxLklkUmVxdWVzdBoWLmRwcy5hcGkudjEuSWRSZXNwb25zZSIDkAIBEkQKBlN0YXR1cxIZLmRwcy5hcGkudjEuU3RhdHVzUmVxdWVzdBoaLmRwcy5hcGkudjEuU3RhdHVzUmVzcG9uc2UiA5ACARI5CgRTdG9wEhcuZHBzLmFwaS52MS5TdG9wUmVxdWVzdBoYLmRwcy5hcGkudjEuU3RvcFJlc3BvbnNlElAKClN3YXJtUGVlcnMSHS5kcHMuYXBpLnYxLlN3YXJtUGVlcnNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5Td2FybVBlZXJzUmVzcG9uc2UiA5ACARJQCgpTd2FybUFkZHJzEh0uZHBzLmFwaS52MS5Td2FybUFkZHJzUmVxdWVzdBoeLmRwcy5hcGkudjEuU3dhcm1BZGRyc1Jlc3BvbnNlIgOQAgESUQoMU3dhcm1Db25uZWN0Eh8uZHBzLmFwaS52MS5Td2FybUNvbm5lY3RSZXF1ZXN0GiAuZHBzLmFwaS52MS5Td2FybUNvbm5lY3RSZXNwb25zZRJaCg9Td2FybURpc2Nvbm5lY3QSIi5kcHMuYXBpLnYxLlN3YXJtRGlzY29ubmVjdFJlcXVlc3QaIy5kcHMuYXBpLnYxLlN3YXJtRGlzY29ubmVjdFJlc3BvbnNlEkkKDUZpbmRQcm92aWRlcnMSIC5kcHMuYXBpLnYxLkZpbmRQcm92aWRlcnNSZXF1ZXN0GhQuZHBzLmFwaS52MS5Qcm92aWRlcjABEkIKB1Byb3ZpZGUSGi5kcHMuYXBpLnYxLlByb3ZpZGVSZXF1ZXN0GhsuZHBzLmFwaS52MS5Qcm92aWRlUmVzcG9uc2USOAoEUGluZxIXLmRwcy5hcGkudjEuUGluZ1JlcXVlc3QaFS5kcHMuYXBpLnYxLlBpbmdSZXBseTABEkUKCERpYWdub3NlEhsuZHBzLmFwaS52MS5EaWFnbm9zZVJlcXVlc3QaHC5kcHMuYXBpLnYxLkRpYWdub3NlUmVzcG9uc2USUwoLTGlzdFdvcmtlcnMSHi5kcHMuYXBpLnYxLkxpc3RXb3JrZXJzUmVxdWVzdBofLmRwcy5hcGkudjEuTGlzdFdvcmtlcnNSZXNwb25zZSIDkAIBMtkJCg5Db250ZW50U2VydmljZRJLCgxQdWJsaXNoUGF0aHMSHy5kcHMuYXBpLnYxLlB1Ymxpc2hQYXRoc1JlcXVlc3QaGC5kcHMuYXBpLnYxLlB1Ymxpc2hFdmVudDABElMKEFB1Ymxpc2hEaXJlY3RvcnkSIy5kcHMuYXBpLnYxLlB1Ymxpc2hEaXJlY3RvcnlSZXF1ZXN0GhguZHBzLmFwaS52MS5QdWJsaXNoRXZlbnQwARI7CgVGZXRjaBIYLmRwcy5hcGkudjEuRmV0Y2hSZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESQwoJRmV0Y2hJbnRvEhwuZHBzLmFwaS52MS5GZXRjaEludG9SZXF1ZXN0GhYuZHBzLmFwaS52MS5GZXRjaEV2ZW50MAESXAoOUmVhZFNtYWxsRmlsZXMSIS5kcHMuYXBpLnYxLlJlYWRTbWFsbEZpbGVzUmVxdWVzdBoiLmRwcy5hcGkudjEuUmVhZFNtYWxsRmlsZXNSZXNwb25zZSIDkAIBEjQKBExpc3QSFy5kcHMuYXBpLnYxLkxpc3RSZXF1ZXN0GhEuZHBzLmFwaS52MS5FbnRyeTABEj4KBFN0YXQSFy5kcHMuYXBpLnYxLlN0YXRSZXF1ZXN0GhguZHBzLmFwaS52MS5TdGF0UmVzcG9uc2UiA5ACARJHCgpMaXN0Q2h1bmtzEhcuZHBzLmFwaS52MS5MaXN0UmVxdWVzdBoeLmRwcy5hcGkudjEuTGlzdENodW5rc1Jlc3BvbnNlMAESTgoLT2ZmZXJUb0lwZnMSHi5kcHMuYXBpLnYxLk9mZmVyVG9JcGZzUmVxdWVzdBofLmRwcy5hcGkudjEuT2ZmZXJUb0lwZnNSZXNwb25zZRI9CgZQaW5BZGQSGS5kcHMuYXBpLnYxLlBpbkFkZFJlcXVlc3QaFi5kcHMuYXBpLnYxLkZldGNoRXZlbnQwARJICglQaW5SZW1vdmUSHC5kcHMuYXBpLnYxLlBpblJlbW92ZVJlcXVlc3QaHS5kcHMuYXBpLnYxLlBpblJlbW92ZVJlc3BvbnNlEjgKB1Bpbkxpc3QSGi5kcHMuYXBpLnYxLlBpbkxpc3RSZXF1ZXN0Gg8uZHBzLmFwaS52MS5QaW4wARJFCgpLZWVwRm9sZGVyEh0uZHBzLmFwaS52MS5LZWVwRm9sZGVyUmVxdWVzdBoWLmRwcy5hcGkudjEuS2VwdEZvbGRlcjABElQKDVJlbGVhc2VGb2xkZXISIC5kcHMuYXBpLnYxLlJlbGVhc2VGb2xkZXJSZXF1ZXN0GiEuZHBzLmFwaS52MS5SZWxlYXNlRm9sZGVyUmVzcG9uc2USUwoLS2VwdEZvbGRlcnMSHi5kcHMuYXBpLnYxLktlcHRGb2xkZXJzUmVxdWVzdBofLmRwcy5hcGkudjEuS2VwdEZvbGRlcnNSZXNwb25zZSIDkAIBEkEKB0NvbGxlY3QSGi5kcHMuYXBpLnYxLkNvbGxlY3RSZXF1ZXN0GhguZHBzLmFwaS52MS5Db2xsZWN0RXZlbnQwARI+CgZWZXJpZnkSGS5kcHMuYXBpLnYxLlZlcmlmeVJlcXVlc3QaFy5kcHMuYXBpLnYxLlZlcmlmeUV2ZW50MAFiBnByb3RvMw");
 
 /**
  * @generated from message dps.api.v1.IdRequest
@@ -1003,6 +1003,131 @@ export const DiagnoseResponseSchema: GenMessage<DiagnoseResponse> = /*@__PURE__*
   messageDesc(file_dps_api_v1_api, 24);
 
 /**
+ * @generated from message dps.api.v1.ListWorkersRequest
+ */
+export type ListWorkersRequest = Message<"dps.api.v1.ListWorkersRequest"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.ListWorkersRequest.
+ * Use `create(ListWorkersRequestSchema)` to create a new message.
+ */
+export const ListWorkersRequestSchema: GenMessage<ListWorkersRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_api, 25);
+
+/**
+ * @generated from message dps.api.v1.ListWorkersResponse
+ */
+export type ListWorkersResponse = Message<"dps.api.v1.ListWorkersResponse"> & {
+  /**
+   * @generated from field: repeated dps.api.v1.Worker workers = 1;
+   */
+  workers: Worker[];
+};
+
+/**
+ * Describes the message dps.api.v1.ListWorkersResponse.
+ * Use `create(ListWorkersResponseSchema)` to create a new message.
+ */
+export const ListWorkersResponseSchema: GenMessage<ListWorkersResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_api, 26);
+
+/**
+ * A task that the node repeats in the background, one step at a time. The figures count from its start.
+ *
+ * @generated from message dps.api.v1.Worker
+ */
+export type Worker = Message<"dps.api.v1.Worker"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * `working`, `waiting` (the next step is scheduled), `idle` (until something changes) or `failing` (the last step failed).
+   *
+   * @generated from field: string state = 2;
+   */
+  state: string;
+
+  /**
+   * Steps that have ended, including those that failed.
+   *
+   * @generated from field: double steps = 3;
+   */
+  steps: number;
+
+  /**
+   * @generated from field: double failures = 4;
+   */
+  failures: number;
+
+  /**
+   * Time in all steps. Steps also wait, so this is not CPU time.
+   *
+   * @generated from field: double busy_ms = 5;
+   */
+  busyMs: number;
+
+  /**
+   * How long the running step has taken so far.
+   *
+   * @generated from field: optional double step_ms = 6;
+   */
+  stepMs?: number | undefined;
+
+  /**
+   * Time until the next step, if one is scheduled.
+   *
+   * @generated from field: optional double next_in_ms = 7;
+   */
+  nextInMs?: number | undefined;
+
+  /**
+   * Stays after later steps have succeeded.
+   *
+   * @generated from field: dps.api.v1.WorkerError last_error = 8;
+   */
+  lastError?: WorkerError | undefined;
+};
+
+/**
+ * Describes the message dps.api.v1.Worker.
+ * Use `create(WorkerSchema)` to create a new message.
+ */
+export const WorkerSchema: GenMessage<Worker> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_api, 27);
+
+/**
+ * @generated from message dps.api.v1.WorkerError
+ */
+export type WorkerError = Message<"dps.api.v1.WorkerError"> & {
+  /**
+   * For example `UNAVAILABLE`.
+   *
+   * @generated from field: string code = 1;
+   */
+  code: string;
+
+  /**
+   * @generated from field: string message = 2;
+   */
+  message: string;
+
+  /**
+   * @generated from field: double age_ms = 3;
+   */
+  ageMs: number;
+};
+
+/**
+ * Describes the message dps.api.v1.WorkerError.
+ * Use `create(WorkerErrorSchema)` to create a new message.
+ */
+export const WorkerErrorSchema: GenMessage<WorkerError> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_api, 28);
+
+/**
  * @generated from message dps.api.v1.PublishOptions
  */
 export type PublishOptions = Message<"dps.api.v1.PublishOptions"> & {
@@ -1060,7 +1185,7 @@ export type PublishOptions = Message<"dps.api.v1.PublishOptions"> & {
  * Use `create(PublishOptionsSchema)` to create a new message.
  */
 export const PublishOptionsSchema: GenMessage<PublishOptions> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 25);
+  messageDesc(file_dps_api_v1_api, 29);
 
 /**
  * @generated from message dps.api.v1.PublishPathsRequest
@@ -1101,7 +1226,7 @@ export type PublishPathsRequest = Message<"dps.api.v1.PublishPathsRequest"> & {
  * Use `create(PublishPathsRequestSchema)` to create a new message.
  */
 export const PublishPathsRequestSchema: GenMessage<PublishPathsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 26);
+  messageDesc(file_dps_api_v1_api, 30);
 
 /**
  * @generated from message dps.api.v1.PublishPathsRequest.Source
@@ -1128,7 +1253,7 @@ export type PublishPathsRequest_Source = Message<"dps.api.v1.PublishPathsRequest
  * Use `create(PublishPathsRequest_SourceSchema)` to create a new message.
  */
 export const PublishPathsRequest_SourceSchema: GenMessage<PublishPathsRequest_Source> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 26, 0);
+  messageDesc(file_dps_api_v1_api, 30, 0);
 
 /**
  * @generated from message dps.api.v1.PublishDirectoryRequest
@@ -1150,7 +1275,7 @@ export type PublishDirectoryRequest = Message<"dps.api.v1.PublishDirectoryReques
  * Use `create(PublishDirectoryRequestSchema)` to create a new message.
  */
 export const PublishDirectoryRequestSchema: GenMessage<PublishDirectoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 27);
+  messageDesc(file_dps_api_v1_api, 31);
 
 /**
  * @generated from message dps.api.v1.PublishEvent
@@ -1197,7 +1322,7 @@ export type PublishEvent = Message<"dps.api.v1.PublishEvent"> & {
  * Use `create(PublishEventSchema)` to create a new message.
  */
 export const PublishEventSchema: GenMessage<PublishEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 28);
+  messageDesc(file_dps_api_v1_api, 32);
 
 /**
  * @generated from message dps.api.v1.AddedBatch
@@ -1214,7 +1339,7 @@ export type AddedBatch = Message<"dps.api.v1.AddedBatch"> & {
  * Use `create(AddedBatchSchema)` to create a new message.
  */
 export const AddedBatchSchema: GenMessage<AddedBatch> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 29);
+  messageDesc(file_dps_api_v1_api, 33);
 
 /**
  * @generated from message dps.api.v1.PublishProgress
@@ -1250,7 +1375,7 @@ export type PublishProgress = Message<"dps.api.v1.PublishProgress"> & {
  * Use `create(PublishProgressSchema)` to create a new message.
  */
 export const PublishProgressSchema: GenMessage<PublishProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 30);
+  messageDesc(file_dps_api_v1_api, 34);
 
 /**
  * @generated from message dps.api.v1.Added
@@ -1292,7 +1417,7 @@ export type Added = Message<"dps.api.v1.Added"> & {
  * Use `create(AddedSchema)` to create a new message.
  */
 export const AddedSchema: GenMessage<Added> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 31);
+  messageDesc(file_dps_api_v1_api, 35);
 
 /**
  * @generated from message dps.api.v1.PublishSummary
@@ -1346,7 +1471,7 @@ export type PublishSummary = Message<"dps.api.v1.PublishSummary"> & {
  * Use `create(PublishSummarySchema)` to create a new message.
  */
 export const PublishSummarySchema: GenMessage<PublishSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 32);
+  messageDesc(file_dps_api_v1_api, 36);
 
 /**
  * @generated from message dps.api.v1.Copy
@@ -1382,7 +1507,7 @@ export type Copy = Message<"dps.api.v1.Copy"> & {
  * Use `create(CopySchema)` to create a new message.
  */
 export const CopySchema: GenMessage<Copy> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 33);
+  messageDesc(file_dps_api_v1_api, 37);
 
 /**
  * Something the person should know that is no failure: a skipped socket, a peer that refused.
@@ -1411,7 +1536,7 @@ export type Notice = Message<"dps.api.v1.Notice"> & {
  * Use `create(NoticeSchema)` to create a new message.
  */
 export const NoticeSchema: GenMessage<Notice> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 34);
+  messageDesc(file_dps_api_v1_api, 38);
 
 /**
  * @generated from message dps.api.v1.FetchRequest
@@ -1447,7 +1572,7 @@ export type FetchRequest = Message<"dps.api.v1.FetchRequest"> & {
  * Use `create(FetchRequestSchema)` to create a new message.
  */
 export const FetchRequestSchema: GenMessage<FetchRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 35);
+  messageDesc(file_dps_api_v1_api, 39);
 
 /**
  * @generated from message dps.api.v1.FetchIntoRequest
@@ -1471,7 +1596,7 @@ export type FetchIntoRequest = Message<"dps.api.v1.FetchIntoRequest"> & {
  * Use `create(FetchIntoRequestSchema)` to create a new message.
  */
 export const FetchIntoRequestSchema: GenMessage<FetchIntoRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 36);
+  messageDesc(file_dps_api_v1_api, 40);
 
 /**
  * @generated from message dps.api.v1.FetchEvent
@@ -1506,7 +1631,7 @@ export type FetchEvent = Message<"dps.api.v1.FetchEvent"> & {
  * Use `create(FetchEventSchema)` to create a new message.
  */
 export const FetchEventSchema: GenMessage<FetchEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 37);
+  messageDesc(file_dps_api_v1_api, 41);
 
 /**
  * @generated from message dps.api.v1.FetchProgress
@@ -1528,7 +1653,7 @@ export type FetchProgress = Message<"dps.api.v1.FetchProgress"> & {
  * Use `create(FetchProgressSchema)` to create a new message.
  */
 export const FetchProgressSchema: GenMessage<FetchProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 38);
+  messageDesc(file_dps_api_v1_api, 42);
 
 /**
  * @generated from message dps.api.v1.FetchSummary
@@ -1574,7 +1699,7 @@ export type FetchSummary = Message<"dps.api.v1.FetchSummary"> & {
  * Use `create(FetchSummarySchema)` to create a new message.
  */
 export const FetchSummarySchema: GenMessage<FetchSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 39);
+  messageDesc(file_dps_api_v1_api, 43);
 
 /**
  * @generated from message dps.api.v1.ReadSmallFilesRequest
@@ -1596,7 +1721,7 @@ export type ReadSmallFilesRequest = Message<"dps.api.v1.ReadSmallFilesRequest"> 
  * Use `create(ReadSmallFilesRequestSchema)` to create a new message.
  */
 export const ReadSmallFilesRequestSchema: GenMessage<ReadSmallFilesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 40);
+  messageDesc(file_dps_api_v1_api, 44);
 
 /**
  * @generated from message dps.api.v1.ReadSmallFilesResponse
@@ -1615,7 +1740,7 @@ export type ReadSmallFilesResponse = Message<"dps.api.v1.ReadSmallFilesResponse"
  * Use `create(ReadSmallFilesResponseSchema)` to create a new message.
  */
 export const ReadSmallFilesResponseSchema: GenMessage<ReadSmallFilesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 41);
+  messageDesc(file_dps_api_v1_api, 45);
 
 /**
  * @generated from message dps.api.v1.SmallFile
@@ -1632,7 +1757,7 @@ export type SmallFile = Message<"dps.api.v1.SmallFile"> & {
  * Use `create(SmallFileSchema)` to create a new message.
  */
 export const SmallFileSchema: GenMessage<SmallFile> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 42);
+  messageDesc(file_dps_api_v1_api, 46);
 
 /**
  * @generated from message dps.api.v1.ListChunksResponse
@@ -1649,7 +1774,7 @@ export type ListChunksResponse = Message<"dps.api.v1.ListChunksResponse"> & {
  * Use `create(ListChunksResponseSchema)` to create a new message.
  */
 export const ListChunksResponseSchema: GenMessage<ListChunksResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 43);
+  messageDesc(file_dps_api_v1_api, 47);
 
 /**
  * @generated from message dps.api.v1.ChunkPlace
@@ -1690,7 +1815,7 @@ export type ChunkPlace = Message<"dps.api.v1.ChunkPlace"> & {
  * Use `create(ChunkPlaceSchema)` to create a new message.
  */
 export const ChunkPlaceSchema: GenMessage<ChunkPlace> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 44);
+  messageDesc(file_dps_api_v1_api, 48);
 
 /**
  * @generated from message dps.api.v1.ListRequest
@@ -1712,7 +1837,7 @@ export type ListRequest = Message<"dps.api.v1.ListRequest"> & {
  * Use `create(ListRequestSchema)` to create a new message.
  */
 export const ListRequestSchema: GenMessage<ListRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 45);
+  messageDesc(file_dps_api_v1_api, 49);
 
 /**
  * @generated from message dps.api.v1.Entry
@@ -1767,7 +1892,7 @@ export type Entry = Message<"dps.api.v1.Entry"> & {
  * Use `create(EntrySchema)` to create a new message.
  */
 export const EntrySchema: GenMessage<Entry> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 46);
+  messageDesc(file_dps_api_v1_api, 50);
 
 /**
  * @generated from message dps.api.v1.StatRequest
@@ -1789,7 +1914,7 @@ export type StatRequest = Message<"dps.api.v1.StatRequest"> & {
  * Use `create(StatRequestSchema)` to create a new message.
  */
 export const StatRequestSchema: GenMessage<StatRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 47);
+  messageDesc(file_dps_api_v1_api, 51);
 
 /**
  * @generated from message dps.api.v1.StatResponse
@@ -1872,7 +1997,7 @@ export type StatResponse = Message<"dps.api.v1.StatResponse"> & {
  * Use `create(StatResponseSchema)` to create a new message.
  */
 export const StatResponseSchema: GenMessage<StatResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 48);
+  messageDesc(file_dps_api_v1_api, 52);
 
 /**
  * @generated from message dps.api.v1.OfferToIpfsRequest
@@ -1889,7 +2014,7 @@ export type OfferToIpfsRequest = Message<"dps.api.v1.OfferToIpfsRequest"> & {
  * Use `create(OfferToIpfsRequestSchema)` to create a new message.
  */
 export const OfferToIpfsRequestSchema: GenMessage<OfferToIpfsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 49);
+  messageDesc(file_dps_api_v1_api, 53);
 
 /**
  * @generated from message dps.api.v1.OfferToIpfsResponse
@@ -1915,7 +2040,7 @@ export type OfferToIpfsResponse = Message<"dps.api.v1.OfferToIpfsResponse"> & {
  * Use `create(OfferToIpfsResponseSchema)` to create a new message.
  */
 export const OfferToIpfsResponseSchema: GenMessage<OfferToIpfsResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 50);
+  messageDesc(file_dps_api_v1_api, 54);
 
 /**
  * @generated from message dps.api.v1.PinAddRequest
@@ -1966,7 +2091,7 @@ export type PinAddRequest = Message<"dps.api.v1.PinAddRequest"> & {
  * Use `create(PinAddRequestSchema)` to create a new message.
  */
 export const PinAddRequestSchema: GenMessage<PinAddRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 51);
+  messageDesc(file_dps_api_v1_api, 55);
 
 /**
  * @generated from message dps.api.v1.PinRemoveRequest
@@ -1983,7 +2108,7 @@ export type PinRemoveRequest = Message<"dps.api.v1.PinRemoveRequest"> & {
  * Use `create(PinRemoveRequestSchema)` to create a new message.
  */
 export const PinRemoveRequestSchema: GenMessage<PinRemoveRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 52);
+  messageDesc(file_dps_api_v1_api, 56);
 
 /**
  * @generated from message dps.api.v1.PinRemoveResponse
@@ -1996,7 +2121,7 @@ export type PinRemoveResponse = Message<"dps.api.v1.PinRemoveResponse"> & {
  * Use `create(PinRemoveResponseSchema)` to create a new message.
  */
 export const PinRemoveResponseSchema: GenMessage<PinRemoveResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 53);
+  messageDesc(file_dps_api_v1_api, 57);
 
 /**
  * @generated from message dps.api.v1.PinListRequest
@@ -2009,7 +2134,7 @@ export type PinListRequest = Message<"dps.api.v1.PinListRequest"> & {
  * Use `create(PinListRequestSchema)` to create a new message.
  */
 export const PinListRequestSchema: GenMessage<PinListRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 54);
+  messageDesc(file_dps_api_v1_api, 58);
 
 /**
  * @generated from message dps.api.v1.Pin
@@ -2060,7 +2185,7 @@ export type Pin = Message<"dps.api.v1.Pin"> & {
  * Use `create(PinSchema)` to create a new message.
  */
 export const PinSchema: GenMessage<Pin> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 55);
+  messageDesc(file_dps_api_v1_api, 59);
 
 /**
  * @generated from message dps.api.v1.KeepFolderRequest
@@ -2079,7 +2204,7 @@ export type KeepFolderRequest = Message<"dps.api.v1.KeepFolderRequest"> & {
  * Use `create(KeepFolderRequestSchema)` to create a new message.
  */
 export const KeepFolderRequestSchema: GenMessage<KeepFolderRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 56);
+  messageDesc(file_dps_api_v1_api, 60);
 
 /**
  * @generated from message dps.api.v1.ReleaseFolderRequest
@@ -2096,7 +2221,7 @@ export type ReleaseFolderRequest = Message<"dps.api.v1.ReleaseFolderRequest"> & 
  * Use `create(ReleaseFolderRequestSchema)` to create a new message.
  */
 export const ReleaseFolderRequestSchema: GenMessage<ReleaseFolderRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 57);
+  messageDesc(file_dps_api_v1_api, 61);
 
 /**
  * @generated from message dps.api.v1.ReleaseFolderResponse
@@ -2109,7 +2234,7 @@ export type ReleaseFolderResponse = Message<"dps.api.v1.ReleaseFolderResponse"> 
  * Use `create(ReleaseFolderResponseSchema)` to create a new message.
  */
 export const ReleaseFolderResponseSchema: GenMessage<ReleaseFolderResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 58);
+  messageDesc(file_dps_api_v1_api, 62);
 
 /**
  * @generated from message dps.api.v1.KeptFoldersRequest
@@ -2122,7 +2247,7 @@ export type KeptFoldersRequest = Message<"dps.api.v1.KeptFoldersRequest"> & {
  * Use `create(KeptFoldersRequestSchema)` to create a new message.
  */
 export const KeptFoldersRequestSchema: GenMessage<KeptFoldersRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 59);
+  messageDesc(file_dps_api_v1_api, 63);
 
 /**
  * @generated from message dps.api.v1.KeptFoldersResponse
@@ -2139,7 +2264,7 @@ export type KeptFoldersResponse = Message<"dps.api.v1.KeptFoldersResponse"> & {
  * Use `create(KeptFoldersResponseSchema)` to create a new message.
  */
 export const KeptFoldersResponseSchema: GenMessage<KeptFoldersResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 60);
+  messageDesc(file_dps_api_v1_api, 64);
 
 /**
  * @generated from message dps.api.v1.KeptFolder
@@ -2180,7 +2305,7 @@ export type KeptFolder = Message<"dps.api.v1.KeptFolder"> & {
  * Use `create(KeptFolderSchema)` to create a new message.
  */
 export const KeptFolderSchema: GenMessage<KeptFolder> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 61);
+  messageDesc(file_dps_api_v1_api, 65);
 
 /**
  * @generated from message dps.api.v1.CollectRequest
@@ -2211,7 +2336,7 @@ export type CollectRequest = Message<"dps.api.v1.CollectRequest"> & {
  * Use `create(CollectRequestSchema)` to create a new message.
  */
 export const CollectRequestSchema: GenMessage<CollectRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 62);
+  messageDesc(file_dps_api_v1_api, 66);
 
 /**
  * @generated from message dps.api.v1.CollectEvent
@@ -2240,7 +2365,7 @@ export type CollectEvent = Message<"dps.api.v1.CollectEvent"> & {
  * Use `create(CollectEventSchema)` to create a new message.
  */
 export const CollectEventSchema: GenMessage<CollectEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 63);
+  messageDesc(file_dps_api_v1_api, 67);
 
 /**
  * @generated from message dps.api.v1.CollectProgress
@@ -2262,7 +2387,7 @@ export type CollectProgress = Message<"dps.api.v1.CollectProgress"> & {
  * Use `create(CollectProgressSchema)` to create a new message.
  */
 export const CollectProgressSchema: GenMessage<CollectProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 64);
+  messageDesc(file_dps_api_v1_api, 68);
 
 /**
  * @generated from message dps.api.v1.CollectSummary
@@ -2296,7 +2421,7 @@ export type CollectSummary = Message<"dps.api.v1.CollectSummary"> & {
  * Use `create(CollectSummarySchema)` to create a new message.
  */
 export const CollectSummarySchema: GenMessage<CollectSummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 65);
+  messageDesc(file_dps_api_v1_api, 69);
 
 /**
  * Chunks that nothing refers to, kept for unfinished work.
@@ -2346,7 +2471,7 @@ export type LeasedSpace = Message<"dps.api.v1.LeasedSpace"> & {
  * Use `create(LeasedSpaceSchema)` to create a new message.
  */
 export const LeasedSpaceSchema: GenMessage<LeasedSpace> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 66);
+  messageDesc(file_dps_api_v1_api, 70);
 
 /**
  * @generated from message dps.api.v1.VerifyRequest
@@ -2373,7 +2498,7 @@ export type VerifyRequest = Message<"dps.api.v1.VerifyRequest"> & {
  * Use `create(VerifyRequestSchema)` to create a new message.
  */
 export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 67);
+  messageDesc(file_dps_api_v1_api, 71);
 
 /**
  * @generated from message dps.api.v1.VerifyEvent
@@ -2408,7 +2533,7 @@ export type VerifyEvent = Message<"dps.api.v1.VerifyEvent"> & {
  * Use `create(VerifyEventSchema)` to create a new message.
  */
 export const VerifyEventSchema: GenMessage<VerifyEvent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 68);
+  messageDesc(file_dps_api_v1_api, 72);
 
 /**
  * @generated from message dps.api.v1.VerifyProgress
@@ -2435,7 +2560,7 @@ export type VerifyProgress = Message<"dps.api.v1.VerifyProgress"> & {
  * Use `create(VerifyProgressSchema)` to create a new message.
  */
 export const VerifyProgressSchema: GenMessage<VerifyProgress> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 69);
+  messageDesc(file_dps_api_v1_api, 73);
 
 /**
  * @generated from message dps.api.v1.Damaged
@@ -2469,7 +2594,7 @@ export type Damaged = Message<"dps.api.v1.Damaged"> & {
  * Use `create(DamagedSchema)` to create a new message.
  */
 export const DamagedSchema: GenMessage<Damaged> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 70);
+  messageDesc(file_dps_api_v1_api, 74);
 
 /**
  * @generated from message dps.api.v1.VerifySummary
@@ -2496,7 +2621,7 @@ export type VerifySummary = Message<"dps.api.v1.VerifySummary"> & {
  * Use `create(VerifySummarySchema)` to create a new message.
  */
 export const VerifySummarySchema: GenMessage<VerifySummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 71);
+  messageDesc(file_dps_api_v1_api, 75);
 
 /**
  * Carried as an error detail, so that a client can show the hint and use the exit code.
@@ -2520,7 +2645,7 @@ export type ErrorInfo = Message<"dps.api.v1.ErrorInfo"> & {
  * Use `create(ErrorInfoSchema)` to create a new message.
  */
 export const ErrorInfoSchema: GenMessage<ErrorInfo> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_api, 72);
+  messageDesc(file_dps_api_v1_api, 76);
 
 /**
  * @generated from service dps.api.v1.NodeService
@@ -2619,6 +2744,16 @@ export const NodeService: GenService<{
     methodKind: "unary";
     input: typeof DiagnoseRequestSchema;
     output: typeof DiagnoseResponseSchema;
+  },
+  /**
+   * The background workers of this node, sorted by name.
+   *
+   * @generated from rpc dps.api.v1.NodeService.ListWorkers
+   */
+  listWorkers: {
+    methodKind: "unary";
+    input: typeof ListWorkersRequestSchema;
+    output: typeof ListWorkersResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_dps_api_v1_api, 0);

@@ -1,0 +1,76 @@
+/** The page with the background workers of this node. Only for admins. */
+import { listWorkers, type Worker } from '../api/monitor'
+import { titleOf } from '../state/cluster'
+import { useAnswer } from '../state/use-answer'
+import { formatDuration } from '../ui/format'
+import type { PageProps } from './pages'
+
+const READ_EVERY_MS = 2_000
+
+export function Workers({ watched: { cluster, nodes } }: PageProps) {
+  const { value: workers, error } = useAnswer(listWorkers, 'workers', READ_EVERY_MS)
+  const own = nodes.find(({ peerId }) => peerId === cluster.peerId)
+  return (
+    <>
+      <header className="top">
+        <div className="crumbs">
+          <h1>Workers</h1>
+        </div>
+      </header>
+      <div className="page">
+        <p className="muted">
+          What {own ? titleOf(own) : 'this node'} does in the background. A worker repeats a step
+          that has failed. Other nodes have workers of their own.
+        </p>
+        {error && <p className="warn">{error}</p>}
+        {workers && (
+          <table className="plain">
+            <thead>
+              <tr>
+                <th>Worker</th>
+                <th>State</th>
+                <th className="num hide-phone">Steps</th>
+                <th className="num">Failed</th>
+              </tr>
+            </thead>
+            <tbody>
+              {failingFirst(workers).map((worker) => (
+                <Row key={worker.name} worker={worker} />
+              ))}
+            </tbody>
+          </table>
+        )}
+      </div>
+    </>
+  )
+}
+
+function failingFirst(workers: Worker[]): Worker[] {
+  const rank = ({ state }: Worker) => (state === 'failing' ? 0 : 1)
+  return [...workers].sort((a, b) => rank(a) - rank(b))
+}
+
+function Row({ worker }: { worker: Worker }) {
+  const { name, state, steps, failures, stepMs, nextInMs, lastError } = worker
+  return (
+    <tr>
+      <th scope="row">
+        <b>{name}</b>
+        {lastError && (
+          <div className="caption">
+            Last error, {formatDuration(lastError.ageMs)} ago: {lastError.message}
+          </div>
+        )}
+      </th>
+      <td>
+        <span className={state === 'failing' ? 'tag warn' : 'tag'}>{state}</span>{' '}
+        <span className="caption hide-phone">
+          {stepMs !== undefined && `step began ${formatDuration(stepMs)} ago`}
+          {nextInMs !== undefined && `next in ${formatDuration(nextInMs)}`}
+        </span>
+      </td>
+      <td className="num hide-phone">{steps.toLocaleString()}</td>
+      <td className="num">{failures.toLocaleString()}</td>
+    </tr>
+  )
+}
