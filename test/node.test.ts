@@ -27,7 +27,7 @@ describe('node: start and stop', () => {
   test('a stop during the start leaves nothing running', async () => {
     const dataDir = tempDir()
     const node = await newNode(dataDir)
-    const starting = node.start()list: () => [] ,
+    const starting = node.start()
     await node.stop()
     await starting
     expect(existsSync(join(dataDir, 'lock'))).toBe(false)
