@@ -200,16 +200,10 @@ export class ChunkClient implements Part {
    * @throws DATA_LOSS if the peer has restarted since it took the unsynced chunks
    */
   async sync(peer: string, { runIds }: Unsynced, options: AbortOptions = {}): Promise<void> {
-    try {
-      const request = { payload: new Uint8Array(0) }
-      const reply = await this.#calls.call(peer, METHOD.sync, request, noBody(options))
-      const runId = decodeSyncReply(reply.payload)
-      if ([...runIds].every((each) => each === runId)) return
-    } catch (error) {
-      // Older programs sync all chunks before they answer.
-      if (runIds.size === 0 && toDpsError(error).code === 'UNIMPLEMENTED') return
-      throw error
-    }
+    const request = { payload: new Uint8Array(0) }
+    const reply = await this.#calls.call(peer, METHOD.sync, request, noBody(options))
+    const runId = decodeSyncReply(reply.payload)
+    if ([...runIds].every((each) => each === runId)) return
     throw new DpsError('DATA_LOSS', 'it has restarted, and may have lost a part of the file')
   }
 

@@ -125,7 +125,6 @@ export {
   lossesOfSlices,
   lossesToDestroy,
   marginOfPolicy,
-  maySlicesShareNodes,
   type NumberedContent,
   type PatchedParts,
   type PlacedHolder,
@@ -172,7 +171,7 @@ export { conflictOf } from './locks/rules.js'
 export type { FileLock, LockedFile, LockKind, LockRange } from './locks/types.js'
 export { END as END_OF_FILE } from './locks/types.js'
 export type { Command, CommandOf, ResultOf } from './machine/commands.js'
-export { FEATURE_LEVEL, usableFeatureLevel } from './machine/feature-level.js'
+export { usableFeatureLevel } from './machine/feature-level.js'
 export {
   type KeyText,
   rangeOf,
@@ -211,9 +210,8 @@ export {
   type NotedEntry,
 } from './namespace/change-notes.js'
 export type { CopyItem } from './namespace/commands/copy.js'
-export { mayPatch } from './namespace/commands/patches.js'
 export type { SetPublicAccessCommand } from './namespace/commands/public-access.js'
-export { putItemBytesMax } from './namespace/commands/put-codec.js'
+export { onlyChange, putItemBytesMax } from './namespace/commands/put-codec.js'
 export { readDirectory } from './namespace/commands/records.js'
 export type { RestoreItem } from './namespace/commands/restore.js'
 export { withUserAttribute } from './namespace/commands/user-attributes.js'
@@ -271,7 +269,6 @@ export {
   pathsNaming,
   pathsWithPolicy,
   policyAt,
-  policyOfEntry,
   statEntry,
   uploadOf,
   uploads,

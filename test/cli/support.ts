@@ -107,7 +107,7 @@ export interface FakeNode {
 export async function fakeNode(fakes: Fakes = {}): Promise<FakeNode> {
   const dataDir = await tempDir()
   const { url } = await startApi(fakes)
-  await writeFile(join(dataDir, 'version.json'), '{"format":1}\n')
+  await writeFile(join(dataDir, 'version.json'), '{"dataFormat":1}\n')
   const api = { url, token: TOKEN, pid: process.pid, instanceId: 'i1' }
   await writeFile(join(dataDir, 'api.json'), JSON.stringify(api))
   return {

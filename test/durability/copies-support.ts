@@ -24,7 +24,7 @@ export function member(peerId: string, facts: Partial<CopyMember> = {}): CopyMem
 
 /** A cluster whose nodes confirm what they must hold when `settle` is called. */
 export class TestCopies {
-  readonly state = NamespaceState.upToDate()
+  readonly state = new NamespaceState()
   readonly index = new ExtentIndex()
   readonly members = new Map<string, CopyMember>()
 

@@ -144,7 +144,7 @@ test('many small objects share an upload, which is closed when no more come', as
   }
   await Promise.all(Array.from({ length: 20 }, (_, client) => putFive(client)))
   const count = (wanted: string) => authority.commands.filter(({ type }) => type === wanted).length
-  expect(count('openUpload')).toBeLessThan(count('putObject'))
+  expect(count('openUpload')).toBeLessThan(count('put'))
   await expect.poll(() => collect(uploads(authority.state))).toEqual([])
   const all = { prefix: '', delimiter: '', after: '', limit: 1000 }
   expect((await buckets.keys('logs', all)).items).toHaveLength(100)

@@ -1,7 +1,6 @@
-/** Three nodes are updated one after the other while clients write. One of them goes back once. */
+/** Three nodes are restarted one after the other while clients write, as for an update. */
 import { expect, test } from 'vitest'
-import { olderVersion } from '../support/older-version.js'
-import { BIN, type TestNode } from '../support/processes.js'
+import type { TestNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
@@ -51,33 +50,20 @@ class Writer {
   }
 }
 
-test('three nodes are updated one after the other, and nothing is lost', async ({ skip }) => {
-  const older = olderVersion()
-  if ('missing' in older) return skip(older.missing)
-  const cluster = await TestCluster.start(3, () => older)
-  const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
-  await cluster.client(first).namespace.mkdir({ path: '/written' })
+test('three nodes are restarted one after the other, and nothing is lost', async () => {
+  const cluster = await TestCluster.start(3)
+  await cluster.client(cluster.nodes[0]!).namespace.mkdir({ path: '/written' })
   const writer = new Writer(cluster)
   await writer.goesOn()
-  const change = async (node: TestNode, bin: string) => {
+  for (const node of cluster.nodes) {
     await node.kill('SIGTERM')
     await writer.goesOn()
-    node.bin = bin
     await node.start()
     await cluster.whole({ timeoutMs: 60_000 })
     await writer.goesOn()
   }
-  await change(first, BIN)
-  // Old members wouldn't understand this.
-  const quota = ['quota', 'set', '/written', '1GiB']
-  expect((await first.run(quota)).stderr).toContain('older dps-node')
-  await change(first, older.bin)
-  await change(first, BIN)
-  await change(second, BIN)
-  await change(third, BIN)
   await writer.stop()
 
-  await eventually('new commands work', async () => (await third.run(quota)).code === 0)
   for (const n of writer.confirmed) {
     const node = cluster.nodes[n % 3]!
     expect(await (await fileAt(node, `written/${n}`)).text()).toBe(`file ${n}`)

@@ -6,6 +6,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { checkOf } from '../../src/metadata/cluster/member-dir.js'
 import { nodeKey } from '../../src/metadata/cluster/records.js'
 import { Authority, clusterPinOf, listNodes, statEntry } from '../../src/metadata/index.js'
 import { configurationOf, LevelLogStore } from '../../src/raft/index.js'
@@ -102,11 +103,12 @@ test('cluster: a node without contact to the others can join again or continue a
   await nodes.join(b, a)
   await nodes.join(c, a)
   const raft = join(a.root, 'raft')
-  /** Damages the state and empties the saved list of members, as the first versions left it. */
+  /** Damages the state and empties the saved list of members. */
   const lose = async () => {
     await stopWithCutLog(nodes, a)
     const { check: _, ...member } = JSON.parse(readFileSync(join(raft, 'member.json'), 'utf8'))
-    writeFileSync(join(raft, 'member.json'), JSON.stringify({ ...member, members: [] }))
+    const alone = { ...member, members: [] }
+    writeFileSync(join(raft, 'member.json'), JSON.stringify({ ...alone, check: checkOf(alone) }))
     writeFileSync(join(raft, 'state-damaged'), '')
     return nodes.start(a.peerId, a.root)
   }

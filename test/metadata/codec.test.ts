@@ -18,7 +18,7 @@ const proposal: codec.Proposal = {
   body: of('0a0101'),
 }
 const mark = {
-  schema: 1,
+  level: 1,
   index: 70_000,
   term: 3,
   timeMs: 1_800_000_000_000,
@@ -50,7 +50,7 @@ describe('codec: golden bytes', () => {
     [
       'a mark',
       codec.encodeMark(mark),
-      '0801 10f0a204 1803 2080a0f1c2b134 2a03613a31 2a03623a31 3203633a32',
+      '10f0a204 1803 2080a0f1c2b134 2a03613a31 2a03623a31 3203633a32 4001',
     ],
     ['openSession', encodeCommand({ type: 'openSession' }).body, ''],
     ['its result', codec.encodeOpenedSession({ session: 300 }), '08ac02'],

@@ -27,8 +27,8 @@ function shownGroup({ holders, policies }: ExtentGroup): string {
 test.each(seeds(20))('any history of commands, counted while it is read (%i)', async (seed) => {
   const state = new NamespaceState()
   let index: ExtentIndex | undefined
-  const commands = new RandomCommands(state, seed, (command, version) => {
-    state.run(command, version)
+  const commands = new RandomCommands(state, seed, (command) => {
+    state.run(command)
     index?.update(state.written, state)
   })
   for (let step = 0; step < 30; step++) await commands.step()

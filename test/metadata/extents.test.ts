@@ -307,11 +307,10 @@ describe('extents: moving them', () => {
     put(state, [file('a')], { placements: [on(A, B)] })
     placeOn(state, 'a', [B, C])
     expect(shown(state, 'a')).toBe('b+ c? a-')
-    const lose = (peerId: string, version?: number) => {
+    const lose = (peerId: string) => {
       const extents = [extentAt(state, 'a')]
-      return state.run({ type: 'unconfirmExtents', peerId, extents }, version).changed
+      return state.run({ type: 'unconfirmExtents', peerId, extents }).changed
     }
-    expect(lose(A, 1), 'as older programs do').toBe(0)
     expect(lose(A)).toBe(1)
     expect(shown(state, 'a')).toBe('b+ c?')
     placeOn(state, 'a', [C])

@@ -1,7 +1,11 @@
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { FEATURE_LEVEL, MemoryStateStore } from '../../src/metadata/index.js'
+import { MemoryStateStore } from '../../src/metadata/index.js'
 import { COMMANDS, encodeCommand } from '../../src/metadata/machine/commands.js'
-import { readFeatureLevel, requiredLevel } from '../../src/metadata/machine/feature-level.js'
+import {
+  RELEASES,
+  readFeatureLevel,
+  requiredLevel,
+} from '../../src/metadata/machine/feature-level.js'
 import { eventually } from '../support/temp.js'
 import { LocalNodes } from './local-nodes.js'
 import { entryOf, machineOn } from './machine-support.js'
@@ -15,8 +19,10 @@ const handler = COMMANDS.find(({ type }) => type === COMMAND.type) as {
 }
 
 beforeEach(() => {
+  RELEASES.push({ commands: COMMANDS.map(({ tag }) => tag), versions: {} })
   handler.version = 2
   onTestFinished(() => {
+    RELEASES.pop()
     delete handler.version
     delete handler.leastVersion
   })
@@ -64,7 +70,7 @@ test('feature level: an old node is told to update before it joins', async () =>
   const nodes = new LocalNodes()
   nodes.older.add('b')
   const [a, b] = await Promise.all([nodes.start('a'), nodes.start('b')])
-  await eventually('the level is raised', () => readFeatureLevel(a.current.replica!.machine) > 0)
+  await eventually('the level is raised', () => readFeatureLevel(a.current.replica!.machine) === 2)
   await expect(nodes.join(b, a)).rejects.toMatchObject({
     hint: 'update dps-node on the joining node',
   })
@@ -75,19 +81,31 @@ test('feature level: a program that is too old for the cluster stops', async () 
   await machine.open(0)
   const raise = (index: number, level: number) =>
     machine.apply([entryOf(index, { type: 'raiseLevel', level })])
-  await raise(1, FEATURE_LEVEL)
-  expect(readFeatureLevel(machine)).toBe(FEATURE_LEVEL)
-  await expect(raise(2, FEATURE_LEVEL + 1)).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
+  await raise(1, 2)
+  expect(readFeatureLevel(machine)).toBe(2)
+  await expect(raise(2, 3)).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
   await machine.close()
 })
 
 test('feature level: commands are sent in the newest version that all members know', () => {
   const versionAt = (level: number) => encodeCommand(COMMAND, level).version
-  expect(() => versionAt(0)).toThrow('older dps-node')
-  expect(versionAt(FEATURE_LEVEL)).toBe(2)
+  expect(() => versionAt(1)).toThrow('older dps-node')
+  expect(versionAt(2)).toBe(2)
   handler.leastVersion = () => 1
-  expect(versionAt(0)).toBe(1)
-  expect(requiredLevel({ tag: 50, version: 4 })).toBe(0)
-  expect(requiredLevel({ tag: 50, version: 5 })).toBeGreaterThan(0)
-  expect(requiredLevel({ tag: 9999, version: 1 })).toBe(FEATURE_LEVEL)
+  expect(versionAt(1)).toBe(1)
+  expect(requiredLevel({ tag: 50, version: 1 })).toBe(1)
+  expect(requiredLevel({ tag: 50, version: 2 })).toBe(2)
+  expect(requiredLevel({ tag: 9999, version: 1 })).toBe(2)
+})
+
+test('feature level: an older program refuses the state once a new command was applied', async () => {
+  const store = new MemoryStateStore()
+  const machine = machineOn(store)
+  await machine.open(0)
+  await machine.apply([entryOf(1, { type: 'setUndoWindow', windowMs: 1 })])
+  expect(machine.mark.level).toBe(1)
+  await machine.apply([entryOf(2, COMMAND)])
+  await machine.close()
+  RELEASES.pop()
+  await expect(machineOn(store).open(0)).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
 })

@@ -60,7 +60,7 @@ export interface LocalNodesInit extends MembershipInit {
 
 export class LocalNodes {
   readonly running = new Map<string, LocalNode>()
-  /** Nodes whose program is so old that it has no feature level. */
+  /** Nodes whose program has only the first feature level. */
   readonly older = new Set<string>()
   /** The networks for Raft's messages, by cluster id. */
   readonly #networks = new Map<string, LocalNetwork>()
@@ -203,7 +203,7 @@ export class LocalNodes {
         const work = handlers[method]({
           peer: from,
           payload: isOldJoining
-            ? encodeJoinRequest({ ...decodeJoinRequest(payload), level: 0 })
+            ? encodeJoinRequest({ ...decodeJoinRequest(payload), level: 1 })
             : payload,
           signal: signal ?? new AbortController().signal,
         })
@@ -212,7 +212,7 @@ export class LocalNodes {
         })
         await this.onCall(from, method, 'after')
         if (method === 'probe' && this.older.has(to)) {
-          return encodeProbe({ ...decodeProbe(reply.payload), level: 0 })
+          return encodeProbe({ ...decodeProbe(reply.payload), level: 1 })
         }
         return reply.payload
       },

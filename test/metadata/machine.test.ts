@@ -12,7 +12,7 @@ import {
 } from '../../src/metadata/index.js'
 import { decodeOutcome, encodeMark } from '../../src/metadata/machine/codec.js'
 import { bytesOfKey, rangeOf, STATE_RANGE, textOfKey } from '../../src/metadata/machine/keys.js'
-import { bootMark, MARK_KEY, SCHEMA_VERSION } from '../../src/metadata/machine/mark.js'
+import { bootMark, MARK_KEY } from '../../src/metadata/machine/mark.js'
 import { withChecksum } from '../../src/metadata/machine/values.js'
 import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/sessions/rules.js'
 import type { Entry } from '../../src/raft/index.js'
@@ -119,7 +119,7 @@ describe('machine: durability', () => {
       index: 3,
       term: 2,
       timeMs: TIME_MS,
-      schema: 1,
+      level: 1,
       configuration: { voters: ['m1:1', 'm2:1'], learners: ['m3:1'] },
     })
     await again.close()
@@ -331,10 +331,10 @@ describe('machine: what stops it', () => {
     await machine.close()
   })
 
-  test('machine: a state of a newer schema', async () => {
+  test.each([0, 2])('machine: a state of the unknown level %i', async (level) => {
     const store = new MemoryStateStore()
     const state = await store.open(0)
-    const mark = encodeMark({ ...bootMark(BOOT), schema: SCHEMA_VERSION + 1, index: 5, term: 1 })
+    const mark = encodeMark({ ...bootMark(BOOT), level, index: 5, term: 1 })
     await state.write([{ key: MARK_KEY, value: withChecksum(MARK_KEY, mark) }])
     await state.close()
     const machine = machineOn(store)

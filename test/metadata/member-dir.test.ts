@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { foundingOf, MemberDir } from '../../src/metadata/cluster/member-dir.js'
+import { checkOf, foundingOf, MemberDir } from '../../src/metadata/cluster/member-dir.js'
 import { tempDir } from '../support/temp.js'
 
 const FILES = ['member.json', 'member.copy.json']
@@ -95,7 +95,10 @@ test('member: each of the two files replaces the other one if that is damaged or
 test('member: a newer format is refused and stays unchanged', async () => {
   const { raft } = place()
   await open(raft)
-  writeFileSync(join(raft, 'member.json'), '{"format":2}')
+  writeFileSync(
+    join(raft, 'member.json'),
+    JSON.stringify({ format: 2, check: checkOf({ format: 2 }) }),
+  )
   await expect(open(raft)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
 })
 

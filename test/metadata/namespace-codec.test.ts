@@ -33,23 +33,23 @@ describe('namespace records: golden bytes', () => {
   const cases: [string, Uint8Array, string][] = [
     [
       'a file',
-      encodeRecord(ENTRIES, { kind: 'file', fileId, sizeBytes: 9, ...common }),
-      `01 ${COMMON} 0000000000000009 ${FILE_ID}`,
+      encodeRecord(ENTRIES, { kind: 'file', fileId, sizeBytes: 9, policy: 'p', ...common }),
+      `01 00 ${COMMON} 0000000000000009 ${FILE_ID} 70`,
     ],
     [
       'a symlink',
       encodeRecord(ENTRIES, { kind: 'symlink', target: 'ä', ...common }),
-      `02 ${COMMON} c3a4`,
+      `02 00 ${COMMON} c3a4`,
     ],
     [
       'an entry that is a directory',
       encodeRecord(ENTRIES, { kind: 'directory', directoryId: 5 }),
-      '03 0000000000000005',
+      '03 00 0000000000000005',
     ],
     [
       'a directory',
       encodeRecord(DIRECTORIES, { parentId: 1, name: 'a b', entries: 2, ...common }),
-      `01 0000000000000001 0000000000000002 ${COMMON} 612062`,
+      `01 00 0000000000000001 0000000000000002 ${COMMON} 612062`,
     ],
     [
       'a content',
@@ -152,7 +152,7 @@ describe('namespace records: golden bytes', () => {
         endedBy: 'y',
       }),
       `01 0000000000000005 0000000000000006 0000000000000004 01 0000000000000102 016e 022f6e 0179
-       05 ${ATTRIBUTES} 0000000000000005 0000000000000007 0000000000000009 ${FILE_ID}
+       01 04 ${ATTRIBUTES} 0000000000000005 0000000000000007 0000000000000009 ${FILE_ID}
        0000000000000001 0000000000000002 0178 70`.replaceAll('\n', ''),
     ],
     [
@@ -260,11 +260,11 @@ describe('namespace commands: golden bytes', () => {
       `07 ${PLACE} ${PLACE} ${EXPECTED} 0000000000000000`,
     ],
     [{ type: 'rename', from: place, to: place, into: false }, `00 ${PLACE} ${PLACE}`],
-    [{ type: 'copy', items: [{ from: place, to: place }] }, `01 00 ${PLACE} ${PLACE}`],
-    [{ type: 'copy', items: [], by: 'x' }, '00 0178'],
+    [{ type: 'copy', items: [{ from: place, to: place }] }, `00 01 00 ${PLACE} ${PLACE}`],
+    [{ type: 'copy', items: [], by: 'x' }, '01 0178 00'],
     [
       { type: 'copy', items: [{ from: place, to: place, expected: 7 }] },
-      `01 01 ${PLACE} ${PLACE} ${EXPECTED}`,
+      `00 01 01 ${PLACE} ${PLACE} ${EXPECTED}`,
     ],
     [{ type: 'remove', place, recursive: true, expected: 7 }, `03 ${PLACE} ${EXPECTED}`],
     [{ type: 'remove', place, recursive: false, by: 'x' }, `04 ${PLACE} 0178`],
@@ -384,8 +384,29 @@ describe('namespace commands: golden bytes', () => {
       `01 ${PLACE} 02 0102 0000000000000009`,
     ],
     [
-      { type: 'copyObject', from: place, to: place, details: Uint8Array.of(7), by: 'x' },
-      `0a ${PLACE} ${PLACE} 01 07 01 78`,
+      {
+        type: 'copy',
+        items: [
+          { from: place, to: place, expectedFrom: 7, details: Uint8Array.of(7), parents: true },
+        ],
+      },
+      `00 01 0e ${PLACE} ${PLACE} ${EXPECTED} 01 07`,
+    ],
+    [
+      {
+        type: 'put',
+        items: [
+          {
+            place,
+            content: { kind: 'file', fileId, sizeBytes: 9, policy: 'p', details: Uint8Array.of(7) },
+            attributes,
+            parents: true,
+            hasImplicitParents: true,
+          },
+        ],
+        closes: false,
+      },
+      `00 01 00 61 ${PLACE} ${ATTRIBUTES} 01 07 0000000000000009 0170 24 ${FILE_ID}`,
     ],
     [
       { type: 'setPublicAccess', directoryId: 3, hasPublicAcl: true, hasObjectAcls: false },
@@ -401,8 +422,6 @@ describe('namespace commands: golden bytes', () => {
     ],
     [{ type: 'firstMarker', place: { directoryId: 3, names: ['a'] } }, '0000000000000003 01 01 61'],
     [{ type: 'stackMarker', past: 3, drop: 4 }, '01 0000000000000003 0000000000000004'],
-    [{ type: 'moveMarker', from: 3 }, '00 0000000000000003'],
-    [{ type: 'moveMarker', from: 3, to: 4 }, '01 0000000000000003 0000000000000004'],
     [
       {
         ...{ type: 'removeVersion', place, expected: 0, by: 'x' },

@@ -26,7 +26,6 @@ import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
 import type { CommandHandler } from '../../src/metadata/machine/command.js'
 import { COMMANDS, type Command, type ResultOf } from '../../src/metadata/machine/commands.js'
 import { Draft } from '../../src/metadata/machine/draft.js'
-import { FEATURE_LEVEL } from '../../src/metadata/machine/feature-level.js'
 import { bytesOfKey, keyAfter, keyOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { type RecordCodec, StateValue } from '../../src/metadata/machine/state-value.js'
 import { LOG_INDEX, NOTES, NOTES_KEPT } from '../../src/metadata/namespace/change-notes.js'
@@ -50,15 +49,6 @@ const HANDLERS = new Map(
 )
 
 export class NamespaceState implements View {
-  /** The empty state of a cluster whose members all know every command. */
-  static upToDate(): NamespaceState {
-    const raised = new NamespaceState()
-    raised.run({ type: 'raiseLevel', level: FEATURE_LEVEL })
-    const state = new NamespaceState()
-    for (const [key, row] of raised.rows) state.rows.set(key, row)
-    return state
-  }
-
   readonly rows = new Map<string, Row>()
   #sorted: string[] | undefined
   appliedIndex = 0
@@ -109,9 +99,9 @@ export class NamespaceState implements View {
   }
 
   /** Encodes and decodes the command, as the log does, and applies it. A refused command changes nothing. */
-  run<C extends Command>(command: C, version?: number): ResultOf<C['type']> {
+  run<C extends Command>(command: C): ResultOf<C['type']> {
     const handler = HANDLERS.get(command.type)!
-    const commandVersion = version ?? handler.version ?? 1
+    const commandVersion = handler.version ?? 1
     this.appliedIndex++
     this.timeMs++
     this.written = []
@@ -173,9 +163,9 @@ const CODECS: Record<string, RecordCodec<unknown>> = {
   'm/undo-moves': FOLDER_NUMBERS as RecordCodec<unknown>,
   'm/policies': FOLDER_POLICIES as RecordCodec<unknown>,
   k: CHANGED_FOLDER as RecordCodec<unknown>,
-  '~': NOTES as RecordCodec<unknown>,
-  '~/i/': LOG_INDEX as RecordCodec<unknown>,
-  '~/notes': NOTES_KEPT as RecordCodec<unknown>,
+  N: NOTES as RecordCodec<unknown>,
+  I: LOG_INDEX as RecordCodec<unknown>,
+  'm/notes': NOTES_KEPT as RecordCodec<unknown>,
 }
 
 /**
@@ -183,7 +173,7 @@ const CODECS: Record<string, RecordCodec<unknown>> = {
  */
 function checked(key: string, value: StateValue): Uint8Array {
   const { bytes } = value
-  const codec = CODECS[key] ?? CODECS[key.slice(0, 4)] ?? CODECS[key[0]!]
+  const codec = CODECS[key] ?? CODECS[key[0]!]
   if (codec === undefined) return bytes
   expect(codec.decode(bytes)).toEqual(value.record(codec))
   expect(bytes.byteLength).toBeLessThanOrEqual(value.bytesMax)

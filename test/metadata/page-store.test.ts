@@ -1,6 +1,5 @@
 import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { deflateRawSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import {
   cutRule,
@@ -15,7 +14,7 @@ import {
 } from '../../src/chain/index.js'
 import { levelDb } from '../../src/leveldb/index.js'
 import { PageStore } from '../../src/metadata/history/page-store.js'
-import { bytesOfKey, keyOf, rangeOf } from '../../src/metadata/machine/keys.js'
+import { rangeOf } from '../../src/metadata/machine/keys.js'
 import {
   buildTree,
   rowsOfState,
@@ -45,23 +44,6 @@ async function pagesIn(path: string): Promise<Uint8Array[]> {
   const keys = await files.keys(rangeOf('p/')).all()
   await files.close()
   return keys
-}
-
-/** Writes a version as programs did until December 2026: the pages and the index in one database, which they cleared first. */
-async function writeOldFiles(
-  path: string,
-  { index, root, pages }: { index: number; root: PageName; pages: Map<PageName, Uint8Array> },
-): Promise<void> {
-  const files = levelDb(path, LEVEL)
-  await files.clear()
-  const numberOf = (value: number) => bytesOfKey(keyOf(value))
-  for (const [n, [name, bytes]] of [...pages].entries()) {
-    await files.put(bytesOfKey(keyOf('p/', n + 1)), deflateRawSync(bytes))
-    const use = Buffer.concat([numberOf(n + 1), numberOf(index), Uint8Array.of(0, 0, 0, 1)])
-    await files.put(bytesOfKey(keyOf('i/', Buffer.from(name, 'hex'))), use)
-  }
-  await files.put(bytesOfKey(keyOf('v/', index)), Buffer.from(root, 'hex'))
-  await files.close()
 }
 
 const expected = (state: State) =>
@@ -158,31 +140,6 @@ test('page store: pages that no version needs are deleted', async () => {
   expect(contentOf(store, store.versions[0]!.root)).toEqual(expected(state))
   await store.close()
   expect(await pagesIn(path)).toHaveLength(pages.length)
-})
-
-test('page store: opens the files of earlier programs, also after a node went back to one', async () => {
-  const path = await tempDir()
-  const states = [1, 2].map((version) => {
-    const rows = Array.from({ length: 100 }, (_, n) => [`key ${n}`, `${version}`] as const)
-    return new Map(rows)
-  })
-  for (const [n, state] of states.entries()) {
-    const { pages, root } = buildTree(cut, rowsOfState(state))
-    await writeOldFiles(path, { index: n + 1, pages, root })
-    // The second time, there is also the index that the first run has left.
-    const store = await PageStore.open(path)
-    expect(store.versions).toEqual([{ index: n + 1, root }])
-    expect(contentOf(store, root)).toEqual(expected(state))
-    const changes = sortedChanges(new Map([['key 1', 'changed']]))
-    await store.add(n + 2, update(store, cut, root, changes))
-    await store.close()
-    const opened = await PageStore.open(path)
-    expect(opened.versions.map(({ index }) => index)).toEqual([n + 1, n + 2])
-    expect(contentOf(opened, root)).toEqual(expected(state))
-    const changed = new Map([...state, ['key 1', 'changed']])
-    expect(contentOf(opened, opened.versions[1]!.root)).toEqual(expected(changed))
-    await opened.close()
-  }
 })
 
 test('page store: versions can be inserted between others, and all stay whole', async () => {

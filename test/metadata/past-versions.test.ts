@@ -130,7 +130,7 @@ describe('past versions', () => {
 })
 
 describe('notes for undo', () => {
-  const notes = (state: NamespaceState) => state.keys('~/n/').length
+  const notes = (state: NamespaceState) => state.keys('N/').length
   const mkdir = (state: NamespaceState, path: string) =>
     state.run({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: true })
 

@@ -11,7 +11,7 @@ import {
 } from '../../src/metadata/index.js'
 import { encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
 import { encodeCommand } from '../../src/metadata/machine/commands.js'
-import { LOCAL_PREFIX, STATE_RANGE } from '../../src/metadata/machine/keys.js'
+import { STATE_RANGE } from '../../src/metadata/machine/keys.js'
 import { MARK_KEY } from '../../src/metadata/machine/mark.js'
 import type { Entry } from '../../src/raft/index.js'
 import { machineOn } from './machine-support.js'
@@ -20,7 +20,6 @@ import { seeds } from './random.js'
 import { PEERS, RandomCommands } from './random-commands.js'
 
 const hex = (id: Uint8Array) => Buffer.from(id).toString('hex')
-const LOCAL = hex(Buffer.from(LOCAL_PREFIX))
 
 /** A node's disk, as a loop keeps it that only follows the changes. */
 class Follower {
@@ -52,8 +51,8 @@ class Follower {
 test.each(seeds(20))('any history of commands, followed by keys alone (%i)', async (seed) => {
   const state = new NamespaceState()
   const followers = PEERS.map((peerId) => new Follower(peerId))
-  const commands = new RandomCommands(state, seed, (command, version) => {
-    state.run(command, version)
+  const commands = new RandomCommands(state, seed, (command) => {
+    state.run(command)
     for (const { changes } of followers) changes.add(state.written, state)
   })
   for (let step = 0; step < 60; step++) {
@@ -103,13 +102,12 @@ test('a file that leaves an extent while its former holder looks at it is not fo
 test.each(seeds(5))('replicas stay equal, whether they restart or not (%i)', async (seed) => {
   const state = new NamespaceState()
   const entries: Entry[] = []
-  const commands = new RandomCommands(state, seed, (command, version) => {
-    state.run(command, version)
+  const commands = new RandomCommands(state, seed, (command) => {
+    state.run(command)
     const none = { session: 0, seq: 0, lowest: 0 }
     const proposal = encodeProposal({
       ...encodeCommand(command),
       ...none,
-      ...(version && { version }),
     })
     const data = encodeEntry(state.timeMs, proposal)
     entries.push({ kind: 'command', index: state.appliedIndex, term: 1, data })
@@ -132,9 +130,7 @@ test.each(seeds(5))('replicas stay equal, whether they restart or not (%i)', asy
     }
     return rows
   }
-  // Each member keeps notes of its own beside the state.
-  const shared = [...state.rows.values()].filter(([key]) => !hex(key).startsWith(LOCAL))
-  const rows = shared.map((row) => row.map(hex).join(' ')).sort()
+  const rows = [...state.rows.values()].map((row) => row.map(hex).join(' ')).sort()
   expect(await rowsOf(false)).toEqual(rows)
   expect((await rowsOf(true)).filter((row) => !row.startsWith(hex(MARK_KEY)))).toEqual(rows)
 })

@@ -8,15 +8,11 @@ export const PEERS = ['peer-a', 'peer-b', 'peer-c']
 export class RandomCommands {
   readonly random: (max: number) => number
   readonly #state: NamespaceState
-  readonly #run: (command: Command, version?: number) => void
+  readonly #run: (command: Command) => void
   readonly #names = new Set<string>()
 
   /** @param run must apply the command to the state */
-  constructor(
-    state: NamespaceState,
-    seed: number,
-    run: (command: Command, version?: number) => void,
-  ) {
+  constructor(state: NamespaceState, seed: number, run: (command: Command) => void) {
     this.#state = state
     this.random = generator(seed)
     this.#run = run
@@ -27,7 +23,7 @@ export class RandomCommands {
   }
 
   async step(): Promise<void> {
-    const steps = [this.put, this.put, this.remove, this.move, this.number]
+    const steps = [this.put, this.put, this.remove, this.move]
     await this.pick(steps).call(this)
   }
 
@@ -44,8 +40,7 @@ export class RandomCommands {
     })
     const uploadId = this.#state.appliedIndex
     const copies = 1 + this.random(3)
-    const version = this.random(4) === 0 ? 2 : 3
-    this.#run({ type: 'put', uploadId, items, closes: true, copies }, version)
+    this.#run({ type: 'put', uploadId, items, closes: true, copies })
   }
 
   remove(): void {
@@ -70,10 +65,5 @@ export class RandomCommands {
         this.#run({ type: 'placeExtents', extents: [{ extent, version, holders }] })
       }
     }
-  }
-
-  number(): void {
-    const fileIds = Array.from({ length: 8 }, (_, i) => fileId(`${i}`))
-    this.#run({ type: 'numberExtents', fileIds })
   }
 }

@@ -9,14 +9,7 @@ import { readUser } from '../../src/metadata/access/records.js'
 import { buildFromHistory } from '../../src/metadata/cluster/rebuild.js'
 import { openWhole } from '../../src/metadata/cluster/recover.js'
 import { lastSealed } from '../../src/metadata/history/export.js'
-import {
-  contentOf,
-  FEATURE_LEVEL,
-  History,
-  policyUses,
-  readCluster,
-  type View,
-} from '../../src/metadata/index.js'
+import { contentOf, History, policyUses, readCluster, type View } from '../../src/metadata/index.js'
 import { PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { TOTALS_KEY } from '../../src/metadata/namespace/keys.js'
 import { silentLog } from '../../src/observability/index.js'
@@ -54,7 +47,6 @@ async function rowsOf(view: View): Promise<Map<string, string>> {
 test('a rebuilt state has the same folders, files, expiry times, policies, people and blocks', async () => {
   const node = await new LocalNodes({ signerOf }).start(signer)
   const { authority, peerId } = node
-  await authority.execute({ type: 'raiseLevel', level: FEATURE_LEVEL })
   const twice = { needed: 1, shards: 2, announce: false }
   await authority.execute({ type: 'setPolicy', name: 'twice', policy: twice })
   const password = {

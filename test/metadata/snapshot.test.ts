@@ -113,9 +113,9 @@ test('snapshot: golden pieces', async () => {
   const mark = { ...bootMark(BOOT), index: 9, term: 2, timeMs: 5 }
   const pieces = await piecesOf(new StoredSnapshot(mark, state.snapshot(), checkedValue))
   expect(pieces.map((piece) => Buffer.from(piece).toString('hex'))).toEqual([
-    'e7149cc200000000000a1408011009180220052a046d313a312a046d323a31',
+    'dbdbd05500000000000a141009180220052a046d313a312a046d323a314001',
     'e48e527601000000010000000100000000610000000a00000002732f00000000000000010708',
-    '460bdd4a02000000020802122011195e861603a0167e3398ebe6aec2ac8d2ecf5760b8012085bcb49f34d09434',
+    '6ad4feed020000000208021220b8cdc79a73223455b42f6d866831390a6f1650effa7d158ec9e3615f326a2db0',
   ])
   await state.close()
 })

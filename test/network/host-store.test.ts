@@ -168,10 +168,9 @@ test('host store: when there are too many records in total, the peers with the m
   expect(counts.sort((a, b) => a - b).slice(0, 3)).toEqual([20, 20, 179])
 })
 
-test('host store: records written by an earlier version are counted', async () => {
+test('host store: records that are on the disk at the start are counted', async () => {
   const dir = tempDir()
   const before = await openStore(dir)
-  // Earlier versions wrote nothing but the records themselves.
   const now = Date.now()
   for (const [n, name] of names('a', 30).entries()) {
     await before.db.put(`/dht/provider/${name}/old`, varint(now + n))

@@ -106,7 +106,7 @@ describe('start', () => {
     for (const secret of ['identity.key', 'api.json']) {
       expect(statSync(join(dataDir, secret)).mode & 0o777, secret).toBe(0o600)
     }
-    expect(JSON.parse(await readFile(join(dataDir, 'version.json'), 'utf8')).format).toBe(1)
+    expect(JSON.parse(await readFile(join(dataDir, 'version.json'), 'utf8')).dataFormat).toBe(1)
     const config = await readFile(join(dataDir, 'config.toml'), 'utf8')
     expect(config).toContain('# ')
 
@@ -177,13 +177,13 @@ describe('start', () => {
   test('start: a data directory of a newer version is refused and left as it is', async () => {
     const dataDir = tempDir()
     expect((await runCli(['init', '--data-dir', dataDir])).code).toBe(0)
-    await writeFile(join(dataDir, 'version.json'), '{"format":99}\n')
+    await writeFile(join(dataDir, 'version.json'), '{"dataFormat":99}\n')
     for (const args of [['start', ...FREE], ['ls'], ['gc']]) {
       const result = await runCli([...args, '--data-dir', dataDir])
       expectError(result, 1)
       expect(result.stderr).toMatch(/99|newer/)
     }
-    expect(await readFile(join(dataDir, 'version.json'), 'utf8')).toBe('{"format":99}\n')
+    expect(await readFile(join(dataDir, 'version.json'), 'utf8')).toBe('{"dataFormat":99}\n')
   })
 
   test("start: fails if the data directory can't be created", async () => {

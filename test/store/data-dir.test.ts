@@ -39,7 +39,7 @@ test('data dir: is created with private permissions and a version, and opens aga
   const path = join(tempDir(), 'new')
   const dir = await DataDir.open(path, { create: true })
   expect((await stat(path)).mode & 0o777).toBe(0o700)
-  expect(JSON.parse(await readFile(dir.paths.version, 'utf8'))).toEqual({ format: 1 })
+  expect(JSON.parse(await readFile(dir.paths.version, 'utf8'))).toEqual({ dataFormat: 1 })
   await dir.close()
   await (await DataDir.open(path, { create: false })).close()
   expect(await readdir(path)).toEqual(['version.json'])
@@ -115,7 +115,7 @@ test('data dir: of ten processes, one gets a stale lock', async () => {
 
 test('data dir: refuses a newer version without changing it', async () => {
   const path = tempDir()
-  await writeFile(join(path, 'version.json'), '{"format":2}')
+  await writeFile(join(path, 'version.json'), '{"dataFormat":2}')
   await expect(DataDir.open(path, { create: true })).rejects.toMatchObject({
     code: 'FAILED_PRECONDITION',
     message: expect.stringContaining('newer'),

@@ -73,7 +73,7 @@ test('public: chunks of pins, public placements and shared copies, and no others
   expect(await arePublic(references, secret)).toEqual([true, true])
 })
 
-test('public: an older data directory gets these counts at its first start', async () => {
+test('public: counts that are missing are made at the start', async () => {
   const { start, file } = await world()
   const old = await start(false)
   const [pinned, secret] = [await file('pinned'), await file('secret')]

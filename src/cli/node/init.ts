@@ -41,8 +41,9 @@ export const init: CliCommand = async (session) => {
 export async function ensureDataDir(settings: Settings): Promise<boolean> {
   const { dataDir } = settings
   const created = !hasDataDir(dataDir)
+  const { DataDir } = await import('../../store/index.js')
+  await DataDir.checkFormat(dataDir)
   if (created) {
-    const { DataDir } = await import('../../store/index.js')
     const directory = await DataDir.open(dataDir, { create: true })
     await directory.close()
   }

@@ -14,7 +14,6 @@ import {
   type PolicyLookup,
   pathOfNames,
   policiesOf,
-  policyOfEntry,
   ROOT_DIRECTORY,
   readNode,
   statEntry,
@@ -67,7 +66,7 @@ export async function* endangeredFiles(
   const top = statEntry(view, { directoryId: ROOT_DIRECTORY, names })
   if (top.directoryId === undefined) {
     const { fileId, sizeBytes, version } = top
-    const found = fileId && judge(fileId, policyOfEntry(view, top))
+    const found = fileId && judge(fileId, top.policy!)
     if (found !== undefined) yield [{ ...found, path: pathOfNames(names), sizeBytes, version }]
     return
   }
@@ -75,7 +74,7 @@ export async function* endangeredFiles(
     const files = page.flatMap(({ names: own, path, fileId, sizeBytes, entry }) => {
       // Its folder may have been moved meanwhile.
       if (names.some((name, at) => name !== own[at])) return []
-      const found = judge(fileId, policyOfEntry(view, entry))
+      const found = judge(fileId, entry.policy!)
       return found === undefined ? [] : { ...found, path, sizeBytes, version: entry.version }
     })
     if (files.length > 0) yield files

@@ -8,7 +8,6 @@ import {
   extentOf,
   type Getter,
   groupHolder,
-  maySlicesShareNodes,
   policiesOf,
 } from '../../metadata/index.js'
 import type { Scheme } from '../../placement/index.js'
@@ -30,7 +29,6 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
   const counted = countedMembers(members)
   const partTime = new Map([...members].filter(([peerId]) => !counted.has(peerId)))
   const policyOf = policiesOf(state)
-  const mayShare = maySlicesShareNodes(state)
   const receivers = new Map<string, Receivers>()
   const receiversOf = (scheme: Scheme) => {
     const key = `${scheme.needed} ${scheme.shards}`
@@ -50,7 +48,7 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
     // `extentsToUnslice` takes care of extents that get whole copies again.
     if (slices.length === 0) return undefined
     const { layout } = receiversOf({ shards: slices.length, needed })
-    return betterSliceHolders(slices, { members, layout, needed, mayShare }, key)
+    return betterSliceHolders(slices, { members, layout, needed }, key)
   }
   const urgent = new Map<number, Set<ExtentGroup>>()
   for (const group of groups) {

@@ -121,8 +121,6 @@ function extraHolders(
 export interface SlicesInput extends Pick<CopiesInput, 'members' | 'layout'> {
   /** The number of slices from which the extent can be read. */
   needed: number
-  /** Whether a node may get several slices if there are too few nodes. */
-  mayShare: boolean
 }
 
 /**
@@ -137,7 +135,7 @@ export function betterSliceHolders(
   input: SlicesInput,
   key: number,
 ): string[] | undefined {
-  const { members, layout, mayShare } = input
+  const { members, layout } = input
   if (layout === undefined) return undefined
   const isStaying = (slice: GroupHolder) => {
     const { keeps = false, kind } = members.get(slice.peerId) ?? {}
@@ -159,7 +157,7 @@ export function betterSliceHolders(
   const spread = slices.map((each) => free[moving.indexOf(each)] ?? each.peerId)
   const lost = homeless.slice(free.length).filter((each) => !isReadable(each, members))
   const lostAt = lost.map((each) => slices.indexOf(each))
-  const shared = mayShare ? sharingNodes(spread, lostAt, input) : undefined
+  const shared = sharingNodes(spread, lostAt, input)
   const next = shared ?? spread
   const isSame = next.every((peerId, at) => peerId === peerIds[at])
   return !isSame && next.every((peerId) => members.has(peerId)) ? next : undefined

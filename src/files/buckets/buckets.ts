@@ -8,6 +8,7 @@ import {
   type AuthorityClient,
   listEntries,
   nameOfS3Bucket,
+  onlyChange,
   pathOfNames,
   ROOT_DIRECTORY,
   S3_LOCK_ATTRIBUTE,
@@ -254,19 +255,15 @@ export class Buckets {
     const { authority, peerId: by } = this.#components
     const { names, isFile } = await this.#placeOfNew(to.bucket, to.key, options)
     const view = await authority.read({ ...options, stale: true })
-    const copied = await authority.execute(
-      {
-        type: 'copyObject',
-        from: { directoryId: ROOT_DIRECTORY, names: namesIn(view, from.bucket, from.key) },
-        to: { directoryId: ROOT_DIRECTORY, names },
-        expectedFrom: from.version,
-        parents: isFile,
-        by,
-        ...(version !== undefined && { expected: version }),
-        ...(details !== undefined && { details: encodeDetails(details) }),
-      },
-      options,
-    )
+    const item = {
+      from: { directoryId: ROOT_DIRECTORY, names: namesIn(view, from.bucket, from.key) },
+      to: { directoryId: ROOT_DIRECTORY, names },
+      expectedFrom: from.version,
+      parents: isFile,
+      ...(version !== undefined && { expected: version }),
+      ...(details !== undefined && { details: encodeDetails(details) }),
+    }
+    const copied = onlyChange(await authority.execute({ type: 'copy', items: [item], by }, options))
     return copied.version
   }
 

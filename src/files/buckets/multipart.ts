@@ -8,6 +8,7 @@ import {
   type AuthorityClient,
   DEFAULT_POLICY,
   listEntries,
+  onlyChange,
   ROOT_DIRECTORY,
   S3_UPLOADS_FOLDER,
   type View,
@@ -138,16 +139,13 @@ export class MultipartUploads {
   ): Promise<void> {
     checkRoom(await this.#roomFor(upload, number, options), from.sizeBytes)
     const place = (names: readonly string[]) => ({ directoryId: ROOT_DIRECTORY, names })
-    await this.#components.authority.execute(
-      {
-        type: 'copyObject',
-        from: place(from.names),
-        to: place([S3_UPLOADS_FOLDER, upload.id, nameOf(number)]),
-        expectedFrom: from.version,
-        details: encodeDetails(details),
-      },
-      options,
-    )
+    const item = {
+      from: place(from.names),
+      to: place([S3_UPLOADS_FOLDER, upload.id, nameOf(number)]),
+      expectedFrom: from.version,
+      details: encodeDetails(details),
+    }
+    onlyChange(await this.#components.authority.execute({ type: 'copy', items: [item] }, options))
     this.#prepareEnd(upload, number)
   }
 

@@ -291,11 +291,10 @@ export class Commits {
   }
 }
 
-type PutType = 'put' | 'putObject' | 'putPatched'
+type PutType = 'put' | 'putPatched'
 
 function commandFor(batch: readonly PendingEntry[]): PutType {
   const files = batch.flatMap(({ item: { content } }) => (content.kind === 'file' ? content : []))
-  if (files.some(({ details }) => details)) return 'putObject'
   return files.some(({ parts, isKnown }) => parts || isKnown) ? 'putPatched' : 'put'
 }
 
@@ -341,9 +340,8 @@ export async function putOne(
   }: Pick<CommitsComponents, 'peerId'> & { authority: Pick<Authority, 'execute'> },
   item: PutItem,
   options: ExecuteOptions,
-  type: PutType = 'put',
 ): Promise<EntryChange> {
-  const put = { type, items: [item], closes: false, by }
+  const put = { type: 'put' as const, items: [item], closes: false, by }
   const [change] = (await authority.execute(put, options)).items
   if (change === undefined) {
     throw new DpsError('INTERNAL', 'the cluster returned no result for a put')

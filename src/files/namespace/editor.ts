@@ -1,7 +1,7 @@
 /** Changes files of the namespace in place. */
 import { nowNs } from '../../base/index.js'
 import { cidOfBytes, type FilePart, resizeParts, writeParts } from '../../content/index.js'
-import { DEFAULT_POLICY, fileAt, inheritsPolicy, policyOfEntry } from '../../metadata/index.js'
+import { DEFAULT_POLICY, fileAt, inheritsPolicy } from '../../metadata/index.js'
 import type { RunningOperations } from '../events.js'
 import type { ContentHandle } from '../handles/handle.js'
 import type { FilesService } from '../service.js'
@@ -106,7 +106,7 @@ export class Editor {
       const item = {
         place,
         // Otherwise the file would no longer follow its folder.
-        policy: inheritsPolicy(entry) ? DEFAULT_POLICY : policyOfEntry(view, entry),
+        policy: inheritsPolicy(entry) ? DEFAULT_POLICY : entry.policy!,
         attributes: { ...entry.attributes, mtimeNs },
         expected: version ?? entry.version,
       }

@@ -220,12 +220,12 @@ export class Namespace {
     const item = {
       ...{ place, content: { kind: 'directory' as const }, attributes, parents },
       ...(ttlMs !== undefined && { ttlMs }),
+      ...(options.hasImplicitParents && { hasImplicitParents: true }),
     }
     const { version, replaced } = await putOne(
       this.#components,
       parents ? item : { ...item, expected: 0 },
       call,
-      options.hasImplicitParents ? 'putObject' : 'put',
     )
     if (replaced && !parents) throw new DpsError('ALREADY_EXISTS', `${plainPath(path)} exists`)
     return { path: plainPath(path), version, created: !replaced }

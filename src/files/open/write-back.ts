@@ -12,10 +12,8 @@ import {
   holdersOf,
   inheritsPolicy,
   isSliced,
-  mayPatch,
   type PutFile,
   partsOf,
-  policyOfEntry,
   type View,
 } from '../../metadata/index.js'
 import type { StoredFile } from '../namespace/commits.js'
@@ -172,7 +170,7 @@ export class WriteBack {
     const { cid, sizeBytes } = flushed
     // A new file replaces the entry, and takes nothing over from it.
     const before = file.committed.version > 0 ? entry : undefined
-    const policy = policyFor(view, before)
+    const policy = policyFor(before)
     const commit = { session, view, file, state: finished.content! }
     const { stored, ...how } =
       (await this.#sendPatch(commit, flushed)) ?? (await this.#sendWhole(commit, flushed, known))
@@ -197,7 +195,7 @@ export class WriteBack {
   async #sendPatch(commit: Commit, flushed: FlushedFile): Promise<Sent | undefined> {
     const { session, view, file, state } = commit
     const { cid, base: source } = flushed
-    if (source === undefined || !isInParts(view, source) || !mayPatch(view)) return undefined
+    if (source === undefined || !isInParts(view, source)) return undefined
     if (contentOf(view, cid.bytes) !== undefined) {
       return { stored: { cid, isElsewhere: true }, isKnown: true }
     }
@@ -282,7 +280,7 @@ export class WriteBack {
   ): Promise<WriteSession> {
     const { directoryId, name } = place
     const at = { directoryId, names: [name] }
-    const policy = policyOfNew(view, at, policyFor(view, entry))
+    const policy = policyOfNew(view, at, policyFor(entry))
     const isLocked = locks.size > 0
     const key = `${isLocked} ${policy}`
     const known = this.#sessions.get(key)
@@ -316,7 +314,7 @@ function isInParts(view: View, { bytes }: CID): boolean {
 }
 
 /** A new file follows its folder, and a changed one keeps its policy. */
-function policyFor(view: View, entry: EntryInfo | undefined): string {
+function policyFor(entry: EntryInfo | undefined): string {
   if (entry?.fileId === undefined || inheritsPolicy(entry)) return DEFAULT_POLICY
-  return policyOfEntry(view, entry)
+  return entry.policy!
 }

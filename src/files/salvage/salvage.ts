@@ -230,6 +230,7 @@ const NO_PEERS: Pick<FilesNetwork, 'openSession' | 'membersWith'> = {
 
 async function openDirectory(path: string, scratch: string, opened: Opened): Promise<void> {
   const names = await readdir(path)
+  await DataDir.checkFormat(path)
   const user = await DataDir.processUsing(path)
   if (user !== undefined) {
     throw new DpsError('FAILED_PRECONDITION', `${path} is in use by process ${user}`, {

@@ -32,7 +32,8 @@ import {
 } from '../machine/commands.js'
 import {
   checkKnownLevel,
-  FEATURE_LEVEL,
+  FIRST_LEVEL,
+  programLevel,
   raiseLevel,
   requiredLevel,
 } from '../machine/feature-level.js'
@@ -259,7 +260,7 @@ export class Authority implements Part, ProposalReceiver {
   ): Promise<ResultOf<C['type']>> {
     const clusterId = options.clusterId ?? this.#replica?.clusterId
     let encoded = encodeCommand(command)
-    if (requiredLevel(encoded) > 0) encoded = await this.#encodeForAll(command, options)
+    if (requiredLevel(encoded) > FIRST_LEVEL) encoded = await this.#encodeForAll(command, options)
     const deadline = this.#deadline(options)
     try {
       // One function instead of several, because each additional promise costs memory in thousands of waiting
@@ -307,9 +308,9 @@ export class Authority implements Part, ProposalReceiver {
 
   /** @throws FAILED_PRECONDITION if some members are too old for the command */
   async #encodeForAll(command: Command, options: ExecuteOptions): Promise<WireCommand> {
-    const { level = () => FEATURE_LEVEL } = this.#components
+    const { level = programLevel } = this.#components
     // The state of this node may be behind, above all when it has just joined the cluster.
-    if (level() < FEATURE_LEVEL) await this.read(options)
+    if (level() < programLevel()) await this.read(options)
     return encodeCommand(command, level())
   }
 
@@ -421,13 +422,13 @@ export class Authority implements Part, ProposalReceiver {
 
   /** Adds the cluster's time. The state machine keeps the state's time from going back. */
   #entryOf(proposal: Proposal | Uint8Array): Uint8Array {
-    const { clock, level = () => FEATURE_LEVEL } = this.#components
+    const { clock } = this.#components
     const nowMs = Math.max(0, Math.floor(clock.now()))
     const confirmedMs = Math.max(0, Math.floor(confirmedNow(clock)))
     const timeMs = Math.max(nowMs, this.#here().machine.mark.timeMs)
     const isTimeEstimated = clock.isEstimated?.() ?? false
     const isDoubted = isTimeEstimated || confirmedMs < timeMs - CLOCK_TOLERANCE_MS
-    if (!isDoubted || level() < FEATURE_LEVEL) return encodeEntry(nowMs, proposal)
+    if (!isDoubted) return encodeEntry(nowMs, proposal)
     return encodeEntry(nowMs, proposal, { confirmedMs, isTimeEstimated })
   }
 

@@ -4,7 +4,7 @@ import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { Authority } from '../authority/authority.js'
-import { FEATURE_LEVEL, readFeatureLevel } from '../machine/feature-level.js'
+import { programLevel, readFeatureLevel } from '../machine/feature-level.js'
 import {
   type Admission,
   decodeAdmission,
@@ -271,7 +271,7 @@ export class MemberServer {
       failed: status.state === 'failed',
       healing: status.healing,
       ...(status.diverged && { diverged: true }),
-      level: FEATURE_LEVEL,
+      level: programLevel(),
     }
   }
 

@@ -272,7 +272,7 @@ export interface NodeReport {
   servedBytes: number
   /** Parts of files that it has proved to have since its start. */
   provenRanges: number
-  /** What dashboards show. Undefined if the member runs an older program. */
+  /** What dashboards show. */
   machine?: MachineReport | undefined
   /**
    * For how many milliseconds a disk has been hanging or away, while the state still counts its files. Undefined if

@@ -276,7 +276,6 @@ const giveUpNode = defineCommand<ClusterCommandOf<'giveUpNode'>, object>({
 
 const drainNode = defineCommand<ClusterCommandOf<'drainNode'>, object>({
   type: 'drainNode',
-  schemaOf: () => 5,
   tag: COMMAND_NUMBERS.drainNode,
   ...CLUSTER_CODECS.drainNode,
   apply: ({ view }, { draining, ...member }) => {
@@ -288,7 +287,6 @@ const drainNode = defineCommand<ClusterCommandOf<'drainNode'>, object>({
 
 const setNode = defineCommand<ClusterCommandOf<'setNode'>, object>({
   type: 'setNode',
-  schemaOf: () => 7,
   tag: COMMAND_NUMBERS.setNode,
   ...CLUSTER_CODECS.setNode,
   apply: ({ view }, { type: _, name, zone, peerId, incarnation, ...changes }) => {
@@ -306,7 +304,6 @@ const setNode = defineCommand<ClusterCommandOf<'setNode'>, object>({
 
 const setNodeMacs = defineCommand<ClusterCommandOf<'setNodeMacs'>, object>({
   type: 'setNodeMacs',
-  schemaOf: () => 13,
   tag: COMMAND_NUMBERS.setNodeMacs,
   ...CLUSTER_CODECS.setNodeMacs,
   apply: ({ view }, { macs, ...member }) => {

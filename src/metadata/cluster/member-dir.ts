@@ -177,7 +177,8 @@ async function writeMember(path: string, membership: Membership): Promise<void> 
   await writeFileDurably(join(path, COPY_FILE), text)
 }
 
-function checkOf(value: object): string {
+/** The checksum of a member file. It is checked first, so later formats must keep it. */
+export function checkOf(value: object): string {
   const digest = createHash('sha256').update(JSON.stringify(value)).digest('hex')
   return digest.slice(0, CHECK_CHARS)
 }
@@ -229,10 +230,8 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
   } catch (cause) {
     throw damaged(file, 'it is not JSON', cause)
   }
-  // The first versions wrote no checksum.
   const { check, ...checked } = value
-  if (check !== undefined && check !== checkOf(checked))
-    throw damaged(file, 'its checksum is wrong')
+  if (check !== checkOf(checked)) throw damaged(file, 'its checksum is wrong')
   if (Number.isSafeInteger(value.format) && (value.format as number) > MEMBER_FORMAT) {
     throw new DpsError('FAILED_PRECONDITION', `${file} was written by a newer dps-node`, {
       hint: 'use the dps-node version that wrote it, or a newer one',

@@ -13,7 +13,7 @@ import type { HistoryKeys } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
 import { configurationOf, peerOf } from '../../raft/index.js'
 import type { Authority } from '../authority/authority.js'
-import { FEATURE_LEVEL } from '../machine/feature-level.js'
+import { programLevel } from '../machine/feature-level.js'
 import { holdsFiles, holdsPins, namesOfPath } from '../namespace/import.js'
 import type { ClusterNetwork, MemberClient } from './calls.js'
 import { type Admission, decodeToken, type JoinApplication, type Token } from './codec.js'
@@ -168,7 +168,7 @@ export class ClusterMoves {
         bound,
         kind: options.kind ?? 'full-time',
         capacityBytes: options.capacityBytes ?? 0,
-        level: FEATURE_LEVEL,
+        level: programLevel(),
       },
       token,
       options,

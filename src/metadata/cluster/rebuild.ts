@@ -34,9 +34,10 @@ import { HISTORY_KEY_KEY } from '../history/commands/set-history-key.js'
 import { SEAL_KEY, SEALS, SECRET_BYTES } from '../history/seal.js'
 import { encodeMark } from '../machine/codec.js'
 import type { Draft } from '../machine/draft.js'
+import { programLevel } from '../machine/feature-level.js'
 import { bytesOfKey, keyAfter, keyOf, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
 import { LevelStateStore } from '../machine/level-state-store.js'
-import { MARK_KEY, SCHEMA_VERSION } from '../machine/mark.js'
+import { MARK_KEY } from '../machine/mark.js'
 import { RecordDraft } from '../machine/record-draft.js'
 import { StateBuilder } from '../machine/state-builder.js'
 import { DIRECTORIES, ENTRIES, TOTALS } from '../namespace/codec.js'
@@ -119,7 +120,7 @@ export async function buildFromHistory(
       if (history.keyId !== undefined) {
         draft.put(HISTORY_KEY_KEY, new Uint8Array(Buffer.from(history.keyId, 'hex')))
       }
-      const mark = { schema: SCHEMA_VERSION, index, term, timeMs, configuration: boot }
+      const mark = { level: programLevel(), index, term, timeMs, configuration: boot }
       draft.put(textOfKey(MARK_KEY), encodeMark(mark))
     })
   } finally {

@@ -14,7 +14,7 @@ import type { Log } from '../../observability/index.js'
 import { peerOf } from '../../raft/index.js'
 import type { Authority } from '../authority/authority.js'
 import type { Replica } from '../authority/replica.js'
-import { FEATURE_LEVEL, readFeatureLevel } from '../machine/feature-level.js'
+import { programLevel, readFeatureLevel } from '../machine/feature-level.js'
 import type { ClusterNetwork, MemberClient } from './calls.js'
 import type { ClusterMembership } from './membership.js'
 import { readCluster } from './records.js'
@@ -102,7 +102,7 @@ export class ClusterUpkeep implements Part {
     const { membership } = this.#components
     const status = membership.status()
     if (status?.leader === undefined) return RETRY_MS
-    const isBehind = status.role === 'leader' && featureLevelOf(membership) < FEATURE_LEVEL
+    const isBehind = status.role === 'leader' && featureLevelOf(membership) < programLevel()
     return isBehind ? LEVEL_MS : LOOK_MS
   }
 
@@ -141,7 +141,7 @@ export class ClusterUpkeep implements Part {
   async #raiseLevel(signal: AbortSignal): Promise<void> {
     const { membership, authority, client } = this.#components
     const current = featureLevelOf(membership)
-    if (current >= FEATURE_LEVEL) return
+    if (current >= programLevel()) return
     const { clusterId } = membership.current
     const levels = await Promise.all(
       membership.members.others().map(async (peerId) => {
@@ -151,7 +151,7 @@ export class ClusterUpkeep implements Part {
       }),
     )
     signal.throwIfAborted()
-    const level = Math.min(FEATURE_LEVEL, ...levels)
+    const level = Math.min(programLevel(), ...levels)
     if (level <= current) return
     await authority.execute(
       { type: 'raiseLevel', level },
@@ -284,5 +284,5 @@ function incarnationOf(nodeId: string): number {
 
 /** The feature level in the state. */
 function featureLevelOf({ replica }: ClusterMembership): number {
-  return replica === undefined ? FEATURE_LEVEL : readFeatureLevel(replica.machine)
+  return replica === undefined ? programLevel() : readFeatureLevel(replica.machine)
 }

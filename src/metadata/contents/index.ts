@@ -12,7 +12,6 @@
 export { CONTENTS, EXTENTS } from './codec.js'
 export { canHold } from './commands/holders.js'
 export type { ExtentPlacement } from './commands/place-extents.js'
-export { maySlicesShareNodes } from './commands/place-extents.js'
 export { checkPolicy } from './commands/policies.js'
 export type { PlacedSlice } from './commands/slice-extent.js'
 export {

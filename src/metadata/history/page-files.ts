@@ -31,8 +31,6 @@ const INDEX_DIRECTORY = 'index'
 const PAGES = rangeOf('p/')
 const FREE = rangeOf('f/')
 const COUNTS = bytesOfKey(keyOf('n/'))
-/** Earlier programs wrote them into the database of the pages. */
-const OLD_VERSIONS = rangeOf('v/')
 const FREE_FACTOR = 2
 /** So few take little space, and deleting them takes as long as a few seals. */
 const FREE_MIN = 1000
@@ -40,7 +38,7 @@ const MIB = 2 ** 20
 const PAGES_INIT = { writeBufferSize: 4 * MIB, maxFileSize: 8 * MIB, cacheSize: 4 * MIB }
 /** Each time the buffer is full, LevelDB writes most of the index again. */
 const INDEX_INIT = { writeBufferSize: 12 * MIB, maxFileSize: 8 * MIB, cacheSize: 4 * MIB }
-/** Records that are copied or deleted in one write. */
+/** Records that are deleted in one write. */
 const WRITTEN_TOGETHER = 10_000
 const SYNC = { sync: true } as object
 
@@ -93,7 +91,6 @@ export class PageFiles {
   }
 
   async #prepare(): Promise<void> {
-    await this.#moveOldIndex()
     const counts = this.get(COUNTS)
     if (counts !== undefined) {
       const [next, used, free] = [readU64(counts, 0), readU64(counts, 8), readU64(counts, 16)]
@@ -106,34 +103,6 @@ export class PageFiles {
       this.#counts.next = readU64(key, 2) + 1
       this.#counts.used++
     }
-  }
-
-  /**
-   * Earlier programs wrote the index into the database of the pages. They also do so when a node goes back to one of
-   * them. As long as that database contains versions, its index is the valid one. So they are deleted at once, after
-   * everything was copied.
-   */
-  async #moveOldIndex(): Promise<void> {
-    const versions = await this.#pages.keys(OLD_VERSIONS).all()
-    if (versions.length > 0) {
-      await this.#index.clear()
-      for (const range of [{ lt: PAGES.gte }, { gte: PAGES.lt }]) {
-        const rows = this.#pages.iterator(range)
-        for (let some = await rows.nextv(WRITTEN_TOGETHER); some.length > 0; ) {
-          await this.#index.batch(
-            some.map(([key, value]) => ({ type: 'put' as const, key, value })),
-            SYNC,
-          )
-          some = await rows.nextv(WRITTEN_TOGETHER)
-        }
-        await rows.close()
-      }
-      await this.#pages.batch(
-        versions.map((key) => ({ type: 'del' as const, key })),
-        SYNC,
-      )
-    }
-    await this.#pages.clear({ lt: PAGES.gte })
   }
 
   /** Reads a record of the index. */

@@ -5,7 +5,7 @@ import type { View } from '../machine/view.js'
 import { readEntry } from '../namespace/commands/records.js'
 import { DEFAULT_POLICY, inheritsPolicy } from '../namespace/folder-policies.js'
 import { PutBatch } from '../namespace/put-batch.js'
-import { type EntryInfo, policyOfEntry, statEntry, walkEntries } from '../namespace/reads.js'
+import { type EntryInfo, statEntry, walkEntries } from '../namespace/reads.js'
 import {
   type DirectoryId,
   type Place,
@@ -66,7 +66,7 @@ export async function restorePath(
   })
   const entry = statEntry(source.past, from)
   if (!isUnchanged(source.now, to.names, entry)) {
-    await batch.add(itemOf(source.past, entry, to.names))
+    await batch.add(itemOf(entry, to.names))
   }
   if (entry.directoryId !== undefined) {
     for await (const page of walkEntries(source.past, entry.directoryId, options)) {
@@ -74,7 +74,7 @@ export async function restorePath(
       const current = folderAt(source.now, names)
       for (const info of page.entries) {
         const isSame = current !== undefined && isSameEntry(source.now, current, info)
-        if (!isSame) await batch.add(itemOf(source.past, info, [...names, info.name]))
+        if (!isSame) await batch.add(itemOf(info, [...names, info.name]))
       }
     }
   }
@@ -113,15 +113,15 @@ function isSameEntry(now: View, folder: DirectoryId, { name, ...info }: EntryInf
   return isSame && Buffer.compare(entry.fileId, info.fileId!) === 0
 }
 
-function itemOf(past: View, info: EntryInfo, names: readonly string[]): PutItem {
+function itemOf(info: EntryInfo, names: readonly string[]): PutItem {
   const place = { directoryId: ROOT_DIRECTORY, names }
-  return { place, content: contentOf(past, info), attributes: info.attributes }
+  return { place, content: contentOf(info), attributes: info.attributes }
 }
 
-function contentOf(past: View, info: EntryInfo): PutContent {
+function contentOf(info: EntryInfo): PutContent {
   const { kind, fileId, sizeBytes, target = '', details } = info
   if (fileId !== undefined) {
-    const policy = inheritsPolicy(info) ? DEFAULT_POLICY : policyOfEntry(past, info)
+    const policy = inheritsPolicy(info) ? DEFAULT_POLICY : info.policy!
     const file = { kind: 'file' as const, fileId, sizeBytes, policy: policy || DEFAULT_POLICY }
     return details === undefined ? file : { ...file, details }
   }

@@ -8,7 +8,7 @@
  */
 import { DAY_MS, HOUR_MS } from '../../base/index.js'
 import { keyOf, PREFIX } from '../machine/keys.js'
-import { checkLayout, readRecord, unreadable } from '../machine/packed.js'
+import { checkLayout, readRecord } from '../machine/packed.js'
 import type { RecordCodec } from '../machine/state-value.js'
 import type { Getter } from '../machine/view.js'
 import { agreedRoot, readSeal } from './seal.js'
@@ -56,8 +56,6 @@ export const DEFAULT_RETENTION: Retention = {
 }
 
 const LAYOUT = 1
-/** Also contains `ranMs` for each block. */
-const LAYOUT_LOCKED = 2
 const BLOCK_BYTES = 32
 /** Limits the size of the record. It is reached only if no leader ever releases blocks. */
 const BLOCKS_MAX = 2 ** 20
@@ -171,27 +169,23 @@ function monthOf(timeMs: number): number {
 
 export const RETAINED: RecordCodec<readonly RetainedBlock[]> = {
   encode: (blocks, into) => {
-    const isLocked = blocks.some(({ ranMs }) => ranMs > 0)
-    into.u8(isLocked ? LAYOUT_LOCKED : LAYOUT)
+    into.u8(LAYOUT)
     into.length(blocks.length)
     for (const { height, index, timeMs, ranMs } of blocks) {
       into.u64(height)
       into.u64(index)
       into.u64(timeMs)
-      if (isLocked) into.u64(ranMs)
+      into.u64(ranMs)
     }
   },
   decode: (bytes) =>
     readRecord('retained blocks', bytes, (from) => {
-      const layout = from.u8()
-      if (layout !== LAYOUT && layout !== LAYOUT_LOCKED) {
-        throw unreadable(`unknown layout ${layout}`)
-      }
+      checkLayout(from, LAYOUT)
       return Array.from({ length: from.length(BLOCKS_MAX) }, () => ({
         height: from.u64(),
         index: from.u64(),
         timeMs: from.u64(),
-        ranMs: layout === LAYOUT_LOCKED ? from.u64() : 0,
+        ranMs: from.u64(),
       }))
     }),
   bytesMax: (blocks) => 8 + BLOCK_BYTES * blocks.length,

@@ -1,7 +1,6 @@
 /** Selects the part of the state that blocks seal: all records that users may want to restore. */
 import type { TreeRow } from '../../chain/index.js'
 import { withoutSecrets } from '../access/records.js'
-import { LEVEL_KEY } from '../machine/feature-level.js'
 import { type KeyText, PREFIX, rangeOf, showKey, textOfKey } from '../machine/keys.js'
 import type { StoredSnapshot } from '../machine/snapshot.js'
 import type { Getter } from '../machine/view.js'
@@ -22,12 +21,6 @@ const SEALED = [
   PREFIX.detached,
 ]
 
-/**
- * Programs with feature level 0 don't seal these. As all members must compute the same root, they are sealed
- * only when the cluster has a higher level.
- */
-const SINCE_LEVEL_1: readonly string[] = [PREFIX.users, PREFIX.policies]
-
 export function isSealed(key: KeyText): boolean {
   return SEALED.some((prefix) => key.startsWith(prefix))
 }
@@ -36,7 +29,6 @@ export async function* sealedRows(
   snapshot: StoredSnapshot,
 ): AsyncGenerator<TreeRow, void, undefined> {
   for (const prefix of SEALED) {
-    if (!isSealedBy(snapshot, prefix)) continue
     for await (const [key, value] of snapshot.rows(rangeOf(prefix))) {
       yield [key, sealedValue(prefix, value)]
     }
@@ -46,14 +38,9 @@ export async function* sealedRows(
 /** The value that a block has for a sealed key, or undefined if the state doesn't have it. */
 export function sealedValueOf(snapshot: StoredSnapshot, key: KeyText): Uint8Array | undefined {
   const prefix = SEALED.find((each) => key.startsWith(each))
-  if (prefix === undefined || !isSealedBy(snapshot, prefix)) return undefined
+  if (prefix === undefined) return undefined
   const value = snapshot.get(key)
   return value && sealedValue(prefix, value)
-}
-
-function isSealedBy(snapshot: StoredSnapshot, prefix: string): boolean {
-  // A cluster of level 0 has no record of its level.
-  return !SINCE_LEVEL_1.includes(prefix) || snapshot.get(LEVEL_KEY) !== undefined
 }
 
 /** Passwords are never part of the history. */

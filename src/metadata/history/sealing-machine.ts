@@ -2,7 +2,6 @@
 import type { Entry } from '../../raft/index.js'
 import { commandNumberOf } from '../machine/codec.js'
 import { COMMAND_NUMBERS } from '../machine/command-numbers.js'
-import { LEVEL_KEY } from '../machine/feature-level.js'
 import type { KeyText } from '../machine/keys.js'
 import { type MachineComponents, type MachineInit, MetadataMachine } from '../machine/machine.js'
 import type { StoredSnapshot } from '../machine/snapshot.js'
@@ -34,9 +33,7 @@ export class SealingMachine extends MetadataMachine {
     this.onApplied((keys) => {
       if (this.#since === undefined) return
       if (keys !== 'all') for (const key of keys) if (isSealed(key)) this.#changed.add(key)
-      // With a new feature level, more records may be sealed.
-      const isUnknown = keys === 'all' || keys.includes(LEVEL_KEY)
-      if (isUnknown || this.#changed.size > CHANGES_MAX) this.#follow(undefined)
+      if (keys === 'all' || this.#changed.size > CHANGES_MAX) this.#follow(undefined)
     })
   }
 

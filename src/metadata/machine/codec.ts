@@ -58,7 +58,8 @@ export type Outcome =
 
 /** The log position, time and configuration that a state has reached. */
 export interface StateMark extends SnapshotMeta {
-  schema: number
+  /** The highest feature level of the applied commands. Programs of a lower level can't read the records. */
+  level: number
   timeMs: number
   /** The part of `timeMs` that the leader doubted. Missing if it is 0. */
   unconfirmedMs?: number
@@ -247,10 +248,10 @@ export function decodeMark(bytes: Uint8Array): StateMark {
 const MARK_LIMITS = { limits: { voters: MEMBERS_MAX, learners: MEMBERS_MAX } }
 
 function markToWire({ configuration, unconfirmedMs = 0, ...mark }: StateMark): WireMark {
-  const { schema, index, term, timeMs } = mark
+  const { level, index, term, timeMs } = mark
   const { voters, learners } = configuration
   return {
-    schema,
+    level,
     index,
     term,
     timeMs,
@@ -261,12 +262,12 @@ function markToWire({ configuration, unconfirmedMs = 0, ...mark }: StateMark): W
 }
 
 function markFromWire({ voters, learners, ...mark }: WireMark): StateMark {
-  const { schema, index, term, timeMs, unconfirmedMs } = mark
-  for (const value of [schema, index, term, timeMs, unconfirmedMs]) {
+  const { level, index, term, timeMs, unconfirmedMs } = mark
+  for (const value of [level, index, term, timeMs, unconfirmedMs]) {
     if (!Number.isSafeInteger(value)) throw bad('state mark: a number beyond 2^53')
   }
   const configuration = configurationOf(voters, learners)
-  return { schema, index, term, timeMs, configuration, ...(unconfirmedMs > 0 && { unconfirmedMs }) }
+  return { level, index, term, timeMs, configuration, ...(unconfirmedMs > 0 && { unconfirmedMs }) }
 }
 
 export function encodeSnapshotHead(mark: StateMark): Uint8Array {

@@ -77,10 +77,7 @@ export const COMMAND_NUMBERS = {
 
   createS3Key: 160,
   removeS3Key: 161,
-  putObject: 162,
-  copyObject: 163,
   describeObject: 164,
-  moveMarker: 165,
   removeVersion: 166,
   stackMarker: 167,
   setPublicAccess: 168,

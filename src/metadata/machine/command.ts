@@ -40,11 +40,6 @@ export interface CommandHandler<C extends { type: string }, R> {
    * a version that all of them know. @default `version`, so the command waits until all members are updated
    */
   leastVersion?(command: C): number
-  /**
-   * The lowest schema that the state has after a command of this version. Programs that don't know this
-   * schema can't read the records. @default 1
-   */
-  schemaOf?(version: number): number
   encode(command: C): Uint8Array
   /**
    * Validates everything that a gateway would check, because the bytes may come from any member.

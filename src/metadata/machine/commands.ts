@@ -10,7 +10,7 @@ import { S3_COMMANDS } from '../s3/commands.js'
 import { SESSION_COMMANDS } from '../sessions/commands.js'
 import { TIME_COMMANDS } from '../time/commands.js'
 import type { CommandHandler } from './command.js'
-import { FEATURE_LEVEL, raiseLevel, requiredLevel } from './feature-level.js'
+import { programLevel, raiseLevel, requiredLevel } from './feature-level.js'
 
 /** Each module defines its own commands. */
 export const COMMANDS = [
@@ -61,7 +61,7 @@ export interface WireCommand {
  * @param level the level of the cluster
  * @throws FAILED_PRECONDITION if some members are too old for the command
  */
-export function encodeCommand(command: Command, level = FEATURE_LEVEL): WireCommand {
+export function encodeCommand(command: Command, level = programLevel()): WireCommand {
   const { tag, version: newest = 1, leastVersion, encode } = byType.get(command.type)!
   const least = leastVersion?.(command) ?? newest
   for (let version = newest; version >= least; version--) {
@@ -83,11 +83,6 @@ export function handlerOf({ tag, version }: Pick<WireCommand, 'tag' | 'version'>
     })
   }
   return handler
-}
-
-/** The lowest schema that a state has after this command was applied to it. */
-export function schemaAfter(command: Pick<WireCommand, 'tag' | 'version'>): number {
-  return handlerOf(command).schemaOf?.(command.version) ?? 1
 }
 
 export function decodeResult<T extends CommandType>(type: T, bytes: Uint8Array): ResultOf<T> {

@@ -21,31 +21,25 @@ interface Release {
 }
 
 /**
- * What the program knew at each release. An entry never changes. Commands and versions that are not listed here
- * belong to the level {@link FEATURE_LEVEL}, so a new command needs no entry before the next release.
+ * What the program knew at each release, from level 1 on. An entry never changes. Commands and versions that are not
+ * listed here belong to {@link programLevel}, so a new command needs no entry before the next release.
  */
-const RELEASES: readonly Release[] = [
-  {
-    commands: [
-      1, 2, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 50, 51, 52, 53, 54, 55,
-      56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 90, 91, 92, 93, 94, 95, 96, 97, 98, 99, 120, 121,
-      122, 123, 124, 125, 126, 127,
-    ],
-    versions: { 50: 4, 52: 2, 53: 2, 62: 2, 94: 2 },
-  },
-]
+export const RELEASES: Release[] = []
 
-/** The level of this program. Programs from before there were levels have level 0. */
-export const FEATURE_LEVEL = RELEASES.length
+/** The level of a new cluster. Every program has it. */
+export const FIRST_LEVEL = 1
+
+/** The level of this program. */
+export function programLevel(): number {
+  return FIRST_LEVEL + RELEASES.length
+}
 
 /** The level that all members must have before this command may enter the log. */
 export function requiredLevel({ tag, version }: { tag: number; version: number }): number {
-  // The leader proposes it only when all members know it.
-  if (tag === COMMAND_NUMBERS.raiseLevel) return 0
-  const level = RELEASES.findIndex(
+  const release = RELEASES.findIndex(
     ({ commands, versions }) => version <= (versions[tag] ?? (commands.includes(tag) ? 1 : 0)),
   )
-  return level === -1 ? FEATURE_LEVEL : level
+  return release === -1 ? programLevel() : FIRST_LEVEL + release
 }
 
 export const LEVEL_KEY = keyOf(PREFIX.meta, 'level')
@@ -53,7 +47,7 @@ export const LEVEL_KEY = keyOf(PREFIX.meta, 'level')
 /** The level that all members of the cluster have. */
 export function readFeatureLevel(view: Getter): number {
   const value = view.get(LEVEL_KEY)
-  return value === undefined ? 0 : decodeLevel(value.bytes)
+  return value === undefined ? FIRST_LEVEL : decodeLevel(value.bytes)
 }
 
 /**
@@ -64,17 +58,17 @@ export function readFeatureLevel(view: Getter): number {
 export function usableFeatureLevel(
   replica: { machine: Getter & { mark: SnapshotMeta } } | undefined,
 ): number {
-  if (replica === undefined) return 0
+  if (replica === undefined) return FIRST_LEVEL
   const { voters, learners } = replica.machine.mark.configuration
-  return voters.length + learners.length === 1 ? FEATURE_LEVEL : readFeatureLevel(replica.machine)
+  return voters.length + learners.length === 1 ? programLevel() : readFeatureLevel(replica.machine)
 }
 
 /** @throws UNIMPLEMENTED for the level of a newer program */
 export function checkKnownLevel(level: number): void {
-  if (level <= FEATURE_LEVEL) return
+  if (level <= programLevel()) return
   throw new DpsError(
     'UNIMPLEMENTED',
-    `the cluster has feature level ${level}, not ${FEATURE_LEVEL}`,
+    `the cluster has feature level ${level}, not ${programLevel()}`,
     {
       hint: 'the other members run a newer dps-node: update this one',
     },

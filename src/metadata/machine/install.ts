@@ -3,7 +3,7 @@ import { DpsError } from '../../base/index.js'
 import type { SnapshotMeta, StateInstall } from '../../raft/index.js'
 import { decodeSnapshotHead, decodeSnapshotTail, encodeMark, type StateMark } from './codec.js'
 import { compareKeys } from './keys.js'
-import { checkSchema, MARK_KEY } from './mark.js'
+import { checkLevel, MARK_KEY } from './mark.js'
 import { broken, chainDigest, decodePiece, recordsOf, START_DIGEST } from './snapshot-pieces.js'
 import type { StateGeneration, StoreWrite } from './state-store.js'
 import { withChecksum } from './values.js'
@@ -104,7 +104,7 @@ export class GenerationInstall implements StateInstall {
 
   #takeHead(payload: Uint8Array): void {
     const mark = decodeSnapshotHead(payload)
-    checkSchema(mark)
+    checkLevel(mark)
     const { index, term } = this.meta
     if (mark.index !== index || mark.term !== term) {
       throw broken(`of index ${mark.index}, term ${mark.term} instead of ${index}, ${term}`)

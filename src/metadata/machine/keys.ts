@@ -34,6 +34,10 @@ export const PREFIX = {
   pastVersions: 'v/',
   /** The numbers of the past versions of each name. */
   pastNames: 'p/',
+  /** Notes for `undo` by number, the oldest first. */
+  notes: 'N/',
+  /** The last change of each node that can't be undone, by peer id. */
+  irreversible: 'I/',
   /** Contents by file id. */
   contents: 'c/',
   /** Extents by number. */
@@ -73,12 +77,6 @@ export const PREFIX = {
   /** The parts of patched files, by file id. */
   patched: 'P/',
 } as const
-
-/**
- * Keys that only this member has. They are after all keys of the state, so snapshots don't contain them. They
- * are written together with the state.
- */
-export const LOCAL_PREFIX = '~/'
 
 /** A key as text with one character for each byte. Texts compare and sort exactly as the bytes do. */
 export type KeyText = string

@@ -28,10 +28,10 @@ import {
   type StateMark,
 } from './codec.js'
 import { COMMAND_NUMBERS } from './command-numbers.js'
-import { schemaAfter } from './commands.js'
+import { requiredLevel } from './feature-level.js'
 import { GenerationInstall } from './install.js'
 import { bytesOfKey, type KeyText, keyAfter, STATE_RANGE } from './keys.js'
-import { bootMark, checkSchema, MARK_KEY, markAt } from './mark.js'
+import { bootMark, checkLevel, MARK_KEY, markAt } from './mark.js'
 import { mergeRows, Overlay } from './overlay.js'
 import { StoredSnapshot } from './snapshot.js'
 import type { StateGeneration, StateStore, StoreWrite } from './state-store.js'
@@ -184,7 +184,7 @@ export class MetadataMachine implements StateMachine, View {
     const stored = store.get(MARK_KEY)
     if (stored !== undefined) {
       const mark = decodeMark(checkedValue(MARK_KEY, stored))
-      checkSchema(mark)
+      checkLevel(mark)
       return mark
     }
     const cursor = store.cursor(STATE_RANGE)
@@ -353,9 +353,9 @@ export class MetadataMachine implements StateMachine, View {
       proposal,
     })
     this.#overlay.add(writes)
-    const schema = Math.max(mark.schema, schemaAfter(proposal))
+    const level = Math.max(mark.level, requiredLevel(proposal))
     const unconfirmedMs = timeMs - (confirmedMs ?? timeMs)
-    this.#mark = markAt({ ...mark, schema, unconfirmedMs }, index, term, timeMs)
+    this.#mark = markAt({ ...mark, level, unconfirmedMs }, index, term, timeMs)
     this.#components.feed?.add(changes)
     if (this.#appliedListeners.size > 0) {
       for (const key of writes.keys()) keys.push(key)

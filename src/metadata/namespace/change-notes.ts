@@ -1,10 +1,6 @@
-/**
- * Notes about entries that were added or moved, with which `undo` finds them. Each member writes them while it
- * applies commands. They don't belong to the replicated state: snapshots don't contain them, and no command
- * may depend on them.
- */
+/** Notes about entries that were added or moved, with which `undo` finds them. */
 import type { AbortOptions } from '../../base/index.js'
-import { keyOf, LOCAL_PREFIX, rangeOf } from '../machine/keys.js'
+import { keyOf, PREFIX, rangeOf } from '../machine/keys.js'
 import {
   type PackedReader,
   type PackedWriter,
@@ -49,14 +45,14 @@ export function identityOf(entry: NamespaceEntry): number {
   return entry.kind === 'file' ? (entry.origin?.index ?? entry.version) : entry.version
 }
 
-export const NOTES_KEPT_KEY = keyOf(LOCAL_PREFIX, 'notes')
+export const NOTES_KEPT_KEY = keyOf(PREFIX.meta, 'notes')
 
 export function noteKey(number: number) {
-  return keyOf(LOCAL_PREFIX, 'n/', number)
+  return keyOf(PREFIX.notes, number)
 }
 
 export function irreversibleKey(by: string) {
-  return keyOf(LOCAL_PREFIX, 'i/', by)
+  return keyOf(PREFIX.irreversible, by)
 }
 
 export const LOG_INDEX: RecordCodec<number> = {
@@ -130,12 +126,12 @@ function readNote(from: PackedReader): ChangeNote {
   return { ...head, added, ...movedFrom }
 }
 
-/** The notes that this member has, in pages, the newest first. */
+/** All notes in pages, the newest first. */
 export async function* changeNotes(
   view: View,
   options: AbortOptions = {},
 ): AsyncGenerator<ChangeNote[]> {
-  const range = { ...rangeOf(LOCAL_PREFIX, 'n/'), reverse: true }
+  const range = { ...rangeOf(PREFIX.notes), reverse: true }
   for await (const rows of view.range(range, options)) {
     yield rows.map(([, value]) => NOTES.decode(value))
   }

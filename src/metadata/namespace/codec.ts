@@ -11,6 +11,7 @@ import {
   unreadable,
 } from '../machine/packed.js'
 import type { RecordCodec } from '../machine/state-value.js'
+import { flags, flagsOf } from './commands/fields.js'
 import { DETAILS_BYTES_MAX, LATER_MARKERS_MAX, USER_ATTRIBUTES_BYTES_MAX } from './limits.js'
 import type {
   Attributes,
@@ -21,7 +22,6 @@ import type {
   FolderQuota,
   NamespaceEntry,
   NamespaceTotals,
-  Origin,
   PastVersion,
   UploadRecord,
   UserAttributes,
@@ -29,173 +29,125 @@ import type {
 
 /** The first byte of every record except entries. A changed layout gets a new number. */
 const LAYOUT = 1
-/** A directory with `user.*` attributes. */
-const LAYOUT_WITH_USER_ATTRIBUTES = 2
-/** An implicit directory. It never has `user.*` attributes. */
-const LAYOUT_IMPLICIT = 3
 
-/** The first byte of an entry: its kind, which also determines its layout. */
-const FILE = 1
-const SYMLINK = 2
-const DIRECTORY = 3
-/** A file with its own policy. {@link FILE} has none. */
-const FILE_WITH_POLICY = 4
-/** A file with its own policy, and with its origin. */
-const FILE_WITH_ORIGIN = 5
-/** Like {@link FILE_WITH_ORIGIN}. The policy is that of the folder. */
-const FILE_INHERITING = 6
-/** The same without an origin. */
-const FILE_INHERITING_ONLY = 7
-
-/** Added to the kind of an entry that expires. The time follows. */
-const EXPIRES = 0x40
-/** Added to the kind of a file with details. They follow, after the time of {@link EXPIRES}. */
-const DETAILED = 0x20
-/** Added to the kind of a file or symlink with `user.*` attributes. They follow, after the details. */
-const HAS_USER_ATTRIBUTES = 0x80
+/** The first byte of an entry is its position here, from 1. */
+const KINDS = ['file', 'symlink', 'directory'] as const
 
 const ATTRIBUTES_BYTES = 20
-/** Kind, attributes, time of change, version. */
-const ENTRY_HEAD_BYTES = 1 + ATTRIBUTES_BYTES + 8 + 8
+/** Kind, flags, expiry, attributes, time of change, version. */
+const ENTRY_HEAD_BYTES = 2 + 8 + ATTRIBUTES_BYTES + 8 + 8
 /** UTF-8 needs at most three bytes for each UTF-16 code unit. */
 const CHAR_BYTES_MAX = 3
 
 export const ENTRIES: RecordCodec<NamespaceEntry> = {
-  encode: (entry, into) => {
-    const { expiresAtMs } = entry
-    const details = entry.kind === 'file' ? entry.details : undefined
-    const user = entry.kind === 'directory' ? undefined : entry.attributes.user
-    const flags =
-      (expiresAtMs === undefined ? 0 : EXPIRES) |
-      (details === undefined ? 0 : DETAILED) |
-      (user === undefined ? 0 : HAS_USER_ATTRIBUTES)
-    into.u8(layoutOf(entry) | flags)
-    if (expiresAtMs !== undefined) into.u64(expiresAtMs)
-    if (details !== undefined) {
-      into.length(details.byteLength)
-      into.bytes(details)
-    }
-    if (user !== undefined) writeUserAttributes(into, user)
-    if (entry.kind === 'directory') {
-      into.u64(entry.directoryId)
-      return
-    }
-    writeAttributes(into, entry.attributes)
-    into.i64(entry.ctimeNs)
-    into.u64(entry.version)
-    if (entry.kind === 'symlink') {
-      into.lastText(entry.target)
-    } else {
-      into.u64(entry.sizeBytes)
-      into.bytes(entry.fileId)
-      if (entry.origin !== undefined) {
-        into.u64(entry.origin.index)
-        into.u64(entry.origin.timeMs)
-        into.text(entry.origin.by)
-      }
-      if (entry.policy !== undefined) into.lastText(entry.policy)
-    }
-  },
+  encode: writeEntry,
   decode: (bytes) => readRecord('entry', bytes, readEntry),
   bytesMax: (entry) => {
-    if (entry.kind === 'directory') return 9 + 8
-    const text = entry.kind === 'file' ? (entry.policy ?? '') : entry.target
-    const rest = entry.kind === 'file' ? 8 + CID_BYTES + 5 + (entry.details?.byteLength ?? 0) : 0
-    const origin = entry.kind === 'file' && entry.origin ? 16 + textBytesMax(entry.origin.by) : 0
-    const user = userAttributesBytesMax(entry.attributes)
-    return ENTRY_HEAD_BYTES + 8 + rest + origin + user + CHAR_BYTES_MAX * text.length
+    if (entry.kind === 'directory') return 18
+    const common = ENTRY_HEAD_BYTES + userAttributesBytesMax(entry.attributes)
+    if (entry.kind === 'symlink') return common + CHAR_BYTES_MAX * entry.target.length
+    const origin = entry.origin ? 16 + textBytesMax(entry.origin.by) : 0
+    const details = 4 + (entry.details?.byteLength ?? 0)
+    return common + 8 + CID_BYTES + origin + details + CHAR_BYTES_MAX * entry.policy.length
   },
 }
 
-/** Invariant: an entry with an origin also has its own policy. */
-function layoutOf(entry: NamespaceEntry): number {
-  if (entry.kind !== 'file') return entry.kind === 'directory' ? DIRECTORY : SYMLINK
-  const { policy, origin, isInherited } = entry
-  if (isInherited) return origin === undefined ? FILE_INHERITING_ONLY : FILE_INHERITING
-  if (origin !== undefined) return FILE_WITH_ORIGIN
-  return policy === undefined ? FILE : FILE_WITH_POLICY
+function writeEntry(entry: NamespaceEntry, into: PackedWriter): void {
+  const { expiresAtMs } = entry
+  const user = entry.kind === 'directory' ? undefined : entry.attributes.user
+  const { origin, details, isInherited }: Partial<FileEntry> = entry.kind === 'file' ? entry : {}
+  into.u8(KINDS.indexOf(entry.kind) + 1)
+  into.u8(flags(expiresAtMs !== undefined, !!user, !!origin, !!details, !!isInherited))
+  if (expiresAtMs !== undefined) into.u64(expiresAtMs)
+  if (entry.kind === 'directory') {
+    into.u64(entry.directoryId)
+    return
+  }
+  writeAttributes(into, entry.attributes)
+  if (user) writeUserAttributes(into, user)
+  into.i64(entry.ctimeNs)
+  into.u64(entry.version)
+  if (entry.kind === 'symlink') {
+    into.lastText(entry.target)
+    return
+  }
+  into.u64(entry.sizeBytes)
+  into.bytes(entry.fileId)
+  if (origin) {
+    into.u64(origin.index)
+    into.u64(origin.timeMs)
+    into.text(origin.by)
+  }
+  if (details) writeDetails(into, details)
+  into.lastText(entry.policy)
 }
 
 function readEntry(from: PackedReader): NamespaceEntry {
-  const bits = from.u8()
-  const kind = bits & ~(EXPIRES | DETAILED | HAS_USER_ATTRIBUTES)
-  if (kind === bits) return readPlainEntry(from, bits)
-  const expiresAtMs = bits & EXPIRES ? from.u64() : undefined
-  const details = bits & DETAILED ? from.bytes(from.length(DETAILS_BYTES_MAX)) : undefined
-  const user = bits & HAS_USER_ATTRIBUTES ? readUserAttributes(from) : undefined
-  const entry = readPlainEntry(from, kind)
+  const number = from.u8()
+  const kind = KINDS[number - 1]
+  if (kind === undefined) throw unreadable(`unknown kind ${number}`)
+  const bits = flagsOf(from, kind === 'file' ? 5 : kind === 'symlink' ? 2 : 1)
+  const expiresAtMs = bits & 1 ? from.u64() : undefined
+  const entry = readEntryOfKind(from, kind, bits)
   if (expiresAtMs !== undefined) entry.expiresAtMs = expiresAtMs
-  if (details !== undefined) {
-    if (entry.kind !== 'file') throw unreadable(`details of a ${entry.kind}`)
-    entry.details = details
-  }
-  if (user !== undefined) {
-    if (entry.kind === 'directory') throw unreadable('attributes of a directory in its entry')
-    entry.attributes = { ...entry.attributes, user }
-  }
   return entry
 }
 
-function readPlainEntry(from: PackedReader, kind: number): NamespaceEntry {
-  if (kind === DIRECTORY) return { kind: 'directory', directoryId: from.u64() }
-  if (kind < FILE || kind > FILE_INHERITING_ONLY) throw unreadable(`unknown kind ${kind}`)
+function readEntryOfKind(
+  from: PackedReader,
+  kind: NamespaceEntry['kind'],
+  bits: number,
+): NamespaceEntry {
+  if (kind === 'directory') return { kind, directoryId: from.u64() }
   const attributes = readAttributes(from)
+  if (bits & 2) attributes.user = readUserAttributes(from)
   const ctimeNs = from.i64()
   const version = from.u64()
-  if (kind === SYMLINK) {
-    return { kind: 'symlink', target: from.lastText(), attributes, ctimeNs, version }
-  }
+  if (kind === 'symlink') return { kind, target: from.lastText(), attributes, ctimeNs, version }
   const sizeBytes = from.u64()
   const fileId = from.bytes(CID_BYTES)
-  const file: FileEntry = { kind: 'file', sizeBytes, fileId, attributes, ctimeNs, version }
-  if (kind === FILE_WITH_ORIGIN || kind === FILE_INHERITING) file.origin = readOrigin(from)
-  if (kind >= FILE_INHERITING) file.isInherited = true
-  if (kind !== FILE) file.policy = from.lastText()
+  const file: FileEntry = { kind, sizeBytes, fileId, attributes, ctimeNs, version, policy: '' }
+  if (bits & 4) file.origin = { index: from.u64(), timeMs: from.u64(), by: from.text() }
+  if (bits & 8) file.details = readDetails(from)
+  if (bits & 16) file.isInherited = true
+  file.policy = from.lastText()
   return file
 }
 
-function readOrigin(from: PackedReader): Origin {
-  const [index, timeMs] = [from.u64(), from.u64()]
-  return { by: from.text(), index, timeMs }
-}
-
-/** Added to the layout of a directory. */
-const HAS_HOLD = 64
-
 export const DIRECTORIES: RecordCodec<DirectoryRecord> = {
   encode: (record, into) => {
-    const { hold } = record
+    const { hold, isImplicit = false } = record
     const { user } = record.attributes
-    const plain = record.isImplicit ? LAYOUT_IMPLICIT : LAYOUT
-    into.u8((user === undefined ? plain : LAYOUT_WITH_USER_ATTRIBUTES) | (hold ? HAS_HOLD : 0))
-    if (hold) for (const timeMs of [hold.untilMs, hold.latestMs]) into.u64(timeMs)
+    into.u8(LAYOUT)
+    into.u8(flags(isImplicit, !!user, !!hold))
     into.u64(record.parentId)
     into.u64(record.entries)
     writeAttributes(into, record.attributes)
-    if (user !== undefined) writeUserAttributes(into, user)
+    if (user) writeUserAttributes(into, user)
     into.i64(record.ctimeNs)
     into.u64(record.version)
+    if (hold) for (const timeMs of [hold.untilMs, hold.latestMs]) into.u64(timeMs)
     into.lastText(record.name)
   },
   decode: (bytes) => readRecord('directory', bytes, readDirectory),
   bytesMax: ({ name, attributes }) =>
-    49 + ATTRIBUTES_BYTES + userAttributesBytesMax(attributes) + CHAR_BYTES_MAX * name.length,
+    50 + ATTRIBUTES_BYTES + userAttributesBytesMax(attributes) + CHAR_BYTES_MAX * name.length,
 }
 
 function readDirectory(from: PackedReader): DirectoryRecord {
-  const first = from.u8()
-  const layout = first & ~HAS_HOLD
-  if (layout < LAYOUT || layout > LAYOUT_IMPLICIT) throw unreadable(`unknown layout ${layout}`)
-  const held = first & HAS_HOLD ? { hold: { untilMs: from.u64(), latestMs: from.u64() } } : {}
+  checkLayout(from, LAYOUT)
+  const bits = flagsOf(from, 3)
   const parentId = from.u64()
   const entries = from.u64()
-  const plain = readAttributes(from)
-  const attributes =
-    layout === LAYOUT_WITH_USER_ATTRIBUTES ? { ...plain, user: readUserAttributes(from) } : plain
+  const attributes = readAttributes(from)
+  if (bits & 2) attributes.user = readUserAttributes(from)
   const ctimeNs = from.i64()
   const version = from.u64()
-  const record = { parentId, name: from.lastText(), entries, attributes, ctimeNs, version, ...held }
-  return layout === LAYOUT_IMPLICIT ? { ...record, isImplicit: true } : record
+  const record: DirectoryRecord = { parentId, name: '', entries, attributes, ctimeNs, version }
+  if (bits & 1) record.isImplicit = true
+  if (bits & 4) record.hold = { untilMs: from.u64(), latestMs: from.u64() }
+  record.name = from.lastText()
+  return record
 }
 
 export const UPLOADS: RecordCodec<UploadRecord> = {
@@ -415,6 +367,15 @@ export function writeAttributes(into: PackedWriter, attributes: Attributes): voi
 
 export function readAttributes(from: PackedReader): Attributes {
   return { mode: from.u32(), uid: from.u32(), gid: from.u32(), mtimeNs: from.i64() }
+}
+
+export function writeDetails(into: PackedWriter, details: Uint8Array): void {
+  into.length(details.byteLength)
+  into.bytes(details)
+}
+
+export function readDetails(from: PackedReader): Uint8Array {
+  return from.bytes(from.length(DETAILS_BYTES_MAX))
 }
 
 function writeUserAttributes(into: PackedWriter, user: UserAttributes): void {

@@ -42,6 +42,6 @@ export function folderPolicy(state: Getter, id: DirectoryId): FolderPolicy {
 export function inheritsPolicy({
   policy,
   isInherited = false,
-}: Pick<FileEntry, 'policy' | 'isInherited'>): boolean {
+}: Partial<Pick<FileEntry, 'policy' | 'isInherited'>>): boolean {
   return isInherited || policy === DEFAULT_POLICY
 }

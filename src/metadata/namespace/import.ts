@@ -7,7 +7,7 @@ import { BUCKET_PATH, isBucketName, S3_UPLOADS_FOLDER } from './bucket-names.js'
 import { DEFAULT_POLICY } from './folder-policies.js'
 import { clusterPins } from './pins.js'
 import { PutBatch } from './put-batch.js'
-import { type EntryInfo, policyOfEntry, statEntry, walkEntries } from './reads.js'
+import { type EntryInfo, statEntry, walkEntries } from './reads.js'
 import { type Place, type PutContent, type PutItem, ROOT_DIRECTORY } from './types.js'
 
 const UPLOAD_TTL_MS = 24 * 3600 * 1000
@@ -116,15 +116,8 @@ async function copy(
    */
   const made: PutItem[] = []
   const batch = new PutBatch(async (items) => {
-    const hasDetails = items.some(({ content }) => content.kind === 'file' && content.details)
     const result = await into.execute(
-      {
-        type: hasDetails ? 'putObject' : 'put',
-        uploadId,
-        items,
-        closes: false,
-        copies: DEFAULT_COPIES,
-      },
+      { type: 'put', uploadId, items, closes: false, copies: DEFAULT_COPIES },
       options,
     )
     for (const [i, outcome] of result.items.entries()) {
@@ -154,7 +147,7 @@ async function copy(
       // Buckets are always at the top.
       const above = isBucketName(path[0]) ? [] : names
       const place = { directoryId: ROOT_DIRECTORY, names: [...above, ...path] }
-      const item = itemOf(from, info, place)
+      const item = itemOf(info, place)
       if (info.kind === 'file') files++
       if (item.content.kind !== 'file' || isStored(item.content.fileId)) {
         await batch.add(item)
@@ -171,17 +164,17 @@ async function copy(
   return { files }
 }
 
-function itemOf(from: View, info: EntryInfo, place: Place): PutItem {
+function itemOf(info: EntryInfo, place: Place): PutItem {
   const { attributes, kind } = info
   const common = { place, attributes, ...(kind !== 'directory' && { expected: 0 }) }
-  return { ...common, content: putContentOf(from, info) }
+  return { ...common, content: putContentOf(info) }
 }
 
-function putContentOf(from: View, info: EntryInfo): PutContent {
+function putContentOf(info: EntryInfo): PutContent {
   const { kind, fileId, sizeBytes, target = '', details } = info
   if (kind === 'directory') return { kind }
   if (kind === 'symlink' || fileId === undefined) return { kind: 'symlink', target }
-  const file = { kind, fileId, sizeBytes, policy: policyOfEntry(from, info) || DEFAULT_POLICY }
+  const file = { kind, fileId, sizeBytes, policy: info.policy || DEFAULT_POLICY }
   return details === undefined ? file : { ...file, details }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Runs on the leader: removes expired entries, deletes the entries of removed directories, closes expired
- * uploads, deletes locks of former nodes, drops old past versions, and gives numbered extents to contents that older programs wrote.
+ * uploads, deletes locks of former nodes, and drops old past versions.
  */
 import {
   type AbortOptions,
@@ -13,7 +13,6 @@ import {
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type Authority, isLeading } from '../authority/authority.js'
-import { NUMBERED_CONTENTS_MAX, unnumberedContents } from '../contents/index.js'
 import { isRetained, retainedBlocks } from '../history/retention.js'
 import { abandonedLocks } from '../locks/reads.js'
 import { bytesOfKey, type KeyText } from '../machine/keys.js'
@@ -47,7 +46,6 @@ export class NamespaceJanitor implements Part {
   readonly #components: NamespaceJanitorComponents
   readonly #pruning: PacedWorker
   readonly #sweeping: PacedWorker
-  readonly #numbering: PacedWorker
   readonly #dropping: PacedWorker
   readonly #expiring: PacedWorker
   /** When the expiries were set that are younger than an unconfirmed jump of the clock, by their keys. */
@@ -69,11 +67,6 @@ export class NamespaceJanitor implements Part {
       retryMinMs: INTERVAL_MS,
       onError: report('close expired uploads'),
     })
-    this.#numbering = new PacedWorker(components, (signal) => this.#number({ signal }), {
-      name: 'content-numbering',
-      share: PRUNE_SHARE,
-      onError: report('convert the records of contents'),
-    })
     this.#dropping = new PacedWorker(components, (signal) => this.#drop({ signal }), {
       name: 'version-expiry',
       share: PRUNE_SHARE,
@@ -90,7 +83,6 @@ export class NamespaceJanitor implements Part {
     const { authority } = this.#components
     const offChange = authority.onChange(() => {
       this.#pruning.wake()
-      this.#numbering.wake()
       this.#expiring.wake()
     })
     const offApplied = authority.onApplied((keys, state) => {
@@ -105,21 +97,19 @@ export class NamespaceJanitor implements Part {
     }
     this.#pruning.start()
     this.#sweeping.start(INTERVAL_MS)
-    this.#numbering.start()
     this.#dropping.start(INTERVAL_MS)
     this.#expiring.start()
   }
 
   async stop(): Promise<void> {
     this.#unhook()
-    const workers = [this.#pruning, this.#sweeping, this.#numbering, this.#dropping, this.#expiring]
+    const workers = [this.#pruning, this.#sweeping, this.#dropping, this.#expiring]
     await Promise.all(workers.map((worker) => worker.stop()))
   }
 
-  /** Resolves when this node, if it is the leader, has no directory left to prune, and nothing to convert. */
+  /** Resolves when this node, if it is the leader, has no directory left to prune. */
   async settled(options: AbortOptions = {}): Promise<void> {
     await this.#pruning.settled(options)
-    await this.#numbering.settled(options)
   }
 
   async #prune(options: { signal: AbortSignal }): Promise<number | undefined> {
@@ -143,16 +133,6 @@ export class NamespaceJanitor implements Part {
       }
     }
     return done ? 0 : undefined
-  }
-
-  async #number(options: { signal: AbortSignal }): Promise<number | undefined> {
-    const { authority } = this.#components
-    if (!isLeading(authority)) return undefined
-    const view = await authority.read({ stale: true })
-    const fileIds = await unnumberedContents(view, NUMBERED_CONTENTS_MAX, options)
-    if (fileIds.length === 0) return undefined
-    const { numbered } = await authority.execute({ type: 'numberExtents', fileIds }, options)
-    return numbered > 0 ? 0 : undefined
   }
 
   /** Drops expired past versions, the oldest first. Versions whose content a kept block needs stay longer. */

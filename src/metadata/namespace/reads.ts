@@ -1,6 +1,6 @@
 /** Functions that read the namespace from a view of the state. */
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
-import { contentOf, type FileId } from '../contents/index.js'
+import type { FileId } from '../contents/index.js'
 import { type KeyText, textOfKey } from '../machine/keys.js'
 import type { Getter, PageRange, View } from '../machine/view.js'
 import { CHANGED_FOLDER, ENTRIES, FOLDER_POLICIES, UPLOADS } from './codec.js'
@@ -51,11 +51,11 @@ export interface EntryInfo {
   /** 0 for directories and symlinks. */
   sizeBytes: number
   fileId?: FileId
-  /** Only for a file that has its own policy; see {@link policyOfEntry}. */
+  /** Only for a file. */
   policy?: string
   /** Whether this is the policy of the folder. */
   isInherited?: boolean
-  /** The node that put the content at this path, and the time. Missing for entries of older programs. */
+  /** The node that put the content at this path, and the time. Missing if the put named no author. */
   origin?: Origin
   target?: string
   directoryId?: DirectoryId
@@ -215,15 +215,6 @@ export async function* walkEntries(
   }
 }
 
-/** The policy of a file: its own, or the common policy of all entries of this content that have none. */
-export function policyOfEntry(
-  state: Getter,
-  { fileId, policy }: Pick<EntryInfo, 'fileId' | 'policy'>,
-): string {
-  if (fileId === undefined) return ''
-  return policy ?? contentOf(state, fileId)?.unmarkedPolicy ?? ''
-}
-
 /**
  * The policy of a file, or the one that new files in a folder get.
  *
@@ -234,12 +225,12 @@ export function policyAt(state: Getter, place: Place): { policy: string; from?: 
   const tree = namespaceTree(state)
   if (info.kind === 'symlink') return { policy: '' }
   if (info.kind === 'file' && !inheritsPolicy(info)) {
-    return { policy: policyOfEntry(state, info), from: pathOf(tree, place) }
+    return { policy: info.policy!, from: pathOf(tree, place) }
   }
   const { policy, from } = folderPolicy(state, info.directoryId ?? spotAt(tree, place).directoryId)
   const path = from === undefined ? undefined : pathAt(state, { directoryId: from, names: [] })
   return {
-    policy: info.kind === 'file' ? policyOfEntry(state, info) : policy,
+    policy: info.policy ?? policy,
     ...(path !== undefined && { from: path }),
   }
 }

@@ -42,11 +42,10 @@ export interface FileEntry {
   kind: 'file'
   fileId: FileId
   sizeBytes: number
-  /** Missing in entries written by version 1 of `put`: the content's record then has the policy. */
-  policy?: string
+  policy: string
   /** True if the policy is that of the folder. A file with the policy `default` has it because no folder has another. */
   isInherited?: boolean
-  /** Missing in entries that versions 1 to 3 of `put` wrote. */
+  /** Missing if the put named no author. */
   origin?: Origin
   /** The headers, tags, checksum and lock of an object of S3, encoded. The state machine reads only the lock. */
   details?: Uint8Array
@@ -201,7 +200,7 @@ export interface PutFile {
   policy: string
   /** For each extent of the file, the position of its holders in `placements`. @default 0 for all */
   extents?: readonly number[]
-  /** Only `putObject` can set it. */
+  /** Makes the file an object of S3. The parents that its item creates are implicit. */
   details?: Uint8Array
   /** Set if the holders have only this patch. Only `putPatched` can set it. */
   parts?: PatchedParts
@@ -222,6 +221,8 @@ export interface PutItem {
   expected?: Expected
   /** Creates missing parent directories. */
   parents?: boolean
+  /** The parents that are created end with their last key of S3. See `DirectoryRecord`. */
+  hasImplicitParents?: boolean
   /** Milliseconds after which the entry expires. A directory that exists already stays as it is. */
   ttlMs?: number
 }

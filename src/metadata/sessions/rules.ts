@@ -2,7 +2,7 @@
 import { crc32c } from '../../base/index.js'
 import { encodeOutcome, type Proposal, SESSIONS } from '../machine/codec.js'
 import type { Draft } from '../machine/draft.js'
-import { type KeyText, keyOf, PREFIX } from '../machine/keys.js'
+import { type KeyText, keyOf, PREFIX, writeU32 } from '../machine/keys.js'
 
 /** The most unanswered commands of one session. Limits the number of stored answers. */
 export const SESSION_WINDOW = 4096
@@ -10,12 +10,8 @@ export const SESSION_WINDOW = 4096
 /** An unused session is deleted after this time, which is much longer than any retry. */
 export const SESSION_TTL_MS = 3_600_000
 
-/**
- * A stored answer begins with this byte, which is no status of an outcome, and the checksum of its
- * command. Answers that earlier versions stored have neither.
- */
-const CHECKED = 0xff
-const HEAD_BYTES = 5
+/** A stored answer begins with the checksum of its command. */
+const HEAD_BYTES = 4
 
 export function sessionKey(session: number): KeyText {
   return keyOf(PREFIX.sessions, session)
@@ -51,7 +47,7 @@ export function claim(view: Draft, proposal: Proposal, timeMs: number): Uint8Arr
   view.putRecord(key, used, SESSIONS)
   // After retries, numbers can arrive out of order: a number below the highest may still be new.
   const stored = seq <= highest ? view.get(outcomeKey(session, seq))?.bytes : undefined
-  if (stored?.[0] !== CHECKED) return stored
+  if (stored === undefined) return undefined
   // A resumed snapshot of a virtual machine uses its numbers again, for other commands.
   const isSame = Buffer.compare(stored.subarray(0, HEAD_BYTES), headOf(proposal, 0)) === 0
   return isSame ? stored.subarray(HEAD_BYTES) : encodeOutcome({ status: 'forgotten' })
@@ -67,7 +63,6 @@ export function remember(view: Draft, proposal: Proposal, outcome: Uint8Array): 
 function headOf({ tag, body }: Proposal, roomBytes: number): Uint8Array {
   const checksum = body.byteLength === 0 ? tag : crc32c(body, tag)
   const bytes = new Uint8Array(HEAD_BYTES + roomBytes)
-  bytes[0] = CHECKED
-  for (let at = 1; at < HEAD_BYTES; at++) bytes[at] = checksum >>> (8 * (HEAD_BYTES - 1 - at))
+  writeU32(bytes, 0, checksum)
   return bytes
 }

@@ -30,7 +30,7 @@ import {
 } from '../machine/packed.js'
 import { encodeRecord, type RecordCodec } from '../machine/state-value.js'
 import type { Getter } from '../machine/view.js'
-import { NOTES, NOTES_KEPT, NOTES_KEPT_KEY, noteKey } from '../namespace/change-notes.js'
+import { NOTES } from '../namespace/change-notes.js'
 import { DIRECTORIES, ENTRIES, PAST_VERSIONS, UPLOADS } from '../namespace/codec.js'
 import { entryDirectoryOf, entryNameOf, expiryKey, TOTALS_KEY } from '../namespace/keys.js'
 import { UPLOAD_TTL_MS_MAX } from '../namespace/limits.js'
@@ -206,6 +206,7 @@ export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
     entry: entryOf(dates, version.entry),
     endedAtMs: dates.past(version.endedAtMs),
   })),
+  [PREFIX.notes]: withCodec(NOTES, (dates, note) => ({ ...note, timeMs: dates.past(note.timeMs) })),
   [CLUSTER_KEY]: (dates, bytes) => {
     const cluster = decodeCluster(bytes)
     return encodeCluster({ ...cluster, createdAtMs: dates.past(cluster.createdAtMs) })
@@ -237,22 +238,10 @@ const correctTime = defineCommand<CorrectTimeCommand, Record<never, never>>({
   apply: ({ view, timeMs }, { shiftMs, notBeforeMs }) => {
     const correction = { shiftMs, notBeforeMs, atMs: timeMs }
     view.putRecord(CORRECTION_KEY, correction, CORRECTION)
-    correctNotes(view, new Dates(correction, timeMs))
     return {}
   },
   ...NOTHING,
 })
-
-/** Each member has its own notes for `undo`, so the leader can't name them. */
-function correctNotes(view: Draft, dates: Dates): void {
-  const { first = 0, next = 0 } = view.get(NOTES_KEPT_KEY)?.record(NOTES_KEPT) ?? {}
-  for (let number = first; number < next; number++) {
-    const note = view.get(noteKey(number))?.record(NOTES)
-    if (note === undefined) continue
-    const timeMs = dates.past(note.timeMs)
-    if (timeMs !== note.timeMs) view.putRecord(noteKey(number), { ...note, timeMs }, NOTES)
-  }
-}
 
 /** Keys of records without wrong dates are skipped. */
 export interface CorrectDatesCommand {

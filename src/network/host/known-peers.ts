@@ -197,13 +197,7 @@ function decode(peerId: string, value: Uint8Array): KnownPeer | undefined {
   const { addrs, metAtMs, seenAtMs, explicit, name } = fields as Record<string, unknown>
   if (!Array.isArray(addrs) || !addrs.every((addr) => typeof addr === 'string')) return undefined
   if (typeof seenAtMs !== 'number' || typeof explicit !== 'boolean') return undefined
-  const known = {
-    peerId,
-    addrs: addrs as string[],
-    // Earlier versions did not store this field.
-    metAtMs: typeof metAtMs === 'number' ? metAtMs : seenAtMs,
-    seenAtMs,
-    explicit,
-  }
+  if (typeof metAtMs !== 'number') return undefined
+  const known = { peerId, addrs: addrs as string[], metAtMs, seenAtMs, explicit }
   return typeof name === 'string' ? { ...known, name } : known
 }

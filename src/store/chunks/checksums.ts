@@ -7,10 +7,7 @@ export const PART_BYTES = 64 * 1024
 export interface Checksums {
   /** CRC-32C of all bytes. */
   dataCrc: number
-  /**
-   * For each part, the CRC-32 of all bytes up to its end (u32). Empty for a chunk of one part. Older programs wrote the
-   * CRC-32C, and none for the last part, because `dataCrc` is the same.
-   */
+  /** For each part, the CRC-32 of all bytes up to its end (u32). Empty for a chunk of one part. */
   partCrcs: Uint8Array
 }
 
@@ -28,22 +25,13 @@ export function checksums(bytes: Uint8Array): Checksums {
   return { dataCrc, partCrcs }
 }
 
-/**
- * @param bytes whole parts of the chunk, beginning with the part number `first`
- * @param expected of the chunk, which has `sizeBytes`
- */
-export function arePartsIntact(
-  bytes: Uint8Array,
-  first: number,
-  { sizeBytes, dataCrc, partCrcs }: Checksums & { sizeBytes: number },
-): boolean {
+/** @param bytes whole parts of the chunk, beginning with the part number `first` */
+export function arePartsIntact(bytes: Uint8Array, first: number, partCrcs: Uint8Array): boolean {
   const view = new DataView(partCrcs.buffer, partCrcs.byteOffset, partCrcs.length)
-  const isNew = partCrcs.length === 4 * partsOf(sizeBytes)
-  const crcAfter = (part: number) =>
-    4 * part + 4 <= partCrcs.length ? view.getUint32(4 * part) : dataCrc
-  const before = first === 0 ? 0 : crcAfter(first - 1)
-  const crc = (isNew ? crc32 : crc32c)(bytes, before)
-  return crc === crcAfter(first + partsOf(bytes.length) - 1)
+  const last = first + partsOf(bytes.length) - 1
+  if (last < 0 || 4 * last + 4 > partCrcs.length) return false
+  const before = first === 0 ? 0 : view.getUint32(4 * (first - 1))
+  return crc32(bytes, before) === view.getUint32(4 * last)
 }
 
 function partsOf(sizeBytes: number): number {

@@ -59,7 +59,7 @@ export class RecordReader {
     at: Location,
     { offset, length }: PartOfChunk,
   ): Promise<Uint8Array | undefined> {
-    const { partCrcs, dataCrc, sizeBytes } = at
+    const { partCrcs, sizeBytes } = at
     // A wrong manifest may ask for more than there is.
     if (partCrcs === undefined || offset + length > sizeBytes) return undefined
     const first = Math.floor(offset / PART_BYTES)
@@ -68,7 +68,7 @@ export class RecordReader {
     const range = { offset: from, length: to - from }
     const bytes = await this.#databases.log.readPart(digest, at, range)
     if (bytes?.length !== range.length) return undefined
-    if (!arePartsIntact(bytes, first, { sizeBytes, dataCrc, partCrcs })) return undefined
+    if (!arePartsIntact(bytes, first, partCrcs)) return undefined
     return bytes.subarray(offset - from, offset - from + length)
   }
 

@@ -1,13 +1,14 @@
 /** A node's data directory: its layout, its format version, and a lock against a second process. */
 import { chmod, mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import { diskIdOf, eraseDisk, otherDisks } from '../disks/disk-list.js'
 import { makeRoom } from './disk-space.js'
 import { LockFile } from './lock-file.js'
 import { writeFileDurably } from './write-file.js'
 
 const DATA_FORMAT = 1
+const VERSION_TEXT = JSON.stringify({ dataFormat: DATA_FORMAT })
 const EXIT_NO_DATA_DIR = 10
 
 export interface DataDirPaths {
@@ -74,8 +75,8 @@ export class DataDir {
    * Locks the directory for this process until {@link close}.
    *
    * @throws FAILED_PRECONDITION when there is no data directory (exit 10), when another process
-   * uses it (exit 11), when a newer program wrote it, or when the folder holds other files (they
-   * are not touched); DATA_LOSS when its version file is unreadable.
+   * uses it (exit 11), when it has another format, or when the folder holds other files (in both
+   * cases nothing is touched); DATA_LOSS when its version file is unreadable.
    */
   static async open(path: string, { create }: { create: boolean }): Promise<DataDir> {
     const paths = DataDir.pathsOf(path)
@@ -92,13 +93,14 @@ export class DataDir {
           'DATA_LOSS',
           `${paths.version} is missing, although there is data beside it`,
           {
-            hint: `restore it: {"format":${DATA_FORMAT}}`,
+            hint: `restore it: ${VERSION_TEXT}`,
           },
         )
       }
       await refuseForeignFolder(paths.root)
       await makeRoot(paths.root)
     }
+    await DataDir.checkFormat(path)
     const lock = await takeLock(paths)
     try {
       await makeRoom(paths.disk)
@@ -108,6 +110,24 @@ export class DataDir {
       throw error
     }
     return new DataDir(paths, lock)
+  }
+
+  /**
+   * Only reads the version file. One that is missing or damaged passes.
+   *
+   * @throws FAILED_PRECONDITION if a newer program or a development build from before format 1 wrote the directory
+   */
+  static async checkFormat(path: string): Promise<void> {
+    const { root, version } = DataDir.pathsOf(path)
+    const text = await readFile(version, 'utf8').catch(() => '')
+    const format = formatOf(text, 'dataFormat')
+    if (format === undefined && formatOf(text) !== undefined) throw earlierBuild(root)
+    if (format === undefined || format <= DATA_FORMAT) return
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `${version}: format ${format} is newer than ${DATA_FORMAT}, the newest known here`,
+      { hint: 'use the dps-node version that wrote it, or a newer one' },
+    )
   }
 
   /** Process id of another process that uses the directory. */
@@ -250,28 +270,32 @@ async function checkVersion({ version }: DataDirPaths, create: boolean): Promise
     throw error
   })
   if (text === undefined) {
-    await writeFileDurably(version, `${JSON.stringify({ format: DATA_FORMAT })}\n`)
+    await writeFileDurably(version, `${VERSION_TEXT}\n`)
     return
   }
-  const format = formatOf(text)
-  if (format === undefined) {
+  if (formatOf(text, 'dataFormat') === undefined) {
     throw new DpsError('DATA_LOSS', `${version} is damaged`, {
-      hint: `restore it: {"format":${DATA_FORMAT}}`,
+      hint: `restore it: ${VERSION_TEXT}`,
     })
-  }
-  if (format > DATA_FORMAT) {
-    throw new DpsError(
-      'FAILED_PRECONDITION',
-      `${version}: format ${format} is newer than ${DATA_FORMAT}, the newest known here`,
-      { hint: 'use the dps-node version that wrote it, or a newer one' },
-    )
   }
 }
 
+/** Those builds wrote `{"format":1}`. With another name for the number, each side refuses the directories of the other. */
+function earlierBuild(root: string): DpsError {
+  const get = `node bin/dps-node.cjs get / -o OUT --data-dir ${shellWord(root)}`
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    `${root} was written by a development build from before format ${DATA_FORMAT}; nothing in it was changed`,
+    {
+      hint: `put its files into a new data directory. To get them out, run in a clone of the project: git checkout 5ca7d905 && npm ci && ${get}`,
+    },
+  )
+}
+
 /** Reads the format number from a marker file's JSON. Returns `undefined` when it is unreadable. */
-export function formatOf(text: string): number | undefined {
+export function formatOf(text: string, field = 'format'): number | undefined {
   try {
-    const { format } = JSON.parse(text) as { format?: unknown }
+    const format = (JSON.parse(text) as Record<string, unknown>)[field]
     return Number.isSafeInteger(format) ? (format as number) : undefined
   } catch {
     return undefined

@@ -30,7 +30,7 @@ export interface PublicContentsInit {
   log: Log
 }
 
-/** Present when the counts were once made from all roots. Older data directories don't have it. */
+/** Present when the counts were made from all roots. Missing at first, and during a recount. */
 const COUNTED = 'counted'
 /** Delay before the next attempt after a disk error, or when a manifest could not be read. */
 const RETRY_MS = 30_000

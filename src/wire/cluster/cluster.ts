@@ -280,7 +280,7 @@ export namespace JoinRequest {
         }
 
         if ((obj.level != null && obj.level !== 0)) {
-          w.uint32(88)
+          w.uint32(96)
           w.uint32(obj.level)
         }
 
@@ -352,7 +352,7 @@ export namespace JoinRequest {
               obj.capacityBytes = reader.uint64Number()
               break
             }
-            case 11: {
+            case 12: {
               obj.level = reader.uint32()
               break
             }
@@ -453,7 +453,7 @@ export namespace JoinRequest {
               }
               break
             }
-            case 11: {
+            case 12: {
               yield {
                 field: `${prefix}.level`,
                 value: reader.uint32()

@@ -580,13 +580,13 @@ export namespace FeatureLevel {
 }
 
 export interface StateMark {
-  schema: number
   index: number
   term: number
   timeMs: number
   voters: string[]
   learners: string[]
   unconfirmedMs: number
+  level: number
 }
 
 export namespace StateMark {
@@ -597,11 +597,6 @@ export namespace StateMark {
       _codec = message<StateMark>((obj, w, opts = {}) => {
         if (opts.lengthDelimited !== false) {
           w.fork()
-        }
-
-        if ((obj.schema != null && obj.schema !== 0)) {
-          w.uint32(8)
-          w.uint32(obj.schema)
         }
 
         if ((obj.index != null && obj.index !== 0)) {
@@ -638,18 +633,23 @@ export namespace StateMark {
           w.uint64Number(obj.unconfirmedMs)
         }
 
+        if ((obj.level != null && obj.level !== 0)) {
+          w.uint32(64)
+          w.uint32(obj.level)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
-          schema: 0,
           index: 0,
           term: 0,
           timeMs: 0,
           voters: [],
           learners: [],
-          unconfirmedMs: 0
+          unconfirmedMs: 0,
+          level: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -658,10 +658,6 @@ export namespace StateMark {
           const tag = reader.uint32()
 
           switch (tag >>> 3) {
-            case 1: {
-              obj.schema = reader.uint32()
-              break
-            }
             case 2: {
               obj.index = reader.uint64Number()
               break
@@ -694,6 +690,10 @@ export namespace StateMark {
               obj.unconfirmedMs = reader.uint64Number()
               break
             }
+            case 8: {
+              obj.level = reader.uint32()
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -714,13 +714,6 @@ export namespace StateMark {
           const tag = reader.uint32()
 
           switch (tag >>> 3) {
-            case 1: {
-              yield {
-                field: `${prefix}.schema`,
-                value: reader.uint32()
-              }
-              break
-            }
             case 2: {
               yield {
                 field: `${prefix}.index`,
@@ -779,6 +772,13 @@ export namespace StateMark {
               }
               break
             }
+            case 8: {
+              yield {
+                field: `${prefix}.level`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -789,11 +789,6 @@ export namespace StateMark {
     }
 
     return _codec
-  }
-
-  export interface StateMarkSchemaFieldEvent {
-    field: '$.schema'
-    value: number
   }
 
   export interface StateMarkIndexFieldEvent {
@@ -828,6 +823,11 @@ export namespace StateMark {
     value: number
   }
 
+  export interface StateMarkLevelFieldEvent {
+    field: '$.level'
+    value: number
+  }
+
   export function encode (obj: Partial<StateMark>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, StateMark.codec())
   }
@@ -836,7 +836,7 @@ export namespace StateMark {
     return decodeMessage(buf, StateMark.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<StateMark>): Generator<StateMarkSchemaFieldEvent | StateMarkIndexFieldEvent | StateMarkTermFieldEvent | StateMarkTimeMsFieldEvent | StateMarkVotersFieldEvent | StateMarkLearnersFieldEvent | StateMarkUnconfirmedMsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<StateMark>): Generator<StateMarkIndexFieldEvent | StateMarkTermFieldEvent | StateMarkTimeMsFieldEvent | StateMarkVotersFieldEvent | StateMarkLearnersFieldEvent | StateMarkUnconfirmedMsFieldEvent | StateMarkLevelFieldEvent> {
     return streamMessage(buf, StateMark.codec(), opts)
   }
 }
@@ -912,11 +912,6 @@ export namespace SnapshotHead {
     return _codec
   }
 
-  export interface SnapshotHeadMarkSchemaFieldEvent {
-    field: '$.mark.schema'
-    value: number
-  }
-
   export interface SnapshotHeadMarkIndexFieldEvent {
     field: '$.mark.index'
     value: number
@@ -949,6 +944,11 @@ export namespace SnapshotHead {
     value: number
   }
 
+  export interface SnapshotHeadMarkLevelFieldEvent {
+    field: '$.mark.level'
+    value: number
+  }
+
   export function encode (obj: Partial<SnapshotHead>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, SnapshotHead.codec())
   }
@@ -957,7 +957,7 @@ export namespace SnapshotHead {
     return decodeMessage(buf, SnapshotHead.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SnapshotHead>): Generator<SnapshotHeadMarkSchemaFieldEvent | SnapshotHeadMarkIndexFieldEvent | SnapshotHeadMarkTermFieldEvent | SnapshotHeadMarkTimeMsFieldEvent | SnapshotHeadMarkVotersFieldEvent | SnapshotHeadMarkLearnersFieldEvent | SnapshotHeadMarkUnconfirmedMsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SnapshotHead>): Generator<SnapshotHeadMarkIndexFieldEvent | SnapshotHeadMarkTermFieldEvent | SnapshotHeadMarkTimeMsFieldEvent | SnapshotHeadMarkVotersFieldEvent | SnapshotHeadMarkLearnersFieldEvent | SnapshotHeadMarkUnconfirmedMsFieldEvent | SnapshotHeadMarkLevelFieldEvent> {
     return streamMessage(buf, SnapshotHead.codec(), opts)
   }
 }

@@ -44,7 +44,7 @@ const GIVE_UP_MS = 20_000
 const LATE_SHARE = 0.02
 
 export class Consensus {
-  readonly state = NamespaceState.upToDate()
+  readonly state = new NamespaceState()
   readonly log: Entry[] = []
   /** The records of all members. Unlike in a real cluster, they are not part of the state. */
   records: NodeRecord[] = []
@@ -116,7 +116,7 @@ export class Consensus {
 export class Replica {
   readonly #consensus: Consensus
   readonly #peerId: string
-  state = NamespaceState.upToDate()
+  state = new NamespaceState()
   readonly appliedListeners = new Set<AppliedListener>()
   readonly changeListeners = new Set<() => void>()
 

@@ -21,10 +21,6 @@ export interface ClaimContentsCommand {
 
 export const claimContents = contentCommand<ClaimContentsCommand, { looked: number }>({
   type: 'claimContents',
-  // Version 1 skipped extents for which the node was pending.
-  version: 2,
-  leastVersion: () => 1,
-  schemaOf: () => 3,
   encode: ({ peerId, fileIds }) =>
     packed((into) => {
       into.text(peerId)
@@ -40,7 +36,7 @@ export const claimContents = contentCommand<ClaimContentsCommand, { looked: numb
       }
       return { type: 'claimContents', peerId, fileIds }
     }),
-  apply: (draft, { peerId, fileIds }, { commandVersion }) => {
+  apply: (draft, { peerId, fileIds }) => {
     checkHolders(draft.view, [peerId])
     let looked = 0
     for (const fileId of fileIds) {
@@ -51,7 +47,7 @@ export const claimContents = contentCommand<ClaimContentsCommand, { looked: numb
       if (content === undefined || !isNumbered(content)) continue
       addCopies(draft, fileId, content, {
         putter: peerId,
-        isRescue: commandVersion >= 2,
+        isRescue: true,
         copies: copiesWanted(keepingPolicies(content), policiesOf(draft.view)),
       })
     }

@@ -18,7 +18,6 @@ export interface ConfirmExtentsCommand {
 
 export const confirmExtents = contentCommand<ConfirmExtentsCommand, { confirmed: number }>({
   type: 'confirmExtents',
-  schemaOf: () => 3,
   encode: ({ peerId, extents }) =>
     packed((into) => {
       into.text(peerId)

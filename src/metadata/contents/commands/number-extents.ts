@@ -18,7 +18,6 @@ export interface NumberExtentsCommand {
 
 export const numberExtents = contentCommand<NumberExtentsCommand, { numbered: number }>({
   type: 'numberExtents',
-  schemaOf: () => 3,
   encode: ({ fileIds }) =>
     packed((into) => {
       into.length(fileIds.length)

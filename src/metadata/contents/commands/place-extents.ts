@@ -1,8 +1,5 @@
 /** `placeExtents`: the leader changes which nodes must hold these extents. */
-import { COMMAND_NUMBERS } from '../../machine/command-numbers.js'
-import { readFeatureLevel, requiredLevel } from '../../machine/feature-level.js'
 import { packed, readMessage } from '../../machine/packed.js'
-import type { Getter } from '../../machine/view.js'
 import { afterPlacing, afterPlacingSlices, hasRepeatedNode } from '../extents.js'
 import { CHANGED_EXTENTS_MAX, HOLDERS_MAX } from '../limits.js'
 import type { ExtentNumber } from '../types.js'
@@ -13,7 +10,7 @@ export interface ExtentPlacement {
   extent: ExtentNumber
   /** The version of the record from which the leader made its plan. An extent with another version is skipped. */
   version: number
-  /** Peer ids. An erasure coded extent needs one for each slice, in their order; from version 2 on, a node may have several. Holders that are missing here leave once all others are confirmed. */
+  /** Peer ids. An erasure coded extent needs one for each slice, in their order; a node may have several. Holders that are missing here leave once all others are confirmed. */
   holders: readonly string[]
 }
 
@@ -53,22 +50,14 @@ const PLACED = {
     readMessage('result', bytes, (from) => ({ placed: from.u64() })),
 }
 
-/** Whether all members of the cluster know that a node may have several slices of an extent. */
-export function maySlicesShareNodes(state: Getter): boolean {
-  return readFeatureLevel(state) >= requiredLevel({ tag: COMMAND_NUMBERS.placeExtents, version: 2 })
-}
-
 export const placeExtents = contentCommand<PlaceExtentsCommand, { placed: number }>({
   type: 'placeExtents',
-  version: 2,
-  leastVersion: ({ extents }) => (extents.some(({ holders }) => hasRepeatedNode(holders)) ? 2 : 1),
-  schemaOf: () => 3,
   encode: ({ extents }) => encodePlacements(extents),
   decode: (bytes) => ({ type: 'placeExtents', extents: decodePlacements(bytes) }),
-  apply: (draft, { extents }, { commandVersion }) => {
+  apply: (draft, { extents }) => {
     let placed = 0
     for (const { extent, version, holders } of extents) {
-      checkHolders(draft.view, commandVersion < 2 ? holders : [...new Set(holders)])
+      checkHolders(draft.view, [...new Set(holders)])
       const record = draft.findExtent(extent)
       if (record?.version !== version) continue
       if (record.coding === undefined && hasRepeatedNode(holders)) continue
@@ -93,7 +82,6 @@ export interface UnsliceExtentsCommand {
 
 export const unsliceExtents = contentCommand<UnsliceExtentsCommand, { placed: number }>({
   type: 'unsliceExtents',
-  schemaOf: () => 12,
   encode: ({ extents }) => encodePlacements(extents),
   decode: (bytes) => ({ type: 'unsliceExtents', extents: decodePlacements(bytes) }),
   apply: (draft, { extents }) => {

@@ -24,7 +24,6 @@ export interface SetPolicyCommand {
 
 export const setPolicy = contentCommand<SetPolicyCommand, Record<never, never>>({
   type: 'setPolicy',
-  schemaOf: () => 9,
   encode: ({ name, policy }) =>
     packed((into) => {
       into.text(name)
@@ -54,7 +53,6 @@ export interface RemovePolicyCommand {
 
 export const removePolicy = contentCommand<RemovePolicyCommand, Record<never, never>>({
   type: 'removePolicy',
-  schemaOf: () => 9,
   encode: ({ name }) => packed((into) => into.text(name)),
   decode: (bytes) =>
     readMessage('remove policy', bytes, (from) => ({

@@ -14,7 +14,6 @@ export interface SetContentHashCommand {
 
 export const setContentHash = contentCommand<SetContentHashCommand, { isSet: boolean }>({
   type: 'setContentHash',
-  schemaOf: () => 4,
   encode: ({ fileId, sha256 }) =>
     packed((into) => {
       into.bytes(fileId)

@@ -31,7 +31,6 @@ export interface SliceExtentCommand {
 
 export const sliceExtent = contentCommand<SliceExtentCommand, { sliced: boolean }>({
   type: 'sliceExtent',
-  schemaOf: () => 5,
   encode: ({ extent, version, needed, slices }) =>
     packed((into) => {
       into.u64(extent)

@@ -1,6 +1,6 @@
 /** `unconfirmExtents`: a holder reports that it has lost bytes of these extents. */
 import { packed, readMessage } from '../../machine/packed.js'
-import { afterLosing, afterLosingAll } from '../extents.js'
+import { afterLosingAll } from '../extents.js'
 import { CHANGED_EXTENTS_MAX } from '../limits.js'
 import type { ExtentNumber } from '../types.js'
 import { contentCommand } from './define.js'
@@ -18,8 +18,6 @@ export interface UnconfirmExtentsCommand {
 
 export const unconfirmExtents = contentCommand<UnconfirmExtentsCommand, { changed: number }>({
   type: 'unconfirmExtents',
-  version: 2,
-  schemaOf: () => 3,
   encode: ({ peerId, extents }) =>
     packed((into) => {
       into.text(peerId)
@@ -33,13 +31,12 @@ export const unconfirmExtents = contentCommand<UnconfirmExtentsCommand, { change
       for (let left = from.length(CHANGED_EXTENTS_MAX); left > 0; left--) extents.push(from.u64())
       return { type: 'unconfirmExtents', peerId, extents }
     }),
-  apply: (draft, { peerId, extents }, { commandVersion }) => {
+  apply: (draft, { peerId, extents }) => {
     let changed = 0
     for (const extent of extents) {
       const record = draft.findExtent(extent)
       if (record === undefined) continue
-      const holders =
-        commandVersion < 2 ? afterLosing(record.holders, peerId) : afterLosingAll(record, peerId)
+      const holders = afterLosingAll(record, peerId)
       if (holders === record.holders) continue
       draft.setExtent(extent, { ...record, holders })
       changed++

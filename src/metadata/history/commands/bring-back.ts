@@ -29,9 +29,6 @@ export interface BringBackCommand {
 
 export const bringBack = namespaceCommand<BringBackCommand, PutResult>({
   type: 'bringBack',
-  // In version 1 the files had no origin, and so no version id in a bucket.
-  version: 2,
-  schemaOf: () => 6,
   ...PUT_CODEC,
   encode: ({ items, by }) => PUT_CODEC.encode({ type: 'put', items, by, closes: false }),
   decode: (bytes) => {
@@ -70,8 +67,7 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
     }
     // Adds the new reference before the old one is removed, because both may refer to the same content.
     const file = draft.referCopy({ kind: 'file', fileId, sizeBytes, policy, ...common })
-    const origin = draft.commandVersion < 2 ? {} : { origin: originOf(draft, by) }
-    draft.setEntry(directoryId, name, { ...file, ...origin })
+    draft.setEntry(directoryId, name, { ...file, origin: originOf(draft, by) })
   }
   endEntry(draft, spot, { by, isReplaced: true })
   return { version, replaced }

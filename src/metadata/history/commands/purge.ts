@@ -28,9 +28,6 @@ export const PURGE_ITEMS_MAX = 256
 /** @throws FAILED_PRECONDITION if a locked block needs the content */
 export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
   type: 'purge',
-  // Version 1 also recorded a content that other files still had.
-  version: 2,
-  schemaOf: () => 11,
   encode: ({ fileId, entries, versions, by }) =>
     packedBriefly((into) => {
       into.length(fileId.length)
@@ -74,7 +71,7 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
       dropPast(draft, number, past)
     }
     const isGone = !draft.hasContent(fileId)
-    if (isGone || draft.commandVersion < 2) {
+    if (isGone) {
       draft.setRecord(purgeKey(fileId), { timeMs: draft.nowMs, by }, PURGES)
     }
     return { isGone }

@@ -24,8 +24,6 @@ export function historyKeyId(state: Getter): string | undefined {
 export const setHistoryKey = defineCommand<SetHistoryKeyCommand, Record<never, never>>({
   type: 'setHistoryKey',
   tag: COMMAND_NUMBERS.setHistoryKey,
-  // Older programs would store the states without encryption.
-  schemaOf: () => 13,
   encode: ({ id }) => packed((into) => into.bytes(Buffer.from(id, 'hex'))),
   decode: (bytes) =>
     readMessage('set history key', bytes, (from) => ({

@@ -22,7 +22,6 @@ export interface SetRetentionCommand extends RetentionRule {
   lockMs: number
 }
 
-const SCHEMA = 8
 const KEPT_MS_MAX = 100 * 365 * 24 * 3600_000
 /** The periods, as the messages name them. */
 const PERIODS = {
@@ -38,7 +37,6 @@ const RULE = Object.keys(PERIODS) as (keyof RetentionRule)[]
 export const setRetention = defineCommand<SetRetentionCommand, Record<never, never>>({
   type: 'setRetention',
   tag: COMMAND_NUMBERS.setRetention,
-  schemaOf: () => SCHEMA,
   encode: (command) =>
     packed((into) => {
       for (const name of [...RULE, 'lockMs' as const]) into.u64(command[name])
@@ -108,7 +106,6 @@ const REPORT_MS_MAX = 3600_000
 export const countRunning = defineCommand<CountRunningCommand, Record<never, never>>({
   type: 'countRunning',
   tag: COMMAND_NUMBERS.countRunning,
-  schemaOf: () => SCHEMA,
   encode: ({ ranMs }) => packed((into) => into.u64(ranMs)),
   decode: (bytes) =>
     readMessage('count running', bytes, (from) => ({ type: 'countRunning', ranMs: from.u64() })),

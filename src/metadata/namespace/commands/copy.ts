@@ -1,6 +1,12 @@
 /** `copy` gives files another name. Their content isn't copied. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { packedBriefly, readMessage, unreadable } from '../../machine/packed.js'
+import {
+  type PackedReader,
+  type PackedWriter,
+  packedBriefly,
+  readMessage,
+} from '../../machine/packed.js'
+import { readDetails, writeDetails } from '../codec.js'
 import { COPY_ITEMS_MAX } from '../limits.js'
 import {
   type Author,
@@ -21,7 +27,9 @@ import {
   checkNewPlace,
   isDirectory,
   isWithin,
+  makeDirectories,
   makeDirectory,
+  notFile,
   notFound,
   pathOf,
   spotAt,
@@ -32,6 +40,12 @@ export interface CopyItem {
   to: Place
   /** The version of the file at `to`, which is replaced. */
   expected?: Expected
+  /** The version that the entry at `from` must have. */
+  expectedFrom?: Expected
+  /** The copy of a file gets these details of S3 instead of those of the file. */
+  details?: Uint8Array
+  /** Creates the missing parents of the copy, as implicit directories. */
+  parents?: boolean
 }
 
 /** Each item is atomic. A directory is copied without its entries, and must have a new name. */
@@ -43,32 +57,18 @@ export interface CopyCommand {
 
 export const copy = namespaceCommand<CopyCommand, PutResult>({
   type: 'copy',
-  // Version 1 kept no past versions.
-  version: 2,
-  schemaOf: (version) => (version < 2 ? 3 : 6),
   encode: ({ items, by }) =>
     packedBriefly((into) => {
-      into.length(items.length)
-      for (const { from, to, expected } of items) {
-        into.u8(flags(expected !== undefined))
-        writePlace(into, from)
-        writePlace(into, to)
-        if (expected !== undefined) into.u64(expected)
-      }
+      into.u8(flags(by !== undefined))
       if (by !== undefined) into.text(by)
+      into.length(items.length)
+      for (const item of items) writeItem(into, item)
     }),
   decode: (bytes) =>
     readMessage('copy', bytes, (from) => {
-      const items: CopyItem[] = []
-      for (let left = from.length(COPY_ITEMS_MAX); left > 0; left--) {
-        const bits = flagsOf(from, 1)
-        const places = { from: readPlace(from), to: readPlace(from) }
-        items.push({ ...places, ...(bits & 1 && { expected: from.u64() }) })
-      }
-      if (from.left === 0) return { type: 'copy', items }
-      const by = from.text()
-      if (by === '') throw unreadable('it has an empty author')
-      return { type: 'copy', items, by }
+      const by = flagsOf(from, 1) === 1 ? { by: from.text() } : {}
+      const items = Array.from({ length: from.length(COPY_ITEMS_MAX) }, () => readItem(from))
+      return { type: 'copy', items, ...by }
     }),
   encodeResult: PUT_CODEC.encodeResult,
   decodeResult: PUT_CODEC.decodeResult,
@@ -82,15 +82,42 @@ export const copy = namespaceCommand<CopyCommand, PutResult>({
   },
 })
 
-export function copyItem(
+function writeItem(into: PackedWriter, item: CopyItem): void {
+  const { expected, expectedFrom, details, parents = false } = item
+  const given = [expected, expectedFrom, details].map((value) => value !== undefined)
+  into.u8(flags(...given, parents))
+  writePlace(into, item.from)
+  writePlace(into, item.to)
+  if (expected !== undefined) into.u64(expected)
+  if (expectedFrom !== undefined) into.u64(expectedFrom)
+  if (details !== undefined) writeDetails(into, details)
+}
+
+function readItem(from: PackedReader): CopyItem {
+  const bits = flagsOf(from, 4)
+  const item: CopyItem = { from: readPlace(from), to: readPlace(from) }
+  if (bits & 1) item.expected = from.u64()
+  if (bits & 2) item.expectedFrom = from.u64()
+  if (bits & 4) item.details = readDetails(from)
+  if (bits & 8) item.parents = true
+  return item
+}
+
+function copyItem(
   draft: NamespaceDraft,
-  { from, to, expected }: CopyItem,
+  { from, to, expected, expectedFrom, details, parents }: CopyItem,
   by: Author,
 ): EntryChange {
   checkNames(draft, from)
   const { entry } = spotAt(draft, from)
+  checkExpected(draft, from, entry, expectedFrom)
   if (entry === undefined) throw notFound(draft, from)
+  if (details !== undefined && entry.kind !== 'file') throw notFile(draft, from)
   checkNewPlace(draft, to)
+  if (parents) {
+    const above = { ...to, names: to.names.slice(0, -1) }
+    makeDirectories(draft, above, { mode: 0o755, uid: 0, gid: 0, mtimeNs: draft.nowNs }, true)
+  }
   const target = spotAt(draft, to)
   checkExpected(draft, to, target.entry, expected)
   const replaced = target.entry !== undefined
@@ -109,7 +136,13 @@ export function copyItem(
   // Adds the new reference before the old one is removed, because both may refer to the same content.
   const copied = entry.kind === 'file' ? draft.referCopy(entry) : entry
   const origin = copied.kind === 'file' && by !== undefined ? { origin: originOf(draft, by) } : {}
-  const added = { ...withoutExpiry(copied), ...origin, ctimeNs, version }
+  const added = {
+    ...withoutExpiry(copied),
+    ...origin,
+    ...(details && { details }),
+    ctimeNs,
+    version,
+  }
   draft.setEntry(target.directoryId, target.name, added)
   endEntry(draft, target, { by, isReplaced: true })
   return { version, replaced }

@@ -14,8 +14,7 @@ import {
   referCopy,
   unrefer,
 } from '../../contents/commands/refer.js'
-import { referUnnumbered } from '../../contents/commands/unnumbered.js'
-import { type FileId, isUnnumbered, type PlacedHolder, pastPolicy } from '../../contents/index.js'
+import { type FileId, type PlacedHolder, pastPolicy } from '../../contents/index.js'
 import {
   DEFAULT_RETENTION,
   isRetained,
@@ -90,8 +89,6 @@ export class NamespaceDraft implements NamespaceTree {
   readonly confirmedMs: number
   /** True if the true time may be later than `nowMs`. */
   readonly isTimeEstimated: boolean
-  /** The version with which the command was proposed. */
-  readonly commandVersion: number
   readonly #records: RecordDraft
   readonly #ledger: LedgerDraft
   /** The policies of folders. */
@@ -112,8 +109,7 @@ export class NamespaceDraft implements NamespaceTree {
   move: { readonly from: EntryName; readonly to: EntryName } | undefined
 
   constructor(context: ApplyContext) {
-    const { view, timeMs, index, commandVersion } = context
-    this.commandVersion = commandVersion
+    const { view, timeMs, index } = context
     this.#records = new RecordDraft(view)
     this.#ledger = new LedgerDraft(this.#records, context)
     this.version = index
@@ -333,27 +329,7 @@ export class NamespaceDraft implements NamespaceTree {
     checkHolders(this.#ledger.view, peerIds)
   }
 
-  /**
-   * Adds a reference to the content.
-   *
-   * @returns the policy field that the entry must have
-   * @throws INVALID_ARGUMENT if the content has another size, RESOURCE_EXHAUSTED
-   */
-  refer(fileId: FileId, reference: NewReference): { policy?: string } {
-    const { sizeBytes, policy, putter: holder } = reference
-    const version = this.commandVersion
-    const before = this.#ledger.content(fileId)
-    if (version < 3 && (before === undefined || isUnnumbered(before))) {
-      if (before === undefined) this.#countContent(sizeBytes, 1)
-      const older = { sizeBytes, policy, holder, version }
-      const stored = referUnnumbered(this.#ledger, fileId, before, older)
-      return stored === undefined ? {} : { policy: stored }
-    }
-    this.keep(fileId, reference)
-    return { policy }
-  }
-
-  /** Adds a reference that no entry has. @throws INVALID_ARGUMENT, RESOURCE_EXHAUSTED */
+  /** Adds a reference to the content. @throws INVALID_ARGUMENT if it has another size, RESOURCE_EXHAUSTED */
   keep(fileId: FileId, reference: NewReference): void {
     const { sizeBytes, parts, isKnown, placement } = reference
     if (!this.hasContent(fileId)) {
@@ -396,7 +372,7 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /** An entry takes over the reference of a past version. */
-  referAgain({ fileId, policy = '' }: FileEntry): void {
+  referAgain({ fileId, policy }: FileEntry): void {
     changeReference(this.#ledger, fileId, pastPolicy(policy), () => policy)
   }
 

@@ -11,8 +11,6 @@ import { readPlace, writePlace } from './fields.js'
 import { endEntry, withoutExpiry } from './past.js'
 import { checkNames, isAttached, notFound, spotAt } from './walk.js'
 
-export const EXPIRY_SCHEMA = 11
-
 export interface SetExpiryCommand {
   type: 'setExpiry'
   place: Place
@@ -22,7 +20,6 @@ export interface SetExpiryCommand {
 
 export const setExpiry = namespaceCommand<SetExpiryCommand, { expiresAtMs: number }>({
   type: 'setExpiry',
-  schemaOf: () => EXPIRY_SCHEMA,
   encode: ({ place, ttlMs }) =>
     packedBriefly((into) => {
       writePlace(into, place)
@@ -64,7 +61,6 @@ export interface ExpireCommand {
 
 export const expire = namespaceCommand<ExpireCommand, { expired: number }>({
   type: 'expire',
-  schemaOf: () => EXPIRY_SCHEMA,
   encode: ({ entries }) =>
     packedBriefly((into) => {
       into.length(entries.length)

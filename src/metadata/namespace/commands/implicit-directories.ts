@@ -2,9 +2,6 @@
 import type { DirectoryId } from '../types.js'
 import type { NamespaceDraft } from './draft.js'
 
-/** Older programs can't read the record of an implicit directory. */
-export const IMPLICIT_SCHEMA = 19
-
 /** Somebody has asked for this directory, so it stays when it becomes empty. */
 export function makeExplicit(draft: NamespaceDraft, id: DirectoryId): void {
   const record = draft.directory(id)

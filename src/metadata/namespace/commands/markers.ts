@@ -18,38 +18,6 @@ const NEWEST = {
     readMessage('result', bytes, (from) => ({ newest: from.u64() })),
 }
 
-/** Only older logs contain it. Nodes now send `removeVersion`. */
-export interface MoveMarkerCommand {
-  type: 'moveMarker'
-  /** The number of the past version that ended with the marker. It counts as replaced from now on. */
-  from: number
-  /** This past version ends with the marker instead. Undefined: the marker is removed. */
-  to?: number
-}
-
-export const moveMarker = namespaceCommand<MoveMarkerCommand, Record<never, never>>({
-  type: 'moveMarker',
-  schemaOf: () => 6,
-  encode: ({ from, to }) =>
-    packed((into) => {
-      into.u8(flags(to !== undefined))
-      into.u64(from)
-      if (to !== undefined) into.u64(to)
-    }),
-  decode: (bytes) =>
-    readMessage('move marker', bytes, (from) => {
-      const hasTarget = flagsOf(from, 1) === 1
-      const number = from.u64()
-      return { type: 'moveMarker', from: number, ...(hasTarget && { to: from.u64() }) }
-    }),
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
-  apply: (draft, { from, to }) => {
-    applyMoveMarker(draft, from, to)
-    return {}
-  },
-})
-
 /** Adds a delete marker to a removed object, or drops one of several. Fails with ABORTED if the caller must read again. */
 export interface StackMarkerCommand {
   type: 'stackMarker'
@@ -62,7 +30,6 @@ export interface StackMarkerCommand {
 /** Returns the log index of the newest marker. It is that of the command if a marker was added. */
 export const stackMarker = namespaceCommand<StackMarkerCommand, { newest: number }>({
   type: 'stackMarker',
-  schemaOf: () => 19,
   encode: ({ past, drop }) =>
     packed((into) => {
       into.u8(flags(drop !== undefined))
@@ -100,7 +67,6 @@ export interface FirstMarkerCommand {
 /** Returns the log index of the marker. */
 export const firstMarker = namespaceCommand<FirstMarkerCommand, { newest: number }>({
   type: 'firstMarker',
-  schemaOf: () => 19,
   encode: ({ place }) => packed((into) => writePlace(into, place)),
   decode: (bytes) =>
     readMessage('first marker', bytes, (from) => ({ type: 'firstMarker', place: readPlace(from) })),
@@ -137,15 +103,15 @@ export function versionsChanged(): DpsError {
   return new DpsError('ABORTED', 'the versions of this object have changed')
 }
 
-/** Moves all markers of a past version, if it has some. In version 1 of a command they replace those of the target. */
-export function applyMoveMarker(draft: NamespaceDraft, from: number, to?: number): void {
+/** Moves all markers of a past version, if it has some. They follow those of the target. */
+export function moveMarkers(draft: NamespaceDraft, from: number, to?: number): void {
   const ended = draft.pastVersion(from)
   if (ended === undefined || ended.isReplaced) return
   if (isOnlyMarker(ended)) draft.takePastVersion(from)
   else draft.changePastVersion(from, withMarkers(ended, []))
   const target = to === undefined ? undefined : draft.pastVersion(to)
   if (target === undefined) return
-  const own = draft.commandVersion < 2 ? [] : markersOf(target)
+  const own = markersOf(target)
   const { endedBy, change } = own.length === 0 ? ended : target
   const markers = [...own, ...markersOf(ended)].slice(-1 - LATER_MARKERS_MAX)
   draft.changePastVersion(to!, withMarkers({ ...target, endedBy, change }, markers))

@@ -28,10 +28,6 @@ export interface DropVersionsCommand {
 
 export const dropVersions = namespaceCommand<DropVersionsCommand, { dropped: number }>({
   type: 'dropVersions',
-  // Version 2 added `keepsHistory` and `by`.
-  version: 2,
-  leastVersion: ({ keepsHistory, by }) => (keepsHistory || by !== undefined ? 2 : 1),
-  schemaOf: (version) => (version < 2 ? 6 : 18),
   encode: ({ versions, expiredOnly, keepsHistory = false, by }) =>
     packedBriefly((into) => {
       into.u8(flags(expiredOnly, keepsHistory, by !== undefined))
@@ -95,7 +91,6 @@ export interface SetUndoWindowCommand {
 
 export const setUndoWindow = namespaceCommand<SetUndoWindowCommand, Record<never, never>>({
   type: 'setUndoWindow',
-  schemaOf: () => 6,
   encode: ({ windowMs }) => packed((into) => into.u64(windowMs)),
   decode: (bytes) =>
     readMessage('set undo window', bytes, (from) => ({
@@ -121,7 +116,6 @@ export interface SetFolderWindowCommand {
 
 export const setFolderWindow = namespaceCommand<SetFolderWindowCommand, Record<never, never>>({
   type: 'setFolderWindow',
-  schemaOf: () => 18,
   encode: ({ place, windowMs }) =>
     packedBriefly((into) => {
       into.u8(flags(windowMs !== undefined))

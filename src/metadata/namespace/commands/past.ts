@@ -209,5 +209,5 @@ export function spanOfEntry({ origin }: FileEntry): Span {
 }
 
 function withPastPolicy(file: FileEntry): FileEntry {
-  return { ...file, policy: pastPolicy(file.policy ?? '') }
+  return { ...file, policy: pastPolicy(file.policy) }
 }

@@ -3,35 +3,20 @@ import { DpsError } from '../../../base/index.js'
 import { CID_BYTES } from '../../../content/index.js'
 import type { FileId, PlacedHolder } from '../../contents/index.js'
 import { readParts, writeParts } from '../../contents/patches.js'
-import { COMMAND_NUMBERS } from '../../machine/command-numbers.js'
-import { readFeatureLevel, requiredLevel } from '../../machine/feature-level.js'
 import { packed, readMessage } from '../../machine/packed.js'
-import type { Getter } from '../../machine/view.js'
 import type { PutCommand, PutItem, PutResult } from '../types.js'
 import { namespaceCommand } from './define.js'
 import { flags, flagsOf } from './fields.js'
 import { applyPut } from './put.js'
 import { PUT_CODEC, readPlacements, writePlacements } from './put-codec.js'
 
-const SCHEMA = 17
-/** The behaviour of `put` depends on its version. */
-const PUT_VERSION = 5
-
 /** Like `put`. Its files can have `parts`, or be marked with `isKnown`. */
 export interface PutPatchedCommand extends Omit<PutCommand, 'type'> {
   type: 'putPatched'
 }
 
-/** Whether all members of the cluster know patched files. */
-export function mayPatch(state: Getter): boolean {
-  const command = { tag: COMMAND_NUMBERS.putPatched, version: PUT_VERSION }
-  return readFeatureLevel(state) >= requiredLevel(command)
-}
-
 export const putPatched = namespaceCommand<PutPatchedCommand, PutResult>({
   type: 'putPatched',
-  version: PUT_VERSION,
-  schemaOf: () => SCHEMA,
   encode: (command) => {
     const put = PUT_CODEC.encode({ ...command, type: 'put' })
     return packed((into) => {
@@ -73,7 +58,6 @@ export interface MergePatchCommand {
 
 export const mergePatch = namespaceCommand<MergePatchCommand, { version: number }>({
   type: 'mergePatch',
-  schemaOf: () => SCHEMA,
   encode: ({ fileId, holders, uploadId }) =>
     packed((into) => {
       into.bytes(fileId)

@@ -22,7 +22,6 @@ export interface PinContentCommand extends Omit<ClusterPin, 'pinnedAtMs'> {
 
 export const pinContent = namespaceCommand<PinContentCommand, { version: number }>({
   type: 'pinContent',
-  schemaOf: () => 16,
   encode: ({ fileId, sizeBytes, isFolder, policy, name, holders, by, copies }) =>
     packedBriefly((into) => {
       into.bytes(fileId)
@@ -78,7 +77,6 @@ export interface UnpinContentCommand {
 
 export const unpinContent = namespaceCommand<UnpinContentCommand, { wasPinned: boolean }>({
   type: 'unpinContent',
-  schemaOf: () => 16,
   encode: ({ fileId }) => fileId,
   decode: (bytes) =>
     readMessage('unpin content', bytes, (from) => ({

@@ -20,7 +20,6 @@ export interface ApplyPolicyCommand {
 
 export const applyPolicy = namespaceCommand<ApplyPolicyCommand, Record<never, never>>({
   type: 'applyPolicy',
-  schemaOf: () => 10,
   encode: ({ place, policy }) =>
     packedBriefly((into) => {
       writePlace(into, place)
@@ -63,7 +62,6 @@ export interface InheritPolicyCommand {
 
 export const inheritPolicy = namespaceCommand<InheritPolicyCommand, { done: number }>({
   type: 'inheritPolicy',
-  schemaOf: () => 10,
   encode: ({ directoryId, names, marked = 0 }) =>
     packedBriefly((into) => {
       writePlace(into, { directoryId, names })

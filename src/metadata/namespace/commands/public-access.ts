@@ -25,7 +25,6 @@ export interface SetPublicAccessCommand {
 /** Returns the new `objectAclsSince` of the bucket. */
 export const setPublicAccess = namespaceCommand<SetPublicAccessCommand, { since: number }>({
   type: 'setPublicAccess',
-  schemaOf: () => 19,
   encode: ({ directoryId, policy, hasPublicAcl, hasObjectAcls }) =>
     packed((into) => {
       const given = [policy, hasPublicAcl, hasObjectAcls].map((value) => value !== undefined)

@@ -1,5 +1,5 @@
 /** The message of `put`, and its result. docs/formats.md describes the layouts. */
-import { DpsError, isErrorCode } from '../../../base/index.js'
+import { assert, DpsError, isErrorCode } from '../../../base/index.js'
 import { extentCount, type PlacedHolder } from '../../contents/index.js'
 import { FILE_EXTENTS_MAX, FILE_ID_BYTES_MAX, HOLDERS_MAX } from '../../contents/limits.js'
 import type { CommandHandler } from '../../machine/command.js'
@@ -11,7 +11,7 @@ import {
   readMessage,
   unreadable,
 } from '../../machine/packed.js'
-import { readAttributes, writeAttributes } from '../codec.js'
+import { readAttributes, readDetails, writeAttributes, writeDetails } from '../codec.js'
 import { PLACEMENTS_MAX, PUT_ITEMS_MAX } from '../limits.js'
 import type {
   EntryChange,
@@ -89,6 +89,14 @@ export function applyItems<T>(
   return { items: changes }
 }
 
+/** The change that a command with one item has made. @throws the error of the item */
+export function onlyChange({ items: [change] }: PutResult): EntryChange {
+  assert(change !== undefined, 'each item has a result')
+  if (!('code' in change)) return change
+  const { code, message, hint } = change
+  throw new DpsError(code, message, hint === '' ? {} : { hint })
+}
+
 const PLACED_STATES = ['pending', 'confirmed'] as const
 
 export function writePlacements(
@@ -127,11 +135,13 @@ function writeItem(into: PackedWriter, item: PutItem): void {
   const extents = content.kind === 'file' ? content.extents : undefined
   into.u8(CONTENT_KINDS.indexOf(content.kind))
   const given = [expected !== undefined, restores, extents !== undefined, ttlMs !== undefined]
-  into.u8(flags(parents, ...given))
+  const details = content.kind === 'file' ? content.details : undefined
+  into.u8(flags(parents, ...given, details !== undefined, item.hasImplicitParents === true))
   writePlace(into, place)
   writeAttributes(into, attributes)
   if (expected !== undefined) into.u64(expected)
   if (ttlMs !== undefined) into.u64(ttlMs)
+  if (details !== undefined) writeDetails(into, details)
   if (content.kind === 'file') {
     into.u64(content.sizeBytes)
     into.text(content.policy)
@@ -153,25 +163,29 @@ const ITEM_EXTENT_BYTES = 32
 export function putItemBytesMax({ place, content }: PutItem): number {
   let bytes = ITEM_BYTES
   for (const name of place.names) bytes += name.length * 3 + 2
-  if (content.kind === 'file') bytes += ITEM_EXTENT_BYTES * extentCount(content.sizeBytes)
+  if (content.kind === 'file') {
+    bytes += ITEM_EXTENT_BYTES * extentCount(content.sizeBytes) + (content.details?.byteLength ?? 0)
+  }
   return content.kind === 'symlink' ? bytes + content.target.length * 3 : bytes
 }
 
 function readItem(from: PackedReader): PutItem {
   const number = from.u8()
   const kind = CONTENT_KINDS[number]
-  const bits = flagsOf(from, 5)
+  const bits = flagsOf(from, 7)
   const place = readPlace(from)
   const attributes = readAttributes(from)
   const expected = bits & 2 ? { expected: from.u64() } : {}
   const ttl = bits & 16 ? { ttlMs: from.u64() } : {}
+  const details = bits & 32 ? { details: readDetails(from) } : {}
+  const implicit = bits & 64 ? { hasImplicitParents: true } : {}
   const parents = (bits & 1) !== 0
-  const isAllowed = !(bits & 4 && kind !== 'directory') && !(bits & 8 && kind !== 'file')
+  const isAllowed = !(bits & 4 && kind !== 'directory') && !(bits & (8 | 32) && kind !== 'file')
   if (kind === undefined || !isAllowed) {
     throw unreadable(`no item of kind ${number} with flags ${bits}`)
   }
-  const content = readContent(from, kind, bits)
-  return { place, content, attributes, ...expected, parents, ...ttl }
+  const content = { ...readContent(from, kind, bits), ...details }
+  return { place, content, attributes, ...expected, parents, ...ttl, ...implicit }
 }
 
 function readContent(from: PackedReader, kind: PutContent['kind'], bits: number): PutContent {

@@ -17,7 +17,7 @@ import type {
 } from '../types.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { EXPIRY_SCHEMA, expireAfter } from './expiry.js'
+import { expireAfter } from './expiry.js'
 import { makeExplicit } from './implicit-directories.js'
 import { checkAuthor, endEntry, originOf } from './past.js'
 import { applyItems, PUT_CODEC } from './put-codec.js'
@@ -36,20 +36,14 @@ import {
 
 const ATTRIBUTES = ['mode', 'uid', 'gid', 'mtimeNs'] as const
 
-type PutOptions = Omit<PutCommand, 'type'> & { hasImplicitParents?: boolean }
+type PutOptions = Omit<PutCommand, 'type'>
 
 export const put = namespaceCommand<PutCommand, PutResult>({
   type: 'put',
-  // Version 1 gave all entries of a content the policy of the latest put. Before version 3 extents had no numbers.
-  // Before version 4 there were no past versions, and before version 5 nothing expired.
-  version: 5,
-  leastVersion: ({ items }) => (items.some(({ ttlMs }) => ttlMs !== undefined) ? 5 : 4),
-  schemaOf: (version) => (version < 4 ? version : version < 5 ? 6 : EXPIRY_SCHEMA),
   ...PUT_CODEC,
   apply: applyPut,
 })
 
-/** @param command.hasImplicitParents the parent directories that the items create are implicit */
 export function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
   const { uploadId, items, closes, by } = command
   checkAuthor(by)
@@ -81,24 +75,22 @@ function targetOf(
   { placements, copies = 1 }: Pick<PutCommand, 'placements' | 'copies'>,
   putter: string,
 ): Target {
-  // Before version 3 every node that put a content became a holder.
-  const wanted = draft.commandVersion < 3 ? Number.POSITIVE_INFINITY : copies
   if (placements === undefined) {
-    return { putter, copies: wanted, placements: [[{ peerId: putter, state: 'confirmed' }]] }
+    return { putter, copies, placements: [[{ peerId: putter, state: 'confirmed' }]] }
   }
   for (const holders of placements) {
     draft.checkHolders(holders.map(({ peerId }) => peerId))
     if (holders.some(({ state }) => state === 'confirmed')) continue
     throw new DpsError('INVALID_ARGUMENT', 'no holder of an extent has its bytes')
   }
-  return { putter, copies: wanted, placements }
+  return { putter, copies, placements }
 }
 
 function putItem(
   draft: NamespaceDraft,
   item: PutItem,
   target: Target | undefined,
-  { by, uploadId: change, hasImplicitParents }: PutOptions,
+  { by, uploadId: change }: PutOptions,
 ): EntryChange {
   const { place, content, expected, parents = false } = item
   let attributes: Attributes = { ...item.attributes, mode: item.attributes.mode & 0o7777 }
@@ -111,12 +103,9 @@ function putItem(
   }
   if (parents) {
     const above = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
-    makeDirectories(
-      draft,
-      above,
-      { ...attributes, mode: 0o755, mtimeNs: draft.nowNs },
-      hasImplicitParents,
-    )
+    const isObject = content.kind === 'file' && content.details !== undefined
+    const made = { ...attributes, mode: 0o755, mtimeNs: draft.nowNs }
+    makeDirectories(draft, above, made, isObject || item.hasImplicitParents)
   }
   const spot = spotAt(draft, place)
   const { directoryId, name, entry } = spot
@@ -147,8 +136,9 @@ function putItem(
       policy === DEFAULT_POLICY ? draft.policies.nearest(directoryId).policy : policy
     const isInherited = inherited !== policy
     const reference = { sizeBytes, policy: inherited, ...target, placement, parts, isKnown }
+    draft.keep(fileId, reference)
     const carried = {
-      ...draft.refer(fileId, reference),
+      policy: inherited,
       ...(isInherited && { isInherited }),
       ...(details && { details }),
     }

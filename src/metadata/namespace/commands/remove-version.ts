@@ -5,7 +5,7 @@ import type { Place } from '../types.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { applyMoveMarker, isListed, versionsChanged } from './markers.js'
+import { isListed, moveMarkers, versionsChanged } from './markers.js'
 import { checkAuthor, deleteEntry, deletePast, spanOf, spanOfEntry } from './past.js'
 import { restoreItem } from './restore.js'
 import { checkExpected, spotAt } from './walk.js'
@@ -42,9 +42,6 @@ export interface RemoveVersionCommand {
 
 export const removeVersion = namespaceCommand<RemoveVersionCommand, Record<never, never>>({
   type: 'removeVersion',
-  // Version 2 can stack the markers of the removed version on those of its heir.
-  version: 2,
-  schemaOf: (version) => (version < 2 ? 18 : 19),
   encode: ({ place, expected, seen, past, marker, heir, isLatest, by }) =>
     packedBriefly((into) => {
       into.u8(flags(past !== undefined, marker !== undefined, heir !== undefined, isLatest))
@@ -90,7 +87,7 @@ function applyRemoveVersion(
   const isStacked = marker !== undefined && draft.pastVersion(marker)?.laterMarkers !== undefined
   if (isStacked || !seen.every((each) => isAsSeen(draft, each))) throw versionsChanged()
   draft.noteIrreversible(by)
-  if (marker !== undefined) applyMoveMarker(draft, marker)
+  if (marker !== undefined) moveMarkers(draft, marker)
   else if (past !== undefined) removePast(draft, past, heir)
   else if (entry?.kind === 'file') {
     const isLocked = isLockedEntry(entry, draft.confirmedMs) || draft.isLocked(spanOfEntry(entry))
@@ -108,7 +105,7 @@ function removePast(draft: NamespaceDraft, number: number, heir: number | undefi
   if (isLockedEntry(past.entry, draft.confirmedMs) || draft.isLocked(spanOf(past)))
     throw lockedObject()
   // The object stays removed, also if this version is gone.
-  applyMoveMarker(draft, number, heir)
+  moveMarkers(draft, number, heir)
   deletePast(draft, number, draft.pastVersion(number)!)
 }
 

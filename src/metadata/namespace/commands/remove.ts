@@ -34,16 +34,12 @@ export interface RemoveCommand {
 }
 
 export interface RemoveResult {
-  /** The number of this change, by which it can be undone. Version 1 doesn't return it. */
-  change?: number
+  /** The number of this change, by which it can be undone. */
+  change: number
 }
 
 export const remove = namespaceCommand<RemoveCommand, RemoveResult>({
   type: 'remove',
-  // Version 1 kept no past versions. Version 3 added `emptySinceNs`, and version 4 `parents`.
-  version: 4,
-  leastVersion: ({ emptySinceNs, parents }) => (parents ? 4 : emptySinceNs === undefined ? 2 : 3),
-  schemaOf: (version) => (version < 2 ? 1 : 6),
   encode: ({ place, recursive, expected, by, emptySinceNs, parents = false }) =>
     packedBriefly((into) => {
       const given = [expected, by, emptySinceNs].map((value) => value !== undefined)
@@ -64,10 +60,8 @@ export const remove = namespaceCommand<RemoveCommand, RemoveResult>({
       const recursive = (bits & 1) !== 0
       return { type: 'remove', place, recursive, ...expected, ...by, ...empty, ...parents }
     }),
-  encodeResult: ({ change }) =>
-    change === undefined ? new Uint8Array(0) : packed((into) => into.u64(change)),
-  decodeResult: (bytes) =>
-    bytes.length === 0 ? {} : readMessage('result', bytes, (from) => ({ change: from.u64() })),
+  encodeResult: ({ change }) => packed((into) => into.u64(change)),
+  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ change: from.u64() })),
   apply: applyRemove,
 })
 
@@ -92,7 +86,7 @@ function applyRemove(
   draft.setEntry(directoryId, name, undefined)
   endEntry(draft, spot, { by, isReplaced: false, isEmptyBucket })
   if (parents) removeImplicit(draft, directoryId)
-  return draft.commandVersion < 2 ? {} : { change: draft.version }
+  return { change: draft.version }
 }
 
 /** Deletes entries of a detached directory. Names that no longer exist are skipped. */

@@ -41,9 +41,6 @@ export interface RenameCommand {
 
 export const rename = namespaceCommand<RenameCommand, EntryChange>({
   type: 'rename',
-  // Version 1 kept no past versions.
-  version: 2,
-  schemaOf: (version) => (version < 2 ? 1 : 6),
   encode: ({ from, to, into: inside, expectedFrom, expectedTo, by }) =>
     packedBriefly((into) => {
       const given = [expectedFrom, expectedTo, by].map((value) => value !== undefined)

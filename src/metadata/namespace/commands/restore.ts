@@ -53,7 +53,6 @@ export interface RestoreCommand {
 
 export const restore = namespaceCommand<RestoreCommand, PutResult>({
   type: 'restore',
-  schemaOf: () => 6,
   encode: ({ items, by }) =>
     packedBriefly((into) => {
       into.u8(flags(by !== undefined))

@@ -2,9 +2,9 @@
 import { setAttributes } from './attributes.js'
 import { copy } from './copy.js'
 import { expire, setExpiry } from './expiry.js'
-import { firstMarker, moveMarker, stackMarker } from './markers.js'
+import { firstMarker, stackMarker } from './markers.js'
 import { mkdir } from './mkdir.js'
-import { copyObject, describeObject, putObject } from './objects.js'
+import { describeObject } from './objects.js'
 import { dropVersions, setFolderWindow, setUndoWindow } from './past-versions.js'
 import { mergePatch, putPatched } from './patches.js'
 import { pinContent, unpinContent } from './pins.js'
@@ -38,10 +38,7 @@ export const NAMESPACE_COMMANDS = [
   inheritPolicy,
   setExpiry,
   expire,
-  putObject,
-  copyObject,
   describeObject,
-  moveMarker,
   removeVersion,
   stackMarker,
   firstMarker,

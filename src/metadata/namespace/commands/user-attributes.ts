@@ -21,8 +21,6 @@ export interface SetUserAttributeCommand {
 
 export const setUserAttribute = namespaceCommand<SetUserAttributeCommand, EntryChange>({
   type: 'setUserAttribute',
-  // Older programs can't read entries with such attributes.
-  schemaOf: () => 15,
   encode: ({ place, name, value, exists }) =>
     packedBriefly((into) => {
       into.u8(flags(value !== undefined, exists !== undefined, exists === true))

@@ -231,6 +231,10 @@ export function notDirectory(
   return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place, depth)} is not a directory`)
 }
 
+export function notFile(tree: NamespaceTree, place: Place): DpsError {
+  return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place)} is not a file`)
+}
+
 export function isDirectory(tree: NamespaceTree, place: Place): DpsError {
   return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place)} is a directory`)
 }

@@ -1,18 +1,21 @@
 /**
- * The data directories of earlier versions open, and everything in them can be read and changed. `test/fixtures/` has
- * one for each version. To add that of the current version before its release:
+ * A stored data directory of each format opens, and everything in it can be read and changed. Until the first release,
+ * format 1 may change. Then make its fixture anew:
  *
- *     DPS_TEST_KEEP=0.2.0 npx vitest run test/integration/old-data-dirs.test.ts
+ *     DPS_TEST_KEEP=1 npx vitest run test/integration/formats.test.ts
  */
 import { execFileSync } from 'node:child_process'
-import { readdirSync, writeFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { ROOT, spawnNode, type TestNode } from '../support/processes.js'
+import { ROOT, runCli, spawnNode, type TestNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
-const FIXTURES = join(ROOT, 'test', 'fixtures')
-const VERSION = process.env.DPS_TEST_KEEP
+const FORMATS = [1]
+const KEPT = process.env.DPS_TEST_KEEP
+
+const fixtureOf = (format: number | string) =>
+  join(ROOT, 'test', 'fixtures', `data-dir-format-${format}.tar.gz`)
 
 /** Everything that a data directory can contain, each in the smallest form. */
 async function fill(node: TestNode): Promise<void> {
@@ -58,19 +61,43 @@ async function check(node: TestNode): Promise<void> {
 const pack = (dir: string, to: string) =>
   execFileSync('tar', ['-czf', to, '--exclude=./disk/ballast', '-C', dir, '.'])
 
-if (VERSION !== undefined) {
-  test('old data directories: keep one of this version', async () => {
+function unpack(format: number): string {
+  const dataDir = tempDir()
+  execFileSync('tar', ['-xzf', fixtureOf(format), '-C', dataDir])
+  return dataDir
+}
+
+if (KEPT !== undefined) {
+  test('formats: makes the fixture anew', async () => {
     const node = await spawnNode()
     await fill(node)
     await node.stop()
-    pack(node.dataDir, join(FIXTURES, `data-dir-${VERSION}.tar.gz`))
+    pack(node.dataDir, fixtureOf(KEPT))
   })
 }
 
-const kept = readdirSync(FIXTURES).filter((name) => name.startsWith('data-dir-'))
+test.each(FORMATS)(
+  'formats: a data directory of format %i opens, with its files',
+  async (format) => {
+    await check(await spawnNode({ dataDir: unpack(format) }))
+  },
+)
 
-test.each(kept)('old data directories: %s opens, and its files are there', async (name) => {
-  const dataDir = tempDir(`${basename(name, '.tar.gz')}-`)
-  execFileSync('tar', ['-xzf', join(FIXTURES, name), '-C', dataDir])
-  await check(await spawnNode({ dataDir }))
+test('formats: the directory of a development build is refused, and nothing in it changes', async () => {
+  const dataDir = unpack(1)
+  writeFileSync(join(dataDir, 'version.json'), '{"format":1}\n')
+  rmSync(join(dataDir, 'config.toml'), { force: true })
+  const everything = () =>
+    ['.', ...readdirSync(dataDir, { recursive: true, encoding: 'utf8' })].map((name) => {
+      const stats = statSync(join(dataDir, name))
+      return [name, stats.mtimeMs, stats.isFile() && readFileSync(join(dataDir, name), 'hex')]
+    })
+  const before = everything()
+  const salvage = ['salvage', dataDir, '--to', join(tempDir(), 'out')]
+  for (const args of [['start'], ['init'], ['ls', '/'], salvage]) {
+    const { code, stderr } = await runCli([...args, '--data-dir', dataDir])
+    expect(stderr, args[0]).toMatch(/development build.*git checkout 5ca7d905.*get \/ -o OUT/s)
+    expect(code).toBe(1)
+  }
+  expect(everything()).toEqual(before)
 })
