@@ -83,6 +83,15 @@ A method whose answer is a *stream* sends many messages. Over HTTP, each message
 [of this package](getting-started.md#use-it-from-a-program).
 
 JSON has field names like \`sizeBytes\`, and leaves out fields that are 0, false or empty. Errors have a \`code\`, a \`message\`, and often a hint.
+Messages are for people and may change. Where programs must tell errors of the same code apart, there is also a \`reason\`, in the detail \`ErrorInfo\` or beside the code. Treat an unknown one as none.
+
+| reason | meaning |
+|---|---|
+| \`DISK_FULL\` | a disk has no room for the write. Quotas and rate limits have the same code, without this reason |
+| \`NEEDS_UPLOAD\` | the node can't or may not read the local path that the call names: upload the bytes |
+| \`NODE_STOPPING\` | the node ended the call because it stops: repeat the call when it is back |
+| \`NODE_UNREACHABLE\` | only from \`ApiClient\` and commands: the node refused or closed the connection. A call that was under way may have taken effect |
+| \`NODE_NOT_RUNNING\` | only from commands: no node runs on the data directory |
 `
 
 export function apiReference() {

@@ -11,7 +11,13 @@
  * const { peerId } = await client.node.id({})
  * await node.stop()
  */
-export { DpsError, type DpsErrorOptions, ERROR_CODES, type ErrorCode } from './base/index.js'
+export {
+  DpsError,
+  type DpsErrorOptions,
+  ERROR_CODES,
+  type ErrorCode,
+  type ErrorReason,
+} from './base/index.js'
 export { type LoadOptions, loadSettings, type Settings } from './config/index.js'
 export {
   CODEC_MANIFEST,

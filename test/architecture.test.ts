@@ -1,5 +1,12 @@
+import ts from 'typescript'
 import { describe, expect, test } from 'vitest'
-import { checkArchitecture, moduleOf, type Rule, sources } from './support/architecture.js'
+import {
+  checkArchitecture,
+  moduleOf,
+  type Rule,
+  sources,
+  wordingTests,
+} from './support/architecture.js'
 
 /** The rules that these files break, each once. */
 function broken(files: Record<string, string>): Rule[] {
@@ -45,6 +52,15 @@ test('architecture: commands of the state machine give the same result on every 
     if (!/^metadata\/(.*\/)?(commands|machine)\b/.test(file)) continue
     expect(/\b(shellWord|process\.platform)\b/.exec(text)?.[0], file).toBeUndefined()
   }
+})
+
+test('architecture: the web app does not tell errors apart by their wording either', () => {
+  const files = [...sources('web/src')]
+  expect(files.map(([file]) => file)).toContain('system/pages.ts')
+  const found = files.flatMap(([file, text]) =>
+    wordingTests(ts.createSourceFile(file, text, ts.ScriptTarget.ES2022, true)),
+  )
+  expect(found).toEqual([])
 })
 
 describe('architecture: each rule finds a violation', () => {
@@ -111,6 +127,9 @@ describe('architecture: each rule finds a violation', () => {
     ['an error that is no DpsError', 'error', { 'store/disk.ts': `throw new TypeError('x')\n` }],
     ['a new family of errors', 'error', { 'store/e.ts': 'class E extends Error {}\n' }],
     ['a thrown string', 'error', { 'store/e.ts': `throw 'x'\n` }],
+    ['a search in a message', 'wording', { 'store/e.ts': `error.message.startsWith('no node')\n` }],
+    ['a pattern for a message', 'wording', { 'store/e.ts': '/^no node/.test(message)\n' }],
+    ['a comparison of a hint', 'wording', { 'store/e.ts': 'hint !== UPLOAD_INSTEAD\n' }],
     ['a clock in the consensus core', 'purity', { 'raft/core/step.ts': 'const t = Date.now()\n' }],
     ['chance in the consensus core', 'purity', { 'raft/core/step.ts': 'Math.random()\n' }],
     ['waiting in the consensus core', 'purity', { 'raft/core/step.ts': 'async function f() {}\n' }],

@@ -30,7 +30,10 @@ test('refused writes share one measurement, and those of limited callers cause n
   vi.spyOn(meter, 'latest').mockReturnValue(undefined)
   const refuse = (isLimited: boolean) =>
     explain(new DiskFullError('/secret/disk is full'), { isLimited })
-  expect(await refuse(true)).toMatchObject({ message: 'the disk of the node is full' })
+  expect(await refuse(true)).toMatchObject({
+    reason: 'DISK_FULL',
+    message: 'the disk of the node is full',
+  })
   expect(measure).toHaveBeenCalledTimes(0)
   await Promise.all([refuse(false), refuse(false)])
   nowMs += 15_000

@@ -1,6 +1,7 @@
 /**
  * The only error type. Its `code` is a canonical gRPC code, so an error keeps its meaning from a
- * disk, through a peer and the gateway, to the exit code of a command.
+ * disk, through a peer and the gateway, to the exit code of a command. Where the code says too
+ * little, programs look at its `reason`. The message is for people, and may change.
  */
 
 /** gRPC canonical codes, each with its status number, HTTP status, errno, code in S3 and exit code. */
@@ -23,8 +24,41 @@ export const ERROR_CODES = {
 
 export type ErrorCode = keyof typeof ERROR_CODES
 
+/**
+ * What exactly went wrong, for programs that must tell errors of the same code apart. The API passes
+ * every reason on. Those that are `local` speak of the node that the caller uses, so they are not taken
+ * from a peer: a peer that stops is no reason to wait for this node.
+ */
+const ERROR_REASONS = {
+  /** The command needs a running node, and the data directory has none. */
+  NODE_NOT_RUNNING: 'local',
+  /** The node refused or closed the connection. A call that was under way may have taken effect. */
+  NODE_UNREACHABLE: 'local',
+  /** The node ended the call because it stops. */
+  NODE_STOPPING: 'local',
+  /** The node can't or may not read this path of its machine. The caller can send the bytes. */
+  NEEDS_UPLOAD: 'local',
+  /** A disk has no room for a write. Other limits, for example quotas, have the same code. */
+  DISK_FULL: 'any node',
+} as const
+
+export type ErrorReason = keyof typeof ERROR_REASONS
+
+/** Reads a reason from a message. Undefined if it is empty, or unknown because the sender is newer. */
+export function errorReasonOf(value: unknown): ErrorReason | undefined {
+  const isKnown = typeof value === 'string' && Object.hasOwn(ERROR_REASONS, value)
+  return isKnown ? (value as ErrorReason) : undefined
+}
+
+/** Like {@link errorReasonOf}, for an error that a peer has sent. */
+export function peerReasonOf(value: unknown): ErrorReason | undefined {
+  const reason = errorReasonOf(value)
+  return reason !== undefined && ERROR_REASONS[reason] !== 'local' ? reason : undefined
+}
+
 export interface DpsErrorOptions {
   cause?: unknown
+  reason?: ErrorReason | undefined
   /**
    * Tells the user how to go on, as an imperative: "start one with: dps-node". A command follows a
    * colon. An option alone (": --force") belongs to the command that failed.
@@ -38,6 +72,7 @@ export interface DpsErrorOptions {
 
 export class DpsError extends Error {
   readonly code: ErrorCode
+  readonly reason?: ErrorReason
   readonly hint?: string
   readonly exitCode: number
 
@@ -46,6 +81,7 @@ export class DpsError extends Error {
     this.name = 'DpsError'
     this.code = code
     this.exitCode = options.exitCode ?? ERROR_CODES[code].exit
+    if (options.reason !== undefined) this.reason = options.reason
     if (options.hint !== undefined) this.hint = options.hint
   }
 
@@ -60,10 +96,10 @@ export class DpsError extends Error {
   }
 }
 
-/** A disk of this node has no room for a write. Other limits, for example quotas, have the same code. */
+/** A disk of this node has no room for a write. A peer's error has the same reason, but not this class. */
 export class DiskFullError extends DpsError {
   constructor(message: string, options: DpsErrorOptions = {}) {
-    super('RESOURCE_EXHAUSTED', message, options)
+    super('RESOURCE_EXHAUSTED', message, { ...options, reason: 'DISK_FULL' })
   }
 }
 

@@ -88,7 +88,9 @@ export class RunningOperations {
   }
 
   async stop(): Promise<void> {
-    this.#stopping.abort(new DpsError('UNAVAILABLE', 'the node is stopping'))
+    this.#stopping.abort(
+      new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
+    )
     await Promise.all(this.#works)
   }
 }

@@ -84,6 +84,7 @@ export interface FilesNetwork {
 export function offlineNetwork(dataDir: string): FilesNetwork {
   const offline = async () => {
     throw new DpsError('UNAVAILABLE', `no node is running on ${dataDir}`, {
+      reason: 'NODE_NOT_RUNNING',
       hint: 'start one with: dps-node',
     })
   }

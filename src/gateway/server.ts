@@ -324,7 +324,9 @@ export class ApiServer implements Part {
   async stop(): Promise<void> {
     const hint = 'run it again when the node is back: what was done is kept'
     this.#isStopping = true
-    this.#runner.stop(new DpsError('UNAVAILABLE', 'the node is stopping', { hint }))
+    this.#runner.stop(
+      new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING', hint }),
+    )
     for (const connection of this.#connections) connection.close()
     await Promise.all([
       this.#listener.close(this.#stopGraceMs),

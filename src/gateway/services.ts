@@ -319,5 +319,5 @@ export interface NodeControl {
   ping(peer: string, options?: CallOptions & { count?: number }): AsyncIterable<PingResult>
   /** Returns the data for a bug report, without secrets, ready for JSON. */
   diagnose(call?: CallOptions): Promise<unknown>
-  workers(): WorkerStatus[]
+  workers(call?: CallOptions): Promise<WorkerStatus[]>
 }

@@ -59,6 +59,11 @@ export function levelMessage(error: unknown): string {
   return parts.join(': ')
 }
 
+/** Whether a file is shorter than it should be, or has unreadable sectors. LevelDB says that only in words. */
+export function isUnreadable(error: unknown): boolean {
+  return /invalid argument|input\/output/i.test(levelMessage(error))
+}
+
 function isDiskFull(error: unknown): boolean {
   return /no space left|quota exceeded|ENOSPC|EDQUOT/i.test(levelMessage(error))
 }

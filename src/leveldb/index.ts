@@ -9,6 +9,7 @@
  * const db = await openLevel(() => reopeningLevel(path, encodings), path)
  */
 export {
+  isUnreadable,
   type LevelDb,
   type LevelDbInit,
   levelCode,

@@ -65,7 +65,8 @@ export class NodeLink {
           }
           this.#forget(client)
         }
-        if (performance.now() > deadline) throw new DpsError('UNAVAILABLE', 'no node is running')
+        if (performance.now() > deadline)
+          throw new DpsError('UNAVAILABLE', 'no node is running', { reason: 'NODE_NOT_RUNNING' })
         await delay(RETRY_MS, { signal })
       }
     } finally {
@@ -107,8 +108,7 @@ export class NodeLink {
 }
 
 /** Whether the node was stopped, and not only a part of its cluster is away. */
-function isNodeAway({ code, message }: DpsError): boolean {
-  if (code === 'UNAVAILABLE')
-    return /^(no node answers|the node closed|the node is stopping)/.test(message)
+function isNodeAway({ code, reason }: DpsError): boolean {
+  if (reason === 'NODE_UNREACHABLE' || reason === 'NODE_STOPPING') return true
   return code === 'CANCELLED' || code === 'UNAUTHENTICATED'
 }

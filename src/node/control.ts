@@ -401,7 +401,7 @@ export class Control implements NodeControl {
       id: await this.id(),
       status: await this.status(call),
       peers: this.#components.host === undefined ? [] : await this.swarmPeers(),
-      workers: this.workers(),
+      workers: await this.workers(),
       settings: withoutSecretSettings(settings),
       process: { memory, cpu: process.cpuUsage(), uptimeS: process.uptime() },
       machine: {
@@ -416,7 +416,7 @@ export class Control implements NodeControl {
     }
   }
 
-  workers(): WorkerStatus[] {
+  async workers(): Promise<WorkerStatus[]> {
     return this.#components.workers.list()
   }
 
@@ -432,6 +432,7 @@ export class Control implements NodeControl {
     const { settings } = this.#init
     if (settings.offline) {
       throw new DpsError('UNAVAILABLE', `no node is running on ${settings.dataDir}`, {
+        reason: 'NODE_NOT_RUNNING',
         hint: 'start one with: dps-node',
       })
     }

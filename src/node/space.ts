@@ -1,7 +1,7 @@
 /** The parts of a node that explain what takes its space, and what to do when none is left. */
 import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type DiskFullError, DpsError, humanBytes, systemTimers } from '../base/index.js'
+import { DiskFullError, humanBytes, systemTimers } from '../base/index.js'
 import {
   type Collector,
   EarlyDrop,
@@ -114,10 +114,10 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       collector.hurry()
       if (isLimited) {
         const hint = 'ask an admin to free space'
-        return new DpsError(error.code, 'the disk of the node is full', { hint, cause: error })
+        return new DiskFullError('the disk of the node is full', { hint, cause: error })
       }
       const { holds, hint } = await advice(await recentUse(), error.hint ?? MORE_SPACE)
-      return new DpsError(error.code, `${error.message}${holds}`, { hint, cause: error })
+      return new DiskFullError(`${error.message}${holds}`, { hint, cause: error })
     },
     /** Warnings for `status` and `/health`. Everything still works, except storing more. */
     problems: async (): Promise<{ message: string; hint: string }[]> => {

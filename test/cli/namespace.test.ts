@@ -41,7 +41,7 @@ async function blindNode() {
   const { namespace, files } = await (await NamespaceWorld.create()).start()
   // biome-ignore lint/correctness/useYield: it fails before its first event
   async function* blind(): AsyncGenerator<PutEvent> {
-    throw new DpsError('NOT_FOUND', 'no such file', { hint: 'upload its bytes instead' })
+    throw new DpsError('NOT_FOUND', 'no such file', { reason: 'NEEDS_UPLOAD' })
   }
   const setExpiry = async () => {
     throw new Error('an entry must get its expiry when it is made, not later')

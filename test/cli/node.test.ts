@@ -159,7 +159,7 @@ describe('status and id', () => {
     const totals = { steps: 1200, failures: 2, busyMs: 65_000 }
     const lastError = { code: 'UNAVAILABLE' as const, message: 'no\nleader', ageMs: 3_000 }
     const node: Partial<NodeControl> = {
-      workers: () => [
+      workers: async () => [
         { name: 'purge', state: 'failing', ...totals, nextInMs: 7_000, lastError },
         { name: 'scrub', state: 'working', ...totals, stepMs: 0 },
       ],

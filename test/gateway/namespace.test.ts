@@ -168,6 +168,7 @@ describe('the namespace service', () => {
     const putting = collect(client.namespace.putPath({ source, path: '/x' }))
     await expect(putting).rejects.toMatchObject({
       code: 'NOT_FOUND',
+      reason: 'NEEDS_UPLOAD',
       hint: 'upload its bytes instead',
     })
   })

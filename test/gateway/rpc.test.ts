@@ -566,7 +566,11 @@ test('rpc: running calls learn that the node stops', async () => {
   await entered.promise
   await server.stop()
   expect(await left.promise).toMatchObject({ code: 'UNAVAILABLE' })
-  expect(await call).toMatchObject({ code: 'UNAVAILABLE', message: 'the node is stopping' })
+  expect(await call).toMatchObject({
+    code: 'UNAVAILABLE',
+    reason: 'NODE_STOPPING',
+    message: 'the node is stopping',
+  })
 })
 
 test('rpc: an abort of the caller leaves as its reason', async () => {

@@ -297,14 +297,23 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
     expect(entered).toEqual([])
   })
 
-  test('that fails tells the code, message, hint and exit code', async () => {
+  test('that fails tells the code, reason, message, hint and exit code', async () => {
     const { fakes } = alike(async () => {
-      throw new DpsError('FAILED_PRECONDITION', 'offline ünïcode', { hint: 'go on', exitCode: 10 })
+      throw new DpsError('FAILED_PRECONDITION', 'offline ünïcode', {
+        reason: 'NEEDS_UPLOAD',
+        hint: 'go on',
+        exitCode: 10,
+      })
     })
     const found = await failures(await startApi(fakes), { token: TOKEN }, waiting)
     expect(codes(found)).toEqual(all('FAILED_PRECONDITION', waiting))
     for (const [name, error] of found) {
-      expect(error, name).toMatchObject({ message: 'offline ünïcode', hint: 'go on', exitCode: 10 })
+      expect(error, name).toMatchObject({
+        reason: 'NEEDS_UPLOAD',
+        message: 'offline ünïcode',
+        hint: 'go on',
+        exitCode: 10,
+      })
     }
   })
 

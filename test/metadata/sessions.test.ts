@@ -181,12 +181,16 @@ test("apply: a refused command's own writes are undone, its result stays", () =>
   const spy = vi.spyOn(opening, 'apply').mockImplementation(({ view }) => {
     view.put(keyOf('x/', 1), new Uint8Array(1))
     view.delete(sessionKey(1))
-    throw new DpsError('NOT_FOUND', 'nothing there', { hint: 'look elsewhere' })
+    throw new DpsError('NOT_FOUND', 'nothing there', {
+      reason: 'DISK_FULL',
+      hint: 'look elsewhere',
+    })
   })
   try {
     expect(state.apply(open, { session: 1, seq: 1 })).toEqual({
       status: 'refused',
       code: 'NOT_FOUND',
+      reason: 'DISK_FULL',
       message: 'nothing there',
       hint: 'look elsewhere',
     })

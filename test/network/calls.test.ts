@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { DpsError, delay } from '../../src/base/index.js'
+import { DiskFullError, DpsError, delay } from '../../src/base/index.js'
 import { CallClient, type CallClientInit } from '../../src/network/calls/client.js'
 import { CallServer, type CallServerInit } from '../../src/network/calls/server.js'
 import type { Call, CallHandler } from '../../src/network/calls/types.js'
@@ -82,6 +82,20 @@ test('calls: a small request may overtake a large one that was made before', asy
     sizes.map((size) => calls.call(server.peerId, 'echo', { body: patterned(size) })),
   )
   expect(answers.map(({ body }) => body.byteLength)).toEqual(sizes)
+})
+
+test('calls: an error keeps its reason, unless that would speak of the caller’s own node', async () => {
+  const { server, calls } = await pair({
+    full: () => Promise.reject(new DiskFullError('no room')),
+    stopping: () => Promise.reject(new DpsError('UNAVAILABLE', 'bye', { reason: 'NODE_STOPPING' })),
+    newer: () => Promise.reject(new DpsError('ABORTED', 'no', { reason: 'NEWER' as never })),
+  })
+  const full = await failure(calls.call(server.peerId, 'full'))
+  expect(full.reason).toBe('DISK_FULL')
+  expect(full).not.toBeInstanceOf(DiskFullError)
+  for (const method of ['stopping', 'newer']) {
+    expect((await failure(calls.call(server.peerId, method))).reason, method).toBeUndefined()
+  }
 })
 
 test('calls: an error keeps its code, message and hint; details of internal errors are not sent', async () => {

@@ -41,6 +41,9 @@ const PURE = [
 /** The modules that pure code may import besides files of its own folder. */
 const PURE_IMPORTS = /^(base|chain|content|placement|metadata)\//
 
+/** Translates errors of libp2p that differ only in their text. */
+const READS_FOREIGN_MESSAGES = new Set(['network/host/errors.ts'])
+
 export type Rule =
   | 'module'
   | 'layer'
@@ -52,6 +55,7 @@ export type Rule =
   | 'wire'
   | 'console'
   | 'error'
+  | 'wording'
   | 'purity'
   | 'name'
 
@@ -61,12 +65,12 @@ export interface Violation {
   detail: string
 }
 
-/** `src/` as path → text. */
-export function sources(): Map<string, string> {
-  const root = fileURLToPath(new URL('../../src', import.meta.url))
+/** The TypeScript files of a folder of the project, as path → text. */
+export function sources(folder = 'src'): Map<string, string> {
+  const root = fileURLToPath(new URL(`../../${folder}`, import.meta.url))
   const files = new Map<string, string>()
   for (const entry of readdirSync(root, { recursive: true, withFileTypes: true })) {
-    if (!entry.isFile() || !entry.name.endsWith('.ts')) continue
+    if (!entry.isFile() || !/\.tsx?$/.test(entry.name)) continue
     const path = join(entry.parentPath, entry.name)
     files.set(
       path
@@ -107,6 +111,9 @@ export function checkArchitecture(files: ReadonlyMap<string, string>): Violation
       if (target !== undefined) checkImport(file, target, add)
     }
     checkCode(source, file, imports, add)
+    if (!READS_FOREIGN_MESSAGES.has(file)) {
+      for (const code of wordingTests(source)) add('wording', file, code)
+    }
     for (const name of exportedTypes(source)) {
       const other = types.get(name)
       if (other !== undefined) add('name', file, `${name} is also the name of a type in ${other}`)
@@ -266,6 +273,42 @@ function checkCode(
     ts.forEachChild(node, visit)
   }
   visit(source)
+}
+
+const TEXT_SEARCHES = new Set(['includes', 'startsWith', 'endsWith', 'match', 'search', 'indexOf'])
+
+/** The expressions that compare a `message` or a `hint` with a fixed text or a pattern. */
+export function wordingTests(source: ts.SourceFile): string[] {
+  const nameOf = (node: ts.Node) =>
+    (ts.isPropertyAccessExpression(node) ? node.name : node).getText()
+  const isWording = (node?: ts.Node) =>
+    node !== undefined && /^(message|rawMessage|hint)$/.test(nameOf(node))
+  const isFixed = (node?: ts.Node) =>
+    node !== undefined &&
+    (ts.isStringLiteralLike(node)
+      ? node.text !== ''
+      : ts.isRegularExpressionLiteral(node) ||
+        ts.isTemplateExpression(node) ||
+        (ts.isIdentifier(node) && /^[A-Z_]+$/.test(node.text)))
+  const isTest = (node: ts.Node) => {
+    if (ts.isSwitchStatement(node)) return isWording(node.expression)
+    if (ts.isBinaryExpression(node) && /^[!=]==$/.test(node.operatorToken.getText())) {
+      const { left, right } = node
+      return (isWording(left) && isFixed(right)) || (isFixed(left) && isWording(right))
+    }
+    if (!ts.isCallExpression(node) || !ts.isPropertyAccessExpression(node.expression)) return false
+    const { expression: owner, name } = node.expression
+    const [argument] = node.arguments
+    if (name.text === 'test' || name.text === 'exec') return isWording(argument)
+    return TEXT_SEARCHES.has(name.text) && isWording(owner) && isFixed(argument)
+  }
+  const found: string[] = []
+  const visit = (node: ts.Node) => {
+    if (isTest(node)) found.push(node.getText())
+    ts.forEachChild(node, visit)
+  }
+  visit(source)
+  return found
 }
 
 /** False for a property's or member's own name: `state.process` uses no global. */

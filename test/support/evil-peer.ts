@@ -174,7 +174,11 @@ export const lies = {
     const message = `\u001b[2J\u001b]0;pwned\u0007${'x'.repeat(20_000)}`
     await push(
       stream,
-      frame({ kind: KIND.error, callId, error: { code: 'HA', message, hint: message } }),
+      frame({
+        kind: KIND.error,
+        callId,
+        error: { code: 'HA', reason: 'HA', message, hint: message },
+      }),
     )
   },
   /** Cuts the stream at each request. */
@@ -184,7 +188,7 @@ export const lies = {
   /** Sends the correct chunk. */
   async honest(asked) {
     if (asked.serve()) return
-    const error = { code: 'NOT_FOUND', message: 'not here', hint: '' }
+    const error = { code: 'NOT_FOUND', message: 'not here', hint: '', reason: '' }
     await push(asked.stream, frame({ kind: KIND.error, callId: asked.callId, error }))
   },
 } satisfies Record<string, Lie>

@@ -275,11 +275,12 @@ export class Session {
   /** Translates errors of the node inside this process, which the user doesn't know about. */
   explain(thrown: unknown): DpsError {
     const error = toDpsError(thrown)
-    const inside = this.#connection?.offline && error.message.startsWith('no node is running on')
+    const inside = this.#connection?.offline && error.reason === 'NODE_NOT_RUNNING'
     if (inside) return noNodeError(this.settings.dataDir)
     // The user didn't cancel the call. The node did, because it is being stopped.
     if (error.code === 'CANCELLED' && !this.signal.aborted) {
       return new DpsError('UNAVAILABLE', 'the node is stopping', {
+        reason: 'NODE_STOPPING',
         cause: error,
         hint: 'run it again when the node is back; finished work is kept',
       })
@@ -310,6 +311,7 @@ export class Session {
 export function noNodeError(dataDir: string): DpsError {
   if (isTaken(dataDir)) return noDataDirError(dataDir)
   return new DpsError('UNAVAILABLE', `no node is running on ${tilde(dataDir)}`, {
+    reason: 'NODE_NOT_RUNNING',
     hint: 'start one with: dps-node',
   })
 }

@@ -47,8 +47,8 @@ export const put: CliCommand = async (session, [source, target], options) => {
   try {
     await report.follow(client.namespace.putPath(request, { signal }))
   } catch (error) {
-    const { code, message, hint } = toDpsError(error)
-    if (report.begun || hint !== UPLOAD_INSTEAD) throw error
+    const { code, reason, message } = toDpsError(error)
+    if (report.begun || reason !== 'NEEDS_UPLOAD') throw error
     // The node runs in this process, so this process can't read more than the node.
     if (offline) throw new DpsError(code, message)
     // The node may run in a container or as another user. This process can read the path.
@@ -124,9 +124,6 @@ export const expire: CliCommand = async (session, [given, after]) => {
   else if (time === null) session.line(`${shown(path)} does not expire`)
   else session.line(`${shown(path)} will be removed at ${localMinute(time)}`)
 }
-
-/** The node's hint for a path that it can't read. */
-const UPLOAD_INSTEAD = 'upload its bytes instead'
 
 /** Fails for a folder that exists, except with `-p`. */
 export const mkdir: CliCommand = async (session, [given], options) => {

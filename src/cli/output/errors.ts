@@ -20,11 +20,11 @@ export interface ReportStyle {
 /** Returns the text that is written to stderr for an error, with a newline at the end. */
 export function reportOf(thrown: unknown, style: ReportStyle): string {
   const error = toDpsError(thrown)
-  const { code, message } = error
+  const { code, reason, message } = error
   const hint = error.hint && completeHint(error.hint, style.hints ?? NO_CONTEXT)
   if (style.json) {
     const stack = style.stack ? error.stack : undefined
-    return `${JSON.stringify({ error: { code, message, hint, stack } })}\n`
+    return `${JSON.stringify({ error: { code, reason, message, hint, stack } })}\n`
   }
   const paint = (text: string, color: number) =>
     style.colors ? `\x1b[${color}m${text}\x1b[0m` : text

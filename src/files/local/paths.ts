@@ -26,6 +26,7 @@ export async function checkSource(
   })
   if (source.dev !== '' && (String(stats.dev) !== source.dev || String(stats.ino) !== source.ino)) {
     throw new DpsError('FAILED_PRECONDITION', `the node sees another file at ${path}`, {
+      reason: 'NEEDS_UPLOAD',
       hint: 'upload its bytes instead',
     })
   }

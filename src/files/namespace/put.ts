@@ -66,7 +66,11 @@ export class Putter {
     } catch (error) {
       const { code, message } = toDpsError(error)
       if (!['NOT_FOUND', 'PERMISSION_DENIED', 'FAILED_PRECONDITION'].includes(code)) throw error
-      const options = { cause: error, hint: 'upload its bytes instead' }
+      const options = {
+        cause: error,
+        reason: 'NEEDS_UPLOAD',
+        hint: 'upload its bytes instead',
+      } as const
       throw new DpsError(code, message, options)
     }
   }

@@ -82,7 +82,9 @@ export class WriteBack {
   async stop(): Promise<void> {
     for (const { session } of this.#sessions.values()) session?.retire()
     this.#sessions.clear()
-    this.#stopping.abort(new DpsError('UNAVAILABLE', 'the node is stopping'))
+    this.#stopping.abort(
+      new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
+    )
   }
 
   /** Resolves when everything that was changed before this call is committed. Later changes are not. */

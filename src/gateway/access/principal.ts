@@ -224,6 +224,7 @@ function forbidden(principal: Principal, verb: Verb): DpsError {
   if (verb === 'local') {
     const who = principal === BROWSER ? 'a browser' : name
     return new DpsError('PERMISSION_DENIED', `api: ${who} can’t name files of this machine`, {
+      reason: 'NEEDS_UPLOAD',
       hint: 'upload its bytes instead',
     })
   }

@@ -34,6 +34,8 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
     async diagnose(_, { options }) {
       return { json: JSON.stringify(await node.diagnose(options)) }
     },
-    listWorkers: () => ({ workers: node.workers() }),
+    async listWorkers(_, { options }) {
+      return { workers: await node.workers(options) }
+    },
   }
 }

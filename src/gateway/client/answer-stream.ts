@@ -66,6 +66,11 @@ export async function* answersOf(
 }
 
 export function brokenOff(cause?: unknown): DpsError {
-  const what = 'the node closed the connection before its answer was complete'
-  return new DpsError('UNAVAILABLE', what, { cause })
+  return connectionClosed('before its answer was complete', cause)
+}
+
+/** @param when ends the sentence, or is empty */
+export function connectionClosed(when = '', cause?: unknown): DpsError {
+  const message = `the node closed the connection ${when}`.trimEnd()
+  return new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE', cause })
 }

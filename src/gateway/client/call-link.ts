@@ -9,6 +9,7 @@ import {
   callHead,
   KIND,
 } from '../api/call-frames.js'
+import { connectionClosed } from './answer-stream.js'
 import { errorFromConnect } from './codec.js'
 
 export interface PendingCall {
@@ -88,7 +89,7 @@ export class CallLink {
         : process.getBuiltinModule('node:tls').connect({ ...tls, ...options })
     this.#writer = new CallFrameWriter(this.#socket, { onWritten: freeMemory })
     this.#socket.on('error', (error) => this.#end(error))
-    this.#socket.on('close', () => this.#end(closed()))
+    this.#socket.on('close', () => this.#end(connectionClosed()))
     // Sent before the connection is established, which saves a round trip.
     this.#socket.write(CALLS_PREFACE)
     this.#writer.write(KIND.hello, 0, Buffer.from(token))
@@ -185,10 +186,6 @@ export class CallLink {
 
 function errorOf(body: Buffer): DpsError {
   return errorFromConnect(JSON.parse(body.toString()))
-}
-
-function closed(): DpsError {
-  return new DpsError('UNAVAILABLE', 'the node closed the connection')
 }
 
 function unknownProtocol(): DpsError {

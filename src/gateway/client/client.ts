@@ -33,7 +33,7 @@ import {
   STALE_SINCE_HEADER,
 } from '../contract/http.js'
 import { StreamPieces } from '../http/body.js'
-import { answersOf, brokenOff, connectRequest } from './answer-stream.js'
+import { answersOf, brokenOff, connectionClosed, connectRequest } from './answer-stream.js'
 import {
   type ApiMessage,
   clientMethodsOf,
@@ -273,13 +273,7 @@ export class ApiClient {
 
   #body(response: IncomingMessage, bodyBytes: number, signal?: AbortSignal): StreamPieces {
     const broken = (cause?: unknown) =>
-      signal?.aborted
-        ? signal.reason
-        : new DpsError(
-            'UNAVAILABLE',
-            'the node closed the connection before the content was complete',
-            { cause },
-          )
+      signal?.aborted ? signal.reason : connectionClosed('before the content was complete', cause)
     const pieces: StreamPieces = new StreamPieces(response, {
       closedError: broken,
       checkEnd: () => {
@@ -387,12 +381,13 @@ export class ApiClient {
     const errno = thrown instanceof Error ? (thrown as NodeJS.ErrnoException).code : undefined
     if (errno === 'ECONNREFUSED') {
       return new DpsError('UNAVAILABLE', `no node answers at ${this.url}`, {
+        reason: 'NODE_UNREACHABLE',
         cause: thrown,
         hint: 'start one with: dps-node',
       })
     }
     if (errno === 'ECONNRESET' || errno === 'EPIPE' || errno === 'ERR_STREAM_PREMATURE_CLOSE') {
-      return new DpsError('UNAVAILABLE', 'the node closed the connection', { cause: thrown })
+      return connectionClosed('', thrown)
     }
     if (errno !== undefined && /CERT|SIGNATURE|ERR_TLS/.test(errno)) {
       return new DpsError('UNAUTHENTICATED', `the certificate of ${this.url} is not trusted`, {

@@ -2,7 +2,7 @@
  * The API's messages as the client reads and writes them. `schema.ts` has only what this needs,
  * because loading the complete descriptors of `contract/codec.ts` takes longer than a whole command.
  */
-import { DpsError, isErrorCode } from '../../base/index.js'
+import { DpsError, errorReasonOf, isErrorCode } from '../../base/index.js'
 import { MESSAGES, METHODS } from '../../wire/api/schema.js'
 
 export type ApiMessage = Record<string, unknown>
@@ -293,10 +293,14 @@ export function errorFromConnect(json: unknown): DpsError {
     ? details.find(({ type }) => type === 'dps.api.v1.ErrorInfo')
     : undefined
   const info = decode('ErrorInfo', Buffer.from(String(detail?.value ?? ''), 'base64'))
-  const { hint, exitCode } = info as { hint: string; exitCode: number }
+  const { reason, hint, exitCode } = info as { reason: string; hint: string; exitCode: number }
   return new DpsError(
     name === 'OUT_OF_RANGE' ? 'INVALID_ARGUMENT' : isErrorCode(name) ? name : 'INTERNAL',
     String(message ?? 'the node answered with an error that has no message'),
-    { ...(hint !== '' && { hint }), ...(exitCode !== 0 && { exitCode }) },
+    {
+      reason: errorReasonOf(reason),
+      ...(hint !== '' && { hint }),
+      ...(exitCode !== 0 && { exitCode }),
+    },
   )
 }

@@ -1,6 +1,6 @@
 /** One running upload: sends the body while the answer is being received. */
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import { DpsError } from '../../base/index.js'
+import { connectionClosed } from './answer-stream.js'
 
 // One write is in flight while the next piece is read from the source.
 const UNSENT_BYTES_MAX = 4 * 1024 * 1024
@@ -21,7 +21,7 @@ export class UploadRequest {
       message.once('response', resolve)
       message.on('error', reject)
       message.once('close', () => {
-        reject(new DpsError('UNAVAILABLE', 'the node closed the connection'))
+        reject(connectionClosed())
         this.#finish()
       })
     })

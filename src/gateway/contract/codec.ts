@@ -4,7 +4,13 @@
  */
 import { type JsonValue, toJson } from '@bufbuild/protobuf'
 import { Code, ConnectError } from '@connectrpc/connect'
-import { DpsError, ERROR_CODES, errorCodeOfGrpc, toDpsError } from '../../base/index.js'
+import {
+  DpsError,
+  ERROR_CODES,
+  errorCodeOfGrpc,
+  errorReasonOf,
+  toDpsError,
+} from '../../base/index.js'
 import {
   ErrorInfoSchema,
   type PublishEvent,
@@ -27,13 +33,13 @@ export * from '../../wire/api/dps/api/v1/versions_pb.js'
 export * from './http.js'
 
 /**
- * Converts an error for Connect, gRPC and gRPC-Web: code and message, with hint and exit code as
+ * Converts an error for Connect, gRPC and gRPC-Web: code and message, with reason, hint and exit code as
  * a detail.
  */
 export function toConnectError(thrown: unknown): ConnectError {
   if (thrown instanceof ConnectError) return thrown
   const error = toDpsError(thrown)
-  const value = { hint: error.hint ?? '', exitCode: error.exitCode }
+  const value = { reason: error.reason ?? '', hint: error.hint ?? '', exitCode: error.exitCode }
   return new ConnectError(
     error.message,
     ERROR_CODES[error.code].grpc as Code,
@@ -51,6 +57,7 @@ export function fromConnectError(thrown: unknown): DpsError {
   const code = thrown.code === Code.OutOfRange ? 'INVALID_ARGUMENT' : errorCodeOfGrpc(thrown.code)
   return new DpsError(code, thrown.rawMessage, {
     cause: thrown.cause ?? thrown,
+    reason: errorReasonOf(info?.reason),
     ...(info?.hint && { hint: info.hint }),
     ...(info?.exitCode && { exitCode: info.exitCode }),
   })

@@ -1,5 +1,5 @@
 /** Headers and JSON errors of the plain HTTP routes, for client and server. */
-import { DpsError, ERROR_CODES, isErrorCode } from '../../base/index.js'
+import { DpsError, ERROR_CODES, errorReasonOf, isErrorCode } from '../../base/index.js'
 
 /** Id of a request. It appears in every log line about the request, on all nodes. */
 export const REQUEST_ID_HEADER = 'x-request-id'
@@ -25,14 +25,16 @@ export const STALE_SINCE_HEADER = 'dps-stale-since'
 
 export interface ErrorJson {
   code: string
+  reason?: string
   message: string
   hint?: string
   exitCode?: number
 }
 
 export function errorToJson(error: DpsError): ErrorJson {
-  const { code, message, hint, exitCode } = error
+  const { code, reason, message, hint, exitCode } = error
   const json: ErrorJson = { code, message }
+  if (reason !== undefined) json.reason = reason
   if (hint !== undefined) json.hint = hint
   if (exitCode !== ERROR_CODES[code].exit) json.exitCode = exitCode
   return json
@@ -43,8 +45,9 @@ export function errorFromJson(json: unknown): DpsError {
   if (typeof json !== 'object' || json === null) {
     return new DpsError('INTERNAL', `no error in the answer: ${JSON.stringify(json)}`)
   }
-  const { code, message, hint, exitCode } = json as Record<string, unknown>
+  const { code, reason, message, hint, exitCode } = json as Record<string, unknown>
   return new DpsError(isErrorCode(code) ? code : 'INTERNAL', String(message ?? 'unknown error'), {
+    reason: errorReasonOf(reason),
     ...(typeof hint === 'string' && { hint }),
     ...(Number.isInteger(exitCode) && { exitCode: exitCode as number }),
   })

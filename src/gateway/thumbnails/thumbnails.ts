@@ -63,7 +63,9 @@ export class Thumbnails {
 
   async stop(): Promise<void> {
     const closing = this.#making.close()
-    this.#stopping.abort(new DpsError('UNAVAILABLE', 'the node is stopping'))
+    this.#stopping.abort(
+      new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
+    )
     await closing
     clearTimeout(this.#idle)
     this.#endWorker()

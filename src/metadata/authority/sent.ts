@@ -39,8 +39,8 @@ export function failureOf(outcome: Outcome): DpsError {
   return unknown(outcome.status)
 }
 
-function refusal({ code, message, hint }: Outcome & { status: 'refused' }): DpsError {
-  return new DpsError(code, message, hint === '' ? {} : { hint })
+function refusal({ code, reason, message, hint }: Outcome & { status: 'refused' }): DpsError {
+  return new DpsError(code, message, { reason, ...(hint !== '' && { hint }) })
 }
 
 export function leftBehind(): DpsError {

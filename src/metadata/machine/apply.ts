@@ -55,8 +55,14 @@ export function apply(view: Getter, logged: LoggedProposal): Applied {
     // Discards the writes of the refused command and records only that the session was used.
     const unchanged = new Draft(view)
     claim(unchanged, proposal, timeMs)
-    const { code, message, hint = '' } = error
-    return answer(unchanged, proposal, { status: 'refused', code, message, hint })
+    const { code, reason, message, hint = '' } = error
+    return answer(unchanged, proposal, {
+      status: 'refused',
+      code,
+      ...(reason && { reason }),
+      message,
+      hint,
+    })
   }
 }
 

@@ -3,6 +3,8 @@ import {
   DpsError,
   decodeMessage,
   type ErrorCode,
+  type ErrorReason,
+  errorReasonOf,
   isErrorCode,
   wireBytes,
 } from '../../base/index.js'
@@ -47,7 +49,7 @@ export interface Proposal {
 
 export type Outcome =
   | { status: 'done'; result: Uint8Array }
-  | { status: 'refused'; code: ErrorCode; message: string; hint: string }
+  | { status: 'refused'; code: ErrorCode; reason?: ErrorReason; message: string; hint: string }
   | { status: 'unknownSession' }
   /**
    * The number was used before. Its answer was deleted after the proposer had confirmed receiving it, or
@@ -166,8 +168,8 @@ export function encodeOutcome(outcome: Outcome): Uint8Array {
 function bodyOf(outcome: Outcome): Uint8Array {
   if (outcome.status === 'done') return outcome.result
   if (outcome.status !== 'refused') return NOTHING
-  const { code, message, hint } = outcome
-  return Refusal.encode({ code, message, hint })
+  const { code, reason = '', message, hint } = outcome
+  return Refusal.encode({ code, reason, message, hint })
 }
 
 const NOTHING = new Uint8Array(0)
@@ -179,8 +181,10 @@ export function decodeOutcome(bytes: Uint8Array): Outcome {
   if (status === undefined) throw bad(`outcome: unknown status ${bytes[0]}`)
   if (status === 'done') return { status, result: body }
   if (status !== 'refused') return { status }
-  const { code, message, hint } = decodeMessage('refusal', () => Refusal.decode(body))
-  return { status, code: isErrorCode(code) ? code : 'INTERNAL', message, hint }
+  const wire = decodeMessage('refusal', () => Refusal.decode(body))
+  const code = isErrorCode(wire.code) ? wire.code : 'INTERNAL'
+  const reason = errorReasonOf(wire.reason)
+  return { status, code, ...(reason && { reason }), message: wire.message, hint: wire.hint }
 }
 
 export function encodeLevel(level: number): Uint8Array {

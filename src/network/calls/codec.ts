@@ -1,5 +1,5 @@
 /** Encodes and decodes the frame headers of calls, see `protos/dps/call/v1/call.proto`. */
-import { DpsError, isErrorCode } from '../../base/index.js'
+import { DpsError, isErrorCode, peerReasonOf } from '../../base/index.js'
 import { isRequestId } from '../../observability/index.js'
 import { FrameHeader } from '../../wire/call/call.js'
 
@@ -61,13 +61,14 @@ export function encodeCallHeader(header: CallHeader): Uint8Array {
       })
     }
     case 'error': {
-      const { code, message, hint } = header.error
+      const { code, reason = '', message, hint } = header.error
       return FrameHeader.encode({
         ...BLANK,
         kind: CALL_KIND.error,
         callId: header.callId,
         error: {
           code,
+          reason,
           message: message.slice(0, ERROR_MESSAGE_CHARS_MAX),
           hint: (hint ?? '').slice(0, ERROR_HINT_CHARS_MAX),
         },
@@ -122,11 +123,10 @@ function remoteError({ error }: FrameHeader): DpsError {
   const code = error !== undefined && isErrorCode(error.code) ? error.code : 'INTERNAL'
   const message = safeText(error?.message ?? '', ERROR_MESSAGE_CHARS_MAX)
   const hint = safeText(error?.hint ?? '', ERROR_HINT_CHARS_MAX)
-  return new DpsError(
-    code,
-    message === '' ? 'the peer gave no reason' : message,
-    hint === '' ? {} : { hint },
-  )
+  return new DpsError(code, message === '' ? 'the peer gave no reason' : message, {
+    reason: peerReasonOf(error?.reason),
+    ...(hint !== '' && { hint }),
+  })
 }
 
 /**

@@ -6,6 +6,7 @@ import { mkdir, rename, rm } from 'node:fs/promises'
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import {
   damagedLevelFiles,
+  isUnreadable,
   type LevelDb,
   levelDb,
   levelError,
@@ -151,7 +152,7 @@ export class LogDatabase {
 /** Reports files that are shorter than they should be, and unreadable sectors, as DATA_LOSS. */
 function unreadableAsDamage(error: DpsError): DpsError {
   const { code, message, cause } = error
-  const unreadable = code === 'UNAVAILABLE' && /invalid argument|input\/output/i.test(message)
+  const unreadable = code === 'UNAVAILABLE' && isUnreadable(cause)
   return unreadable ? new DpsError('DATA_LOSS', message, { cause }) : error
 }
 

@@ -287,7 +287,7 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "VerifyProgress": "checked double 1, total double 2, bytes double 3",
   "Damaged": "cid string 1, reason string 2, repaired bool 3, files string[] 4",
   "VerifySummary": "checked double 1, damaged double 2, repaired double 3",
-  "ErrorInfo": "hint string 1, exitCode uint32 2",
+  "ErrorInfo": "hint string 1, exitCode uint32 2, reason string 3",
   "ReadBytesRequest": "path string 1, offset double 2, length double 3, at double 4",
   "ReadBytesResponse": "data bytes 1, cid string 2, sizeBytes double 3, version double 4",
   "WriteBytesRequest": "data bytes 1, path string 2, version double? 3, mtimeNs int64? 4, mode uint32? 5, policy string 6",

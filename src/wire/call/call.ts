@@ -251,6 +251,11 @@ export namespace FrameHeader {
     value: string
   }
 
+  export interface FrameHeaderErrorReasonFieldEvent {
+    field: '$.error.reason'
+    value: string
+  }
+
   export function encode (obj: Partial<FrameHeader>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, FrameHeader.codec())
   }
@@ -259,7 +264,7 @@ export namespace FrameHeader {
     return decodeMessage(buf, FrameHeader.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<FrameHeader>): Generator<FrameHeaderKindFieldEvent | FrameHeaderCallIdFieldEvent | FrameHeaderMethodFieldEvent | FrameHeaderTimeoutMsFieldEvent | FrameHeaderRequestIdFieldEvent | FrameHeaderTraceIdFieldEvent | FrameHeaderPayloadFieldEvent | FrameHeaderErrorCodeFieldEvent | FrameHeaderErrorMessageFieldEvent | FrameHeaderErrorHintFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<FrameHeader>): Generator<FrameHeaderKindFieldEvent | FrameHeaderCallIdFieldEvent | FrameHeaderMethodFieldEvent | FrameHeaderTimeoutMsFieldEvent | FrameHeaderRequestIdFieldEvent | FrameHeaderTraceIdFieldEvent | FrameHeaderPayloadFieldEvent | FrameHeaderErrorCodeFieldEvent | FrameHeaderErrorMessageFieldEvent | FrameHeaderErrorHintFieldEvent | FrameHeaderErrorReasonFieldEvent> {
     return streamMessage(buf, FrameHeader.codec(), opts)
   }
 }
@@ -268,6 +273,7 @@ export interface CallError {
   code: string
   message: string
   hint: string
+  reason: string
 }
 
 export namespace CallError {
@@ -295,6 +301,11 @@ export namespace CallError {
           w.string(obj.hint)
         }
 
+        if ((obj.reason != null && obj.reason !== '')) {
+          w.uint32(34)
+          w.string(obj.reason)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -302,7 +313,8 @@ export namespace CallError {
         const obj: any = {
           code: '',
           message: '',
-          hint: ''
+          hint: '',
+          reason: ''
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -321,6 +333,10 @@ export namespace CallError {
             }
             case 3: {
               obj.hint = reader.string()
+              break
+            }
+            case 4: {
+              obj.reason = reader.string()
               break
             }
             default: {
@@ -359,6 +375,13 @@ export namespace CallError {
               }
               break
             }
+            case 4: {
+              yield {
+                field: `${prefix}.reason`,
+                value: reader.string()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -386,6 +409,11 @@ export namespace CallError {
     value: string
   }
 
+  export interface CallErrorReasonFieldEvent {
+    field: '$.reason'
+    value: string
+  }
+
   export function encode (obj: Partial<CallError>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, CallError.codec())
   }
@@ -394,7 +422,7 @@ export namespace CallError {
     return decodeMessage(buf, CallError.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CallError>): Generator<CallErrorCodeFieldEvent | CallErrorMessageFieldEvent | CallErrorHintFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CallError>): Generator<CallErrorCodeFieldEvent | CallErrorMessageFieldEvent | CallErrorHintFieldEvent | CallErrorReasonFieldEvent> {
     return streamMessage(buf, CallError.codec(), opts)
   }
 }

@@ -9,6 +9,7 @@ export interface Refusal {
   code: string
   message: string
   hint: string
+  reason: string
 }
 
 export namespace Refusal {
@@ -36,6 +37,11 @@ export namespace Refusal {
           w.string(obj.hint)
         }
 
+        if ((obj.reason != null && obj.reason !== '')) {
+          w.uint32(34)
+          w.string(obj.reason)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -43,7 +49,8 @@ export namespace Refusal {
         const obj: any = {
           code: '',
           message: '',
-          hint: ''
+          hint: '',
+          reason: ''
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -62,6 +69,10 @@ export namespace Refusal {
             }
             case 3: {
               obj.hint = reader.string()
+              break
+            }
+            case 4: {
+              obj.reason = reader.string()
               break
             }
             default: {
@@ -100,6 +111,13 @@ export namespace Refusal {
               }
               break
             }
+            case 4: {
+              yield {
+                field: `${prefix}.reason`,
+                value: reader.string()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -127,6 +145,11 @@ export namespace Refusal {
     value: string
   }
 
+  export interface RefusalReasonFieldEvent {
+    field: '$.reason'
+    value: string
+  }
+
   export function encode (obj: Partial<Refusal>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Refusal.codec())
   }
@@ -135,7 +158,7 @@ export namespace Refusal {
     return decodeMessage(buf, Refusal.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Refusal>): Generator<RefusalCodeFieldEvent | RefusalMessageFieldEvent | RefusalHintFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Refusal>): Generator<RefusalCodeFieldEvent | RefusalMessageFieldEvent | RefusalHintFieldEvent | RefusalReasonFieldEvent> {
     return streamMessage(buf, Refusal.codec(), opts)
   }
 }

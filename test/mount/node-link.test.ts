@@ -1,0 +1,35 @@
+import { createServer } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { ApiClient } from '../../src/gateway/index.js'
+import { NodeLink } from '../../src/mount/node-link.js'
+
+/** Makes a call whose first attempt is `first`. Resolves with `isRepeated` of the second one. */
+function afterFailure(first: (client: ApiClient) => Promise<unknown>, url = 'http://127.0.0.1:1') {
+  const link = new NodeLink({ connect: async () => new ApiClient({ url, token: 'token' }) })
+  onTestFinished(() => link.stop())
+  let attempts = 0
+  return link.call(async (client, { isRepeated }) =>
+    attempts++ === 0 ? first(client) : isRepeated,
+  )
+}
+
+test('node link: repeats a call when the node stops, whatever the message says', async () => {
+  const stopping = new DpsError('UNAVAILABLE', 'back soon', { reason: 'NODE_STOPPING' })
+  expect(await afterFailure(() => Promise.reject(stopping))).toBe(true)
+})
+
+test('node link: does not repeat a call that only sounds as if the node had stopped', async () => {
+  const ofPeer = new DpsError('UNAVAILABLE', 'the node is stopping')
+  await expect(afterFailure(() => Promise.reject(ofPeer))).rejects.toBe(ofPeer)
+})
+
+test('node link: repeats a call when the node closes or refuses the connection', async () => {
+  const server = createServer((socket) => socket.destroy())
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  const url = `http://127.0.0.1:${(server.address() as { port: number }).port}`
+  expect(await afterFailure((client) => client.node.id({}), url)).toBe(true)
+  expect(await afterFailure((client) => client.downloadPath('/a'), url)).toBe(true)
+  await new Promise((resolve) => server.close(resolve))
+  expect(await afterFailure((client) => client.node.id({}), url)).toBe(true)
+})
