@@ -54,6 +54,12 @@ test('architecture: commands of the state machine give the same result on every 
   }
 })
 
+test('architecture: only `majorityOf` computes a majority', () => {
+  const formula = /voters[\w.]* (\/ 2|>>+ 1)|\b2 \* .* [<>]=? [\w.]*voters\b/i
+  const files = [...sources(), ...sources('web/src')].filter(([, text]) => formula.test(text))
+  expect(files.map(([file]) => file)).toEqual(['base/majority.ts'])
+})
+
 test('architecture: the web app does not tell errors apart by their wording either', () => {
   const files = [...sources('web/src')]
   expect(files.map(([file]) => file)).toContain('system/pages.ts')

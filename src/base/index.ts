@@ -1,6 +1,6 @@
 /**
  * The basis of all other modules: errors, lifecycle, abort, clock, random, a serial queue, a limit of tasks, workers and
- * their registry, turns of the event loop, decoding of messages, copies of shared memory, commands in hints.
+ * their registry, turns of the event loop, decoding of messages, copies of shared memory, commands in hints, the size of a majority.
  *
  * Goals: one error type with one table of codes; cancellation through all layers; time and
  * randomness that can be replaced in tests.
@@ -16,6 +16,7 @@ export * from './free-memory.js'
 export * from './human-bytes.js'
 export * from './lifecycle.js'
 export * from './limit.js'
+export * from './majority.js'
 export * from './messages.js'
 export * from './paced-worker.js'
 export * from './random.js'

@@ -3,7 +3,7 @@
  * short text, so that people and other programs can read and check it.
  */
 import { hash } from 'node:crypto'
-import { DpsError } from '../../base/index.js'
+import { DpsError, majorityOf } from '../../base/index.js'
 import type { PageName } from '../tree/page.js'
 import { isSignedBy, type NoteSignature } from './note.js'
 
@@ -136,7 +136,7 @@ export function signatureProblem(
     if (!isSignedBy(text, signature)) return `the signature of ${signer} is wrong`
     signers.add(signer)
   }
-  const needed = Math.floor(block.voters.length / 2) + 1
+  const needed = majorityOf(block.voters.length)
   if (signers.size >= needed) return undefined
   return `${signers.size} of ${block.voters.length} voters signed it, and ${needed} are needed`
 }

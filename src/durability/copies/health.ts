@@ -2,6 +2,7 @@
  * Calculates how many nodes may fail before a file can't be read, and when more may fail. Pure. `status`,
  * `stat`, `/health` and `/metrics` all use this function.
  */
+import { majorityOf } from '../../base/index.js'
 import {
   copiesWanted,
   type ExtentGroup,
@@ -113,7 +114,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const rate = rateBytesPerSecond || SLOW_BYTES_PER_SECOND
   const secondsLeft = health.leftBytes > 0 ? waitMs / 1000 + health.leftBytes / rate : undefined
   const voters = all.filter(({ votes }) => votes)
-  const majority = Math.floor(voters.length / 2) + 1
+  const majority = majorityOf(voters.length)
   const lackOf = (): Outlook['lack'] => {
     if (health.underReplicated === 0) return hasRoom ? undefined : 'spare'
     const [widest] = short.sort((a, b) => b.nodes - a.nodes)

@@ -1,4 +1,5 @@
 /** Calculates what would happen if nodes or a disk failed. Pure. */
+import { majorityOf } from '../../base/index.js'
 import { DEFAULT_POLICY, type ExtentGroup, type PolicyLookup } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
 import { filesHealth } from './health.js'
@@ -58,7 +59,7 @@ export function whatIf(input: WhatIfInput): FailureOutcome {
     (group, at) => marginOf(group, members) < 0 && marginOf(input.groups[at]!, now) >= 0,
   )
   const voters = [...members.values()].filter(({ votes }) => votes)
-  const votersNeeded = Math.floor(voters.length / 2) + 1
+  const votersNeeded = majorityOf(voters.length)
   const votersLeft = voters.filter(({ answers }) => answers).length
   const canChange = votersLeft >= votersNeeded
   const copyBytes = canChange ? Math.min(health.leftBytes, disk?.usedBytes ?? Infinity) : 0

@@ -5,7 +5,14 @@
  * is then missing for a moment.
  */
 import { statfs } from 'node:fs/promises'
-import { type Clock, DpsError, SerialQueue, type Timers, toDpsError } from '../../base/index.js'
+import {
+  type Clock,
+  DpsError,
+  majorityOf,
+  SerialQueue,
+  type Timers,
+  toDpsError,
+} from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, type RaftRunner, type RunnerStatus } from '../../raft/index.js'
 import type { Authority } from '../authority/authority.js'
@@ -163,7 +170,7 @@ export class ClusterMembership {
         const others = voters.filter((id) => id !== this.current.nodeId)
         // The replica may not vote until it is repaired, so the others must be able to elect a leader without
         // it.
-        const canWait = 2 * others.length > voters.length
+        const canWait = others.length >= majorityOf(voters.length)
         const nowMs = this.#components.clock.monotonicMs()
         if (this.current.diverged) return
         if (replica !== this.replica || !canWait || nowMs - this.#healedMs < HEAL_EVERY_MS) return

@@ -5,6 +5,7 @@
  * Each step brings the configuration closer to the records, one change at a time. A step after which no
  * majority of the voters could be reached is never taken.
  */
+import { majorityOf } from '../../base/index.js'
 import { type Configuration, type NodeId, nodeIdOf } from '../../raft/index.js'
 import type { NodeRecord } from './types.js'
 
@@ -45,7 +46,7 @@ export function votersWanted(members: number): number {
 
 /** Whether a majority of `voters` is in `online`. */
 export function hasMajority(voters: readonly NodeId[], online: ReadonlySet<NodeId>): boolean {
-  return 2 * voters.filter((id) => online.has(id)).length > voters.length
+  return voters.filter((id) => online.has(id)).length >= majorityOf(voters.length)
 }
 
 interface Candidate {

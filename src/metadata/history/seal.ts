@@ -1,5 +1,7 @@
 /** The latest seal: the contents of its block, and the signatures of the voters. */
+
 import { randomBytes } from 'node:crypto'
+import { majorityOf } from '../../base/index.js'
 import { type Block, formatBlock, type NoteSignature, type PageName } from '../../chain/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
 import { keyOf, PREFIX } from '../machine/keys.js'
@@ -42,7 +44,7 @@ export function readSeal(view: Getter): Seal | undefined {
 
 /** The root that more than half of the voters have signed. */
 export function agreedRoot({ block, signatures }: Seal): PageName | undefined {
-  const needed = Math.floor(block.voters.length / 2) + 1
+  const needed = majorityOf(block.voters.length)
   return signatures.find(
     ({ root }) => signatures.filter((other) => other.root === root).length >= needed,
   )?.root

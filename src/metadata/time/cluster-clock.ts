@@ -5,7 +5,13 @@
  * clocks, the earlier of the two middle ones counts, unless it is behind the confirmed time. If the median itself
  * jumps, for example in a cluster of one, the {@link Timeline} decides what to believe.
  */
-import { CLOCK_TOLERANCE_MS, type Clock, EARLIEST_MS, HOUR_MS } from '../../base/index.js'
+import {
+  CLOCK_TOLERANCE_MS,
+  type Clock,
+  EARLIEST_MS,
+  HOUR_MS,
+  majorityOf,
+} from '../../base/index.js'
 import type { NodeId } from '../../raft/index.js'
 import type { CurrentReplica } from '../authority/current-replica.js'
 import type { ClusterMembers } from '../cluster/members.js'
@@ -273,7 +279,7 @@ export class ClusterClock implements Clock {
   #agreedMs(facts: ClusterTimeFacts, steadyMs: number): number | undefined {
     const clocks = [...this.#clocksOf(facts, steadyMs).values()]
     const timeline = this.#timeline
-    if (2 * clocks.length <= facts.voters.length) {
+    if (clocks.length < majorityOf(facts.voters.length)) {
       // A learner hears only from the leader. It takes a clock that the state's time or its own clock supports.
       const isNear = (a: number, b: number) => Math.abs(a - b) <= CLOCK_TOLERANCE_MS
       if (facts.voters.includes(facts.self)) return undefined

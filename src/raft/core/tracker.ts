@@ -1,3 +1,4 @@
+import { majorityOf } from '../../base/index.js'
 import type { ConfigurationChange } from './configuration.js'
 import { type Configuration, changeConfiguration, type NodeId } from './configuration.js'
 import { MemberProgress } from './progress.js'
@@ -11,9 +12,8 @@ export type VoteResult = 'won' | 'lost' | 'pending'
  */
 export type Vote = 'compared' | 'uncompared' | 'refused'
 
-/** The smallest number of voters such that any two sets of this size share a voter. */
 function quorumOf({ voters }: Configuration): number {
-  return Math.floor(voters.length / 2) + 1
+  return majorityOf(voters.length)
 }
 
 /**

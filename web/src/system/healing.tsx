@@ -1,5 +1,7 @@
 /** What the cluster does to keep all files: missing copies, the regular check, and how the nodes agree. */
+
 import { useState } from 'react'
+import { majorityOf } from '../../../src/base/majority'
 import { readCluster } from '../api/drive'
 import type { NodeState } from '../api/monitor'
 import { type CheckProgress, pauseScrub, readScrub, runScrub } from '../api/nodes'
@@ -160,8 +162,8 @@ function Agreement({ watched: { cluster, nodes } }: { watched: Watched }) {
     <section>
       <h2>Agreement</h2>
       <p className="muted">
-        {Math.floor(voters / 2) + 1} of {plural(voters, 'vote')} must confirm each change. Term{' '}
-        {term}, {plural(commitIndex, 'entry', 'entries')} confirmed.
+        {majorityOf(voters)} of {plural(voters, 'vote')} must confirm each change. Term {term},{' '}
+        {plural(commitIndex, 'entry', 'entries')} confirmed.
       </p>
       <table className="plain">
         <thead>

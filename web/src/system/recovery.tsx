@@ -1,5 +1,7 @@
 /** Guides a person when too few nodes answer, so that files can only be read. */
+
 import { useState } from 'react'
+import { majorityOf } from '../../../src/base/majority'
 import { type Recovery, recover, wakeNode } from '../api/nodes'
 import { report } from '../state/actions'
 import { titleOf } from '../state/cluster'
@@ -11,7 +13,7 @@ import type { PageProps } from './pages'
 export function RecoveryGuide({ watched: { cluster, nodes } }: PageProps) {
   const voters = nodes.filter(({ role }) => role === 'voter')
   const away = voters.filter(({ state }) => state === 'offline')
-  const needed = Math.floor(voters.length / 2) + 1
+  const needed = majorityOf(voters.length)
   const missing = needed - (voters.length - away.length)
   if (cluster.leader !== undefined || missing <= 0) {
     return (

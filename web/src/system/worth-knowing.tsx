@@ -1,10 +1,11 @@
 /** The weakest point of the cluster, as long as nothing is wrong. */
+import { majorityOf } from '../../../src/base/majority'
 import type { NodeState } from '../api/monitor'
 import { titleOf, type Watched } from '../state/cluster'
 
 export function WorthKnowing({ watched: { nodes } }: { watched: Watched }) {
   const voters = nodes.filter(({ role }) => role === 'voter')
-  const needed = Math.floor(voters.length / 2) + 1
+  const needed = majorityOf(voters.length)
   if (voters.length < 2) {
     return (
       <p className="small">
