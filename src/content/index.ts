@@ -100,6 +100,7 @@ export { SlabPool } from './slabs.js'
 export { eachOnce, treeBlocks } from './tree.js'
 export {
   CODEC_DAG_PB,
+  isEmptyBlock,
   type UnixfsBlock,
   type UnixfsLink,
   unixfsFile,

@@ -75,21 +75,28 @@ async function* folderLinks(
 export async function* readUnixfs(
   cid: CID,
   load: LoadBlock,
-  { offset = 0, length = Number.POSITIVE_INFINITY } = {},
+  { offset = 0, length = Number.POSITIVE_INFINITY, blocksAhead = BLOCKS_AHEAD } = {},
 ): AsyncGenerator<Uint8Array> {
-  yield* readBelow(cid, await load(cid), load, { from: offset, to: offset + length }, LEVELS_MAX)
+  yield* readBelow(
+    cid,
+    await load(cid),
+    load,
+    { from: offset, to: offset + length, blocksAhead },
+    LEVELS_MAX,
+  )
 }
 
-interface Range {
+interface Reading {
   from: number
   to: number
+  blocksAhead: number
 }
 
 async function* readBelow(
   cid: CID,
   bytes: Uint8Array,
   load: LoadBlock,
-  { from, to }: Range,
+  { from, to, blocksAhead }: Reading,
   levels: number,
 ): AsyncGenerator<Uint8Array> {
   if (cid.code === CODEC_RAW) {
@@ -109,11 +116,11 @@ async function* readBelow(
     return { cid: Hash, start, end }
   })
   const wanted = parts.filter(({ start, end }) => start < to && end > from)
-  for await (const { part, bytes } of loadAhead(wanted, ({ cid }) => load(cid))) {
+  for await (const { part, bytes } of loadAhead(wanted, ({ cid }) => load(cid), blocksAhead)) {
     if (describe(part.cid, bytes).sizeBytes !== part.end - part.start) {
       throw unreadable(cid, 'a part has another size than it says')
     }
-    const range = { from: Math.max(0, from - part.start), to: to - part.start }
+    const range = { from: Math.max(0, from - part.start), to: to - part.start, blocksAhead }
     yield* readBelow(part.cid, bytes, load, range, levels - 1)
   }
 }
@@ -122,11 +129,12 @@ async function* readBelow(
 async function* loadAhead<T>(
   parts: readonly T[],
   load: (part: T) => Promise<Uint8Array>,
+  blocksAhead = BLOCKS_AHEAD,
 ): AsyncGenerator<{ part: T; bytes: Uint8Array }> {
   const started: { part: T; bytes: Promise<Uint8Array> }[] = []
   let next = 0
   while (next < parts.length || started.length > 0) {
-    while (next < parts.length && started.length < BLOCKS_AHEAD) {
+    while (next < parts.length && started.length < blocksAhead) {
       const part = parts[next++]!
       const bytes = load(part)
       // The error is thrown when the part's turn comes.

@@ -18,6 +18,18 @@ const IPFS_BLOCK_BYTES_MAX = 2 * 1024 * 1024
 /** As `ipfs add` builds its trees. */
 const LINKS_MAX = 174
 
+/** An empty file is a raw block without bytes, as `ipfs add --cid-version 1` makes it. No store has this chunk. */
+export function isEmptyBlock(cid: CID): boolean {
+  return cid.equals(emptyBlockCid())
+}
+
+let emptyCid: CID | undefined
+
+function emptyBlockCid(): CID {
+  emptyCid ??= cidOf('chunk', sha256(new Uint8Array()))
+  return emptyCid
+}
+
 export interface UnixfsBlock {
   cid: CID
   bytes: Uint8Array
@@ -67,6 +79,7 @@ export async function unixfsFile(
     }
     await push(0, { cid: cidOf('chunk', digest.slice()), sizeBytes, treeBytes: sizeBytes })
   }
+  if (open.length === 0) return { cid: emptyBlockCid(), sizeBytes: 0, treeBytes: 0 }
   for (let height = 0; ; height++) {
     const links = open[height] ?? []
     if (height >= open.length - 1 && links.length === 1) return links[0]!

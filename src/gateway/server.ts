@@ -263,7 +263,7 @@ export class ApiServer implements Part {
               ...{ sessions, people },
             }),
             ...contentRoutes({ files: components.files, transfer }),
-            ...ipfsRoutes(components.ipfs),
+            ...ipfsRoutes(components.ipfs, transfer),
             ...adminRoutes(components.monitor),
             ...paths,
             ...guestRoutes({

@@ -70,7 +70,7 @@ export type PinControl = Pick<ClusterPins, 'add' | 'remove' | 'list' | 'policyOf
 
 export type IpfsControl = Pick<
   IpfsContents,
-  'publish' | 'block' | 'tree' | 'hasGateway' | 'isReachable'
+  'publish' | 'load' | 'resolve' | 'tree' | 'hasGateway' | 'isReachable'
 >
 
 export type NamespaceFiles = Pick<

@@ -2,7 +2,7 @@
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { describeTree, MIB, randomBytes } from '../support/data.js'
+import { describeTree, MIB, randomBytes, sha256 } from '../support/data.js'
 import { canMakeHosts, loneHost } from '../support/hosts.js'
 import { hasKubo, type Kubo, startKubo } from '../support/kubo.js'
 import { runCli, spawnNode } from '../support/processes.js'
@@ -59,6 +59,48 @@ test.skipIf(!hasKubo)('Kubo gets what publish --ipfs offers, by Bitswap', async 
   kubo.run('get', '--progress=false', '-o', copy, cid)
   expect(await describeTree(copy)).toEqual(await describeTree(folder))
 })
+
+test.skipIf(!hasKubo)(
+  'publish --ipfs gives the CIDs of Kubo, and both gateways answer paths alike',
+  async () => {
+    const kubo = await startKubo()
+    const node = await spawnNode({ env: { DPS_IPFS_GATEWAY: 'true' } })
+    const folder = someFolder()
+    mkdirSync(join(folder, 'hollow'))
+    writeFileSync(join(folder, '.hidden é'), 'hidden')
+    const cidOf = async (path: string) => {
+      const { stdout } = await node.ok(['publish', '-r', '--ipfs', path])
+      const cid = kubo.run('add', '-r', '-Q', '--hidden', '--cid-version', '1', path)
+      expect(/^ipfs +(\w+) /m.exec(stdout)?.[1], path).toBe(cid)
+      return cid
+    }
+    await cidOf(join(folder, 'empty'))
+    const root = await cidOf(folder)
+
+    const answerOf = async (gateway: string, path: string) => {
+      const response = await fetch(`${gateway}/ipfs/${root}${path}`)
+      const bytes = Buffer.from(await response.arrayBuffer())
+      return { status: response.status, body: response.ok ? sha256(bytes) : '' }
+    }
+    const queries = ['raw', 'car', 'car&dag-scope=entity', 'car&dag-scope=block'].map(
+      (format) => `?format=${format}`,
+    )
+    const files = ['/large', '/empty', '/many/7', '/.hidden%20%C3%A9']
+    const paths = [
+      ...files,
+      ...['', '/many/', '/hollow', '/link', ...files].flatMap((path) =>
+        queries.map((query) => path + query),
+      ),
+      '/missing',
+      '/missing?format=raw',
+      '/large/below?format=raw',
+      '?format=car&dag-scope=some',
+    ]
+    for (const path of paths) {
+      expect(await answerOf(node.api, path), path).toEqual(await answerOf(kubo.gateway, path))
+    }
+  },
+)
 
 test('Kubo finds the node in the DHT of IPFS, by the CID alone', async ({ skip }) => {
   if (!hasKubo) return skip('there is no Kubo')

@@ -3,7 +3,6 @@
  * themselves are those that the node stores already.
  */
 import { decode } from '@ipld/dag-pb'
-import { base32 } from 'multiformats/bases/base32'
 import { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import {
@@ -15,6 +14,7 @@ import {
   digestOf,
   fileChunks,
   formatCid,
+  isEmptyBlock,
   type LoadManifest,
   openRoot,
   type UnixfsBlock,
@@ -130,6 +130,7 @@ export class IpfsContents {
   /** Returns a block that everybody may have, or undefined. */
   async block(cid: CID, options: AbortOptions = {}): Promise<Uint8Array | undefined> {
     const { table, store } = this.#components
+    if (isEmptyBlock(cid)) return new Uint8Array()
     const digest = digestOf(cid)
     if (cid.code === CODEC_DAG_PB) {
       const bytes = await table.get(digestHex(digest))
@@ -141,12 +142,14 @@ export class IpfsContents {
 
   /** The table also has the nodes of contents that are no longer public. They contain the names of files. */
   async #isPublicBelow(bytes: Uint8Array, options: AbortOptions): Promise<boolean> {
-    const links = decode(bytes).Links.map(({ Hash }) => Hash)
+    // Empty files, empty folders and symlinks say nothing: everybody may have their blocks.
+    const links = decode(bytes)
+      .Links.map(({ Hash }) => Hash)
+      .filter((link) => !isEmptyBlock(link))
     const chunks = links.filter(({ code }) => code === CODEC_RAW)
     if (chunks.length > 0) return this.#arePublic(chunks.map(digestOf), options)
     for (const link of links) {
       const node = await this.#components.table.get(digestHex(digestOf(link)))
-      // Empty files and links say nothing.
       if (node !== undefined && decode(node).Links.length > 0) {
         return this.#isPublicBelow(node, options)
       }
@@ -154,13 +157,43 @@ export class IpfsContents {
     return true
   }
 
+  /** Like {@link block}, and compares the bytes with the CID. @throws NOT_FOUND */
+  async load(cid: CID, options: AbortOptions = {}): Promise<Uint8Array> {
+    const bytes = await this.block(cid, options)
+    if (bytes === undefined) throw new DpsError('NOT_FOUND', `${cid} is not offered by this node`)
+    verifyChunk(cid, bytes)
+    return bytes
+  }
+
+  /**
+   * Follows a path below a folder. Symlinks are not followed.
+   *
+   * @returns the folders on the way, beginning with `root`, and the entry at the end
+   * @throws NOT_FOUND
+   */
+  async resolve(
+    root: CID,
+    names: readonly string[],
+    options: AbortOptions = {},
+  ): Promise<{ folders: CID[]; cid: CID }> {
+    const folders: CID[] = []
+    let cid = root
+    for (const name of names) {
+      // Our folders are single blocks, and only their links have names.
+      const links = cid.code === CODEC_DAG_PB ? decode(await this.load(cid, options)).Links : []
+      const link = links.find(({ Name }) => Name === name)
+      if (link === undefined) {
+        throw new DpsError('NOT_FOUND', `${cid} has no entry ${JSON.stringify(name)}`)
+      }
+      folders.push(cid)
+      cid = link.Hash
+    }
+    return { folders, cid }
+  }
+
   /** Returns a block and everything below it, each node before its children. Repeated blocks are repeated. */
   async *tree(cid: CID, options: AbortOptions = {}): AsyncGenerator<UnixfsBlock> {
-    const bytes = await this.block(cid, options)
-    if (bytes === undefined) {
-      throw new DpsError('NOT_FOUND', `${cid.toString(base32)} is not offered by this node`)
-    }
-    verifyChunk(cid, bytes)
+    const bytes = await this.load(cid, options)
     yield { cid, bytes }
     if (cid.code !== CODEC_DAG_PB) return
     for (const { Hash } of decode(bytes).Links) yield* this.tree(Hash, options)

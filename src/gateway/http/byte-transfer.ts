@@ -18,8 +18,10 @@ import { endEarly, type HttpCall, type HttpResponse, matchesEtag } from './http.
 import { storedType } from './media-types.js'
 import { type BodyPart, type ByteRange, contentRange, multipartOf, parseRanges } from './ranges.js'
 
+type ContentToSend = Pick<OpenContent, 'cid' | 'sizeBytes' | 'stream' | 'close'>
+
 export interface SentContent {
-  content: OpenContent
+  content: ContentToSend
   filename: string
   /** Whether browsers save the file instead of showing it. */
   isDownload?: boolean
@@ -109,7 +111,7 @@ export class ByteTransfer {
 
   /** Sends a part of a content. @throws DATA_LOSS if the content has fewer bytes */
   async sendRange(
-    content: OpenContent,
+    content: ContentToSend,
     { offset, length }: ByteRange,
     writer: ResponseWriter,
     { options }: ApiCall,

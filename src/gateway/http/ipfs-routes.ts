@@ -1,13 +1,14 @@
 /**
- * A trustless gateway: `GET /ipfs/<cid>?format=raw` sends a block, `?format=car` a file or folder with all its blocks.
- * Clients check them against the CID. Anybody may use it, and gets only what was published for IPFS.
+ * The IPFS gateway: `GET /ipfs/<cid>[/<path>]` sends a file. With `?format=raw` it sends a block, and with `?format=car`
+ * a file or folder with all its blocks, which clients check against the CID. Anybody may use it, and gets only what is public.
  *
- * Spec: https://specs.ipfs.tech/http-gateways/trustless-gateway/
+ * Specs: https://specs.ipfs.tech/http-gateways/trustless-gateway/, https://specs.ipfs.tech/http-gateways/path-gateway/
  */
 import { varint } from 'multiformats'
 import { base32 } from 'multiformats/bases/base32'
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
+import { openUnixfs, readUnixfs, type UnixfsBlock } from '../../content/index.js'
 import { parseIpfsCid } from '../../files/index.js'
 import { networkOf } from '../access/login-limits.js'
 import { IPFS_READER } from '../access/principal.js'
@@ -15,44 +16,73 @@ import type { ApiCall } from '../api/api-call.js'
 import type { IpfsControl } from '../services.js'
 import { AnswerSlots } from './answer-slots.js'
 import { ResponseWriter } from './body.js'
+import { type ByteTransfer, segments } from './byte-transfer.js'
 import type { HttpCall, HttpResponse } from './http.js'
 import type { Route } from './routes.js'
 
-const PREFIX = '/ipfs/'
+const PREFIX = '/ipfs'
 const FORMATS = { raw: 'application/vnd.ipld.raw', car: 'application/vnd.ipld.car' }
 /** The blocks of a CID never change. */
 const CACHE_CONTROL = 'public, max-age=29030400, immutable'
 /** Each answer has one block in memory. */
 const ANSWERS_MAX = { perClient: 32, total: 64 }
 
-export function ipfsRoutes(ipfs: IpfsControl | undefined): Route[] {
+export function ipfsRoutes(ipfs: IpfsControl | undefined, transfer: ByteTransfer): Route[] {
   if (ipfs?.hasGateway !== true) return []
   const slots = new AnswerSlots(ANSWERS_MAX)
   return [
     {
       method: 'GET',
-      path: `${PREFIX}*`,
+      path: `${PREFIX}/*`,
       name: 'Http/ipfs',
       verb: 'probe',
       authenticate: async () => IPFS_READER,
       handler: async (http, call) => {
-        const cid = parseIpfsCid(http.path.slice(PREFIX.length))
-        const send = formatOf(http) === 'raw' ? sendBlock : sendTree
-        await slots.run(networkOf(call.from), () => send(ipfs, cid, http, call), call.options)
+        const [root, ...names] = segments(http.path, PREFIX)
+        const rootCid = parseIpfsCid(root!)
+        const format = formatOf(http)
+        const answer = async () => {
+          const { folders, cid } = await ipfs.resolve(rootCid, names, call.options)
+          if (format === 'raw') return sendBlock(ipfs, cid, http, call)
+          if (format === 'car') return sendTree(ipfs, { folders, cid }, http, call)
+          const content = await openFile(ipfs, cid, call)
+          const filename = http.query.get('filename') ?? names.at(-1) ?? root!
+          await transfer.send(http, { content, filename, cacheControl: CACHE_CONTROL }, call)
+        }
+        // The same address has several forms, and caches keep them for long.
+        http.response.appendHeader('vary', 'accept')
+        await slots.run(networkOf(call.from), answer, call.options)
       },
     },
   ]
 }
 
-function formatOf({ query, request }: HttpCall): keyof typeof FORMATS {
+function formatOf({ query, request }: HttpCall): keyof typeof FORMATS | 'file' {
   const wanted = query.get('format') ?? ''
   if (wanted === 'raw' || wanted === 'car') return wanted
   const { accept = '' } = request.headers
-  if (wanted === '' && accept.includes(FORMATS.raw)) return 'raw'
-  if (wanted === '' && accept.includes(FORMATS.car)) return 'car'
-  throw new DpsError('INVALID_ARGUMENT', 'this gateway sends blocks, not files', {
-    hint: 'add ?format=raw or ?format=car to the address',
-  })
+  if (wanted !== '') {
+    throw new DpsError('INVALID_ARGUMENT', `this gateway has no format ${wanted.slice(0, 100)}`, {
+      hint: 'use ?format=raw or ?format=car',
+    })
+  }
+  if (accept.includes(FORMATS.raw)) return 'raw'
+  return accept.includes(FORMATS.car) ? 'car' : 'file'
+}
+
+/** @throws INVALID_ARGUMENT for a folder or a symlink */
+async function openFile(ipfs: IpfsControl, cid: CID, { options }: ApiCall) {
+  const load = (block: CID) => ipfs.load(block, options)
+  const { kind, sizeBytes } = await openUnixfs(cid, load)
+  if (kind !== 'file') {
+    const what = kind === 'symlink' ? 'a symlink' : 'a folder'
+    throw new DpsError('INVALID_ARGUMENT', `${cid} is ${what}, and this gateway shows only files`, {
+      hint: 'name a file, or add ?format=car to the address',
+    })
+  }
+  const stream = (range: { offset?: number; length?: number } = {}) =>
+    readUnixfs(cid, load, { ...range, blocksAhead: 1 })
+  return { cid, sizeBytes, stream, close() {} }
 }
 
 function describe(response: HttpResponse, cid: CID, format: keyof typeof FORMATS, type: string) {
@@ -70,31 +100,41 @@ async function sendBlock(
   { request, response }: HttpCall,
   { options }: ApiCall,
 ): Promise<void> {
-  const bytes = await ipfs.block(cid, options)
-  if (bytes === undefined) throw new DpsError('NOT_FOUND', `${cid} is not offered by this node`)
+  const bytes = await ipfs.load(cid, options)
   describe(response, cid, 'raw', FORMATS.raw)
   response.setHeader('content-length', bytes.byteLength)
   if (request.method !== 'HEAD') await new ResponseWriter(response).write(bytes, options)
   response.end()
 }
 
-/** Sends a CAR file: a header, then each block with its length and CID before it. */
+/**
+ * Sends a CAR file: a header, then each block with its length and CID before it. The folders of the path come first, so
+ * that the client can verify the way from the CID that it has asked for.
+ */
 async function sendTree(
   ipfs: IpfsControl,
-  cid: CID,
+  { folders, cid }: { folders: readonly CID[]; cid: CID },
   { query, request, response }: HttpCall,
   { options }: ApiCall,
 ): Promise<void> {
-  const isBlockOnly = query.get('dag-scope') === 'block'
-  const blocks = ipfs.tree(cid, options)
-  const first = await blocks.next()
+  const scope = query.get('dag-scope') ?? 'all'
+  if (!['block', 'entity', 'all'].includes(scope)) {
+    throw new DpsError('INVALID_ARGUMENT', 'dag-scope must be block, entity or all')
+  }
+  const load = (block: CID) => ipfs.load(block, options)
+  const { kind } = await openUnixfs(cid, load)
+  // The entity of a folder is its listing, without the entries.
+  const isWhole = scope === 'all' || (scope === 'entity' && kind === 'file')
   describe(response, cid, 'car', `${FORMATS.car}; version=1; order=dfs; dups=y`)
   if (request.method !== 'HEAD') {
     const writer = new ResponseWriter(response)
+    const write = (block: UnixfsBlock) =>
+      writer.write(section(block.cid.bytes, block.bytes), options)
     await writer.write(carHeader(cid), options)
-    for (let block = first.value; block; block = (await blocks.next()).value) {
-      await writer.write(section(block.cid.bytes, block.bytes), options)
-      if (isBlockOnly) break
+    for (const folder of folders) await write({ cid: folder, bytes: await load(folder) })
+    for await (const block of ipfs.tree(cid, options)) {
+      await write(block)
+      if (!isWhole) break
     }
   }
   response.end()
