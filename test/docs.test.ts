@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse } from 'smol-toml'
 import { describe, expect, test } from 'vitest'
@@ -153,13 +153,68 @@ test('docs: files and folders that are named in code style exist', () => {
   }
 })
 
+/** The decision records, in their order. Decision 1 describes how one replaces another. */
+function decisions() {
+  const files = readdirSync(join(ROOT, 'docs', 'decisions')).filter((file) => file !== 'README.md')
+  return files.sort().map((file) => {
+    const [heading, ...paragraphs] = read('docs/decisions', file).split('\n\n')
+    const linksAfter = (start: RegExp) =>
+      paragraphs.flatMap((paragraph) => {
+        const [found, inPart] = start.exec(paragraph) ?? []
+        const links =
+          found === undefined ? [] : [...paragraph.matchAll(/\]\((\d{4}-[\w-]+\.md)\)/g)]
+        return links.map(([, other]) => ({ other: other!, inPart: inPart ?? '' }))
+      })
+    return {
+      file,
+      heading: heading!,
+      replaces: linksAfter(/^Replaces (in part )?/),
+      replacedBy: linksAfter(/^Replaced (in part )?by /),
+    }
+  })
+}
+
+const numberOf = (file: string) => Number(/^(\d{4})-[a-z0-9-]+\.md$/.exec(file)?.[1])
+
 test('docs: each decision has a number of its own', () => {
-  const numbers = readdirSync(join(ROOT, 'docs', 'decisions')).map((name) => {
-    const [, number] = /^(\d{4})-[a-z0-9-]+\.md$/.exec(name) ?? []
-    expect(read('docs/decisions', name).startsWith(`# ${Number(number)}. `), name).toBe(true)
-    return number
+  const numbers = decisions().map(({ file, heading }) => {
+    expect(heading.startsWith(`# ${numberOf(file)}. `), file).toBe(true)
+    return numberOf(file)
   })
   expect(new Set(numbers).size).toBe(numbers.length)
+})
+
+test('docs: a decision that is replaced says so, and so does the one that replaces it', () => {
+  const all = decisions()
+  const saidByNew = all.flatMap(({ file, replaces }) =>
+    replaces.map(({ other, inPart }) => `${file} replaces ${inPart}${other}`),
+  )
+  const saidByOld = all.flatMap(({ file, replacedBy }) =>
+    replacedBy.map(({ other, inPart }) => `${other} replaces ${inPart}${file}`),
+  )
+  expect(saidByOld).toContain('0090-stock-leveldb.md replaces 0067-our-own-build-of-leveldb.md')
+  expect(saidByOld.sort()).toEqual(saidByNew.sort())
+})
+
+test('docs: the index lists every decision with its status (UPDATE_GOLDEN=1 writes it)', () => {
+  const rows = decisions().map(({ file, heading, replacedBy }) => {
+    const title = heading.replace(/^# \d+\. /, '')
+    const status = replacedBy.map(
+      ({ other, inPart }) => `replaced ${inPart}by [${numberOf(other)}](${other})`,
+    )
+    return `| ${numberOf(file)} | [${title}](${file}) | ${status.join(', ') || 'applies'} |\n`
+  })
+  const head = `# Decisions
+
+Architecture decision records (ADRs): what was decided, why, and what was rejected. [Decision 1](0001-record-decisions.md) says how to add one.
+
+| number | decision | status |
+|---|---|---|
+`
+  const index = head + rows.join('')
+  const path = 'docs/decisions/README.md'
+  if (process.env.UPDATE_GOLDEN === '1') writeFileSync(join(ROOT, path), index)
+  expect(read(path)).toBe(index)
 })
 
 test('docs: the table of layers equals the one that the code is checked with', () => {
