@@ -119,8 +119,12 @@ async function buildNode(build) {
     ],
   })
   const { metafile } = await build({
-    ...{ absWorkingDir: ROOT, entryPoints: [LIBRARY], outdir: OUT, format: 'esm' },
-    ...{ metafile: true, write: false },
+    absWorkingDir: ROOT,
+    entryPoints: [LIBRARY],
+    outdir: OUT,
+    format: 'esm',
+    metafile: true,
+    write: false,
   })
   const [{ exports: names }] = Object.values(metafile.outputs)
   const contents = [

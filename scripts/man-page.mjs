@@ -12,8 +12,13 @@ async function loadProgram(root) {
       kind === 'dynamic-import' ? { external: true } : undefined,
     )
   await build({
-    ...{ absWorkingDir: root, entryPoints: ['src/cli/program/program.ts'], outfile },
-    ...{ bundle: true, platform: 'node', format: 'esm', packages: 'external' },
+    absWorkingDir: root,
+    entryPoints: ['src/cli/program/program.ts'],
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    packages: 'external',
     plugins: [{ name: 'no-handlers', setup }],
   })
   return await import(pathToFileURL(outfile)).finally(() => rmSync(outfile))

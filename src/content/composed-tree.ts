@@ -38,7 +38,8 @@ export interface Subtree {
 function subtreesOf(node: FileNode, start = 0): Subtree[] {
   let end = start
   return node.digests.map((digest, i) => {
-    const [offset, sizeBytes] = [end, node.sizesBytes[i]!]
+    const offset = end
+    const sizeBytes = node.sizesBytes[i]!
     end += sizeBytes
     return { digest, level: node.level - 1, sizeBytes, chunks: chunksBelow(node, i), offset }
   })
@@ -174,7 +175,8 @@ export class ComposedTreeBuilder {
    * ordinary manifest, because its hash is known.
    */
   async finish(): Promise<{ cid: CID; sizeBytes: number; chunks: number }> {
-    const [sizeBytes, chunks] = [this.#sizeBytes, this.#chunks]
+    const sizeBytes = this.#sizeBytes
+    const chunks = this.#chunks
     if (chunks === 0 || (chunks === 1 && sizeBytes <= chunkSizeAt(AUTO_CHUNKING, 0))) {
       const file = new FileTreeBuilder(AUTO_CHUNKING, this.#emit)
       const [chunk] = this.#levels[0]!

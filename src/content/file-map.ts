@@ -205,7 +205,8 @@ export class FileMap {
 }
 
 function onlyChunk(digest: Digest, sizeBytes: number): FileNode {
-  const [digests, sizesBytes] = [[digest], [sizeBytes]]
+  const digests = [digest]
+  const sizesBytes = [sizeBytes]
   return { type: 'file-leaf', level: 0, digests, sizesBytes, sizeBytes, chunks: 1 }
 }
 

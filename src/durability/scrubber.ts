@@ -142,7 +142,8 @@ export class Scrubber implements Part {
     }
     const due = (clock.now() - progress.startedMs) / this.#periodMs
     let { after, checked, damaged } = progress
-    let [bytes, isEnd] = [0, true]
+    let bytes = 0
+    let isEnd = true
     const range =
       after === '' ? { signal } : { signal, after: new Uint8Array(Buffer.from(after, 'hex')) }
     for await (const { digest, sizeBytes } of store.list(range)) {

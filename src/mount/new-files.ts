@@ -89,8 +89,16 @@ export class NewFiles {
     }
     const mtimeNs = BigInt(Date.now()) * 1_000_000n
     const file: FileState = {
-      ...{ $typeName: 'dps.api.v1.FileState', path: path(), ...attributes, mtimeNs },
-      ...{ sizeBytes: 0, offset: 0, version: 0, cid: '', isChanged: true, hasQuota: false },
+      $typeName: 'dps.api.v1.FileState',
+      path: path(),
+      ...attributes,
+      mtimeNs,
+      sizeBytes: 0,
+      offset: 0,
+      version: 0,
+      cid: '',
+      isChanged: true,
+      hasQuota: false,
     }
     return { handle: this.#nextHandle--, created: true, file, unsent }
   }

@@ -122,7 +122,10 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   )
   const reports = new NodeReports(
     {
-      ...{ ...shared, cluster, members, network },
+      ...shared,
+      cluster,
+      members,
+      network,
       hasDiskTrouble: () => storage.disks.isHanging || !storage.disks.areCompared,
       own: async () => ({
         machine: await machine.report(),
@@ -155,7 +158,10 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     new TokenSweeper({ ...shared, authority }),
   ]
   const drills = new Drills({
-    ...{ cluster, network, log, timers: systemTimers },
+    cluster,
+    network,
+    log,
+    timers: systemTimers,
     isolate: async (durationMs) => host?.isolate(durationMs),
   })
   const cosigner = new Cosigner({

@@ -55,7 +55,8 @@ const BISECTIONS = 80
 function share(tree: Tree, shards: number): Section {
   if ('disk' in tree) return { disk: tree.disk, share: shards }
   // Each disk gets its weight divided by the same number, unless it, its node or its zone reaches a limit.
-  let [low, high] = [1e-9, 1e18]
+  let low = 1e-9
+  let high = 1e18
   for (let i = 0; i < BISECTIONS; i++) {
     const divisor = Math.sqrt(low * high)
     if (sum(tree.parts, (part) => shareAt(part, divisor)) >= shards) low = divisor

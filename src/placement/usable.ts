@@ -25,7 +25,8 @@ export function usableBytes(disks: readonly Disk[], scheme: Scheme): number {
       return Math.min(nodes, perZone * shardBytes)
     })
   // Looks for the largest size of one shard of all files together.
-  let [low, high] = [0, sum(disks, ({ freeBytes }) => freeBytes) / shards]
+  let low = 0
+  let high = sum(disks, ({ freeBytes }) => freeBytes) / shards
   for (let i = 0; i < BISECTIONS; i++) {
     const middle = (low + high) / 2
     if (spaceWith(middle) >= shards * middle) low = middle

@@ -73,9 +73,20 @@ test('policy set: creates and changes a policy, which show and ls then know', as
   await run('set', 'photos', '--replicas', '2', '--min-copies', '2', '--announce')
   const { stdout } = await cli(['policy', 'show', 'photos', '--json'])
   expect(JSON.parse(stdout)).toEqual({
-    ...{ name: 'photos', copies: 2, erasure: null, announced: true, minCopies: 2, zones: null },
-    ...{ builtIn: false, files: 0, mayFail: 1, spacePerByte: 2, nodesNeeded: 2, nodesOnline: 3 },
-    ...{ enoughNodes: true, usableBytes: 1.5 * 2 ** 30 },
+    name: 'photos',
+    copies: 2,
+    erasure: null,
+    announced: true,
+    minCopies: 2,
+    zones: null,
+    builtIn: false,
+    files: 0,
+    mayFail: 1,
+    spacePerByte: 2,
+    nodesNeeded: 2,
+    nodesOnline: 3,
+    enoughNodes: true,
+    usableBytes: 1.5 * 2 ** 30,
   })
   expect((await run('ls')).at(-1)).toContain('photos | 2 copies, announced, put waits for 2')
 })

@@ -4,10 +4,19 @@ import type { ClusterMonitor } from '../../src/gateway/index.js'
 import { fakeNode } from './support.js'
 
 const outcome = {
-  ...{ summary: 'Nothing is lost, and work goes on', failed: ['p1'], unreadableBytes: 0 },
-  ...{ votersLeft: 2, votersNeeded: 2, electsLeader: true, margin: 1, marginAfterRepair: 2 },
-  ...{ copyBytes: 2 ** 30, receivers: ['p2'], seconds: 90 },
-  ...{ usableBytes: 2 ** 41, usableBytesThen: 2 ** 40 },
+  summary: 'Nothing is lost, and work goes on',
+  failed: ['p1'],
+  unreadableBytes: 0,
+  votersLeft: 2,
+  votersNeeded: 2,
+  electsLeader: true,
+  margin: 1,
+  marginAfterRepair: 2,
+  copyBytes: 2 ** 30,
+  receivers: ['p2'],
+  seconds: 90,
+  usableBytes: 2 ** 41,
+  usableBytesThen: 2 ** 40,
 }
 
 test('node what-if: shows what would happen, and nothing happens', async () => {

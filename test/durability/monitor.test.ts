@@ -9,11 +9,30 @@ const HOUR_MS = 3_600_000
 
 function node(name: string, facts: Partial<WatchedNode> = {}): WatchedNode {
   return {
-    ...{ peerId: `id-${name}`, name, zone: '', state: 'online', role: 'voter', kind: 'full-time' },
-    ...{ capacityBytes: 100, usedBytes: 1, freeBytes: 99, placedBytes: 1, servedBytes: 0 },
-    ...{ provenRanges: 0, stateSinceMs: 0, version: '', startedMs: 0, disks: [], links: [] },
-    ...{ clockAheadMs: 0, clientInRate: 0, clientOutRate: 0, peerRate: 0, writeMs: 0 },
-    ...{ pendingBytes: 0, sources: [] },
+    peerId: `id-${name}`,
+    name,
+    zone: '',
+    state: 'online',
+    role: 'voter',
+    kind: 'full-time',
+    capacityBytes: 100,
+    usedBytes: 1,
+    freeBytes: 99,
+    placedBytes: 1,
+    servedBytes: 0,
+    provenRanges: 0,
+    stateSinceMs: 0,
+    version: '',
+    startedMs: 0,
+    disks: [],
+    links: [],
+    clockAheadMs: 0,
+    clientInRate: 0,
+    clientOutRate: 0,
+    peerRate: 0,
+    writeMs: 0,
+    pendingBytes: 0,
+    sources: [],
     ...facts,
   }
 }
@@ -22,8 +41,15 @@ const disk = { id: 'd', path: '/d', state: 'ok', usedBytes: 95, freeBytes: 5, ca
 
 test('alerts: say what is wrong, the most urgent first', () => {
   const files = {
-    ...{ margin: 0, marginAfterRepair: 1, summary: '', extents: 1, underReplicated: 1 },
-    ...{ leftBytes: 1, rateBytesPerSecond: 0, secondsLeft: 1, canHeal: true },
+    margin: 0,
+    marginAfterRepair: 1,
+    summary: '',
+    extents: 1,
+    underReplicated: 1,
+    leftBytes: 1,
+    rateBytesPerSecond: 0,
+    secondsLeft: 1,
+    canHeal: true,
   }
   const nodes = [
     node('attic', { state: 'offline' }),

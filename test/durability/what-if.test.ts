@@ -38,8 +38,13 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
     'one of four: the fourth gets the copies after the time for which a node is waited for',
     imagine('abcd', ['abc', 'abd'], 'b'),
     {
-      ...{ unreadableBytes: 0, electsLeader: false, margin: 1, marginAfterRepair: 2 },
-      ...{ copyBytes: 2 * GB, receivers: ['c', 'd'], seconds: 15 * 60 + 20 },
+      unreadableBytes: 0,
+      electsLeader: false,
+      margin: 1,
+      marginAfterRepair: 2,
+      copyBytes: 2 * GB,
+      receivers: ['c', 'd'],
+      seconds: 15 * 60 + 20,
     },
   ],
   [
@@ -47,7 +52,11 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
     imagine('abc', ['abc'], 'ab'),
     {
       summary: 'Nothing is lost, but files could only be read',
-      ...{ votersLeft: 1, margin: 0, copyBytes: 0, seconds: undefined, usableBytesThen: 0 },
+      votersLeft: 1,
+      margin: 0,
+      copyBytes: 0,
+      seconds: undefined,
+      usableBytesThen: 0,
     },
   ],
   [
@@ -55,7 +64,9 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
     imagine('abcde', ['ab', 'cde'], 'ab'),
     {
       summary: "Some files couldn't be read until it is back",
-      ...{ unreadableBytes: GB, votersLeft: 3, margin: -1 },
+      unreadableBytes: GB,
+      votersLeft: 3,
+      margin: -1,
     },
   ],
   [

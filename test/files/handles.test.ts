@@ -84,7 +84,12 @@ class Disk {
     const { memory, running } = this
     const openSession = () => expect.unreachable()
     const handle = await ContentHandle.open(cid, {
-      ...{ store: { getPart }, fetcher: { loadBlock }, references, memory, running, openSession },
+      store: { getPart },
+      fetcher: { loadBlock },
+      references,
+      memory,
+      running,
+      openSession,
     })
     onTestFinished(() => handle.close())
     this.loaded = []

@@ -7,8 +7,13 @@ import { checkMayGive, newToken, Principals } from '../../src/gateway/access/pri
 import type { AccessToken, User } from '../../src/metadata/index.js'
 
 const MIRA: User = {
-  ...{ name: 'mira', id: 1, role: 'writer', paths: ['/photos', '/family/films'] },
-  ...{ passwordIndex: 1, passkeys: [], createdAtMs: 0 },
+  name: 'mira',
+  id: 1,
+  role: 'writer',
+  paths: ['/photos', '/family/films'],
+  passwordIndex: 1,
+  passkeys: [],
+  createdAtMs: 0,
 }
 
 /** Users and tokens that the test changes. */
@@ -35,7 +40,10 @@ function people() {
     const token = { id, secretHash, user: 'mira', userId: 1, label: '', role: 'admin' as const }
     tokens.set(id, {
       ...token,
-      ...{ paths: ['/'], createdAtMs: 0, expiresAtMs: 0, parent: '' },
+      paths: ['/'],
+      createdAtMs: 0,
+      expiresAtMs: 0,
+      parent: '',
       ...rights,
     })
     return text

@@ -14,7 +14,9 @@ const monitor = {
     {
       peerId: 'p1',
       addrs: ['/ip4/127.0.0.1/tcp/4101', '/ip4/192.168.1.5/tcp/4101'],
-      ...{ macs: ['aa:bb:cc:dd:ee:ff'], seenMs: 0.5e12, apiPort: 4180 },
+      macs: ['aa:bb:cc:dd:ee:ff'],
+      seenMs: 0.5e12,
+      apiPort: 4180,
     },
   ],
   moves: () => [
@@ -36,13 +38,25 @@ test('admin: nodes, rebalances and a summary for scripts', async () => {
   const unknown = { host: null, grpc_port: null, last_seen: null, mac: null }
   expect(await read('nodes')).toEqual([
     {
-      ...{ node_id: 'p1', name: 'nas', zone: 'attic', host: '192.168.1.5', grpc_port: 4180 },
-      ...{ capacity_bytes: 10, free_bytes: 4, health: 'online' },
-      ...{ last_seen: '1985-11-05T00:53:20.000Z', mac: 'aa:bb:cc:dd:ee:ff' },
+      node_id: 'p1',
+      name: 'nas',
+      zone: 'attic',
+      host: '192.168.1.5',
+      grpc_port: 4180,
+      capacity_bytes: 10,
+      free_bytes: 4,
+      health: 'online',
+      last_seen: '1985-11-05T00:53:20.000Z',
+      mac: 'aa:bb:cc:dd:ee:ff',
     },
     {
-      ...{ node_id: 'p2', name: '', zone: '', health: 'offline', ...unknown },
-      ...{ capacity_bytes: null, free_bytes: null },
+      node_id: 'p2',
+      name: '',
+      zone: '',
+      health: 'offline',
+      ...unknown,
+      capacity_bytes: null,
+      free_bytes: null,
     },
   ])
   const started = '1970-01-01T00:00:01.000Z'
@@ -52,8 +66,13 @@ test('admin: nodes, rebalances and a summary for scripts', async () => {
     { node_id: 'p2', state: 'finished', started, ended, total_bytes: 9, left_bytes: 0 },
   ])
   expect(await read('summary')).toEqual({
-    ...{ nodes: { online: 1, offline: 1 }, leader: 'p1', files: 7, bytes: 100 },
-    ...{ under_replicated: 2, margin: 1, summary: 'Any 1 node may fail' },
+    nodes: { online: 1, offline: 1 },
+    leader: 'p1',
+    files: 7,
+    bytes: 100,
+    under_replicated: 2,
+    margin: 1,
+    summary: 'Any 1 node may fail',
     alerts: [{ level: 'warning', message: 'm' }],
   })
   expect((await fetch(`${url}/admin/nodes`)).status, 'without the token').toBe(401)

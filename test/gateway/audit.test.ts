@@ -13,8 +13,12 @@ import { tempDir } from '../support/temp.js'
 import { auth, startApi } from './fakes.js'
 
 const CALL = {
-  ...{ who: 'mira', from: '192.168.1.5', method: 'Http/remove', paths: ['/a/b'] },
-  ...{ subject: '', requestId: 'r' },
+  who: 'mira',
+  from: '192.168.1.5',
+  method: 'Http/remove',
+  paths: ['/a/b'],
+  subject: '',
+  requestId: 'r',
 }
 
 function auditLog(dir = tempDir()) {

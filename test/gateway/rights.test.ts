@@ -34,11 +34,19 @@ const PEOPLE = ['reader', 'writer', 'admin', 'folder'] as const
 
 /** Fields that a message doesn't have are ignored. */
 const inside = {
-  ...{ path: '/a', from: '/a/b', to: '/a/c', target: '/a/d', cid: SOME_CID_TEXT },
+  path: '/a',
+  from: '/a/b',
+  to: '/a/c',
+  target: '/a/d',
+  cid: SOME_CID_TEXT,
   saved: [{ path: '/a' }],
 }
 const outside = {
-  ...{ path: '/b', from: '/b', to: '/a/c', target: '/b/d', cid: SOME_CID_TEXT },
+  path: '/b',
+  from: '/b',
+  to: '/a/c',
+  target: '/b/d',
+  cid: SOME_CID_TEXT,
   saved: [{ path: '/b' }],
 }
 
@@ -361,7 +369,11 @@ test('a page in a bucket can’t run scripts, which could use the session of a b
   const details = encodeDetails({ etag: 'e', headers, metadata: none, tags: none })
   const attributes = { mode: 0, uid: 0, gid: 0, mtimeNs: 0n }
   const info = {
-    ...{ path: '/a/x', name: 'x', kind: 'file' as const, attributes, details },
+    path: '/a/x',
+    name: 'x',
+    kind: 'file' as const,
+    attributes,
+    details,
     cid: SOME_CID,
   }
   const open = async () => ({

@@ -13,8 +13,17 @@ import { Tree } from '../../src/mount/tree.js'
 import { tempDir } from '../support/temp.js'
 
 const ROOT = {
-  ...{ kind: 'directory', mode: 0o755, uid: 0, gid: 0, sizeBytes: 0, mtimeNs: 0n, ctimeNs: 0n },
-  ...{ version: 1, cid: '', target: '', userAttributes: [] },
+  kind: 'directory',
+  mode: 0o755,
+  uid: 0,
+  gid: 0,
+  sizeBytes: 0,
+  mtimeNs: 0n,
+  ctimeNs: 0n,
+  version: 1,
+  cid: '',
+  target: '',
+  userAttributes: [],
 }
 const WRITE_ONLY = 1
 const READ_WRITE = 2

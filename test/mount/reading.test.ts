@@ -43,8 +43,17 @@ test('mount: a file that is read in order is requested once, and leaves other fi
 })
 
 const ENTRY = {
-  ...{ kind: 'file', mode: 0o644, uid: 0, gid: 0, sizeBytes: 0, mtimeNs: 0n, ctimeNs: 0n },
-  ...{ version: 1, cid: '', target: '', userAttributes: [] },
+  kind: 'file',
+  mode: 0o644,
+  uid: 0,
+  gid: 0,
+  sizeBytes: 0,
+  mtimeNs: 0n,
+  ctimeNs: 0n,
+  version: 1,
+  cid: '',
+  target: '',
+  userAttributes: [],
 }
 
 /** A folder whose files are named by their numbers, from 1 on. */

@@ -87,8 +87,12 @@ export class Containers {
       ...[folder, ROOT, process.execPath, volume, `${IMAGE.uid}`],
     ] as [string, ...string[]]
     const env = {
-      ...{ ...IMAGE.env, ...own, DPS_PATH: join(folder, own.DPS_PATH ?? IMAGE.env.DPS_PATH) },
-      ...{ PATH: `${folder}/bin:/usr/bin:/bin`, HOME: '/home/node', TMPDIR: `${folder}/tmp` },
+      ...IMAGE.env,
+      ...own,
+      DPS_PATH: join(folder, own.DPS_PATH ?? IMAGE.env.DPS_PATH),
+      PATH: `${folder}/bin:/usr/bin:/bin`,
+      HOME: '/home/node',
+      TMPDIR: `${folder}/tmp`,
     }
     const child = spawn(enter, [...args, ...IMAGE.command], { env })
     cleanUp(async () => void (await end(child, 'SIGKILL')))

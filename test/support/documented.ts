@@ -103,13 +103,13 @@ export async function runPage(page: string, { nodes, adapt }: PageInit): Promise
     }
     const env = {
       ...apiOf(dataDir),
-      ...{
-        HOME: home,
-        PATH: `${bin}:${process.env.PATH}`,
-        DPS_PATH: dataDir,
-        DPS_COMMAND: 'dps-node',
-      },
-      ...{ DPS_NETWORK_MDNS: 'false', NO_COLOR: '1', TZ: 'UTC' },
+      HOME: home,
+      PATH: `${bin}:${process.env.PATH}`,
+      DPS_PATH: dataDir,
+      DPS_COMMAND: 'dps-node',
+      DPS_NETWORK_MDNS: 'false',
+      NO_COLOR: '1',
+      TZ: 'UTC',
     }
     const command = block.isPython ? ['python3', '-c'] : ['bash', '-euo', 'pipefail', '-c']
     const mayFail = block.output.some((line) => line.startsWith('error:'))

@@ -17,7 +17,10 @@ export const audit: CliCommand = async (session, _, options) => {
   const { count: limit, since, user: who = '', path = '', refused } = options as AuditOptions
   const { client } = await session.running()
   const request = {
-    ...{ limit, who, path: path && plain(path), refusedOnly: refused === true },
+    limit,
+    who,
+    path: path && plain(path),
+    refusedOnly: refused === true,
     ...(since !== undefined && { sinceMs: pastTime('--since', since) }),
   }
   const { entries } = await client.access.listAudit(request, { signal: session.signal })

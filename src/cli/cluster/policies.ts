@@ -35,7 +35,10 @@ export const policySet: CliCommand = async (session, [name], options) => {
   }
   const [needed = 1, parity = 0] = erasure ?? []
   const policy = {
-    ...{ name: String(name), announce, needed, shards: replicas ?? needed + parity },
+    name: String(name),
+    announce,
+    needed,
+    shards: replicas ?? needed + parity,
     ...(minCopies !== undefined && { minCopies }),
     ...(zones !== undefined && { zones }),
   }

@@ -24,9 +24,19 @@ export const nodeWhatIf: CliCommand = async (session, [given], options) => {
   const { usableBytes, usableBytesThen } = answer
   if (session.json) {
     session.value({
-      ...{ summary, failed, unreadableBytes, votersLeft, votersNeeded, electsLeader },
-      ...{ margin, marginAfterRepair, copyBytes, receivers, seconds },
-      ...{ usableBytes, usableBytesThen },
+      summary,
+      failed,
+      unreadableBytes,
+      votersLeft,
+      votersNeeded,
+      electsLeader,
+      margin,
+      marginAfterRepair,
+      copyBytes,
+      receivers,
+      seconds,
+      usableBytes,
+      usableBytesThen,
     })
     return
   }

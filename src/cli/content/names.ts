@@ -42,7 +42,8 @@ export class WrittenNames {
    * @throws ALREADY_EXISTS if an entry was written whose name the file system doesn't tell from this one
    */
   claim(path: string): void {
-    const [folder, name] = [dirname(path), basename(path)]
+    const folder = dirname(path)
+    const name = basename(path)
     const key = join(folder, name.normalize('NFD').toUpperCase())
     const twin = this.#names.get(key)
     if (twin === undefined) this.#names.set(key, name)

@@ -226,7 +226,8 @@ class SalvageWriter {
   /** @returns the exit code */
   report(): number {
     const session = this.#session
-    const [incomplete, leftOut] = [this.#incomplete.length, this.#leftOut.length]
+    const incomplete = this.#incomplete.length
+    const leftOut = this.#leftOut.length
     if (session.json) {
       session.value({
         event: 'summary',

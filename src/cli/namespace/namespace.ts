@@ -41,7 +41,10 @@ export const put: CliCommand = async (session, [source, target], options) => {
   const forceRead = options.forceRead === true
   const request = {
     source: { path: at, dev, ino },
-    ...{ path, recursive, forceRead, progressHz },
+    path,
+    recursive,
+    forceRead,
+    progressHz,
     ...wire,
   }
   try {

@@ -76,7 +76,11 @@ class UploadTree {
     const { policy, chunkSizeBytes, chunker } = this.#init
     const bytes = createReadStream(localPath(local), { highWaterMark: 1024 * 1024 })
     const options = {
-      ...{ policy, chunkSizeBytes, chunker, progressHz, signal },
+      policy,
+      chunkSizeBytes,
+      chunker,
+      progressHz,
+      signal,
       ...attributesOf(stats),
       ...(ttlMs !== undefined && { ttlMs }),
     }

@@ -45,14 +45,14 @@ export const mount: CliCommand = async (session, [given], options) => {
     server: [
       process.execPath,
       realpathSync(process.argv[1]!),
-      ...['mount', '--data-dir', resolve(dataDir)],
-      ...[
-        '--serve',
-        JSON.stringify({
-          ...serverOptions(entry.path, at, options),
-          journalPath: `${statePath}.journal`,
-        }),
-      ],
+      'mount',
+      '--data-dir',
+      resolve(dataDir),
+      '--serve',
+      JSON.stringify({
+        ...serverOptions(entry.path, at, options),
+        journalPath: `${statePath}.journal`,
+      }),
     ],
   })
   if (session.json) session.value({ event: 'mounted', folder, path: entry.path, isReadOnly })

@@ -84,7 +84,9 @@ export class Failures {
     const { records, drills, clock } = this.#components
     const { peerId } = records.resolve(node)
     const { summary, votersLeft, votersNeeded, margin } = this.imagine({
-      ...{ nodes: [peerId], zone: '', disk: '' },
+      nodes: [peerId],
+      zone: '',
+      disk: '',
     })
     if (votersLeft < votersNeeded || margin < 1) {
       throw new DpsError('FAILED_PRECONDITION', `a drill is too dangerous now: ${summary}`, {

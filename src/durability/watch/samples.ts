@@ -60,7 +60,8 @@ export class Samples {
   /** Time until `freeBytes` are used if the files grow as before. Undefined if it is not known. */
   fullInMs(freeBytes: number): number | undefined {
     const samples = this.#levels.at(-1)!
-    const [first, last] = [samples[0], samples.at(-1)]
+    const first = samples[0]
+    const last = samples.at(-1)
     if (first === undefined || last === undefined) return undefined
     const tookMs = last.timeMs - first.timeMs
     const grownBytes = last.usedBytes - first.usedBytes

@@ -41,7 +41,8 @@ export function bucketIn(
   view: View,
   name: string,
 ): { names: [string]; info: EntryInfo; hasKeys: boolean } | undefined {
-  const [own, folder] = [s3BucketName(name), name]
+  const own = s3BucketName(name)
+  const folder = name
   const found = lookUp(view, [own])
   if (found !== undefined) return { names: [own], info: found, hasKeys: true }
   const info = lookUp(view, [folder])

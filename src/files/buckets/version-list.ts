@@ -56,7 +56,8 @@ export async function* allKeys(
   const abort = signal === undefined ? {} : { signal }
   const current = objectKeys(view, directoryId, { ...abort, from, skip: { prefix: '' } })
   const past = pastNames(view, directoryId, { ...abort, from })
-  let [now, then] = [await current.next(), await past.next()]
+  let now = await current.next()
+  let then = await past.next()
   while (!now.done || !then.done) {
     const order = now.done ? 1 : then.done ? -1 : compareKeys(now.value.key, then.value)
     if (order <= 0) yield now.value!.key

@@ -52,11 +52,9 @@ export class OpenIdLogins {
   async begin(redirectUri: string): Promise<{ url: URL; state: string }> {
     const openId = await import('openid-client')
     const configuration = await this.#discover()
-    const [verifier, nonce, state] = [
-      openId.randomPKCECodeVerifier(),
-      openId.randomNonce(),
-      openId.randomState(),
-    ]
+    const verifier = openId.randomPKCECodeVerifier()
+    const nonce = openId.randomNonce()
+    const state = openId.randomState()
     this.#attempts.set(state, { verifier, nonce, endsMs: this.#clock.now() + ATTEMPT_MS })
     const url = openId.buildAuthorizationUrl(configuration, {
       redirect_uri: redirectUri,

@@ -188,7 +188,8 @@ export function canSee(principal: Pick<Principal, 'paths'>, path: string): boole
 }
 
 function isWithin(path: string, folder: string): boolean {
-  const [names, above] = [namesOf(path), namesOf(folder)]
+  const names = namesOf(path)
+  const above = namesOf(folder)
   return above.every((name, at) => names[at] === name)
 }
 

@@ -116,7 +116,8 @@ export function accessService(
       await checkCount(principal, people, options)
       const { id, secretHash, text } = newToken()
       call.subject = `${id} (${[share ?? rights.role, ...rights.paths].join(', ')})`
-      const [user, parent] = [principal.user ?? '', principal.token ?? '']
+      const user = principal.user ?? ''
+      const parent = principal.token ?? ''
       const password = share !== undefined && request.newPassword ? newPassword() : ''
       const hash = password === '' ? undefined : await hashPassword(password)
       const token = { id, secretHash, user, label, share, parent, password: hash, ...rights }
@@ -145,7 +146,9 @@ export function accessService(
       })
       await people.change(
         {
-          ...{ type: 'setLink', id, share },
+          type: 'setLink',
+          id,
+          share,
           ...(ttlMs !== undefined && {
             ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms'), clock),
           }),
@@ -176,7 +179,8 @@ export function accessService(
         ...(sinceMs > 0 && { sinceMs }),
         ...(who !== '' && { who }),
         ...(path !== '' && { path }),
-        ...{ isRefused: refusedOnly, limit },
+        isRefused: refusedOnly,
+        limit,
       }
       const entries = await audit.list(filter)
       return { entries: entries.map((entry) => ({ ...entry, paths: [...entry.paths] })) }

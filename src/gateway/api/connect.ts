@@ -34,7 +34,8 @@ interface ConnectCall {
 }
 
 /** Older tools use the second name. The messages are the same. */
-const [REFLECTION, OLD_REFLECTION] = ['/grpc.reflection.v1.', '/grpc.reflection.v1alpha.']
+const REFLECTION = '/grpc.reflection.v1.'
+const OLD_REFLECTION = '/grpc.reflection.v1alpha.'
 
 /** Names of services and messages are short. */
 const PROBE_BYTES_MAX = 64 * 1024

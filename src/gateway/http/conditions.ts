@@ -14,7 +14,8 @@ export function unmetCondition(
   const text = (name: string) => headers[name]?.toString()
   // HTTP has no parts of seconds.
   const modified = Math.floor(modifiedMs / 1000) * 1000
-  const [match, noneMatch] = [text('if-match'), text('if-none-match')]
+  const match = text('if-match')
+  const noneMatch = text('if-none-match')
   if (match !== undefined) {
     if (!matchesEtag(match, etag)) return 412
   } else if (modified > timeOf(text('if-unmodified-since'), Number.POSITIVE_INFINITY)) return 412

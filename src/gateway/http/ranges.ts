@@ -37,7 +37,8 @@ export function parseRanges(
 function parseRange(spec: string, sizeBytes: number): ByteRange | undefined {
   const match = /^\s*(\d*)-(\d*)\s*$/.exec(spec)
   if (match === null) return undefined
-  const [first, last] = [match[1]!, match[2]!]
+  const first = match[1]!
+  const last = match[2]!
   if (first === '') {
     if (last === '') return undefined
     const length = Math.min(Number(last), sizeBytes)

@@ -149,8 +149,10 @@ async function loginOf(
   if (typeof user === 'string' && typeof passkey === 'object' && passkey !== null) {
     const fields = passkey as Record<string, unknown>
     const text = (name: string) => `${fields[name] ?? ''}`
-    const [id, clientData] = [text('id'), text('clientData')]
-    const [authenticatorData, signature] = [text('authenticatorData'), text('signature')]
+    const id = text('id')
+    const clientData = text('clientData')
+    const authenticatorData = text('authenticatorData')
+    const signature = text('signature')
     return { user, passkey: { id, clientData, authenticatorData, signature } }
   }
   const isPair = typeof user === 'string' && typeof password === 'string'

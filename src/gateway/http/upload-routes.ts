@@ -67,7 +67,9 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
   }
 
   const route = (method: string, path: string, rest: Omit<Route, 'method' | 'path'>): Route => ({
-    ...{ method, path, ...rest },
+    method,
+    path,
+    ...rest,
     handler: (http, call) => {
       http.response.setHeader('tus-resumable', VERSION)
       checkVersion(http)
@@ -185,8 +187,10 @@ function newUpload({ request: { headers } }: HttpCall): NewUpload {
   }
   const metadata = parseMetadata(headers['upload-metadata']?.toString() ?? '')
   const count = (key: string) => parseCount(metadata.get(key), key)
-  const [mode, version] = [count('mode'), count('version')]
-  const [name, policy] = [metadata.get('filename'), metadata.get('policy')]
+  const mode = count('mode')
+  const version = count('version')
+  const name = metadata.get('filename')
+  const policy = metadata.get('policy')
   return {
     path: metadata.get('path') ?? '/',
     sizeBytes,

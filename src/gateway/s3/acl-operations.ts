@@ -82,7 +82,8 @@ function isPublicList(request: S3Request, body: XmlElement): boolean {
     const [grantee = {}] = elementsOf(grant, 'Grantee')
     return `${textOf(grantee, 'URI') ?? textOf(grantee, 'ID')} ${textOf(grant, 'Permission')}`
   })
-  const [own, everybody] = [`${ownerOf(request).ID} FULL_CONTROL`, `${ALL_USERS} READ`]
+  const own = `${ownerOf(request).ID} FULL_CONTROL`
+  const everybody = `${ALL_USERS} READ`
   if (grants.every((grant) => grant === own || grant === everybody)) {
     return grants.includes(everybody)
   }

@@ -19,7 +19,8 @@ function headerClaim({ headers }: SignedRequest, authorization: string): Claim {
     if (value) return value
     throw malformedHeader(`missing ${name}.`)
   }
-  const [signedHeaders, signature] = [namesOf(field('SignedHeaders')), field('Signature')]
+  const signedHeaders = namesOf(field('SignedHeaders'))
+  const signature = field('Signature')
   const { accessKeyId, scope } = parseCredential(field('Credential'), malformedHeader)
   const payload = headers['x-amz-content-sha256']
   if (typeof payload !== 'string') {
@@ -76,14 +77,16 @@ function queryClaim(query: URLSearchParams): Claim {
   if (!TIME.test(time)) {
     throw malformedQuery(`X-Amz-Date must be in the ISO8601 Long Format "yyyyMMdd'T'HHmmss'Z'"`)
   }
-  const [day, today] = [scope.slice(0, 8), time.slice(0, 8)]
+  const day = scope.slice(0, 8)
+  const today = time.slice(0, 8)
   if (day !== today) {
     throw malformedQuery(
       `Invalid credential date "${day}". This date is not the same as X-Amz-Date: "${today}".`,
     )
   }
   const payload = query.get('X-Amz-Content-Sha256') ?? UNSIGNED
-  const [signedHeaders, expiresMs] = [namesOf(names), expiresMsOf(seconds)]
+  const signedHeaders = namesOf(names)
+  const expiresMs = expiresMsOf(seconds)
   return { accessKeyId, scope, signedHeaders, signature, time, payload, expiresMs }
 }
 

@@ -155,7 +155,8 @@ export async function getObjectLegalHold(request: S3Request): Promise<void> {
 
 export async function putObjectRetention(request: S3Request): Promise<void> {
   const body = (await readXml(request, 'Retention')) ?? {}
-  const [mode, until] = [textOf(body, 'Mode'), textOf(body, 'RetainUntilDate')]
+  const mode = textOf(body, 'Mode')
+  const until = textOf(body, 'RetainUntilDate')
   const isEmpty = mode === undefined && until === undefined
   if (!isEmpty && !LOCK_MODES.some((each) => each === mode)) throw new S3Error('MalformedXML')
   const period = isEmpty ? {} : periodOf(request, mode ?? '', until ?? '')

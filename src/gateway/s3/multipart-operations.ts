@@ -17,7 +17,8 @@ import {
   withObject,
 } from './request.js'
 
-const [COMPOSITE, FULL] = ['COMPOSITE', 'FULL_OBJECT']
+const COMPOSITE = 'COMPOSITE'
+const FULL = 'FULL_OBJECT'
 
 export type Sums = Pick<ObjectDetails, 'etag' | 'checksum'>
 
@@ -173,7 +174,8 @@ function copyRangeOf(request: S3Request, sizeBytes: number): { offset?: number; 
   const range = headerOf(request, 'x-amz-copy-source-range')
   if (range === undefined) return {}
   const [, first, last] = /^bytes=(\d+)-(\d+)$/.exec(range) ?? []
-  const [offset, end] = [Number(first), Number(last) + 1]
+  const offset = Number(first)
+  const end = Number(last) + 1
   if (first !== undefined && offset < end && end <= sizeBytes) {
     return { offset, length: end - offset }
   }

@@ -147,7 +147,8 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   #endChecksum(sum: Checksum | undefined): void {
     const expected = this.#expectedChecksum()
     if (sum === undefined) return
-    const [algorithm, value] = [this.#named?.algorithm ?? this.#wanted!, sum.end()]
+    const algorithm = this.#named?.algorithm ?? this.#wanted!
+    const value = sum.end()
     if (expected !== undefined && expected !== value) throw wrongChecksum(algorithm)
     this.checksum = { algorithm, value }
   }

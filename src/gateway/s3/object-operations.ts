@@ -48,7 +48,8 @@ import {
 } from './version-operations.js'
 
 const KEY_BYTES_MAX = 1024
-const [IF_SIZE, IF_TIME] = ['x-amz-if-match-size', 'x-amz-if-match-last-modified-time']
+const IF_SIZE = 'x-amz-if-match-size'
+const IF_TIME = 'x-amz-if-match-last-modified-time'
 const CONDITIONS = ['if-match', 'if-none-match', IF_SIZE, IF_TIME]
 /** With one of these headers, an object can be copied onto itself. */
 const CHANGING = ['x-amz-object-lock-mode', 'x-amz-checksum-algorithm', STORAGE_CLASS, REDIRECT]
@@ -111,7 +112,8 @@ export function sumsOf({
 
 /** The version that the object must have, by the conditions of the request. */
 export async function expectedVersion(request: S3Request): Promise<{ version?: number }> {
-  const [match, noneMatch] = [headerOf(request, 'if-match'), headerOf(request, 'if-none-match')]
+  const match = headerOf(request, 'if-match')
+  const noneMatch = headerOf(request, 'if-none-match')
   if (noneMatch !== undefined) {
     if (noneMatch.trim() !== '*' || match !== undefined) throw new S3Error('NotImplemented')
     return { version: 0 }

@@ -58,13 +58,16 @@ function conditionOf(given: unknown): FieldCondition | { bytesMin: number; bytes
   }
   if (!Array.isArray(given)) return simpleConditionOf(given)
   if (given.length === 0) throw invalid('Invalid Condition: missing operation identifier.')
-  const [kind, field, value] = [`${given[0]}`.toLowerCase(), given[1], given[2]]
+  const kind = `${given[0]}`.toLowerCase()
+  const field = given[1]
+  const value = given[2]
   if (!['eq', 'starts-with', 'content-length-range'].includes(kind)) {
     throw invalid(`Invalid Condition: unknown operation '${kind}'.`)
   }
   if (given.length !== 3) throw invalid(`Invalid ${kind}: wrong number of arguments.`)
   if (kind === 'content-length-range') {
-    const [bytesMin, bytesMax] = [Number(`${field}`), Number(`${value}`)]
+    const bytesMin = Number(`${field}`)
+    const bytesMax = Number(`${value}`)
     if (bytesMin >= 0 && bytesMax >= bytesMin) return { bytesMin, bytesMax }
   } else if (typeof field === 'string' && typeof value === 'string') {
     return { isPrefix: kind === 'starts-with', field, value, text: JSON.stringify(given) }

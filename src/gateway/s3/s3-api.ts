@@ -201,7 +201,8 @@ export class S3Api {
       // The key of the object is a field. The operation checks the rights for it.
       paths: () => [],
       handler: async (http, call) => {
-        const [signing, publicCalls] = [unsigned(accessKeyId), this.#publicCalls]
+        const signing = unsigned(accessKeyId)
+        const publicCalls = this.#publicCalls
         const request = { ...this.#components, ...target, http, call, signing, publicCalls }
         try {
           if (http.request.headers.origin !== undefined) await allowOrigin(request, 'POST')

@@ -107,7 +107,8 @@ function plainName(name: string): string {
 }
 
 export function isEqual(a: string, b: string): boolean {
-  const [first, second] = [Buffer.from(a), Buffer.from(b)]
+  const first = Buffer.from(a)
+  const second = Buffer.from(b)
   return first.length === second.length && timingSafeEqual(first, second)
 }
 

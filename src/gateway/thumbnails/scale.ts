@@ -24,7 +24,10 @@ export function fitInto(side: number, { data, width, height }: Pixels): Pixels {
     for (let x = 0; x < small.width; x++) {
       const left = Math.floor((x * width) / small.width)
       const right = Math.max(left + 1, Math.floor(((x + 1) * width) / small.width))
-      let [red, green, blue, alphas] = [0, 0, 0, 0]
+      let red = 0
+      let green = 0
+      let blue = 0
+      let alphas = 0
       for (let row = top; row < bottom; row++) {
         for (let at = (row * width + left) * 4; at < (row * width + right) * 4; at += 4) {
           const alpha = data[at + 3]!

@@ -39,8 +39,15 @@ const TAG = {
 /** Names for which the authority may sign: a stolen key can't pretend to be a web site of others. */
 const LOCAL_DOMAINS = ['localhost', 'local', 'lan', 'home', 'internal', 'home.arpa']
 const LOCAL_NETWORKS = [
-  ...['127.0.0.0/8', '10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '169.254.0.0/16'],
-  ...['100.64.0.0/10', '::1/128', 'fc00::/7', 'fe80::/10'],
+  '127.0.0.0/8',
+  '10.0.0.0/8',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  '169.254.0.0/16',
+  '100.64.0.0/10',
+  '::1/128',
+  'fc00::/7',
+  'fe80::/10',
 ]
 
 export interface Issuer {
@@ -173,7 +180,8 @@ function maskOf(bits: number, length: number): Buffer {
 
 function isInNetwork(address: string, network: string): boolean {
   const [first = '', bits = ''] = network.split('/')
-  const [own, base] = [bytesOfIp(address), bytesOfIp(first)]
+  const own = bytesOfIp(address)
+  const base = bytesOfIp(first)
   if (own.length !== base.length) return false
   const mask = maskOf(Number(bits), own.length)
   return own.every((byte, at) => (byte & mask[at]!) === (base[at]! & mask[at]!))
@@ -187,7 +195,8 @@ function bytesOfIp(address: string): Buffer {
   if (isIPv4(address)) return Buffer.from(address.split('.').map(Number))
   const [head = '', tail = ''] = address.split('::')
   const groups = (part: string) => part.split(':').filter((group) => group !== '')
-  const [left, right] = [groups(head), groups(tail)]
+  const left = groups(head)
+  const right = groups(tail)
   const zeros = Array.from({ length: 8 - left.length - right.length }, () => '0')
   const all = [...left, ...zeros, ...right]
   return Buffer.from(all.map((group) => group.padStart(4, '0')).join(''), 'hex')

@@ -198,7 +198,8 @@ function lanDiscovery(settings: Libp2pSettings): DiscoveryFactory {
  * so it hears nothing on an interface that comes back with an address from before.
  */
 export function followInterfaces(discovery: Startable, intervalMs: number, log: Log): void {
-  const [start, stop] = [discovery.start.bind(discovery), discovery.stop.bind(discovery)]
+  const start = discovery.start.bind(discovery)
+  const stop = discovery.stop.bind(discovery)
   const look = () => JSON.stringify(os.networkInterfaces())
   let known = ''
   const step = async () => {

@@ -68,7 +68,8 @@ function withCurrentAddresses(create: ReturnType<typeof quic>): ReturnType<typeo
     const createListener = transport.createListener.bind(transport)
     transport.createListener = (options) => {
       const listener = createListener(options)
-      const [listen, getAddrs] = [listener.listen.bind(listener), listener.getAddrs.bind(listener)]
+      const listen = listener.listen.bind(listener)
+      const getAddrs = listener.getAddrs.bind(listener)
       let version: string | undefined
       listener.listen = (addr) => {
         version = /^\/ip([46])\/(0\.0\.0\.0|::)\//.exec(addr.toString())?.[1]

@@ -56,7 +56,8 @@ export class UpnpRouter {
     for await (const location of searchGateways(localIp, signal)) {
       const description = await fetchXml(location, localIp, signal).catch(() => undefined)
       const routers = valuesOf('service', description).flatMap((service) => {
-        const [type, path] = [textOf('serviceType', service), textOf('controlURL', service)]
+        const type = textOf('serviceType', service)
+        const path = textOf('controlURL', service)
         if (!FORWARDING_SERVICE.test(type) || !URL.canParse(path, location.href)) return []
         const url = new URL(path, location)
         return url.hostname === location.hostname ? [new UpnpRouter(localIp, type, url)] : []

@@ -79,7 +79,8 @@ export class DriveSensors {
   /** The folder of the whole drive in `/sys`: not that of a partition, or of an encrypted or joined volume. */
   async #driveBelow(path: string): Promise<string> {
     const { dev } = await stat(path)
-    const [major, minor] = [(dev >> 8) & 0xfff, (dev & 0xff) | ((dev >> 12) & 0xfff00)]
+    const major = (dev >> 8) & 0xfff
+    const minor = (dev & 0xff) | ((dev >> 12) & 0xfff00)
     let folder = await realpath(join(this.#sys, 'dev/block', `${major}:${minor}`))
     for (;;) {
       const [below] = await readdir(join(folder, 'slaves')).catch(() => [])

@@ -77,7 +77,8 @@ export class Geometry implements LayoutDelegate {
   between(top: number, bottom: number): [number, number] {
     const height = this.#itemHeight + this.#gap
     const parts = this.#partsBetween(top, bottom)
-    const [first, last] = [parts[0], parts.at(-1)]
+    const first = parts[0]
+    const last = parts.at(-1)
     if (first === undefined || last === undefined) return [0, 0]
     const rowsBefore = Math.max(0, Math.floor((top - first.rowsTop) / height))
     const rowsUntil = Math.max(0, Math.ceil((bottom - last.rowsTop) / height))

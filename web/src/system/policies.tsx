@@ -51,7 +51,7 @@ export function Policies({ watched }: PageProps) {
             </thead>
             <tbody>
               {policies.map((policy) => (
-                <Row key={policy.name} {...{ policy, hasOwn }} onChange={read} />
+                <Row key={policy.name} policy={policy} hasOwn={hasOwn} onChange={read} />
               ))}
             </tbody>
           </table>

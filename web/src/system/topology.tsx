@@ -49,7 +49,8 @@ export function Topology({ watched: { cluster, nodes } }: { watched: Watched }) 
           )
         })}
         {copying.map(([from = '', to = '']) => {
-          const [a, b] = [places.get(from), places.get(to)]
+          const a = places.get(from)
+          const b = places.get(to)
           if (!a || !b) return null
           return (
             <line key={`${from} ${to}`} className="copying" x1={a.x} y1={a.y} x2={b.x} y2={b.y} />

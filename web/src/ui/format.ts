@@ -46,7 +46,8 @@ const dayAndYear = new Intl.DateTimeFormat(LANGUAGE, { dateStyle: 'long' })
 
 /** Today · Tuesday, 10 November · 10 November 2024 */
 export function formatDay(ms: number, nowMs = Date.now()): string {
-  const [date, now] = [new Date(ms), new Date(nowMs)]
+  const date = new Date(ms)
+  const now = new Date(nowMs)
   if (date.toDateString() === now.toDateString()) return 'Today'
   if (date.getFullYear() !== now.getFullYear()) return dayAndYear.format(date)
   return day.format(date).replace(/^(\w+) /, '$1, ')
