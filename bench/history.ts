@@ -24,7 +24,15 @@ const times = { ctimeNs: attributes.mtimeNs }
 
 function folderRow(id: number): TreeRow {
   const name = `folder-${id}`
-  const record = { parentId: 0, name, entries: FOLDER_FILES, attributes, ...times, version: 1 }
+  const record = {
+    parentId: 0,
+    name,
+    entries: FOLDER_FILES,
+    attributes,
+    ...times,
+    version: 1,
+    treeVersion: 1,
+  }
   return [bytesOfKey(directoryKey(id)), encodeRecord(DIRECTORIES, record)]
 }
 
@@ -37,7 +45,7 @@ function fileRow(file: number, version: number): TreeRow {
   const entry = { kind: 'file', sizeBytes: 4096, fileId, policy: 'default' } as const
   return [
     bytesOfKey(entryKey(folder, name)),
-    encodeRecord(ENTRIES, { ...entry, attributes, ...times, version }),
+    encodeRecord(ENTRIES, { ...entry, id: FOLDERS + 1 + file, attributes, ...times, version }),
   ]
 }
 

@@ -215,6 +215,7 @@ export { onlyChange, putItemBytesMax } from './namespace/commands/put-codec.js'
 export { readDirectory } from './namespace/commands/records.js'
 export type { RestoreItem } from './namespace/commands/restore.js'
 export { withUserAttribute } from './namespace/commands/user-attributes.js'
+export { FileTrail } from './namespace/file-trail.js'
 export { DEFAULT_POLICY, folderPolicy, inheritsPolicy } from './namespace/folder-policies.js'
 export { FolderPolicyWorker } from './namespace/folder-policy-worker.js'
 export { FolderSizes } from './namespace/folder-sizes.js'
@@ -239,6 +240,7 @@ export {
   pastSpace,
   pastVersionOf,
   pastVersions,
+  versionsAround,
   versionsAt,
 } from './namespace/past-versions.js'
 export { clusterPinOf, clusterPins } from './namespace/pins.js'
@@ -260,6 +262,8 @@ export {
 export { QuotaWorker } from './namespace/quota-worker.js'
 export { folderFull, leastRoom, quotas } from './namespace/quotas.js'
 export {
+  checkVersion,
+  currentPathOf,
   type EntryInfo,
   entryIn,
   fileAt,

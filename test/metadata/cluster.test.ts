@@ -6,10 +6,12 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { PastVersions } from '../../src/files/namespace/past-versions.js'
 import { checkOf } from '../../src/metadata/cluster/member-dir.js'
 import { nodeKey } from '../../src/metadata/cluster/records.js'
 import { Authority, clusterPinOf, listNodes, statEntry } from '../../src/metadata/index.js'
 import { configurationOf, LevelLogStore } from '../../src/raft/index.js'
+import { collect } from '../files/support.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { type LocalNode, LocalNodes } from './local-nodes.js'
 import { damage } from './machine-support.js'
@@ -41,6 +43,24 @@ test("cluster: a status request during a change of cluster doesn't restore the o
   expect(b.authority.status()).toMatchObject({ clusterId: b.cluster.clusterId, nodeId: 'nodeB:1' })
   over = true
   await looking
+})
+
+test('cluster: a member that has received the whole state has the same versions, and undoes the same', async () => {
+  const nodes = new LocalNodes({ keepLogBytes: 1_000 })
+  const a = await nodes.start('nodeA')
+  await a.authority.execute(mkdir('/made'))
+  const move = { from: place('/made'), to: place('/moved'), into: false, by: 'nodeA' }
+  await a.authority.execute({ type: 'rename', ...move })
+  const before = statEntry(await a.authority.read(), place('/'))
+  const b = await nodes.start('nodeB')
+  await nodes.join(b, a)
+  await nodes.stop(b.peerId)
+  // The state is set aside, and the start of the log is gone.
+  writeFileSync(join(b.root, 'raft', 'state-damaged'), '')
+  const { authority } = await nodes.start(b.peerId, b.root)
+  expect(statEntry(await authority.read(), place('/'))).toEqual(before)
+  const undone = await collect(new PastVersions({ authority, peerId: 'nodeA' }).undo())
+  expect(undone.flat()).toMatchObject([{ path: '/made', movedTo: '/moved' }])
 })
 
 test('cluster: a damaged state is replaced while the node runs', async () => {

@@ -33,13 +33,27 @@ describe('namespace records: golden bytes', () => {
   const cases: [string, Uint8Array, string][] = [
     [
       'a file',
-      encodeRecord(ENTRIES, { kind: 'file', fileId, sizeBytes: 9, policy: 'p', ...common }),
-      `01 00 ${COMMON} 0000000000000009 ${FILE_ID} 70`,
+      encodeRecord(ENTRIES, { kind: 'file', id: 5, fileId, sizeBytes: 9, policy: 'p', ...common }),
+      `01 00 0000000000000005 ${COMMON} 0000000000000009 ${FILE_ID} 70`,
+    ],
+    [
+      'a moved file with its hash',
+      encodeRecord(ENTRIES, {
+        kind: 'file',
+        id: 5,
+        hasMoved: true,
+        fileId,
+        sha256: new Uint8Array(32).fill(0xab),
+        sizeBytes: 9,
+        policy: 'p',
+        ...common,
+      }),
+      `01 44 0000000000000005 ${COMMON} 0000000000000009 ${FILE_ID} ${'ab'.repeat(32)} 70`,
     ],
     [
       'a symlink',
-      encodeRecord(ENTRIES, { kind: 'symlink', target: 'ä', ...common }),
-      `02 00 ${COMMON} c3a4`,
+      encodeRecord(ENTRIES, { kind: 'symlink', id: 5, target: 'ä', ...common }),
+      `02 00 0000000000000005 ${COMMON} c3a4`,
     ],
     [
       'an entry that is a directory',
@@ -48,8 +62,14 @@ describe('namespace records: golden bytes', () => {
     ],
     [
       'a directory',
-      encodeRecord(DIRECTORIES, { parentId: 1, name: 'a b', entries: 2, ...common }),
-      `01 00 0000000000000001 0000000000000002 ${COMMON} 612062`,
+      encodeRecord(DIRECTORIES, {
+        parentId: 1,
+        name: 'a b',
+        entries: 2,
+        treeVersion: 301,
+        ...common,
+      }),
+      `01 00 0000000000000001 0000000000000002 ${COMMON} 000000000000012d 612062`,
     ],
     [
       'a content',
@@ -133,6 +153,7 @@ describe('namespace records: golden bytes', () => {
       encodeRecord(PAST_VERSIONS, {
         entry: {
           kind: 'file',
+          id: 3,
           fileId,
           sizeBytes: 9,
           attributes,
@@ -152,7 +173,7 @@ describe('namespace records: golden bytes', () => {
         endedBy: 'y',
       }),
       `01 0000000000000005 0000000000000006 0000000000000004 01 0000000000000102 016e 022f6e 0179
-       01 04 ${ATTRIBUTES} 0000000000000005 0000000000000007 0000000000000009 ${FILE_ID}
+       01 08 0000000000000003 ${ATTRIBUTES} 0000000000000005 0000000000000007 0000000000000009 ${FILE_ID}
        0000000000000001 0000000000000002 0178 70`.replaceAll('\n', ''),
     ],
     [
@@ -163,6 +184,7 @@ describe('namespace records: golden bytes', () => {
     [
       'the totals',
       encodeRecord(TOTALS, {
+        nextId: 7,
         nextNumber: 1,
         files: 2,
         directories: 3,
@@ -170,7 +192,7 @@ describe('namespace records: golden bytes', () => {
         contents: 5,
         sizeBytes: 6,
       }),
-      `01 ${[1, 2, 3, 4, 5, 6].map((each) => `000000000000000${each}`).join('')}`,
+      `01 ${[7, 1, 2, 3, 4, 5, 6].map((each) => `000000000000000${each}`).join('')}`,
     ],
   ]
   test.each(cases)('%s', (_name, bytes, golden) => {
@@ -293,7 +315,7 @@ describe('namespace commands: golden bytes', () => {
       `1f ${PLACE} ${ATTRIBUTES} ${EXPECTED}`,
     ],
     [{ type: 'setAttributes', place, mtimeNs: 1n }, `08 ${PLACE} 0000000000000001`],
-    [{ type: 'applyPolicy', place, policy: 'p' }, `${PLACE} 0170`],
+    [{ type: 'applyPolicy', place, policy: 'p' }, `${PLACE} 0170 00`],
     [
       { type: 'inheritPolicy', directoryId: 258, names: ['a', 'ä'], marked: 7 },
       `${PLACE} ${EXPECTED}`,
@@ -367,7 +389,10 @@ describe('namespace commands: golden bytes', () => {
       '0000000000000001 0000000000000002 0000000000000003 0000000000000004 0000000000000005 0000000000000006',
     ],
     [{ type: 'countRunning', ranMs: 9 }, '0000000000000009'],
-    [{ type: 'setExpiry', place, ttlMs: 9 }, `${PLACE} 0000000000000009`],
+    [
+      { type: 'setExpiry', place, ttlMs: 9, expected: 7 },
+      `${PLACE} 0000000000000009 01 ${EXPECTED}`,
+    ],
     [{ type: 'expire', entries: [{ directoryId: 3, name: 'n' }] }, '01 0000000000000003 01 6e'],
     [
       {

@@ -6,7 +6,7 @@
 import { hash } from 'node:crypto'
 import { DpsError } from '../../base/index.js'
 
-const FORMAT = 'dps-node history format 1'
+const FORMAT = 'dps-history 1'
 
 /** Pages and chunks may be encrypted. Then `key` is the id of the key. */
 export type ExportItem =

@@ -236,8 +236,8 @@ function endings(
 ) {
   const idOf = session.peerLabels(versions.map(({ endedBy }) => endedBy))
   const label = (peerId: string) => names.get(peerId) ?? idOf(peerId)
-  return ({ isReplaced, endedAtMs, endedBy }: PastVersion): string =>
-    `${isReplaced ? 'replaced' : 'removed'} ${localMinute(endedAtMs)} by ${label(endedBy)}`
+  return ({ isReplaced, endedAtMs, endedBy, formerPath }: PastVersion): string =>
+    `${isReplaced ? 'replaced' : 'removed'} ${localMinute(endedAtMs)} by ${label(endedBy)}${formerPath ? `, as ${shown(formerPath)}` : ''}`
 }
 
 function size({ kind, sizeBytes }: { kind: string; sizeBytes: number }): string {
@@ -255,7 +255,9 @@ function versionJson(version: PastVersion): Record<string, unknown> {
   const { number, path, kind, cid, sizeBytes, mtimeNs, putBy, isReplaced, change } = version
   return {
     number,
+    id: version.id,
     path,
+    formerPath: version.formerPath || null,
     kind,
     cid: cid === '' ? null : cid,
     sizeBytes,

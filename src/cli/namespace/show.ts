@@ -57,13 +57,14 @@ export async function statPath(session: Session, path: string, options: Options)
   session.value({
     ...(content === undefined ? NO_CONTENT : statJson(content)),
     ...known,
+    sha256: entry.sha256 || content?.sha256 || null,
     ctime: isoTime(entry.ctimeNs),
     ...(entry.kind === 'symlink' ? {} : { policy, policyFrom }),
     ...(entry.kind === 'file' ? { holders, margin } : {}),
   })
 }
 
-const NO_CONTENT = { chunks: 0, chunkSizeBytes: 0, sha256: null, copies: [] }
+const NO_CONTENT = { chunks: 0, chunkSizeBytes: 0, copies: [] }
 
 function screen(
   session: Session,

@@ -114,7 +114,11 @@ export class Policies {
    * @returns the policy that it has now
    * @throws FAILED_PRECONDITION if there are too few nodes, RESOURCE_EXHAUSTED if there is no room for the copies
    */
-  async apply(path: string, name: string, options: AbortOptions = {}): Promise<PolicyInfo> {
+  async apply(
+    path: string,
+    name: string,
+    { version: expected, ...options }: AbortOptions & { version?: number } = {},
+  ): Promise<PolicyInfo> {
     const { authority } = this.#components
     const place = { directoryId: ROOT_DIRECTORY, names: namesOfPath(path) }
     const view = await authority.read(options)
@@ -123,7 +127,7 @@ export class Policies {
       this.#checkNodes(policy)
       await this.#checkRoom(view, place, policy, options)
     }
-    await authority.execute({ type: 'applyPolicy', place, policy: name }, options)
+    await authority.execute({ type: 'applyPolicy', place, policy: name, expected }, options)
     return this.show(policyAt(await authority.read(options), place).policy, options)
   }
 

@@ -182,10 +182,10 @@ export class Composition {
   ): Promise<Committed & Composed> {
     const signal = this.#signal
     const { cid, sizeBytes } = composed
-    if (!('sha256' in (await openRoot(cid, this.#store.load)))) {
-      await this.#components.hasher.add(cid)
-    }
-    const file = { kind: 'file' as const, fileId: cid.bytes, sizeBytes, policy }
+    const root = await openRoot(cid, this.#store.load)
+    const hash = root.kind === 'file' && root.sha256 && { sha256: root.sha256 }
+    if (!hash) await this.#components.hasher.add(cid)
+    const file = { kind: 'file' as const, fileId: cid.bytes, sizeBytes, policy, ...hash }
     const content = details === undefined ? file : { ...file, details }
     // The lease of the upload covers new chunks only.
     const view = await this.#components.authority.read({ stale: true, signal })

@@ -19,6 +19,8 @@ export interface CopyOptions extends AbortOptions {
   exactly?: boolean
   /** The version of the file that is replaced; 0: nothing may be there. */
   versionTo?: number
+  /** The version that the source must have when the copy begins. */
+  versionFrom?: number
 }
 
 export interface CopiedPath {
@@ -34,7 +36,13 @@ export async function copyPath(
   authority: Pick<Authority, 'execute' | 'read'>,
   from: string,
   to: string,
-  { exactly = false, versionTo: expected, by, ...options }: CopyOptions & { by: string },
+  {
+    exactly = false,
+    versionTo: expected,
+    versionFrom: expectedFrom,
+    by,
+    ...options
+  }: CopyOptions & { by: string },
 ): Promise<CopiedPath> {
   const view = await authority.read(options)
   const source = statEntry(view, placeOf(from))
@@ -43,7 +51,7 @@ export async function copyPath(
     : destinationOf(view, to, source.name)
   const copy = async (items: CopyItem[]) =>
     (await authority.execute({ type: 'copy', items, by }, options)).items
-  const item = { from: placeOf(from), to: at.place, ...(expected !== undefined && { expected }) }
+  const item = { from: placeOf(from), to: at.place, expected, expectedFrom }
   const [top] = await copy([item])
   if (top === undefined || 'code' in top) throw refusal(top!)
   const counts = { files: 0, directories: 0 }

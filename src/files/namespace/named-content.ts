@@ -40,6 +40,8 @@ export interface NameContentOptions {
   policy?: string
   /** The new entry expires after this time. */
   ttlMs?: number
+  /** The version that the replaced entry must have; 0: nothing may be there. */
+  version?: number
   signal: AbortSignal
 }
 
@@ -53,7 +55,7 @@ export async function nameContent(
   components: CompositionComponents,
   cid: CID,
   path: string,
-  { policy = DEFAULT_POLICY, ttlMs, signal }: NameContentOptions,
+  { policy = DEFAULT_POLICY, ttlMs, version, signal }: NameContentOptions,
 ): Promise<NamedContent> {
   const { authority, files, hasher, peerId } = components
   const view = await authority.read({ signal })
@@ -72,17 +74,22 @@ export async function nameContent(
   const add = async (place: Place, content: PutContent, mode: number, file?: StoredFile) => {
     const attributes: Attributes = { mode, uid: 0, gid: 0, mtimeNs }
     const expiry = place === at.place && ttlMs !== undefined ? { ttlMs } : {}
-    const { outcome } = await commits.add({ place, content, attributes, ...expiry }, file)
+    const expected = place === at.place ? version : undefined
+    const { outcome } = await commits.add({ place, content, attributes, expected, ...expiry }, file)
     outcome.catch((error) => {
       refusal ??= { error }
     })
+    // Nothing may go into a folder that was refused.
+    if (expected !== undefined) await outcome
   }
   const addFile = async (file: CID, sizeBytes: number, place: Place) => {
-    if (!('sha256' in (await openRoot(file, load, { signal })))) await hasher.add(file)
+    const root = await openRoot(file, load, { signal })
+    const hash = root.kind === 'file' && root.sha256 && { sha256: root.sha256 }
+    if (!hash) await hasher.add(file)
     const own = copies.begin()
     if (contentOf(view, file.bytes) !== undefined) own.skip()
     else await sendStored(file, components, own, { signal })
-    const content = { kind: 'file' as const, fileId: file.bytes, sizeBytes, policy }
+    const content = { kind: 'file' as const, fileId: file.bytes, sizeBytes, policy, ...hash }
     await add(place, content, NEW_FILE_MODE, { cid: file, copies: own })
     counts.files++
   }

@@ -7,6 +7,7 @@ import {
   type Authority,
   type ChangeFeed,
   contentOf,
+  currentPathOf,
   type EntryInfo,
   type FeedPage,
   type FeedPosition,
@@ -165,7 +166,7 @@ export class Namespace {
   async putContent(
     cid: CID,
     path: string,
-    options: { policy?: string; ttlMs?: number } = {},
+    options: { policy?: string; ttlMs?: number } & ExpectedVersion = {},
     { signal }: CallOptions = {},
   ): Promise<NamedContent> {
     const putting = nameContent(this.#composing, cid, path, {
@@ -339,7 +340,7 @@ export class Namespace {
       if (isLarge) await this.#components.history.sealBefore(call)
     }
     const command = { type: 'remove' as const, place: placeOf(path), recursive, by }
-    const { change = 0 } = await authority.execute(
+    const { change } = await authority.execute(
       { ...command, ...(expected !== undefined && { expected }) },
       call,
     )
@@ -378,15 +379,19 @@ export class Namespace {
    * @param ttlMs 0: never
    * @returns when it expires, by the cluster's time; 0: never
    */
-  setExpiry(path: string, ttlMs: number, call: CallOptions = {}): Promise<{ expiresAtMs: number }> {
-    const command = { type: 'setExpiry' as const, place: placeOf(path), ttlMs }
+  setExpiry(
+    path: string,
+    ttlMs: number,
+    { version: expected, ...call }: CallOptions & ExpectedVersion = {},
+  ): Promise<{ expiresAtMs: number }> {
+    const command = { type: 'setExpiry' as const, place: placeOf(path), ttlMs, expected }
     return this.#components.authority.execute(command, call)
   }
 
   async stat(path: string, options: ReadPathOptions = {}): Promise<PathStat> {
     const then = await this.#read(options)
     const entry = statEntry(then, placeOf(path))
-    const info = pathInfo(plainPath(path), entry)
+    const info = pathInfo(then, plainPath(path), entry)
     // A sealed state doesn't contain placements, so the current state is read.
     const view = options.at ? await this.#read({ ...options, at: 0 }) : then
     const { policy, from } = policyAt(then, placeOf(path))
@@ -405,8 +410,9 @@ export class Namespace {
    * Lists a directory in pages, in byte order of the names. A file or symlink lists itself.
    */
   async *list(path: string, options: ListPathOptions = {}): AsyncGenerator<PathInfo[]> {
-    const { after, limit, folderSizes = false, copies = false, signal } = options
+    const { after, limit, changedSince = 0, folderSizes = false, copies = false, signal } = options
     const view = await this.#read(options)
+    const now = options.at ? await this.#read({ ...options, at: 0, stale: true }) : undefined
     const above = plainPath(path)
     const place = placeOf(path)
     const sizes = folderSizes ? new FolderSizes(view) : undefined
@@ -415,14 +421,15 @@ export class Namespace {
       wasReplaced = false
       const info = statEntry(view, place)
       if (info.kind !== 'directory') {
-        yield [pathInfo(above, info)]
+        yield [pathInfo(view, above, info)]
         return
       }
       const pages = listEntries(view, info.directoryId ?? ROOT_DIRECTORY, {
         ...abortOf(signal),
         ...(after !== undefined && { after }),
         // One entry of the root may be hidden. Clients take a short answer for the end of the folder.
-        ...(limit !== undefined && { limit: above === '/' ? limit + 1 : limit }),
+        ...(limit !== undefined &&
+          changedSince === 0 && { limit: above === '/' ? limit + 1 : limit }),
         isThere: () => {
           wasReplaced = statEntry(view, place).directoryId !== info.directoryId
           return !wasReplaced
@@ -430,7 +437,8 @@ export class Namespace {
       })
       for await (const page of pages) {
         const infos = page
-          .map((entry) => pathInfo(joinPath(above, entry.name), entry))
+          .filter(({ version }) => version > changedSince)
+          .map((entry) => pathInfo(view, joinPath(above, entry.name), entry))
           .filter(({ path }) => !isForS3Only(path) || isForS3Only(above))
           .slice(0, left)
         left -= infos.length
@@ -447,7 +455,14 @@ export class Namespace {
         if (copies) {
           for (const info of infos) if (info.cid) info.copies = copiesOf(view, info.cid)
         }
-        yield infos
+        if (now !== undefined) {
+          for (const each of infos) {
+            const currentPath = currentPathOf(now, each, info.id)
+            if (currentPath !== undefined) each.currentPath = currentPath
+          }
+        }
+        if (infos.length > 0 || changedSince === 0) yield infos
+        if (left === 0) return
       }
     }
   }
@@ -480,7 +495,7 @@ export class Namespace {
         : filesWith(view, cid.bytes, search)
     const isHidden = (info: { path: string }) => isForS3Only(info.path) && !isForS3Only(path)
     for await (const page of pages) {
-      yield page.filter((info) => !isHidden(info)).map((info) => pathInfo(info.path, info))
+      yield page.filter((info) => !isHidden(info)).map((info) => pathInfo(view, info.path, info))
     }
   }
 
@@ -501,8 +516,9 @@ export class Namespace {
   }
 
   async #fileAt(path: string, options: ReadPathOptions): Promise<{ cid: CID; info: PathInfo }> {
-    const found = fileAt(await this.#read(options), placeOf(path))
-    return { cid: cidOfBytes(found.fileId), info: pathInfo(plainPath(path), found) }
+    const view = await this.#read(options)
+    const found = fileAt(view, placeOf(path))
+    return { cid: cidOfBytes(found.fileId), info: pathInfo(view, plainPath(path), found) }
   }
 
   #read({ stale = false, at = 0, signal, onStale }: ReadPathOptions): Promise<View> {

@@ -9,6 +9,7 @@ import {
   mayDropEarly,
   type NumberedVersion,
   namesInPath,
+  onlyChange,
   PAST_VERSIONS_MAX,
   type PastSpace,
   pastSpace,
@@ -27,16 +28,18 @@ import {
   undoWindows,
   type View,
   versioningOf,
-  versionsAt,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../types.js'
 import { refusal } from './commits.js'
 import { placeOf, plainPath } from './paths.js'
-import type { PastEntry, UndoneEntry } from './types.js'
+import {
+  type PathRights,
+  type PlacedVersion,
+  placedVersions,
+  versionsOfPath,
+} from './placed-versions.js'
+import type { ExpectedVersion, PastEntry, UndoneEntry } from './types.js'
 import { batchesOf, type MayChange, oneChange, stateAt, type UndoStep } from './undo.js'
-
-/** The most versions of one path that are listed. */
-const LISTED_MAX = 1000
 
 export interface PastVersionsComponents {
   authority: Pick<Authority, 'execute' | 'read'>
@@ -57,10 +60,13 @@ export class PastVersions {
     this.#components = components
   }
 
-  /** The past versions of a path, the newest first. */
-  async versions(path: string, call: CallOptions = {}): Promise<PastEntry[]> {
+  /** The past versions of a path, the newest first. A file takes its versions along when it is moved. */
+  async versions(
+    path: string,
+    { mayUse, ...call }: CallOptions & PathRights = {},
+  ): Promise<PastEntry[]> {
     const view = await this.#components.authority.read(call)
-    const versions = await versionsOfPath(view, path, { ...call, limit: LISTED_MAX })
+    const versions = await versionsOfPath(view, path, { ...call, mayUse })
     return versions.map((version) => pastEntry(view, version))
   }
 
@@ -71,11 +77,14 @@ export class PastVersions {
    */
   async *trash({
     all = false,
+    mayUse,
     ...call
-  }: CallOptions & { all?: boolean } = {}): AsyncGenerator<PastEntry[]> {
+  }: CallOptions & PathRights & { all?: boolean } = {}): AsyncGenerator<PastEntry[]> {
     const view = await this.#components.authority.read(call)
-    for await (const page of pastVersions(view, { ...call, newestFirst: true })) {
-      const listed = page.filter((each) => !each.isHistoryOnly && (all || !each.isReplaced))
+    for await (const page of placedVersions(view, { ...call, mayUse })) {
+      const listed = page.filter(
+        ({ version }) => !version.isHistoryOnly && (all || !version.isReplaced),
+      )
       if (listed.length > 0) yield listed.map((version) => pastEntry(view, version))
     }
   }
@@ -88,18 +97,27 @@ export class PastVersions {
    */
   async restore(
     path: string,
-    { number, to, ...call }: CallOptions & { number?: number; to?: string } = {},
+    {
+      number,
+      to,
+      version: expected,
+      mayUse,
+      ...call
+    }: CallOptions & PathRights & ExpectedVersion & { number?: number; to?: string } = {},
   ): Promise<{ path: string; version: number; replaced: boolean }> {
     const { authority, peerId: by } = this.#components
     const view = await authority.read(call)
-    const versions = await versionsOfPath(view, path, { ...call, limit: LISTED_MAX })
+    const versions = await versionsOfPath(view, path, { ...call, mayUse })
     const isWanted = (each: NumberedVersion) => number === undefined || each.number === number
-    const version = versions.find(isWanted) ?? (await fromEndedFolder(view, path, isWanted, call))
+    const found = versions.find(({ version }) => isWanted(version))
+    const version = found?.version ?? (await fromEndedFolder(view, path, isWanted, call))
     if (version === undefined) throw noVersion(plainPath(path), number)
-    const place = to === undefined ? {} : { place: placeOf(to) }
-    const items = [{ past: version.number, ...place }]
-    const [change] = (await authority.execute({ type: 'restore', items, by }, call)).items
-    if (change === undefined || 'code' in change) throw refusal(change ?? NO_RESULT)
+    const hasFollowed = found?.path === plainPath(path) && found.ownPath !== found.path
+    const target = to ?? (hasFollowed ? path : undefined)
+    const items = [
+      { past: version.number, expected, ...(target !== undefined && { place: placeOf(target) }) },
+    ]
+    const change = onlyChange(await authority.execute({ type: 'restore', items, by }, call))
     const { names = [], replaced } = change
     return { path: pathOfNames(names), version: change.version, replaced }
   }
@@ -307,7 +325,7 @@ export class PastVersions {
 export interface TrashSelection {
   /** Also the earlier versions of files. */
   all?: boolean
-  /** Only what was at this path, or below it. */
+  /** Only what the trash lists at this path, or below it. */
   path?: string
 }
 
@@ -318,16 +336,16 @@ async function droppable(
 ): Promise<NumberedVersion[]> {
   const { names } = placeOf(path)
   const found: NumberedVersion[] = []
-  for await (const page of pastVersions(view, signal && { signal })) {
-    for (const version of page) {
+  for await (const page of placedVersions(view, { ...(signal && { signal }) })) {
+    for (const { version, path } of page) {
       if (version.isReplaced && !all) continue
-      const own = namesInPath(version.path)
+      const own = namesInPath(path)
       if (!names.every((name, at) => own[at] === name)) continue
       // The command checks the dates of locks, with the time of the cluster.
       if (mayDropEarly(view, version, Number.POSITIVE_INFINITY)) found.push(version)
     }
   }
-  return found
+  return found.reverse()
 }
 
 function takesFromHistory({ files, examples }: SealedFiles): DpsError {
@@ -387,33 +405,6 @@ function keptEntry({ path, timeMs, reason }: UndoStep & { kind: 'keep' }): Undon
 
 const NO_RESULT = { code: 'INTERNAL', message: 'the cluster returned no result', hint: '' } as const
 
-/** Finds versions by the name in its folder or, if the folder doesn't exist any more, by the former path. */
-async function versionsOfPath(
-  view: View,
-  path: string,
-  options: AbortOptions & { limit: number },
-): Promise<NumberedVersion[]> {
-  try {
-    const found = await versionsAt(view, placeOf(path), options)
-    return found.filter(({ isHistoryOnly }) => !isHistoryOnly)
-  } catch (error) {
-    if (!(error instanceof DpsError && error.code === 'NOT_FOUND')) throw error
-  }
-  const { limit, ...abort } = options
-  const wanted = plainPath(path)
-  const found: NumberedVersion[] = []
-  for await (const page of pastVersions(view, { ...abort, newestFirst: true })) {
-    for (const version of page) {
-      if (version.isHistoryOnly) continue
-      if (version.path === wanted) found.push(version)
-      const isAbove = version.entry.kind === 'directory' && wanted.startsWith(`${version.path}/`)
-      if (isAbove && found.length === 0) throw inRemovedFolder(wanted, version.path)
-      if (found.length === limit) return found
-    }
-  }
-  return found
-}
-
 /** Finds a version whose folder has ended, although the path has a folder again. The folders that keys of S3 make come and go. */
 async function fromEndedFolder(
   view: View,
@@ -432,12 +423,6 @@ async function fromEndedFolder(
   return undefined
 }
 
-function inRemovedFolder(path: string, folder: string): DpsError {
-  return new DpsError('NOT_FOUND', `${path} was in ${folder}, which was removed`, {
-    hint: `bring the folder back: dps-node restore ${shellWord(folder)}`,
-  })
-}
-
 function noVersion(path: string, number: number | undefined): DpsError {
   const what = number === undefined ? 'no past version' : `no past version ${number}`
   return new DpsError('NOT_FOUND', `${path} has ${what}`, {
@@ -448,11 +433,13 @@ function noVersion(path: string, number: number | undefined): DpsError {
   })
 }
 
-function pastEntry(view: View, version: NumberedVersion): PastEntry {
-  const { number, entry, path, name, change, isReplaced, endedAtMs, endedBy } = version
+function pastEntry(view: View, { version, path, ownPath }: PlacedVersion): PastEntry {
+  const { number, entry, name, change, isReplaced, endedAtMs, endedBy } = version
   return {
     number,
+    id: entry.kind === 'directory' ? entry.directoryId : entry.id,
     path: path === '' ? name : path,
+    ...(ownPath !== path && { formerPath: ownPath }),
     kind: entry.kind,
     sizeBytes: entry.kind === 'file' ? entry.sizeBytes : 0,
     ...(entry.kind === 'file' && { cid: cidOfBytes(entry.fileId) }),

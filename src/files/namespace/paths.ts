@@ -16,6 +16,7 @@ import {
   storedAs,
   type View,
 } from '../../metadata/index.js'
+import { hashOf } from './content-hasher.js'
 import type { FileHolders, PathInfo } from './types.js'
 
 /** @throws INVALID_ARGUMENT unless the path begins with a slash */
@@ -32,18 +33,22 @@ export function plainPath(path: string): string {
   return pathOfNames(namesOfPath(path))
 }
 
-export function pathInfo(path: string, info: EntryInfo): PathInfo {
+export function pathInfo(view: View, path: string, info: EntryInfo): PathInfo {
   const { name, kind, attributes, ctimeNs, version, sizeBytes, fileId, target, entries } = info
-  const { expiresAtMs, details } = info
+  const { id, expiresAtMs, details } = info
+  const cid = fileId && cidOfBytes(fileId)
+  const sha256 = info.sha256 ?? (cid && hashOf(view, cid))
   return {
     path,
     name,
     kind,
+    id,
     attributes,
     ctimeNs,
     version,
     sizeBytes,
-    ...(fileId !== undefined && { cid: cidOfBytes(fileId) }),
+    ...(cid !== undefined && { cid }),
+    ...(sha256 !== undefined && { sha256 }),
     ...(target !== undefined && { target }),
     ...(entries !== undefined && { entries }),
     ...(expiresAtMs !== undefined && { expiresAtMs }),

@@ -138,7 +138,7 @@ export async function hasPublicFiles(
     for await (const page of listEntries(view, id, options)) {
       for (const entry of page) {
         if (entry.directoryId !== undefined) folders.push(entry.directoryId)
-        else if (policyNamed(view, entry.policy!)?.announce) return true
+        else if (policyNamed(view, entry.policy ?? '')?.announce) return true
       }
     }
   }

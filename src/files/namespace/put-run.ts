@@ -360,9 +360,9 @@ export class PutRun {
     else await sendStored(cid, this.#components, copies, { signal })
   }
 
-  #fileItem({ cid, sizeBytes }: Ingested, place: Place, attributes: Attributes) {
+  #fileItem({ cid, sizeBytes, sha256 }: Ingested, place: Place, attributes: Attributes) {
     const { policy = DEFAULT_POLICY } = this.#init.options
-    const content = { kind: 'file' as const, fileId: cid.bytes, sizeBytes, policy }
+    const content = { kind: 'file' as const, fileId: cid.bytes, sizeBytes, sha256, policy }
     return { place, content, attributes: this.#attributes(attributes) }
   }
 

@@ -53,7 +53,7 @@ interface Waiting {
   path: string
   bytes: Uint8Array
   /** Returns the entry of the object. */
-  itemOf(content: Pick<PutFile, 'fileId' | 'sizeBytes'>): PutItem
+  itemOf(content: Pick<PutFile, 'fileId' | 'sizeBytes' | 'sha256'>): PutItem
   wanted: WantedCopies
   done(committed: Committed): void
   failed(error: unknown): void
@@ -122,9 +122,9 @@ export class SmallPuts {
       const group = copies.begin()
       await Promise.all([store.put(chunks, { lease, signal }), group.add(chunks)])
       const entries = batch.map(({ itemOf, done, failed }, i) => {
-        const { cid, sizeBytes } = trees[i]!
+        const { cid, sizeBytes, digest } = trees[i]!
         return {
-          item: itemOf({ fileId: cid.bytes, sizeBytes }),
+          item: itemOf({ fileId: cid.bytes, sizeBytes, sha256: digest }),
           file: { cid, copies: group },
           done,
           failed,

@@ -16,15 +16,21 @@ export interface PathInfo {
   /** Last part of the path; empty for the root. */
   name: string
   kind: PathKind
+  /** Stays the same through renames and new contents. */
+  id: number
   attributes: Attributes
   ctimeNs: bigint
-  /** Changes with every change of the entry. A mutation can require a certain version. */
+  /** Grows with every change of the entry, or below a directory. A mutation can require a certain version. */
   version: number
   /** Size of a file. 0 for a directory, unless its size was asked for. */
   sizeBytes: number
   /** True if a directory holds more than `sizeBytes`, because a limit ended the count. */
   sizeIsPartial?: boolean
   cid?: CID
+  /** Of all bytes of a file, where it is known. */
+  sha256?: Uint8Array
+  /** Only in listings of a sealed state: the path that the entry has now, unless it was removed. */
+  currentPath?: string
   /** Target of a symlink. */
   target?: string
   /** Number of entries of a directory. */
@@ -64,6 +70,8 @@ export interface ListPathOptions extends ReadPathOptions {
   /** Only entries after this name. */
   after?: string
   limit?: number
+  /** Only entries with a higher version. */
+  changedSince?: number
   /** Adds up the files below each directory, within limits. */
   folderSizes?: boolean
   /** Adds the nodes that have each file. */
@@ -143,8 +151,11 @@ export interface PutSummary {
  */
 export interface PastEntry {
   number: number
-  /** The path when the entry was replaced or removed. */
+  id: number
+  /** The path that its file has now, or had last. */
   path: string
+  /** Where this version was, if its file has been moved since. */
+  formerPath?: string
   kind: PathKind
   /** 0 for folders. */
   sizeBytes: number

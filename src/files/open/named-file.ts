@@ -31,6 +31,8 @@ export interface NamedFile {
   quotaFolder: DirectoryId | undefined
   /** The `user.*` attributes of a new file. Its entry gets them after its first commit. */
   userAttributes?: Attributes['user'] | undefined
+  /** True if its one handle was opened with a version. It commits only onto the version that it knows. */
+  readonly isConditional?: boolean
   /** What was lost. Then the file must be opened again, because its content may be a mixture. */
   lost?: 'lock' | 'writes'
 }

@@ -22,17 +22,20 @@ export interface FollowComponents {
 
 export class NamedFiles {
   readonly #files = new Map<string, NamedFile>()
+  /** These are not shared, so {@link at} doesn't find them. */
+  readonly #conditional = new Set<NamedFile>()
 
   at(place: EntryPlace): NamedFile | undefined {
     return this.#files.get(keyOf(place))
   }
 
   add(named: NamedFile & { place: EntryPlace }): void {
-    this.#files.set(keyOf(named.place), named)
+    if (named.isConditional) this.#conditional.add(named)
+    else this.#files.set(keyOf(named.place), named)
   }
 
   all(): NamedFile[] {
-    return [...this.#files.values()]
+    return [...this.#files.values(), ...this.#conditional]
   }
 
   /** The number of bytes that others will add to a folder with a quota when they are committed. */
@@ -59,6 +62,7 @@ export class NamedFiles {
     if (named.place === undefined) return
     const key = keyOf(named.place)
     if (this.#files.get(key) === named) this.#files.delete(key)
+    this.#conditional.delete(named)
     named.place = undefined
     named.path = ''
   }
@@ -70,13 +74,13 @@ export class NamedFiles {
   ): Promise<void> {
     for await (const { changes } of feed.read(options)) {
       for (const { kind, from, path, version } of changes) {
-        if (kind !== 'moved' || from === undefined || this.#files.size === 0) continue
-        for (const named of [...this.#files.values()]) {
+        if (kind !== 'moved' || from === undefined) continue
+        for (const named of this.all()) {
           const { version: known } = named.file.committed
           // Moved by this node, or created after that.
           if (known === 0 || known >= version) continue
           if (named.path.startsWith(`${from}/`)) named.path = path + named.path.slice(from.length)
-          else if (named.path === from) {
+          else if (named.path === from && !named.isConditional) {
             const view = await authority.read({ stale: true })
             const place = placeAfterMove(view, named, path)
             // Without a place, the next commit finds out that the file is gone.

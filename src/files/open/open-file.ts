@@ -64,8 +64,8 @@ export interface CommittedFile {
 /** A content that is stored on this disk. With a `base`, only its new chunks and manifests are. */
 export interface FlushedFile extends StoredContent {
   sizeBytes: number
-  /** Whether the manifest has the hash of the whole content. */
-  isHashed: boolean
+  /** The hash of the whole content, if the manifest has it. */
+  sha256: Uint8Array | undefined
   /** All chunks and manifests of a small new file. */
   blocks?: readonly NewChunk[]
 }
@@ -345,9 +345,9 @@ export class OpenFile {
     const { files, small } = this.#components
     const isNew = pieces.every((piece) => piece.cid === undefined)
     if (isNew && sizeBytes <= chunkSizeAt(AUTO_CHUNKING, 0)) {
-      const { cid, blocks, lease } = await small.store(joined(pieces, sizeBytes))
+      const { cid, blocks, sha256, lease } = await small.store(joined(pieces, sizeBytes))
       this.#leases.push({ lease, revision })
-      return { cid, blocks, isHashed: true }
+      return { cid, blocks, sha256 }
     }
     const lease = await this.#openLease(revision)
     const view = pieces.some(({ base }) => base !== undefined) ? await this.#view() : undefined
@@ -359,7 +359,8 @@ export class OpenFile {
     const compose = async (load?: LoadManifest) => {
       const store = composeStoreOf(this.#components, { lease, load })
       const { cid } = await composeFile(parts, store)
-      return { cid, isHashed: 'sha256' in (await openRoot(cid, store.load)) }
+      const root = await openRoot(cid, store.load)
+      return { cid, sha256: root.kind === 'file' ? root.sha256 : undefined }
     }
     return base === undefined ? compose() : { ...(await files.withLoader(base, compose)), base }
   }

@@ -8,12 +8,14 @@ import {
   raceSignal,
   SerialQueue,
   systemTime,
+  toDpsError,
 } from '../../base/index.js'
 import { cidOfBytes, SlabPool } from '../../content/index.js'
 import {
   type Attributes,
   type ChangeFeed,
   type CommandOf,
+  checkVersion,
   END_OF_FILE,
   type EntryInfo,
   entryIn,
@@ -33,6 +35,7 @@ import type { Namespace } from '../namespace/namespace.js'
 import { placeOf, plainPath } from '../namespace/paths.js'
 import { NEW_FILE_MODE } from '../namespace/put-run.js'
 import { checkRoom, roomAt } from '../namespace/quotas.js'
+import type { ExpectedVersion } from '../namespace/types.js'
 import type { CallOptions } from '../types.js'
 import { type Client, type Handle, Handles } from './handles.js'
 import { checkWhole, type HeldLock, lockedFile, type NamedFile } from './named-file.js'
@@ -45,7 +48,7 @@ import {
 } from './node-locks.js'
 import { type CommittedFile, OpenFile, type OpenFileComponents } from './open-file.js'
 import { SmallFiles } from './small-files.js'
-import { WriteBack } from './write-back.js'
+import { WriteBack, type WriteBackOptions } from './write-back.js'
 
 /** The handles of a client that is silent for this long are closed. */
 const LEASE_MS = 60_000
@@ -55,6 +58,8 @@ const RETRY_MS = 5_000
 const STOP_MS = 4_000
 /** Number of buffers of 4 MiB that all files share. */
 const SLABS = 2
+/** The errors of a commit whose entry is no longer the expected one. */
+const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND'])
 
 export interface OpenFilesComponents
   extends Omit<OpenFileComponents, 'small' | 'memory'>,
@@ -80,7 +85,18 @@ export interface OpenOptions {
   append?: boolean
   /** Commits a new file before the call returns. */
   wait?: boolean
+  /**
+   * The version that the file must have; 0: there must be none. The handle then shares nothing with others. A commit
+   * fails with ABORTED or ALREADY_EXISTS if the entry was changed meanwhile, and the changes are dropped.
+   */
+  version?: number
   attributes?: Partial<Attributes>
+}
+
+interface RenameOptions {
+  noReplace?: boolean
+  versionFrom?: number
+  versionTo?: number
 }
 
 export class OpenFiles implements Part {
@@ -146,7 +162,7 @@ export class OpenFiles implements Part {
     if (truncate && canWrite) named.file.resize(0)
     if (created && wait) {
       try {
-        await this.#writeBack.commit(named, { isNew: true })
+        await this.#commit(named, { isNew: true })
       } catch (error) {
         await this.close(handle, { discard: true })
         throw error
@@ -190,12 +206,21 @@ export class OpenFiles implements Part {
     checkRoom(room, sizeBytes + this.#files.growthOf(quotaFolder, named))
   }
 
+  async #commit(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {
+    try {
+      await this.#writeBack.commit(named, options)
+    } catch (error) {
+      if (named.isConditional && CONFLICTS.has(toDpsError(error).code)) this.#lose(named, 'writes')
+      throw error
+    }
+  }
+
   /** Resolves when all changes that were made before are committed. */
   async sync(handle: Handle): Promise<void> {
     const { named } = handle
     checkWhole(named)
     handle.isWriting = false
-    await this.#writeBack.commit(named, { isUrgent: true })
+    await this.#commit(named, { isUrgent: true })
     // Nothing is committed if the lock was lost meanwhile.
     checkWhole(named)
   }
@@ -234,7 +259,7 @@ export class OpenFiles implements Part {
   async #release(named: NamedFile): Promise<void> {
     const { file, path } = named
     try {
-      await this.#writeBack.commit(named)
+      await this.#commit(named)
     } catch (err) {
       this.#components.log.warn({ err, path }, 'could not commit a closed file yet')
       this.#unsaved.add(named)
@@ -280,7 +305,7 @@ export class OpenFiles implements Part {
     const held = named.locks.get(key)
     if (held === undefined) return
     try {
-      await this.#writeBack.commit(named, { isUrgent: true })
+      await this.#commit(named, { isUrgent: true })
     } finally {
       await this.#locks.unlock(held.file, range)
       if (range.start === 0 && range.end === END_OF_FILE) named.locks.delete(key)
@@ -325,7 +350,7 @@ export class OpenFiles implements Part {
   async rename(
     from: string,
     to: string,
-    options: { noReplace?: boolean } = {},
+    options: RenameOptions = {},
     call: CallOptions = {},
   ): Promise<{ version: number }> {
     const view = await this.#components.authority.read({ stale: true })
@@ -341,16 +366,17 @@ export class OpenFiles implements Part {
   async #rename(
     [from, to]: readonly [string, string],
     moved: NamedFile | undefined,
-    { noReplace = false }: { noReplace?: boolean },
+    { noReplace = false, ...versions }: RenameOptions,
     call: CallOptions,
   ): Promise<{ version: number }> {
     const { authority, namespace } = this.#components
-    if (moved?.file.committed.version === 0 && moved.place !== undefined) {
+    const isChecked = versions.versionFrom !== undefined || versions.versionTo !== undefined
+    if (moved?.file.committed.version === 0 && moved.place !== undefined && !isChecked) {
       this.#renameNew(moved, await authority.read({ stale: true }), to, noReplace)
       return { version: 0 }
     }
     if (moved !== undefined) await this.#writeBack.commitNow(moved)
-    const options = { exactly: true, ...(noReplace && { versionTo: 0 }) }
+    const options = { exactly: true, ...versions, ...(noReplace && { versionTo: 0 }) }
     const { version, path } = await namespace.move(from, to, options, call)
     this.#files.place(moved, spotOf(await authority.read({ stale: true }), to), path)
     if (moved !== undefined) moved.file.committed = { ...moved.file.committed, version }
@@ -372,13 +398,17 @@ export class OpenFiles implements Part {
   }
 
   /** Removes a file, symlink or empty folder. Open files can still be used until they are closed. */
-  async unlink(path: string, call: CallOptions = {}): Promise<void> {
+  async unlink(
+    path: string,
+    { version, ...call }: CallOptions & ExpectedVersion = {},
+  ): Promise<void> {
     const view = await this.#components.authority.read({ stale: true })
     const named = this.#files.at(spotOf(view, path))
     const remove = async () => {
       // Nobody else has seen a file that isn't committed yet.
       const isNew = named?.file.committed.version === 0 && named.place !== undefined
-      if (!isNew) await this.#components.namespace.remove(path, {}, call)
+      if (version !== undefined) await this.#components.namespace.remove(path, { version }, call)
+      else if (!isNew) await this.#components.namespace.remove(path, {}, call)
       if (named !== undefined) this.#files.forget(named)
     }
     // A commit meanwhile would bring the file back.
@@ -391,7 +421,7 @@ export class OpenFiles implements Part {
    */
   async setUserAttribute(
     path: string,
-    attribute: Pick<CommandOf<'setUserAttribute'>, 'name' | 'value' | 'exists'>,
+    attribute: Pick<CommandOf<'setUserAttribute'>, 'name' | 'value' | 'exists' | 'expected'>,
     call: CallOptions = {},
   ): Promise<{ version: number }> {
     if (attribute.name === S3_LOCK_ATTRIBUTE || attribute.name === S3_VERSIONS_ATTRIBUTE) {
@@ -404,7 +434,8 @@ export class OpenFiles implements Part {
     const set = () => this.#components.authority.execute(command, call)
     if (!named) return set()
     return named.commits.run(async () => {
-      if (named.file.committed.version > 0 || named.place === undefined) return set()
+      const isNew = named.file.committed.version === 0 && named.place !== undefined
+      if (!isNew || attribute.expected) return set()
       const user = named.userAttributes ?? new Map()
       const attributes = { ...named.file.attributes, user }
       named.userAttributes = withUserAttribute(attributes, attribute, path).user
@@ -418,14 +449,16 @@ export class OpenFiles implements Part {
 
   async #find(
     given: string,
-    { create = false, exclusive = false, attributes }: Partial<OpenOptions>,
+    { create = false, exclusive = false, attributes, version }: Partial<OpenOptions>,
     options: AbortOptions,
   ): Promise<{ named: NamedFile; created: boolean }> {
     const view = await this.#components.authority.read(options)
     const path = plainPath(given)
     const place = spotOf(view, path)
     const entry = entryIn(view, place.directoryId, place.name)
-    const known = this.#upToDate(this.#files.at(place), entry, view)
+    const isConditional = version !== undefined
+    if (isConditional) checkVersion(view, placeOf(path), version)
+    const known = isConditional ? undefined : this.#upToDate(this.#files.at(place), entry, view)
     if (create && exclusive && (known ?? entry) !== undefined) {
       throw new DpsError('ALREADY_EXISTS', `${path} exists`)
     }
@@ -447,7 +480,12 @@ export class OpenFiles implements Part {
       entry?.attributes ?? { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs, ...attributes },
     )
     const named = {
-      ...{ id: this.#nextId++, file, place, path, quotaFolder },
+      id: this.#nextId++,
+      file,
+      place,
+      path,
+      quotaFolder,
+      isConditional,
       commits: new SerialQueue(),
       locks: new Map<string, HeldLock>(),
     }
@@ -465,7 +503,7 @@ export class OpenFiles implements Part {
     if (named === undefined) return undefined
     const { file } = named
     const { version } = file.committed
-    if (version === 0 || view.appliedIndex < version) return named
+    if (version === 0 || named.isConditional || view.appliedIndex < version) return named
     if (entry?.fileId === undefined) {
       this.#files.forget(named)
       return undefined

@@ -1,6 +1,6 @@
 /** Stores small files together: one write and one lease for all that arrive while the ones before are stored. */
 import type { CID } from 'multiformats/cid'
-import type { HashPool } from '../../content/index.js'
+import type { Digest, HashPool } from '../../content/index.js'
 import type { ChunkStore, NewChunk, References } from '../../store/index.js'
 import { Gathering } from '../gathering.js'
 import { blocksOf, smallTree } from '../ingest.js'
@@ -20,6 +20,7 @@ export interface SmallFilesComponents {
 
 export interface StoredSmallFile {
   cid: CID
+  sha256: Digest
   /** The chunk and its manifest. */
   blocks: readonly NewChunk[]
   /** Keeps them until it is released. */
@@ -62,8 +63,8 @@ export class SmallFiles {
     }
     const shared = new SharedLease(lease)
     for (const [i, { done }] of batch.entries()) {
-      const { cid, blocks } = trees[i]!
-      done({ cid, blocks, lease: i === 0 ? shared : shared.share() })
+      const { cid, blocks, digest } = trees[i]!
+      done({ cid, blocks, sha256: digest, lease: i === 0 ? shared : shared.share() })
     }
   }
 }

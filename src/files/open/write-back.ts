@@ -117,10 +117,14 @@ export class WriteBack {
     named.userAttributes = undefined
   }
 
-  async #setAttributes({ file, place }: NamedFile, finished: FinishedState): Promise<void> {
+  async #setAttributes(
+    { file, place, isConditional }: NamedFile,
+    finished: FinishedState,
+  ): Promise<void> {
     const { directoryId, name } = place!
     const at = { directoryId, names: [name] }
-    const command = { type: 'setAttributes' as const, place: at, ...finished.attributes }
+    const expected = isConditional ? file.committed.version : undefined
+    const command = { type: 'setAttributes' as const, place: at, expected, ...finished.attributes }
     const { version } = await this.#components.authority.execute(command)
     await file.committedAs({ ...file.committed, version }, finished)
   }
@@ -134,7 +138,7 @@ export class WriteBack {
       // Another node may have committed a newer version. The first attempt finds out.
       let view = await authority.read({ stale: attempt === 1 })
       let entry = entryIn(view, directoryId, name)
-      if (entry === undefined && isKnown) {
+      if (entry === undefined && isKnown && !named.isConditional) {
         view = await authority.read()
         entry = entryIn(view, directoryId, name)
         // If another node has moved the file, its new place is known soon.
@@ -150,7 +154,7 @@ export class WriteBack {
         const { code } = toDpsError(error)
         const isConflict = code === 'ABORTED' || (code === 'ALREADY_EXISTS' && !options.isNew)
         const isOver = session.hasFailed && code === 'FAILED_PRECONDITION'
-        if (attempt === ATTEMPTS || !(isConflict || isOver)) throw error
+        if (attempt === ATTEMPTS || !((isConflict && !named.isConditional) || isOver)) throw error
       }
     }
   }
@@ -169,7 +173,7 @@ export class WriteBack {
     const known = file.committed.cid
     const finished = file.finished!
     const flushed = await file.flush(finished.content)
-    const { cid, sizeBytes } = flushed
+    const { cid, sizeBytes, sha256 } = flushed
     // A new file replaces the entry, and takes nothing over from it.
     const before = file.committed.version > 0 ? entry : undefined
     const policy = policyFor(before)
@@ -179,9 +183,16 @@ export class WriteBack {
     const { outcome } = await session.commits.add(
       {
         place: { directoryId, names: [name] },
-        content: { kind: 'file', fileId: cid.bytes, sizeBytes, policy, ...how },
+        content: {
+          kind: 'file',
+          fileId: cid.bytes,
+          sizeBytes,
+          policy,
+          ...(sha256 && { sha256 }),
+          ...how,
+        },
         attributes: { ...(before?.attributes ?? file.attributes), ...finished.attributes },
-        expected: isNew ? 0 : (entry?.version ?? 0),
+        expected: named.isConditional ? file.committed.version : isNew ? 0 : (entry?.version ?? 0),
       },
       stored,
     )
@@ -208,7 +219,7 @@ export class WriteBack {
     const base = earlier?.base ?? { fileId: source.bytes, sizeBytes }
     const built = await file.patchFor(cidOfBytes(base.fileId), flushed, state)
     if (built === undefined) return undefined
-    const patch = { ...built, base: source, isHashed: false, isPatch: true }
+    const patch = { ...built, base: source, sha256: undefined, isPatch: true }
     const before = earlier && cidOfBytes(earlier.patch.fileId)
     const isElsewhere = before && !holdersOf(view, before.bytes).includes(this.#components.peerId)
     let stored = isElsewhere ? await this.#sendChanges(session, view, patch, before) : undefined
@@ -237,12 +248,12 @@ export class WriteBack {
   async #send(
     session: WriteSession,
     view: View,
-    { cid, sizeBytes, isHashed, blocks, isPatch = false }: FlushedFile & { isPatch?: boolean },
+    { cid, sizeBytes, sha256, blocks, isPatch = false }: FlushedFile & { isPatch?: boolean },
     known: CID | undefined,
   ): Promise<StoredFile> {
     const copies = session.copies.begin(known && this.#otherHolders(view, known), { isPatch })
     if (known !== undefined) copies.expect(sizeBytes)
-    if (!isHashed && !isPatch) await this.#components.hasher.add(cid)
+    if (!sha256 && !isPatch) await this.#components.hasher.add(cid)
     if (contentOf(view, cid.bytes) !== undefined) copies.skip()
     else if (blocks !== undefined) await copies.add(blocks)
     else await sendStored(cid, this.#components, copies)

@@ -12,6 +12,7 @@ import type {
 } from '../services.js'
 import { type DurabilityService, sizeFromWire, verifyEventToWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { versionFromWire } from './namespace-codec.js'
 import { map, throttleProgress } from './progress.js'
 
 export interface DurabilityServiceComponents {
@@ -62,7 +63,8 @@ export function durabilityService({
       ),
     }),
     setPolicy: ({ name, ...policy }, { options }) => policies.set(name, policy, options),
-    applyPolicy: ({ path, policy }, { options }) => policies.apply(path, policy, options),
+    applyPolicy: ({ path, policy, version }, { options }) =>
+      policies.apply(path, policy, { ...versionFromWire(version), ...options }),
     removePolicy: async ({ name }, { options }) => {
       await policies.remove(name, options)
       return {}

@@ -17,7 +17,12 @@ import {
   type WrittenRangeSchema,
 } from './codec.js'
 import type { ServiceMethods } from './methods.js'
-import { attributesFromWire, type WireAttributes } from './namespace-codec.js'
+import {
+  attributesFromWire,
+  versionFromWire,
+  versionsFromWire,
+  type WireAttributes,
+} from './namespace-codec.js'
 
 type State = MessageInitShape<typeof FileStateSchema>
 type Opened = MessageInitShape<typeof OpenedFileSchema>
@@ -57,21 +62,29 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     await editing.close(handle)
     return stateOf(handle)
   }
-  const save = async (client: string, { path, data, ...given }: SavedFile, call: ApiCall) => {
+  const save = async (
+    client: string,
+    { path, data, version, ...given }: SavedFile,
+    call: ApiCall,
+  ) => {
     const owner = call.principal.name
     const attributes = attributesFromWire(given)
     const options = { client, owner, canWrite: true, create: true, truncate: true, attributes }
-    const { handle } = await editing.open(path, options, call.options)
+    const { handle } = await editing.open(
+      path,
+      { ...options, ...versionFromWire(version) },
+      call.options,
+    )
     const ranges = data.length > 0 ? [{ offset: 0, data }] : []
     return await close(handle, { ranges, ...given }, call)
   }
   return {
     openRead: async ({ client, path }, call) =>
       opened(await editing.open(path, { client, owner: call.principal.name }, call.options)),
-    async openWrite({ path, mode, uid, gid, ...options }, call) {
+    async openWrite({ path, mode, uid, gid, version, ...options }, call) {
       const attributes = attributesFromWire({ mode, uid, gid })
       const owner = call.principal.name
-      const all = { ...options, attributes, owner, canWrite: true }
+      const all = { ...options, ...versionFromWire(version), attributes, owner, canWrite: true }
       return opened(await editing.open(path, all, call.options))
     },
     async readFile({ handle, offset, length }, call) {
@@ -162,14 +175,15 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       if (conflict === undefined) return { state: 'held' }
       return { state: 'refused', conflict: lockToWire(conflict) }
     },
-    renamePath: ({ from, to, noReplace }, call) =>
-      editing.rename(from, to, { noReplace }, call.options),
-    async unlinkPath({ path }, call) {
-      await editing.unlink(path, call.options)
+    renamePath: ({ from, to, noReplace, ...versions }, call) =>
+      editing.rename(from, to, { noReplace, ...versionsFromWire(versions) }, call.options),
+    async unlinkPath({ path, version }, call) {
+      await editing.unlink(path, { ...versionFromWire(version), ...call.options })
       return {}
     },
-    setUserAttribute({ path, name, value, remove, exists }, call) {
+    setUserAttribute({ path, name, value, remove, exists, version }, call) {
       const attribute = {
+        expected: versionFromWire(version).version,
         name,
         ...(!remove && { value: new Uint8Array(value) }),
         ...(exists !== undefined && { exists }),

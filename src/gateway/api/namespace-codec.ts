@@ -63,6 +63,18 @@ export function versionFromWire(version: number | undefined): { version?: number
   return version === undefined ? {} : { version: sizeFromWire(version, 'version') }
 }
 
+/** The same for a call that has a source and a target. */
+export function versionsFromWire(given: {
+  versionFrom?: number | undefined
+  versionTo?: number | undefined
+}): { versionFrom?: number; versionTo?: number } {
+  const { versionFrom, versionTo } = given
+  return {
+    ...(versionFrom !== undefined && { versionFrom: sizeFromWire(versionFrom, 'version_from') }),
+    ...(versionTo !== undefined && { versionTo: sizeFromWire(versionTo, 'version_to') }),
+  }
+}
+
 /** Converts a page of a listing. Files on the same nodes share one placement. */
 export function listedToWire(
   page: readonly PathInfo[],
@@ -105,6 +117,9 @@ export function pathEntryToWire(info: PathInfo): PathEntry {
     sizeIsPartial: info.sizeIsPartial ?? false,
     expiresAtMs: info.expiresAtMs ?? 0,
     placement: 0,
+    id: info.id,
+    sha256: info.sha256 === undefined ? '' : Buffer.from(info.sha256).toString('hex'),
+    currentPath: info.currentPath ?? '',
     userAttributes: [...(user ?? [])].map(([name, value]) => {
       return { $typeName: 'dps.api.v1.UserAttribute', name, value }
     }),

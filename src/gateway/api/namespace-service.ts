@@ -10,6 +10,7 @@ import {
   putEventToWire,
   putOptionsFromWire,
   versionFromWire,
+  versionsFromWire,
 } from './namespace-codec.js'
 import { throttleProgress } from './progress.js'
 
@@ -49,39 +50,32 @@ export function namespaceService({
       const options = { attributes: attributesFromWire(given), ...versionFromWire(version) }
       return namespace.symlink(target, path, options, call.options)
     },
-    move({ from, to, exactly, ...versions }, call) {
-      const { version: versionFrom } = versionFromWire(versions.versionFrom)
-      const { version: versionTo } = versionFromWire(versions.versionTo)
-      const options = {
-        exactly,
-        ...(versionFrom !== undefined && { versionFrom }),
-        ...(versionTo !== undefined && { versionTo }),
-      }
-      return namespace.move(from, to, options, call.options)
-    },
+    move: ({ from, to, exactly, ...versions }, call) =>
+      namespace.move(from, to, { exactly, ...versionsFromWire(versions) }, call.options),
     async setQuota({ path, limitBytes }, { options }) {
       await quotas.set(path, sizeFromWire(limitBytes, 'limit_bytes'), options)
       return {}
     },
     listQuotas: async (_, { options }) => ({ quotas: await quotas.list(options) }),
-    putContent({ cid, path, policy, ttlMs }, call) {
+    putContent({ cid, path, policy, ttlMs, version }, call) {
       const options = {
+        ...versionFromWire(version),
         ...(policy !== '' && { policy }),
         ...(ttlMs !== 0 && { ttlMs: sizeFromWire(ttlMs, 'ttl_ms') }),
       }
       return namespace.putContent(parseCid(cid), path, options, call.options)
     },
-    copy({ from, to, exactly, versionTo }, call) {
-      const { version } = versionFromWire(versionTo)
-      const options = { exactly, ...(version !== undefined && { versionTo: version }) }
-      return namespace.copy(from, to, options, call.options)
-    },
+    copy: ({ from, to, exactly, ...versions }, call) =>
+      namespace.copy(from, to, { exactly, ...versionsFromWire(versions) }, call.options),
     removePath({ path, recursive, version }, call) {
       const options = { recursive, ...versionFromWire(version) }
       return namespace.remove(path, options, call.options)
     },
-    setExpiry: ({ path, ttlMs }, call) =>
-      namespace.setExpiry(path, sizeFromWire(ttlMs, 'ttl_ms'), call.options),
+    setExpiry: ({ path, ttlMs, version }, call) =>
+      namespace.setExpiry(path, sizeFromWire(ttlMs, 'ttl_ms'), {
+        ...versionFromWire(version),
+        ...call.options,
+      }),
     setAttributes({ path, version, ...given }, call) {
       const options = { ...attributesFromWire(given), ...versionFromWire(version) }
       return namespace.setAttributes(path, options, call.options)
@@ -101,10 +95,11 @@ export function namespaceService({
         ...(notKept !== undefined && { notKept }),
       }
     },
-    async *listPath({ path, stale, after, limit, folderSizes, copies, at }, call) {
+    async *listPath({ path, stale, after, limit, folderSizes, copies, at, changedSince }, call) {
       const options = {
         stale,
         at: sizeFromWire(at, 'at'),
+        changedSince: sizeFromWire(changedSince, 'changed_since'),
         folderSizes,
         copies,
         ...(after !== '' && { after }),

@@ -6,8 +6,10 @@ import { formatCid } from '../../content/index.js'
 import type { PastEntry } from '../../files/index.js'
 import { authorise, EVERYTHING, mayUse } from '../access/principal.js'
 import type { VersionFiles } from '../services.js'
+import type { ApiCall } from './api-call.js'
 import { type PastVersionSchema, sizeFromWire, type VersionsService } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { versionFromWire } from './namespace-codec.js'
 
 export function versionsService(
   past: VersionFiles,
@@ -15,17 +17,17 @@ export function versionsService(
 ): ServiceMethods<typeof VersionsService> {
   return {
     async listVersions({ path }, call) {
-      return { versions: (await past.versions(path, call.options)).map(versionToWire) }
+      return { versions: (await past.versions(path, optionsOf(call))).map(versionToWire) }
     },
     async *listTrash({ all }, call) {
-      for await (const page of past.trash({ all, ...call.options })) {
+      for await (const page of past.trash({ all, ...optionsOf(call) })) {
         yield { versions: page.map(versionToWire) }
       }
     },
-    restore({ path, number, to }, call) {
+    restore({ path, number, to, version }, call) {
       const wanted = sizeFromWire(number, 'number')
       const options = { ...(wanted > 0 && { number: wanted }), ...(to !== '' && { to }) }
-      return past.restore(path, { ...options, ...call.options })
+      return past.restore(path, { ...options, ...versionFromWire(version), ...optionsOf(call) })
     },
     async *undo({ path, sinceMs, agoMs, change: number }, call) {
       const since =
@@ -67,6 +69,10 @@ export function versionsService(
     },
     listUndoWindows: async (_, { options }) => ({ windows: await past.windows(options) }),
   }
+}
+
+function optionsOf({ options, principal }: ApiCall) {
+  return { ...options, mayUse: (path: string) => mayUse(principal, path) }
 }
 
 function versionToWire({ cid, ...entry }: PastEntry): MessageInitShape<typeof PastVersionSchema> {

@@ -6,11 +6,14 @@ export function visiblePage({ entries }: { entries: PathEntry[] }, canSee: CanSe
   return { entries: visibleEntries(entries, canSee, mayUse) }
 }
 
-/** Of the folders that lead to those of the caller, only the names are shown. */
+/** Of the folders that lead to those of the caller, only the names are shown. An entry that has moved out of sight looks removed. */
 export function visibleEntries(entries: PathEntry[], canSee: CanSee, mayUse: CanSee): PathEntry[] {
   return entries
     .filter(({ path }) => canSee(path))
     .map((entry) => (mayUse(entry.path) ? entry : { ...entry, entries: 0, sizeBytes: 0 }))
+    .map((entry) =>
+      !entry.currentPath || canSee(entry.currentPath) ? entry : { ...entry, currentPath: '' },
+    )
 }
 
 /**

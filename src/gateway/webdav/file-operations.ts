@@ -111,7 +111,7 @@ export async function remove(request: DavRequest): Promise<void> {
     throw new DavError(412, `${path} has another content now`)
   }
   await checkLocks(request, [path], { isMember: true, isWithBelow: true })
-  await removeWithLocks(request, path, info.version)
+  await removeWithLocks(request, path, info)
   sendStatus(request, 204)
 }
 
@@ -119,10 +119,19 @@ function conditionsOf(info: PathInfo) {
   return { etag: etagOf(info) ?? '', modifiedMs: mtimeOf(info) }
 }
 
-async function removeWithLocks(request: DavRequest, path: string, version: number): Promise<void> {
+async function removeWithLocks(
+  request: DavRequest,
+  path: string,
+  { kind, version }: PathInfo,
+): Promise<void> {
   const { namespace, call } = request
   const held = await request.locks.on(path, { ...call.options, isWithBelow: true })
-  await namespace.remove(path, { recursive: true, version }, call.options)
+  // Changes below a folder don't stop its removal.
+  await namespace.remove(
+    path,
+    kind === 'directory' ? { recursive: true } : { version },
+    call.options,
+  )
   await endLocks(request, path, held)
 }
 

@@ -103,5 +103,5 @@ export class MacFiles {
 function infoOf(path: string, { byteLength: sizeBytes }: Buffer): PathInfo {
   const attributes = { mode: 0o644, uid: 0, gid: 0, mtimeNs: 0n }
   const name = path.slice(path.lastIndexOf('/') + 1)
-  return { path, name, kind: 'file', attributes, ctimeNs: 0n, version: 0, sizeBytes }
+  return { path, name, kind: 'file', id: 0, attributes, ctimeNs: 0n, version: 0, sizeBytes }
 }

@@ -32,6 +32,7 @@ import { LevelStateStore } from '../machine/level-state-store.js'
 import { type MachineComponents, MetadataMachine } from '../machine/machine.js'
 import type { StateGeneration } from '../machine/state-store.js'
 import type { View } from '../machine/view.js'
+import { lastChangeOf } from '../namespace/commands/records.js'
 
 export interface ReplicaComponents {
   /** Called for each runner, because a transport can be started only once. */
@@ -143,7 +144,9 @@ export class Replica implements Part {
       log,
       ...(feed && {
         feed: {
-          restart: (index) => feed.restart({ clusterId, index }),
+          // A reader that has seen the last change of the namespace continues without a reset.
+          restart: (index, opened) =>
+            feed.restart({ clusterId, index: opened ? lastChangeOf(opened) : index }),
           add: (changes) => feed.add(changes),
         },
       }),

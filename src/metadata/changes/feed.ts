@@ -44,8 +44,9 @@ const PAGE_CHANGES = 256
 
 /**
  * Keeps the latest changes in memory, once for all readers, so a slow reader costs nothing. A reader that is so
- * far behind that its next changes are gone gets a reset. It also gets one after this node was restarted or
- * received the whole state, if commands were applied in between, and when the node moved to another cluster.
+ * far behind that its next changes are gone gets a reset. It also gets one if it has missed changes from before this
+ * node was restarted or received the whole state, and when the node moved to another cluster. The versions of folders
+ * then tell it where to look.
  */
 export class ChangeFeed {
   readonly #bytesMax: number

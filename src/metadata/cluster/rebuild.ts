@@ -40,13 +40,14 @@ import { LevelStateStore } from '../machine/level-state-store.js'
 import { MARK_KEY } from '../machine/mark.js'
 import { RecordDraft } from '../machine/record-draft.js'
 import { StateBuilder } from '../machine/state-builder.js'
-import { DIRECTORIES, ENTRIES, TOTALS } from '../namespace/codec.js'
+import { DIRECTORIES, ENTRIES, POSITIONS, TOTALS } from '../namespace/codec.js'
 import { DETACHED, readTotals } from '../namespace/commands/records.js'
 import {
   entryDirectoryOf,
   entryNameOf,
   expiryKey,
   numberOfKey,
+  positionKey,
   TOTALS_KEY,
   trashKey,
 } from '../namespace/keys.js'
@@ -197,6 +198,10 @@ async function copyRows(
         const { expiresAtMs } = entry
         if (expiresAtMs !== undefined) {
           draft.put(expiryKey(expiresAtMs, entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
+        }
+        if (entry.kind !== 'directory' && entry.hasMoved) {
+          const position = { directoryId: entryDirectoryOf(bytes), name: entryNameOf(bytes) }
+          draft.putRecord(positionKey(entry.id), position, POSITIONS)
         }
         if (entry.kind !== 'file') continue
         const parts = partsOf(entry.fileId)

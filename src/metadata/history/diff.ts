@@ -1,17 +1,20 @@
 /** Compares two sealed states, and returns the differences as changes of paths. */
 import { diffTrees, type PageSource, type RowDifference } from '../../chain/index.js'
 import type { Change } from '../changes/feed.js'
+import { isSameFile } from '../contents/index.js'
 import { PREFIX, textOfKey } from '../machine/keys.js'
 import { ENTRIES } from '../namespace/codec.js'
+import { idOf } from '../namespace/commands/records.js'
 import { entryDirectoryOf, entryNameOf } from '../namespace/keys.js'
 import { pathAt } from '../namespace/reads.js'
-import type { DirectoryId, NamespaceEntry } from '../namespace/types.js'
+import type { DirectoryId, NamespaceEntry, NamespaceId } from '../namespace/types.js'
 import type { SealedVersion } from './page-store.js'
 import { PastView } from './past-view.js'
 
 /**
- * A moved or removed folder is one change, without its contents. A moved file is reported as removed and
- * added. Yields undefined after rows without a change, so that the caller can let other work run.
+ * A moved or removed folder is one change, without its contents. A file that has moved and got another content is
+ * reported as moved, and then as changed. Yields undefined after rows without a change, so that the caller can let other
+ * work run.
  */
 export function* diffStates(
   pages: PageSource,
@@ -20,29 +23,80 @@ export function* diffStates(
 ): Generator<Change | undefined, void, undefined> {
   const old = new Folders(new PastView(pages, before))
   const now = new Folders(new PastView(pages, after))
-  for (const row of diffTrees(pages, before.root, after.root)) yield changeOf(row, old, now)
+  const rows = function* () {
+    for (const row of diffTrees(pages, before.root, after.root)) yield entryRowOf(row, old, now)
+  }
+  /** The entries that have got another position, by id. */
+  const arrived = new Set<NamespaceId>()
+  for (const row of rows()) {
+    if (row?.after && row.after.id !== row.before?.id && mayHaveMoved(row.after.entry))
+      arrived.add(row.after.id)
+    yield
+  }
+  const left = new Map<NamespaceId, Placed>()
+  for (const row of arrived.size === 0 ? [] : rows()) {
+    if (row?.before && arrived.has(row.before.id)) left.set(row.before.id, row.before)
+    yield
+  }
+  for (const row of rows()) {
+    yield* row === undefined ? [] : changesOf(row, left)
+    yield
+  }
 }
 
-function changeOf({ key, ...row }: RowDifference, old: Folders, now: Folders): Change | undefined {
+/** An entry with its path in one of the two states. */
+interface Placed {
+  id: NamespaceId
+  entry: NamespaceEntry
+  path: string
+}
+
+interface EntryRow {
+  before: Placed | undefined
+  after: Placed | undefined
+  /** False if the folder doesn't exist in the later state. */
+  hasFolder: boolean
+}
+
+function entryRowOf(
+  { key, ...row }: RowDifference,
+  old: Folders,
+  now: Folders,
+): EntryRow | undefined {
   if (!textOfKey(key).startsWith(PREFIX.entries)) return undefined
   const folder = entryDirectoryOf(key)
-  const name = entryNameOf(key)
-  const before = row.before && ENTRIES.decode(row.before)
-  const after = row.after && ENTRIES.decode(row.after)
-  if (after !== undefined) {
-    const path = now.pathOf(folder, name)
-    if (path === undefined) return undefined
-    const change = { path, version: versionOf(after) }
-    const from = after.kind === 'directory' ? old.pathOf(after.directoryId) : undefined
-    if (from !== undefined) return { kind: 'moved', from, ...change }
-    return { kind: before === undefined ? 'added' : 'changed', ...change }
+  const placed = (bytes: Uint8Array | undefined, folders: Folders) => {
+    const path = folders.pathOf(folder, entryNameOf(key))
+    if (bytes === undefined || path === undefined) return undefined
+    const entry = ENTRIES.decode(bytes)
+    return { id: idOf(entry), entry, path }
   }
-  // Entries of a removed folder are not reported.
-  if (before === undefined || now.pathOf(folder) === undefined) return undefined
-  const hasMoved = before.kind === 'directory' && now.pathOf(before.directoryId) !== undefined
-  const path = old.pathOf(folder, name)
-  if (hasMoved || path === undefined) return undefined
-  return { kind: 'removed', path, version: versionOf(before) }
+  const hasFolder = now.pathOf(folder) !== undefined
+  return { before: placed(row.before, old), after: placed(row.after, now), hasFolder }
+}
+
+function mayHaveMoved(entry: NamespaceEntry): boolean {
+  return entry.kind === 'directory' || entry.hasMoved === true
+}
+
+/** @param left the former places of the entries that have moved */
+function changesOf(
+  { before, after, hasFolder }: EntryRow,
+  left: ReadonlyMap<NamespaceId, Placed>,
+): Change[] {
+  const replaced = before && !left.has(before.id) ? before : undefined
+  if (after === undefined) {
+    // Entries of a removed folder are not reported.
+    if (replaced === undefined || !hasFolder) return []
+    return [{ kind: 'removed', path: replaced.path, version: versionOf(replaced.entry) }]
+  }
+  const change = { path: after.path, version: versionOf(after.entry) }
+  const source = left.get(after.id)
+  if (source === undefined) return [{ kind: replaced ? 'changed' : 'added', ...change }]
+  const moved: Change = { kind: 'moved', from: source.path, ...change }
+  const [a, b] = [source.entry, after.entry]
+  const isChanged = a.kind === 'file' && b.kind === 'file' && !isSameFile(a.fileId, b.fileId)
+  return isChanged ? [moved, { kind: 'changed', ...change }] : [moved]
 }
 
 /** The version of a folder is in another record. */

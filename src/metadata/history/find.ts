@@ -1,11 +1,12 @@
 /** Finds the sealed states in which a content existed. */
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import { isSameFile } from '../contents/index.js'
 import { type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
+import type { Getter } from '../machine/view.js'
 import { ENTRIES } from '../namespace/codec.js'
+import { spotAt } from '../namespace/commands/walk.js'
 import { entryDirectoryOf, entryNameOf } from '../namespace/keys.js'
-import { pathAt, statEntry } from '../namespace/reads.js'
-import type { Place } from '../namespace/types.js'
+import { type EntryInfo, namespaceTree, pathAt, statEntry } from '../namespace/reads.js'
+import type { FileEntry, Place } from '../namespace/types.js'
 import type { SealedVersion } from './page-store.js'
 import { PastView } from './past-view.js'
 
@@ -46,23 +47,25 @@ class Findings {
 }
 
 /**
- * Finds all paths of a content. Reads the first state completely, and of the others only what differs. Yields after
+ * Finds all paths of some files. Reads the first state completely, and of the others only what differs. Yields after
  * each row, so that the caller can let other work run.
  *
  * @param states the oldest first
+ * @param alsoAt in states without such a file, the one at this path counts
  */
-export function* findContent(
+export function* findFiles(
   pages: PageSource,
   states: readonly KeptState[],
-  fileId: Uint8Array,
+  isWanted: (file: FileEntry) => boolean,
+  alsoAt?: { path: string; place: Place },
 ): Generator<void, FoundContent[], undefined> {
   const findings = new Findings()
-  const places = new Map<KeyText, Place>()
+  const places = new Map<KeyText, { place: Place; fileId: Uint8Array }>()
   const note = (key: Uint8Array, value: Uint8Array | undefined) => {
     const entry = value && ENTRIES.decode(value)
-    const isThere = entry?.kind === 'file' && isSameFile(entry.fileId, fileId)
     const place = { directoryId: entryDirectoryOf(key), names: [entryNameOf(key)] }
-    if (isThere) places.set(textOfKey(key), place)
+    if (entry?.kind === 'file' && isWanted(entry))
+      places.set(textOfKey(key), { place, fileId: entry.fileId })
     else places.delete(textOfKey(key))
   }
   let previous: KeptState | undefined
@@ -81,36 +84,54 @@ export function* findContent(
     }
     const view = new PastView(pages, state.version)
     const contents: { path: string; fileId: Uint8Array }[] = []
-    for (const place of places.values()) {
+    for (const { place, fileId } of places.values()) {
       // Undefined in a removed folder.
       const path = pathAt(view, place)
       if (path !== undefined) contents.push({ path, fileId })
       yield
     }
-    findings.add(state, contents)
+    const isFound = contents.length > 0 || alsoAt === undefined
+    const fileId = isFound ? undefined : entryAt(view, alsoAt.place)?.fileId
+    findings.add(state, fileId === undefined ? contents : [{ path: alsoAt!.path, fileId }])
     previous = state
   }
   return findings.found
 }
 
-/** Finds all contents of a path. The parameters and the result are those of {@link findContent}. */
+/**
+ * Finds all contents of a path, and those that its file had under other paths. The parameters and the result are those of
+ * {@link findFiles}.
+ *
+ * @param now the current state
+ */
 export function* findPath(
   pages: PageSource,
   states: readonly KeptState[],
   { path, place }: { path: string; place: Place },
+  now: Getter,
 ): Generator<void, FoundContent[], undefined> {
+  const current = entryAt(now, place)
+  if (current?.kind === 'file' && current.hasMoved) {
+    return yield* findFiles(pages, states, ({ id }) => id === current.id, { path, place })
+  }
+  // A file that has never moved is still in its first folder, whatever path that had.
+  const position = current?.kind === 'file' ? spotAt(namespaceTree(now), place) : undefined
+  const inFolder = position && { directoryId: position.directoryId, names: [position.name] }
   const findings = new Findings()
   for (const state of states) {
-    const fileId = fileIdAt(new PastView(pages, state.version), place)
-    findings.add(state, fileId === undefined ? [] : [{ path, fileId }])
+    const view = new PastView(pages, state.version)
+    const own = inFolder && entryAt(view, inFolder)?.fileId
+    const fileId = own ?? entryAt(view, place)?.fileId
+    const then = (own && pathAt(view, inFolder)) ?? path
+    findings.add(state, fileId === undefined ? [] : [{ path: then, fileId }])
     yield
   }
   return findings.found
 }
 
-function fileIdAt(view: PastView, place: Place): Uint8Array | undefined {
+function entryAt(view: Getter, place: Place): EntryInfo | undefined {
   try {
-    return statEntry(view, place).fileId
+    return statEntry(view, place)
   } catch {
     return undefined
   }

@@ -14,6 +14,7 @@ import type { ReadOptions } from '../authority/authority.js'
 import type { AuthorityClient } from '../authority/authority-on-demand.js'
 import type { CurrentReplica } from '../authority/current-replica.js'
 import type { Change } from '../changes/feed.js'
+import { isSameFile } from '../contents/index.js'
 import type { View } from '../machine/view.js'
 import { namesOfPath } from '../namespace/import.js'
 import { statEntry } from '../namespace/reads.js'
@@ -22,7 +23,7 @@ import { blockAt, blocksBelow, lastHeight, noteAt, type SignedBlock } from './bl
 import { checkLock } from './commands/set-retention.js'
 import { diffStates } from './diff.js'
 import { type ExportOptions, exportLines } from './export.js'
-import { type FoundContent, findContent, findPath, type KeptState } from './find.js'
+import { type FoundContent, findFiles, findPath, type KeptState } from './find.js'
 import type { MemberKeys } from './member-keys.js'
 import { findMissing, type SealedContents } from './missing-contents.js'
 import type { PageStore, SealedVersion } from './page-store.js'
@@ -165,8 +166,8 @@ export class History {
       const place = { directoryId: ROOT_DIRECTORY, names: namesOfPath(path ?? '/') }
       const steps =
         fileId === undefined
-          ? findPath(store, states, { path: path ?? '/', place })
-          : findContent(store, states, fileId)
+          ? findPath(store, states, { path: path ?? '/', place }, view)
+          : findFiles(store, states, (file) => isSameFile(file.fileId, fileId))
       const found = await inTurns(steps, options)
       if (found.length > 0) return found
       throw new DpsError('NOT_FOUND', 'no sealed state contains it', {

@@ -7,7 +7,12 @@ import { ENTRIES } from '../namespace/codec.js'
 import { DETACHED, readDirectory } from '../namespace/commands/records.js'
 import { ALL_ENTRIES, entryDirectoryOf, entryNameOf, entryRange } from '../namespace/keys.js'
 import { type NumberedVersion, pastVersions } from '../namespace/past-versions.js'
-import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from '../namespace/types.js'
+import {
+  type DirectoryId,
+  type EntryName,
+  type FileEntry,
+  ROOT_DIRECTORY,
+} from '../namespace/types.js'
 import { isRetained, sealedStates } from './retention.js'
 
 /** Something that keeps a content in the cluster. */
@@ -123,7 +128,7 @@ export class KeptFiles {
     })
   }
 
-  namesOf({ directoryId, name, path }: NumberedVersion): readonly string[] {
+  namesOf({ directoryId, name, path }: EntryName & { path: string }): readonly string[] {
     const folder = this.#folder(directoryId)
     return folder === undefined ? namesInPath(path || `/${name}`) : namesIn(folder, name)
   }

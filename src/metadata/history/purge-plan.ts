@@ -6,12 +6,13 @@ import { type FileId, isSameFile, patchedFiles } from '../contents/index.js'
 import { textOfKey } from '../machine/keys.js'
 import type { View } from '../machine/view.js'
 import { isBucketName, pathOfNames } from '../namespace/bucket-names.js'
-import { type ChangeNote, changeNotes, identityOf } from '../namespace/change-notes.js'
+import { changeNotes, identityOf } from '../namespace/change-notes.js'
+import { FileTrail } from '../namespace/file-trail.js'
 import { namesOfPath } from '../namespace/import.js'
 import { isLockedEntry, lockedObject } from '../namespace/object-lock.js'
 import type { NumberedVersion } from '../namespace/past-versions.js'
 import { clusterPinOf } from '../namespace/pins.js'
-import type { DirectoryId } from '../namespace/types.js'
+import type { EntryName } from '../namespace/types.js'
 import { lockedContent } from './commands/purge.js'
 import { type ContentUse, type KeptFile, KeptFiles, spanOfFile } from './kept-files.js'
 import { isRetained, lockedBlocks, retainedBlocks, retentionOf } from './retention.js'
@@ -81,64 +82,53 @@ async function atPath(
     target.every((name, at) => names[at] === name) &&
     // Buckets are not shown below the top folder.
     (target.length > 0 || (names.length > 0 && !isBucketName(names[0])))
-  let files = await kept.where(({ names }) => isWithin(names))
-  const dropped = kept.versions.filter(
-    (version) => version.entry.kind !== 'file' && isWithin(kept.namesOf(version)),
-  )
-  // The trash shows the path that a file had, also if its folder was moved since.
-  if (files.length + dropped.length === 0) {
-    files = kept.pastFiles().filter(({ version }) => version!.path === pathOfNames(target))
+  const trail = new FileTrail(view)
+  const owners = new Map(kept.versions.toReversed().map((each) => [each, trail.ownerOf(each)]))
+  const isSelected = ({ names, version }: KeptFile) => {
+    if (version === undefined) return isWithin(names)
+    const owner = owners.get(version)!
+    return isWithin(kept.namesOf(owner)) || (!owner.exists && isWithin(names))
   }
-  return { files: [...files, ...(await underOtherNames(view, kept, files, options))], dropped }
+  let files = await kept.where(isSelected)
+  const dropped = kept.versions.filter(
+    (version) => version.entry.kind !== 'file' && isWithin(kept.namesOf(owners.get(version)!)),
+  )
+  // A removed file can also be named by the path that it had before its folder was moved.
+  if (files.length + dropped.length === 0) {
+    const path = pathOfNames(target)
+    const isFormer = (version: NumberedVersion) =>
+      version.path === path && !owners.get(version)!.exists
+    files = kept.pastFiles().filter(({ version }) => isFormer(version!))
+  }
+  const past = kept.pastFiles()
+  const backups = await backupsOf(view, files, past, options)
+  const ended = backups.map(({ version }) => owners.get(version!)!).filter(({ exists }) => !exists)
+  const ids = new Set(ended.map(({ id }) => id))
+  const listed = new Set(files.map(keyOfFile))
+  const more = past.filter(
+    (file) => ids.has(owners.get(file.version!)!.id) && !listed.has(keyOfFile(file)),
+  )
+  return { files: [...files, ...more.reverse()], dropped }
 }
 
-/**
- * Follows renames. Finds the versions that these files replaced under their earlier names, and files that an editor moved
- * from one of these names to a backup name beside it, and then removed. Only this member's notes tell of renames.
- */
-async function underOtherNames(
+/** The past files that an editor has moved from the name of one of these files to a backup name beside it. */
+async function backupsOf(
   view: View,
-  kept: KeptFiles,
   files: readonly KeptFile[],
+  past: readonly KeptFile[],
   options: AbortOptions,
 ): Promise<KeptFile[]> {
-  const at = ({ directoryId, name }: { directoryId: DirectoryId; name: string }) =>
-    `${directoryId}/${name}`
-  const listed = new Set(files.map(keyOfFile))
-  const past = new Map<string, KeptFile[]>()
-  for (const file of kept.pastFiles()) {
-    if (!past.has(at(file))) past.set(at(file), [])
-    past.get(at(file))!.push(file)
-  }
+  const at = ({ directoryId, name }: EntryName) => `${directoryId}/${name}`
   const names = new Set(files.map(at))
-  /** The places that the files had at the time of the note that is read, each with the identity of the file. */
-  const trail = new Set(files.map((file) => `${identityOf(file.entry)} ${at(file)}`))
-  const found: KeptFile[] = []
-  const add = (file: KeptFile) => {
-    if (!listed.has(keyOfFile(file))) found.push(file)
-    listed.add(keyOfFile(file))
-    trail.add(`${identityOf(file.entry)} ${at(file)}`)
-  }
-  const follow = ({ movedFrom: from, added: [to], index }: ChangeNote) => {
-    if (from === undefined || to === undefined || to.isDirectory) return
-    if (names.has(at(from)) && from.directoryId === to.directoryId) {
-      const backup = past
-        .get(at(to))
-        ?.find((file) => identityOf(file.entry) === to.identity && file.untilIndex > index)
-      if (backup !== undefined) add(backup)
-    }
-    if (!trail.has(`${to.identity} ${at(to)}`)) return
-    trail.add(`${to.identity} ${at(from)}`)
-    let since = to.identity
-    for (const file of (past.get(at(from)) ?? []).toReversed()) {
-      if (file.untilIndex >= index) continue
-      if (file.kind !== 'version' || file.untilIndex < since) break
-      add(file)
-      since = identityOf(file.entry)
+  const moved = new Set<string>()
+  for await (const notes of changeNotes(view, options)) {
+    for (const { movedFrom: from, added } of notes) {
+      const to = added[0]!
+      if (from?.directoryId === to.directoryId && names.has(at(from)))
+        moved.add(`${to.identity} ${at(to)}`)
     }
   }
-  for await (const notes of changeNotes(view, options)) notes.forEach(follow)
-  return found
+  return past.filter((file) => moved.has(`${identityOf(file.entry)} ${at(file)}`))
 }
 
 async function othersOf(

@@ -119,11 +119,11 @@ function itemOf(info: EntryInfo, names: readonly string[]): PutItem {
 }
 
 function contentOf(info: EntryInfo): PutContent {
-  const { kind, fileId, sizeBytes, target = '', details } = info
+  const { kind, fileId, sizeBytes, target = '', details, sha256 } = info
   if (fileId !== undefined) {
     const policy = inheritsPolicy(info) ? DEFAULT_POLICY : info.policy!
     const file = { kind: 'file' as const, fileId, sizeBytes, policy: policy || DEFAULT_POLICY }
-    return details === undefined ? file : { ...file, details }
+    return { ...file, ...(details && { details }), ...(sha256 && { sha256 }) }
   }
   return kind === 'symlink' ? { kind, target } : { kind: 'directory' }
 }

@@ -34,6 +34,10 @@ export const PREFIX = {
   pastVersions: 'v/',
   /** The numbers of the past versions of each name. */
   pastNames: 'p/',
+  /** The numbers of the past versions of each file, by its id. */
+  pastIds: 'V/',
+  /** The positions of files and symlinks that have moved, by id. */
+  positions: 'M/',
   /** Notes for `undo` by number, the oldest first. */
   notes: 'N/',
   /** The last change of each node that can't be undone, by peer id. */

@@ -43,8 +43,8 @@ export interface MachineComponents {
   store: StateStore
   timers: Timers
   log: Log
-  /** Told about each change of the namespace, and when the state was opened or replaced. */
-  feed?: { restart(index: number): void; add(changes: readonly Change[]): void }
+  /** Told about each change of the namespace, and when the state was opened (with this state) or replaced. */
+  feed?: { restart(index: number, opened?: Getter): void; add(changes: readonly Change[]): void }
   /** Called with a complete state from another member. If it throws, this replica keeps its own. */
   checkReceived?(received: StateGeneration): Promise<void>
 }
@@ -177,7 +177,7 @@ export class MetadataMachine implements StateMachine, View {
     }
     this.#durable = this.#mark
     this.#current = current
-    this.#components.feed?.restart(this.#mark.index)
+    this.#components.feed?.restart(this.#mark.index, this)
   }
 
   async #readMark(store: StateGeneration): Promise<StateMark> {

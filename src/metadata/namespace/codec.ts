@@ -1,6 +1,6 @@
 /** Records of the namespace, and fields that its commands share. docs/formats.md describes the layouts. */
 
-import { CID_BYTES } from '../../content/index.js'
+import { CID_BYTES, DIGEST_BYTES } from '../../content/index.js'
 import { ObjectDetails } from '../../wire/metadata/buckets.js'
 import {
   checkLayout,
@@ -18,6 +18,7 @@ import type {
   DeleteMarker,
   DirectoryId,
   DirectoryRecord,
+  EntryName,
   FileEntry,
   FolderQuota,
   NamespaceEntry,
@@ -34,8 +35,8 @@ const LAYOUT = 1
 const KINDS = ['file', 'symlink', 'directory'] as const
 
 const ATTRIBUTES_BYTES = 20
-/** Kind, flags, expiry, attributes, time of change, version. */
-const ENTRY_HEAD_BYTES = 2 + 8 + ATTRIBUTES_BYTES + 8 + 8
+/** Kind, flags, expiry, id, attributes, time of change, version. */
+const ENTRY_HEAD_BYTES = 2 + 8 + 8 + ATTRIBUTES_BYTES + 8 + 8
 /** UTF-8 needs at most three bytes for each UTF-16 code unit. */
 const CHAR_BYTES_MAX = 3
 
@@ -48,21 +49,34 @@ export const ENTRIES: RecordCodec<NamespaceEntry> = {
     if (entry.kind === 'symlink') return common + CHAR_BYTES_MAX * entry.target.length
     const origin = entry.origin ? 16 + textBytesMax(entry.origin.by) : 0
     const details = 4 + (entry.details?.byteLength ?? 0)
-    return common + 8 + CID_BYTES + origin + details + CHAR_BYTES_MAX * entry.policy.length
+    return (
+      common +
+      8 +
+      CID_BYTES +
+      DIGEST_BYTES +
+      origin +
+      details +
+      CHAR_BYTES_MAX * entry.policy.length
+    )
   },
 }
 
 function writeEntry(entry: NamespaceEntry, into: PackedWriter): void {
   const { expiresAtMs } = entry
   const user = entry.kind === 'directory' ? undefined : entry.attributes.user
-  const { origin, details, isInherited }: Partial<FileEntry> = entry.kind === 'file' ? entry : {}
+  const hasMoved = entry.kind !== 'directory' && entry.hasMoved === true
+  const file: Partial<FileEntry> = entry.kind === 'file' ? entry : {}
+  const { origin, details, sha256, isInherited = false } = file
   into.u8(KINDS.indexOf(entry.kind) + 1)
-  into.u8(flags(expiresAtMs !== undefined, !!user, !!origin, !!details, !!isInherited))
+  into.u8(
+    flags(expiresAtMs !== undefined, !!user, hasMoved, !!origin, !!details, isInherited, !!sha256),
+  )
   if (expiresAtMs !== undefined) into.u64(expiresAtMs)
   if (entry.kind === 'directory') {
     into.u64(entry.directoryId)
     return
   }
+  into.u64(entry.id)
   writeAttributes(into, entry.attributes)
   if (user) writeUserAttributes(into, user)
   into.i64(entry.ctimeNs)
@@ -73,6 +87,7 @@ function writeEntry(entry: NamespaceEntry, into: PackedWriter): void {
   }
   into.u64(entry.sizeBytes)
   into.bytes(entry.fileId)
+  if (sha256) into.bytes(sha256)
   if (origin) {
     into.u64(origin.index)
     into.u64(origin.timeMs)
@@ -86,10 +101,11 @@ function readEntry(from: PackedReader): NamespaceEntry {
   const number = from.u8()
   const kind = KINDS[number - 1]
   if (kind === undefined) throw unreadable(`unknown kind ${number}`)
-  const bits = flagsOf(from, kind === 'file' ? 5 : kind === 'symlink' ? 2 : 1)
+  const bits = flagsOf(from, kind === 'file' ? 7 : kind === 'symlink' ? 3 : 1)
   const expiresAtMs = bits & 1 ? from.u64() : undefined
   const entry = readEntryOfKind(from, kind, bits)
   if (expiresAtMs !== undefined) entry.expiresAtMs = expiresAtMs
+  if (bits & 4 && entry.kind !== 'directory') entry.hasMoved = true
   return entry
 }
 
@@ -99,17 +115,19 @@ function readEntryOfKind(
   bits: number,
 ): NamespaceEntry {
   if (kind === 'directory') return { kind, directoryId: from.u64() }
+  const id = from.u64()
   const attributes = readAttributes(from)
   if (bits & 2) attributes.user = readUserAttributes(from)
   const ctimeNs = from.i64()
   const version = from.u64()
-  if (kind === 'symlink') return { kind, target: from.lastText(), attributes, ctimeNs, version }
+  if (kind === 'symlink') return { kind, id, target: from.lastText(), attributes, ctimeNs, version }
   const sizeBytes = from.u64()
   const fileId = from.bytes(CID_BYTES)
-  const file: FileEntry = { kind, sizeBytes, fileId, attributes, ctimeNs, version, policy: '' }
-  if (bits & 4) file.origin = { index: from.u64(), timeMs: from.u64(), by: from.text() }
-  if (bits & 8) file.details = readDetails(from)
-  if (bits & 16) file.isInherited = true
+  const file: FileEntry = { kind, id, sizeBytes, fileId, attributes, ctimeNs, version, policy: '' }
+  if (bits & 64) file.sha256 = from.bytes(DIGEST_BYTES)
+  if (bits & 8) file.origin = { index: from.u64(), timeMs: from.u64(), by: from.text() }
+  if (bits & 16) file.details = readDetails(from)
+  if (bits & 32) file.isInherited = true
   file.policy = from.lastText()
   return file
 }
@@ -126,12 +144,13 @@ export const DIRECTORIES: RecordCodec<DirectoryRecord> = {
     if (user) writeUserAttributes(into, user)
     into.i64(record.ctimeNs)
     into.u64(record.version)
+    into.u64(record.treeVersion)
     if (hold) for (const timeMs of [hold.untilMs, hold.latestMs]) into.u64(timeMs)
     into.lastText(record.name)
   },
   decode: (bytes) => readRecord('directory', bytes, readDirectory),
   bytesMax: ({ name, attributes }) =>
-    50 + ATTRIBUTES_BYTES + userAttributesBytesMax(attributes) + CHAR_BYTES_MAX * name.length,
+    58 + ATTRIBUTES_BYTES + userAttributesBytesMax(attributes) + CHAR_BYTES_MAX * name.length,
 }
 
 function readDirectory(from: PackedReader): DirectoryRecord {
@@ -143,11 +162,31 @@ function readDirectory(from: PackedReader): DirectoryRecord {
   if (bits & 2) attributes.user = readUserAttributes(from)
   const ctimeNs = from.i64()
   const version = from.u64()
-  const record: DirectoryRecord = { parentId, name: '', entries, attributes, ctimeNs, version }
+  const treeVersion = from.u64()
+  const record: DirectoryRecord = {
+    parentId,
+    name: '',
+    entries,
+    attributes,
+    ctimeNs,
+    version,
+    treeVersion,
+  }
   if (bits & 1) record.isImplicit = true
   if (bits & 4) record.hold = { untilMs: from.u64(), latestMs: from.u64() }
   record.name = from.lastText()
   return record
+}
+
+/** Where a file or symlink is that has moved. */
+export const POSITIONS: RecordCodec<EntryName> = {
+  encode: ({ directoryId, name }, into) => {
+    into.u64(directoryId)
+    into.lastText(name)
+  },
+  decode: (bytes) =>
+    readRecord('position', bytes, (from) => ({ directoryId: from.u64(), name: from.lastText() })),
+  bytesMax: ({ name }) => 8 + CHAR_BYTES_MAX * name.length,
 }
 
 export const UPLOADS: RecordCodec<UploadRecord> = {
@@ -175,7 +214,7 @@ export const PAST_VERSIONS: RecordCodec<PastVersion> = {
     into.u64(version.endedAtMs)
     into.u64(version.change)
     const { isReplaced, isUndone, isHistoryOnly, isDateEstimated, windowMs, heldUntilMs } = version
-    const { laterMarkers } = version
+    const { laterMarkers, heirId } = version
     const hasWindow = windowMs !== undefined
     into.u8(
       (isReplaced ? 1 : 0) |
@@ -184,7 +223,8 @@ export const PAST_VERSIONS: RecordCodec<PastVersion> = {
         (hasWindow ? 8 : 0) |
         (isDateEstimated ? 16 : 0) |
         (heldUntilMs === undefined ? 0 : 32) |
-        (laterMarkers ? 64 : 0),
+        (laterMarkers ? 64 : 0) |
+        (heirId === undefined ? 0 : 128),
     )
     if (hasWindow) into.u64(windowMs)
     if (heldUntilMs !== undefined) into.u64(heldUntilMs)
@@ -193,6 +233,7 @@ export const PAST_VERSIONS: RecordCodec<PastVersion> = {
       into.u64(index)
       into.u64(timeMs)
     }
+    if (heirId !== undefined) into.u64(heirId)
     into.u64(version.directoryId)
     into.text(version.name)
     into.text(version.path)
@@ -201,7 +242,7 @@ export const PAST_VERSIONS: RecordCodec<PastVersion> = {
   },
   decode: (bytes) => readRecord('past version', bytes, readPastVersion),
   bytesMax: ({ name, path, endedBy, entry, laterMarkers }) =>
-    50 +
+    58 +
     (laterMarkers ? 4 + 16 * laterMarkers.length : 0) +
     [name, path, endedBy].reduce((sum, text) => sum + textBytesMax(text), ENTRIES.bytesMax(entry)),
 }
@@ -214,7 +255,6 @@ function readPastVersion(from: PackedReader): PastVersion {
     change: from.u64(),
   }
   const bits = from.u8()
-  if (bits > 127) throw unreadable(`unknown flags ${bits}`)
   return {
     ...times,
     isReplaced: (bits & 1) !== 0,
@@ -224,6 +264,7 @@ function readPastVersion(from: PackedReader): PastVersion {
     ...(bits & 8 ? { windowMs: from.u64() } : {}),
     ...(bits & 32 ? { heldUntilMs: from.u64() } : {}),
     ...(bits & 64 ? { laterMarkers: readMarkers(from) } : {}),
+    ...(bits & 128 ? { heirId: from.u64() } : {}),
     directoryId: from.u64(),
     name: from.text(),
     path: from.text(),
@@ -333,8 +374,9 @@ export const FOLDER_NUMBERS: RecordCodec<ReadonlyMap<DirectoryId, number>> = {
 }
 
 export const TOTALS: RecordCodec<NamespaceTotals> = {
-  encode: ({ nextNumber, files, directories, symlinks, contents, sizeBytes }, into) => {
+  encode: ({ nextId, nextNumber, files, directories, symlinks, contents, sizeBytes }, into) => {
     into.u8(LAYOUT)
+    into.u64(nextId)
     into.u64(nextNumber)
     into.u64(files)
     into.u64(directories)
@@ -343,12 +385,13 @@ export const TOTALS: RecordCodec<NamespaceTotals> = {
     into.u64(sizeBytes)
   },
   decode: (bytes) => readRecord('totals', bytes, readTotals),
-  bytesMax: () => 49,
+  bytesMax: () => 57,
 }
 
 function readTotals(from: PackedReader): NamespaceTotals {
   checkLayout(from, LAYOUT)
   return {
+    nextId: from.u64(),
     nextNumber: from.u64(),
     files: from.u64(),
     directories: from.u64(),

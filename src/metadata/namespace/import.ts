@@ -171,11 +171,11 @@ function itemOf(info: EntryInfo, place: Place): PutItem {
 }
 
 function putContentOf(info: EntryInfo): PutContent {
-  const { kind, fileId, sizeBytes, target = '', details } = info
+  const { kind, fileId, sizeBytes, target = '', details, sha256 } = info
   if (kind === 'directory') return { kind }
   if (kind === 'symlink' || fileId === undefined) return { kind: 'symlink', target }
   const file = { kind, fileId, sizeBytes, policy: info.policy || DEFAULT_POLICY }
-  return details === undefined ? file : { ...file, details }
+  return { ...file, ...(details && { details }), ...(sha256 && { sha256 }) }
 }
 
 async function isThere(into: ImportTarget, item: PutItem, options: AbortOptions): Promise<boolean> {

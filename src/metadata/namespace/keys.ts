@@ -11,7 +11,7 @@ import {
   rangeOf,
   readU64,
 } from '../machine/keys.js'
-import type { DirectoryId } from './types.js'
+import type { DirectoryId, NamespaceId } from './types.js'
 
 const ENTRY_PREFIX_BYTES = 11
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -87,7 +87,20 @@ export function nameOfPastName(key: Uint8Array): string {
   return decoder.decode(key.subarray(ENTRY_PREFIX_BYTES, -9))
 }
 
-/** The number in a key made by {@link pastNameKey}. */
+export function pastIdKey(id: NamespaceId, number: number): KeyText {
+  return keyOf(PREFIX.pastIds, id, number)
+}
+
+/** The keys of all past versions of a file, the oldest first. */
+export function pastIdRange(id: NamespaceId): Range {
+  return rangeOf(PREFIX.pastIds, id)
+}
+
+export function positionKey(id: NamespaceId): KeyText {
+  return keyOf(PREFIX.positions, id)
+}
+
+/** The number in a key made by {@link pastNameKey} or {@link pastIdKey}. */
 export function numberOfPastName(key: Uint8Array): number {
   return readU64(key, key.byteLength - 8)
 }

@@ -11,6 +11,7 @@ import {
 import type { Getter, KeyRange, View } from '../machine/view.js'
 import { PAST_VERSIONS } from './codec.js'
 import { spanOf } from './commands/past.js'
+import { idOf } from './commands/records.js'
 import { spotAt } from './commands/walk.js'
 import { FolderSizes } from './folder-sizes.js'
 import {
@@ -18,6 +19,7 @@ import {
   numberOfKey,
   numberOfPastName,
   PAST_VERSIONS_RANGE,
+  pastIdRange,
   pastNameRange,
   pastNamesRange,
   pastVersionKey,
@@ -71,6 +73,38 @@ export async function versionsAt(
     found.push(...rows.flatMap(([key]) => pastVersionOf(view, numberOfPastName(key)) ?? []))
   }
   return found
+}
+
+/**
+ * The past versions of one name, and of the files that have or had this name, also from when they had other names. The
+ * newest first, with those that only the history keeps. `FileTrail` tells to which file each one belongs.
+ *
+ * @param options.limit the search ends when so many were found. It may return more
+ * @throws NOT_FOUND if the folder doesn't exist
+ */
+export async function versionsAround(
+  view: View,
+  place: Place,
+  { limit, ...abort }: AbortOptions & { limit: number },
+): Promise<NumberedVersion[]> {
+  const { entry } = spotAt(namespaceTree(view), place)
+  const named = await versionsAt(view, place, { ...abort, limit })
+  const found = new Map<number, NumberedVersion>()
+  const ids = new Set([...(entry ? [entry] : []), ...named.map((each) => each.entry)].map(idOf))
+  // The loop also visits the ids that it adds.
+  for (const id of ids) {
+    if (found.size >= limit) break
+    for await (const rows of view.range({ ...pastIdRange(id), reverse: true, limit }, abort)) {
+      for (const [key] of rows) {
+        const version = pastVersionOf(view, numberOfPastName(key))
+        if (version === undefined) continue
+        found.set(version.number, version)
+        ids.add(idOf(version.entry))
+      }
+    }
+  }
+  for (const version of named) found.set(version.number, version)
+  return [...found.values()].sort((a, b) => b.number - a.number)
 }
 
 /** The names in a directory that have past versions, in the order of their bytes. Begins with `from`. */

@@ -6,12 +6,21 @@ import type { Getter, PageRange, View } from '../machine/view.js'
 import { CHANGED_FOLDER, ENTRIES, FOLDER_POLICIES, UPLOADS } from './codec.js'
 import {
   type NamespaceTree,
+  positionOf,
   readDirectory,
   readEntry,
   readTotals,
   readUpload,
 } from './commands/records.js'
-import { checkAttached, checkNames, isAttached, notFound, pathOf, spotAt } from './commands/walk.js'
+import {
+  checkAttached,
+  checkExpected,
+  checkNames,
+  isAttached,
+  notFound,
+  pathOf,
+  spotAt,
+} from './commands/walk.js'
 import { folderPolicy, inheritsPolicy } from './folder-policies.js'
 import {
   ALL_ENTRIES,
@@ -31,6 +40,7 @@ import type {
   DirectoryId,
   FileEntry,
   NamespaceEntry,
+  NamespaceId,
   NamespaceTotals,
   Origin,
   Place,
@@ -45,12 +55,18 @@ export interface EntryInfo {
   /** The last name of the path. Empty for the root. */
   name: string
   kind: NamespaceEntry['kind']
+  id: NamespaceId
+  /** Of a file or symlink: whether it may have had another name or folder. */
+  hasMoved?: boolean
   attributes: Attributes
   ctimeNs: bigint
+  /** That of a directory changes with everything below it. */
   version: number
   /** 0 for directories and symlinks. */
   sizeBytes: number
   fileId?: FileId
+  /** Of a file, if its put knew it. */
+  sha256?: Uint8Array
   /** Only for a file. */
   policy?: string
   /** Whether this is the policy of the folder. */
@@ -85,6 +101,21 @@ export function pathAt(state: Getter, place: Place): string | undefined {
   return pathOf(tree, place)
 }
 
+/**
+ * The current path of an entry of an earlier state. Undefined if it was removed.
+ *
+ * @param seenIn the directory in which it was
+ */
+export function currentPathOf(
+  state: Getter,
+  { id, kind, name }: Pick<EntryInfo, 'id' | 'kind' | 'name'>,
+  seenIn: DirectoryId,
+): string | undefined {
+  if (kind === 'directory') return pathAt(state, { directoryId: id, names: [] })
+  const now = positionOf(state, id, { directoryId: seenIn, name })
+  return now && pathAt(state, { directoryId: now.directoryId, names: [now.name] })
+}
+
 /** @throws NOT_FOUND, FAILED_PRECONDITION if a part of the path is not a directory, INVALID_ARGUMENT */
 export function statEntry(state: Getter, place: Place): EntryInfo {
   const tree = namespaceTree(state)
@@ -114,6 +145,12 @@ export function fileAt(state: Getter, place: Place): EntryInfo & { fileId: FileI
   })
 }
 
+/** @throws ABORTED unless the entry has this version, ALREADY_EXISTS if there should be none */
+export function checkVersion(state: Getter, place: Place, expected: number): void {
+  const tree = namespaceTree(state)
+  checkExpected(tree, place, spotAt(tree, place).entry, expected)
+}
+
 /** The entry with this name in a directory, which may have been removed. */
 export function entryIn(
   state: Getter,
@@ -131,10 +168,11 @@ export function infoOf(state: Getter, name: string, entry: NamespaceEntry): Entr
     if (record === undefined) {
       throw new DpsError('DATA_LOSS', `directory ${directoryId} has no record`)
     }
-    const { attributes, ctimeNs, version, entries } = record
+    const { attributes, ctimeNs, treeVersion: version, entries } = record
     return {
       name,
       kind: 'directory',
+      id: directoryId,
       attributes,
       ctimeNs,
       version,

@@ -8,9 +8,26 @@ import type { ErrorCode } from '../../base/index.js'
 import type { FileId, PatchedParts, PlacedHolder } from '../contents/index.js'
 
 /**
- * Directory ids are never reused. Entries refer to their directory by id, so a rename changes only one key.
+ * Names a file, symlink or directory for its whole life: through renames, new contents, and the trash. A cluster never
+ * gives the same id to two of them.
  */
-export type DirectoryId = number
+export type NamespaceId = number
+
+/** Entries refer to their directory by id, so a rename changes only one key. */
+export type DirectoryId = NamespaceId
+
+/** The position of an entry. It stays the same when a directory above is moved. */
+export interface EntryName {
+  readonly directoryId: DirectoryId
+  readonly name: string
+}
+
+/** What a file or symlink passes on to the entry that gives it a new content. */
+export interface EntryIdentity {
+  id: NamespaceId
+  /** True if the entry may not be where it was created. Only then does the state have a record of its position. */
+  hasMoved?: boolean
+}
 
 export const ROOT_DIRECTORY: DirectoryId = 0
 
@@ -38,10 +55,12 @@ export interface Origin {
   timeMs: number
 }
 
-export interface FileEntry {
+export interface FileEntry extends EntryIdentity {
   kind: 'file'
   fileId: FileId
   sizeBytes: number
+  /** Of all bytes, if the put knew it. The record of a composed content may get it later. */
+  sha256?: Uint8Array
   policy: string
   /** True if the policy is that of the folder. A file with the policy `default` has it because no folder has another. */
   isInherited?: boolean
@@ -57,7 +76,7 @@ export interface FileEntry {
   expiresAtMs?: number
 }
 
-export interface SymlinkEntry {
+export interface SymlinkEntry extends EntryIdentity {
   kind: 'symlink'
   target: string
   attributes: Attributes
@@ -83,8 +102,10 @@ export interface DirectoryRecord {
   entries: number
   attributes: Attributes
   ctimeNs: bigint
-  /** Like the version of an entry. Changes to the directory's entries don't change it. */
+  /** The log index at which the directory itself was last changed or moved. Its entries don't count. */
   version: number
+  /** The log index of the last change to it or anything below it. Readers see this as the directory's version. */
+  treeVersion: number
   /**
    * True if the directory only came about through a key of S3, and so ends with its last key. A new `version`, for
    * example by a rename or new attributes, makes it an ordinary one.
@@ -132,6 +153,8 @@ export interface PastVersion {
   path: string
   /** Whether another entry took its place. Otherwise it was removed. */
   isReplaced: boolean
+  /** The id of the entry that took its place, if that is another one. That entry inherits its past versions. */
+  heirId?: NamespaceId
   /** Whether a `restore` ended it. Going back step by step skips such versions. */
   isUndone: boolean
   /**
@@ -171,7 +194,8 @@ export type Author = string | undefined
 
 /** Counters for the whole namespace. */
 export interface NamespaceTotals {
-  /** The id of the next directory. */
+  nextId: NamespaceId
+  /** The number of the next past version. */
   nextNumber: number
   files: number
   directories: number
@@ -190,6 +214,9 @@ export interface Place {
 /**
  * The version that the entry must have for a change to be made, or 0 if there must be no entry. Otherwise the
  * change fails with ABORTED, or with ALREADY_EXISTS if 0 was expected. Undefined means no check.
+ *
+ * The version of a directory covers everything below it. Changes there only stop its removal: a directory that is
+ * moved or gets other attributes must itself be unchanged since that version.
  */
 export type Expected = number | undefined
 
@@ -200,6 +227,8 @@ export interface PutFile {
   policy: string
   /** For each extent of the file, the position of its holders in `placements`. @default 0 for all */
   extents?: readonly number[]
+  /** Of all bytes, if it is known. */
+  sha256?: Uint8Array
   /** Makes the file an object of S3. The parents that its item creates are implicit. */
   details?: Uint8Array
   /** Set if the holders have only this patch. Only `putPatched` can set it. */

@@ -13,13 +13,15 @@ export interface Entry {
   sizeIsPartial: boolean
   /** Milliseconds since the epoch. */
   changedAt: number
-  /** Changes with each change of the entry. */
+  /** Changes with each change of the entry, or below a folder. */
   version: number
   cid: string
   /** Number of entries in a folder. */
   entries: number
   /** Height of the block that shows the entry like this. Missing for the current state. */
   at?: number
+  /** With `at`: the path that the entry has today. Empty if it was removed. */
+  currentPath?: string
   /** Where a file is. Only listings of folders have it. */
   placement?: Placement
 }
@@ -64,7 +66,9 @@ export async function listFolderAt(path: string, at: number, options: Options): 
   const message = { path, at }
   const pages = stream('NamespaceService/ListPath', message, options)
   for await (const { entries } of pages) {
-    found.push(...entries.map((entry) => ({ ...entryOf(entry), at })))
+    found.push(
+      ...entries.map((entry) => ({ ...entryOf(entry), at, currentPath: entry.currentPath })),
+    )
   }
   return found
 }

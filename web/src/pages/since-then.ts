@@ -23,17 +23,22 @@ const CHANGED: Since = { text: 'Changed', isSame: false }
  */
 export function sinceThen({ entries, changes }: Past, now: readonly Entry[]) {
   const current = new Map(now.map((entry) => [entry.path, entry]))
-  const of = ({ path, kind, cid }: Entry): Since => {
+  const hasMoved = ({ path, currentPath }: Entry) => Boolean(currentPath) && currentPath !== path
+  const of = (entry: Entry): Since => {
+    const { path, kind, cid, currentPath } = entry
+    if (hasMoved(entry)) return { text: `Moved to ${currentPath}`, isSame: false }
     const today = current.get(path)
     if (today === undefined) return DELETED
     if (kind !== 'directory') return today.cid === cid && today.kind === kind ? SAME : CHANGED
     const count = changes.filter((change) => change.path.startsWith(`${path}/`)).length
     return count === 0 ? SAME : { text: `${plural(count, 'change')} in it`, isSame: false }
   }
-  const before = new Set(entries.map(({ path }) => path))
+  const before = new Set(entries.map(({ path, currentPath }) => currentPath || path))
+  const stayed = entries.filter((entry) => !hasMoved(entry))
   const counts = [
-    [entries.filter((entry) => current.has(entry.path) && !of(entry).isSame).length, 'changed'],
-    [entries.filter((entry) => !current.has(entry.path)).length, 'deleted'],
+    [stayed.filter((entry) => current.has(entry.path) && !of(entry).isSame).length, 'changed'],
+    [entries.length - stayed.length, 'moved'],
+    [stayed.filter((entry) => !current.has(entry.path)).length, 'deleted'],
     [now.filter(({ path }) => !before.has(path)).length, 'added'],
   ] as const
   const parts = counts.filter(([count]) => count > 0).map(([count, verb]) => `${count} ${verb}`)

@@ -56,18 +56,22 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
     return { version, directoryId: id, replaced }
   }
   if (entry?.kind === 'directory') throw isDirectory(draft, place)
-  const common = { attributes, ctimeNs, version }
+  const common = { ...draft.identityFor(content.kind, entry), attributes, ctimeNs, version }
   if (content.kind === 'symlink') {
     checkTarget(content.target)
     draft.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
   } else {
-    const { fileId, sizeBytes, policy } = content
+    const { fileId, sizeBytes, policy, sha256 } = content
     if (!draft.hasContent(fileId)) {
       throw new DpsError('NOT_FOUND', `the cluster no longer keeps ${pathOf(draft, place)}`)
     }
     // Adds the new reference before the old one is removed, because both may refer to the same content.
     const file = draft.referCopy({ kind: 'file', fileId, sizeBytes, policy, ...common })
-    draft.setEntry(directoryId, name, { ...file, origin: originOf(draft, by) })
+    draft.setEntry(directoryId, name, {
+      ...file,
+      ...(sha256 && { sha256 }),
+      origin: originOf(draft, by),
+    })
   }
   endEntry(draft, spot, { by, isReplaced: true })
   return { version, replaced }

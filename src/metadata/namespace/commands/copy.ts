@@ -19,7 +19,7 @@ import {
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { checkAuthor, endEntry, originOf, withoutExpiry } from './past.js'
+import { checkAuthor, endEntry, originOf, withIdentity, withoutExpiry } from './past.js'
 import { applyItems, PUT_CODEC } from './put-codec.js'
 import {
   checkExpected,
@@ -134,7 +134,8 @@ function copyItem(
   }
   if (target.entry?.kind === 'directory') throw isDirectory(draft, to)
   // Adds the new reference before the old one is removed, because both may refer to the same content.
-  const copied = entry.kind === 'file' ? draft.referCopy(entry) : entry
+  const shared = entry.kind === 'file' ? draft.referCopy(entry) : entry
+  const copied = withIdentity(shared, draft.identityFor(entry.kind, target.entry))
   const origin = copied.kind === 'file' && by !== undefined ? { origin: originOf(draft, by) } : {}
   const added = {
     ...withoutExpiry(copied),

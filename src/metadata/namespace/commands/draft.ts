@@ -38,6 +38,7 @@ import {
   ENTRIES,
   FOLDER_NUMBERS,
   PAST_VERSIONS,
+  POSITIONS,
   TOTALS,
   UNDO_WINDOW,
   UPLOADS,
@@ -48,8 +49,10 @@ import {
   expiryKey,
   FOLDER_WINDOWS_KEY,
   MOVED_IN_KEY,
+  pastIdKey,
   pastNameKey,
   pastVersionKey,
+  positionKey,
   TOTALS_KEY,
   trashKey,
   UNDO_WINDOW_KEY,
@@ -59,8 +62,11 @@ import { FOLDER_WINDOWS_MAX, UNDO_WINDOW_MS } from '../limits.js'
 import {
   type DirectoryId,
   type DirectoryRecord,
+  type EntryIdentity,
+  type EntryName,
   type FileEntry,
   type NamespaceEntry,
+  type NamespaceId,
   type NamespaceTotals,
   type PastVersion,
   ROOT_DIRECTORY,
@@ -72,12 +78,7 @@ import { FolderPolicyDraft } from './folder-policy-draft.js'
 import { NotesDraft } from './notes-draft.js'
 import { PublicAccessDraft } from './public-access-draft.js'
 import { QuotaDraft } from './quota-draft.js'
-import { DETACHED, FRESH_ROOT, FRESH_TOTALS, type NamespaceTree } from './records.js'
-
-interface EntryName {
-  readonly directoryId: DirectoryId
-  readonly name: string
-}
+import { DETACHED, FRESH_ROOT, FRESH_TOTALS, idOf, type NamespaceTree } from './records.js'
 
 export class NamespaceDraft implements NamespaceTree {
   readonly nowNs: bigint
@@ -133,11 +134,24 @@ export class NamespaceDraft implements NamespaceTree {
     this.nowNs = BigInt.asIntN(64, BigInt(Math.trunc(timeMs)) * 1_000_000n)
   }
 
-  /** A number that no directory had before. */
-  #next(): number {
+  #next(counter: 'nextId' | 'nextNumber'): number {
     const totals = this.totals()
-    this.#set(this.#totals(), { ...totals, nextNumber: totals.nextNumber + 1 })
-    return totals.nextNumber
+    this.#set(this.#totals(), { ...totals, [counter]: totals[counter] + 1 })
+    return totals[counter]
+  }
+
+  /** The identity of a new file or symlink: that of the entry that it replaces, if that is of the same kind. */
+  identityFor(kind: 'file' | 'symlink', replaced?: NamespaceEntry): EntryIdentity {
+    if (replaced?.kind !== kind) return { id: this.#next('nextId') }
+    const { id, hasMoved } = replaced
+    return hasMoved ? { id, hasMoved } : { id }
+  }
+
+  /** Whether an entry has this id, also in a removed folder. @param seenAt any position that it has had */
+  isInUse(id: NamespaceId, { directoryId, name }: EntryName): boolean {
+    const entry = this.entry(directoryId, name)
+    if (entry !== undefined && idOf(entry) === id) return true
+    return this.record(positionKey(id), POSITIONS) !== undefined
   }
 
   totals(): NamespaceTotals {
@@ -170,9 +184,12 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /** Creates the record of a directory. The caller adds the entry that refers to it. */
-  addDirectory(record: Omit<DirectoryRecord, 'version' | 'ctimeNs' | 'entries'>): DirectoryId {
-    const id = this.#next()
-    this.setDirectory(id, { ...record, entries: 0, ctimeNs: this.nowNs, version: this.version })
+  addDirectory(
+    record: Omit<DirectoryRecord, 'version' | 'treeVersion' | 'ctimeNs' | 'entries'>,
+  ): DirectoryId {
+    const id = this.#next('nextId')
+    const { version, nowNs: ctimeNs } = this
+    this.setDirectory(id, { ...record, entries: 0, ctimeNs, version, treeVersion: version })
     this.#count({ directories: 1 })
     return id
   }
@@ -257,6 +274,8 @@ export class NamespaceDraft implements NamespaceTree {
     this.#set(slot, entry && this.policies.placed(directory, entry))
     this.#written.set(slot, { directoryId: directory, name })
     this.#indexExpiry(directory, name, before, entry)
+    this.#indexPosition(before, undefined)
+    this.#indexPosition(entry, { directoryId: directory, name })
     if (before?.kind !== entry?.kind) {
       if (before !== undefined) this.#countKind(before, -1)
       if (entry !== undefined) this.#countKind(entry, 1)
@@ -293,6 +312,11 @@ export class NamespaceDraft implements NamespaceTree {
     if (old === next) return
     if (old !== undefined) this.#records.flag(expiryKey(old, directory, name), false)
     if (next !== undefined) this.#records.flag(expiryKey(next, directory, name), true)
+  }
+
+  #indexPosition(entry: NamespaceEntry | undefined, at: EntryName | undefined): void {
+    if (entry === undefined || entry.kind === 'directory' || !entry.hasMoved) return
+    this.setRecord(positionKey(entry.id), at, POSITIONS)
   }
 
   *changedEntries(): Generator<EntryName & { kind: 'added' | 'changed' | 'removed' }> {
@@ -388,9 +412,10 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   addPastVersion(version: PastVersion): void {
-    const number = this.#next()
+    const number = this.#next('nextNumber')
     this.#set(this.#records.newSlot(pastVersionKey(number), PAST_VERSIONS), version)
     this.publicAccess.pastChanged(number, version, 1)
+    this.#indexPast(number, version, true)
     if (version.isHistoryOnly && !isOnlyMarker(version)) return
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), true)
   }
@@ -412,8 +437,14 @@ export class NamespaceDraft implements NamespaceTree {
     if (version === undefined) return undefined
     this.#set(slot, undefined)
     this.publicAccess.pastChanged(number, version, -1)
+    this.#indexPast(number, version, false)
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), false)
     return version
+  }
+
+  #indexPast(number: number, { entry, heirId }: PastVersion, isThere: boolean): void {
+    if (entry.kind !== 'directory')
+      this.#records.flag(pastIdKey(heirId ?? entry.id, number), isThere)
   }
 
   get windows(): UndoWindows {
@@ -540,7 +571,25 @@ export class NamespaceDraft implements NamespaceTree {
 
   /** Writes all changes of the command to the state. */
   save(): void {
+    this.#raiseTreeVersions()
     this.#records.save()
+  }
+
+  /** Writes each directory above the changes once, however many entries the command has changed. */
+  #raiseTreeVersions(): void {
+    const changed = new Set(this.changedDirectories())
+    for (const [{ now, changed: isChanged }, { directoryId }] of this.#written) {
+      if (!isChanged) continue
+      changed.add(directoryId)
+      if (now?.kind === 'directory') changed.add(now.directoryId)
+    }
+    // The loop also visits the ids that it adds.
+    for (const id of changed) {
+      const slot = this.#directory(id)
+      if (slot.now === undefined) continue
+      this.#set(slot, { ...slot.now, treeVersion: this.version })
+      if (slot.now.parentId !== DETACHED) changed.add(slot.now.parentId)
+    }
   }
 
   /** Runs one of several steps. If it throws, its changes are undone. */

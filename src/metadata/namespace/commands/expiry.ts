@@ -4,40 +4,50 @@ import { FILE_EXTENTS_MAX } from '../../contents/limits.js'
 import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
 import { EXPIRED_MAX, EXPIRY_AUTHOR, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedBucket } from '../object-lock.js'
-import type { DirectoryId, Place } from '../types.js'
+import type { DirectoryId, Expected, Place } from '../types.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { readPlace, writePlace } from './fields.js'
+import { readExpected, readPlace, writeExpected, writePlace } from './fields.js'
 import { endEntry, withoutExpiry } from './past.js'
-import { checkNames, isAttached, notFound, spotAt } from './walk.js'
+import { checkExpected, checkNames, isAttached, notFound, spotAt } from './walk.js'
 
 export interface SetExpiryCommand {
   type: 'setExpiry'
   place: Place
   /** Milliseconds from now, by the cluster's time. 0: the entry never expires. */
   ttlMs: number
+  expected?: Expected
 }
 
 export const setExpiry = namespaceCommand<SetExpiryCommand, { expiresAtMs: number }>({
   type: 'setExpiry',
-  encode: ({ place, ttlMs }) =>
+  encode: ({ place, ttlMs, expected }) =>
     packedBriefly((into) => {
       writePlace(into, place)
       into.u64(ttlMs)
+      writeExpected(into, expected)
     }),
   decode: (bytes) =>
     readMessage('set expiry', bytes, (from) => ({
       type: 'setExpiry',
       place: readPlace(from),
       ttlMs: from.u64(),
+      ...readExpected(from),
     })),
   encodeResult: ({ expiresAtMs }) => packed((into) => into.u64(expiresAtMs)),
   decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ expiresAtMs: from.u64() })),
-  apply: (draft, { place, ttlMs }) => ({ expiresAtMs: expireAfter(draft, place, ttlMs) }),
+  apply: (draft, { place, ttlMs, expected }) => ({
+    expiresAtMs: expireAfter(draft, place, ttlMs, expected),
+  }),
 })
 
 /** @returns the time at which the entry expires; 0 if it never does */
-export function expireAfter(draft: NamespaceDraft, place: Place, ttlMs: number): number {
+export function expireAfter(
+  draft: NamespaceDraft,
+  place: Place,
+  ttlMs: number,
+  expected?: Expected,
+): number {
   checkNames(draft, place)
   if (place.names.length === 0) {
     throw new DpsError('INVALID_ARGUMENT', 'the top folder can not expire')
@@ -47,8 +57,11 @@ export function expireAfter(draft: NamespaceDraft, place: Place, ttlMs: number):
   }
   const { directoryId, name, entry } = spotAt(draft, place)
   if (entry === undefined) throw notFound(draft, place)
+  checkExpected(draft, place, entry, expected)
   const expiresAtMs = ttlMs === 0 ? 0 : draft.nowMs + ttlMs
-  const plain = withoutExpiry(entry)
+  const plain = withoutExpiry(
+    entry.kind === 'directory' ? entry : { ...entry, version: draft.version },
+  )
   draft.changeEntry(directoryId, name, ttlMs === 0 ? plain : { ...plain, expiresAtMs })
   return expiresAtMs
 }

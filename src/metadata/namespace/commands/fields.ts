@@ -7,7 +7,7 @@ import {
   unreadable,
 } from '../../machine/packed.js'
 import { NAMES_MAX } from '../limits.js'
-import type { EntryChange, Place } from '../types.js'
+import type { EntryChange, Expected, Place } from '../types.js'
 
 export function writePlace(into: PackedWriter, { directoryId, names }: Place): void {
   into.u64(directoryId)
@@ -16,6 +16,15 @@ export function writePlace(into: PackedWriter, { directoryId, names }: Place): v
 
 export function readPlace(from: PackedReader, namesMax = NAMES_MAX): Place {
   return { directoryId: from.u64(), names: from.texts(namesMax) }
+}
+
+export function writeExpected(into: PackedWriter, expected: Expected): void {
+  into.u8(flags(expected !== undefined))
+  if (expected !== undefined) into.u64(expected)
+}
+
+export function readExpected(from: PackedReader): { expected?: number } {
+  return flagsOf(from, 1) === 1 ? { expected: from.u64() } : {}
 }
 
 /** Encodes the result of a command that changes one entry. */

@@ -78,7 +78,14 @@ export const firstMarker = namespaceCommand<FirstMarkerCommand, { newest: number
     const { version, nowNs, nowMs } = draft
     const attributes = { mode: 0, uid: 0, gid: 0, mtimeNs: nowNs }
     draft.addPastVersion({
-      entry: { kind: 'symlink', target: '', attributes, ctimeNs: nowNs, version },
+      entry: {
+        kind: 'symlink',
+        ...draft.identityFor('symlink'),
+        target: '',
+        attributes,
+        ctimeNs: nowNs,
+        version,
+      },
       directoryId,
       name,
       path: pathOf(draft, place),

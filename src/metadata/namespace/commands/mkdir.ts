@@ -14,6 +14,7 @@ import {
   makeDirectory,
   pathOf,
   spotAt,
+  versionOf,
 } from './walk.js'
 
 export interface MkdirCommand {
@@ -47,7 +48,7 @@ export const mkdir = namespaceCommand<MkdirCommand, EntryChange>({
       ? makeDirectories(draft, place, attributes)
       : make(draft, { place, attributes })
     makeExplicit(draft, directoryId)
-    const version = draft.directory(directoryId)?.version ?? 0
+    const version = versionOf(draft, { kind: 'directory', directoryId })
     const replaced = draft.totals().directories === before
     return { version, directoryId, replaced }
   },

@@ -8,6 +8,7 @@ import { hasObjectLock, isLockedBucket, isLockedEntry, lockedBucket } from '../o
 import {
   type Author,
   type DirectoryId,
+  type EntryIdentity,
   type FileEntry,
   type NamespaceEntry,
   type Origin,
@@ -15,6 +16,7 @@ import {
   ROOT_DIRECTORY,
 } from '../types.js'
 import type { NamespaceDraft } from './draft.js'
+import { idOf } from './records.js'
 import { pathOf, type Spot } from './walk.js'
 
 /** @throws INVALID_ARGUMENT */
@@ -115,6 +117,8 @@ function addPast(
   const entry = spot.entry!
   if (entry.kind === 'directory') draft.setAside(entry.directoryId)
   const path = pathOf(draft, { directoryId, names: [name] })
+  const heir = draft.entry(directoryId, name)
+  const heirId = isReplaced && heir !== undefined ? idOf(heir) : idOf(entry)
   draft.addPastVersion({
     entry: withoutExpiry(entry.kind === 'file' ? draft.referAsPast(entry) : entry),
     directoryId,
@@ -122,6 +126,7 @@ function addPast(
     // A longer path is not needed to restore the entry while its directory exists.
     path: Buffer.byteLength(path) > TARGET_BYTES_MAX ? '' : path,
     isReplaced,
+    ...(heirId !== idOf(entry) && { heirId }),
     isUndone,
     change,
     untilIndex: draft.version,
@@ -181,6 +186,13 @@ export function checkMoveTo(draft: NamespaceDraft, { directoryId, name }: Spot):
   throw new DpsError('PERMISSION_DENIED', `${path} is in a bucket with object lock`, {
     hint: 'copy the file there instead',
   })
+}
+
+export function withIdentity<E extends EntryIdentity>(
+  { hasMoved: _, ...entry }: E,
+  identity: EntryIdentity,
+): E {
+  return { ...entry, ...identity } as E
 }
 
 export function withoutExpiry({ expiresAtMs: _, ...entry }: NamespaceEntry): NamespaceEntry {

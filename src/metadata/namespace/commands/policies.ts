@@ -3,10 +3,10 @@ import { DpsError } from '../../../base/index.js'
 import { FILE_EXTENTS_MAX } from '../../contents/limits.js'
 import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
 import { PRUNE_NAMES_MAX } from '../limits.js'
-import type { DirectoryId, Place } from '../types.js'
+import type { DirectoryId, Expected, Place } from '../types.js'
 import { namespaceCommand } from './define.js'
-import { readPlace, writePlace } from './fields.js'
-import { checkNames, directoryAt, notFound, pathOf, spotAt } from './walk.js'
+import { readExpected, readPlace, writeExpected, writePlace } from './fields.js'
+import { checkExpected, checkNames, directoryAt, notFound, pathOf, spotAt } from './walk.js'
 
 /**
  * Sets the policy of a file or folder. With `default` it has the policy of the folder above it. Files below a folder
@@ -16,31 +16,36 @@ export interface ApplyPolicyCommand {
   type: 'applyPolicy'
   place: Place
   policy: string
+  expected?: Expected
 }
 
 export const applyPolicy = namespaceCommand<ApplyPolicyCommand, Record<never, never>>({
   type: 'applyPolicy',
-  encode: ({ place, policy }) =>
+  encode: ({ place, policy, expected }) =>
     packedBriefly((into) => {
       writePlace(into, place)
       into.text(policy)
+      writeExpected(into, expected)
     }),
   decode: (bytes) =>
     readMessage('apply policy', bytes, (from) => {
       const place = readPlace(from)
-      return { type: 'applyPolicy', place, policy: from.text() }
+      return { type: 'applyPolicy', place, policy: from.text(), ...readExpected(from) }
     }),
   encodeResult: () => new Uint8Array(0),
   decodeResult: () => ({}),
-  apply: (draft, { place, policy }) => {
+  apply: (draft, { place, policy, expected }) => {
     checkNames(draft, place)
     draft.policies.check(policy)
     if (place.names.length === 0) {
-      draft.policies.set(directoryAt(draft, place), policy)
+      const directoryId = directoryAt(draft, place)
+      checkExpected(draft, place, { kind: 'directory', directoryId }, expected)
+      draft.policies.set(directoryId, policy)
       return {}
     }
     const { directoryId, name, entry } = spotAt(draft, place)
     if (entry === undefined) throw notFound(draft, place)
+    checkExpected(draft, place, entry, expected)
     if (entry.kind === 'symlink') {
       throw new DpsError('FAILED_PRECONDITION', `${pathOf(draft, place)} is a symlink`)
     }

@@ -1,5 +1,6 @@
 /** The message of `put`, and its result. docs/formats.md describes the layouts. */
 import { assert, DpsError, isErrorCode } from '../../../base/index.js'
+import { DIGEST_BYTES } from '../../../content/index.js'
 import { extentCount, type PlacedHolder } from '../../contents/index.js'
 import { FILE_EXTENTS_MAX, FILE_ID_BYTES_MAX, HOLDERS_MAX } from '../../contents/limits.js'
 import type { CommandHandler } from '../../machine/command.js'
@@ -136,12 +137,14 @@ function writeItem(into: PackedWriter, item: PutItem): void {
   into.u8(CONTENT_KINDS.indexOf(content.kind))
   const given = [expected !== undefined, restores, extents !== undefined, ttlMs !== undefined]
   const details = content.kind === 'file' ? content.details : undefined
-  into.u8(flags(parents, ...given, details !== undefined, item.hasImplicitParents === true))
+  const sha256 = content.kind === 'file' ? content.sha256 : undefined
+  into.u8(flags(parents, ...given, !!details, item.hasImplicitParents === true, !!sha256))
   writePlace(into, place)
   writeAttributes(into, attributes)
   if (expected !== undefined) into.u64(expected)
   if (ttlMs !== undefined) into.u64(ttlMs)
   if (details !== undefined) writeDetails(into, details)
+  if (sha256 !== undefined) into.bytes(sha256)
   if (content.kind === 'file') {
     into.u64(content.sizeBytes)
     into.text(content.policy)
@@ -155,7 +158,7 @@ function writeItem(into: PackedWriter, item: PutItem): void {
 }
 
 /** The size of an item without its names and target, rounded up. */
-const ITEM_BYTES = 128
+const ITEM_BYTES = 160
 /** More than an extent takes in the command, so that one command doesn't create too many of them. */
 const ITEM_EXTENT_BYTES = 32
 
@@ -172,19 +175,21 @@ export function putItemBytesMax({ place, content }: PutItem): number {
 function readItem(from: PackedReader): PutItem {
   const number = from.u8()
   const kind = CONTENT_KINDS[number]
-  const bits = flagsOf(from, 7)
+  const bits = flagsOf(from, 8)
   const place = readPlace(from)
   const attributes = readAttributes(from)
   const expected = bits & 2 ? { expected: from.u64() } : {}
   const ttl = bits & 16 ? { ttlMs: from.u64() } : {}
   const details = bits & 32 ? { details: readDetails(from) } : {}
+  const sha256 = bits & 128 ? { sha256: from.bytes(DIGEST_BYTES) } : {}
   const implicit = bits & 64 ? { hasImplicitParents: true } : {}
   const parents = (bits & 1) !== 0
-  const isAllowed = !(bits & 4 && kind !== 'directory') && !(bits & (8 | 32) && kind !== 'file')
+  const isAllowed =
+    !(bits & 4 && kind !== 'directory') && !(bits & (8 | 32 | 128) && kind !== 'file')
   if (kind === undefined || !isAllowed) {
     throw unreadable(`no item of kind ${number} with flags ${bits}`)
   }
-  const content = { ...readContent(from, kind, bits), ...details }
+  const content = { ...readContent(from, kind, bits), ...details, ...sha256 }
   return { place, content, attributes, ...expected, parents, ...ttl, ...implicit }
 }
 

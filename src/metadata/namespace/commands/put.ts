@@ -98,7 +98,7 @@ function putItem(
   if (content.kind === 'directory' && place.names.length === 0) {
     const directoryId = directoryAt(draft, place)
     if (content.restore) restore(draft, directoryId, attributes)
-    const version = draft.directory(directoryId)?.version ?? 0
+    const version = versionOf(draft, { kind: 'directory', directoryId })
     return { version, directoryId, replaced: true }
   }
   if (parents) {
@@ -121,7 +121,8 @@ function putItem(
   }
   if (entry?.kind === 'directory') throw isDirectory(draft, place)
   if (entry?.attributes.user) attributes = { ...attributes, user: entry.attributes.user }
-  const common = { attributes, ctimeNs: draft.nowNs, version: draft.version }
+  const identity = draft.identityFor(content.kind, entry)
+  const common = { ...identity, attributes, ctimeNs: draft.nowNs, version: draft.version }
   if (content.kind === 'file') {
     const { fileId, sizeBytes, policy, details, parts, isKnown } = content
     if (target === undefined) {
@@ -141,6 +142,7 @@ function putItem(
       policy: inherited,
       ...(isInherited && { isInherited }),
       ...(details && { details }),
+      ...(content.sha256 && { sha256: content.sha256 }),
     }
     // With other details it is another version, even if the bytes are the same.
     const isSame =

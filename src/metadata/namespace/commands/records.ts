@@ -1,12 +1,14 @@
 /** Reads the records of the namespace from the state. Pure. */
 
 import type { Getter } from '../../machine/view.js'
-import { DIRECTORIES, ENTRIES, TOTALS, UPLOADS } from '../codec.js'
-import { directoryKey, entryKey, TOTALS_KEY, uploadKey } from '../keys.js'
+import { DIRECTORIES, ENTRIES, POSITIONS, TOTALS, UPLOADS } from '../codec.js'
+import { directoryKey, entryKey, positionKey, TOTALS_KEY, uploadKey } from '../keys.js'
 import {
   type DirectoryId,
   type DirectoryRecord,
+  type EntryName,
   type NamespaceEntry,
+  type NamespaceId,
   type NamespaceTotals,
   ROOT_DIRECTORY,
   type UploadRecord,
@@ -22,6 +24,7 @@ export interface NamespaceTree {
 }
 
 export const FRESH_TOTALS: NamespaceTotals = {
+  nextId: 1,
   nextNumber: 1,
   files: 0,
   directories: 0,
@@ -37,6 +40,7 @@ export const FRESH_ROOT: DirectoryRecord = {
   attributes: { mode: 0o755, uid: 0, gid: 0, mtimeNs: 0n },
   ctimeNs: 0n,
   version: 0,
+  treeVersion: 0,
 }
 
 export function readTotals(state: Getter): NamespaceTotals {
@@ -48,12 +52,38 @@ export function readDirectory(state: Getter, id: DirectoryId): DirectoryRecord |
   return found ?? (id === ROOT_DIRECTORY ? FRESH_ROOT : undefined)
 }
 
+/** The log index of the last change of any entry. */
+export function lastChangeOf(state: Getter): number {
+  return readDirectory(state, ROOT_DIRECTORY)!.treeVersion
+}
+
 export function readEntry(
   state: Getter,
   directory: DirectoryId,
   name: string,
 ): NamespaceEntry | undefined {
   return state.get(entryKey(directory, name))?.record(ENTRIES)
+}
+
+export function idOf(entry: NamespaceEntry): NamespaceId {
+  return entry.kind === 'directory' ? entry.directoryId : entry.id
+}
+
+/**
+ * Where a file or symlink is now, also in a removed folder. Undefined if it has ended.
+ *
+ * @param seenAt any position that it has had
+ */
+export function positionOf(
+  state: Getter,
+  id: NamespaceId,
+  seenAt: EntryName,
+): EntryName | undefined {
+  const moved = state.get(positionKey(id))?.record(POSITIONS)
+  if (moved !== undefined) return moved
+  const { directoryId, name } = seenAt
+  const entry = readEntry(state, directoryId, name)
+  return entry && idOf(entry) === id ? { directoryId, name } : undefined
 }
 
 export function readUpload(state: Getter, id: number): UploadRecord | undefined {

@@ -74,7 +74,7 @@ function applyRemove(
   const spot = spotAt(draft, place)
   const { directoryId, name, entry } = spot
   if (entry === undefined) throw notFound(draft, place)
-  checkExpected(draft, place, entry, expected)
+  checkExpected(draft, place, entry, expected, true)
   const folder = entry.kind === 'directory' ? draft.directory(entry.directoryId) : undefined
   if (folder !== undefined && folder.entries > 0 && !recursive) {
     const path = pathOf(draft, place)

@@ -3,12 +3,27 @@ import { assert, DpsError } from '../../../base/index.js'
 import { packedBriefly, readMessage } from '../../machine/packed.js'
 import { isBucketName } from '../bucket-names.js'
 import { isLockedBucket, isLockedEntry, lockedBucket, lockedObject } from '../object-lock.js'
-import type { Author, EntryChange, Expected, NamespaceEntry, Place } from '../types.js'
+import type {
+  Author,
+  EntryChange,
+  Expected,
+  FileEntry,
+  NamespaceEntry,
+  Place,
+  SymlinkEntry,
+} from '../types.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from './fields.js'
 import { makeExplicit } from './implicit-directories.js'
-import { checkAuthor, checkMoveTo, endEntry, holdFolder, owedUntilMs } from './past.js'
+import {
+  checkAuthor,
+  checkMoveTo,
+  endEntry,
+  holdFolder,
+  owedUntilMs,
+  withIdentity,
+} from './past.js'
 import {
   checkExpected,
   checkNames,
@@ -79,7 +94,7 @@ function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange
   const { names } = to
   if (target.directoryId === source.directoryId && target.name === source.name) {
     const version = versionOf(draft, source.entry)
-    return { ...idOf(source.entry), version, replaced: true, names }
+    return { ...directoryOf(source.entry), version, replaced: true, names }
   }
   for (const { entry, name } of [source, target]) {
     if (isLockedBucket(draft, entry)) throw lockedBucket(name)
@@ -102,7 +117,7 @@ function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange
   }
   const version = move(draft, source, target, by)
   const replaced = target.entry !== undefined
-  return { ...idOf(source.entry), version, replaced, names }
+  return { ...directoryOf(source.entry), version, replaced, names }
 }
 
 function targetOf(draft: NamespaceDraft, { to, into }: RenameCommand, name: string) {
@@ -146,7 +161,8 @@ function move(draft: NamespaceDraft, source: Spot, target: Spot, by: Author): nu
   // `undo` needs the directory to move the entry back.
   makeExplicit(draft, source.directoryId)
   draft.setEntry(source.directoryId, source.name, undefined)
-  const moved = entry.kind === 'directory' ? entry : { ...entry, version, ctimeNs: draft.nowNs }
+  const moved =
+    entry.kind === 'directory' ? entry : { ...entry, hasMoved: true, version, ctimeNs: draft.nowNs }
   draft.setEntry(target.directoryId, target.name, moved)
   if (entry.kind === 'directory') {
     const record = draft.directory(entry.directoryId)
@@ -166,13 +182,14 @@ function move(draft: NamespaceDraft, source: Spot, target: Spot, by: Author): nu
   return version
 }
 
-/** `undo` skips this past version, because it moves the file back. */
+/** The version is a copy with its own id, so that it stays in this folder's trash. `undo` skips it and moves the file back. */
 function leaveVersion(draft: NamespaceDraft, source: Spot, by: Author): void {
-  const entry = source.entry!
-  const copy = entry.kind === 'file' ? draft.referCopy(entry) : entry
+  const entry = source.entry as FileEntry | SymlinkEntry
+  const shared = entry.kind === 'file' ? draft.referCopy(entry) : entry
+  const copy = withIdentity(shared, draft.identityFor(entry.kind))
   endEntry(draft, { ...source, entry: copy }, { by, isReplaced: false, isUndone: true })
 }
 
-function idOf(entry: NamespaceEntry): { directoryId?: number } {
+function directoryOf(entry: NamespaceEntry): { directoryId?: number } {
   return entry.kind === 'directory' ? { directoryId: entry.directoryId } : {}
 }

@@ -23,7 +23,14 @@ import { isKeptVersion, versioningIn } from '../versioning.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { checkAuthor, checkMoveTo, endEntry, holdFolder, owedUntilMs } from './past.js'
+import {
+  checkAuthor,
+  checkMoveTo,
+  endEntry,
+  holdFolder,
+  owedUntilMs,
+  withIdentity,
+} from './past.js'
 import { applyItems, PUT_CODEC } from './put-codec.js'
 import {
   checkExpected,
@@ -133,7 +140,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   // In a folder with a shorter window, the restored entry can't take the place of the past version.
   if (owedMs === 0 || past.entry.kind === 'directory') draft.takePastVersion(item.past)
   else if (past.entry.kind === 'file') draft.referAsPast(draft.referCopy(past.entry))
-  draft.setEntry(spot.directoryId, spot.name, entryOf(draft, past.entry, by))
+  draft.setEntry(spot.directoryId, spot.name, entryOf(draft, past, spot.entry, by))
   if (past.entry.kind === 'directory') {
     draft.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
     holdFolder(draft, past.entry.directoryId, owedMs)
@@ -153,10 +160,20 @@ function placeOf(draft: NamespaceDraft, { directoryId, name, path }: PastVersion
 
 /**
  * Returns the restored entry. It keeps the index and time of its put, so that `undo --since` finds it again.
+ * It gets its id back, unless its file still exists.
  */
-function entryOf(draft: NamespaceDraft, entry: NamespaceEntry, by: Author): NamespaceEntry {
+function entryOf(
+  draft: NamespaceDraft,
+  past: PastVersion,
+  replaced: NamespaceEntry | undefined,
+  by: Author,
+): NamespaceEntry {
+  const { entry } = past
   if (entry.kind === 'directory') return entry
-  const now = { ...entry, ctimeNs: draft.nowNs, version: draft.version }
+  const identity = draft.isInUse(entry.id, past)
+    ? draft.identityFor(entry.kind, replaced)
+    : { id: entry.id, hasMoved: true }
+  const now = { ...withIdentity(entry, identity), ctimeNs: draft.nowNs, version: draft.version }
   if (now.kind !== 'file' || now.origin === undefined || by === undefined) return now
   return { ...now, origin: { ...now.origin, by } }
 }

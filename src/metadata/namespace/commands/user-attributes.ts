@@ -4,10 +4,18 @@ import { packedBriefly, readMessage } from '../../machine/packed.js'
 import { S3_LOCK_ATTRIBUTE, S3_VERSIONS_ATTRIBUTE } from '../bucket-names.js'
 import { ATTRIBUTE_NAME_BYTES_MAX, USER_ATTRIBUTES_BYTES_MAX } from '../limits.js'
 import { lockedObject } from '../object-lock.js'
-import type { Attributes, EntryChange, Place, UserAttributes } from '../types.js'
+import type { Attributes, EntryChange, Expected, Place, UserAttributes } from '../types.js'
 import { namespaceCommand } from './define.js'
-import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { checkAttached, checkNames, notFound, pathOf, spotAt } from './walk.js'
+import {
+  ENTRY_CHANGE,
+  flags,
+  flagsOf,
+  readExpected,
+  readPlace,
+  writeExpected,
+  writePlace,
+} from './fields.js'
+import { checkAttached, checkExpected, checkNames, notFound, pathOf, spotAt } from './walk.js'
 
 export interface SetUserAttributeCommand {
   type: 'setUserAttribute'
@@ -17,14 +25,16 @@ export interface SetUserAttributeCommand {
   value?: Uint8Array
   /** True: the attribute must exist. False: it must not. Undefined: both are allowed. */
   exists?: boolean
+  expected?: Expected
 }
 
 export const setUserAttribute = namespaceCommand<SetUserAttributeCommand, EntryChange>({
   type: 'setUserAttribute',
-  encode: ({ place, name, value, exists }) =>
+  encode: ({ place, name, value, exists, expected }) =>
     packedBriefly((into) => {
       into.u8(flags(value !== undefined, exists !== undefined, exists === true))
       writePlace(into, place)
+      writeExpected(into, expected)
       into.text(name)
       if (value === undefined) return
       into.length(value.byteLength)
@@ -34,10 +44,11 @@ export const setUserAttribute = namespaceCommand<SetUserAttributeCommand, EntryC
     readMessage('set user attribute', bytes, (from) => {
       const bits = flagsOf(from, 3)
       const place = readPlace(from)
+      const expected = readExpected(from)
       const name = from.text()
       const value = bits & 1 ? { value: from.bytes(from.length(USER_ATTRIBUTES_BYTES_MAX)) } : {}
       const exists = bits & 2 ? { exists: (bits & 4) !== 0 } : {}
-      return { type: 'setUserAttribute', place, name, ...value, ...exists }
+      return { type: 'setUserAttribute', place, name, ...value, ...exists, ...expected }
     }),
   ...ENTRY_CHANGE,
   apply: (draft, command) => {
@@ -46,6 +57,8 @@ export const setUserAttribute = namespaceCommand<SetUserAttributeCommand, EntryC
     checkAttached(draft, place.directoryId)
     const spot = place.names.length === 0 ? undefined : spotAt(draft, place)
     if (spot !== undefined && spot.entry === undefined) throw notFound(draft, place)
+    const self = { kind: 'directory' as const, directoryId: place.directoryId }
+    checkExpected(draft, place, spot?.entry ?? self, command.expected)
     const change = { ctimeNs: draft.nowNs, version: draft.version }
     const changed = (before: Attributes) => withUserAttribute(before, command, pathOf(draft, place))
     if (spot?.entry !== undefined && spot.entry.kind !== 'directory') {

@@ -198,19 +198,27 @@ export function isWithin(tree: NamespaceTree, id: DirectoryId, ancestor: Directo
 export function versionOf(tree: NamespaceTree, entry: NamespaceEntry | undefined): number {
   if (entry === undefined) return 0
   if (entry.kind !== 'directory') return entry.version
-  return tree.directory(entry.directoryId)?.version ?? 0
+  const { version = 0, treeVersion = 0 } = tree.directory(entry.directoryId) ?? {}
+  // A command raises `treeVersion` only at its end.
+  return Math.max(version, treeVersion)
 }
 
-/** @throws ABORTED if the entry has another version, ALREADY_EXISTS if there should be none */
+/**
+ * @param isWhole true if changes below a directory count too
+ * @throws ABORTED if the entry has another version, ALREADY_EXISTS if there should be none
+ */
 export function checkExpected(
   tree: NamespaceTree,
   place: Place,
   entry: NamespaceEntry | undefined,
   expected: Expected,
+  isWhole = false,
 ): void {
   if (expected === undefined) return
   const version = versionOf(tree, entry)
   if (version === expected) return
+  const folder = entry?.kind === 'directory' && !isWhole && tree.directory(entry.directoryId)
+  if (folder && expected > 0 && expected >= folder.version && expected < version) return
   const path = pathOf(tree, place)
   if (expected === 0) throw new DpsError('ALREADY_EXISTS', `${path} exists`)
   const now = version === 0 ? 'it is gone' : `it is at version ${version}`

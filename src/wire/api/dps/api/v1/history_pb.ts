@@ -206,7 +206,7 @@ export const DiffBlocksRequestSchema: GenMessage<DiffBlocksRequest> = /*@__PURE_
  */
 export type DiffBlocksResponse = Message<"dps.api.v1.DiffBlocksResponse"> & {
   /**
-   * A moved folder is one change. A moved file is listed as removed and added.
+   * A moved folder is one change. A moved file with another content is listed as moved, and then as changed.
    *
    * @generated from field: repeated dps.api.v1.EntryChange changes = 1;
    */
@@ -323,7 +323,7 @@ export const SealResponseSchema: GenMessage<SealResponse> = /*@__PURE__*/
  */
 export type FindInHistoryRequest = Message<"dps.api.v1.FindInHistoryRequest"> & {
   /**
-   * Either a path, for all contents that it had, or a CID.
+   * Either a path, for all contents that it had and that its file had under other paths, or a CID.
    *
    * @generated from field: string path = 1;
    */
