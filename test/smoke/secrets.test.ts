@@ -39,6 +39,7 @@ test('no output contains a secret', async () => {
 
   const commands = [
     'diag',
+    'diag workers',
     'status',
     'audit',
     'config show',

@@ -1,4 +1,5 @@
 /** The page with the background workers of this node. Only for admins. */
+import { useState } from 'react'
 import { listWorkers, type Worker } from '../api/monitor'
 import { titleOf } from '../state/cluster'
 import { useAnswer } from '../state/use-answer'
@@ -9,6 +10,8 @@ const READ_EVERY_MS = 2_000
 
 export function Workers({ watched: { cluster, nodes } }: PageProps) {
   const { value: workers, error } = useAnswer(listWorkers, 'workers', READ_EVERY_MS)
+  const [errorsOnly, setErrorsOnly] = useState(false)
+  const shown = failingFirst(workers ?? []).filter(({ lastError }) => !errorsOnly || lastError)
   const own = nodes.find(({ peerId }) => peerId === cluster.peerId)
   return (
     <>
@@ -22,8 +25,21 @@ export function Workers({ watched: { cluster, nodes } }: PageProps) {
           What {own ? titleOf(own) : 'this node'} does in the background. A worker repeats a step
           that has failed. Other nodes have workers of their own.
         </p>
+        <div className="fields">
+          <label>
+            <span className="caption">Show</span>
+            <select
+              value={errorsOnly ? 'errors' : 'all'}
+              onChange={({ target }) => setErrorsOnly(target.value === 'errors')}
+            >
+              <option value="all">all workers</option>
+              <option value="errors">workers that have had an error</option>
+            </select>
+          </label>
+        </div>
         {error && <p className="warn">{error}</p>}
-        {workers && (
+        {workers && shown.length === 0 && <p>No worker has had an error since the node started.</p>}
+        {shown.length > 0 && (
           <table className="plain">
             <thead>
               <tr>
@@ -34,7 +50,7 @@ export function Workers({ watched: { cluster, nodes } }: PageProps) {
               </tr>
             </thead>
             <tbody>
-              {failingFirst(workers).map((worker) => (
+              {shown.map((worker) => (
                 <Row key={worker.name} worker={worker} />
               ))}
             </tbody>
