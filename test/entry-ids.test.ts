@@ -195,3 +195,29 @@ test('every write is refused if the entry has another version than it expects', 
   for (const each of [handle, late.handle]) await edit.closeFile({ handle: each })
   expect(await ok('cat /f')).toBe('bwo')
 })
+
+test('a reader that has seen the last change continues after a restart, without a reset', async () => {
+  const { node, client, dataDir } = await startPeer('ids')
+  const { version: index } = await client.namespace.mkdir({ path: '/seen' })
+  const { clusterId } = await client.cluster.clusterStatus({})
+  await client.versions.setUndoWindow({ windowMs: 1000 })
+  await node.stop()
+  const { namespace } = (await startPeer('ids', {}, dataDir)).client
+  await namespace.mkdir({ path: '/new' })
+  const pages = namespace.followChanges({ since: { clusterId, index } })[Symbol.asyncIterator]()
+  expect((await pages.next()).value).toMatchObject({ isReset: false, changes: [{ path: '/new' }] })
+  await pages.return?.(undefined)
+})
+
+test('an object that comes back from the history has its metadata and hash', async () => {
+  const { ok, stat, client } = await start()
+  const s3 = new S3Client(await client.s3.createKey({}))
+  await ok('mkdir /bucket')
+  await s3.send('PUT', '/bucket/a', { body: 'text', headers: { 'x-amz-meta-kind': 'letter' } })
+  const { sha256 } = await stat('/bucket/a')
+  const { height } = (await client.history.seal({})).block!
+  await ok('rm /bucket/a')
+  await client.history.restoreHistory({ height, path: '/bucket' })
+  expect((await s3.send('HEAD', '/bucket/a')).headers.get('x-amz-meta-kind')).toBe('letter')
+  expect(await stat('/bucket/a')).toMatchObject({ sha256 })
+})

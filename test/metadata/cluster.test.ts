@@ -52,12 +52,10 @@ test('cluster: a member that has received the whole state has the same versions,
   const move = { from: place('/made'), to: place('/moved'), into: false, by: 'nodeA' }
   await a.authority.execute({ type: 'rename', ...move })
   const before = statEntry(await a.authority.read(), place('/'))
+  await stopWithCutLog(nodes, a)
   const b = await nodes.start('nodeB')
-  await nodes.join(b, a)
-  await nodes.stop(b.peerId)
-  // The state is set aside, and the start of the log is gone.
-  writeFileSync(join(b.root, 'raft', 'state-damaged'), '')
-  const { authority } = await nodes.start(b.peerId, b.root)
+  await nodes.join(b, await nodes.start(a.peerId, a.root))
+  const { authority } = b
   expect(statEntry(await authority.read(), place('/'))).toEqual(before)
   const undone = await collect(new PastVersions({ authority, peerId: 'nodeA' }).undo())
   expect(undone.flat()).toMatchObject([{ path: '/made', movedTo: '/moved' }])

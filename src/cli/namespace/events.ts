@@ -14,7 +14,9 @@ export const events: CliCommand = async (session, _args, options) => {
     const at = `${position?.clusterId}:${position?.index}`
     if (session.json && isReset) session.value({ event: 'reset', position: at })
     else if (isReset && options.since !== undefined) {
-      session.note('warning: changes are missing here: too many happened since that position')
+      session.note(
+        'warning: changes are missing here: this node no longer has all changes since that position',
+      )
     }
     const last = changes.at(-1)
     for (const change of changes) {

@@ -55,12 +55,7 @@ export async function restorePath(
         if (restored.failures.length < FAILURES_MAX) restored.failures.push(change.message)
         continue
       }
-      const { place, content } = items[n]!
-      const { kind } = content
-      if (kind === 'file' && content.details !== undefined) {
-        const { details } = content
-        await authority.execute({ type: 'describeObject', place, details }, options)
-      }
+      const { kind } = items[n]!.content
       restored[kind === 'file' ? 'files' : kind === 'directory' ? 'folders' : 'links']++
     }
   })

@@ -61,7 +61,7 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
     checkTarget(content.target)
     draft.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
   } else {
-    const { fileId, sizeBytes, policy, sha256 } = content
+    const { fileId, sizeBytes, policy, sha256, details } = content
     if (!draft.hasContent(fileId)) {
       throw new DpsError('NOT_FOUND', `the cluster no longer keeps ${pathOf(draft, place)}`)
     }
@@ -70,6 +70,7 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
     draft.setEntry(directoryId, name, {
       ...file,
       ...(sha256 && { sha256 }),
+      ...(details && { details }),
       origin: originOf(draft, by),
     })
   }
