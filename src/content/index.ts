@@ -52,11 +52,12 @@ export { encodeParity, rebuildShards } from './erasure/coder.js'
 export { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './erasure/matrix.js'
 export {
   buildSlice,
-  encodeSlices,
   manifestsIn,
   type NewBlock,
   readSliceHead,
   rebuildChunk,
+  type SliceBlocks,
+  SliceEncoder,
   type SliceHead,
 } from './erasure/slices.js'
 export {
@@ -94,8 +95,16 @@ export {
   nameOfBytes,
   readableName,
 } from './names.js'
-export { buildPatch, type PatchBlocks, readPatch } from './patch.js'
 export * from './record.js'
+export {
+  buildSegment,
+  encodeSegmentMap,
+  FileDifference,
+  readSegmentIndex,
+  type SegmentIndex,
+  SegmentRanges,
+  type SegmentSource,
+} from './segments.js'
 export { SlabPool } from './slabs.js'
 export { eachOnce, treeBlocks } from './tree.js'
 export {

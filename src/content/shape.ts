@@ -101,8 +101,8 @@ const COMPOSED_LEVEL_MAX = 4
  * Chunks of a composed file are at least this long on average, apart from a few. Otherwise a short
  * manifest could describe more chunks than anybody can read.
  */
-const COMPOSED_AVERAGE_BYTES_MIN = 2 * 1024
-const COMPOSED_SHORT_CHUNKS_MAX = 3
+export const COMPOSED_AVERAGE_BYTES_MIN = 2 * 1024
+export const COMPOSED_SHORT_CHUNKS_MAX = 3
 
 /** @throws INVALID_ARGUMENT unless the node can be a part of a composed file */
 export function checkComposed(node: ComposedNode): void {

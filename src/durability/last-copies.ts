@@ -22,7 +22,7 @@ import {
   type ExtentNumber,
   type FileId,
   isSlice,
-  patchedFiles,
+  segmentedFiles,
   unreadableExtents,
   type View,
 } from '../metadata/index.js'
@@ -90,7 +90,7 @@ export class LastCopies implements Part {
       if (extents.length === 0) return
       for await (const page of contentsOfExtents(view, extents, options))
         yield* page.map(cidOfBytes)
-      for await (const { fileId } of patchedFiles(view, options)) {
+      for await (const { fileId } of segmentedFiles(view, options)) {
         if (copiesCount(view, fileId, counts) === 0) yield cidOfBytes(fileId)
       }
     }
@@ -98,7 +98,7 @@ export class LastCopies implements Part {
   }
 
   async #look(options: AbortOptions): Promise<number> {
-    const { authority, protecting } = this.#components
+    const { authority } = this.#components
     const members = this.#components.members()
     const peerIds = [...members.keys()].sort().join()
     if (peerIds === this.#looked || !members.has(this.#peerId)) return LOOK_MS
@@ -108,28 +108,32 @@ export class LastCopies implements Part {
       // The read may have waited long for a quorum. If a holder has joined meanwhile, the next look decides.
       const now = this.#components.members()
       if (record.holders.some(({ peerId }) => now.has(peerId) && !members.has(peerId))) continue
-      const files = await filesOf(view, extent, options)
-      const complete: FileId[] = []
-      for (const fileId of files) {
-        if (await this.#components.isComplete(fileId, options)) complete.push(fileId)
-      }
-      // The holder of an erasure coded extent needs all of its files. The collector spares the others.
-      if (complete.length === 0 || (record.coding && complete.length < files.length)) continue
-      const whole = { extent, version: record.version, holders: [this.#peerId] }
-      await protecting(async () => {
-        // A collection that began before the holders left may have freed chunks since.
-        for (const fileId of complete) {
-          if (await this.#components.isComplete(fileId, options)) continue
-          throw new DpsError('ABORTED', 'chunks of a last copy were freed meanwhile')
-        }
-        if (record.coding)
-          await authority.execute({ type: 'unsliceExtents', extents: [whole] }, options)
-        else await this.#claim(complete, options)
-      }, options)
-      this.#log.info({ extent, files: complete.length }, 'this node had the last copies of files')
+      await this.#rescue(await filesOf(view, extent, options), options)
+    }
+    // A reader has the blocks of a segmented file, but not those of its segments.
+    for await (const { fileId } of segmentedFiles(view, options)) {
+      const now = this.#components.members()
+      if (copiesCount(view, fileId, (peerId) => now.has(peerId)) === 0)
+        await this.#rescue([fileId], options)
     }
     this.#looked = peerIds
     return LOOK_MS
+  }
+
+  async #rescue(fileIds: readonly FileId[], options: AbortOptions): Promise<void> {
+    const { isComplete, protecting } = this.#components
+    const complete: FileId[] = []
+    for (const fileId of fileIds) if (await isComplete(fileId, options)) complete.push(fileId)
+    if (complete.length === 0) return
+    await protecting(async () => {
+      // A collection that began before the holders left may have freed chunks since.
+      for (const fileId of complete) {
+        if (await isComplete(fileId, options)) continue
+        throw new DpsError('ABORTED', 'chunks of a last copy were freed meanwhile')
+      }
+      await this.#claim(complete, options)
+    }, options)
+    this.#log.info({ files: complete.length }, 'this node had the last copies of files')
   }
 
   async #claim(fileIds: readonly FileId[], options: AbortOptions): Promise<void> {

@@ -12,7 +12,16 @@ import {
   type Timers,
 } from '../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../content/index.js'
-import { type AuthorityClient, contentOf, isPurgeKey, purgeOf, purges } from '../metadata/index.js'
+import {
+  type AuthorityClient,
+  contentOf,
+  contentOfKey,
+  type Getter,
+  isPurgeKey,
+  type KeyText,
+  purgeOf,
+  purges,
+} from '../metadata/index.js'
 import type { Table } from '../network/index.js'
 import type { Log } from '../observability/index.js'
 import type { ChunkStore } from '../store/index.js'
@@ -41,7 +50,7 @@ export class PurgedContents implements Part {
   readonly #components: PurgedContentsComponents
   readonly #worker: PacedWorker
   #unfollow = () => {}
-  /** Counts the calls of `collectAgain`. */
+  /** Counts the purged contents that were released. */
   readonly #requests = { made: 0, done: 0 }
 
   constructor(components: PurgedContentsComponents) {
@@ -54,8 +63,11 @@ export class PurgedContents implements Part {
   }
 
   async start(): Promise<void> {
-    this.#unfollow = this.#components.authority.onApplied((keys) => {
-      if (keys === 'all' || keys.some(isPurgeKey)) this.#worker.wake()
+    this.#unfollow = this.#components.authority.onApplied((keys, state) => {
+      // A segment or a slice with purged bytes is released later, when it has been rewritten.
+      const isReleased = keys !== 'all' && keys.some((key) => isPurgedAndGone(state, key))
+      if (isReleased) this.#requests.made++
+      if (isReleased || keys === 'all' || keys.some(isPurgeKey)) this.#worker.wake()
     })
     this.#worker.start()
   }
@@ -63,12 +75,6 @@ export class PurgedContents implements Part {
   async stop(): Promise<void> {
     this.#unfollow()
     await this.#worker.stop()
-  }
-
-  /** Runs another collection. Call it when a slice with purged bytes was released. */
-  collectAgain(): void {
-    this.#requests.made++
-    this.#worker.wake()
   }
 
   /** @throws NOT_FOUND if the content was purged, and isn't stored here for another reason */
@@ -120,4 +126,11 @@ export class PurgedContents implements Part {
     const gone = (await purges(view)).filter(({ fileId }) => contentOf(view, fileId) === undefined)
     return gone.map(({ fileId }) => cidOfBytes(fileId))
   }
+}
+
+function isPurgedAndGone(state: Getter, key: KeyText): boolean {
+  const fileId = contentOfKey(key)
+  return (
+    fileId !== undefined && state.get(key) === undefined && purgeOf(state, fileId) !== undefined
+  )
 }

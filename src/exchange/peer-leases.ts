@@ -19,6 +19,8 @@ export interface PeerLeasesComponents {
    * committed are kept without their leases.
    */
   ended(uploads: readonly string[], options: AbortOptions): Promise<readonly string[]>
+  /** Members may fill the disk with one upload: they commit a large file in parts. @default no peer is one */
+  isMember?(peer: string): boolean
   /** The clock that `references` uses. */
   clock?: Clock
 }
@@ -120,7 +122,7 @@ export class PeerLeases {
   }
 
   /**
-   * The limit in bytes depends on the disk: the open uploads of one peer may take at most as much
+   * The limit in bytes depends on the disk: the open uploads of a peer outside of the cluster may take at most as much
    * space as they leave free.
    */
   async #refusal(
@@ -135,6 +137,7 @@ export class PeerLeases {
       const what = `peer ${peer} has ${uploads.size} unfinished uploads on this node`
       return new DpsError('RESOURCE_EXHAUSTED', what, { hint: 'try again when some have ended' })
     }
+    if (this.#components.isMember?.(peer)) return undefined
     let bytes = sizeBytes
     for (const each of uploads.values()) bytes += each.bytes
     if (bytes <= freeBytes) return undefined

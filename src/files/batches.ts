@@ -1,6 +1,9 @@
 /** Groups the items of a stream, so that they are looked up or stored together. */
 
-export async function* batches<T>(items: AsyncIterable<T>, max: number): AsyncGenerator<T[]> {
+export async function* batches<T>(
+  items: AsyncIterable<T> | Iterable<T>,
+  max: number,
+): AsyncGenerator<T[]> {
   let batch: T[] = []
   for await (const item of items) {
     batch.push(item)
@@ -13,7 +16,7 @@ export async function* batches<T>(items: AsyncIterable<T>, max: number): AsyncGe
 
 /** Groups consecutive chunks that fit into `bytesMax` together. */
 export async function* runs<T extends { sizeBytes: number }>(
-  refs: AsyncIterable<T>,
+  refs: AsyncIterable<T> | Iterable<T>,
   bytesMax: number,
 ): AsyncGenerator<T[]> {
   let run: T[] = []

@@ -5,22 +5,27 @@
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import { cidOfBytes, formatCid } from '../content/index.js'
-import { type Authority, clusterPinOf, clusterPins, contentOf } from '../metadata/index.js'
-import type { ChunkStore, References } from '../store/index.js'
-import { Copies, type CopiesComponents } from './namespace/copies.js'
+import {
+  type Authority,
+  clusterPinOf,
+  clusterPins,
+  copiesCount,
+  type View,
+} from '../metadata/index.js'
+import type { References } from '../store/index.js'
 import { checkCopies, copiesOfPut, policyOf, type WantedCopies } from './namespace/policies.js'
-import { sendStored } from './namespace/stored-copies.js'
-import { leaseNameOf, Upload, type UploadComponents } from './namespace/upload.js'
 import type { PlacementSync } from './placement-sync.js'
 import type { FilesService } from './service.js'
 import type { FetchEvent, FetchSummary, Notice, PinInfo } from './types.js'
+import type { Writes } from './write/write.js'
 
-export interface ClusterPinsComponents extends CopiesComponents, UploadComponents {
-  authority: UploadComponents['authority'] & Pick<Authority, 'read'>
+export interface ClusterPinsComponents {
+  writes: Pick<Writes, 'begin' | 'nodes'>
+  authority: Pick<Authority, 'read' | 'execute'>
   files: Pick<FilesService, 'pinAdd' | 'pinRemove'>
-  placementSync: UploadComponents['placementSync'] & Pick<PlacementSync, 'place'>
-  references: UploadComponents['references'] & Pick<References, 'pinOf'>
-  store: Pick<ChunkStore, 'get'>
+  placementSync: Pick<PlacementSync, 'settled'>
+  references: Pick<References, 'pinOf'>
+  peerId: string
 }
 
 type PinAddParameters = Parameters<FilesService['pinAdd']>
@@ -65,7 +70,8 @@ export class ClusterPins {
     try {
       const pin = { policy, name: options.name ?? '' }
       const copies = await this.#place(cid, summary, pin, wanted, signal)
-      if (copies < wanted.copies) yield fewCopies(copies, wanted.copies)
+      const full = wanted.code === undefined ? wanted.copies : wanted.code.parity + 1
+      if (copies < full) yield fewCopies(copies, full)
     } catch (error) {
       if (!wasPinned) await files.pinRemove(cid)
       throw error
@@ -82,33 +88,28 @@ export class ClusterPins {
     wanted: WantedCopies,
     signal: AbortSignal,
   ): Promise<number> {
-    const { authority, holderChoice, placementSync, peerId } = this.#components
+    const { authority, writes, placementSync, peerId } = this.#components
     const before = await authority.read({ signal })
     const isFolder = kind === 'directory'
     if (isFolder && policyOf(before, policy).needed > 1) throw uncodedFolder(cid, policy)
-    const upload = await Upload.open(this.#components, signal)
-    const lease = leaseNameOf(upload.name)
-    const all = new Copies(this.#components, { peerId, lease, wanted, signal })
-    try {
-      const copies = all.begin()
-      if (contentOf(before, cid.bytes) !== undefined) copies.skip()
-      else await sendStored(cid, this.#components, copies, { signal })
-      const holders = await copies.end([cid])
-      const copiesOnline = holderChoice.onlineCounter()
-      const made = Math.max(copies.copies, copiesOnline(before, cid.bytes))
-      checkCopies(made, wanted, copies.problem)
-      const pin = { fileId: cid.bytes, sizeBytes, isFolder, policy, name }
-      const { version } = await authority.execute(
-        { type: 'pinContent', ...pin, holders, by: peerId, copies: wanted.copies },
-        { signal, clusterId: upload.name.clusterId },
-      )
-      await placementSync.place([cid], undefined, version)
-      return copiesOnline(await authority.read({ signal }), cid.bytes)
-    } finally {
-      all.close()
-      // The holders keep the chunks until the upload has ended. By then the content is placed on them.
-      upload.abandon()
+    // A pin is public.
+    const isWhole = wanted.code === undefined
+    const write = await writes.begin({ wanted: { ...wanted, isWhole }, signal })
+    const copiesOnline = (view: View) => {
+      const online = writes.nodes().filter(({ isOnline }) => isOnline)
+      return copiesCount(view, cid.bytes, (id) => online.some((node) => node.peerId === id))
     }
+    try {
+      const ended = await (await write.addStored(cid, sizeBytes)).end()
+      checkCopies(Math.max(ended?.copies ?? 0, copiesOnline(before)), wanted, ended?.problem)
+      const pin = { fileId: cid.bytes, sizeBytes, isFolder, policy, name, written: ended?.written }
+      await write.execute({ type: 'pinContent', ...pin, by: peerId, copies: wanted.copies })
+    } finally {
+      write.close()
+    }
+    // After this, the pin of this node is not needed any more.
+    await placementSync.settled({ signal })
+    return copiesOnline(await authority.read({ signal }))
   }
 
   /** @returns whether the cluster had pinned the content */

@@ -11,18 +11,16 @@ import { cidOfBytes } from '../content/index.js'
 import {
   type AuthorityClient,
   CHANGED_EXTENTS_MAX,
-  contentKey,
   contentOf,
   contentsOfExtents,
   type ExtentNumber,
   type ExtentRecord,
   extentOf,
-  extentsOf,
   extentsPlacedOn,
+  extentWith,
   type Holder,
   hasBytes,
   holderOn,
-  isNumbered,
   lastToStay,
   sliceNumber,
   type View,
@@ -58,11 +56,8 @@ export class Confirmations {
   /** Call it when contents have become complete on this node. */
   add(view: View, cids: readonly CID[]): void {
     for (const cid of cids) {
-      const content = contentOf(view, cid.bytes)
-      if (content === undefined || !isNumbered(content)) continue
-      for (const extent of extentsOf(content)) {
-        if (this.#isOpen(extentOf(view, extent))) this.#extents.add(extent)
-      }
+      const { extent } = contentOf(view, cid.bytes) ?? {}
+      if (extent !== undefined && this.#isOpen(extentOf(view, extent))) this.#extents.add(extent)
     }
   }
 
@@ -79,13 +74,9 @@ export class Confirmations {
   async withdraw(view: View, cids: readonly CID[], options: AbortOptions): Promise<void> {
     const lost = new Set<ExtentNumber>()
     for (const { bytes } of cids) {
-      const content = contentOf(view, bytes)
-      if (content === undefined || !isNumbered(content)) continue
-      for (const extent of extentsOf(content)) {
-        const record = extentOf(view, extent)
-        const own = record && ownOf(record, this.#peerId, bytes)
-        if (own !== undefined && hasBytes(own, bytes)) lost.add(extent)
-      }
+      const record = extentWith(view, bytes)
+      const own = record && ownOf(record, this.#peerId, bytes)
+      if (own !== undefined && hasBytes(own, bytes)) lost.add(contentOf(view, bytes)!.extent!)
     }
     const extents = [...lost]
     while (extents.length > 0) {
@@ -97,14 +88,10 @@ export class Confirmations {
     }
   }
 
-  /** Whether other nodes take the place of this one in all extents of the content. */
+  /** Whether other nodes take the place of this one in the extent of the content. */
   isLeaving(view: View, { bytes }: CID): boolean {
-    const content = contentOf(view, bytes)
-    if (content === undefined || !isNumbered(content)) return false
-    return extentsOf(content).every((extent) => {
-      const record = extentOf(view, extent)
-      return record === undefined || !this.#mustKeep(record, bytes)
-    })
+    const record = extentWith(view, bytes)
+    return record !== undefined && !this.#mustKeep(record, bytes)
   }
 
   /**
@@ -115,8 +102,6 @@ export class Confirmations {
     const { authority } = this.#components
     if (this.#isFirst) await this.#findAll(options)
     const candidates = [...this.#extents]
-    /** Whether contents could be read, by their ids. A large one is in many extents. */
-    const read = new Map<string, boolean>()
     while (candidates.length > 0) {
       // Linearizable, so that it includes what this node has withdrawn.
       const view = await authority.read(options)
@@ -126,7 +111,7 @@ export class Confirmations {
         // Removed before the check, because a file that becomes complete meanwhile adds it again.
         this.#extents.delete(extent)
         if (!this.#isOpen(record)) continue
-        const hasAll = await this.#hasAll(view, extent, record, read, options).catch((error) => {
+        const hasAll = await this.#hasAll(view, extent, record, options).catch((error) => {
           this.#extents.add(extent)
           throw error
         })
@@ -166,7 +151,6 @@ export class Confirmations {
     view: View,
     extent: ExtentNumber,
     record: ExtentRecord,
-    read: Map<string, boolean>,
     options: AbortOptions,
   ): Promise<boolean> {
     const { references, store } = this.#components
@@ -176,10 +160,7 @@ export class Confirmations {
       if ((await references.areComplete(cids)).includes(false)) return false
       if (lastToStay(record.holders) === undefined) continue
       for (const cid of cids) {
-        const key = contentKey(cid.bytes)
-        if (!read.has(key))
-          read.set(key, !(await missingOf(cid, store, { ...options, reads: true })))
-        if (!read.get(key)) return false
+        if ((await missingOf(cid, store, { ...options, reads: true })) !== undefined) return false
       }
     }
     return true

@@ -11,9 +11,7 @@ import {
   type Authority,
   CLAIMED_CONTENTS_MAX,
   contentOf,
-  copiesCount,
   isPlacedOn,
-  partsOf,
   readCluster,
 } from '../metadata/index.js'
 import type { ChunkStore, References } from '../store/index.js'
@@ -46,18 +44,11 @@ export async function claimFormerContents(
 
 /** Makes this node a holder of contents that it has on disk, if they have too few copies. */
 export async function claimContents(
-  authority: Pick<Authority, 'execute' | 'read'>,
+  authority: Pick<Authority, 'execute'>,
   peerId: string,
   fileIds: readonly Uint8Array[],
   options: AbortOptions,
 ): Promise<void> {
-  const view = await authority.read(options)
-  for (const fileId of fileIds) {
-    // The history says that the file is patched, but no node has its parts, and this one has all of it.
-    if (partsOf(view, fileId) === undefined || copiesCount(view, fileId) > 0) continue
-    const holders = [{ peerId, state: 'confirmed' as const }]
-    await authority.execute({ type: 'mergePatch', fileId, holders }, options)
-  }
   for (let at = 0; at < fileIds.length; ) {
     const some = fileIds.slice(at, at + CLAIMED_CONTENTS_MAX)
     const command = { type: 'claimContents' as const, peerId, fileIds: some }

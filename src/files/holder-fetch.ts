@@ -31,7 +31,6 @@ import {
   isOnlyPast,
   isPlacedOn,
   isSlice,
-  isSliced,
   type KeyText,
   sliceSourcesOf,
   type View,
@@ -346,8 +345,7 @@ export class HolderFetch implements Part {
     page: Page,
   ): Promise<void> {
     const { view, signal, lease } = page
-    // No node has the first block of a file while it is erasure coded. The session reads it from the slices.
-    const mayBeFound = first !== undefined || isPublic(view, cid) || isSliced(view, cid.bytes)
+    const mayBeFound = first !== undefined || isPublic(view, cid)
     if ((mayBeFound && (await this.#fetch(cid, first, page))) || (await this.#rebuild(cid, page))) {
       this.#completed(cid, page)
       return

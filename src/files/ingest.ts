@@ -37,7 +37,7 @@ export interface IngestComponents {
 
 export interface IngestInit {
   chunking: Chunking
-  /** Only computes CIDs and stores nothing. */
+  /** Puts nothing into the store. */
   onlyHash: boolean
   lease?: Lease
   /** Called with the number of bytes that were read since the last call. */
@@ -46,9 +46,9 @@ export interface IngestInit {
   onStored?(digests: readonly Digest[], sizesBytes: readonly number[]): void
 }
 
-/** Receives every chunk and manifest of a file, in addition to the store. */
+/** Receives every chunk and manifest of a file in their order, also if the store doesn't. */
 export interface ChunkSink {
-  /** Resolves when the bytes may be reused. Never rejects. */
+  /** Resolves when the bytes may be reused. */
   add(chunks: readonly NewChunk[]): Promise<void>
 }
 
@@ -120,6 +120,7 @@ export class Ingest {
     )
     // Not a `SerialQueue`: an error must stop everything after it.
     let inOrder: Promise<void> = Promise.resolve()
+    let hashedBefore: Promise<unknown> = Promise.resolve()
     let onlyDigest: Digest | undefined
     let runs = 0
     const backlog = new Backlog()
@@ -145,7 +146,12 @@ export class Ingest {
         // The hash of a file with one chunk is that chunk's digest, so it is not computed twice.
         const single = run.last && runs === 1 && run.sizes.length === 1
         const hashed = single ? Promise.resolve() : whole.update(slab.buffer.subarray(0, run.bytes))
-        const work = this.#run(slab.buffer, run, result, storing)
+        const chunks = inTurn(hashedBefore, this.#hash(slab.buffer, run))
+        const work = chunks.then(async (all) => {
+          await this.#put(all, result, storing)
+          return all.map(({ digest }) => digest)
+        })
+        hashedBefore = chunks
         // An error stops the reader and the other runs. It is thrown at the end.
         work.catch((error) => controller.abort(error))
         inOrder = inTurn(inOrder, work)
@@ -176,13 +182,7 @@ export class Ingest {
     }
   }
 
-  /** Hashes and stores one run of chunks. Returns their digests. */
-  async #run(
-    buffer: Uint8Array,
-    run: Run,
-    result: { newBytes: number },
-    options: IngestOptions,
-  ): Promise<Digest[]> {
+  async #hash(buffer: Uint8Array, run: Run): Promise<NewChunk[]> {
     const views: Uint8Array[] = []
     let at = 0
     for (const size of run.sizes) {
@@ -190,19 +190,15 @@ export class Ingest {
       at += size
     }
     const digests = await Promise.all(views.map((view) => this.#components.hashes.digest(view)))
-    const chunks = digests.map(
-      (digest, i): NewChunk => ({ digest, kind: 'chunk', bytes: views[i]! }),
-    )
-    await this.#put(chunks, result, options)
-    return digests
+    return digests.map((digest, i) => ({ digest, kind: 'chunk', bytes: views[i]! }))
   }
 
   async #put(
-    chunks: NewChunk[],
+    chunks: readonly NewChunk[],
     result: { newBytes: number },
     { sink, ...options }: IngestOptions,
   ): Promise<void> {
-    if (this.#init.onlyHash) return
+    if (this.#init.onlyHash) return sink?.add(chunks)
     const { lease } = this.#init
     const storing = this.#components.store.put(chunks, { ...options, ...(lease && { lease }) })
     const stored = await inTurn(sink?.add(chunks) ?? Promise.resolve(), storing)
@@ -215,7 +211,7 @@ export class Ingest {
 export interface SmallTree extends Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks'> {
   digest: Digest
   /** The chunk and its manifest. One call stores both, which is faster for small files. */
-  blocks: NewChunk[]
+  blocks: readonly NewChunk[]
 }
 
 /** Hashes a file that fits into one chunk, and creates its manifest. */
@@ -237,7 +233,7 @@ export async function smallTree(
 }
 
 /** All blocks of these files. Blocks that several files have are listed once. */
-export function blocksOf(trees: readonly SmallTree[]): NewChunk[] {
+export function blocksOf(trees: readonly Pick<SmallTree, 'blocks'>[]): NewChunk[] {
   const blocks = trees.flatMap((tree) => tree.blocks)
   return [...new Map(blocks.map((block) => [digestKey(block.digest), block])).values()]
 }

@@ -6,7 +6,7 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import { DpsError } from '../base/index.js'
-import type { StoreOptions, Unsynced } from '../exchange/index.js'
+import type { StoreOptions, Unreadable, Unsynced } from '../exchange/index.js'
 import type { RequestIds } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 import type { CopyResult } from './types.js'
@@ -71,6 +71,8 @@ export interface FilesNetwork {
   ): Promise<unknown>
   /** Resolves when the chunks of another member are on its disk. See `ChunkClient.sync`. */
   sync(peerId: string, unsynced: Unsynced, options?: AbortOptions): Promise<void>
+  /** Says why the cluster can't read a content now. Undefined if it can. */
+  whyUnreadable?(root: CID): Promise<Unreadable | undefined>
   /** Calls the listener when a member has connected. Returns a function that removes it. */
   onMember(listener: () => void): () => void
   /** Returns the peers that were found within `timeoutMs`. */

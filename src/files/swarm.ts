@@ -18,10 +18,9 @@ import { type Log, type RequestIds, requestIdsOf } from '../observability/index.
 import type { ChunkStore, NewChunk } from '../store/index.js'
 import { batches } from './batches.js'
 import type { ContentSession, FilesNetwork, SessionOptions } from './network.js'
-import { PatchedSession } from './patches/patched-session.js'
 import { providersOf } from './providers.js'
+import { ExtentSession } from './slices/extent-session.js'
 import { OpenExtents } from './slices/open-extents.js'
-import { SlicedSession } from './slices/sliced-session.js'
 import type { CopyResult } from './types.js'
 
 /** A copy may be terabytes, so a peer gets a day to fetch it. */
@@ -39,13 +38,13 @@ const REQUEST_BYTES = 1024 * 1024
 const ANNOUNCE_BATCH = 1024
 
 export interface SwarmNetworkComponents {
-  host: Pick<Host, 'peerId' | 'addrs' | 'peers' | 'onConnect'>
+  host: Pick<Host, 'peerId' | 'addrs' | 'peers' | 'isConnected' | 'onConnect'>
   discovery: Pick<Discovery, 'provide' | 'provideLater' | 'forget' | 'findProviders'>
   client: ChunkClient
   hashes: HashPool
   reputation: Reputation
   store: Pick<ChunkStore, 'get' | 'has'>
-  /** Knows which contents are erasure coded. Without it, none is. */
+  /** Knows which contents are segmented or erasure coded. Without it, none is. */
   authority?: Pick<AuthorityClient, 'read'>
   /** Returns the other nodes that must have a content because the cluster placed it there. */
   holders?: (cid: CID) => Promise<readonly Provider[]>
@@ -140,12 +139,11 @@ export class SwarmNetwork implements FilesNetwork {
       { client, hashes, reputation, log },
       { root, findProviders, whyUnreadable, stallTimeoutMs: timeoutMs, ...ids },
     )
-    const { authority, store } = this.#components
+    const { authority, store, host } = this.#components
     if (authority === undefined) return session
-    const components = { authority, store, network: this, openExtents: this.#openExtents }
-    const sliced = new SlicedSession(components, root, session)
-    const openPart = (cid: CID) => this.openSession(cid, { ...ids, timeoutMs, membersOnly: true })
-    return new PatchedSession({ authority, store, openPart }, root, sliced)
+    const isConnected = (peerId: string) => host.isConnected(peerId)
+    const known = { authority, store, network: this, openExtents: this.#openExtents, isConnected }
+    return new ExtentSession(known, root, session)
   }
 
   /** Returns the peers that should have the content, without asking any peer. The nearest is the first. */

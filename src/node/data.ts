@@ -63,7 +63,12 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const nodes = () => nodesOf(metadata, host, peerId)
   const own = { files, meta, log, lazy, nodes, uploadTable, keptTable, userDelays }
   const paths = namespaceParts({ ...shared, ...metadata, ...own })
-  const peerLeases = new PeerLeases({ references, store, ended: paths.endedUploads })
+  const peerLeases = new PeerLeases({
+    references,
+    store,
+    ended: paths.endedUploads,
+    isMember: (peer) => init.metadata.members.isMember(peer),
+  })
   const parts: Part[] = [cache, ...(swarm?.parts ?? []), files, ...paths.parts]
   if (host !== undefined) {
     parts.push(chunkServerOf(environment, { ...init, host, files, peerLeases }))

@@ -30,12 +30,10 @@ import {
   Policies,
   PurgedContents,
   Scrubber,
-  Slicer,
-  StaleSlices,
   UncleanStart,
   Verifier,
 } from '../durability/index.js'
-import { missingOf } from '../files/index.js'
+import { missingOf, Rewriter } from '../files/index.js'
 import { isNearlyFull, recordsWithoutLeader } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { peerOf } from '../raft/index.js'
@@ -227,15 +225,8 @@ export function durabilityPlane(
     },
     { peerId },
   )
-  const slicer = new Slicer(
-    { authority, overview, members, store, references, log, ...systemTime },
-    { peerId },
-  )
-  const staleSlices = new StaleSlices(
-    {
-      ...{ authority, overview, members, store, log, ...systemTime },
-      onPurgedReleased: () => purged.collectAgain(),
-    },
+  const rewriter = new Rewriter(
+    { writes: paths.writes, authority, overview, log, ...systemTime },
     { peerId },
   )
   const parts: Part[] = [
@@ -244,8 +235,8 @@ export function durabilityPlane(
     ...space.parts,
     ...(settings.offline
       ? []
-      : [scrubber, reports, overview, worker, slicer, copiesCheck, monitor]),
-    ...(settings.offline ? [] : [purged, staleSlices, lastCopies]),
+      : [scrubber, reports, overview, worker, rewriter, copiesCheck, monitor]),
+    ...(settings.offline ? [] : [purged, lastCopies]),
     ...alertSenders,
   ]
   const drains = new Drains({ authority, overview, members: metadata.members, ...systemTime })

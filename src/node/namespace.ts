@@ -30,12 +30,12 @@ import {
   type KnownFiles,
   Namespace,
   OpenFiles,
-  PatchMerger,
   PathLocks,
   PlacementSync,
   pathsOf,
   Quotas,
   Uploads,
+  Writes,
 } from '../files/index.js'
 import {
   type AuthorityClient,
@@ -88,6 +88,7 @@ export interface NamespacePartsInit {
 
 export interface NamespaceParts {
   namespace: Namespace
+  writes: Writes
   uploads: Uploads
   editing: OpenFiles
   pins: ClusterPins
@@ -132,22 +133,12 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const folderPolicies = new FolderPolicyWorker({ authority, clock, timers: systemTimers, log })
   const quotaWorker = new QuotaWorker({ authority, clock, timers: systemTimers, log })
   const hasher = new ContentHasher(init)
-  const namespace = new Namespace({
-    ...init,
-    hasher,
-    placementSync,
-  })
-  const uploads = new Uploads({
-    ...{ ...init, ...namespace.copying, hasher, placementSync },
-    table: init.uploadTable,
-    clock,
-  })
-  const editing = new OpenFiles({
-    ...{ ...init, ...namespace.copying, hasher, placementSync, namespace },
-  })
+  const writes = new Writes({ ...init, placementSync })
+  const namespace = new Namespace({ ...init, writes, hasher })
+  const uploads = new Uploads({ ...init, writes, hasher, table: init.uploadTable })
+  const editing = new OpenFiles({ ...init, writes, hasher, namespace })
   const pathLocks = new PathLocks({ authority, clock, peerId })
-  const pins = new ClusterPins({ ...init, ...namespace.copying, placementSync })
-  const merger = new PatchMerger({ ...init, ...namespace.copying, hasher, placementSync })
+  const pins = new ClusterPins({ ...init, writes, placementSync })
   const keptFolders = new KeptFolders({ ...init, table: init.keptTable })
   const buckets = new Buckets({ authority, namespace, files: init.files, peerId })
   const lifecycle = new BucketLifecycle({ authority, buckets, clock, timers: systemTimers, log })
@@ -168,6 +159,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   }
   return {
     namespace,
+    writes,
     uploads,
     editing,
     pins,
@@ -184,7 +176,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       quotaWorker,
       namespace,
       ...(lazy ? [] : [uploads, editing, pathLocks, holderFetch, formerSlices, keptFolders]),
-      ...(lazy ? [] : [hasher, merger, lifecycle]),
+      ...(lazy ? [] : [hasher, lifecycle]),
     ],
     settled,
     repairSlice: (cid, options) => holderFetch.repairSlice(cid, options),

@@ -20,6 +20,7 @@ import {
   offlineNetwork,
   PlacementSync,
   Uploads,
+  Writes,
 } from '../../src/files/index.js'
 import {
   type AppliedListener,
@@ -95,6 +96,7 @@ export class SoloAuthority {
 
 export interface Process {
   namespace: Namespace
+  writes: Writes
   uploads: Uploads
   editing: OpenFiles
   pins: ClusterPins
@@ -231,25 +233,24 @@ export class NamespaceWorld {
       { meta, files, hashes, authority: authority as never, log: silentLog },
       { restMs: 0 },
     )
-    const shared = {
-      ...{ placementSync, files, store, references, network, hashes, hasher },
-      authority: authority as never,
-      peerId: SELF,
-    }
+    const base = { placementSync, files, store, references, network, hashes, hasher }
+    const common = { ...base, authority: authority as never, peerId: SELF, log: silentLog }
+    const writes = new Writes({ ...common, nodes: () => [onlineNode(SELF), ...this.others] })
+    const shared = { ...common, writes }
     const namespace = new Namespace({
-      ...{ ...shared, known, feed: authority.feed },
-      nodes: () => [onlineNode(SELF), ...this.others],
-      log: silentLog,
+      ...shared,
+      known,
+      feed: authority.feed,
       history: { stateAt: async () => authority.state, sealBefore: async () => {} },
     })
-    const pins = new ClusterPins({ ...shared, ...namespace.copying, log: silentLog })
+    const pins = new ClusterPins({ ...shared, log: silentLog })
     const table = meta.sublevel<string, Uint8Array>('uploads', {
       ...{ keyEncoding: 'utf8', valueEncoding: 'view' },
     })
     const clock = { ...systemClock, now: () => Date.now() + this.laterMs }
-    const uploads = new Uploads({ ...shared, ...namespace.copying, log: silentLog, table, clock })
+    const uploads = new Uploads({ ...shared, log: silentLog, table, clock })
     const editing = new OpenFiles({
-      ...{ ...shared, ...namespace.copying, namespace, log: silentLog, feed: authority.feed },
+      ...{ ...shared, namespace, log: silentLog, feed: authority.feed },
       clock: { now: () => authority.state.timeMs },
     })
     const collector = new Collector({
@@ -279,6 +280,7 @@ export class NamespaceWorld {
     await editing.start()
     return {
       namespace,
+      writes,
       uploads,
       editing,
       pins,

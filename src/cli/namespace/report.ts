@@ -146,9 +146,12 @@ export class PutReport {
       const { copies, copiesWanted } = this.#places
       if (!this.#quiet && this.#sums.files > 0 && copies < copiesWanted) {
         const exist = copies === 1 ? '1 copy exists' : `${copies} copies exist`
-        const code = this.#erasureCode
-        const next = code === '' ? `${copiesWanted} are wanted` : `the erasure code ${code} follows`
-        session.note(`note: ${exist} so far; ${next}`)
+        const mayFail = ['no node', '1 node'][copies - 1] ?? `${copies - 1} nodes`
+        session.note(
+          this.#erasureCode === ''
+            ? `note: ${exist} so far; ${copiesWanted} are wanted`
+            : `note: ${mayFail} may fail so far; the missing parts of ${this.#erasureCode} follow`,
+        )
       }
     }
     return this.#partly || failed > 0 ? EXIT_PARTLY : 0

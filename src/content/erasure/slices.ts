@@ -13,11 +13,14 @@ import {
   type ErasureCode,
   encodeStripeMap,
   packManifests,
+  type SliceName,
   type StripedChunk,
   type StripeMap,
+  shardOfSlice,
   sliceChunks,
   sliceCount,
   sliceName,
+  sliceNameOf,
   stripeWith,
   unpackManifests,
 } from './stripe-map.js'
@@ -28,58 +31,108 @@ export interface NewBlock {
   bytes: Uint8Array
 }
 
-export interface ExtentSource {
-  /** The number of the extent. */
-  extent: number
-  code: ErasureCode
-  /** The chunks of all files in the extent, in the order of the files. */
-  chunks: readonly StripedChunk[]
-  /** The manifests that lead from the file_ids to these chunks. */
-  manifests: readonly Uint8Array[]
-  load(chunk: StripedChunk, options: AbortOptions): Promise<Uint8Array>
-  /** Stores a parity shard, the map, or a manifest of a slice. */
-  emit(block: NewBlock): Promise<void> | void
-}
-
 export interface Slice {
   cid: CID
   sizeBytes: number
 }
 
-/** @returns the slices in their order. Every node gets the same ones. */
-export async function encodeSlices(
-  source: ExtentSource,
-  options: AbortOptions = {},
-): Promise<Slice[]> {
-  const { extent, code, chunks, load, emit } = source
-  const emitChunk = async (bytes: Uint8Array): Promise<StripedChunk> => {
-    const digest = sha256(bytes)
-    await emit({ digest, kind: 'chunk', bytes })
-    return { digest, sizeBytes: bytes.length }
+/** New blocks for each slice, in the order of the slices. */
+export type SliceBlocks = NewBlock[][]
+
+export interface SliceEncoderInit extends AbortOptions {
+  code: ErasureCode
+  /** See {@link SliceName.id}. */
+  id: number
+}
+
+/** Erasure codes an extent while its chunks arrive. Between calls it keeps less than one stripe in memory. */
+export class SliceEncoder {
+  readonly #init: SliceEncoderInit
+  readonly #chunks: StripedChunk[] = []
+  readonly #parity: Promise<Digest[]>[] = []
+  #stripe: NewBlock[] = []
+
+  constructor(init: SliceEncoderInit) {
+    this.#init = init
   }
-  const packed = await withoutDerived(source.manifests, chunks)
-  const manifests = await emitChunk(packManifests(packed))
-  const parity: Digest[][] = []
-  for (let at = 0; at < chunks.length; at += code.data) {
-    const data = await Promise.all(
-      chunks.slice(at, at + code.data).map((chunk) => load(chunk, options)),
+
+  /**
+   * Adds the next chunks. Calls may overlap: the chunks are striped in the order of the calls.
+   *
+   * @param chunks their bytes must not change any more
+   * @returns the shards of the stripes that are full now
+   */
+  add(chunks: readonly NewBlock[]): Promise<SliceBlocks> {
+    const full: NewBlock[][] = []
+    for (const chunk of chunks) {
+      this.#chunks.push({ digest: chunk.digest, sizeBytes: chunk.bytes.length })
+      if (this.#stripe.push(chunk) === this.#init.code.data) full.push(this.#stripe.splice(0))
+    }
+    return this.#encode(full)
+  }
+
+  /**
+   * @param manifests those that lead from the file_ids in the extent to its chunks. At least one
+   * @returns `blocks`: the last stripe, the map, and the manifests of the slices
+   * @throws INVALID_ARGUMENT if a slice would have too many short chunks
+   */
+  async finish(
+    manifests: readonly Uint8Array[],
+  ): Promise<{ slices: Slice[]; blocks: SliceBlocks }> {
+    const { code, id } = this.#init
+    const chunks = this.#chunks
+    const blocks = await this.#encode(this.#stripe.length > 0 ? [this.#stripe.splice(0)] : [])
+    const inAll = (bytes: Uint8Array): StripedChunk => {
+      const digest = sha256(bytes)
+      for (const ofSlice of blocks) ofSlice.push({ digest, kind: 'chunk', bytes })
+      return { digest, sizeBytes: bytes.length }
+    }
+    const packed = await withoutDerived(manifests, chunks)
+    const map = {
+      code,
+      chunks,
+      manifests: inAll(packManifests(packed)),
+      parity: await Promise.all(this.#parity),
+      leavesOut: packed.length < manifests.length,
+    }
+    const encoded = inAll(encodeStripeMap(map))
+    const slices: Slice[] = []
+    for (const [slice, ofSlice] of blocks.entries()) {
+      slices.push(
+        await buildSlice(map, encoded, { id, slice }, (block) => void ofSlice.push(block)),
+      )
+    }
+    return { slices, blocks }
+  }
+
+  async #encode(stripes: readonly NewBlock[][]): Promise<SliceBlocks> {
+    const { code } = this.#init
+    const first = this.#parity.length
+    const encoding = stripes.map((data) => this.#parityOf(data))
+    for (const [i, parity] of encoding.entries()) {
+      const digests = parity.then((all) =>
+        stripes[i]!.length > 1 ? all.map((each) => each.digest) : [],
+      )
+      // The error is thrown below.
+      digests.catch(() => {})
+      this.#parity.push(digests)
+    }
+    const shards = (await Promise.all(encoding)).map((parity, i) => [...stripes[i]!, ...parity])
+    return Array.from({ length: sliceCount(code) }, (_, slice) =>
+      shards.flatMap((stripe, i) => stripe[shardOfSlice(code, first + i, slice)] ?? []),
     )
-    const sizeBytes = Math.max(...data.map(({ length }) => length))
-    const shards = data.length === 1 ? 0 : code.parity
-    const stripe = Array.from({ length: shards }, () => new Uint8Array(sizeBytes))
-    if (shards > 0) await encodeParity(data, stripe, options)
-    const digests: Digest[] = []
-    for (const bytes of stripe) digests.push((await emitChunk(bytes)).digest)
-    parity.push(digests)
   }
-  const leavesOut = packed.length < source.manifests.length
-  const map = { code, chunks, manifests, parity, leavesOut }
-  const encoded = await emitChunk(encodeStripeMap(map))
-  const slices: Slice[] = []
-  for (let number = 0; number < sliceCount(code); number++) {
-    slices.push(await buildSlice(map, { encoded, extent, number }, emit))
+
+  /** In a stripe of one chunk, each parity shard is the chunk itself. */
+  async #parityOf(data: readonly NewBlock[]): Promise<NewBlock[]> {
+    const { code } = this.#init
+    if (data.length === 1) return Array(code.parity).fill(data[0])
+    const shards = data.map(({ bytes }) => bytes)
+    const sizeBytes = Math.max(...shards.map(({ length }) => length))
+    const parity = Array.from({ length: code.parity }, () => new Uint8Array(sizeBytes))
+    await encodeParity(shards, parity, this.#init)
+    return parity.map((bytes) => ({ digest: sha256(bytes), kind: 'chunk', bytes }))
   }
-  return slices
 }
 
 /**
@@ -122,6 +175,7 @@ export async function manifestsIn(
 
 /** The chunks at the start of a slice. */
 export interface SliceHead {
+  name: SliceName
   map: StripeMap
   /** The chunk that contains the map. */
   encoded: StripedChunk
@@ -140,34 +194,36 @@ export async function readSliceHead(
     head.push({ ref: { digest: digest.slice(), sizeBytes }, bytes })
     if (head.length === 3) break
   }
-  const [, encoded, packed] = head
-  if (encoded === undefined || packed === undefined) {
+  const [first, encoded, packed] = head
+  const name = first && sliceNameOf(first.bytes)
+  if (name === undefined || encoded === undefined || packed === undefined) {
     throw new DpsError('DATA_LOSS', `${formatCid(slice)} is not a slice`)
   }
   const map = decodeStripeMap(encoded.bytes)
   const blocks = await manifestsIn(map, packed.bytes)
   for (const { ref, bytes } of [encoded, packed]) blocks.set(digestKey(ref.digest), bytes)
-  return { map, encoded: encoded.ref, blocks }
+  return { name, map, encoded: encoded.ref, blocks }
 }
 
 /**
  * Builds the name and the manifests of a slice.
  *
- * @param init.encoded the chunk that contains the map
+ * @param encoded the chunk that contains the map
  */
 export async function buildSlice(
   map: StripeMap,
-  { encoded, extent, number }: { encoded: StripedChunk; extent: number; number: number },
-  emit: ExtentSource['emit'],
+  encoded: StripedChunk,
+  { id, slice }: SliceName,
+  emit: (block: NewBlock) => Promise<void> | void,
 ): Promise<Slice> {
   const load = async (cid: CID): Promise<Uint8Array> => {
     throw new DpsError('INTERNAL', `${formatCid(cid)}: a slice shares no manifests`)
   }
   const tree = new ComposedTreeBuilder(load, (block) => emit({ ...block, kind: 'manifest' }))
-  const bytes = sliceName({ extent, slice: number })
+  const bytes = sliceName({ id, slice })
   const name = { digest: sha256(bytes), sizeBytes: bytes.length }
   await emit({ digest: name.digest, kind: 'chunk', bytes })
-  for (const { digest, sizeBytes } of [name, ...sliceChunks(map, encoded, number)]) {
+  for (const { digest, sizeBytes } of [name, ...sliceChunks(map, encoded, slice)]) {
     await tree.add({ digest, level: -1, sizeBytes, chunks: 1 })
   }
   const { cid, sizeBytes } = await tree.finish()

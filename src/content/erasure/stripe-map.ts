@@ -92,16 +92,17 @@ export function stripeWith(map: StripeMap, digest: Digest): (Stripe & { at: numb
 }
 
 export interface SliceName {
-  extent: number
+  /** A random number that all slices of one coding share. Below 2^53. */
+  id: number
   slice: number
 }
 
 const NAME_BYTES = 9
 
 /** The first chunk of a slice. Because of it, extents with equal bytes have different slices. */
-export function sliceName({ extent, slice }: SliceName): Uint8Array {
+export function sliceName({ id, slice }: SliceName): Uint8Array {
   const out = new Uint8Array(NAME_BYTES)
-  new DataView(out.buffer).setBigUint64(0, BigInt(extent))
+  new DataView(out.buffer).setBigUint64(0, BigInt(id))
   out[8] = slice
   return out
 }
@@ -110,7 +111,7 @@ export function sliceName({ extent, slice }: SliceName): Uint8Array {
 export function sliceNameOf(chunk: Uint8Array): SliceName | undefined {
   if (chunk.length !== NAME_BYTES) return undefined
   const view = new DataView(chunk.buffer, chunk.byteOffset)
-  return { extent: Number(view.getBigUint64(0)), slice: chunk[8]! }
+  return { id: Number(view.getBigUint64(0)), slice: chunk[8]! }
 }
 
 /**
@@ -120,13 +121,18 @@ export function sliceNameOf(chunk: Uint8Array): SliceName | undefined {
  * @param encoded the chunk that contains the map
  */
 export function sliceChunks(map: StripeMap, encoded: StripedChunk, slice: number): StripedChunk[] {
-  const slices = sliceCount(map.code)
   const refs = [encoded, map.manifests]
   for (let at = 0; at < stripeCount(map.code, map.chunks.length); at++) {
-    const shard = stripeAt(map, at).shards[(slice + slices - (at % slices)) % slices]
+    const shard = stripeAt(map, at).shards[shardOfSlice(map.code, at, slice)]
     if (shard !== undefined) refs.push(shard)
   }
   return refs
+}
+
+/** The number of the shard that a slice has in a stripe. */
+export function shardOfSlice(code: ErasureCode, stripe: number, slice: number): number {
+  const slices = sliceCount(code)
+  return (slice + slices - (stripe % slices)) % slices
 }
 
 /** The space that all slices of these chunks take together. */

@@ -3,17 +3,24 @@
  * nonce is new each time, so a node can't keep the answers in place of the chunks.
  */
 import { createHmac, randomBytes, randomInt, timingSafeEqual } from 'node:crypto'
-import { type AbortOptions, toDpsError } from '../../base/index.js'
-import type { StripedChunk } from '../../content/index.js'
+import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
+import {
+  cidOfBytes,
+  digestOf,
+  eachOnce,
+  type LoadManifest,
+  type StripedChunk,
+  treeBlocks,
+} from '../../content/index.js'
 import {
   type AuthorityClient,
+  contentsOfExtents,
   type ExtentIndex,
   type ExtentNumber,
-  extentOf,
+  type View,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { readChunk } from '../read-chunk.js'
-import { readExtent } from '../slices/extent-files.js'
 import { type Challenge, type ChunkRange, NONCE_BYTES, RANGES_MAX } from './codec.js'
 
 type Store = Pick<ChunkStore, 'get' | 'quarantine'>
@@ -62,9 +69,7 @@ export async function newAudit(
   const count = Math.min(EXTENTS_MAX, common.length)
   for (let i = 0; i < count; i++) {
     const [extent = 0] = common.splice(randomInt(common.length), 1)
-    const record = extentOf(view, extent)
-    if (record === undefined) continue
-    const chunks = await chunksOf(view, extent, record, store, options)
+    const chunks = await chunksOf(view, extent, store, options)
     for (let n = 0; n < Math.floor(RANGES_MAX / count) && chunks.length > 0; n++) {
       const [chunk] = chunks.splice(randomInt(chunks.length), 1)
       const { digest, sizeBytes } = chunk!
@@ -77,9 +82,30 @@ export async function newAudit(
 }
 
 /** Without an extent that is damaged here, because that says nothing about the other node. */
-async function chunksOf(...parameters: Parameters<typeof readExtent>): Promise<StripedChunk[]> {
+async function chunksOf(
+  view: View,
+  extent: ExtentNumber,
+  store: Store,
+  options: AbortOptions,
+): Promise<StripedChunk[]> {
+  const load: LoadManifest = async (cid) => {
+    const stored = await store.get(digestOf(cid), options)
+    if (stored !== undefined) return stored.bytes
+    throw new DpsError('DATA_LOSS', `a manifest of extent ${extent} is not stored here`)
+  }
+  const chunks: StripedChunk[] = []
   try {
-    return (await readExtent(...parameters)).chunks
+    for await (const fileIds of contentsOfExtents(view, [extent], options)) {
+      for (const fileId of fileIds) {
+        for await (const block of treeBlocks(cidOfBytes(fileId), load, {
+          ...options,
+          skip: eachOnce(),
+        })) {
+          if (block.kind === 'chunk') chunks.push(block)
+        }
+      }
+    }
+    return chunks
   } catch (error) {
     if (toDpsError(error).code !== 'DATA_LOSS') throw error
     return []

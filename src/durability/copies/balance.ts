@@ -4,21 +4,19 @@
  * Only extents with all their copies move, and only a few at a time. The former holder keeps its copy until the new one
  * has confirmed the extent.
  */
-import type { AbortOptions } from '../../base/index.js'
 import {
   CHANGED_EXTENTS_MAX,
   type ExtentGroup,
   type ExtentNumber,
   type ExtentPlacement,
   extentOf,
+  type Getter,
   type GroupHolder,
   groupHolder,
   hasRepeatedNode,
-  type View,
 } from '../../metadata/index.js'
 import type { LookInput } from './look.js'
 import { type CopyMember, countedMembers } from './members.js'
-import { extentsOfFile } from './whole-files.js'
 
 /** Nodes may differ by this share of their space before files move by themselves. */
 export const TOLERANCE = 0.1
@@ -71,9 +69,6 @@ export class Loads {
   }
 }
 
-/** The view must contain all extents and contents, because large files move as a whole. */
-type MovesInput = Omit<LookInput, 'state'> & { state: View }
-
 interface Move {
   from: string
   to: string
@@ -86,10 +81,10 @@ interface Move {
  *
  * @param tolerance the difference between two nodes up to which nothing moves
  */
-export async function nextMoves(
-  { members, index, state }: MovesInput,
-  { tolerance = TOLERANCE, ...options }: AbortOptions & { tolerance?: number } = {},
-): Promise<ExtentPlacement[]> {
+export function nextMoves(
+  { members, index, state }: LookInput,
+  { tolerance = TOLERANCE } = {},
+): ExtentPlacement[] {
   const groups = index.groups()
   const counted = countedMembers(members)
   const moving = movingNow(groups, counted)
@@ -104,102 +99,70 @@ export async function nextMoves(
     return move === undefined ? [] : [{ group, gain: move.gain }]
   })
   useful.sort((a, b) => b.gain - a.gain)
-  const plan = new Plan(state)
+  const placements: ExtentPlacement[] = []
   for (const { group } of useful) {
     for (const extent of index.extentsIn(new Set([group]), left)) {
-      if (left <= 0 || leftBytes <= 0) return plan.placements
-      const file = await plan.take(extent, options)
-      const move = file && better(file.holders, file.sizeBytes)
+      if (left <= 0 || leftBytes <= 0) return placements
+      const movable = movableOf(state, extent)
+      const move = movable && better(movable.holders, movable.sizeBytes)
       if (move === undefined) continue
-      plan.add(file!, move)
-      loads.move(move.from, move.to, file!.sizeBytes)
-      leftBytes -= file!.sizeBytes
+      placements.push(placementOf(movable!, move))
+      loads.move(move.from, move.to, movable!.sizeBytes)
+      leftBytes -= movable!.sizeBytes
       left--
     }
   }
-  return plan.placements
+  return placements
 }
 
-/** A large file, or small ones that share an extent. They move together. */
-interface Movable {
-  extents: Pick<ExtentPlacement, 'extent' | 'version'>[]
+interface Movable extends Pick<ExtentPlacement, 'extent' | 'version'> {
   holders: GroupHolder[]
   /** The number of bytes that each holder stores. */
   sizeBytes: number
 }
 
-/**
- * Collects what moves. Holders always store whole files, so all extents of a large file move together. Only slices are
- * stored for each extent.
- */
-class Plan {
-  readonly placements: ExtentPlacement[] = []
-  readonly #state: View
-  readonly #taken = new Set<ExtentNumber>()
-
-  constructor(state: View) {
-    this.#state = state
-  }
-
-  /** @returns undefined if this extent can't move, or was taken already */
-  async take(extent: ExtentNumber, options: AbortOptions): Promise<Movable | undefined> {
-    if (this.#taken.has(extent)) return undefined
-    const record = extentOf(this.#state, extent)
-    if (record === undefined) return undefined
-    const holders = record.holders.map(groupHolder)
-    const file: Movable = { extents: [], holders, sizeBytes: 0 }
-    const parts =
-      record.coding === undefined ? await extentsOfFile(this.#state, extent, options) : [extent]
-    for (const part of parts) this.#taken.add(part)
-    if (parts.length > CHANGED_EXTENTS_MAX) return undefined
-    for (const part of parts) {
-      const each = extentOf(this.#state, part)
-      const isSame =
-        each?.holders.length === holders.length &&
-        each.holders.every(({ peerId, state }, i) => {
-          return peerId === holders[i]!.peerId && state === holders[i]!.state
-        })
-      // Some extents of the file have other holders, for example because a node was lost.
-      if (!isSame) return undefined
-      file.extents.push({ extent: part, version: each.version })
-      file.sizeBytes += each.sizeBytes / Math.max(1, each.coding?.needed ?? 0)
-    }
-    return file
-  }
-
-  add({ extents, holders }: Movable, { from, to }: Pick<Move, 'from' | 'to'>): void {
-    const peerIds = holders.map(({ peerId }) => (peerId === from ? to : peerId))
-    for (const extent of extents) this.placements.push({ ...extent, holders: peerIds })
+function movableOf(state: Getter, extent: ExtentNumber): Movable | undefined {
+  const record = extentOf(state, extent)
+  if (record === undefined) return undefined
+  const { version, holders, sizeBytes, coding } = record
+  return {
+    extent,
+    version,
+    holders: holders.map(groupHolder),
+    sizeBytes: sizeBytes / (coding?.needed ?? 1),
   }
 }
 
+function placementOf({ extent, version, holders }: Movable, { from, to }: Move): ExtentPlacement {
+  return { extent, version, holders: holders.map(({ peerId }) => (peerId === from ? to : peerId)) }
+}
+
 /** Moves about this many bytes from one node to others, however full these are. At most as much as moves at a time. */
-export async function movesAwayFrom(
+export function movesAwayFrom(
   peerId: string,
   sizeBytes: number,
-  { members, index, state }: MovesInput,
-  options: AbortOptions = {},
-): Promise<ExtentPlacement[]> {
+  { members, index, state }: LookInput,
+): ExtentPlacement[] {
   const counted = countedMembers(members)
   const groups = index.groups()
   const loads = new Loads(counted, groups)
   const isOn = ({ holders }: ExtentGroup) => holders.some((each) => each.peerId === peerId)
   const able = groups.filter((group) => isOn(group) && isSettled(group, members))
-  const plan = new Plan(state)
+  const placements: ExtentPlacement[] = []
   let leftBytes = Math.min(sizeBytes, MOVING_BYTES_MAX - movingNow(groups, counted).sizeBytes)
   for (const extent of index.extentsIn(new Set(able), CHANGED_EXTENTS_MAX)) {
     if (leftBytes <= 0) break
-    const file = await plan.take(extent, options)
-    if (file === undefined) continue
+    const movable = movableOf(state, extent)
+    if (movable === undefined) continue
     const tolerance = Number.NEGATIVE_INFINITY
-    const input = { members: counted, loads, sizeBytes: file.sizeBytes, tolerance, only: peerId }
-    const move = bestMove(file.holders, input)
+    const input = { members: counted, loads, sizeBytes: movable.sizeBytes, tolerance, only: peerId }
+    const move = bestMove(movable.holders, input)
     if (move === undefined) continue
-    plan.add(file, move)
-    loads.move(peerId, move.to, file.sizeBytes)
-    leftBytes -= file.sizeBytes
+    placements.push(placementOf(movable, move))
+    loads.move(peerId, move.to, movable.sizeBytes)
+    leftBytes -= movable.sizeBytes
   }
-  return plan.placements
+  return placements
 }
 
 /** Counts the extents and bytes that new holders must still fetch, also for repairs. Holders that don't answer are left out. */
@@ -219,17 +182,14 @@ export function movingNow(
   }
 }
 
-/** Whether all holders have everything and answer. Extents that are being sliced have holders of both kinds. */
-function isSettled(
-  { holders, needed }: ExtentGroup,
-  members: ReadonlyMap<string, CopyMember>,
-): boolean {
+/** Whether all holders have everything and answer. */
+function isSettled({ holders }: ExtentGroup, members: ReadonlyMap<string, CopyMember>): boolean {
   if (hasRepeatedNode(holders.map(({ peerId }) => peerId))) return false
-  return holders.every(({ peerId, state, isComplete, hasSlice }) => {
+  return holders.every(({ peerId, state, isComplete }) => {
     const { answers, keeps, kind } = members.get(peerId) ?? {}
     // Extra copies don't count, and stay where they are.
     if (kind === 'part-time') return true
-    return answers && keeps && state === 'confirmed' && isComplete && hasSlice === needed > 0
+    return answers && keeps && state === 'confirmed' && isComplete
   })
 }
 

@@ -85,9 +85,7 @@ export class Balancer {
       const leftBytes = sizeBytes - movedBytes - leavingBytes
       const state = await authority.read({ ...options, stale: true })
       const extents =
-        leftBytes > 0
-          ? await movesAwayFrom(peerId, leftBytes, { members: members(), index, state }, options)
-          : []
+        leftBytes > 0 ? movesAwayFrom(peerId, leftBytes, { members: members(), index, state }) : []
       if (extents.length > 0) await authority.execute({ type: 'placeExtents', extents }, options)
       else if (leavingBytes === 0) return
       await delay(LOOK_MS, options)

@@ -1,11 +1,6 @@
 /** Empties nodes: moves all files that the cluster has placed on a node to others. */
 import { type AbortOptions, type Clock, DpsError, delay } from '../../base/index.js'
-import {
-  type AuthorityClient,
-  type ClusterMembers,
-  contentsPlacedOn,
-  extentsPlacedOn,
-} from '../../metadata/index.js'
+import { type AuthorityClient, type ClusterMembers, extentsPlacedOn } from '../../metadata/index.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface DrainsComponents {
@@ -96,9 +91,6 @@ export class Drains {
   async #isEmpty(peerId: string, options: AbortOptions): Promise<boolean> {
     const view = await this.#components.authority.read(options)
     for await (const page of extentsPlacedOn(view, peerId, options)) {
-      if (page.length > 0) return false
-    }
-    for await (const page of contentsPlacedOn(view, peerId, options)) {
       if (page.length > 0) return false
     }
     return true

@@ -44,9 +44,7 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
       return betterHolders(holders, { members, copies, layout, extraLayout: extras.layout }, key)
     }
     if (marginOf({ holders, needed }, members) < 0) return undefined
-    const slices = holders.filter(({ state, hasSlice }) => hasSlice && state !== 'leaving')
-    // `extentsToUnslice` takes care of extents that get whole copies again.
-    if (slices.length === 0) return undefined
+    const slices = holders.filter(({ state }) => state !== 'leaving')
     const { layout } = receiversOf({ shards: slices.length, needed })
     return betterSliceHolders(slices, { members, layout, needed }, key)
   }

@@ -27,7 +27,7 @@ export class ExtentOverview implements Part {
   readonly #components: ExtentOverviewComponents
   readonly #loading: PacedWorker
   /** Undefined until all extents were read. */
-  index: Pick<ExtentIndex, 'groups' | 'extentsIn' | 'policies'> | undefined
+  index: Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan' | 'policies'> | undefined
   /** The index that follows the state. */
   #followed: ExtentIndex | undefined
   #unhook = () => {}

@@ -3,15 +3,9 @@ import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import {
   type AuthorityClient,
-  contentOf,
   type ExtentRecord,
-  extentOf,
-  extentsOf,
-  type Getter,
-  type GroupHolder,
+  extentWith,
   groupHolder,
-  isNumbered,
-  isUnnumbered,
   lackingOf,
   type NodeKind,
   type NodeRecord,
@@ -174,7 +168,7 @@ export class CopiesService {
   async marginOf(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
     const state = await this.#components.authority.read({ ...options, stale: true })
     const parts = storedAs(state, cid.bytes)
-    const groups = parts.flatMap((fileId) => groupsOf(state, fileId))
+    const groups = parts.flatMap((fileId) => extentWith(state, fileId) ?? []).map(groupOf)
     if (groups.length === 0) return undefined
     const lost = this.#losses().flatMap(({ lost }) => lost)
     const isLost = lost.some((each) => parts.some((part) => Buffer.compare(part, each) === 0))
@@ -193,28 +187,20 @@ export class CopiesService {
   }
 }
 
-/** One group for each extent of a content. */
-function groupsOf(state: Getter, fileId: Uint8Array): HealthInput['groups'] {
-  const content = contentOf(state, fileId)
-  if (content === undefined) return []
-  if (!isUnnumbered(content)) {
-    const extents = isNumbered(content) ? extentsOf(content) : []
-    return extents.map((extent) => groupOf(extentOf(state, extent)))
+function groupOf({
+  holders,
+  coding,
+  policies,
+  sizeBytes,
+}: ExtentRecord): HealthInput['groups'][number] {
+  return {
+    holders: holders.map(groupHolder),
+    policies: policies.map(({ policy }) => policy),
+    needed: coding?.needed ?? 0,
+    extents: 1,
+    sizeBytes,
+    ...lackingOf(holders),
   }
-  const policies = content.policies.map(({ policy }) => policy)
-  const holders = content.holders.map((peerId): GroupHolder => {
-    return { peerId, state: 'confirmed', isComplete: true, hasSlice: false }
-  })
-  return [{ holders, policies, needed: 0, extents: 1, sizeBytes: content.sizeBytes }]
-}
-
-/** An extent without a record has no holders. */
-function groupOf(record: ExtentRecord | undefined): HealthInput['groups'][number] {
-  const holders = (record?.holders ?? []).map(groupHolder)
-  const needed = record?.coding?.needed ?? 0
-  const policies = (record?.policies ?? []).map(({ policy }) => policy)
-  const sizeBytes = record?.sizeBytes ?? 0
-  return { holders, policies, needed, extents: 1, sizeBytes, ...lackingOf(record?.holders ?? []) }
 }
 
 /** The first gauge computes the health and sets the others too, because they are read after it. */

@@ -2,17 +2,14 @@
 import { type AbortOptions, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
+  type ContentRecord,
   contentOf,
   type DirectoryId,
   extentOf,
-  extentsOf,
   type FileId,
-  isNumbered,
   listEntries,
-  type NumberedContent,
-  partOf,
-  partsOf,
   referencesOf,
+  segmentsOf,
   type View,
 } from '../../metadata/index.js'
 import type { References } from '../../store/index.js'
@@ -73,26 +70,26 @@ export class ImaginedRemovals {
     this.#lost.set(key, lost)
     if (lost < referencesOf(content)) return 0
     this.#lost.delete(key)
-    const parts = partsOf(view, fileId)
-    if (parts !== undefined) {
-      return (await this.#release(parts.base.fileId)) + (await this.#release(parts.patch.fileId))
+    if (content.extent !== undefined) {
+      return (await this.#unplace(cidOfBytes(fileId))) + (await this.#releaseSlices(content))
     }
-    const wholeBytes = await this.#unplace(cidOfBytes(fileId))
-    return wholeBytes + (isNumbered(content) ? await this.#releaseSlices(content) : 0)
+    let bytes = 0
+    // A segment has one reference for each policy of its file.
+    for (const segment of segmentsOf(view, fileId) ?? []) {
+      for (const _ of content.policies) bytes += await this.#release(segment.fileId)
+    }
+    return bytes
   }
 
-  async #releaseSlices(content: NumberedContent): Promise<number> {
+  async #releaseSlices({ extent, sizeBytes }: ContentRecord): Promise<number> {
     const { view, peerId, countsShares } = this.#init
+    const { coding, holders = [], contents } = extentOf(view, extent!) ?? {}
+    if (coding === undefined) return 0
     let bytes = 0
-    for (const extent of extentsOf(content)) {
-      const { coding, holders = [], contents } = extentOf(view, extent) ?? {}
-      if (coding === undefined) continue
-      const { fromBytes, toBytes } = partOf(content, extent)
-      for (const { slice, state } of holders.filter((each) => each.peerId === peerId)) {
-        if (slice === undefined || state === 'pending') continue
-        if (contents === 1) bytes += await this.#unplace(cidOfBytes(coding.slices[slice]!))
-        else if (countsShares) bytes += Math.floor((toBytes - fromBytes) / coding.needed)
-      }
+    for (const { slice, state } of holders.filter((each) => each.peerId === peerId)) {
+      if (state === 'pending') continue
+      if (contents === 1) bytes += await this.#unplace(cidOfBytes(coding.slices[slice!]!))
+      else if (countsShares) bytes += Math.floor(sizeBytes / coding.needed)
     }
     return bytes
   }

@@ -44,7 +44,7 @@ import { ObjectVersions, type ObjectVersionsComponents } from './versions.js'
 
 export interface BucketsComponents extends ObjectVersionsComponents {
   authority: Pick<AuthorityClient, 'execute' | 'read' | 'onApplied'>
-  namespace: Pick<Namespace, 'putStream' | 'smallPuts' | 'open' | 'mkdir' | 'compose'>
+  namespace: Pick<Namespace, 'putStream' | 'smallPuts' | 'open' | 'mkdir' | 'join'>
 }
 
 /** Which version the object must have for a change to be made; 0: there must be none. */

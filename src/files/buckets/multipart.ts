@@ -14,7 +14,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import type { Namespace } from '../namespace/namespace.js'
-import { NEW_FILE_MODE } from '../namespace/put-run.js'
+import { policyOf, policyOfNew } from '../namespace/policies.js'
 import { checkRoom, type Room, roomAt, within } from '../namespace/quotas.js'
 import type { CallOptions } from '../types.js'
 import { decodeDetails, encodeDetails, type ObjectDetails } from './codec.js'
@@ -34,7 +34,7 @@ const WITH_CHECKSUMS_BYTES_MAX = 8 * 1024
 
 export interface MultipartComponents {
   authority: Pick<AuthorityClient, 'execute' | 'read' | 'onApplied'>
-  namespace: Pick<Namespace, 'putStream' | 'compose' | 'mkdir'>
+  namespace: Pick<Namespace, 'putStream' | 'join' | 'mkdir'>
 }
 
 export interface MultipartUpload {
@@ -102,8 +102,20 @@ export class MultipartUploads {
       await removeEarlier()
     }
     const bytes = keepsNoPast ? replacing() : limited
-    await this.#put(upload.id, nameOf(number), bytes, details, options, keepsNoPast)
+    const how = {
+      policy: await this.#policyFor(upload, options),
+      ...(keepsNoPast && { version: 0 }),
+    }
+    await this.#put(upload.id, nameOf(number), bytes, details, options, how)
     this.#prepareEnd(upload, number)
+  }
+
+  /** The object shares the extents of its parts, so they get its policy. Unfinished parts are never public. */
+  async #policyFor({ bucket, key }: MultipartUpload, options: CallOptions): Promise<string> {
+    const view = await this.#components.authority.read({ ...options, stale: true })
+    const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
+    const policy = policyOfNew(view, place)
+    return policyOf(view, policy).announce ? DEFAULT_POLICY : policy
   }
 
   async #removePart({ id }: MultipartUpload, number: number, options: CallOptions): Promise<void> {
@@ -155,12 +167,12 @@ export class MultipartUploads {
     source: AsyncIterable<Uint8Array>,
     details: () => ObjectDetails,
     options: CallOptions,
-    mustBeNew = false,
+    how: { policy?: string; version?: number } = {},
   ): Promise<void> {
     const put = {
       exactly: true,
       details: () => encodeDetails(details()),
-      ...(mustBeNew && { version: 0 }),
+      ...how,
     }
     const path = `${folderOf(id)}/${name}`
     for await (const _ of this.#components.namespace.putStream(source, path, put, options));
@@ -257,8 +269,8 @@ export class MultipartUploads {
  * @returns the number of its version
  * @throws ABORTED or ALREADY_EXISTS if the object has another version than this
  */
-export async function composeObject(
-  namespace: Pick<Namespace, 'compose'>,
+export function composeObject(
+  namespace: Pick<Namespace, 'join'>,
   {
     names,
     parents,
@@ -268,22 +280,13 @@ export async function composeObject(
   files: readonly WholeFile[],
   options: CallOptions,
 ): Promise<number> {
-  const composition = await namespace.compose(options)
-  const mtimeNs = composition.nowNs()
   const item = {
     place: { directoryId: ROOT_DIRECTORY, names },
     parents,
-    policy: DEFAULT_POLICY,
-    attributes: { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs },
     details: encodeDetails(details),
     ...(version !== undefined && { expected: version }),
   }
-  try {
-    return (await composition.commitFiles(item, files)).version
-  } catch (error) {
-    composition.abandon()
-    throw error
-  }
+  return namespace.join(item, files, options)
 }
 
 async function* nothing(): AsyncGenerator<Uint8Array> {}

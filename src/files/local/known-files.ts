@@ -46,7 +46,11 @@ export interface KnownFilesComponents {
   store: Pick<ChunkStore, 'has' | 'get'>
 }
 
-type FindOptions = AbortOptions & { lease?: Lease }
+interface FindOptions extends AbortOptions {
+  lease?: Lease
+  /** Whether other nodes keep a file, so that it need not be stored here. */
+  isKept?: ((cid: Ingested['cid']) => Promise<boolean>) | undefined
+}
 
 export class KnownFiles {
   readonly #store: KnownFilesComponents['store']
@@ -92,7 +96,7 @@ export class KnownFiles {
       const isStored =
         hasManifest &&
         (file.chunks === 0 || (file.chunks === 1 ? hasContent : await this.#hasTree(file, options)))
-      found.push(isStored ? file : undefined)
+      found.push(isStored || (await options.isKept?.(file.cid)) ? file : undefined)
     }
     return found
   }

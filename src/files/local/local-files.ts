@@ -32,6 +32,8 @@ export interface LocalFilesInit {
   lease: Lease | undefined
   /** Reads every file, even unchanged ones. */
   forceRead: boolean
+  /** Whether other nodes keep a file, so that it need not be read again. */
+  isKept?(cid: Ingested['cid']): Promise<boolean>
   /** Called with the size of each file that need not be read. */
   onKnown(bytes: number): void
 }
@@ -125,9 +127,9 @@ export class LocalFiles {
     files: readonly LocalFile[],
     options: AbortOptions,
   ): Promise<(Ingested | undefined)[]> {
-    const { chunking, lease, forceRead } = this.#init
+    const { chunking, lease, forceRead, isKept } = this.#init
     if (lease === undefined || forceRead || files.length === 0) return files.map(() => undefined)
-    return await this.#components.known.find(files, chunking, { ...options, lease })
+    return await this.#components.known.find(files, chunking, { ...options, lease, isKept })
   }
 
   /**

@@ -6,7 +6,7 @@
  */
 import type { CID } from 'multiformats/cid'
 import { PacedWorker, type Part, systemTime } from '../../base/index.js'
-import { cidOfBytes, type Digest, type HashPool } from '../../content/index.js'
+import { cidOfBytes, type Digest, type HashPool, type LoadManifest, openRoot } from '../../content/index.js'
 import { type Authority, contentOf, type View } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { MetaDb } from '../../store/index.js'
@@ -99,6 +99,18 @@ export class ContentHasher implements Part {
       hash.close()
     }
   }
+}
+
+/** The field with the hash of a file for its `put`. A composed file has none in its manifest, so it is hashed later. */
+export async function knownHash(
+  hasher: Pick<ContentHasher, 'add'>,
+  cid: CID,
+  load: LoadManifest,
+): Promise<{ sha256?: Digest }> {
+  const root = await openRoot(cid, load)
+  if (root.kind === 'file' && root.sha256 !== undefined) return { sha256: root.sha256 }
+  await hasher.add(cid)
+  return {}
 }
 
 /** The sha2-256 of a composed file, if a node has computed it. */

@@ -11,7 +11,7 @@ import {
   statEntry,
   type View,
 } from '../../metadata/index.js'
-import { refusal } from './commits.js'
+import { refusal } from '../write/commits.js'
 import { destinationOf, placeOf, plainPath } from './paths.js'
 
 export interface CopyOptions extends AbortOptions {

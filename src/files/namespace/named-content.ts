@@ -1,32 +1,39 @@
 /** Gives a published file or folder a path. Bytes that are stored here are not copied. */
 
 import type { CID } from 'multiformats/cid'
-import { nowNs } from '../../base/index.js'
+import { type Clock, nowNs } from '../../base/index.js'
 import { directoryEntries, isText, openRoot } from '../../content/index.js'
 import {
   type Attributes,
-  contentOf,
+  type Authority,
   DEFAULT_POLICY,
   type Place,
   type PutContent,
   pathAt,
 } from '../../metadata/index.js'
-import { composeStoreOf } from '../compose-store.js'
 import { atOnce } from '../limit.js'
-import { Commits, type StoredFile } from './commits.js'
-import type { CompositionComponents } from './composition.js'
-import { Copies } from './copies.js'
+import type { FilesService } from '../service.js'
+import type { WrittenFile } from '../write/commits.js'
+import type { Writes } from '../write/write.js'
+import { type ContentHasher, knownHash } from './content-hasher.js'
 import { destinationOf } from './paths.js'
 import { copiesOfPut, policyOfNew } from './policies.js'
 import { NEW_FILE_MODE } from './put-run.js'
-import { sendStored } from './stored-copies.js'
-import { leaseNameOf, Upload } from './upload.js'
 
 const NEW_FOLDER_MODE = 0o755
 /** Each of them mostly waits for its holders. */
 const FILES_AT_ONCE = 16
 /** Files of one folder that are sent before the next ones are listed. */
 const PAGE_FILES = 512
+
+export interface NameContentComponents {
+  writes: Pick<Writes, 'begin'>
+  authority: Pick<Authority, 'read'>
+  files: Pick<FilesService, 'complete'>
+  hasher: Pick<ContentHasher, 'add'>
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
+}
 
 export interface NamedContent {
   path: string
@@ -52,30 +59,26 @@ export interface NameContentOptions {
  * @throws NOT_FOUND if no peer has the content
  */
 export async function nameContent(
-  components: CompositionComponents,
+  components: NameContentComponents,
   cid: CID,
   path: string,
   { policy = DEFAULT_POLICY, ttlMs, version, signal }: NameContentOptions,
 ): Promise<NamedContent> {
-  const { authority, files, hasher, peerId } = components
+  const { authority, files, hasher, writes } = components
   const view = await authority.read({ signal })
   const at = destinationOf(view, path, '')
   const wanted = copiesOfPut(view, policyOfNew(view, at.place, policy))
-  const upload = await Upload.open(components, signal)
-  const { name, lease } = upload
-  const copies = new Copies(components, { peerId, lease: leaseNameOf(name), wanted, signal })
-  // The lease of the upload only covers what was fetched.
-  const commits = new Commits(components, { upload: name, lease: undefined, wanted, signal })
-  const { load } = composeStoreOf(components, { lease, signal })
+  const write = await writes.begin({ wanted, signal })
+  const load = write.loader(cid)
   const counts = { files: 0, directories: 0, leftOut: 0 }
   const mtimeNs = nowNs(components.clock)
   let refusal: { error: unknown } | undefined
 
-  const add = async (place: Place, content: PutContent, mode: number, file?: StoredFile) => {
+  const add = async (place: Place, content: PutContent, mode: number, file?: WrittenFile) => {
     const attributes: Attributes = { mode, uid: 0, gid: 0, mtimeNs }
     const expiry = place === at.place && ttlMs !== undefined ? { ttlMs } : {}
     const expected = place === at.place ? version : undefined
-    const { outcome } = await commits.add({ place, content, attributes, expected, ...expiry }, file)
+    const { outcome } = await write.add({ place, content, attributes, expected, ...expiry }, file)
     outcome.catch((error) => {
       refusal ??= { error }
     })
@@ -83,14 +86,9 @@ export async function nameContent(
     if (expected !== undefined) await outcome
   }
   const addFile = async (file: CID, sizeBytes: number, place: Place) => {
-    const root = await openRoot(file, load, { signal })
-    const hash = root.kind === 'file' && root.sha256 && { sha256: root.sha256 }
-    if (!hash) await hasher.add(file)
-    const own = copies.begin()
-    if (contentOf(view, file.bytes) !== undefined) own.skip()
-    else await sendStored(file, components, own, { signal })
+    const hash = await knownHash(hasher, file, load)
     const content = { kind: 'file' as const, fileId: file.bytes, sizeBytes, policy, ...hash }
-    await add(place, content, NEW_FILE_MODE, { cid: file, copies: own })
+    await add(place, content, NEW_FILE_MODE, await write.addStored(file, sizeBytes))
     counts.files++
   }
   const addFolder = async (folder: CID, place: Place) => {
@@ -112,17 +110,17 @@ export async function nameContent(
   }
 
   try {
-    await files.complete(cid, { lease, signal })
+    if (!(await write.isKept(cid))) await files.complete(cid, { lease: write.lease, signal })
     const root = await openRoot(cid, load, { signal })
-    if (root.kind === 'directory') await addFolder(cid, at.place)
-    else await addFile(cid, root.sizeBytes, at.place)
-    await commits.finish()
+    if (root.kind === 'directory') {
+      await files.complete(cid, { lease: write.lease, signal })
+      await addFolder(cid, at.place)
+    } else await addFile(cid, root.sizeBytes, at.place)
+    await write.finish()
     if (refusal !== undefined) throw refusal.error
-    await upload.end()
     const now = await authority.read({ stale: true, signal })
     return { path: pathAt(now, at.place) ?? at.path, ...counts }
   } finally {
-    copies.close()
-    upload.abandon()
+    write.close()
   }
 }

@@ -1,7 +1,7 @@
 /** The namespace, which the API calls: maps paths to contents. */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, type Clock, DpsError, Limit, nowNs } from '../../base/index.js'
-import { cidOfBytes, type HashPool, SlabPool } from '../../content/index.js'
+import { cidOfBytes, type HashPool, SlabPool, type WholeFile } from '../../content/index.js'
 import {
   type Attributes,
   type Authority,
@@ -30,23 +30,17 @@ import {
   undoWindows,
   type View,
 } from '../../metadata/index.js'
-import type { Log } from '../../observability/index.js'
-import type { ChunkStore, References } from '../../store/index.js'
-import { ByteWindow } from '../byte-window.js'
+import type { ChunkStore } from '../../store/index.js'
 import { RunningOperations } from '../events.js'
 import { SLAB_BYTES } from '../ingest.js'
 import type { KnownFiles } from '../local/known-files.js'
-import type { FilesNetwork } from '../network.js'
-import type { PlacementSync } from '../placement-sync.js'
 import type { FilesService } from '../service.js'
 import type { CallOptions, FetchOptions, PublishSource } from '../types.js'
-import { putOne } from './commits.js'
-import { Composition } from './composition.js'
+import { putOne } from '../write/commits.js'
+import type { Writes } from '../write/write.js'
 import type { ContentHasher } from './content-hasher.js'
 import { type CopiedPath, type CopyOptions, copyPath } from './copier.js'
-import type { CopiesComponents } from './copies.js'
-import { Editor } from './editor.js'
-import { type ClusterNode, HolderChoice } from './holder-choice.js'
+import { type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
 import { type NamedContent, nameContent } from './named-content.js'
 import { PastVersions } from './past-versions.js'
@@ -67,8 +61,6 @@ import type {
 
 /** Number of slabs (4 MiB each) for puts. They limit the memory, however many puts run. */
 const SLABS = 8
-/** Memory for the chunks of all puts on their way to other nodes. */
-const COPIES_BYTES = 32 * 1024 * 1024
 /** Number of folders whose sizes are added up at the same time. Each of them mostly waits for the disk. */
 const FOLDERS_AT_ONCE = 8
 const NEW_DIRECTORY_MODE = 0o755
@@ -79,20 +71,15 @@ export interface NamespaceComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
   clock?: Pick<Clock, 'now'>
   authority: Pick<Authority, 'execute' | 'read' | 'status'>
-  placementSync: Pick<PlacementSync, 'ready' | 'place' | 'abandon'>
+  writes: Pick<Writes, 'begin' | 'nodes' | 'loader'>
   files: Pick<FilesService, 'open' | 'complete'>
-  store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
-  references: Pick<References, 'openLease' | 'placements' | 'incomplete' | 'areComplete' | 'read'>
+  store: Pick<ChunkStore, 'put' | 'get'>
   known: KnownFiles
   hasher: Pick<ContentHasher, 'add'>
   feed: Pick<ChangeFeed, 'read'>
-  /** Returns the nodes of the cluster that may hold files, including this one. */
-  nodes(): readonly ClusterNode[]
-  network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith'>
-  log: Log
   history: Pick<History, 'stateAt' | 'sealBefore'>
   hashes: HashPool
-  /** Peer id of this node, which holds the files that are put here. */
+  /** Peer id of this node. */
   peerId: string
 }
 
@@ -108,12 +95,8 @@ export class Namespace {
   readonly serviceId = 'namespace'
   readonly #components: NamespaceComponents
   readonly #putter: Putter
-  /** Changes files in place. */
-  readonly editor: Editor
   /** Lists and restores replaced and removed entries. */
   readonly past: PastVersions
-  /** Shared by everything that sends new files to other nodes. */
-  readonly copying: Pick<CopiesComponents, 'window' | 'holderChoice'>
   /** Puts the small objects of S3. */
   readonly smallPuts: SmallPuts
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
@@ -122,14 +105,9 @@ export class Namespace {
   constructor(components: NamespaceComponents) {
     this.#components = components
     const [slabs, running] = [this.#slabs, this.#running]
-    this.copying = {
-      window: new ByteWindow(COPIES_BYTES),
-      holderChoice: new HolderChoice({ nodes: () => components.nodes() }, components),
-    }
-    const shared = { ...components, ...this.copying, slabs, running }
+    const shared = { ...components, slabs, running }
     this.#putter = new Putter(shared)
     this.smallPuts = new SmallPuts(shared)
-    this.editor = new Editor(shared)
     this.past = new PastVersions(components)
   }
 
@@ -148,13 +126,13 @@ export class Namespace {
     return this.#putter.path(source, path, options, signal)
   }
 
-  /** Begins a file whose parts arrive in any order. */
-  compose({ signal }: CallOptions = {}): Promise<Composition> {
-    return Composition.begin(this.#composing, this.#signalWith(signal))
-  }
-
-  get #composing() {
-    return { ...this.#components, ...this.copying, slabs: this.#slabs }
+  /** See {@link joinFiles}. */
+  join(
+    item: JoinedItem,
+    files: readonly WholeFile[],
+    { signal }: CallOptions = {},
+  ): Promise<number> {
+    return joinFiles(this.#components, item, files, this.#signalWith(signal))
   }
 
   /** Also aborts when this part stops. */
@@ -169,7 +147,7 @@ export class Namespace {
     options: { policy?: string; ttlMs?: number } & ExpectedVersion = {},
     { signal }: CallOptions = {},
   ): Promise<NamedContent> {
-    const putting = nameContent(this.#composing, cid, path, {
+    const putting = nameContent(this.#components, cid, path, {
       ...options,
       signal: this.#signalWith(signal),
     })

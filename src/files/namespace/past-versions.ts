@@ -30,7 +30,7 @@ import {
   versioningOf,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../types.js'
-import { refusal } from './commits.js'
+import { refusal } from '../write/commits.js'
 import { placeOf, plainPath } from './paths.js'
 import {
   type PathRights,

@@ -7,11 +7,11 @@ import {
   holdersOf,
   namesOfPath,
   type Place,
-  patchedFiles,
   pathOfNames,
   pathsNaming,
   pendingHoldersOf,
   ROOT_DIRECTORY,
+  segmentedFiles,
   statEntry,
   storedAs,
   type View,
@@ -57,8 +57,8 @@ export function pathInfo(view: View, path: string, info: EntryInfo): PathInfo {
 }
 
 /**
- * Returns the paths of the cluster's files that have these contents, by the text of their CIDs. A base or a patch has
- * the paths of its patched files.
+ * Returns the paths of the cluster's files that have these contents, by the text of their CIDs. A segment has
+ * the paths of its files.
  */
 export async function pathsOf(
   view: View,
@@ -68,8 +68,8 @@ export async function pathsOf(
   const hexOf = (fileId: Uint8Array) => Buffer.from(fileId).toString('hex')
   const asked = new Set(cids.map(({ bytes }) => hexOf(bytes)))
   const wanted = new Set(asked)
-  for await (const { fileId, base, patch } of patchedFiles(view, options)) {
-    if (asked.has(hexOf(base.fileId)) || asked.has(hexOf(patch.fileId))) wanted.add(hexOf(fileId))
+  for await (const { fileId, segments } of segmentedFiles(view, options)) {
+    if (segments.some((segment) => asked.has(hexOf(segment.fileId)))) wanted.add(hexOf(fileId))
   }
   const paths = new Map<string, string[]>()
   for await (const { path, fileId } of pathsNaming(view, wanted, options)) {

@@ -10,9 +10,9 @@ import {
   type DirectoryId,
   type EntryInfo,
   folderPolicy,
-  isBasePolicy,
   isPastPolicy,
   isPinPolicy,
+  isSegmentPolicy,
   listEntries,
   type Place,
   type Policy,
@@ -24,7 +24,7 @@ import {
 } from '../../metadata/index.js'
 
 /** The default of {@link WantedCopies.copiesMin}. */
-export const COPIES_MIN = 2
+const COPIES_MIN = 2
 
 /** @throws NOT_FOUND */
 export function policyOf(view: View, name: string): Policy {
@@ -54,6 +54,9 @@ export function nearestFolder(view: View, { directoryId, names }: Place): EntryI
 
 /** The number of copies that a put makes of each file. */
 export interface WantedCopies {
+  /** The name of the policy. */
+  policy: string
+  /** The number of whole copies, also of small files under an erasure code. */
   copies: number
   /** A put waits until so many exist, or until all nodes that answer have the file if there are fewer. */
   copiesMin: number
@@ -61,17 +64,22 @@ export interface WantedCopies {
   zones?: number
   /** Set if the put fails with fewer copies: the name of the policy that says so. */
   strictPolicy?: string
-  /** Set if the files will be erasure coded after the put. */
   code?: ErasureCode
+  /** Set if each holder must have a whole file however large it is, because peers of the swarm fetch it from one provider. */
+  isWhole?: boolean
+  /** Set if the content exists, and its former holders are released for the new ones. */
+  isRewrite?: boolean
 }
 
 /** @throws NOT_FOUND if there is no such policy */
 export function copiesOfPut(view: View, policy: string): WantedCopies {
-  const { minCopies, zones } = policyOf(view, policy)
+  const { minCopies, zones, announce } = policyOf(view, policy)
   const copies = copiesWanted([policy], policiesOf(view))
   const code = codeWanted([policy], policiesOf(view))
   return {
+    policy,
     copies,
+    ...(announce && code === undefined && { isWhole: true }),
     ...(code !== undefined && { code }),
     copiesMin: minCopies ?? COPIES_MIN,
     ...(minCopies !== undefined && { strictPolicy: policy }),
@@ -107,7 +115,7 @@ export function currentPolicies(view: View, cid: CID): string[] {
   const policies = contentOf(view, cid.bytes)?.policies ?? []
   return policies
     .map(({ policy }) => policy)
-    .filter((policy) => !isPastPolicy(policy) && !isBasePolicy(policy))
+    .filter((policy) => !isPastPolicy(policy) && !isSegmentPolicy(policy))
 }
 
 /** Whether the cluster has this content and peers outside of it must not learn about it. */

@@ -1,7 +1,6 @@
 /** The state of one running put. */
 
-import type { CID } from 'multiformats/cid'
-import { nowNs, toDpsError } from '../../base/index.js'
+import { type Clock, nowNs, toDpsError } from '../../base/index.js'
 import {
   type Chunking,
   formatCid,
@@ -13,7 +12,7 @@ import {
 } from '../../content/index.js'
 import {
   type Attributes,
-  contentOf,
+  type Authority,
   DEFAULT_POLICY,
   type Place,
   type PutItem,
@@ -29,14 +28,11 @@ import { type LocalEntry, LocalFiles } from '../local/local-files.js'
 import { leftOut } from '../local/paths.js'
 import { ProgressReporter } from '../progress.js'
 import type { ByteReader } from '../reader.js'
-import { Commits, type CommitsComponents, type StoredFile } from './commits.js'
-import { Copies, type CopiesComponents, type FileCopies } from './copies.js'
-import type { ClusterNode } from './holder-choice.js'
+import type { WrittenFile } from '../write/commits.js'
+import type { Write, Writes } from '../write/write.js'
 import { type Destination, joinPath } from './paths.js'
 import type { WantedCopies } from './policies.js'
-import { sendStored } from './stored-copies.js'
 import type { PutAdded, PutEvent, PutOptions } from './types.js'
-import { leaseNameOf, Upload, type UploadComponents } from './upload.js'
 
 /** Largest number of a folder's children that are processed at the same time. */
 const CHILDREN_AHEAD = 256
@@ -45,15 +41,13 @@ const REPORTS_AHEAD_MAX = 8192
 /** Mode of files whose bytes were uploaded without a file. */
 export const NEW_FILE_MODE = 0o644
 
-export interface PutRunComponents
-  extends Omit<CommitsComponents, 'placementSync'>,
-    UploadComponents,
-    CopiesComponents {
-  placementSync: CommitsComponents['placementSync'] & UploadComponents['placementSync']
-  authority: CommitsComponents['authority'] & UploadComponents['authority']
-  store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
+export interface PutRunComponents {
+  writes: Pick<Writes, 'begin' | 'nodes'>
+  authority: Pick<Authority, 'read'>
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
+  store: Pick<ChunkStore, 'put'>
   known: KnownFiles
-  nodes(): readonly ClusterNode[]
   hashes: HashPool
   slabs: SlabPool
 }
@@ -69,20 +63,17 @@ export interface PutRunInit {
   stop(reason: unknown): void
 }
 
-type Stored = Ingested & Required<Pick<StoredFile, 'cid' | 'copies'>>
+type Stored = Ingested & WrittenFile
 type EntryReport = Omit<PutAdded, 'type' | 'version' | 'replaced'>
 
 export class PutRun {
   readonly progress: ProgressReporter
   readonly #init: PutRunInit
-  readonly #upload: Upload
-  readonly #commits: Commits
-  readonly #copies: Copies
+  readonly #write: Write
   readonly #ingest: Ingest
   readonly #limit = new FileLimit()
   readonly #reporting = new Set<Promise<void>>()
   readonly #files: LocalFiles
-  readonly #nodes: PutRunComponents['nodes']
   readonly #components: PutRunComponents
   readonly #authority: PutRunComponents['authority']
   /** Path of the file or folder that is being put. */
@@ -93,40 +84,33 @@ export class PutRun {
   #sizeBytes = 0
   #newBytes = 0
   #failed = 0
+  #isFinished = false
   /** The number of copies of the file that has the fewest. */
   #fewestCopies: number | undefined
 
   static async begin(components: PutRunComponents, init: PutRunInit): Promise<PutRun> {
-    return new PutRun(components, init, await Upload.open(components, init.signal))
+    return new PutRun(components, init, await components.writes.begin(init))
   }
 
-  private constructor(components: PutRunComponents, init: PutRunInit, upload: Upload) {
-    const { chunking, push, signal, options, wanted } = init
-    const { name, lease } = upload
+  private constructor(components: PutRunComponents, init: PutRunInit, write: Write) {
+    const { chunking, push, options } = init
     this.#init = init
     this.#authority = components.authority
     this.#components = components
-    this.#upload = upload
-    this.#commits = new Commits(components, { upload: name, lease, wanted, signal })
-    this.#copies = new Copies(components, {
-      peerId: components.peerId,
-      lease: leaseNameOf(name),
-      wanted,
-      signal,
-    })
+    this.#write = write
     this.progress = new ProgressReporter(push)
-    this.#nodes = () => components.nodes()
+    // The write decides which blocks this node stores.
     this.#ingest = new Ingest(components, {
       chunking,
-      onlyHash: false,
-      lease,
+      onlyHash: true,
       onRead: (bytes) => this.progress.read(bytes),
     })
     this.#files = new LocalFiles(
       { ingest: this.#ingest, known: components.known },
       {
         chunking,
-        lease,
+        lease: write.lease,
+        isKept: (cid) => write.isKept(cid),
         forceRead: options.forceRead ?? false,
         onKnown: (bytes) => this.progress.skipped(bytes),
       },
@@ -139,11 +123,12 @@ export class PutRun {
 
   async onlyStream(reader: ByteReader, at: Destination): Promise<void> {
     const { signal } = this.#init
-    const copies = this.#copies.begin()
-    const ingested = await this.#ingest.stream(reader, { signal, sink: copies })
+    const sink = this.#write.beginFile()
+    const ingested = await this.#ingest.stream(reader, { signal, sink })
+    const written = await sink.finish(ingested.cid, ingested.sizeBytes)
     const mtimeNs = nowNs(this.#components.clock)
     const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs }
-    await this.#only({ ...ingested, copies }, at, attributes)
+    await this.#only({ ...ingested, ...written }, at, attributes)
   }
 
   async #only(file: Stored, at: Destination, attributes: Attributes): Promise<void> {
@@ -156,7 +141,8 @@ export class PutRun {
       ...(expected !== undefined && { expected }),
       ...(ttlMs !== undefined && { ttlMs }),
     }
-    const committed = await this.#commits.only(item, file)
+    this.#isFinished = true
+    const committed = await this.#write.commit(item, file)
     const { version, replaced, unchanged = false, path = at.path, copies } = committed
     this.#path = path
     this.#countCopies(copies)
@@ -166,7 +152,7 @@ export class PutRun {
   async folder({ path: local, stats }: LocalFile, at: Destination): Promise<void> {
     const attributes = this.#attributes(attributesOf(stats))
     const { version: expected, ttlMs } = this.#init.options
-    const made = await this.#commits.add({
+    const made = await this.#write.add({
       ...{ place: at.place, content: FOLDER, attributes },
       ...(expected !== undefined && { expected }),
       ...(ttlMs !== undefined && { ttlMs }),
@@ -176,7 +162,7 @@ export class PutRun {
     if (!replaced) await this.#added({ ...folderReport(path), version, replaced })
     const place = { directoryId, names: [] }
     await this.#children(await this.#files.list(local), place, path)
-    if (!replaced) await this.#commits.add({ place, content: RESTORED, attributes })
+    if (!replaced) await this.#write.add({ place, content: RESTORED, attributes })
     this.#folder = place
   }
 
@@ -185,7 +171,7 @@ export class PutRun {
     if (children === undefined) return
     const attributes = this.#attributes(attributesOf(stats))
     const item = { place, content: FOLDER, attributes }
-    const { outcome } = await this.#commits.add(item)
+    const { outcome } = await this.#write.add(item)
     const made = outcome.then(
       async ({ version, replaced, directoryId, path: now = path }) => {
         if (!replaced) await this.#added({ ...folderReport(now), version, replaced })
@@ -199,7 +185,7 @@ export class PutRun {
     const restored = made.then(async (directoryId) => {
       if (directoryId === undefined) return
       const self = { directoryId, names: [] }
-      await this.#commits.add({ place: self, content: RESTORED, attributes })
+      await this.#write.add({ place: self, content: RESTORED, attributes })
     })
     this.#track(restored)
   }
@@ -271,8 +257,8 @@ export class PutRun {
   }
 
   /** Reports the entry once it is committed, without making the caller wait. */
-  async #add(item: PutItem, said: EntryReport, file?: StoredFile): Promise<void> {
-    const { outcome } = await this.#commits.add(item, file)
+  async #add(item: PutItem, said: EntryReport, file?: WrittenFile): Promise<void> {
+    const { outcome } = await this.#write.add(item, file)
     const told = outcome.then(
       ({ version, replaced, unchanged = false, path = said.path, copies }) => {
         this.#countCopies(copies)
@@ -298,23 +284,22 @@ export class PutRun {
     // Reporting a folder may add the entry that restores its time, so this repeats until nothing
     // is left.
     while (this.#reporting.size > 0) {
-      await this.#commits.drain()
+      await this.#write.drain()
       await Promise.all(this.#reporting)
     }
-    await this.#commits.finish()
-    await this.#upload.end()
+    if (!this.#isFinished) await this.#write.finish()
     if (this.#folder !== undefined) {
       const view = await this.#authority.read({ stale: true })
       this.#path = pathAt(view, this.#folder) ?? this.#path
     }
     const { file: files, directory: directories, symlink: symlinks } = this.#counts
-    const members = this.#nodes().filter(({ isCounted }) => isCounted).length
+    const members = this.#components.writes.nodes().filter(({ isCounted }) => isCounted).length
     const { code } = this.#init.wanted
     const isCoded = code !== undefined && members >= sliceCount(code)
     await this.#init.push({
       type: 'summary',
       path: this.#path,
-      change: this.#upload.name.uploadId,
+      change: this.#write.id,
       files,
       directories,
       symlinks,
@@ -322,7 +307,7 @@ export class PutRun {
       newBytes: this.#newBytes,
       failed: this.#failed,
       copies: this.#fewestCopies ?? 1,
-      copiesWanted: Math.min(this.#init.wanted.copies, members),
+      copiesWanted: isCoded ? code.parity + 1 : Math.min(this.#init.wanted.copies, members),
       ...(isCoded && { erasureCode: `${code.data}+${code.parity}` }),
       members,
     })
@@ -332,32 +317,22 @@ export class PutRun {
     this.#fewestCopies = Math.min(copies, this.#fewestCopies ?? copies)
   }
 
-  /** Call it last, also after `abandon`. */
+  /** Call it last. Gives up what wasn't committed. */
   close(): void {
     this.progress.end()
-    this.#copies.close()
-  }
-
-  /** Has no effect after `end`. */
-  abandon(): void {
-    this.#upload.abandon()
+    this.#write.close()
   }
 
   async #store(file: LocalFile): Promise<Stored> {
     const { signal } = this.#init
-    const copies = this.#copies.begin()
-    const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink: copies })
-    if (isKnown) await this.#copyKnown(ingested.cid, copies)
+    const sink = this.#write.beginFile()
+    const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink })
+    const { cid, sizeBytes } = ingested
+    const written = await (isKnown
+      ? this.#write.addStored(cid, sizeBytes)
+      : sink.finish(cid, sizeBytes))
     if (changed) this.#notice('CHANGED', `${file.path} changed while it was read`, file.path)
-    return { ...ingested, copies }
-  }
-
-  /** Copies a file that was not read again. */
-  async #copyKnown(cid: CID, copies: FileCopies): Promise<void> {
-    const { signal } = this.#init
-    const view = await this.#authority.read({ stale: true, signal })
-    if (contentOf(view, cid.bytes) !== undefined) copies.skip()
-    else await sendStored(cid, this.#components, copies, { signal })
+    return { ...ingested, ...written, ...(isKnown && { newBytes: 0 }) }
   }
 
   #fileItem({ cid, sizeBytes, sha256 }: Ingested, place: Place, attributes: Attributes) {

@@ -1,7 +1,7 @@
 /** Puts files and folders at paths: stores them, commits the entries, and keeps the contents. */
 import { basename, resolve as resolvePath } from 'node:path'
 import { childController, DpsError, toDpsError } from '../../base/index.js'
-import type { Authority, View } from '../../metadata/index.js'
+import type { View } from '../../metadata/index.js'
 import { type EventQueue, type RunningOperations, streamEvents } from '../events.js'
 import { checkSource, chunkingOf } from '../local/paths.js'
 import { StreamReader } from '../reader.js'
@@ -19,7 +19,6 @@ import { checkRoom, type Room, roomAt, within } from './quotas.js'
 import type { PutEvent, PutOptions } from './types.js'
 
 export interface PutterComponents extends PutRunComponents {
-  authority: Pick<Authority, 'execute' | 'read' | 'status'>
   running: RunningOperations
 }
 
@@ -125,9 +124,6 @@ export class Putter {
         return run
       }, controller.signal)
       await run?.end()
-    } catch (error) {
-      run?.abandon()
-      throw error
     } finally {
       run?.close()
       await this.#components.known.flush()

@@ -4,41 +4,35 @@
  *
  * All objects of an upload are one change for `undo`. So files that people put are not put in this way.
  */
-import { nowNs, raceSignal } from '../../base/index.js'
+import { isDeepStrictEqual } from 'node:util'
+import { type Clock, nowNs, raceSignal } from '../../base/index.js'
 import type { HashPool } from '../../content/index.js'
-import { DEFAULT_POLICY, type PutFile, type PutItem } from '../../metadata/index.js'
-import type { ChunkStore } from '../../store/index.js'
+import { type Authority, DEFAULT_POLICY, type PutFile, type PutItem } from '../../metadata/index.js'
 import type { RunningOperations } from '../events.js'
 import { Gathering } from '../gathering.js'
-import { blocksOf, smallTree } from '../ingest.js'
+import { smallTree } from '../ingest.js'
 import type { CallOptions } from '../types.js'
-import { Commits, type CommitsComponents, type Committed } from './commits.js'
-import { Copies, type CopiesComponents } from './copies.js'
+import type { Committed } from '../write/commits.js'
+import type { Write, Writes } from '../write/write.js'
 import { placeOf } from './paths.js'
 import { copiesOfPut, policyOfNew, type WantedCopies } from './policies.js'
 import { NEW_FILE_MODE } from './put-run.js'
 import { checkRoom, roomAt } from './quotas.js'
 import type { ExpectedVersion } from './types.js'
-import { leaseNameOf, Upload, type UploadComponents } from './upload.js'
 
 /** Larger files are put alone. */
 const SMALL_BYTES_MAX = 64 * 1024
 
-/** With 64 clients, one batch of 64 takes a quarter less processor time than three of 21. */
-const LINGER_MS = 10
 const OBJECTS_MAX = 256
-/** Under load, this many batches share an upload, because opening one costs a command and a write on each holder. */
-const BATCHES_PER_UPLOAD = 16
-/** An upload that was left open is closed after this time without a batch. */
-const UPLOAD_IDLE_MS = 200
+/** Under load, this many batches share a write, because beginning one costs a command and a write on each holder. */
+const BATCHES_PER_WRITE = 16
 
-export interface SmallPutsComponents extends CopiesComponents {
-  authority: CommitsComponents['authority'] & UploadComponents['authority']
-  placementSync: CommitsComponents['placementSync'] & UploadComponents['placementSync']
-  references: UploadComponents['references']
-  store: Pick<ChunkStore, 'get' | 'put' | 'barrier'>
+export interface SmallPutsComponents {
+  writes: Pick<Writes, 'begin'>
+  authority: Pick<Authority, 'read'>
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
   hashes: HashPool
-  peerId: string
   running: RunningOperations
 }
 
@@ -64,11 +58,10 @@ export class SmallPuts {
   readonly #gathering = new Gathering<Waiting>({
     choose: likeTheFirst,
     handle: (batch) => this.#putTogether(batch),
-    lingerMs: LINGER_MS,
   })
 
-  /** The upload that the last batch has left open. */
-  #open: { upload: Upload; batches: number; timer: NodeJS.Timeout } | undefined
+  /** The write that the last batch has left open for the objects that waited. */
+  #open: { write: Write; batches: number } | undefined
 
   constructor(components: SmallPutsComponents) {
     this.#components = components
@@ -97,66 +90,47 @@ export class SmallPuts {
       content: { kind: 'file', ...file, policy: DEFAULT_POLICY, details },
       ...(version !== undefined && { expected: version }),
     })
-    const committed = new Promise<Committed>((done, failed) => {
+    const committing = new Promise<Committed>((done, failed) => {
       this.#gathering.add({ path, bytes, itemOf, wanted, done, failed })
     })
     const ended = () => {}
-    running.add(committed.then(ended, ended))
-    return (await raceSignal(committed, signal)).version
+    running.add(committing.then(ended, ended))
+    return (await raceSignal(committing, signal)).version
   }
 
   async #putTogether(batch: readonly Waiting[]): Promise<void> {
-    const { hashes, store, peerId } = this.#components
-    const { wanted } = batch[0]!
-    const { signal } = this.#components.running
-    const { upload, batches } = await this.#takeUpload(signal)
-    const { name, lease } = upload
-    const copies = new Copies(this.#components, {
-      ...{ peerId, wanted, signal },
-      lease: leaseNameOf(name),
-    })
+    const { write, batches } = await this.#takeWrite(batch[0]!.wanted)
     try {
+      const { hashes } = this.#components
       const trees = await Promise.all(batch.map(({ bytes }) => smallTree(bytes, hashes)))
-      const chunks = blocksOf(trees)
-      // All objects of a batch go to the same nodes.
-      const group = copies.begin()
-      await Promise.all([store.put(chunks, { lease, signal }), group.add(chunks)])
-      const entries = batch.map(({ itemOf, done, failed }, i) => {
-        const { cid, sizeBytes, digest } = trees[i]!
-        return {
-          item: itemOf({ fileId: cid.bytes, sizeBytes, sha256: digest }),
-          file: { cid, copies: group },
-          done,
-          failed,
-        }
+      const entries = (await write.addSmall(trees)).map((file, i) => {
+        const { sizeBytes, digest: sha256 } = trees[i]!
+        return { item: batch[i]!.itemOf({ fileId: file.cid.bytes, sizeBytes, sha256 }), file }
       })
-      const commits = new Commits(this.#components, { upload: name, lease, wanted, signal })
-      const closes = !this.isBusy || batches + 1 === BATCHES_PER_UPLOAD
-      await commits.together(entries, { closes })
-      if (closes) await upload.end()
-      else this.#leaveOpen(upload, batches + 1)
-    } catch (error) {
-      upload.abandon()
-      throw error
+      const staysOpen = this.#gathering.hasWaiting && batches + 1 < BATCHES_PER_WRITE
+      const outcomes = await (staysOpen ? committed(write, entries) : write.finish(entries))
+      for (const [i, { done, failed }] of batch.entries()) outcomes[i]!.then(done, failed)
+      if (staysOpen) this.#open = { write, batches: batches + 1 }
     } finally {
-      copies.close()
+      if (this.#open === undefined) write.close()
     }
   }
 
-  async #takeUpload(signal: AbortSignal): Promise<{ upload: Upload; batches: number }> {
+  async #takeWrite(wanted: WantedCopies): Promise<{ write: Write; batches: number }> {
+    const { writes, running } = this.#components
     const open = this.#open
     this.#open = undefined
-    clearTimeout(open?.timer)
-    return open ?? { upload: await Upload.open(this.#components, signal), batches: 0 }
+    if (open !== undefined && isDeepStrictEqual(open.write.wanted, wanted)) return open
+    open?.write.close()
+    return { write: await writes.begin({ wanted, signal: running.signal }), batches: 0 }
   }
+}
 
-  #leaveOpen(upload: Upload, batches: number): void {
-    const close = () => {
-      this.#open = undefined
-      upload.abandon()
-    }
-    this.#open = { upload, batches, timer: setTimeout(close, UPLOAD_IDLE_MS).unref() }
-  }
+/** Like `Write.finish`, but the write stays open. */
+async function committed(write: Write, entries: Parameters<Write['finish']>[0] = []) {
+  const added = await Promise.all(entries.map(({ item, file }) => write.add(item, file)))
+  await write.drain()
+  return added.map(({ outcome }) => outcome)
 }
 
 /** Objects that get the same copies as the first one. */

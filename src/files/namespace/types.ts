@@ -135,11 +135,11 @@ export interface PutSummary {
   newBytes: number
   /** Number of entries that could not be put. Each one was reported by a notice. */
   failed: number
-  /** Number of nodes that have the files now. If it differs between files, the smallest number. */
+  /** Number of nodes that must fail before a file can't be read: its copies, or its spare slices plus 1. If it differs between files, the smallest number. */
   copies: number
-  /** Number of nodes that will have the files. */
+  /** The same number, once all holders have their parts. */
   copiesWanted: number
-  /** The erasure code that will replace the copies, like `4+2`. */
+  /** The erasure code of the files, like `4+2`. Small files have whole copies at first. */
   erasureCode?: string
   /** Number of nodes in the cluster. */
   members: number
@@ -186,14 +186,6 @@ export interface UndoneEntry {
   movedTo?: string
   /** Set if it was not undone. */
   error?: DpsError
-}
-
-/** A file after a change in place. */
-export interface EditedFile {
-  path: string
-  version: number
-  cid: CID
-  sizeBytes: number
 }
 
 /** A handle on the content that the path had when it was opened. */

@@ -10,7 +10,6 @@ import {
 } from '../../base/index.js'
 import {
   AUTO_CHUNKING,
-  buildPatch,
   chunkSizeAt,
   composeFile,
   type FilePart,
@@ -26,7 +25,7 @@ import { PUT_PURPOSE } from '../placement-sync.js'
 import type { FilesService } from '../service.js'
 import { Contents } from './contents.js'
 import { FileLayout, type FileRange, type NewRange, partOf, type StoredContent } from './layout.js'
-import { fetchAllButBase, fetchWhole, type RemoteBaseComponents } from './remote-base.js'
+import { fetchAllButBase, type RemoteBaseComponents } from './remote-base.js'
 import { SharedLease } from './shared-lease.js'
 import { LEASE_TTL_MS, type SmallFiles } from './small-files.js'
 
@@ -38,8 +37,6 @@ const MEMORY_BYTES = 16 * 1024 * 1024
 const ALL_MEMORY_BYTES = 128 * 1024 * 1024
 /** With this many pieces, a file is written to the store, because each change would take longer and longer. */
 const PIECES_MAX = 8192
-/** If more than this part of a file is changed, the commit makes whole copies and no patch. */
-const PATCH_SHARE_MAX = 1 / 2
 
 export interface OpenFileComponents extends RemoteBaseComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
@@ -110,7 +107,8 @@ export class OpenFile {
   #leases: HeldLease[] = []
   /** Contents of which all chunks are on this disk. */
   readonly #stored = new Set<string>()
-  readonly #sizes = new Map<string, number>()
+  /** The sizes of the states that were written to the store. */
+  readonly #flushed = new Map<string, number>()
   /** Buffers that only the layout uses. */
   readonly #ownBuffers = new WeakSet<ArrayBufferLike>()
   /** The part of the shared memory that is counted for this file. */
@@ -206,13 +204,19 @@ export class OpenFile {
     const { bytes, cid, cidOffset = 0, length } = piece
     if (bytes !== undefined) return bytes
     if (cid === undefined) return new Uint8Array(length)
-    const base = piece.base && this.#keptBase(await this.#view(), piece.base)
+    const base = piece.base ? this.#keptBase(await this.#view(), piece.base) : this.#baseOfOwn(cid)
     return this.#contents.read({ cid, ...(base && { base }) }, cidOffset, length, options)
   }
 
   /** A base may be freed as soon as a commit has replaced it. Then the committed content has the same chunks. */
   #keptBase(view: View, base: CID): CID {
     return contentOf(view, base.bytes) === undefined ? (this.committed.cid ?? base) : base
+  }
+
+  /** A later state shares chunks with the committed one, which this node may have freed if it isn't their holder. */
+  #baseOfOwn(cid: CID): CID | undefined {
+    const { cid: committed } = this.committed
+    return this.#flushed.has(String(cid)) && !cid.equals(committed) ? committed : undefined
   }
 
   #view(): Promise<View> {
@@ -325,7 +329,7 @@ export class OpenFile {
     const { cid, base } = stored
     const content = { cid, ...(base && { base }) }
     if (base === undefined) this.#stored.add(String(cid))
-    this.#sizes.set(String(cid), sizeBytes)
+    this.#flushed.set(String(cid), sizeBytes)
     // Until the commit, the leases keep the chunks, and then the cluster does. Only an open file needs more.
     if (this.handles > 0) await this.#contents.keep(content)
     state.pieces =
@@ -362,7 +366,9 @@ export class OpenFile {
       const root = await openRoot(cid, store.load)
       return { cid, sha256: root.kind === 'file' ? root.sha256 : undefined }
     }
-    return base === undefined ? compose() : { ...(await files.withLoader(base, compose)), base }
+    const root = base ?? this.committed.cid
+    const composed = await (root === undefined ? compose() : files.withLoader(root, compose))
+    return { ...composed, ...(base && { base }) }
   }
 
   async #openLease(revision: number): Promise<Lease> {
@@ -372,33 +378,10 @@ export class OpenFile {
     return lease
   }
 
-  /** Fetches the chunks that a flushed state shares with its base. They are kept until the state is committed. */
-  async fetchRest(content: StoredContent, { revision }: Snapshot): Promise<void> {
-    await fetchWhole(this.#components, content, await this.#openLease(revision))
-    this.#stored.add(String(content.cid))
-  }
-
-  /**
-   * Stores the blocks of a flushed state that a base lacks, as a patch. It is kept until the state is committed.
-   *
-   * @returns undefined if they differ too much
-   */
-  async patchFor(
-    base: CID,
-    { cid, base: source = base, sizeBytes }: FlushedFile,
-    { revision }: Snapshot,
-  ) {
-    const lease = await this.#openLease(revision)
-    return this.#components.files.withLoader(source, (load) => {
-      const store = composeStoreOf(this.#components, { lease, load })
-      return buildPatch({ cid, base }, store, { bytesMax: PATCH_SHARE_MAX * sizeBytes })
-    })
-  }
-
   /** A whole content is shared as it is, without new manifests. */
   #partOf(piece: FileRange): FilePart {
     const { cid, cidOffset, length } = piece
-    const isWhole = cidOffset === 0 && this.#sizes.get(String(cid)) === length
+    const isWhole = cidOffset === 0 && this.#flushed.get(String(cid)) === length
     return cid !== undefined && isWhole ? { cid } : partOf(piece)
   }
 
@@ -409,7 +392,8 @@ export class OpenFile {
     if (state.content === undefined) return
     const { revision } = state.content
     this.#committedRevision = revision
-    // From now on, the references of the cluster keep the chunks.
+    // From now on, the references of the cluster keep the chunks, perhaps on other nodes.
+    this.#stored.delete(String(committed.cid))
     const unneeded = this.#leases.filter((held) => held.revision <= revision)
     this.#leases = this.#leases.filter((held) => held.revision > revision)
     await Promise.all(unneeded.map(({ lease }) => lease.release()))

@@ -10,7 +10,7 @@ import {
   systemTime,
   toDpsError,
 } from '../../base/index.js'
-import { cidOfBytes, SlabPool } from '../../content/index.js'
+import { cidOfBytes } from '../../content/index.js'
 import {
   type Attributes,
   type ChangeFeed,
@@ -29,8 +29,6 @@ import {
   withUserAttribute,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
-import { SLAB_BYTES } from '../ingest.js'
-import type { CompositionComponents } from '../namespace/composition.js'
 import type { Namespace } from '../namespace/namespace.js'
 import { placeOf, plainPath } from '../namespace/paths.js'
 import { NEW_FILE_MODE } from '../namespace/put-run.js'
@@ -48,7 +46,7 @@ import {
 } from './node-locks.js'
 import { type CommittedFile, OpenFile, type OpenFileComponents } from './open-file.js'
 import { SmallFiles } from './small-files.js'
-import { WriteBack, type WriteBackOptions } from './write-back.js'
+import { WriteBack, type WriteBackComponents, type WriteBackOptions } from './write-back.js'
 
 /** The handles of a client that is silent for this long are closed. */
 const LEASE_MS = 60_000
@@ -56,18 +54,15 @@ const LEASE_MS = 60_000
 const RETRY_MS = 5_000
 /** Without a majority, nothing can be committed, so the node doesn't wait longer when it stops. */
 const STOP_MS = 4_000
-/** Number of buffers of 4 MiB that all files share. */
-const SLABS = 2
 /** The errors of a commit whose entry is no longer the expected one. */
 const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND'])
 
 export interface OpenFilesComponents
   extends Omit<OpenFileComponents, 'small' | 'memory'>,
-    Omit<CompositionComponents, 'slabs'> {
-  files: OpenFileComponents['files'] & CompositionComponents['files']
-  references: OpenFileComponents['references'] & CompositionComponents['references']
-  authority: CompositionComponents['authority'] & NodeLocksComponents['authority']
+    WriteBackComponents {
+  authority: WriteBackComponents['authority'] & NodeLocksComponents['authority']
   clock: NodeLocksComponents['clock']
+  peerId: string
   namespace: Pick<Namespace, 'move' | 'remove'>
   feed: Pick<ChangeFeed, 'read'>
   log: Log
@@ -101,7 +96,7 @@ interface RenameOptions {
 
 export class OpenFiles implements Part {
   readonly serviceId = 'open-files'
-  readonly #components: OpenFilesComponents & OpenFileComponents & CompositionComponents
+  readonly #components: OpenFilesComponents & OpenFileComponents
   readonly #writeBack: WriteBack
   readonly #locks: NodeLocks
   readonly #handles = new Handles()
@@ -116,9 +111,8 @@ export class OpenFiles implements Part {
   #following: Promise<void> | undefined
 
   constructor(components: OpenFilesComponents) {
-    const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
     const small = new SmallFiles(components)
-    this.#components = { ...components, slabs, small, memory: { usedBytes: 0 } }
+    this.#components = { ...components, small, memory: { usedBytes: 0 } }
     this.#locks = new NodeLocks(components, () => this.#fence())
     const onGone = (named: NamedFile) => this.#files.forget(named)
     this.#writeBack = new WriteBack(this.#components, this.#locks, onGone)

@@ -1,16 +1,14 @@
 /**
  * Decides which stored parts of an open file this node must fetch before it composes a new content of them. The bytes of
- * one large content may stay on its holders: this is the base. See docs/decisions/0065-large-files-are-changed-at-their-holders.md.
+ * one large content may stay on its holders: this is the base.
  */
 import type { CID } from 'multiformats/cid'
 import { type Authority, contentOf, type View } from '../../metadata/index.js'
 import type { Lease, References } from '../../store/index.js'
 import type { FilesService } from '../service.js'
+import { SMALL_BYTES } from '../write/extent-writer.js'
 import { fetchOptionsOf } from './contents.js'
 import type { FileRange, StoredContent } from './layout.js'
-
-/** A smaller content is fetched. This takes a moment, and then the node that changes it has it. */
-const REMOTE_BYTES_MIN = 8 * 1024 * 1024
 
 export interface RemoteBaseComponents {
   authority: Pick<Authority, 'read'>
@@ -47,7 +45,7 @@ export async function fetchAllButBase(
   return chosen
 }
 
-export function fetchWhole(
+function fetchWhole(
   { files }: Pick<RemoteBaseComponents, 'files'>,
   { cid, base }: StoredContent,
   lease: Lease,
@@ -56,11 +54,11 @@ export function fetchWhole(
   return files.complete(cid, { lease, signal, from: fetchOptionsOf(base) })
 }
 
-/** Undefined if the content must be fetched. */
+/** Undefined if the content must be fetched. A small one gets whole copies again, one of them on this node. */
 function baseOf(view: View, { cid, base }: StoredContent): CID | undefined {
   const known = contentOf(view, cid.bytes) === undefined ? base : cid
   if (known === undefined) return undefined
-  return (contentOf(view, known.bytes)?.sizeBytes ?? 0) >= REMOTE_BYTES_MIN ? known : undefined
+  return (contentOf(view, known.bytes)?.sizeBytes ?? 0) > SMALL_BYTES ? known : undefined
 }
 
 function contentsOf(pieces: readonly FileRange[]): Iterable<StoredContent> {

@@ -1,26 +1,17 @@
 /** Commits the changes of open files: soon after a file is closed, or when a client waits for it. */
-import type { CID } from 'multiformats/cid'
 import { DpsError, delay, toDpsError } from '../../base/index.js'
-import { cidOfBytes } from '../../content/index.js'
 import {
   type Authority,
-  contentOf,
-  copiesCount,
   DEFAULT_POLICY,
   type EntryInfo,
   entryIn,
-  holdersOf,
   inheritsPolicy,
-  isSliced,
-  type PutFile,
-  partsOf,
   type View,
 } from '../../metadata/index.js'
-import type { StoredFile } from '../namespace/commits.js'
-import type { CompositionComponents } from '../namespace/composition.js'
+import type { ContentHasher } from '../namespace/content-hasher.js'
 import { copiesOfPut, policyOfNew } from '../namespace/policies.js'
-import { sendStored } from '../namespace/stored-copies.js'
-import type { FilesService } from '../service.js'
+import type { WrittenFile } from '../write/commits.js'
+import type { Write, Writes } from '../write/write.js'
 import type { EntryPlace, NamedFile } from './named-file.js'
 import type { NodeLocks } from './node-locks.js'
 import type { FinishedState, FlushedFile, OpenFile } from './open-file.js'
@@ -35,9 +26,10 @@ const MOVED_MS = 20
 /** A file that other nodes change all the time is committed all the same, unless it is this often. */
 const ATTEMPTS = 10
 
-export interface WriteBackComponents extends CompositionComponents {
-  authority: CompositionComponents['authority'] & Pick<Authority, 'read'>
-  files: CompositionComponents['files'] & Pick<FilesService, 'withLoader'>
+export interface WriteBackComponents {
+  writes: Pick<Writes, 'begin'>
+  authority: Pick<Authority, 'read' | 'execute'>
+  hasher: Pick<ContentHasher, 'add'>
 }
 
 export interface WriteBackOptions {
@@ -45,19 +37,6 @@ export interface WriteBackOptions {
   isUrgent?: boolean
   /** Fails with ALREADY_EXISTS if another node has created the file meanwhile. */
   isNew?: boolean
-}
-
-/** One attempt to commit a state of a file. */
-interface Commit {
-  session: WriteSession
-  view: View
-  file: OpenFile
-  state: NonNullable<FinishedState['content']>
-}
-
-/** The content that was sent to the holders: the file or its patch. The other fields go into the command. */
-interface Sent extends Pick<PutFile, 'parts' | 'isKnown'> {
-  stored: StoredFile
 }
 
 export class WriteBack {
@@ -148,7 +127,7 @@ export class WriteBack {
       }
       const session = await this.#sessionFor(view, { ...named, place }, entry)
       try {
-        const work = () => this.#putWith(session, named, { ...options, place, view, entry })
+        const work = (write: Write) => this.#putWith(write, named, { ...options, place, entry })
         return await session.use(work)
       } catch (error) {
         const { code } = toDpsError(error)
@@ -160,27 +139,23 @@ export class WriteBack {
   }
 
   async #putWith(
-    session: WriteSession,
+    write: Write,
     named: NamedFile,
     {
       isNew = false,
       place: { directoryId, name },
-      view,
       entry,
-    }: WriteBackOptions & { place: EntryPlace; view: View; entry: EntryInfo | undefined },
+    }: WriteBackOptions & { place: EntryPlace; entry: EntryInfo | undefined },
   ): Promise<void> {
     const { file } = named
-    const known = file.committed.cid
     const finished = file.finished!
     const flushed = await file.flush(finished.content)
     const { cid, sizeBytes, sha256 } = flushed
     // A new file replaces the entry, and takes nothing over from it.
     const before = file.committed.version > 0 ? entry : undefined
     const policy = policyFor(before)
-    const commit = { session, view, file, state: finished.content! }
-    const { stored, ...how } =
-      (await this.#sendPatch(commit, flushed)) ?? (await this.#sendWhole(commit, flushed, known))
-    const { outcome } = await session.commits.add(
+    const written = await this.#send(write, file, flushed)
+    const { outcome } = await write.add(
       {
         place: { directoryId, names: [name] },
         content: {
@@ -189,101 +164,24 @@ export class WriteBack {
           sizeBytes,
           policy,
           ...(sha256 && { sha256 }),
-          ...how,
         },
         attributes: { ...(before?.attributes ?? file.attributes), ...finished.attributes },
         expected: named.isConditional ? file.committed.version : isNew ? 0 : (entry?.version ?? 0),
       },
-      stored,
+      written,
     )
     const { version } = await outcome
     await file.committedAs({ version, cid, sizeBytes }, finished)
   }
 
-  /**
-   * Sends only a patch if the file was changed from an erasure coded or patched one, and nothing if the cluster has it.
-   *
-   * @returns undefined if the file needs whole copies
-   */
-  async #sendPatch(commit: Commit, flushed: FlushedFile): Promise<Sent | undefined> {
-    const { session, view, file, state } = commit
-    const { cid, base: source } = flushed
-    if (source === undefined || !isInParts(view, source)) return undefined
-    if (contentOf(view, cid.bytes) !== undefined) {
-      return { stored: { cid, isElsewhere: true }, isKnown: true }
-    }
-    if (session.wanted.code === undefined) return undefined
-    // All versions of a patched file have the same base, and each patch contains most of the one before.
-    const earlier = partsOf(view, source.bytes)
-    const { sizeBytes } = contentOf(view, source.bytes)!
-    const base = earlier?.base ?? { fileId: source.bytes, sizeBytes }
-    const built = await file.patchFor(cidOfBytes(base.fileId), flushed, state)
-    if (built === undefined) return undefined
-    const patch = { ...built, base: source, sha256: undefined, isPatch: true }
-    const before = earlier && cidOfBytes(earlier.patch.fileId)
-    const isElsewhere = before && !holdersOf(view, before.bytes).includes(this.#components.peerId)
-    let stored = isElsewhere ? await this.#sendChanges(session, view, patch, before) : undefined
-    if (stored === undefined) {
-      await file.fetchRest(patch, state)
-      stored = await this.#send(session, view, patch, before)
-    }
-    const parts = { base, patch: { fileId: built.cid.bytes, sizeBytes: built.sizeBytes } }
-    return { stored, parts }
-  }
-
-  async #sendWhole(commit: Commit, flushed: FlushedFile, known: CID | undefined): Promise<Sent> {
-    const { session, view, file, state } = commit
-    const { cid, base } = flushed
-    if (base !== undefined) {
-      const stored = isInParts(view, base)
-        ? undefined
-        : await this.#sendChanges(session, view, { cid, base }, base)
-      if (stored !== undefined) return { stored }
-      await file.fetchRest(flushed, state)
-    }
-    return { stored: await this.#send(session, view, flushed, known) }
-  }
-
-  /** @param known the content before. Its holders are preferred, because they have most of the chunks */
-  async #send(
-    session: WriteSession,
-    view: View,
-    { cid, sizeBytes, sha256, blocks, isPatch = false }: FlushedFile & { isPatch?: boolean },
-    known: CID | undefined,
-  ): Promise<StoredFile> {
-    const copies = session.copies.begin(known && this.#otherHolders(view, known), { isPatch })
-    if (known !== undefined) copies.expect(sizeBytes)
-    if (!sha256 && !isPatch) await this.#components.hasher.add(cid)
-    if (contentOf(view, cid.bytes) !== undefined) copies.skip()
-    else if (blocks !== undefined) await copies.add(blocks)
-    else await sendStored(cid, this.#components, copies)
-    return { cid, copies }
-  }
-
-  /**
-   * Sends the new chunks to the holders of the content before. The file isn't hashed as a whole, because this would fetch it.
-   *
-   * @returns undefined if too few of them have the whole file now. Then this node must become a holder
-   */
-  async #sendChanges(
-    { copies: all, wanted }: WriteSession,
-    view: View,
-    { cid, base }: { cid: CID; base: CID },
-    before: CID,
-  ): Promise<StoredFile | undefined> {
-    // The cluster would make this node another holder.
-    const isKnown = contentOf(view, cid.bytes) !== undefined
-    if (isKnown && copiesCount(view, cid.bytes) < wanted.copies) return undefined
-    const copies = all.beginElsewhere(this.#otherHolders(view, isKnown ? cid : before))
-    const components = this.#components
-    await components.files.withLoader(base, (load) => sendStored(cid, components, copies, { load }))
-    await copies.end()
-    const isEnough = copies.copies >= Math.min(wanted.copies, wanted.copiesMin)
-    return isEnough ? { cid, copies, isElsewhere: true } : undefined
-  }
-
-  #otherHolders(view: View, cid: CID): string[] {
-    return holdersOf(view, cid.bytes).filter((peerId) => peerId !== this.#components.peerId)
+  async #send(write: Write, { committed }: OpenFile, flushed: FlushedFile): Promise<WrittenFile> {
+    const { cid, sizeBytes, base, blocks, sha256 } = flushed
+    if (blocks !== undefined) return (await write.addSmall([{ cid, blocks }]))[0]!
+    // The hash of a file that was changed at its holders would have to fetch all of it.
+    if (!sha256 && base === undefined) await this.#components.hasher.add(cid)
+    const before = committed.cid?.equals(base) ? undefined : committed.cid
+    const sources = [base, before].filter((source) => source !== undefined)
+    return write.addStored(cid, sizeBytes, { sources })
   }
 
   #sessionFor(
@@ -299,7 +197,7 @@ export class WriteBack {
     const known = this.#sessions.get(key)
     if (known !== undefined && !known.session?.hasFailed) return known.opening
     const { signal } = this.#stopping
-    const opening = WriteSession.open(this.#components, {
+    const opening = WriteSession.open(this.#components.writes, {
       wanted: copiesOfPut(view, policy),
       signal,
       ...(isLocked && { locks: this.#locks }),
@@ -319,11 +217,6 @@ export class WriteBack {
     }, forget)
     return opening
   }
-}
-
-/** Whether the content is erasure coded or patched, so that no node has all of it. */
-function isInParts(view: View, { bytes }: CID): boolean {
-  return isSliced(view, bytes) || partsOf(view, bytes) !== undefined
 }
 
 /** A new file follows its folder, and a changed one keeps its policy. */

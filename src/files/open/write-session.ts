@@ -1,10 +1,6 @@
-/** Commits the changes of several open files together. */
-import { DpsError } from '../../base/index.js'
-import { Commits } from '../namespace/commits.js'
-import type { CompositionComponents } from '../namespace/composition.js'
-import { Copies } from '../namespace/copies.js'
+/** One write that several open files share. */
 import type { WantedCopies } from '../namespace/policies.js'
-import { leaseNameOf, Upload } from '../namespace/upload.js'
+import type { Write, Writes } from '../write/write.js'
 import type { NodeLocks } from './node-locks.js'
 
 export interface WriteSessionInit {
@@ -15,51 +11,39 @@ export interface WriteSessionInit {
 }
 
 export class WriteSession {
-  readonly commits: Commits
-  readonly copies: Copies
-  readonly wanted: WantedCopies
-  readonly #upload: Upload
+  readonly #write: Write
   readonly #locks: NodeLocks | undefined
   #uses = 0
   #isRetired = false
 
   static async open(
-    components: CompositionComponents,
+    writes: Pick<Writes, 'begin'>,
     { wanted, locks, signal }: WriteSessionInit,
   ): Promise<WriteSession> {
-    const upload = await Upload.open(components, signal)
+    const write = await writes.begin({ wanted, signal })
     try {
-      await locks?.bind(upload.name.uploadId)
+      await locks?.bind(write.id)
     } catch (error) {
-      upload.abandon()
+      write.close()
       throw error
     }
-    return new WriteSession(components, { wanted, locks, signal, upload })
+    return new WriteSession(write, locks)
   }
 
-  private constructor(
-    components: CompositionComponents,
-    { wanted, locks, signal, upload }: WriteSessionInit & { upload: Upload },
-  ) {
-    const { name } = upload
-    const { peerId } = components
-    this.wanted = wanted
+  private constructor(write: Write, locks: NodeLocks | undefined) {
+    this.#write = write
     this.#locks = locks
-    this.#upload = upload
-    this.copies = new Copies(components, { peerId, lease: leaseNameOf(name), wanted, signal })
-    const init = { upload: name, lease: undefined, wanted, signal, gatherMs: 0 }
-    this.commits = new Commits(components, init)
   }
 
-  /** Work that fails because the upload is over can be repeated with a new session. */
+  /** Work that fails because the write is over can be repeated with a new session. */
   get hasFailed(): boolean {
-    return this.commits.hasFailed
+    return this.#write.hasFailed
   }
 
-  async use<T>(work: () => Promise<T>): Promise<T> {
+  async use<T>(work: (write: Write) => Promise<T>): Promise<T> {
     this.#uses++
     try {
-      return await work()
+      return await work(this.#write)
     } finally {
       this.#uses--
       this.#endIfUnused()
@@ -75,15 +59,10 @@ export class WriteSession {
 
   #endIfUnused(): void {
     if (!this.#isRetired || this.#uses > 0) return
-    const ended = this.hasFailed
-      ? Promise.reject(new DpsError('ABORTED', 'a commit has failed'))
-      : this.commits.finish().then(() => this.#upload.end())
-    const { uploadId } = this.#upload.name
-    ended
-      .catch(() => this.#upload.abandon())
-      .finally(() => {
-        this.copies.close()
-        this.#locks?.unbind(uploadId)
-      })
+    const close = () => {
+      this.#write.close()
+      this.#locks?.unbind(this.#write.id)
+    }
+    this.#write.finish().then(close, close)
   }
 }

@@ -23,7 +23,6 @@ import {
   type EntryInfo,
   type FileId,
   holdersOf,
-  isNumbered,
   listEntries,
   type NamespaceTotals,
   namespaceTotals,
@@ -34,9 +33,8 @@ import {
 } from '../../metadata/index.js'
 import { DataDir, diskIdOf, openSavedDisk, otherDisks } from '../../store/index.js'
 import type { BlockRef, ContentSession, FilesNetwork } from '../network.js'
-import { PatchedSession } from '../patches/patched-session.js'
+import { ExtentSession } from '../slices/extent-session.js'
 import { OpenExtents } from '../slices/open-extents.js'
-import { SlicedSession } from '../slices/sliced-session.js'
 import { SavedChunks } from './saved-chunks.js'
 
 export interface SalvageInit {
@@ -193,7 +191,7 @@ export class Salvage {
     const root = await openRoot(cidOfBytes(fileId), (block) => load(block))
     const content = contentOf(this.#view, fileId)
     if (root.kind === 'file' && root.sha256 !== undefined) return root.sha256
-    return content !== undefined && isNumbered(content) ? content.sha256 : undefined
+    return content?.sha256
   }
 
   #missing(fileId: FileId, missingBytes: number): MissingParts {
@@ -202,12 +200,11 @@ export class Salvage {
     return { missingBytes, nodes: [...new Set(nodes)] }
   }
 
-  /** Calculates the lost chunks of erasure coded files, and finds the manifests of patched ones. */
+  /** Calculates the lost chunks of erasure coded files. */
   #sessionOf(cid: CID): ContentSession {
     const authority = { read: async () => this.#view }
     const sources = { store: this.#chunks, network: NO_PEERS, openExtents: this.#openExtents }
-    const openPart = (root: CID) => new SlicedSession({ authority, ...sources }, root, NO_SESSION)
-    return new PatchedSession({ authority, store: this.#chunks, openPart }, cid, openPart(cid))
+    return new ExtentSession({ authority, ...sources, isConnected: () => false }, cid, NO_SESSION)
   }
 
   async close(): Promise<void> {

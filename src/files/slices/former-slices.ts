@@ -2,9 +2,8 @@
  * Restores erasure coded files after a cluster was rebuilt from its history.
  *
  * The state of the new cluster doesn't know the slices on the disks of its members. For each extent, the member
- * with the first slice that can be found acts: it stores whole copies of the files that begin in this extent, and
- * claims them. Then they are erasure coded again, like new files. A large file has several extents, so their
- * members first store the chunks that no other node has.
+ * with the first slice that can be found acts: it stores whole copies of its files and segments, and claims them.
+ * Then they are erasure coded again, like small files.
  *
  * Each member stores a mark for each of its slices, and the others look for these marks. The chunks of a slice wouldn't
  * do, because nodes also keep those of slices that they have only calculated or passed on, and never act for them.
@@ -12,7 +11,7 @@
  * The old slices stay on the disks until a person releases them.
  */
 import type { CID } from 'multiformats/cid'
-import { DpsError, PacedWorker, type Part, systemTime, toDpsError } from '../../base/index.js'
+import { DpsError, PacedWorker, type Part, systemTime } from '../../base/index.js'
 import {
   cidOf,
   digestOf,
@@ -134,7 +133,7 @@ export class FormerSlices implements Part {
       await store.put(marks, { lease, signal })
       for (const slice of slices) if (await this.#isDoneWith(slice, work)) left--
     } finally {
-      // Other members may still need the chunks, and so does the next attempt.
+      // Other members may still look for the marks.
       await (left > 0 ? lease.suspend() : lease.release())
     }
     if (left === 0) return undefined
@@ -196,22 +195,17 @@ export class FormerSlices implements Part {
       const missing = extent.manifests().filter((cid) => isMissing(view, cid))
       if (missing.length === 0) return true
       if (await this.#isWithOther(name, work)) return false
-      let isDone = true
-      for (const cid of missing) {
-        if (await beginsIn(extent, cid, signal)) await this.#restoreFile(cid, extent, work)
-        else isDone = false
-      }
-      if (!isDone) await this.#provide(extent, work)
-      return isDone
+      for (const cid of missing) await this.#restoreFile(cid, extent, work)
+      return true
     } finally {
       extent.close()
     }
   }
 
   /** Whether a connected member has an earlier slice of this extent. */
-  async #isWithOther({ extent, slice }: SliceName, { clusterId, signal }: Work): Promise<boolean> {
+  async #isWithOther({ id, slice }: SliceName, { clusterId, signal }: Work): Promise<boolean> {
     const before = Array.from({ length: slice }, (_, number) =>
-      cidOf('chunk', markOf(clusterId, { extent, slice: number }).digest),
+      cidOf('chunk', markOf(clusterId, { id, slice: number }).digest),
     )
     const members = await this.#components.network.membersWith(before, { signal })
     return members.some((peerIds) => peerIds.length > 0)
@@ -243,49 +237,15 @@ export class FormerSlices implements Part {
     await placementSync.place([cid], lease, appliedIndex)
     this.#log.info({ cid: formatCid(cid) }, 'restored an erasure coded file')
   }
-
-  /** Stores the manifests of this extent, and the chunks that no node has any more. */
-  async #provide(extent: SlicedExtent, { lease, signal }: Work): Promise<void> {
-    const { network, store } = this.#components
-    const options = { lease, signal }
-    for (const cid of extent.manifests()) {
-      const bytes = await extent.get(digestOf(cid), options)
-      await store.put([{ digest: digestOf(cid), kind: 'manifest', bytes }], options)
-    }
-    const digests = extent.map.chunks.map(({ digest }) => digest)
-    const here = await store.has(digests, options)
-    const cids = digests.map((digest) => cidOf('chunk', digest))
-    const members = await network.membersWith(cids, { signal })
-    for (const [i, digest] of digests.entries()) {
-      if (here[i] || members[i]!.length > 0) continue
-      await store.put(
-        [{ digest, kind: 'chunk', bytes: await extent.get(digest, options) }],
-        options,
-      )
-    }
-  }
 }
 
 /** The chunk by which a member shows that it has this slice, and restores its files for this cluster. */
-function markOf(clusterId: string, { extent, slice }: SliceName): NewChunk {
-  const bytes = Buffer.from(`slice ${slice} of extent ${extent}, for ${clusterId}`)
+function markOf(clusterId: string, { id, slice }: SliceName): NewChunk {
+  const bytes = Buffer.from(`slice ${slice} of ${id}, for ${clusterId}`)
   return { digest: sha256(bytes), kind: 'chunk', bytes }
 }
 
 /** Whether the cluster lists a file that no node has. */
 function isMissing(view: View, { bytes }: CID): boolean {
   return contentOf(view, bytes) !== undefined && copiesCount(view, bytes) === 0
-}
-
-/** Whether the first chunk of a file is in this extent. */
-async function beginsIn(extent: SlicedExtent, cid: CID, signal: AbortSignal): Promise<boolean> {
-  const load = (block: CID) => extent.get(digestOf(block), { signal })
-  try {
-    for await (const { digest } of fileChunks(cid, load, { signal })) return extent.has(digest)
-    return true
-  } catch (error) {
-    // The manifest that lists the first chunk is in another extent.
-    if (toDpsError(error).code === 'NOT_FOUND') return false
-    throw error
-  }
 }

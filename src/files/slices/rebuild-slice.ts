@@ -2,7 +2,7 @@
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import { buildSlice, formatCid, type NewBlock, sliceChunks } from '../../content/index.js'
-import { contentOf, extentOf, isNumbered, sliceNumber, type View } from '../../metadata/index.js'
+import { extentWith, sliceNumber, type View } from '../../metadata/index.js'
 import type { ChunkStore, Lease } from '../../store/index.js'
 import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './sliced-extent.js'
 
@@ -22,9 +22,7 @@ export async function rebuildSlice(
   cid: CID,
   options: { lease: Lease; signal: AbortSignal },
 ): Promise<boolean> {
-  const content = contentOf(view, cid.bytes)
-  if (content === undefined || !isNumbered(content)) return false
-  const record = extentOf(view, content.firstExtent)
+  const record = extentWith(view, cid.bytes)
   const number = record && sliceNumber(record, cid.bytes)
   if (record?.coding === undefined || number === undefined) return false
   const { store } = components
@@ -37,13 +35,13 @@ export async function rebuildSlice(
     await store.put([block], options)
   }
   try {
-    const { map, encoded } = extent
+    const { name, map, encoded } = extent
     for (const { digest } of sliceChunks(map, encoded, number)) {
       const [isHere] = await store.has([digest], options)
       if (isHere) continue
       await put({ digest, kind: 'chunk', bytes: await extent.get(digest, { signal }) })
     }
-    const slice = await buildSlice(map, { encoded, extent: content.firstExtent, number }, put)
+    const slice = await buildSlice(map, encoded, { ...name, slice: number }, put)
     if (slice.cid.equals(cid)) return true
     throw new DpsError('DATA_LOSS', `${formatCid(cid)}: the other slices give another one`)
   } finally {

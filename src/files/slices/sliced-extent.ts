@@ -51,6 +51,8 @@ export interface SlicedExtentComponents {
 }
 
 export class SlicedExtent {
+  /** The name of the slice from which the map was read. */
+  readonly name: SliceHead['name']
   readonly map: StripeMap
   readonly encoded: StripedChunk
   readonly #components: SlicedExtentComponents
@@ -81,6 +83,7 @@ export class SlicedExtent {
     this.#components = components
     this.#session = session
     this.#recent = recent
+    this.name = head.name
     this.map = head.map
     this.encoded = head.encoded
     this.#blocks = head.blocks

@@ -8,13 +8,18 @@ import {
   composeFile,
   type Digest,
   type FilePart,
+  type HashPool,
   type SlabPool,
 } from '../../content/index.js'
-import type { Lease } from '../../store/index.js'
+import type { Authority } from '../../metadata/index.js'
+import type { ChunkStore, Lease } from '../../store/index.js'
 import { composeStoreOf } from '../compose-store.js'
 import { type ChunkSink, Ingest } from '../ingest.js'
-import { Composition, type CompositionComponents } from '../namespace/composition.js'
+import { type ContentHasher, knownHash } from '../namespace/content-hasher.js'
+import { copiesOfPut, policyOfNew } from '../namespace/policies.js'
 import { StreamReader } from '../reader.js'
+import type { FileWriter } from '../write/file-writer.js'
+import type { Write, Writes } from '../write/write.js'
 import { Arrival } from './arrival.js'
 import type { SavedUpload } from './record.js'
 
@@ -30,15 +35,21 @@ export interface UploadChecksum {
 
 /** A file that is sent to its holders while it arrives. */
 interface Ahead {
-  composition: Composition
+  write: Write
+  file: FileWriter
+  /** Never rejects, because the bytes are stored on this node too. */
   sink: ChunkSink
-  /** The holders get all chunks of this file. */
-  sent?: CID
-  /** Resolves when they have got the part that was stored before, with whether that has worked. */
-  earlier?: Promise<boolean>
+  /** Resolves when the holders have got the part that was stored before. */
+  earlier: Promise<void> | undefined
+  hasFailed: boolean
 }
 
-export interface ResumableUploadComponents extends CompositionComponents {
+export interface ResumableUploadComponents {
+  writes: Pick<Writes, 'begin'>
+  authority: Pick<Authority, 'read'>
+  store: Pick<ChunkStore, 'put' | 'get' | 'barrier'>
+  hasher: Pick<ContentHasher, 'add'>
+  hashes: HashPool
   slabs: SlabPool
 }
 
@@ -152,26 +163,36 @@ export class ResumableUpload {
       const either = AbortSignal.any([signal, AbortSignal.timeout(CLUSTER_WAIT_MS)])
       this.#ahead = await raceSignal(beginning, either)
     } catch {
-      beginning.then(({ composition }) => composition.abandon()).catch(() => {})
+      beginning.then(({ write }) => write.close()).catch(() => {})
     }
   }
 
   async #beginAhead(): Promise<Ahead> {
-    const composition = await Composition.begin(this.#components, this.#init.signal)
-    try {
-      const sink = await composition.sendAhead(this.record)
-      const { stored } = this.record
-      if (stored === undefined) return { composition, sink }
-      return { composition, sink, sent: stored, earlier: composition.sendEarlier(stored) }
-    } catch (error) {
-      composition.abandon()
-      throw error
+    const write = await this.#beginWrite()
+    const file = write.beginFile()
+    const fail = () => {
+      ahead.hasFailed = true
+      write.close()
     }
+    const sink: ChunkSink = {
+      add: async (blocks) => (ahead.hasFailed ? undefined : file.add(blocks).catch(fail)),
+    }
+    const earlier = this.record.stored && file.addPart(this.record.stored).catch(fail)
+    const ahead: Ahead = { write, file, sink, earlier, hasFailed: false }
+    return ahead
+  }
+
+  async #beginWrite(): Promise<Write> {
+    const { authority, writes } = this.#components
+    const { signal } = this.#init
+    const { place, policy } = this.record
+    const view = await authority.read({ stale: true, signal })
+    return writes.begin({ wanted: copiesOfPut(view, policyOfNew(view, place, policy)), signal })
   }
 
   /** Call it before the upload is removed from memory. */
   abandon(): void {
-    this.#ahead?.composition.abandon()
+    this.#ahead?.write.close()
     this.#ahead = undefined
   }
 
@@ -200,7 +221,6 @@ export class ResumableUpload {
         new StreamReader(arrival),
         ahead && { sink: ahead.sink },
       )
-      if (ahead !== undefined) ahead.sent = cid
       await this.#saves.settled()
       if (sizeBytes > 0 || this.record.sizeBytes === 0) await this.#save(cid, sizeBytes)
     } finally {
@@ -239,7 +259,6 @@ export class ResumableUpload {
       const ahead = this.#ahead
       const store = composeStoreOf(this.#components, { lease: this.#init.lease, sink: ahead?.sink })
       const { cid, sizeBytes } = await composeFile(parts(), store)
-      if (ahead?.sent?.equals(before)) ahead.sent = cid
       await this.#save(cid, sizeBytes)
       before = cid
     }
@@ -253,10 +272,12 @@ export class ResumableUpload {
     this.record = this.#isTentative ? changed : await this.#init.save(changed)
   }
 
-  /** Puts the file at its path. Nothing is read or copied. */
+  /** Sends what the holders lack, and puts the file at its path. */
   async finish(): Promise<void> {
-    const ahead = this.#ahead
+    const begun = this.#ahead
     this.#ahead = undefined
+    await begun?.earlier
+    const ahead = begun?.hasFailed ? undefined : begun
     try {
       await this.#commit(ahead)
     } catch (error) {
@@ -269,18 +290,28 @@ export class ResumableUpload {
   }
 
   async #commit(ahead?: Ahead): Promise<void> {
-    const { stored, place, path, policy, attributes, expected } = this.record
-    const begin = () => Composition.begin(this.#components, this.#init.signal)
-    const composition = ahead?.composition ?? (await begin())
-    const isSent = ahead?.sent?.equals(stored!) === true && (await ahead.earlier) !== false
+    const {
+      stored,
+      storedBytes: sizeBytes,
+      place,
+      path,
+      policy,
+      attributes,
+      expected,
+    } = this.record
+    const cid = stored!
+    const write = ahead?.write ?? (await this.#beginWrite())
     try {
-      const item = { place, policy, attributes, ...(expected !== undefined && { expected }) }
-      const committed = await composition.commit(item, [{ cid: stored! }], { isSent })
+      const hash = await knownHash(this.#components.hasher, cid, this.#store.load)
+      if (ahead !== undefined) write.hurry()
+      const written = await write.addStored(cid, sizeBytes, { file: ahead?.file })
+      const content = { kind: 'file' as const, fileId: cid.bytes, sizeBytes, policy, ...hash }
+      const item = { place, content, attributes, ...(expected !== undefined && { expected }) }
+      const committed = await write.commit(item, written)
       const put = { path: committed.path ?? path, version: committed.version }
       this.record = await this.#init.save({ ...this.record, put })
-    } catch (error) {
-      composition.abandon()
-      throw error
+    } finally {
+      write.close()
     }
   }
 

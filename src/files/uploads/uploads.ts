@@ -14,7 +14,8 @@ import {
   systemTimers,
 } from '../../base/index.js'
 import { MAX_CONTENT_BYTES, SlabPool } from '../../content/index.js'
-import { type Attributes, type Authority, DEFAULT_POLICY } from '../../metadata/index.js'
+import { type Attributes, DEFAULT_POLICY } from '../../metadata/index.js'
+import type { Log } from '../../observability/index.js'
 import type { Lease, References } from '../../store/index.js'
 import { RunningOperations } from '../events.js'
 import { SLAB_BYTES } from '../ingest.js'
@@ -45,8 +46,8 @@ const LEASE_PURPOSE = 'resumable upload'
 const SLABS = 8
 
 export interface UploadsComponents extends Omit<ResumableUploadComponents, 'slabs'> {
-  authority: ResumableUploadComponents['authority'] & Pick<Authority, 'read'>
-  references: ResumableUploadComponents['references'] & Pick<References, 'suspendedLeases'>
+  references: Pick<References, 'openLease' | 'suspendedLeases'>
+  log: Log
   store: ResumableUploadComponents['store'] & Parameters<typeof missingOf>[1]
   table: {
     get(key: string): Promise<Uint8Array | undefined>

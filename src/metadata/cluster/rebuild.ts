@@ -21,15 +21,12 @@ import type { Log } from '../../observability/index.js'
 import { type Configuration, configurationOf, LevelLogStore, nodeIdOf } from '../../raft/index.js'
 import { encodeTotals as encodeAccessTotals } from '../access/codec.js'
 import { ACCESS_TOTALS_KEY } from '../access/records.js'
+import { SEGMENTS } from '../contents/codec.js'
 import { LedgerDraft } from '../contents/commands/draft.js'
-import { refer, unrefer } from '../contents/commands/refer.js'
+import { refer, referCopy, unrefer } from '../contents/commands/refer.js'
 import type { FileId } from '../contents/index.js'
-import {
-  PATCHED_PARTS,
-  type PatchedParts,
-  patchedKey,
-  type SizedContent,
-} from '../contents/patches.js'
+import { isNamed, type Segment, type SizedContent, segmentPolicy } from '../contents/index.js'
+import { segmentsKey } from '../contents/keys.js'
 import { HISTORY_KEY_KEY } from '../history/commands/set-history-key.js'
 import { SEAL_KEY, SEALS, SECRET_BYTES } from '../history/seal.js'
 import { encodeMark } from '../machine/codec.js'
@@ -97,9 +94,9 @@ export async function buildFromHistory(
       }
     })
     // A cursor of its own, which keeps its pages from one file to the next.
-    const patched = new TreeCursor(history.pages, sealed.root)
+    const segmented = new TreeCursor(history.pages, sealed.root)
     await copyRows(state, rowsOf(sealedState), {
-      partsOf: (fileId) => sealedParts(patched, fileId),
+      segmentsOf: (fileId) => sealedSegments(segmented, fileId),
       index,
       peerId,
       options,
@@ -153,15 +150,15 @@ export async function createLog(
   }
 }
 
-/** Undefined unless the file was patched in the sealed state. */
-function sealedParts(state: TreeCursor, fileId: FileId): PatchedParts | undefined {
-  const key = bytesOfKey(patchedKey(fileId))
+/** Undefined unless the file was segmented in the sealed state. */
+function sealedSegments(state: TreeCursor, fileId: FileId): readonly Segment[] | undefined {
+  const key = bytesOfKey(segmentsKey(fileId))
   const [row] = rowsOf(state, { gte: key, lt: keyAfter(key) })
-  return row && PATCHED_PARTS.decode(row[1])
+  return row && SEGMENTS.decode(row[1])
 }
 
 interface CopyRowsInit {
-  partsOf(fileId: FileId): PatchedParts | undefined
+  segmentsOf(fileId: FileId): readonly Segment[] | undefined
   index: number
   peerId: string
   options: AbortOptions
@@ -171,7 +168,7 @@ interface CopyRowsInit {
 async function copyRows(
   state: StateBuilder,
   rows: Iterable<TreeRow>,
-  { partsOf, index, peerId, options }: CopyRowsInit,
+  { segmentsOf, index, peerId, options }: CopyRowsInit,
 ): Promise<void> {
   let contents = 0
   let sizeBytes = 0
@@ -179,19 +176,28 @@ async function copyRows(
   const copy = (draft: Draft, batch: readonly TreeRow[]) => {
     const records = new RecordDraft(draft)
     const ledger = new LedgerDraft(records, { view: draft, index })
-    const add = (file: SizedContent, policy: string, parts?: PatchedParts) => {
-      for (const each of parts === undefined ? [file] : [file, parts.patch]) {
-        if (ledger.content(each.fileId) !== undefined) continue
+    const add = (file: SizedContent, policy: string, segments?: readonly Segment[]) => {
+      const written = segments === undefined ? { holders: [] } : { segments }
+      refer(ledger, file.fileId, { ...file, policy, written, putter: peerId, copies: 0 })
+    }
+    const addFile = (file: SizedContent & { policy: string }) => {
+      if (!isNamed(ledger.content(file.fileId))) {
         contents++
-        sizeBytes += each.sizeBytes
+        sizeBytes += file.sizeBytes
       }
-      const nowhere = { putter: peerId, placement: () => [], copies: 0 }
-      refer(ledger, file.fileId, { sizeBytes: file.sizeBytes, policy, parts, ...nowhere })
+      if (ledger.content(file.fileId) !== undefined)
+        return referCopy(ledger, file.fileId, file.policy)
+      const segments = segmentsOf(file.fileId)
+      // The segments must exist before their file can refer to them.
+      const kept = (at: number) => segmentPolicy(file.policy, { isIndex: at === 0 })
+      for (const [at, each] of segments?.entries() ?? []) add(each, kept(at))
+      add(file, file.policy, segments)
+      for (const [at, each] of segments?.entries() ?? []) unrefer(ledger, each.fileId, kept(at))
     }
     for (const [bytes, value] of batch) {
       const key = textOfKey(bytes)
-      // `add` creates these records again, but only for entries. Past versions are lost.
-      if (key.startsWith(PREFIX.patched)) continue
+      // `addFile` creates these records again, but only for entries. Past versions are lost.
+      if (key.startsWith(PREFIX.segments)) continue
       draft.put(key, value)
       if (key.startsWith(PREFIX.entries)) {
         const entry = ENTRIES.decode(value)
@@ -203,12 +209,7 @@ async function copyRows(
           const position = { directoryId: entryDirectoryOf(bytes), name: entryNameOf(bytes) }
           draft.putRecord(positionKey(entry.id), position, POSITIONS)
         }
-        if (entry.kind !== 'file') continue
-        const parts = partsOf(entry.fileId)
-        // The base must exist before its patched file can refer to it.
-        if (parts !== undefined) add(parts.base, '')
-        add(entry, entry.policy ?? '', parts)
-        if (parts !== undefined) unrefer(ledger, parts.base.fileId, '')
+        if (entry.kind === 'file') addFile(entry)
       } else if (key.startsWith(PREFIX.directories) && key !== TOTALS_KEY) {
         // The trash is lost, so removed folders are no longer needed.
         const isRemoved = DIRECTORIES.decode(value).parentId === DETACHED

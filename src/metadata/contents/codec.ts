@@ -9,7 +9,7 @@ import {
   unreadable,
 } from '../machine/packed.js'
 import type { RecordCodec } from '../machine/state-value.js'
-import { OPEN_EXTENTS_MAX } from './limits.js'
+import { HOLDERS_MAX, OPEN_EXTENTS_MAX, SEGMENTS_MAX } from './limits.js'
 import type {
   ContentRecord,
   ExtentCoding,
@@ -17,102 +17,128 @@ import type {
   ExtentRecord,
   FileId,
   Holder,
+  PlacedHolder,
   Policy,
   PolicyReferences,
-  UnnumberedContent,
+  Segment,
+  WrittenContent,
+  WrittenExtent,
 } from './types.js'
 
-/**
- * The layouts of contents: of version 1 of `put`, of version 2, and of contents with numbered extents, without
- * and with a hash, and of patched files.
- */
-const UNMARKED = 1
-const COUNTED = 2
-const NUMBERED = 3
-const HASHED = 4
-const PATCHED = 5
-/** The layout of all other records. */
 const LAYOUT = 1
-/** The layout of an extent that is erasure coded. */
+/** The layout of a content with a hash, and of an extent that is erasure coded. */
+const HASHED = 2
 const CODED = 2
-/** In place of the number of a slice, for holders of whole files. */
-const WHOLE = 255
+/** In place of the number of an extent, for a segmented file. Numbers begin at 1. */
+const SEGMENTED = 0
 const LENGTH_BYTES_MAX = 4
 
 export const CONTENTS: RecordCodec<ContentRecord> = {
-  encode: (record, into) => {
-    if ('firstExtent' in record) {
-      into.u8(record.sha256 === undefined ? NUMBERED : HASHED)
-      into.u64(record.sizeBytes)
-      into.u64(record.firstExtent)
-      into.text(record.unmarkedPolicy)
-      writePolicies(into, record.policies)
-      if (record.sha256 !== undefined) into.bytes(record.sha256)
-    } else if ('isPatched' in record) {
-      into.u8(PATCHED)
-      into.u64(record.sizeBytes)
-      writePolicies(into, record.policies)
-    } else {
-      writeUnnumbered(into, record)
-    }
-  },
-  decode: (bytes) => readRecord('content', bytes, readContent),
-  bytesMax: (record) => {
-    const fixed = 17 + textBytesMax(record.unmarkedPolicy) + policiesBytesMax(record.policies)
-    if ('firstExtent' in record) return fixed + (record.sha256?.length ?? 0)
-    if ('isPatched' in record) return fixed
-    return fixed + 8 + 2 * LENGTH_BYTES_MAX + sum(record.holders.map(textBytesMax))
-  },
-}
-
-function writeUnnumbered(into: PackedWriter, record: UnnumberedContent): void {
-  const { sizeBytes, policies, unmarkedPolicy, isUnmarked, extents, holders } = record
-  into.u8(isUnmarked ? UNMARKED : COUNTED)
-  into.u64(sizeBytes)
-  if (isUnmarked) {
-    into.u64(policies[0]!.references)
-    into.text(unmarkedPolicy)
-  } else {
-    into.text(unmarkedPolicy)
+  encode: ({ sizeBytes, extent = SEGMENTED, policies, sha256 }, into) => {
+    into.u8(sha256 === undefined ? LAYOUT : HASHED)
+    into.u64(sizeBytes)
+    into.u64(extent)
     writePolicies(into, policies)
-  }
-  // The layout has room for several runs of extents with different holders, but there was always one.
-  into.length(1)
-  into.u64(extents)
-  into.texts(holders)
+    if (sha256 !== undefined) into.bytes(sha256)
+  },
+  decode: (bytes) =>
+    readRecord('content', bytes, (from) => {
+      const layout = from.u8()
+      if (layout !== LAYOUT && layout !== HASHED) throw unreadable(`unknown layout ${layout}`)
+      const [sizeBytes, number] = [from.u64(), from.u64()]
+      const extent = number === SEGMENTED ? undefined : number
+      const content = { sizeBytes, extent, policies: readPolicies(from) }
+      return layout === HASHED ? { ...content, sha256: from.bytes(DIGEST_BYTES) } : content
+    }),
+  bytesMax: ({ policies }) => 17 + DIGEST_BYTES + policiesBytesMax(policies),
 }
 
-function readContent(from: PackedReader): ContentRecord {
-  const layout = from.u8()
-  const sizeBytes = from.u64()
-  if (layout === NUMBERED || layout === HASHED) {
-    const firstExtent = from.u64()
-    const unmarkedPolicy = from.text()
-    const content = { sizeBytes, firstExtent, unmarkedPolicy, policies: readPolicies(from) }
-    return layout === HASHED ? { ...content, sha256: from.bytes(DIGEST_BYTES) } : content
-  }
-  if (layout === PATCHED) {
-    return { sizeBytes, policies: readPolicies(from), unmarkedPolicy: '', isPatched: true }
-  }
-  if (layout === UNMARKED) {
-    const references = from.u64()
-    const policy = from.text()
-    const policies = [{ policy, references }]
-    return { sizeBytes, policies, unmarkedPolicy: policy, isUnmarked: true, ...readHolders(from) }
-  }
-  if (layout !== COUNTED) throw unreadable(`unknown layout ${layout}`)
-  const unmarkedPolicy = from.text()
-  const policies = readPolicies(from)
-  return { sizeBytes, policies, unmarkedPolicy, isUnmarked: false, ...readHolders(from) }
+export const SEGMENT_BYTES = CID_BYTES + 9
+
+export const SEGMENTS: RecordCodec<readonly Segment[]> = {
+  encode: (segments, into) => {
+    into.u8(LAYOUT)
+    writeSegments(into, segments)
+  },
+  decode: (bytes) =>
+    readRecord('segments', bytes, (from) => {
+      checkLayout(from, LAYOUT)
+      return readSegments(from)
+    }),
+  bytesMax: (segments) => 1 + LENGTH_BYTES_MAX + segments.length * SEGMENT_BYTES,
 }
 
-function readHolders(from: PackedReader): Pick<UnnumberedContent, 'extents' | 'holders'> {
-  const runs = from.length()
-  if (runs !== 1) throw unreadable(`${runs} runs of extents`)
-  return { extents: from.u64(), holders: from.texts() }
+function writeSegments(into: PackedWriter, segments: readonly Segment[]): void {
+  into.length(segments.length)
+  for (const { fileId, sizeBytes, usedPercent } of segments) {
+    into.bytes(fileId)
+    into.u64(sizeBytes)
+    into.u8(usedPercent)
+  }
+}
+
+function readSegments(from: PackedReader): Segment[] {
+  return Array.from({ length: from.length(SEGMENTS_MAX) }, () => {
+    return { fileId: from.bytes(CID_BYTES), sizeBytes: from.u64(), usedPercent: from.u8() }
+  })
 }
 
 const STATES = ['pending', 'confirmed', 'leaving'] as const
+
+export function writeHolders(into: PackedWriter, holders: readonly PlacedHolder[]): void {
+  into.length(holders.length)
+  for (const { peerId, state } of holders) {
+    into.u8(STATES.indexOf(state))
+    into.text(peerId)
+  }
+}
+
+export function readHolders(from: PackedReader): PlacedHolder[] {
+  return Array.from({ length: from.length(HOLDERS_MAX) }, () => {
+    const state = STATES[from.u8()]
+    if (state === undefined || state === 'leaving') throw unreadable('unknown state of a holder')
+    return { state, peerId: from.text() }
+  })
+}
+
+const WRITTEN = { copies: 0, slices: 1, segments: 2 } as const
+
+/** A part of several commands. */
+export function writeWritten(into: PackedWriter, written: WrittenContent): void {
+  if ('segments' in written) {
+    into.u8(WRITTEN.segments)
+    writeSegments(into, written.segments)
+    return
+  }
+  const { holders, coding } = written
+  into.u8(coding === undefined ? WRITTEN.copies : WRITTEN.slices)
+  writeHolders(into, holders)
+  if (coding === undefined) return
+  into.u8(coding.needed)
+  into.length(coding.slices.length)
+  for (const { fileId, sizeBytes } of coding.slices) {
+    into.bytes(fileId)
+    into.u64(sizeBytes)
+  }
+}
+
+export function readWritten(from: PackedReader): WrittenContent {
+  const kind = from.u8()
+  if (kind === WRITTEN.segments) return { segments: readSegments(from) }
+  if (kind === WRITTEN.copies) return { holders: readHolders(from) }
+  if (kind !== WRITTEN.slices) throw unreadable(`unknown kind ${kind} of a written content`)
+  const [holders, needed] = [readHolders(from), from.u8()]
+  const slices = Array.from({ length: from.length(HOLDERS_MAX) }, () => {
+    return { fileId: from.bytes(CID_BYTES), sizeBytes: from.u64() }
+  })
+  return { holders, coding: { needed, slices } }
+}
+
+export function readWrittenExtent(from: PackedReader): WrittenExtent {
+  const written = readWritten(from)
+  if ('segments' in written) throw unreadable('segments in place of an extent')
+  return written
+}
 
 export const EXTENTS: RecordCodec<ExtentRecord> = {
   encode: ({ version, contents, sizeBytes, policies, holders, coding }, into) => {
@@ -123,13 +149,15 @@ export const EXTENTS: RecordCodec<ExtentRecord> = {
     writePolicies(into, policies)
     if (coding !== undefined) {
       into.u8(coding.needed)
+      into.u64(coding.sizeBytes)
+      into.u8(coding.isStale ? 1 : 0)
       into.length(coding.slices.length)
       for (const fileId of coding.slices) into.bytes(fileId)
     }
     into.length(holders.length)
-    for (const { peerId, state, missing, slice = WHOLE } of holders) {
+    for (const { peerId, state, missing, slice } of holders) {
       into.u8(STATES.indexOf(state))
-      if (coding !== undefined) into.u8(slice)
+      if (coding !== undefined) into.u8(slice!)
       into.text(peerId)
       into.length(missing.length)
       for (const fileId of missing) into.bytes(fileId)
@@ -137,7 +165,7 @@ export const EXTENTS: RecordCodec<ExtentRecord> = {
   },
   decode: (bytes) => readRecord('extent', bytes, readExtent),
   bytesMax: ({ policies, holders, coding }) => {
-    const codingBytes = 1 + LENGTH_BYTES_MAX + (coding?.slices.length ?? 0) * CID_BYTES
+    const codingBytes = 10 + LENGTH_BYTES_MAX + (coding?.slices.length ?? 0) * CID_BYTES
     const fixed = 17 + 2 * LENGTH_BYTES_MAX + codingBytes
     return fixed + policiesBytesMax(policies) + sum(holders.map(holderBytesMax))
   },
@@ -155,20 +183,20 @@ function readExtent(from: PackedReader): ExtentRecord {
   for (let left = from.length(); left > 0; left--) {
     const state = STATES[from.u8()]
     if (state === undefined) throw unreadable('unknown state of a holder')
-    const slice = coding === undefined ? WHOLE : from.u8()
+    const slice = coding && { slice: from.u8() }
     const peerId = from.text()
     const missing: FileId[] = []
     for (let more = from.length(); more > 0; more--) missing.push(from.bytes(CID_BYTES))
-    holders.push({ peerId, state, missing, ...(slice !== WHOLE && { slice }) })
+    holders.push({ peerId, state, missing, ...slice })
   }
   return { version, contents, sizeBytes, policies, holders, ...(coding && { coding }) }
 }
 
 function readCoding(from: PackedReader): ExtentCoding {
-  const needed = from.u8()
+  const [needed, sizeBytes, isStale] = [from.u8(), from.u64(), from.u8() === 1]
   const slices: FileId[] = []
   for (let left = from.length(); left > 0; left--) slices.push(from.bytes(CID_BYTES))
-  return { needed, slices }
+  return { needed, slices, sizeBytes, isStale }
 }
 
 function holderBytesMax({ peerId, missing }: Holder): number {

@@ -27,6 +27,8 @@ interface GroupKey {
   readonly policies: readonly string[]
   /** The number of slices from which erasure coded extents can be read; 0 for others. */
   readonly needed: number
+  /** Set for erasure coded extents that should be rewritten. */
+  readonly isStale?: boolean
   /** The largest number of holders that lack the same file. Only set if several holders lack files. */
   readonly lackingMax?: number
 }
@@ -110,6 +112,16 @@ export class ExtentIndex {
     return found
   }
 
+  extentsLargerThan(sizeBytes: number): ExtentNumber[] {
+    const found: ExtentNumber[] = []
+    for (const [at, { sizes }] of this.#pages) {
+      for (let slot = 0; slot < PAGE_EXTENTS; slot++) {
+        if (sizes[slot]! > sizeBytes) found.push(at * PAGE_EXTENTS + slot)
+      }
+    }
+    return found
+  }
+
   #set(extent: ExtentNumber, record: ExtentRecord | undefined): void {
     const at = Math.floor(extent / PAGE_EXTENTS)
     const slot = extent % PAGE_EXTENTS
@@ -174,6 +186,7 @@ function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
   const all = holders.map(groupHolder).map((each) => (hasNumbers ? each : withoutNumber(each)))
   return {
     needed: coding?.needed ?? 0,
+    ...(coding?.isStale && { isStale: true }),
     holders: all.sort((a, b) => (a.peerId < b.peerId ? -1 : 1)),
     policies: policies.map(({ policy }) => policy),
     ...lackingOf(holders),
@@ -201,12 +214,13 @@ function withoutNumber({ slice: _, ...holder }: GroupHolder): GroupHolder {
 }
 
 /** Policies may contain any character, so they are at the end and have their lengths. */
-function textOf({ holders, policies, needed, lackingMax }: GroupKey): string {
+function textOf({ holders, policies, needed, isStale, lackingMax }: GroupKey): string {
   const texts = holders.map(({ peerId, state, isComplete, hasSlice, slice }) => {
     return `${peerId} ${state} ${isComplete} ${slice ?? hasSlice}`
   })
   return [
     needed,
+    isStale,
     lackingMax,
     ...texts,
     ...policies.map((policy) => `${policy.length}:${policy}`),

@@ -1,61 +1,14 @@
 /** Calculations with extents and their holders. Pure. */
 import { assert } from '../../base/index.js'
-import { EXTENT_BYTES, FILE_EXTENTS_MAX } from './limits.js'
 import type {
   ContentRecord,
   ExtentCoding,
-  ExtentNumber,
   ExtentRecord,
   FileId,
   Holder,
-  NumberedContent,
-  PatchedContent,
   PlacedHolder,
   PolicyReferences,
-  UnnumberedContent,
 } from './types.js'
-
-export function isNumbered(record: ContentRecord): record is NumberedContent {
-  return 'firstExtent' in record
-}
-
-export function isUnnumbered(record: ContentRecord): record is UnnumberedContent {
-  return 'holders' in record
-}
-
-export function isPatched(record: ContentRecord): record is PatchedContent {
-  return 'isPatched' in record
-}
-
-/** The size of a file's extents: 64 MiB, or more for a file that would have too many. */
-function extentBytesOf(sizeBytes: number): number {
-  let extentBytes = EXTENT_BYTES
-  while (sizeBytes > extentBytes * FILE_EXTENTS_MAX) extentBytes *= 2
-  return extentBytes
-}
-
-/** The number of extents of a file. */
-export function extentCount(sizeBytes: number): number {
-  return Math.max(1, Math.ceil(sizeBytes / extentBytesOf(sizeBytes)))
-}
-
-/** The extents of a content, in the order of the file. */
-export function extentsOf({ firstExtent, sizeBytes }: NumberedContent): ExtentNumber[] {
-  return Array.from({ length: extentCount(sizeBytes) }, (_, at) => firstExtent + at)
-}
-
-/**
- * The part of a file that an extent of it contains. The extent covers the chunks that begin from `fromBytes` up to
- * `toBytes`.
- */
-export function partOf(
-  { firstExtent, sizeBytes }: Pick<NumberedContent, 'firstExtent' | 'sizeBytes'>,
-  extent: ExtentNumber,
-): { fromBytes: number; toBytes: number } {
-  const extentBytes = extentBytesOf(sizeBytes)
-  const fromBytes = (extent - firstExtent) * extentBytes
-  return { fromBytes, toBytes: Math.min(sizeBytes, fromBytes + extentBytes) }
-}
 
 /** Changes the number of references of a policy. A policy without references is removed. */
 export function counted(
@@ -87,7 +40,7 @@ export function isPastPolicy(policy: string): boolean {
   return policy.startsWith(PAST)
 }
 
-/** Whether only past versions refer to a content or an extent with these policies, also through patched files. */
+/** Whether only past versions refer to a content or an extent with these policies, also through segmented files. */
 export function isOnlyPast(policies: readonly string[]): boolean {
   return policies.length > 0 && policies.every((policy) => `:${policy}`.includes(`:${PAST}`))
 }
@@ -106,21 +59,33 @@ export function isPinPolicy(policy: string): boolean {
   return policy.startsWith(PIN)
 }
 
-/** The policy under which a patched file refers to its base. Like a past one, it doesn't decide who may read it. */
-export function basePolicy(policy: string): string {
-  return `${BASE}${policy}`
+/**
+ * The policy under which a file refers to a segment. Like a past one, it doesn't decide who may read it.
+ *
+ * @param reference the policy under which something refers to the file
+ */
+export function segmentPolicy(reference: string, { isIndex }: { isIndex: boolean }): string {
+  return `${isIndex ? INDEX : SEGMENT}${reference}`
 }
 
-const BASE = 'base:'
+const SEGMENT = 'segment:'
+/** An index is read first and changes with each version of its file, so it has whole copies under every policy. */
+export const INDEX = 'index:'
 
-export function isBasePolicy(policy: string): boolean {
-  return policy.startsWith(BASE)
+export function isSegmentPolicy(policy: string): boolean {
+  return policy.startsWith(SEGMENT) || policy.startsWith(INDEX)
 }
 
-/** The policy as users know it, whatever refers to the content. */
+/** Whether an entry, a past version or a pin refers to the content. False for one that is only a segment. */
+export function isNamed(content: Pick<ContentRecord, 'policies'> | undefined): boolean {
+  return content?.policies.some(({ policy }) => !isSegmentPolicy(policy)) ?? false
+}
+
+/** The policy as users know it, whatever refers to the content. That of an index keeps its prefix. */
 export function plainPolicy(policy: string): string {
-  const prefix = [PAST, PIN, BASE].find((each) => policy.startsWith(each)) ?? ''
-  return policy.slice(prefix.length)
+  if (policy.startsWith(INDEX)) return INDEX + plainPolicy(policy.slice(INDEX.length))
+  const prefix = [PAST, PIN, SEGMENT].find((each) => policy.startsWith(each))
+  return prefix === undefined ? policy : plainPolicy(policy.slice(prefix.length))
 }
 
 /** Each policy by which the content is kept, whatever refers to it. */
@@ -145,8 +110,8 @@ export function sliceNumber({ coding }: ExtentRecord, fileId: FileId): number | 
 }
 
 /**
- * The record of a node among the holders of an extent. A node has one for each of its slices, and another one if it
- * leaves whole files. This prefers a record that is pending, then one that stays.
+ * The record of a node among the holders of an extent. A node has one for each of its slices.
+ * This prefers a record that is pending, then one that stays.
  */
 export function holderOn({ holders }: ExtentRecord, peerId: string): Holder | undefined {
   const own = holders.filter((each) => each.peerId === peerId)
@@ -154,14 +119,18 @@ export function holderOn({ holders }: ExtentRecord, peerId: string): Holder | un
   return pending ?? own.find(({ state }) => state !== 'leaving') ?? own[0]
 }
 
-/** Whether an extent can be read from these of its holders. */
-export function isReadableFrom(
-  { coding }: { coding?: ExtentCoding | undefined },
-  holders: readonly Holder[],
-): boolean {
+/** The one formula for "enough copies": the number of nodes that must fail before an extent can't be read from these holders. */
+export function copiesOn(
+  { coding }: { coding?: Pick<ExtentCoding, 'needed'> | undefined },
+  holders: readonly Pick<Holder, 'peerId' | 'state' | 'slice'>[],
+): number {
   const complete = holders.filter(({ state }) => state !== 'pending')
-  const slices = new Set(complete.map(({ slice }) => slice))
-  return slices.has(undefined) || (coding !== undefined && slices.size >= coding.needed)
+  return lossesToDestroy(complete, coding?.needed ?? 0)
+}
+
+/** Whether an extent can be read from these of its holders. */
+export function isReadableFrom(...extent: Parameters<typeof copiesOn>): boolean {
+  return copiesOn(...extent) > 0
 }
 
 /**
@@ -169,16 +138,15 @@ export function isReadableFrom(
  * several nodes have the same slice, the result may be too small, but never too large.
  *
  * @param holders those that have their bytes. A slice without a number differs from all others
- * @param needed the number of slices from which the extent can be read
+ * @param needed the number of slices from which the extent can be read; 0 for whole copies
  */
 export function lossesToDestroy(
-  holders: readonly { peerId: string; hasSlice: boolean; slice?: number }[],
+  holders: readonly { peerId: string; slice?: number }[],
   needed: number,
 ): number {
-  const whole = new Set(holders.filter(({ hasSlice }) => !hasSlice).map(({ peerId }) => peerId))
+  if (needed === 0) return new Set(holders.map(({ peerId }) => peerId)).size
   const nodesOfSlices = new Map<unknown, string[]>()
   for (const each of holders) {
-    if (whole.has(each.peerId)) continue
     const slice = each.slice ?? each
     nodesOfSlices.set(slice, [...(nodesOfSlices.get(slice) ?? []), each.peerId])
   }
@@ -189,7 +157,7 @@ export function lossesToDestroy(
     const [emptiest] = nodes.sort((a, b) => countOf(a) - countOf(b)) as [string]
     counts.set(emptiest, countOf(emptiest) + 1)
   }
-  return whole.size + (needed === 0 ? 0 : lossesOfSlices([...counts.values()], needed))
+  return lossesOfSlices([...counts.values()], needed)
 }
 
 /** The smallest number of nodes whose loss leaves fewer than `needed` slices, if they have these numbers of slices. */
@@ -213,8 +181,10 @@ export function isSameFile(a: FileId, b: FileId): boolean {
   return Buffer.compare(a, b) === 0
 }
 
-export function newHolders(placed: readonly PlacedHolder[]): Holder[] {
-  return placed.map(({ peerId, state }) => ({ peerId, state, missing: [] }))
+export function newHolders(placed: readonly PlacedHolder[], { isCoded = false } = {}): Holder[] {
+  return placed.map(({ peerId, state }, slice) => {
+    return { peerId, state, missing: [], ...(isCoded && { slice }) }
+  })
 }
 
 /** Whether a node is in the list more than once. */
@@ -280,18 +250,6 @@ export function afterLosingAll(
   return afterLosing(isReleased ? others : holders, peerId)
 }
 
-/** The holders after the extent was divided into slices, one for each of these nodes. */
-export function afterSlicing(
-  holders: readonly Holder[],
-  peerIds: readonly string[],
-): readonly Holder[] {
-  const whole = holders.filter(({ state, slice }) => state !== 'pending' && slice === undefined)
-  return [
-    ...peerIds.map((peerId, slice): Holder => ({ peerId, state: 'pending', missing: [], slice })),
-    ...whole.map((each): Holder => ({ ...each, state: 'leaving' })),
-  ]
-}
-
 /**
  * Like `afterPlacing`, for an erasure coded extent.
  *
@@ -315,24 +273,20 @@ export function afterPlacingSlices(
 
 /**
  * The holders after whole copies were placed on other nodes. Those that stay keep their state, new ones are pending.
- * Former ones that have the bytes, and all slices, leave when all others are confirmed. A single holder must confirm
+ * Former ones that have the bytes leave when all others are confirmed. A single holder must confirm
  * again: see {@link lastToStay}.
  */
 export function afterPlacing(
   holders: readonly Holder[],
   peerIds: readonly string[],
 ): readonly Holder[] {
-  const whole = holders.filter(({ slice }) => slice === undefined)
   const staying = peerIds.map((peerId): Holder => {
-    const before = whole.find((each) => each.peerId === peerId)
+    const before = holders.find((each) => each.peerId === peerId)
     if (before === undefined) return { peerId, state: 'pending', missing: [] }
     return before.state === 'leaving' ? { ...before, state: 'confirmed' } : before
   })
   const leaving = holders
-    .filter((each) => {
-      const isStaying = each.slice === undefined && peerIds.includes(each.peerId)
-      return each.state !== 'pending' && !isStaying
-    })
+    .filter((each) => each.state !== 'pending' && !peerIds.includes(each.peerId))
     .map((each): Holder => ({ ...each, state: 'leaving' }))
   // A new object counts as a change, of which the holder is notified.
   if (staying.length === 1) return [{ ...staying[0]! }, ...leaving]

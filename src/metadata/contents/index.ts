@@ -1,8 +1,8 @@
 /**
  * The ledger of contents: the replicated state's records about each content.
  *
- * A content counts the entries that refer to it, for each policy. Its bytes belong to extents, and the record of an
- * extent says which nodes must hold it. The namespace changes the ledger through `refer` and `unrefer`; holders and
+ * A content counts the entries that refer to it, for each policy. Its blocks belong to one extent, or to
+ * segments that have an extent each. The record of an extent says which nodes must hold it. The namespace changes the ledger through `refer` and `unrefer`; holders and
  * the leader change extents with the commands of this module.
  *
  * A policy belongs to the entry that refers to a content. The ledger only counts the references for each
@@ -10,10 +10,8 @@
  */
 
 export { CONTENTS, EXTENTS } from './codec.js'
-export { canHold } from './commands/holders.js'
 export type { ExtentPlacement } from './commands/place-extents.js'
 export { checkPolicy } from './commands/policies.js'
-export type { PlacedSlice } from './commands/slice-extent.js'
 export {
   type ExtentGroup,
   ExtentIndex,
@@ -22,38 +20,35 @@ export {
   lackingOf,
 } from './extent-index.js'
 export {
-  extentCount,
-  extentsOf,
+  copiesOn,
   hasBytes,
   hasRepeatedNode,
   holderOn,
-  isBasePolicy,
-  isNumbered,
+  isNamed,
   isOnlyPast,
   isPastPolicy,
   isPinPolicy,
   isSameFile,
-  isUnnumbered,
+  isSegmentPolicy,
   keepingPolicies,
   lastToStay,
   lossesOfSlices,
   lossesToDestroy,
-  partOf,
   pastPolicy,
   pinPolicy,
   plainPolicy,
   referencesOf,
+  segmentPolicy,
   sliceNumber,
 } from './extents.js'
-export { contentKey, extentContentOf, extentKey } from './keys.js'
+export { contentKey, contentOfKey, extentContentOf, extentKey } from './keys.js'
 export {
   CHANGED_EXTENTS_MAX,
   CLAIMED_CONTENTS_MAX,
   DEFAULT_COPIES,
   EXTENT_BYTES,
-  NUMBERED_CONTENTS_MAX,
+  SEGMENTS_MAX,
 } from './limits.js'
-export { type PatchedParts, partsOf, patchedFiles, storedAs } from './patches.js'
 export { contentsOfExtents, extentsPlacedOn, PlacementChanges } from './placements.js'
 export {
   builtInPolicy,
@@ -73,15 +68,16 @@ export {
   contentsPlacedOn,
   copiesCount,
   extentOf,
+  extentWith,
   holdersOf,
   isPlacedOn,
   isSlice,
-  isSliced,
   pendingHoldersOf,
+  segmentedFiles,
+  segmentsOf,
   sliceSourcesOf,
-  unnumberedContents,
+  storedAs,
   unreadableExtents,
-  wholeHoldersOf,
 } from './reads.js'
 export type {
   ContentRecord,
@@ -90,7 +86,10 @@ export type {
   ExtentRecord,
   FileId,
   Holder,
-  NumberedContent,
   PlacedHolder,
   Policy,
+  Segment,
+  SizedContent,
+  WrittenContent,
+  WrittenExtent,
 } from './types.js'

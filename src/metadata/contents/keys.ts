@@ -22,6 +22,11 @@ export function contentKey(fileId: FileId): KeyText {
   return keyOf(PREFIX.contents, fileId)
 }
 
+/** The content in a key made by {@link contentKey}, or undefined for any other key. */
+export function contentOfKey(key: KeyText): FileId | undefined {
+  return key.startsWith(PREFIX.contents) ? bytesOfKey(key.slice(PREFIX.contents.length)) : undefined
+}
+
 export function extentKey(extent: ExtentNumber): KeyText {
   return keyOf(PREFIX.extents, extent)
 }
@@ -97,25 +102,8 @@ export function openExtentsKey(peerId: string): KeyText {
   return keyOf(PREFIX.openExtents, peerId)
 }
 
-/** The key that says that a content without numbered extents is placed on a node. */
-export function holderKey(peerId: string, fileId: FileId): KeyText {
-  return keyOf(PREFIX.holders, peerId, '/', fileId)
+export function segmentsKey(fileId: FileId): KeyText {
+  return keyOf(PREFIX.segments, fileId)
 }
 
-export function holderRange(peerId: string): Range {
-  return rangeOf(PREFIX.holders, peerId, '/')
-}
-
-export const ALL_HOLDERS = rangeOf(PREFIX.holders)
-
-/** The content in a key made by {@link holderKey}. */
-export function contentOfHolderKey(key: Uint8Array): FileId {
-  return key.slice(-CID_BYTES)
-}
-
-/** The content in a key made by {@link holderKey} for this node, or undefined for any other key. */
-export function contentOfOwnHolderKey(peerId: string, key: KeyText): FileId | undefined {
-  const at = PREFIX.holders.length + peerId.length + 1
-  if (key.length !== at + CID_BYTES) return undefined
-  return key.startsWith(`${PREFIX.holders}${peerId}/`) ? bytesOfKey(key.slice(at)) : undefined
-}
+export const ALL_SEGMENTS = rangeOf(PREFIX.segments)

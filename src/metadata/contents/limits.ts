@@ -2,15 +2,14 @@
 
 /** Longer than any valid file id: `put` itself checks the length and answers with a clear error. */
 export const FILE_ID_BYTES_MAX = 256
-/** Extent n of a file covers the chunks that begin at offsets from n to n + 1 times this size. */
+/** A write begins another extent after this many bytes. */
 export const EXTENT_BYTES = 64 * 1024 * 1024
 /** The most small files in one extent. */
 export const EXTENT_CONTENTS_MAX = 1024
-/**
- * The most extents of one file, so that one command can add or remove them all. Files of more than 256 GiB have
- * larger extents.
- */
-export const FILE_EXTENTS_MAX = 4096
+/** A command that takes many steps ends early after it has changed this many extents. */
+export const COMMAND_EXTENTS_MAX = 4096
+/** The most segments of one file: more than the 10,000 parts of S3, and their list fits into one record. */
+export const SEGMENTS_MAX = 11_000
 /** Enough for any erasure code that is planned. */
 export const HOLDERS_MAX = 32
 /** A holder that lacks more contents of an extent can't be confirmed. */
@@ -19,8 +18,6 @@ export const MISSING_MAX = 64
 export const OPEN_EXTENTS_MAX = 8
 /** The most extents that one `confirm` or `place` changes. */
 export const CHANGED_EXTENTS_MAX = 1024
-/** The most contents that one `numberExtents` changes. */
-export const NUMBERED_CONTENTS_MAX = 256
 /** The most contents that one `claimContents` names. */
 export const CLAIMED_CONTENTS_MAX = 1024
 

@@ -6,9 +6,8 @@ import type { AbortOptions } from '../../base/index.js'
 import { type KeyText, readU64, textOfKey } from '../machine/keys.js'
 import type { Getter, View } from '../machine/view.js'
 import { EXTENTS } from './codec.js'
-import { holderOn, isSameFile } from './extents.js'
+import { holderOn, sliceNumber } from './extents.js'
 import {
-  contentOfOwnHolderKey,
   extentContentOf,
   extentContentRange,
   extentKey,
@@ -51,7 +50,7 @@ export async function* extentsPlacedOn(
 const NEIGHBOURS = 32
 
 /**
- * The contents of extents, in pages. A file may be repeated if several of the extents belong to it; see `partOf`.
+ * The contents of extents, in pages.
  *
  * @param extents in ascending order
  */
@@ -61,7 +60,6 @@ export async function* contentsOfExtents(
   options: AbortOptions = {},
 ): AsyncGenerator<FileId[]> {
   const wanted = new Set(extents)
-  let last: FileId = new Uint8Array(0)
   for (let at = 0; at < extents.length; ) {
     const { gte } = extentContentRange(extents[at]!)
     while (extents[at + 1]! - extents[at]! < NEIGHBOURS) at++
@@ -70,9 +68,7 @@ export async function* contentsOfExtents(
       const page: FileId[] = []
       for (const [key] of rows) {
         const content = extentContentOf(textOfKey(key))
-        if (content === undefined || !wanted.has(content.extent)) continue
-        if (!isSameFile(content.fileId, last)) page.push(content.fileId)
-        last = content.fileId
+        if (content !== undefined && wanted.has(content.extent)) page.push(content.fileId)
       }
       if (page.length > 0) yield page
     }
@@ -109,8 +105,6 @@ export class PlacementChanges {
         const others = contents.get(content.extent) ?? new Map<KeyText, FileId>()
         contents.set(content.extent, others.set(key, content.fileId))
       }
-      const fileId = contentOfOwnHolderKey(this.#peerId, key)
-      if (fileId !== undefined) this.addContent(fileId)
     }
     for (const [extent, fileIds] of contents) {
       const isOwn = changed.has(extent) || this.#extents.has(extent) || this.#taken.has(extent)
@@ -119,11 +113,13 @@ export class PlacementChanges {
       }
     }
     for (const extent of changed) {
-      const count = state.get(extentKey(extent))?.record(EXTENTS).contents ?? 0
-      const added = [...(contents.get(extent)?.keys() ?? [])]
-      // All contents of a new extent are known already.
-      const known = added.filter((key) => state.get(key) !== undefined).length
-      if (count > known) this.#extents.add(extent)
+      const record = state.get(extentKey(extent))?.record(EXTENTS)
+      if (record === undefined) continue
+      // All contents of a new extent are known already. Slices don't count as its contents.
+      const known = [...(contents.get(extent) ?? [])].filter(([key, fileId]) => {
+        return state.get(key) !== undefined && sliceNumber(record, fileId) === undefined
+      })
+      if (record.contents > known.length) this.#extents.add(extent)
     }
   }
 

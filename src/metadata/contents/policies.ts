@@ -7,6 +7,7 @@ import { type ErasureCode, erasureCodeOf } from '../../content/index.js'
 import { type KeyText, textOfKey } from '../machine/keys.js'
 import type { Getter, View } from '../machine/view.js'
 import { POLICIES, POLICY_USES } from './codec.js'
+import { INDEX } from './extents.js'
 import { ALL_POLICIES, policyKey, policyNameOf, policyUsesKey } from './keys.js'
 import { DEFAULT_COPIES } from './limits.js'
 import type { Policy } from './types.js'
@@ -14,19 +15,11 @@ import type { Policy } from './types.js'
 /** The policy of slices. Paths can't have it, so slices are always private. */
 export const SLICE_POLICY = 'slice'
 
-const PATCH = 'patch:'
-
-/** The policy of a patch whose file has this policy. A patch changes often, so it has whole copies. */
-export function patchPolicy(policy: string): string {
-  return `${PATCH}${policy}`
-}
-
-/** The policies of an extent. A patch gets enough copies to survive as many failures as its file. */
+/** The policies of an extent. An index gets the whole copies that a small file would get. */
 function lookUpAll(names: readonly string[], policyOf: PolicyLookup): Policy[] {
   return names.map((name) => {
-    if (!name.startsWith(PATCH)) return policyOf(name)
-    const ofFile = name.slice(PATCH.length)
-    const shards = Math.max(copiesWanted([ofFile], policyOf), marginOfPolicy(policyOf(ofFile)) + 1)
+    if (!name.startsWith(INDEX)) return policyOf(name)
+    const shards = copiesWanted([name.slice(INDEX.length)], policyOf)
     return { needed: 1, shards, announce: false }
   })
 }
@@ -94,11 +87,11 @@ export function marginOfPolicy({ needed, shards }: Pick<Policy, 'needed' | 'shar
   return shards - needed
 }
 
-/** The number of whole copies of an extent with these policies. Extents have whole copies before they are erasure coded. */
+/** The number of whole copies of an extent with these policies. Under an erasure code, small files have them at first. */
 export function copiesWanted(names: readonly string[], policyOf: PolicyLookup = BUILT_IN): number {
   if (names.length === 0) return policyOf('default').shards
   const copies = lookUpAll(names, policyOf).map(({ needed, shards, minCopies = 0 }) => {
-    return needed === 1 ? shards : Math.max(DEFAULT_COPIES, minCopies)
+    return needed === 1 ? shards : Math.max(DEFAULT_COPIES, minCopies, shards - needed + 1)
   })
   return Math.max(...copies)
 }

@@ -1,32 +1,20 @@
-/** Functions that read the ledger from a view of the state. They also read contents without numbered extents. */
+/** Functions that read the ledger from a view of the state. */
 import type { AbortOptions } from '../../base/index.js'
-import { textOfKey } from '../machine/keys.js'
+import { PREFIX, textOfKey } from '../machine/keys.js'
 import type { Getter, View } from '../machine/view.js'
-import { CONTENTS, EXTENTS } from './codec.js'
-import {
-  extentsOf,
-  hasBytes,
-  isNumbered,
-  isReadableFrom,
-  isUnnumbered,
-  lossesToDestroy,
-  sliceNumber,
-} from './extents.js'
+import { CONTENTS, EXTENTS, SEGMENTS } from './codec.js'
+import { copiesOn, hasBytes, isReadableFrom, sliceNumber } from './extents.js'
 import {
   ALL_EXTENTS,
-  ALL_HOLDERS,
+  ALL_SEGMENTS,
   contentKey,
-  contentOfHolderKey,
-  contentOfOwnHolderKey,
   extentKey,
   extentOfKey,
-  holderRange,
-  placementKey,
+  segmentsKey,
 } from './keys.js'
-import { partsOf, storedAs } from './patches.js'
 import { contentsOfExtents, extentsPlacedOn } from './placements.js'
 import { SLICE_POLICY } from './policies.js'
-import type { ContentRecord, ExtentNumber, ExtentRecord, FileId, NumberedContent } from './types.js'
+import type { ContentRecord, ExtentNumber, ExtentRecord, FileId, Holder, Segment } from './types.js'
 
 export function contentOf(state: Getter, fileId: FileId): ContentRecord | undefined {
   return state.get(contentKey(fileId))?.record(CONTENTS)
@@ -36,56 +24,59 @@ export function extentOf(state: Getter, extent: ExtentNumber): ExtentRecord | un
   return state.get(extentKey(extent))?.record(EXTENTS)
 }
 
-/** For each extent of a content, its record. */
-function extentRecords(state: Getter, content: NumberedContent): ExtentRecord[] {
-  return extentsOf(content).flatMap((extent) => extentOf(state, extent) ?? [])
+/** The extent that has the content. Undefined for a segmented file, and for a content that the cluster doesn't have. */
+export function extentWith(state: Getter, fileId: FileId): ExtentRecord | undefined {
+  const { extent } = contentOf(state, fileId) ?? {}
+  return extent === undefined ? undefined : extentOf(state, extent)
 }
 
-/** The nodes that `find` returns for the parts of a patched file, each once. */
-function ofParts(state: Getter, fileId: FileId, find: typeof holdersOf): string[] {
-  return [...new Set(storedAs(state, fileId).flatMap((part) => find(state, part)))]
+/** The index of a segmented file, then its other segments. Undefined for any other content. */
+export function segmentsOf(state: Getter, fileId: FileId): readonly Segment[] | undefined {
+  if (contentOf(state, fileId)?.extent !== undefined) return undefined
+  return state.get(segmentsKey(fileId))?.record(SEGMENTS)
 }
 
-/** Peer ids of the nodes that have bytes of this content, beginning with those that have its first extent. */
+/** The contents that have the blocks of this one: the segments of a segmented file, and otherwise the content itself. */
+export function storedAs(state: Getter, fileId: FileId): FileId[] {
+  return segmentsOf(state, fileId)?.map((segment) => segment.fileId) ?? [fileId]
+}
+
+export async function* segmentedFiles(
+  view: View,
+  options: AbortOptions = {},
+): AsyncGenerator<{ fileId: FileId; segments: readonly Segment[] }> {
+  for await (const rows of view.range(ALL_SEGMENTS, options)) {
+    for (const [key, value] of rows) {
+      yield { fileId: key.slice(PREFIX.segments.length), segments: SEGMENTS.decode(value) }
+    }
+  }
+}
+
+/** The peer ids of the chosen holders of all extents with blocks of the content, each once. */
+function holdersWhere(
+  state: Getter,
+  fileId: FileId,
+  isChosen: (holder: Holder, fileId: FileId) => boolean,
+): string[] {
+  const found = storedAs(state, fileId).flatMap((stored) => {
+    return extentWith(state, stored)?.holders.filter((each) => isChosen(each, stored)) ?? []
+  })
+  return [...new Set(found.map(({ peerId }) => peerId))]
+}
+
+/** Peer ids of the nodes that have bytes of this content, beginning with those that have its manifests. */
 export function holdersOf(state: Getter, fileId: FileId): string[] {
-  const content = contentOf(state, fileId)
-  if (content === undefined) return []
-  if (isUnnumbered(content)) return [...content.holders]
-  if (!isNumbered(content)) return ofParts(state, fileId, holdersOf)
-  const found = extentRecords(state, content).flatMap(({ holders }) =>
-    // Each slice contains bytes of all files in the extent, so holders of slices are included.
-    holders.filter((each) => hasBytes(each, fileId)),
-  )
-  return [...new Set(found.map(({ peerId }) => peerId))]
+  return holdersWhere(state, fileId, hasBytes)
 }
 
-/** Returns the peer ids of the nodes that have a whole copy of all extents of the content. */
-export function wholeHoldersOf(state: Getter, fileId: FileId): string[] {
-  const content = contentOf(state, fileId)
-  if (content === undefined) return []
-  if (!isNumbered(content)) return isUnnumbered(content) ? [...content.holders] : []
-  const [first = [], ...others] = extentRecords(state, content).map(({ holders }) =>
-    holders
-      .filter((each) => each.slice === undefined && hasBytes(each, fileId))
-      .map(({ peerId }) => peerId),
-  )
-  return first.filter((peerId) => others.every((holders) => holders.includes(peerId)))
-}
-
-/** Returns the peer ids of the nodes that don't have the content yet, or lack a part of it. */
+/** Returns the peer ids of the nodes that don't have their part of the content yet. */
 export function pendingHoldersOf(state: Getter, fileId: FileId): string[] {
-  if (partsOf(state, fileId) !== undefined) return ofParts(state, fileId, pendingHoldersOf)
-  const content = contentOf(state, fileId)
-  if (content === undefined || !isNumbered(content)) return []
-  const found = extentRecords(state, content).flatMap(({ holders }) =>
-    holders.filter((each) => !hasBytes(each, fileId)),
-  )
-  return [...new Set(found.map(({ peerId }) => peerId))]
+  return holdersWhere(state, fileId, (holder, stored) => !hasBytes(holder, stored))
 }
 
 /**
- * Returns the number of nodes that must fail before the content can't be read. For whole files this is the
- * number of copies, and for erasure coded extents the number of spare slices plus 1.
+ * Returns the number of nodes that must fail before the content can't be read. For whole copies this is their
+ * number, and for erasure coded extents the number of spare slices plus 1.
  *
  * @param counts whether the bytes on a node count, for example because it is online
  */
@@ -94,22 +85,11 @@ export function copiesCount(
   fileId: FileId,
   counts: (peerId: string) => boolean = () => true,
 ): number {
-  const content = contentOf(state, fileId)
-  if (content === undefined) return 0
-  if (isUnnumbered(content)) return content.holders.filter(counts).length
-  if (!isNumbered(content)) {
-    return Math.min(...storedAs(state, fileId).map((part) => copiesCount(state, part, counts)))
-  }
-  const ofExtents = extentRecords(state, content).map(({ holders, coding }) => {
-    const complete = holders.filter((each) => hasBytes(each, fileId) && counts(each.peerId))
-    const slices = complete.filter(({ slice }) => slice !== undefined)
-    const ofSlices = lossesToDestroy(
-      slices.map((each) => ({ ...each, hasSlice: true })),
-      coding?.needed ?? 0,
-    )
-    return Math.max(complete.length - slices.length, ofSlices)
-  })
-  return Math.min(...ofExtents)
+  return storedAs(state, fileId).reduce((fewest, stored) => {
+    const record = extentWith(state, stored)
+    const holders = record?.holders.filter((each) => hasBytes(each, stored) && counts(each.peerId))
+    return Math.min(fewest, record === undefined ? 0 : copiesOn(record, holders!))
+  }, Number.POSITIVE_INFINITY)
 }
 
 /** Whether this content is a slice of an erasure coded extent. */
@@ -117,28 +97,11 @@ export function isSlice(state: Getter, fileId: FileId): boolean {
   return contentOf(state, fileId)?.policies[0]?.policy === SLICE_POLICY
 }
 
-/**
- * Returns the peer ids of the nodes that may have all of a slice: its holders, then those with whole copies, one of
- * which has calculated it.
- */
+/** Returns the peer ids of the nodes that have all of a slice. */
 export function sliceSourcesOf(state: Getter, fileId: FileId): string[] {
-  const content = contentOf(state, fileId)
-  if (content === undefined || !isNumbered(content)) return []
-  return extentRecords(state, content).flatMap((record) => {
-    const complete = record.holders.filter((each) => hasBytes(each, fileId))
-    const ofSlice = complete.filter(({ slice }) => slice === sliceNumber(record, fileId))
-    const whole = complete.filter(({ slice }) => slice === undefined)
-    return [...ofSlice, ...whole].map(({ peerId }) => peerId)
-  })
-}
-
-/** Whether this is a file in an erasure coded extent, and not a slice. */
-export function isSliced(state: Getter, fileId: FileId): boolean {
-  const content = contentOf(state, fileId)
-  if (content === undefined || !isNumbered(content)) return false
-  return extentRecords(state, content).some((record) => {
-    return record.coding !== undefined && sliceNumber(record, fileId) === undefined
-  })
+  const record = extentWith(state, fileId)
+  const number = record && sliceNumber(record, fileId)
+  return holdersWhere(state, fileId, (each) => each.slice === number && hasBytes(each, fileId))
 }
 
 /**
@@ -171,22 +134,16 @@ export async function unreadableExtents(
   return found
 }
 
-/** Whether this content, or an extent of it, is placed on the node. */
+/** Whether the node must have all blocks of this content. Never true for a segmented file, and for a file in slices. */
 export function isPlacedOn(state: Getter, peerId: string, fileId: FileId): boolean {
-  const content = contentOf(state, fileId)
-  if (content === undefined) return false
-  if (!isNumbered(content)) return isUnnumbered(content) && content.holders.includes(peerId)
-  return extentsOf(content).some((extent) => {
-    if (state.get(placementKey(peerId, extent)) === undefined) return false
-    const record = extentOf(state, extent)
-    if (record?.coding === undefined) return true
-    const slice = sliceNumber(record, fileId)
-    return record.holders.some((each) => each.peerId === peerId && each.slice === slice)
-  })
+  const record = extentWith(state, fileId)
+  if (record === undefined) return false
+  const slice = sliceNumber(record, fileId)
+  return record.holders.some((each) => each.peerId === peerId && each.slice === slice)
 }
 
 /**
- * The contents in the extents placed on a node, in pages and in no particular order. Some may be repeated. Not all
+ * The contents in the extents placed on a node, in pages. Not all
  * contents of an erasure coded extent are placed on the node: see {@link isPlacedOn}.
  */
 export async function* contentsPlacedOn(
@@ -198,23 +155,4 @@ export async function* contentsPlacedOn(
     const extents = page.map(({ extent }) => extent)
     yield* contentsOfExtents(view, extents, options)
   }
-  for await (const rows of view.range(holderRange(peerId), options)) {
-    yield rows.flatMap(([key]) => contentOfOwnHolderKey(peerId, textOfKey(key)) ?? [])
-  }
-}
-
-/** Some of the contents that have no numbered extents yet, at most `limit`. */
-export async function unnumberedContents(
-  view: View,
-  limit: number,
-  options: AbortOptions = {},
-): Promise<FileId[]> {
-  const found = new Map<string, FileId>()
-  for await (const rows of view.range({ ...ALL_HOLDERS, limit }, options)) {
-    for (const [key] of rows) {
-      const fileId = contentOfHolderKey(key)
-      found.set(textOfKey(fileId), fileId)
-    }
-  }
-  return [...found.values()]
 }

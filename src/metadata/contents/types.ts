@@ -26,45 +26,30 @@ export interface Policy {
   announce: boolean
 }
 
-interface ContentFields {
+export interface ContentRecord {
   sizeBytes: number
   /** Sorted by name. Invariant: never empty, because the record is removed with its last reference. */
   policies: readonly PolicyReferences[]
-  /**
-   * The policy of entries that don't store their own, or empty if there are none. Such entries were written
-   * by version 1 of the command `put`.
-   */
-  unmarkedPolicy: string
-}
-
-export interface NumberedContent extends ContentFields {
-  /** The first of its extents. The numbers of the others follow it, in the order of the file. */
-  firstExtent: ExtentNumber
+  /** The extent that has all of its blocks. Undefined for a segmented file: see {@link Segment}. */
+  extent: ExtentNumber | undefined
   /** sha2-256 of the whole content. Only for composed files, whose manifest doesn't contain it. */
   sha256?: Uint8Array
 }
 
+export interface SizedContent {
+  fileId: FileId
+  sizeBytes: number
+}
+
 /**
- * A content as versions 1 and 2 of `put` wrote it. Its extents have no numbers and no records, and all of them
- * have the same holders.
+ * A content that has blocks of a large or changed file. Each block of such a file is in one of its segments, and files
+ * share segments. The first segment of a file is its index, which has the manifests: see `content/segments.ts`.
+ * Invariant: a segment has an extent, so it is not segmented itself.
  */
-export interface UnnumberedContent extends ContentFields {
-  /**
-   * True if no entry stores its own policy, because version 1 of `put` wrote the record last. Such a record
-   * is treated exactly as older programs treat it, so that members with both versions keep equal states.
-   */
-  isUnmarked: boolean
-  extents: number
-  /** Peer ids. */
-  holders: readonly string[]
+export interface Segment extends SizedContent {
+  /** The part of its bytes that the file needs, rounded down: 0 to 100. */
+  usedPercent: number
 }
-
-/** A content without extents. `partsOf` returns the contents that have its bytes. */
-export interface PatchedContent extends ContentFields {
-  isPatched: true
-}
-
-export type ContentRecord = NumberedContent | UnnumberedContent | PatchedContent
 
 /**
  * `pending`: must get the bytes. `confirmed`: has them on disk, except those in `missing`. `leaving`: has them,
@@ -90,9 +75,13 @@ export interface ExtentCoding {
   needed: number
   /** The file_ids of the slices in their order. Each one is a content of its own in the extent. */
   slices: readonly FileId[]
+  /** The size of the extent when it was coded. Slices keep the bytes of the contents that were removed since. */
+  sizeBytes: number
+  /** True if the extent should be rewritten: half of the coded bytes were removed, or some were purged. */
+  isStale: boolean
 }
 
-/** Up to 64 MiB that share their holders: a part of one large file, or small files together. */
+/** Up to 64 MiB that share their holders: one file or segment, or small ones together. */
 export interface ExtentRecord {
   /** The log index of the last change, except confirmations. */
   version: number
@@ -102,9 +91,9 @@ export interface ExtentRecord {
   /** The policies of its contents, sorted by name. The strictest one applies to the whole extent. */
   policies: readonly PolicyReferences[]
   /**
-   * Invariant: at least one has the bytes, unless the extent is erasure coded. Then the holders of slices come first, in
-   * the order of the slices, and a node can be in the list again: with what it is leaving, or with further slices
-   * while there are too few nodes.
+   * Invariant: either all have whole copies, and at least one has the bytes. Or the extent is erasure coded and all
+   * have slices: first those that stay, in the order of the slices. Then a node can be in the list again: with a slice
+   * that it is leaving, or with further slices while there are too few nodes.
    */
   holders: readonly Holder[]
   coding?: ExtentCoding
@@ -115,3 +104,13 @@ export interface PlacedHolder {
   peerId: string
   state: 'pending' | 'confirmed'
 }
+
+/** The nodes to which a write has sent a new extent. */
+export interface WrittenExtent {
+  /** For an erasure coded extent, one for each slice in their order. Enough of them are confirmed to read it. */
+  holders: readonly PlacedHolder[]
+  coding?: { needed: number; slices: readonly SizedContent[] } | undefined
+}
+
+/** Where a write has put the blocks of a content. The segments must exist. */
+export type WrittenContent = WrittenExtent | { segments: readonly Segment[] }

@@ -1,8 +1,8 @@
 /** Finds what a purge destroys. Reads all entries and past versions, because there is no index by content. */
 import { createHash } from 'node:crypto'
-import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
+import { type AbortOptions, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
-import { type FileId, isSameFile, patchedFiles } from '../contents/index.js'
+import { type FileId, isSameFile } from '../contents/index.js'
 import { textOfKey } from '../machine/keys.js'
 import type { View } from '../machine/view.js'
 import { isBucketName, pathOfNames } from '../namespace/bucket-names.js'
@@ -38,8 +38,7 @@ export interface PurgePlan {
 
 /**
  * @param options.nowMs the cluster's time, for locks. The commands check them again
- * @throws NOT_FOUND; PERMISSION_DENIED for a locked object; FAILED_PRECONDITION if a locked block needs a file, or a
- * patched file that would stay
+ * @throws NOT_FOUND; PERMISSION_DENIED for a locked object; FAILED_PRECONDITION if a locked block needs a file
  */
 export async function planPurge(
   view: View,
@@ -60,9 +59,6 @@ export async function planPurge(
   if (files.some(({ entry }) => isLockedEntry(entry, nowMs))) throw lockedObject()
   if (files.some((file) => isRetained(locked, spanOfFile(file)))) throw lockedContent()
   const others = fileId === undefined ? await othersOf(view, kept, files) : []
-  const gone = new Set([...files, ...pins].map((each) => textOfKey(each.fileId)))
-  for (const other of others) gone.delete(textOfKey(other.fileId))
-  await checkPatched(view, kept, gone, options)
   const listed = [files.map(keyOfFile).sort(), pins.length, dropped.map(({ number }) => number)]
   const id = createHash('sha256').update(JSON.stringify(listed)).digest('hex')
   return { files, pins, dropped, others, id }
@@ -153,21 +149,4 @@ function pinsOf(view: View, fileIds: readonly FileId[]): ContentUse[] {
       const path = formatCid(cidOfBytes(fileId))
       return { path, kind: 'pin', fileId, sizeBytes: 0, isSealed: false }
     })
-}
-
-/** @throws FAILED_PRECONDITION if one of the contents is the base of a patched file that would stay */
-async function checkPatched(
-  view: View,
-  kept: KeptFiles,
-  gone: ReadonlySet<string>,
-  options: AbortOptions,
-): Promise<void> {
-  for await (const { fileId, base } of patchedFiles(view, options)) {
-    if (!gone.has(textOfKey(base.fileId)) || gone.has(textOfKey(fileId))) continue
-    const [file] = await kept.where((each) => isSameFile(each.fileId, fileId))
-    const other = file?.kind === 'file' ? file.path : formatCid(cidOfBytes(fileId))
-    throw new DpsError('FAILED_PRECONDITION', `${other} is stored as changes to this content`, {
-      hint: `get a copy of it if you need one, then purge it too: dps-node purge ${shellWord(other)}`,
-    })
-  }
 }

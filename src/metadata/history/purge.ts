@@ -2,7 +2,7 @@
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import type { AuthorityClient } from '../authority/authority-on-demand.js'
-import { contentOf, isSameFile, partsOf } from '../contents/index.js'
+import { contentOf, isNamed, isSameFile } from '../contents/index.js'
 import { textOfKey } from '../machine/keys.js'
 import type { View } from '../machine/view.js'
 import { readEntry } from '../namespace/commands/records.js'
@@ -66,12 +66,12 @@ async function destroy(
   const contents = new Map<string, { item: ContentUse; files: KeptFile[] }>()
   for (const item of [...files, ...pins]) contents.set(textOfKey(item.fileId), { item, files: [] })
   for (const file of files) contents.get(textOfKey(file.fileId))!.files.push(file)
-  const before = await authority.read(options)
-  // A base is only gone after its patched files.
-  const rank = ({ item }: { item: ContentUse }) => (partsOf(before, item.fileId) ? 0 : 1)
-  const ordered = [...contents.values()].sort((a, b) => rank(a) - rank(b))
-  for (const { fileId } of pins) await authority.execute({ type: 'unpinContent', fileId }, options)
-  for (const { item, files } of ordered) {
+  for (const { fileId } of pins) {
+    // Afterwards it may not be known in which extent the content was.
+    await authority.execute({ type: 'purge', fileId, entries: [], versions: [], by }, options)
+    await authority.execute({ type: 'unpinContent', fileId }, options)
+  }
+  for (const { item, files } of contents.values()) {
     let left = files
     do {
       const some = left.slice(0, PURGE_ITEMS_MAX)
@@ -93,7 +93,7 @@ async function destroy(
   const after = await authority.read(options)
   for (const { fileId } of others) contents.delete(textOfKey(fileId))
   for (const { item } of contents.values()) {
-    if (item.sizeBytes === 0 || contentOf(after, item.fileId) === undefined) continue
+    if (item.sizeBytes === 0 || !isNamed(contentOf(after, item.fileId))) continue
     throw new DpsError('ABORTED', `${item.path} was copied or moved while it was purged`, {
       hint: `list what still has its content: dps-node purge --dry-run ${formatCid(cidOfBytes(item.fileId))}`,
     })

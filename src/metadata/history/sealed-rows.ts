@@ -8,11 +8,11 @@ import { entryDirectoryOf, entryNameOf } from '../namespace/keys.js'
 import { pathAt } from '../namespace/reads.js'
 
 /**
- * The parts of patched files, people with their rights, the namespace, purged contents and policies, in the order of
+ * The segments of files, people with their rights, the namespace, purged contents and policies, in the order of
  * the keys. Placements, sessions and uploads are left out. They change all the time, and nobody needs their old values.
  */
 const SEALED = [
-  PREFIX.patched,
+  PREFIX.segments,
   PREFIX.users,
   PREFIX.directories,
   PREFIX.entries,

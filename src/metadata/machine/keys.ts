@@ -52,8 +52,6 @@ export const PREFIX = {
   placements: 'a/',
   /** The extents that each node still fills with small files. */
   openExtents: 'o/',
-  /** The contents placed on each node, for contents without numbered extents. */
-  holders: 'h/',
   /** Policies by name. */
   policies: 'l/',
   /** How often each policy is used. */
@@ -78,8 +76,8 @@ export const PREFIX = {
   quotas: 'Q/',
   /** Pins of the cluster, by file id. */
   pins: 'D/',
-  /** The parts of patched files, by file id. */
-  patched: 'P/',
+  /** The segments of segmented files, by file id. */
+  segments: 'P/',
 } as const
 
 /** A key as text with one character for each byte. Texts compare and sort exactly as the bytes do. */

@@ -190,21 +190,36 @@ export const POSITIONS: RecordCodec<EntryName> = {
 }
 
 export const UPLOADS: RecordCodec<UploadRecord> = {
-  encode: ({ holder, startedAtMs, expiresAtMs }, into) => {
+  encode: ({ holder, startedAtMs, expiresAtMs, held }, into) => {
     into.u8(LAYOUT)
     into.u64(startedAtMs)
     into.u64(expiresAtMs)
+    into.length(held?.segments.length ?? 0)
+    if (held?.segments.length) {
+      into.text(held.policy)
+      for (const { fileId, isIndex } of held.segments) {
+        into.bytes(fileId)
+        into.u8(isIndex ? 1 : 0)
+      }
+    }
     into.lastText(holder)
   },
   decode: (bytes) => readRecord('upload', bytes, readUpload),
-  bytesMax: ({ holder }) => 17 + CHAR_BYTES_MAX * holder.length,
+  bytesMax: ({ holder, held: { policy = '', segments = [] } = {} }) =>
+    25 + CHAR_BYTES_MAX * (holder.length + policy.length) + segments.length * (CID_BYTES + 1),
 }
 
 function readUpload(from: PackedReader): UploadRecord {
   checkLayout(from, LAYOUT)
   const startedAtMs = from.u64()
   const expiresAtMs = from.u64()
-  return { holder: from.lastText(), startedAtMs, expiresAtMs }
+  const length = from.length()
+  const policy = length > 0 ? from.text() : ''
+  const segments = Array.from({ length }, () => {
+    return { fileId: from.bytes(CID_BYTES), isIndex: from.u8() === 1 }
+  })
+  const held = length > 0 && { held: { policy, segments } }
+  return { holder: from.lastText(), startedAtMs, expiresAtMs, ...held }
 }
 
 export const PAST_VERSIONS: RecordCodec<PastVersion> = {

@@ -1,9 +1,17 @@
 /** Copies a node's former namespace into the cluster that it joined. */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { Authority } from '../authority/authority.js'
-import { DEFAULT_COPIES, isPlacedOn, policyNamed } from '../contents/index.js'
+import {
+  DEFAULT_COPIES,
+  isPlacedOn,
+  policyNamed,
+  type Segment,
+  segmentsOf,
+  storedAs,
+} from '../contents/index.js'
 import type { View } from '../machine/view.js'
 import { BUCKET_PATH, isBucketName, S3_UPLOADS_FOLDER } from './bucket-names.js'
+import { ADDED_SEGMENTS_MAX } from './commands/written.js'
 import { DEFAULT_POLICY } from './folder-policies.js'
 import { clusterPins } from './pins.js'
 import { PutBatch } from './put-batch.js'
@@ -16,7 +24,7 @@ const UPLOAD_TTL_MS = 24 * 3600 * 1000
 export type ImportTarget = Pick<Authority, 'execute' | 'read'>
 
 export interface ImportOptions extends AbortOptions {
-  /** Whether the holder has a content. @default what `from` says */
+  /** Whether the holder has all blocks of a content. @default what `from` says; then files keep their segments */
   isStored?: ((fileId: Uint8Array) => boolean) | undefined
   /** Called for each entry that can't be copied. Without it, the first one stops the import. */
   onFailure?: ((item: PutItem, message: string) => void) | undefined
@@ -42,12 +50,17 @@ export async function importPins(
 ): Promise<void> {
   const view = await into.read(options)
   for await (const { pinnedAtMs: _, ...pin } of clusterPins(from, options)) {
-    if (!isPlacedOn(from, holder, pin.fileId)) continue
+    if (!isStoredOn(from, holder, pin.fileId)) continue
     const policy = policyNamed(view, pin.policy) === undefined ? DEFAULT_POLICY : pin.policy
     const holders = [{ peerId: holder, state: 'confirmed' as const }]
-    const where = { holders, by: holder, copies: DEFAULT_COPIES }
+    // The node has all blocks, also of a segmented file. That is split again later.
+    const where = { written: { holders }, by: holder, copies: DEFAULT_COPIES }
     await into.execute({ type: 'pinContent', ...pin, policy, ...where }, options)
   }
+}
+
+function isStoredOn(state: View, peerId: string, fileId: Uint8Array): boolean {
+  return storedAs(state, fileId).every((stored) => isPlacedOn(state, peerId, stored))
 }
 
 /** Splits a cluster path into names. @throws INVALID_ARGUMENT unless the path begins with a slash */
@@ -75,11 +88,7 @@ export async function importNamespace(
   into: ImportTarget,
   under: string,
   holder: string,
-  {
-    isStored = (fileId) => isPlacedOn(from, holder, fileId),
-    onFailure,
-    ...options
-  }: ImportOptions = {},
+  { isStored, onFailure, ...options }: ImportOptions = {},
 ): Promise<{ files: number }> {
   const names = namesOfPath(under)
   const { uploadId } = await into.execute(
@@ -88,15 +97,15 @@ export async function importNamespace(
   )
   const close = { type: 'closeUploads' as const, uploadIds: [uploadId], expiredOnly: false }
   try {
-    return await copy(from, into, { names, uploadId, isStored, onFailure }, options)
+    return await copy(from, into, { names, uploadId, holder, isStored, onFailure }, options)
   } finally {
     // If closing fails, the upload expires by itself.
     await into.execute(close, options).catch(() => {})
   }
 }
 
-interface CopyInit extends Pick<ImportOptions, 'onFailure'> {
-  isStored(fileId: Uint8Array): boolean
+interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure'> {
+  holder: string
   /** The path of the target directory. */
   names: readonly string[]
   uploadId: number
@@ -105,7 +114,7 @@ interface CopyInit extends Pick<ImportOptions, 'onFailure'> {
 async function copy(
   from: View,
   into: ImportTarget,
-  { names, uploadId, isStored, onFailure }: CopyInit,
+  { names, uploadId, holder, isStored, onFailure }: CopyInit,
   options: AbortOptions,
 ): Promise<{ files: number }> {
   const root = statEntry(from, { directoryId: ROOT_DIRECTORY, names: [] })
@@ -134,6 +143,26 @@ async function copy(
       onFailure(items[i]!, outcome.message)
     }
   })
+  const addSegmented = async (item: PutItem, all: readonly Segment[]) => {
+    const written = { holders: [{ peerId: holder, state: 'confirmed' as const }] }
+    const added = all.map(({ fileId, sizeBytes }, at) => ({
+      fileId,
+      sizeBytes,
+      written,
+      isIndex: at === 0,
+    }))
+    const command = {
+      type: 'addSegments' as const,
+      uploadId,
+      policy: DEFAULT_POLICY,
+      copies: DEFAULT_COPIES,
+    }
+    while (added.length > 0) {
+      await into.execute({ ...command, segments: added.splice(0, ADDED_SEGMENTS_MAX) }, options)
+    }
+    await batch.add(item)
+    await batch.flush()
+  }
   if (names.length > 0) {
     const { attributes } = root
     const place = { directoryId: ROOT_DIRECTORY, names }
@@ -149,8 +178,16 @@ async function copy(
       const place = { directoryId: ROOT_DIRECTORY, names: [...above, ...path] }
       const item = itemOf(info, place)
       if (info.kind === 'file') files++
-      if (item.content.kind !== 'file' || isStored(item.content.fileId)) {
+      const { content } = item
+      if (content.kind !== 'file' || isStored?.(content.fileId)) {
         await batch.add(item)
+        continue
+      }
+      if (isStored === undefined && isStoredOn(from, holder, content.fileId)) {
+        const segments = segmentsOf(from, content.fileId)
+        if (segments === undefined) await batch.add(item)
+        else
+          await addSegmented({ ...item, content: { ...content, written: { segments } } }, segments)
         continue
       }
       const message = `the content of /${place.names.join('/')} is not stored on this node`

@@ -1,6 +1,6 @@
 /** Functions that read past versions from a view of the state. */
 import type { AbortOptions } from '../../base/index.js'
-import { contentOf, isPastPolicy, partsOf, referencesOf } from '../contents/index.js'
+import { contentOf, isOnlyPast, isPastPolicy, referencesOf, segmentsOf } from '../contents/index.js'
 import {
   isRetained,
   lockedBlocks,
@@ -213,12 +213,18 @@ export async function pastSpace(
 
 /**
  * Returns the share of one past version in the size of its content. Past versions with equal contents divide
- * the size. It is 0 if a current entry needs the content too. A patched file counts with the size of its patch.
+ * the size. It is 0 if a current entry needs the content too. A segmented file counts with the segments that only past versions need.
  */
 function shareOf(view: View, { fileId, sizeBytes }: { fileId: Uint8Array; sizeBytes: number }) {
   const content = contentOf(view, fileId)
   if (content === undefined) return 0
   const isNeeded = content.policies.some(({ policy }) => !isPastPolicy(policy))
-  const ownBytes = partsOf(view, fileId)?.patch.sizeBytes ?? sizeBytes
-  return isNeeded ? 0 : ownBytes / referencesOf(content)
+  if (isNeeded) return 0
+  const shares = segmentsOf(view, fileId)?.map((segment) => {
+    const shared = contentOf(view, segment.fileId)!
+    const isOwn = isOnlyPast(shared.policies.map(({ policy }) => policy))
+    return isOwn ? segment.sizeBytes / referencesOf(shared) : 0
+  })
+  const ownBytes = shares?.reduce((sum, share) => sum + share, 0) ?? sizeBytes
+  return Math.min(sizeBytes, ownBytes) / referencesOf(content)
 }

@@ -5,7 +5,7 @@
  * milliseconds of the leader's clock.
  */
 import type { ErrorCode } from '../../base/index.js'
-import type { FileId, PatchedParts, PlacedHolder } from '../contents/index.js'
+import type { FileId, PlacedHolder, WrittenContent } from '../contents/index.js'
 
 /**
  * Names a file, symlink or directory for its whole life: through renames, new contents, and the trash. A cluster never
@@ -138,6 +138,8 @@ export interface UploadRecord {
   startedAtMs: number
   /** After this time the leader may close the upload. Commits under a closed upload are refused. */
   expiresAtMs: number
+  /** The segments that it has added for files that are not committed yet. */
+  held?: { policy: string; segments: readonly { fileId: FileId; isIndex: boolean }[] }
 }
 
 /**
@@ -225,16 +227,15 @@ export interface PutFile {
   fileId: FileId
   sizeBytes: number
   policy: string
-  /** For each extent of the file, the position of its holders in `placements`. @default 0 for all */
-  extents?: readonly number[]
+  /**
+   * Where the blocks are, in case the cluster doesn't have the content. A number is the position of its holders in
+   * `placements`. With `nothing`, the item fails unless the cluster has the content. @default 0
+   */
+  written?: number | WrittenContent | 'nothing'
   /** Of all bytes, if it is known. */
   sha256?: Uint8Array
   /** Makes the file an object of S3. The parents that its item creates are implicit. */
   details?: Uint8Array
-  /** Set if the holders have only this patch. Only `putPatched` can set it. */
-  parts?: PatchedParts
-  /** True if the item must fail unless the cluster has the content. Only `putPatched` can set it. */
-  isKnown?: boolean
 }
 
 export type PutContent =
@@ -270,7 +271,7 @@ export interface PutCommand {
   /** Closes the upload together with this command. */
   closes: boolean
   /**
-   * Sets of holders for the extents of new contents, each in the order of the shards. At least one of each set is
+   * Sets of holders for the whole copies of new contents. At least one of each set is
    * confirmed. @default only the holder of the upload
    */
   placements?: readonly (readonly PlacedHolder[])[]

@@ -6,7 +6,8 @@
  *
  * The table has one entry for each referenced digest. It says how many edges lead there from
  * counted manifests, whether the digest is a root, and whether it is a manifest whose own edges
- * are counted (`expanded`). A manifest should be expanded exactly while something refers to it.
+ * are counted (`expanded`). A manifest should be expanded exactly while something refers to it as a
+ * manifest: the index of a segmented file lists manifests as chunks, and keeps nothing below them.
  * Where that is not so, the work table lists the digest. One round does a part of this work and
  * writes all its results in one batch, so a crash never leaves half a round.
  */
@@ -30,7 +31,7 @@ import type { MetaDb } from './meta.js'
 /** Limits of one round: they bound the size of its batch and the memory for its manifests. */
 const ROUND_ITEMS_MAX = 256
 const ROUND_MANIFEST_BYTES_MAX = 8 * 1024 * 1024
-const ENTRY_BYTES = 5
+const ENTRY_BYTES = 9
 const RECOUNTED_TOGETHER = 512
 
 const ROOT = 1
@@ -39,6 +40,8 @@ const MANIFEST = 4
 
 interface Entry {
   edges: number
+  /** Those of the edges that refer to it as a manifest. */
+  manifestEdges: number
   isRoot: boolean
   expanded: boolean
   manifest: boolean
@@ -179,7 +182,7 @@ export class ReferenceCounts {
     const infos = await this.#store.info(rows.map(([digest]) => digest))
     const unreadable: DpsError[] = []
     const done: string[] = []
-    const deltas = new Map<string, { delta: number; manifest: boolean }>()
+    const deltas = new Map<string, { delta: number; manifestDelta: number }>()
     let looked = 0
     let bytes = 0
     for (const [i, [digest]] of rows.entries()) {
@@ -202,10 +205,10 @@ export class ReferenceCounts {
           for (const child of children) {
             const childKey = digestKey(child.digest)
             const seen = deltas.get(childKey)
-            const manifest = child.kind === 'manifest' || (seen?.manifest ?? false)
+            const by = wanted ? 1 : -1
             deltas.set(childKey, {
-              delta: (seen?.delta ?? 0) + (wanted ? 1 : -1),
-              manifest,
+              delta: (seen?.delta ?? 0) + by,
+              manifestDelta: (seen?.manifestDelta ?? 0) + (child.kind === 'manifest' ? by : 0),
             })
           }
         }
@@ -215,11 +218,11 @@ export class ReferenceCounts {
       touched.add(key)
     }
     await this.#load([...deltas.keys()].map(digestOfKey), entries)
-    for (const [key, { delta, manifest }] of deltas) {
+    for (const [key, { delta, manifestDelta }] of deltas) {
       const entry = entries.get(key)!
       if (entry.edges === 0 && delta > 0) this.#init.onReferenced?.(key)
       entry.edges = Math.max(0, entry.edges + delta)
-      entry.manifest ||= manifest
+      entry.manifestEdges = Math.max(0, entry.manifestEdges + manifestDelta)
       touched.add(key)
     }
     const newWork = await this.#write(entries, touched, done)
@@ -353,24 +356,28 @@ function workOf(manifest: boolean): Uint8Array {
   return Uint8Array.of(manifest ? MANIFEST : 0)
 }
 
-function isWanted({ manifest, edges, isRoot }: Entry): boolean {
-  return manifest && (edges > 0 || isRoot)
+function isWanted({ manifest, manifestEdges, isRoot }: Entry): boolean {
+  return manifestEdges > 0 || (manifest && isRoot)
 }
 
-function encode({ edges, isRoot, expanded, manifest }: Entry): Uint8Array {
+function encode({ edges, manifestEdges, isRoot, expanded, manifest }: Entry): Uint8Array {
   const out = new Uint8Array(ENTRY_BYTES)
   out[0] = (isRoot ? ROOT : 0) | (expanded ? EXPANDED : 0) | (manifest ? MANIFEST : 0)
-  new DataView(out.buffer).setUint32(1, edges)
+  const view = new DataView(out.buffer)
+  view.setUint32(1, edges)
+  view.setUint32(5, manifestEdges)
   return out
 }
 
 function decode(value: Uint8Array | undefined): Entry {
   if (value === undefined || value.length !== ENTRY_BYTES) {
-    return { edges: 0, isRoot: false, expanded: false, manifest: false }
+    return { edges: 0, manifestEdges: 0, isRoot: false, expanded: false, manifest: false }
   }
   const flags = value[0]!
+  const view = new DataView(value.buffer, value.byteOffset)
   return {
-    edges: new DataView(value.buffer, value.byteOffset).getUint32(1),
+    edges: view.getUint32(1),
+    manifestEdges: view.getUint32(5),
     isRoot: (flags & ROOT) !== 0,
     expanded: (flags & EXPANDED) !== 0,
     manifest: (flags & MANIFEST) !== 0,

@@ -4,13 +4,14 @@
  */
 import { CID_BYTES } from '../../../content/index.js'
 import { packed, readMessage } from '../../machine/packed.js'
-import { isNumbered, keepingPolicies } from '../extents.js'
-import { CLAIMED_CONTENTS_MAX, FILE_EXTENTS_MAX } from '../limits.js'
+import { keepingPolicies } from '../extents.js'
+import { CLAIMED_CONTENTS_MAX, COMMAND_EXTENTS_MAX } from '../limits.js'
 import { copiesWanted, policiesOf } from '../policies.js'
+import { isSlice } from '../reads.js'
 import type { FileId } from '../types.js'
 import { contentCommand } from './define.js'
 import { checkHolders } from './holders.js'
-import { addCopies } from './refer.js'
+import { addWritten } from './refer.js'
 
 /** The node becomes a holder of the contents that have too few copies. Contents that are gone are skipped. */
 export interface ClaimContentsCommand {
@@ -41,11 +42,12 @@ export const claimContents = contentCommand<ClaimContentsCommand, { looked: numb
     let looked = 0
     for (const fileId of fileIds) {
       // The node claims the remaining contents with its next command.
-      if (draft.extentChanges >= FILE_EXTENTS_MAX) break
+      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
       looked++
       const content = draft.content(fileId)
-      if (content === undefined || !isNumbered(content)) continue
-      addCopies(draft, fileId, content, {
+      if (content === undefined || isSlice(draft.view, fileId)) continue
+      addWritten(draft, fileId, content, {
+        written: { holders: [{ peerId, state: 'confirmed' }] },
         putter: peerId,
         isRescue: true,
         copies: copiesWanted(keepingPolicies(content), policiesOf(draft.view)),

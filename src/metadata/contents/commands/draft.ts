@@ -3,7 +3,7 @@ import { assert, DpsError } from '../../../base/index.js'
 import type { ApplyContext } from '../../machine/command.js'
 import type { Draft } from '../../machine/draft.js'
 import type { RecordDraft } from '../../machine/record-draft.js'
-import { CONTENTS, EXTENTS, POLICIES, POLICY_USES } from '../codec.js'
+import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
 import { isPinPolicy, plainPolicy } from '../extents.js'
 import {
   contentKey,
@@ -12,8 +12,8 @@ import {
   placementKey,
   policyKey,
   policyUsesKey,
+  segmentsKey,
 } from '../keys.js'
-import { PATCHED_PARTS, type PatchedParts, patchedKey } from '../patches.js'
 import { builtInPolicy, SLICE_POLICY } from '../policies.js'
 import type {
   ContentRecord,
@@ -23,6 +23,7 @@ import type {
   FileId,
   Holder,
   Policy,
+  Segment,
 } from '../types.js'
 
 export class LedgerDraft {
@@ -47,12 +48,13 @@ export class LedgerDraft {
     this.records.set(this.records.slot(contentKey(fileId), CONTENTS), record)
   }
 
-  parts(fileId: FileId): PatchedParts | undefined {
-    return this.records.slot(patchedKey(fileId), PATCHED_PARTS).now
+  segments(fileId: FileId): readonly Segment[] | undefined {
+    return this.records.slot(segmentsKey(fileId), SEGMENTS).now
   }
 
-  setParts(fileId: FileId, parts: PatchedParts | undefined): void {
-    this.records.set(this.records.slot(patchedKey(fileId), PATCHED_PARTS), parts)
+  setSegments(fileId: FileId, segments: readonly Segment[] | undefined): void {
+    this.extentChanges += (segments ?? this.segments(fileId))?.length ?? 0
+    this.records.set(this.records.slot(segmentsKey(fileId), SEGMENTS), segments)
   }
 
   policy(name: string): Policy | undefined {
@@ -108,23 +110,12 @@ export class LedgerDraft {
     this.#setExtent(extent, { ...this.extent(extent), holders })
   }
 
-  #setExtent(extent: ExtentNumber, changed: ExtentRecord): void {
+  #setExtent(extent: ExtentNumber, record: ExtentRecord): void {
     this.extentChanges++
-    const record = this.#withoutUnusedCoding(extent, changed)
     const slot = this.records.slot(extentKey(extent), EXTENTS)
     const before = slot.now?.holders ?? []
     if (before !== record.holders) this.#notify(extent, before, record.holders)
     this.records.set(slot, record)
-  }
-
-  /** Forgets the slices when all holders have whole copies again. */
-  #withoutUnusedCoding(extent: ExtentNumber, record: ExtentRecord): ExtentRecord {
-    const { coding, ...whole } = record
-    if (coding === undefined || record.holders.some(({ slice }) => slice !== undefined)) {
-      return record
-    }
-    this.removeSlices(extent, coding)
-    return whole
   }
 
   #notify(extent: ExtentNumber, before: readonly Holder[], after: readonly Holder[]): void {
@@ -147,7 +138,7 @@ export class LedgerDraft {
 
   addSlice(extent: ExtentNumber, fileId: FileId, sizeBytes: number): void {
     const policies = [{ policy: SLICE_POLICY, references: 1 }]
-    this.setContent(fileId, { sizeBytes, policies, unmarkedPolicy: '', firstExtent: extent })
+    this.setContent(fileId, { sizeBytes, policies, extent })
     this.setExtentContent(extent, fileId, true)
   }
 

@@ -2,10 +2,12 @@
 import { DpsError } from '../../../base/index.js'
 import { readCluster, readNode } from '../../cluster/records.js'
 import type { Getter } from '../../machine/view.js'
+import { isReadableFrom, newHolders } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
+import type { WrittenExtent } from '../types.js'
 
 /** Whether the node is a member of the cluster. */
-export function canHold(view: Getter, peerId: string): boolean {
+function canHold(view: Getter, peerId: string): boolean {
   const node = readNode(view, peerId)
   // Before the first leader has written the cluster's record, no member has one.
   return node === undefined ? readCluster(view) === undefined : node.state !== 'removed'
@@ -16,13 +18,36 @@ export function canHold(view: Getter, peerId: string): boolean {
  * member of the cluster
  */
 export function checkHolders(view: Getter, peerIds: readonly string[]): void {
+  checkCount(peerIds)
+  for (const peerId of peerIds) if (!canHold(view, peerId)) throw noMember(peerId)
+}
+
+/**
+ * A holder that was removed from the cluster during the write doesn't count. It is replaced like any former member.
+ *
+ * @throws INVALID_ARGUMENT for wrong holders, FAILED_PRECONDITION if the extent can't be read from the confirmed members
+ */
+export function checkWritten(view: Getter, { holders, coding }: WrittenExtent): void {
+  checkCount(holders.map(({ peerId }) => peerId))
+  if (coding !== undefined && (coding.needed < 1 || coding.slices.length !== holders.length)) {
+    throw new DpsError('INVALID_ARGUMENT', 'each slice of an extent needs one holder')
+  }
+  const all = newHolders(holders, { isCoded: coding !== undefined })
+  if (!isReadableFrom({ coding }, all)) {
+    throw new DpsError('INVALID_ARGUMENT', 'too few holders of an extent have its bytes')
+  }
+  const former = all.filter(({ peerId }) => !canHold(view, peerId))
+  const members = all.filter((each) => !former.includes(each))
+  if (!isReadableFrom({ coding }, members)) throw noMember(former[0]!.peerId)
+}
+
+function checkCount(peerIds: readonly string[]): void {
   const count = new Set(peerIds).size
   if (count === 0 || count > HOLDERS_MAX || count < peerIds.length) {
     throw new DpsError('INVALID_ARGUMENT', `an extent needs 1 to ${HOLDERS_MAX} different holders`)
   }
-  for (const peerId of peerIds) {
-    if (!canHold(view, peerId)) {
-      throw new DpsError('FAILED_PRECONDITION', `${peerId} is not a member of the cluster`)
-    }
-  }
+}
+
+function noMember(peerId: string): DpsError {
+  return new DpsError('FAILED_PRECONDITION', `${peerId} is not a member of the cluster`)
 }

@@ -70,30 +70,3 @@ export const placeExtents = contentCommand<PlaceExtentsCommand, { placed: number
   },
   ...PLACED,
 })
-
-/**
- * Erasure coded extents get whole copies again. The holders read the files from the slices. When all of them have
- * confirmed their copies, the slices are released.
- */
-export interface UnsliceExtentsCommand {
-  type: 'unsliceExtents'
-  extents: readonly ExtentPlacement[]
-}
-
-export const unsliceExtents = contentCommand<UnsliceExtentsCommand, { placed: number }>({
-  type: 'unsliceExtents',
-  encode: ({ extents }) => encodePlacements(extents),
-  decode: (bytes) => ({ type: 'unsliceExtents', extents: decodePlacements(bytes) }),
-  apply: (draft, { extents }) => {
-    let placed = 0
-    for (const { extent, version, holders } of extents) {
-      checkHolders(draft.view, holders)
-      const record = draft.findExtent(extent)
-      if (record?.version !== version || record.coding === undefined) continue
-      draft.setExtent(extent, { ...record, holders: afterPlacing(record.holders, holders) })
-      placed++
-    }
-    return { placed }
-  },
-  ...PLACED,
-})

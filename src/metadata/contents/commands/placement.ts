@@ -1,66 +1,85 @@
 /** Puts contents into extents and takes them out. Pure. */
+import { DpsError } from '../../../base/index.js'
 import { NEXT_EXTENT } from '../codec.js'
-import {
-  counted,
-  extentCount,
-  isSameFile,
-  keepingPolicies,
-  newHolders,
-  partOf,
-} from '../extents.js'
+import { counted, isSameFile, keepingPolicies, newHolders } from '../extents.js'
 import { NEXT_EXTENT_KEY } from '../keys.js'
 import type {
   ContentRecord,
   ExtentNumber,
+  ExtentRecord,
   FileId,
   Holder,
-  NumberedContent,
   PlacedHolder,
   PolicyReferences,
+  WrittenExtent,
 } from '../types.js'
 import type { LedgerDraft } from './draft.js'
 import { findRoom, rememberOpen } from './room.js'
 
-/** The holders of an extent of a file, by its position in the file. */
-export type Placement = (index: number) => readonly PlacedHolder[]
-
 /**
- * Puts a content into new extents. A small file joins an open extent of the putter if there is one with the same
- * policies and holders.
- *
- * @returns the first extent
+ * Puts a content into a new extent. With whole copies, it joins an open extent of the putter if there is one with room,
+ * and with the same policies and holders.
  */
 export function placeContent(
   draft: LedgerDraft,
   fileId: FileId,
   content: Pick<ContentRecord, 'sizeBytes' | 'policies'>,
-  { placement, putter }: { placement: Placement; putter: string },
+  written: WrittenExtent,
+  putter: string,
 ): ExtentNumber {
   const { sizeBytes } = content
-  const count = extentCount(sizeBytes)
-  const room = count === 1 ? findRoom(draft, content, placement(0), putter) : undefined
+  const policies = countContent([], content, 1)
+  const isWhole = written.coding === undefined
+  const room = isWhole
+    ? findRoom(draft, { sizeBytes, policies }, written.holders, putter)
+    : undefined
   if (room !== undefined) {
-    join(draft, room, fileId, content, placement(0))
+    join(draft, room, fileId, content, written.holders)
     return room
   }
-  const firstExtent = takeNumbers(draft, count)
-  const policies = countContent([], content, 1)
-  for (let index = 0; index < count; index++) {
-    const extent = firstExtent + index
-    const { fromBytes, toBytes } = partOf({ firstExtent, sizeBytes }, extent)
-    const holders = newHolders(placement(index))
-    draft.addExtent(extent, { contents: 1, sizeBytes: toBytes - fromBytes, policies, holders })
-    draft.setExtentContent(extent, fileId, true)
-  }
-  if (count === 1) rememberOpen(draft, putter, firstExtent)
-  return firstExtent
+  const next = draft.records.slot(NEXT_EXTENT_KEY, NEXT_EXTENT, 1)
+  const extent = next.now!
+  draft.records.set(next, extent + 1)
+  const stored = storedAsWritten(draft, extent, sizeBytes, written)
+  draft.addExtent(extent, { contents: 1, sizeBytes, policies, ...stored })
+  draft.setExtentContent(extent, fileId, true)
+  if (isWhole) rememberOpen(draft, putter, extent)
+  return extent
 }
 
-function takeNumbers({ records }: LedgerDraft, count: number): ExtentNumber {
-  const next = records.slot(NEXT_EXTENT_KEY, NEXT_EXTENT, 1)
-  const first = next.now!
-  records.set(next, first + count)
-  return first
+/** Gives an extent other holders, and another code or none. The former holders are released at once. */
+export function replaceHolders(
+  draft: LedgerDraft,
+  extent: ExtentNumber,
+  written: WrittenExtent,
+): void {
+  const { coding, ...record } = draft.extent(extent)
+  draft.removeSlices(extent, coding)
+  draft.setExtent(extent, {
+    ...record,
+    ...storedAsWritten(draft, extent, record.sizeBytes, written),
+  })
+}
+
+/** Adds the records of the slices. */
+function storedAsWritten(
+  draft: LedgerDraft,
+  extent: ExtentNumber,
+  sizeBytes: number,
+  { holders, coding }: WrittenExtent,
+): Pick<ExtentRecord, 'holders' | 'coding'> {
+  if (coding === undefined) return { holders: newHolders(holders) }
+  for (const slice of coding.slices) {
+    if (draft.content(slice.fileId) !== undefined) {
+      throw new DpsError('ALREADY_EXISTS', 'the slice belongs to another extent')
+    }
+    draft.addSlice(extent, slice.fileId, slice.sizeBytes)
+  }
+  const slices = coding.slices.map(({ fileId }) => fileId)
+  return {
+    holders: newHolders(holders, { isCoded: true }),
+    coding: { needed: coding.needed, slices, sizeBytes, isStale: false },
+  }
 }
 
 function join(
@@ -87,12 +106,12 @@ function join(
   draft.setExtentContent(extent, fileId, true)
 }
 
-/** Removes a content from one of its extents. The extent is removed with its last content. */
+/** Removes a content from its extent. The extent is removed with its last content. */
 export function takeOut(
   draft: LedgerDraft,
   extent: ExtentNumber,
   fileId: FileId,
-  content: NumberedContent,
+  content: ContentRecord,
 ): void {
   const record = draft.extent(extent)
   draft.setExtentContent(extent, fileId, false)
@@ -100,11 +119,13 @@ export function takeOut(
     draft.removeExtent(extent)
     return
   }
-  const { fromBytes, toBytes } = partOf(content, extent)
+  const { coding } = record
+  const sizeBytes = record.sizeBytes - content.sizeBytes
   draft.setExtent(extent, {
     ...record,
+    ...(coding && 2 * sizeBytes < coding.sizeBytes && { coding: { ...coding, isStale: true } }),
     contents: record.contents - 1,
-    sizeBytes: record.sizeBytes - (toBytes - fromBytes),
+    sizeBytes,
     policies: countContent(record.policies, content, -1),
     holders: withoutMissing(record.holders, fileId),
   })

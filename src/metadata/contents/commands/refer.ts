@@ -3,54 +3,40 @@ import { assert, DpsError } from '../../../base/index.js'
 import { readNode } from '../../cluster/records.js'
 import {
   areSamePolicies,
-  basePolicy,
   counted,
-  extentsOf,
   hasBytes,
-  isNumbered,
-  isPatched,
   isReadableFrom,
-  isUnnumbered,
+  isSameFile,
+  isSegmentPolicy,
   keepingPolicies,
+  segmentPolicy,
 } from '../extents.js'
-import { holderKey } from '../keys.js'
 import { HOLDERS_MAX } from '../limits.js'
-import type { PatchedParts } from '../patches.js'
-import { patchPolicy } from '../policies.js'
 import type {
   ContentRecord,
   ExtentNumber,
   FileId,
   Holder,
-  NumberedContent,
-  PatchedContent,
   PlacedHolder,
-  UnnumberedContent,
+  Segment,
+  WrittenContent,
 } from '../types.js'
 import { checkSize, type LedgerDraft } from './draft.js'
-import { countContent, type Placement, placeContent, takeOut, withoutMissing } from './placement.js'
-import { unreferUnnumbered } from './unnumbered.js'
+import { countContent, placeContent, takeOut, withoutMissing } from './placement.js'
 
 export interface NewReference {
   sizeBytes: number
   policy: string
-  /** Peer id of the node that takes the put. It has the bytes on disk. */
+  /** Peer id of the node that has written the content. */
   putter: string
-  /** Used if the cluster doesn't have the content yet. */
-  placement: Placement
+  /** Undefined if the putter has written nothing, because it expects the cluster to have the content. */
+  written: WrittenContent | undefined
   /**
-   * If the cluster has the content already, the putter becomes another holder of each extent that fewer online
-   * nodes than this have. Otherwise its bytes are not needed.
+   * If the cluster has the content already, one of the new copies is kept if fewer online nodes than this have one.
+   * Otherwise the written bytes are not needed.
    */
   copies: number
-  /** Set if the putter and the placed holders have only this patch, and not the bytes of the content. */
-  parts?: PatchedParts | undefined
-  /** True if the putter has no bytes at all, because it expects the cluster to have the content. */
-  isKnown?: boolean | undefined
 }
-
-/** A content whose policies can be changed. */
-type Counted = NumberedContent | PatchedContent
 
 /**
  * Adds a reference to a content, and creates the content if there is none.
@@ -58,257 +44,201 @@ type Counted = NumberedContent | PatchedContent
  * @throws INVALID_ARGUMENT if the content has another size, ABORTED if it needs a content that is gone
  */
 export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReference): void {
-  const { sizeBytes, policy, parts, isKnown = false } = reference
+  const { sizeBytes, policy, written, putter } = reference
   const found = draft.content(fileId)
-  draft.countUse(policy, 1)
   if (found === undefined) {
-    if (isKnown) throw isGone()
-    const content = { sizeBytes, policies: [{ policy, references: 1 }], unmarkedPolicy: '' }
-    if (parts !== undefined) {
-      addPatched(draft, fileId, { ...content, isPatched: true }, parts, reference)
-      return
-    }
-    const firstExtent = placeContent(draft, fileId, content, reference)
-    draft.setContent(fileId, { ...content, firstExtent })
+    if (written === undefined) throw isGone()
+    draft.countUse(policy, 1)
+    const content = { sizeBytes, policies: [{ policy, references: 1 }], extent: undefined }
+    store(draft, fileId, content, written, putter)
     return
   }
   checkSize(found, sizeBytes)
-  const before = countable(draft, fileId, found)
-  const after = { ...before, policies: counted(before.policies, policy, 1) }
-  setPolicies(draft, fileId, before, after)
-  if (isPatched(after) || parts !== undefined || isKnown) return
-  if (extentsOf(after).some((extent) => isLost(draft, extent))) {
-    for (const extent of extentsOf(after)) takeOut(draft, extent, fileId, after)
-    const firstExtent = placeContent(draft, fileId, after, reference)
-    draft.setContent(fileId, { ...after, firstExtent })
-    return
-  }
-  addCopies(draft, fileId, after, reference)
-}
-
-function addPatched(
-  draft: LedgerDraft,
-  fileId: FileId,
-  content: PatchedContent,
-  parts: PatchedParts,
-  { putter, copies, placement }: NewReference,
-): void {
-  const { base, patch } = parts
-  const found = draft.content(base.fileId)
-  if (found === undefined || !isNumbered(found)) throw isGone()
-  checkSize(found, base.sizeBytes)
-  const [policy] = keepingPolicies(content) as [string]
-  referCopy(draft, base.fileId, basePolicy(policy))
-  const where = { putter, copies, placement: () => placement(0) }
-  refer(draft, patch.fileId, { sizeBytes: patch.sizeBytes, policy: patchPolicy(policy), ...where })
-  draft.setContent(fileId, content)
-  draft.setParts(fileId, parts)
+  const isNeededAsSegment = isSegmentPolicy(policy) && found.extent === undefined
+  if (isNeededAsSegment && written !== undefined) storeAnew(draft, fileId, written, putter)
+  else if (written !== undefined) addWritten(draft, fileId, found, { ...reference, written })
+  referCopy(draft, fileId, policy)
 }
 
 function isGone(): DpsError {
   return new DpsError('ABORTED', 'the file shares its bytes with one that was removed meanwhile')
 }
 
-/**
- * Gives a patched file extents of its own, and releases its parts.
- *
- * @returns the contents that were removed, as {@link unrefer} does
- */
-export function mergePatch(
+/** Saves the record of a content that has neither an extent nor segments now. */
+function store(
   draft: LedgerDraft,
   fileId: FileId,
-  holders: readonly PlacedHolder[],
-): ContentRecord[] {
-  const found = draft.content(fileId)
-  if (found === undefined || !isPatched(found)) return []
-  const { isPatched: _, ...content } = found
-  const where = { placement: () => holders, putter: holders[0]!.peerId }
-  draft.setContent(fileId, { ...content, firstExtent: placeContent(draft, fileId, content, where) })
-  return releaseParts(draft, fileId, found)
-}
-
-function releaseParts(draft: LedgerDraft, fileId: FileId, file: PatchedContent): ContentRecord[] {
-  const parts = draft.parts(fileId)!
-  draft.setParts(fileId, undefined)
-  return keepingPolicies(file).flatMap((policy) => unreferParts(draft, parts, policy))
-}
-
-function unreferParts(draft: LedgerDraft, parts: PatchedParts, policy: string): ContentRecord[] {
-  return [
-    ...unrefer(draft, parts.patch.fileId, patchPolicy(policy)),
-    ...unrefer(draft, parts.base.fileId, basePolicy(policy)),
-  ]
-}
-
-/** Makes the putter another holder of each extent that has too few copies. */
-export function addCopies(
-  draft: LedgerDraft,
-  fileId: FileId,
-  content: NumberedContent,
-  reference: NewCopy,
+  content: ContentRecord,
+  written: WrittenContent,
+  putter: string,
 ): void {
-  for (const extent of extentsOf(content)) addCopy(draft, extent, fileId, content, reference)
-}
-
-/**
- * Removes a reference to a content. With the last one the content is removed, and its holders may free it.
- *
- * @param policy the policy that the entry stores, if any
- * @returns the removed contents: none if it has other references, and also the parts of a patched file if nothing else
- * needs them
- */
-export function unrefer(
-  draft: LedgerDraft,
-  fileId: FileId,
-  policy: string | undefined,
-): ContentRecord[] {
-  const before = draft.content(fileId)
-  assert(before !== undefined, 'an entry names a content that is not there')
-  const policies = counted(before.policies, policy ?? before.unmarkedPolicy, -1)
-  draft.countUse(policy ?? before.unmarkedPolicy, -1)
-  if (isUnnumbered(before))
-    return unreferUnnumbered(draft, fileId, before, policies) ? [before] : []
-  if (policies.length > 0) {
-    setPolicies(draft, fileId, before, { ...before, policies })
-    return []
-  }
-  draft.setContent(fileId, undefined)
-  if (isPatched(before)) return [before, ...releaseParts(draft, fileId, before)]
-  for (const extent of extentsOf(before)) takeOut(draft, extent, fileId, before)
-  return [before]
-}
-
-/**
- * Adds a reference with the policy of an existing one. No node needs the bytes for that.
- *
- * @param policy the policy that the existing entry stores, if any
- * @returns the policy
- */
-export function referCopy(draft: LedgerDraft, fileId: FileId, policy: string | undefined): string {
-  const found = draft.content(fileId)
-  assert(found !== undefined, 'an entry names a content that is not there')
-  const before = countable(draft, fileId, found)
-  const added = policy ?? before.unmarkedPolicy
-  draft.countUse(added, 1)
-  setPolicies(draft, fileId, before, { ...before, policies: counted(before.policies, added, 1) })
-  return added
-}
-
-/**
- * Changes the policy of one reference to a content.
- *
- * @param from the policy that the entry stores, if any
- * @returns the policy that the reference had
- */
-export function changeReference(
-  draft: LedgerDraft,
-  fileId: FileId,
-  from: string | undefined,
-  change: (policy: string) => string,
-): string {
-  const found = draft.content(fileId)
-  assert(found !== undefined, 'an entry names a content that is not there')
-  const before = countable(draft, fileId, found)
-  const policy = from ?? before.unmarkedPolicy
-  const changed = change(policy)
-  const policies = counted(counted(before.policies, policy, -1), changed, 1)
-  draft.countUse(policy, -1)
-  draft.countUse(changed, 1)
-  setPolicies(draft, fileId, before, { ...before, policies })
-  return policy
-}
-
-function countable(draft: LedgerDraft, fileId: FileId, content: ContentRecord): Counted {
-  return isUnnumbered(content) ? giveNumberedExtents(draft, fileId, content) : content
-}
-
-/** Gives numbered extents to a content that an older program wrote. */
-export function giveNumberedExtents(
-  draft: LedgerDraft,
-  fileId: FileId,
-  { sizeBytes, policies, unmarkedPolicy, holders }: UnnumberedContent,
-): NumberedContent {
-  for (const peerId of holders) draft.records.flag(holderKey(peerId, fileId), false)
-  const placed = holders.map((peerId): PlacedHolder => ({ peerId, state: 'confirmed' }))
-  const content = { sizeBytes, policies, unmarkedPolicy }
-  const where = { placement: () => placed, putter: holders[0]! }
-  const numbered = { ...content, firstExtent: placeContent(draft, fileId, content, where) }
-  draft.setContent(fileId, numbered)
-  return numbered
-}
-
-/** Notifies the holders if the set of policies changed, because it determines how they treat the content. */
-function setPolicies(draft: LedgerDraft, fileId: FileId, before: Counted, after: Counted): void {
-  draft.setContent(fileId, after)
-  if (areSamePolicies(before.policies, after.policies)) return
-  if (isPatched(after)) {
-    passOnPolicies(draft, draft.parts(fileId)!, keepingPolicies(before), keepingPolicies(after))
+  if ('holders' in written) {
+    const extent = placeContent(draft, fileId, content, written, putter)
+    draft.setContent(fileId, { ...content, extent })
     return
   }
-  const isKeptAlike = keepingPolicies(before).join('\0') === keepingPolicies(after).join('\0')
-  for (const extent of extentsOf(after)) {
-    draft.setExtentContent(extent, fileId, true)
-    if (isKeptAlike) continue
-    const record = draft.extent(extent)
-    const policies = countContent(countContent(record.policies, after, 1), before, -1)
-    draft.setExtent(extent, { ...record, policies })
+  const { segments } = written
+  if (segments.length < 2) throw new DpsError('INVALID_ARGUMENT', 'a file has too few segments')
+  for (const segment of segments) {
+    const found = draft.content(segment.fileId)
+    if (found?.extent === undefined || isSameFile(segment.fileId, fileId)) throw isGone()
+    checkSize(found, segment.sizeBytes)
   }
+  passOn(draft, segments, [], namesOf(content))
+  draft.setContent(fileId, { ...content, extent: undefined })
+  draft.setSegments(fileId, segments)
 }
 
-/** The parts of a patched file have one reference for each of its policies. */
-function passOnPolicies(
+/**
+ * Keeps an existing content as it was written anew, and releases the former extent or segments.
+ *
+ * @returns false if nothing has changed, because the content is a segment and must keep an extent of its own
+ * @throws ABORTED if one of the segments is gone
+ */
+export function storeAnew(
   draft: LedgerDraft,
-  parts: PatchedParts,
-  before: readonly string[],
-  after: readonly string[],
-): void {
-  for (const policy of after.filter((each) => !before.includes(each))) {
-    referCopy(draft, parts.base.fileId, basePolicy(policy))
-    referCopy(draft, parts.patch.fileId, patchPolicy(policy))
-  }
-  for (const policy of before) if (!after.includes(policy)) unreferParts(draft, parts, policy)
-}
-
-/** Whether this is a patched file that can't be read from the nodes that are online. */
-export function isPatchedLost(draft: LedgerDraft, fileId: FileId): boolean {
-  const content = draft.content(fileId)
-  if (content === undefined || !isPatched(content)) return false
-  const { base, patch } = draft.parts(fileId)!
-  return [base, patch].some((part) => {
-    const found = draft.content(part.fileId)!
-    return isNumbered(found) && extentsOf(found).some((extent) => !isReadable(draft, extent))
-  })
-}
-
-/** Whether too few slices are left to read an erasure coded extent. */
-function isLost(draft: LedgerDraft, extent: ExtentNumber): boolean {
-  return draft.extent(extent).coding !== undefined && !isReadable(draft, extent)
-}
-
-function isReadable(draft: LedgerDraft, extent: ExtentNumber): boolean {
-  const record = draft.extent(extent)
-  return isReadableFrom(
-    record,
-    record.holders.filter((each) => isOnline(draft, each)),
-  )
+  fileId: FileId,
+  written: WrittenContent,
+  putter: string,
+): boolean {
+  const content = draft.content(fileId)!
+  if ('segments' in written && namesOf(content).some(isSegmentPolicy)) return false
+  const former = content.extent === undefined ? draft.segments(fileId) : undefined
+  if (content.extent === undefined) draft.setSegments(fileId, undefined)
+  else takeOut(draft, content.extent, fileId, content)
+  // First, because the former and the new segments may be partly the same.
+  store(draft, fileId, content, written, putter)
+  if (former !== undefined) passOn(draft, former, namesOf(content), [])
+  return true
 }
 
 interface NewCopy extends Pick<NewReference, 'putter' | 'copies'> {
+  written: WrittenContent
   /** True: a pending holder doesn't wait for the other files of the extent if no online node has this one. */
   isRescue?: boolean
 }
 
-/** Makes the putter of bytes that the cluster has already another holder, if copies are lacking. */
+/** Uses bytes that were written for a content that the cluster has already, if copies are lacking or it is lost. */
+export function addWritten(
+  draft: LedgerDraft,
+  fileId: FileId,
+  content: ContentRecord,
+  copy: NewCopy,
+): void {
+  const { written, putter } = copy
+  const { extent } = content
+  const hasCopies = extent !== undefined && draft.extent(extent).coding === undefined
+  if (hasCopies && 'holders' in written && written.coding === undefined) {
+    const { peerId } = written.holders.find(({ state }) => state === 'confirmed') ?? {}
+    if (peerId !== undefined) addCopy(draft, extent, fileId, { ...copy, putter: peerId })
+    return
+  }
+  const stored = extent === undefined ? draft.segments(fileId)! : [{ fileId }]
+  if (stored.every((each) => isReadable(draft, each.fileId))) return
+  storeAnew(draft, fileId, written, putter)
+}
+
+/** Removes a reference to a content. With the last one the content is removed, and its holders may free it. */
+export function unrefer(draft: LedgerDraft, fileId: FileId, policy: string): void {
+  const before = existing(draft, fileId)
+  const policies = counted(before.policies, policy, -1)
+  draft.countUse(policy, -1)
+  if (policies.length > 0) {
+    setPolicies(draft, fileId, before, { ...before, policies })
+    return
+  }
+  draft.setContent(fileId, undefined)
+  if (before.extent !== undefined) {
+    takeOut(draft, before.extent, fileId, before)
+    return
+  }
+  passOn(draft, draft.segments(fileId)!, namesOf(before), [])
+  draft.setSegments(fileId, undefined)
+}
+
+/** Adds a reference to an existing content. No node needs the bytes for that. */
+export function referCopy(draft: LedgerDraft, fileId: FileId, policy: string): void {
+  const before = existing(draft, fileId)
+  draft.countUse(policy, 1)
+  setPolicies(draft, fileId, before, { ...before, policies: counted(before.policies, policy, 1) })
+}
+
+/** Changes the policy of one reference to a content. */
+export function changeReference(
+  draft: LedgerDraft,
+  fileId: FileId,
+  from: string,
+  to: string,
+): void {
+  const before = existing(draft, fileId)
+  const policies = counted(counted(before.policies, from, -1), to, 1)
+  draft.countUse(from, -1)
+  draft.countUse(to, 1)
+  setPolicies(draft, fileId, before, { ...before, policies })
+}
+
+function existing(draft: LedgerDraft, fileId: FileId): ContentRecord {
+  const content = draft.content(fileId)
+  assert(content !== undefined, 'an entry names a content that is not there')
+  return content
+}
+
+function namesOf({ policies }: ContentRecord): string[] {
+  return policies.map(({ policy }) => policy)
+}
+
+/** Notifies the holders if the set of policies changed, because it determines how they treat the content. */
+function setPolicies(
+  draft: LedgerDraft,
+  fileId: FileId,
+  before: ContentRecord,
+  after: ContentRecord,
+): void {
+  draft.setContent(fileId, after)
+  if (areSamePolicies(before.policies, after.policies)) return
+  const { extent } = after
+  if (extent === undefined) {
+    passOn(draft, draft.segments(fileId)!, namesOf(before), namesOf(after))
+    return
+  }
+  draft.setExtentContent(extent, fileId, true)
+  if (keepingPolicies(before).join('\0') === keepingPolicies(after).join('\0')) return
+  const record = draft.extent(extent)
+  const policies = countContent(countContent(record.policies, after, 1), before, -1)
+  draft.setExtent(extent, { ...record, policies })
+}
+
+/** Each segment has one reference for each policy of its file. */
+function passOn(
+  draft: LedgerDraft,
+  segments: readonly Segment[],
+  before: readonly string[],
+  after: readonly string[],
+): void {
+  const added = after.filter((each) => !before.includes(each))
+  const removed = before.filter((each) => !after.includes(each))
+  for (const [at, { fileId }] of segments.entries()) {
+    const role = { isIndex: at === 0 }
+    for (const policy of added) referCopy(draft, fileId, segmentPolicy(policy, role))
+    for (const policy of removed) unrefer(draft, fileId, segmentPolicy(policy, role))
+  }
+}
+
+/** Whether a content with an extent can be read from the nodes that are online. */
+function isReadable(draft: LedgerDraft, fileId: FileId): boolean {
+  const record = draft.extent(draft.content(fileId)!.extent!)
+  const holders = record.holders.filter((each) => hasBytes(each, fileId) && isOnline(draft, each))
+  return isReadableFrom(record, holders)
+}
+
+/** Makes the putter another holder of a whole copy, if copies are lacking. */
 function addCopy(
   draft: LedgerDraft,
   extent: ExtentNumber,
   fileId: FileId,
-  content: NumberedContent,
   { putter, copies, isRescue = false }: NewCopy,
 ): void {
   const record = draft.extent(extent)
-  // An erasure coded extent needs no whole copy, because its slices can be read.
-  if (record.coding !== undefined) return
   const own = record.holders.find(({ peerId }) => peerId === putter)
   const others = record.holders.filter((each) => each !== own)
   const complete = others.filter((each) => hasBytes(each, fileId) && isOnline(draft, each))
@@ -329,15 +259,13 @@ function addCopy(
     return
   }
   // The putter doesn't have the other files of this extent, so the content moves to another extent.
-  const placed = [...others.filter(({ state }) => state !== 'leaving'), added].map(
+  const holders = [...others.filter(({ state }) => state !== 'leaving'), added].map(
     (each): PlacedHolder => ({
       peerId: each.peerId,
       state: hasBytes(each, fileId) ? 'confirmed' : 'pending',
     }),
   )
-  takeOut(draft, extent, fileId, content)
-  const firstExtent = placeContent(draft, fileId, content, { placement: () => placed, putter })
-  draft.setContent(fileId, { ...content, firstExtent })
+  storeAnew(draft, fileId, { holders }, putter)
 }
 
 /** A node without a record counts as online: that happens only before the cluster has its own record. */

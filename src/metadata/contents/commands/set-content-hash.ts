@@ -1,7 +1,6 @@
 /** `setContentHash`: a node has read a whole composed file, and reports its hash. */
 import { CID_BYTES, DIGEST_BYTES } from '../../../content/index.js'
 import { packed, readMessage } from '../../machine/packed.js'
-import { isNumbered } from '../extents.js'
 import type { FileId } from '../types.js'
 import { contentCommand } from './define.js'
 
@@ -27,7 +26,7 @@ export const setContentHash = contentCommand<SetContentHashCommand, { isSet: boo
     })),
   apply: (draft, { fileId, sha256 }) => {
     const content = draft.content(fileId)
-    const isSet = content !== undefined && isNumbered(content) && content.sha256 === undefined
+    const isSet = content !== undefined && content.sha256 === undefined
     if (isSet) draft.setContent(fileId, { ...content, sha256 })
     return { isSet }
   },

@@ -1,7 +1,7 @@
 /** `purge` removes a content from some paths and past versions. If these were the last ones, it records that. Pure. */
 import { DpsError } from '../../../base/index.js'
 import { isSameFile } from '../../contents/index.js'
-import { FILE_EXTENTS_MAX, FILE_ID_BYTES_MAX } from '../../contents/limits.js'
+import { COMMAND_EXTENTS_MAX, FILE_ID_BYTES_MAX } from '../../contents/limits.js'
 import { packedBriefly, readMessage } from '../../machine/packed.js'
 import { namespaceCommand } from '../../namespace/commands/define.js'
 import type { NamespaceDraft } from '../../namespace/commands/draft.js'
@@ -11,7 +11,7 @@ import type { DirectoryId, NamespaceEntry } from '../../namespace/types.js'
 import { PURGES, purgeKey } from '../purges.js'
 import type { Span } from '../retention.js'
 
-/** The places and past versions that have another content by now are skipped. */
+/** The places and past versions that have another content by now are skipped. Without any, only its slices are marked. */
 export interface PurgeCommand {
   type: 'purge'
   fileId: Uint8Array
@@ -55,8 +55,11 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
   apply: (draft, { fileId, entries, versions, by }) => {
     checkAuthor(by)
     draft.noteIrreversible(by)
+    const { ledger } = draft
+    const stored = ledger.segments(fileId)?.map((each) => each.fileId) ?? [fileId]
+    const extent = ledger.content(fileId)?.extent
     for (const { directoryId, name } of entries) {
-      if (draft.extentChanges >= FILE_EXTENTS_MAX) break
+      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
       const entry = draft.entry(directoryId, name)
       if (entry?.kind !== 'file' || !isSameFile(entry.fileId, fileId)) continue
       checkLock(draft, entry, spanOfEntry(entry))
@@ -64,15 +67,23 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
       draft.unrefer(entry)
     }
     for (const number of versions) {
-      if (draft.extentChanges >= FILE_EXTENTS_MAX) break
+      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
       const past = draft.pastVersion(number)
       if (past?.entry.kind !== 'file' || !isSameFile(past.entry.fileId, fileId)) continue
       checkLock(draft, past.entry, spanOf(past))
       dropPast(draft, number, past)
     }
     const isGone = !draft.hasContent(fileId)
-    if (isGone) {
-      draft.setRecord(purgeKey(fileId), { timeMs: draft.nowMs, by }, PURGES)
+    const record = (id: Uint8Array) =>
+      draft.setRecord(purgeKey(id), { timeMs: draft.nowMs, by }, PURGES)
+    if (isGone) record(fileId)
+    if (!isGone && entries.length + versions.length > 0) return { isGone }
+    // Segments and slices that other files still need have its bytes. They are rewritten, and erased when they are gone.
+    for (const id of stored) if (isGone && ledger.content(id) !== undefined) record(id)
+    const left = extent === undefined ? undefined : ledger.findExtent(extent)
+    if (left?.coding !== undefined) {
+      for (const id of left.coding.slices) record(id)
+      ledger.setExtent(extent!, { ...left, coding: { ...left.coding, isStale: true } })
     }
     return { isGone }
   },

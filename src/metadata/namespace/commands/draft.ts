@@ -4,17 +4,14 @@
  */
 import { assert, DpsError } from '../../../base/index.js'
 import { LedgerDraft } from '../../contents/commands/draft.js'
-import { checkHolders } from '../../contents/commands/holders.js'
 import {
   changeReference,
-  isPatchedLost,
-  mergePatch,
   type NewReference,
   refer,
   referCopy,
   unrefer,
 } from '../../contents/commands/refer.js'
-import { type FileId, type PlacedHolder, pastPolicy } from '../../contents/index.js'
+import { type FileId, isNamed, pastPolicy, segmentPolicy } from '../../contents/index.js'
 import {
   DEFAULT_RETENTION,
   isRetained,
@@ -28,7 +25,7 @@ import {
   sealedStates,
 } from '../../history/retention.js'
 import type { ApplyContext } from '../../machine/command.js'
-import type { KeyText } from '../../machine/keys.js'
+import { type KeyText, textOfKey } from '../../machine/keys.js'
 import { RecordDraft, type Slot } from '../../machine/record-draft.js'
 import type { RecordCodec } from '../../machine/state-value.js'
 import { isBucketName } from '../bucket-names.js'
@@ -91,7 +88,7 @@ export class NamespaceDraft implements NamespaceTree {
   /** True if the true time may be later than `nowMs`. */
   readonly isTimeEstimated: boolean
   readonly #records: RecordDraft
-  readonly #ledger: LedgerDraft
+  readonly ledger: LedgerDraft
   /** The policies of folders. */
   readonly policies: FolderPolicyDraft
   readonly quotas: QuotaDraft
@@ -112,11 +109,11 @@ export class NamespaceDraft implements NamespaceTree {
   constructor(context: ApplyContext) {
     const { view, timeMs, index } = context
     this.#records = new RecordDraft(view)
-    this.#ledger = new LedgerDraft(this.#records, context)
+    this.ledger = new LedgerDraft(this.#records, context)
     this.version = index
     this.policies = new FolderPolicyDraft({
       records: this.#records,
-      ledger: this.#ledger,
+      ledger: this.ledger,
       tree: this,
       version: index,
     })
@@ -348,56 +345,43 @@ export class NamespaceDraft implements NamespaceTree {
     return slot
   }
 
-  /** @throws INVALID_ARGUMENT, FAILED_PRECONDITION if one is not a member of the cluster */
-  checkHolders(peerIds: readonly string[]): void {
-    checkHolders(this.#ledger.view, peerIds)
-  }
-
-  /** Adds a reference to the content. @throws INVALID_ARGUMENT if it has another size, RESOURCE_EXHAUSTED */
+  /** Adds a reference to the content. @throws INVALID_ARGUMENT if it has another size, ABORTED, RESOURCE_EXHAUSTED */
   keep(fileId: FileId, reference: NewReference): void {
-    const { sizeBytes, parts, isKnown, placement } = reference
-    if (!this.hasContent(fileId)) {
-      this.#countContent(sizeBytes, 1)
-      if (parts && !this.hasContent(parts.patch.fileId))
-        this.#countContent(parts.patch.sizeBytes, 1)
-    }
-    refer(this.#ledger, fileId, reference)
-    const hasBytes = parts === undefined && !isKnown
-    if (hasBytes && isPatchedLost(this.#ledger, fileId)) this.mergePatch(fileId, placement(0))
+    if (!this.hasContent(fileId)) this.#countContent(reference.sizeBytes, 1)
+    refer(this.ledger, fileId, reference)
   }
 
+  /** False for a content that is only a segment of other files. */
   hasContent(fileId: FileId): boolean {
-    return this.#ledger.content(fileId) !== undefined
+    return isNamed(this.ledger.content(fileId))
   }
 
-  /** Adds the reference of another entry with the same content. @returns the entry with its own policy */
+  /** Adds the reference of another entry with the same content. @returns the entry */
   referCopy(file: FileEntry): FileEntry {
-    return { ...file, policy: referCopy(this.#ledger, file.fileId, file.policy) }
+    referCopy(this.ledger, file.fileId, file.policy)
+    return file
   }
 
   get extentChanges(): number {
-    return this.#ledger.extentChanges
+    return this.ledger.extentChanges
   }
 
   /** Removes the reference of a deleted entry or pin. */
   unrefer({ fileId, policy }: Pick<FileEntry, 'fileId' | 'policy'>): void {
-    for (const gone of unrefer(this.#ledger, fileId, policy)) this.#countContent(gone.sizeBytes, -1)
+    const { sizeBytes = 0 } = this.ledger.content(fileId) ?? {}
+    unrefer(this.ledger, fileId, policy)
+    if (!this.hasContent(fileId)) this.#countContent(sizeBytes, -1)
   }
 
-  mergePatch(fileId: FileId, holders: readonly PlacedHolder[]): void {
-    const removed = mergePatch(this.#ledger, fileId, holders)
-    for (const { sizeBytes } of removed) this.#countContent(sizeBytes, -1)
-  }
-
-  /** A past version keeps the reference of an entry. @returns the entry with its own policy */
+  /** A past version keeps the reference of an entry. @returns the entry */
   referAsPast(file: FileEntry): FileEntry {
-    const policy = changeReference(this.#ledger, file.fileId, file.policy, pastPolicy)
-    return { ...file, policy }
+    changeReference(this.ledger, file.fileId, file.policy, pastPolicy(file.policy))
+    return file
   }
 
   /** An entry takes over the reference of a past version. */
   referAgain({ fileId, policy }: FileEntry): void {
-    changeReference(this.#ledger, fileId, pastPolicy(policy), () => policy)
+    changeReference(this.ledger, fileId, pastPolicy(policy), policy)
   }
 
   #countContent(sizeBytes: number, by: 1 | -1): void {
@@ -497,7 +481,7 @@ export class NamespaceDraft implements NamespaceTree {
 
   /** Whether a kept state, or one that is being signed, contains an entry that existed in this span. */
   isSealed(span: Span): boolean {
-    return isRetained(sealedStates(this.#ledger.view), span)
+    return isRetained(sealedStates(this.ledger.view), span)
   }
 
   /** Whether a sealed state that nobody can delete yet contains an entry that existed in this span. */
@@ -516,7 +500,31 @@ export class NamespaceDraft implements NamespaceTree {
     return this.#upload(id).now
   }
 
+  /** @throws FAILED_PRECONDITION if it is closed */
+  openUpload(id: number): UploadRecord {
+    const upload = this.upload(id)
+    if (upload !== undefined) return upload
+    throw new DpsError('FAILED_PRECONDITION', `upload ${id} is over`, {
+      hint: 'its lease ran out: put it again',
+    })
+  }
+
+  /** The upload no longer keeps these segments. @param only @default all */
+  releaseSegments(id: number, only?: readonly { fileId: FileId }[]): void {
+    const upload = this.upload(id)
+    if (upload?.held === undefined) return
+    const { held, ...rest } = upload
+    const chosen = only && new Set(only.map(({ fileId }) => textOfKey(fileId)))
+    const segments = held.segments.filter(({ fileId, isIndex }) => {
+      if (chosen?.delete(textOfKey(fileId)) === false) return true
+      unrefer(this.ledger, fileId, segmentPolicy(held.policy, { isIndex }))
+      return false
+    })
+    this.setUpload(id, segments.length === 0 ? rest : { ...rest, held: { ...held, segments } })
+  }
+
   setUpload(id: number, record: UploadRecord | undefined): void {
+    if (record === undefined) this.releaseSegments(id)
     this.#set(this.#upload(id), record)
   }
 

@@ -1,6 +1,6 @@
 /** `setExpiry` sets when an entry expires, and `expire` removes entries that have expired. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { FILE_EXTENTS_MAX } from '../../contents/limits.js'
+import { COMMAND_EXTENTS_MAX } from '../../contents/limits.js'
 import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
 import { EXPIRED_MAX, EXPIRY_AUTHOR, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedBucket } from '../object-lock.js'
@@ -95,7 +95,7 @@ export const expire = namespaceCommand<ExpireCommand, { expired: number }>({
   apply: (draft, { entries }) => {
     let expired = 0
     for (const { directoryId, name } of entries) {
-      if (draft.extentChanges >= FILE_EXTENTS_MAX) break
+      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
       const entry = draft.entry(directoryId, name)
       if (entry?.expiresAtMs === undefined || entry.expiresAtMs > draft.nowMs) continue
       expired++

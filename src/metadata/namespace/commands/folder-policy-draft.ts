@@ -103,7 +103,7 @@ export class FolderPolicyDraft {
   /** Changes the policy of a file. @returns its new entry */
   changed(file: FileEntry, policy: string, isInherited: boolean): FileEntry {
     const { isInherited: _, ...rest } = file
-    changeReference(this.#init.ledger, file.fileId, file.policy, () => policy)
+    changeReference(this.#init.ledger, file.fileId, file.policy, policy)
     return { ...rest, policy, ...(isInherited && policy !== DEFAULT_POLICY && { isInherited }) }
   }
 

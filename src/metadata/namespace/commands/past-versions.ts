@@ -1,6 +1,6 @@
 /** The commands `dropVersions`, `setUndoWindow` and `setFolderWindow`. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { FILE_EXTENTS_MAX } from '../../contents/limits.js'
+import { COMMAND_EXTENTS_MAX } from '../../contents/limits.js'
 import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
 import { PAST_VERSIONS_MAX, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
@@ -55,7 +55,7 @@ export const dropVersions = namespaceCommand<DropVersionsCommand, { dropped: num
     let dropped = 0
     for (const number of versions) {
       // Large files have many extents. The others are dropped by the next command.
-      if (draft.extentChanges >= FILE_EXTENTS_MAX) break
+      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
       const past = draft.pastVersion(number)
       if (past === undefined || (keepsHistory && past.isHistoryOnly)) continue
       if (expiredOnly && draft.windows.keptUntilMs(past) > draft.nowMs) continue

@@ -1,19 +1,20 @@
 /** `pinContent` and `unpinContent`: the cluster keeps a published file or folder that may have no path. Pure. */
 import { DpsError } from '../../../base/index.js'
 import { CID_BYTES } from '../../../content/index.js'
-import { type FileId, type PlacedHolder, pinPolicy } from '../../contents/index.js'
+import { readWritten, writeWritten } from '../../contents/codec.js'
+import { checkWritten } from '../../contents/commands/holders.js'
+import { type FileId, pinPolicy, type WrittenContent } from '../../contents/index.js'
 import { packedBriefly, readMessage } from '../../machine/packed.js'
 import { NAME_BYTES_MAX } from '../limits.js'
 import { type ClusterPin, PINS, pinKey } from '../pins.js'
 import { namespaceCommand } from './define.js'
-import { readPlacements, writePlacements } from './put-codec.js'
 
 /** Pins a content, or changes the name and the policy of its pin. */
 export interface PinContentCommand extends Omit<ClusterPin, 'pinnedAtMs'> {
   fileId: FileId
   type: 'pinContent'
-  /** Used if the cluster doesn't have the content yet. At least one of them has the bytes. */
-  holders: readonly PlacedHolder[]
+  /** Used if the cluster doesn't have the content yet. Without it, the command then fails with ABORTED. */
+  written: WrittenContent | undefined
   /** Peer id of the node that proposes the command. It has the bytes on disk. */
   by: string
   /** The wanted number of copies. The node becomes another holder if there are fewer. */
@@ -22,14 +23,15 @@ export interface PinContentCommand extends Omit<ClusterPin, 'pinnedAtMs'> {
 
 export const pinContent = namespaceCommand<PinContentCommand, { version: number }>({
   type: 'pinContent',
-  encode: ({ fileId, sizeBytes, isFolder, policy, name, holders, by, copies }) =>
+  encode: ({ fileId, sizeBytes, isFolder, policy, name, written, by, copies }) =>
     packedBriefly((into) => {
       into.bytes(fileId)
       into.u64(sizeBytes)
       into.u8(isFolder ? 1 : 0)
       into.text(policy)
       into.text(name)
-      writePlacements(into, [holders])
+      into.u8(written === undefined ? 0 : 1)
+      if (written !== undefined) writeWritten(into, written)
       into.text(by)
       into.u8(copies)
     }),
@@ -41,11 +43,11 @@ export const pinContent = namespaceCommand<PinContentCommand, { version: number 
       isFolder: from.u8() === 1,
       policy: from.text(),
       name: from.text(),
-      holders: readPlacements(from)[0] ?? [],
+      written: from.u8() === 0 ? undefined : readWritten(from),
       by: from.text(),
       copies: from.u8(),
     })),
-  apply: (draft, { fileId, holders, by, copies, type: _, ...pin }) => {
+  apply: (draft, { fileId, written, by, copies, type: _, ...pin }) => {
     const { sizeBytes, policy, name } = pin
     draft.policies.check(policy)
     if (Buffer.byteLength(name) > NAME_BYTES_MAX) {
@@ -54,13 +56,10 @@ export const pinContent = namespaceCommand<PinContentCommand, { version: number 
         `the name of a pin has at most ${NAME_BYTES_MAX} bytes`,
       )
     }
-    draft.checkHolders(holders.map(({ peerId }) => peerId))
-    if (holders.every(({ state }) => state === 'pending')) {
-      throw new DpsError('INVALID_ARGUMENT', 'no holder of the content has its bytes')
-    }
+    if (written !== undefined && 'holders' in written) checkWritten(draft.ledger.view, written)
     const before = draft.record(pinKey(fileId), PINS)
     const reference = { sizeBytes, policy: pinPolicy(policy), putter: by, copies }
-    draft.keep(fileId, { ...reference, placement: () => holders })
+    draft.keep(fileId, { ...reference, written })
     if (before !== undefined) draft.unrefer({ fileId, policy: pinPolicy(before.policy) })
     const pinnedAtMs = before?.pinnedAtMs ?? draft.nowMs
     draft.setRecord(pinKey(fileId), { ...pin, pinnedAtMs }, PINS)

@@ -1,6 +1,6 @@
 /** `applyPolicy` and `inheritPolicy` change how files are stored that exist already. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { FILE_EXTENTS_MAX } from '../../contents/limits.js'
+import { COMMAND_EXTENTS_MAX } from '../../contents/limits.js'
 import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
 import { PRUNE_NAMES_MAX } from '../limits.js'
 import type { DirectoryId, Expected, Place } from '../types.js'
@@ -84,7 +84,7 @@ export const inheritPolicy = namespaceCommand<InheritPolicyCommand, { done: numb
     let done = 0
     for (const name of names) {
       // Large files have many extents. The leader continues with the other names.
-      if (draft.extentChanges >= FILE_EXTENTS_MAX) return { done }
+      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) return { done }
       const entry = draft.entry(directoryId, name)
       if (entry?.kind === 'directory') draft.policies.markBelow(entry.directoryId)
       if (entry?.kind === 'file') draft.inheritPolicy(directoryId, name, entry)

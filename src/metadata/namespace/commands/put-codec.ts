@@ -1,8 +1,14 @@
 /** The message of `put`, and its result. docs/formats.md describes the layouts. */
 import { assert, DpsError, isErrorCode } from '../../../base/index.js'
 import { DIGEST_BYTES } from '../../../content/index.js'
-import { extentCount, type PlacedHolder } from '../../contents/index.js'
-import { FILE_EXTENTS_MAX, FILE_ID_BYTES_MAX, HOLDERS_MAX } from '../../contents/limits.js'
+import {
+  readHolders,
+  readWritten,
+  SEGMENT_BYTES,
+  writeHolders,
+  writeWritten,
+} from '../../contents/codec.js'
+import { FILE_ID_BYTES_MAX } from '../../contents/limits.js'
 import type { CommandHandler } from '../../machine/command.js'
 import {
   type PackedReader,
@@ -19,6 +25,7 @@ import type {
   PutCommand,
   PutContent,
   PutFailure,
+  PutFile,
   PutItem,
   PutResult,
 } from '../types.js'
@@ -34,7 +41,8 @@ export const PUT_CODEC: Pick<
       const given = [placements !== undefined, copies !== undefined, by !== undefined]
       into.u8(flags(uploadId !== undefined, closes, ...given))
       if (uploadId !== undefined) into.u64(uploadId)
-      if (placements !== undefined) writePlacements(into, placements)
+      if (placements !== undefined) into.length(placements.length)
+      for (const holders of placements ?? []) writeHolders(into, holders)
       if (copies !== undefined) into.u8(copies)
       if (by !== undefined) into.text(by)
       into.length(items.length)
@@ -98,34 +106,29 @@ export function onlyChange({ items: [change] }: PutResult): EntryChange {
   throw new DpsError(code, message, hint === '' ? {} : { hint })
 }
 
-const PLACED_STATES = ['pending', 'confirmed'] as const
+function readPlacements(from: PackedReader): NonNullable<PutCommand['placements']> {
+  return Array.from({ length: from.length(PLACEMENTS_MAX) }, () => readHolders(from))
+}
 
-export function writePlacements(
-  into: PackedWriter,
-  placements: readonly (readonly PlacedHolder[])[],
-): void {
-  into.length(placements.length)
-  for (const holders of placements) {
-    into.length(holders.length)
-    for (const { peerId, state } of holders) {
-      into.u8(PLACED_STATES.indexOf(state))
-      into.text(peerId)
-    }
+/** The first byte of {@link PutFile.written}. */
+const WRITTEN = { placement: 0, own: 1, nothing: 2 } as const
+
+function writeWrittenOfFile(into: PackedWriter, written: NonNullable<PutFile['written']>): void {
+  if (written === 'nothing') into.u8(WRITTEN.nothing)
+  else if (typeof written === 'number') {
+    into.u8(WRITTEN.placement)
+    into.length(written)
+  } else {
+    into.u8(WRITTEN.own)
+    writeWritten(into, written)
   }
 }
 
-export function readPlacements(from: PackedReader): PlacedHolder[][] {
-  const placements: PlacedHolder[][] = []
-  for (let left = from.length(PLACEMENTS_MAX); left > 0; left--) {
-    const holders: PlacedHolder[] = []
-    for (let more = from.length(HOLDERS_MAX); more > 0; more--) {
-      const state = PLACED_STATES[from.u8()]
-      if (state === undefined) throw unreadable('unknown state of a holder')
-      holders.push({ state, peerId: from.text() })
-    }
-    placements.push(holders)
-  }
-  return placements
+function readWrittenOfFile(from: PackedReader): NonNullable<PutFile['written']> {
+  const kind = from.u8()
+  if (kind > WRITTEN.nothing) throw unreadable(`unknown kind ${kind} of a written file`)
+  if (kind === WRITTEN.nothing) return 'nothing'
+  return kind === WRITTEN.own ? readWritten(from) : from.length()
 }
 
 const CONTENT_KINDS = ['file', 'symlink', 'directory'] as const
@@ -133,9 +136,9 @@ const CONTENT_KINDS = ['file', 'symlink', 'directory'] as const
 function writeItem(into: PackedWriter, item: PutItem): void {
   const { place, content, attributes, expected, parents = false, ttlMs } = item
   const restores = content.kind === 'directory' && content.restore === true
-  const extents = content.kind === 'file' ? content.extents : undefined
+  const written = content.kind === 'file' ? content.written : undefined
   into.u8(CONTENT_KINDS.indexOf(content.kind))
-  const given = [expected !== undefined, restores, extents !== undefined, ttlMs !== undefined]
+  const given = [expected !== undefined, restores, written !== undefined, ttlMs !== undefined]
   const details = content.kind === 'file' ? content.details : undefined
   const sha256 = content.kind === 'file' ? content.sha256 : undefined
   into.u8(flags(parents, ...given, !!details, item.hasImplicitParents === true, !!sha256))
@@ -150,24 +153,25 @@ function writeItem(into: PackedWriter, item: PutItem): void {
     into.text(content.policy)
     into.length(content.fileId.byteLength)
     into.bytes(content.fileId)
-    if (extents !== undefined) {
-      into.length(extents.length)
-      for (const placement of extents) into.length(placement)
-    }
+    if (written !== undefined) writeWrittenOfFile(into, written)
   } else if (content.kind === 'symlink') into.text(content.target)
 }
 
 /** The size of an item without its names and target, rounded up. */
 const ITEM_BYTES = 160
-/** More than an extent takes in the command, so that one command doesn't create too many of them. */
-const ITEM_EXTENT_BYTES = 32
+/** A holder with a long peer id, and its slice. */
+const HOLDER_BYTES = 160
 
 /** An upper limit for the size of an item in its command. */
 export function putItemBytesMax({ place, content }: PutItem): number {
   let bytes = ITEM_BYTES
   for (const name of place.names) bytes += name.length * 3 + 2
   if (content.kind === 'file') {
-    bytes += ITEM_EXTENT_BYTES * extentCount(content.sizeBytes) + (content.details?.byteLength ?? 0)
+    const { written, details } = content
+    bytes += details?.byteLength ?? 0
+    if (typeof written !== 'object') return bytes
+    if ('holders' in written) return bytes + HOLDER_BYTES * written.holders.length
+    return bytes + SEGMENT_BYTES * written.segments.length
   }
   return content.kind === 'symlink' ? bytes + content.target.length * 3 : bytes
 }
@@ -200,9 +204,7 @@ function readContent(from: PackedReader, kind: PutContent['kind'], bits: number)
   const policy = from.text()
   const fileId = from.bytes(from.length(FILE_ID_BYTES_MAX))
   if ((bits & 8) === 0) return { kind, sizeBytes, policy, fileId }
-  const extents: number[] = []
-  for (let left = from.length(FILE_EXTENTS_MAX); left > 0; left--) extents.push(from.length())
-  return { kind, sizeBytes, policy, fileId, extents }
+  return { kind, sizeBytes, policy, fileId, written: readWrittenOfFile(from) }
 }
 
 /** The first byte of an item that failed. For a successful item this byte contains its flags. */

@@ -1,8 +1,9 @@
 /** `put` adds files, symlinks and directories to the namespace. Each item is atomic. Pure. */
 import { assert, DpsError } from '../../../base/index.js'
 import { CID_BYTES } from '../../../content/index.js'
+import { checkWritten } from '../../contents/commands/holders.js'
 import type { NewReference } from '../../contents/commands/refer.js'
-import { extentCount, isSameFile, type PlacedHolder } from '../../contents/index.js'
+import { isSameFile, type PlacedHolder } from '../../contents/index.js'
 import { DEFAULT_POLICY } from '../folder-policies.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
@@ -44,16 +45,11 @@ export const put = namespaceCommand<PutCommand, PutResult>({
   apply: applyPut,
 })
 
-export function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
+function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
   const { uploadId, items, closes, by } = command
   checkAuthor(by)
   draft.author = { by: by ?? '', change: uploadId ?? draft.version }
-  const upload = uploadId === undefined ? undefined : draft.upload(uploadId)
-  if (uploadId !== undefined && upload === undefined) {
-    throw new DpsError('FAILED_PRECONDITION', `upload ${uploadId} is over`, {
-      hint: 'its lease ran out: put it again',
-    })
-  }
+  const upload = uploadId === undefined ? undefined : draft.openUpload(uploadId)
   const target = upload && targetOf(draft, command, upload.holder)
   const result = applyItems(draft, items, (item) => {
     const change = putItem(draft, item, target, command)
@@ -78,11 +74,7 @@ function targetOf(
   if (placements === undefined) {
     return { putter, copies, placements: [[{ peerId: putter, state: 'confirmed' }]] }
   }
-  for (const holders of placements) {
-    draft.checkHolders(holders.map(({ peerId }) => peerId))
-    if (holders.some(({ state }) => state === 'confirmed')) continue
-    throw new DpsError('INVALID_ARGUMENT', 'no holder of an extent has its bytes')
-  }
+  for (const holders of placements) checkWritten(draft.ledger.view, { holders })
   return { putter, copies, placements }
 }
 
@@ -124,7 +116,7 @@ function putItem(
   const identity = draft.identityFor(content.kind, entry)
   const common = { ...identity, attributes, ctimeNs: draft.nowNs, version: draft.version }
   if (content.kind === 'file') {
-    const { fileId, sizeBytes, policy, details, parts, isKnown } = content
+    const { fileId, sizeBytes, policy, details } = content
     if (target === undefined) {
       throw new DpsError('FAILED_PRECONDITION', 'a file is put under no upload')
     }
@@ -132,12 +124,15 @@ function putItem(
       throw new DpsError('INVALID_ARGUMENT', 'no file id, or too long a name of a policy')
     }
     // Adds the new reference before the old one is removed, because both may refer to the same content.
-    const placement = placementOf(content, target.placements)
+    const written = writtenOf(draft, content, target.placements)
     const inherited =
       policy === DEFAULT_POLICY ? draft.policies.nearest(directoryId).policy : policy
     const isInherited = inherited !== policy
-    const reference = { sizeBytes, policy: inherited, ...target, placement, parts, isKnown }
+    const reference = { sizeBytes, policy: inherited, ...target, written }
     draft.keep(fileId, reference)
+    if (written !== undefined && 'segments' in written) {
+      draft.releaseSegments(change!, written.segments)
+    }
     const carried = {
       policy: inherited,
       ...(isInherited && { isInherited }),
@@ -171,18 +166,20 @@ function putItem(
   return { version: common.version, replaced }
 }
 
-/** @throws INVALID_ARGUMENT unless each extent has one of the placements */
-function placementOf(
-  { sizeBytes, extents }: PutFile,
+/** @throws the errors of {@link checkWritten} */
+function writtenOf(
+  draft: NamespaceDraft,
+  { written = 0 }: PutFile,
   placements: Target['placements'],
-): NewReference['placement'] {
-  const isValid =
-    extents === undefined
-      ? placements.length > 0
-      : extents.length === extentCount(sizeBytes) &&
-        extents.every((each) => each < placements.length)
-  if (!isValid) throw new DpsError('INVALID_ARGUMENT', 'the extents of a file have no placement')
-  return (index) => placements[extents?.[index] ?? 0]!
+): NewReference['written'] {
+  if (written === 'nothing') return undefined
+  if (typeof written === 'object') {
+    if ('holders' in written) checkWritten(draft.ledger.view, written)
+    return written
+  }
+  const holders = placements[written]
+  if (holders === undefined) throw new DpsError('INVALID_ARGUMENT', 'a file has no placement')
+  return { holders }
 }
 
 /** Restores the attributes of a directory, whose times change when entries are added. */

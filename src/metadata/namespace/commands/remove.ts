@@ -3,7 +3,7 @@
  * reach them any longer. Later commands of limited size delete the entries.
  */
 import { DpsError, posixWord } from '../../../base/index.js'
-import { FILE_EXTENTS_MAX } from '../../contents/limits.js'
+import { COMMAND_EXTENTS_MAX } from '../../contents/limits.js'
 import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
 import { PRUNE_NAMES_MAX } from '../limits.js'
 import type { Author, DirectoryId, Expected, Place } from '../types.js'
@@ -112,7 +112,7 @@ function applyPrune(draft: NamespaceDraft, { directoryId, names }: PruneCommand)
   if (!draft.isDetached(directoryId)) return { left: 0 }
   for (const name of names) {
     // Large files have many extents. The leader prunes the other names with its next command.
-    if (draft.extentChanges >= FILE_EXTENTS_MAX) break
+    if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
     const entry = draft.entry(directoryId, name)
     if (entry === undefined) continue
     draft.setEntry(directoryId, name, undefined)

@@ -6,7 +6,6 @@ import { firstMarker, stackMarker } from './markers.js'
 import { mkdir } from './mkdir.js'
 import { describeObject } from './objects.js'
 import { dropVersions, setFolderWindow, setUndoWindow } from './past-versions.js'
-import { mergePatch, putPatched } from './patches.js'
 import { pinContent, unpinContent } from './pins.js'
 import { applyPolicy, inheritPolicy } from './policies.js'
 import { setPublicAccess } from './public-access.js'
@@ -18,6 +17,7 @@ import { rename } from './rename.js'
 import { restore } from './restore.js'
 import { closeUploads, openUpload, renewUpload } from './uploads.js'
 import { setUserAttribute } from './user-attributes.js'
+import { addSegments, rewriteContent, rewriteExtent } from './written.js'
 
 export const NAMESPACE_COMMANDS = [
   put,
@@ -48,6 +48,7 @@ export const NAMESPACE_COMMANDS = [
   setQuota,
   countFolder,
   setPublicAccess,
-  putPatched,
-  mergePatch,
+  addSegments,
+  rewriteExtent,
+  rewriteContent,
 ] as const

@@ -1,5 +1,5 @@
 /** Sends the chunks of one put to one holder. */
-import { childController, toDpsError } from '../../base/index.js'
+import { childController, type DpsError, toDpsError } from '../../base/index.js'
 import type { Unsynced } from '../../exchange/index.js'
 import type { Log } from '../../observability/index.js'
 import type { NewChunk } from '../../store/index.js'
@@ -17,7 +17,7 @@ export class HolderLink {
   /** Bytes that the holder has not confirmed yet. */
   waitingBytes = 0
   /** The error because of which it gets nothing more. */
-  failure: string | undefined
+  failure: DpsError | undefined
   /** Milliseconds for which the put has waited only for this holder. */
   delayMs = 0
   readonly #components: HolderLinkComponents
@@ -70,7 +70,7 @@ export class HolderLink {
     } catch (error) {
       if (!this.isBehind) {
         const err = toDpsError(error)
-        this.failure = err.message
+        this.failure = err
         log.info({ peer: this.peerId, err }, 'a holder takes no more chunks')
         this.leaveBehind()
         holderChoice.avoid(this.peerId)

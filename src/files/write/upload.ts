@@ -56,6 +56,10 @@ export class Upload {
     this.#timer.unref()
   }
 
+  get isOver(): boolean {
+    return this.#over
+  }
+
   /** Ends the upload after a command has closed it. Everything that it committed is kept by now. */
   async end(): Promise<void> {
     this.#over = true

@@ -3,14 +3,15 @@
  *
  * Small files that are put one after the other get the same holders, so that they can share an extent. The
  * next group of files gets other holders. So many nodes share the copies, and help after a failure. Nodes
- * with more free space get more of them.
+ * with more free space get more of them. Each further extent of a large file, and each erasure coded one, gets holders of
+ * its own, and this node is only one of the candidates.
  */
 
 import { type Clock, type Random, systemClock, systemRandom } from '../../base/index.js'
-import { sliceCount } from '../../content/index.js'
+import { type ErasureCode, sliceCount } from '../../content/index.js'
 import { copiesCount, type Getter } from '../../metadata/index.js'
-import { type Disk, layoutOf, placeMore } from '../../placement/index.js'
-import { COPIES_MIN, type WantedCopies } from './policies.js'
+import { type Disk, layoutOf, placeMore, type Scheme } from '../../placement/index.js'
+import type { WantedCopies } from '../namespace/policies.js'
 
 /** About as many small files as fit into one extent. */
 const GROUP_FILES = 1024
@@ -52,8 +53,6 @@ export interface HolderGroup {
   readonly holders: readonly ChosenHolder[]
   /** Whether the copy on this node counts. */
   readonly isSelfCounted: boolean
-  /** The number of whole copies that a file with several extents needs. */
-  readonly copiesOfLarge: number
   /** Counts a file that gets these holders. Call it once for each file. */
   add(bytes: number): void
 }
@@ -63,8 +62,6 @@ interface Group {
   key: string
   holders: readonly ChosenHolder[]
   isSelfCounted: boolean
-  /** The number of nodes that may get new files, answer, and have room. */
-  goodNodes: number
   /** The numbers of copies and zones that the policy asks for. */
   wanted: readonly number[]
   checkedMs: number
@@ -87,8 +84,10 @@ export class HolderChoice {
   /** The time until which each node is avoided, by peer id. */
   readonly #avoided = new Map<string, number>()
   #group: Group | undefined
+  /** For each node, the bytes that were assigned to it since it last reported another free space. */
+  readonly #assigned = new Map<string, { freeBytes: number; bytes: number }>()
 
-  /** @param init.peerId this node, which holds all files that are put here */
+  /** @param init.peerId this node, which holds all small files that are put here */
   constructor(
     { nodes, random = systemRandom, clock = systemClock }: HolderChoiceComponents,
     { peerId }: { peerId: string },
@@ -139,12 +138,46 @@ export class HolderChoice {
     const add = (bytes: number) => {
       group.bytes += bytes
     }
-    const { holders, isSelfCounted, goodNodes } = group
-    const { code, copies, copiesMin } = wanted
-    // Further copies would be deleted as soon as the file is erasure coded.
-    const isCodedSoon = code !== undefined && goodNodes >= sliceCount(code)
-    const copiesOfLarge = isCodedSoon ? Math.max(COPIES_MIN, copiesMin) : copies
-    return { holders, isSelfCounted, copiesOfLarge, add }
+    const { holders, isSelfCounted } = group
+    return { holders, isSelfCounted, add }
+  }
+
+  /**
+   * Chooses the holders of one large extent among all nodes whose copies count.
+   *
+   * @param code gives each slice a node, in their order
+   * @returns fewer than wanted if there are too few nodes
+   */
+  spread({ copies, copiesMin, zones }: WantedCopies, code?: ErasureCode): ChosenHolder[] {
+    this.#forgetAvoided()
+    const needed = code?.data ?? 1
+    const shards = code === undefined ? copies : sliceCount(code)
+    const counted = this.#nodes().filter(({ isCounted }) => isCounted)
+    const assigned = new Map(
+      counted.map(({ peerId, freeBytes }) => {
+        const before = this.#assigned.get(peerId)
+        return [peerId, before?.freeBytes === freeBytes ? before : { freeBytes, bytes: 0 }]
+      }),
+    )
+    const nodes = counted.map((node) => {
+      // A node that may still have room stays a candidate, as the last one.
+      const leftBytes = Math.max(1, node.freeBytes - assigned.get(node.peerId)!.bytes)
+      return { ...node, freeBytes: Math.min(node.freeBytes, leftBytes) }
+    })
+    const scheme = { shards, needed, ...(zones !== undefined && { zones }) }
+    const chosen = this.#choose(nodes, scheme, needed + copiesMin - 1)
+    for (const { peerId } of chosen) {
+      const { freeBytes, bytes } = assigned.get(peerId)!
+      this.#assigned.set(peerId, { freeBytes, bytes: bytes + GROUP_BYTES / needed })
+    }
+    return chosen
+  }
+
+  #forgetAvoided(): void {
+    const now = this.#clock.monotonicMs()
+    for (const [peerId, untilMs] of this.#avoided) {
+      if (untilMs <= now) this.#avoided.delete(peerId)
+    }
   }
 
   #groupFor(wanted: WantedCopies): Group {
@@ -154,9 +187,7 @@ export class HolderChoice {
     const isOpen = group && group.files < GROUP_FILES && group.bytes < GROUP_BYTES
     const isSame = isOpen && group.wanted.join() === numbers.join()
     if (isSame && now - group.checkedMs < CHECK_MS) return group
-    for (const [peerId, untilMs] of this.#avoided) {
-      if (untilMs <= now) this.#avoided.delete(peerId)
-    }
+    this.#forgetAvoided()
     const nodes = this.#nodes()
     const key = nodes.map((node) => `${node.peerId} ${this.#rankOf(node)}`).join()
     if (isSame && group.key === key) {
@@ -164,10 +195,16 @@ export class HolderChoice {
       return group
     }
     const isSelfCounted = nodes.every((node) => node.peerId !== this.#peerId || node.isCounted)
-    const holders = this.#choose(nodes, wanted, isSelfCounted)
-    const good = nodes.filter((node) => node.isCounted && this.#rankOf(node) === RANK.good)
-    const counts = { checkedMs: now, files: 0, bytes: 0, goodNodes: good.length }
-    this.#group = { key, wanted: numbers, holders, isSelfCounted, ...counts }
+    const holders = this.#chooseOthers(nodes, wanted, isSelfCounted)
+    this.#group = {
+      key,
+      wanted: numbers,
+      holders,
+      isSelfCounted,
+      checkedMs: now,
+      files: 0,
+      bytes: 0,
+    }
     return this.#group
   }
 
@@ -177,7 +214,7 @@ export class HolderChoice {
     return freeBytes < GROUP_BYTES ? RANK.nearlyFull : RANK.good
   }
 
-  #choose(
+  #chooseOthers(
     nodes: readonly ClusterNode[],
     { copies, copiesMin, zones }: WantedCopies,
     isSelfCounted: boolean,
@@ -187,18 +224,27 @@ export class HolderChoice {
     // This node gets every file, so it must count for exactly one copy. A huge free space has this effect.
     const space = { freeBytes: 1e18, capacityBytes: 1e18 }
     const own = diskOf({ peerId: this.#peerId, zone: self?.zone ?? '', ...space })
-    const held = isSelfCounted ? [own] : []
+    const scheme = { shards: copies, needed: 1, ...(zones !== undefined && { zones }) }
+    return this.#choose(others, scheme, copiesMin, isSelfCounted ? [own] : [])
+  }
+
+  /** @param usedMin avoided nodes get the chunks if fewer others than this do, counting `own` */
+  #choose(
+    nodes: readonly ClusterNode[],
+    scheme: Scheme,
+    usedMin: number,
+    own: readonly Disk[] = [],
+  ): ChosenHolder[] {
+    const held = [...own]
     const chosen: ChosenHolder[] = []
     const number = Math.floor(this.#random.next() * 2 ** 32)
     for (const rank of Object.values(RANK)) {
-      const disks = others.filter((node) => this.#rankOf(node) === rank).map(diskOf)
-      const layout = layoutOf([...(isSelfCounted ? [own] : []), ...disks], {
-        ...{ shards: copies, needed: 1 },
-        ...(zones !== undefined && { zones }),
-      })
+      const disks = nodes.filter((node) => this.#rankOf(node) === rank).map(diskOf)
+      const layout = layoutOf([...own, ...disks], scheme)
       if (layout === undefined) continue
-      for (const disk of placeMore(layout, held, number)) {
-        const isNeeded = rank === RANK.avoided && held.length < copiesMin
+      const oneEach = { ...layout, limits: { ...layout.limits, perDisk: 1, perNode: 1 } }
+      for (const disk of placeMore(oneEach, held, number)) {
+        const isNeeded = rank === RANK.avoided && held.length < usedMin
         const isUsed = rank < RANK.avoided || isNeeded
         chosen.push({ peerId: disk.node, isUsed })
         held.push(disk)
