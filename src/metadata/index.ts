@@ -101,6 +101,7 @@ export {
   extentsPlacedOn,
   extentWith,
   type FileId,
+  firstStoredAs,
   type GroupHolder,
   groupHolder,
   type Holder,

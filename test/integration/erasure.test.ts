@@ -41,11 +41,11 @@ test('erasure: with 4+2, everything can be read without any two of six nodes', a
 
   const original = await put(first, 'default', [0, 1, 6 * MIB, ...Array(20).fill(300_000)])
   await first.ok(['policy', 'apply', '/folder', '4+2'])
-  // Its second extent has a single chunk, which saves no space when it is striped.
+  // Its second extent has a single chunk, which gets whole copies.
   const large = tempDir()
   await writeRandomFile(join(large, 'large'), 64 * MIB + 1, 99)
   const { stderr } = await first.ok(['put', '--policy', '4+2', join(large, 'large'), '/folder/'])
-  expect(stderr).toContain('2 copies exist so far; the erasure code 4+2 follows')
+  expect(stderr).not.toContain('copies exist')
   original.set('large', (await describeTree(large)).get('large')!)
   const sizeBytes = 70 * MIB + 20 * 300_000
   const isCoded = async () => (await placedBytes(second)) < 1.6 * sizeBytes
@@ -76,6 +76,8 @@ const SOON = {
   DPS_CLUSTER_REPLACE_AFTER: '2s',
   DPS_CLUSTER_REPAIR_AFTER: '2s',
 }
+
+const SMALL_DISK = { DPS_STORE_CAPACITY: '128MiB' }
 
 test('erasure: a lost slice is calculated again', async () => {
   const cluster = await TestCluster.start(4, (): SpawnOptions => ({ env: SOON }))
@@ -116,4 +118,22 @@ test('erasure: a lost slice is calculated again', async () => {
   expect(await stat()).toMatchObject({ cid, policy: '2-copies', margin: 1 })
   await second.ok(['get', '/folder/0', '-o', join(out, 'again')])
   expect((await describeTree(out)).get('again')).toEqual(original.get('0'))
+})
+
+test('erasure: a file that is larger than any node is stored, and a new node gets its share', async () => {
+  const cluster = await TestCluster.start(3, (): SpawnOptions => ({ env: SMALL_DISK }))
+  const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
+  const original = await put(first, '2+1', [140 * MIB])
+  expect(await placedBytes(second)).toBeLessThan(1.51 * 140 * MIB)
+
+  const fourth = (await cluster.add(1, () => ({ env: SMALL_DISK })))[0]!
+  const hasShare = async () => {
+    const { holders } = JSON.parse((await second.ok(['stat', '/folder/0', '--json'])).stdout)
+    return holders.includes(fourth.peerId)
+  }
+  await eventually('the new node has a slice', hasShare, { timeoutMs: 180_000 })
+  await eventually('any node may fail', async () => (await margin(second)) === 1)
+  await first.kill('SIGKILL')
+  await cluster.leader()
+  await expectWhole(third, original)
 })

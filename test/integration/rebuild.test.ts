@@ -7,7 +7,6 @@ import { Readable } from 'node:stream'
 import { inflateRawSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { keyIdOf } from '../../src/chain/index.js'
-import { sliceName } from '../../src/content/index.js'
 import { levelDb } from '../../src/leveldb/index.js'
 import { rangeOf } from '../../src/metadata/index.js'
 import { describeTree, MIB, writeRandomFile } from '../support/data.js'
@@ -43,17 +42,6 @@ async function read(cluster: TestCluster, node: TestNode, path: string): Promise
   const pieces: Uint8Array[] = []
   for await (const piece of body) pieces.push(piece)
   return Buffer.concat(pieces)
-}
-
-/** Stores the first chunks of all slices of the first extent. Returns the new bytes of each. */
-async function addSliceNames(node: TestNode): Promise<number[]> {
-  const added: number[] = []
-  for (const slice of [0, 1, 2]) {
-    const input = sliceName({ extent: 1, slice })
-    const events = jsonLines((await node.ok(['publish', '--json', '-'], { input })).stdout)
-    added.push(Number(events.at(-1)!.newBytes))
-  }
-  return added
 }
 
 function wipeMetadata(node: TestNode): void {
@@ -125,7 +113,7 @@ test('rebuild: all files are read again after every node has lost its metadata',
   expect(previous).toBe(before[0]!.hash)
 })
 
-test('rebuild: erasure coded and patched files are read again, also without one of the nodes', async () => {
+test('rebuild: erasure coded and changed files are read again, also without one of the nodes', async () => {
   const cluster = await TestCluster.start(4)
   const first = cluster.nodes[0]!
   const original = join(tempDir(), 'original')
@@ -144,7 +132,7 @@ test('rebuild: erasure coded and patched files are read again, also without one 
   }
   const isCoded = async () => (await storedBytes()) < 1.51 * sizeBytes
   await eventually('the whole copies are gone', isCoded, { timeoutMs: 180_000 })
-  // The large file becomes a patched one, whose base has no path any more.
+  // The large file gets a further segment, and shares the others with its earlier version.
   const { edit } = cluster.client(cluster.nodes[3]!)
   const { handle } = await edit.openWrite({ client: 'test', path: '/folder/0' })
   const change = { offset: 66 * MIB + 5, data: randomBytes(4096) }
@@ -155,10 +143,7 @@ test('rebuild: erasure coded and patched files are read again, also without one 
   await changed.close()
   expect(await storedBytes()).toBeLessThan(1.53 * sizeBytes)
   for (const node of cluster.nodes) await node.run(['gc'])
-  // The node that will be lost has the first slice of an extent, and the others have remains of all slices.
-  const added = await Promise.all(cluster.nodes.map(addSliceNames))
-  // The node that has calculated the slices may still have all of them. Then any node will do.
-  const d = cluster.nodes[added.findIndex(([one, two]) => one! < two!)] ?? first
+  const d = first
   const [a, b, c] = cluster.others(d) as [TestNode, TestNode, TestNode]
   await a.ok(['history', 'seal'])
   const file = join(tempDir(), 'history.jsonl')

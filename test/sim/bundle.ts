@@ -46,7 +46,7 @@ byType.set(SIM_REGISTER.type, SIM_REGISTER as never)
 byTag.set(SIM_REGISTER.tag, SIM_REGISTER as never)
 `
 
-/** Lets tiny files have several chunks, so that runs are fast. */
+/** Lets tiny files have several chunks and extents, so that runs are fast. */
 const TINY_CHUNKS: Patch[] = [
   {
     file: 'content/chunking.ts',
@@ -58,6 +58,25 @@ const TINY_CHUNKS: Patch[] = [
     find: 'const COMPOSED_AVERAGE_BYTES_MIN = 2 * 1024',
     replace: 'const COMPOSED_AVERAGE_BYTES_MIN = 64',
   },
+  {
+    file: 'content/chunking.ts',
+    find: 'fromOffset: 0, sizeBytes: 256 * KIB',
+    replace: 'fromOffset: 0, sizeBytes: KIB',
+  },
+  { file: 'content/compose.ts', find: 'SHORT_BYTES = 32 * 1024', replace: 'SHORT_BYTES = 128' },
+  {
+    file: 'metadata/contents/limits.ts',
+    find: 'EXTENT_BYTES = 64 * 1024 * 1024',
+    replace: 'EXTENT_BYTES = 6 * 1024',
+  },
+  {
+    file: 'files/write/extent-writer.ts',
+    find: 'SMALL_BYTES = 4 * 1024 * 1024',
+    replace: 'SMALL_BYTES = 2 * 1024',
+  },
+  { file: 'files/write/file-writer.ts', find: 'EXTENT_BYTES / 32', replace: '1025' },
+  { file: 'files/write/file-writer.ts', find: 'TINY_MAX = 16', replace: 'TINY_MAX = 1' },
+  { file: 'files/write/rewriter.ts', find: 'REST_MS = 10 * 60_000', replace: 'REST_MS = 10_000' },
 ]
 
 /** Modules of Node.js and of tests whose functions would make runs differ, or don't work in a run. */

@@ -178,9 +178,8 @@ function weaknessOf({ policies }: Group, policyOf: HealthInput['policyOf']): Out
   return isOnlyPast(policies) ? 'past' : 'copies'
 }
 
-/** Whether the extent has whole copies, or gets them again. */
 function isWhole(group: Group): boolean {
-  return group.needed === 0 || sliceCount(group) === 0
+  return group.needed === 0
 }
 
 function sliceCount({ holders }: Group): number {

@@ -20,6 +20,7 @@ import {
   type ExtentRecord,
   extentWith,
   type FileId,
+  firstStoredAs,
   hasBytes,
   isSameFile,
   isSlice,
@@ -125,13 +126,10 @@ export class ExtentSession implements ContentSession {
     if (view === undefined || contentOf(view, root) === undefined) return this.#layout
     // Slices are read like ordinary files.
     if (isSlice(view, root)) return undefined
-    const segments = segmentsOf(view, root) ?? [{ fileId: root }]
-    const known = this.#layout?.stored
-    // Only the ends are compared, because this runs for each block. A stale list still leads to the ordinary session.
-    const isSame = [0, -1].every(
-      (at) => known && isSameFile(known.at(at)!.fileId, segments.at(at)!.fileId),
-    )
-    if (!isSame) {
+    // Only the index is compared, because this runs for each block.
+    const known = this.#layout?.stored[0]!.fileId
+    if (known === undefined || !isSameFile(known, firstStoredAs(view, root))) {
+      const segments = segmentsOf(view, root) ?? [{ fileId: root }]
       const keys = segments.map(({ fileId }) => digestKey(digestOf(cidOfBytes(fileId))))
       this.#layout = {
         stored: segments.map(({ fileId }) => ({ fileId, extent: extentWith(view, fileId) })),

@@ -9,13 +9,12 @@
 
 import { type Clock, type Random, systemClock, systemRandom } from '../../base/index.js'
 import { type ErasureCode, sliceCount } from '../../content/index.js'
-import { copiesCount, type Getter } from '../../metadata/index.js'
+import { copiesCount, EXTENT_BYTES, type Getter } from '../../metadata/index.js'
 import { type Disk, layoutOf, placeMore, type Scheme } from '../../placement/index.js'
 import type { WantedCopies } from '../namespace/policies.js'
 
 /** About as many small files as fit into one extent. */
 const GROUP_FILES = 1024
-const GROUP_BYTES = 64 * 1024 * 1024
 /**
  * Interval at which the list of online nodes is renewed. Doing it for each small file would be too expensive.
  */
@@ -168,7 +167,7 @@ export class HolderChoice {
     const chosen = this.#choose(nodes, scheme, needed + copiesMin - 1)
     for (const { peerId } of chosen) {
       const { freeBytes, bytes } = assigned.get(peerId)!
-      this.#assigned.set(peerId, { freeBytes, bytes: bytes + GROUP_BYTES / needed })
+      this.#assigned.set(peerId, { freeBytes, bytes: bytes + EXTENT_BYTES / needed })
     }
     return chosen
   }
@@ -184,7 +183,7 @@ export class HolderChoice {
     const now = this.#clock.monotonicMs()
     const group = this.#group
     const numbers = [wanted.copies, wanted.copiesMin, wanted.zones ?? 0]
-    const isOpen = group && group.files < GROUP_FILES && group.bytes < GROUP_BYTES
+    const isOpen = group && group.files < GROUP_FILES && group.bytes < EXTENT_BYTES
     const isSame = isOpen && group.wanted.join() === numbers.join()
     if (isSame && now - group.checkedMs < CHECK_MS) return group
     this.#forgetAvoided()
@@ -211,7 +210,7 @@ export class HolderChoice {
   #rankOf({ peerId, isOnline, freeBytes }: ClusterNode): number {
     if (!isOnline) return RANK.offline
     if (this.#avoided.has(peerId)) return RANK.avoided
-    return freeBytes < GROUP_BYTES ? RANK.nearlyFull : RANK.good
+    return freeBytes < EXTENT_BYTES ? RANK.nearlyFull : RANK.good
   }
 
   #chooseOthers(

@@ -107,6 +107,7 @@ export class Rewriter implements Part {
   #extents: Schedule = new Map()
   #contents: Schedule = new Map()
   #scanAtMs = 0
+  #failure: DpsError | undefined
   /** The number of extents that a look passes over, because earlier looks found nothing to do with them. */
   #skipped = 0
 
@@ -114,10 +115,10 @@ export class Rewriter implements Part {
     this.#components = components
     this.#peerId = peerId
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
-    this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
+    this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
       name: 'rewriter',
       retryMinMs: LOOK_MS,
-      onError: (err) => this.#log.debug({ err }, 'could not look for extents to rewrite'),
+      onError: (err) => this.#log.debug({ err }, 'could not rewrite; trying again'),
     })
   }
 
@@ -129,19 +130,27 @@ export class Rewriter implements Part {
     return this.#worker.stop()
   }
 
-  async #look(signal: AbortSignal): Promise<number> {
+  /** @throws the last error of a job, so that `diag workers` shows it */
+  async #step(signal: AbortSignal): Promise<number> {
+    await this.#look(signal)
+    const failure = this.#failure
+    this.#failure = undefined
+    if (failure !== undefined) throw failure
+    return LOOK_MS
+  }
+
+  async #look(signal: AbortSignal): Promise<void> {
     const { overview, authority, clock } = this.#components
     const { index } = overview
-    if (index === undefined) return LOOK_MS
+    if (index === undefined) return
     const view = await authority.read({ stale: true, signal })
     this.#extents = await this.#runDue(this.#extentJobs(view, index), this.#extents, signal)
     const startMs = clock.monotonicMs()
-    if (startMs < this.#scanAtMs) return LOOK_MS
+    if (startMs < this.#scanAtMs) return
     const jobs = await this.#contentJobs(view, index, signal)
     const restMs = Math.max(SCAN_MS, (clock.monotonicMs() - startMs) / SCAN_SHARE)
     this.#contents = await this.#runDue(jobs, this.#contents, signal)
     this.#scanAtMs = clock.monotonicMs() + restMs
-    return LOOK_MS
   }
 
   /** One job that fails must not hold up the others. */
@@ -161,7 +170,7 @@ export class Rewriter implements Part {
         const isUnsuitable = toDpsError(err).code === 'INVALID_ARGUMENT'
         time.dueMs = isUnsuitable ? Number.POSITIVE_INFINITY : clock.monotonicMs() + time.retryMs
         time.retryMs = Math.min(RETRY_MS_MAX, 2 * time.retryMs)
-        this.#log.debug({ err, job: key }, 'could not rewrite')
+        if (!isUnsuitable) this.#failure = toDpsError(err)
       }
     }
     return schedule

@@ -24,6 +24,7 @@ import { ACCESS_TOTALS_KEY } from '../access/records.js'
 import { SEGMENTS } from '../contents/codec.js'
 import { LedgerDraft } from '../contents/commands/draft.js'
 import { refer, referCopy, unrefer } from '../contents/commands/refer.js'
+import { joinedPages } from '../contents/extents.js'
 import type { FileId } from '../contents/index.js'
 import { isNamed, type Segment, type SizedContent, segmentPolicy } from '../contents/index.js'
 import { segmentsKey } from '../contents/keys.js'
@@ -152,9 +153,11 @@ export async function createLog(
 
 /** Undefined unless the file was segmented in the sealed state. */
 function sealedSegments(state: TreeCursor, fileId: FileId): readonly Segment[] | undefined {
-  const key = bytesOfKey(segmentsKey(fileId))
-  const [row] = rowsOf(state, { gte: key, lt: keyAfter(key) })
-  return row && SEGMENTS.decode(row[1])
+  return joinedPages((page) => {
+    const key = bytesOfKey(segmentsKey(fileId, page))
+    const [row] = rowsOf(state, { gte: key, lt: keyAfter(key) })
+    return row && SEGMENTS.decode(row[1])
+  })
 }
 
 interface CopyRowsInit {

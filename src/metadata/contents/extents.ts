@@ -1,5 +1,6 @@
 /** Calculations with extents and their holders. Pure. */
 import { assert } from '../../base/index.js'
+import { PAGE_SEGMENTS } from './limits.js'
 import type {
   ContentRecord,
   ExtentCoding,
@@ -8,7 +9,21 @@ import type {
   Holder,
   PlacedHolder,
   PolicyReferences,
+  Segment,
 } from './types.js'
+
+/** Joins the records with the segments of a file. Undefined if there are none. */
+export function joinedPages(
+  pageAt: (page: number) => readonly Segment[] | undefined,
+): readonly Segment[] | undefined {
+  const first = pageAt(0)
+  if (first === undefined || first.length < PAGE_SEGMENTS) return first
+  const segments = [...first]
+  for (let page = 1; segments.length === page * PAGE_SEGMENTS; page++) {
+    segments.push(...(pageAt(page) ?? []))
+  }
+  return segments
+}
 
 /** Changes the number of references of a policy. A policy without references is removed. */
 export function counted(

@@ -69,6 +69,7 @@ export {
   copiesCount,
   extentOf,
   extentWith,
+  firstStoredAs,
   holdersOf,
   isPlacedOn,
   isSlice,

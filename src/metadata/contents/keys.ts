@@ -102,8 +102,9 @@ export function openExtentsKey(peerId: string): KeyText {
   return keyOf(PREFIX.openExtents, peerId)
 }
 
-export function segmentsKey(fileId: FileId): KeyText {
-  return keyOf(PREFIX.segments, fileId)
+/** @param page 0 for the first `PAGE_SEGMENTS` segments, and so on */
+export function segmentsKey(fileId: FileId, page: number): KeyText {
+  return keyOf(PREFIX.segments, fileId, Uint8Array.of(page))
 }
 
 export const ALL_SEGMENTS = rangeOf(PREFIX.segments)

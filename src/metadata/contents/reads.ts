@@ -3,7 +3,7 @@ import type { AbortOptions } from '../../base/index.js'
 import { PREFIX, textOfKey } from '../machine/keys.js'
 import type { Getter, View } from '../machine/view.js'
 import { CONTENTS, EXTENTS, SEGMENTS } from './codec.js'
-import { copiesOn, hasBytes, isReadableFrom, sliceNumber } from './extents.js'
+import { copiesOn, hasBytes, isReadableFrom, joinedPages, sliceNumber } from './extents.js'
 import {
   ALL_EXTENTS,
   ALL_SEGMENTS,
@@ -33,7 +33,13 @@ export function extentWith(state: Getter, fileId: FileId): ExtentRecord | undefi
 /** The index of a segmented file, then its other segments. Undefined for any other content. */
 export function segmentsOf(state: Getter, fileId: FileId): readonly Segment[] | undefined {
   if (contentOf(state, fileId)?.extent !== undefined) return undefined
-  return state.get(segmentsKey(fileId))?.record(SEGMENTS)
+  return joinedPages((page) => state.get(segmentsKey(fileId, page))?.record(SEGMENTS))
+}
+
+/** The first of {@link storedAs}: the content that has the root. Reads at most two records. */
+export function firstStoredAs(state: Getter, fileId: FileId): FileId {
+  if (contentOf(state, fileId)?.extent !== undefined) return fileId
+  return state.get(segmentsKey(fileId, 0))?.record(SEGMENTS)[0]?.fileId ?? fileId
 }
 
 /** The contents that have the blocks of this one: the segments of a segmented file, and otherwise the content itself. */
@@ -46,8 +52,11 @@ export async function* segmentedFiles(
   options: AbortOptions = {},
 ): AsyncGenerator<{ fileId: FileId; segments: readonly Segment[] }> {
   for await (const rows of view.range(ALL_SEGMENTS, options)) {
-    for (const [key, value] of rows) {
-      yield { fileId: key.slice(PREFIX.segments.length), segments: SEGMENTS.decode(value) }
+    for (const [key] of rows) {
+      const fileId = key.slice(PREFIX.segments.length, -1)
+      // The file may have been removed since the page was read.
+      const segments = key.at(-1) === 0 ? segmentsOf(view, fileId) : undefined
+      if (segments !== undefined) yield { fileId, segments }
     }
   }
 }

@@ -307,7 +307,7 @@ export class History {
         options.signal?.throwIfAborted()
         await turn()
       }
-      for (const purge of await purges(view)) yield { type: 'purged', ...purge }
+      for (const purge of await purges(view)) if (!purge.isPart) yield { type: 'purged', ...purge }
       yield { type: 'summary', ...step.value }
     } finally {
       done()

@@ -8,22 +8,25 @@ export interface Purge {
   readonly timeMs: number
   /** Peer id of the node that destroyed the content. */
   readonly by: string
+  /** Set for a segment or a slice that had bytes of a purged file, and that other files still needed. */
+  readonly isPart?: boolean
 }
 
 const LAYOUT = 1
 
 export const PURGES: RecordCodec<Purge> = {
-  encode: ({ timeMs, by }, into) => {
+  encode: ({ timeMs, by, isPart }, into) => {
     into.u8(LAYOUT)
     into.u64(timeMs)
     into.text(by)
+    into.u8(isPart ? 1 : 0)
   },
   decode: (bytes) =>
     readRecord('purge', bytes, (from) => {
       checkLayout(from, LAYOUT)
-      return { timeMs: from.u64(), by: from.text() }
+      return { timeMs: from.u64(), by: from.text(), ...(from.u8() === 1 && { isPart: true }) }
     }),
-  bytesMax: ({ by }) => 13 + 4 * by.length,
+  bytesMax: ({ by }) => 14 + 4 * by.length,
 }
 
 export function purgeKey(fileId: Uint8Array): KeyText {

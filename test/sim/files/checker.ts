@@ -11,6 +11,7 @@ import {
   digestOf,
   fileChunks,
   formatCid,
+  readSliceHead,
   type StripeMap,
   treeBlocks,
 } from '../../../src/content/index.js'
@@ -22,7 +23,8 @@ import {
   type ExtentNumber,
   type ExtentRecord,
   extentOf,
-  isNumbered,
+  extentWith,
+  storedAs,
 } from '../../../src/metadata/index.js'
 import { textOfKey } from '../../../src/metadata/machine/keys.js'
 import type { ChunkInfo } from '../../../src/store/index.js'
@@ -100,7 +102,13 @@ export class Checker {
     this.#onDisk = new Map()
     const all = new Map<string, Digest>()
     for (const { cid } of files) {
-      for (const fileId of [cid.bytes, ...(this.#codingOf(cid)?.slices ?? [])]) {
+      const stored = storedAs(this.#state, cid.bytes)
+      const slices = stored
+        .flatMap((fileId) => this.#codingOf(fileId)?.slices ?? [])
+        // A slice whose holder was left behind is on no disk yet.
+        .filter((fileId) => archive.has(digestKey(digestOf(cidOfBytes(fileId)))))
+      // Slices first, because no other block has the manifests of their contents.
+      for (const fileId of [...slices, ...stored, cid.bytes]) {
         for (const { key, digest } of await this.#blocksOf(fileId)) all.set(key, digest)
       }
     }
@@ -143,13 +151,31 @@ export class Checker {
    * copy that they gave up for a slice.
    */
   keptMargin(nodes: readonly SimNode[], file: AcknowledgedFile, max: number): number {
-    const content = contentOf(this.#state, file.cid.bytes)
-    if (content === undefined || !isNumbered(content)) return -1
-    const record = extentOf(this.#state, content.firstExtent)!
-    const holders = record.holders.filter(({ state }) => state !== 'pending').map((h) => h.peerId)
-    const holding = nodes.filter(({ peerId }) => holders.includes(peerId))
-    const gone = holders.filter((holder) => holding.every(({ peerId }) => peerId !== holder))
-    return Math.min(this.margin(holding, [file], max).margin, copiesIn(record, gone) - 1)
+    const margins = storedAs(this.#state, file.cid.bytes).map((fileId) => {
+      const record = extentWith(this.#state, fileId)
+      if (record === undefined) return -1
+      const holders = record.holders.filter(({ state }) => state !== 'pending').map((h) => h.peerId)
+      const holding = nodes.filter(({ peerId }) => holders.includes(peerId))
+      const gone = holders.filter((holder) => holding.every(({ peerId }) => peerId !== holder))
+      const { margin } = this.margin(holding, [{ ...file, cid: cidOfBytes(fileId) }], max)
+      return Math.min(margin, copiesIn(record, gone) - 1)
+    })
+    return Math.min(...margins)
+  }
+
+  /** What is wrong with the segments of a file. Call {@link look} before. */
+  segmentFault({ path, cid }: AcknowledgedFile): string | undefined {
+    if (contentOf(this.#state, cid.bytes) === undefined) return undefined
+    const stored = storedAs(this.#state, cid.bytes)
+    if (stored.some((fileId) => extentWith(this.#state, fileId) === undefined)) {
+      return `a segment of ${path} has no extent`
+    }
+    const known = [cid.bytes, ...stored].map((fileId) => this.#blocks.get(textOfKey(fileId)))
+    // It was rewritten since the look.
+    if (known.includes(undefined)) return undefined
+    const [own, ...others] = known as Block[][]
+    const kept = new Set(others.flat().map(({ key }) => key))
+    return own!.every(({ key }) => kept.has(key)) ? undefined : `${path} has a block in no segment`
   }
 
   /**
@@ -205,7 +231,7 @@ export class Checker {
     const extents =
       command.type === 'placeExtents' || command.type === 'confirmExtents'
         ? command.extents.map(({ extent }) => extent)
-        : command.type === 'sliceExtent'
+        : command.type === 'rewriteExtent'
           ? [command.extent]
           : []
     const records = extents.map((extent) => extentOf(this.#state, extent))
@@ -243,8 +269,8 @@ export class Checker {
     for (const key of this.#state.keys('c/')) {
       const fileId = Buffer.from(key.slice(2), 'latin1')
       const content = contentOf(this.#state, fileId)!
-      if (!isNumbered(content) || content.policies[0]?.policy === 'slice') continue
-      found.set(content.firstExtent, [...(found.get(content.firstExtent) ?? []), fileId])
+      if (content.extent === undefined || content.policies[0]?.policy === 'slice') continue
+      found.set(content.extent, [...(found.get(content.extent) ?? []), fileId])
     }
     return [...found]
       .filter(([, fileIds]) => !fileIds.some((fileId) => this.#givenUp.has(textOfKey(fileId))))
@@ -255,10 +281,8 @@ export class Checker {
     return this.#damaged.get(`${peerId} ${key}`) === sequence
   }
 
-  #codingOf(cid: CID): ExtentCoding | undefined {
-    const content = contentOf(this.#state, cid.bytes)
-    if (content === undefined || !isNumbered(content)) return undefined
-    return extentOf(this.#state, content.firstExtent)?.coding
+  #codingOf(fileId: Uint8Array): ExtentCoding | undefined {
+    return extentWith(this.#state, fileId)?.coding
   }
 
   #maskOf(nodes: readonly SimNode[]): NodeMask {
@@ -266,10 +290,14 @@ export class Checker {
   }
 
   #isReadable(cid: CID, from: NodeMask): boolean {
+    return storedAs(this.#state, cid.bytes).every((fileId) => this.#hasAll(fileId, from))
+  }
+
+  #hasAll(fileId: Uint8Array, from: NodeMask): boolean {
     const has = (key: string) => ((this.#onDisk.get(key) ?? 0) & from) !== 0
-    const lacking = (this.#blocks.get(textOfKey(cid.bytes)) ?? []).filter(({ key }) => !has(key))
+    const lacking = (this.#blocks.get(textOfKey(fileId)) ?? []).filter(({ key }) => !has(key))
     if (lacking.length === 0) return true
-    const coding = this.#codingOf(cid)
+    const coding = this.#codingOf(fileId)
     const found = coding && this.#mapOf(coding)
     if (found === undefined || !found.head.every(has)) return false
     const { map } = found
@@ -286,7 +314,7 @@ export class Checker {
   }
 
   #mapOf({ slices }: ExtentCoding): { map: StripeMap; head: string[] } | undefined {
-    return this.#maps.get(textOfKey(slices[0]!))
+    return slices.map((fileId) => this.#maps.get(textOfKey(fileId))).find(Boolean)
   }
 
   async #blocksOf(fileId: Uint8Array): Promise<readonly Block[]> {
@@ -305,23 +333,20 @@ export class Checker {
       const head: string[] = []
       for await (const { digest } of fileChunks(cid, load)) head.push(digestKey(digest))
       const map = decodeStripeMap(archive.get(head[1]!)!)
+      const { blocks: inAll } = await readSliceHead(cid, load)
+      for (const [key, bytes] of inAll) archive.set(key, bytes)
       this.#maps.set(name, { map, head: head.slice(1, 3) })
     }
     return blocks
   }
 }
 
-/**
- * The number of nodes that must be lost before the extent can't be read, according to the state. While it has both whole
- * copies and slices, the better form counts: one replaces the other, so their sum is never promised.
- */
+/** The number of nodes that must be lost before the extent can't be read, according to the state. */
 function copiesIn(record: ExtentRecord | undefined, gone: readonly string[]): number {
   const complete = (record?.holders ?? []).filter(
     ({ state, peerId }) => state !== 'pending' && !gone.includes(peerId),
   )
-  const whole = complete.filter(({ slice }) => slice === undefined).length
-  const needed = record?.coding?.needed ?? Number.POSITIVE_INFINITY
-  return Math.max(whole, complete.length - whole - needed + 1)
+  return Math.max(0, complete.length - (record?.coding?.needed ?? 1) + 1)
 }
 
 /** For example `default on n0 confirmed, n1 pending`. */

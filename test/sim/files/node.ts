@@ -251,7 +251,8 @@ export class SimNode {
       nodes: () => nodesOf({ members: members as never, reports }, host, peerId),
       uploadTable: meta.sublevel('uploads', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       keptTable: meta.sublevel('kept', { keyEncoding: 'utf8', valueEncoding: 'view' }),
-      feed: undefined as never,
+      // Each change opens its file anew, so it needs no reports.
+      feed: { read: async function* () {} },
       history: undefined as never,
       cosigner: undefined as never,
       memberKeys: undefined as never,

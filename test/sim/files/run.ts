@@ -1,11 +1,21 @@
 /**
- * One run: users put, read and remove files, while nodes, disks, links and leaders fail. Then the faults stop, and every
+ * One run: users put, change, join, read, remove and purge files, while nodes, disks, links and leaders fail. Then the faults stop, and every
  * file must get all its copies again.
  */
+
+import type { CID } from 'multiformats/cid'
 import { CLOCK_TOLERANCE_MS, DAY_MS, DpsError, toDpsError } from '../../../src/base/index.js'
-import { erasureCodeOf, formatCid, parseCid } from '../../../src/content/index.js'
+import { cidOfBytes, erasureCodeOf, formatCid, parseCid } from '../../../src/content/index.js'
 import { newNode } from '../../../src/metadata/cluster/records.js'
-import { copiesWanted, type ExtentRecord, type NodeRecord } from '../../../src/metadata/index.js'
+import { purgeFiles } from '../../../src/metadata/history/purge.js'
+import {
+  copiesWanted,
+  type ExtentRecord,
+  entryIn,
+  isSameFile,
+  type NodeRecord,
+  ROOT_DIRECTORY,
+} from '../../../src/metadata/index.js'
 import { PREFIX } from '../../../src/metadata/machine/keys.js'
 import { PAST_VERSIONS } from '../../../src/metadata/namespace/codec.js'
 import type { Rng } from '../random.js'
@@ -30,7 +40,8 @@ const PLAN_MS = 21_000
 const CHUNK_BYTES = 1024
 const NODES_MAX = 8
 /** More files would make a run slower, and find nothing more. */
-const PUTS_MAX = 40
+const PUTS_MAX = 30
+const EDITS_MAX = 15
 const POLICIES = ['default', 'default', 'default', '1-copies', '2-copies', '5-copies', '2+1', '4+2']
 const SAFE_POLICIES = POLICIES.filter((policy) => policy !== '1-copies')
 /** One disk is not enough for a file that is erasure coded. */
@@ -97,6 +108,9 @@ class FilesRun {
   #stall: { kind: StallKind; nodes: SimNode[]; sinceMs: number } | undefined
   readonly #undoWindowMs: number
   #names = 0
+  #edits = 0
+  /** The files that were put, and not made of others. */
+  readonly #putFiles = new WeakSet<AcknowledgedFile>()
   /** One kind of fault that strikes much more often in this run. It changes from seed to seed. */
   readonly #often: Fault | undefined
   readonly counts: Record<string, number> = {}
@@ -130,7 +144,7 @@ class FilesRun {
         if (early !== undefined) this.#fail('promised', early)
         if (past.expired > 0) this.counts.expired = past.expired
         // Most wrong numbers are only shown for a moment.
-        const isPlan = command.type === 'placeExtents' || command.type === 'sliceExtent'
+        const isPlan = command.type === 'placeExtents' || command.type === 'rewriteExtent'
         if (isPlan || this.#random.chance(0.05)) this.#go('margin', () => this.#checkMargin())
       }
     }
@@ -224,6 +238,9 @@ class FilesRun {
     const dice = random.below(100)
     if (this.#stall !== undefined) dice < 50 ? this.#put(node) : this.#get(node)
     else if (often !== undefined && dice < 25) this.#strike(often, node)
+    else if (dice < 8 || (dice >= 36 && dice < 43)) this.#edit(node)
+    else if (dice >= 43 && dice < 46) this.#concatenate(node)
+    else if (dice === 46) this.#purge(node)
     else if (dice < 50) for (let left = random.between(1, 3); left > 0; left--) this.#put(node)
     else if (dice < 55) this.#get(node)
     else if (dice < 59) this.#remove(node)
@@ -280,8 +297,85 @@ class FilesRun {
         const file = { path, cid: parseCid(cid), bytes, policy, margin: -1 }
         this.#forgetPath(path)
         this.#files.push(file)
+        this.#putFiles.add(file)
         await this.#checkCopies(file, copies)
       }
+    })
+  }
+
+  /** Changes a file in place, as the mount does: writes a few bytes, cuts it off, or extends it with zeros. */
+  #edit(node: SimNode): void {
+    const random = this.#random
+    const file = random.pick(this.#files)
+    if (file === undefined || this.#edits++ >= EDITS_MAX) return
+    const { path, bytes: before } = file
+    const offset = random.between(0, before.length + (random.chance(0.1) ? 4_000 : 0))
+    const added = bytesOf(1_000 + this.#edits, random.chance(0.15) ? 0 : random.between(1, 1_500))
+    const bytes = new Uint8Array(
+      added.length === 0 ? offset : Math.max(before.length, offset + added.length),
+    )
+    bytes.set(before.subarray(0, bytes.length))
+    bytes.set(added, offset)
+    this.#forgetPath(path)
+    this.#go('edit', async () => {
+      const { editing } = node.process!.paths
+      const { handle } = await editing.open(path, { client: 'sim', owner: '', canWrite: true })
+      const { file: open } = handle.named
+      // A put whose answer was lost may have replaced the file.
+      const isKnown = open.committed.cid?.equals(file.cid) && !open.isChanged
+      if (added.length === 0) open.resize(offset)
+      else await open.write(offset, [{ bytes: added, length: added.length }])
+      await editing.close(handle)
+      const cid = open.committed.cid!
+      this.#log(`${node.peerId} changed ${path} to ${formatCid(cid)}`)
+      const isNewer = this.#files.some((each) => each.path === path)
+      if (isKnown && !isNewer && this.#isAt(path, cid))
+        this.#files.push({ ...file, cid, bytes, margin: -1 })
+    })
+  }
+
+  #isAt(path: string, cid: CID): boolean {
+    const entry = entryIn(this.#consensus.state, ROOT_DIRECTORY, path.slice(1))
+    return entry?.fileId !== undefined && isSameFile(entry.fileId, cid.bytes)
+  }
+
+  /** Joins two files to a third, as the end of an upload in parts does. Then they share their extents. */
+  #concatenate(node: SimNode): void {
+    const plain = this.#files.filter((file) => this.#putFiles.has(file))
+    const parts = [this.#random.pick(plain), this.#random.pick(plain)]
+    if (plain.length === 0 || this.#names === PUTS_MAX) return
+    const name = String(this.#names++)
+    this.#go('concatenate', async () => {
+      const files = parts.map(({ cid, bytes }) => ({ cid, sizeBytes: bytes.length }))
+      const item = {
+        place: { directoryId: ROOT_DIRECTORY, names: [name] },
+        details: Uint8Array.of(0),
+      }
+      await node.process!.paths.namespace.join(item, files)
+      const { fileId } = entryIn(this.#consensus.state, ROOT_DIRECTORY, name)!
+      const bytes = Buffer.concat(parts.map((part) => part.bytes))
+      this.#log(`${node.peerId} joined ${parts.map(({ path }) => path)} to /${name}`)
+      // It has only the copies of its parts at first.
+      const file = {
+        path: `/${name}`,
+        cid: cidOfBytes(fileId!),
+        bytes,
+        policy: 'default',
+        margin: -1,
+      }
+      this.#files.push(file)
+    })
+  }
+
+  #purge(node: SimNode): void {
+    const file = this.#random.pick(this.#files)
+    // No date is promised for what is purged.
+    if (file === undefined || this.#undoWindowMs > 0) return
+    this.#forgetPath(file.path)
+    this.#go('purge', async () => {
+      this.#log(`${node.peerId} purges ${file.path}`)
+      const request = { path: file.path, by: node.peerId, nowMs: Date.now() }
+      await purgeFiles(node.process!.authority, request)
     })
   }
 
@@ -696,6 +790,8 @@ class FilesRun {
     const files = [...this.#files]
     await this.#checker.look(there, files)
     for (const file of files) {
+      const fault = this.#checker.segmentFault(file)
+      if (fault !== undefined) this.#fail('segments', fault)
       const max = this.#marginMax(file)
       const { margin } = this.#checker.margin(there, [file], max)
       if (margin < Math.min(file.margin, max)) {

@@ -4,7 +4,7 @@ import type { ApplyContext } from '../../machine/command.js'
 import type { Draft } from '../../machine/draft.js'
 import type { RecordDraft } from '../../machine/record-draft.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
-import { isPinPolicy, plainPolicy } from '../extents.js'
+import { isPinPolicy, joinedPages, plainPolicy } from '../extents.js'
 import {
   contentKey,
   extentContentKey,
@@ -14,6 +14,7 @@ import {
   policyUsesKey,
   segmentsKey,
 } from '../keys.js'
+import { PAGE_SEGMENTS } from '../limits.js'
 import { builtInPolicy, SLICE_POLICY } from '../policies.js'
 import type {
   ContentRecord,
@@ -49,12 +50,19 @@ export class LedgerDraft {
   }
 
   segments(fileId: FileId): readonly Segment[] | undefined {
-    return this.records.slot(segmentsKey(fileId), SEGMENTS).now
+    return joinedPages((page) => this.records.slot(segmentsKey(fileId, page), SEGMENTS).now)
   }
 
-  setSegments(fileId: FileId, segments: readonly Segment[] | undefined): void {
-    this.extentChanges += (segments ?? this.segments(fileId))?.length ?? 0
-    this.records.set(this.records.slot(segmentsKey(fileId), SEGMENTS), segments)
+  setSegments(fileId: FileId, segments: readonly Segment[] = []): void {
+    const count = Math.max(segments.length, this.segments(fileId)?.length ?? 0)
+    this.extentChanges += count
+    for (let at = 0; at < count; at += PAGE_SEGMENTS) {
+      const slot = this.records.slot(segmentsKey(fileId, at / PAGE_SEGMENTS), SEGMENTS)
+      this.records.set(
+        slot,
+        at < segments.length ? segments.slice(at, at + PAGE_SEGMENTS) : undefined,
+      )
+    }
   }
 
   policy(name: string): Policy | undefined {

@@ -74,9 +74,12 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
       dropPast(draft, number, past)
     }
     const isGone = !draft.hasContent(fileId)
-    const record = (id: Uint8Array) =>
-      draft.setRecord(purgeKey(id), { timeMs: draft.nowMs, by }, PURGES)
-    if (isGone) record(fileId)
+    const purged = { timeMs: draft.nowMs, by }
+    const record = (id: Uint8Array) => {
+      if (draft.record(purgeKey(id), PURGES) !== undefined) return
+      draft.setRecord(purgeKey(id), { ...purged, isPart: true }, PURGES)
+    }
+    if (isGone) draft.setRecord(purgeKey(fileId), purged, PURGES)
     if (!isGone && entries.length + versions.length > 0) return { isGone }
     // Segments and slices that other files still need have its bytes. They are rewritten, and erased when they are gone.
     for (const id of stored) if (isGone && ledger.content(id) !== undefined) record(id)
