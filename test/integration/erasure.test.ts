@@ -126,7 +126,8 @@ test('erasure: a file that is larger than any node is stored, and a new node get
   const original = await put(first, '2+1', [140 * MIB])
   expect(await placedBytes(second)).toBeLessThan(1.51 * 140 * MIB)
 
-  const fourth = (await cluster.add(1, () => ({ env: SMALL_DISK })))[0]!
+  await cluster.add(1, () => ({ env: SMALL_DISK }))
+  const fourth = cluster.nodes[3]!
   const hasShare = async () => {
     const { holders } = JSON.parse((await second.ok(['stat', '/folder/0', '--json'])).stdout)
     return holders.includes(fourth.peerId)

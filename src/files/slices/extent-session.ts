@@ -127,7 +127,7 @@ export class ExtentSession implements ContentSession {
     // Slices are read like ordinary files.
     if (isSlice(view, root)) return undefined
     // Only the index is compared, because this runs for each block.
-    const known = this.#layout?.stored[0]!.fileId
+    const known = this.#layout?.stored[0]?.fileId
     if (known === undefined || !isSameFile(known, firstStoredAs(view, root))) {
       const segments = segmentsOf(view, root) ?? [{ fileId: root }]
       const keys = segments.map(({ fileId }) => digestKey(digestOf(cidOfBytes(fileId))))
