@@ -1,7 +1,6 @@
 /**
  * Background jobs that maintain the stored data. The collector frees chunks that nothing keeps.
- * The verifier reads and checks everything. The copies worker decides which nodes must hold a file.
- * The slicer erasure codes files.
+ * The verifier reads and checks everything. The copies worker decides which nodes must hold an extent.
  *
  * Goals: reads and writes are never blocked. Chunks that a pin or a running publish needs are
  * never freed. Damage is reported, and repaired when another peer has the chunk.

@@ -193,7 +193,7 @@ export class HolderFetch implements Part {
 
   /**
    * The file ids of the contents that this node has lost as their last holder; `past` if no current file has them. The
-   * state doesn't show this: a last holder stays confirmed, so that the other files of its extents still get their copies.
+   * state doesn't show this: a last holder stays confirmed, so that the other files of its extent still get their copies.
    */
   async lostContents(): Promise<{ current: Uint8Array[]; past: Uint8Array[] }> {
     const found = { current: [] as Uint8Array[], past: [] as Uint8Array[] }

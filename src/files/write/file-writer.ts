@@ -41,7 +41,7 @@ import type { WrittenFile } from './commits.js'
 import type { ExtentCopies } from './copies.js'
 import { type EndedExtent, type ExtentWriter, endedOf } from './extent-writer.js'
 
-/** After this many extents of a file, the next ones are twice as large. So a file can have 128 TiB. */
+/** After this many extents of a file, the next ones are twice as large. So a file can have over 80 TiB. */
 const EXTENTS_PER_SIZE = 1024
 /** If a file could share more segments, it shares only half as many, and the other chunks are written anew. */
 const SHARED_MAX = SEGMENTS_MAX - 1000

@@ -2,7 +2,8 @@
  * The ledger of contents: the replicated state's records about each content.
  *
  * A content counts the entries that refer to it, for each policy. Its blocks belong to one extent, or to
- * segments that have an extent each. The record of an extent says which nodes must hold it. The namespace changes the ledger through `refer` and `unrefer`; holders and
+ * segments that have an extent each. The record of an extent says which nodes must hold it.
+ * The namespace changes the ledger through `refer` and `unrefer`; holders and
  * the leader change extents with the commands of this module.
  *
  * A policy belongs to the entry that refers to a content. The ledger only counts the references for each

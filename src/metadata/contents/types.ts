@@ -65,7 +65,7 @@ export interface Holder {
    * because a put was acknowledged before this holder had them. At most `MISSING_MAX`.
    */
   missing: readonly FileId[]
-  /** The number of the slice that it has of an erasure coded extent. Without it, the holder has whole files. */
+  /** The number of the slice that it has of an erasure coded extent. Without it, the holder has a whole copy. */
   slice?: number
 }
 

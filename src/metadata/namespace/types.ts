@@ -276,8 +276,8 @@ export interface PutCommand {
    */
   placements?: readonly (readonly PlacedHolder[])[]
   /**
-   * If the cluster has a content already, its extents stay where they are. The holder of the upload becomes another
-   * holder of those that fewer online nodes than this have. @default 1
+   * If the cluster has a content already, it stays where it is. One of the new copies is kept if fewer
+   * online nodes than this have one. @default 1
    */
   copies?: number
   by?: Author

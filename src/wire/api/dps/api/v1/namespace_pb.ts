@@ -263,7 +263,7 @@ export type PutSummary = Message<"dps.api.v1.PutSummary"> & {
   change: number;
 
   /**
-   * The erasure code that will replace the copies, like "4+2". Empty if the files keep whole copies.
+   * The erasure code of the files, like "4+2". Small files have whole copies at first. Empty if there is no code.
    *
    * @generated from field: string erasure_code = 12;
    */
