@@ -3,14 +3,9 @@
  * dead node is spread over the others, and how large the metadata of files is.
  */
 import { randomBytes } from 'node:crypto'
-import {
-  AUTO_CHUNKING,
-  encodeSlices,
-  FileTreeBuilder,
-  type StripedChunk,
-  sha256,
-} from '../src/content/index.js'
+import { AUTO_CHUNKING, FileTreeBuilder, sha256 } from '../src/content/index.js'
 import { layoutOf, place } from '../src/placement/index.js'
+import { encodeSlices } from '../test/content/slices-support.js'
 import { metadataBytes } from '../test/metadata/state-size.js'
 import { GIB, MIB, report } from './harness.js'
 
@@ -40,28 +35,18 @@ async function smallFiles(): Promise<void> {
 
 /** What all holders together store of an extent. */
 async function extentBytes(extent: number, files: number): Promise<number> {
-  const bytes = new Map<string, Uint8Array>()
-  const chunks: StripedChunk[] = []
+  const chunks: Uint8Array[] = []
   const manifests: Uint8Array[] = []
   for (let i = 0; i < files; i++) {
     const content = randomBytes(FILE_BYTES)
     const digest = sha256(content)
-    bytes.set(Buffer.from(digest).toString('hex'), content)
-    chunks.push({ digest, sizeBytes: FILE_BYTES })
+    chunks.push(content)
     const builder = new FileTreeBuilder(AUTO_CHUNKING, (block) => void manifests.push(block.bytes))
     await builder.add(digest, FILE_BYTES)
     await builder.finish(digest)
   }
-  let manifestBytes = 0
-  const slices = await encodeSlices({
-    ...{ extent, code: CODE, chunks, manifests },
-    load: async ({ digest }) => bytes.get(Buffer.from(digest).toString('hex'))!,
-    // The manifests of the slices are not part of their size.
-    emit: (block) => {
-      if (block.kind === 'manifest') manifestBytes += block.bytes.length
-    },
-  })
-  return manifestBytes + slices.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  const { blocks } = await encodeSlices({ id: extent, code: CODE, chunks, manifests })
+  return blocks.flat().reduce((sum, { bytes }) => sum + bytes.length, 0)
 }
 
 const NODES = 10

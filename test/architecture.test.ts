@@ -60,6 +60,38 @@ test('architecture: only `majorityOf` computes a majority', () => {
   expect(files.map(([file]) => file)).toEqual(['base/majority.ts'])
 })
 
+test.each([
+  {
+    what: 'chooses the holders of new bytes',
+    pattern: /\bholder-choice\.js'|\bHolderChoice\b/,
+    except: [],
+  },
+  {
+    what: 'opens an upload, or commits what was written under one',
+    pattern: /type: '(openUpload|addSegments|rewriteExtent|rewriteContent)'( as const)?,/,
+    except: [
+      // They define the commands.
+      'metadata/namespace/commands/uploads.ts',
+      'metadata/namespace/commands/written.ts',
+      // A node that joins has its bytes already, and sends none.
+      'metadata/namespace/import.ts',
+    ],
+  },
+  {
+    what: 'sends chunks to holders',
+    pattern: /\b(network|client)\.(store|sync)\(/,
+    // It passes the calls of the write on to the exchange.
+    except: ['files/swarm.ts'],
+  },
+])('architecture: only the write path $what', ({ pattern, except }) => {
+  const files = [...sources()]
+    .filter(([, text]) => pattern.test(text.replace(/^export .* from .*$/gm, '')))
+    .map(([file]) => file)
+  const others = files.filter((file) => !file.startsWith('files/write/'))
+  expect(others.sort()).toEqual(except)
+  expect(files.length).toBeGreaterThan(others.length)
+})
+
 test('architecture: the web app does not tell errors apart by their wording either', () => {
   const files = [...sources('web/src')]
   expect(files.map(([file]) => file)).toContain('system/pages.ts')

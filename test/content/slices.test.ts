@@ -8,7 +8,6 @@ import {
   digestKey,
   digestOf,
   type ErasureCode,
-  encodeSlices,
   encodeStripeMap,
   FileTreeBuilder,
   fileChunks,
@@ -21,6 +20,7 @@ import {
   sliceChunks,
   treeBlocks,
 } from '../../src/content/index.js'
+import { encodeSlices } from './slices-support.js'
 
 /** Bytes that are the same in each run. */
 function bytesOf(name: string, length: number): Uint8Array {
@@ -35,6 +35,14 @@ class Blocks {
     const digest = sha256(bytes)
     this.all.set(digestKey(digest), bytes)
     return { digest, sizeBytes: bytes.length }
+  }
+
+  /** Adds the blocks of the slices. */
+  async encode(code: ErasureCode, refs: readonly StripedChunk[], manifests: readonly Uint8Array[]) {
+    const chunks = refs.map(({ digest }) => this.all.get(digestKey(digest))!)
+    const { slices, blocks } = await encodeSlices({ id: 7, code, chunks, manifests })
+    for (const { bytes } of blocks.flat()) this.add(bytes)
+    return { slices, sent: blocks }
   }
 
   get = async ({ digest }: Pick<StripedChunk, 'digest'>) => this.all.get(digestKey(digest))
@@ -56,16 +64,16 @@ async function extent(code: ErasureCode, count: number) {
     blocks.add(bytesOf(`chunk ${i}`, 20_000 + 3000 * (i % 4))),
   )
   const manifests = [bytesOf('one', 40), bytesOf('two', 0)]
-  const slices = await encodeSlices({
-    extent: 7,
-    code,
-    chunks,
-    manifests,
-    load: async (chunk) => (await blocks.get(chunk))!,
-    emit: ({ bytes }) => void blocks.add(bytes),
-  })
+  const { slices, sent } = await blocks.encode(code, chunks, manifests)
   const contents: StripedChunk[][] = []
-  for (const { cid } of slices) contents.push(await chunksOf(cid, blocks))
+  for (const [slice, { cid }] of slices.entries()) {
+    contents.push(await chunksOf(cid, blocks))
+    // A holder is sent the blocks of its slice, and no others.
+    const keys = new Set<string>()
+    const load = async (block: CID) => (await blocks.get({ digest: digestOf(block) }))!
+    for await (const { digest } of treeBlocks(cid, load)) keys.add(digestKey(digest))
+    expect(new Set(sent[slice]!.map(({ digest }) => digestKey(digest)))).toEqual(keys)
+  }
   return { blocks, chunks, manifests, slices, contents }
 }
 
@@ -112,8 +120,7 @@ test.each([
       expect(Buffer.compare(bytes!, blocks.all.get(digestKey(digest))!)).toBe(0)
     }
     // A lost slice is found again from the others.
-    const lost = { encoded: encoded!, extent: 7, number: first }
-    const { cid } = await buildSlice(map, lost, () => {})
+    const { cid } = await buildSlice(map, encoded!, { id: 7, slice: first }, () => {})
     expect(formatCid(cid)).toBe(formatCid(slices[first]!.cid))
     for (const { digest } of sliceChunks(map, encoded!, first)) {
       const bytes =
@@ -124,16 +131,13 @@ test.each([
 })
 
 test('stripes: extents of equal bytes have different slices', async () => {
-  const zeros = { digest: sha256(new Uint8Array(9000)), sizeBytes: 9000 }
-  const encode = (extent: number) =>
-    encodeSlices({
-      extent,
-      code: { data: 2, parity: 1 },
-      chunks: [zeros, zeros],
-      manifests: [bytesOf('one', 40)],
-      load: async () => new Uint8Array(9000),
-      emit: () => {},
-    })
+  const zeros = new Uint8Array(9000)
+  const same = {
+    code: { data: 2, parity: 1 },
+    chunks: [zeros, zeros],
+    manifests: [bytesOf('one', 40)],
+  }
+  const encode = async (id: number) => (await encodeSlices({ id, ...same })).slices
   const all = [...(await encode(1)), ...(await encode(2))].map(({ cid }) => formatCid(cid))
   expect(new Set(all).size).toBe(6)
 })
@@ -184,11 +188,7 @@ test('stripes: 1,024 files of 4 KiB at 10+4 take at most 1.8 times their bytes',
     await builder.add(digest, 4096)
     await builder.finish(digest)
   }
-  const slices = await encodeSlices({
-    ...{ extent: 7, code: { data: 10, parity: 4 }, chunks, manifests },
-    load: async (chunk) => (await blocks.get(chunk))!,
-    emit: ({ bytes }) => void blocks.add(bytes),
-  })
+  const { slices } = await blocks.encode({ data: 10, parity: 4 }, chunks, manifests)
   let sizeBytes = 0
   for (const { cid } of slices) {
     const load = async (block: CID) => (await blocks.get({ digest: digestOf(block) }))!

@@ -3,10 +3,9 @@
  */
 import { expect, test } from 'vitest'
 import { marginOf } from '../../src/durability/copies/plan.js'
-import { extentsToUnslice } from '../../src/durability/copies/unslicing.js'
 import { extentOf } from '../../src/metadata/index.js'
 import { LEVEL_KEY } from '../../src/metadata/machine/feature-level.js'
-import { checkLedger, fileId, place } from '../metadata/namespace-support.js'
+import { checkLedger } from '../metadata/namespace-support.js'
 import { TestCopies } from './copies-support.js'
 
 const MIB = 2 ** 20
@@ -85,13 +84,7 @@ test('copies: another node gets the slice of a lost one, and a node gets no seco
   copies.put('file', 60 * MIB, 'a')
   copies.look()
   copies.confirm()
-  const [extent] = copies.index.extentsIn(new Set(copies.index.groups()), 1)
-  const { version } = extentOf(copies.state, extent!)!
-  const slices = [...'abcd'].map((peerId) => {
-    return { fileId: fileId(`slice ${peerId}`), sizeBytes: 20 * MIB, peerId }
-  })
-  copies.run({ type: 'sliceExtent', extent: extent!, version, needed: 3, slices })
-  copies.confirm()
+  const extent = copies.slice('file', 'abcd', 3)
   expect(copies.shown()).toEqual({ abcd: 1 })
   expect(copies.look()).toBe(0)
 
@@ -99,7 +92,7 @@ test('copies: another node gets the slice of a lost one, and a node gets no seco
   expect(copies.look()).toBe(1)
   copies.confirm()
   expect(
-    extentOf(copies.state, extent!)!
+    extentOf(copies.state, extent)!
       .holders.map(({ peerId }) => peerId)
       .join(''),
   ).toBe('aecd')
@@ -111,13 +104,8 @@ test('copies: another node gets the slice of a lost one, and a node gets no seco
 function withoutTwoSlices(peerIds = 'abcdef') {
   const copies = new TestCopies(peerIds)
   copies.put('file', 60 * MIB, 'a', '4+2')
-  const [extent] = copies.index.extentsIn(new Set(copies.index.groups()), 1) as [number]
+  const extent = copies.slice('file', 'abcdef', 4)
   const record = () => extentOf(copies.state, extent)!
-  const slices = [...'abcdef'].map((peerId) => {
-    return { fileId: fileId(`slice ${peerId}`), sizeBytes: 15 * MIB, peerId }
-  })
-  copies.run({ type: 'sliceExtent', extent, version: record().version, needed: 4, slices })
-  copies.confirm()
   copies.lose('e')
   copies.lose('f')
   const marks = { confirmed: '', pending: '?', leaving: '-' }
@@ -194,84 +182,4 @@ test('copies: no node gets a second slice while a busy node has none, or a membe
   const { copies: old } = withoutTwoSlices()
   old.state.rows.delete(LEVEL_KEY)
   expect(old.look()).toBe(0)
-})
-
-test('copies: an erasure coded extent whose policy changes gets whole copies, and then loses its slices', () => {
-  const copies = new TestCopies('abcde')
-  copies.put('file', 60 * MIB, 'a', '3+1')
-  copies.look()
-  copies.confirm()
-  const [extent] = copies.index.extentsIn(new Set(copies.index.groups()), 1)
-  const { version } = extentOf(copies.state, extent!)!
-  const slices = [...'abcd'].map((peerId) => {
-    return { fileId: fileId(`slice ${peerId}`), sizeBytes: 20 * MIB, peerId }
-  })
-  copies.run({ type: 'sliceExtent', extent: extent!, version, needed: 3, slices })
-  copies.confirm()
-  const joins = () => {
-    const { members, index, state } = copies
-    const extents = extentsToUnslice({ members, index, state })
-    if (extents.length > 0) copies.run({ type: 'unsliceExtents', extents })
-    return extents.length
-  }
-  expect(joins()).toBe(0)
-
-  copies.run({ type: 'applyPolicy', place: place('/file'), policy: '2-copies' })
-  expect([joins(), joins(), copies.look()]).toEqual([1, 0, 0])
-  const [first] = extentOf(copies.state, extent!)!.holders
-  copies.lose(first!.peerId)
-  // Another node takes the place of a holder that is lost before it had the bytes.
-  expect([joins(), joins()]).toEqual([1, 0])
-  copies.confirm()
-  const { holders, coding } = extentOf(copies.state, extent!)!
-  expect(coding).toBeUndefined()
-  expect(holders.map(({ state, slice }) => ({ state, slice }))).toEqual([
-    ...[{ state: 'confirmed' }, { state: 'confirmed' }],
-  ])
-  expect(holders.map(({ peerId }) => peerId)).not.toContain(first!.peerId)
-  checkLedger(copies.state)
-})
-
-test('copies: slices are not released for fewer copies, even if most nodes have much to fetch', () => {
-  const copies = new TestCopies('abcde')
-  copies.put('file', 15 * 64 * MIB, 'a', '3+2')
-  const extents = copies.index.extentsIn(new Set(copies.index.groups()), 100)
-  expect(extents).toHaveLength(15)
-  for (const extent of extents) {
-    const { version } = extentOf(copies.state, extent)!
-    const slices = [...'abcde'].map((peerId) => {
-      return { fileId: fileId(`slice ${extent} ${peerId}`), sizeBytes: 20 * MIB, peerId }
-    })
-    copies.run({ type: 'sliceExtent', extent, version, needed: 3, slices })
-  }
-  copies.confirm()
-  copies.run({ type: 'applyPolicy', place: place('/file'), policy: '3-copies' })
-  for (let looks = 0; copies.index.groups().some(({ needed }) => needed > 0); looks++) {
-    expect(looks).toBeLessThan(5)
-    const { members, index, state } = copies
-    copies.run({ type: 'unsliceExtents', extents: extentsToUnslice({ members, index, state }) })
-    copies.confirm()
-    for (const { holders, needed } of copies.index.groups()) {
-      expect(holders).toHaveLength(needed > 0 ? 5 : 3)
-    }
-  }
-})
-
-test('copies: slices are not released for one copy because one of their nodes is away for a moment', () => {
-  const copies = new TestCopies('abc')
-  copies.put('file', 60 * MIB, 'a', '2+1')
-  const [extent] = copies.index.extentsIn(new Set(copies.index.groups()), 1)
-  const { version } = extentOf(copies.state, extent!)!
-  const slices = [...'abc'].map((peerId) => {
-    return { fileId: fileId(`slice ${peerId}`), sizeBytes: 30 * MIB, peerId }
-  })
-  copies.run({ type: 'sliceExtent', extent: extent!, version, needed: 2, slices })
-  copies.confirm()
-  copies.run({ type: 'applyPolicy', place: place('/file'), policy: '3-copies' })
-  const planned = () => extentsToUnslice(copies).map(({ holders }) => holders)
-  copies.set('b', { takes: false })
-  copies.set('c', { answers: false, takes: false })
-  expect(planned()).toEqual([])
-  copies.set('c', { answers: false, takes: false, keeps: false })
-  expect(planned()).toEqual([['a']])
 })

@@ -1,8 +1,14 @@
 /** Members for the tests of copies, and a cluster of them. */
 import { nextPlacements } from '../../src/durability/copies/look.js'
 import type { CopyMember } from '../../src/durability/copies/members.js'
-import { ExtentIndex, extentOf } from '../../src/metadata/index.js'
-import { ATTRIBUTES, fileId, NamespaceState, place } from '../metadata/namespace-support.js'
+import { contentOf, EXTENT_BYTES, ExtentIndex, extentOf } from '../../src/metadata/index.js'
+import {
+  ATTRIBUTES,
+  fileId,
+  NamespaceState,
+  place,
+  slicesAt,
+} from '../metadata/namespace-support.js'
 
 /** A member that works and has as much space as all others, except for what is given. */
 export function member(peerId: string, facts: Partial<CopyMember> = {}): CopyMember {
@@ -45,8 +51,29 @@ export class TestCopies {
     this.index.update(this.state.written, this.state)
   }
 
-  /** Puts a file of its own extents. */
-  put(name: string, sizeBytes: number, holder: string, policy = 'default'): void {
+  /** Puts these bytes as files of up to one extent each. The first one has the name. */
+  put(name: string, totalBytes: number, holder: string, policy = 'default'): void {
+    for (let at = 0; at < totalBytes; at += EXTENT_BYTES) {
+      this.#put(
+        at === 0 ? name : `${name} ${at}`,
+        Math.min(EXTENT_BYTES, totalBytes - at),
+        holder,
+        policy,
+      )
+    }
+  }
+
+  /** Gives the extent of a file one slice on each of these nodes. @returns the number of the extent */
+  slice(name: string, peerIds: string, needed: number): number {
+    const extent = contentOf(this.state, fileId(name))!.extent!
+    const { version, sizeBytes } = extentOf(this.state, extent)!
+    const written = slicesAt(peerIds, needed, { name, sizeBytes: sizeBytes / needed })
+    this.run({ type: 'openUpload', holder: peerIds[0]!, ttlMs: 1000 })
+    this.run({ type: 'rewriteExtent', uploadId: this.state.appliedIndex, extent, version, written })
+    return extent
+  }
+
+  #put(name: string, sizeBytes: number, holder: string, policy: string): void {
     this.run({ type: 'openUpload', holder, ttlMs: 1000 })
     const content = { kind: 'file' as const, fileId: fileId(name), sizeBytes, policy }
     const items = [{ place: place(`/${name}`), content, attributes: ATTRIBUTES }]

@@ -18,7 +18,13 @@ async function world() {
     const ended = async (uploads: readonly string[]) =>
       uploads.filter((upload) => world.ended.has(upload))
     const leases: PeerLeases = new PeerLeases(
-      { references, store: { stats: async () => world.stats }, ended, clock },
+      {
+        references,
+        store: { stats: async () => world.stats },
+        ended,
+        clock,
+        isMember: (peer) => peer === 'member',
+      },
       { ttlMs: HOUR_MS, uploadsPerPeerMax: 2 },
     )
     const close = async () => {
@@ -109,6 +115,15 @@ test('uploads of peers: each peer has limits of its own; ended uploads make room
   await it.store('c/3', 'more', 'another')
   it.ended.add('c/2')
   await it.store('c/4', 'more')
+})
+
+test('uploads of peers: a member may fill the disk with one', async () => {
+  const it = await world()
+  it.stats.freeBytes = 10
+  for (const text of ['first', 'second', 'third']) await it.store('c/1', text, 'member')
+  await expect(it.store('c/2', 'first second third')).rejects.toMatchObject({
+    code: 'RESOURCE_EXHAUSTED',
+  })
 })
 
 test('peer leases: an upload that begins while others are released is released too when it ends', async () => {

@@ -4,7 +4,7 @@ import path from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
 import { digestOf, parseCid } from '../../src/content/index.js'
-import { contentOf, extentsOf, holdersOf, isNumbered, statEntry } from '../../src/metadata/index.js'
+import { contentOf, holdersOf, statEntry } from '../../src/metadata/index.js'
 import { MemoryChunkStore } from '../../src/store/index.js'
 import { checkLedger, place } from '../metadata/namespace-support.js'
 import { collected, NamespaceWorld, onlineNode, type Process, SELF } from './namespace-support.js'
@@ -105,7 +105,7 @@ test('pins of the cluster are public, unless a path keeps the content private', 
   await node.placementSync.settled()
   expect(await node.references.isPublicRoot(cid)).toBe(true)
   const content = contentOf(it.authority.state, cid.bytes)!
-  expect(isNumbered(content) && extentsOf(content)).toHaveLength(1)
+  expect(content.extent).toBeDefined()
   checkLedger(it.authority.state)
 })
 

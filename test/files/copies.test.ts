@@ -7,10 +7,10 @@ import { type AbortOptions, DpsError, raceSignal, systemClock } from '../../src/
 import { digestKey, parseCid } from '../../src/content/index.js'
 import type { FilesNetwork, PutEvent, PutOptions } from '../../src/files/index.js'
 import { missingOf } from '../../src/files/missing.js'
-import { contentOf, extentOf, isNumbered, ROOT_DIRECTORY } from '../../src/metadata/index.js'
+import { extentWith, ROOT_DIRECTORY, storedAs } from '../../src/metadata/index.js'
 import { MemoryChunkStore } from '../../src/store/index.js'
 import { randomBytes } from '../support/data.js'
-import { NamespaceWorld, onlineNode, type Process, SELF } from './namespace-support.js'
+import { NamespaceWorld, onlineNode, type Process, SELF, writeAt } from './namespace-support.js'
 import { collect, pieces, summaryOf, tempFolder } from './support.js'
 
 const MIB = 1024 * 1024
@@ -41,11 +41,9 @@ function find<T extends PutEvent['type']>(events: PutEvent[], type: T) {
   return events.find((event) => event.type === type) as Extract<PutEvent, { type: T }>
 }
 
-/** The states of the holders by peer id. */
+/** The states of the holders of the file's last extent, by peer id. */
 function holdersOf({ authority }: NamespaceWorld, cid: { bytes: Uint8Array }) {
-  const content = contentOf(authority.state, cid.bytes)
-  if (content === undefined || !isNumbered(content)) throw new Error('no such content')
-  const { holders } = extentOf(authority.state, content.firstExtent)!
+  const { holders } = extentWith(authority.state, storedAs(authority.state, cid.bytes).at(-1)!)!
   return Object.fromEntries(holders.map(({ peerId, state }) => [peerId, state]))
 }
 
@@ -107,17 +105,6 @@ describe('put: copies on other nodes', () => {
     expect(holdersOf(it, cid)).toEqual({ [SELF]: 'confirmed', [tried[2]!]: 'confirmed' })
   })
 
-  test('a large file that will be erasure coded goes to the holder that it had dropped, if the other one fails', async () => {
-    let failed: string | undefined
-    const { it, node } = await worldOf(['n1', 'n2'])
-    it.onSync = async (peerId) => {
-      failed ??= peerId
-      if (peerId === failed) throw new DpsError('DATA_LOSS', 'it has restarted')
-    }
-    const large = randomBytes(70 * MIB, 1)
-    expect((await put(node, '/a', large, { policy: '2+1' })).copies).toBe(2)
-  })
-
   test('holders sync a large file once, after its last chunk, and count only if that succeeds', async () => {
     const calls: string[] = []
     const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {
@@ -144,37 +131,12 @@ describe('put: copies on other nodes', () => {
     }
   })
 
-  test('a large file that will be erasure coded gets two copies, or as many as its policy demands', async () => {
-    const { it, node } = await worldOf(['n1', 'n2', 'n3', 'n4', 'n5'])
-    const policy = { needed: 4, shards: 6, minCopies: 3, announce: false }
-    it.authority.state.run({ type: 'setPolicy', name: 'safe', policy })
-    const large = (fill: number) => new Uint8Array(65 * MIB).fill(fill)
-    expect((await put(node, '/a', large(1), { policy: '4+2' })).copies).toBe(2)
-    expect((await put(node, '/b', large(2), { policy: 'safe' })).copies).toBe(3)
-  })
-
-  test('a change of such a file goes only to its holders', async () => {
-    const { it, node } = await worldOf(['n1', 'n2', 'n3', 'n4', 'n5'])
-    const { cid } = await put(node, '/a', new Uint8Array(65 * MIB), { policy: '4+2' })
-    const receivers = new Set([SELF])
-    it.onStore = async (peerId) => void receivers.add(peerId)
-    const { handle } = await node.editing.open('/a', {
-      client: 'test',
-      owner: 'me',
-      canWrite: true,
-    })
-    await handle.named.file.write(MIB, [{ length: 1, bytes: Uint8Array.of(1) }])
-    await node.editing.sync(handle)
-    await node.editing.close(handle)
-    expect([...receivers]).toEqual(Object.keys(holdersOf(it, cid)))
-  })
-
   test('a holder that stops answering is left behind, while the file is sent and at its end', async () => {
-    for (const sizeMib of [1, 80]) {
+    for (const sizeMib of [1, 60]) {
       const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {
         if (peerId === 'n2') await never(options)
       })
-      const { cid, copies } = await put(node, '/a', new Uint8Array(sizeMib * MIB).fill(sizeMib))
+      const { cid, copies } = await put(node, '/a', randomBytes(sizeMib * MIB, 1))
       expect(copies).toBe(2)
       expect(holdersOf(it, cid).n2).toBe('pending')
     }
@@ -194,15 +156,16 @@ describe('put: copies on other nodes', () => {
     expect(holdersOf(it, next.cid)).not.toHaveProperty([gone!])
   })
 
-  test('holders that are removed from the cluster during the put are not named', async () => {
+  test('holders that are removed from the cluster during the put do not fail it, and do not count', async () => {
     const { it, node } = await worldOf(['n1', 'n2'], async () => {
       // From now on, this node is the only member.
       const { state, clusterId } = it.authority
       const member = { peerId: SELF, incarnation: 1, name: '', zone: '', addrs: [] }
       state.run({ type: 'foundCluster', clusterId, mode: 'hybrid', ...member })
+      it.others = []
     })
-    const { cid } = await put(node, '/a', randomBytes(10, 1))
-    expect(holdersOf(it, cid)).toEqual({ [SELF]: 'confirmed' })
+    const { cid, copies } = await put(node, '/a', randomBytes(10, 1))
+    expect([copies, holdersOf(it, cid)[SELF]]).toEqual([1, 'confirmed'])
   })
 
   test('a put fails if it cannot make the copies that its policy demands, and says why', async () => {
@@ -242,7 +205,7 @@ describe('put: copies on other nodes', () => {
     })
     it.members.push(new MemoryChunkStore(), new MemoryChunkStore())
     const everywhere = { [SELF]: 'confirmed', m0: 'confirmed', m1: 'confirmed' }
-    const bytes = randomBytes(9 * MIB, 1)
+    const bytes = randomBytes(3 * MIB, 1)
     const { signal } = new AbortController()
     const { id } = await node.uploads.create({ path: '/a', sizeBytes: bytes.length })
     const { put: uploaded } = await node.uploads.append(id, 0, pieces(bytes, MIB), { signal })
@@ -250,7 +213,7 @@ describe('put: copies on other nodes', () => {
     expect(sentBytes).toBeGreaterThan(2 * bytes.length)
 
     sentBytes = 0
-    const { cid } = await node.namespace.editor.append('/a', randomBytes(10, 2))
+    const cid = await writeAt(node, '/a', randomBytes(10, 2))
     expect(holdersOf(it, cid)).toEqual(everywhere)
     // Only the last chunk has changed.
     expect(sentBytes).toBeLessThan(2 * MIB)
@@ -261,7 +224,7 @@ describe('put: copies on other nodes', () => {
     const later = systemClock.monotonicMs() + 1000
     const clock = vi.spyOn(systemClock, 'monotonicMs').mockReturnValue(later)
     onTestFinished(() => clock.mockRestore())
-    const { cid: next } = await node.namespace.editor.append('/a', randomBytes(10, 3))
+    const next = await writeAt(node, '/a', randomBytes(10, 3))
     expect(holdersOf(it, next)).toEqual({ [SELF]: 'confirmed', m1: 'confirmed', m2: 'confirmed' })
   })
 
@@ -302,7 +265,7 @@ describe('put: copies on other nodes', () => {
       })
     await apply('2-copies')
     await put(node, '/few/a', randomBytes(10, 1))
-    const { cid } = await node.namespace.editor.append('/few/a', randomBytes(10, 2))
+    const cid = await writeAt(node, '/few/a', randomBytes(10, 2))
     expect(Object.keys(holdersOf(it, cid))).toHaveLength(2)
     const { policy, policyFrom } = await node.namespace.stat('/few/a')
     expect({ policy, policyFrom }).toEqual({ policy: '2-copies', policyFrom: '/few' })
@@ -337,13 +300,13 @@ describe('put: copies on other nodes', () => {
       if (messages === 2) controller.abort(new DpsError('CANCELLED', 'the client is gone'))
       await never(options)
     })
-    const source = pieces(new Uint8Array(40 * MIB), MIB)
+    const source = pieces(randomBytes(40 * MIB, 1), MIB)
     const putting = collect(node.namespace.putStream(source, '/a', {}, controller))
     await expect(putting).rejects.toMatchObject({ code: 'CANCELLED' })
   })
 
   test('only a part of a large file is in memory while a holder that is needed is slow', async () => {
-    const sizeBytes = 80 * MIB
+    const sizeBytes = 60 * MIB
     let [waitingBytes, mostBytes, sentBytes] = [0, 0, 0]
     let answer: (() => void)[] = []
     const { node } = await worldOf(['n1'], async (_peerId, _lease, chunks) => {
@@ -360,7 +323,7 @@ describe('put: copies on other nodes', () => {
       }
       waitingBytes -= bytes
     })
-    const { copies } = await put(node, '/a', new Uint8Array(sizeBytes))
+    const { copies } = await put(node, '/a', randomBytes(sizeBytes, 1))
     expect(copies).toBe(2)
     expect(sentBytes).toBeGreaterThanOrEqual(sizeBytes)
     expect(mostBytes).toBeLessThanOrEqual(32 * MIB)

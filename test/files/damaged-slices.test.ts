@@ -6,26 +6,18 @@ import {
   cidOfBytes,
   type Digest,
   digestOf,
-  encodeSlices,
   fileChunks,
   kindOf,
-  parseCid,
 } from '../../src/content/index.js'
-import { readExtent } from '../../src/durability/slices/extent-files.js'
 import { missingOf } from '../../src/files/missing.js'
-import { contentOf, extentOf, isNumbered } from '../../src/metadata/index.js'
+import { contentOf, extentOf } from '../../src/metadata/index.js'
 import { MemoryChunkStore } from '../../src/store/index.js'
 import { randomBytes } from '../support/data.js'
 import { eventually } from '../support/temp.js'
-import { collected, NamespaceWorld, SELF } from './namespace-support.js'
+import { collected, NamespaceWorld, putBytes, SELF } from './namespace-support.js'
 import { collect } from './support.js'
 
 const MIB = 1024 * 1024
-const HOLDERS = [SELF, 'b', 'c']
-
-async function* file() {
-  yield randomBytes(8 * MIB, 1)
-}
 
 /** All manifests and chunks of a slice. */
 async function blocksOf(slice: CID, store: MemoryChunkStore): Promise<CID[]> {
@@ -39,51 +31,25 @@ async function blocksOf(slice: CID, store: MemoryChunkStore): Promise<CID[]> {
   return blocks
 }
 
-/** A cluster of three nodes that has one file with the policy 2+1. This node has the first slice. */
+/** A cluster of three nodes that has one file with the policy 2+1. This node has one of the slices. */
 async function sliced() {
   const it = await NamespaceWorld.create()
-  const { authority, store } = it
+  const { authority } = it
+  it.addHolders(2)
   const node = await it.start()
-  const events = await collect(node.namespace.putStream(file(), '/a', { policy: '2+1' }))
-  const added = events.find((event) => event.type === 'added')
-  const root = parseCid(added?.type === 'added' ? added.cid : '')
-  const content = contentOf(authority.state, root.bytes)
-  const extent = content !== undefined && isNumbered(content) ? content.firstExtent : -1
+  const root = await putBytes(node, '/a', randomBytes(8 * MIB, 1), { policy: '2+1' })
+  const extent = contentOf(authority.state, root.bytes)!.extent!
   const record = () => extentOf(authority.state, extent)!
-
-  const files = await readExtent(authority.state, extent, record(), store, {})
-  const slices = await encodeSlices({
-    ...files,
-    ...{ extent, code: { data: 2, parity: 1 } },
-    load: ({ digest }) => files.load(digest, {}),
-    emit: async (block) => void (await store.put([block])),
-  })
-  for (const { cid } of slices.slice(1)) {
-    const member = new MemoryChunkStore()
-    for (const block of await blocksOf(cid, store)) {
-      const { bytes } = (await store.get(digestOf(block)))!
-      await member.put([{ digest: digestOf(block), kind: kindOf(block), bytes }])
-    }
-    it.connect(member)
-  }
-  const placed = slices.map(({ cid, sizeBytes }, i) => {
-    return { fileId: cid.bytes, sizeBytes, peerId: HOLDERS[i]! }
-  })
-  const { version } = record()
-  await authority.execute({ type: 'sliceExtent', extent, version, needed: 2, slices: placed })
-  for (const peerId of HOLDERS.slice(1)) {
-    const extents = [{ extent, version: record().version }]
-    await authority.execute({ type: 'confirmExtents', peerId, extents })
-  }
+  const { slice } = record().holders.find(({ peerId }) => peerId === SELF)!
   const isConfirmed = () => {
     const { holders } = record()
     return holders.length === 3 && holders.every(({ state }) => state === 'confirmed')
   }
-  await eventually('the whole copy is released', isConfirmed)
+  expect(isConfirmed()).toBe(true)
   await node.placementSync.settled()
-  expect(await collected(node)).toBeGreaterThan(0)
+  expect(await collected(node)).toBe(0)
   await node.stop()
-  return { it, slice: cidOfBytes(placed[0]!.fileId), extent, record, isConfirmed }
+  return { it, slice: cidOfBytes(record().coding!.slices[slice!]!), extent, record, isConfirmed }
 }
 
 test('each damaged block of a slice is replaced, whether or not another node has it', async () => {
@@ -114,8 +80,10 @@ test.each([
   const { bytes } = (await store.get(digestOf(slice)))!
   await remains.put([{ digest: digestOf(slice), kind: kindOf(slice), bytes }])
   it.connect(remains)
-  const placeOn = (first: string) => {
-    const extents = [{ extent, version: record().version, holders: [first, ...HOLDERS.slice(1)] }]
+  const peerIds = record().holders.map(({ peerId }) => peerId)
+  const placeOn = (holder: string) => {
+    const holders = peerIds.map((each) => (each === SELF ? holder : each))
+    const extents = [{ extent, version: record().version, holders }]
     return authority.execute({ type: 'placeExtents', extents })
   }
   // The slice moves to another node and returns. This node has none of it by then.

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type ClusterNode, HolderChoice } from '../../src/files/namespace/holder-choice.js'
+import { type ClusterNode, HolderChoice } from '../../src/files/write/holder-choice.js'
 import type { NodeRecord } from '../../src/metadata/index.js'
 import { nodesOf } from '../../src/node/namespace.js'
 import { seededRandom } from '../support/data.js'
@@ -17,7 +17,8 @@ function choiceOf(nodes: readonly ClusterNode[]) {
   const clock = { monotonicMs: () => time.nowMs }
   const random = { next: seededRandom(1) }
   const choice = new HolderChoice({ nodes: () => nodes, random, clock }, { peerId: 'self' })
-  const next = () => choice.next({ copies: 3, copiesMin: 2 }).holders.map(({ peerId }) => peerId)
+  const next = () =>
+    choice.next({ policy: 'p', copies: 3, copiesMin: 2 }).holders.map(({ peerId }) => peerId)
   return { choice, next, time }
 }
 
@@ -52,15 +53,14 @@ test('holder choice: offline and slow nodes are chosen only if there are no othe
 test('holder choice: nodes that failed are tried again only if two copies need it', () => {
   const { choice } = choiceOf([node('self'), node('a'), node('b')])
   choice.avoid('a')
-  expect(choice.next({ copies: 3, copiesMin: 2 }).holders).toEqual([
+  expect(choice.next({ policy: 'p', copies: 3, copiesMin: 2 }).holders).toEqual([
     { peerId: 'b', isUsed: true },
     { peerId: 'a', isUsed: false },
   ])
   choice.avoid('b')
-  expect(choice.next({ copies: 3, copiesMin: 2 }).holders.map(({ isUsed }) => isUsed)).toEqual([
-    true,
-    false,
-  ])
+  expect(
+    choice.next({ policy: 'p', copies: 3, copiesMin: 2 }).holders.map(({ isUsed }) => isUsed),
+  ).toEqual([true, false])
 })
 
 test('holder choice: nodes with more free space get more files', () => {
@@ -72,7 +72,7 @@ test('holder choice: nodes with more free space get more files', () => {
   const { choice } = choiceOf(nodes)
   const chosen = Array.from(
     { length: 100 * GROUP_FILES },
-    () => choice.next({ copies: 2, copiesMin: 2 }).holders[0]!.peerId,
+    () => choice.next({ policy: 'p', copies: 2, copiesMin: 2 }).holders[0]!.peerId,
   )
   const share = chosen.filter((peerId) => peerId === 'b').length / chosen.length
   expect(share).toBeGreaterThan(0.9)
@@ -87,7 +87,7 @@ test('holder choice: a full node is never chosen, and a nearly full one only if 
   const chosen = new Set(Array.from({ length: 20 * GROUP_FILES }, next).flat())
   expect(chosen).toEqual(new Set(['a', 'b']))
   choice.avoid('a')
-  expect(choice.next({ copies: 3, copiesMin: 2 }).holders).toEqual([
+  expect(choice.next({ policy: 'p', copies: 3, copiesMin: 2 }).holders).toEqual([
     { peerId: 'b', isUsed: true },
     { peerId: 'nearly', isUsed: true },
   ])
@@ -107,7 +107,11 @@ test('holder choice: the copies are in different zones', () => {
 
 test('holder choice: a file that is put on a part-time node gets all of its copies on other nodes', () => {
   const nodes = [node('self', { isCounted: false }), node('a'), node('b'), node('c'), node('d')]
-  const { holders, isSelfCounted } = choiceOf(nodes).choice.next({ copies: 3, copiesMin: 2 })
+  const { holders, isSelfCounted } = choiceOf(nodes).choice.next({
+    policy: 'p',
+    copies: 3,
+    copiesMin: 2,
+  })
   expect(isSelfCounted).toBe(false)
   expect(new Set(holders.map(({ peerId }) => peerId)).size).toBe(3)
 })

@@ -3,7 +3,7 @@ import type { CID } from 'multiformats/cid'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, systemTime } from '../../src/base/index.js'
 import { digestOf, kindOf, parseCid } from '../../src/content/index.js'
-import { contentOf, extentOf, isNumbered, type PutItem } from '../../src/metadata/index.js'
+import { contentOf, extentOf, type PutItem } from '../../src/metadata/index.js'
 import { MemoryChunkStore } from '../../src/store/index.js'
 import { ATTRIBUTES } from '../metadata/namespace-support.js'
 import { randomBytes } from '../support/data.js'
@@ -30,8 +30,7 @@ async function isComplete({ references }: Process): Promise<boolean> {
 }
 
 function extentOfFile({ state }: SoloAuthority, { bytes }: CID) {
-  const content = contentOf(state, bytes)
-  const number = content !== undefined && isNumbered(content) ? content.firstExtent : -1
+  const number = contentOf(state, bytes)?.extent ?? -1
   return { number, ...extentOf(state, number)! }
 }
 

@@ -19,9 +19,13 @@ import {
   OpenFiles,
   offlineNetwork,
   PlacementSync,
+  type PutOptions,
   Uploads,
   Writes,
 } from '../../src/files/index.js'
+import type { OpenFile } from '../../src/files/open/open-file.js'
+import { ExtentSession } from '../../src/files/slices/extent-session.js'
+import { OpenExtents } from '../../src/files/slices/open-extents.js'
 import {
   type AppliedListener,
   ChangeFeed,
@@ -33,7 +37,7 @@ import {
 import { silentLog } from '../../src/observability/index.js'
 import { MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
 import { NamespaceState } from '../metadata/namespace-support.js'
-import { tempFolder } from './support.js'
+import { collect, pieces, tempFolder } from './support.js'
 
 export const SELF = 'me'
 
@@ -138,6 +142,8 @@ export class NamespaceWorld {
   readonly sessions: (boolean | undefined)[] = []
   /** Called with each block that is requested from a member. */
   onRequest: (cid: CID) => void = () => {}
+  /** Whether sessions find the segments and slices of files, as those of a real node do. */
+  readsExtents = false
   readonly #onMember = new Set<() => void>()
   readonly #meta: string
 
@@ -153,6 +159,37 @@ export class NamespaceWorld {
   connect(member: MemoryChunkStore): void {
     this.members.push(member)
     for (const listener of this.#onMember) listener()
+  }
+
+  /** Adds nodes with the peer ids `m0`, `m1` and so on, which store what they are sent. */
+  addHolders(count: number): void {
+    for (let i = 0; i < count; i++) {
+      this.others.push(onlineNode(`m${this.members.length}`))
+      this.members.push(new MemoryChunkStore())
+    }
+    this.readsExtents = true
+    this.onStore = async (peerId, _lease, chunks) => void (await this.diskOf(peerId).put(chunks))
+  }
+
+  diskOf(peerId: string): MemoryChunkStore {
+    return peerId === SELF ? this.store : this.members[Number(peerId.slice(1))]!
+  }
+
+  #extentNetwork(): Pick<FilesNetwork, 'openSession' | 'membersWith' | 'onMember'> {
+    const network = this.#memberNetwork()
+    const sources = { network, store: this.store }
+    const { authority } = this
+    const components = { ...sources, authority, isConnected: () => true }
+    const openSession: FilesNetwork['openSession'] = (root, options) => {
+      const session = network.openSession(root, options)
+      if (!this.readsExtents) return session
+      return new ExtentSession(
+        { ...components, openExtents: new OpenExtents(sources) },
+        root,
+        session,
+      )
+    }
+    return { ...network, openSession }
   }
 
   #memberNetwork(): Pick<FilesNetwork, 'openSession' | 'membersWith' | 'onMember'> {
@@ -197,7 +234,7 @@ export class NamespaceWorld {
     const forgotten: string[] = []
     const network = {
       ...offlineNetwork('~/.dps'),
-      ...this.#memberNetwork(),
+      ...this.#extentNetwork(),
       store: (...request: Parameters<FilesNetwork['store']>) => this.onStore(...request),
       sync: (...request: Parameters<FilesNetwork['sync']>) => this.onSync(...request),
       announceLater: (cids: readonly unknown[]) => void announced.push(...cids.map(String)),
@@ -243,7 +280,7 @@ export class NamespaceWorld {
       feed: authority.feed,
       history: { stateAt: async () => authority.state, sealBefore: async () => {} },
     })
-    const pins = new ClusterPins({ ...shared, log: silentLog })
+    const pins = new ClusterPins(shared)
     const table = meta.sublevel<string, Uint8Array>('uploads', {
       ...{ keyEncoding: 'utf8', valueEncoding: 'view' },
     })
@@ -314,4 +351,52 @@ export function bound<T extends object>(service: T): T {
   const methods = names.filter((name) => name !== 'constructor')
   const bind = (name: string) => (Reflect.get(service, name) as () => unknown).bind(service)
   return Object.fromEntries(methods.map((name) => [name, bind(name)])) as T
+}
+
+/** @returns the file_id */
+export async function putBytes(
+  { namespace }: Process,
+  path: string,
+  bytes: Uint8Array,
+  options: PutOptions = {},
+): Promise<CID> {
+  await collect(namespace.putStream(pieces(bytes, 2 ** 20), path, options))
+  return (await namespace.stat(path)).cid!
+}
+
+export async function bytesAt({ namespace }: Process, path: string): Promise<Buffer> {
+  const handle = await namespace.open(path)
+  try {
+    return Buffer.concat(await collect(handle.stream()))
+  } finally {
+    handle.close()
+  }
+}
+
+/** Changes a file in place, as a mount does. @returns the file_id of the new version */
+export async function edit(
+  { editing, namespace }: Process,
+  path: string,
+  change: (file: OpenFile) => unknown,
+): Promise<CID> {
+  const { handle } = await editing.open(path, { client: 'test', owner: 'me', canWrite: true })
+  try {
+    await change(handle.named.file)
+    await editing.sync(handle)
+  } finally {
+    await editing.close(handle)
+  }
+  return (await namespace.stat(path)).cid!
+}
+
+/** @param offset by default the end of the file */
+export function writeAt(
+  node: Process,
+  path: string,
+  bytes: Uint8Array,
+  offset?: number,
+): Promise<CID> {
+  return edit(node, path, (file) =>
+    file.write(offset ?? file.sizeBytes, [{ length: bytes.length, bytes }]),
+  )
 }

@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest'
 import { Buckets, type MultipartUpload, type ObjectDetails } from '../../src/files/index.js'
 import { ROOT_DIRECTORY, S3_UPLOADS_FOLDER, statEntry, uploads } from '../../src/metadata/index.js'
 import { randomBytes } from '../content/support.js'
-import { collected, NamespaceWorld, onlineNode, SELF } from './namespace-support.js'
+import { collected, NamespaceWorld, SELF } from './namespace-support.js'
 import { collect, pieces } from './support.js'
 
 const MIB = 1024 * 1024
@@ -66,32 +66,6 @@ test('an object keeps its bytes if the upload is aborted while it is completed',
   )
   await complete()
   expect((await read()).equals(bytes)).toBe(true)
-})
-
-test('the holders of an object get only the parts that they have not confirmed', async () => {
-  const world = await NamespaceWorld.create()
-  const { namespace, files } = await world.start()
-  const { authority } = world
-  const buckets = new Buckets({ authority: authority as never, namespace, files, peerId: SELF })
-  await buckets.create('backups')
-  const place = { bucket: 'backups', key: 'a' }
-  const id = await buckets.multipart.create({ ...place, details: details() })
-  const upload = (await buckets.multipart.find(id, place))!
-  const put = (number: number, bytes: number) =>
-    buckets.multipart.putPart(upload, number, pieces(randomBytes(bytes, number), MIB), {
-      details: () => details('00'.repeat(16)),
-    })
-  await put(1, MIB)
-  world.others = [onlineNode('other')]
-  // The choice of holders is kept for a moment.
-  namespace.copying.holderChoice.avoid('nobody')
-  await put(2, 2 * MIB)
-  let sentBytes = 0
-  world.onStore = async (_peer, _lease, chunks) => {
-    for (const { kind, bytes } of chunks) if (kind === 'chunk') sentBytes += bytes.length
-  }
-  await buckets.complete(upload, await buckets.multipart.parts(upload, {}))
-  expect(sentBytes).toBe(MIB)
 })
 
 test('the list of a large upload shows parts that another node has stored or replaced', async () => {

@@ -4,24 +4,28 @@ import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import {
+  buildSegment,
   cidOf,
   cidOfBytes,
   digestKey,
   digestOf,
-  encodeSlices,
-  fileChunks,
+  encodeSegmentMap,
+  SegmentRanges,
   type StripedChunk,
   sha256,
 } from '../../src/content/index.js'
+import { ExtentSession } from '../../src/files/slices/extent-session.js'
 import { OpenExtents } from '../../src/files/slices/open-extents.js'
 import { SlicedExtent, sharedChunks } from '../../src/files/slices/sliced-extent.js'
-import {
-  SlicedSession,
-  type SlicedSessionComponents,
-} from '../../src/files/slices/sliced-session.js'
-import type { View } from '../../src/metadata/index.js'
 import { MemoryChunkStore } from '../../src/store/index.js'
-import { ATTRIBUTES, fileId, NamespaceState, place } from '../metadata/namespace-support.js'
+import { encodeSlices } from '../content/slices-support.js'
+import {
+  ATTRIBUTES,
+  copiesAt,
+  fileId,
+  NamespaceState,
+  place,
+} from '../metadata/namespace-support.js'
 
 const MIB = 1024 * 1024
 
@@ -37,33 +41,18 @@ class Holders {
 
   static async of(chunks: number, chunkBytes = 20_000): Promise<Holders> {
     const it = new Holders()
-    const all = new Map<string, Uint8Array>()
-    for (let i = 0; i < chunks; i++) {
-      const bytes = new Uint8Array(randomBytes(chunkBytes))
-      it.chunks.push({ digest: sha256(bytes), sizeBytes: bytes.length })
-      all.set(digestKey(sha256(bytes)), bytes)
-    }
-    const slices = await encodeSlices({
-      extent: 1,
-      code: { data: 4, parity: 2 },
-      chunks: it.chunks,
+    const all = Array.from({ length: chunks }, () => new Uint8Array(randomBytes(chunkBytes)))
+    it.chunks.push(...all.map((bytes) => ({ digest: sha256(bytes), sizeBytes: bytes.length })))
+    const code = { data: 4, parity: 2 }
+    const { slices, blocks } = await encodeSlices({
+      id: 1,
+      code,
+      chunks: all,
       manifests: [new Uint8Array(9)],
-      load: async ({ digest }) => all.get(digestKey(digest))!,
-      emit: ({ digest, bytes }) => void all.set(digestKey(digest), bytes),
     })
-    for (const { cid } of slices) {
-      const own = new Map<string, Uint8Array>()
-      const take = async (block: CID) => {
-        const key = digestKey(digestOf(block))
-        own.set(key, all.get(key)!)
-        return all.get(key)!
-      }
-      for await (const { digest } of fileChunks(cid, take)) {
-        own.set(digestKey(digest), all.get(digestKey(digest))!)
-      }
-      it.blocks.push(own)
-      it.slices.push(cid.bytes)
-    }
+    for (const own of blocks)
+      it.blocks.push(new Map(own.map(({ digest, bytes }) => [digestKey(digest), bytes])))
+    it.slices.push(...slices.map(({ cid }) => cid.bytes))
     return it
   }
 
@@ -171,38 +160,50 @@ test('sliced extents: all extents of a file together keep 16 MiB of chunks', asy
   expect(kept.reduce((sum, bytes) => sum + bytes!.length, 0)).toBe(16 * MIB)
 })
 
-/** A state with one file, all extents of which are divided into these slices. */
-function slicedFile(sizeBytes: number, extents: readonly Holders[]) {
-  const state = new NamespaceState()
-  const root = fileId('file')
-  state.run({ type: 'openUpload', holder: 'a', ttlMs: 1000 })
-  const content = { kind: 'file' as const, fileId: root, sizeBytes, policy: '4+2' }
-  const items = [{ place: place('/photo.jpg'), content, attributes: ATTRIBUTES }]
-  state.run({ type: 'put', uploadId: state.appliedIndex, items, closes: true })
-  const version = state.appliedIndex
-  const peerIds = [...'abcdef']
-  for (const [i, holders] of extents.entries()) {
-    const extent = i + 1
-    const slices = peerIds.map((peerId, i) => {
-      return { fileId: holders.slices[i]!, sizeBytes: 20_000, peerId }
-    })
-    state.run({ type: 'sliceExtent', extent, version, needed: 4, slices })
-    const confirmed = { extent, version: state.appliedIndex }
-    for (const peerId of peerIds) {
-      state.run({ type: 'confirmExtents', peerId, extents: [confirmed] })
-    }
-  }
-  return { root: cidOfBytes(root), authority: { read: async () => state as unknown as View } }
-}
+const SEGMENT_BYTES = 64 * MIB
 
-function sessionOf(
-  root: CID,
-  authority: SlicedSessionComponents['authority'],
-  network: Holders['network'],
-): SlicedSession {
-  const sources = { network, store: new MemoryChunkStore() }
-  const components = { ...sources, authority, openExtents: new OpenExtents(sources) }
-  return new SlicedSession(components, root, network.openSession())
+/** A state with one file, which has a segment for each of these extents if there are several. Its index is on this disk. */
+async function slicedFile(extents: readonly Holders[]) {
+  const [state, store, root] = [new NamespaceState(), new MemoryChunkStore(), fileId('file')]
+  const { uploadId } = state.run({ type: 'openUpload', holder: 'a', ttlMs: 1000 })
+  const ranges = new SegmentRanges<number>()
+  const added = extents.map(({ slices }, at) => {
+    ranges.push(at + 1, SEGMENT_BYTES)
+    const coding = { needed: 4, slices: slices.map((fileId) => ({ fileId, sizeBytes: 20_000 })) }
+    const written = { ...copiesAt('abcdef'), coding }
+    return { fileId: fileId(`segment ${at}`), sizeBytes: SEGMENT_BYTES, isIndex: false, written }
+  })
+  const bytes = encodeSegmentMap({ ranges, usedBytes: extents.map(() => SEGMENT_BYTES) })
+  const { cid, sizeBytes, blocks } = await buildSegment([
+    { digest: sha256(bytes), sizeBytes: bytes.length },
+  ])
+  await store.put([{ digest: sha256(bytes), kind: 'chunk', bytes }, ...blocks])
+  const all = [{ fileId: cid.bytes, sizeBytes, isIndex: true, written: copiesAt('a') }, ...added]
+  const isSegmented = extents.length > 1
+  if (isSegmented)
+    state.run({ type: 'addSegments', uploadId, policy: '4+2', copies: 3, segments: all })
+  const written = isSegmented
+    ? { segments: all.map((each) => ({ ...each, usedPercent: 100 })) }
+    : added[0]!.written
+  const content = {
+    kind: 'file' as const,
+    fileId: root,
+    sizeBytes: ranges.sizeBytes,
+    policy: '4+2',
+    written,
+  }
+  const items = [{ place: place('/photo.jpg'), content, attributes: ATTRIBUTES }]
+  state.run({ type: 'put', uploadId, items, closes: true })
+  const open = (network: Holders['network']) => {
+    const sources = { network, store, openExtents: new OpenExtents({ network, store }) }
+    const components = {
+      ...sources,
+      authority: { read: async () => state },
+      isConnected: () => true,
+    }
+    return new ExtentSession(components, cidOfBytes(root), network.openSession())
+  }
+  return { state, open }
 }
 
 test('sliced extents: the small files of an extent open it once', async () => {
@@ -249,7 +250,7 @@ test.each([1, 2, 3])('sliced extents: the end of a large file has %i chunks', as
 
 test('sliced extents: a range is read though an extent before it has no holders', async () => {
   const [lost, holders] = [await Holders.of(4), await Holders.of(4)]
-  const { root, authority } = slicedFile(100 * MIB, [lost, holders])
+  const file = await slicedFile([lost, holders])
   const asked = new Set<string>()
   const network = {
     ...holders.network,
@@ -258,9 +259,7 @@ test('sliced extents: a range is read though an extent before it has no holders'
       return holders.network.membersWith(cids)
     },
   }
-  const open = () => {
-    return sessionOf(root, authority, network)
-  }
+  const open = () => file.open(network)
   const ref = { cid: cidOf('chunk', holders.chunks[0]!.digest) }
   const lostSlice = digestKey(digestOf(cidOfBytes(lost.slices[0]!)))
 
@@ -278,17 +277,31 @@ test('sliced extents: a range is read though an extent before it has no holders'
 
 test('sliced extents: the error for a lost file names its path and the nodes that are away', async () => {
   const holders = await Holders.of(4)
-  const { root, authority } = slicedFile(80_000, [holders])
+  const { open } = await slicedFile([holders])
   const { network } = holders
-  const session = sessionOf(root, authority, network)
+  const session = open(network)
   const ref = { cid: cidOf('chunk', holders.chunks[0]!.digest) }
   expect(digestKey(sha256(await session.fetch(ref)))).toBe(digestKey(digestOf(ref.cid)))
   for (const i of [0, 1, 2]) holders.away.add(i)
-  const later = sessionOf(root, authority, network)
+  const later = open(network)
   await expect(later.fetch(ref)).rejects.toMatchObject({
     code: 'DATA_LOSS',
     message: expect.stringMatching(
       /^\/photo.jpg can't be read: too many nodes that have parts of it are away: a, b, c \(stripe \d+ has 3 chunks left, and 4 are needed\)$/,
     ),
   })
+})
+
+test('extent session: a reader can finish a segmented file that was removed meanwhile', async () => {
+  const [first, holders] = [await Holders.of(4), await Holders.of(4)]
+  const { state, open } = await slicedFile([first, holders])
+  const session = open(holders.network)
+  for (const { digest } of holders.chunks) {
+    const bytes = await session.fetch({ cid: cidOf('chunk', digest), offset: SEGMENT_BYTES })
+    expect(digestKey(sha256(bytes))).toBe(digestKey(digest))
+    // Only a session that still knows the slices can calculate the chunks of these holders.
+    holders.away.add(1).add(2)
+    state.refusal({ type: 'remove', place: place('/photo.jpg'), recursive: false })
+    expect(state.keys('c/')).toEqual([])
+  }
 })

@@ -188,7 +188,13 @@ test('cluster: a node that joins brings along the pins of its own cluster', asyn
   const [a, b] = await Promise.all([nodes.start('nodeA'), nodes.start('nodeB')])
   const holders = [{ peerId: b.peerId, state: 'confirmed' as const }]
   const pin = { fileId: fileId('x'), sizeBytes: 1, isFolder: false, policy: 'default', name: 'x' }
-  await b.authority.execute({ type: 'pinContent', ...pin, holders, by: b.peerId, copies: 3 })
+  await b.authority.execute({
+    type: 'pinContent',
+    ...pin,
+    written: { holders },
+    by: b.peerId,
+    copies: 3,
+  })
   await nodes.join(b, a)
   await eventually('the pin is in the new cluster', async () => {
     return clusterPinOf(await a.authority.read(), pin.fileId)?.name === 'x'

@@ -6,11 +6,18 @@ import {
   type ExtentRecord,
   extentOf,
   holdersOf,
-  isNumbered,
   statEntry,
 } from '../../src/metadata/index.js'
 import type { PutFile, PutItem } from '../../src/metadata/namespace/types.js'
-import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namespace-support.js'
+import {
+  ATTRIBUTES,
+  addSegmentsOf,
+  checkLedger,
+  copiesAt,
+  fileId,
+  NamespaceState,
+  place,
+} from './namespace-support.js'
 import { metadataBytes } from './state-size.js'
 
 const MIB = 2 ** 20
@@ -39,20 +46,18 @@ function put(state: NamespaceState, files: readonly PutFile[], init: PutInit = {
   return result.items.map((each) => ('code' in each ? each.code : 'OK'))
 }
 
-function extentAt(state: NamespaceState, text: string, index = 0): number {
-  const content = contentOf(state, fileId(text))
-  if (content === undefined || !isNumbered(content)) return expect.fail(`${text} has no extents`)
-  return content.firstExtent + index
+function extentAt(state: NamespaceState, text: string): number {
+  return contentOf(state, fileId(text))?.extent ?? expect.fail(`${text} has no extent`)
 }
 
-function recordOf(state: NamespaceState, text: string, index = 0): ExtentRecord {
-  return extentOf(state, extentAt(state, text, index))!
+function recordOf(state: NamespaceState, text: string): ExtentRecord {
+  return extentOf(state, extentAt(state, text))!
 }
 
 /** The holders of an extent as `a+ b? c-`: confirmed, pending, leaving. */
-function shown(state: NamespaceState, text: string, index = 0): string {
+function shown(state: NamespaceState, text: string): string {
   const marks = { confirmed: '+', pending: '?', leaving: '-' }
-  return recordOf(state, text, index)
+  return recordOf(state, text)
     .holders.map(({ peerId, state }) => peerId.at(-1) + marks[state])
     .join(' ')
 }
@@ -99,22 +104,13 @@ describe('extents: which files share one', () => {
     expect(extentAt(state, 'e')).toBe(extentAt(state, 'b'))
   })
 
-  test('a file of 200 MiB has four extents, and one of 2^53 bytes not more than 4,096', () => {
-    const state = new NamespaceState()
-    put(state, [file('large', { sizeBytes: 200 * MIB })])
-    expect(extents(state)).toHaveLength(4)
-    expect(recordOf(state, 'large', 3)).toMatchObject({ sizeBytes: 8 * MIB, contents: 1 })
-    state.run({ type: 'remove', place: place('/1-0'), recursive: false })
-    expect(extents(state)).toHaveLength(0)
-    put(state, [file('largest', { sizeBytes: Number.MAX_SAFE_INTEGER })])
-    expect(extents(state)).toHaveLength(4096)
-  })
-
   test('large files of a removed folder go in several commands, so that each one is short', () => {
     const state = new NamespaceState()
     const { uploadId } = state.run({ type: 'openUpload', holder: A, ttlMs: 1000 })
     const items = ['a', 'b', 'c'].map((name): PutItem => {
-      const content = file(name, { sizeBytes: 300 * 1024 * MIB })
+      const large = { name, sizeBytes: 200 * 1024 * MIB, policy: 'default' }
+      const segments = addSegmentsOf(state, large, { uploadId, written: copiesAt([A]) })
+      const content = file(name, { sizeBytes: large.sizeBytes, written: { segments } })
       return { place: place(`/folder/${name}`), content, attributes: ATTRIBUTES, parents: true }
     })
     state.run({ type: 'put', uploadId, items, closes: true })
@@ -162,7 +158,7 @@ describe('extents: equal bytes put by another node', () => {
     put(state, [file('a'), file('b'), file('large', { sizeBytes: 100 * MIB })])
     put(state, [file('a'), file('large', { sizeBytes: 100 * MIB })], { putter: B, copies: 2 })
     expect([shown(state, 'a'), shown(state, 'b')]).toEqual(['a+ b+', 'a+'])
-    expect([shown(state, 'large'), shown(state, 'large', 1)]).toEqual(['a+ b+', 'a+ b+'])
+    expect(shown(state, 'large')).toBe('a+ b+')
     put(state, [file('a')], { putter: C, copies: 2 })
     expect(shown(state, 'a')).toBe('a+ b+')
   })
@@ -181,7 +177,6 @@ describe('extents: equal bytes put by another node', () => {
       'a+',
       'a+ b+',
     ])
-    expect(shown(state, 'large', 1)).toBe('a+ b+')
   })
 
   test('copies on nodes that are offline do not count, so putting a lost file again brings it back', () => {
@@ -199,12 +194,10 @@ describe('extents: equal bytes put by another node', () => {
 describe('extents: holders that a put names', () => {
   test('those that have the bytes are confirmed, the others must get them', () => {
     const state = new NamespaceState()
-    const extents = [0, 1]
-    const large = file('large', { sizeBytes: 100 * MIB, extents })
     const placements = [on(A, `${B}?`), on(C, A)]
-    expect(put(state, [large], { placements })).toEqual(['OK'])
-    expect([shown(state, 'large'), shown(state, 'large', 1)]).toEqual(['a+ b?', 'c+ a+'])
-    expect(holdersOf(state, fileId('large'))).toEqual([A, C])
+    expect(put(state, [file('a'), file('b', { written: 1 })], { placements })).toEqual(['OK', 'OK'])
+    expect([shown(state, 'a'), shown(state, 'b')]).toEqual(['a+ b?', 'c+ a+'])
+    expect(holdersOf(state, fileId('a'))).toEqual([A])
   })
 
   test('what a confirmed holder lacks of a file that joins is noted until it confirms again', () => {
@@ -222,12 +215,11 @@ describe('extents: holders that a put names', () => {
     ['no holder', [[]], undefined],
     ['the same holder twice', [on(A, A)], undefined],
     ['nobody who has the bytes', [on(`${A}?`)], undefined],
-    ['a placement that is not there', [on(A)], [1]],
-    ['too few extents', [on(A)], []],
-    ['too many extents', [on(A)], [0, 0]],
-  ])('%s is refused', (_what, placements, extents) => {
+    ['a placement that is not there', [on(A)], 1],
+    ['a file whose own holders lack its bytes', [on(A)], { holders: on(`${A}?`) }],
+  ])('%s is refused', (_what, placements, written) => {
     const state = new NamespaceState()
-    const content = file('a', extents === undefined ? {} : { extents })
+    const content = file('a', written === undefined ? {} : { written })
     const refused = () => {
       const [code] = put(state, [content], { placements })
       if (code !== 'OK') throw Object.assign(new TypeError(), { code })
@@ -236,13 +228,13 @@ describe('extents: holders that a put names', () => {
     expect(state.keys('c/')).toEqual([])
   })
 
-  test('a node that is no member of the cluster is refused', () => {
+  test('the copy of a node that is no member of the cluster does not count', () => {
     const state = new NamespaceState()
     const cluster = { type: 'foundCluster', clusterId: 'c', mode: 'cluster_only' } as const
     state.run({ ...cluster, peerId: A, incarnation: 1, name: '', zone: '', addrs: [] })
     const refused = expect.objectContaining({ code: 'FAILED_PRECONDITION' })
-    expect(() => put(state, [file('a')], { placements: [on(A, B)] })).toThrow(refused)
-    put(state, [file('a')], { placements: [on(A)] })
+    expect(() => put(state, [file('a')], { placements: [on(`${A}?`, B)] })).toThrow(refused)
+    expect(put(state, [file('a')], { placements: [on(A, B)] })).toEqual(['OK'])
     expect(() => placeOn(state, 'a', [A, B])).toThrow(refused)
   })
 })

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { SEGMENTS } from '../../src/metadata/contents/codec.js'
 import { CONTENTS, EXTENTS } from '../../src/metadata/contents/index.js'
 import { type Command, encodeCommand, handlerOf } from '../../src/metadata/machine/commands.js'
 import { encodeRecord } from '../../src/metadata/machine/state-value.js'
@@ -76,48 +77,36 @@ describe('namespace records: golden bytes', () => {
       encodeRecord(CONTENTS, {
         sizeBytes: 9,
         policies: [{ policy: 'p', references: 3 }],
-        unmarkedPolicy: 'p',
-        isUnmarked: true,
-        extents: 1,
-        holders: ['x', 'yy'],
+        extent: 258,
       }),
-      '01 0000000000000009 0000000000000003 0170 01 0000000000000001 02 0178 027979',
+      '01 0000000000000009 0000000000000102 01 0170 0000000000000003',
     ],
     [
-      'a content with references under two policies',
+      'a segmented content with references under two policies',
       encodeRecord(CONTENTS, {
         sizeBytes: 9,
         policies: [
           { policy: 'p', references: 3 },
           { policy: 'q', references: 1 },
         ],
-        unmarkedPolicy: 'p',
-        isUnmarked: false,
-        extents: 1,
-        holders: ['x'],
+        extent: undefined,
       }),
-      `02 0000000000000009 0170 02 0170 0000000000000003 0171 0000000000000001 ${'01 0000000000000001 01 0178'}`,
+      '01 0000000000000009 0000000000000000 02 0170 0000000000000003 0171 0000000000000001',
     ],
     [
-      'a content with numbered extents',
-      encodeRecord(CONTENTS, {
-        sizeBytes: 9,
-        policies: [{ policy: 'p', references: 3 }],
-        unmarkedPolicy: '',
-        firstExtent: 258,
-      }),
-      '03 0000000000000009 0000000000000102 00 01 0170 0000000000000003',
+      'the segments of a file',
+      encodeRecord(SEGMENTS, [{ fileId, sizeBytes: 9, usedPercent: 100 }]),
+      `01 01 ${FILE_ID} 0000000000000009 64`,
     ],
     [
       'a composed file whose hash is known',
       encodeRecord(CONTENTS, {
         sizeBytes: 9,
         policies: [{ policy: 'p', references: 3 }],
-        unmarkedPolicy: '',
-        firstExtent: 258,
+        extent: 258,
         sha256: new Uint8Array(32).fill(0xab),
       }),
-      `04 0000000000000009 0000000000000102 00 01 0170 0000000000000003 ${'ab'.repeat(32)}`,
+      `02 0000000000000009 0000000000000102 01 0170 0000000000000003 ${'ab'.repeat(32)}`,
     ],
     [
       'an extent',
@@ -142,11 +131,11 @@ describe('namespace records: golden bytes', () => {
         policies: [{ policy: 'p', references: 2 }],
         holders: [
           { peerId: 'x', state: 'confirmed', missing: [], slice: 0 },
-          { peerId: 'y', state: 'leaving', missing: [] },
+          { peerId: 'y', state: 'leaving', missing: [], slice: 0 },
         ],
-        coding: { needed: 4, slices: [fileId] },
+        coding: { needed: 4, slices: [fileId], sizeBytes: 258, isStale: true },
       }),
-      `02 0000000000000005 02 0000000000000009 01 0170 0000000000000002 04 01 ${FILE_ID} 02 01 00 0178 00 02 ff 0179 00`,
+      `02 0000000000000005 02 0000000000000009 01 0170 0000000000000002 04 0000000000000102 01 01 ${FILE_ID} 02 01 00 0178 00 02 00 0179 00`,
     ],
     [
       'a past version',
@@ -179,7 +168,17 @@ describe('namespace records: golden bytes', () => {
     [
       'an upload',
       encodeRecord(UPLOADS, { holder: 'x', startedAtMs: 1, expiresAtMs: 2 }),
-      '01 0000000000000001 0000000000000002 78',
+      '01 0000000000000001 0000000000000002 00 78',
+    ],
+    [
+      'an upload that holds a segment',
+      encodeRecord(UPLOADS, {
+        holder: 'x',
+        startedAtMs: 1,
+        expiresAtMs: 2,
+        held: { policy: 'p', segments: [{ fileId, isIndex: true }] },
+      }),
+      `01 0000000000000001 0000000000000002 01 0170 ${FILE_ID} 01 78`,
     ],
     [
       'the totals',
@@ -211,6 +210,8 @@ test.each([
 
 const place = { directoryId: 258, names: ['a', 'ä'] }
 const PLACE = '0000000000000102 02 0161 02c3a4'
+const holders = [{ peerId: 'x', state: 'confirmed' as const }]
+const HOLDERS = '01 01 0178'
 const EXPECTED = '0000000000000007'
 
 describe('namespace commands: golden bytes', () => {
@@ -258,7 +259,7 @@ describe('namespace commands: golden bytes', () => {
         items: [
           {
             place,
-            content: { kind: 'file', fileId, sizeBytes: 9, policy: 'p', extents: [1] },
+            content: { kind: 'file', fileId, sizeBytes: 9, policy: 'p', written: 1 },
             attributes,
             parents: false,
           },
@@ -274,7 +275,7 @@ describe('namespace commands: golden bytes', () => {
         copies: 3,
       },
       `0d 0000000000000003 02 01 01 0178 02 01 0178 00 0179 03 01
-       00 08 ${PLACE} ${ATTRIBUTES} 0000000000000009 0170 24 ${FILE_ID} 01 01`.replaceAll('\n', ''),
+       00 08 ${PLACE} ${ATTRIBUTES} 0000000000000009 0170 24 ${FILE_ID} 00 01`.replaceAll('\n', ''),
     ],
     [{ type: 'mkdir', place, attributes, parents: true }, `01 ${PLACE} ${ATTRIBUTES}`],
     [
@@ -330,20 +331,35 @@ describe('namespace commands: golden bytes', () => {
       '01 0000000000000003 0000000000000102 02 0178 027979',
     ],
     [
-      { type: 'unsliceExtents', extents: [{ extent: 3, version: 258, holders: ['x'] }] },
-      '01 0000000000000003 0000000000000102 01 0178',
+      {
+        type: 'addSegments',
+        uploadId: 3,
+        policy: 'p',
+        copies: 2,
+        segments: [{ fileId, sizeBytes: 9, isIndex: true, written: { holders } }],
+      },
+      `0000000000000003 0170 02 01 ${FILE_ID} 0000000000000009 01 00 ${HOLDERS}`,
     ],
-    [{ type: 'numberExtents', fileIds: [fileId] }, `01 ${FILE_ID}`],
+    [
+      {
+        type: 'rewriteContent',
+        uploadId: 3,
+        fileId,
+        policies: ['p'],
+        written: { segments: [{ fileId, sizeBytes: 9, usedPercent: 7 }] },
+      },
+      `0000000000000003 ${FILE_ID} 01 0170 02 01 ${FILE_ID} 0000000000000009 07`,
+    ],
     [{ type: 'claimContents', peerId: 'x', fileIds: [fileId] }, `0178 01 ${FILE_ID}`],
     [
       {
-        type: 'sliceExtent',
+        type: 'rewriteExtent',
+        uploadId: 1,
         extent: 3,
         version: 258,
-        needed: 4,
-        slices: [{ fileId, sizeBytes: 9, peerId: 'x' }],
+        written: { holders, coding: { needed: 4, slices: [{ fileId, sizeBytes: 9 }] } },
       },
-      `0000000000000003 0000000000000102 04 01 ${FILE_ID} 0000000000000009 0178`,
+      `0000000000000001 0000000000000003 0000000000000102 01 ${HOLDERS} 04 01 ${FILE_ID} 0000000000000009`,
     ],
     [
       {
@@ -361,9 +377,9 @@ describe('namespace commands: golden bytes', () => {
     [
       {
         ...{ type: 'pinContent', fileId, sizeBytes: 9, isFolder: true, policy: 'p', name: 'n' },
-        ...{ holders: [{ peerId: 'x', state: 'confirmed' }], by: 'y', copies: 3 },
+        ...{ written: { holders }, by: 'y', copies: 3 },
       },
-      `${FILE_ID} 0000000000000009 01 0170 016e 01 01 01 0178 0179 03`,
+      `${FILE_ID} 0000000000000009 01 0170 016e 01 00 ${HOLDERS} 0179 03`,
     ],
     [{ type: 'unpinContent', fileId }, FILE_ID],
     [
@@ -517,7 +533,7 @@ describe('namespace results: golden bytes', () => {
 
 test.each([
   ['an unknown flag of a put', put, '20 00'],
-  ['a symlink with extents', put, `00 01 01 08 ${PLACE} ${ATTRIBUTES} 0174`],
+  ['a symlink with holders', put, `00 01 01 08 ${PLACE} ${ATTRIBUTES} 0174`],
   ['more items than one command takes', put, '00 8108'],
   ['an item of an unknown kind', put, `00 01 03 00 ${PLACE} ${ATTRIBUTES}`],
   ['a symlink that is to be restored', put, `00 01 01 04 ${PLACE} ${ATTRIBUTES} 0174`],

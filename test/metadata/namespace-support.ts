@@ -7,20 +7,22 @@ import {
   OPEN_EXTENTS,
   POLICIES,
   POLICY_USES,
+  SEGMENTS,
 } from '../../src/metadata/contents/codec.js'
 import {
   CONTENTS,
+  EXTENT_BYTES,
   EXTENTS,
   type ExtentRecord,
-  extentsOf,
   type FileId,
-  isNumbered,
-  isUnnumbered,
+  isSegmentPolicy,
   keepingPolicies,
-  partOf,
-  partsOf,
+  type PlacedHolder,
+  type Segment,
+  segmentPolicy,
+  segmentsOf,
+  type WrittenExtent,
 } from '../../src/metadata/contents/index.js'
-import { PATCHED_PARTS } from '../../src/metadata/contents/patches.js'
 import type { Change, KeyRange, PageRange, Row, View } from '../../src/metadata/index.js'
 import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
 import type { CommandHandler } from '../../src/metadata/machine/command.js'
@@ -41,6 +43,7 @@ import {
   UNDO_WINDOW,
   UPLOADS,
 } from '../../src/metadata/namespace/codec.js'
+import { ADDED_SEGMENTS_MAX } from '../../src/metadata/namespace/commands/written.js'
 import type { Place } from '../../src/metadata/namespace/types.js'
 
 type AnyHandler = CommandHandler<{ type: string }, unknown>
@@ -152,7 +155,7 @@ const CODECS: Record<string, RecordCodec<unknown>> = {
   c: CONTENTS as RecordCodec<unknown>,
   u: UPLOADS as RecordCodec<unknown>,
   v: PAST_VERSIONS as RecordCodec<unknown>,
-  P: PATCHED_PARTS as RecordCodec<unknown>,
+  P: SEGMENTS as RecordCodec<unknown>,
   x: EXTENTS as RecordCodec<unknown>,
   o: OPEN_EXTENTS as RecordCodec<unknown>,
   l: POLICIES as RecordCodec<unknown>,
@@ -184,48 +187,51 @@ function checked(key: string, value: StateValue): Uint8Array {
 
 /** Checks that contents, extents and the indexes of both are consistent with each other. */
 export function checkLedger(state: NamespaceState): void {
-  const held = new Set<string>()
   const extents = new Map<string, Omit<ExtentRecord, 'version' | 'holders'>>()
   const members = new Set<string>()
-  const patched: string[] = []
-  /** The references that patched files must have to their parts, and those that the parts count. */
-  const [ofParts, counted]: [string[], string[]] = [[], []]
+  const segmented: string[] = []
+  /** The references that files and uploads must have to segments, and those that the segments count. */
+  const [toSegments, counted]: [string[], string[]] = [[], []]
+  for (const key of state.keys('u/')) {
+    const { policy = '', segments = [] } = UPLOADS.decode(state.rows.get(key)![1]).held ?? {}
+    for (const each of segments)
+      toSegments.push(`${segmentPolicy(policy, each)} ${keyOf(each.fileId)}`)
+  }
   for (const key of state.keys('c/')) {
     const id = key.slice(2)
     const content = CONTENTS.decode(state.rows.get(key)![1])
     for (const { policy, references } of content.policies) {
-      if (/^(base|patch):/.test(policy)) counted.push(...Array(references).fill(`${policy} ${id}`))
+      if (!isSegmentPolicy(policy)) continue
+      expect(content.extent, 'a segment has an extent').toBeDefined()
+      counted.push(...Array(references).fill(`${policy} ${id}`))
     }
-    if (isUnnumbered(content)) for (const holder of content.holders) held.add(`h/${holder}/${id}`)
-    if ('isPatched' in content) {
-      patched.push(`P/${id}`)
-      const { base, patch } = partsOf(state, bytesOfKey(id))!
-      for (const policy of keepingPolicies(content)) {
-        ofParts.push(`base:${policy} ${keyOf(base.fileId)}`)
-        ofParts.push(`patch:${policy} ${keyOf(patch.fileId)}`)
+    if (content.extent === undefined) {
+      segmented.push(`P/${id}`)
+      for (const [at, segment] of segmentsOf(state, bytesOfKey(id))!.entries()) {
+        for (const { policy } of content.policies) {
+          toSegments.push(
+            `${segmentPolicy(policy, { isIndex: at === 0 })} ${keyOf(segment.fileId)}`,
+          )
+        }
       }
+      continue
     }
-    if (!isNumbered(content)) continue
-    for (const extent of extentsOf(content)) {
-      const at = keyOf('x/', extent)
-      members.add(`f/${at.slice(2)}/${id}`)
-      // Slices are not counted.
-      if (content.policies.some(({ policy }) => policy === 'slice')) continue
-      const { fromBytes, toBytes } = partOf(content, extent)
-      const before = extents.get(at) ?? { contents: 0, sizeBytes: 0, policies: [] }
-      const policies = new Map(before.policies.map((each) => [each.policy, each.references]))
-      for (const policy of keepingPolicies(content))
-        policies.set(policy, 1 + (policies.get(policy) ?? 0))
-      extents.set(at, {
-        contents: before.contents + 1,
-        sizeBytes: before.sizeBytes + toBytes - fromBytes,
-        policies: [...policies].sort().map(([policy, references]) => ({ policy, references })),
-      })
-    }
+    const at = keyOf('x/', content.extent)
+    members.add(`f/${at.slice(2)}/${id}`)
+    // Slices are not counted.
+    if (content.policies.some(({ policy }) => policy === 'slice')) continue
+    const before = extents.get(at) ?? { contents: 0, sizeBytes: 0, policies: [] }
+    const policies = new Map(before.policies.map((each) => [each.policy, each.references]))
+    for (const policy of keepingPolicies(content))
+      policies.set(policy, 1 + (policies.get(policy) ?? 0))
+    extents.set(at, {
+      contents: before.contents + 1,
+      sizeBytes: before.sizeBytes + content.sizeBytes,
+      policies: [...policies].sort().map(([policy, references]) => ({ policy, references })),
+    })
   }
-  expect(state.keys('P/')).toEqual(patched)
-  expect(counted.sort()).toEqual(ofParts.sort())
-  expect(state.keys('h/')).toEqual([...held].sort())
+  expect(state.keys('P/')).toEqual(segmented)
+  expect(counted.sort()).toEqual(toSegments.sort())
   expect(state.keys('f/')).toEqual([...members].sort())
   const assigned: string[] = []
   for (const key of state.keys('x/')) {
@@ -233,6 +239,7 @@ export function checkLedger(state: NamespaceState): void {
     const { version, holders, coding, ...record } = EXTENTS.decode(state.rows.get(key)![1])
     expect(record).toEqual(extents.get(key))
     if (coding === undefined) expect(holders.some((each) => each.state !== 'pending')).toBe(true)
+    for (const { slice } of holders) expect(slice !== undefined).toBe(coding !== undefined)
     expect(version).toBeLessThanOrEqual(state.appliedIndex)
     const peerIds = new Set(holders.map(({ peerId }) => peerId))
     for (const peerId of peerIds) assigned.push(`a/${peerId}/${key.slice(2)}`)
@@ -267,4 +274,39 @@ export function putText(
   const items = [{ place: place(path), content, attributes: ATTRIBUTES, parents: true }]
   const result = state.run({ type: 'put', uploadId, items, closes: true, ...(by && { by }) })
   expect(result.items[0]).not.toHaveProperty('code')
+}
+
+/** Whole copies that these nodes have confirmed. */
+export function copiesAt(peerIds: Iterable<string>): { holders: PlacedHolder[] } {
+  return { holders: [...peerIds].map((peerId) => ({ peerId, state: 'confirmed' })) }
+}
+
+/** Slices that these nodes have confirmed. Their file_ids are those of the texts `${name} 0` and so on. */
+export function slicesAt(
+  peerIds: Iterable<string>,
+  needed: number,
+  { name = 'slice', sizeBytes = 3 } = {},
+): WrittenExtent {
+  const { holders } = copiesAt(peerIds)
+  const slices = holders.map((_, i) => ({ fileId: fileId(`${name} ${i}`), sizeBytes }))
+  return { holders, coding: { needed, slices } }
+}
+
+/** Adds the segments of a large file as a write does: a small index, and one for each 64 MiB. */
+export function addSegmentsOf(
+  state: Pick<NamespaceState, 'run'>,
+  file: { name: string; sizeBytes: number; policy: string },
+  { uploadId, written }: { uploadId: number; written: WrittenExtent },
+): Segment[] {
+  const sizes = [1]
+  for (let left = file.sizeBytes; left > 0; left -= EXTENT_BYTES)
+    sizes.push(Math.min(left, EXTENT_BYTES))
+  const added = sizes.map((sizeBytes, at) => {
+    return { fileId: fileId(`${file.name} segment ${at}`), sizeBytes, isIndex: at === 0, written }
+  })
+  for (let at = 0; at < added.length; at += ADDED_SEGMENTS_MAX) {
+    const segments = added.slice(at, at + ADDED_SEGMENTS_MAX)
+    state.run({ type: 'addSegments', uploadId, policy: file.policy, copies: 3, segments })
+  }
+  return added.map(({ fileId, sizeBytes }) => ({ fileId, sizeBytes, usedPercent: 100 }))
 }

@@ -9,14 +9,21 @@ import { readUser } from '../../src/metadata/access/records.js'
 import { buildFromHistory } from '../../src/metadata/cluster/rebuild.js'
 import { openWhole } from '../../src/metadata/cluster/recover.js'
 import { lastSealed } from '../../src/metadata/history/export.js'
-import { contentOf, History, policyUses, readCluster, type View } from '../../src/metadata/index.js'
+import {
+  contentOf,
+  History,
+  namespaceTotals,
+  policyUses,
+  readCluster,
+  type View,
+} from '../../src/metadata/index.js'
 import { PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { TOTALS_KEY } from '../../src/metadata/namespace/keys.js'
 import { silentLog } from '../../src/observability/index.js'
 import { SIGNERS } from '../chain/support.js'
 import { tempDir } from '../support/temp.js'
 import { LocalNodes } from './local-nodes.js'
-import { ATTRIBUTES, fileId, place } from './namespace-support.js'
+import { ATTRIBUTES, copiesAt, fileId, place } from './namespace-support.js'
 
 const [{ peerId: signer, key }] = SIGNERS as [(typeof SIGNERS)[0]]
 const signerOf = () => ({
@@ -25,6 +32,7 @@ const signerOf = () => ({
 })
 
 const COPIED = [
+  PREFIX.segments,
   PREFIX.directories,
   PREFIX.entries,
   PREFIX.expiries,
@@ -44,7 +52,7 @@ async function rowsOf(view: View): Promise<Map<string, string>> {
   return rows
 }
 
-test('a rebuilt state has the same folders, files, expiry times, policies, people and blocks', async () => {
+test('a rebuilt state has the same folders, files, segments, expiry times, policies, people and blocks', async () => {
   const node = await new LocalNodes({ signerOf }).start(signer)
   const { authority, peerId } = node
   const twice = { needed: 1, shards: 2, announce: false }
@@ -66,7 +74,33 @@ test('a rebuilt state has the same folders, files, expiry times, policies, peopl
     attributes: ATTRIBUTES,
     parents: true,
   }))
-  await authority.execute({ type: 'put', uploadId, items, closes: true })
+  await authority.execute({ type: 'put', uploadId, items, closes: false })
+  // This file shares the first one, and has two segments of its own.
+  const segments = ['index', 'a', 'added'].map((text) => ({
+    fileId: fileId(text),
+    sizeBytes: 7,
+    usedPercent: 100,
+  }))
+  const added = [0, 2].map((at) => ({
+    ...segments[at]!,
+    isIndex: at === 0,
+    written: copiesAt([peerId]),
+  }))
+  await authority.execute({
+    type: 'addSegments',
+    uploadId,
+    policy: 'default',
+    copies: 3,
+    segments: added,
+  })
+  const changed = {
+    ...content,
+    fileId: fileId('changed'),
+    policy: 'default',
+    written: { segments },
+  }
+  const item = { place: place('/changed'), content: changed, attributes: ATTRIBUTES }
+  await authority.execute({ type: 'put', uploadId, items: [item], closes: true })
   await authority.execute({ type: 'setExpiry', place: place('/x/a'), ttlMs: 1e9 })
   const history = new History(node)
   await history.seal()
@@ -87,7 +121,16 @@ test('a rebuilt state has the same folders, files, expiry times, policies, peopl
   const rows = await rowsOf(before)
   expect([...rows.keys()].filter((key) => key.startsWith(PREFIX.expiries))).toHaveLength(1)
   expect(await rowsOf(rebuilt)).toEqual(rows)
-  expect(contentOf(rebuilt, fileId('a'))?.policies).toEqual([{ policy: 'twice', references: 2 }])
+  expect([...rows.keys()].filter((key) => key.startsWith(PREFIX.segments))).toHaveLength(1)
+  expect(segments.map((each) => contentOf(rebuilt, each.fileId)?.policies)).toEqual([
+    [{ policy: 'index:default', references: 1 }],
+    [
+      { policy: 'segment:default', references: 1 },
+      { policy: 'twice', references: 2 },
+    ],
+    [{ policy: 'segment:default', references: 1 }],
+  ])
+  expect(namespaceTotals(rebuilt)).toEqual(namespaceTotals(before))
   expect(policyUses(rebuilt, 'twice')).toBe(2)
   const user = readUser(rebuilt, 'anna')
   expect(user).toMatchObject(anna)

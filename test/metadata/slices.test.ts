@@ -11,20 +11,28 @@ import {
   type ExtentRecord,
   extentOf,
   holdersOf,
-  isNumbered,
   isPlacedOn,
   isSameFile,
   sliceSourcesOf,
+  type WrittenExtent,
 } from '../../src/metadata/index.js'
 import { StateValue } from '../../src/metadata/machine/state-value.js'
 import { silentLog } from '../../src/observability/index.js'
 import { eventually } from '../support/temp.js'
-import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namespace-support.js'
+import {
+  ATTRIBUTES,
+  checkLedger,
+  copiesAt,
+  fileId,
+  NamespaceState,
+  place,
+  slicesAt,
+} from './namespace-support.js'
 
 const PEERS = ['a', 'b', 'c', 'd']
 const FILE = fileId('file')
 
-/** A file on `a` and `z`, divided into four slices, of which three are needed. */
+/** A file that was on `a`, and was rewritten into four slices, of which three are needed. */
 class Sliced {
   readonly state = new NamespaceState()
 
@@ -42,8 +50,7 @@ class Sliced {
   }
 
   get extent(): number {
-    const content = contentOf(this.state, FILE)!
-    return isNumbered(content) ? content.firstExtent : expect.fail('no extent')
+    return contentOf(this.state, FILE)?.extent ?? expect.fail('no extent')
   }
 
   get record(): ExtentRecord {
@@ -51,13 +58,19 @@ class Sliced {
   }
 
   slice(peerIds: readonly string[], name = 'slice', version = this.record.version): boolean {
-    const slices = peerIds.map((peerId, i) => {
-      return { fileId: fileId(`${name} ${i}`), sizeBytes: 3, peerId }
-    })
-    const { extent } = this
-    const { sliced } = this.state.run({ type: 'sliceExtent', extent, version, needed: 3, slices })
-    checkLedger(this.state)
-    return sliced
+    return this.rewrite(slicesAt(peerIds, 3, { name }), version)
+  }
+
+  rewrite(written: WrittenExtent, version = this.record.version): boolean {
+    const { state, extent } = this
+    const { uploadId } = state.run({ type: 'openUpload', holder: 'a', ttlMs: 1000 })
+    const { isChanged } = state.run({ type: 'rewriteExtent', uploadId, extent, version, written })
+    checkLedger(state)
+    return isChanged
+  }
+
+  lose(peerId: string): void {
+    this.state.run({ type: 'unconfirmExtents', peerId, extents: [this.extent] })
   }
 
   confirm(...peerIds: string[]): void {
@@ -72,7 +85,7 @@ class Sliced {
     checkLedger(this.state)
   }
 
-  /** `0a+` has confirmed slice 0, `1b?` must get slice 1, and `a-` is leaving whole files. */
+  /** `0a+` has confirmed slice 0, `1b?` must get slice 1, and `2c-` is leaving slice 2. */
   get shown(): string {
     const marks = { confirmed: '+', pending: '?', leaving: '-' }
     return this.record.holders
@@ -81,13 +94,8 @@ class Sliced {
   }
 }
 
-test('slices: the whole copy goes when all slices are confirmed', () => {
+test('slices: they replace the whole copy in one step', () => {
   const sliced = new Sliced()
-  expect(sliced.shown).toBe('0a? 1b? 2c? 3d? a-')
-  sliced.confirm('b', 'c', 'a')
-  expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d? a-')
-  expect(isPlacedOn(sliced.state, 'a', FILE)).toBe(true)
-  sliced.confirm('d')
   expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
   expect(isPlacedOn(sliced.state, 'a', FILE)).toBe(false)
   expect(PEERS.map((peer) => isPlacedOn(sliced.state, peer, fileId('slice 1')))).toEqual([
@@ -99,8 +107,9 @@ test('slices: the whole copy goes when all slices are confirmed', () => {
   expect(holdersOf(sliced.state, FILE)).toEqual(PEERS)
 })
 
-test('slices: a node confirms its slice also if the whole copy that it leaves lacks a file', async () => {
+test('slices: a node confirms its slice when it has that, although it lacks the file', async () => {
   const sliced = new Sliced()
+  sliced.lose('a')
   const { state } = sliced
   const lacking = [FILE, fileId('slice 0')]
   const confirmations = new Confirmations(
@@ -118,16 +127,15 @@ test('slices: a node confirms its slice also if the whole copy that it leaves la
     'a',
   )
   await confirmations.send({})
-  expect(sliced.shown).toBe('0a? 1b? 2c? 3d? a-')
+  expect(sliced.shown).toBe('0a? 1b+ 2c+ 3d+')
   lacking.pop()
   confirmations.checkAgain()
   await confirmations.send({})
-  expect(sliced.shown).toBe('0a+ 1b? 2c? 3d? a-')
+  expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
 })
 
 test('slices: a node with a released copy leaves them alone, also if their holders joined while it was cut off', async () => {
   const sliced = new Sliced()
-  sliced.confirm(...PEERS)
   let members = ['a']
   let reads = 0
   const lastCopies = new LastCopies(
@@ -156,11 +164,10 @@ test('slices: a node with a released copy leaves them alone, also if their holde
   expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
 })
 
-test('slices: a slice comes from the node with the whole copy at first, and later from its holder', () => {
+test('slices: a slice comes from the holder that has it', () => {
   const sliced = new Sliced()
   const sources = () => sliceSourcesOf(sliced.state, fileId('slice 1'))
-  expect(sources()).toEqual(['a'])
-  sliced.confirm(...PEERS)
+  expect(sources()).toEqual(['b'])
   sliced.place(['a', 'e', 'c', 'd'])
   expect(sources()).toEqual(['b'])
   sliced.state.run({ type: 'unconfirmExtents', peerId: 'b', extents: [sliced.extent] })
@@ -169,9 +176,6 @@ test('slices: a slice comes from the node with the whole copy at first, and late
 
 test('slices: a file is only lost with a node if too few slices are left', () => {
   const sliced = new Sliced()
-  sliced.confirm('b', 'c')
-  expect(isOnlyCopy(sliced.state, 'a', FILE)).toBe(true)
-  sliced.confirm('a', 'd')
   expect(isOnlyCopy(sliced.state, 'a', FILE)).toBe(false)
   sliced.state.run({ type: 'unconfirmExtents', peerId: 'b', extents: [sliced.extent] })
   expect(sliced.shown).toBe('0a+ 1b? 2c+ 3d+')
@@ -180,7 +184,6 @@ test('slices: a file is only lost with a node if too few slices are left', () =>
 
 test('slices: another node takes the place of a holder, which leaves when the slice is there', () => {
   const sliced = new Sliced()
-  sliced.confirm(...PEERS)
   sliced.place(['a', 'e', 'c', 'd'])
   expect(sliced.shown).toBe('0a+ 1e? 2c+ 3d+ 1b-')
   expect(isPlacedOn(sliced.state, 'e', fileId('slice 1'))).toBe(true)
@@ -189,19 +192,34 @@ test('slices: another node takes the place of a holder, which leaves when the sl
   expect(sliced.shown).toBe('0a+ 1e+ 2c+ 3d+')
 })
 
-test('slices: they can be calculated again only while there is a whole copy', () => {
+test('slices: a rewrite swaps them for others or for whole copies, unless the extent has changed', () => {
   const sliced = new Sliced()
-  expect(sliced.slice(PEERS, 'other', 1)).toBe(false)
-  expect(sliced.slice(['d', 'c', 'b', 'a'], 'other')).toBe(true)
-  expect(sliced.shown).toBe('0d? 1c? 2b? 3a? a-')
+  expect(sliced.slice([...'dcba'], 'other', sliced.record.version - 1)).toBe(false)
+  expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
+  expect(contentOf(sliced.state, fileId('other 0'))).toBeUndefined()
+  expect(sliced.slice([...'dcba'], 'other')).toBe(true)
+  expect(sliced.shown).toBe('0d+ 1c+ 2b+ 3a+')
   expect(contentOf(sliced.state, fileId('slice 0'))).toBeUndefined()
-  sliced.confirm(...PEERS)
-  expect(sliced.slice(PEERS)).toBe(false)
+  expect(sliced.rewrite(copiesAt('bz'))).toBe(true)
+  expect(sliced.shown).toBe('b+ z+')
+  expect(sliced.state.keys('c/')).toHaveLength(1)
+})
+
+test('slices: a rewrite is refused if too few of them were stored, or if its upload has ended', () => {
+  const sliced = new Sliced()
+  const { holders, coding } = slicesAt(PEERS, 3, { name: 'other' })
+  const two = holders.map((each, i) => (i < 2 ? each : { ...each, state: 'pending' as const }))
+  const invalid = expect.objectContaining({ code: 'INVALID_ARGUMENT' })
+  expect(() => sliced.rewrite({ holders: two, coding })).toThrow(invalid)
+  expect(() => sliced.rewrite({ holders: holders.slice(1), coding })).toThrow(invalid)
+  const { extent, record } = sliced
+  const late = { uploadId: 1, extent, version: record.version, written: { holders, coding } }
+  expect(sliced.state.refusal({ type: 'rewriteExtent', ...late })).toBe('FAILED_PRECONDITION')
+  expect(sliced.record).toEqual(record)
 })
 
 test('slices: they go with the file, and a lost file can be put again', () => {
   const sliced = new Sliced()
-  sliced.confirm(...PEERS)
   sliced.put('/again', 'z')
   expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
   sliced.state.run({ type: 'unconfirmExtents', peerId: 'b', extents: [sliced.extent] })
@@ -222,7 +240,6 @@ test.each(['removed', 'offline'] as const)(
   'slices: the slice of a node that is %s saves no file',
   (state) => {
     const sliced = new Sliced()
-    sliced.confirm('a', 'b', 'c', 'd')
     expect(isOnlyCopy(sliced.state, 'a', FILE)).toBe(false)
     const away = {
       ...newNode({ peerId: 'd', incarnation: 1, name: '', zone: '', addrs: [] }, 1),

@@ -1,6 +1,6 @@
 /** Measures how large the replicated state becomes. Used by a test and by `npm run bench -- spread`. */
-import type { PlacedHolder } from '../../src/metadata/index.js'
-import { ATTRIBUTES, fileId, NamespaceState, place } from './namespace-support.js'
+import { EXTENT_BYTES, type PlacedHolder } from '../../src/metadata/index.js'
+import { ATTRIBUTES, addSegmentsOf, fileId, NamespaceState, place } from './namespace-support.js'
 
 /** Each row also has a checksum of this size. */
 const CHECKSUM_BYTES = 4
@@ -13,7 +13,17 @@ export function metadataBytes(files: number, sizeBytes: number): number {
   })
   const { uploadId } = state.run({ type: 'openUpload', holder: holders[0]!.peerId, ttlMs: 1000 })
   const items = Array.from({ length: files }, (_, i) => {
-    const content = { kind: 'file' as const, fileId: fileId(`${i}`), sizeBytes, policy: 'default' }
+    const file = { name: `${i}`, sizeBytes, policy: 'default' }
+    const segmented = sizeBytes > EXTENT_BYTES && {
+      written: { segments: addSegmentsOf(state, file, { uploadId, written: { holders } }) },
+    }
+    const content = {
+      kind: 'file' as const,
+      fileId: fileId(file.name),
+      sizeBytes,
+      policy: file.policy,
+      ...segmented,
+    }
     return { place: place(`/file ${i}`), content, attributes: ATTRIBUTES }
   })
   const result = state.run({ type: 'put', uploadId, items, closes: true, placements: [holders] })

@@ -3,6 +3,7 @@ import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
 import { type Clock, DAY_MS } from '../../src/base/index.js'
 import {
+  buildSegment,
   cidOf,
   DirectoryTreeBuilder,
   digestOf,
@@ -363,4 +364,22 @@ test('references: counting a large folder continues after restarts', async () =>
   await it.references.unpin(root.cid)
   await it.restart()
   expect((await it.garbage()).size).toBe(3001)
+})
+
+test('references: a manifest that an index lists as a chunk keeps nothing below it', async () => {
+  const { store, references, garbage } = await world()
+  const { cid, digests } = await file(store, 'listed', 3)
+  const digest = digestOf(cid)
+  const index = await buildSegment([{ digest, sizeBytes: (await store.get(digest))!.bytes.length }])
+  await store.put(index.blocks)
+  const folder = await directory(store, { file: { cid, sizeBytes: 3 * CHUNK } })
+  const chunks = [...digests].filter((each) => each !== hex(digest))
+  await references.pin(index.cid)
+  // As a root, and below another one.
+  for (const root of [cid, folder.cid]) {
+    await references.pin(root)
+    expect([...(await garbage())].filter((each) => digests.has(each))).toEqual([])
+    await references.unpin(root)
+    expect(await garbage()).toEqual(new Set([...chunks, ...folder.digests]))
+  }
 })

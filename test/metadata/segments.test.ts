@@ -1,0 +1,247 @@
+/** Segmented files in the ledger: they keep their segments, and pass their policies on to them. */
+import { expect, test } from 'vitest'
+import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
+import { newNode, nodeKey } from '../../src/metadata/cluster/records.js'
+import { encodeNode } from '../../src/metadata/cluster/records-codec.js'
+import {
+  codeWanted,
+  contentOf,
+  copiesCount,
+  copiesWanted,
+  holdersOf,
+  importNamespace,
+  namespaceTotals,
+  type PutFile,
+  type Segment,
+  segmentsOf,
+  type WrittenContent,
+} from '../../src/metadata/index.js'
+import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import {
+  ATTRIBUTES,
+  checkLedger,
+  copiesAt,
+  fileId,
+  NamespaceState,
+  place,
+} from './namespace-support.js'
+
+const [BASE, INDEX, ADDED, CHANGED] = ['base', 'index', 'added', 'changed'].map(fileId) as [
+  Uint8Array,
+  Uint8Array,
+  Uint8Array,
+  Uint8Array,
+]
+const SEGMENTS: Segment[] = [
+  { fileId: INDEX, sizeBytes: 2, usedPercent: 100 },
+  { fileId: BASE, sizeBytes: 100, usedPercent: 93 },
+  { fileId: ADDED, sizeBytes: 7, usedPercent: 100 },
+]
+
+function open(state: NamespaceState, holder: string): number {
+  return state.run({ type: 'openUpload', holder, ttlMs: 1000 }).uploadId
+}
+
+/** Adds the index and the segment with the new chunks. */
+function addSegments(
+  state: NamespaceState,
+  holder: string,
+  uploadId = open(state, holder),
+): number {
+  const segments = [0, 2].map((at) => ({
+    ...SEGMENTS[at]!,
+    isIndex: at === 0,
+    written: copiesAt([holder]),
+  }))
+  state.run({ type: 'addSegments', uploadId, policy: '4+2', copies: 1, segments })
+  checkLedger(state)
+  return uploadId
+}
+
+/** Puts a file on one node. @returns the code of the refusal, or OK */
+function put(
+  state: NamespaceState,
+  path: string,
+  holder: string,
+  file: Partial<PutFile>,
+  uploadId = open(state, holder),
+): string {
+  const content: PutFile = { kind: 'file', fileId: CHANGED, sizeBytes: 100, policy: '4+2', ...file }
+  const items = [{ place: place(path), content, attributes: ATTRIBUTES }]
+  const [result] = state.run({ type: 'put', uploadId, items, closes: true, copies: 3 }).items
+  checkLedger(state)
+  return 'code' in result! ? result.code : 'OK'
+}
+
+/** `/file` was on `a`, and was replaced by a version whose new segments are on `b`. There are no past versions. */
+function segmented(changer = 'b'): NamespaceState {
+  const state = new NamespaceState()
+  put(state, '/file', 'a', { fileId: BASE })
+  const written = { segments: SEGMENTS }
+  expect(put(state, '/file', changer, { written }, addSegments(state, changer))).toBe('OK')
+  return state
+}
+
+function rewrite(
+  state: NamespaceState,
+  id: Uint8Array,
+  written: WrittenContent,
+  policies = ['4+2'],
+): boolean {
+  const uploadId = open(state, 'c')
+  const { isChanged } = state.run({
+    type: 'rewriteContent',
+    uploadId,
+    fileId: id,
+    policies,
+    written,
+  })
+  checkLedger(state)
+  return isChanged
+}
+
+function remove(state: NamespaceState, path: string): void {
+  state.run({ type: 'remove', place: place(path), recursive: false })
+  checkLedger(state)
+}
+
+const policiesOf = (state: NamespaceState, id: Uint8Array) =>
+  contentOf(state, id)?.policies.map(({ policy }) => policy)
+
+test('segments: they stay as long as their file', () => {
+  const state = segmented()
+  expect(policiesOf(state, BASE)).toEqual(['segment:4+2'])
+  expect(holdersOf(state, CHANGED)).toEqual(['b', 'a'])
+  expect(copiesCount(state, CHANGED)).toBe(1)
+  for (const lost of ['a', 'b']) {
+    expect(copiesCount(state, CHANGED, (peerId) => peerId !== lost)).toBe(0)
+    expect(isOnlyCopy(state, lost, CHANGED)).toBe(true)
+  }
+  remove(state, '/file')
+  expect([...state.keys('c/'), ...state.keys('P/')]).toEqual([])
+  expect(namespaceTotals(state)).toMatchObject({ contents: 0, sizeBytes: 0 })
+})
+
+test('segments: they follow the policies of all paths', () => {
+  const state = segmented()
+  put(state, '/copy', 'c', { written: 'nothing', policy: '5-copies' })
+  expect(policiesOf(state, BASE)).toEqual(['segment:4+2', 'segment:5-copies'])
+  remove(state, '/file')
+  expect(policiesOf(state, BASE)).toEqual(['segment:5-copies'])
+  expect(policiesOf(state, INDEX)).toEqual(['index:5-copies'])
+})
+
+test('segments: an index has whole copies, and survives as many failures as its file', () => {
+  const policies = ['2+1', '4+2', '10+4', '2-copies'].map((name) => [`index:${name}`])
+  expect(policies.map((each) => copiesWanted(each))).toEqual([3, 3, 5, 2])
+  expect(policies.flatMap((each) => codeWanted(each) ?? [])).toEqual([])
+})
+
+test('segments: a node that has no bytes never becomes a holder', () => {
+  const state = segmented()
+  put(state, '/base', 'c', { fileId: BASE, written: 'nothing' })
+  put(state, '/again', 'c', { fileId: BASE, written: { segments: [SEGMENTS[0]!, SEGMENTS[2]!] } })
+  expect(holdersOf(state, BASE)).toEqual(['a'])
+})
+
+test('segments: a put fails if a content that it relies on is gone, or is segmented itself', () => {
+  const state = segmented()
+  const other = fileId('other')
+  expect(put(state, '/x', 'c', { fileId: other, written: 'nothing' })).toBe('ABORTED')
+  for (const id of [fileId('gone'), CHANGED]) {
+    const segments = [...SEGMENTS, { fileId: id, sizeBytes: 100, usedPercent: 100 }]
+    expect(put(state, '/x', 'c', { fileId: other, written: { segments } })).toBe('ABORTED')
+  }
+})
+
+test('segments: one that is shared outlives one of its files', () => {
+  const state = segmented()
+  put(state, '/other', 'c', {
+    fileId: fileId('other'),
+    written: { segments: SEGMENTS.slice(0, 2) },
+  })
+  expect(contentOf(state, BASE)?.policies).toEqual([{ policy: 'segment:4+2', references: 2 }])
+  remove(state, '/file')
+  expect([BASE, ADDED].map((id) => holdersOf(state, id))).toEqual([['a'], []])
+  remove(state, '/other')
+  expect(state.keys('c/')).toEqual([])
+})
+
+test('segments: an upload keeps them until it is closed, and adds none afterwards', () => {
+  const state = new NamespaceState()
+  const [first, second] = [addSegments(state, 'a'), addSegments(state, 'a')]
+  // A command may be repeated if its answer was lost.
+  addSegments(state, 'a', second)
+  const close = (id: number) =>
+    state.run({ type: 'closeUploads', uploadIds: [id], expiredOnly: false })
+  close(first)
+  expect(policiesOf(state, ADDED)).toEqual(['segment:4+2'])
+  close(second)
+  expect(state.keys('c/')).toEqual([])
+  expect(() => addSegments(state, 'a', first)).toThrow(
+    expect.objectContaining({ code: 'FAILED_PRECONDITION' }),
+  )
+  expect(namespaceTotals(state)).toMatchObject({ contents: 0, sizeBytes: 0 })
+})
+
+test('segments: those of a refused put go with its upload', () => {
+  const state = new NamespaceState()
+  expect(put(state, '/x', 'a', { written: { segments: SEGMENTS } }, addSegments(state, 'a'))).toBe(
+    'ABORTED',
+  )
+  expect(state.keys('c/')).toEqual([])
+})
+
+test('segments: a put of all bytes replaces them only if one of them is lost', () => {
+  const state = segmented()
+  put(state, '/again', 'c', {})
+  expect(holdersOf(state, CHANGED)).toEqual(['b', 'a'])
+  const node = newNode({ peerId: 'b', incarnation: 1, name: '', zone: '', addrs: [] }, 0)
+  state.rows.set(nodeKey('b'), [
+    bytesOfKey(nodeKey('b')),
+    encodeNode({ ...node, state: 'offline' }),
+  ])
+  put(state, '/known', 'c', { written: 'nothing' })
+  expect(holdersOf(state, CHANGED)).toEqual(['b', 'a'])
+  put(state, '/again', 'c', {})
+  expect(holdersOf(state, CHANGED)).toEqual(['c'])
+  expect(namespaceTotals(state)).toMatchObject({ contents: 1, sizeBytes: 100 })
+})
+
+test('segments: a rewritten file releases those that it no longer names', () => {
+  const state = segmented()
+  expect(rewrite(state, CHANGED, { segments: SEGMENTS.slice(0, 2) })).toBe(true)
+  expect([BASE, ADDED].map((id) => holdersOf(state, id))).toEqual([['a'], []])
+  expect(rewrite(state, CHANGED, copiesAt('c'))).toBe(true)
+  expect(holdersOf(state, CHANGED)).toEqual(['c'])
+  expect([segmentsOf(state, CHANGED), contentOf(state, BASE)]).toEqual([undefined, undefined])
+  expect(namespaceTotals(state)).toMatchObject({ contents: 1, sizeBytes: 100 })
+})
+
+test('segments: no file is rewritten that is gone, has other policies, is a segment, or whose upload has ended', () => {
+  const state = segmented()
+  expect(rewrite(state, fileId('gone'), copiesAt('c'))).toBe(false)
+  expect(rewrite(state, CHANGED, copiesAt('c'), ['1-copies'])).toBe(false)
+  expect(rewrite(state, BASE, { segments: [SEGMENTS[0]!, SEGMENTS[2]!] })).toBe(false)
+  const late = { uploadId: 1, fileId: CHANGED, policies: ['4+2'], written: copiesAt('c') }
+  expect(state.refusal({ type: 'rewriteContent', ...late })).toBe('FAILED_PRECONDITION')
+  expect(holdersOf(state, CHANGED)).toEqual(['b', 'a'])
+})
+
+test('segments: a node that joins brings a file along only if it has all of them', async () => {
+  const state = new NamespaceState()
+  const into = {
+    read: async () => state,
+    execute: async (command: never) => state.run(command),
+  } as never
+  await expect(importNamespace(segmented(), into, '/', 'a')).rejects.toMatchObject({
+    code: 'FAILED_PRECONDITION',
+  })
+  for (let time = 0; time < 2; time++) {
+    expect(await importNamespace(segmented('a'), into, '/', 'a')).toEqual({ files: 1 })
+    checkLedger(state)
+    expect([segmentsOf(state, CHANGED), holdersOf(state, CHANGED)]).toEqual([SEGMENTS, ['a']])
+  }
+  remove(state, '/file')
+  expect(state.keys('c/')).toEqual([])
+})
