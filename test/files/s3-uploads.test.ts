@@ -12,7 +12,7 @@ const details = (etag = ''): ObjectDetails => ({ etag, headers: none, metadata: 
 
 /** Begins an upload with two parts. `onCommit` runs when the object is about to be committed. */
 async function startUpload(
-  onCommit: (upload: MultipartUpload, buckets: Buckets) => Promise<unknown>,
+  onCommit?: (upload: MultipartUpload, buckets: Buckets) => Promise<unknown>,
 ) {
   const world = await NamespaceWorld.create()
   const node = await world.start()
@@ -35,20 +35,23 @@ async function startUpload(
   for (const [at, part] of parts.entries()) await put(at + 1, part)
   const complete = async () => {
     const stored = await buckets.multipart.parts(upload, {})
-    let isOpen = false
-    authority.quorum = async () => {
-      if (isOpen || authority.commands.at(-1)?.type !== 'openUpload') return
-      isOpen = true
-      const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
-      const { directoryId } = statEntry(authority.state, place)
-      await onCommit(upload, buckets)
-      // The leader does this soon after a folder is removed.
+    const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
+    const { directoryId } = statEntry(authority.state, place)
+    // The leader does this soon after a folder is removed.
+    const prune = async () => {
       const names = ['00001', '00002', 'about']
       await authority.execute({ type: 'prune', directoryId: directoryId!, names })
       await collected(node)
     }
+    let isOpen = false
+    authority.quorum = async () => {
+      if (!onCommit || isOpen || authority.commands.at(-1)?.type !== 'openUpload') return
+      isOpen = true
+      await onCommit(upload, buckets)
+      await prune()
+    }
     await buckets.complete(upload, stored)
-    expect(isOpen).toBe(true)
+    await prune()
   }
   const read = async () => {
     await collected(node)
@@ -57,14 +60,19 @@ async function startUpload(
     object.close()
     return bytes
   }
-  return { complete, read, bytes: Buffer.concat(parts) }
+  return { node, complete, read, bytes: Buffer.concat(parts) }
 }
 
-test('an object keeps its bytes if the upload is aborted while it is completed', async () => {
-  const { complete, read, bytes } = await startUpload((upload, { multipart }) =>
-    multipart.abort(upload),
-  )
+test('there is no object if its parts are freed while the upload is completed', async () => {
+  const { complete, read } = await startUpload((upload, { multipart }) => multipart.abort(upload))
+  await expect(complete()).rejects.toMatchObject({ code: 'ABORTED' })
+  await expect(read()).rejects.toMatchObject({ code: 'NOT_FOUND' })
+})
+
+test('an object keeps its bytes if the upload has ended', async () => {
+  const { complete, read, bytes, node } = await startUpload()
   await complete()
+  await node.namespace.past.empty({ all: true })
   expect((await read()).equals(bytes)).toBe(true)
 })
 

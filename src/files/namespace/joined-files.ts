@@ -1,7 +1,7 @@
 /** Makes one file of several that the cluster has. It shares their extents, so no bytes are copied. */
-import { type Clock, nowNs } from '../../base/index.js'
+import { type Clock, DpsError, nowNs, toDpsError } from '../../base/index.js'
 import { concatenate, type HashPool, type WholeFile } from '../../content/index.js'
-import { type Authority, DEFAULT_POLICY, type PutItem } from '../../metadata/index.js'
+import { type Authority, contentOf, DEFAULT_POLICY, type PutItem } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { composeStoreOf } from '../compose-store.js'
 import type { Writes } from '../write/write.js'
@@ -51,6 +51,11 @@ export async function joinFiles(
     const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs: nowNs(clock) }
     const entry = { ...item, attributes, content: { kind: 'file' as const, ...file } }
     return (await write.commit(entry, written)).version
+  } catch (cause) {
+    if (toDpsError(cause).code !== 'NOT_FOUND') throw cause
+    const now = await authority.read({ signal })
+    if (files.every(({ cid }) => contentOf(now, cid.bytes) !== undefined)) throw cause
+    throw new DpsError('ABORTED', 'a part of the file was removed meanwhile', { cause })
   } finally {
     write.close()
   }
