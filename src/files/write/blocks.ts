@@ -1,6 +1,6 @@
 /** Loads the blocks that a write sends, without caching them: a file may be larger than this node. */
 import type { CID } from 'multiformats/cid'
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, copyOf } from '../../base/index.js'
 import { cidOf, digestOf, type LoadManifest } from '../../content/index.js'
 import type { ChunkStore, NewChunk } from '../../store/index.js'
 import { runs } from '../batches.js'
@@ -57,4 +57,10 @@ export async function* loadedRuns<T extends UnloadedBlock>(
       }),
     )
   }
+}
+
+/** Copies bytes in shared memory, because the caller reuses it. */
+export function withOwnBytes(chunk: NewChunk): NewChunk {
+  if (!(chunk.bytes.buffer instanceof SharedArrayBuffer)) return chunk
+  return { ...chunk, bytes: copyOf(chunk.bytes) }
 }

@@ -1,9 +1,10 @@
 /** Sends the blocks of one new extent to its holders: as whole copies, or erasure coded while they arrive. */
 import type { CID } from 'multiformats/cid'
-import { copyOf, type Random } from '../../base/index.js'
+import type { Random } from '../../base/index.js'
 import { digestKey, SliceEncoder, type StripedChunk } from '../../content/index.js'
 import type { WrittenExtent } from '../../metadata/index.js'
 import type { NewChunk } from '../../store/index.js'
+import { withOwnBytes } from './blocks.js'
 import type { ExtentCopies } from './copies.js'
 
 /** Under an erasure code, an extent up to this size gets whole copies. It is coded later, together with others. */
@@ -129,10 +130,4 @@ export function endedOf(
   written: WrittenExtent,
 ): EndedExtent {
   return { written, isOwn, copies, problem }
-}
-
-/** Copies bytes in shared memory, because the caller reuses it. */
-export function withOwnBytes(chunk: NewChunk): NewChunk {
-  if (!(chunk.bytes.buffer instanceof SharedArrayBuffer)) return chunk
-  return { ...chunk, bytes: copyOf(chunk.bytes) }
 }

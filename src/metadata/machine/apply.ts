@@ -4,7 +4,7 @@ import type { Change } from '../changes/feed.js'
 import { claim, remember } from '../sessions/rules.js'
 import { encodeOutcome, type Outcome, type Proposal } from './codec.js'
 import { handlerOf } from './commands.js'
-import { Draft, type Write } from './draft.js'
+import { Draft, type RowWrite } from './draft.js'
 import type { Getter } from './view.js'
 
 export interface LoggedProposal {
@@ -22,7 +22,7 @@ export interface LoggedProposal {
 
 export interface Applied {
   /** By the key's text; see `Draft`. */
-  writes: Map<string, Write>
+  writes: Map<string, RowWrite>
   /** For the feed. */
   changes: readonly Change[]
   /** An encoded `Outcome`. */

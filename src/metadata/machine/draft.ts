@@ -11,7 +11,7 @@ import type { Getter } from './view.js'
 export const RECORD_BYTES_MAX = 2 ** 19
 
 /** A change of one key. */
-export interface Write {
+export interface RowWrite {
   readonly key: KeyText
   /** Undefined: the key is removed. */
   readonly value: StateValue | undefined
@@ -29,7 +29,7 @@ export interface Write {
 export class Draft implements Getter {
   readonly #base: Getter
   /** In the order in which the keys were first written. */
-  readonly writes = new Map<KeyText, Write>()
+  readonly writes = new Map<KeyText, RowWrite>()
   /** Reported to the readers of the feed. They don't belong to the state. */
   readonly changes: Change[] = []
 

@@ -1,5 +1,5 @@
 import { LRUCache } from 'lru-cache'
-import type { Write } from './draft.js'
+import type { RowWrite } from './draft.js'
 import { bytesOfKey, type KeyText, textOfKey } from './keys.js'
 import type { StateValue } from './state-value.js'
 import type { KeyRange, Row } from './view.js'
@@ -16,8 +16,8 @@ const KNOWN_BYTES_MAX = 8 * 2 ** 20
  * commands read the same records again and again.
  */
 export class Overlay {
-  #upper = new Map<KeyText, Write>()
-  #lower = new Map<KeyText, Write>()
+  #upper = new Map<KeyText, RowWrite>()
+  #lower = new Map<KeyText, RowWrite>()
   #upperBytes = 0
   #lowerBytes = 0
   /** Invariant: a cached value equals the value in the store, or a layer above hides it. */
@@ -37,7 +37,7 @@ export class Overlay {
   }
 
   /** @returns undefined if neither layer has the key. The store may have it */
-  get(key: KeyText): Write | undefined {
+  get(key: KeyText): RowWrite | undefined {
     return this.#upper.get(key) ?? this.#lower.get(key)
   }
 
@@ -51,7 +51,7 @@ export class Overlay {
     this.#known.set(key, value)
   }
 
-  add(writes: ReadonlyMap<KeyText, Write>): void {
+  add(writes: ReadonlyMap<KeyText, RowWrite>): void {
     for (const [key, write] of writes) {
       const known = this.#upper.get(key)
       if (known !== undefined) this.#upperBytes -= bytesOf(known)
@@ -68,7 +68,7 @@ export class Overlay {
   }
 
   /** Makes the upper layer the lower one. @returns the writes of that layer, for the store */
-  take(): Iterable<Write> {
+  take(): Iterable<RowWrite> {
     this.#lower = this.#upper
     this.#lowerBytes = this.#upperBytes
     this.#upper = new Map()
@@ -97,10 +97,10 @@ export class Overlay {
   }
 
   /** The writes in a range, in the order of their keys, or reversed. */
-  within({ gte, lt, reverse = false }: Omit<KeyRange, 'limit'>): [string, Write][] {
+  within({ gte, lt, reverse = false }: Omit<KeyRange, 'limit'>): [string, RowWrite][] {
     const from = textOfKey(gte)
     const to = textOfKey(lt)
-    const found = new Map<string, Write>()
+    const found = new Map<string, RowWrite>()
     for (const layer of [this.#lower, this.#upper]) {
       for (const [text, write] of layer) if (text >= from && text < to) found.set(text, write)
     }
@@ -109,7 +109,7 @@ export class Overlay {
   }
 }
 
-function bytesOf({ key, value }: Pick<Write, 'key' | 'value'>): number {
+function bytesOf({ key, value }: Pick<RowWrite, 'key' | 'value'>): number {
   return 2 * key.length + (value?.bytesMax ?? 0) + WRITE_OVERHEAD_BYTES
 }
 
@@ -121,7 +121,7 @@ function bytesOf({ key, value }: Pick<Write, 'key' | 'value'>): number {
  */
 export function mergeRows(
   rows: readonly Row[],
-  writes: [string, Write][],
+  writes: [string, RowWrite][],
   reverse: boolean,
 ): Row[] {
   if (writes.length === 0) return [...rows]
