@@ -27,7 +27,7 @@ class Coded {
 
   private constructor(readonly peers: [LocalPeer, LocalPeer, LocalPeer, LocalPeer]) {}
 
-  /** @param others further files, with their sizes. They share one extent with `/image` */
+  /** @param others further files, with their sizes. Those up to 4 MiB share one extent */
   static async start(others: Record<string, number> = {}): Promise<Coded> {
     const it = new Coded((await startPeers(4)) as Coded['peers'])
     const { client } = it.peers[0]
@@ -111,7 +111,7 @@ class Coded {
   }
 }
 
-test('patched files: small changes are small on every node, and the file outlives any one of them', async () => {
+test('changed files: small changes are small on every node, and the file outlives any one of them', async () => {
   const it = await Coded.start()
   const [first, , , last] = it.peers
   const { holders } = await it.stat()
@@ -128,7 +128,7 @@ test('patched files: small changes are small on every node, and the file outlive
   // Five chunks of 256 KiB, at most on all nodes, and those that they have replaced.
   expect((await it.storedBytes()) - before).toBeLessThan(7 * MIB)
 
-  await eventually('all patches have their copies', async () => {
+  await eventually('all segments have their copies', async () => {
     return (await first.client.durability.repairStatus({})).underReplicated === 0
   })
   await it.collect()
@@ -155,7 +155,7 @@ test('patched files: small changes are small on every node, and the file outlive
   await it.expectWhole(first)
 })
 
-test('patched files: a public one is merged, so that strangers can read it', async () => {
+test('changed files: a public one is joined, so that strangers can read it', async () => {
   const it = await Coded.start()
   const [first, , third] = it.peers
   await first.client.versions.setUndoWindow({ windowMs: 0 })
@@ -169,20 +169,23 @@ test('patched files: a public one is merged, so that strangers can read it', asy
   await it.expectWhole(third)
 })
 
-test('patched files: a large change makes whole copies, and a base is only purged with its patched files', async () => {
+test('changed files: a large change is coded too, and the earlier version can be purged', async () => {
   const it = await Coded.start()
   const [first, second, , last] = it.peers
   const { cid } = (await it.stat()).entry!
   await it.change(first, MIB)
-  await expect(first.client.history.purge({ cid })).rejects.toMatchObject({
-    code: 'FAILED_PRECONDITION',
-    message: '/image is stored as changes to this content',
-  })
+  const replaced = formatCid(
+    cidOf('chunk', sha256(randomBytes(SIZE_BYTES, 1).subarray(MIB, MIB + CHUNK_BYTES))),
+  )
+  expect(await it.isStored(replaced)).toBe(true)
+  await first.client.history.purge({ cid })
+  await eventually('no node has the purged bytes', async () => !(await it.isStored(replaced)), SLOW)
+  await it.expectWhole(second)
 
   const file = await it.open(last)
   for (let i = 0; i < 3; i++) await file.write(3 * i * MIB, 3 * MIB)
   await file.close()
-  expect(await it.placedBytes()).toBeGreaterThan(4 * SIZE_BYTES)
+  expect(await it.placedBytes()).toBeLessThan(3 * SIZE_BYTES)
   await it.collect()
   await it.expectWhole(second)
 
@@ -195,7 +198,7 @@ test('patched files: a large change makes whole copies, and a base is only purge
 })
 
 test('coded files: the bytes of purged and removed files leave the slices that they share with others', async () => {
-  const it = await Coded.start({ '/secret': MIB, '/large': 20 * MIB })
+  const it = await Coded.start({ '/secret': MIB, '/large': 4 * MIB, '/small': 1.5 * MIB })
   const { client } = it.peers[0]
   await client.versions.setUndoWindow({ windowMs: 0 })
   const secret = formatCid(cidOf('chunk', sha256(randomBytes(MIB, 2).subarray(0, CHUNK_BYTES))))
@@ -203,8 +206,8 @@ test('coded files: the bytes of purged and removed files leave the slices that t
   await client.history.purge({ path: '/secret' })
   await eventually('no node has the purged bytes', async () => !(await it.isStored(secret)), SLOW)
 
-  await it.untilCoded(36)
+  await it.untilCoded(21.5)
   await client.namespace.removePath({ path: '/large' })
-  await it.untilCoded(16)
+  await it.untilCoded(17.5)
   await it.expectWhole(it.peers[3])
 })

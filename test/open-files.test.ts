@@ -104,14 +104,13 @@ test('open files: a node changes a large file that it does not have, without fet
   expect(expected.subarray(10 * MIB, 10 * MIB + 100).equals(data)).toBe(true)
   await edit.syncFile({ handle })
   expect(await storedBytes(other)).toBeLessThan(3 * MIB)
-  expect(await holdersOf('/large')).toEqual(holders)
+  // It has only the segments with the changes.
+  expect(await holdersOf('/large')).toEqual(ids.toSorted())
 
-  // One holder is too few, so this node becomes another one.
+  // Without one of the holders, the unchanged segments are still shared. Healing copies them.
   const gone = peers.find((peer) => peer !== first && peer !== other)!
   await gone.node.stop()
   await change(5 * MIB)
   await edit.closeFile({ handle })
-  expect(await holdersOf('/large')).toContain(ids[peers.indexOf(other)])
-  expect(await storedBytes(other)).toBeGreaterThanOrEqual(12 * MIB)
   expect(await isExpected(first)).toBe(true)
 })

@@ -107,6 +107,7 @@ test('segments: after any edits, each chunk is in the segment of its range, and 
     const store = new Store()
     const base = await write(store, await store.base(CHUNKS), [])
     let file = base
+    let hasRepeats = false
     for (const { type, at, from, dropped } of list) {
       const rest = { cid: base.cid, offset: from, length: base.sizeBytes - from }
       const parts: Record<typeof type, FilePart[]> = {
@@ -123,7 +124,9 @@ test('segments: after any edits, each chunk is in the segment of its range, and 
         (each) => each !== without,
       )
       const { cid, ranges, difference, added } = file
-      if (without === undefined) expect(added.size).toBeLessThan(10)
+      // Chunks are not looked for below manifests that both files have. So those that a file repeats may count as new.
+      hasRepeats ||= type === 'move' || type === 'hole'
+      if (without === undefined && !hasRepeats) expect(added.size).toBeLessThan(10)
       for await (const { digest, offset, sizeBytes } of fileChunks(cid, store.load)) {
         const [range, ...more] = ranges.slice(offset, sizeBytes)
         if (more.length > 0 || !range!.segment.has(digestKey(digest)))

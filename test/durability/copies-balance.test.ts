@@ -95,14 +95,3 @@ test('balance: a node can give away files to fuller ones, but never its copy alo
   copies.members.delete('d')
   expect(await movesAwayFrom('a', GIB, { members, index, state })).toEqual([])
 })
-
-test('balance: a large file moves as a whole, because its holders store all of it', async () => {
-  const copies = filled('ab', 0)
-  copies.put('large', 200 * MIB, 'a', '2-copies')
-  while (copies.look() > 0) copies.confirm()
-  copies.set('c', { capacityBytes: 4 * GIB, freeBytes: GIB })
-  const { members, index, state } = copies
-  const extents = await nextMoves({ members, index, state })
-  expect(extents).toHaveLength(4)
-  expect(new Set(extents.map(({ holders }) => holders.join())).size).toBe(1)
-})

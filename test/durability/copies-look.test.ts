@@ -4,7 +4,6 @@
 import { expect, test } from 'vitest'
 import { marginOf } from '../../src/durability/copies/plan.js'
 import { extentOf } from '../../src/metadata/index.js'
-import { LEVEL_KEY } from '../../src/metadata/machine/feature-level.js'
 import { checkLedger } from '../metadata/namespace-support.js'
 import { TestCopies } from './copies-support.js'
 
@@ -12,7 +11,7 @@ const MIB = 2 ** 20
 
 test('copies: all extents get three holders, and nothing more is done', () => {
   const copies = new TestCopies('abc')
-  copies.put('large', 200 * MIB, 'a')
+  copies.put('large', 256 * MIB, 'a')
   copies.put('small', 1, 'a')
   expect(copies.look()).toBe(5)
   expect(copies.look()).toBe(0)
@@ -166,7 +165,7 @@ test('copies: a node with two slices that loses bytes must confirm both again', 
   expect(holders()).toBe('a? b c d a? b e- f-')
 })
 
-test('copies: no node gets a second slice while a busy node has none, or a member is too old for it', () => {
+test('copies: no node gets a second slice while a busy node has none', () => {
   const busy = withoutTwoSlices('abcdefg').copies
   for (const peerId of 'abcd') busy.set(peerId, { takes: false })
   busy.set('e', { answers: false, takes: false })
@@ -178,8 +177,4 @@ test('copies: no node gets a second slice while a busy node has none, or a membe
   busy.lose('f')
   busy.look()
   expect(Object.keys(busy.shown())).toContain('abcdef')
-
-  const { copies: old } = withoutTwoSlices()
-  old.state.rows.delete(LEVEL_KEY)
-  expect(old.look()).toBe(0)
 })

@@ -56,8 +56,8 @@ describe('write: large streams', () => {
       const placed = await placedBlocks(it)
       expect(placed.sizeBytes / bytes.length).toBeCloseTo(space, 1)
       await placed.expectFile(cid, bytes, [SELF])
-      expect((await bytesAt(node, '/a')).equals(bytes)).toBe(true)
       if (space < 2) expect((await it.store.stats()).bytes).toBeLessThan(0.51 * bytes.length)
+      expect((await bytesAt(node, '/a')).equals(bytes)).toBe(true)
     },
   )
 

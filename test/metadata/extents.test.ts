@@ -108,7 +108,7 @@ describe('extents: which files share one', () => {
     const state = new NamespaceState()
     const { uploadId } = state.run({ type: 'openUpload', holder: A, ttlMs: 1000 })
     const items = ['a', 'b', 'c'].map((name): PutItem => {
-      const large = { name, sizeBytes: 200 * 1024 * MIB, policy: 'default' }
+      const large = { name, sizeBytes: 70 * 1024 * MIB, policy: 'default' }
       const segments = addSegmentsOf(state, large, { uploadId, written: copiesAt([A]) })
       const content = file(name, { sizeBytes: large.sizeBytes, written: { segments } })
       return { place: place(`/folder/${name}`), content, attributes: ATTRIBUTES, parents: true }

@@ -23,6 +23,7 @@ import {
   segmentsOf,
   type WrittenExtent,
 } from '../../src/metadata/contents/index.js'
+import { PAGE_SEGMENTS } from '../../src/metadata/contents/limits.js'
 import type { Change, KeyRange, PageRange, Row, View } from '../../src/metadata/index.js'
 import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
 import type { CommandHandler } from '../../src/metadata/machine/command.js'
@@ -206,8 +207,9 @@ export function checkLedger(state: NamespaceState): void {
       counted.push(...Array(references).fill(`${policy} ${id}`))
     }
     if (content.extent === undefined) {
-      segmented.push(`P/${id}`)
       for (const [at, segment] of segmentsOf(state, bytesOfKey(id))!.entries()) {
+        if (at % PAGE_SEGMENTS === 0)
+          segmented.push(`P/${id}${String.fromCharCode(at / PAGE_SEGMENTS)}`)
         for (const { policy } of content.policies) {
           toSegments.push(
             `${segmentPolicy(policy, { isIndex: at === 0 })} ${keyOf(segment.fileId)}`,

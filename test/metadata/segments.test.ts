@@ -19,6 +19,7 @@ import {
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import {
   ATTRIBUTES,
+  addSegmentsOf,
   checkLedger,
   copiesAt,
   fileId,
@@ -183,6 +184,22 @@ test('segments: an upload keeps them until it is closed, and adds none afterward
   )
   expect(namespaceTotals(state)).toMatchObject({ contents: 0, sizeBytes: 0 })
 })
+
+test.each([128, 129, 300])(
+  'segments: a list of %i is read whole, and a shorter one replaces all of it',
+  (count) => {
+    const state = new NamespaceState()
+    const uploadId = open(state, 'a')
+    const file = { name: 'large', sizeBytes: (count - 1) * 2 ** 26, policy: '4+2' }
+    const segments = addSegmentsOf(state, file, { uploadId, written: copiesAt('a') })
+    expect(
+      put(state, '/file', 'a', { sizeBytes: file.sizeBytes, written: { segments } }, uploadId),
+    ).toBe('OK')
+    expect(segmentsOf(state, CHANGED)).toEqual(segments)
+    rewrite(state, CHANGED, { segments: segments.slice(0, 2) })
+    expect(segmentsOf(state, CHANGED)).toEqual(segments.slice(0, 2))
+  },
+)
 
 test('segments: those of a refused put go with its upload', () => {
   const state = new NamespaceState()
