@@ -170,7 +170,10 @@ export interface SegmentSource<S> {
 
 /** The next bytes of a file: in a segment of a source, a chunk that no source has, or equal to earlier bytes. */
 export type FileSpan<S> = { sizeBytes: number } & (
-  | { segment: S }
+  | {
+      segment: S /** Set if the file has these bytes more often than the sources. */
+      isExtra?: boolean
+    }
   | {
       digest: Digest
       offset: number /** A segment that has it and is not kept. */
@@ -188,6 +191,8 @@ export class FileDifference<S> {
   readonly #load: LoadManifest
   /** Where the sources have a block, by the key of its digest. */
   readonly #shared = new Map<string, { ranges: SegmentRanges<S>; offset: number }>()
+  /** How often the sources have a block, if more than once. */
+  readonly #times = new Map<string, number>()
 
   /** @param load is called several times for the same manifest */
   static async of<S>(
@@ -200,12 +205,16 @@ export class FileDifference<S> {
     if (sources.length === 0) return difference
     const own = new Set((await difference.manifests()).map(({ digest }) => digestKey(digest)))
     const shared = difference.#shared
+    const times = difference.#times
     for (const source of sources) {
       const { ranges } = source
       const add = async (subtrees: readonly Subtree[]) => {
         for (const subtree of subtrees) {
           const key = digestKey(subtree.digest)
-          if (shared.has(key)) continue
+          if (shared.has(key)) {
+            times.set(key, (times.get(key) ?? 1) + 1)
+            continue
+          }
           shared.set(key, { ranges, offset: subtree.offset ?? 0 })
           if (subtree.level >= 0 && !own.has(key))
             await add(await openSubtree(subtree, source.load))
@@ -250,14 +259,18 @@ export class FileDifference<S> {
   async *spans(isKept: (segment: S) => boolean = () => true): AsyncGenerator<FileSpan<S>> {
     /** The first offset of each manifest that was opened. */
     const opened = new Map<string, number>()
+    const used = new Map<string, number>()
     const stack = (await openFile(this.#cid, this.#load)).reverse()
     for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
       const { digest, level, sizeBytes, offset = 0 } = next
       const key = digestKey(digest)
       const source = this.#shared.get(key)
       const ranges = source?.ranges.slice(source.offset, sizeBytes)
-      if (ranges?.every(({ segment }) => isKept(segment))) yield* ranges
-      else if (level < 0) yield { digest, sizeBytes, offset, from: ranges?.[0]?.segment }
+      if (ranges?.every(({ segment }) => isKept(segment))) {
+        used.set(key, (used.get(key) ?? 0) + 1)
+        const isExtra = used.get(key)! > (this.#times.get(key) ?? 1)
+        yield* isExtra ? ranges.map((range) => ({ ...range, isExtra })) : ranges
+      } else if (level < 0) yield { digest, sizeBytes, offset, from: ranges?.[0]?.segment }
       else if (opened.has(key)) yield { repeats: opened.get(key)!, sizeBytes }
       else {
         opened.set(key, offset)

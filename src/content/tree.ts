@@ -32,6 +32,8 @@ export interface TreeBlock {
   kind: ChunkKind
   /** Length of the chunk, or of the encoded manifest. */
   sizeBytes: number
+  /** Where a chunk begins in its file. Absent if it is a file by itself. */
+  offset?: number
 }
 
 export interface TreeOptions extends AbortOptions {
@@ -70,6 +72,8 @@ export function eachOnce(): NonNullable<TreeOptions['skip']> {
 interface Frame {
   node: Manifest
   next: number
+  /** For nodes of a file: where the next child begins in it. */
+  offset: number
   /** Length of the encoded node. */
   bytes: number
   /** For nodes of a file: what the lengths of its children are checked against. */
@@ -81,6 +85,7 @@ interface Frame {
 /** A child to visit, and a check of its manifest. */
 interface Descent {
   digest: Digest
+  offset?: number
   open(manifest: Manifest): Pick<Frame, 'position' | 'order'>
 }
 
@@ -120,9 +125,11 @@ export async function* treeBlocks(
       case 'file-index':
       case 'composed': {
         const digest = node.digests[index]
+        const { offset } = frame
+        frame.offset += node.sizesBytes[index] ?? 0
         if (digest === undefined) stack.pop()
-        else if (node.level > 0) descent = fileDescent(node, index, frame)
-        else yield { digest, kind: 'chunk', sizeBytes: node.sizesBytes[index]! }
+        else if (node.level > 0) descent = { ...fileDescent(node, index, frame), offset }
+        else yield { digest, kind: 'chunk', sizeBytes: node.sizesBytes[index]!, offset }
         break
       }
       case 'directory-index':
@@ -141,7 +148,7 @@ export async function* treeBlocks(
 }
 
 async function enter(
-  { digest, open }: Descent,
+  { digest, offset = 0, open }: Descent,
   stack: Frame[],
   load: LoadManifest,
   { signal, skip, onUnreadable }: TreeOptions,
@@ -157,7 +164,7 @@ async function enter(
     for (const frame of stack) held += frame.bytes
     checkNesting(stack.length + 1, held)
     const node = decodeManifest(bytes)
-    return { node, next: 0, bytes: bytes.length, ...open(node) }
+    return { node, next: 0, offset, bytes: bytes.length, ...open(node) }
   } catch (error) {
     if (onUnreadable === undefined || signal?.aborted) throw error
     parent?.order?.skip()

@@ -2,7 +2,7 @@
  * Protects the chunks that other peers store on this node during their uploads.
  *
  * The sender names its upload in each request. A lease keeps the chunks from garbage collection
- * until the upload has ended, or until the sender has stored nothing more for `ttlMs`. By then,
+ * until the upload has ended, or until a sender outside of the cluster has stored nothing more for `ttlMs`. By then,
  * other references keep what the upload committed.
  *
  * Ended uploads are looked up only before a collection and when a limit is reached, because a
@@ -35,6 +35,8 @@ export interface PeerLeasesInit {
 /** Purpose of these leases. Their subject is the name of the upload. */
 export const PEER_UPLOAD_PURPOSE = 'upload'
 const TTL_MS = 3600 * 1000
+/** A member's source may pause for hours, and no other node may have the chunks. Its lease ends with its upload. */
+const MEMBER_TTL_MS = 365 * 24 * TTL_MS
 const UPLOADS_PER_PEER_MAX = 1024
 const FREE_BYTES_MS = 1000
 
@@ -82,14 +84,15 @@ export class PeerLeases {
     // No `await` until the upload is in the map, so that it gets only one lease.
     const uploads = this.#uploadsOf(peer)
     this.#peers.set(peer, uploads)
+    const ttlMs = this.#components.isMember?.(peer) ? MEMBER_TTL_MS : this.#ttlMs
     let known = uploads.get(upload)
     if (known === undefined || this.#isExpired(known)) {
-      known = { lease: this.#open(upload), bytes: 0, expiresAtMs: 0 }
+      known = { lease: this.#open(upload, ttlMs), bytes: 0, expiresAtMs: 0 }
       uploads.set(upload, known)
       known.lease.catch(() => uploads.delete(upload))
     }
     known.bytes += sizeBytes
-    known.expiresAtMs = this.#clock.monotonicMs() + this.#ttlMs
+    known.expiresAtMs = this.#clock.monotonicMs() + ttlMs
     const lease = await known.lease
     // Each use extends the lease.
     lease.protect([])
@@ -116,8 +119,8 @@ export class PeerLeases {
     }
   }
 
-  #open(upload: string): Promise<Lease> {
-    const init = { ttlMs: this.#ttlMs, purpose: PEER_UPLOAD_PURPOSE, subject: upload }
+  #open(upload: string, ttlMs: number): Promise<Lease> {
+    const init = { ttlMs, purpose: PEER_UPLOAD_PURPOSE, subject: upload }
     return this.#components.references.openLease(init)
   }
 

@@ -304,9 +304,9 @@ export class FilesService {
     const session = this.#session(cid, options)
     try {
       const load = this.#fetcher.reader(session)
-      for await (const { kind, digest } of treeBlocks(cid, load, options)) {
+      for await (const { kind, digest, offset } of treeBlocks(cid, load, options)) {
         if (seen.has(digestKey(digest))) continue
-        yield await load(cidOf(kind, digest), options)
+        yield await load(cidOf(kind, digest), { ...options, offset })
         seen.add(digestKey(digest))
       }
     } finally {

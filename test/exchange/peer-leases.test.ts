@@ -142,3 +142,13 @@ test('peer leases: an upload that begins while others are released is released t
   await leases.releaseEnded()
   expect(release).toHaveBeenCalledOnce()
 })
+
+test('uploads of peers: that of a member keeps its chunks while its source pauses', async () => {
+  const it = await world()
+  await it.store('c/1', 'one', 'member')
+  it.nowMs += 48 * HOUR_MS
+  expect(await it.garbage()).toBe(0)
+  it.ended.add('c/1')
+  await it.leases.releaseEnded()
+  expect(await it.garbage()).toBe(1)
+})

@@ -244,6 +244,49 @@ describe('rewriter: files', () => {
     },
   )
 
+  test('a purged chunk leaves its segment also if it was overwritten with the bytes of another one', async () => {
+    const { it, node, settle } = await cluster()
+    const bytes = randomBytes(8 * MIB, 1).fill(0, 4 * MIB, 5 * MIB)
+    const secret = Buffer.from(bytes.subarray(0, CHUNK_BYTES))
+    const base = await putBytes(node, '/secret', bytes)
+    await it.authority.execute({
+      type: 'copy',
+      items: [{ from: place('/secret'), to: place('/a') }],
+    })
+    await writeAt(node, '/a', new Uint8Array(CHUNK_BYTES), 0)
+    await node.namespace.past.empty({ all: true })
+    const entries = [{ directoryId: ROOT_DIRECTORY, name: 'secret' }]
+    await it.authority.execute({
+      type: 'purge',
+      fileId: base.bytes,
+      entries,
+      versions: [],
+      by: SELF,
+    })
+    await settle()
+    expect((await placedBlocks(it)).hasChunk(secret)).toBe(false)
+  })
+
+  test('the small segment of a purged file leaves the slices that it shares with other files', async () => {
+    const { it, node, state, settle } = await cluster()
+    await putBytes(node, '/a', randomBytes(8 * MIB, 1), { policy: '2+1' })
+    const secret = randomBytes(CHUNK_BYTES, 2)
+    const cid = await writeAt(node, '/a', secret, 0)
+    const other = await putBytes(node, '/other', randomBytes(3 * MIB, 3), { policy: '2+1' })
+    await settle()
+    expect(extentWith(state, other.bytes)).toMatchObject({ contents: 2, coding: { needed: 2 } })
+    const entries = [{ directoryId: ROOT_DIRECTORY, name: 'a' }]
+    await it.authority.execute({
+      type: 'purge',
+      fileId: cid.bytes,
+      entries,
+      versions: [],
+      by: SELF,
+    })
+    await settle()
+    expect((await placedBlocks(it)).hasChunk(secret)).toBe(false)
+  })
+
   test('a file that becomes public is joined, and a large one that is no longer public is divided', async () => {
     const { it, node, state, settle, apply, rewrites } = await cluster()
     const bytes = randomBytes(65 * MIB, 1)

@@ -225,6 +225,12 @@ test('segments: a put of all bytes replaces them only if one of them is lost', (
   expect(namespaceTotals(state)).toMatchObject({ contents: 1, sizeBytes: 100 })
 })
 
+test('segments: a put of the same bytes that survives more failures replaces them', () => {
+  const state = segmented()
+  put(state, '/again', 'c', { written: copiesAt(['c', 'd', 'e']) })
+  expect(holdersOf(state, CHANGED)).toEqual(['c', 'd', 'e'])
+})
+
 test('segments: a rewritten file releases those that it no longer names', () => {
   const state = segmented()
   expect(rewrite(state, CHANGED, { segments: SEGMENTS.slice(0, 2) })).toBe(true)

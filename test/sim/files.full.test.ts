@@ -34,6 +34,12 @@ test('sim: no file is lost while no more nodes fail than may fail', async () => 
     'power cut',
     'cut',
     'surge',
+    'edit',
+    'concatenate',
+    'purge',
+    'command addSegments',
+    'command rewriteExtent',
+    'command rewriteContent',
   ]) {
     expect(counts[what], what).toBeGreaterThan(0)
   }

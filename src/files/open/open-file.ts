@@ -204,7 +204,14 @@ export class OpenFile {
     const { bytes, cid, cidOffset = 0, length } = piece
     if (bytes !== undefined) return bytes
     if (cid === undefined) return new Uint8Array(length)
-    const base = piece.base ? this.#keptBase(await this.#view(), piece.base) : this.#baseOfOwn(cid)
+    const view = piece.base && (await this.#view())
+    // Once the content is committed, its own holders have it. Those of its base lack the changes.
+    const isCommitted = view !== undefined && contentOf(view, cid.bytes) !== undefined
+    const base = isCommitted
+      ? undefined
+      : view
+        ? this.#keptBase(view, piece.base!)
+        : this.#baseOfOwn(cid)
     return this.#contents.read({ cid, ...(base && { base }) }, cidOffset, length, options)
   }
 

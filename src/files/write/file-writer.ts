@@ -163,7 +163,7 @@ export class FileWriter implements ChunkSink {
     const load = this.#manifestLoader(view, roots[0] ?? cid)
     const sources = wanted.isWhole ? [] : await this.#sourcesOf(view, roots)
     const difference = await FileDifference.of(cid, load, sources)
-    const isKept = await keptAmong(difference, sources, options)
+    const { isKept, used } = await keptAmong(difference, sources, options)
     this.#extentBytesMin = Math.max(EXTENT_BYTES, sizeBytes / (4 * EXTENTS_PER_SIZE))
 
     const added = this.#added
@@ -188,7 +188,7 @@ export class FileWriter implements ChunkSink {
     }
     const isShared = [...ranges.totals().keys()].some((segment) => 'fileId' in segment)
     if (isShared || !this.#fitsOneExtent(sizeBytes)) {
-      return this.#segmented(cid, { view, difference, ranges, sources, load })
+      return this.#segmented(cid, { view, difference, ranges, sources, load, used })
     }
     for (const { digest, offset } of await difference.manifests()) {
       const bytes = await load(cidOf('manifest', digest), { offset })
@@ -264,7 +264,9 @@ export class FileWriter implements ChunkSink {
         checkCopies(online(plan.view, segment.fileId).copies, wanted)
         shared.push(segment)
       }
-      usedBytes.push(usedOf(segment, rangeBytes))
+      usedBytes.push(
+        'fileId' in segment ? plan.used(segment) : Math.min(segment.sizeBytes, rangeBytes),
+      )
     }
     const [index, lastSegment] = await Promise.all([
       this.#writeIndex(plan, usedBytes, shared),
@@ -368,26 +370,23 @@ interface Plan {
   ranges: SegmentRanges<SharedSegment | ExtentWriter>
   sources: readonly Source[]
   load: LoadManifest
+  used(segment: SharedSegment): number
 }
 
-/** About how many bytes of a segment a file needs whose ranges in it have this sum. Chunks may be repeated in a file. */
-function usedOf(segment: SharedSegment | ExtentWriter, rangeBytes: number): number {
-  if (!('fileId' in segment)) return Math.min(segment.sizeBytes, rangeBytes)
-  return Math.floor(segment.usedBytes * Math.min(1, rangeBytes / segment.rangeBytes))
-}
-
-/** Decides which segments of the sources the file shares. */
+/** Decides which segments of the sources the file shares. `used`: about how many bytes of one it needs. */
 async function keptAmong(
   difference: FileDifference<SharedSegment>,
   sources: readonly Source[],
   { without = () => false }: SharingOptions,
-): Promise<(segment: SharedSegment) => boolean> {
+): Promise<Pick<Plan, 'used'> & { isKept(segment: SharedSegment): boolean }> {
   const totals = new Map<SharedSegment, number>()
   for await (const span of sources.length === 0 ? [] : difference.spans()) {
-    if ('segment' in span)
-      totals.set(span.segment, (totals.get(span.segment) ?? 0) + span.sizeBytes)
+    // A chunk that is overwritten with the bytes of another one is no longer needed, although the ranges stay.
+    if (!('segment' in span) || span.isExtra) continue
+    totals.set(span.segment, (totals.get(span.segment) ?? 0) + span.sizeBytes)
   }
-  const used = (segment: SharedSegment) => usedOf(segment, totals.get(segment)!)
+  const used = (segment: SharedSegment) =>
+    Math.floor(segment.usedBytes * Math.min(1, (totals.get(segment) ?? 0) / segment.rangeBytes))
   const leastUsed = [...totals.keys()].sort((a, b) => used(a) - used(b))
   // Many small sources are the parts of an upload, not changes in place.
   const tiny = sources.length <= 2 ? leastUsed.filter((each) => used(each) < TINY_BYTES) : []
@@ -396,5 +395,5 @@ async function keptAmong(
       ? leastUsed.slice(0, -SHARED_MAX / 2)
       : tiny.slice(0, tiny.length > TINY_MAX ? 2 * TINY_MAX : 0),
   )
-  return (segment) => !dropped.has(segment) && !without(segment)
+  return { used, isKept: (segment) => !dropped.has(segment) && !without(segment) }
 }

@@ -40,6 +40,7 @@ import {
   isSameFile,
   keepingPolicies,
   policiesOf,
+  purgeOf,
   readNode,
   type Segment,
   segmentedFiles,
@@ -255,8 +256,14 @@ export class Rewriter implements Part {
     if (record.sizeBytes > EXTENT_BYTES && cids.some(({ bytes }) => needsSegments(view, bytes))) {
       return true
     }
-    const blocks = await this.#blocksOf(cids, signal)
     const code = possibleCode(policies, policiesOf(view), this.#takers())
+    const counted = this.#components.writes.nodes().filter(({ isCounted }) => isCounted).length
+    const isPurged = record.coding?.slices.some((fileId) => purgeOf(view, fileId) !== undefined)
+    // Whole copies would take twice the space until a node that is away or full can take its slice.
+    if (code === undefined && !isPurged && possibleCode(policies, policiesOf(view), counted)) {
+      throw new DpsError('UNAVAILABLE', 'too few nodes can take a slice now')
+    }
+    const blocks = await this.#blocksOf(cids, signal)
     const isCoded = code !== undefined && isWorthCoding(blocks, code)
     if (!isCoded && record.coding === undefined) return code === undefined
     const members = record.holders.filter(({ peerId }) => isMember(view, peerId))
@@ -316,7 +323,8 @@ export class Rewriter implements Part {
       const { isChanged } = await write.execute({ ...command, written })
       if (!isChanged) throw new DpsError('ABORTED', 'the file has changed meanwhile')
       this.#log.debug({ cid: String(cid) }, 'rewrote a file')
-      return true
+      // If the segments are the same as before, another attempt would change nothing either.
+      return false
     })
   }
 

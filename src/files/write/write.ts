@@ -222,7 +222,8 @@ export class Write {
     const signal = this.#signal
     const [first = cid, ...others] = sources
     const view = await this.#view()
-    for (const source of others) await files.complete(source, { lease: this.lease, signal })
+    for (const source of others.filter(({ bytes }) => contentOf(view, bytes) !== undefined))
+      await files.complete(source, { lease: this.lease, signal, from: { membersOnly: true } })
     const copies = this.#copies.beginOwn(holdersOf(view, first.bytes))
     const load = this.loader(first)
     async function* blocks() {

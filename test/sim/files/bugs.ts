@@ -58,16 +58,16 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a put is acknowledged before its file survives a power cut',
     patches: patch(
-      'files/namespace/commits.ts',
-      'batch.some(({ file }) => file !== undefined) ? store.barrier({ signal }) : []',
-      'store && signal && []',
+      'files/write/commits.ts',
+      'this.#components.store.barrier(this.#init), ...files.map(end)',
+      '...files.map(end)',
     ),
     from: 1,
   },
   {
     name: 'a put counts holders that it has left behind',
     patches: patch(
-      'files/namespace/copies.ts',
+      'files/write/copies.ts',
       "this.#lacking.has(link) ? 'pending' : 'confirmed'",
       "this.#lacking.has(link) ? 'confirmed' : 'confirmed'",
     ),
@@ -115,13 +115,40 @@ export const FILES_BUGS: readonly FilesBug[] = [
     from: 63,
   },
   {
-    name: 'an erasure coded extent gives up its whole copies at once',
+    name: 'a shared segment is freed with one of its files',
     patches: patch(
-      'metadata/contents/extents.ts',
-      "...whole.map((each): Holder => ({ ...each, state: 'leaving' })),",
-      '...whole.slice(whole.length),',
+      'metadata/contents/commands/refer.ts',
+      'if (policies.length > 0) {',
+      'if (policies.length > 0 && !isSegmentPolicy(policy)) {',
     ),
-    from: 2,
+    from: 1,
+  },
+  {
+    name: 'a rewrite swaps an extent that has changed since',
+    patches: patch(
+      'metadata/namespace/commands/written.ts',
+      'draft.ledger.findExtent(extent)?.version !== version',
+      'draft.ledger.findExtent(extent) === undefined',
+    ),
+    from: 1,
+  },
+  {
+    name: 'a put is acknowledged with too few shards',
+    patches: patch(
+      'files/write/extent-writer.ts',
+      'copies.addSlices(shards)',
+      'copies.addSlices(shards.map((blocks, slice) => (slice === 0 ? [] : blocks)))',
+    ),
+    from: 1,
+  },
+  {
+    name: 'a write sends two shards of a stripe to one node',
+    patches: patch(
+      'files/write/copies.ts',
+      '() => blocks)',
+      '() => [blocks.slice(0, 2).flat(), [], ...blocks.slice(2)])',
+    ),
+    from: 1,
   },
   {
     name: 'a holder confirms files that it has not fetched',
@@ -153,9 +180,9 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a put sends the chunks of a file, but not its manifest',
     patches: patch(
-      'files/ingest.ts',
-      'sink?.add(chunks)',
-      "(chunks[0]?.kind === 'manifest' ? undefined : sink)?.add(chunks)",
+      'files/write/file-writer.ts',
+      'if (this.#sealed.size === 0) next.push(block)',
+      '',
     ),
     from: 1,
   },
@@ -163,8 +190,8 @@ export const FILES_BUGS: readonly FilesBug[] = [
     name: 'former holders are dropped when the new ones are chosen',
     patches: patch(
       'metadata/contents/extents.ts',
-      "return each.state !== 'pending' && !isStaying",
-      'return isStaying && !isStaying',
+      "each.state !== 'pending' && !peerIds.includes(each.peerId)",
+      'each === undefined',
     ),
     from: 2,
   },
@@ -172,8 +199,8 @@ export const FILES_BUGS: readonly FilesBug[] = [
     name: 'a put also counts the nodes that do not have the file yet',
     patches: patch(
       'metadata/contents/reads.ts',
-      'holders.filter((each) => hasBytes(each, fileId) && counts(each.peerId))',
-      'holders',
+      'record?.holders.filter((each) => hasBytes(each, stored) && counts(each.peerId))',
+      "record?.holders.map((each) => ({ ...each, state: 'confirmed' }))",
     ),
     from: 5,
   },

@@ -252,7 +252,7 @@ export class SimNode {
       uploadTable: meta.sublevel('uploads', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       keptTable: meta.sublevel('kept', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       // Each change opens its file anew, so it needs no reports.
-      feed: { read: async function* () {} },
+      feed: { read: async function* () {} } as never,
       history: undefined as never,
       cosigner: undefined as never,
       memberKeys: undefined as never,

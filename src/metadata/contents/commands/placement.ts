@@ -1,5 +1,6 @@
 /** Puts contents into extents and takes them out. Pure. */
 import { DpsError } from '../../../base/index.js'
+import { PURGES, type Purge, purgeKey } from '../../history/purges.js'
 import { NEXT_EXTENT } from '../codec.js'
 import { counted, isSameFile, keepingPolicies, newHolders } from '../extents.js'
 import { NEXT_EXTENT_KEY } from '../keys.js'
@@ -129,6 +130,22 @@ export function takeOut(
     policies: countContent(record.policies, content, -1),
     holders: withoutMissing(record.holders, fileId),
   })
+  const purge = coding && draft.records.slot(purgeKey(fileId), PURGES).now
+  if (purge !== undefined) markSlices(draft, extent, purge)
+}
+
+/** Notes that a segment or a slice has purged bytes. Then it is rewritten, and erased when it is gone. */
+export function markPurged({ records }: LedgerDraft, fileId: FileId, purge: Purge): void {
+  const slot = records.slot(purgeKey(fileId), PURGES)
+  if (slot.now === undefined) records.set(slot, { ...purge, isPart: true })
+}
+
+/** Like {@link markPurged}, for the slices of an extent, if it has any. */
+export function markSlices(draft: LedgerDraft, extent: ExtentNumber, purge: Purge): void {
+  const record = draft.findExtent(extent)
+  if (record?.coding === undefined) return
+  for (const fileId of record.coding.slices) markPurged(draft, fileId, purge)
+  draft.setExtent(extent, { ...record, coding: { ...record.coding, isStale: true } })
 }
 
 /** The same holders, none of which lacks this content. */

@@ -3,12 +3,13 @@ import { assert, DpsError } from '../../../base/index.js'
 import { readNode } from '../../cluster/records.js'
 import {
   areSamePolicies,
+  copiesOn,
   counted,
   hasBytes,
-  isReadableFrom,
   isSameFile,
   isSegmentPolicy,
   keepingPolicies,
+  newHolders,
   segmentPolicy,
 } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
@@ -134,8 +135,14 @@ export function addWritten(
     return
   }
   const stored = extent === undefined ? draft.segments(fileId)! : [{ fileId }]
-  if (stored.every((each) => isReadable(draft, each.fileId))) return
-  storeAnew(draft, fileId, written, putter)
+  const online = fewestCopies(draft, stored, (holder) => isOnline(draft, holder))
+  const made =
+    'segments' in written
+      ? fewestCopies(draft, written.segments, (holder) => isOnline(draft, holder))
+      : copiesOn(written, newHolders(written.holders, { isCoded: written.coding !== undefined }))
+  // Holders that are away may return, so they are only given up for at least as many.
+  const isBetter = made > online && online < copy.copies && made >= fewestCopies(draft, stored)
+  if (online === 0 || isBetter) storeAnew(draft, fileId, written, putter)
 }
 
 /** Removes a reference to a content. With the last one the content is removed, and its holders may free it. */
@@ -224,11 +231,19 @@ function passOn(
   }
 }
 
-/** Whether a content with an extent can be read from the nodes that are online. */
-function isReadable(draft: LedgerDraft, fileId: FileId): boolean {
-  const record = draft.extent(draft.content(fileId)!.extent!)
-  const holders = record.holders.filter((each) => hasBytes(each, fileId) && isOnline(draft, each))
-  return isReadableFrom(record, holders)
+/** The number of nodes that must fail before one of these contents can't be read. 0 if one has no extent. */
+function fewestCopies(
+  draft: LedgerDraft,
+  stored: readonly { fileId: FileId }[],
+  counts: (holder: Holder) => boolean = () => true,
+): number {
+  return stored.reduce((fewest, { fileId }) => {
+    const { extent } = draft.content(fileId) ?? {}
+    if (extent === undefined) return 0
+    const record = draft.extent(extent)
+    const holders = record.holders.filter((each) => hasBytes(each, fileId) && counts(each))
+    return Math.min(fewest, copiesOn(record, holders))
+  }, Number.POSITIVE_INFINITY)
 }
 
 /** Makes the putter another holder of a whole copy, if copies are lacking. */

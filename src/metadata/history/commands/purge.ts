@@ -1,5 +1,6 @@
 /** `purge` removes a content from some paths and past versions. If these were the last ones, it records that. Pure. */
 import { DpsError } from '../../../base/index.js'
+import { markPurged, markSlices } from '../../contents/commands/placement.js'
 import { isSameFile } from '../../contents/index.js'
 import { COMMAND_EXTENTS_MAX, FILE_ID_BYTES_MAX } from '../../contents/limits.js'
 import { packedBriefly, readMessage } from '../../machine/packed.js'
@@ -57,7 +58,7 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
     draft.noteIrreversible(by)
     const { ledger } = draft
     const stored = ledger.segments(fileId)?.map((each) => each.fileId) ?? [fileId]
-    const extent = ledger.content(fileId)?.extent
+    const extents = stored.map((id) => ledger.content(id)?.extent)
     for (const { directoryId, name } of entries) {
       if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
       const entry = draft.entry(directoryId, name)
@@ -75,18 +76,14 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
     }
     const isGone = !draft.hasContent(fileId)
     const purged = { timeMs: draft.nowMs, by }
-    const record = (id: Uint8Array) => {
-      if (draft.record(purgeKey(id), PURGES) !== undefined) return
-      draft.setRecord(purgeKey(id), { ...purged, isPart: true }, PURGES)
-    }
     if (isGone) draft.setRecord(purgeKey(fileId), purged, PURGES)
-    if (!isGone && entries.length + versions.length > 0) return { isGone }
-    // Segments and slices that other files still need have its bytes. They are rewritten, and erased when they are gone.
-    for (const id of stored) if (isGone && ledger.content(id) !== undefined) record(id)
-    const left = extent === undefined ? undefined : ledger.findExtent(extent)
-    if (left?.coding !== undefined) {
-      for (const id of left.coding.slices) record(id)
-      ledger.setExtent(extent!, { ...left, coding: { ...left.coding, isStale: true } })
+    else if (entries.length + versions.length > 0) return { isGone }
+    // Segments and slices that other files still need have its bytes.
+    for (const [at, id] of stored.entries()) {
+      const isKept = ledger.content(id) !== undefined
+      const extent = extents[at]
+      if (isGone && isKept) markPurged(ledger, id, purged)
+      else if (extent !== undefined) markSlices(ledger, extent, purged)
     }
     return { isGone }
   },
