@@ -6,7 +6,13 @@
  */
 import type { CID } from 'multiformats/cid'
 import { PacedWorker, type Part, systemTime } from '../../base/index.js'
-import { cidOfBytes, type Digest, type HashPool, type LoadManifest, openRoot } from '../../content/index.js'
+import {
+  cidOfBytes,
+  type Digest,
+  type HashPool,
+  type LoadManifest,
+  openRoot,
+} from '../../content/index.js'
 import { type Authority, contentOf, type View } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { MetaDb } from '../../store/index.js'
