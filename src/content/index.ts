@@ -38,7 +38,6 @@ export {
 } from './cid.js'
 export { decodeManifest } from './codec.js'
 export {
-  type Composed,
   type ComposeStore,
   composeFile,
   type FilePart,
@@ -72,7 +71,6 @@ export {
   type StripeMap,
   sliceChunks,
   sliceCount,
-  sliceName,
   sliceNameOf,
   slicesBytes,
   stripeAt,

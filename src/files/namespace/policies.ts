@@ -111,7 +111,7 @@ export function hasPath(view: View, cid: CID): boolean {
 }
 
 /** The policies of the paths and pins that the content has now. */
-export function currentPolicies(view: View, cid: CID): string[] {
+function currentPolicies(view: View, cid: CID): string[] {
   const policies = contentOf(view, cid.bytes)?.policies ?? []
   return policies
     .map(({ policy }) => policy)

@@ -243,7 +243,7 @@ export function afterConfirming(holders: readonly Holder[], peerId: string): rea
  * The holders after one of them has lost bytes. The last one that had them stays confirmed, unless it had a slice: a
  * slice can be calculated from the others.
  */
-export function afterLosing(holders: readonly Holder[], peerId: string): readonly Holder[] {
+function afterLosing(holders: readonly Holder[], peerId: string): readonly Holder[] {
   const isOwn = (each: Holder) => each.peerId === peerId && each.state === 'confirmed'
   const own = holders.find(isOwn)
   if (own === undefined) return holders

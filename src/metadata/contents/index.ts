@@ -37,12 +37,11 @@ export {
   lossesToDestroy,
   pastPolicy,
   pinPolicy,
-  plainPolicy,
   referencesOf,
   segmentPolicy,
   sliceNumber,
 } from './extents.js'
-export { contentKey, contentOfKey, extentContentOf, extentKey } from './keys.js'
+export { contentKey, contentOfKey, extentKey } from './keys.js'
 export {
   CHANGED_EXTENTS_MAX,
   CLAIMED_CONTENTS_MAX,

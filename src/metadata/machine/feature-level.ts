@@ -42,7 +42,7 @@ export function requiredLevel({ tag, version }: { tag: number; version: number }
   return release === -1 ? programLevel() : FIRST_LEVEL + release
 }
 
-export const LEVEL_KEY = keyOf(PREFIX.meta, 'level')
+const LEVEL_KEY = keyOf(PREFIX.meta, 'level')
 
 /** The level that all members of the cluster have. */
 export function readFeatureLevel(view: Getter): number {
