@@ -519,6 +519,8 @@ class FilesRun {
   }
 
   async #destroyDisks(left: SimNode): Promise<void> {
+    // Otherwise no disk would be left.
+    if (this.#lost.has(left.peerId)) return
     this.#log(`a power surge destroys all disks, except that of ${left.peerId}`)
     this.#expectLoss(this.#nodes.size)
     for (const node of this.#there()) {
