@@ -5,7 +5,7 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import { formatCid } from '../content/index.js'
-import type { View } from '../metadata/index.js'
+import { contentOf, isOnlySegment, type View } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
 import { atOnce } from './limit.js'
@@ -67,9 +67,11 @@ export class PlacedContents {
     if (added.length > 0) await this.#add(view, added, options)
     const known = cids.filter((_, i) => placements[i] !== undefined)
     if (known.length > 0) await this.#report(view, known)
-    const changed = cids.filter(
-      (cid, i) => placements[i] !== undefined && placements[i].isPublic !== isPublic(view, cid),
-    )
+    const changed = cids.filter((cid, i) => {
+      const was = placements[i]
+      if (was === undefined) return false
+      return was.isPublic !== isPublic(view, cid) || was.isSegment !== isSegment(view, cid)
+    })
     await this.record(view, changed)
   }
 
@@ -116,10 +118,11 @@ export class PlacedContents {
   async record(view: View, cids: readonly CID[], options: RecordOptions = {}): Promise<void> {
     const publicOnes = new Set(cids.filter((cid) => isPublic(view, cid)))
     await this.#recordAs([...publicOnes], { ...options, isPublic: true })
-    await this.#recordAs(
-      cids.filter((cid) => !publicOnes.has(cid)),
-      { ...options, isPublic: false },
-    )
+    const others = cids.filter((cid) => !publicOnes.has(cid))
+    const segments = new Set(others.filter((cid) => isSegment(view, cid)))
+    await this.#recordAs([...segments], { ...options, isPublic: false, isSegment: true })
+    const files = others.filter((cid) => !segments.has(cid))
+    await this.#recordAs(files, { ...options, isPublic: false })
   }
 
   /**
@@ -128,7 +131,7 @@ export class PlacedContents {
    */
   async #recordAs(
     cids: readonly CID[],
-    options: RecordOptions & { isPublic: boolean },
+    options: RecordOptions & { isPublic: boolean; isSegment?: boolean },
   ): Promise<void> {
     const { references, network } = this.#components
     if (cids.length === 0) return
@@ -154,4 +157,8 @@ export class PlacedContents {
     for (const cid of cids) if (!(await references.isPublicRoot(cid))) gone.push(cid)
     if (gone.length > 0) await network.forget(gone).catch(() => {})
   }
+}
+
+function isSegment(view: View, cid: CID): boolean {
+  return isOnlySegment(contentOf(view, cid.bytes))
 }

@@ -115,6 +115,7 @@ export {
   isPinPolicy,
   isPlacedOn,
   isSameFile,
+  isOnlySegment,
   isSegmentPolicy,
   isSlice,
   keepingPolicies,

@@ -126,7 +126,7 @@ test('documentation: the commands of the reference pages work', async () => {
     'dps-node --api 0.0.0.0:4180': 'dps-node --api 0.0.0.0:0 --data-dir ~/second',
     'export DPS_NODE=https://192.168.1.5:4180 DPS_CA=4f1c… DPS_TOKEN=dps_…': `export DPS_NODE=https://${address} DPS_TOKEN=$(dps-node token create 2>told) $(grep -Eo 'DPS_CA=\\w+' told)`,
     '127.0.0.1:4180': address,
-    'dps-node salvage /mnt/disk-a/.dps /mnt/disk-b/.dps': `mkdir disk-a; tar -xf ${ROOT}/test/fixtures/data-dir-0.1.0.tar.gz -C disk-a; dps-node salvage disk-a`,
+    'dps-node salvage /mnt/disk-a/.dps /mnt/disk-b/.dps': `mkdir disk-a; tar -xf ${ROOT}/test/fixtures/data-dir-format-1.tar.gz -C disk-a; dps-node salvage disk-a`,
     'dps-node history cosign': 'export DPS_PATH=~/cosigner; dps-node init; dps-node history cosign',
   })
   const problems: string[] = []

@@ -118,10 +118,9 @@ test('history: paths can be read as they were', async () => {
   await node.ok(['history', 'seal'])
   expect((await text(['history', 'diff', '1'])).split('\n').sort()).toEqual([
     '',
-    'added /b.txt',
     'added /texts/new',
     'moved /notes to /texts',
-    'removed /notes/a.txt',
+    'moved /notes/a.txt to /b.txt',
   ])
   await node.ok(['put', '-', '/b.txt'], { input: 'overwritten' })
   await node.ok(['rm', '-r', '/texts'])

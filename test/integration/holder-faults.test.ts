@@ -54,7 +54,8 @@ test('put: goes on while a node hangs, and when the disk of another one is full'
 test('get: goes on when a node that sends the file dies', async () => {
   const { cluster, first } = await startFour()
   const file = join(tempDir(), 'file')
-  const expected = await writeRandomFile(file, 100 * MIB, 1)
+  // One extent, so that three nodes have all of it.
+  const expected = await writeRandomFile(file, 60 * MIB, 1)
   await first.ok(['put', file, '/a'])
   const holders = await eventually(
     'three holders',

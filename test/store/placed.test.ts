@@ -130,7 +130,7 @@ test('placed: are listed in byte order, and can be looked up', async () => {
   const hex = listed.map(({ cid: { bytes } }) => Buffer.from(bytes).toString('hex'))
   expect(hex).toEqual([...hex].sort())
   expect(hex).toHaveLength(4)
-  const placed = { isPublic: false }
+  const placed = { isPublic: false, isSegment: false }
   const placements = [undefined, placed, placed, placed, placed]
   expect(await it.references.placements(cids)).toEqual(placements)
 })

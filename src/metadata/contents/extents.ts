@@ -96,6 +96,11 @@ export function isNamed(content: Pick<ContentRecord, 'policies'> | undefined): b
   return content?.policies.some(({ policy }) => !isSegmentPolicy(policy)) ?? false
 }
 
+/** Whether a content is nothing but a segment with bytes of other files. An index stands for its file, so it isn't one. */
+export function isOnlySegment(content: Pick<ContentRecord, 'policies'> | undefined): boolean {
+  return content?.policies.every(({ policy }) => policy.startsWith(SEGMENT)) ?? false
+}
+
 /** The policy as users know it, whatever refers to the content. That of an index keeps its prefix. */
 export function plainPolicy(policy: string): string {
   if (policy.startsWith(INDEX)) return INDEX + plainPolicy(policy.slice(INDEX.length))

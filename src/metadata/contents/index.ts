@@ -30,6 +30,7 @@ export {
   isPastPolicy,
   isPinPolicy,
   isSameFile,
+  isOnlySegment,
   isSegmentPolicy,
   keepingPolicies,
   lastToStay,

@@ -19,6 +19,8 @@ export interface PlaceOptions extends AbortOptions {
   lease?: Lease
   /** Whether peers outside of the cluster may read them. @default false */
   isPublic?: boolean
+  /** Whether they are only segments of other files, and don't count as files. @default false */
+  isSegment?: boolean
   /** Whether all of their chunks are stored here. @default as before; true for new placements */
   isComplete?: boolean
 }

@@ -28,7 +28,7 @@ import type { PinOptions, PlaceOptions, ReleaseOptions, UnplaceOptions } from '.
 import { PublicContents } from './public-contents.js'
 import { Readers } from './readers.js'
 import { type MetaBatch, ReferenceCounts } from './reference-counts.js'
-import { type KeptRoot, type Pin, type PinRow, Roots, rootDigest } from './roots.js'
+import { type KeptRoot, type Pin, type PinRow, type Placement, Roots, rootDigest } from './roots.js'
 import type { Sweep } from './sweep.js'
 
 export interface ReferencesComponents {
@@ -255,7 +255,7 @@ export class References implements Part {
    */
   async place(
     cids: readonly CID[],
-    { lease, isPublic = false, isComplete, signal }: PlaceOptions = {},
+    { lease, isPublic = false, isSegment = false, isComplete, signal }: PlaceOptions = {},
   ): Promise<{ werePublic: CID[] }> {
     signal?.throwIfAborted()
     if (cids.length === 0) return { werePublic: [] }
@@ -265,7 +265,7 @@ export class References implements Part {
       // Most contents are private and stay private: then the public counts don't change.
       const changesPublic = isPublic || werePublic.length > 0
       const put = (batch: MetaBatch, cid: CID) => {
-        this.#roots.putPlaced(batch, cid, isPublic)
+        this.#roots.putPlaced(batch, cid, { isPublic, isSegment })
         if (isComplete === true) this.incomplete.delete(batch, cid)
         if (isComplete === false) this.incomplete.put(batch, cid)
       }
@@ -372,7 +372,7 @@ export class References implements Part {
   }
 
   /** Returns the placement of each content on this node, or undefined if it has none. */
-  placements(cids: readonly CID[]): Promise<({ isPublic: boolean } | undefined)[]> {
+  placements(cids: readonly CID[]): Promise<(Placement | undefined)[]> {
     return this.#roots.placements(cids)
   }
 

@@ -48,8 +48,16 @@ export interface KeptRoot {
   isPublic: boolean
 }
 
-const PRIVATE = new Uint8Array(0)
-const PUBLIC = Uint8Array.of(1)
+/** How the cluster has placed a content on this node. */
+export interface Placement {
+  /** Whether peers outside of the cluster may read it. */
+  isPublic: boolean
+  /** Whether it is only a segment of other files. */
+  isSegment: boolean
+}
+
+const EMPTY = new Uint8Array(0)
+const FLAG = { public: 1, segment: 2 }
 const LISTED_TOGETHER = 512
 const COUNTED_TOGETHER = 10_000
 
@@ -58,7 +66,7 @@ export class Roots {
   readonly kept: HeldContents
   readonly #clock: Clock
   readonly #pins: ReturnType<typeof textOf>
-  /** Keys are CIDs in binary form. The value is empty for private contents, else {@link PUBLIC}. */
+  /** Keys are CIDs in binary form. The value is one byte with the bits of {@link FLAG}, or empty if none is set. */
   readonly #placed: ReturnType<typeof bytesOf>
   /** Keys are CIDs in binary form. The values are empty. */
   readonly #shared: ReturnType<typeof bytesOf>
@@ -84,8 +92,9 @@ export class Roots {
     batch.del(formatCid(cid), { sublevel: this.#pins })
   }
 
-  putPlaced(batch: MetaBatch, cid: CID, isPublic: boolean): void {
-    batch.put(cid.bytes, isPublic ? PUBLIC : PRIVATE, { sublevel: this.#placed })
+  putPlaced(batch: MetaBatch, cid: CID, { isPublic, isSegment }: Placement): void {
+    const flags = (isPublic ? FLAG.public : 0) | (isSegment ? FLAG.segment : 0)
+    batch.put(cid.bytes, flags === 0 ? EMPTY : Uint8Array.of(flags), { sublevel: this.#placed })
   }
 
   deletePlaced(batch: MetaBatch, cid: CID): void {
@@ -93,7 +102,7 @@ export class Roots {
   }
 
   putShared(batch: MetaBatch, cid: CID): void {
-    batch.put(cid.bytes, PRIVATE, { sublevel: this.#shared })
+    batch.put(cid.bytes, EMPTY, { sublevel: this.#shared })
   }
 
   deleteShared(batch: MetaBatch, cid: CID): void {
@@ -129,18 +138,18 @@ export class Roots {
   async *placed({ signal }: AbortOptions = {}): AsyncGenerator<{ cid: CID; isPublic: boolean }> {
     for await (const [key, value] of this.#placed.iterator()) {
       signal?.throwIfAborted()
-      yield { cid: cidOfBytes(key), isPublic: value.length > 0 }
+      yield { cid: cidOfBytes(key), isPublic: placementOf(value).isPublic }
     }
   }
 
-  /** Counts the contents that are pinned or placed here. A content that is both counts once. */
+  /** Counts the files that are pinned or placed here, without segments. A file that is both counts once. */
   async countKept(options: AbortOptions): Promise<number> {
     let kept = 0
     for await (const placed of this.#countPlaced(options)) kept += placed
     let pinned: CID[] = []
     const countPinned = async () => {
       const placed = await this.placements(pinned)
-      kept += placed.filter((placement) => placement === undefined).length
+      kept += placed.filter((placement) => placement?.isSegment ?? true).length
       pinned = []
     }
     for await (const { cid } of this.pins(options)) {
@@ -153,22 +162,22 @@ export class Roots {
 
   /** Counts the placed contents page by page, because there may be a million. */
   async *#countPlaced({ signal }: AbortOptions): AsyncGenerator<number> {
-    const keys = this.#placed.keys()
+    const rows = this.#placed.values()
     try {
-      for (let page = await keys.nextv(COUNTED_TOGETHER); page.length > 0; ) {
+      for (let page = await rows.nextv(COUNTED_TOGETHER); page.length > 0; ) {
         signal?.throwIfAborted()
-        yield page.length
-        page = await keys.nextv(COUNTED_TOGETHER)
+        yield page.filter((row) => !placementOf(row).isSegment).length
+        page = await rows.nextv(COUNTED_TOGETHER)
       }
     } finally {
-      await keys.close()
+      await rows.close()
     }
   }
 
   /** One result for each CID; undefined when it is not placed here. */
-  async placements(cids: readonly CID[]): Promise<({ isPublic: boolean } | undefined)[]> {
+  async placements(cids: readonly CID[]): Promise<(Placement | undefined)[]> {
     const rows = await this.#placed.getMany(cids.map(({ bytes }) => bytes))
-    return rows.map((row) => row && { isPublic: row.length > 0 })
+    return rows.map((row) => row && placementOf(row))
   }
 
   /** Whether the content is placed here, and has no other reason to stay. */
@@ -273,6 +282,11 @@ function bothKinds(digests: readonly Digest[]): CID[] {
 
 function eitherKind(digests: readonly Digest[], isSo: (at: number) => boolean): boolean[] {
   return digests.map((_, i) => isSo(2 * i) || isSo(2 * i + 1))
+}
+
+function placementOf(row: Uint8Array): Placement {
+  const flags = row[0] ?? 0
+  return { isPublic: (flags & FLAG.public) !== 0, isSegment: (flags & FLAG.segment) !== 0 }
 }
 
 function isThere(row: unknown): boolean {
