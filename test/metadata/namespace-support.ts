@@ -53,6 +53,9 @@ const HANDLERS = new Map(
   (COMMANDS as readonly unknown[] as readonly AnyHandler[]).map((each) => [each.type, each]),
 )
 
+/** A row is decoded once, as in a replica. */
+const values = new WeakMap<Row, StateValue>()
+
 export class NamespaceState implements View {
   readonly rows = new Map<string, Row>()
   #sorted: string[] | undefined
@@ -68,7 +71,13 @@ export class NamespaceState implements View {
 
   get(key: string): StateValue | undefined {
     const row = this.rows.get(key)
-    return row && StateValue.ofBytes(row[1])
+    if (row === undefined) return undefined
+    let value = values.get(row)
+    if (value === undefined) {
+      value = StateValue.ofBytes(row[1])
+      values.set(row, value)
+    }
+    return value
   }
 
   async *range({ gte, lt, limit, reverse }: KeyRange): AsyncGenerator<readonly Row[]> {
@@ -124,6 +133,20 @@ export class NamespaceState implements View {
       else this.rows.set(key, [bytesOfKey(key), checked(key, value)])
     }
     return handler.decodeResult(handler.encodeResult(result)) as ResultOf<C['type']>
+  }
+
+  /** Applies a command by taking the rows that it has written in another state. Undefined rows were deleted. */
+  follow(rows: readonly (readonly [key: string, row: Row | undefined])[]): void {
+    this.appliedIndex++
+    this.written = rows.map(([key]) => key)
+    for (const [key, row] of rows) {
+      if (this.#sorted !== undefined && this.rows.has(key) !== (row !== undefined)) {
+        if (row === undefined) this.#sorted.splice(this.#firstAt(key), 1)
+        else this.#sorted.splice(this.#firstAt(key), 0, key)
+      }
+      if (row === undefined) this.rows.delete(key)
+      else this.rows.set(key, row)
+    }
   }
 
   /** Copies another state, as a snapshot does. */

@@ -63,6 +63,11 @@ const TINY_CHUNKS: Patch[] = [
     find: 'fromOffset: 0, sizeBytes: 256 * KIB',
     replace: 'fromOffset: 0, sizeBytes: KIB',
   },
+  {
+    file: 'files/ingest.ts',
+    find: 'SLAB_BYTES = MAX_CHUNK_BYTES',
+    replace: 'SLAB_BYTES = 64 * 1024',
+  },
   { file: 'content/compose.ts', find: 'SHORT_BYTES = 32 * 1024', replace: 'SHORT_BYTES = 128' },
   {
     file: 'metadata/contents/limits.ts',

@@ -90,6 +90,9 @@ export async function runSeeds(options: LaunchOptions): Promise<Totals> {
   return totals
 }
 
+/** Nearly all objects die young, and each core has a worker of its own. */
+const V8_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=64', '--single-threaded-gc']
+
 async function work(
   bundle: string,
   takeOrder: () => Order | undefined,
@@ -98,7 +101,7 @@ async function work(
   let child: ChildProcess | undefined
   try {
     for (let order = takeOrder(); order !== undefined; order = takeOrder()) {
-      child ??= fork(bundle, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
+      child ??= fork(bundle, { execArgv: V8_FLAGS, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
       const report = await ask(child, order)
       add(order, report)
       if (child.exitCode !== null || child.killed) child = undefined

@@ -40,13 +40,27 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
   const better = ({ holders, needed, policies }: ExtentLike, key: number) => {
     if (needed === 0) {
       const copies = copiesWanted(policies, policyOf)
-      const { layout } = receiversOf({ shards: copies, needed: 1 })
-      return betterHolders(holders, { members, copies, layout, extraLayout: extras.layout }, key)
+      const input = {
+        members,
+        copies,
+        extraLayout: extras.layout,
+        // Calculated only for an extent that lacks a holder.
+        get layout() {
+          return receiversOf({ shards: copies, needed: 1 }).layout
+        },
+      }
+      return betterHolders(holders, input, key)
     }
     if (marginOf({ holders, needed }, members) < 0) return undefined
     const slices = holders.filter(({ state }) => state !== 'leaving')
-    const { layout } = receiversOf({ shards: slices.length, needed })
-    return betterSliceHolders(slices, { members, layout, needed }, key)
+    const input = {
+      members,
+      needed,
+      get layout() {
+        return receiversOf({ shards: slices.length, needed }).layout
+      },
+    }
+    return betterSliceHolders(slices, input, key)
   }
   const urgent = new Map<number, Set<ExtentGroup>>()
   for (const group of groups) {

@@ -16,7 +16,7 @@ import { type CopyMember, countedMembers } from './members.js'
 export interface CopiesInput {
   members: ReadonlyMap<string, CopyMember>
   /** The members that can take a copy now. Undefined if there are none. */
-  layout: Layout | undefined
+  readonly layout: Layout | undefined
   /** The part-time nodes that can take an extra copy now. Undefined if there are none. */
   extraLayout?: Layout | undefined
   /** The wanted number of copies. */
@@ -52,9 +52,10 @@ function isReadable(
  */
 export function betterHolders(
   holders: readonly GroupHolder[],
-  { members, layout, extraLayout, copies }: CopiesInput,
+  input: CopiesInput,
   key: number,
 ): string[] | undefined {
+  const { members, extraLayout, copies } = input
   // No node could send the bytes to a new holder.
   if (marginOf({ holders, needed: 0 }, members) < 0) return undefined
   const all = holders.filter(({ peerId }) => members.has(peerId))
@@ -74,6 +75,7 @@ export function betterHolders(
     node,
     zone: members.get(node)!.zone,
   }))
+  const layout = kept.length < copies ? input.layout : undefined
   const added = layout === undefined ? [] : placeMore(layout, places, key)
   const chosen = [...kept, ...added.map(({ node: peerId }) => ({ peerId }))]
   const next = [...chosen, ...waiting.slice(0, Math.max(0, copies - chosen.length))]
@@ -135,8 +137,7 @@ export function betterSliceHolders(
   input: SlicesInput,
   key: number,
 ): string[] | undefined {
-  const { members, layout } = input
-  if (layout === undefined) return undefined
+  const { members } = input
   const isStaying = (slice: GroupHolder) => {
     const { keeps = false, kind } = members.get(slice.peerId) ?? {}
     return keeps && kind !== 'part-time' && !waitsForRoom(slice, members)
@@ -146,6 +147,8 @@ export function betterSliceHolders(
   const firsts = staying.filter(
     (each) => staying.find(({ peerId }) => peerId === each.peerId) === each,
   )
+  const layout = firsts.length < slices.length ? input.layout : undefined
+  if (layout === undefined) return undefined
   const places = firsts.map(({ peerId: node }) => {
     return { id: node, node, zone: members.get(node)!.zone }
   })

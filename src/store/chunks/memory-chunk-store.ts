@@ -97,6 +97,11 @@ export class MemoryChunkStore implements ChunkStore {
     return digests.map((digest) => this.#info(digest))
   }
 
+  /** The sequence of the chunk with this {@link digestKey}. Undefined if it isn't here. */
+  sequenceOf(key: string): number | undefined {
+    return this.#chunks.get(key)?.sequence
+  }
+
   #info(digest: Digest): ChunkInfo | undefined {
     const held = this.#chunks.get(digestKey(digest))
     if (held === undefined) return undefined

@@ -27,8 +27,8 @@ import {
   storedAs,
 } from '../../../src/metadata/index.js'
 import { textOfKey } from '../../../src/metadata/machine/keys.js'
-import type { ChunkInfo } from '../../../src/store/index.js'
 import type { NamespaceState } from '../../metadata/namespace-support.js'
+import { SimFailure } from '../world.js'
 import { archive } from './chunks.js'
 import type { SimNode } from './node.js'
 
@@ -42,24 +42,27 @@ export interface AcknowledgedFile {
   margin: number
 }
 
-interface Placement {
-  extent: ExtentNumber
-  fileId: Uint8Array
-  state: string
-}
-
-interface Block {
-  key: string
-  digest: Digest
-}
-
 /** Bit n is set if node n has the chunk. */
 type NodeMask = number
 
+interface CodedExtent {
+  /** The keys of the chunks that describe the stripes. */
+  head: string[]
+  /** For the key of each chunk of data, the keys of its stripe, and how many of them restore it. */
+  stripes: Map<string, { chunks: string[]; needed: number }>
+}
+
+/** A block can be read from a node that has it, or be calculated from the head and enough chunks of its stripe. */
+interface Need {
+  on: NodeMask
+  stripe?: { head: NodeMask[]; chunks: NodeMask[]; needed: number }
+}
+
 export class Checker {
   readonly #state: NamespaceState
-  readonly #blocks = new Map<string, readonly Block[]>()
-  readonly #maps = new Map<string, { map: StripeMap; head: string[] }>()
+  /** For each content, the keys of its chunks and manifests. */
+  readonly #blocks = new Map<string, readonly string[]>()
+  readonly #maps = new Map<string, CodedExtent>()
   /** Chunks with flipped bits that no node has noticed yet: the sequence of the damaged record. */
   readonly #damaged = new Map<string, number>()
   /** Files that no disk has any more. */
@@ -100,7 +103,7 @@ export class Checker {
   async look(nodes: readonly SimNode[], files: readonly { cid: CID }[]): Promise<void> {
     this.#nodes = nodes
     this.#onDisk = new Map()
-    const all = new Map<string, Digest>()
+    const all = new Set<string>()
     for (const { cid } of files) {
       const stored = storedAs(this.#state, cid.bytes)
       const slices = stored
@@ -109,16 +112,13 @@ export class Checker {
         .filter((fileId) => archive.has(digestKey(digestOf(cidOfBytes(fileId)))))
       // Slices first, because no other block has the manifests of their contents.
       for (const fileId of [...slices, ...stored, cid.bytes]) {
-        for (const { key, digest } of await this.#blocksOf(fileId)) all.set(key, digest)
+        for (const key of this.#blocks.get(textOfKey(fileId)) ?? (await this.#load(fileId)))
+          all.add(key)
       }
     }
-    const digests = [...all.values()]
-    for (const [i, { peerId, chunks }] of nodes.entries()) {
-      const infos = await chunks.store.info(digests)
-      for (const [at, key] of [...all.keys()].entries()) {
-        const info = infos[at]
-        if (info === undefined || this.#isDamaged(peerId, key, info)) continue
-        this.#onDisk.set(key, (this.#onDisk.get(key) ?? 0) | (1 << i))
+    for (const [i, node] of nodes.entries()) {
+      for (const key of all) {
+        if (this.#has(node, key)) this.#onDisk.set(key, (this.#onDisk.get(key) ?? 0) | (1 << i))
       }
     }
   }
@@ -132,8 +132,9 @@ export class Checker {
     const all = this.#maskOf(nodes)
     let worst = { margin: max, path: '' }
     for (const { path, cid } of files) {
+      const needs = this.#needsOf(cid)
       for (let lost = 0; lost <= worst.margin; lost++) {
-        const isSafe = subsets(all, lost).every((gone) => this.#isReadable(cid, all & ~gone))
+        const isSafe = subsets(all, lost).every((gone) => areMet(needs, all & ~gone))
         if (isSafe) continue
         worst = { margin: lost - 1, path: `${path} (${formatCid(cid)})` }
         break
@@ -143,7 +144,7 @@ export class Checker {
   }
 
   isReadableFrom(nodes: readonly SimNode[], { cid }: { cid: CID }): boolean {
-    return this.#isReadable(cid, this.#maskOf(nodes))
+    return areMet(this.#needsOf(cid), this.#maskOf(nodes))
   }
 
   /**
@@ -173,9 +174,9 @@ export class Checker {
     const known = [cid.bytes, ...stored].map((fileId) => this.#blocks.get(textOfKey(fileId)))
     // It was rewritten since the look.
     if (known.includes(undefined)) return undefined
-    const [own, ...others] = known as Block[][]
-    const kept = new Set(others.flat().map(({ key }) => key))
-    return own!.every(({ key }) => kept.has(key)) ? undefined : `${path} has a block in no segment`
+    const [own, ...others] = known as string[][]
+    const kept = new Set(others.flat())
+    return own!.every((key) => kept.has(key)) ? undefined : `${path} has a block in no segment`
   }
 
   /**
@@ -185,7 +186,6 @@ export class Checker {
    */
   async lackOf(nodes: readonly SimNode[]): Promise<{ peerId: string; what: string } | undefined> {
     for (const node of nodes) {
-      const wanted = new Map<string, { digest: Digest; placement: Placement }>()
       for (const [extent, record, contents] of this.extents()) {
         for (const holder of record.holders) {
           if (holder.peerId !== node.peerId || holder.state === 'pending') continue
@@ -194,23 +194,13 @@ export class Checker {
             holder.slice === undefined ? contents : [record.coding!.slices[holder.slice]!]
           for (const fileId of placed) {
             if (missing.has(textOfKey(fileId))) continue
-            const placement = { extent, fileId, state: holder.state }
-            for (const { key, digest } of await this.#blocksOf(fileId)) {
-              wanted.set(key, { digest, placement })
-            }
+            const blocks = this.#blocks.get(textOfKey(fileId)) ?? (await this.#load(fileId))
+            if (blocks.every((key) => this.#has(node, key))) continue
+            const what = `${formatCid(cidOfBytes(fileId))} of extent ${extent}, where it is ${holder.state} (${holdersIn(record)})`
+            return { peerId: node.peerId, what }
           }
         }
       }
-      const found = [...wanted.values()]
-      const infos = await node.chunks.store.info(found.map(({ digest }) => digest))
-      const keys = [...wanted.keys()]
-      const at = infos.findIndex(
-        (info, i) => info === undefined || this.#isDamaged(node.peerId, keys[i]!, info),
-      )
-      if (at < 0) continue
-      const { extent, fileId, state } = found[at]!.placement
-      const what = `${formatCid(cidOfBytes(fileId))} of extent ${extent}, where it is ${state} (${holdersIn(extentOf(this.#state, extent))})`
-      return { peerId: node.peerId, what }
     }
     return undefined
   }
@@ -277,8 +267,11 @@ export class Checker {
       .map(([extent, fileIds]) => [extent, extentOf(this.#state, extent)!, fileIds])
   }
 
-  #isDamaged(peerId: string, key: string, { sequence }: ChunkInfo): boolean {
-    return this.#damaged.get(`${peerId} ${key}`) === sequence
+  /** Whether the chunk is on the disk of this node, and is intact. */
+  #has({ peerId, chunks }: SimNode, key: string): boolean {
+    const sequence = chunks.store.sequenceOf(key)
+    if (sequence === undefined) return false
+    return this.#damaged.size === 0 || this.#damaged.get(`${peerId} ${key}`) !== sequence
   }
 
   #codingOf(fileId: Uint8Array): ExtentCoding | undefined {
@@ -289,44 +282,37 @@ export class Checker {
     return nodes.reduce((mask, node) => mask | (1 << this.#nodes.indexOf(node)), 0)
   }
 
-  #isReadable(cid: CID, from: NodeMask): boolean {
-    return storedAs(this.#state, cid.bytes).every((fileId) => this.#hasAll(fileId, from))
-  }
-
-  #hasAll(fileId: Uint8Array, from: NodeMask): boolean {
-    const has = (key: string) => ((this.#onDisk.get(key) ?? 0) & from) !== 0
-    const lacking = (this.#blocks.get(textOfKey(fileId)) ?? []).filter(({ key }) => !has(key))
-    if (lacking.length === 0) return true
-    const coding = this.#codingOf(fileId)
-    const found = coding && this.#mapOf(coding)
-    if (found === undefined || !found.head.every(has)) return false
-    const { map } = found
-    const chunks = map.chunks.map(({ digest }) => digestKey(digest))
-    return lacking.every(({ key }) => {
-      const at = chunks.indexOf(key)
-      // It is a manifest. The slices contain all of them.
-      if (at < 0) return true
-      const stripe = Math.floor(at / map.code.data)
-      const data = chunks.slice(stripe * map.code.data, (stripe + 1) * map.code.data)
-      const parity = map.parity[stripe]!.map(digestKey)
-      return [...data, ...parity].filter(has).length >= data.length
+  /** What must be there for a file to be read, according to the last look. */
+  #needsOf(cid: CID): Need[] {
+    return storedAs(this.#state, cid.bytes).flatMap((fileId) => {
+      const on = (key: string) => this.#onDisk.get(key) ?? 0
+      const blocks = this.#blocks.get(textOfKey(fileId)) ?? []
+      const coding = this.#codingOf(fileId)
+      const found = coding && this.#mapOf(coding)
+      if (found === undefined) return blocks.map((key) => ({ on: on(key) }))
+      const head = found.head.map(on)
+      return blocks.map((key) => {
+        // Otherwise it is a manifest. The slices contain all of them.
+        const { chunks = [], needed = 0 } = found.stripes.get(key) ?? {}
+        return { on: on(key), stripe: { head, chunks: chunks.map(on), needed } }
+      })
     })
   }
 
-  #mapOf({ slices }: ExtentCoding): { map: StripeMap; head: string[] } | undefined {
+  #mapOf({ slices }: ExtentCoding): CodedExtent | undefined {
     return slices.map((fileId) => this.#maps.get(textOfKey(fileId))).find(Boolean)
   }
 
-  async #blocksOf(fileId: Uint8Array): Promise<readonly Block[]> {
+  async #load(fileId: Uint8Array): Promise<readonly string[]> {
     const name = textOfKey(fileId)
-    const known = this.#blocks.get(name)
-    if (known !== undefined) return known
     const cid = cidOfBytes(fileId)
-    const load = async (block: CID) => archive.get(digestKey(digestOf(block)))!
-    const blocks: Block[] = []
-    for await (const { digest } of treeBlocks(cid, load)) {
-      blocks.push({ key: digestKey(digest), digest: digest.slice() })
+    const load = async (block: CID) => {
+      const bytes = archive.get(digestKey(digestOf(block)))
+      if (bytes !== undefined) return bytes
+      throw new SimFailure('confirmed', `no disk has ever had a manifest of ${formatCid(cid)}`)
     }
+    const blocks: string[] = []
+    for await (const { digest } of treeBlocks(cid, load)) blocks.push(digestKey(digest))
     this.#blocks.set(name, blocks)
     const content = contentOf(this.#state, fileId)
     if (content?.policies[0]?.policy === 'slice') {
@@ -335,10 +321,28 @@ export class Checker {
       const map = decodeStripeMap(archive.get(head[1]!)!)
       const { blocks: inAll } = await readSliceHead(cid, load)
       for (const [key, bytes] of inAll) archive.set(key, bytes)
-      this.#maps.set(name, { map, head: head.slice(1, 3) })
+      this.#maps.set(name, { stripes: stripesOf(map), head: head.slice(1, 3) })
     }
     return blocks
   }
+}
+
+function areMet(needs: readonly Need[], from: NodeMask): boolean {
+  const has = (on: NodeMask) => (on & from) !== 0
+  return needs.every(({ on, stripe }) => {
+    if (has(on)) return true
+    return stripe?.head.every(has) === true && stripe.chunks.filter(has).length >= stripe.needed
+  })
+}
+
+function stripesOf({ chunks, parity, code }: StripeMap): CodedExtent['stripes'] {
+  const stripes: CodedExtent['stripes'] = new Map()
+  for (const [at, digests] of parity.entries()) {
+    const data = chunks.slice(at * code.data, (at + 1) * code.data).map((c) => digestKey(c.digest))
+    const stripe = { chunks: [...data, ...digests.map(digestKey)], needed: data.length }
+    for (const key of data) if (!stripes.has(key)) stripes.set(key, stripe)
+  }
+  return stripes
 }
 
 /** The number of nodes that must be lost before the extent can't be read, according to the state. */

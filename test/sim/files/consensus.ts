@@ -17,9 +17,9 @@ import type {
   ExecuteOptions,
   NodeRecord,
   ResultOf,
+  Row,
   View,
 } from '../../../src/metadata/index.js'
-import type { DoubtedTime } from '../../../src/metadata/machine/codec.js'
 import { NamespaceState } from '../../metadata/namespace-support.js'
 import type { Rng } from '../random.js'
 import type { World } from '../world.js'
@@ -29,11 +29,11 @@ import type { Life } from './life.js'
 export const CLUSTER_ID = 'simulated'
 
 interface Entry {
-  command: Command
+  /** The rows that the command wrote. Undefined if it was refused. */
+  rows?: [key: string, row: Row | undefined][]
   timeMs: number
   /** The part of the time that the leader doubts. */
   unconfirmedMs: number
-  doubt: DoubtedTime | undefined
 }
 
 /** A replica that is this far behind gets the whole state. */
@@ -98,15 +98,16 @@ export class Consensus {
     const unconfirmedMs = timeMs - confirmedMs > CLOCK_TOLERANCE_MS ? timeMs - confirmedMs : 0
     this.state.timeMs = timeMs
     const isDoubted = isTimeEstimated || unconfirmedMs > 0
-    const doubt = isDoubted ? { confirmedMs, isTimeEstimated } : undefined
-    this.state.doubt = doubt
-    this.log.push({ command, timeMs, unconfirmedMs, doubt })
+    this.state.doubt = isDoubted ? { confirmedMs, isTimeEstimated } : undefined
+    const entry: Entry = { timeMs, unconfirmedMs }
+    this.log.push(entry)
     for (const replica of this.replicas.values()) {
       const ms = this.random.chance(LATE_SHARE) ? 3_000 : 5
       this.world.at(this.random.exponential(ms * 1_000), () => replica.receive())
     }
     const applied = this.onCommit(command)
     const result = this.state.run(command)
+    entry.rows = this.state.written.map((key) => [key, this.state.rows.get(key)])
     applied()
     return result
   }
@@ -153,15 +154,9 @@ export class Replica {
       return
     }
     while (this.state.appliedIndex < index) {
-      const { command, timeMs, doubt } = log[this.state.appliedIndex]!
-      this.state.doubt = doubt
-      this.state.timeMs = timeMs
-      try {
-        this.state.run(command)
-      } catch (error) {
-        if (!(error instanceof DpsError)) throw error
-        continue
-      }
+      const { rows } = log[this.state.appliedIndex]!
+      this.state.follow(rows ?? [])
+      if (rows === undefined) continue
       for (const listener of this.appliedListeners) listener(this.state.written, this.state)
     }
   }

@@ -294,7 +294,9 @@ export class SimNode {
         data: { files, paths, peerLeases, cache, discovery: undefined } as never,
       },
     )
-    const parts: Part[] = [references, ...paths.parts, ...durability.parts]
+    // It only takes samples for the dashboard and checks the history, which these runs don't have.
+    const working = durability.parts.filter(({ serviceId }) => serviceId !== 'monitor')
+    const parts: Part[] = [references, ...paths.parts, ...working]
     if (clusterClock !== undefined) {
       parts.unshift(
         new TimeKeeper({ authority, clock: clusterClock, timers: systemTimers, table, log }),

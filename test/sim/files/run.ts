@@ -168,7 +168,7 @@ class FilesRun {
     if (!this.#nodes.get(a)?.isUp || !this.#nodes.get(b)?.isUp) return false
     const isSilent = ({ peerId }: SimNode) => peerId === a || peerId === b
     if (a !== b && this.#stall?.kind === 'silence' && this.#stall.nodes.some(isSilent)) return false
-    return a === b || !this.#cuts.has([a, b].sort().join())
+    return a === b || this.#cuts.size === 0 || !this.#cuts.has(a < b ? `${a},${b}` : `${b},${a}`)
   }
 
   #log(text: string): void {
