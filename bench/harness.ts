@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
-import { ApiClient } from '../src/gateway/client/client.js'
+import { ApiClient } from '../src/client/client.js'
 
 export const MIB = 1024 * 1024
 export const GIB = 1024 * MIB

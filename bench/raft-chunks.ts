@@ -1,5 +1,6 @@
 /** Proposals while 100 MB/s of chunks flow durably from the leader to a follower, against without. */
-import { ApiClient } from '../src/gateway/client/client.js'
+
+import { ApiClient } from '../src/client/client.js'
 import {
   type BenchNode,
   fetchTo,

@@ -6,7 +6,8 @@
  * proposal sets the time of one of 1,000 folders, whose name makes the entry in the log 256 bytes
  * long; etcd puts 256 bytes under one of 1,000 keys. Both change one record. A read is a `stat`.
  */
-import { ApiClient } from '../src/gateway/client/client.js'
+
+import { ApiClient } from '../src/client/client.js'
 import { type Etcd, EtcdClient, startEtcd } from './etcd.js'
 import { type BenchNode, median, note, ROUNDS, report, startNode } from './harness.js'
 import { inProcess, type Load, load } from './load.js'

@@ -5,7 +5,9 @@
  */
 import path from 'node:path'
 import { HashPool, parseCid } from '../src/content/index.js'
-import { type ContentHandle, FilesService, KnownFiles, offlineNetwork } from '../src/files/index.js'
+import { KnownFiles } from '../src/ingest/index.js'
+import { type ContentHandle, offlineNetwork } from '../src/read/index.js'
+import { FilesService } from '../src/sharing/index.js'
 import { LevelChunkStore, openMeta, References } from '../src/store/index.js'
 import { MIB, median, ROUNDS, randomFile, report, tempPath } from './harness.js'
 

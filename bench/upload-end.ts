@@ -8,7 +8,7 @@ import {
   digestOf,
   sha256,
 } from '../src/content/index.js'
-import { decodeRecord, encodeRecord } from '../src/files/uploads/record.js'
+import { decodeRecord, encodeRecord } from '../src/drive/uploads/record.js'
 import { silentLog } from '../src/observability/index.js'
 import { DataDir, Disks, type NewChunk, openMeta } from '../src/store/index.js'
 import { destroy, startCluster } from './cluster.js'

@@ -52,7 +52,7 @@ function methodOf({ name, input, output, methodKind }) {
   return `${name} ${nameOf(input)} ${stream}${nameOf(output)}`
 }
 
-// src/gateway/client/codec.ts reads and writes these types.
+// src/client/codec.ts reads and writes these types.
 const SCALARS = ['STRING', 'BOOL', 'DOUBLE', 'UINT32', 'INT64', 'BYTES']
 
 function fieldOf(field) {

@@ -39,7 +39,7 @@ const STAMP = join(OUT, '.stamp')
 const EXTERNAL = ['@node-rs/crc32', 'classic-level/binding.js']
 const LIBRARY = 'src/index.ts'
 /** Modules of the node that commands import dynamically. */
-const LOADED_BY_COMMANDS = ['files', 'gateway', 'mount', 'node', 'store']
+const LOADED_BY_COMMANDS = ['gateway', 'mount', 'node', 'recovery', 'sharing', 'store']
 
 // Bundled CommonJS packages call `require` for Node's own modules.
 const MODULE_BANNER = [

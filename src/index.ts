@@ -18,6 +18,12 @@ export {
   type ErrorCode,
   type ErrorReason,
 } from './base/index.js'
+export {
+  ApiClient,
+  type ApiClientInit,
+  type Download,
+  type UploadOptions,
+} from './client/index.js'
 export { type LoadOptions, loadSettings, type Settings } from './config/index.js'
 export {
   CODEC_MANIFEST,
@@ -28,10 +34,4 @@ export {
   parseCid,
   verifyChunk,
 } from './content/index.js'
-export {
-  ApiClient,
-  type ApiClientInit,
-  type Download,
-  type UploadOptions,
-} from './gateway/index.js'
 export { createNode, type DpsNode } from './node/index.js'

@@ -2,7 +2,7 @@
 import type { AddressInfo } from 'node:net'
 import { SMTPServer, type SMTPServerOptions } from 'smtp-server'
 import { expect, test } from 'vitest'
-import type { AlertMessage } from '../src/durability/index.js'
+import type { AlertMessage } from '../src/healing/index.js'
 import { mailReceiver } from '../src/node/mail.js'
 import { cleanUp } from './support/temp.js'
 

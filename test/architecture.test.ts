@@ -29,7 +29,9 @@ test('architecture: the checked graph contains the real imports', () => {
     'store',
     'network',
     'exchange',
-    'files',
+    'read',
+    'write',
+    'drive',
     'gateway',
     'cli',
   ]) {
@@ -81,13 +83,13 @@ test.each([
     what: 'sends chunks to holders',
     pattern: /\b(network|client)\.(store|sync)\(/,
     // It passes the calls of the write on to the exchange.
-    except: ['files/swarm.ts'],
+    except: ['read/swarm.ts'],
   },
 ])('architecture: only the write path $what', ({ pattern, except }) => {
   const files = [...sources()]
     .filter(([, text]) => pattern.test(text.replace(/^export .* from .*$/gm, '')))
     .map(([file]) => file)
-  const others = files.filter((file) => !file.startsWith('files/write/'))
+  const others = files.filter((file) => !file.startsWith('write/'))
   expect(others.sort()).toEqual(except)
   expect(files.length).toBeGreaterThan(others.length)
 })
@@ -185,7 +187,7 @@ describe('architecture: each rule finds a violation', () => {
     [
       'two types of the same name',
       'name',
-      { 'store/a.ts': 'export class Upload {}\n', 'files/b.ts': 'export type Upload = string\n' },
+      { 'store/a.ts': 'export class Upload {}\n', 'drive/b.ts': 'export type Upload = string\n' },
     ],
   ]
   test.each(cases)('%s', (_what, rule, files) => {

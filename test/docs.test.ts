@@ -218,7 +218,7 @@ Architecture decision records (ADRs): what was decided, why, and what was reject
 })
 
 test('docs: the table of layers equals the one that the code is checked with', () => {
-  const rows = [...read('docs/architecture.md').matchAll(/^\| (\d) \| `([\w.]+)\/?` \|/gm)]
+  const rows = [...read('docs/architecture.md').matchAll(/^\| (\d+) \| `([\w.]+)\/?` \|/gm)]
   const shown = Object.fromEntries(rows.map(([, layer, module]) => [module, Number(layer)]))
   expect(shown).toEqual(LAYERS)
 })

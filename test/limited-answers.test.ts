@@ -2,8 +2,8 @@
 import { create } from '@bufbuild/protobuf'
 import { expect, test, vi } from 'vitest'
 import { DiskFullError } from '../src/base/index.js'
+import { DurabilityService } from '../src/contract/codec.js'
 import { DURABILITY_RIGHTS } from '../src/gateway/api/rights.js'
-import { DurabilityService } from '../src/gateway/contract/codec.js'
 import { spaceParts } from '../src/node/space.js'
 
 test('the list of endangered files has no counts of the whole cluster', () => {

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { expect, onTestFinished, test } from 'vitest'
+import { ApiClient } from '../src/client/index.js'
 import { loadSettings } from '../src/config/config.js'
-import { ApiClient } from '../src/gateway/index.js'
 import { createNode, type DpsNode } from '../src/node/index.js'
 import { eventually, tempDir } from './support/temp.js'
 

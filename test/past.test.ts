@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { describe, expect, test } from 'vitest'
-import { ApiClient } from '../src/gateway/index.js'
+import { ApiClient } from '../src/client/index.js'
 import { type CliOptions, jsonLines, cli as runCli } from './cli/support.js'
 import { MIB, randomBytes } from './support/data.js'
 import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'

@@ -1,9 +1,9 @@
 /** Chunks that another peer stores on a whole node, and what becomes of them. */
 import { multiaddr } from '@multiformats/multiaddr'
 import { expect, test } from 'vitest'
+import { ApiClient } from '../src/client/index.js'
 import { loadSettings } from '../src/config/config.js'
 import { sha256 } from '../src/content/index.js'
-import { ApiClient } from '../src/gateway/index.js'
 import { createNode } from '../src/node/index.js'
 import { clientOf } from './exchange/support.js'
 import { bareNode } from './network/calls-support.js'

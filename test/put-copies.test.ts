@@ -1,6 +1,6 @@
 /** Whole nodes: a put stores files on several of them at once. */
 import { expect, test } from 'vitest'
-import type { ApiClient } from '../src/gateway/index.js'
+import type { ApiClient } from '../src/client/index.js'
 import { MIB, randomBytes } from './support/data.js'
 import { startPeers } from './support/nodes.js'
 import { eventually } from './support/temp.js'

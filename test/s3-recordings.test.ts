@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
-import { MultipartUploads } from '../src/files/buckets/multipart.js'
+import { MultipartUploads } from '../src/drive/buckets/multipart.js'
 import { startPeer } from './support/nodes.js'
 import { jsonLines } from './support/processes.js'
 import {

@@ -1,7 +1,7 @@
 /** What a node serves while it has no quorum, and which clusters keep theirs while a laptop is closed. */
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { READING_COMMANDS } from '../src/cli/program/reading.js'
-import { ApiClient } from '../src/gateway/index.js'
+import { ApiClient } from '../src/client/index.js'
 import { cli } from './cli/support.js'
 import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
 import { S3Client } from './support/s3-client.js'

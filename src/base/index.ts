@@ -1,5 +1,5 @@
 /**
- * The basis of all other modules: errors, lifecycle, abort, clock, random, a serial queue, a limit of tasks, workers and
+ * The basis of all other modules: errors, lifecycle, abort, clock, random, queues, batches, a limit of tasks, streams, workers and
  * their registry, turns of the event loop, decoding of messages, copies of shared memory, commands in hints, the size of a majority.
  *
  * Goals: one error type with one table of codes; cancellation through all layers; time and
@@ -7,12 +7,15 @@
  * Non-goals: helpers. A function that only one module needs belongs in that module.
  */
 export * from './abort.js'
+export { batches, runs } from './batches.js'
 export * from './clock.js'
 export * from './command-form.js'
 export * from './copy-bytes.js'
 export { crc32, crc32c } from './crc.js'
 export * from './errors.js'
+export { EventQueue, everyMs, RunningOperations, streamEvents } from './events.js'
 export * from './free-memory.js'
+export { Gathering } from './gathering.js'
 export * from './human-bytes.js'
 export * from './lifecycle.js'
 export * from './limit.js'
@@ -23,5 +26,6 @@ export * from './random.js'
 export * from './secrets.js'
 export * from './serial-queue.js'
 export * from './sparse.js'
+export { StreamPieces } from './stream-pieces.js'
 export * from './turns.js'
 export * from './worker-registry.js'

@@ -22,3 +22,14 @@ export class Limit {
     }
   }
 }
+
+/** Runs the work for all items, `max` at a time. Rejects with the first error when all have ended. */
+export async function atOnce<T>(
+  max: number,
+  items: readonly T[],
+  work: (item: T) => Promise<void>,
+): Promise<void> {
+  const limit = new Limit(max)
+  const results = await Promise.allSettled(items.map((item) => limit.run(() => work(item))))
+  for (const result of results) if (result.status === 'rejected') throw result.reason
+}

@@ -5,6 +5,15 @@
 import type { CID } from 'multiformats/cid'
 import type { WorkerStatus } from '../base/index.js'
 import type {
+  Namespace,
+  OpenFiles,
+  OpenPath,
+  PathInfo,
+  PublicBucket,
+  Quotas,
+  Uploads,
+} from '../drive/index.js'
+import type {
   Balancer,
   ClusterWatch,
   Collector,
@@ -13,28 +22,13 @@ import type {
   Drains,
   Failures,
   ImaginedFailure,
+  KeptFolders,
   Monitor,
   Move,
   Policies,
   Scrubber,
   Verifier,
-} from '../durability/index.js'
-import type {
-  CallOptions,
-  ClusterPins,
-  FilesService,
-  HistoryArchive,
-  IpfsContents,
-  KeptFolders,
-  Namespace,
-  OpenContent,
-  OpenFiles,
-  OpenPath,
-  PathInfo,
-  PublicBucket,
-  Quotas,
-  Uploads,
-} from '../files/index.js'
+} from '../healing/index.js'
 import type {
   AccessDirectory,
   Cluster,
@@ -43,6 +37,9 @@ import type {
   S3Keys,
   SpaceUse,
 } from '../metadata/index.js'
+import type { CallOptions, OpenContent } from '../read/index.js'
+import type { HistoryArchive } from '../recovery/index.js'
+import type { ClusterPins, FilesService, IpfsContents } from '../sharing/index.js'
 
 export type { CallOptions, OpenPath, PathInfo }
 

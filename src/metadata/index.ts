@@ -56,11 +56,7 @@ export { Drills } from './cluster/drills.js'
 export { ClusterMembers } from './cluster/members.js'
 export { MembershipWorker } from './cluster/membership-worker.js'
 export { NoTransport } from './cluster/no-transport.js'
-export {
-  ClusterClient,
-  ClusterServer,
-  type Peers,
-} from './cluster/peers.js'
+export { ClusterClient, ClusterServer, type Peers } from './cluster/peers.js'
 export { recordsWithoutLeader } from './cluster/presence.js'
 export { listNodes, readCluster, readNode } from './cluster/records.js'
 export {
@@ -72,81 +68,87 @@ export {
 } from './cluster/reports.js'
 export { readSavedMetadata, type SavedMetadata } from './cluster/saved-metadata.js'
 export type * from './cluster/types.js'
+export { CONTENTS, EXTENTS } from './contents/codec.js'
+export type { ExtentPlacement } from './contents/commands/place-extents.js'
+export { checkPolicy } from './contents/commands/policies.js'
 export {
-  builtInPolicy,
-  CHANGED_EXTENTS_MAX,
-  CLAIMED_CONTENTS_MAX,
-  type ContentRecord,
-  checkPolicy,
-  codeWanted,
-  contentKey,
-  contentOf,
-  contentOfKey,
-  contentsOfExtents,
-  contentsPlacedOn,
-  copiesCount,
-  copiesOn,
-  copiesWanted,
-  DEFAULT_COPIES,
-  EXTENT_BYTES,
-  type ExtentCoding,
   type ExtentGroup,
   ExtentIndex,
-  type ExtentNumber,
-  type ExtentPlacement,
-  type ExtentRecord,
-  extentKey,
-  extentOf,
-  extentsPlacedOn,
-  extentWith,
-  type FileId,
-  firstStoredAs,
   type GroupHolder,
   groupHolder,
-  type Holder,
+  lackingOf,
+} from './contents/extent-index.js'
+export {
+  copiesOn,
   hasBytes,
   hasRepeatedNode,
   holderOn,
-  holdersOf,
-  isCodeWanted,
   isNamed,
   isOnlyPast,
   isOnlySegment,
-  isPastPolicy,
-  isPinPolicy,
-  isPlacedOn,
   isSameFile,
   isSegmentPolicy,
-  isSlice,
   keepingPolicies,
-  lackingOf,
   lastToStay,
   lossesOfSlices,
   lossesToDestroy,
+  referencesOf,
+  segmentPolicy,
+  sliceNumber,
+} from './contents/extents.js'
+export { contentKey, contentOfKey, extentKey } from './contents/keys.js'
+export {
+  CHANGED_EXTENTS_MAX,
+  CLAIMED_CONTENTS_MAX,
+  DEFAULT_COPIES,
+  EXTENT_BYTES,
+  SEGMENTS_MAX,
+} from './contents/limits.js'
+export { contentsOfExtents, extentsPlacedOn, PlacementChanges } from './contents/placements.js'
+export {
+  builtInPolicy,
+  codeWanted,
+  copiesWanted,
+  isCodeWanted,
   marginOfPolicy,
-  type PlacedHolder,
-  PlacementChanges,
-  type Policy,
   type PolicyLookup,
-  pendingHoldersOf,
   policiesOf,
   policyNamed,
   policyUses,
-  referencesOf,
-  SEGMENTS_MAX,
-  type Segment,
-  type SizedContent,
-  segmentedFiles,
-  segmentsOf,
-  sliceNumber,
-  sliceSourcesOf,
-  storedAs,
   storedPolicies,
   unknownPolicy,
+} from './contents/policies.js'
+export {
+  contentOf,
+  contentsPlacedOn,
+  copiesCount,
+  extentOf,
+  extentWith,
+  firstStoredAs,
+  holdersOf,
+  isPlacedOn,
+  isSlice,
+  pendingHoldersOf,
+  segmentedFiles,
+  segmentsOf,
+  sliceSourcesOf,
+  storedAs,
   unreadableExtents,
-  type WrittenContent,
-  type WrittenExtent,
-} from './contents/index.js'
+} from './contents/reads.js'
+export type {
+  ContentRecord,
+  ExtentCoding,
+  ExtentNumber,
+  ExtentRecord,
+  FileId,
+  Holder,
+  PlacedHolder,
+  Policy,
+  Segment,
+  SizedContent,
+  WrittenContent,
+  WrittenExtent,
+} from './contents/types.js'
 export type { SignedBlock } from './history/blocks.js'
 export { type CosignedBlock, Cosigner } from './history/cosigner.js'
 export { type ContentSource, checkExported, fileIdsOf, lastSealed } from './history/export.js'
@@ -166,20 +168,18 @@ export { fileLocksKey } from './locks/codec.js'
 export type { LockAction } from './locks/commands/set-lock.js'
 export { lockedFiles, lockSessionOf, locksOf } from './locks/reads.js'
 export { conflictOf } from './locks/rules.js'
-export type { FileLock, LockedFile, LockKind, LockRange } from './locks/types.js'
-export { END as END_OF_FILE } from './locks/types.js'
+export {
+  END as END_OF_FILE,
+  type FileLock,
+  type LockedFile,
+  type LockKind,
+  type LockRange,
+} from './locks/types.js'
 export type { Command, CommandOf, ResultOf } from './machine/commands.js'
 export { usableFeatureLevel } from './machine/feature-level.js'
-export {
-  type KeyText,
-  rangeOf,
-} from './machine/keys.js'
+export { type KeyText, rangeOf } from './machine/keys.js'
 export { LevelStateStore } from './machine/level-state-store.js'
-export {
-  type AppliedListener,
-  type MachineInit,
-  MetadataMachine,
-} from './machine/machine.js'
+export { type AppliedListener, type MachineInit, MetadataMachine } from './machine/machine.js'
 export { MemoryStateStore } from './machine/memory-state-store.js'
 export type {
   CursorRange,
@@ -215,7 +215,7 @@ export type { RestoreItem } from './namespace/commands/restore.js'
 export { withUserAttribute } from './namespace/commands/user-attributes.js'
 export type { NewSegment } from './namespace/commands/written.js'
 export { FileTrail } from './namespace/file-trail.js'
-export { DEFAULT_POLICY, folderPolicy, inheritsPolicy } from './namespace/folder-policies.js'
+export { DEFAULT_POLICY, inheritsPolicy } from './namespace/folder-policies.js'
 export { FolderPolicyWorker } from './namespace/folder-policy-worker.js'
 export { FolderSizes } from './namespace/folder-sizes.js'
 export { importNamespace, namesOfPath } from './namespace/import.js'
@@ -242,6 +242,16 @@ export {
   versionsAround,
   versionsAt,
 } from './namespace/past-versions.js'
+export {
+  hasPath,
+  hasPublicFiles,
+  isPrivate,
+  isPublic,
+  nearestFolder,
+  policyOf,
+  policyOfNew,
+} from './namespace/path-policies.js'
+export { joinPath, pathsOf, placeOf, plainPath } from './namespace/paths.js'
 export { clusterPinOf, clusterPins } from './namespace/pins.js'
 export {
   type BucketPolicy,
@@ -269,7 +279,6 @@ export {
   listEntries,
   namespaceTotals,
   pathAt,
-  pathsNaming,
   pathsWithPolicy,
   policyAt,
   statEntry,
@@ -291,17 +300,8 @@ export {
   ROOT_DIRECTORY,
 } from './namespace/types.js'
 export { UndoWindows, undoWindows } from './namespace/undo-windows.js'
-export {
-  isKeptVersion,
-  isOnlyMarker,
-  isVersioned,
-  versioningOf,
-} from './namespace/versioning.js'
+export { isKeptVersion, isOnlyMarker, isVersioned, versioningOf } from './namespace/versioning.js'
 export { S3Keys, type S3KeyWithSecret } from './s3/keys.js'
 export { SessionSweeper } from './sessions/sweeper.js'
-export {
-  ClusterClock,
-  type SavedClock,
-  timeFactsOf,
-} from './time/cluster-clock.js'
+export { ClusterClock, type SavedClock, timeFactsOf } from './time/cluster-clock.js'
 export { savedClockOf, TimeKeeper } from './time/time-keeper.js'

@@ -1,6 +1,6 @@
 /** Follows the changes of the cluster, and tells the kernel what it must forget. */
 import { delay } from '../base/index.js'
-import type { EntryChange, FeedPosition } from '../gateway/index.js'
+import type { EntryChange, FeedPosition } from '../contract/index.js'
 import type { Inode } from './inodes.js'
 import type { NodeLink } from './node-link.js'
 import type { KernelNotice } from './protocol/answers.js'

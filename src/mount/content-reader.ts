@@ -1,6 +1,6 @@
 /** Reads contents from the node, ahead of programs that read in order. */
 import { DpsError } from '../base/index.js'
-import type { ApiClient } from '../gateway/index.js'
+import type { ApiClient } from '../client/index.js'
 import { BLOCK_BYTES, type BlockCache, type BlockPieces } from './block-cache.js'
 import type { NodeLink } from './node-link.js'
 

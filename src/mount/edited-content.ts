@@ -3,7 +3,8 @@
  * they are worth a call.
  */
 import { DpsError, freeMemory, toDpsError } from '../base/index.js'
-import type { ApiClient, FileState, OpenedFile } from '../gateway/index.js'
+import type { ApiClient } from '../client/index.js'
+import type { FileState, OpenedFile } from '../contract/index.js'
 import type { JournalWriting } from './journal.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
 

@@ -1,6 +1,6 @@
 /** Changes of names and attributes. Each one is committed before its answer, except for attributes of edited files. */
 import { toDpsError } from '../base/index.js'
-import type { ApiClient } from '../gateway/index.js'
+import type { ApiClient } from '../client/index.js'
 import type { GivenAttributes } from './edited-content.js'
 import { Refusal } from './errors.js'
 import { hasNewFiles, type Inode, isUnlinked, touch } from './inodes.js'

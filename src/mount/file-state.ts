@@ -1,5 +1,6 @@
 /** Converts the node's description of a file that is open for changes. */
-import type { FileState } from '../gateway/index.js'
+
+import type { FileState } from '../contract/index.js'
 import type { EntryFacts, Inode } from './inodes.js'
 
 export function newFacts({ mode, uid, gid, mtimeNs, ...state }: FileState): EntryFacts {

@@ -1,5 +1,6 @@
 /** `.history`: a folder with the sealed states of the mounted folder, each under its time. */
-import type { Block } from '../gateway/index.js'
+
+import type { Block } from '../contract/index.js'
 import { Refusal } from './errors.js'
 import type { ListedEntry } from './folder-listing.js'
 import type { Inode } from './inodes.js'

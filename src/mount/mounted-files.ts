@@ -1,6 +1,6 @@
 /** The files that programs of this machine have open. */
 import { DpsError, delay, toDpsError } from '../base/index.js'
-import type { FileState, OpenedFile } from '../gateway/index.js'
+import type { FileState, OpenedFile } from '../contract/index.js'
 import type { ContentReader } from './content-reader.js'
 import { type EditClient, EditedContent, type UnsentFile } from './edited-content.js'
 import { Refusal } from './errors.js'

@@ -3,7 +3,7 @@
  * So the program doesn't wait for an answer for each file.
  */
 import { delay, toDpsError } from '../base/index.js'
-import type { FileState, OpenedFile } from '../gateway/index.js'
+import type { FileState, OpenedFile } from '../contract/index.js'
 import type { GivenAttributes, UnsentFile } from './edited-content.js'
 import { FRESH_MS, type Inode } from './inodes.js'
 import type { NodeLink } from './node-link.js'

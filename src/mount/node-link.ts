@@ -1,6 +1,6 @@
 /** Calls the node, and waits for it while it restarts. */
 import { type AbortOptions, childController, DpsError, delay, toDpsError } from '../base/index.js'
-import type { ApiClient } from '../gateway/index.js'
+import type { ApiClient } from '../client/index.js'
 import { Refusal } from './errors.js'
 
 /** Calls fail after this time without a node. Programs then get EIO. */

@@ -1,6 +1,6 @@
 /** Finds entries of the cluster for the inodes of the kernel. */
 import { DpsError } from '../base/index.js'
-import type { PathEntry } from '../gateway/index.js'
+import type { PathEntry } from '../contract/index.js'
 import { Refusal } from './errors.js'
 import { type EntryFacts, FRESH_MS, type Inode, Inodes, isRemoved } from './inodes.js'
 import type { MountJournal } from './journal.js'

@@ -15,9 +15,8 @@ import {
   withDeadline,
 } from '../base/index.js'
 import { digestOf, formatCid } from '../content/index.js'
-import type { AlertSender, ClusterWatch, SpaceMeter } from '../durability/index.js'
+import type { Buckets, Namespace } from '../drive/index.js'
 import type { Reputation } from '../exchange/index.js'
-import type { Buckets, Namespace } from '../files/index.js'
 import type {
   CallOptions,
   NodeControl,
@@ -28,6 +27,7 @@ import type {
   PingResult,
   SwarmPeer,
 } from '../gateway/index.js'
+import type { AlertSender, ClusterWatch, SpaceMeter } from '../healing/index.js'
 import type { AutomaticJoin, Cluster } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'

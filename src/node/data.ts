@@ -5,18 +5,17 @@
 
 import { type AbortOptions, type Part, systemTime } from '../base/index.js'
 import { DIGEST_BYTES } from '../content/index.js'
-import { CachedContents } from '../durability/index.js'
 import { ChunkClient, ChunkServer, PeerLeases, Reputation } from '../exchange/index.js'
+import { CachedContents } from '../healing/index.js'
+import { Discovery, type Host, IpfsDht } from '../network/index.js'
+import { offlineNetwork, SwarmNetwork } from '../read/index.js'
 import {
   BitswapServer,
   FilesService,
   IpfsAnnouncer,
   IpfsContents,
-  offlineNetwork,
   PinAnnouncer,
-  SwarmNetwork,
-} from '../files/index.js'
-import { Discovery, type Host, IpfsDht } from '../network/index.js'
+} from '../sharing/index.js'
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
 import { hashHere, isPrivateHere, namespaceParts, nodesOf, otherHoldersOf } from './namespace.js'

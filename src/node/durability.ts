@@ -32,12 +32,13 @@ import {
   Scrubber,
   UncleanStart,
   Verifier,
-} from '../durability/index.js'
-import { missingOf, Rewriter } from '../files/index.js'
+} from '../healing/index.js'
 import { isNearlyFull, recordsWithoutLeader } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { peerOf } from '../raft/index.js'
+import { missingOf } from '../read/index.js'
 import { TIGHT_BYTES } from '../store/index.js'
+import { Rewriter } from '../write/index.js'
 import type { DataPlane } from './data.js'
 import { type Environment, tableOf } from './environment.js'
 import { mailReceiver } from './mail.js'

@@ -1,6 +1,6 @@
 /** Sends alerts by mail, through a server that the user has configured. */
 import { DpsError } from '../base/index.js'
-import type { AlertMessage, AlertReceiver } from '../durability/index.js'
+import type { AlertMessage, AlertReceiver } from '../healing/index.js'
 
 export interface MailSettings {
   /** The address that the mails go to. */

@@ -15,28 +15,16 @@ import type { Digest, HashPool } from '../content/index.js'
 import {
   BucketLifecycle,
   Buckets,
-  type ClusterNode,
-  ClusterPins,
   ContentHasher,
-  type FilesNetwork,
-  type FilesService,
-  FormerSlices,
-  HistoryArchive,
-  HolderFetch,
   hashOf,
-  isEnded,
-  isPrivate,
-  KeptFolders,
-  type KnownFiles,
   Namespace,
   OpenFiles,
   PathLocks,
-  PlacementSync,
-  pathsOf,
   Quotas,
   Uploads,
-  Writes,
-} from '../files/index.js'
+} from '../drive/index.js'
+import { FormerSlices, HolderFetch, KeptFolders, PlacementSync } from '../healing/index.js'
+import type { KnownFiles } from '../ingest/index.js'
 import {
   type AuthorityClient,
   type ChangeFeed,
@@ -46,16 +34,22 @@ import {
   FolderPolicyWorker,
   type History,
   holdersOf,
+  isPrivate,
   type MemberKeys,
   NamespaceJanitor,
   type NodeReports,
+  pathsOf,
   QuotaWorker,
   UNKNOWN_SPACE,
 } from '../metadata/index.js'
 import type { Host, Table } from '../network/index.js'
 import type { Log, UserDelays } from '../observability/index.js'
 import { nodeIdOf } from '../raft/index.js'
+import type { FilesNetwork } from '../read/index.js'
+import { HistoryArchive } from '../recovery/index.js'
+import { ClusterPins, type FilesService } from '../sharing/index.js'
 import type { ChunkStore, MetaDb, References } from '../store/index.js'
+import { type ClusterNode, isEnded, Writes } from '../write/index.js'
 
 export interface NamespacePartsInit {
   authority: AuthorityClient

@@ -1,6 +1,6 @@
 /** Retires a disk of this node. If its other disks have too little room, files of the cluster move to other nodes first. */
 import type { AbortOptions } from '../base/index.js'
-import type { Balancer, Collector } from '../durability/index.js'
+import type { Balancer, Collector } from '../healing/index.js'
 import type { Disks, RetireProgress } from '../store/index.js'
 
 /** Not all chunks are freed at once, and their records need some space too. */

@@ -2,15 +2,14 @@
 import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DiskFullError, humanBytes, systemTimers } from '../base/index.js'
+import { PEER_UPLOAD_PURPOSE } from '../exchange/index.js'
 import {
   type Collector,
   EarlyDrop,
   explainSpace,
   type FolderBytes,
   SpaceMeter,
-} from '../durability/index.js'
-import { PEER_UPLOAD_PURPOSE } from '../exchange/index.js'
-import { isEnded } from '../files/index.js'
+} from '../healing/index.js'
 import {
   isNearlyFull,
   nearlyFullBytes,
@@ -19,6 +18,7 @@ import {
   type View,
 } from '../metadata/index.js'
 import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
+import { isEnded } from '../write/index.js'
 import type { DataPlane } from './data.js'
 import type { Environment } from './environment.js'
 import type { MetadataPlane } from './metadata.js'

@@ -1,7 +1,7 @@
 /** The storage of a node: chunks on its disk, and what must be kept. Needs no other node. */
 import type { Part } from '../base/index.js'
 import { HashPool } from '../content/index.js'
-import { KnownFiles } from '../files/index.js'
+import { KnownFiles } from '../ingest/index.js'
 import { Disks, makeRoom, References } from '../store/index.js'
 import type { Environment } from './environment.js'
 

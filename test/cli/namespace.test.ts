@@ -12,10 +12,10 @@ import { syncBuiltinESMExports } from 'node:module'
 import { basename, join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import type { PutEvent } from '../../src/files/index.js'
+import type { PutEvent } from '../../src/drive/index.js'
 import type { NodeStatus } from '../../src/gateway/services.js'
 import type { FeedPage } from '../../src/metadata/index.js'
-import { bound, NamespaceWorld } from '../files/namespace-support.js'
+import { bound, NamespaceWorld } from '../support/namespace.js'
 import { cli as bareCli, type CliOptions, fakeNode, jsonLines, tempDir } from './support.js'
 
 /** A node with a namespace of its own behind its API. Nothing is kept for `undo`, so `rm` has no note. */

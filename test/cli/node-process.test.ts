@@ -4,7 +4,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { awaitNode } from '../../src/cli/api/node-process.js'
-import { Collector } from '../../src/durability/index.js'
+import { Collector } from '../../src/healing/index.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { cli, fakeNode, tempDir } from './support.js'
 

@@ -1,10 +1,10 @@
 /** The commands of `policy`, with the real service behind the API. */
 import { expect, test } from 'vitest'
-import type { CopyMember } from '../../src/durability/copies/members.js'
-import { Policies } from '../../src/durability/index.js'
-import { member } from '../durability/copies-support.js'
-import { SoloAuthority } from '../files/namespace-support.js'
+import type { CopyMember } from '../../src/healing/copies/members.js'
+import { Policies } from '../../src/healing/index.js'
+import { member } from '../healing/copies-support.js'
 import { ATTRIBUTES, fileId, place } from '../metadata/namespace-support.js'
+import { SoloAuthority } from '../support/namespace.js'
 import { fakeNode } from './support.js'
 
 /** A node in a cluster of these members. */

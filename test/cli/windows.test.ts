@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { completeCommands } from '../../src/base/command-form.js'
 import { windowsWord } from '../../src/base/errors.js'
 import { pathBelow } from '../../src/cli/content/get-place.js'
-import { attributesOf } from '../../src/files/index.js'
+import { attributesOf } from '../../src/ingest/index.js'
 
 test.each([
   ['C:\\data', 'C:\\rescued', undefined],

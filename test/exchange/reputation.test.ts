@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { Reputation } from '../../src/exchange/index.js'
-import { expectedMs } from '../../src/files/swarm.js'
+import { expectedMs } from '../../src/read/swarm.js'
 
 test('peers: fast and reliable ones are expected to answer first', () => {
   const peers = new Reputation()

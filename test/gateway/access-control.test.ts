@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto'
 import { request as httpRequest } from 'node:http'
 import { describe, expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { AccessControl, type AccessControlInit } from '../../src/gateway/access/access-control.js'
-import { ApiClient } from '../../src/gateway/index.js'
 import { auth, bytesOf, fileOf, SOME_CID_TEXT, startApi, TOKEN } from './fakes.js'
 
 /** Sends a plain HTTP request, with headers that `fetch` doesn't allow. */

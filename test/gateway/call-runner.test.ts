@@ -1,5 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, delay } from '../../src/base/index.js'
+import { CALLS_MAX } from '../../src/contract/call-frames.js'
 import {
   authorise,
   BROWSER,
@@ -9,7 +10,6 @@ import {
   type Verb,
 } from '../../src/gateway/access/principal.js'
 import { ApiCall, type ApiCallInit } from '../../src/gateway/api/api-call.js'
-import { CALLS_MAX } from '../../src/gateway/api/call-frames.js'
 import { CallRecorder } from '../../src/gateway/api/call-recorder.js'
 import { CallRunner } from '../../src/gateway/api/call-runner.js'
 import { createLog, Metrics, silentLog } from '../../src/observability/index.js'

@@ -4,6 +4,7 @@ import { errorFromJsonBytes } from '@connectrpc/connect/protocol-connect'
 import fc from 'fast-check'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { DpsError } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import {
   CALLS_MAX,
   CALLS_PREFACE,
@@ -12,9 +13,8 @@ import {
   callHead,
   KIND,
   readCall,
-} from '../../src/gateway/api/call-frames.js'
-import { fromConnectError } from '../../src/gateway/contract/codec.js'
-import { ApiClient } from '../../src/gateway/index.js'
+} from '../../src/contract/call-frames.js'
+import { fromConnectError } from '../../src/contract/codec.js'
 import { createLog } from '../../src/observability/index.js'
 import { aborted, deferred, type Fakes, startApi, type TestApi, TOKEN } from './fakes.js'
 

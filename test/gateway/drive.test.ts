@@ -1,6 +1,6 @@
 /** Uses the API like a web page: JSON over `fetch`, with a session cookie. */
 import { expect, test } from 'vitest'
-import { bound, collected, NamespaceWorld } from '../files/namespace-support.js'
+import { bound, collected, NamespaceWorld } from '../support/namespace.js'
 import { startApi } from './fakes.js'
 
 type Json = Record<string, unknown>

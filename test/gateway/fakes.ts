@@ -3,12 +3,12 @@
 import { createHash } from 'node:crypto'
 import { onTestFinished } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { cidOf, formatCid, HashPool } from '../../src/content/index.js'
-import type { Buckets, OpenContent } from '../../src/files/index.js'
+import type { Buckets } from '../../src/drive/index.js'
 import type { AuditLog } from '../../src/gateway/audit/audit-log.js'
 import {
   type AddedSpace,
-  ApiClient,
   type ArchiveControl,
   type BalanceControl,
   BrowserSessions,
@@ -37,6 +37,7 @@ import {
 import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'
 import type { IpfsControl } from '../../src/gateway/services.js'
 import { type Log, Metrics, silentLog } from '../../src/observability/index.js'
+import type { OpenContent } from '../../src/read/index.js'
 
 export const TOKEN = 'test-token-0123456789'
 

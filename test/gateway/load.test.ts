@@ -7,7 +7,7 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 test('what a command loads to call a node has neither the server nor the client of streams', async () => {
   const { metafile } = await build({
     absWorkingDir: ROOT,
-    entryPoints: ['src/gateway/index.ts'],
+    entryPoints: ['src/client/index.ts'],
     outdir: 'dist',
     bundle: true,
     splitting: true,
@@ -28,7 +28,7 @@ test('what a command loads to call a node has neither the server nor the client 
     }
   }
   follow('dist/index.js')
-  expect(loaded).toContain('src/gateway/client/client.ts')
+  expect(loaded).toContain('src/client/client.ts')
   for (const absent of ['src/gateway/server.ts', '@connectrpc/connect-node', 'prom-client']) {
     expect(loaded).not.toContain(absent)
   }

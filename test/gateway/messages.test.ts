@@ -17,7 +17,7 @@ import {
   encode,
   errorFromConnect,
   fromJson,
-} from '../../src/gateway/client/codec.js'
+} from '../../src/client/codec.js'
 import {
   AccessService,
   ClusterService,
@@ -25,7 +25,7 @@ import {
   DurabilityService,
   NamespaceService,
   NodeService,
-} from '../../src/gateway/index.js'
+} from '../../src/contract/index.js'
 
 const SERVICES = {
   NodeService,

@@ -2,8 +2,8 @@ import { request } from 'node:http'
 import { describe, expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { formatCid } from '../../src/content/index.js'
-import { bound, NamespaceWorld } from '../files/namespace-support.js'
-import { collect } from '../files/support.js'
+import { collect } from '../support/files.js'
+import { bound, NamespaceWorld } from '../support/namespace.js'
 import { startApi, TOKEN } from './fakes.js'
 
 async function api() {

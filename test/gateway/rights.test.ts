@@ -12,16 +12,16 @@ import {
 } from '@connectrpc/connect-node'
 import { expect, onTestFinished, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { encodeDetails } from '../../src/files/buckets/codec.js'
-import type { Handle } from '../../src/files/index.js'
-import { newToken } from '../../src/gateway/access/principals.js'
+import { ApiClient } from '../../src/client/index.js'
 import {
   AccessService,
   BytesService,
   fromConnectError,
   NamespaceService,
-} from '../../src/gateway/contract/codec.js'
-import { ApiClient } from '../../src/gateway/index.js'
+} from '../../src/contract/codec.js'
+import { encodeDetails } from '../../src/drive/buckets/codec.js'
+import type { Handle } from '../../src/drive/index.js'
+import { newToken } from '../../src/gateway/access/principals.js'
 import type { AccessToken, User } from '../../src/metadata/index.js'
 import { METHODS } from '../../src/wire/api/schema.js'
 import { aborted, deferred, fileOf, SOME_CID, SOME_CID_TEXT, startApi } from './fakes.js'

@@ -6,13 +6,14 @@ import {
   createGrpcWebTransport,
 } from '@connectrpc/connect-node'
 import { describe, expect, test } from 'vitest'
-import type { AbortOptions } from '../../src/base/index.js'
-import { DpsError, delay } from '../../src/base/index.js'
+import { type AbortOptions, DpsError, delay } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { formatCid, parseCid } from '../../src/content/index.js'
-import type { FetchEvent, PublishEvent } from '../../src/files/index.js'
-import { fromConnectError } from '../../src/gateway/contract/codec.js'
-import { ApiClient, ContentService, NodeService } from '../../src/gateway/index.js'
+import { fromConnectError } from '../../src/contract/codec.js'
+import { ContentService, NodeService } from '../../src/contract/index.js'
+import type { PublishEvent } from '../../src/ingest/index.js'
 import { createLog } from '../../src/observability/index.js'
+import type { FetchEvent } from '../../src/read/index.js'
 import {
   aborted,
   auth,

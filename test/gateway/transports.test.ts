@@ -11,16 +11,17 @@ import {
 } from '@connectrpc/connect-node'
 import { describe, expect, test } from 'vitest'
 import { DpsError, toDpsError } from '../../src/base/index.js'
-import { errorFromJson, fromConnectError } from '../../src/gateway/contract/codec.js'
+import { ApiClient } from '../../src/client/index.js'
+import { fromConnectError } from '../../src/contract/codec.js'
 import {
   AccessService,
-  ApiClient,
   ClusterService,
   ContentService,
+  errorFromJson,
   HistoryService,
   NamespaceService,
   NodeService,
-} from '../../src/gateway/index.js'
+} from '../../src/contract/index.js'
 import { type Fakes, SOME_CID_TEXT, startApi, type TestApi, TOKEN } from './fakes.js'
 import { http2Sessions } from './http2.js'
 

@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { ApiClient } from '../../src/gateway/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { spawnNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { freePort } from '../support/test-cluster.js'

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { connect } from 'node:tls'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { trustedWithKey } from '../../src/gateway/index.js'
+import { trustedWithKey } from '../../src/client/index.js'
 import { runCli, spawnNode } from '../support/processes.js'
 import { freePort } from '../support/test-cluster.js'
 

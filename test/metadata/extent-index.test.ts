@@ -1,7 +1,7 @@
 /** The index counts extents by their holders, however the state changes. */
 import { expect, test } from 'vitest'
-import { EXTENTS, type ExtentGroup, ExtentIndex } from '../../src/metadata/contents/index.js'
 import { extentOfKey } from '../../src/metadata/contents/keys.js'
+import { EXTENTS, type ExtentGroup, ExtentIndex } from '../../src/metadata/index.js'
 import { NamespaceState } from './namespace-support.js'
 import { seeds } from './random.js'
 import { RandomCommands } from './random-commands.js'

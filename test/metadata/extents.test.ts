@@ -1,11 +1,11 @@
 /** Extents and their holders: which files share one, who holds it, and how that changes. */
 import { describe, expect, test } from 'vitest'
-import type { PlacedHolder } from '../../src/metadata/contents/index.js'
 import {
   contentOf,
   type ExtentRecord,
   extentOf,
   holdersOf,
+  type PlacedHolder,
   statEntry,
 } from '../../src/metadata/index.js'
 import type { PutFile, PutItem } from '../../src/metadata/namespace/types.js'

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
 import { FolderPolicyWorker, pastVersions, policyAt, policyUses } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { SoloAuthority } from '../files/namespace-support.js'
+import { SoloAuthority } from '../support/namespace.js'
 import { checkLedger, place, putText } from './namespace-support.js'
 
 /** A leader that gives files the policies of their folders. */

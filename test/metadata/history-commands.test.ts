@@ -2,7 +2,7 @@
 import { sign } from 'node:crypto'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { ChainCheck, formatBlock } from '../../src/chain/index.js'
-import { PastVersions } from '../../src/files/namespace/past-versions.js'
+import { PastVersions } from '../../src/drive/namespace/past-versions.js'
 import { blockAt, lastHeight, noteAt } from '../../src/metadata/history/blocks.js'
 import { purgeFiles } from '../../src/metadata/history/purge.js'
 import { purgeOf } from '../../src/metadata/history/purges.js'

@@ -1,6 +1,6 @@
 /** Listings of a replica that applies entries while its disk is being read. */
 import { expect, test } from 'vitest'
-import { Namespace } from '../../src/files/index.js'
+import { Namespace } from '../../src/drive/index.js'
 import {
   type Command,
   MemoryStateStore,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { SEGMENTS } from '../../src/metadata/contents/codec.js'
-import { CONTENTS, EXTENTS } from '../../src/metadata/contents/index.js'
+import { CONTENTS, EXTENTS } from '../../src/metadata/index.js'
 import { type Command, encodeCommand, handlerOf } from '../../src/metadata/machine/commands.js'
 import { encodeRecord } from '../../src/metadata/machine/state-value.js'
 import {

@@ -9,22 +9,26 @@ import {
   POLICY_USES,
   SEGMENTS,
 } from '../../src/metadata/contents/codec.js'
+import { PAGE_SEGMENTS } from '../../src/metadata/contents/limits.js'
 import {
+  type Change,
   CONTENTS,
   EXTENT_BYTES,
   EXTENTS,
   type ExtentRecord,
   type FileId,
   isSegmentPolicy,
+  type KeyRange,
   keepingPolicies,
+  type PageRange,
   type PlacedHolder,
+  type Row,
   type Segment,
   segmentPolicy,
   segmentsOf,
+  type View,
   type WrittenExtent,
-} from '../../src/metadata/contents/index.js'
-import { PAGE_SEGMENTS } from '../../src/metadata/contents/limits.js'
-import type { Change, KeyRange, PageRange, Row, View } from '../../src/metadata/index.js'
+} from '../../src/metadata/index.js'
 import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
 import type { CommandHandler } from '../../src/metadata/machine/command.js'
 import { COMMANDS, type Command, type ResultOf } from '../../src/metadata/machine/commands.js'

@@ -1,13 +1,14 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { CONTENTS, referencesOf } from '../../src/metadata/contents/index.js'
 import {
+  CONTENTS,
   contentOf,
   FolderSizes,
   holdersOf,
   isPlacedOn,
   listEntries,
   namespaceTotals,
+  referencesOf,
   statEntry,
 } from '../../src/metadata/index.js'
 import { DIRECTORIES, ENTRIES } from '../../src/metadata/namespace/codec.js'

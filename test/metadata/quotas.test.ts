@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
 import { leastRoom, QuotaWorker, quotas } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { SoloAuthority } from '../files/namespace-support.js'
+import { SoloAuthority } from '../support/namespace.js'
 import { eventually } from '../support/temp.js'
 import { ATTRIBUTES, fileId, type NamespaceState, place, putText } from './namespace-support.js'
 

@@ -1,8 +1,8 @@
 /** Erasure coded extents: the holders of the slices, and the release of the whole copies. */
 import { expect, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
-import { LastCopies } from '../../src/durability/last-copies.js'
-import { Confirmations } from '../../src/files/confirmations.js'
+import { Confirmations } from '../../src/healing/holder/confirmations.js'
+import { LastCopies } from '../../src/healing/space/last-copies.js'
 import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
 import { newNode, nodeKey } from '../../src/metadata/cluster/records.js'
 import { encodeNode } from '../../src/metadata/cluster/records-codec.js'

@@ -1,7 +1,7 @@
 import { createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { ApiClient } from '../../src/gateway/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { NodeLink } from '../../src/mount/node-link.js'
 
 /** Makes a call whose first attempt is `first`. Resolves with `isRepeated` of the second one. */

@@ -64,7 +64,7 @@ const TINY_CHUNKS: Patch[] = [
     replace: 'fromOffset: 0, sizeBytes: KIB',
   },
   {
-    file: 'files/ingest.ts',
+    file: 'ingest/ingest.ts',
     find: 'SLAB_BYTES = MAX_CHUNK_BYTES',
     replace: 'SLAB_BYTES = 64 * 1024',
   },
@@ -75,13 +75,13 @@ const TINY_CHUNKS: Patch[] = [
     replace: 'EXTENT_BYTES = 6 * 1024',
   },
   {
-    file: 'files/write/extent-writer.ts',
+    file: 'write/extent-writer.ts',
     find: 'SMALL_BYTES = 4 * 1024 * 1024',
     replace: 'SMALL_BYTES = 2 * 1024',
   },
-  { file: 'files/write/file-writer.ts', find: 'EXTENT_BYTES / 32', replace: '1025' },
-  { file: 'files/write/file-writer.ts', find: 'TINY_MAX = 16', replace: 'TINY_MAX = 1' },
-  { file: 'files/write/rewriter.ts', find: 'REST_MS = 10 * 60_000', replace: 'REST_MS = 10_000' },
+  { file: 'write/file-writer.ts', find: 'EXTENT_BYTES / 32', replace: '1025' },
+  { file: 'write/file-writer.ts', find: 'TINY_MAX = 16', replace: 'TINY_MAX = 1' },
+  { file: 'write/rewriter.ts', find: 'REST_MS = 10 * 60_000', replace: 'REST_MS = 10_000' },
 ]
 
 /** Modules of Node.js and of tests whose functions would make runs differ, or don't work in a run. */

@@ -1,6 +1,6 @@
 /** Files that a put has reported survive the death of any node, whenever it happens. */
 import { expect, test } from 'vitest'
-import type { ApiClient } from '../../src/gateway/index.js'
+import type { ApiClient } from '../../src/client/index.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import type { TestNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'

@@ -1,6 +1,7 @@
 /** A cluster of whole nodes in this process, with real connections and databases. */
+
+import { ApiClient } from '../../src/client/index.js'
 import { loadSettings } from '../../src/config/config.js'
-import { ApiClient } from '../../src/gateway/index.js'
 import { createNode, type DpsNode } from '../../src/node/index.js'
 import { cleanUp, eventually, tempDir } from './temp.js'
 

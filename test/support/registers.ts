@@ -4,7 +4,7 @@
  * that no other write gives, and a compare-and-set asks for the version of the entry.
  */
 import { DpsError } from '../../src/base/index.js'
-import type { ApiClient } from '../../src/gateway/index.js'
+import type { ApiClient } from '../../src/client/index.js'
 import {
   checkByKey,
   explain,

@@ -1,6 +1,6 @@
-import type { ApiClient } from '../../src/gateway/index.js'
-import { collect, pieces } from '../files/support.js'
+import type { ApiClient } from '../../src/client/index.js'
 import { MIB, randomBytes } from './data.js'
+import { collect, pieces } from './files.js'
 
 export const put = (client: ApiClient, path: string, mib: number, seed: number, options = {}) =>
   collect(client.put(pieces(randomBytes(mib * MIB, seed), MIB), path, options))

@@ -1,5 +1,6 @@
 /** The command `audit`. */
-import type { AuditEntry } from '../../gateway/index.js'
+
+import type { AuditEntry } from '../../contract/index.js'
 import type { CliCommand } from '../api/session.js'
 import { localTime, shown } from '../output/format.js'
 import { pastTime } from '../program/options.js'

@@ -1,5 +1,6 @@
 /** The commands of `token`. */
-import type { Token } from '../../gateway/index.js'
+
+import type { Token } from '../../contract/index.js'
 import type { CliCommand } from '../api/session.js'
 import { localTime, shown } from '../output/format.js'
 import { plain } from './users.js'

@@ -1,5 +1,7 @@
 /** The commands of `user`. */
-import type { ApiClient, User } from '../../gateway/index.js'
+
+import type { ApiClient } from '../../client/index.js'
+import type { User } from '../../contract/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { usageError } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'

@@ -7,8 +7,8 @@ import {
   shellWord,
   toDpsError,
 } from '../../base/index.js'
+import { ApiClient, type ApiClientInit, trustedBy, trustedWithKey } from '../../client/index.js'
 import type { Settings, Source } from '../../config/index.js'
-import { ApiClient, type ApiClientInit, trustedBy, trustedWithKey } from '../../gateway/index.js'
 import { tilde } from '../output/errors.js'
 import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../output/format.js'
 import { completeHint, type HintContext } from '../output/hints.js'

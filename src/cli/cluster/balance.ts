@@ -1,5 +1,6 @@
 /** The commands `rebalance`: how evenly files are spread over the nodes. */
-import type { BalanceStatusResponse } from '../../gateway/index.js'
+
+import type { BalanceStatusResponse } from '../../contract/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { humanBytes, humanTime, shown } from '../output/format.js'
 

@@ -1,5 +1,6 @@
 /** The command `verify --quick`: asks all nodes whether they have their files. */
-import type { NodeCheck } from '../../gateway/index.js'
+
+import type { NodeCheck } from '../../contract/index.js'
 import type { Session } from '../api/session.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, shown } from '../output/format.js'

@@ -1,7 +1,8 @@
 /** The `cluster` commands. They call the API and print its answers. */
 
 import { DpsError, isInstalled, shellWord } from '../../base/index.js'
-import type { ApiClient, ClusterStatusResponse, MemberResponse } from '../../gateway/index.js'
+import type { ApiClient } from '../../client/index.js'
+import type { ClusterStatusResponse, MemberResponse } from '../../contract/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { tilde, usageError } from '../output/errors.js'
 import {

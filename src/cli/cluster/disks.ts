@@ -1,6 +1,6 @@
 /** The commands `disk`: they list, add and retire the disks of this node. */
 import { basename, resolve } from 'node:path'
-import type { NodeDisk } from '../../gateway/index.js'
+import type { NodeDisk } from '../../contract/index.js'
 import type { CliCommand } from '../api/session.js'
 import { unfinished } from '../content/unfinished.js'
 import { tilde } from '../output/errors.js'

@@ -1,7 +1,7 @@
 /** The commands `node` and `repair`: they list, drain and remove nodes, and show how many nodes may fail. */
 
 import { DpsError, toDpsError } from '../../base/index.js'
-import type { ClusterNode } from '../../gateway/index.js'
+import type { ClusterNode } from '../../contract/index.js'
 import type { CliCommand, Options, Session } from '../api/session.js'
 import { unfinished } from '../content/unfinished.js'
 import { usageError } from '../output/errors.js'

@@ -1,6 +1,6 @@
 /** The commands `repair ls` and `repair give-up`: files that can't be read, or that have no copy to spare. */
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
-import type { EndangeredFile } from '../../gateway/index.js'
+import type { EndangeredFile } from '../../contract/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { entryAt } from '../namespace/paths.js'
 import { EXIT_PARTLY } from '../output/errors.js'

@@ -1,5 +1,6 @@
 /** The commands of `policy`. */
-import type { ApiClient } from '../../gateway/index.js'
+
+import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'

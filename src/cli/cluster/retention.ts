@@ -1,7 +1,7 @@
 /** The commands `history retention show` and `set`, `history find`, and `purge`. */
 import { shellWord } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
-import type { PurgeResponse, SealedContents } from '../../gateway/index.js'
+import type { PurgeResponse, SealedContents } from '../../contract/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'

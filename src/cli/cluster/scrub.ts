@@ -1,6 +1,6 @@
 /** The commands `scrub`: the regular check of all chunks on this node. */
 import { formatDuration } from '../../config/index.js'
-import type { ScrubStatusResponse } from '../../gateway/index.js'
+import type { ScrubStatusResponse } from '../../contract/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { reportVerify } from '../content/content.js'
 import { EXIT_PARTLY } from '../output/errors.js'

@@ -1,5 +1,6 @@
 /** `stat --chunks` lists the chunks of a file, and the nodes that have them. */
-import type { ApiClient } from '../../gateway/index.js'
+
+import type { ApiClient } from '../../client/index.js'
 import type { Options, Session } from '../api/session.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { entryAt, readStateOf } from '../namespace/paths.js'

@@ -1,6 +1,6 @@
 /** The commands `ls`, `stat`, `pin`, `gc` and `verify`. */
 import { DpsError } from '../../base/index.js'
-import type { FetchEvent, LeasedSpace, Pin, VerifyEvent } from '../../gateway/index.js'
+import type { FetchEvent, LeasedSpace, Pin, VerifyEvent } from '../../contract/index.js'
 import { nodeNames } from '../api/node-names.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { canonicalCid, isClusterPath, parseTarget } from '../api/target.js'

@@ -1,6 +1,6 @@
 /** `du` prints the sizes of folders, including everything below them. */
 import { toDpsError } from '../../base/index.js'
-import type { ApiClient } from '../../gateway/index.js'
+import type { ApiClient } from '../../client/index.js'
 import type { CliCommand } from '../api/session.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { pastLine } from '../node/status.js'

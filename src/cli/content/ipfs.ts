@@ -2,7 +2,7 @@
 import { resolve } from 'node:path'
 import { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
-import type { IpfsReader } from '../../files/index.js'
+import type { IpfsReader } from '../../sharing/index.js'
 import type { Options, Session } from '../api/session.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
@@ -79,7 +79,7 @@ export async function catFromIpfs(
 async function readerOf(session: Session, cid: CID, options: Options): Promise<IpfsReader> {
   const { signal, settings } = session
   const { ipfsGateways, timeoutMs } = settings.get
-  const { BitswapBlocks, GatewayBlocks, IpfsReader } = await import('../../files/index.js')
+  const { BitswapBlocks, GatewayBlocks, IpfsReader } = await import('../../sharing/index.js')
   const from = options.from as string | undefined
   if (from !== undefined && /^\/.*\/(tcp\/\d+|p2p\/\w+)$/.test(from)) {
     const blocks = await BitswapBlocks.connect(from, { signal, timeoutMs })

@@ -1,6 +1,6 @@
 /** The commands `pin` for paths: folders of the cluster that this node keeps whole, whatever is added to them. */
 import { shellWord } from '../../base/index.js'
-import type { KeptFolder } from '../../gateway/index.js'
+import type { KeptFolder } from '../../contract/index.js'
 import type { Session } from '../api/session.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'

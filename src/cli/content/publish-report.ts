@@ -1,5 +1,6 @@
 /** Prints each published entry, and one summary for all calls of a command. */
-import type { Added, Copy, PublishEvent } from '../../gateway/index.js'
+
+import type { Added, Copy, PublishEvent } from '../../contract/index.js'
 import type { Session } from '../api/session.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, shown, transferred } from '../output/format.js'

@@ -158,7 +158,7 @@ interface HashOnlyInit {
 async function hashOnly(session: Session, init: HashOnlyInit): Promise<void> {
   const { paths, sources, recursive, report } = init
   const { chunker, chunkSizeBytes } = session.settings.publish
-  const { OnlyHash } = await import('../../files/index.js')
+  const { OnlyHash } = await import('../../sharing/index.js')
   const { publishEventToWire } = await import('../../gateway/index.js')
   const hasher = new OnlyHash()
   const options = { chunker, chunkSizeBytes, recursive, total: session.progress.enabled }

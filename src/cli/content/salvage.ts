@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { localPath, readableName } from '../../content/index.js'
-import { type MissingParts, readTarget, type Salvage, type SavedEntry } from '../../files/index.js'
+import { readTarget } from '../../ingest/index.js'
+import type { MissingParts, Salvage, SavedEntry } from '../../recovery/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
@@ -25,7 +26,7 @@ export const salvage: CliCommand = async (session, [given], options) => {
   const out = resolve(session.io.cwd, options.to as string)
   await requireParentFolder(out)
   await refuseToWriteInto(directories, out)
-  const { Salvage } = await import('../../files/index.js')
+  const { Salvage } = await import('../../recovery/index.js')
   const scratch = await mkdtemp(join(tmpdir(), 'dps-salvage-'))
   try {
     session.progress.waiting('reading the disks')

@@ -1,5 +1,6 @@
 /** Reads many small files from the node in one call, which takes a fraction of the time of single downloads. */
-import type { ApiClient } from '../../gateway/index.js'
+
+import type { ApiClient } from '../../client/index.js'
 import type { Session } from '../api/session.js'
 
 /** The limits of `ReadSmallFiles`. */

@@ -1,5 +1,6 @@
 /** The output of `stat` for a content. */
-import type { StatResponse } from '../../gateway/index.js'
+
+import type { StatResponse } from '../../contract/index.js'
 import type { Session } from '../api/session.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
 

@@ -1,5 +1,6 @@
 /** Writes a file to stdout as fast as the reader takes it. */
-import type { Download } from '../../gateway/index.js'
+
+import type { Download } from '../../client/index.js'
 import type { Session } from '../api/session.js'
 
 export async function toStdout(session: Session, download: Promise<Download>): Promise<void> {

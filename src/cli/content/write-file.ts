@@ -4,8 +4,8 @@ import { writeFileSync } from 'node:fs'
 import { chmod, type FileHandle, lstat, open, rename, rm, utimes } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { DpsError, toDpsError, writeSparse } from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
 import { localPath } from '../../content/index.js'
-import type { ApiClient } from '../../gateway/index.js'
 import type { Session } from '../api/session.js'
 
 /** The source of the bytes: a node, or programs of IPFS. */

@@ -1,5 +1,6 @@
 /** `events`: follows the changes of the namespace. */
-import type { EntryChange } from '../../gateway/index.js'
+
+import type { EntryChange } from '../../contract/index.js'
 import type { CliCommand } from '../api/session.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'

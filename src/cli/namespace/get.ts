@@ -1,5 +1,6 @@
 /** `get` for a folder of the namespace. */
-import type { ApiClient } from '../../gateway/index.js'
+
+import type { ApiClient } from '../../client/index.js'
 import type { Session } from '../api/session.js'
 import { refuseOverwrite } from '../content/get-place.js'
 import type { FileAttributes } from '../content/write-file.js'

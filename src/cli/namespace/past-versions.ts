@@ -4,7 +4,7 @@
  */
 import { shellWord } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
-import type { PastVersion, SealedFiles, UndoResponse_Restored } from '../../gateway/index.js'
+import type { PastVersion, SealedFiles, UndoResponse_Restored } from '../../contract/index.js'
 import { nodeNames } from '../api/node-names.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { clusterPath } from '../api/target.js'

@@ -1,6 +1,7 @@
 /** Requests and formats entries of the namespace. */
 import { DpsError } from '../../base/index.js'
-import type { ApiClient, PathEntry } from '../../gateway/index.js'
+import type { ApiClient } from '../../client/index.js'
+import type { PathEntry } from '../../contract/index.js'
 import type { Options, Session } from '../api/session.js'
 import { unfinished } from '../content/unfinished.js'
 import { humanBytes, localMinute, localTime, shown } from '../output/format.js'

@@ -1,6 +1,6 @@
 /** Prints the entries that `put` stores, and one summary for all calls of a command. */
 import { posix } from 'node:path'
-import type { PutEvent } from '../../gateway/index.js'
+import type { PutEvent } from '../../contract/index.js'
 import type { Session } from '../api/session.js'
 import { unfinished } from '../content/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'

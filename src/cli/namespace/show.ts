@@ -1,7 +1,7 @@
 /** `ls` and `stat` for paths of the namespace. */
 
 import { toDpsError } from '../../base/index.js'
-import type { StatPathResponse, StatResponse } from '../../gateway/index.js'
+import type { StatPathResponse, StatResponse } from '../../contract/index.js'
 import { nodeNames } from '../api/node-names.js'
 import type { Options, Session } from '../api/session.js'
 import { exact, fileRows, mayFail, row, statJson } from '../content/stat.js'

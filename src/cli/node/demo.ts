@@ -1,8 +1,10 @@
 /** `demo` starts a cluster on this machine to try things out. It deletes everything at its end. */
+
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { raceSignal } from '../../base/index.js'
+import { ApiClient } from '../../client/index.js'
 import { loadSettings } from '../../config/index.js'
 import type { DpsNode } from '../../node/index.js'
 import type { CliCommand, Session } from '../api/session.js'
@@ -65,7 +67,6 @@ async function startNode(folder: string, name: string): Promise<DemoNode> {
 
 async function joinAll([first, ...others]: readonly DemoNode[], signal: AbortSignal) {
   if (first === undefined || others.length === 0) return
-  const { ApiClient } = await import('../../gateway/index.js')
   const inviting = new ApiClient(first.node.api)
   try {
     const { token } = await inviting.cluster.invite({ uses: others.length }, { signal })

@@ -2,7 +2,7 @@
 import { cpus, freemem, release, totalmem } from 'node:os'
 import { DpsError } from '../../base/index.js'
 import { packageVersion, settingsTable, shownValue } from '../../config/index.js'
-import type { Worker } from '../../gateway/index.js'
+import type { Worker } from '../../contract/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { usageError } from '../output/errors.js'
 import { columns, grouped, humanTime, shown } from '../output/format.js'

@@ -2,7 +2,7 @@
 import { closeSync, mkdirSync, readdirSync, realpathSync, statSync, writeSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { DpsError, delay, toDpsError } from '../../base/index.js'
-import { ApiClient } from '../../gateway/index.js'
+import { ApiClient } from '../../client/index.js'
 import { isAlive, readApiFile } from '../api/node-process.js'
 import type { CliCommand, Options, Session } from '../api/session.js'
 import { entryAt, readStateOf } from '../namespace/paths.js'

@@ -1,5 +1,6 @@
 /** Shows what anybody may do in a bucket. */
-import type { StatusResponse } from '../../gateway/index.js'
+
+import type { StatusResponse } from '../../contract/index.js'
 import { shown } from './format.js'
 
 type PublicBucket = StatusResponse['publicBuckets'][number]

@@ -18,7 +18,7 @@ import {
   STALE_READS_HEADER,
   STALE_SINCE_HEADER,
   VERSION_HEADER,
-} from '../contract/codec.js'
+} from '../../contract/index.js'
 import type { HttpCall, HttpRequest, HttpResponse } from '../http/http.js'
 import { hasTls, hostOf } from '../http/senders.js'
 import type { BrowserSessions } from './browser-sessions.js'

@@ -1,6 +1,12 @@
 /** The API methods that log browsers in, and manage people and tokens. */
 import type { MessageInitShape } from '@bufbuild/protobuf'
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
+import type {
+  AccessService,
+  SetUserRequest,
+  TokenSchema,
+  UserSchema,
+} from '../../contract/index.js'
 import {
   type AccessToken,
   ROLES,
@@ -18,13 +24,7 @@ import { checkMayGive, newToken } from '../access/principals.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import type { PeopleControl } from '../services.js'
 import type { ServiceOptions } from './api-call.js'
-import {
-  type AccessService,
-  type SetUserRequest,
-  sizeFromWire,
-  type TokenSchema,
-  type UserSchema,
-} from './codec.js'
+import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 
 export interface AccessServiceComponents {

@@ -1,10 +1,11 @@
 /** The methods of the API that read and write the bytes of files as streams. */
 import { DpsError, raceSignal } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import type { PutOptions } from '../../files/index.js'
+import type { BytesService, WriteBytesRequest } from '../../contract/index.js'
+import type { PutOptions } from '../../drive/index.js'
 import type { NamespaceFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import { type BytesService, sizeFromWire, type WriteBytesRequest } from './codec.js'
+import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 

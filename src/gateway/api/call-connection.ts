@@ -5,12 +5,18 @@
 import type { Socket } from 'node:net'
 import { errorToJsonBytes } from '@connectrpc/connect/protocol-connect'
 import { DpsError } from '../../base/index.js'
+import {
+  CALL_BYTES_MAX,
+  CallFrameReader,
+  CallFrameWriter,
+  KIND,
+  readCall,
+  toConnectError,
+} from '../../contract/index.js'
 import { authorise, NOBODY, OWNER, type Principal } from '../access/principal.js'
-import { toConnectError } from '../contract/codec.js'
 import { unmapped } from '../http/addresses.js'
 import { clientGone } from '../http/body.js'
 import { ApiCall } from './api-call.js'
-import { CALL_BYTES_MAX, CallFrameReader, CallFrameWriter, KIND, readCall } from './call-frames.js'
 import type { CallRecorder } from './call-recorder.js'
 import type { CallRunner } from './call-runner.js'
 import type { ApiMethod } from './methods.js'

@@ -3,6 +3,7 @@
  * audit, and map the error.
  */
 import { type Clock, DiskFullError, DpsError, systemClock, TIMER_MS_MAX } from '../../base/index.js'
+import { CALLS_MAX, fromConnectError } from '../../contract/index.js'
 import { networkOf } from '../access/login-limits.js'
 import {
   authorise,
@@ -12,9 +13,7 @@ import {
   seesEverything,
 } from '../access/principal.js'
 import type { StaleReads } from '../access/stale-reads.js'
-import { fromConnectError } from '../contract/codec.js'
 import type { ApiCall } from './api-call.js'
-import { CALLS_MAX } from './call-frames.js'
 import type { CallRecorder } from './call-recorder.js'
 
 /** Largest number of calls that run at the same time, of all clients together. */

@@ -1,7 +1,9 @@
 /** The methods of the API that are about the cluster and its members. */
+
+import type { ClusterService } from '../../contract/index.js'
 import { kindOf } from '../../metadata/index.js'
 import type { AddedSpace, ClusterControl } from '../services.js'
-import { type ClusterService, sizeFromWire } from './codec.js'
+import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 
 export function clusterService({

@@ -13,18 +13,6 @@ import {
   parseCid,
   readableName,
 } from '../../content/index.js'
-import type {
-  CollectEvent as DomainCollectEvent,
-  VerifyEvent as DomainVerifyEvent,
-} from '../../durability/index.js'
-import type {
-  AddedEvent,
-  FetchEvent as DomainFetchEvent,
-  PublishEvent as DomainPublishEvent,
-  PublishOptions as DomainPublishOptions,
-  PinInfo,
-  PublishSource,
-} from '../../files/index.js'
 import {
   type CollectEvent,
   CollectEventSchema,
@@ -41,9 +29,18 @@ import {
   type PublishPathsRequest,
   type VerifyEvent,
   VerifyEventSchema,
-} from '../contract/codec.js'
-
-export * from '../contract/codec.js'
+} from '../../contract/index.js'
+import type {
+  CollectEvent as DomainCollectEvent,
+  VerifyEvent as DomainVerifyEvent,
+} from '../../healing/index.js'
+import type {
+  AddedEvent,
+  PublishEvent as DomainPublishEvent,
+  PublishOptions as DomainPublishOptions,
+  PublishSource,
+} from '../../ingest/index.js'
+import type { FetchEvent as DomainFetchEvent, PinInfo } from '../../read/index.js'
 
 export function publishEventToWire(event: DomainPublishEvent): PublishEvent {
   return create(PublishEventSchema, { event: publishEventCase(event) })

@@ -9,7 +9,7 @@ import {
 } from '@connectrpc/connect/protocol-connect'
 import { setTrailerStatus } from '@connectrpc/connect/protocol-grpc'
 import type { DpsError } from '../../base/index.js'
-import { toConnectError } from '../contract/codec.js'
+import { toConnectError } from '../../contract/index.js'
 import { type HttpCall, sendBytes, sendError } from '../http/http.js'
 
 /** Uses the protocol that the request is written in. Other requests get the error as plain JSON. */

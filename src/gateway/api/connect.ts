@@ -8,7 +8,7 @@ import {
 import type { UniversalHandler, UniversalServerResponse } from '@connectrpc/connect/protocol'
 import { type connectNodeAdapter, universalRequestFromNodeRequest } from '@connectrpc/connect-node'
 import { DpsError, raceSignal } from '../../base/index.js'
-import { toConnectError } from '../contract/codec.js'
+import { toConnectError } from '../../contract/index.js'
 import { ResponseWriter } from '../http/body.js'
 import { abortResponse, type HttpCall } from '../http/http.js'
 import type { Route } from '../http/routes.js'

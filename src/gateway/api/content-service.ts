@@ -1,9 +1,11 @@
 /** The methods of the API that publish, fetch, read and keep contents by CID. */
+
 import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
-import type { PublishSource } from '../../files/index.js'
+import type { ContentService, FetchEvent, FetchRequest } from '../../contract/index.js'
+import type { PublishSource } from '../../ingest/index.js'
 import type {
   CallOptions,
   ContentFiles,
@@ -16,12 +18,9 @@ import type {
 } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import {
-  type ContentService,
   collectEventToWire,
   entryFromWire,
   entryToWire,
-  type FetchEvent,
-  type FetchRequest,
   fetchEventToWire,
   maxEntriesFromWire,
   pinToWire,

@@ -1,5 +1,6 @@
 /** The API methods that list, add and retire the disks of the node. */
-import type { DiskService } from '../contract/codec.js'
+
+import type { DiskService } from '../../contract/index.js'
 import type { DiskControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 

@@ -1,5 +1,6 @@
 /** The API methods that report missing copies, and that list and drain nodes. */
 import { DpsError } from '../../base/index.js'
+import type { DurabilityService } from '../../contract/index.js'
 import { kindOf } from '../../metadata/index.js'
 import type {
   BalanceControl,
@@ -10,7 +11,7 @@ import type {
   PolicyControl,
   ScrubControl,
 } from '../services.js'
-import { type DurabilityService, sizeFromWire, verifyEventToWire } from './codec.js'
+import { sizeFromWire, verifyEventToWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { map, throttleProgress } from './progress.js'

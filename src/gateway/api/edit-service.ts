@@ -2,20 +2,20 @@
 import { setMaxListeners } from 'node:events'
 import type { MessageInitShape, MessageShape } from '@bufbuild/protobuf'
 import { formatCid } from '../../content/index.js'
-import type { Handle } from '../../files/index.js'
+import type {
+  EditService,
+  FileStateSchema,
+  LockFileRequestSchema,
+  OpenedFileSchema,
+  SavedFileSchema,
+  WrittenRangeSchema,
+} from '../../contract/index.js'
+import type { Handle } from '../../drive/index.js'
 import { END_OF_FILE, type FileLock, type LockKind } from '../../metadata/index.js'
 import { authorise } from '../access/principal.js'
 import type { FileEditing } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import {
-  type EditService,
-  type FileStateSchema,
-  type LockFileRequestSchema,
-  type OpenedFileSchema,
-  type SavedFileSchema,
-  sizeFromWire,
-  type WrittenRangeSchema,
-} from './codec.js'
+import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import {
   attributesFromWire,

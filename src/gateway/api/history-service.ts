@@ -1,10 +1,11 @@
 /** The methods of the API that list, make and check the blocks of the history. */
 import { DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
-import type { ExportedContents } from '../../files/index.js'
+import type { HistoryService } from '../../contract/index.js'
 import type { ContentUse, SignedBlock } from '../../metadata/index.js'
+import type { ExportedContents } from '../../recovery/index.js'
 import type { ArchiveControl, CopiesControl, HistoryControl } from '../services.js'
-import { type HistoryService, sizeFromWire } from './codec.js'
+import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 
 /** Keeps the answer to a purge below the limit of a message. */

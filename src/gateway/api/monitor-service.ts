@@ -1,6 +1,8 @@
 /** The API methods with which a dashboard shows the whole cluster. */
+
+import type { MonitorService } from '../../contract/index.js'
 import type { ClusterMonitor } from '../services.js'
-import { type MonitorService, sizeFromWire } from './codec.js'
+import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 
 export function monitorService(monitor: ClusterMonitor): ServiceMethods<typeof MonitorService> {

@@ -1,21 +1,21 @@
 /** Converts between the API's namespace messages and the types of the files module. */
+
 import { create, type MessageInitShape } from '@bufbuild/protobuf'
 import { formatCid } from '../../content/index.js'
+import type { PutEvent } from '../../contract/index.js'
+import {
+  type ListPathResponseSchema,
+  type PathEntry,
+  PutEventSchema,
+  type PutPathRequest,
+} from '../../contract/index.js'
 import type {
   PutEvent as DomainPutEvent,
   FileHolders,
   PathInfo,
   PutOptions,
-} from '../../files/index.js'
-import {
-  chunkerFromWire,
-  type ListPathResponseSchema,
-  type PathEntry,
-  type PutEvent,
-  PutEventSchema,
-  type PutPathRequest,
-  sizeFromWire,
-} from './codec.js'
+} from '../../drive/index.js'
+import { chunkerFromWire, sizeFromWire } from './codec.js'
 
 /** POSIX attributes to set. Absent ones keep their value, or get the default for a new entry. */
 interface NewAttributes {

@@ -1,7 +1,8 @@
 /** The methods of the API that read and change files and folders by path. */
 import { parseCid } from '../../content/index.js'
+import type { NamespaceService } from '../../contract/index.js'
 import type { CopiesControl, NamespaceFiles, QuotaControl } from '../services.js'
-import { type NamespaceService, sizeFromWire } from './codec.js'
+import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import {
   attributesFromWire,

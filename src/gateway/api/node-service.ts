@@ -1,6 +1,6 @@
 /** The methods of the API that are about the node itself and its peers. */
 import { parseCid } from '../../content/index.js'
-import type { NodeService } from '../contract/codec.js'
+import type { NodeService } from '../../contract/index.js'
 import type { NodeControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 

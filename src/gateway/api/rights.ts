@@ -2,6 +2,7 @@
  * The verb of each API method, the paths that it uses, and what of its answer a person with a few folders may see.
  * Each call is checked against this. A new method doesn't compile without its line here.
  */
+
 import type {
   AccessService,
   BytesService,
@@ -16,7 +17,7 @@ import type {
   NodeService,
   S3Service,
   VersionsService,
-} from '../contract/codec.js'
+} from '../../contract/index.js'
 import type { Health, ServerReflection } from './grpc/codec.js'
 import type { ServiceRights } from './methods.js'
 import { visibleChanges, visibleEntries, visiblePage } from './visible.js'

@@ -1,7 +1,8 @@
 /** The API methods for the access keys of S3 programs, and for public buckets. */
-import type { Buckets } from '../../files/index.js'
+
+import type { S3Service } from '../../contract/index.js'
+import type { Buckets } from '../../drive/index.js'
 import type { S3KeyControl } from '../services.js'
-import type { S3Service } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 
 /** AWS's first region, which all S3 programs know. */

@@ -1,8 +1,5 @@
 /** All methods of the API, with the services behind them. */
 import type { Clock } from '../../base/index.js'
-import type { Buckets } from '../../files/index.js'
-import type { BrowserSessions } from '../access/browser-sessions.js'
-import type { AuditLog } from '../audit/audit-log.js'
 import {
   AccessService,
   BytesService,
@@ -17,7 +14,10 @@ import {
   NodeService,
   S3Service,
   VersionsService,
-} from '../contract/codec.js'
+} from '../../contract/index.js'
+import type { Buckets } from '../../drive/index.js'
+import type { BrowserSessions } from '../access/browser-sessions.js'
+import type { AuditLog } from '../audit/audit-log.js'
 import type {
   AddedSpace,
   ArchiveControl,

@@ -1,5 +1,6 @@
 /** Removes from lists what a person who may use only some folders must not see. */
-import type { EntryChange, PathEntry } from '../contract/codec.js'
+
+import type { EntryChange, PathEntry } from '../../contract/index.js'
 import type { CanSee } from './methods.js'
 
 export function visiblePage({ entries }: { entries: PathEntry[] }, canSee: CanSee, mayUse: CanSee) {

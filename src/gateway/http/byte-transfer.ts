@@ -1,9 +1,6 @@
 /** Functions for all routes that transfer the bytes of files. */
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import type { OpenContent } from '../../files/index.js'
-import type { ApiCall } from '../api/api-call.js'
-import type { CallRecorder } from '../api/call-recorder.js'
 import {
   ACCEPT_ERROR_HEADER,
   BODY_BYTES_HEADER,
@@ -11,7 +8,10 @@ import {
   errorToJson,
   errorToTrailer,
   VERSION_HEADER,
-} from '../api/codec.js'
+} from '../../contract/index.js'
+import type { OpenContent } from '../../read/index.js'
+import type { ApiCall } from '../api/api-call.js'
+import type { CallRecorder } from '../api/call-recorder.js'
 import { throttleProgress } from '../api/progress.js'
 import { ResponseWriter, requestBody } from './body.js'
 import { endEarly, type HttpCall, type HttpResponse, matchesEtag } from './http.js'

@@ -10,9 +10,10 @@
  */
 import { DpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
-import type { PublishOptions } from '../../files/index.js'
+import { publishEventToJson } from '../../contract/index.js'
+import type { PublishOptions } from '../../ingest/index.js'
 import type { ApiCall } from '../api/api-call.js'
-import { chunkerFromWire, publishEventToJson, publishEventToWire } from '../api/codec.js'
+import { chunkerFromWire, publishEventToWire } from '../api/codec.js'
 import type { ContentFiles } from '../services.js'
 import { allowOnly, type ByteTransfer, flag, parseCount, segments } from './byte-transfer.js'
 import type { HttpCall } from './http.js'

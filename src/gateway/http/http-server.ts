@@ -1,10 +1,10 @@
 /** Takes HTTP requests from the listener, and runs each as a call of the API. */
 import { DpsError } from '../../base/index.js'
+import { REQUEST_ID_HEADER, STALE_READS_HEADER, STALE_SINCE_HEADER } from '../../contract/index.js'
 import type { AccessControl } from '../access/access-control.js'
 import { isKnown, type Principal } from '../access/principal.js'
 import { ApiCall } from '../api/api-call.js'
 import type { CallRunner } from '../api/call-runner.js'
-import { REQUEST_ID_HEADER, STALE_READS_HEADER, STALE_SINCE_HEADER } from '../contract/codec.js'
 import { clientGone } from './body.js'
 import {
   abortResponse,

@@ -15,8 +15,7 @@ import {
   type Server as TlsServer,
 } from 'node:tls'
 import { DpsError } from '../../base/index.js'
-import { CALLS_PREFACE } from '../api/call-frames.js'
-import { SHARED_KEY_CIPHERS } from '../contract/shared-key.js'
+import { CALLS_PREFACE, SHARED_KEY_CIPHERS } from '../../contract/index.js'
 import { isFromHere, Networks, unmapped } from './addresses.js'
 import type { HttpRequest, HttpResponse } from './http.js'
 

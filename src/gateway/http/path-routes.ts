@@ -15,9 +15,10 @@
  */
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import type { PutOptions } from '../../files/index.js'
+import { putEventToJson } from '../../contract/index.js'
+import type { PutOptions } from '../../drive/index.js'
 import type { ApiCall } from '../api/api-call.js'
-import { chunkerFromWire, putEventToJson } from '../api/codec.js'
+import { chunkerFromWire } from '../api/codec.js'
 import { putEventToWire } from '../api/namespace-codec.js'
 import type { NamespaceFiles } from '../services.js'
 import { allowOnly, type ByteTransfer, flag, parseCount, segments } from './byte-transfer.js'

@@ -4,7 +4,7 @@
  */
 import type { AbortOptions } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import type { OpenContent } from '../../files/index.js'
+import type { OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { NamespaceFiles } from '../services.js'
 import { PICTURE_BYTES_MAX, type Picture, type Thumbnails } from '../thumbnails/thumbnails.js'

@@ -14,9 +14,9 @@
  */
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import type { NewUpload, UploadChecksum, UploadState } from '../../files/index.js'
+import { VERSION_HEADER } from '../../contract/index.js'
+import type { NewUpload, UploadChecksum, UploadState } from '../../drive/index.js'
 import type { ApiCall } from '../api/api-call.js'
-import { VERSION_HEADER } from '../contract/codec.js'
 import type { ResumableUploads } from '../services.js'
 import { type ByteTransfer, parseCount } from './byte-transfer.js'
 import { endEarly, type HttpCall, type HttpResponse, sendError } from './http.js'

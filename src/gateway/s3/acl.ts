@@ -1,5 +1,6 @@
 /** The canned ACLs `private` and `public-read`, as a request asks for them. `unsupported.ts` refuses all others. */
-import type { ObjectDetails } from '../../files/index.js'
+
+import type { ObjectDetails } from '../../drive/index.js'
 import { seesEverything } from '../access/principal.js'
 import { S3Error } from './errors.js'
 import { headerOf, type S3Request } from './request.js'

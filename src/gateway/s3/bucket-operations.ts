@@ -1,6 +1,6 @@
 /** Creates, lists and removes buckets. */
 import { DpsError } from '../../base/index.js'
-import { BUCKET_NAME, type Bucket } from '../../files/index.js'
+import { BUCKET_NAME, type Bucket } from '../../drive/index.js'
 import { canSee } from '../access/principal.js'
 import { S3_REGION as REGION } from '../api/s3-service.js'
 import { elementsOf } from '../http/xml.js'

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { createCRC64, createXXHash3, createXXHash64, createXXHash128 } from 'hash-wasm'
 import { crc32, crc32c } from '../../base/index.js'
-import type { ObjectDetails } from '../../files/index.js'
+import type { ObjectDetails } from '../../drive/index.js'
 import type { XmlFields } from '../http/xml.js'
 import { S3Error } from './errors.js'
 

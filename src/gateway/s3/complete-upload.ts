@@ -1,5 +1,6 @@
 /** Ends an upload in parts: compares the list of the client with the stored parts, and creates the object. */
-import type { ObjectDetails, UploadedPart } from '../../files/index.js'
+
+import type { ObjectDetails, UploadedPart } from '../../drive/index.js'
 import { elementsOf, textOf, type XmlElement } from '../http/xml.js'
 import {
   algorithmOfHeaders,

@@ -1,6 +1,6 @@
 /** Which web pages may use the objects of a bucket, as its owner has set it (CORS). */
 import { DpsError } from '../../base/index.js'
-import type { BucketSettings } from '../../files/index.js'
+import type { BucketSettings } from '../../drive/index.js'
 import { elementsOf, textOf, textsOf, type XmlElement } from '../http/xml.js'
 import { bucketOf } from './bucket-operations.js'
 import { S3Error } from './errors.js'

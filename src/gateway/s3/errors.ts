@@ -1,6 +1,6 @@
 /** The errors of S3, and how they are sent. */
 import { DpsError, ERROR_CODES, type ErrorCode } from '../../base/index.js'
-import { REQUEST_ID_HEADER } from '../contract/codec.js'
+import { REQUEST_ID_HEADER } from '../../contract/index.js'
 import { type HttpCall, sendBytes } from '../http/http.js'
 import { element, XML_HEAD, type XmlFields } from '../http/xml.js'
 

@@ -1,6 +1,6 @@
 /** The rules by which a bucket removes old objects. The leader of the cluster follows them. */
 import { DAY_MS } from '../../base/index.js'
-import type { LifecycleRule } from '../../files/index.js'
+import type { LifecycleRule } from '../../drive/index.js'
 import { elementsOf, textOf, type XmlElement, type XmlFields } from '../http/xml.js'
 import { bucketOf } from './bucket-operations.js'
 import { invalidHeader, S3Error } from './errors.js'

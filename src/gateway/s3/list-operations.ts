@@ -1,5 +1,6 @@
 /** Lists the objects of a bucket: versions 1 and 2 of ListObjects. */
-import { type ListedObject, listedObject } from '../../files/index.js'
+
+import { type ListedObject, listedObject } from '../../drive/index.js'
 import { element, escapeXml, type XmlFields, XmlText } from '../http/xml.js'
 import { bucketOf, ownerOf } from './bucket-operations.js'
 import { S3Error } from './errors.js'

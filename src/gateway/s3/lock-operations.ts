@@ -1,6 +1,6 @@
 /** Object Lock: protects versions of objects from deletion. */
 import { confirmedNow, DAY_MS } from '../../base/index.js'
-import type { BucketLock, ObjectDetails, ObjectVersion, StoredObject } from '../../files/index.js'
+import type { BucketLock, ObjectDetails, ObjectVersion, StoredObject } from '../../drive/index.js'
 import { LOCK_MODES } from '../../metadata/index.js'
 import type { HttpResponse } from '../http/http.js'
 import { elementsOf, textOf, type XmlElement } from '../http/xml.js'

@@ -1,7 +1,7 @@
 /** Removes many objects at once, and reads and changes their tags. */
 import { setMaxListeners } from 'node:events'
 import { toDpsError } from '../../base/index.js'
-import { pathOfObject } from '../../files/index.js'
+import { pathOfObject } from '../../drive/index.js'
 import { patternsOf } from '../../metadata/index.js'
 import { isAnonymous } from '../access/principal.js'
 import { elementsOf, textOf, type XmlElement, type XmlFields } from '../http/xml.js'

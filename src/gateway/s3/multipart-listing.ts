@@ -1,5 +1,6 @@
 /** Lists unfinished uploads and their parts. */
-import { compareKeys, type MultipartUpload } from '../../files/index.js'
+
+import { compareKeys, type MultipartUpload } from '../../drive/index.js'
 import { bucketOf, ownerOf } from './bucket-operations.js'
 import { checksumFields, listedChecksum } from './checksums.js'
 import { encoderOf, maxOf } from './list-operations.js'

@@ -1,5 +1,6 @@
 /** Begins uploads in parts, stores their parts, and aborts them. */
-import type { MultipartUpload, ObjectDetails } from '../../files/index.js'
+
+import type { MultipartUpload, ObjectDetails } from '../../drive/index.js'
 import { aclOfObject } from './acl.js'
 import { bucketOf } from './bucket-operations.js'
 import { checksumFields, checksumNamed } from './checksums.js'

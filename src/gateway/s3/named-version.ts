@@ -1,5 +1,6 @@
 /** Finds the version of an object that a request names. */
-import type { ObjectVersion, StoredObject } from '../../files/index.js'
+
+import type { ObjectVersion, StoredObject } from '../../drive/index.js'
 import { bucketOf } from './bucket-operations.js'
 import { invalidArgument, S3Error, type S3ErrorCode } from './errors.js'
 import type { S3Request } from './request.js'

@@ -1,5 +1,6 @@
 /** Converts between the headers of a request and what is kept about an object. */
-import type { ObjectDetails, StoredObject } from '../../files/index.js'
+
+import type { ObjectDetails, StoredObject } from '../../drive/index.js'
 import { policyOf } from '../http/byte-transfer.js'
 import type { HttpResponse } from '../http/http.js'
 import { headerValueOf } from './amz-headers.js'

@@ -1,13 +1,8 @@
 /** Stores, reads, copies and removes objects. */
 import { posix } from 'node:path'
 import { toDpsError } from '../../base/index.js'
-import {
-  BUCKET_NAME,
-  type ObjectDetails,
-  type OpenContent,
-  objectOf,
-  type StoredObject,
-} from '../../files/index.js'
+import { BUCKET_NAME, type ObjectDetails, objectOf, type StoredObject } from '../../drive/index.js'
+import type { OpenContent } from '../../read/index.js'
 import { isAnonymous } from '../access/principal.js'
 import { ResponseWriter } from '../http/body.js'
 import { unmetCondition } from '../http/conditions.js'

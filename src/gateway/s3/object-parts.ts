@@ -1,5 +1,6 @@
 /** The parts with which an object was uploaded. Pure. */
-import type { ObjectDetails } from '../../files/index.js'
+
+import type { ObjectDetails } from '../../drive/index.js'
 import type { ByteRange } from '../http/ranges.js'
 
 export interface ObjectPart extends ByteRange {

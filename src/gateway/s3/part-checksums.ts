@@ -1,5 +1,6 @@
 /** The checksum of an object that was uploaded in parts, calculated from those of the parts. */
-import type { ObjectDetails } from '../../files/index.js'
+
+import type { ObjectDetails } from '../../drive/index.js'
 import { checksumOf, isChecksum } from './checksums.js'
 
 /** The polynomials, with the bits in reverse order. */

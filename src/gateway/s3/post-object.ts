@@ -1,5 +1,6 @@
 /** Stores objects that browsers send with an HTML form. The holder of a key has signed what the form may contain, unless anybody may upload. */
-import { pathOfObject } from '../../files/index.js'
+
+import { pathOfObject } from '../../drive/index.js'
 import { requestBody } from '../http/body.js'
 import type { HttpCall } from '../http/http.js'
 import { aclOfObject } from './acl.js'

@@ -4,7 +4,7 @@
  */
 import { LRUCache } from 'lru-cache'
 import { DpsError } from '../../base/index.js'
-import { type Buckets, checkRoom, type PublicRights, type Room } from '../../files/index.js'
+import { type Buckets, checkRoom, type PublicRights, type Room } from '../../drive/index.js'
 import type { PublicAction } from '../../metadata/index.js'
 import { networkOf } from '../access/login-limits.js'
 import { canSee, isAnonymous, mayUse } from '../access/principal.js'

@@ -1,6 +1,6 @@
 /** One request of S3: its bucket, key and parameters, and the forms of its answers. */
 import type { Clock } from '../../base/index.js'
-import type { Buckets } from '../../files/index.js'
+import type { Buckets } from '../../drive/index.js'
 import type { PublicAction } from '../../metadata/index.js'
 import type { Verb } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'

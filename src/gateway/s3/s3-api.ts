@@ -1,6 +1,6 @@
 /** Finds the route of each S3 request, and who sends it. */
 import { raceSignal, withDeadline } from '../../base/index.js'
-import { BUCKET_NAME, pathOfObject } from '../../files/index.js'
+import { BUCKET_NAME, pathOfObject } from '../../drive/index.js'
 import type { S3Keys, S3KeyWithSecret } from '../../metadata/index.js'
 import {
   ANONYMOUS_READER,

@@ -1,5 +1,6 @@
 /** Storage classes are labels here: the policy of the folder decides how objects are stored. Source: the Amazon S3 API Reference. */
-import type { ObjectDetails } from '../../files/index.js'
+
+import type { ObjectDetails } from '../../drive/index.js'
 import { errorWith } from './errors.js'
 import { headerOf, type S3Request } from './request.js'
 

@@ -1,5 +1,6 @@
 /** Versions of objects. */
-import type { ObjectVersion, StoredObject } from '../../files/index.js'
+
+import type { ObjectVersion, StoredObject } from '../../drive/index.js'
 import { textOf, type XmlFields } from '../http/xml.js'
 import { bucketOf, ownerOf } from './bucket-operations.js'
 import { listedChecksum } from './checksums.js'

@@ -3,7 +3,7 @@
  * such a request would change an object of another bucket. So it is refused if its domain isn't set.
  */
 import { isIPv4 } from 'node:net'
-import { BUCKET_NAME } from '../../files/index.js'
+import { BUCKET_NAME } from '../../drive/index.js'
 import { canSee } from '../access/principal.js'
 import type { HttpCall } from '../http/http.js'
 import { S3Error } from './errors.js'

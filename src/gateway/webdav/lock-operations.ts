@@ -1,5 +1,6 @@
 /** LOCK and UNLOCK, and which requests the locks allow. */
-import type { PathLock } from '../../files/index.js'
+
+import type { PathLock } from '../../drive/index.js'
 import { mayUse } from '../access/principal.js'
 import { send } from '../http/http.js'
 import { DavError } from './errors.js'

@@ -1,5 +1,6 @@
 /** The properties of files and folders: those of WebDAV, and those that programs have set. */
-import type { PathLock } from '../../files/index.js'
+
+import type { PathLock } from '../../drive/index.js'
 import { storedType } from '../http/media-types.js'
 import { escapeXml } from '../http/xml.js'
 import type { PathInfo } from '../services.js'

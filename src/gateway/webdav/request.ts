@@ -1,7 +1,7 @@
 /** One request of WebDAV: its paths, body and answers. */
 import { type DpsError, toDpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import type { PathLocks } from '../../files/index.js'
+import type { PathLocks } from '../../drive/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { type ByteTransfer, segments } from '../http/byte-transfer.js'
 import { endEarly, type HttpCall } from '../http/http.js'

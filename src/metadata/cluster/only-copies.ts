@@ -1,7 +1,8 @@
 /** Finds the files that the cluster can't read any more if one node leaves. */
 import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
-import { contentsPlacedOn, copiesCount, type FileId, isSlice } from '../contents/index.js'
+import { contentsPlacedOn, copiesCount, isSlice } from '../contents/reads.js'
+import type { FileId } from '../contents/types.js'
 import { KeptFiles } from '../history/kept-files.js'
 import type { Getter, View } from '../machine/view.js'
 import { clusterPins } from '../namespace/pins.js'

@@ -1,7 +1,7 @@
 /** Compares two sealed states, and returns the differences as changes of paths. */
 import { diffTrees, type PageSource, type RowDifference } from '../../chain/index.js'
 import type { Change } from '../changes/feed.js'
-import { isSameFile } from '../contents/index.js'
+import { isSameFile } from '../contents/extents.js'
 import { PREFIX, textOfKey } from '../machine/keys.js'
 import { ENTRIES } from '../namespace/codec.js'
 import { idOf } from '../namespace/commands/records.js'

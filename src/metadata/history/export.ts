@@ -11,7 +11,7 @@ import {
   rowsOf,
   TreeCursor,
 } from '../../chain/index.js'
-import type { FileId } from '../contents/index.js'
+import type { FileId } from '../contents/types.js'
 import type { Getter } from '../machine/view.js'
 import { pathOfNames } from '../namespace/bucket-names.js'
 import { ENTRIES } from '../namespace/codec.js'

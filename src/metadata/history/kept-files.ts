@@ -1,6 +1,6 @@
 /** Lists all files that the cluster keeps: current ones, past versions, and those in removed folders. */
 import type { AbortOptions } from '../../base/index.js'
-import type { FileId } from '../contents/index.js'
+import type { FileId } from '../contents/types.js'
 import type { View } from '../machine/view.js'
 import { namesInPath, pathOfNames } from '../namespace/bucket-names.js'
 import { ENTRIES } from '../namespace/codec.js'

@@ -1,6 +1,7 @@
 /** Finds the files of sealed states whose contents the cluster no longer has. */
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import { contentOf, copiesCount, type FileId, storedAs } from '../contents/index.js'
+import { contentOf, copiesCount, storedAs } from '../contents/reads.js'
+import type { FileId } from '../contents/types.js'
 import { type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
 import type { Getter } from '../machine/view.js'
 import { isUploadPath } from '../namespace/bucket-names.js'

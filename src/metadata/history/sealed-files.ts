@@ -1,6 +1,8 @@
 /** Finds the files that sealed states would lose, so that a person can be asked first. */
 import type { AbortOptions } from '../../base/index.js'
-import { contentOf, type FileId, referencesOf } from '../contents/index.js'
+import { referencesOf } from '../contents/extents.js'
+import { contentOf } from '../contents/reads.js'
+import type { FileId } from '../contents/types.js'
 import type { View } from '../machine/view.js'
 import { isUploadPath, namesInPath, pathOfNames } from '../namespace/bucket-names.js'
 import { spanOf } from '../namespace/commands/past.js'

@@ -1,14 +1,10 @@
 /** Copies a node's former namespace into the cluster that it joined. */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { Authority } from '../authority/authority.js'
-import {
-  DEFAULT_COPIES,
-  isPlacedOn,
-  policyNamed,
-  type Segment,
-  segmentsOf,
-  storedAs,
-} from '../contents/index.js'
+import { DEFAULT_COPIES } from '../contents/limits.js'
+import { policyNamed } from '../contents/policies.js'
+import { isPlacedOn, segmentsOf, storedAs } from '../contents/reads.js'
+import type { Segment } from '../contents/types.js'
 import type { View } from '../machine/view.js'
 import { BUCKET_PATH, isBucketName, S3_UPLOADS_FOLDER } from './bucket-names.js'
 import { ADDED_SEGMENTS_MAX } from './commands/written.js'

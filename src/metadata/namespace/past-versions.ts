@@ -1,6 +1,7 @@
 /** Functions that read past versions from a view of the state. */
 import type { AbortOptions } from '../../base/index.js'
-import { contentOf, isOnlyPast, isPastPolicy, referencesOf, segmentsOf } from '../contents/index.js'
+import { isOnlyPast, isPastPolicy, referencesOf } from '../contents/extents.js'
+import { contentOf, segmentsOf } from '../contents/reads.js'
 import {
   isRetained,
   lockedBlocks,

@@ -3,7 +3,7 @@
  * or not. Such a pin is a reference to the content, like an entry of the namespace.
  */
 import type { AbortOptions } from '../../base/index.js'
-import type { FileId } from '../contents/index.js'
+import type { FileId } from '../contents/types.js'
 import { type KeyText, keyOf, PREFIX, rangeOf } from '../machine/keys.js'
 import { checkLayout, readRecord, textBytesMax } from '../machine/packed.js'
 import type { RecordCodec } from '../machine/state-value.js'

@@ -1,6 +1,6 @@
 /** Functions that read the namespace from a view of the state. */
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
-import type { FileId } from '../contents/index.js'
+import type { FileId } from '../contents/types.js'
 import { type KeyText, textOfKey } from '../machine/keys.js'
 import type { Getter, PageRange, View } from '../machine/view.js'
 import { CHANGED_FOLDER, ENTRIES, FOLDER_POLICIES, UPLOADS } from './codec.js'

@@ -1,6 +1,8 @@
 /** Finds entries by their names. */
 import type { AbortOptions } from '../../base/index.js'
-import { contentOf, type FileId, isSameFile } from '../contents/index.js'
+import { isSameFile } from '../contents/extents.js'
+import { contentOf } from '../contents/reads.js'
+import type { FileId } from '../contents/types.js'
 import type { View } from '../machine/view.js'
 import { ENTRIES } from './codec.js'
 import { isAttached, isWithin, pathOf } from './commands/walk.js'

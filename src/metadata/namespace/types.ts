@@ -5,7 +5,7 @@
  * milliseconds of the leader's clock.
  */
 import type { ErrorCode } from '../../base/index.js'
-import type { FileId, PlacedHolder, WrittenContent } from '../contents/index.js'
+import type { FileId, PlacedHolder, WrittenContent } from '../contents/types.js'
 
 /**
  * Names a file, symlink or directory for its whole life: through renames, new contents, and the trash. A cluster never

@@ -31,7 +31,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'pending copies count',
     patches: patch(
-      'durability/copies/plan.ts',
+      'healing/copies/plan.ts',
       "state !== 'pending' && isComplete &&",
       'isComplete &&',
     ),
@@ -40,7 +40,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'copies on silent nodes count',
     patches: patch(
-      'durability/copies/plan.ts',
+      'healing/copies/plan.ts',
       'members.get(peerId)?.answers === true',
       'members.has(peerId)',
     ),
@@ -49,7 +49,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a copy is confirmed before it survives a power cut',
     patches: patch(
-      'files/holder-fetch.ts',
+      'healing/holder/holder-fetch.ts',
       'await store.barrier({ signal })\n    await placementSync.place(cids, lease, view.appliedIndex)',
       'await placementSync.place(cids, lease, view.appliedIndex)',
     ),
@@ -58,7 +58,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a put is acknowledged before its file survives a power cut',
     patches: patch(
-      'files/write/commits.ts',
+      'write/commits.ts',
       'this.#components.store.barrier(this.#init), ...files.map(end)',
       '...files.map(end)',
     ),
@@ -67,7 +67,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a put counts holders that it has left behind',
     patches: patch(
-      'files/write/copies.ts',
+      'write/copies.ts',
       "this.#lacking.has(link) ? 'pending' : 'confirmed'",
       "this.#lacking.has(link) ? 'confirmed' : 'confirmed'",
     ),
@@ -85,7 +85,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'lost nodes are never replaced',
     patches: patch(
-      'durability/copies/members.ts',
+      'healing/copies/members.ts',
       'keeps: !leaves && (answers || graceLeftMs > 0)',
       'keeps: !leaves',
     ),
@@ -94,7 +94,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a drained node keeps its files',
     patches: patch(
-      'durability/copies/members.ts',
+      'healing/copies/members.ts',
       'const leaves = leaving || draining',
       'const leaves = leaving',
     ),
@@ -102,13 +102,13 @@ export const FILES_BUGS: readonly FilesBug[] = [
   },
   {
     name: 'a lost slice is not calculated again',
-    patches: patch('files/holder-fetch.ts', '(await this.#rebuild(cid, page))', 'false'),
+    patches: patch('healing/holder/holder-fetch.ts', '(await this.#rebuild(cid, page))', 'false'),
     from: 63,
   },
   {
     name: 'two slices of one extent stay on one node',
     patches: patch(
-      'durability/copies/plan.ts',
+      'healing/copies/plan.ts',
       'const free = added.filter((peerId) => !peerIds.includes(peerId))',
       'const free = firsts.length === staying.length ? firsts.map(({ peerId }) => peerId) : []',
     ),
@@ -135,7 +135,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a put is acknowledged with too few shards',
     patches: patch(
-      'files/write/extent-writer.ts',
+      'write/extent-writer.ts',
       'copies.addSlices(shards)',
       'copies.addSlices(shards.map((blocks, slice) => (slice === 0 ? [] : blocks)))',
     ),
@@ -144,7 +144,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a write sends two shards of a stripe to one node',
     patches: patch(
-      'files/write/copies.ts',
+      'write/copies.ts',
       '() => blocks)',
       '() => [blocks.slice(0, 2).flat(), [], ...blocks.slice(2)])',
     ),
@@ -153,7 +153,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a holder confirms files that it has not fetched',
     patches: patch(
-      'files/holder-fetch.ts',
+      'healing/holder/holder-fetch.ts',
       'await atOnce(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))',
       'for (const { cid } of order) this.#completed(cid, page)',
     ),
@@ -171,7 +171,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'files with too few copies get no others',
     patches: patch(
-      'durability/copies/look.ts',
+      'healing/copies/look.ts',
       'if (better(group, 0) === undefined) continue',
       'if (better) continue',
     ),
@@ -179,11 +179,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   },
   {
     name: 'a put sends the chunks of a file, but not its manifest',
-    patches: patch(
-      'files/write/file-writer.ts',
-      'if (this.#sealed.size === 0) next.push(block)',
-      '',
-    ),
+    patches: patch('write/file-writer.ts', 'if (this.#sealed.size === 0) next.push(block)', ''),
     from: 1,
   },
   {
@@ -216,7 +212,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a look at the disk finds everything, whatever is there',
     patches: patch(
-      'files/missing.ts',
+      'read/missing.ts',
       'return missing.isAll && missing.chunks === 0 ? undefined : missing',
       'return missing.chunks >= 0 ? undefined : missing',
     ),
@@ -226,19 +222,19 @@ export const FILES_BUGS: readonly FilesBug[] = [
     name: 'after an unclean start, a node frees what others may have lost',
     patches: [
       ...patch(
-        'durability/unclean-start.ts',
+        'healing/space/unclean-start.ts',
         'if (!this.#isWaiting) return',
         'if (this.#isWaiting) return',
       ),
       // The collector also spares the last copies of files, which would hide the bug.
-      ...patch('durability/collector.ts', '!isLast?.(chunk) && ', ''),
+      ...patch('healing/space/collector.ts', '!isLast?.(chunk) && ', ''),
     ],
     from: 59,
   },
   {
     name: 'repair stops at the first file that nobody can send',
     patches: patch(
-      'files/holder-fetch.ts',
+      'healing/holder/holder-fetch.ts',
       'this.#failed(cid, left ?? missing)',
       "throw new TypeError('nobody has it')",
     ),

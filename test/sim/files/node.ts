@@ -15,9 +15,9 @@ import {
   systemTimers,
 } from '../../../src/base/index.js'
 import { digestOf, type HashPool, sha256 } from '../../../src/content/index.js'
-import { CachedContents } from '../../../src/durability/index.js'
 import { type ChunkClient, PeerLeases, Reputation } from '../../../src/exchange/index.js'
-import { FilesService, KnownFiles, SwarmNetwork } from '../../../src/files/index.js'
+import { CachedContents } from '../../../src/healing/index.js'
+import { KnownFiles } from '../../../src/ingest/index.js'
 import {
   type Authority,
   CLUSTER_METHOD,
@@ -33,6 +33,8 @@ import {
   otherHoldersOf,
 } from '../../../src/node/namespace.js'
 import { silentLog } from '../../../src/observability/index.js'
+import { SwarmNetwork } from '../../../src/read/index.js'
+import { FilesService } from '../../../src/sharing/index.js'
 import {
   type ChunkStore,
   type MetaDb,

@@ -1,7 +1,7 @@
 /** `purge` removes a content from some paths and past versions. If these were the last ones, it records that. Pure. */
 import { DpsError } from '../../../base/index.js'
 import { markPurged, markSlices } from '../../contents/commands/placement.js'
-import { isSameFile } from '../../contents/index.js'
+import { isSameFile } from '../../contents/extents.js'
 import { COMMAND_EXTENTS_MAX, FILE_ID_BYTES_MAX } from '../../contents/limits.js'
 import { packedBriefly, readMessage } from '../../machine/packed.js'
 import { namespaceCommand } from '../../namespace/commands/define.js'

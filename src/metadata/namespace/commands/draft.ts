@@ -11,7 +11,8 @@ import {
   referCopy,
   unrefer,
 } from '../../contents/commands/refer.js'
-import { type FileId, isNamed, pastPolicy, segmentPolicy } from '../../contents/index.js'
+import { isNamed, pastPolicy, segmentPolicy } from '../../contents/extents.js'
+import type { FileId } from '../../contents/types.js'
 import {
   DEFAULT_RETENTION,
   isRetained,

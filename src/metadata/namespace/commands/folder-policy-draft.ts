@@ -2,7 +2,7 @@
 import { DpsError } from '../../../base/index.js'
 import type { LedgerDraft } from '../../contents/commands/draft.js'
 import { changeReference } from '../../contents/commands/refer.js'
-import { builtInPolicy, unknownPolicy } from '../../contents/index.js'
+import { builtInPolicy, unknownPolicy } from '../../contents/policies.js'
 import type { RecordDraft } from '../../machine/record-draft.js'
 import { CHANGED_FOLDER, FOLDER_POLICIES } from '../codec.js'
 import {

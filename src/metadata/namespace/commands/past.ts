@@ -1,6 +1,6 @@
 /** Turns replaced and removed entries into past versions, or drops them. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { pastPolicy } from '../../contents/index.js'
+import { pastPolicy } from '../../contents/extents.js'
 import type { Span } from '../../history/retention.js'
 import { isUploadPath, S3_UPLOADS_FOLDER } from '../bucket-names.js'
 import { AUTHOR_BYTES_MAX, TARGET_BYTES_MAX } from '../limits.js'

@@ -8,16 +8,15 @@ import { readWritten, readWrittenExtent, writeWritten } from '../../contents/cod
 import { checkWritten } from '../../contents/commands/holders.js'
 import { replaceHolders } from '../../contents/commands/placement.js'
 import { refer, storeAnew } from '../../contents/commands/refer.js'
-import {
-  type ExtentNumber,
-  type FileId,
-  keepingPolicies,
-  SEGMENTS_MAX,
-  type SizedContent,
-  segmentPolicy,
-  type WrittenContent,
-  type WrittenExtent,
-} from '../../contents/index.js'
+import { keepingPolicies, segmentPolicy } from '../../contents/extents.js'
+import { SEGMENTS_MAX } from '../../contents/limits.js'
+import type {
+  ExtentNumber,
+  FileId,
+  SizedContent,
+  WrittenContent,
+  WrittenExtent,
+} from '../../contents/types.js'
 import { packed, readMessage } from '../../machine/packed.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { namespaceCommand } from './define.js'

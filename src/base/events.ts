@@ -1,0 +1,147 @@
+/** Passes events from a running operation (`push`) to one consumer (`for await`). */
+import { childController } from './abort.js'
+import { DpsError } from './errors.js'
+
+export class EventQueue<T> implements AsyncIterable<T> {
+  readonly #waiting: T[] = []
+  readonly #abandon: () => void
+  readonly #highWater: number
+  #wake: (() => void) | undefined
+  #waitingProducers: (() => void)[] = []
+  #done = false
+  #isEnding = false
+  #failure: { error: unknown } | undefined
+
+  /**
+   * @param abandon called when the consumer stops before the end, so that the operation can stop
+   * too.
+   * @param highWater number of waiting events from which {@link push} makes the producer wait.
+   */
+  constructor(abandon: () => void, highWater = 1024) {
+    this.#abandon = abandon
+    this.#highWater = highWater
+  }
+
+  /**
+   * Adds an event. Returns a promise when the producer should wait until the consumer has caught
+   * up.
+   */
+  push(event: T): Promise<void> | undefined {
+    if (this.#done) return undefined
+    this.#waiting.push(event)
+    this.#wake?.()
+    if (this.#waiting.length < this.#highWater || this.#isEnding) return undefined
+    return new Promise((resolve) => this.#waitingProducers.push(resolve))
+  }
+
+  /** From now on no producer has to wait, because the operation is about to end. */
+  stopWaiting(): void {
+    this.#isEnding = true
+    for (const resolve of this.#waitingProducers.splice(0)) resolve()
+  }
+
+  end(): void {
+    this.#done = true
+    this.#wake?.()
+  }
+
+  fail(error: unknown): void {
+    this.#failure ??= { error }
+    this.end()
+  }
+
+  async *[Symbol.asyncIterator](): AsyncIterator<T> {
+    try {
+      while (true) {
+        const events = this.#waiting.splice(0)
+        for (const resolve of this.#waitingProducers.splice(0)) resolve()
+        yield* events
+        if (this.#waiting.length > 0) continue
+        if (this.#done) break
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve
+        })
+        this.#wake = undefined
+      }
+      if (this.#failure !== undefined) throw this.#failure.error
+    } finally {
+      const left = !this.#done
+      this.#done = true
+      for (const resolve of this.#waitingProducers.splice(0)) resolve()
+      if (left) this.#abandon()
+    }
+  }
+}
+
+/** Keeps track of running operations, so that `stop` can cancel them and wait for their end. */
+export class RunningOperations {
+  readonly #stopping = new AbortController()
+  readonly #works = new Set<Promise<unknown>>()
+
+  get signal(): AbortSignal {
+    return this.#stopping.signal
+  }
+
+  /** @param work must never reject. */
+  add(work: Promise<void>): void {
+    this.#works.add(work)
+    void work.then(() => this.#works.delete(work))
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort(
+      new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
+    )
+    await Promise.all(this.#works)
+  }
+}
+
+/**
+ * Runs `work` and yields the events that it pushes. The signal of the work is aborted when the
+ * consumer stops, `signal` aborts or `running` stops. The iteration ends after the work has
+ * settled, and throws its error if it failed.
+ */
+export async function* streamEvents<T>(
+  work: (push: EventQueue<T>['push'], signal: AbortSignal) => Promise<void>,
+  signal: AbortSignal | undefined,
+  running: RunningOperations,
+): AsyncGenerator<T> {
+  const stops = childController(running.signal)
+  const controller = childController(signal)
+  const queue = new EventQueue<T>(() =>
+    controller.abort(new DOMException('the consumer stopped', 'AbortError')),
+  )
+  const onStop = () => controller.abort(stops.signal.reason)
+  stops.signal.addEventListener('abort', onStop, { once: true })
+  // The work may be waiting for a consumer that doesn't read. It must continue to notice its
+  // signal.
+  controller.signal.addEventListener('abort', () => queue.stopWaiting(), { once: true })
+  if (stops.signal.aborted) onStop()
+  const working = work((event) => queue.push(event), controller.signal).then(
+    () => queue.end(),
+    (error) => queue.fail(error),
+  )
+  running.add(working)
+  try {
+    yield* queue
+  } finally {
+    // When the generator has returned, the work has ended as well.
+    await working
+    controller.dispose()
+    stops.dispose()
+  }
+}
+
+/**
+ * Returns a function that calls `call` at most once in `intervalMs`, which keeps progress reports
+ * cheap.
+ */
+export function everyMs(intervalMs: number, call: () => void): () => void {
+  let last = Number.NEGATIVE_INFINITY
+  return () => {
+    const now = performance.now()
+    if (now - last < intervalMs) return
+    last = now
+    call()
+  }
+}

@@ -1,0 +1,76 @@
+/**
+ * Calls whose answer is a stream of messages, in Connect's protocol over HTTP/1.1. Each message has a
+ * byte of flags and its length before it. The last one is JSON, and has the error if there is one.
+ */
+import type { OutgoingHttpHeaders, RequestOptions } from 'node:http'
+import type { CallOptions as ConnectOptions } from '@connectrpc/connect'
+import { DpsError } from '../base/index.js'
+import { type ApiMessage, decode, encode, errorFromConnect, type Method } from './codec.js'
+
+const HEAD_BYTES = 5
+const END = 2
+
+/** The request of a call. Unary calls need it only behind a reverse proxy. */
+export function connectRequest(
+  method: Method,
+  message: ApiMessage,
+  { timeoutMs, headers }: Pick<ConnectOptions, 'timeoutMs' | 'headers'>,
+): RequestOptions & { body: Buffer } {
+  const bytes = encode(method.input, message)
+  // The message of a unary call has no head.
+  const head = Buffer.alloc(method.isStream ? HEAD_BYTES : 0)
+  if (method.isStream) head.writeUInt32BE(bytes.byteLength, 1)
+  const all: OutgoingHttpHeaders = {
+    ...(headers && Object.fromEntries(new Headers(headers))),
+    'content-type': method.isStream ? 'application/connect+proto' : 'application/proto',
+    'connect-protocol-version': '1',
+  }
+  if (timeoutMs !== undefined) all['connect-timeout-ms'] = Math.max(1, Math.ceil(timeoutMs))
+  const body = Buffer.concat([head, bytes])
+  return { method: 'POST', path: `/${method.path}`, headers: all, body }
+}
+
+/** Reads the messages of an answer. Throws the error that ended it. */
+export async function* answersOf(
+  { output }: Method,
+  pieces: AsyncIterable<Uint8Array>,
+): AsyncGenerator<ApiMessage, void, void> {
+  let held: Uint8Array[] = []
+  let heldBytes = 0
+  let neededBytes = HEAD_BYTES
+  let isComplete = false
+  for await (const piece of pieces) {
+    held.push(piece)
+    heldBytes += piece.byteLength
+    if (heldBytes < neededBytes) continue
+    const bytes = Buffer.concat(held, heldBytes)
+    let at = 0
+    for (;;) {
+      neededBytes = HEAD_BYTES
+      if (bytes.byteLength - at < neededBytes) break
+      neededBytes += bytes.readUInt32BE(at + 1)
+      if (bytes.byteLength - at < neededBytes) break
+      const body = bytes.subarray(at + HEAD_BYTES, at + neededBytes)
+      if (((bytes[at] ?? 0) & END) === 0) yield decode(output, body)
+      else {
+        const { error } = JSON.parse(body.toString()) as { error?: unknown }
+        if (error !== undefined) throw errorFromConnect(error)
+        isComplete = true
+      }
+      at += neededBytes
+    }
+    held = [bytes.subarray(at)]
+    heldBytes = bytes.byteLength - at
+  }
+  if (!isComplete) throw brokenOff()
+}
+
+export function brokenOff(cause?: unknown): DpsError {
+  return connectionClosed('before its answer was complete', cause)
+}
+
+/** @param when ends the sentence, or is empty */
+export function connectionClosed(when = '', cause?: unknown): DpsError {
+  const message = `the node closed the connection ${when}`.trimEnd()
+  return new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE', cause })
+}

@@ -1,0 +1,459 @@
+/**
+ * The API's client: unary calls share a connection, streams use Connect, file bytes use plain
+ * HTTP.
+ */
+import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
+import type { ConnectionOptions } from 'node:tls'
+import type { Client, CallOptions as ConnectOptions } from '@connectrpc/connect'
+import {
+  type AbortOptions,
+  childController,
+  DpsError,
+  StreamPieces,
+  toDpsError,
+} from '../base/index.js'
+import {
+  ACCEPT_ERROR_HEADER,
+  type AccessService,
+  BODY_BYTES_HEADER,
+  type ClusterService,
+  type ContentService,
+  type DiskService,
+  type DurabilityService,
+  type EditService,
+  ERROR_TRAILER,
+  errorFromJson,
+  errorFromTrailer,
+  type HistoryService,
+  type MonitorService,
+  type NamespaceService,
+  type NodeService,
+  type PublishEvent,
+  type PutEvent,
+  REQUEST_ID_HEADER,
+  type S3Service,
+  STALE_READS_HEADER,
+  STALE_SINCE_HEADER,
+  type VersionsService,
+} from '../contract/index.js'
+import { answersOf, brokenOff, connectionClosed, connectRequest } from './answer-stream.js'
+import {
+  type ApiMessage,
+  clientMethodsOf,
+  decode,
+  errorFromConnect,
+  fromJson,
+  type Method,
+} from './codec.js'
+import { UnaryClient } from './unary-client.js'
+import { UploadRequest } from './upload-request.js'
+
+export interface ApiClientInit {
+  /** URL from `api.json`, for example `http://127.0.0.1:4180`. */
+  url: string
+  token: string
+  /** How to check the certificate of the node, if its URL begins with `https`. */
+  tls?: ConnectionOptions | undefined
+  /** Sent with each call, so that the call can be found in the logs. */
+  requestId?: string
+  /**
+   * Accepts answers from the node's own replica while it has no quorum, and is called before each of them. Changes after
+   * `since` (ISO 8601) may be missing. @default reads are linearizable, and fail without a quorum
+   */
+  onStale?: ((since: string) => void) | undefined
+}
+
+export interface DownloadOptions extends AbortOptions {
+  /**
+   * First byte to read. Past the end of the file nothing is read, which is not an error. @default
+   * 0
+   */
+  offset?: number
+  /** Largest number of bytes to read. @default all */
+  length?: number
+  /** The download fails when no peer answers for this long. */
+  timeoutMs?: number
+  /** Path below the CID, when the CID is a directory. */
+  path?: readonly string[]
+}
+
+export interface Download {
+  /** Size of the whole file. */
+  sizeBytes: number
+  /** Size of `body`. */
+  lengthBytes: number
+  /**
+   * Rejects with the node's own error when the download can't continue. Stopping early closes it.
+   */
+  body: AsyncIterable<Uint8Array>
+}
+
+/** Like `PublishOptions` of files. With `progressHz` 0 there are no progress events. */
+export interface UploadOptions extends AbortOptions {
+  name?: string
+  chunkSizeBytes?: number
+  chunker?: string
+  onlyHash?: boolean
+  noPin?: boolean
+  replicate?: number
+  ttlMs?: number
+  progressHz?: number
+}
+
+/** Like `PutOptions` of files. `version` 0 stores the file only when the path doesn't exist. */
+export interface PutUploadOptions extends AbortOptions {
+  policy?: string
+  chunkSizeBytes?: number
+  chunker?: string
+  mode?: number
+  uid?: number
+  gid?: number
+  mtimeNs?: bigint
+  /** Milliseconds after which the file expires. */
+  ttlMs?: number
+  /** Name of the file when the path is a directory. */
+  name?: string
+  version?: number
+  progressHz?: number
+}
+
+export class ApiClient {
+  readonly url: string
+  readonly node: Client<typeof NodeService>
+  readonly content: Client<typeof ContentService>
+  readonly cluster: Client<typeof ClusterService>
+  readonly namespace: Client<typeof NamespaceService>
+  readonly history: Client<typeof HistoryService>
+  readonly access: Client<typeof AccessService>
+  readonly disks: Client<typeof DiskService>
+  readonly durability: Client<typeof DurabilityService>
+  readonly monitor: Client<typeof MonitorService>
+  readonly versions: Client<typeof VersionsService>
+  readonly edit: Client<typeof EditService>
+  readonly s3: Client<typeof S3Service>
+  readonly #headers: Record<string, string>
+  readonly #unary: UnaryClient
+  readonly #tls: ConnectionOptions | undefined
+  readonly #onStale: ApiClientInit['onStale']
+  #agent: Agent | undefined
+
+  constructor({ url, token, requestId, tls = {}, onStale }: ApiClientInit) {
+    this.#onStale = onStale
+    this.url = url.replace(/\/$/, '')
+    const { hostname, protocol } = new URL(this.url)
+    // A proxy chooses its certificate by this name (SNI), which must not be an IP address.
+    const servername = /^[\d.]+$|^\[/.test(hostname) ? {} : { servername: hostname }
+    this.#tls = protocol === 'https:' ? { ...servername, ...tls } : undefined
+    this.#headers = {
+      authorization: `Bearer ${token}`,
+      [STALE_READS_HEADER]: onStale === undefined ? 'refuse' : 'accept',
+      ...(requestId !== undefined && { [REQUEST_ID_HEADER]: requestId }),
+    }
+    const explain = (thrown: unknown) => this.#explain(thrown)
+    this.#unary = new UnaryClient(this.url, {
+      token,
+      requestId,
+      explain,
+      tls: this.#tls,
+      onStale,
+      callByHttp: (method, message, options) => this.#callByHttp(method, message, options),
+    })
+    this.node = this.#clientOf('NodeService')
+    this.content = this.#clientOf('ContentService')
+    this.cluster = this.#clientOf('ClusterService')
+    this.namespace = this.#clientOf('NamespaceService')
+    this.history = this.#clientOf('HistoryService')
+    this.access = this.#clientOf('AccessService')
+    this.disks = this.#clientOf('DiskService')
+    this.durability = this.#clientOf('DurabilityService')
+    this.monitor = this.#clientOf('MonitorService')
+    this.versions = this.#clientOf('VersionsService')
+    this.edit = this.#clientOf('EditService')
+    this.s3 = this.#clientOf('S3Service')
+  }
+
+  /**
+   * Returns the methods of a service. They reject with `DpsError`, or with the reason of the caller's
+   * signal.
+   */
+  #clientOf<C>(service: Parameters<typeof clientMethodsOf>[0]): C {
+    const client: Record<string, unknown> = {}
+    for (const [name, method] of clientMethodsOf(service)) {
+      client[name] = method.isStream
+        ? (message: ApiMessage, options?: ConnectOptions) => this.#stream(method, message, options)
+        : (message: ApiMessage, options?: ConnectOptions) =>
+            this.#unary.call(method, message, options)
+    }
+    return client as C
+  }
+
+  async #callByHttp(
+    method: Method,
+    message: ApiMessage,
+    options: ConnectOptions = {},
+  ): Promise<ApiMessage> {
+    const { signal } = options
+    try {
+      const { body, ...request } = connectRequest(method, message, options)
+      const response = await this.#send({ ...request, ...(signal && { signal }) }, body)
+      if (response.headers[REQUEST_ID_HEADER] === undefined) {
+        response.destroy()
+        const what = `a web server answers at ${this.url} (HTTP ${response.statusCode}), but no node`
+        throw new DpsError('UNAVAILABLE', what)
+      }
+      if (response.statusCode !== 200) throw await failureOf(response)
+      return decode(method.output, Buffer.concat(await response.toArray()))
+    } catch (thrown) {
+      throw signal?.aborted ? signal.reason : this.#explain(thrown)
+    }
+  }
+
+  async *#stream(
+    method: Method,
+    message: ApiMessage,
+    { signal: given, timeoutMs, headers }: ConnectOptions = {},
+  ): AsyncGenerator<ApiMessage, void, void> {
+    // Ends the call also when the caller stops iterating.
+    const controller = childController(given)
+    const { signal } = controller
+    try {
+      const { body, ...request } = connectRequest(method, message, { timeoutMs, headers })
+      const response = await this.#send({ ...request, signal }, body)
+      if (response.statusCode !== 200) throw await failureOf(response)
+      yield* answersOf(method, new StreamPieces(response, { closedError: brokenOff }))
+    } catch (thrown) {
+      throw given?.aborted ? given.reason : this.#explain(thrown)
+    } finally {
+      controller.abort()
+      controller.dispose()
+    }
+  }
+
+  /** Resolves when the node has found the content and knows its size. */
+  download(cid: string, options: DownloadOptions = {}): Promise<Download> {
+    const { timeoutMs, path = [] } = options
+    const names = [cid.replace(/^(?:\/ipfs\/|ipfs:\/\/)/, ''), ...path].map(encodeURIComponent)
+    return this.#download(`/v1/content/${names.join('/')}?${queryOf({ timeoutMs })}`, options)
+  }
+
+  /** Like {@link download}, for a file of the namespace. */
+  downloadPath(
+    path: string,
+    options: Omit<DownloadOptions, 'path'> & { stale?: boolean; at?: number } = {},
+  ): Promise<Download> {
+    const { timeoutMs, stale, at } = options
+    return this.#download(`${pathUrl(path)}?${queryOf({ timeoutMs, stale, at })}`, options)
+  }
+
+  async #download(url: string, options: DownloadOptions): Promise<Download> {
+    const { offset = 0, length, signal } = options
+    const headers: Record<string, string> = { [ACCEPT_ERROR_HEADER]: 'accept' }
+    const ranged = offset > 0 || length !== undefined
+    // A range of zero bytes can't be written, so the first byte is requested. Its answer also has
+    // the size.
+    const last = length === undefined ? '' : offset + Math.max(length, 1) - 1
+    if (ranged) headers.range = `bytes=${offset}-${last}`
+    const response = await this.#send({
+      path: url,
+      method: length === 0 ? 'HEAD' : 'GET',
+      headers,
+      ...(signal && { signal }),
+    })
+    const { statusCode } = response
+    if (statusCode !== 200 && statusCode !== 206 && statusCode !== 416) {
+      throw await failureOf(response)
+    }
+    const total = /\/(\d+)$/.exec(response.headers['content-range'] ?? '')?.[1]
+    const declaredBytes = response.headers[BODY_BYTES_HEADER] ?? response.headers['content-length']
+    const bodyBytes = Number(declaredBytes)
+    const sizeBytes = total === undefined ? bodyBytes : Number(total)
+    if (length === 0 || statusCode === 416) {
+      response.resume()
+      return { sizeBytes, lengthBytes: 0, body: noBytes() }
+    }
+    return { sizeBytes, lengthBytes: bodyBytes, body: this.#body(response, bodyBytes, signal) }
+  }
+
+  #body(response: IncomingMessage, bodyBytes: number, signal?: AbortSignal): StreamPieces {
+    const broken = (cause?: unknown) =>
+      signal?.aborted ? signal.reason : connectionClosed('before the content was complete', cause)
+    const pieces: StreamPieces = new StreamPieces(response, {
+      closedError: broken,
+      checkEnd: () => {
+        const trailer = response.trailers[ERROR_TRAILER]
+        if (trailer !== undefined) return errorFromTrailer(trailer)
+        return pieces.seenBytes === bodyBytes ? undefined : broken()
+      },
+      onReturn: () => response.destroy(),
+    })
+    return pieces
+  }
+
+  /**
+   * Publishes the bytes of `source`. Nothing is published when `source` throws, `signal` aborts,
+   * or the iteration stops early.
+   */
+  upload(
+    source: AsyncIterable<Uint8Array>,
+    options: UploadOptions = {},
+  ): AsyncGenerator<PublishEvent, void, void> {
+    const { signal, ...parameters } = options
+    const request = { path: `/v1/content?${queryOf(parameters)}`, method: 'POST', signal }
+    return this.#upload<PublishEvent>(request, source, 'PublishEvent')
+  }
+
+  /** Stores the bytes of `source` at a path of the namespace. Fails like {@link upload}. */
+  put(
+    source: AsyncIterable<Uint8Array>,
+    path: string,
+    options: PutUploadOptions = {},
+  ): AsyncGenerator<PutEvent, void, void> {
+    const { signal, ...parameters } = options
+    const request = { path: `${pathUrl(path)}?${queryOf(parameters)}`, method: 'PUT', signal }
+    return this.#upload<PutEvent>(request, source, 'PutEvent')
+  }
+
+  async *#upload<T>(
+    request: RequestOptions,
+    source: AsyncIterable<Uint8Array>,
+    event: string,
+  ): AsyncGenerator<T, void, void> {
+    const { signal } = request
+    const message = await this.#request(request)
+    const upload = new UploadRequest(message, source)
+    try {
+      const response = await upload.response()
+      if (response.statusCode !== 200) throw await failureOf(response)
+      for await (const line of linesOf(response)) {
+        const value: unknown = JSON.parse(line)
+        if (isFailure(value)) throw errorFromJson(value.error)
+        yield fromJson(event, value) as T
+      }
+    } catch (thrown) {
+      if (signal?.aborted) throw signal.reason
+      throw this.#explain(upload.sourceError ?? thrown)
+    } finally {
+      await upload.close()
+    }
+  }
+
+  /** Closes idle connections. Running calls continue. */
+  close(): void {
+    this.#unary.close()
+    this.#agent?.destroy()
+  }
+
+  async #request(options: RequestOptions): Promise<ClientRequest> {
+    // Loaded at the first request, because most commands make none.
+    const { Agent, request } = await (this.#tls ? import('node:https') : import('node:http'))
+    // Further calls wait, because a node closes connections when there are too many.
+    this.#agent ??= new Agent({ keepAlive: true, maxSockets: 128 })
+    const { hostname, port } = new URL(this.url)
+    return request({
+      ...this.#tls,
+      ...options,
+      // URL keeps the brackets of IPv6 addresses.
+      host: hostname.replace(/^\[|\]$/g, ''),
+      port,
+      agent: this.#agent,
+      headers: { ...this.#headers, ...options.headers },
+    })
+  }
+
+  async #send(options: RequestOptions & AbortOptions, body?: Buffer): Promise<IncomingMessage> {
+    try {
+      const message = await this.#request(options)
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        message.once('response', resolve)
+        // Stays registered: a later error without a listener would end the process.
+        message.on('error', reject)
+        message.end(body)
+      })
+      const since = response.headers[STALE_SINCE_HEADER]
+      if (typeof since === 'string') this.#onStale?.(since)
+      return response
+    } catch (thrown) {
+      throw options.signal?.aborted ? options.signal.reason : this.#explain(thrown)
+    }
+  }
+
+  /**
+   * Converts an error into the node's own one, or into a description of the connection's failure.
+   */
+  #explain(thrown: unknown): DpsError {
+    const errno = thrown instanceof Error ? (thrown as NodeJS.ErrnoException).code : undefined
+    if (errno === 'ECONNREFUSED') {
+      return new DpsError('UNAVAILABLE', `no node answers at ${this.url}`, {
+        reason: 'NODE_UNREACHABLE',
+        cause: thrown,
+        hint: 'start one with: dps-node',
+      })
+    }
+    if (errno === 'ECONNRESET' || errno === 'EPIPE' || errno === 'ERR_STREAM_PREMATURE_CLOSE') {
+      return connectionClosed('', thrown)
+    }
+    if (errno !== undefined && /CERT|SIGNATURE|ERR_TLS/.test(errno)) {
+      return new DpsError('UNAUTHENTICATED', `the certificate of ${this.url} is not trusted`, {
+        cause: thrown,
+        hint: 'set DPS_CA to the value that is printed there with: dps-node token create',
+      })
+    }
+    const error = toDpsError(thrown)
+    if (error.code !== 'UNAUTHENTICATED' || error.hint !== undefined) return error
+    return new DpsError('UNAUTHENTICATED', `the node at ${this.url} refuses the token`, {
+      cause: thrown,
+      hint: 'the token is in api.json in the data directory of the running node',
+    })
+  }
+}
+
+function queryOf(parameters: object): URLSearchParams {
+  const query = new URLSearchParams()
+  for (const [name, value] of Object.entries(parameters)) {
+    if (value !== undefined) query.set(name, String(value))
+  }
+  return query
+}
+
+/** Keeps a slash at the end. */
+function pathUrl(path: string): string {
+  const names = path.split('/').filter((name) => name !== '')
+  const end = path.endsWith('/') && names.length > 0 ? '/' : ''
+  return `/v1/files/${names.map(encodeURIComponent).join('/')}${end}`
+}
+
+async function failureOf(response: IncomingMessage): Promise<DpsError> {
+  const pieces: Uint8Array[] = []
+  for await (const piece of response) pieces.push(piece as Uint8Array)
+  const text = Buffer.concat(pieces).toString()
+  try {
+    const value: unknown = JSON.parse(text)
+    if (isFailure(value)) return errorFromJson(value.error)
+    if (isConnectFailure(value)) return errorFromConnect(value)
+  } catch {
+    // The answer did not come from a node. It is reported below.
+  }
+  const what = `HTTP ${response.statusCode}: ${text.slice(0, 200)}`
+  return new DpsError('INTERNAL', `the node answered with ${what}`)
+}
+
+function isFailure(value: unknown): value is { error: unknown } {
+  return typeof value === 'object' && value !== null && 'error' in value
+}
+
+function isConnectFailure(value: unknown): value is { code: unknown } {
+  return typeof value === 'object' && value !== null && 'code' in value
+}
+
+async function* linesOf(response: IncomingMessage): AsyncGenerator<string> {
+  let rest = ''
+  response.setEncoding('utf8')
+  for await (const text of response) {
+    const lines = (rest + (text as string)).split('\n')
+    rest = lines.pop()!
+    yield* lines
+  }
+  if (rest !== '') throw brokenOff()
+}
+
+async function* noBytes(): AsyncGenerator<Uint8Array> {}

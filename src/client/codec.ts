@@ -1,0 +1,306 @@
+/**
+ * The API's messages as the client reads and writes them. `schema.ts` has only what this needs,
+ * because loading the complete descriptors of `contract/codec.ts` takes longer than a whole command.
+ */
+import { DpsError, errorReasonOf, isErrorCode } from '../base/index.js'
+import { MESSAGES, METHODS } from '../wire/api/schema.js'
+
+export type ApiMessage = Record<string, unknown>
+
+export interface Method {
+  /** For example `dps.api.v1.NodeService/Status`. */
+  readonly path: string
+  readonly input: string
+  readonly output: string
+  readonly isStream: boolean
+}
+
+/** Returns the methods of a service by their names in the client. */
+export function clientMethodsOf(service: keyof typeof METHODS): Map<string, Method> {
+  return new Map(
+    Object.entries(METHODS[service]).map(([localName, text]) => {
+      const [name, input = '', ...output] = text.split(' ')
+      const path = `dps.api.v1.${service}/${name}`
+      return [localName, { path, input, output: output.at(-1)!, isStream: output.length > 1 }]
+    }),
+  )
+}
+
+interface Field {
+  readonly name: string
+  /** The name of the group of fields of which a message has one at most. */
+  readonly oneof: string | undefined
+  /** A scalar type, or the name of a message. */
+  readonly type: string
+  readonly isList: boolean
+  /** Value of a field that was not sent. */
+  readonly fallback: unknown
+  readonly number: number
+}
+
+const FALLBACKS: Record<string, unknown> = {
+  string: '',
+  bool: false,
+  double: 0,
+  uint32: 0,
+  int64: 0n,
+  bytes: new Uint8Array(0),
+}
+
+const types = new Map<string, readonly Field[]>()
+
+function fieldsOf(type: string): readonly Field[] {
+  const known = types.get(type)
+  if (known !== undefined) return known
+  const fields = (MESSAGES[type] || undefined)?.split(', ').map(readField) ?? []
+  types.set(type, fields)
+  return fields
+}
+
+function readField(text: string): Field {
+  const [path = '', type = '', number] = text.split(' ')
+  const [name = '', oneof] = path.split('.').reverse()
+  const bare = type.replace(/\?|\[\]/, '')
+  const fallback = bare === type && oneof === undefined ? FALLBACKS[type] : undefined
+  return { name, oneof, type: bare, isList: type.endsWith('[]'), fallback, number: Number(number) }
+}
+
+// Wire types of protobuf.
+const VARINT = 0
+const FIXED64 = 1
+const BYTES = 2
+const FIXED32 = 5
+
+/** Fields that are undefined or have their default value are not sent. */
+export function encode(type: string, message: ApiMessage): Buffer {
+  return written(type, message).finish()
+}
+
+function written(type: string, message: ApiMessage): Writer {
+  const writer = new Writer()
+  for (const { name, type: of, isList, fallback, number } of fieldsOf(type)) {
+    const value = message[name]
+    if (value === undefined || Object.is(value, fallback)) continue
+    for (const item of isList ? (value as unknown[]) : [value]) writer.field(number, of, item)
+  }
+  return writer
+}
+
+/** Larger values are copied only once, at the end, however deep they are in the message. */
+const COPIED_BYTES_MAX = 16 * 1024
+
+class Writer {
+  /** Everything that was written before `#bytes`. */
+  readonly #before: Uint8Array[] = []
+  #bytes = Buffer.allocUnsafe(128)
+  #at = 0
+
+  get #pieces(): Uint8Array[] {
+    return [...this.#before, this.#bytes.subarray(0, this.#at)]
+  }
+
+  finish(): Buffer {
+    if (this.#before.length > 0) return Buffer.concat(this.#pieces)
+    return this.#bytes.subarray(0, this.#at)
+  }
+
+  field(number: number, type: string, value: unknown): void {
+    if (type === 'double') {
+      this.#varint((number << 3) | FIXED64)
+      this.#reserve(8)
+      this.#at = this.#bytes.writeDoubleLE(value as number, this.#at)
+    } else if (type === 'bool' || type === 'uint32') {
+      this.#varint((number << 3) | VARINT)
+      this.#varint(Number(value))
+    } else if (type === 'int64') {
+      this.#varint((number << 3) | VARINT)
+      let rest = BigInt.asUintN(64, value as bigint)
+      for (; rest > 0x7fn; rest >>= 7n) this.#byte(Number(rest & 0x7fn) | 0x80)
+      this.#byte(Number(rest))
+    } else {
+      this.#varint((number << 3) | BYTES)
+      if (typeof value === 'string') this.#withLength([Buffer.from(value)])
+      else if (type === 'bytes') this.#withLength([value as Uint8Array])
+      else this.#withLength(written(type, value as ApiMessage).#pieces)
+    }
+  }
+
+  #withLength(pieces: readonly Uint8Array[]): void {
+    this.#varint(pieces.reduce((sum, { byteLength }) => sum + byteLength, 0))
+    for (const piece of pieces) {
+      if (piece.byteLength > COPIED_BYTES_MAX) {
+        this.#before.push(this.#bytes.subarray(0, this.#at), piece)
+        this.#bytes = this.#bytes.subarray(this.#at)
+        this.#at = 0
+        continue
+      }
+      this.#reserve(piece.byteLength)
+      this.#bytes.set(piece, this.#at)
+      this.#at += piece.byteLength
+    }
+  }
+
+  #varint(value: number): void {
+    let rest = value
+    for (; rest > 0x7f; rest = Math.floor(rest / 128)) this.#byte((rest % 128) | 0x80)
+    this.#byte(rest)
+  }
+
+  #byte(value: number): void {
+    this.#reserve(1)
+    this.#bytes[this.#at++] = value
+  }
+
+  #reserve(count: number): void {
+    const needed = this.#at + count
+    if (needed <= this.#bytes.byteLength) return
+    const larger = Buffer.allocUnsafe(Math.max(needed, 2 * this.#bytes.byteLength))
+    this.#bytes.copy(larger, 0, 0, this.#at)
+    this.#bytes = larger
+  }
+}
+
+/**
+ * Returns a message with all its fields; those that were not sent have their defaults. Ignores fields
+ * of a newer version. Keeps nothing of `bytes`. @throws INTERNAL for malformed bytes
+ */
+export function decode(type: string, bytes: Uint8Array): ApiMessage {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  return new Reader(buffer).message(type, bytes.byteLength)
+}
+
+class Reader {
+  readonly #bytes: Buffer
+  #at = 0
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes
+  }
+
+  message(type: string, end: number): ApiMessage {
+    const fields = fieldsOf(type)
+    const message = emptyOf(fields)
+    while (this.#at < end) {
+      const tag = this.#varint()
+      const field = fields.find(({ number }) => number === tag >>> 3)
+      if (field === undefined) this.#skip(tag & 7)
+      else put(message, field, this.#value(field.type))
+    }
+    if (this.#at !== end) throw malformed()
+    return message
+  }
+
+  #value(type: string): unknown {
+    if (type === 'double') return this.#bytes.readDoubleLE(this.#take(8))
+    if (type === 'uint32') return this.#varint()
+    if (type === 'bool') return this.#varint() !== 0
+    if (type === 'int64') return this.#int64()
+    const length = this.#varint()
+    if (type !== 'string' && type !== 'bytes') return this.message(type, this.#at + length)
+    const start = this.#take(length)
+    if (type === 'string') return this.#bytes.toString('utf8', start, this.#at)
+    return new Uint8Array(this.#bytes.subarray(start, this.#at))
+  }
+
+  #skip(wireType: number): void {
+    if (wireType === VARINT) this.#int64()
+    else if (wireType === FIXED64) this.#take(8)
+    else if (wireType === FIXED32) this.#take(4)
+    else if (wireType === BYTES) this.#take(this.#varint())
+    else throw malformed()
+  }
+
+  /** Returns where the next `count` bytes begin, and goes past them. */
+  #take(count: number): number {
+    const start = this.#at
+    if (count > this.#bytes.byteLength - start) throw malformed()
+    this.#at += count
+    return start
+  }
+
+  /** Of at most 32 bits. */
+  #varint(): number {
+    let value = 0
+    for (let factor = 1; ; factor *= 128) {
+      const byte = this.#bytes[this.#take(1)]!
+      value += (byte & 0x7f) * factor
+      if (byte < 0x80) return value
+    }
+  }
+
+  #int64(): bigint {
+    // Each operation on a bigint allocates one, so the two halves are numbers. The lower one has 28 bits.
+    let low = 0
+    let high = 0
+    for (let count = 0; count < 10; count++) {
+      const byte = this.#bytes[this.#take(1)]!
+      if (count < 4) low |= (byte & 0x7f) << (7 * count)
+      else high += (byte & 0x7f) * 128 ** (count - 4)
+      if (byte < 0x80) return BigInt.asIntN(64, (BigInt(high) << 28n) | BigInt(low))
+    }
+    throw malformed()
+  }
+}
+
+/** Like {@link decode}, for protobuf's JSON. */
+export function fromJson(type: string, json: unknown): ApiMessage {
+  const fields = fieldsOf(type)
+  const message = emptyOf(fields)
+  for (const [name, value] of Object.entries(json as object)) {
+    const field = fields.find((one) => one.name === name)
+    if (field === undefined || value === null) continue
+    for (const item of field.isList ? (value as unknown[]) : [value]) {
+      put(message, field, fromJsonValue(field.type, item))
+    }
+  }
+  return message
+}
+
+function fromJsonValue(type: string, value: unknown): unknown {
+  if (type === 'string' || type === 'bool' || type === 'uint32') return value
+  // Infinity and NaN are strings.
+  if (type === 'double') return Number(value)
+  if (type === 'int64') return BigInt(value as string)
+  if (type === 'bytes') return new Uint8Array(Buffer.from(value as string, 'base64'))
+  return fromJson(type, value)
+}
+
+function emptyOf(fields: readonly Field[]): ApiMessage {
+  const message: ApiMessage = {}
+  for (const { name, oneof, isList, fallback } of fields) {
+    if (oneof !== undefined) message[oneof] = { case: undefined }
+    else if (isList) message[name] = []
+    else if (fallback !== undefined) message[name] = fallback
+  }
+  return message
+}
+
+function put(message: ApiMessage, { name, oneof, isList }: Field, value: unknown): void {
+  if (oneof !== undefined) message[oneof] = { case: name, value }
+  else if (isList) (message[name] as unknown[]).push(value)
+  else message[name] = value
+}
+
+function malformed(): DpsError {
+  return new DpsError('INTERNAL', 'the node sent a malformed message')
+}
+
+/** Reads an error in the JSON of Connect's protocol. */
+export function errorFromConnect(json: unknown): DpsError {
+  const { code, message, details } = Object(json) as Record<string, unknown>
+  const name = code === 'canceled' ? 'CANCELLED' : String(code).toUpperCase()
+  const detail = Array.isArray(details)
+    ? details.find(({ type }) => type === 'dps.api.v1.ErrorInfo')
+    : undefined
+  const info = decode('ErrorInfo', Buffer.from(String(detail?.value ?? ''), 'base64'))
+  const { reason, hint, exitCode } = info as { reason: string; hint: string; exitCode: number }
+  return new DpsError(
+    name === 'OUT_OF_RANGE' ? 'INVALID_ARGUMENT' : isErrorCode(name) ? name : 'INTERNAL',
+    String(message ?? 'the node answered with an error that has no message'),
+    {
+      reason: errorReasonOf(reason),
+      ...(hint !== '' && { hint }),
+      ...(exitCode !== 0 && { exitCode }),
+    },
+  )
+}

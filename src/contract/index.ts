@@ -1,0 +1,30 @@
+/**
+ * The contract of the API: the messages, headers and frames that the gateway and its clients agree on.
+ *
+ * Non-goals: connections (gateway, client).
+ */
+export {
+  CALL_BYTES_MAX,
+  CALLS_MAX,
+  CALLS_PREFACE,
+  CallFrameReader,
+  CallFrameWriter,
+  callHead,
+  KIND,
+  readCall,
+} from './call-frames.js'
+export * from './codec.js'
+export {
+  ACCEPT_ERROR_HEADER,
+  BODY_BYTES_HEADER,
+  ERROR_TRAILER,
+  errorFromJson,
+  errorFromTrailer,
+  errorToJson,
+  errorToTrailer,
+  REQUEST_ID_HEADER,
+  STALE_READS_HEADER,
+  STALE_SINCE_HEADER,
+  VERSION_HEADER,
+} from './http.js'
+export { SHARED_KEY_CIPHERS } from './shared-key.js'

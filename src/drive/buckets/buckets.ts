@@ -1,0 +1,344 @@
+/**
+ * The buckets of S3 and their objects. A bucket that S3 has created has keys of its own, in which slashes mean nothing.
+ * Each folder at the top of the namespace is a bucket too.
+ */
+
+import { DpsError, delay, Gathering, raceSignal, toDpsError } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
+import {
+  type AuthorityClient,
+  listEntries,
+  nameOfS3Bucket,
+  onlyChange,
+  pathOfNames,
+  ROOT_DIRECTORY,
+  S3_LOCK_ATTRIBUTE,
+  s3BucketName,
+  type View,
+} from '../../metadata/index.js'
+import type { CallOptions } from '../../read/index.js'
+import type { Namespace } from '../namespace/namespace.js'
+import { readSmall } from '../namespace/small-puts.js'
+import type { OpenPath } from '../namespace/types.js'
+import { encodeDetails, type ObjectDetails } from './codec.js'
+import {
+  BUCKET_NAME,
+  type Bucket,
+  type BucketReadOptions,
+  bucketIn,
+  checkFileKey,
+  lookUp,
+  millisecondsOf,
+  namesIn,
+  objectOf,
+  type StoredObject,
+} from './entries.js'
+import { type KeyPage, type ListKeysOptions, pageOf, pageOfFolder } from './list-keys.js'
+import { ObjectLocks } from './locks.js'
+import { composeObject, type MultipartUpload, MultipartUploads } from './multipart.js'
+import { objectKeys } from './object-keys.js'
+import type { UploadedPart } from './part-lists.js'
+import { PublicBuckets } from './public-buckets.js'
+import { type BucketSettings, changeSettings, settingsIn } from './settings.js'
+import { ObjectVersions, type ObjectVersionsComponents } from './versions.js'
+
+export interface BucketsComponents extends ObjectVersionsComponents {
+  authority: Pick<AuthorityClient, 'execute' | 'read' | 'onApplied'>
+  namespace: Pick<Namespace, 'putStream' | 'smallPuts' | 'open' | 'mkdir' | 'join'>
+}
+
+/** Which version the object must have for a change to be made; 0: there must be none. */
+export interface ExpectedObject extends CallOptions {
+  version?: number
+}
+
+interface WaitingRead {
+  done(view: View): void
+  failed(error: unknown): void
+}
+
+/** Each read of the cluster's state sends a message to all members. Without this pause, that is a tenth of the work of many puts. */
+const READ_PAUSE_MS = 5
+
+export class Buckets {
+  readonly multipart: MultipartUploads
+  readonly versions: ObjectVersions
+  readonly locks: ObjectLocks
+  readonly public: PublicBuckets
+  readonly #components: BucketsComponents
+  readonly #reads = new Gathering<WaitingRead>({
+    choose: (waiting) => [...waiting],
+    handle: (batch) => this.#readTogether(batch),
+  })
+
+  constructor(components: BucketsComponents) {
+    this.#components = components
+    this.multipart = new MultipartUploads(components)
+    this.versions = new ObjectVersions(components)
+    this.locks = new ObjectLocks(components)
+    this.public = new PublicBuckets({ authority: components.authority, multipart: this.multipart })
+  }
+
+  async list(options: CallOptions = {}): Promise<Bucket[]> {
+    const view = await this.#components.authority.read(options)
+    const found = new Map<string, Bucket>()
+    for await (const page of listEntries(view, ROOT_DIRECTORY, options)) {
+      for (const { kind, name: given, attributes } of page) {
+        const name = nameOfS3Bucket(given) ?? given
+        if (kind !== 'directory' || !BUCKET_NAME.test(name)) continue
+        found.set(name, { name, createdMs: millisecondsOf(attributes.mtimeNs) })
+      }
+    }
+    return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  async find(name: string, options: BucketReadOptions = {}): Promise<Bucket | undefined> {
+    return bucketNamed(await this.#components.authority.read(options), name)
+  }
+
+  /** Like {@link find}, before an object is put. While many are put, their callers share the question to the cluster. */
+  async findForPut(name: string, options: CallOptions = {}): Promise<Bucket | undefined> {
+    const view = new Promise<View>((done, failed) => this.#reads.add({ done, failed }))
+    return bucketNamed(await raceSignal(view, options.signal), name)
+  }
+
+  async #readTogether(batch: readonly WaitingRead[]): Promise<void> {
+    const { authority, namespace } = this.#components
+    const view = await authority.read()
+    for (const { done } of batch) done(view)
+    if (namespace.smallPuts.isBusy) await delay(READ_PAUSE_MS)
+  }
+
+  /** @throws NOT_FOUND */
+  async settings(name: string, options: CallOptions = {}): Promise<BucketSettings> {
+    const found = bucketIn(await this.#components.authority.read(options), name)
+    if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${name}`)
+    return settingsIn(found.info)
+  }
+
+  /** Changes some settings of a bucket. Undefined removes one. @throws NOT_FOUND */
+  set(name: string, changes: BucketSettings, options: CallOptions = {}): Promise<void> {
+    return changeSettings(this.#components.authority, name, changes, options)
+  }
+
+  /** @throws ALREADY_EXISTS */
+  async create(name: string, options: CallOptions = {}): Promise<void> {
+    if ((await this.find(name, options)) !== undefined) {
+      throw new DpsError('ALREADY_EXISTS', `the bucket ${name} exists`)
+    }
+    await this.#components.namespace.mkdir(pathOfNames([s3BucketName(name)]), {}, options)
+  }
+
+  /** Empty folders don't count. @throws FAILED_PRECONDITION if the bucket has objects or versions, NOT_FOUND */
+  async remove(name: string, options: CallOptions = {}): Promise<void> {
+    const { authority, peerId: by } = this.#components
+    const found = bucketIn(await authority.read(options), name)
+    const all = { prefix: '', delimiter: '', after: '', limit: 1 }
+    const { items } = await this.keys(name, all, options)
+    const any = { prefix: '', delimiter: '', after: { key: '', id: '' }, limit: 1 }
+    const versions = items.length > 0 ? items : (await this.versions.list(name, any, options)).items
+    if (versions.length > 0) throw new DpsError('FAILED_PRECONDITION', `${name} is not empty`)
+    const place = { directoryId: ROOT_DIRECTORY, names: found?.names ?? [name] }
+    const recursive = found?.hasKeys === false
+    const hasLock = found?.info.attributes.user?.has(S3_LOCK_ATTRIBUTE)
+    const empty = hasLock ? { emptySinceNs: found!.info.ctimeNs } : {}
+    await authority.execute({ type: 'remove', place, recursive, by, ...empty }, options)
+    // Otherwise a new bucket with this name would have them.
+    const uploads = await this.multipart.list(name, options)
+    for (const upload of uploads) await this.multipart.abort(upload, options)
+  }
+
+  /** @throws NOT_FOUND */
+  async keys(bucket: string, list: ListKeysOptions, options: CallOptions = {}): Promise<KeyPage> {
+    const view = await this.#components.authority.read(options)
+    const found = bucketIn(view, bucket)
+    if (found?.info.directoryId === undefined) {
+      throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
+    }
+    const { directoryId } = found.info
+    if (!found.hasKeys) return pageOfFolder(view, directoryId, list, options)
+    const from = list.after > list.prefix ? list.after : list.prefix
+    const skip = { prefix: '' }
+    return pageOf(objectKeys(view, directoryId, { ...options, from, skip }), list, skip)
+  }
+
+  async object(
+    bucket: string,
+    key: string,
+    options: BucketReadOptions = {},
+  ): Promise<StoredObject | undefined> {
+    const view = await this.#components.authority.read(options)
+    const found = bucketIn(view, bucket)
+    const info = found && lookUp(view, namesIn(view, bucket, key))
+    if (info?.kind !== 'file' || (!found?.hasKeys && key.endsWith('/'))) return undefined
+    return objectOf(key, info)
+  }
+
+  /** The caller must close the result. @throws NOT_FOUND */
+  async open(bucket: string, key: string, options: CallOptions = {}): Promise<OpenPath> {
+    const view = await this.#components.authority.read(options)
+    if (key.endsWith('/') && !bucketIn(view, bucket)?.hasKeys) {
+      throw new DpsError('NOT_FOUND', `${key} is no file`)
+    }
+    const path = pathOfNames(namesIn(view, bucket, key))
+    return this.#components.namespace.open(path, { ...options, stale: true })
+  }
+
+  /**
+   * Stores an object. Missing folders are created, as implicit ones.
+   *
+   * @returns the number of its version, unless it is a folder
+   * @param options.details called after the last byte of `source`
+   * @throws ABORTED or ALREADY_EXISTS if the object has another version
+   */
+  async put(
+    bucket: string,
+    key: string,
+    source: AsyncIterable<Uint8Array>,
+    { details, version, ...options }: ExpectedObject & { details: () => ObjectDetails },
+  ): Promise<number | undefined> {
+    const { namespace } = this.#components
+    const { names, isFile } = await this.#placeOfNew(bucket, key, options)
+    if (isFile && key.endsWith('/')) {
+      await checkEmpty(source)
+      await namespace.mkdir(
+        pathOfNames(names),
+        { parents: true, hasImplicitParents: true },
+        options,
+      )
+      return undefined
+    }
+    const path = pathOfNames(names)
+    const expected = version !== undefined && { version }
+    const body = await readSmall(source)
+    if (body instanceof Uint8Array) {
+      const put = { parents: isFile, details: encodeDetails(details()), ...expected, ...options }
+      return namespace.smallPuts.put(body, path, put)
+    }
+    const put = {
+      parents: isFile,
+      exactly: true,
+      details: () => encodeDetails(details()),
+      ...expected,
+    }
+    let made: number | undefined
+    for await (const event of namespace.putStream(body, path, put, options)) {
+      if (event.type === 'added') made = event.version
+    }
+    return made
+  }
+
+  async #placeOfNew(bucket: string, key: string, options: CallOptions) {
+    // The caller has just looked for the bucket, so this node knows it.
+    const view = await this.#components.authority.read({ ...options, stale: true })
+    const isFile = bucketIn(view, bucket)?.hasKeys === false
+    if (isFile) checkFileKey(key)
+    return { names: namesIn(view, bucket, key), isFile }
+  }
+
+  /** Creates an object from the parts of an upload. @throws like {@link put} */
+  async complete(
+    upload: MultipartUpload,
+    parts: readonly UploadedPart[],
+    options: ExpectedObject & { details?: Partial<ObjectDetails> } = {},
+  ): Promise<{ etag: string; version: number }> {
+    const { names, isFile } = await this.#placeOfNew(upload.bucket, upload.key, options)
+    return this.multipart.complete(upload, parts, { ...options, to: { names, parents: isFile } })
+  }
+
+  /** Copies an object without its bytes. @param options.details of the copy. @default those of the object */
+  async copy(
+    from: { bucket: string; key: string; version: number },
+    to: { bucket: string; key: string },
+    { details, version, ...options }: ExpectedObject & { details?: ObjectDetails } = {},
+  ): Promise<number> {
+    const { authority, peerId: by } = this.#components
+    const { names, isFile } = await this.#placeOfNew(to.bucket, to.key, options)
+    const view = await authority.read({ ...options, stale: true })
+    const item = {
+      from: { directoryId: ROOT_DIRECTORY, names: namesIn(view, from.bucket, from.key) },
+      to: { directoryId: ROOT_DIRECTORY, names },
+      expectedFrom: from.version,
+      parents: isFile,
+      ...(version !== undefined && { expected: version }),
+      ...(details !== undefined && { details: encodeDetails(details) }),
+    }
+    const copied = onlyChange(await authority.execute({ type: 'copy', items: [item], by }, options))
+    return copied.version
+  }
+
+  /** Copies an earlier version of an object without its bytes. @returns the number of the new version */
+  async copyVersion(
+    source: Pick<StoredObject, 'fileId' | 'sizeBytes'>,
+    to: { bucket: string; key: string },
+    { details, version, ...options }: ExpectedObject & { details: ObjectDetails },
+  ): Promise<number> {
+    const { names, isFile: parents } = await this.#placeOfNew(to.bucket, to.key, options)
+    const object = { names, parents, details, ...(version !== undefined && { version }) }
+    const file = { cid: cidOfBytes(source.fileId), sizeBytes: source.sizeBytes }
+    return composeObject(this.#components.namespace, object, [file], options)
+  }
+
+  /** Uses a whole object as a part of an upload. @param from must have the MD5 of its bytes as entity tag. Only PutObject creates such objects, so it has the default chunking, as `concatenate` requires */
+  async copyPart(
+    from: { bucket: string } & StoredObject,
+    upload: MultipartUpload,
+    number: number,
+    options: CallOptions = {},
+  ): Promise<void> {
+    const view = await this.#components.authority.read({ ...options, stale: true })
+    const names = namesIn(view, from.bucket, from.key)
+    const none = new Map<string, string>()
+    const { etag, checksum } = from.details
+    const details = { etag, checksum, headers: none, metadata: none, tags: none }
+    await this.multipart.copyPart(upload, number, { ...from, names }, details, options)
+  }
+
+  /**
+   * To remove what isn't there succeeds. Folders that only came about through keys end with their last one.
+   *
+   * @returns the number of the removal, if something was there
+   * @throws ABORTED if the object has another version
+   */
+  async delete(
+    bucket: string,
+    key: string,
+    { version: expected, ...options }: ExpectedObject = {},
+  ): Promise<number | undefined> {
+    const { authority, peerId: by } = this.#components
+    const view = await authority.read({ ...options, stale: true })
+    const hasKeys = bucketIn(view, bucket)?.hasKeys
+    const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
+    const isFolder = !hasKeys && lookUp(view, place.names)?.kind === 'directory'
+    // In a folder, `a/` is never the file `a`, and `a` never the folder.
+    if (!hasKeys && isFolder !== key.endsWith('/')) return undefined
+    const remove = { type: 'remove' as const, place, recursive: false, by, parents: !hasKeys }
+    try {
+      const condition = expected === undefined ? {} : { expected }
+      return (await authority.execute({ ...remove, ...condition }, options)).change
+    } catch (error) {
+      const { code } = toDpsError(error)
+      // A folder with files stays.
+      if (code !== 'NOT_FOUND' && !(isFolder && code === 'FAILED_PRECONDITION')) throw error
+      return undefined
+    }
+  }
+}
+
+async function checkEmpty(source: AsyncIterable<Uint8Array>): Promise<void> {
+  for await (const { byteLength } of source) {
+    if (byteLength > 0) throw new DpsError('INVALID_ARGUMENT', 'a folder has no bytes')
+  }
+}
+
+/** The path by which the rights of an access key are checked. */
+export function pathOfObject(bucket: string, key = ''): string {
+  // An empty name would be left out: `/a` would have the rights of `a`.
+  const names = key.replace(/(?<=^|\/)(?=\/)/g, '\0')
+  return key === '' ? `/${bucket}` : `/${bucket}/${names}`
+}
+
+function bucketNamed(view: View, name: string): Bucket | undefined {
+  const found = bucketIn(view, name)
+  return found && { name, createdMs: millisecondsOf(found.info.attributes.mtimeNs) }
+}

@@ -1,0 +1,333 @@
+/**
+ * Uploads in parts. Each part is a file in a folder of the upload, so the cluster keeps it like any other file. At the
+ * end the parts become one composed file, without reading or copying their bytes.
+ */
+import { createHash, randomBytes } from 'node:crypto'
+import type { WholeFile } from '../../content/index.js'
+import {
+  type AuthorityClient,
+  DEFAULT_POLICY,
+  listEntries,
+  onlyChange,
+  policyOf,
+  policyOfNew,
+  ROOT_DIRECTORY,
+  S3_UPLOADS_FOLDER,
+  type View,
+} from '../../metadata/index.js'
+import type { CallOptions } from '../../read/index.js'
+import type { Namespace } from '../namespace/namespace.js'
+import { checkRoom, type Room, roomAt, within } from '../namespace/quotas.js'
+import { decodeDetails, encodeDetails, type ObjectDetails } from './codec.js'
+import { lookUp, namesIn } from './entries.js'
+import { KEPT_PARTS_MIN, PartLists, type UploadedPart } from './part-lists.js'
+
+const ID = /^[0-9a-f]{32}$/
+/** The file that describes the upload. The others have the numbers of their parts as names. */
+const ABOUT = 'about'
+/** Unfinished uploads are removed after this time. */
+const TTL_MS = 7 * 24 * 3_600_000
+const PARTS_MAX = 10_000
+/** With more different sizes, the details of the object don't contain them. */
+const SIZES_MAX = 1000
+/** Details with the checksums of the parts may be this large. The other half of their limit stays free for tags. */
+const WITH_CHECKSUMS_BYTES_MAX = 8 * 1024
+
+export interface MultipartComponents {
+  authority: Pick<AuthorityClient, 'execute' | 'read' | 'onApplied'>
+  namespace: Pick<Namespace, 'putStream' | 'join' | 'mkdir'>
+}
+
+export interface MultipartUpload {
+  id: string
+  bucket: string
+  key: string
+  startedMs: number
+  details: ObjectDetails
+}
+
+export class MultipartUploads {
+  readonly #components: MultipartComponents
+  readonly #lists: PartLists
+
+  constructor(components: MultipartComponents) {
+    this.#components = components
+    this.#lists = new PartLists(components.authority)
+  }
+
+  /** @param details the metadata, tags and lock of the object */
+  async create(
+    { bucket, key, details }: Pick<MultipartUpload, 'bucket' | 'key' | 'details'>,
+    options: CallOptions = {},
+  ): Promise<string> {
+    const id = randomBytes(16).toString('hex')
+    const about = { ...details, upload: { bucket, key } }
+    const { namespace } = this.#components
+    await namespace.mkdir(folderOf(id), { parents: true, ttlMs: TTL_MS }, options)
+    await this.#put(id, ABOUT, nothing(), () => about, options)
+    return id
+  }
+
+  /** Finds an upload. Undefined if it has ended, or belongs to another object. */
+  async find(
+    id: string,
+    { bucket, key }: { bucket: string; key: string },
+    options: CallOptions = {},
+  ): Promise<MultipartUpload | undefined> {
+    if (!ID.test(id)) return undefined
+    const found = uploadIn(await this.#components.authority.read(options), id)
+    return found?.bucket === bucket && found.key === key ? found : undefined
+  }
+
+  /**
+   * Stores a part. It replaces an earlier one with the same number.
+   * @param options.keepsNoPast the earlier one doesn't go to the trash, where no quota would count it
+   * @throws RESOURCE_EXHAUSTED if a folder above the object has no room for it and all other unfinished parts
+   */
+  async putPart(
+    upload: MultipartUpload,
+    number: number,
+    source: AsyncIterable<Uint8Array>,
+    {
+      details,
+      keepsNoPast,
+      ...options
+    }: CallOptions & { details: () => ObjectDetails; keepsNoPast?: boolean },
+  ): Promise<void> {
+    const room = await this.#roomFor(upload, number, options)
+    const limited = within(source, () => room)
+    const removeEarlier = () => this.#removePart(upload, number, options)
+    // Only after the last byte, so that a refused part leaves the earlier one.
+    async function* replacing() {
+      yield* limited
+      await removeEarlier()
+    }
+    const bytes = keepsNoPast ? replacing() : limited
+    const how = {
+      policy: await this.#policyFor(upload, options),
+      ...(keepsNoPast && { version: 0 }),
+    }
+    await this.#put(upload.id, nameOf(number), bytes, details, options, how)
+    this.#prepareEnd(upload, number)
+  }
+
+  /** The object shares the extents of its parts, so they get its policy. Unfinished parts are never public. */
+  async #policyFor({ bucket, key }: MultipartUpload, options: CallOptions): Promise<string> {
+    const view = await this.#components.authority.read({ ...options, stale: true })
+    const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
+    const policy = policyOfNew(view, place)
+    return policyOf(view, policy).announce ? DEFAULT_POLICY : policy
+  }
+
+  async #removePart({ id }: MultipartUpload, number: number, options: CallOptions): Promise<void> {
+    const { authority } = this.#components
+    const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id, nameOf(number)] }
+    if (lookUp(await authority.read({ ...options, stale: true }), place.names) === undefined) return
+    await authority.execute({ type: 'remove', place, recursive: false }, options)
+  }
+
+  /** Parts are stored elsewhere, so the quota of the object's folder doesn't count them by itself. */
+  async #roomFor(upload: MultipartUpload, number: number, options: CallOptions): Promise<Room> {
+    const view = await this.#components.authority.read({ ...options, stale: true })
+    const { bucket, key } = upload
+    const names = namesIn(view, bucket, key)
+    const room = roomAt(view, { directoryId: ROOT_DIRECTORY, names })
+    if (room.problem === undefined) return room
+    let partBytes = 0
+    for (const other of await this.list(bucket, options)) {
+      for (const part of await this.parts(other, {}, options)) {
+        if (other.id !== upload.id || part.number !== number) partBytes += part.sizeBytes
+      }
+    }
+    return { ...room, bytes: room.bytes - partBytes }
+  }
+
+  /** Uses a whole object as a part, without reading it. @param names its place */
+  async copyPart(
+    upload: MultipartUpload,
+    number: number,
+    from: { names: readonly string[]; version: number; sizeBytes: number },
+    details: ObjectDetails,
+    options: CallOptions = {},
+  ): Promise<void> {
+    checkRoom(await this.#roomFor(upload, number, options), from.sizeBytes)
+    const place = (names: readonly string[]) => ({ directoryId: ROOT_DIRECTORY, names })
+    const item = {
+      from: place(from.names),
+      to: place([S3_UPLOADS_FOLDER, upload.id, nameOf(number)]),
+      expectedFrom: from.version,
+      details: encodeDetails(details),
+    }
+    onlyChange(await this.#components.authority.execute({ type: 'copy', items: [item] }, options))
+    this.#prepareEnd(upload, number)
+  }
+
+  async #put(
+    id: string,
+    name: string,
+    source: AsyncIterable<Uint8Array>,
+    details: () => ObjectDetails,
+    options: CallOptions,
+    how: { policy?: string; version?: number } = {},
+  ): Promise<void> {
+    const put = {
+      exactly: true,
+      details: () => encodeDetails(details()),
+      ...how,
+    }
+    const path = `${folderOf(id)}/${name}`
+    for await (const _ of this.#components.namespace.putStream(source, path, put, options));
+  }
+
+  /** The parts in the order of their numbers, beginning after one. */
+  async parts(
+    { id }: MultipartUpload,
+    { after = 0, limit = PARTS_MAX }: { after?: number; limit?: number },
+    options: CallOptions = {},
+  ): Promise<UploadedPart[]> {
+    const view = await this.#components.authority.read(options)
+    const folder = lookUp(view, [S3_UPLOADS_FOLDER, id])
+    const parts = folder === undefined ? [] : await this.#lists.read(view, folder, options)
+    return parts.filter(({ number }) => number > after).slice(0, limit)
+  }
+
+  /** Reads the parts of a large upload now and then, so that its end need not read them all. */
+  #prepareEnd(upload: MultipartUpload, number: number): void {
+    if (number % KEPT_PARTS_MIN === 0) this.parts(upload, {}).catch(() => {})
+  }
+
+  /** All unfinished uploads to a bucket, sorted by their keys. */
+  async list(bucket: string, options: CallOptions = {}): Promise<MultipartUpload[]> {
+    const view = await this.#components.authority.read(options)
+    const { directoryId } = lookUp(view, [S3_UPLOADS_FOLDER]) ?? {}
+    const found: MultipartUpload[] = []
+    if (directoryId === undefined) return found
+    for await (const page of listEntries(view, directoryId, options)) {
+      for (const { name } of page) {
+        const upload = uploadIn(view, name)
+        if (upload?.bucket === bucket) found.push(upload)
+      }
+    }
+    const order = ({ key, startedMs }: MultipartUpload) => [Buffer.from(key), startedMs] as const
+    return found.sort((a, b) => {
+      const [[x, first], [y, second]] = [order(a), order(b)]
+      return Buffer.compare(x, y) || first - second
+    })
+  }
+
+  /**
+   * Creates the object from these parts, and removes the upload.
+   *
+   * @param options.to the names of the object's place
+   * @throws ABORTED or ALREADY_EXISTS if the object has another version
+   */
+  async complete(
+    upload: MultipartUpload,
+    parts: readonly UploadedPart[],
+    {
+      to,
+      version,
+      details,
+      ...options
+    }: CallOptions & {
+      to: { names: readonly string[]; parents: boolean }
+      version?: number
+      details?: Partial<ObjectDetails>
+    },
+  ): Promise<{ etag: string; version: number }> {
+    const etag = etagOf(parts)
+    const about = {
+      ...upload.details,
+      ...details,
+      etag,
+      partSizes: sizesOf(parts),
+      uploadId: upload.id,
+    }
+    const object = {
+      ...to,
+      details: withChecksumsOf(parts, about),
+      ...(version !== undefined && { version }),
+    }
+    const made = await composeObject(this.#components.namespace, object, parts, options)
+    // The object exists now, so the client mustn't get an error. An upload that stays here expires later.
+    await this.abort(upload, options).catch(() => {})
+    return { etag, version: made }
+  }
+
+  /** Removes an upload with its parts. They don't become past versions. */
+  async abort({ id }: MultipartUpload, options: CallOptions = {}): Promise<void> {
+    const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
+    const { authority } = this.#components
+    const { directoryId } = lookUp(await authority.read({ stale: true }), place.names) ?? {}
+    await authority.execute({ type: 'remove', place, recursive: true }, options)
+    if (directoryId !== undefined) this.#lists.drop(directoryId)
+  }
+}
+
+/**
+ * Creates an object that consists of whole files, without copying their bytes.
+ *
+ * @returns the number of its version
+ * @throws ABORTED or ALREADY_EXISTS if the object has another version than this
+ */
+export function composeObject(
+  namespace: Pick<Namespace, 'join'>,
+  {
+    names,
+    parents,
+    details,
+    version,
+  }: { names: readonly string[]; parents: boolean; details: ObjectDetails; version?: number },
+  files: readonly WholeFile[],
+  options: CallOptions,
+): Promise<number> {
+  const item = {
+    place: { directoryId: ROOT_DIRECTORY, names },
+    parents,
+    details: encodeDetails(details),
+    ...(version !== undefined && { expected: version }),
+  }
+  return namespace.join(item, files, options)
+}
+
+async function* nothing(): AsyncGenerator<Uint8Array> {}
+
+function folderOf(id: string): string {
+  return `/${S3_UPLOADS_FOLDER}/${id}`
+}
+
+function nameOf(number: number): string {
+  return String(number).padStart(5, '0')
+}
+
+function uploadIn(view: View, id: string): MultipartUpload | undefined {
+  const info = lookUp(view, [S3_UPLOADS_FOLDER, id, ABOUT])
+  if (info?.details === undefined) return undefined
+  const { upload, ...details } = decodeDetails(info.details)
+  if (upload === undefined) return undefined
+  return { id, ...upload, startedMs: Number(info.attributes.mtimeNs / 1_000_000n), details }
+}
+
+/** As in AWS: the MD5 of the MD5s of all parts, and their number. */
+function etagOf(parts: readonly UploadedPart[]): string {
+  const hash = createHash('md5').update(parts.map(({ details }) => details.etag).join(''), 'hex')
+  return `${hash.digest('hex')}-${parts.length}`
+}
+
+/** Adds the checksums of the parts, if there is room. An object has a checksum only if each part has one. */
+function withChecksumsOf(parts: readonly UploadedPart[], details: ObjectDetails): ObjectDetails {
+  if (details.checksum === undefined) return details
+  const values = parts.map((part) => part.details.checksum?.value ?? '')
+  const all = { ...details, checksum: { ...details.checksum, parts: values } }
+  return encodeDetails(all).byteLength > WITH_CHECKSUMS_BYTES_MAX ? details : all
+}
+
+/** Equal sizes in a row are one pair: size and number. */
+function sizesOf(parts: readonly UploadedPart[]): number[] {
+  const runs: number[] = []
+  for (const { sizeBytes } of parts) {
+    if (runs.at(-2) === sizeBytes) runs[runs.length - 1]!++
+    else runs.push(sizeBytes, 1)
+  }
+  return runs.length > 2 * SIZES_MAX ? [] : runs
+}

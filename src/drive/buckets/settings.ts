@@ -1,0 +1,83 @@
+/** The settings of a bucket, which programs make by S3. They are attributes of its folder. */
+import { DpsError } from '../../base/index.js'
+import {
+  type AuthorityClient,
+  type EntryInfo,
+  ROOT_DIRECTORY,
+  S3_SETTINGS_ATTRIBUTE,
+} from '../../metadata/index.js'
+import type { CallOptions } from '../../read/index.js'
+import { bucketIn } from './entries.js'
+
+export interface LifecycleRule {
+  id: string
+  isEnabled: boolean
+  /** The rule is for all keys that begin with this. */
+  prefix: string
+  /** How the client wrote the prefix. Undefined: in `Filter`. Terraform waits until it reads the same rule back. */
+  form?: 'none' | 'prefix' | 'empty-filter' | 'and'
+  /** Removes objects that are as old as this, or all objects from a date on. */
+  days?: number
+  dateMs?: number
+  /** Removes the delete markers of keys that never had a version. Others always end with the last version before them. */
+  dropsMarkers?: boolean
+  /** Removes earlier versions as many days after they were replaced or removed. */
+  earlierDays?: number
+  /** Ends uploads as many days after they have begun. */
+  uploadDays?: number
+}
+
+export interface BucketSettings {
+  /** When old objects are removed. */
+  lifecycle?: LifecycleRule[] | undefined
+  /** Only shown: the header `x-amz-transition-default-minimum-object-size` that came with the rules. */
+  transitionSize?: string | undefined
+  tags?: [key: string, value: string][] | undefined
+  /** Which web pages may use the objects. */
+  cors?:
+    | {
+        id?: string
+        origins: string[]
+        methods: string[]
+        /** That pages may send. */
+        headers: string[]
+        /** That pages may read. */
+        exposed: string[]
+        maxAgeSeconds?: number
+      }[]
+    | undefined
+}
+
+export function settingsIn({ attributes }: EntryInfo): BucketSettings {
+  const names = [...(attributes.user?.keys() ?? [])]
+  const parts = names.filter((name) => name.startsWith(S3_SETTINGS_ATTRIBUTE)).sort()
+  const all = Object.assign({}, ...parts.map((name) => parsed(attributes.user!.get(name)!)))
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== null))
+}
+
+function parsed(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(Buffer.from(bytes).toString())
+  } catch {
+    // A program has written something else by the mounted folder.
+    return {}
+  }
+}
+
+/** Changes some settings. Undefined removes one. @throws NOT_FOUND, RESOURCE_EXHAUSTED if they are too long */
+export async function changeSettings(
+  authority: Pick<AuthorityClient, 'execute' | 'read'>,
+  bucket: string,
+  changes: BucketSettings,
+  options: CallOptions,
+): Promise<void> {
+  const found = bucketIn(await authority.read(options), bucket)
+  if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
+  const place = { directoryId: ROOT_DIRECTORY, names: found.names }
+  // Each setting has its own attribute, so that changes of different settings at the same time don't undo each other.
+  for (const [setting, changed = null] of Object.entries(changes)) {
+    const name = `${S3_SETTINGS_ATTRIBUTE}.${setting}`
+    const value = Buffer.from(JSON.stringify({ [setting]: changed }))
+    await authority.execute({ type: 'setUserAttribute', place, name, value }, options)
+  }
+}

@@ -1,0 +1,37 @@
+/**
+ * Files by their paths in the cluster's shared namespace.
+ *
+ * `namespace/` puts, lists, moves and restores them, `open/` changes them in place, `uploads/` receives
+ * them in parts, and `buckets/` shows them as the objects of S3.
+ *
+ * Goals: all protocols see the same files, with the same rules.
+ * Non-goals: choosing holders (write), the protocols themselves (gateway).
+ */
+export { Buckets, pathOfObject } from './buckets/buckets.js'
+export type { ObjectDetails } from './buckets/codec.js'
+export { ConfiguredBuckets } from './buckets/configured-buckets.js'
+export {
+  BUCKET_NAME,
+  type Bucket,
+  type ListedObject,
+  listedObject,
+  objectOf,
+  type StoredObject,
+} from './buckets/entries.js'
+export { compareKeys } from './buckets/folder-keys.js'
+export { BucketLifecycle } from './buckets/lifecycle.js'
+export type { BucketLock } from './buckets/locks.js'
+export type { MultipartUpload } from './buckets/multipart.js'
+export type { UploadedPart } from './buckets/part-lists.js'
+export { type PublicBucket, PublicRights } from './buckets/public-buckets.js'
+export type { BucketSettings, LifecycleRule } from './buckets/settings.js'
+export type { ObjectVersion } from './buckets/version-list.js'
+export { ContentHasher, hashOf } from './namespace/content-hasher.js'
+export { Namespace } from './namespace/namespace.js'
+export { checkRoom, Quotas, type Room } from './namespace/quotas.js'
+export * from './namespace/types.js'
+export type { Handle } from './open/handles.js'
+export { OpenFiles } from './open/open-files.js'
+export { type PathLock, PathLocks } from './open/path-locks.js'
+export type { UploadChecksum } from './uploads/resumable-upload.js'
+export { type NewUpload, type UploadState, Uploads } from './uploads/uploads.js'

@@ -1,0 +1,132 @@
+/**
+ * Computes the sha256 of composed files in the background, so that a complete get can check them.
+ *
+ * A file that changes often would be read again and again. So it is read only after it has not
+ * changed for a while; contents that were replaced meanwhile are skipped.
+ */
+import type { CID } from 'multiformats/cid'
+import { PacedWorker, type Part, systemTime } from '../../base/index.js'
+import {
+  cidOfBytes,
+  type Digest,
+  type HashPool,
+  type LoadManifest,
+  openRoot,
+} from '../../content/index.js'
+import { type Authority, contentOf, hasPath, type View } from '../../metadata/index.js'
+import type { Log } from '../../observability/index.js'
+import type { FilesService } from '../../sharing/index.js'
+import type { MetaDb } from '../../store/index.js'
+
+const REST_MS = 10 * 60 * 1000
+const RETRY_MS = 60 * 1000
+/** Users' requests come first. */
+const SHARE_OF_TIME = 0.25
+/** Length of the time in front of each key. */
+const TIME_BYTES = 8
+
+export interface ContentHasherComponents {
+  meta: MetaDb
+  files: Pick<FilesService, 'open'>
+  hashes: Pick<HashPool, 'stream'>
+  authority: Pick<Authority, 'execute' | 'read'>
+  log: Log
+}
+
+export class ContentHasher implements Part {
+  readonly serviceId = 'content-hasher'
+  readonly #components: ContentHasherComponents
+  readonly #restMs: number
+  /** Contents by the time at which they were added. */
+  readonly #queue: ReturnType<typeof queueOf>
+  readonly #worker: PacedWorker
+
+  constructor(components: ContentHasherComponents, { restMs = REST_MS } = {}) {
+    this.#components = components
+    this.#restMs = restMs
+    this.#queue = queueOf(components.meta)
+    const context = { ...systemTime, log: components.log }
+    this.#worker = new PacedWorker(context, (signal) => this.#step(signal), {
+      name: 'content-hashing',
+      share: SHARE_OF_TIME,
+      retryMinMs: RETRY_MS,
+      onError: (err) => {
+        components.log.debug({ component: 'files', err }, 'could not hash a composed file')
+      },
+    })
+  }
+
+  async start(): Promise<void> {
+    this.#worker.start()
+  }
+
+  stop(): Promise<void> {
+    return this.#worker.stop()
+  }
+
+  /** Call this before the content is committed, so that it is hashed even after a crash. */
+  async add(cid: CID): Promise<void> {
+    const key = new Uint8Array(TIME_BYTES + cid.bytes.length)
+    new DataView(key.buffer).setBigUint64(0, BigInt(Date.now()))
+    key.set(cid.bytes, TIME_BYTES)
+    const options = { sublevel: this.#queue }
+    await this.#components.meta.batch().put(key, new Uint8Array(0), options).write({ sync: true })
+    this.#worker.wake()
+  }
+
+  async #step(signal: AbortSignal): Promise<number | undefined> {
+    const [key] = await this.#queue.keys({ limit: 1 }).all()
+    if (key === undefined) return undefined
+    const addedAt = Number(new DataView(key.buffer, key.byteOffset).getBigUint64(0))
+    const leftMs = addedAt + this.#restMs - Date.now()
+    // More is left only if the clock was ahead when the content was added.
+    if (leftMs > 0 && leftMs <= this.#restMs) return leftMs
+    const cid = cidOfBytes(key.slice(TIME_BYTES))
+    const { authority } = this.#components
+    const view = await authority.read({ signal })
+    if (hasPath(view, cid) && hashOf(view, cid) === undefined) {
+      const sha256 = await this.#hash(cid, signal)
+      await authority.execute({ type: 'setContentHash', fileId: cid.bytes, sha256 }, { signal })
+    }
+    await this.#queue.del(key)
+    return 0
+  }
+
+  async #hash(cid: CID, signal: AbortSignal): Promise<Digest> {
+    const { files, hashes } = this.#components
+    const hash = hashes.stream()
+    const handle = await files.open(cid, { signal })
+    try {
+      for await (const bytes of handle.stream({ signal })) await hash.update(bytes, { signal })
+      return await hash.digest({ signal })
+    } finally {
+      handle.close()
+      hash.close()
+    }
+  }
+}
+
+/** The field with the hash of a file for its `put`. A composed file has none in its manifest, so it is hashed later. */
+export async function knownHash(
+  hasher: Pick<ContentHasher, 'add'>,
+  cid: CID,
+  load: LoadManifest,
+): Promise<{ sha256?: Digest }> {
+  const root = await openRoot(cid, load)
+  if (root.kind === 'file' && root.sha256 !== undefined) return { sha256: root.sha256 }
+  await hasher.add(cid)
+  return {}
+}
+
+/** The sha2-256 of a composed file, if a node has computed it. */
+export function hashOf(view: View, cid: CID): Digest | undefined {
+  const content = contentOf(view, cid.bytes)
+  return content && 'sha256' in content ? content.sha256 : undefined
+}
+
+function queueOf(meta: MetaDb) {
+  return meta.sublevel<Uint8Array, Uint8Array>('unhashed', {
+    keyEncoding: 'view',
+    valueEncoding: 'view',
+  })
+}

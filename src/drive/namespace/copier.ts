@@ -1,0 +1,101 @@
+/** Copies files and folders within the namespace. The contents are shared, so no bytes are copied. */
+import type { AbortOptions } from '../../base/index.js'
+import {
+  type Authority,
+  COPY_ITEMS_MAX,
+  type CopyItem,
+  type DirectoryId,
+  type EntryInfo,
+  listEntries,
+  pathAt,
+  placeOf,
+  plainPath,
+  statEntry,
+  type View,
+} from '../../metadata/index.js'
+import { refusal } from '../../write/index.js'
+import { destinationOf } from './paths.js'
+
+export interface CopyOptions extends AbortOptions {
+  /** True if `to` is the new name itself. Otherwise, an existing directory at `to` gets the copy. */
+  exactly?: boolean
+  /** The version of the file that is replaced; 0: nothing may be there. */
+  versionTo?: number
+  /** The version that the source must have when the copy begins. */
+  versionFrom?: number
+}
+
+export interface CopiedPath {
+  path: string
+  version: number
+  replaced: boolean
+  files: number
+  directories: number
+}
+
+/** Copies an entry. If a folder fails in the middle, the entries that were copied until then stay. */
+export async function copyPath(
+  authority: Pick<Authority, 'execute' | 'read'>,
+  from: string,
+  to: string,
+  {
+    exactly = false,
+    versionTo: expected,
+    versionFrom: expectedFrom,
+    by,
+    ...options
+  }: CopyOptions & { by: string },
+): Promise<CopiedPath> {
+  const view = await authority.read(options)
+  const source = statEntry(view, placeOf(from))
+  const at = exactly
+    ? { place: placeOf(to), path: plainPath(to) }
+    : destinationOf(view, to, source.name)
+  const copy = async (items: CopyItem[]) =>
+    (await authority.execute({ type: 'copy', items, by }, options)).items
+  const item = { from: placeOf(from), to: at.place, expected, expectedFrom }
+  const [top] = await copy([item])
+  if (top === undefined || 'code' in top) throw refusal(top!)
+  const counts = { files: 0, directories: 0 }
+  const count = ({ kind }: EntryInfo) => counts[kind === 'directory' ? 'directories' : 'files']++
+  count(source)
+
+  /** Copies the entries of a folder. Returns its folders, which are still empty. */
+  const copyEntries = async ([from, to]: [DirectoryId, DirectoryId]) => {
+    const folders: [from: DirectoryId, to: DirectoryId][] = []
+    for await (const page of pagesOf(view, from, options)) {
+      const place = (directoryId: DirectoryId, name: string) => ({ directoryId, names: [name] })
+      const items = page.map(({ name }) => ({ from: place(from, name), to: place(to, name) }))
+      for (const [i, copied] of (await copy(items)).entries()) {
+        const entry = page[i]!
+        // The entry was removed after it was listed.
+        if ('code' in copied && copied.code === 'NOT_FOUND') continue
+        if ('code' in copied) throw refusal(copied)
+        count(entry)
+        const { directoryId: copy } = copied
+        if (entry.directoryId !== undefined && copy !== undefined) {
+          folders.push([entry.directoryId, copy])
+        }
+      }
+    }
+    return folders
+  }
+
+  if (source.directoryId !== undefined && top.directoryId !== undefined) {
+    // Not with `walkEntries`: a folder can only be copied into after its copy was made.
+    const todo: [DirectoryId, DirectoryId][] = [[source.directoryId, top.directoryId]]
+    for (let next = todo.pop(); next !== undefined; next = todo.pop()) {
+      todo.push(...(await copyEntries(next)))
+    }
+  }
+  const path = pathAt(await authority.read({ ...options, stale: true }), at.place) ?? at.path
+  return { path, version: top.version, replaced: top.replaced, ...counts }
+}
+
+async function* pagesOf(view: View, folder: DirectoryId, options: AbortOptions) {
+  for await (const page of listEntries(view, folder, options)) {
+    for (let at = 0; at < page.length; at += COPY_ITEMS_MAX) {
+      yield page.slice(at, at + COPY_ITEMS_MAX)
+    }
+  }
+}

@@ -1,0 +1,67 @@
+/** Makes one file of several that the cluster has. It shares their extents, so no bytes are copied. */
+import { type Clock, DpsError, nowNs, toDpsError } from '../../base/index.js'
+import { concatenate, type HashPool, type WholeFile } from '../../content/index.js'
+import {
+  type Authority,
+  contentOf,
+  DEFAULT_POLICY,
+  type PutItem,
+  policyOfNew,
+} from '../../metadata/index.js'
+import { composeStoreOf } from '../../read/index.js'
+import type { ChunkStore } from '../../store/index.js'
+import { copiesOfPut, type Writes } from '../../write/index.js'
+import { type ContentHasher, knownHash } from './content-hasher.js'
+import { NEW_FILE_MODE } from './put-run.js'
+
+export interface JoinFilesComponents {
+  writes: Pick<Writes, 'begin'>
+  authority: Pick<Authority, 'read'>
+  store: Pick<ChunkStore, 'put' | 'get'>
+  hashes: HashPool
+  hasher: Pick<ContentHasher, 'add'>
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
+}
+
+export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
+  /** An encoded `ObjectDetails`. */
+  details: Uint8Array
+}
+
+/**
+ * @param files as {@link concatenate} takes them
+ * @returns the version of the new entry
+ * @throws ABORTED or ALREADY_EXISTS if the entry has another version than expected; ABORTED if one of the files is gone
+ */
+export async function joinFiles(
+  components: JoinFilesComponents,
+  { details, ...item }: JoinedItem,
+  files: readonly WholeFile[],
+  signal: AbortSignal,
+): Promise<number> {
+  const { authority, writes, hasher, clock } = components
+  const view = await authority.read({ signal })
+  const wanted = copiesOfPut(view, policyOfNew(view, item.place))
+  const write = await writes.begin({ wanted, signal })
+  try {
+    // Only the roots of the files are loaded.
+    const load = (root: WholeFile['cid']) => write.loader(root)(root)
+    const store = composeStoreOf(components, { lease: write.lease, load, signal })
+    const { cid, sizeBytes } = await concatenate(files, store, { signal })
+    const hash = await knownHash(hasher, cid, store.load)
+    const sources = files.map((file) => file.cid)
+    const written = await write.addStored(cid, sizeBytes, { sources })
+    const file = { fileId: cid.bytes, sizeBytes, policy: DEFAULT_POLICY, details, ...hash }
+    const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs: nowNs(clock) }
+    const entry = { ...item, attributes, content: { kind: 'file' as const, ...file } }
+    return (await write.commit(entry, written)).version
+  } catch (cause) {
+    if (toDpsError(cause).code !== 'NOT_FOUND') throw cause
+    const now = await authority.read({ signal })
+    if (files.every(({ cid }) => contentOf(now, cid.bytes) !== undefined)) throw cause
+    throw new DpsError('ABORTED', 'a part of the file was removed meanwhile', { cause })
+  } finally {
+    write.close()
+  }
+}

@@ -1,0 +1,124 @@
+/** Gives a published file or folder a path. Bytes that are stored here are not copied. */
+
+import type { CID } from 'multiformats/cid'
+import { atOnce, type Clock, nowNs } from '../../base/index.js'
+import { directoryEntries, isText, openRoot } from '../../content/index.js'
+import {
+  type Attributes,
+  type Authority,
+  DEFAULT_POLICY,
+  type Place,
+  type PutContent,
+  pathAt,
+  policyOfNew,
+} from '../../metadata/index.js'
+import type { FilesService } from '../../sharing/index.js'
+import { copiesOfPut, type Writes, type WrittenFile } from '../../write/index.js'
+import { type ContentHasher, knownHash } from './content-hasher.js'
+import { destinationOf } from './paths.js'
+import { NEW_FILE_MODE } from './put-run.js'
+
+const NEW_FOLDER_MODE = 0o755
+/** Each of them mostly waits for its holders. */
+const FILES_AT_ONCE = 16
+/** Files of one folder that are sent before the next ones are listed. */
+const PAGE_FILES = 512
+
+export interface NameContentComponents {
+  writes: Pick<Writes, 'begin'>
+  authority: Pick<Authority, 'read'>
+  files: Pick<FilesService, 'complete'>
+  hasher: Pick<ContentHasher, 'add'>
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
+}
+
+export interface NamedContent {
+  path: string
+  files: number
+  directories: number
+  /** Entries whose names or targets are not UTF-8. */
+  leftOut: number
+}
+
+export interface NameContentOptions {
+  policy?: string
+  /** The new entry expires after this time. */
+  ttlMs?: number
+  /** The version that the replaced entry must have; 0: nothing may be there. */
+  version?: number
+  signal: AbortSignal
+}
+
+/**
+ * Fetches what is missing here, sends the files to their holders, and commits many of them at once. If it fails in the
+ * middle of a folder, the files until then stay.
+ *
+ * @throws NOT_FOUND if no peer has the content
+ */
+export async function nameContent(
+  components: NameContentComponents,
+  cid: CID,
+  path: string,
+  { policy = DEFAULT_POLICY, ttlMs, version, signal }: NameContentOptions,
+): Promise<NamedContent> {
+  const { authority, files, hasher, writes } = components
+  const view = await authority.read({ signal })
+  const at = destinationOf(view, path, '')
+  const wanted = copiesOfPut(view, policyOfNew(view, at.place, policy))
+  const write = await writes.begin({ wanted, signal })
+  const load = write.loader(cid)
+  const counts = { files: 0, directories: 0, leftOut: 0 }
+  const mtimeNs = nowNs(components.clock)
+  let refusal: { error: unknown } | undefined
+
+  const add = async (place: Place, content: PutContent, mode: number, file?: WrittenFile) => {
+    const attributes: Attributes = { mode, uid: 0, gid: 0, mtimeNs }
+    const expiry = place === at.place && ttlMs !== undefined ? { ttlMs } : {}
+    const expected = place === at.place ? version : undefined
+    const { outcome } = await write.add({ place, content, attributes, expected, ...expiry }, file)
+    outcome.catch((error) => {
+      refusal ??= { error }
+    })
+    // Nothing may go into a folder that was refused.
+    if (expected !== undefined) await outcome
+  }
+  const addFile = async (file: CID, sizeBytes: number, place: Place) => {
+    const hash = await knownHash(hasher, file, load)
+    const content = { kind: 'file' as const, fileId: file.bytes, sizeBytes, policy, ...hash }
+    await add(place, content, NEW_FILE_MODE, await write.addStored(file, sizeBytes))
+    counts.files++
+  }
+  const addFolder = async (folder: CID, place: Place) => {
+    await add(place, { kind: 'directory' }, NEW_FOLDER_MODE)
+    counts.directories++
+    const waiting: Parameters<typeof addFile>[] = []
+    const addWaiting = () => atOnce(FILES_AT_ONCE, waiting.splice(0), (file) => addFile(...file))
+    for await (const entry of directoryEntries(folder, load, { signal })) {
+      const inside = { ...place, names: [...place.names, entry.name] }
+      if (!isText(entry.name) || (entry.kind === 'symlink' && !isText(entry.target))) {
+        counts.leftOut++
+      } else if (entry.kind === 'symlink') {
+        await add(inside, { kind: 'symlink', target: entry.target }, 0o777)
+      } else if (entry.kind === 'directory') await addFolder(entry.cid, inside)
+      else waiting.push([entry.cid, entry.sizeBytes, inside])
+      if (waiting.length === PAGE_FILES) await addWaiting()
+    }
+    await addWaiting()
+  }
+
+  try {
+    if (!(await write.isKept(cid))) await files.complete(cid, { lease: write.lease, signal })
+    const root = await openRoot(cid, load, { signal })
+    if (root.kind === 'directory') {
+      await files.complete(cid, { lease: write.lease, signal })
+      await addFolder(cid, at.place)
+    } else await addFile(cid, root.sizeBytes, at.place)
+    await write.finish()
+    if (refusal !== undefined) throw refusal.error
+    const now = await authority.read({ stale: true, signal })
+    return { path: pathAt(now, at.place) ?? at.path, ...counts }
+  } finally {
+    write.close()
+  }
+}

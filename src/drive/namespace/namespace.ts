@@ -1,0 +1,538 @@
+/** The namespace, which the API calls: maps paths to contents. */
+import type { CID } from 'multiformats/cid'
+import {
+  type AbortOptions,
+  type Clock,
+  DpsError,
+  Limit,
+  nowNs,
+  RunningOperations,
+} from '../../base/index.js'
+import { cidOfBytes, type HashPool, SlabPool, type WholeFile } from '../../content/index.js'
+import { type KnownFiles, type PublishSource, SLAB_BYTES } from '../../ingest/index.js'
+import {
+  type Attributes,
+  type Authority,
+  type ChangeFeed,
+  contentOf,
+  currentPathOf,
+  type EntryInfo,
+  type FeedPage,
+  type FeedPosition,
+  FolderSizes,
+  fileAt,
+  filesWith,
+  type History,
+  hasPublicFiles,
+  historyUntilMs,
+  isForS3Only,
+  joinPath,
+  listEntries,
+  type NumberedVersion,
+  newestFiles,
+  pastVersions,
+  pathOfNames,
+  placeOf,
+  plainPath,
+  policyAt,
+  purgeOf,
+  ROOT_DIRECTORY,
+  searchEntries,
+  statEntry,
+  undoWindows,
+  type View,
+} from '../../metadata/index.js'
+import type { CallOptions, FetchOptions } from '../../read/index.js'
+import type { FilesService } from '../../sharing/index.js'
+import type { ChunkStore } from '../../store/index.js'
+import { putOne, type Writes } from '../../write/index.js'
+import type { ContentHasher } from './content-hasher.js'
+import { type CopiedPath, type CopyOptions, copyPath } from './copier.js'
+import { type JoinedItem, joinFiles } from './joined-files.js'
+import { isLargeFolder } from './large-folder.js'
+import { type NamedContent, nameContent } from './named-content.js'
+import { PastVersions } from './past-versions.js'
+import { copiesOf, pathInfo } from './paths.js'
+import { Putter } from './put.js'
+import { SmallPuts } from './small-puts.js'
+import type {
+  ExpectedVersion,
+  ListPathOptions,
+  OpenPath,
+  PathInfo,
+  PathStat,
+  PutEvent,
+  PutOptions,
+  ReadPathOptions,
+} from './types.js'
+
+/** Number of slabs (4 MiB each) for puts. They limit the memory, however many puts run. */
+const SLABS = 8
+/** Number of folders whose sizes are added up at the same time. Each of them mostly waits for the disk. */
+const FOLDERS_AT_ONCE = 8
+const NEW_DIRECTORY_MODE = 0o755
+/** The mode that Linux shows for every symbolic link. */
+const SYMLINK_MODE = 0o777
+
+export interface NamespaceComponents {
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
+  authority: Pick<Authority, 'execute' | 'read' | 'status'>
+  writes: Pick<Writes, 'begin' | 'nodes' | 'loader'>
+  files: Pick<FilesService, 'open' | 'complete'>
+  store: Pick<ChunkStore, 'put' | 'get'>
+  known: KnownFiles
+  hasher: Pick<ContentHasher, 'add'>
+  feed: Pick<ChangeFeed, 'read'>
+  history: Pick<History, 'stateAt' | 'sealBefore'>
+  hashes: HashPool
+  /** Peer id of this node. */
+  peerId: string
+}
+
+/**
+ * Files and folders by path.
+ *
+ * Failures: reads may be repeated. A change that fails with UNAVAILABLE or DEADLINE_EXCEEDED may
+ * have been made, at most once. After any other error it was not made. A failed put leaves
+ * nothing in the namespace except the files that were reported as `added`. The other chunks that
+ * it stored are freed by the collector.
+ */
+export class Namespace {
+  readonly serviceId = 'namespace'
+  readonly #components: NamespaceComponents
+  readonly #putter: Putter
+  /** Lists and restores replaced and removed entries. */
+  readonly past: PastVersions
+  /** Puts the small objects of S3. */
+  readonly smallPuts: SmallPuts
+  readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
+  readonly #running = new RunningOperations()
+
+  constructor(components: NamespaceComponents) {
+    this.#components = components
+    const [slabs, running] = [this.#slabs, this.#running]
+    const shared = { ...components, slabs, running }
+    this.#putter = new Putter(shared)
+    this.smallPuts = new SmallPuts(shared)
+    this.past = new PastVersions(components)
+  }
+
+  /** Cancels running calls (UNAVAILABLE) and waits for their end. */
+  async stop(): Promise<void> {
+    await this.#running.stop()
+    this.#slabs.close()
+  }
+
+  putPath(
+    source: PublishSource,
+    path: string,
+    options: PutOptions & { recursive?: boolean } = {},
+    { signal }: CallOptions = {},
+  ): AsyncIterable<PutEvent> {
+    return this.#putter.path(source, path, options, signal)
+  }
+
+  /** See {@link joinFiles}. */
+  join(
+    item: JoinedItem,
+    files: readonly WholeFile[],
+    { signal }: CallOptions = {},
+  ): Promise<number> {
+    return joinFiles(this.#components, item, files, this.#signalWith(signal))
+  }
+
+  /** Also aborts when this part stops. */
+  #signalWith(signal: AbortSignal | undefined): AbortSignal {
+    return AbortSignal.any([this.#running.signal, ...(signal ? [signal] : [])])
+  }
+
+  /** Gives a published file or folder a path. See {@link nameContent}. */
+  async putContent(
+    cid: CID,
+    path: string,
+    options: { policy?: string; ttlMs?: number } & ExpectedVersion = {},
+    { signal }: CallOptions = {},
+  ): Promise<NamedContent> {
+    const putting = nameContent(this.#components, cid, path, {
+      ...options,
+      signal: this.#signalWith(signal),
+    })
+    const ended = () => {}
+    this.#running.add(putting.then(ended, ended))
+    return putting
+  }
+
+  putStream(
+    source: AsyncIterable<Uint8Array>,
+    path: string,
+    options: PutOptions = {},
+    { signal }: CallOptions = {},
+  ): AsyncIterable<PutEvent> {
+    return this.#putter.stream(source, path, options, signal)
+  }
+
+  /**
+   * Follows the changes of all entries until the signal aborts. See {@link ChangeFeed}.
+   *
+   * @throws UNAVAILABLE at the start without a quorum, unless `onStale` is set. A sync client would take the silence for "no changes"
+   */
+  async *follow(options: CallOptions & { since?: FeedPosition } = {}): AsyncIterable<FeedPage> {
+    const { since, signal, onStale } = options
+    if (onStale === undefined) await this.#read(options)
+    yield* this.#components.feed.read({ ...(since && { since }), ...abortOf(signal) })
+  }
+
+  /**
+   * @param options.ttlMs the new directory expires after this time; one that exists stays as it is
+   * @param options.hasImplicitParents the parents that are created end with their last key of S3
+   * @throws ALREADY_EXISTS unless `parents`, NOT_FOUND for a missing parent
+   */
+  async mkdir(
+    path: string,
+    options: {
+      parents?: boolean
+      hasImplicitParents?: boolean
+      attributes?: Partial<Attributes>
+      ttlMs?: number
+    } = {},
+    call: CallOptions = {},
+  ): Promise<{ path: string; version: number; created: boolean }> {
+    const { parents = false, ttlMs } = options
+    const mtimeNs = nowNs(this.#components.clock)
+    const attributes = { mode: NEW_DIRECTORY_MODE, uid: 0, gid: 0, mtimeNs, ...options.attributes }
+    const place = placeOf(path)
+    // `put` says who makes the change, so that it can be undone. `mkdir` doesn't.
+    const item = {
+      ...{ place, content: { kind: 'directory' as const }, attributes, parents },
+      ...(ttlMs !== undefined && { ttlMs }),
+      ...(options.hasImplicitParents && { hasImplicitParents: true }),
+    }
+    const { version, replaced } = await putOne(
+      this.#components,
+      parents ? item : { ...item, expected: 0 },
+      call,
+    )
+    if (replaced && !parents) throw new DpsError('ALREADY_EXISTS', `${plainPath(path)} exists`)
+    return { path: plainPath(path), version, created: !replaced }
+  }
+
+  /** Creates a symbolic link, which may point to anything. Replaces an existing file or link. */
+  async symlink(
+    target: string,
+    path: string,
+    options: { attributes?: Partial<Attributes> } & ExpectedVersion = {},
+    call: CallOptions = {},
+  ): Promise<{ path: string; version: number; replaced: boolean; unchanged?: boolean }> {
+    const mtimeNs = nowNs(this.#components.clock)
+    const attributes = { mode: SYMLINK_MODE, uid: 0, gid: 0, mtimeNs, ...options.attributes }
+    const { version: expected } = options
+    const content = { kind: 'symlink' as const, target }
+    const item = { place: placeOf(path), content, attributes }
+    const { version, replaced, unchanged } = await putOne(
+      this.#components,
+      expected === undefined ? item : { ...item, expected },
+      call,
+    )
+    return { path: plainPath(path), version, replaced, ...(unchanged && { unchanged }) }
+  }
+
+  /**
+   * Moves an entry atomically, and replaces an existing file. If `to` is a directory, the entry
+   * is moved into it.
+   *
+   * @param options.exactly `to` is always the new name itself. An empty directory there is
+   * replaced by a directory.
+   */
+  async move(
+    from: string,
+    to: string,
+    options: { exactly?: boolean; versionFrom?: number; versionTo?: number } = {},
+    call: CallOptions = {},
+  ): Promise<{ path: string; version: number; replaced: boolean }> {
+    const { exactly = false, versionFrom, versionTo } = options
+    const target = placeOf(to)
+    if (to.endsWith('/') && !exactly) await this.#mustBeDirectory(to, call)
+    const {
+      version,
+      replaced,
+      names = target.names,
+    } = await this.#components.authority.execute(
+      {
+        type: 'rename',
+        from: placeOf(from),
+        to: target,
+        into: !exactly,
+        by: this.#components.peerId,
+        ...(versionFrom !== undefined && { expectedFrom: versionFrom }),
+        ...(versionTo !== undefined && { expectedTo: versionTo }),
+      },
+      call,
+    )
+    return { path: pathOfNames(names), version, replaced }
+  }
+
+  /**
+   * Copies an entry, with everything below it. No bytes are copied. If `to` is a directory, the copy is
+   * created in it.
+   */
+  copy(
+    from: string,
+    to: string,
+    options: Omit<CopyOptions, 'signal'> = {},
+    { signal }: CallOptions = {},
+  ): Promise<CopiedPath> {
+    const { authority, peerId: by } = this.#components
+    return copyPath(authority, from, to, { ...options, by, ...abortOf(signal) })
+  }
+
+  async #mustBeDirectory(path: string, call: CallOptions): Promise<void> {
+    const { kind } = await this.stat(path, call)
+    if (kind === 'directory') return
+    throw this.#notDirectory(path)
+  }
+
+  #notDirectory(path: string): DpsError {
+    return new DpsError('FAILED_PRECONDITION', `${plainPath(path)} is not a directory`)
+  }
+
+  /**
+   * Removes an entry. It becomes a past version. If the path ends with a slash, it must be a
+   * directory.
+   *
+   * @returns the number of the change, until when it can be undone (0 if it can't), and until when the history may
+   * keep the contents (0 if it doesn't)
+   */
+  async remove(
+    path: string,
+    options: { recursive?: boolean } & ExpectedVersion = {},
+    call: CallOptions = {},
+  ): Promise<{
+    change: number
+    keptUntilMs: number
+    historyUntilMs: number
+    mayStayPublic: boolean
+  }> {
+    const { authority, peerId: by } = this.#components
+    const { recursive = false, version: expected } = options
+    if (path.endsWith('/')) await this.#mustBeDirectory(path, call)
+    let mayStayPublic = false
+    if (recursive) {
+      const view = await this.#read(call)
+      const { directoryId } = statEntry(view, placeOf(path))
+      const isLarge = await isLargeFolder(view, directoryId, abortOf(call.signal))
+      mayStayPublic = isLarge || (await hasPublicFiles(view, directoryId, abortOf(call.signal)))
+      if (isLarge) await this.#components.history.sealBefore(call)
+    }
+    const command = { type: 'remove' as const, place: placeOf(path), recursive, by }
+    const { change } = await authority.execute(
+      { ...command, ...(expected !== undefined && { expected }) },
+      call,
+    )
+    const view = await authority.read({ stale: true })
+    const version = await versionEndedBy(view, change)
+    const keptUntilMs = version === undefined ? 0 : undoWindows(view).keptUntilMs(version)
+    return {
+      change,
+      mayStayPublic,
+      keptUntilMs: keptUntilMs > (version?.endedAtMs ?? 0) ? keptUntilMs : 0,
+      historyUntilMs: version === undefined ? 0 : historyUntilMs(view, version),
+    }
+  }
+
+  async setAttributes(
+    path: string,
+    options: Partial<Attributes> & ExpectedVersion,
+    call: CallOptions = {},
+  ): Promise<{ version: number }> {
+    const { version: expected, ...attributes } = options
+    const { version } = await this.#components.authority.execute(
+      {
+        type: 'setAttributes',
+        place: placeOf(path),
+        ...attributes,
+        ...(expected !== undefined && { expected }),
+      },
+      call,
+    )
+    return { version }
+  }
+
+  /**
+   * Sets after which time an entry is removed, with everything below it. It then becomes a past version.
+   *
+   * @param ttlMs 0: never
+   * @returns when it expires, by the cluster's time; 0: never
+   */
+  setExpiry(
+    path: string,
+    ttlMs: number,
+    { version: expected, ...call }: CallOptions & ExpectedVersion = {},
+  ): Promise<{ expiresAtMs: number }> {
+    const command = { type: 'setExpiry' as const, place: placeOf(path), ttlMs, expected }
+    return this.#components.authority.execute(command, call)
+  }
+
+  async stat(path: string, options: ReadPathOptions = {}): Promise<PathStat> {
+    const then = await this.#read(options)
+    const entry = statEntry(then, placeOf(path))
+    const info = pathInfo(then, plainPath(path), entry)
+    // A sealed state doesn't contain placements, so the current state is read.
+    const view = options.at ? await this.#read({ ...options, at: 0 }) : then
+    const { policy, from } = policyAt(then, placeOf(path))
+    const policyFrom = from === undefined ? {} : { policyFrom: from }
+    const notKept = options.at && info.cid && whyNotKept(view, info.path, info.cid)
+    return {
+      ...info,
+      policy,
+      ...policyFrom,
+      ...copiesOf(view, info.cid),
+      ...(notKept && { notKept }),
+    }
+  }
+
+  /**
+   * Lists a directory in pages, in byte order of the names. A file or symlink lists itself.
+   */
+  async *list(path: string, options: ListPathOptions = {}): AsyncGenerator<PathInfo[]> {
+    const { after, limit, changedSince = 0, folderSizes = false, copies = false, signal } = options
+    const view = await this.#read(options)
+    const now = options.at ? await this.#read({ ...options, at: 0, stale: true }) : undefined
+    const above = plainPath(path)
+    const place = placeOf(path)
+    const sizes = folderSizes ? new FolderSizes(view) : undefined
+    let left = limit ?? Number.POSITIVE_INFINITY
+    for (let wasReplaced = true; wasReplaced; ) {
+      wasReplaced = false
+      const info = statEntry(view, place)
+      if (info.kind !== 'directory') {
+        yield [pathInfo(view, above, info)]
+        return
+      }
+      const pages = listEntries(view, info.directoryId ?? ROOT_DIRECTORY, {
+        ...abortOf(signal),
+        ...(after !== undefined && { after }),
+        // One entry of the root may be hidden. Clients take a short answer for the end of the folder.
+        ...(limit !== undefined &&
+          changedSince === 0 && { limit: above === '/' ? limit + 1 : limit }),
+        isThere: () => {
+          wasReplaced = statEntry(view, place).directoryId !== info.directoryId
+          return !wasReplaced
+        },
+      })
+      for await (const page of pages) {
+        const infos = page
+          .filter(({ version }) => version > changedSince)
+          .map((entry) => pathInfo(view, joinPath(above, entry.name), entry))
+          .filter(({ path }) => !isForS3Only(path) || isForS3Only(above))
+          .slice(0, left)
+        left -= infos.length
+        if (sizes !== undefined) {
+          const limit = new Limit(FOLDERS_AT_ONCE)
+          const addSize = async (info: PathInfo, { directoryId }: EntryInfo) => {
+            if (directoryId === undefined) return
+            const size = await limit.run(() => sizes.below(directoryId, abortOf(signal)))
+            Object.assign(info, size)
+          }
+          const entries = new Map(page.map((entry) => [entry.name, entry]))
+          await Promise.all(infos.map((info) => addSize(info, entries.get(info.name)!)))
+        }
+        if (copies) {
+          for (const info of infos) if (info.cid) info.copies = copiesOf(view, info.cid)
+        }
+        if (now !== undefined) {
+          for (const each of infos) {
+            const currentPath = currentPathOf(now, each, info.id)
+            if (currentPath !== undefined) each.currentPath = currentPath
+          }
+        }
+        if (infos.length > 0 || changedSince === 0) yield infos
+        if (left === 0) return
+      }
+    }
+  }
+
+  /**
+   * Finds entries below a directory whose names contain each word of `text`. Case and accents don't matter.
+   *
+   * @param options.limit the largest number of results
+   * @param options.newest yields the files that changed last instead, whatever their names are
+   * @param options.cid yields the files with this content instead
+   */
+  async *search(
+    text: string,
+    path: string,
+    {
+      limit,
+      newest = false,
+      cid,
+      ...options
+    }: ReadPathOptions & { limit: number; newest?: boolean; cid?: CID },
+  ): AsyncGenerator<PathInfo[]> {
+    const view = await this.#read(options)
+    const { directoryId: below } = statEntry(view, placeOf(path))
+    if (below === undefined) throw this.#notDirectory(path)
+    const search = { below, limit, ...abortOf(options.signal) }
+    const pages = newest
+      ? [await newestFiles(view, search)]
+      : cid === undefined
+        ? searchEntries(view, text, search)
+        : filesWith(view, cid.bytes, search)
+    const isHidden = (info: { path: string }) => isForS3Only(info.path) && !isForS3Only(path)
+    for await (const page of pages) {
+      yield page.filter((info) => !isHidden(info)).map((info) => pathInfo(view, info.path, info))
+    }
+  }
+
+  /**
+   * Opens the content that a file has now, or had in a block. The caller must close it.
+   * @throws FAILED_PRECONDITION for a directory or a symlink, NOT_FOUND also if the cluster no longer keeps
+   * the content
+   */
+  async open(path: string, options: ReadPathOptions & FetchOptions = {}): Promise<OpenPath> {
+    const { stale: _, onStale: _onStale, at = 0, ...fetching } = options
+    const { cid, info } = await this.#fileAt(path, options)
+    if (at > 0) {
+      const why = whyNotKept(await this.#read({ ...options, at: 0 }), info.path, cid)
+      if (why !== undefined) throw new DpsError('NOT_FOUND', why)
+    }
+    const handle = await this.#components.files.open(cid, fetching)
+    return Object.assign(handle, { info: { ...info, cid } })
+  }
+
+  async #fileAt(path: string, options: ReadPathOptions): Promise<{ cid: CID; info: PathInfo }> {
+    const view = await this.#read(options)
+    const found = fileAt(view, placeOf(path))
+    return { cid: cidOfBytes(found.fileId), info: pathInfo(view, plainPath(path), found) }
+  }
+
+  #read({ stale = false, at = 0, signal, onStale }: ReadPathOptions): Promise<View> {
+    if (at > 0) return this.#components.history.stateAt(at, abortOf(signal))
+    return this.#components.authority.read({ stale, onStale, ...abortOf(signal) })
+  }
+}
+
+/** The past version that this removal has made, if it made one. Others may have ended since. */
+async function versionEndedBy(view: View, change: number): Promise<NumberedVersion | undefined> {
+  for (let limit = 10; ; limit *= 10) {
+    const latest: NumberedVersion[] = []
+    for await (const page of pastVersions(view, { newestFirst: true, limit })) latest.push(...page)
+    const listed = latest.filter(({ isHistoryOnly }) => !isHistoryOnly)
+    const found = listed.find((each) => each.change === change)
+    if (found || latest.length < limit || listed.some((each) => each.untilIndex < change))
+      return found
+  }
+}
+
+/** Undefined if the cluster still keeps this content of a sealed state. */
+function whyNotKept(now: View, path: string, cid: CID): string | undefined {
+  if (contentOf(now, cid.bytes) !== undefined) return undefined
+  const purge = purgeOf(now, cid.bytes)
+  return purge === undefined
+    ? `the cluster no longer keeps this version of ${path}`
+    : `this version of ${path} was purged on ${new Date(purge.timeMs).toISOString().slice(0, 10)}`
+}
+
+function abortOf(signal: AbortSignal | undefined): AbortOptions {
+  return signal === undefined ? {} : { signal }
+}

@@ -1,0 +1,456 @@
+/** Lists and restores the past versions of the namespace: entries that were replaced or removed. */
+import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
+import {
+  type Authority,
+  type DirectoryId,
+  historyUntilMs,
+  listEntries,
+  mayDropEarly,
+  type NumberedVersion,
+  namesInPath,
+  onlyChange,
+  PAST_VERSIONS_MAX,
+  type PastSpace,
+  pastSpace,
+  pastVersionOf,
+  pastVersions,
+  pathAt,
+  pathOfNames,
+  placeOf,
+  plainPath,
+  type RestoreItem,
+  ROOT_DIRECTORY,
+  type SealedFiles,
+  sealedAmong,
+  sealedBelow,
+  statEntry,
+  UNDO_AUTHOR,
+  type UndoWindows,
+  undoWindows,
+  type View,
+  versioningOf,
+} from '../../metadata/index.js'
+import type { CallOptions } from '../../read/index.js'
+import { refusal } from '../../write/index.js'
+import {
+  type PathRights,
+  type PlacedVersion,
+  placedVersions,
+  versionsOfPath,
+} from './placed-versions.js'
+import type { ExpectedVersion, PastEntry, UndoneEntry } from './types.js'
+import { batchesOf, type MayChange, oneChange, stateAt, type UndoStep } from './undo.js'
+
+export interface PastVersionsComponents {
+  authority: Pick<Authority, 'execute' | 'read'>
+  /** Peer id of this node, which makes the changes. */
+  peerId: string
+}
+
+/**
+ * Errors are the same as for the other changes of the namespace. A restore can be undone, because each entry
+ * that it replaces becomes a past version too.
+ */
+export class PastVersions {
+  readonly #components: PastVersionsComponents
+  /** The last answer of `space`, which web apps ask for again and again. */
+  #counted: { view: View; index: number; space: PastSpace } | undefined
+
+  constructor(components: PastVersionsComponents) {
+    this.#components = components
+  }
+
+  /** The past versions of a path, the newest first. A file takes its versions along when it is moved. */
+  async versions(
+    path: string,
+    { mayUse, ...call }: CallOptions & PathRights = {},
+  ): Promise<PastEntry[]> {
+    const view = await this.#components.authority.read(call)
+    const versions = await versionsOfPath(view, path, { ...call, mayUse })
+    return versions.map((version) => pastEntry(view, version))
+  }
+
+  /**
+   * Lists the removed entries, the newest first.
+   *
+   * @param options.all also lists the earlier versions of files
+   */
+  async *trash({
+    all = false,
+    mayUse,
+    ...call
+  }: CallOptions & PathRights & { all?: boolean } = {}): AsyncGenerator<PastEntry[]> {
+    const view = await this.#components.authority.read(call)
+    for await (const page of placedVersions(view, { ...call, mayUse })) {
+      const listed = page.filter(
+        ({ version }) => !version.isHistoryOnly && (all || !version.isReplaced),
+      )
+      if (listed.length > 0) yield listed.map((version) => pastEntry(view, version))
+    }
+  }
+
+  /**
+   * Brings back a past version of a path.
+   *
+   * @param options.number as listed. @default the latest one
+   * @param options.to @default the same path
+   */
+  async restore(
+    path: string,
+    {
+      number,
+      to,
+      version: expected,
+      mayUse,
+      ...call
+    }: CallOptions & PathRights & ExpectedVersion & { number?: number; to?: string } = {},
+  ): Promise<{ path: string; version: number; replaced: boolean }> {
+    const { authority, peerId: by } = this.#components
+    const view = await authority.read(call)
+    const versions = await versionsOfPath(view, path, { ...call, mayUse })
+    const isWanted = (each: NumberedVersion) => number === undefined || each.number === number
+    const found = versions.find(({ version }) => isWanted(version))
+    const version = found?.version ?? (await fromEndedFolder(view, path, isWanted, call))
+    if (version === undefined) throw noVersion(plainPath(path), number)
+    const hasFollowed = found?.path === plainPath(path) && found.ownPath !== found.path
+    const target = to ?? (hasFollowed ? path : undefined)
+    const items = [
+      { past: version.number, expected, ...(target !== undefined && { place: placeOf(target) }) },
+    ]
+    const change = onlyChange(await authority.execute({ type: 'restore', items, by }, call))
+    const { names = [], replaced } = change
+    return { path: pathOfNames(names), version: change.version, replaced }
+  }
+
+  /**
+   * Undoes the last change of this node: restores what it has replaced or removed, removes what it has added, and
+   * moves back what it has moved. With `sinceMs`, undoes the changes of all nodes since this time. Reports the
+   * entries in pages.
+   *
+   * @param options.change undoes the change with this number, even if another node made it
+   * @param options.path only this path, and everything below it
+   * @param options.mayChange whether the caller may change a path. Entries can have moved into or out of `path`
+   */
+  async *undo({
+    sinceMs,
+    change,
+    path = '/',
+    ...call
+  }: CallOptions & {
+    sinceMs?: number
+    change?: number
+    path?: string
+    mayChange?: MayChange
+  } = {}): AsyncGenerator<UndoneEntry[]> {
+    const { authority, peerId } = this.#components
+    const view = await authority.read(call)
+    const below = plainPath(path)
+    const steps =
+      sinceMs === undefined
+        ? await oneChange(view, { ...call, ...(change ? { change } : { by: peerId }), below })
+        : await stateAt(view, { ...call, timeMs: sinceMs, below })
+    for (const batch of batchesOf(steps)) {
+      const moves = batch.filter((step) => step.kind === 'moveBack')
+      if (moves.length > 0) yield await Promise.all(moves.map((move) => this.#moveBack(move, call)))
+      else yield await this.#restoreAll(batch, call)
+    }
+  }
+
+  async #restoreAll(steps: readonly UndoStep[], call: AbortOptions): Promise<UndoneEntry[]> {
+    const { authority, peerId: by } = this.#components
+    const items = steps.flatMap((step): RestoreItem[] => {
+      if (step.kind === 'restore') return [{ past: step.past.number, expected: step.expected }]
+      return step.kind === 'remove' ? [{ place: step.place, expected: step.expected }] : []
+    })
+    const restore = { type: 'restore' as const, items, by }
+    const changes = items.length === 0 ? [] : (await authority.execute(restore, call)).items
+    let next = 0
+    return steps.map((step): UndoneEntry => {
+      if (step.kind === 'keep') return keptEntry(step)
+      const change = changes[next++] ?? NO_RESULT
+      const error = 'code' in change ? { error: refusal(change) } : {}
+      if (step.kind !== 'restore') {
+        return { path: step.path, change: 'added', changedAtMs: step.timeMs, ...error }
+      }
+      const { path, isReplaced, endedAtMs } = step.past
+      const names = 'code' in change ? undefined : change.names
+      return {
+        path: names === undefined ? path : pathOfNames(names),
+        change: isReplaced ? 'replaced' : 'removed',
+        changedAtMs: endedAtMs,
+        ...error,
+      }
+    })
+  }
+
+  async #moveBack(
+    { from, to, path, timeMs, expected }: UndoStep & { kind: 'moveBack' },
+    call: AbortOptions,
+  ): Promise<UndoneEntry> {
+    const { authority } = this.#components
+    const moved = { change: 'moved' as const, changedAtMs: timeMs, movedTo: path }
+    try {
+      const expectedFrom = expected === undefined ? {} : { expectedFrom: expected }
+      const places = { from, to, into: false, expectedTo: 0, ...expectedFrom }
+      await authority.execute({ type: 'rename', ...places, by: UNDO_AUTHOR }, call)
+    } catch (error) {
+      if (!(error instanceof DpsError) || !REFUSALS.has(error.code)) throw error
+      return { path, ...moved, error }
+    }
+    return { path: pathAt(await authority.read({ ...call, stale: true }), to) ?? path, ...moved }
+  }
+
+  /** The files that sealed states would lose if the trash were emptied. */
+  async sealedInTrash(options: TrashSelection & CallOptions = {}): Promise<SealedFiles> {
+    const view = await this.#components.authority.read(options)
+    return (await sealedAmong(view, await droppable(view, options), options)).lost
+  }
+
+  /**
+   * Drops removed entries for good, except those that a locked block of the history contains, and the versions in buckets
+   * that keep them.
+   *
+   * @param options.sealed what happens to files that sealed states contain: `drop` takes those out of these states that
+   * {@link sealedInTrash} reports, and `keep` leaves them in the trash. Without it, sealed states must not lose anything
+   * @returns how many were dropped
+   * @throws FAILED_PRECONDITION if sealed states would lose files. Then nothing is dropped
+   */
+  async empty({
+    sealed: choice,
+    ...options
+  }: TrashSelection & CallOptions & { sealed?: 'drop' | 'keep' } = {}): Promise<number> {
+    const view = await this.#components.authority.read(options)
+    const versions = await droppable(view, options)
+    const { sealed, losing, lost } = await sealedAmong(view, versions, options)
+    if (choice === undefined && lost.files > 0) throw takesFromHistory(lost)
+    const unsealed = (isListed: boolean) =>
+      versions
+        .filter(({ number, isHistoryOnly }) => !sealed.has(number) && !isHistoryOnly === isListed)
+        .map(({ number }) => number)
+    // These aren't in the trash, and no sealed state needs them any more. So they aren't counted.
+    await this.#drop(unsealed(false), false, options)
+    const forced = choice === 'drop' ? [...losing] : []
+    const dropped = await this.#drop([...unsealed(true), ...forced], false, options)
+    if (choice === 'keep') return dropped
+    // Other files have these contents now, but may be removed before the sealed states end.
+    const copied = [...sealed].filter((number) => !losing.has(number))
+    return dropped + (await this.#drop(copied, true, options))
+  }
+
+  async #drop(numbers: number[], keepsHistory: boolean, call: CallOptions): Promise<number> {
+    const { authority, peerId: by } = this.#components
+    let dropped = 0
+    for (let at = 0; at < numbers.length; at += PAST_VERSIONS_MAX) {
+      for (let versions = numbers.slice(at, at + PAST_VERSIONS_MAX); versions.length > 0; ) {
+        const drop = { type: 'dropVersions' as const, versions, expiredOnly: false, keepsHistory }
+        const result = await authority.execute({ ...drop, by }, call)
+        // The others are locked.
+        if (result.dropped === 0) break
+        dropped += result.dropped
+        // A command with many large files ends early.
+        const after = await authority.read(call)
+        versions = versions.filter((number) => pastVersionOf(after, number) !== undefined)
+      }
+    }
+    return dropped
+  }
+
+  /** The space that past versions hold, and for how long they are kept. */
+  async space(call: CallOptions = {}): Promise<PastSpace & { windowMs: number }> {
+    const view = await this.#components.authority.read({ ...call, stale: true })
+    const index = view.appliedIndex
+    if (this.#counted?.view !== view || this.#counted.index !== index) {
+      this.#counted = { view, index, space: await pastSpace(view, call) }
+    }
+    return { ...this.#counted.space, windowMs: undoWindows(view).clusterMs }
+  }
+
+  /** The undo window of the cluster, with the path `/`, and those that folders have of their own. */
+  async windows(call: CallOptions = {}): Promise<{ path: string; windowMs: number }[]> {
+    const view = await this.#components.authority.read(call)
+    const { clusterMs, folders } = undoWindows(view)
+    const own = [...folders].flatMap(([directoryId, windowMs]) => {
+      const path = pathAt(view, { directoryId, names: [] })
+      return path === undefined ? [] : [{ path, windowMs }]
+    })
+    own.sort((a, b) => (a.path < b.path ? -1 : 1))
+    return [{ path: '/', windowMs: clusterMs }, ...own]
+  }
+
+  /**
+   * Sets for how long the past versions below a folder are kept. With 0, files are destroyed as soon as they are replaced
+   * or removed, also for the sealed states that contain them.
+   *
+   * @param windowMs undefined: as long as in the folder above
+   * @param options.force sets 0 although sealed states contain files of this folder
+   * @param options.dryRun changes nothing
+   * @returns the files that sealed states lose when they are replaced or removed
+   * @throws FAILED_PRECONDITION if there are such files, or if a bucket would no longer keep its versions
+   */
+  async setWindow(
+    windowMs: number | undefined,
+    {
+      path = '/',
+      force = false,
+      dryRun = false,
+      ...call
+    }: CallOptions & { path?: string; force?: boolean; dryRun?: boolean } = {},
+  ): Promise<SealedFiles> {
+    const { authority } = this.#components
+    const view = await authority.read(call)
+    const place = placeOf(path)
+    const { directoryId } = statEntry(view, place)
+    if (directoryId === undefined)
+      throw new DpsError('FAILED_PRECONDITION', `${path} is not a folder`)
+    const isRoot = directoryId === ROOT_DIRECTORY
+    if (isRoot && windowMs === undefined) {
+      throw new DpsError('INVALID_ARGUMENT', 'the top folder has no folder above it')
+    }
+    const after = windowsWith(view, directoryId, windowMs)
+    await checkBuckets(view, after, call)
+    const isSwitchedOff =
+      after.windowMs(directoryId) === 0 && undoWindows(view).windowMs(directoryId) > 0
+    const sealed = isSwitchedOff
+      ? await sealedBelow(view, { directoryId, names: place.names }, call)
+      : { files: 0, sizeBytes: 0, examples: [] }
+    if (dryRun) return sealed
+    if (sealed.files > 0 && !force) throw takesFromHistory(sealed)
+    const window = windowMs === undefined ? {} : { windowMs }
+    if (isRoot) await authority.execute({ type: 'setUndoWindow', windowMs: windowMs! }, call)
+    else await authority.execute({ type: 'setFolderWindow', place, ...window }, call)
+    return sealed
+  }
+}
+
+export interface TrashSelection {
+  /** Also the earlier versions of files. */
+  all?: boolean
+  /** Only what the trash lists at this path, or below it. */
+  path?: string
+}
+
+/** The selected past versions, without those that no command may drop. */
+async function droppable(
+  view: View,
+  { all = false, path = '/', signal }: TrashSelection & CallOptions,
+): Promise<NumberedVersion[]> {
+  const { names } = placeOf(path)
+  const found: NumberedVersion[] = []
+  for await (const page of placedVersions(view, { ...(signal && { signal }) })) {
+    for (const { version, path } of page) {
+      if (version.isReplaced && !all) continue
+      const own = namesInPath(path)
+      if (!names.every((name, at) => own[at] === name)) continue
+      // The command checks the dates of locks, with the time of the cluster.
+      if (mayDropEarly(view, version, Number.POSITIVE_INFINITY)) found.push(version)
+    }
+  }
+  return found.reverse()
+}
+
+function takesFromHistory({ files, examples }: SealedFiles): DpsError {
+  const what = files === 1 ? examples[0] : `${files} files, for example ${examples[0]}`
+  return new DpsError('FAILED_PRECONDITION', `sealed states of the history would lose ${what}`, {
+    hint: 'nothing was changed; an admin can force it',
+  })
+}
+
+function windowsWith(view: View, id: DirectoryId, windowMs: number | undefined): UndoWindows {
+  const before = undoWindows(view)
+  const folders = new Map(before.folders)
+  if (windowMs === undefined) folders.delete(id)
+  else if (id !== ROOT_DIRECTORY) folders.set(id, windowMs)
+  const clusterMs = id === ROOT_DIRECTORY ? windowMs! : before.clusterMs
+  return before.with({ clusterMs, folders })
+}
+
+/** Without past versions, buckets would lose the versions that they must keep. @throws FAILED_PRECONDITION */
+async function checkBuckets(
+  view: View,
+  windows: UndoWindows,
+  options: AbortOptions,
+): Promise<void> {
+  if (windows.shortestMs > 0) return
+  for await (const page of listEntries(view, ROOT_DIRECTORY, options)) {
+    for (const { name, directoryId } of page) {
+      if (directoryId === undefined || versioningOf(view, directoryId) === undefined) continue
+      if (windows.windowMs(directoryId) > 0) continue
+      throw new DpsError('FAILED_PRECONDITION', `${name} keeps all versions of its objects`, {
+        hint: `give it a short time of its own: dps-node trash keep 1m ${shellWord(pathOfNames([name]))}`,
+      })
+    }
+  }
+}
+
+/** Errors that concern only one entry. The others are undone nevertheless. */
+const REFUSALS: ReadonlySet<string> = new Set([
+  'ABORTED',
+  'ALREADY_EXISTS',
+  'FAILED_PRECONDITION',
+  'INVALID_ARGUMENT',
+  'NOT_FOUND',
+  'PERMISSION_DENIED',
+])
+
+function keptEntry({ path, timeMs, reason }: UndoStep & { kind: 'keep' }): UndoneEntry {
+  const [message, advice] =
+    reason === 'shared'
+      ? [`${path} also contains other entries`, 'remove it with all that is in it']
+      : [`the folder of ${path} has no trash`, 'remove it for good']
+  const error = new DpsError('FAILED_PRECONDITION', message, {
+    hint: `${advice}: dps-node rm -r ${shellWord(path)}`,
+  })
+  return { path, change: 'added', changedAtMs: timeMs, error }
+}
+
+const NO_RESULT = { code: 'INTERNAL', message: 'the cluster returned no result', hint: '' } as const
+
+/** Finds a version whose folder has ended, although the path has a folder again. The folders that keys of S3 make come and go. */
+async function fromEndedFolder(
+  view: View,
+  path: string,
+  isWanted: (version: NumberedVersion) => boolean,
+  options: AbortOptions,
+): Promise<NumberedVersion | undefined> {
+  const wanted = plainPath(path)
+  for await (const page of pastVersions(view, { ...options, newestFirst: true })) {
+    for (const version of page) {
+      if (version.path !== wanted || version.isHistoryOnly || !isWanted(version)) continue
+      if (pathAt(view, { directoryId: version.directoryId, names: [] }) === undefined)
+        return version
+    }
+  }
+  return undefined
+}
+
+function noVersion(path: string, number: number | undefined): DpsError {
+  const what = number === undefined ? 'no past version' : `no past version ${number}`
+  return new DpsError('NOT_FOUND', `${path} has ${what}`, {
+    hint:
+      number === undefined
+        ? 'list what can be restored: dps-node trash ls'
+        : `list its versions: dps-node versions ${shellWord(path)}`,
+  })
+}
+
+function pastEntry(view: View, { version, path, ownPath }: PlacedVersion): PastEntry {
+  const { number, entry, name, change, isReplaced, endedAtMs, endedBy } = version
+  return {
+    number,
+    id: entry.kind === 'directory' ? entry.directoryId : entry.id,
+    path: path === '' ? name : path,
+    ...(ownPath !== path && { formerPath: ownPath }),
+    kind: entry.kind,
+    sizeBytes: entry.kind === 'file' ? entry.sizeBytes : 0,
+    ...(entry.kind === 'file' && { cid: cidOfBytes(entry.fileId) }),
+    ...(entry.kind === 'file' && entry.origin && { putBy: entry.origin.by }),
+    ...(entry.kind !== 'directory' && { mtimeNs: entry.attributes.mtimeNs }),
+    change,
+    isReplaced,
+    endedAtMs,
+    endedBy,
+    keptUntilMs: undoWindows(view).keptUntilMs(version),
+    historyUntilMs: historyUntilMs(view, version),
+  }
+}

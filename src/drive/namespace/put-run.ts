@@ -1,0 +1,415 @@
+/** The state of one running put. */
+
+import { type Clock, type EventQueue, nowNs, toDpsError } from '../../base/index.js'
+import {
+  type Chunking,
+  formatCid,
+  type HashPool,
+  isText,
+  readableName,
+  type SlabPool,
+  sliceCount,
+} from '../../content/index.js'
+import {
+  attributesOf,
+  type ByteReader,
+  FileLimit,
+  Ingest,
+  type Ingested,
+  type KnownFiles,
+  type LocalEntry,
+  type LocalFile,
+  LocalFiles,
+  type LostEntry,
+  leftOut,
+  ProgressReporter,
+  readTarget,
+} from '../../ingest/index.js'
+import {
+  type Attributes,
+  type Authority,
+  DEFAULT_POLICY,
+  joinPath,
+  type Place,
+  type PutItem,
+  pathAt,
+} from '../../metadata/index.js'
+import type { ChunkStore } from '../../store/index.js'
+import type { WantedCopies, Write, Writes, WrittenFile } from '../../write/index.js'
+import type { Destination } from './paths.js'
+import type { PutAdded, PutEvent, PutOptions } from './types.js'
+
+/** Largest number of a folder's children that are processed at the same time. */
+const CHILDREN_AHEAD = 256
+/** Largest number of committed entries whose events wait for the consumer. */
+const REPORTS_AHEAD_MAX = 8192
+/** Mode of files whose bytes were uploaded without a file. */
+export const NEW_FILE_MODE = 0o644
+
+export interface PutRunComponents {
+  writes: Pick<Writes, 'begin' | 'nodes'>
+  authority: Pick<Authority, 'read'>
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
+  store: Pick<ChunkStore, 'put'>
+  known: KnownFiles
+  hashes: HashPool
+  slabs: SlabPool
+}
+
+export interface PutRunInit {
+  options: PutOptions
+  chunking: Chunking
+  /** The copies of each file, according to its policy. */
+  wanted: WantedCopies
+  push: EventQueue<PutEvent>['push']
+  signal: AbortSignal
+  /** Cancels the put with `reason` by aborting `signal`. */
+  stop(reason: unknown): void
+}
+
+type Stored = Ingested & WrittenFile
+type EntryReport = Omit<PutAdded, 'type' | 'version' | 'replaced'>
+
+export class PutRun {
+  readonly progress: ProgressReporter
+  readonly #init: PutRunInit
+  readonly #write: Write
+  readonly #ingest: Ingest
+  readonly #limit = new FileLimit()
+  readonly #reporting = new Set<Promise<void>>()
+  readonly #files: LocalFiles
+  readonly #components: PutRunComponents
+  readonly #authority: PutRunComponents['authority']
+  /** Path of the file or folder that is being put. */
+  #path = ''
+  /** The folder itself, by its directory id, which doesn't change when it is renamed. */
+  #folder: Place | undefined
+  readonly #counts = { file: 0, directory: 0, symlink: 0 }
+  #sizeBytes = 0
+  #newBytes = 0
+  #failed = 0
+  #isFinished = false
+  /** The number of copies of the file that has the fewest. */
+  #fewestCopies: number | undefined
+
+  static async begin(components: PutRunComponents, init: PutRunInit): Promise<PutRun> {
+    return new PutRun(components, init, await components.writes.begin(init))
+  }
+
+  private constructor(components: PutRunComponents, init: PutRunInit, write: Write) {
+    const { chunking, push, options } = init
+    this.#init = init
+    this.#authority = components.authority
+    this.#components = components
+    this.#write = write
+    this.progress = new ProgressReporter(push)
+    // The write decides which blocks this node stores.
+    this.#ingest = new Ingest(components, {
+      chunking,
+      onlyHash: true,
+      onRead: (bytes) => this.progress.read(bytes),
+    })
+    this.#files = new LocalFiles(
+      { ingest: this.#ingest, known: components.known },
+      {
+        chunking,
+        lease: write.lease,
+        isKept: (cid) => write.isKept(cid),
+        forceRead: options.forceRead ?? false,
+        onKnown: (bytes) => this.progress.skipped(bytes),
+      },
+    )
+  }
+
+  async onlyFile(file: LocalFile, at: Destination): Promise<void> {
+    await this.#only(await this.#store(file), at, attributesOf(file.stats))
+  }
+
+  async onlyStream(reader: ByteReader, at: Destination): Promise<void> {
+    const { signal } = this.#init
+    const sink = this.#write.beginFile()
+    const ingested = await this.#ingest.stream(reader, { signal, sink })
+    const written = await sink.finish(ingested.cid, ingested.sizeBytes)
+    const mtimeNs = nowNs(this.#components.clock)
+    const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs }
+    await this.#only({ ...ingested, ...written }, at, attributes)
+  }
+
+  async #only(file: Stored, at: Destination, attributes: Attributes): Promise<void> {
+    const { version: expected, parents = false, details, ttlMs } = this.#init.options
+    const plain = this.#fileItem(file, at.place, attributes)
+    const item = {
+      ...plain,
+      parents,
+      content: details === undefined ? plain.content : { ...plain.content, details: details() },
+      ...(expected !== undefined && { expected }),
+      ...(ttlMs !== undefined && { ttlMs }),
+    }
+    this.#isFinished = true
+    const committed = await this.#write.commit(item, file)
+    const { version, replaced, unchanged = false, path = at.path, copies } = committed
+    this.#path = path
+    this.#countCopies(copies)
+    await this.#added({ ...fileReport(file, path), version, replaced, unchanged })
+  }
+
+  async folder({ path: local, stats }: LocalFile, at: Destination): Promise<void> {
+    const attributes = this.#attributes(attributesOf(stats))
+    const { version: expected, ttlMs } = this.#init.options
+    const made = await this.#write.add({
+      ...{ place: at.place, content: FOLDER, attributes },
+      ...(expected !== undefined && { expected }),
+      ...(ttlMs !== undefined && { ttlMs }),
+    })
+    const { directoryId = 0, version, replaced, path = at.path } = await made.outcome
+    this.#path = path
+    if (!replaced) await this.#added({ ...folderReport(path), version, replaced })
+    const place = { directoryId, names: [] }
+    await this.#children(await this.#files.list(local), place, path)
+    if (!replaced) await this.#write.add({ place, content: RESTORED, attributes })
+    this.#folder = place
+  }
+
+  async #subfolder({ path: local, stats }: LocalEntry, place: Place, path: string): Promise<void> {
+    const children = await this.#files.list(local).catch((error) => this.#leftOut(local, error))
+    if (children === undefined) return
+    const attributes = this.#attributes(attributesOf(stats))
+    const item = { place, content: FOLDER, attributes }
+    const { outcome } = await this.#write.add(item)
+    const made = outcome.then(
+      async ({ version, replaced, directoryId, path: now = path }) => {
+        if (!replaced) await this.#added({ ...folderReport(now), version, replaced })
+        return replaced ? undefined : directoryId
+      },
+      (error) => this.#refused(path, error),
+    )
+    await this.#children(children, place, path)
+    // Adding entries has changed the folder's time, so it is restored. This is not awaited: the
+    // walk continues meanwhile.
+    const restored = made.then(async (directoryId) => {
+      if (directoryId === undefined) return
+      const self = { directoryId, names: [] }
+      await this.#write.add({ place: self, content: RESTORED, attributes })
+    })
+    this.#track(restored)
+  }
+
+  async #children(
+    children: AsyncIterable<LocalEntry | LostEntry>,
+    above: Place,
+    path: string,
+  ): Promise<void> {
+    const { directoryId } = above
+    const running = new Set<Promise<void>>()
+    let failure: { error: unknown } | undefined
+    const fail = (error: unknown) => {
+      failure ??= { error }
+      // The remaining files would be read for nothing.
+      this.#init.stop(error)
+    }
+    try {
+      for await (const child of children) {
+        this.#init.signal.throwIfAborted()
+        const { name } = child
+        const place = { directoryId, names: [...above.names, name] }
+        if ('error' in child) {
+          this.#leftOut(child.path, child.error)
+        } else if (!isText(name)) {
+          this.#notText(child.path, 'its name')
+        } else if (child.stats.isDirectory()) {
+          await this.#subfolder(child, place, joinPath(path, name))
+        } else {
+          const work = this.#limit
+            .run(child.stats, () => this.#leaf(child, place, joinPath(path, name)))
+            .catch(fail)
+            .finally(() => running.delete(work))
+          running.add(work)
+          if (running.size >= CHILDREN_AHEAD) await Promise.race(running)
+        }
+      }
+    } catch (error) {
+      fail(error)
+    }
+    await Promise.all(running)
+    if (failure !== undefined) throw failure.error
+  }
+
+  async #leaf(child: LocalEntry, place: Place, path: string): Promise<void> {
+    this.#init.signal.throwIfAborted()
+    const { path: local, stats } = child
+    const attributes = attributesOf(stats)
+    try {
+      if (stats.isSymbolicLink()) {
+        const target = await readTarget(local)
+        if (!isText(target)) {
+          this.#notText(local, 'its target')
+          return
+        }
+        const content = { kind: 'symlink' as const, target }
+        const item: PutItem = { place, content, attributes: this.#attributes(attributes) }
+        await this.#add(item, { ...EMPTY_REPORT, path, kind: 'symlink' })
+      } else if (stats.isFile()) {
+        const file = await this.#store(child)
+        const item = this.#fileItem(file, place, attributes)
+        await this.#add(item, fileReport(file, path), file)
+      } else {
+        this.#notice('SKIPPED', `${local} is neither file, folder nor symlink`, local)
+      }
+    } catch (error) {
+      this.#leftOut(local, error)
+    }
+  }
+
+  /** Reports the entry once it is committed, without making the caller wait. */
+  async #add(item: PutItem, said: EntryReport, file?: WrittenFile): Promise<void> {
+    const { outcome } = await this.#write.add(item, file)
+    const told = outcome.then(
+      ({ version, replaced, unchanged = false, path = said.path, copies }) => {
+        this.#countCopies(copies)
+        return this.#added({ ...said, path, version, replaced, unchanged })
+      },
+      (error) => this.#refused(said.path, error),
+    )
+    this.#track(told.then(() => {}))
+    if (this.#reporting.size >= REPORTS_AHEAD_MAX) await Promise.race(this.#reporting)
+  }
+
+  #track(told: Promise<void>): void {
+    const telling: Promise<void> = told
+      .catch(() => {})
+      .finally(() => {
+        this.#reporting.delete(telling)
+      })
+    this.#reporting.add(telling)
+  }
+
+  /** Waits until everything is committed, closes the upload, and reports the summary. */
+  async end(): Promise<void> {
+    // Reporting a folder may add the entry that restores its time, so this repeats until nothing
+    // is left.
+    while (this.#reporting.size > 0) {
+      await this.#write.drain()
+      await Promise.all(this.#reporting)
+    }
+    if (!this.#isFinished) await this.#write.finish()
+    if (this.#folder !== undefined) {
+      const view = await this.#authority.read({ stale: true })
+      this.#path = pathAt(view, this.#folder) ?? this.#path
+    }
+    const { file: files, directory: directories, symlink: symlinks } = this.#counts
+    const members = this.#components.writes.nodes().filter(({ isCounted }) => isCounted).length
+    const { code } = this.#init.wanted
+    const isCoded = code !== undefined && members >= sliceCount(code)
+    await this.#init.push({
+      type: 'summary',
+      path: this.#path,
+      change: this.#write.id,
+      files,
+      directories,
+      symlinks,
+      sizeBytes: this.#sizeBytes,
+      newBytes: this.#newBytes,
+      failed: this.#failed,
+      copies: this.#fewestCopies ?? 1,
+      copiesWanted: isCoded ? code.parity + 1 : Math.min(this.#init.wanted.copies, members),
+      ...(isCoded && { erasureCode: `${code.data}+${code.parity}` }),
+      members,
+    })
+  }
+
+  #countCopies(copies = 1): void {
+    this.#fewestCopies = Math.min(copies, this.#fewestCopies ?? copies)
+  }
+
+  /** Call it last. Gives up what wasn't committed. */
+  close(): void {
+    this.progress.end()
+    this.#write.close()
+  }
+
+  async #store(file: LocalFile): Promise<Stored> {
+    const { signal } = this.#init
+    const sink = this.#write.beginFile()
+    const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink })
+    const { cid, sizeBytes } = ingested
+    const written = await (isKnown
+      ? this.#write.addStored(cid, sizeBytes)
+      : sink.finish(cid, sizeBytes))
+    if (changed) this.#notice('CHANGED', `${file.path} changed while it was read`, file.path)
+    return { ...ingested, ...written, ...(isKnown && { newBytes: 0 }) }
+  }
+
+  #fileItem({ cid, sizeBytes, sha256 }: Ingested, place: Place, attributes: Attributes) {
+    const { policy = DEFAULT_POLICY } = this.#init.options
+    const content = { kind: 'file' as const, fileId: cid.bytes, sizeBytes, sha256, policy }
+    return { place, content, attributes: this.#attributes(attributes) }
+  }
+
+  #attributes(own: Attributes): Attributes {
+    return { ...own, ...this.#init.options.attributes }
+  }
+
+  async #added({
+    path,
+    kind,
+    cid,
+    sizeBytes,
+    chunks,
+    newBytes,
+    version,
+    replaced,
+    unchanged,
+  }: Omit<PutAdded, 'type'>) {
+    this.#counts[kind]++
+    if (kind === 'file') this.progress.files++
+    this.#sizeBytes += sizeBytes
+    this.#newBytes += newBytes
+    const said = { path, kind, cid, sizeBytes, chunks, newBytes, version, replaced }
+    await this.#init.push({ type: 'added', ...said, ...(unchanged && { unchanged }) })
+  }
+
+  /** Reports one refused entry. Failures of the whole put are thrown by its commits. */
+  #refused(path: string, error: unknown): undefined {
+    if (this.#init.signal.aborted) return undefined
+    const { code, message } = toDpsError(error)
+    this.#failed++
+    this.#notice(code, message, path)
+    return undefined
+  }
+
+  #leftOut(local: string, error: unknown): undefined {
+    this.#init.signal.throwIfAborted()
+    const notice = leftOut(local, error)
+    this.#init.push(notice)
+    // A file that was deleted meanwhile doesn't count as failed.
+    if (notice.code !== 'CHANGED') this.#failed++
+    return undefined
+  }
+
+  /**
+   * Reports an entry that is not UTF-8: names in the namespace must be text, while published
+   * folders keep any bytes.
+   */
+  #notText(local: string, what: string): void {
+    const path = readableName(local)
+    this.#notice('INVALID_ARGUMENT', `${path} left out: ${what} is not UTF-8`, path)
+    this.#failed++
+  }
+
+  #notice(code: string, message: string, path: string): void {
+    this.#init.push({ type: 'notice', code, message, path })
+  }
+}
+
+const FOLDER = { kind: 'directory' as const }
+const RESTORED = { kind: 'directory' as const, restore: true }
+const EMPTY_REPORT = { cid: '', sizeBytes: 0, chunks: 0, newBytes: 0 }
+
+function fileReport({ cid, sizeBytes, chunks, newBytes }: Ingested, path: string): EntryReport {
+  return { path, kind: 'file', cid: formatCid(cid), sizeBytes, chunks, newBytes }
+}
+
+function folderReport(path: string): EntryReport {
+  return { ...EMPTY_REPORT, path, kind: 'directory' }
+}

@@ -1,0 +1,131 @@
+/** Puts files and folders at paths: stores them, commits the entries, and keeps the contents. */
+import { basename, resolve as resolvePath } from 'node:path'
+import {
+  childController,
+  DpsError,
+  type EventQueue,
+  type RunningOperations,
+  streamEvents,
+  toDpsError,
+} from '../../base/index.js'
+import { checkSource, chunkingOf, type PublishSource, StreamReader } from '../../ingest/index.js'
+import { placeOf, plainPath, policyOfNew, type View } from '../../metadata/index.js'
+import { copiesOfPut } from '../../write/index.js'
+import { type Destination, destinationOf, folderDestinationOf } from './paths.js'
+import { PutRun, type PutRunComponents } from './put-run.js'
+import { checkRoom, type Room, roomAt, within } from './quotas.js'
+import type { PutEvent, PutOptions } from './types.js'
+
+export interface PutterComponents extends PutRunComponents {
+  running: RunningOperations
+}
+
+/** The work of one put. It calls `begin` after it has found the destination, with the state that it read for this. */
+type Work = (
+  begin: (view: View, at: Destination) => Promise<PutRun>,
+  signal: AbortSignal,
+) => Promise<void>
+
+export class Putter {
+  readonly #components: PutterComponents
+
+  constructor(components: PutterComponents) {
+    this.#components = components
+  }
+
+  /** Puts a file or folder that the node itself can read. */
+  path(
+    source: PublishSource,
+    path: string,
+    options: PutOptions & { recursive?: boolean },
+    signal?: AbortSignal,
+  ): AsyncGenerator<PutEvent> {
+    return this.#put(options, signal, async (begin, signal) => {
+      const file = await this.#checkSource(source, options.recursive)
+      const name = options.name ?? basename(resolvePath(file.path))
+      const view = await this.#components.authority.read({ signal })
+      const at = (file.stats.isDirectory() ? folderDestinationOf : destinationOf)(view, path, name)
+      if (file.stats.isFile()) checkRoom(roomAt(view, at.place), Number(file.stats.size))
+      const run = await begin(view, at)
+      if (options.total) run.progress.expect([file])
+      if (file.stats.isDirectory()) await run.folder(file, at)
+      else await run.onlyFile(file, at)
+    })
+  }
+
+  /**
+   * If this node can't read the source, the hint suggests an upload, because the caller's process may
+   * be able to.
+   */
+  async #checkSource(source: PublishSource, recursive = false) {
+    try {
+      return await checkSource(source, recursive, 'put')
+    } catch (error) {
+      const { code, message } = toDpsError(error)
+      if (!['NOT_FOUND', 'PERMISSION_DENIED', 'FAILED_PRECONDITION'].includes(code)) throw error
+      const options = {
+        cause: error,
+        reason: 'NEEDS_UPLOAD',
+        hint: 'upload its bytes instead',
+      } as const
+      throw new DpsError(code, message, options)
+    }
+  }
+
+  /** Puts a stream of unknown length. Nothing is put when the source throws. */
+  stream(
+    source: AsyncIterable<Uint8Array>,
+    path: string,
+    options: PutOptions,
+    signal?: AbortSignal,
+  ): AsyncGenerator<PutEvent> {
+    return this.#put(options, signal, async (begin, signal) => {
+      let room: Room | undefined
+      const reader = new StreamReader(within(source, () => room))
+      try {
+        const view = await this.#components.authority.read({ signal })
+        const at = options.exactly
+          ? { place: placeOf(path), path: plainPath(path) }
+          : destinationOf(view, path, options.name ?? '')
+        room = roomAt(view, at.place)
+        const run = await begin(view, at)
+        await run.onlyStream(reader, at)
+      } finally {
+        await reader.close()
+      }
+    })
+  }
+
+  #put(options: PutOptions, signal: AbortSignal | undefined, work: Work): AsyncGenerator<PutEvent> {
+    return streamEvents<PutEvent>(
+      (push, signal) => this.#run(options, push, signal, work),
+      signal,
+      this.#components.running,
+    )
+  }
+
+  async #run(
+    options: PutOptions,
+    push: EventQueue<PutEvent>['push'],
+    signal: AbortSignal,
+    work: Work,
+  ): Promise<void> {
+    const chunking = chunkingOf(options)
+    const controller = childController(signal)
+    let run: PutRun | undefined
+    try {
+      await work(async (view, at) => {
+        const policy = policyOfNew(view, at.place, options.policy)
+        const stop = (reason: unknown) => controller.abort(reason)
+        const init = { options, chunking, push, wanted: copiesOfPut(view, policy) }
+        run = await PutRun.begin(this.#components, { ...init, signal: controller.signal, stop })
+        return run
+      }, controller.signal)
+      await run?.end()
+    } finally {
+      run?.close()
+      await this.#components.known.flush()
+      controller.dispose()
+    }
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * Parameters and results of the namespace. Sizes are in bytes, file times in nanoseconds since
+ * the epoch.
+ */
+import type { CID } from 'multiformats/cid'
+import type { DpsError } from '../../base/index.js'
+import type { Notice, PublishOptions, PublishProgress } from '../../ingest/index.js'
+import type { Attributes } from '../../metadata/index.js'
+import type { CallOptions, ContentHandle } from '../../read/index.js'
+
+export type PathKind = 'file' | 'directory' | 'symlink'
+
+export interface PathInfo {
+  /** Path from the root, without a slash at the end. */
+  path: string
+  /** Last part of the path; empty for the root. */
+  name: string
+  kind: PathKind
+  /** Stays the same through renames and new contents. */
+  id: number
+  attributes: Attributes
+  ctimeNs: bigint
+  /** Grows with every change of the entry, or below a directory. A mutation can require a certain version. */
+  version: number
+  /** Size of a file. 0 for a directory, unless its size was asked for. */
+  sizeBytes: number
+  /** True if a directory holds more than `sizeBytes`, because a limit ended the count. */
+  sizeIsPartial?: boolean
+  cid?: CID
+  /** Of all bytes of a file, where it is known. */
+  sha256?: Uint8Array
+  /** Only in listings of a sealed state: the path that the entry has now, unless it was removed. */
+  currentPath?: string
+  /** Target of a symlink. */
+  target?: string
+  /** Number of entries of a directory. */
+  entries?: number
+  /** When the entry will be removed. Undefined: never. */
+  expiresAtMs?: number
+  /** Only for objects of S3: their metadata, tags, checksum and lock. An encoded `ObjectDetails`. */
+  details?: Uint8Array
+  /** Where a file is. Undefined unless it was asked for. */
+  copies?: FileHolders
+}
+
+export interface FileHolders {
+  /** Peer ids of the nodes that have the content. */
+  holders: string[]
+  /** Peer ids of the nodes that are still fetching it, or a part of it. */
+  pendingHolders: string[]
+}
+
+export interface PathStat extends PathInfo, FileHolders {
+  /** The policy of the file, or the one that new files in the folder get. */
+  policy: string
+  /** The path to which the policy was applied: the file itself, or a folder. Undefined if there is none. */
+  policyFrom?: string
+  /** Set for a file of a sealed state whose content was purged or deleted: says why it can't be read. */
+  notKept?: string
+}
+
+export interface ReadPathOptions extends CallOptions {
+  /** Reads this node's own replica, which may be behind. @default false */
+  stale?: boolean
+  /** The height of a block: reads the state that this block has sealed. @default 0: the current state */
+  at?: number
+}
+
+export interface ListPathOptions extends ReadPathOptions {
+  /** Only entries after this name. */
+  after?: string
+  limit?: number
+  /** Only entries with a higher version. */
+  changedSince?: number
+  /** Adds up the files below each directory, within limits. */
+  folderSizes?: boolean
+  /** Adds the nodes that have each file. */
+  copies?: boolean
+}
+
+/** The version that a mutation requires; 0: the path must not exist. */
+export interface ExpectedVersion {
+  version?: number
+}
+
+export interface PutOptions
+  extends Pick<PublishOptions, 'chunkSizeBytes' | 'chunker' | 'forceRead' | 'total'>,
+    ExpectedVersion {
+  /** Name of a policy. @default 'default' */
+  policy?: string
+  /** Name of the new entry when the path is a directory. @default the source's name */
+  name?: string
+  /** Attributes that replace those of the source. */
+  attributes?: Partial<Attributes>
+  /** Milliseconds after which the new entry expires. A folder that exists already stays as it is. */
+  ttlMs?: number
+  /** True if the path is that of the file itself, even if it ends with a slash or names a folder. */
+  exactly?: boolean
+  /** Creates missing folders of the path. Needs `exactly`. */
+  parents?: boolean
+  /** Returns the {@link PathInfo.details} of the file. Called after the last byte was read. */
+  details?: () => Uint8Array
+}
+
+export type PutEvent = PublishProgress | PutAdded | PutSummary | Notice
+
+/** One entry, reported when the whole cluster can see it. */
+export interface PutAdded {
+  type: 'added'
+  /** Current path. It differs from the requested one when a folder was renamed during the put. */
+  path: string
+  kind: PathKind
+  /** CID of a file, else empty. */
+  cid: string
+  sizeBytes: number
+  chunks: number
+  /** Number of the file's bytes that were not stored before. */
+  newBytes: number
+  version: number
+  replaced: boolean
+  /** True if the entry had this content already. */
+  unchanged?: boolean
+}
+
+export interface PutSummary {
+  type: 'summary'
+  /** Path of the new file or folder. */
+  path: string
+  /** The number of this change, by which it can be undone. */
+  change: number
+  files: number
+  directories: number
+  symlinks: number
+  sizeBytes: number
+  newBytes: number
+  /** Number of entries that could not be put. Each one was reported by a notice. */
+  failed: number
+  /** Number of nodes that must fail before a file can't be read: its copies, or its spare slices plus 1. If it differs between files, the smallest number. */
+  copies: number
+  /** The same number, once all holders have their parts. */
+  copiesWanted: number
+  /** The erasure code of the files, like `4+2`. Small files have whole copies at first. */
+  erasureCode?: string
+  /** Number of nodes in the cluster. */
+  members: number
+}
+
+/**
+ * An entry that was replaced or removed. It can be restored at least until `keptUntilMs`, unless the trash is
+ * emptied.
+ */
+export interface PastEntry {
+  number: number
+  id: number
+  /** The path that its file has now, or had last. */
+  path: string
+  /** Where this version was, if its file has been moved since. */
+  formerPath?: string
+  kind: PathKind
+  /** 0 for folders. */
+  sizeBytes: number
+  cid?: CID
+  mtimeNs?: bigint
+  /** Peer id of the node that put the content, if it is known. */
+  putBy?: string
+  /** Whether another entry took its place. Otherwise it was removed. */
+  isReplaced: boolean
+  /** The number of the change that ended it. */
+  change: number
+  endedAtMs: number
+  /** Peer id of the node that replaced or removed it. */
+  endedBy: string
+  keptUntilMs: number
+  /** The latest time until which the history may keep its content longer. 0 if it doesn't. */
+  historyUntilMs: number
+}
+
+/** The result of undoing the change of one entry. */
+export interface UndoneEntry {
+  path: string
+  /** The kind of change that was undone. */
+  change: 'replaced' | 'removed' | 'added' | 'moved'
+  /** The time of the change. */
+  changedAtMs: number
+  /** The path to which the change moved the entry. */
+  movedTo?: string
+  /** Set if it was not undone. */
+  error?: DpsError
+}
+
+/** A handle on the content that the path had when it was opened. */
+export type OpenPath = ContentHandle & { info: PathInfo & { cid: CID } }

@@ -1,0 +1,132 @@
+/** The open files that have a path, by their place in the namespace. */
+import { posix } from 'node:path'
+import { DpsError } from '../../base/index.js'
+import {
+  type Authority,
+  type ChangeFeed,
+  type DirectoryId,
+  joinPath,
+  type Place,
+  placeOf,
+  ROOT_DIRECTORY,
+  statEntry,
+  type View,
+} from '../../metadata/index.js'
+import type { EntryPlace, NamedFile } from './named-file.js'
+
+const { basename, dirname } = posix
+
+export interface FollowComponents {
+  authority: Pick<Authority, 'read'>
+  feed: Pick<ChangeFeed, 'read'>
+}
+
+export class NamedFiles {
+  readonly #files = new Map<string, NamedFile>()
+  /** These are not shared, so {@link at} doesn't find them. */
+  readonly #conditional = new Set<NamedFile>()
+
+  at(place: EntryPlace): NamedFile | undefined {
+    return this.#files.get(keyOf(place))
+  }
+
+  add(named: NamedFile & { place: EntryPlace }): void {
+    if (named.isConditional) this.#conditional.add(named)
+    else this.#files.set(keyOf(named.place), named)
+  }
+
+  all(): NamedFile[] {
+    return [...this.#files.values(), ...this.#conditional]
+  }
+
+  /** The number of bytes that others will add to a folder with a quota when they are committed. */
+  growthOf(quotaFolder: DirectoryId, except: NamedFile): number {
+    return this.all()
+      .filter((named) => named !== except && named.quotaFolder === quotaFolder)
+      .filter(({ file }) => file.isChanged)
+      .reduce((sum, { file }) => sum + Math.max(0, file.sizeBytes - file.committed.sizeBytes), 0)
+  }
+
+  /** An open file has moved to this place, or another entry has. An open file that was there has no path any more. */
+  place(moved: NamedFile | undefined, place: EntryPlace, path: string): void {
+    const replaced = this.#files.get(keyOf(place))
+    if (replaced === moved) return
+    if (replaced !== undefined) this.forget(replaced)
+    if (moved === undefined) return
+    this.forget(moved)
+    Object.assign(moved, { place, path })
+    this.#files.set(keyOf(place), moved)
+  }
+
+  /** From now on, the file has no path. */
+  forget(named: NamedFile): void {
+    if (named.place === undefined) return
+    const key = keyOf(named.place)
+    if (this.#files.get(key) === named) this.#files.delete(key)
+    this.#conditional.delete(named)
+    named.place = undefined
+    named.path = ''
+  }
+
+  /** Open files also follow when another node moves them, or a folder above them. */
+  async follow(
+    { feed, authority }: FollowComponents,
+    options: { signal: AbortSignal },
+  ): Promise<void> {
+    for await (const { changes } of feed.read(options)) {
+      for (const { kind, from, path, version } of changes) {
+        if (kind !== 'moved' || from === undefined) continue
+        for (const named of this.all()) {
+          const { version: known } = named.file.committed
+          // Moved by this node, or created after that.
+          if (known === 0 || known >= version) continue
+          if (named.path.startsWith(`${from}/`)) named.path = path + named.path.slice(from.length)
+          else if (named.path === from && !named.isConditional) {
+            const view = await authority.read({ stale: true })
+            const place = placeAfterMove(view, named, path)
+            // Without a place, the next commit finds out that the file is gone.
+            if (place === undefined) continue
+            this.place(named, place, path)
+            named.file.committed = { ...named.file.committed, version }
+          }
+        }
+      }
+    }
+  }
+}
+
+/** @throws NOT_FOUND or FAILED_PRECONDITION if the folder doesn't exist */
+export function spotOf(view: View, path: string): EntryPlace {
+  const { names } = placeOf(path)
+  const name = names.at(-1)
+  if (name === undefined) throw new DpsError('FAILED_PRECONDITION', '/ is a directory')
+  const above: Place = { directoryId: ROOT_DIRECTORY, names: names.slice(0, -1) }
+  const { directoryId, kind } = statEntry(view, above)
+  if (directoryId === undefined && kind !== 'directory') {
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `${joinPath('', names.slice(0, -1).join('/'))} is not a directory`,
+    )
+  }
+  return { directoryId: directoryId ?? ROOT_DIRECTORY, name }
+}
+
+/** The folder of the new path may have moved since, so it is looked up only if the file has got another one. */
+function placeAfterMove(
+  view: View,
+  { place, path: from }: NamedFile,
+  path: string,
+): EntryPlace | undefined {
+  if (place !== undefined && dirname(from) === dirname(path)) {
+    return { directoryId: place.directoryId, name: basename(path) }
+  }
+  try {
+    return spotOf(view, path)
+  } catch {
+    return undefined
+  }
+}
+
+function keyOf({ directoryId, name }: EntryPlace): string {
+  return `${directoryId}/${name}`
+}

@@ -1,0 +1,445 @@
+/** One open file. All handles of this node share it, and each sees at once what the others write. */
+import type { CID } from 'multiformats/cid'
+import {
+  type AbortOptions,
+  type Clock,
+  DpsError,
+  freeMemory,
+  nowNs,
+  SerialQueue,
+} from '../../base/index.js'
+import {
+  AUTO_CHUNKING,
+  chunkSizeAt,
+  composeFile,
+  type FilePart,
+  type HashPool,
+  type LoadManifest,
+  MAX_CONTENT_BYTES,
+  openRoot,
+} from '../../content/index.js'
+import { type Attributes, contentOf, type View } from '../../metadata/index.js'
+import { composeStoreOf } from '../../read/index.js'
+import type { FilesService } from '../../sharing/index.js'
+import type { ChunkStore, Lease, NewChunk, References } from '../../store/index.js'
+import { PUT_PURPOSE } from '../../write/index.js'
+import { Contents } from './contents.js'
+import { FileLayout, type FileRange, type NewRange, partOf, type StoredContent } from './layout.js'
+import { fetchAllButBase, type RemoteBaseComponents } from './remote-base.js'
+import { SharedLease } from './shared-lease.js'
+import { LEASE_TTL_MS, type SmallFiles } from './small-files.js'
+
+/** Limit of one read, so that its answer fits into memory. */
+const READ_BYTES_MAX = 8 * 1024 * 1024
+/** With this much in memory, a file is written to the store. With twice as much, its clients must wait for this. */
+const MEMORY_BYTES = 16 * 1024 * 1024
+/** With this much in the memory of all files, each write goes to the store at once. */
+const ALL_MEMORY_BYTES = 128 * 1024 * 1024
+/** With this many pieces, a file is written to the store, because each change would take longer and longer. */
+const PIECES_MAX = 8192
+
+export interface OpenFileComponents extends RemoteBaseComponents {
+  /** The cluster's time, for the times of new files. @default this machine's */
+  clock?: Pick<Clock, 'now'>
+  files: Pick<FilesService, 'open' | 'complete' | 'withLoader'>
+  store: Pick<ChunkStore, 'put' | 'get' | 'barrier'>
+  references: Pick<References, 'openLease' | 'placements' | 'incomplete'>
+  hashes: HashPool
+  small: Pick<SmallFiles, 'store'>
+  /** Shared by all files: the bytes that they have in memory. */
+  memory: { usedBytes: number }
+}
+
+/** The entry that a file has in the namespace. */
+export interface CommittedFile {
+  /** 0: there is none yet. */
+  version: number
+  cid?: CID
+  sizeBytes: number
+}
+
+/** A content that is stored on this disk. With a `base`, only its new chunks and manifests are. */
+export interface FlushedFile extends StoredContent {
+  sizeBytes: number
+  /** The hash of the whole content, if the manifest has it. */
+  sha256: Uint8Array | undefined
+  /** All chunks and manifests of a small new file. */
+  blocks?: readonly NewChunk[]
+}
+
+/** The pieces of a file at one moment. */
+interface Snapshot {
+  readonly id: number
+  /** One piece after it was written to the store. */
+  pieces: readonly FileRange[]
+  sizeBytes: number
+  revision: number
+}
+
+/** A state of the file that others may see. */
+export interface FinishedState {
+  /** The attributes that were changed since the last commit. */
+  attributes: Partial<Attributes>
+  /** Undefined if only attributes have changed. */
+  content: Snapshot | undefined
+}
+
+interface HeldLease {
+  lease: SharedLease
+  /** The change for which it was opened. */
+  revision: number
+}
+
+export class OpenFile {
+  /** Number of open handles. */
+  handles = 0
+  isClosed = false
+  committed: CommittedFile
+  attributes: Attributes
+  /** The attributes that were set since {@link finish} was called. */
+  #changedAttributes: Partial<Attributes> = {}
+  #finished: FinishedState | undefined
+  readonly #components: OpenFileComponents
+  readonly #contents: Contents
+  readonly #flushes = new SerialQueue()
+  #layout: FileLayout
+  /** They keep the chunks that were stored since the last commit. */
+  #leases: HeldLease[] = []
+  /** Contents of which all chunks are on this disk. */
+  readonly #stored = new Set<string>()
+  /** The sizes of the states that were written to the store. */
+  readonly #flushed = new Map<string, number>()
+  /** Buffers that only the layout uses. */
+  readonly #ownBuffers = new WeakSet<ArrayBufferLike>()
+  /** The part of the shared memory that is counted for this file. */
+  #countedBytes = 0
+  /** Writes the content to the store, because it takes much memory. */
+  #makingRoom: Promise<unknown> | undefined
+  /** Why the store has refused what was written, for example because the disk is full. */
+  #failure: { error: unknown } | undefined
+  /** Counts the changes of the content. */
+  #revision = 0
+  #committedRevision = 0
+
+  constructor(components: OpenFileComponents, committed: CommittedFile, attributes: Attributes) {
+    this.#components = components
+    this.#contents = new Contents(components.files)
+    this.committed = committed
+    this.attributes = attributes
+    this.#layout = layoutOf(committed)
+    // A new file must get an entry, even if nothing is written to it.
+    if (committed.version === 0) this.#revision++
+  }
+
+  get sizeBytes(): number {
+    return this.#layout.sizeBytes
+  }
+
+  /** Whether there are changes that are not committed. */
+  get isChanged(): boolean {
+    return this.#finished !== undefined || this.isUnfinished
+  }
+
+  /** Whether a client has made changes that others must not see yet. */
+  get isUnfinished(): boolean {
+    const finished = this.#finished?.content?.revision ?? this.#committedRevision
+    return this.#revision !== finished || Object.keys(this.#changedAttributes).length > 0
+  }
+
+  /** The state that the next commit makes visible to others. Undefined if nothing has changed. */
+  get finished(): FinishedState | undefined {
+    return this.#finished
+  }
+
+  /**
+   * Call it when a client has closed or synced the file: then its state may be committed. Changes that are made later are not
+   * part of the commit, so that others never see a half-written file.
+   */
+  finish(): void {
+    if (!this.isUnfinished) return
+    const attributes = { ...this.#finished?.attributes, ...this.#changedAttributes }
+    this.#changedAttributes = {}
+    const hasNewContent = this.#revision !== this.#committedRevision
+    this.#share(this.#layout.pieces)
+    this.#finished = { attributes, content: hasNewContent ? this.#snapshot() : undefined }
+  }
+
+  /** Call it for all pieces that are used outside of the layout, so that their buffers aren't freed. */
+  #share(pieces: readonly FileRange[]): readonly FileRange[] {
+    for (const { bytes } of pieces) if (bytes) this.#ownBuffers.delete(bytes.buffer)
+    return pieces
+  }
+
+  #snapshot(): Snapshot {
+    const { sizeBytes } = this
+    return { ...this.#layout.snapshot(), sizeBytes, revision: this.#revision }
+  }
+
+  /** Number of bytes in memory that are not in the store yet. */
+  get memoryBytes(): number {
+    return this.#layout.memoryBytes
+  }
+
+  async read(offset: number, length: number, options: AbortOptions = {}): Promise<Uint8Array> {
+    if (length > READ_BYTES_MAX) {
+      throw new DpsError('INVALID_ARGUMENT', `a read of ${length} bytes is too long`)
+    }
+    const pieces = this.#share(this.#layout.range(offset, length))
+    const [piece] = pieces
+    if (piece === undefined) return new Uint8Array(0)
+    if (pieces.length === 1) return this.#bytesOf(piece, options)
+    const last = pieces.at(-1)!
+    const bytes = new Uint8Array(last.offset + last.length - offset)
+    const fill = async (each: FileRange) => {
+      if (each.bytes !== undefined) bytes.set(each.bytes, each.offset - offset)
+      else if (each.cid !== undefined) {
+        bytes.set(await this.#bytesOf(each, options), each.offset - offset)
+      }
+    }
+    await Promise.all(pieces.map(fill))
+    return bytes
+  }
+
+  async #bytesOf(piece: FileRange, options: AbortOptions): Promise<Uint8Array> {
+    const { bytes, cid, cidOffset = 0, length } = piece
+    if (bytes !== undefined) return bytes
+    if (cid === undefined) return new Uint8Array(length)
+    const view = piece.base && (await this.#view())
+    // Once the content is committed, its own holders have it. Those of its base lack the changes.
+    const isCommitted = view !== undefined && contentOf(view, cid.bytes) !== undefined
+    const base = isCommitted
+      ? undefined
+      : view
+        ? this.#keptBase(view, piece.base!)
+        : this.#baseOfOwn(cid)
+    return this.#contents.read({ cid, ...(base && { base }) }, cidOffset, length, options)
+  }
+
+  /** A base may be freed as soon as a commit has replaced it. Then the committed content has the same chunks. */
+  #keptBase(view: View, base: CID): CID {
+    return contentOf(view, base.bytes) === undefined ? (this.committed.cid ?? base) : base
+  }
+
+  /** A later state shares chunks with the committed one, which this node may have freed if it isn't their holder. */
+  #baseOfOwn(cid: CID): CID | undefined {
+    const { cid: committed } = this.committed
+    return this.#flushed.has(String(cid)) && !cid.equals(committed) ? committed : undefined
+  }
+
+  #view(): Promise<View> {
+    return this.#components.authority.read({ stale: true })
+  }
+
+  /**
+   * @param pieces their bytes must not change any more
+   * @param options.isOwner nothing else uses the buffers below these bytes, so they are freed when they are stored
+   */
+  async write(
+    offset: number,
+    pieces: readonly NewRange[],
+    { isOwner = false } = {},
+  ): Promise<void> {
+    const end = pieces.reduce((sum, { length }) => sum + length, offset)
+    checkSize(end)
+    if (this.#failure !== undefined && this.memoryBytes > MEMORY_BYTES) {
+      const { error } = this.#failure
+      // Later writes succeed again if this does.
+      this.flush().catch(() => {})
+      throw error
+    }
+    if (isOwner) for (const { bytes } of pieces) if (bytes) this.#ownBuffers.add(bytes.buffer)
+    this.#layout.write(offset, pieces)
+    this.#changed()
+    await this.#makeRoom()
+  }
+
+  resize(sizeBytes: number): void {
+    checkSize(sizeBytes)
+    if (sizeBytes === this.sizeBytes) return
+    this.#layout.resize(sizeBytes)
+    this.#changed()
+  }
+
+  /** Replaces a range by one of another file. They share the chunks. */
+  async copyFrom(source: OpenFile, from: number, offset: number, length: number): Promise<void> {
+    if (source.memoryBytes > 0) await source.flush()
+    const pieces = source.#share(source.#layout.range(from, length))
+    // Chunks that are not committed yet are kept only by leases.
+    const revision = Number.POSITIVE_INFINITY
+    const leases = source.#leases.map(({ lease }) => ({ lease: lease.share(), revision }))
+    this.#leases.push(...leases)
+    for (const { cid, base } of pieces) {
+      if (cid !== undefined) await this.#contents.keep({ cid, ...(base && { base }) })
+    }
+    const written = this.write(
+      offset,
+      pieces.map(({ snapshot: _, ...piece }) => piece),
+    )
+    for (const held of leases) held.revision = this.#revision
+    await written
+  }
+
+  setAttributes(changed: Partial<Attributes>): void {
+    this.attributes = { ...this.attributes, ...changed }
+    this.#changedAttributes = { ...this.#changedAttributes, ...changed }
+  }
+
+  /** Call it after each change of the layout. */
+  #countMemory(): void {
+    const { memory } = this.#components
+    memory.usedBytes += this.memoryBytes - this.#countedBytes
+    this.#countedBytes = this.memoryBytes
+  }
+
+  #changed(): void {
+    this.#countMemory()
+    this.#revision++
+    this.setAttributes({ mtimeNs: nowNs(this.#components.clock) })
+  }
+
+  async #makeRoom(): Promise<void> {
+    const isFull =
+      this.memoryBytes > MEMORY_BYTES ||
+      this.#components.memory.usedBytes > ALL_MEMORY_BYTES ||
+      this.#layout.pieces.length > PIECES_MAX
+    if (!isFull) return
+    this.#makingRoom ??= this.flush().finally(() => {
+      this.#makingRoom = undefined
+    })
+    const isTooFull =
+      this.memoryBytes > 2 * MEMORY_BYTES ||
+      this.#components.memory.usedBytes > ALL_MEMORY_BYTES ||
+      this.#layout.pieces.length > 2 * PIECES_MAX
+    // Otherwise the next writes are accepted meanwhile.
+    if (isTooFull) await this.#makingRoom
+    else this.#makingRoom.catch(() => {})
+  }
+
+  /**
+   * Writes a state to the store, by default the current one. Its chunks are kept while the file is open, but they are
+   * durable only after a barrier.
+   */
+  async flush(state?: Snapshot): Promise<FlushedFile> {
+    try {
+      const flushed = await this.#flushes.run(() => this.#flush(state ?? this.#snapshot()))
+      this.#failure = undefined
+      return flushed
+    } catch (error) {
+      this.#failure = { error }
+      throw error
+    }
+  }
+
+  async #flush(state: Snapshot): Promise<FlushedFile> {
+    const { id, sizeBytes, pieces } = state
+    const stored = await this.#store(state)
+    const { cid, base } = stored
+    const content = { cid, ...(base && { base }) }
+    if (base === undefined) this.#stored.add(String(cid))
+    this.#flushed.set(String(cid), sizeBytes)
+    // Until the commit, the leases keep the chunks, and then the cluster does. Only an open file needs more.
+    if (this.handles > 0) await this.#contents.keep(content)
+    state.pieces =
+      sizeBytes === 0 ? [] : [{ offset: 0, length: sizeBytes, ...content, cidOffset: 0 }]
+    this.#layout.settle(id, content)
+    // The blocks of a small file are sent to its holders later.
+    for (const { bytes } of stored.blocks === undefined ? pieces : []) {
+      if (bytes && this.#ownBuffers.delete(bytes.buffer)) freeMemory(bytes)
+    }
+    this.#countMemory()
+    const used = [...this.#layout.pieces, ...(this.#finished?.content?.pieces ?? [])]
+    this.#contents.retain(used.flatMap((piece) => piece.cid ?? []))
+    return { ...stored, sizeBytes }
+  }
+
+  async #store({ pieces, sizeBytes, revision }: Snapshot): Promise<Omit<FlushedFile, 'sizeBytes'>> {
+    const { files, small } = this.#components
+    const isNew = pieces.every((piece) => piece.cid === undefined)
+    if (isNew && sizeBytes <= chunkSizeAt(AUTO_CHUNKING, 0)) {
+      const { cid, blocks, sha256, lease } = await small.store(joined(pieces, sizeBytes))
+      this.#leases.push({ lease, revision })
+      return { cid, blocks, sha256 }
+    }
+    const lease = await this.#openLease(revision)
+    const view = pieces.some(({ base }) => base !== undefined) ? await this.#view() : undefined
+    const kept = pieces.map((piece) => {
+      return view && piece.base ? { ...piece, base: this.#keptBase(view, piece.base) } : piece
+    })
+    const base = await fetchAllButBase(this.#components, kept, { stored: this.#stored, lease })
+    const parts = pieces.map((piece) => this.#partOf(piece))
+    const compose = async (load?: LoadManifest) => {
+      const store = composeStoreOf(this.#components, { lease, load })
+      const { cid } = await composeFile(parts, store)
+      const root = await openRoot(cid, store.load)
+      return { cid, sha256: root.kind === 'file' ? root.sha256 : undefined }
+    }
+    const root = base ?? this.committed.cid
+    const composed = await (root === undefined ? compose() : files.withLoader(root, compose))
+    return { ...composed, ...(base && { base }) }
+  }
+
+  async #openLease(revision: number): Promise<Lease> {
+    const init = { ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE }
+    const lease = await this.#components.references.openLease(init)
+    this.#leases.push({ lease: new SharedLease(lease), revision })
+    return lease
+  }
+
+  /** A whole content is shared as it is, without new manifests. */
+  #partOf(piece: FileRange): FilePart {
+    const { cid, cidOffset, length } = piece
+    const isWhole = cidOffset === 0 && this.#flushed.get(String(cid)) === length
+    return cid !== undefined && isWhole ? { cid } : partOf(piece)
+  }
+
+  /** Call it after the commit of a finished state. */
+  async committedAs(committed: CommittedFile, state: FinishedState): Promise<void> {
+    this.committed = committed
+    if (this.#finished === state) this.#finished = undefined
+    if (state.content === undefined) return
+    const { revision } = state.content
+    this.#committedRevision = revision
+    // From now on, the references of the cluster keep the chunks, perhaps on other nodes.
+    this.#stored.delete(String(committed.cid))
+    const unneeded = this.#leases.filter((held) => held.revision <= revision)
+    this.#leases = this.#leases.filter((held) => held.revision > revision)
+    await Promise.all(unneeded.map(({ lease }) => lease.release()))
+  }
+
+  /** Continues with the content that another node has committed. There must be no changes. */
+  replace(committed: CommittedFile, attributes: Attributes): void {
+    this.committed = committed
+    this.attributes = attributes
+    this.#layout = layoutOf(committed)
+    this.#countMemory()
+    this.#contents.retain(committed.cid === undefined ? [] : [committed.cid])
+  }
+
+  /** Frees everything that the file keeps. What was not committed is lost. */
+  async close(): Promise<void> {
+    this.isClosed = true
+    await this.#flushes.settled()
+    this.#components.memory.usedBytes -= this.#countedBytes
+    this.#countedBytes = 0
+    this.#contents.retain([])
+    await Promise.all(this.#leases.map(({ lease }) => lease.release()))
+  }
+}
+
+/** Pieces without stored contents, as one range of memory. */
+function joined(pieces: readonly FileRange[], sizeBytes: number): Uint8Array {
+  const only = pieces.length === 1 ? pieces[0]?.bytes : undefined
+  if (only !== undefined) return only
+  const all = new Uint8Array(sizeBytes)
+  for (const { offset, bytes } of pieces) if (bytes !== undefined) all.set(bytes, offset)
+  return all
+}
+
+function layoutOf({ cid, sizeBytes }: CommittedFile): FileLayout {
+  return cid === undefined ? new FileLayout() : new FileLayout({ cid, sizeBytes })
+}
+
+function checkSize(sizeBytes: number): void {
+  if (sizeBytes <= MAX_CONTENT_BYTES) return
+  throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
+}

@@ -1,0 +1,531 @@
+/** The open files of this node, and the clients that have opened them. */
+import {
+  type AbortOptions,
+  DpsError,
+  nowNs,
+  PacedWorker,
+  type Part,
+  raceSignal,
+  SerialQueue,
+  systemTime,
+  toDpsError,
+} from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
+import {
+  type Attributes,
+  type ChangeFeed,
+  type CommandOf,
+  checkVersion,
+  END_OF_FILE,
+  type EntryInfo,
+  entryIn,
+  type FileLock,
+  type LockKind,
+  type LockRange,
+  leastRoom,
+  placeOf,
+  plainPath,
+  S3_LOCK_ATTRIBUTE,
+  S3_VERSIONS_ATTRIBUTE,
+  type View,
+  withUserAttribute,
+} from '../../metadata/index.js'
+import type { Log } from '../../observability/index.js'
+import type { CallOptions } from '../../read/index.js'
+import type { Namespace } from '../namespace/namespace.js'
+import { NEW_FILE_MODE } from '../namespace/put-run.js'
+import { checkRoom, roomAt } from '../namespace/quotas.js'
+import type { ExpectedVersion } from '../namespace/types.js'
+import { type Client, type Handle, Handles } from './handles.js'
+import { checkWhole, type HeldLock, lockedFile, type NamedFile } from './named-file.js'
+import { NamedFiles, spotOf } from './named-files.js'
+import {
+  type LockOutcome,
+  NodeLocks,
+  type NodeLocksComponents,
+  type WantedLock,
+} from './node-locks.js'
+import { type CommittedFile, OpenFile, type OpenFileComponents } from './open-file.js'
+import { SmallFiles } from './small-files.js'
+import { WriteBack, type WriteBackComponents, type WriteBackOptions } from './write-back.js'
+
+/** The handles of a client that is silent for this long are closed. */
+const LEASE_MS = 60_000
+/** Time between two attempts to commit closed files. */
+const RETRY_MS = 5_000
+/** Without a majority, nothing can be committed, so the node doesn't wait longer when it stops. */
+const STOP_MS = 4_000
+/** The errors of a commit whose entry is no longer the expected one. */
+const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND'])
+
+export interface OpenFilesComponents
+  extends Omit<OpenFileComponents, 'small' | 'memory'>,
+    WriteBackComponents {
+  authority: WriteBackComponents['authority'] & NodeLocksComponents['authority']
+  clock: NodeLocksComponents['clock']
+  peerId: string
+  namespace: Pick<Namespace, 'move' | 'remove'>
+  feed: Pick<ChangeFeed, 'read'>
+  log: Log
+}
+
+export interface OpenOptions {
+  /** Identifies the client, so that its handles can be closed together. */
+  client: string
+  /** The name of the principal that may use the handle. */
+  owner: string
+  canWrite?: boolean
+  create?: boolean
+  exclusive?: boolean
+  truncate?: boolean
+  append?: boolean
+  /** Commits a new file before the call returns. */
+  wait?: boolean
+  /**
+   * The version that the file must have; 0: there must be none. The handle then shares nothing with others. A commit
+   * fails with ABORTED or ALREADY_EXISTS if the entry was changed meanwhile, and the changes are dropped.
+   */
+  version?: number
+  attributes?: Partial<Attributes>
+}
+
+interface RenameOptions {
+  noReplace?: boolean
+  versionFrom?: number
+  versionTo?: number
+}
+
+export class OpenFiles implements Part {
+  readonly serviceId = 'open-files'
+  readonly #components: OpenFilesComponents & OpenFileComponents
+  readonly #writeBack: WriteBack
+  readonly #locks: NodeLocks
+  readonly #handles = new Handles()
+  readonly #files = new NamedFiles()
+  /** Closed files whose changes could not be committed yet. */
+  readonly #unsaved = new Set<NamedFile>()
+  readonly #worker: PacedWorker
+  /** Commits of closed files that have not ended yet. */
+  readonly #releases = new Set<Promise<void>>()
+  #nextId = 0
+  readonly #stopping = new AbortController()
+  #following: Promise<void> | undefined
+
+  constructor(components: OpenFilesComponents) {
+    const small = new SmallFiles(components)
+    this.#components = { ...components, small, memory: { usedBytes: 0 } }
+    this.#locks = new NodeLocks(components, () => this.#fence())
+    const onGone = (named: NamedFile) => this.#files.forget(named)
+    this.#writeBack = new WriteBack(this.#components, this.#locks, onGone)
+    this.#worker = new PacedWorker({ ...systemTime, log: components.log }, () => this.#tidy(), {
+      name: 'open-files',
+      retryMinMs: RETRY_MS,
+    })
+  }
+
+  async start(): Promise<void> {
+    this.#worker.start()
+    const { signal } = this.#stopping
+    this.#following = this.#files.follow(this.#components, { signal }).catch(() => {})
+  }
+
+  /** Commits the files that were closed, if the cluster answers. */
+  async stop(): Promise<void> {
+    await this.#worker.stop()
+    this.#stopping.abort()
+    await this.#following
+    const ended = this.#handles.takeSilent(0).map((client) => this.#abandon(client))
+    const all = Promise.allSettled([...ended, ...this.#releases])
+    await raceSignal(all, AbortSignal.timeout(STOP_MS)).catch(() => {})
+    await this.#writeBack.stop()
+    await this.#locks.stop()
+  }
+
+  /** @throws NOT_FOUND, ALREADY_EXISTS, or FAILED_PRECONDITION for a folder or symlink */
+  async open(
+    path: string,
+    { client: clientId, owner, canWrite = false, ...options }: OpenOptions,
+    call: CallOptions = {},
+  ): Promise<{ handle: Handle; created: boolean }> {
+    const client = this.#handles.clientOf(clientId, owner)
+    this.#handles.checkRoom(client)
+    const { named, created } = await this.#find(path, options, call)
+    const { truncate = false, append: appends = false, wait = false } = options
+    const openedPath = named.path
+    const isWriting = created || (truncate && canWrite)
+    const handle = this.#handles.add({ named, openedPath, canWrite, appends, client, isWriting })
+    if (truncate && canWrite) named.file.resize(0)
+    if (created && wait) {
+      try {
+        await this.#commit(named, { isNew: true })
+      } catch (error) {
+        await this.close(handle, { discard: true })
+        throw error
+      }
+    }
+    return { handle, created }
+  }
+
+  /** See {@link Handles.get}. */
+  handle(id: number, owner: string): Handle {
+    return this.#handles.get(id, owner)
+  }
+
+  /**
+   * Call it before each change.
+   *
+   * @throws FAILED_PRECONDITION if the file is open only for reading, or its lock was lost
+   */
+  writable(id: number, owner: string): Handle {
+    const handle = this.handle(id, owner)
+    checkWhole(handle.named)
+    if (!handle.canWrite) {
+      throw new DpsError('FAILED_PRECONDITION', 'the file is open only for reading')
+    }
+    handle.isWriting = true
+    return handle
+  }
+
+  /**
+   * Call it before a change that makes the file this large.
+   *
+   * @throws RESOURCE_EXHAUSTED if a folder above has no room for it
+   */
+  async checkRoom({ named }: Handle, sizeBytes: number): Promise<void> {
+    const { quotaFolder, place, file } = named
+    const grows = sizeBytes > file.committed.sizeBytes
+    if (quotaFolder === undefined || place === undefined || !grows) return
+    const { directoryId, name } = place
+    const view = await this.#components.authority.read({ stale: true })
+    const room = roomAt(view, { directoryId, names: [name] })
+    checkRoom(room, sizeBytes + this.#files.growthOf(quotaFolder, named))
+  }
+
+  async #commit(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {
+    try {
+      await this.#writeBack.commit(named, options)
+    } catch (error) {
+      if (named.isConditional && CONFLICTS.has(toDpsError(error).code)) this.#lose(named, 'writes')
+      throw error
+    }
+  }
+
+  /** Resolves when all changes that were made before are committed. */
+  async sync(handle: Handle): Promise<void> {
+    const { named } = handle
+    checkWhole(named)
+    handle.isWriting = false
+    await this.#commit(named, { isUrgent: true })
+    // Nothing is committed if the lock was lost meanwhile.
+    checkWhole(named)
+  }
+
+  /**
+   * Resolves when the changes of the file are committed. If this fails, it is tried again until it succeeds, or until the
+   * node stops.
+   *
+   * @param options.discard drops the changes. Then all other handles of the file fail too, because they share them.
+   */
+  async close(handle: Handle, { discard = false } = {}): Promise<void> {
+    if (!this.#handles.remove(handle)) return
+    handle.named.file.handles--
+    try {
+      await this.#closed(handle, discard)
+    } finally {
+      // If this fails, the cluster doesn't answer, and the locks end by themselves.
+      await this.#unlockAll(handle).catch(() => {})
+    }
+  }
+
+  async #closed({ named, isWriting }: Handle, discard: boolean): Promise<void> {
+    if (discard && named.file.isUnfinished) {
+      named.lost = 'writes'
+      // Commits the changes of handles that were closed before. Only this handle's changes are lost.
+      await named.commits.run(() => this.#writeBack.commitNow(named)).catch(() => {})
+      this.#files.forget(named)
+    }
+    // Otherwise the changes belong to other handles, and may be half of what their clients are writing.
+    if (!isWriting && named.file.handles > 0) return
+    const release = this.#release(named)
+    this.#releases.add(release)
+    await release.finally(() => this.#releases.delete(release))
+  }
+
+  async #release(named: NamedFile): Promise<void> {
+    const { file, path } = named
+    try {
+      await this.#commit(named)
+    } catch (err) {
+      this.#components.log.warn({ err, path }, 'could not commit a closed file yet')
+      this.#unsaved.add(named)
+      throw err
+    }
+    this.#unsaved.delete(named)
+    // It was opened again. If it has also been closed again, the other call goes on.
+    const isPending = file.isChanged && named.place !== undefined
+    if (file.handles > 0 || file.isClosed || isPending) return
+    this.#files.forget(named)
+    await file.close()
+  }
+
+  /**
+   * Locks a range of the file for an owner on any node. After that, the file has the content that the last owner has
+   * committed.
+   */
+  async lock(
+    { id, named }: Handle,
+    kind: LockKind,
+    wanted: WantedLock,
+    { waits, signal }: CallOptions & { waits: boolean },
+  ): Promise<LockOutcome> {
+    const file = lockedFile(named, kind)
+    // Nobody else can open a file without a path.
+    if (file === undefined) return { state: 'held' }
+    const outcome = await this.#locks.lock(file, wanted, { waits, ...abortOf({ signal }) })
+    if (outcome.state !== 'held') return outcome
+    const { owner } = wanted
+    named.locks.set(`${kind} ${owner}`, { file, owner, handle: id })
+    const view = await this.#components.authority.read()
+    this.#upToDate(named, entryIn(view, file.directoryId, file.name), view)
+    return outcome
+  }
+
+  /** Unlocks a range after the changes are committed, so that the next owner sees them. */
+  async unlock(
+    { named }: Handle,
+    kind: LockKind,
+    range: LockRange & { owner: string },
+  ): Promise<void> {
+    const key = `${kind} ${range.owner}`
+    const held = named.locks.get(key)
+    if (held === undefined) return
+    try {
+      await this.#commit(named, { isUrgent: true })
+    } finally {
+      await this.#locks.unlock(held.file, range)
+      if (range.start === 0 && range.end === END_OF_FILE) named.locks.delete(key)
+    }
+  }
+
+  /** For clients that close a file without unlocking it, or that are gone. */
+  async #unlockAll({ id, named }: Handle): Promise<void> {
+    for (const [key, { file, owner, handle }] of named.locks) {
+      if (handle !== id) continue
+      named.locks.delete(key)
+      await this.#locks.unlock(file, { owner, start: 0, end: END_OF_FILE })
+    }
+  }
+
+  /** Returns a lock of another owner that prevents this one. */
+  async conflict(
+    { named }: Handle,
+    kind: LockKind,
+    wanted: WantedLock,
+  ): Promise<FileLock | undefined> {
+    const file = lockedFile(named, kind)
+    return file && (await this.#locks.conflict(file, wanted))
+  }
+
+  /** Drops the changes of all locked files, because others may have the locks now. */
+  #fence(): void {
+    for (const named of this.#files.all()) {
+      if (named.locks.size === 0) continue
+      this.#components.log.warn({ path: named.path }, 'the lock of an open file is lost')
+      this.#lose(named, 'lock')
+      named.locks.clear()
+    }
+  }
+
+  #lose(named: NamedFile, lost: NamedFile['lost'] & string): void {
+    this.#files.forget(named)
+    named.lost = lost
+  }
+
+  /** Moves an entry to a new name. Open files follow it. */
+  async rename(
+    from: string,
+    to: string,
+    options: RenameOptions = {},
+    call: CallOptions = {},
+  ): Promise<{ version: number }> {
+    const view = await this.#components.authority.read({ stale: true })
+    const moved = this.#files.at(spotOf(view, from))
+    const replaced = this.#files.at(spotOf(view, to))
+    // A commit meanwhile would create the old name again, or replace what was moved. The order prevents deadlocks.
+    const files = [...new Set([moved, replaced])].filter((each) => each !== undefined)
+    const queues = files.sort((a, b) => b.id - a.id).map(({ commits }) => commits)
+    const work = () => this.#rename([from, to], moved, options, call)
+    return queues.reduce((next, queue) => () => queue.run(next), work)()
+  }
+
+  async #rename(
+    [from, to]: readonly [string, string],
+    moved: NamedFile | undefined,
+    { noReplace = false, ...versions }: RenameOptions,
+    call: CallOptions,
+  ): Promise<{ version: number }> {
+    const { authority, namespace } = this.#components
+    const isChecked = versions.versionFrom !== undefined || versions.versionTo !== undefined
+    if (moved?.file.committed.version === 0 && moved.place !== undefined && !isChecked) {
+      this.#renameNew(moved, await authority.read({ stale: true }), to, noReplace)
+      return { version: 0 }
+    }
+    if (moved !== undefined) await this.#writeBack.commitNow(moved)
+    const options = { exactly: true, ...versions, ...(noReplace && { versionTo: 0 }) }
+    const { version, path } = await namespace.move(from, to, options, call)
+    this.#files.place(moved, spotOf(await authority.read({ stale: true }), to), path)
+    if (moved !== undefined) moved.file.committed = { ...moved.file.committed, version }
+    return { version }
+  }
+
+  /** Gives a file that isn't committed yet another name. The cluster never sees the first one. */
+  #renameNew(moved: NamedFile, view: View, to: string, noReplace: boolean): void {
+    const path = plainPath(to)
+    const place = spotOf(view, path)
+    const entry = entryIn(view, place.directoryId, place.name)
+    if (noReplace && (entry !== undefined || this.#files.at(place) !== undefined)) {
+      throw new DpsError('ALREADY_EXISTS', `${path} exists`)
+    }
+    if (entry?.kind === 'directory') {
+      throw new DpsError('FAILED_PRECONDITION', `${path} is a directory`)
+    }
+    this.#files.place(moved, place, path)
+  }
+
+  /** Removes a file, symlink or empty folder. Open files can still be used until they are closed. */
+  async unlink(
+    path: string,
+    { version, ...call }: CallOptions & ExpectedVersion = {},
+  ): Promise<void> {
+    const view = await this.#components.authority.read({ stale: true })
+    const named = this.#files.at(spotOf(view, path))
+    const remove = async () => {
+      // Nobody else has seen a file that isn't committed yet.
+      const isNew = named?.file.committed.version === 0 && named.place !== undefined
+      if (version !== undefined) await this.#components.namespace.remove(path, { version }, call)
+      else if (!isNew) await this.#components.namespace.remove(path, {}, call)
+      if (named !== undefined) this.#files.forget(named)
+    }
+    // A commit meanwhile would bring the file back.
+    await (named === undefined ? remove() : named.commits.run(remove))
+  }
+
+  /**
+   * Sets a `user.*` attribute of an entry, or removes it if there is no value. A new file has no entry before it is closed
+   * or synced, and gets the attribute then.
+   */
+  async setUserAttribute(
+    path: string,
+    attribute: Pick<CommandOf<'setUserAttribute'>, 'name' | 'value' | 'exists' | 'expected'>,
+    call: CallOptions = {},
+  ): Promise<{ version: number }> {
+    if (attribute.name === S3_LOCK_ATTRIBUTE || attribute.name === S3_VERSIONS_ATTRIBUTE) {
+      throw new DpsError('PERMISSION_DENIED', `only S3 clients can change ${attribute.name}`)
+    }
+    const view = await this.#components.authority.read({ stale: true })
+    const place = placeOf(path)
+    const named = place.names.length > 0 && this.#files.at(spotOf(view, path))
+    const command = { type: 'setUserAttribute' as const, place, ...attribute }
+    const set = () => this.#components.authority.execute(command, call)
+    if (!named) return set()
+    return named.commits.run(async () => {
+      const isNew = named.file.committed.version === 0 && named.place !== undefined
+      if (!isNew || attribute.expected) return set()
+      const user = named.userAttributes ?? new Map()
+      const attributes = { ...named.file.attributes, user }
+      named.userAttributes = withUserAttribute(attributes, attribute, path).user
+      return { version: 0 }
+    })
+  }
+
+  keepOpen(client: string, owner: string): { leaseMs: number; handles: number } {
+    return { leaseMs: LEASE_MS, handles: this.#handles.clientOf(client, owner).handles.size }
+  }
+
+  async #find(
+    given: string,
+    { create = false, exclusive = false, attributes, version }: Partial<OpenOptions>,
+    options: AbortOptions,
+  ): Promise<{ named: NamedFile; created: boolean }> {
+    const view = await this.#components.authority.read(options)
+    const path = plainPath(given)
+    const place = spotOf(view, path)
+    const entry = entryIn(view, place.directoryId, place.name)
+    const isConditional = version !== undefined
+    if (isConditional) checkVersion(view, placeOf(path), version)
+    const known = isConditional ? undefined : this.#upToDate(this.#files.at(place), entry, view)
+    if (create && exclusive && (known ?? entry) !== undefined) {
+      throw new DpsError('ALREADY_EXISTS', `${path} exists`)
+    }
+    const quotaFolder = leastRoom(view, place.directoryId)?.directoryId
+    if (known !== undefined) {
+      known.quotaFolder = quotaFolder
+      // At once, so that the file isn't closed meanwhile.
+      known.file.handles++
+      return { named: known, created: false }
+    }
+    if (entry === undefined && !create) throw new DpsError('NOT_FOUND', `${path} does not exist`)
+    if (entry !== undefined && entry.fileId === undefined) {
+      throw new DpsError('FAILED_PRECONDITION', `${path} is a ${entry.kind}`)
+    }
+    const mtimeNs = nowNs(this.#components.clock)
+    const file = new OpenFile(
+      this.#components,
+      entry === undefined ? { version: 0, sizeBytes: 0 } : committedOf(entry),
+      entry?.attributes ?? { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs, ...attributes },
+    )
+    const named = {
+      id: this.#nextId++,
+      file,
+      place,
+      path,
+      quotaFolder,
+      isConditional,
+      commits: new SerialQueue(),
+      locks: new Map<string, HeldLock>(),
+    }
+    file.handles++
+    this.#files.add(named)
+    return { named, created: entry === undefined }
+  }
+
+  /** Takes over what other nodes have changed. Returns undefined if the file has been removed. */
+  #upToDate(
+    named: NamedFile | undefined,
+    entry: EntryInfo | undefined,
+    view: View,
+  ): NamedFile | undefined {
+    if (named === undefined) return undefined
+    const { file } = named
+    const { version } = file.committed
+    if (version === 0 || named.isConditional || view.appliedIndex < version) return named
+    if (entry?.fileId === undefined) {
+      this.#files.forget(named)
+      return undefined
+    }
+    if (entry.version > version && !file.isChanged) {
+      file.replace(committedOf(entry), entry.attributes)
+    }
+    return named
+  }
+
+  async #tidy(): Promise<number> {
+    for (const client of this.#handles.takeSilent(LEASE_MS)) await this.#abandon(client)
+    for (const named of this.#unsaved) await this.#release(named).catch(() => {})
+    return RETRY_MS
+  }
+
+  /** A client that is gone may have written only a part of what it wanted. Others must not see that. */
+  async #abandon({ handles }: Client): Promise<void> {
+    const close = (handle: Handle) => this.close(handle, { discard: handle.isWriting })
+    await Promise.allSettled([...handles].map(close))
+  }
+}
+
+function committedOf({ version, fileId, sizeBytes }: EntryInfo): CommittedFile {
+  return { version, sizeBytes, ...(fileId !== undefined && { cid: cidOfBytes(fileId) }) }
+}
+
+function abortOf({ signal }: CallOptions): AbortOptions {
+  return signal === undefined ? {} : { signal }
+}

@@ -1,0 +1,233 @@
+/**
+ * Locks that programs take on a path by a request, and keep for a time: those of WebDAV. They are locks of the cluster like
+ * those of open files, so they hold on all nodes, and exclude `flock` in a mount. The node that has made a lock keeps it.
+ * If this node crashes, the lock ends soon after.
+ */
+import { randomUUID } from 'node:crypto'
+import { type AbortOptions, DpsError, SerialQueue } from '../../base/index.js'
+import {
+  type Authority,
+  END_OF_FILE,
+  type FileLock,
+  type LockedFile,
+  lockedFiles,
+  lockSessionOf,
+  locksOf,
+  pathAt,
+  placeOf,
+  plainPath,
+  ROOT_DIRECTORY,
+  statEntry,
+  type View,
+} from '../../metadata/index.js'
+import { NodeLocks, type NodeLocksComponents } from './node-locks.js'
+
+/** The most locks that one node keeps, and that one user has there. */
+const LOCKS_MAX = 4096
+const LOCKS_OF_USER_MAX = 1024
+const OWNER = /^path ([\w-]+) (all|one)$/
+const WHOLE = { start: 0, end: END_OF_FILE }
+
+export interface PathLock {
+  readonly id: string
+  readonly path: string
+  readonly isExclusive: boolean
+  /** Whether it also covers everything below the path. */
+  readonly isDeep: boolean
+  /** The owner, as the program that locks has described it. Empty for a lock that another node keeps. */
+  readonly note: string
+  /** 0 for a lock that another node keeps. */
+  readonly ttlMs: number
+}
+
+export interface WantedPathLock extends Omit<PathLock, 'id'> {
+  /** For the limit of each user. */
+  user: string
+}
+
+interface OwnLock {
+  readonly lock: PathLock
+  readonly user: string
+  readonly file: LockedFile
+  readonly timer: NodeJS.Timeout
+}
+
+export interface PathLocksComponents extends NodeLocksComponents {
+  authority: Pick<Authority, 'execute' | 'read' | 'onApplied'>
+}
+
+export class PathLocks {
+  readonly serviceId = 'path-locks'
+  readonly #components: PathLocksComponents
+  readonly #locks: NodeLocks
+  readonly #own = new Map<string, OwnLock>()
+  /** Two overlapping locks have different records, so they are compared one after the other. */
+  readonly #locking = new SerialQueue()
+
+  constructor(components: PathLocksComponents) {
+    this.#components = components
+    this.#locks = new NodeLocks(components, () => this.#forgetAll())
+  }
+
+  async start(): Promise<void> {}
+
+  async stop(): Promise<void> {
+    this.#forgetAll()
+    await this.#locks.stop()
+  }
+
+  /**
+   * Returns undefined if another lock prevents it.
+   * @throws RESOURCE_EXHAUSTED with too many locks
+   */
+  lock(wanted: WantedPathLock, options: AbortOptions = {}): Promise<PathLock | undefined> {
+    return this.#locking.run(async () => {
+      this.#checkCount(wanted.user)
+      const { path, isExclusive, isDeep } = wanted
+      const others = await this.on(path, { ...options, isWithBelow: isDeep })
+      if (others.some((other) => other.isExclusive || isExclusive)) return undefined
+      const id = randomUUID()
+      const view = await this.#components.authority.read({ ...options, stale: true })
+      const file = lockedFileAt(view, placeOf(path).names)
+      if (file === undefined) throw new DpsError('NOT_FOUND', `there is no folder for ${path}`)
+      const owner = `path ${id} ${isDeep ? 'all' : 'one'}`
+      const { state } = await this.#locks.lock(file, { owner, isExclusive, ...WHOLE }, options)
+      if (state !== 'held') return undefined
+      const { user, ...lock } = { ...wanted, id, path: plainPath(path) }
+      this.#own.set(id, { lock, user, file, timer: this.#timerOf(id, lock.ttlMs) })
+      return lock
+    })
+  }
+
+  /** Lets a lock last for this time from now on. Returns undefined if this node doesn't keep it. */
+  refresh(id: string, ttlMs: number): PathLock | undefined {
+    const own = this.#own.get(id)
+    if (own === undefined) return undefined
+    clearTimeout(own.timer)
+    const lock = { ...own.lock, ttlMs }
+    this.#own.set(id, { ...own, lock, timer: this.#timerOf(id, ttlMs) })
+    return lock
+  }
+
+  /** Ends a lock, also one that another node keeps. Returns whether the path has it. */
+  async unlock(path: string, id: string, options: AbortOptions = {}): Promise<boolean> {
+    const own = this.#own.get(id)
+    const { authority } = this.#components
+    const view = await authority.read(options)
+    const held = heldOn(view, placeOf(path).names, this.#components.clock.now())
+    const found = held.find(({ lock }) => lock.id === id)
+    if (found === undefined) return false
+    const { file, record } = found
+    if (own === undefined) {
+      await authority.execute({ type: 'setLock', action: 'unlock', file, lock: record }, options)
+    } else {
+      this.#forget(id)
+      await this.#locks.unlock(file, record)
+    }
+    return true
+  }
+
+  /**
+   * The locks that cover a path.
+   *
+   * @param isMember also those of the folder itself, which protect its list of names
+   * @param isWithBelow also those of everything below the path
+   * @param stale reads this node's own replica, which may be behind
+   */
+  async on(
+    path: string,
+    {
+      isMember = false,
+      isWithBelow = false,
+      ...options
+    }: AbortOptions & { isMember?: boolean; isWithBelow?: boolean; stale?: boolean } = {},
+  ): Promise<PathLock[]> {
+    const { authority, clock } = this.#components
+    const view = await authority.read(options)
+    const nowMs = clock.now()
+    const { names } = placeOf(path)
+    const found = heldOn(view, names, nowMs, isMember).map(({ lock }) => this.#described(lock))
+    if (!isWithBelow) return found
+    const above = names.length === 0 ? '/' : `${plainPath(path)}/`
+    for await (const { held, waiting: _, ...file } of lockedFiles(view, options)) {
+      const locks = held.flatMap((record) => lockOf(view, record, nowMs) ?? [])
+      if (locks.length === 0) continue
+      const place = { directoryId: file.directoryId, names: [file.name] }
+      const at = file.name === '' ? '/' : pathAt(view, place)
+      if (at === undefined || !at.startsWith(above) || at === '/') continue
+      found.push(...locks.map((lock) => this.#described({ ...lock, path: at })))
+    }
+    return found
+  }
+
+  #described(lock: PathLock): PathLock {
+    return { ...lock, ...this.#own.get(lock.id)?.lock, path: lock.path }
+  }
+
+  #checkCount(user: string): void {
+    const ofUser = [...this.#own.values()].filter((own) => own.user === user).length
+    if (this.#own.size < LOCKS_MAX && ofUser < LOCKS_OF_USER_MAX) return
+    throw new DpsError('RESOURCE_EXHAUSTED', 'there are too many locks on this node')
+  }
+
+  #timerOf(id: string, ttlMs: number): NodeJS.Timeout {
+    const expire = () => {
+      const own = this.#own.get(id)
+      this.#forget(id)
+      if (own === undefined) return
+      const owner = `path ${id} ${own.lock.isDeep ? 'all' : 'one'}`
+      // If nobody answers, the session of this node ends too.
+      this.#locks.unlock(own.file, { owner, ...WHOLE }).catch(() => {})
+    }
+    return setTimeout(expire, ttlMs).unref()
+  }
+
+  #forget(id: string): void {
+    clearTimeout(this.#own.get(id)?.timer)
+    this.#own.delete(id)
+  }
+
+  #forgetAll(): void {
+    for (const id of [...this.#own.keys()]) this.#forget(id)
+  }
+}
+
+/** The place of a lock. Undefined if there is no folder above it. */
+function lockedFileAt(view: View, names: readonly string[]): LockedFile | undefined {
+  if (names.length === 0) return { kind: 'flock', directoryId: ROOT_DIRECTORY, name: '' }
+  try {
+    const place = { directoryId: ROOT_DIRECTORY, names: names.slice(0, -1) }
+    const { directoryId } = statEntry(view, place)
+    if (directoryId === undefined) return undefined
+    return { kind: 'flock', directoryId, name: names.at(-1)! }
+  } catch {
+    return undefined
+  }
+}
+
+function heldOn(view: View, names: readonly string[], nowMs: number, isMember = false) {
+  const found: { file: LockedFile; record: FileLock; lock: PathLock }[] = []
+  for (let length = names.length; length >= 0; length--) {
+    const file = lockedFileAt(view, names.slice(0, length))
+    if (file === undefined) continue
+    for (const record of locksOf(view, file).held) {
+      const lock = lockOf(view, record, nowMs)
+      const isCovered = length === names.length || (isMember && length === names.length - 1)
+      if (lock === undefined || !(isCovered || lock.isDeep)) continue
+      found.push({ file, record, lock: { ...lock, path: `/${names.slice(0, length).join('/')}` } })
+    }
+  }
+  return found
+}
+
+function lockOf(
+  view: View,
+  { session, owner, isExclusive }: FileLock,
+  nowMs: number,
+): PathLock | undefined {
+  const [, id, range] = OWNER.exec(owner) ?? []
+  // The session of a crashed node stays until somebody needs one of its locks.
+  const isOver = (lockSessionOf(view, session)?.expiresAtMs ?? 0) <= nowMs
+  if (id === undefined || isOver) return undefined
+  return { id, path: '', isExclusive, isDeep: range === 'all', note: '', ttlMs: 0 }
+}

@@ -1,0 +1,225 @@
+/** Commits the changes of open files: soon after a file is closed, or when a client waits for it. */
+import { DpsError, delay, toDpsError } from '../../base/index.js'
+import {
+  type Authority,
+  DEFAULT_POLICY,
+  type EntryInfo,
+  entryIn,
+  inheritsPolicy,
+  policyOfNew,
+  type View,
+} from '../../metadata/index.js'
+import { copiesOfPut, type Write, type Writes, type WrittenFile } from '../../write/index.js'
+import type { ContentHasher } from '../namespace/content-hasher.js'
+import type { EntryPlace, NamedFile } from './named-file.js'
+import type { NodeLocks } from './node-locks.js'
+import type { FinishedState, FlushedFile, OpenFile } from './open-file.js'
+import { WriteSession } from './write-session.js'
+
+/** A session ends after this time, because the changes of one session are undone together. */
+const SESSION_MS = 2_000
+/** A closed file is often renamed or removed at once, so it is committed only after this time. */
+const REST_MS = 20
+/** Time until the changes that this node has applied were reported. */
+const MOVED_MS = 20
+/** A file that other nodes change all the time is committed all the same, unless it is this often. */
+const ATTEMPTS = 10
+
+export interface WriteBackComponents {
+  writes: Pick<Writes, 'begin'>
+  authority: Pick<Authority, 'read' | 'execute'>
+  hasher: Pick<ContentHasher, 'add'>
+}
+
+export interface WriteBackOptions {
+  /** Commits at once, because a caller waits for it. */
+  isUrgent?: boolean
+  /** Fails with ALREADY_EXISTS if another node has created the file meanwhile. */
+  isNew?: boolean
+}
+
+export class WriteBack {
+  readonly #components: WriteBackComponents
+  readonly #locks: NodeLocks
+  readonly #onGone: (named: NamedFile) => void
+  /** By policy, and whether the files are locked. */
+  readonly #sessions = new Map<string, { opening: Promise<WriteSession>; session?: WriteSession }>()
+  readonly #stopping = new AbortController()
+
+  /** @param onGone called when another node has removed a file that was changed here */
+  constructor(
+    components: WriteBackComponents,
+    locks: NodeLocks,
+    onGone: (named: NamedFile) => void,
+  ) {
+    this.#components = components
+    this.#locks = locks
+    this.#onGone = onGone
+  }
+
+  async stop(): Promise<void> {
+    for (const { session } of this.#sessions.values()) session?.retire()
+    this.#sessions.clear()
+    this.#stopping.abort(
+      new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
+    )
+  }
+
+  /** Resolves when everything that was changed before this call is committed. Later changes are not. */
+  async commit(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {
+    // After a loss, the content may be a mixture. What was finished before is whole.
+    if (named.lost === undefined) named.file.finish()
+    // Files that are closed soon after each other go on together, into one command.
+    if (!options.isUrgent) await delay(2 * REST_MS - (Date.now() % REST_MS))
+    await named.commits.run(() => this.commitNow(named, options))
+  }
+
+  /** Commits what was finished. For callers that run in the file's queue already. */
+  async commitNow(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {
+    const { finished } = named.file
+    if (named.place === undefined) return
+    if (finished?.content !== undefined) await this.#put(named, options)
+    else if (finished !== undefined) await this.#setAttributes(named, finished)
+    await this.#setUserAttributes(named)
+  }
+
+  async #setUserAttributes(named: NamedFile): Promise<void> {
+    const { file, place, userAttributes = [] } = named
+    if (place === undefined || file.committed.version === 0) return
+    const at = { directoryId: place.directoryId, names: [place.name] }
+    for (const [name, value] of userAttributes) {
+      const command = { type: 'setUserAttribute' as const, place: at, name, value }
+      const { version } = await this.#components.authority.execute(command)
+      file.committed = { ...file.committed, version }
+    }
+    named.userAttributes = undefined
+  }
+
+  async #setAttributes(
+    { file, place, isConditional }: NamedFile,
+    finished: FinishedState,
+  ): Promise<void> {
+    const { directoryId, name } = place!
+    const at = { directoryId, names: [name] }
+    const expected = isConditional ? file.committed.version : undefined
+    const command = { type: 'setAttributes' as const, place: at, expected, ...finished.attributes }
+    const { version } = await this.#components.authority.execute(command)
+    await file.committedAs({ ...file.committed, version }, finished)
+  }
+
+  async #put(named: NamedFile, options: WriteBackOptions): Promise<void> {
+    const { authority } = this.#components
+    for (let attempt = 1; named.place !== undefined; attempt++) {
+      const { place } = named
+      const { directoryId, name } = place
+      const isKnown = named.file.committed.version > 0
+      // Another node may have committed a newer version. The first attempt finds out.
+      let view = await authority.read({ stale: attempt === 1 })
+      let entry = entryIn(view, directoryId, name)
+      if (entry === undefined && isKnown && !named.isConditional) {
+        view = await authority.read()
+        entry = entryIn(view, directoryId, name)
+        // If another node has moved the file, its new place is known soon.
+        if (entry === undefined) await delay(MOVED_MS)
+        if (entry === undefined && named.place !== place) continue
+        if (entry === undefined) return this.#onGone(named)
+      }
+      const session = await this.#sessionFor(view, { ...named, place }, entry)
+      try {
+        const work = (write: Write) => this.#putWith(write, named, { ...options, place, entry })
+        return await session.use(work)
+      } catch (error) {
+        const { code } = toDpsError(error)
+        const isConflict = code === 'ABORTED' || (code === 'ALREADY_EXISTS' && !options.isNew)
+        const isOver = session.hasFailed && code === 'FAILED_PRECONDITION'
+        if (attempt === ATTEMPTS || !((isConflict && !named.isConditional) || isOver)) throw error
+      }
+    }
+  }
+
+  async #putWith(
+    write: Write,
+    named: NamedFile,
+    {
+      isNew = false,
+      place: { directoryId, name },
+      entry,
+    }: WriteBackOptions & { place: EntryPlace; entry: EntryInfo | undefined },
+  ): Promise<void> {
+    const { file } = named
+    const finished = file.finished!
+    const flushed = await file.flush(finished.content)
+    const { cid, sizeBytes, sha256 } = flushed
+    // A new file replaces the entry, and takes nothing over from it.
+    const before = file.committed.version > 0 ? entry : undefined
+    const policy = policyFor(before)
+    const written = await this.#send(write, file, flushed)
+    const { outcome } = await write.add(
+      {
+        place: { directoryId, names: [name] },
+        content: {
+          kind: 'file',
+          fileId: cid.bytes,
+          sizeBytes,
+          policy,
+          ...(sha256 && { sha256 }),
+        },
+        attributes: { ...(before?.attributes ?? file.attributes), ...finished.attributes },
+        expected: named.isConditional ? file.committed.version : isNew ? 0 : (entry?.version ?? 0),
+      },
+      written,
+    )
+    const { version } = await outcome
+    await file.committedAs({ version, cid, sizeBytes }, finished)
+  }
+
+  async #send(write: Write, { committed }: OpenFile, flushed: FlushedFile): Promise<WrittenFile> {
+    const { cid, sizeBytes, base, blocks, sha256 } = flushed
+    if (blocks !== undefined) return (await write.addSmall([{ cid, blocks }]))[0]!
+    // The hash of a file that was changed at its holders would have to fetch all of it.
+    if (!sha256 && base === undefined) await this.#components.hasher.add(cid)
+    const before = committed.cid?.equals(base) ? undefined : committed.cid
+    const sources = [base, before].filter((source) => source !== undefined)
+    return write.addStored(cid, sizeBytes, { sources })
+  }
+
+  #sessionFor(
+    view: View,
+    { place, locks }: Pick<NamedFile, 'locks'> & { place: EntryPlace },
+    entry: EntryInfo | undefined,
+  ): Promise<WriteSession> {
+    const { directoryId, name } = place
+    const at = { directoryId, names: [name] }
+    const policy = policyOfNew(view, at, policyFor(entry))
+    const isLocked = locks.size > 0
+    const key = `${isLocked} ${policy}`
+    const known = this.#sessions.get(key)
+    if (known !== undefined && !known.session?.hasFailed) return known.opening
+    const { signal } = this.#stopping
+    const opening = WriteSession.open(this.#components.writes, {
+      wanted: copiesOfPut(view, policy),
+      signal,
+      ...(isLocked && { locks: this.#locks }),
+    })
+    const current: { opening: Promise<WriteSession>; session?: WriteSession } = { opening }
+    this.#sessions.set(key, current)
+    const forget = () => {
+      if (this.#sessions.get(key) === current) this.#sessions.delete(key)
+    }
+    opening.then((session) => {
+      current.session = session
+      const retire = () => {
+        forget()
+        session.retire()
+      }
+      setTimeout(retire, SESSION_MS).unref()
+    }, forget)
+    return opening
+  }
+}
+
+/** A new file follows its folder, and a changed one keeps its policy. */
+function policyFor(entry: EntryInfo | undefined): string {
+  if (entry?.fileId === undefined || inheritsPolicy(entry)) return DEFAULT_POLICY
+  return entry.policy!
+}

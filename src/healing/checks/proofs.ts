@@ -1,0 +1,127 @@
+/**
+ * Proves that chunks can be read. The asking node has the same chunks and calculates the same hashes. The
+ * nonce is new each time, so a node can't keep the answers in place of the chunks.
+ */
+import { createHmac, randomBytes, randomInt, timingSafeEqual } from 'node:crypto'
+import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
+import {
+  cidOfBytes,
+  digestOf,
+  eachOnce,
+  type LoadManifest,
+  type StripedChunk,
+  treeBlocks,
+} from '../../content/index.js'
+import {
+  type AuthorityClient,
+  contentsOfExtents,
+  type ExtentIndex,
+  type ExtentNumber,
+  type View,
+} from '../../metadata/index.js'
+import type { ChunkStore } from '../../store/index.js'
+import { type Challenge, type ChunkRange, NONCE_BYTES, RANGES_MAX } from './codec.js'
+import { readChunk } from './read-chunk.js'
+
+type Store = Pick<ChunkStore, 'get' | 'quarantine'>
+
+/** Largest number of extents from which the ranges of one challenge come. */
+const EXTENTS_MAX = 4
+const RANGE_BYTES_MAX = 64 * 1024
+
+/** Damaged chunks that this finds are quarantined, so that they are repaired. */
+export async function prove(
+  store: Store,
+  { nonce, ranges }: Challenge,
+  options: AbortOptions,
+): Promise<Uint8Array[]> {
+  const proofs: Uint8Array[] = []
+  for (const { digest, offset, length } of ranges) {
+    const bytes = await readChunk(store, digest, options)
+    const isReadable = bytes instanceof Uint8Array && offset + length <= bytes.byteLength
+    const range = isReadable ? bytes.subarray(offset, offset + length) : undefined
+    proofs.push(range ? createHmac('sha256', nonce).update(range).digest() : new Uint8Array(0))
+  }
+  return proofs
+}
+
+export interface Audit extends Challenge {
+  /** The extent of each range. */
+  extents: readonly ExtentNumber[]
+}
+
+/** Chooses random ranges that both nodes must have. Slices have no second copy, so they are left out. */
+export async function newAudit(
+  store: Store,
+  authority: Pick<AuthorityClient, 'read'>,
+  index: Pick<ExtentIndex, 'groups' | 'extentsIn'>,
+  peerIds: readonly string[],
+  options: AbortOptions,
+): Promise<Audit> {
+  const groups = index.groups().filter(({ holders, needed }) => {
+    const complete = holders.filter(({ state, isComplete }) => state === 'confirmed' && isComplete)
+    return needed === 0 && peerIds.every((id) => complete.some(({ peerId }) => peerId === id))
+  })
+  const common = index.extentsIn(new Set(groups), Number.POSITIVE_INFINITY)
+  const view = await authority.read({ ...options, stale: true })
+  const ranges: ChunkRange[] = []
+  const extents: ExtentNumber[] = []
+  const count = Math.min(EXTENTS_MAX, common.length)
+  for (let i = 0; i < count; i++) {
+    const [extent = 0] = common.splice(randomInt(common.length), 1)
+    const chunks = await chunksOf(view, extent, store, options)
+    for (let n = 0; n < Math.floor(RANGES_MAX / count) && chunks.length > 0; n++) {
+      const [chunk] = chunks.splice(randomInt(chunks.length), 1)
+      const { digest, sizeBytes } = chunk!
+      const offset = randomInt(sizeBytes)
+      ranges.push({ digest, offset, length: Math.min(RANGE_BYTES_MAX, sizeBytes - offset) })
+      extents.push(extent)
+    }
+  }
+  return { nonce: randomBytes(NONCE_BYTES), ranges, extents }
+}
+
+/** Without an extent that is damaged here, because that says nothing about the other node. */
+async function chunksOf(
+  view: View,
+  extent: ExtentNumber,
+  store: Store,
+  options: AbortOptions,
+): Promise<StripedChunk[]> {
+  const load: LoadManifest = async (cid) => {
+    const stored = await store.get(digestOf(cid), options)
+    if (stored !== undefined) return stored.bytes
+    throw new DpsError('DATA_LOSS', `a manifest of extent ${extent} is not stored here`)
+  }
+  const chunks: StripedChunk[] = []
+  try {
+    for await (const fileIds of contentsOfExtents(view, [extent], options)) {
+      for (const fileId of fileIds) {
+        for await (const block of treeBlocks(cidOfBytes(fileId), load, {
+          ...options,
+          skip: eachOnce(),
+        })) {
+          if (block.kind === 'chunk') chunks.push(block)
+        }
+      }
+    }
+    return chunks
+  } catch (error) {
+    if (toDpsError(error).code !== 'DATA_LOSS') throw error
+    return []
+  }
+}
+
+/** @returns the extents of which the other node couldn't prove a range */
+export async function failedExtents(
+  store: Store,
+  audit: Audit,
+  answer: readonly Uint8Array[],
+  options: AbortOptions,
+): Promise<ExtentNumber[]> {
+  const own = await prove(store, audit, options)
+  // A range that is damaged here says nothing about the other node.
+  const isWrong = (proof: Uint8Array, i: number) =>
+    proof.length > 0 && (answer[i]!.length !== proof.length || !timingSafeEqual(answer[i]!, proof))
+  return [...new Set(audit.extents.filter((_, i) => isWrong(own[i]!, i)))]
+}

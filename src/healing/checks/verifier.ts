@@ -1,0 +1,356 @@
+/**
+ * Reads and checks stored data: the CRC of each record, and the digest of its bytes. Then it
+ * follows all kept roots to find missing chunks, and the files that need damaged ones.
+ */
+import type { CID } from 'multiformats/cid'
+import type { AbortOptions } from '../../base/index.js'
+import {
+  type ChunkKind,
+  cidOf,
+  type Digest,
+  decodeManifest,
+  digestKey,
+  digestOf,
+  formatCid,
+  kindOf,
+  manifestChildren,
+} from '../../content/index.js'
+import type { ChunkStore, KeptRoot, References } from '../../store/index.js'
+import { readChunk } from './read-chunk.js'
+
+export type VerifyEvent =
+  | { type: 'progress'; checked: number; total: number; bytes: number }
+  | { type: 'damaged'; cid: string; reason: string; repaired: boolean; files: string[] }
+  | ({ type: 'summary' } & VerifySummary)
+
+export interface VerifySummary {
+  checked: number
+  damaged: number
+  repaired: number
+}
+
+export interface RefetchOptions extends AbortOptions {
+  /**
+   * The root that the chunk belongs to. Mostly only roots are announced, so its providers are
+   * asked.
+   */
+  root: CID
+  /** True for private content: peers outside of the cluster must not learn its CIDs. */
+  membersOnly: boolean
+}
+
+export interface VerifierComponents {
+  store: Pick<ChunkStore, 'get' | 'has' | 'list' | 'stats' | 'damaged' | 'quarantine' | 'barrier'>
+  references: Pick<References, 'keptRoots' | 'settle' | 'arePublic'>
+  /** Fetches one chunk or manifest from peers and stores it. Rejects when no peer has it. */
+  refetch?(cid: CID, options: RefetchOptions): Promise<void>
+  /** Called with roots that the cluster has placed here, and that still lack chunks after a repair. */
+  onLost?(roots: readonly CID[], options: AbortOptions): Promise<void>
+  /** Returns the paths of these contents in the cluster's namespace, by the text of their CIDs. */
+  pathsOf?(cids: readonly CID[], options: AbortOptions): Promise<ReadonlyMap<string, string[]>>
+  /** Throws if the content was destroyed on purpose. */
+  checkPurged?(cid: CID, options: AbortOptions): Promise<void>
+}
+
+export interface VerifyOptions extends AbortOptions {
+  /**
+   * Checks only what this CID leads to. Without it: everything stored, and everything that must
+   * be here.
+   */
+  cid?: CID
+  /** Fetches damaged chunks from peers. */
+  repair?: boolean
+  /** Reads only manifests: finds chunks that are missing, and damage that earlier reads have found. */
+  quick?: boolean
+}
+
+/** Number of chunks that are read and hashed at the same time. */
+const READ_AHEAD = 4
+const LOOKUP_CHUNKS = 512
+const PROGRESS_EVERY_MS = 100
+/** Largest number of file names reported with one damaged chunk. */
+const FILES_MAX = 10
+/**
+ * Largest number of roots whose providers are asked for a damaged chunk; each attempt may take
+ * until its timeout.
+ */
+const ROOTS_MAX = 3
+const MISSING = 'it is not stored here'
+
+interface Ref {
+  digest: Digest
+  kind: ChunkKind
+}
+
+interface Damage {
+  ref: Ref
+  reason: string
+  /** Roots that need the chunk; at most {@link FILES_MAX}. */
+  roots: KeptRoot[]
+  repaired: boolean
+}
+
+/** Looks for missing chunks without reading the others, and repairs what it finds. */
+export async function repairMissing(
+  verifier: Pick<Verifier, 'verify'>,
+  options: AbortOptions,
+): Promise<VerifySummary> {
+  let found: VerifySummary = { checked: 0, damaged: 0, repaired: 0 }
+  for await (const event of verifier.verify({ ...options, quick: true, repair: true })) {
+    if (event.type === 'summary') found = event
+  }
+  return found
+}
+
+export class Verifier {
+  readonly #components: VerifierComponents
+
+  constructor(components: VerifierComponents) {
+    this.#components = components
+  }
+
+  /** Reports each damaged chunk once, at the end, together with the files that need it. */
+  async *verify(options: VerifyOptions = {}): AsyncGenerator<VerifyEvent> {
+    yield* new VerifyRun(this.#components, options).run()
+  }
+}
+
+class VerifyRun {
+  readonly #components: VerifierComponents
+  readonly #repair: boolean
+  readonly #isQuick: boolean
+  readonly #options: AbortOptions
+  /** The CID to verify; undefined for everything. */
+  readonly #asked: CID | undefined
+  readonly #damages = new Map<string, Damage>()
+  #checked = 0
+  #bytes = 0
+  #reportedAtMs = performance.now()
+
+  constructor(components: VerifierComponents, { cid, repair, quick, signal }: VerifyOptions) {
+    this.#components = components
+    this.#asked = cid
+    this.#repair = repair ?? false
+    this.#isQuick = quick ?? false
+    this.#options = signal === undefined ? {} : { signal }
+  }
+
+  async *run(): AsyncGenerator<VerifyEvent> {
+    if (this.#asked === undefined) yield* this.#checkStored()
+    else yield* this.#checkTree(this.#asked)
+    // A content that is missing completely is not in the index. Only following the kept roots
+    // finds it.
+    if (this.#asked === undefined || this.#damages.size > 0) await this.#followKept()
+    const names = await this.#namesOfRoots()
+    let repaired = 0
+    for (const damage of this.#damages.values()) {
+      const { ref, reason, roots } = damage
+      damage.repaired ||= this.#repair && (await this.#refetch(damage))
+      if (damage.repaired) repaired++
+      const cid = formatCid(cidOf(ref.kind, ref.digest))
+      const files = [...new Set(roots.flatMap((root) => names(root)))].slice(0, FILES_MAX)
+      yield { type: 'damaged', cid, reason, repaired: damage.repaired, files }
+    }
+    if (this.#repair) await this.#reportLost()
+    // A repaired manifest leads to chunks that could not be counted before.
+    if (repaired > 0) await this.#components.references.settle(this.#options)
+    yield { type: 'summary', checked: this.#checked, damaged: this.#damages.size, repaired }
+  }
+
+  /** The cluster must not count these copies, and this node tries again to complete them. */
+  async #reportLost(): Promise<void> {
+    const lost = [...this.#damages.values()].filter(({ repaired }) => !repaired)
+    const roots = lost.flatMap(({ roots }) => roots.filter(({ reason }) => reason === 'placed'))
+    const cids = new Map(roots.map(({ cid }) => [formatCid(cid), cid]))
+    if (cids.size > 0) await this.#components.onLost?.([...cids.values()], this.#options)
+  }
+
+  async *#checkStored(): AsyncGenerator<VerifyEvent> {
+    const { store } = this.#components
+    const total = (await store.stats(this.#options)).chunks
+    // Damage that earlier reads found. These chunks count as damaged until they are stored again.
+    const known = store.damaged(this.#options)
+    for await (const { digest, kind, reason } of known) this.#addDamage({ digest, kind }, reason)
+    if (!this.#isQuick) yield* this.#checkEach(store.list(this.#options), () => total)
+  }
+
+  async *#checkTree(cid: CID): AsyncGenerator<VerifyEvent> {
+    await this.#components.checkPurged?.(cid, this.#options)
+    let found = 0
+    const counted = async function* (refs: AsyncIterable<Ref>): AsyncGenerator<Ref> {
+      for await (const ref of refs) {
+        found++
+        yield ref
+      }
+    }
+    yield* this.#checkEach(counted(this.#walk(await this.#rootOf(cid))), () => found)
+  }
+
+  /**
+   * A content that is not kept here counts as public, as for a get: the caller has decided to ask
+   * for it.
+   */
+  async #rootOf(cid: CID): Promise<KeptRoot> {
+    const root: KeptRoot = { cid, reason: 'pinned', name: '', isPublic: true }
+    for await (const kept of this.#components.references.keptRoots(this.#options)) {
+      if (!kept.cid.equals(cid)) continue
+      if (kept.isPublic) return kept
+      root.isPublic = false
+    }
+    return root
+  }
+
+  async *#checkEach(refs: AsyncIterable<Ref>, total: () => number): AsyncGenerator<VerifyEvent> {
+    const running: { ref: Ref; reason: Promise<string | undefined> }[] = []
+    const finish = async () => {
+      const { ref, reason } = running.shift()!
+      const found = await reason
+      this.#checked++
+      if (found !== undefined) this.#addDamage(ref, found)
+    }
+    const progress = (): VerifyEvent => {
+      this.#reportedAtMs = performance.now()
+      return { type: 'progress', checked: this.#checked, total: total(), bytes: this.#bytes }
+    }
+    try {
+      for await (const ref of refs) {
+        const reason = this.#check(ref)
+        reason.catch(() => {})
+        running.push({ ref, reason })
+        if (running.length >= READ_AHEAD) await finish()
+        if (performance.now() - this.#reportedAtMs >= PROGRESS_EVERY_MS) yield progress()
+      }
+      while (running.length > 0) await finish()
+    } finally {
+      await Promise.allSettled(running.map(({ reason }) => reason))
+    }
+    yield progress()
+  }
+
+  #addDamage(ref: Ref, reason: string): Damage {
+    const key = digestKey(ref.digest)
+    const damage = this.#damages.get(key) ?? { ref, reason, roots: [], repaired: false }
+    this.#damages.set(key, damage)
+    return damage
+  }
+
+  /** Finds chunks that are missing below the kept roots, and the roots that need damaged chunks. */
+  async #followKept(): Promise<void> {
+    let batch: { ref: Ref; root: KeptRoot }[] = []
+    const look = async () => {
+      const digests = batch.map(({ ref }) => ref.digest)
+      const here = await this.#components.store.has(digests, this.#options)
+      if (this.#isQuick) this.#checked += batch.length
+      for (const [i, { ref, root }] of batch.entries()) {
+        let damage = this.#damages.get(digestKey(ref.digest))
+        if (!here[i] && this.#asked === undefined) damage ??= this.#addDamage(ref, MISSING)
+        if (damage !== undefined && damage.roots.length < FILES_MAX) damage.roots.push(root)
+      }
+      batch = []
+    }
+    for await (const root of this.#components.references.keptRoots(this.#options)) {
+      for await (const ref of this.#walk(root)) {
+        batch.push({ ref, root })
+        if (batch.length >= LOOKUP_CHUNKS) await look()
+      }
+    }
+    await look()
+  }
+
+  /**
+   * Yields everything below a root, each digest once. Skips the children of an unreadable
+   * manifest.
+   */
+  async *#walk(root: KeptRoot): AsyncGenerator<Ref> {
+    const seen = new Set<string>()
+    const stack: Ref[] = [{ digest: digestOf(root.cid), kind: kindOf(root.cid) }]
+    for (let ref = stack.pop(); ref !== undefined; ref = stack.pop()) {
+      this.#options.signal?.throwIfAborted()
+      const key = digestKey(ref.digest)
+      if (seen.has(key)) continue
+      seen.add(key)
+      if (ref.kind === 'manifest') stack.push(...(await this.#children(ref, root)))
+      yield ref
+    }
+  }
+
+  async #children(ref: Ref, root: KeptRoot): Promise<Ref[]> {
+    let bytes = await this.#readable(ref.digest)
+    if (!(bytes instanceof Uint8Array) && this.#repair) {
+      // The manifest is repaired at once, so that its children can be checked too.
+      const damage = this.#addDamage(ref, bytes)
+      damage.repaired ||= await this.#refetch({ ...damage, roots: [root] })
+      if (damage.repaired) bytes = await this.#readable(ref.digest)
+    }
+    if (!(bytes instanceof Uint8Array)) return []
+    try {
+      // Reversed, because the stack returns the last child first. So the chunks come in the order
+      // of the content.
+      return [...manifestChildren(decodeManifest(bytes))].reverse()
+    } catch {
+      return []
+    }
+  }
+
+  /** Returns why a chunk is damaged or missing, or `undefined` when it is intact. */
+  async #check({ digest }: Ref): Promise<string | undefined> {
+    const bytes = await this.#readable(digest)
+    return bytes instanceof Uint8Array ? undefined : bytes
+  }
+
+  /** Returns the bytes, or the reason why there are none. Damaged chunks are quarantined. */
+  async #readable(digest: Digest): Promise<Uint8Array | string> {
+    const read = await readChunk(this.#components.store, digest, this.#options)
+    if (read instanceof Uint8Array) this.#bytes += read.length
+    return read ?? MISSING
+  }
+
+  /**
+   * Returns the names that users know a root by: the pin's name, else its paths in the cluster,
+   * else its CID.
+   */
+  async #namesOfRoots(): Promise<(root: KeptRoot) => string[]> {
+    const { pathsOf } = this.#components
+    const placed = new Map<string, CID>()
+    for (const { roots } of this.#damages.values()) {
+      for (const { reason, cid } of roots) if (reason === 'placed') placed.set(formatCid(cid), cid)
+    }
+    const paths =
+      placed.size === 0 ? undefined : await pathsOf?.([...placed.values()], this.#options)
+    return ({ cid, name }) => {
+      const text = formatCid(cid)
+      return name === '' ? (paths?.get(text) ?? [text]) : [name]
+    }
+  }
+
+  async #refetch({ ref, roots }: Damage): Promise<boolean> {
+    const { refetch, store } = this.#components
+    if (refetch === undefined) return false
+    const cid = cidOf(ref.kind, ref.digest)
+    const membersOnly = !(await this.#isPublic(ref, roots))
+    const given = this.#asked === undefined ? [] : [this.#asked]
+    const parts = [...given, ...roots.map((root) => root.cid)]
+    for (const root of parts.length === 0 ? [cid] : parts.slice(0, ROOTS_MAX)) {
+      try {
+        await refetch(cid, { ...this.#options, root, membersOnly })
+        await store.barrier(this.#options)
+        if ((await this.#check(ref)) === undefined) return true
+      } catch {
+        this.#options.signal?.throwIfAborted()
+      }
+    }
+    return false
+  }
+
+  /** Whether peers outside of the cluster may learn the chunk's CID. */
+  async #isPublic({ digest }: Ref, roots: readonly KeptRoot[]): Promise<boolean> {
+    if (roots.length > 0) return roots.some((root) => root.isPublic)
+    // A user asked for a content that is not kept here. A get would search for it publicly too.
+    if (this.#asked !== undefined) return true
+    const [isPublic = false] = await this.#components.references.arePublic([digest], {
+      ...this.#options,
+      waitMs: 0,
+    })
+    return isPublic
+  }
+}

@@ -1,0 +1,178 @@
+/**
+ * Confirms to the cluster which extents this node has completely.
+ *
+ * The replicated state names the holders of each extent. A new holder is pending, and a confirmed one
+ * may lack files that were added. When all files of an extent are complete here, one command reports
+ * many extents. A crash before that loses nothing, because each start looks at all extents again.
+ */
+import type { CID } from 'multiformats/cid'
+import type { AbortOptions } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
+import {
+  type AuthorityClient,
+  CHANGED_EXTENTS_MAX,
+  contentOf,
+  contentsOfExtents,
+  type ExtentNumber,
+  type ExtentRecord,
+  extentOf,
+  extentsPlacedOn,
+  extentWith,
+  type Holder,
+  hasBytes,
+  holderOn,
+  lastToStay,
+  sliceNumber,
+  type View,
+} from '../../metadata/index.js'
+import { missingOf } from '../../read/index.js'
+import type { ChunkStore, References } from '../../store/index.js'
+
+export interface ConfirmationsComponents {
+  authority: Pick<AuthorityClient, 'read' | 'execute'>
+  references: Pick<References, 'areComplete'>
+  store: Pick<ChunkStore, 'get' | 'has'>
+}
+
+export class Confirmations {
+  readonly #components: ConfirmationsComponents
+  readonly #peerId: string
+  /** Extents that may be complete now. */
+  readonly #extents = new Set<ExtentNumber>()
+  /** Extents that lacked a content at their last check. */
+  readonly #lacking = new Set<ExtentNumber>()
+  #isFirst = true
+
+  constructor(components: ConfirmationsComponents, peerId: string) {
+    this.#components = components
+    this.#peerId = peerId
+  }
+
+  /** False when there is nothing to confirm. */
+  get isWaiting(): boolean {
+    return this.#extents.size > 0
+  }
+
+  /** Call it when contents have become complete on this node. */
+  add(view: View, cids: readonly CID[]): void {
+    for (const cid of cids) {
+      const { extent } = contentOf(view, cid.bytes) ?? {}
+      if (extent !== undefined && this.#isOpen(extentOf(view, extent))) this.#extents.add(extent)
+    }
+  }
+
+  /** Call it now and then. An extent also becomes complete when the content that it lacked is removed. */
+  checkAgain(): void {
+    for (const extent of this.#lacking) this.#extents.add(extent)
+    this.#lacking.clear()
+  }
+
+  /**
+   * Reports that chunks of these contents are missing here, unless the cluster knows it. Otherwise it
+   * would count this node as a copy.
+   */
+  async withdraw(view: View, cids: readonly CID[], options: AbortOptions): Promise<void> {
+    const lost = new Set<ExtentNumber>()
+    for (const { bytes } of cids) {
+      const record = extentWith(view, bytes)
+      const own = record && ownOf(record, this.#peerId, bytes)
+      if (own !== undefined && hasBytes(own, bytes)) lost.add(contentOf(view, bytes)!.extent!)
+    }
+    const extents = [...lost]
+    while (extents.length > 0) {
+      const some = extents.splice(0, CHANGED_EXTENTS_MAX)
+      const command = { type: 'unconfirmExtents' as const, peerId: this.#peerId, extents: some }
+      await this.#components.authority.execute(command, options)
+      // They may be complete by now.
+      for (const extent of some) this.#extents.add(extent)
+    }
+  }
+
+  /** Whether other nodes take the place of this one in the extent of the content. */
+  isLeaving(view: View, { bytes }: CID): boolean {
+    const record = extentWith(view, bytes)
+    return record !== undefined && !this.#mustKeep(record, bytes)
+  }
+
+  /**
+   * Confirms what is complete. Extents that change meanwhile are skipped, and wait for the next call;
+   * so does everything if it fails.
+   */
+  async send(options: AbortOptions): Promise<void> {
+    const { authority } = this.#components
+    if (this.#isFirst) await this.#findAll(options)
+    const candidates = [...this.#extents]
+    while (candidates.length > 0) {
+      // Linearizable, so that it includes what this node has withdrawn.
+      const view = await authority.read(options)
+      const extents: { extent: ExtentNumber; version: number }[] = []
+      for (const extent of candidates.splice(0, CHANGED_EXTENTS_MAX)) {
+        const record = extentOf(view, extent)
+        // Removed before the check, because a file that becomes complete meanwhile adds it again.
+        this.#extents.delete(extent)
+        if (!this.#isOpen(record)) continue
+        const hasAll = await this.#hasAll(view, extent, record, options).catch((error) => {
+          this.#extents.add(extent)
+          throw error
+        })
+        if (!hasAll) {
+          this.#lacking.add(extent)
+          continue
+        }
+        this.#extents.add(extent)
+        extents.push({ extent, version: record.version })
+      }
+      if (extents.length === 0) continue
+      const confirm = { type: 'confirmExtents' as const, peerId: this.#peerId, extents }
+      await authority.execute(confirm, options)
+    }
+  }
+
+  #isOpen(record: ExtentRecord | undefined): record is ExtentRecord {
+    const own = record && holderOn(record, this.#peerId)
+    return own !== undefined && (isUnconfirmed(own) || own === lastToStay(record!.holders))
+  }
+
+  async #findAll(options: AbortOptions): Promise<void> {
+    const view = await this.#components.authority.read(options)
+    for await (const page of extentsPlacedOn(view, this.#peerId, options)) {
+      for (const { extent, record } of page) if (this.#isOpen(record)) this.#extents.add(extent)
+    }
+    this.#isFirst = false
+  }
+
+  /** Nobody fetches what a leaving holder lacks, so its other record must not wait for that. */
+  #mustKeep(record: ExtentRecord, fileId: Uint8Array): boolean {
+    const own = ownOf(record, this.#peerId, fileId)
+    return own !== undefined && own.state !== 'leaving'
+  }
+
+  async #hasAll(
+    view: View,
+    extent: ExtentNumber,
+    record: ExtentRecord,
+    options: AbortOptions,
+  ): Promise<boolean> {
+    const { references, store } = this.#components
+    for await (const fileIds of contentsOfExtents(view, [extent], options)) {
+      const own = fileIds.filter((fileId) => this.#mustKeep(record, fileId))
+      const cids = own.map((fileId) => cidOfBytes(fileId))
+      if ((await references.areComplete(cids)).includes(false)) return false
+      if (lastToStay(record.holders) === undefined) continue
+      for (const cid of cids) {
+        if ((await missingOf(cid, store, { ...options, reads: true })) !== undefined) return false
+      }
+    }
+    return true
+  }
+}
+
+/** The node's record for this content: that of its slice if the content is a slice, else that of its whole copy. */
+function ownOf(record: ExtentRecord, peerId: string, fileId: Uint8Array): Holder | undefined {
+  const slice = sliceNumber(record, fileId)
+  return record.holders.find((each) => each.peerId === peerId && each.slice === slice)
+}
+
+function isUnconfirmed({ state, missing }: Holder): boolean {
+  return state === 'pending' || (state === 'confirmed' && missing.length > 0)
+}

@@ -1,0 +1,84 @@
+/**
+ * Claims contents that this node has from an earlier cluster.
+ *
+ * After a cluster was recovered or rebuilt, its state doesn't know all copies on the disks of former members.
+ * When such a node joins, it reports what it has. So nothing is copied again, and files are found that no other
+ * node has.
+ */
+import type { CID } from 'multiformats/cid'
+import type { AbortOptions } from '../../base/index.js'
+import {
+  type Authority,
+  CLAIMED_CONTENTS_MAX,
+  contentOf,
+  isPlacedOn,
+  readCluster,
+} from '../../metadata/index.js'
+import { missingOf } from '../../read/index.js'
+import type { ChunkStore, References } from '../../store/index.js'
+import type { PlacedContents } from './placed-contents.js'
+
+export interface FormerContentsComponents {
+  authority: Pick<Authority, 'read' | 'execute'>
+  references: Pick<References, 'releaseFormer'>
+  store: Pick<ChunkStore, 'get' | 'has'>
+  placed: Pick<PlacedContents, 'place'>
+}
+
+/**
+ * Claims the contents that a predecessor of this cluster had placed here. Those that this cluster doesn't know
+ * stay on the disk until a person releases them.
+ */
+export async function claimFormerContents(
+  components: FormerContentsComponents,
+  peerId: string,
+  options: AbortOptions,
+): Promise<void> {
+  const { authority, references } = components
+  const cluster = readCluster(await authority.read(options))
+  for (const of of cluster?.formerIds ?? []) {
+    const select = (cids: CID[]) => claim(components, peerId, cids, options)
+    await references.releaseFormer({ ...options, of, select })
+  }
+}
+
+/** Makes this node a holder of contents that it has on disk, if they have too few copies. */
+export async function claimContents(
+  authority: Pick<Authority, 'execute'>,
+  peerId: string,
+  fileIds: readonly Uint8Array[],
+  options: AbortOptions,
+): Promise<void> {
+  for (let at = 0; at < fileIds.length; ) {
+    const some = fileIds.slice(at, at + CLAIMED_CONTENTS_MAX)
+    const command = { type: 'claimContents' as const, peerId, fileIds: some }
+    // A command with large files ends early.
+    at += (await authority.execute(command, options)).looked
+  }
+}
+
+/** @returns the contents about which the cluster decides from now on */
+async function claim(
+  { authority, store, placed }: FormerContentsComponents,
+  peerId: string,
+  cids: readonly CID[],
+  options: AbortOptions,
+): Promise<CID[]> {
+  const before = await authority.read({ ...options, stale: true })
+  const complete: CID[] = []
+  for (const cid of cids) {
+    if (contentOf(before, cid.bytes) === undefined) continue
+    if ((await missingOf(cid, store, options)) === undefined) complete.push(cid)
+  }
+  await claimContents(
+    authority,
+    peerId,
+    complete.map(({ bytes }) => bytes),
+    options,
+  )
+  const view = await authority.read(options)
+  const own = complete.filter(({ bytes }) => isPlacedOn(view, peerId, bytes))
+  // Before they are released, so that their chunks are kept at every moment.
+  await placed.place(view, own, options)
+  return complete
+}

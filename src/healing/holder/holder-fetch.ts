@@ -1,0 +1,514 @@
+/**
+ * Completes the contents that the cluster has placed on this node.
+ *
+ * `PlacementSync` compares the replicated state with the disk and notes which contents are incomplete: the
+ * node was made a holder, or its disk was replaced or is damaged. This worker fetches what is
+ * missing from other members, and tells `PlacementSync` when a content is complete. Private contents are
+ * never requested from peers outside of the cluster.
+ *
+ * It runs at full speed, unless the requests of users become slow.
+ *
+ * Nothing has to be resumed after a crash, because the stored chunks are found again. Contents that
+ * nobody can send now are reported, and tried again later, when a member connects, and when they are put again.
+ */
+import type { CID } from 'multiformats/cid'
+import {
+  type AbortOptions,
+  atOnce,
+  DiskFullError,
+  DpsError,
+  PacedWorker,
+  type Part,
+  RunningOperations,
+  systemTime,
+  toDpsError,
+} from '../../base/index.js'
+import { cidOf, digestOf, formatCid, type HashPool, SlabPool } from '../../content/index.js'
+import { SLAB_BYTES } from '../../ingest/index.js'
+import {
+  type AuthorityClient,
+  contentKey,
+  contentOf,
+  copiesCount,
+  holdersOf,
+  isOnlyPast,
+  isPlacedOn,
+  isPublic,
+  isSlice,
+  type KeyText,
+  pathsOf,
+  sliceSourcesOf,
+  type View,
+} from '../../metadata/index.js'
+import type { Log, UserDelays } from '../../observability/index.js'
+import { Fetcher, type FilesNetwork, type Missing, missingOf } from '../../read/index.js'
+import type { ChunkStore, Lease, References } from '../../store/index.js'
+import { Confirmations } from './confirmations.js'
+import type { PlacementSync } from './placement-sync.js'
+import { rebuildSlice } from './rebuild-slice.js'
+import { SliceCheck } from './slice-check.js'
+
+/** Contents that are looked up and requested together. Members are asked once for all of them. */
+const PAGE = 256
+/** Contents fetched at the same time, to hide the round trips of small files. */
+const CONTENTS_AT_ONCE = 8
+/** Contents that are looked for at the same time on this disk. Their lookups share calls of the database. */
+const LOOKUPS_AT_ONCE = 64
+/** Memory for large files, in slabs of 4 MiB. Separate, so that no user's get waits for it. */
+const SLABS = 6
+/** A content is given up for now when no peer sends a byte for this long. */
+const STALL_MS = 15_000
+const LEASE_TTL_MS = 3600 * 1000
+const RETRY_MS_MIN = 5_000
+const RETRY_MS_MAX = 10 * 60 * 1000
+/** An extent is confirmed again after this time if it had changed meanwhile. */
+const CONFIRM_AGAIN_MS = 1_000
+/** Damaged chunks, and extents that have become complete, are looked for at this interval. */
+const CHECK_MS = 60_000
+/** Contents whose failures are remembered. Beyond this number, they are tried again at each step. */
+const FAILURES_MAX = 10_000
+
+export interface HolderFetchComponents {
+  authority: Pick<AuthorityClient, 'read' | 'execute' | 'onApplied'>
+  placementSync: Pick<PlacementSync, 'place' | 'onAdded'>
+  references: Pick<
+    References,
+    'areComplete' | 'incomplete' | 'placements' | 'openLease' | 'suspendedLeases' | 'pin'
+  >
+  store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'damaged'>
+  hashes: HashPool
+  network: FilesNetwork
+  userDelays?: Pick<UserDelays, 'rest'>
+  log: Log
+}
+
+/** Incomplete files that are reported one by one. */
+const NAMED_MAX = 3
+
+interface Incomplete {
+  cid: CID
+  missing: Missing
+}
+
+interface Failure extends Incomplete {
+  /** Paths in the namespace; undefined until they were looked up, for the few that are reported. */
+  paths?: string[]
+  attempts: number
+  /** Not tried again before this time, unless a member connects. */
+  againAtMs: number
+}
+
+interface Page {
+  view: View
+  lease: Lease
+  signal: AbortSignal
+  /** Contents that are complete, and not yet noted as such. */
+  complete: CID[]
+  /** Notes them, one batch after the other. */
+  noting: Promise<void>
+}
+
+export class HolderFetch implements Part {
+  readonly serviceId = 'holder-fetch'
+  readonly #components: HolderFetchComponents
+  readonly #peerId: string
+  readonly #log: Log
+  readonly #fetcher: Fetcher
+  readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
+  readonly #running = new RunningOperations()
+  readonly #worker: PacedWorker
+  /** By the key of the content in the state. */
+  readonly #failures = new Map<KeyText, Failure>()
+  /** True if the last fetch failed because the disk is full. */
+  #lacksRoom = false
+  readonly #confirmations: Confirmations
+  readonly #sliceCheck: SliceCheck
+  /** When to look for damaged chunks next. */
+  #damagedAtMs = Number.NEGATIVE_INFINITY
+  #stopListening: (() => void)[] = []
+
+  constructor(given: HolderFetchComponents, { peerId }: { peerId: string }) {
+    const components = { ...given, store: restingStore(given) }
+    this.#components = components
+    this.#peerId = peerId
+    this.#confirmations = new Confirmations(components, peerId)
+    this.#sliceCheck = new SliceCheck(components, peerId)
+    this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
+    this.#fetcher = new Fetcher({ ...components, slabs: this.#slabs, running: this.#running })
+    const context = { ...systemTime, log: this.#log }
+    this.#worker = new PacedWorker(context, (signal) => this.#step(signal), {
+      name: 'holder-fetch',
+      retryMinMs: RETRY_MS_MIN,
+      retryMaxMs: RETRY_MS_MAX,
+      onError: (err) => this.#log.warn({ err }, 'could not look for incomplete files'),
+    })
+  }
+
+  async start(): Promise<void> {
+    const { authority, placementSync, network, references } = this.#components
+    this.#stopListening = [
+      authority.onApplied((keys) => {
+        if (keys !== 'all' && this.#failures.size > 0) this.#retryChanged(keys)
+      }),
+      references.incomplete.onLoss(() => this.#worker.wake()),
+      placementSync.onAdded((view, complete, isAll) => {
+        this.#confirmations.add(view, complete)
+        if (!isAll || this.#confirmations.isWaiting) this.#worker.wake()
+      }),
+      network.onMember(() => {
+        for (const failure of this.#failures.values()) failure.againAtMs = 0
+        this.#worker.wake()
+      }),
+    ]
+    this.#worker.start()
+  }
+
+  async stop(): Promise<void> {
+    for (const stop of this.#stopListening) stop()
+    await this.#worker.stop()
+    await this.#running.stop()
+    this.#slabs.close()
+  }
+
+  /** Reports files that must be here and that nobody could send at the last attempt. */
+  problems(): { message: string; hint: string }[] {
+    if (this.#lacksRoom && this.#failures.size > 0) {
+      const message = `this node has no room for its copies of some files (${this.#failures.size})`
+      return [{ message, hint: 'give the node more space; see what takes it: dps-node status' }]
+    }
+    const hint = 'start the nodes that have them; see: dps-node cluster status'
+    const named = [...this.#failures.values()].slice(0, NAMED_MAX)
+    const problems = named.flatMap(({ cid, missing, paths }) => {
+      // Reported in a moment, when its paths are known.
+      if (paths === undefined) return []
+      const what = `${paths[0] ?? formatCid(cid)} is incomplete on this node`
+      return [{ message: `${what}: no connected member has ${missingText(missing)}`, hint }]
+    })
+    const { size } = this.#failures
+    if (size > NAMED_MAX) problems.push({ message: `${size} files are incomplete in total`, hint })
+    return problems
+  }
+
+  /**
+   * The file ids of the contents that this node has lost as their last holder; `past` if no current file has them. The
+   * state doesn't show this: a last holder stays confirmed, so that the other files of its extent still get their copies.
+   */
+  async lostContents(): Promise<{ current: Uint8Array[]; past: Uint8Array[] }> {
+    const found = { current: [] as Uint8Array[], past: [] as Uint8Array[] }
+    if (this.#failures.size === 0) return found
+    const view = await this.#components.authority.read({ stale: true }).catch(() => undefined)
+    if (view === undefined) return found
+    const self = this.#peerId
+    const lost = [...this.#failures.values()].filter(({ cid: { bytes: fileId } }) => {
+      if (isSlice(view, fileId)) return false
+      const otherCopies = copiesCount(view, fileId, (peerId) => peerId !== self)
+      return holdersOf(view, fileId).includes(self) && otherCopies === 0
+    })
+    const returned = await this.#returned(lost).catch(() => new Set<Failure>())
+    for (const { cid } of lost.filter((each) => !returned.has(each))) {
+      const policies = contentOf(view, cid.bytes)?.policies.map(({ policy }) => policy) ?? []
+      found[isOnlyPast(policies) ? 'past' : 'current'].push(cid.bytes)
+    }
+    return found
+  }
+
+  /**
+   * Finds the contents that were put again since their last attempt, and makes them due. To stay cheap, it looks only
+   * at those of which a missing block is here now.
+   */
+  async #returned(failures: readonly Failure[]): Promise<Set<Failure>> {
+    const { store } = this.#components
+    const returned = new Set<Failure>()
+    if (failures.length === 0) return returned
+    const here = await store.has(
+      failures.map(({ cid, missing }) => missing.example ?? digestOf(cid)),
+    )
+    for (const failure of failures.filter((_, i) => here[i])) {
+      const missing = await missingOf(failure.cid, store)
+      if (missing !== undefined) failure.missing = missing
+      else {
+        failure.againAtMs = 0
+        returned.add(failure)
+      }
+    }
+    if (returned.size > 0) this.#worker.wake()
+    return returned
+  }
+
+  /**
+   * Calculates the missing chunks of a slice now. Asking peers for them would only end with a timeout.
+   *
+   * @returns false if the content is not a slice
+   * @throws DATA_LOSS or UNAVAILABLE if too few other slices can be read
+   */
+  async repairSlice(
+    cid: CID,
+    { signal = this.#running.signal }: AbortOptions = {},
+  ): Promise<boolean> {
+    const { authority, references } = this.#components
+    const view = await authority.read({ stale: true, signal })
+    if (!isSlice(view, cid.bytes)) return false
+    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'placement' })
+    try {
+      if (await rebuildSlice(this.#components, view, cid, { lease, signal })) return true
+      throw new DpsError('UNAVAILABLE', 'no other slice of the extent can be read now')
+    } finally {
+      await lease.release()
+    }
+  }
+
+  /** A content whose record changes may have been put again on another node, which doesn't keep its chunks for long. */
+  #retryChanged(keys: readonly KeyText[]): void {
+    for (const key of keys) {
+      const failure = this.#failures.get(key)
+      if (failure === undefined) continue
+      failure.againAtMs = 0
+      this.#worker.wake()
+    }
+  }
+
+  async #step(signal: AbortSignal): Promise<number> {
+    const startedMs = systemTime.clock.monotonicMs()
+    if (startedMs >= this.#damagedAtMs) {
+      this.#confirmations.checkAgain()
+      await this.#replaceDamaged(signal)
+      this.#damagedAtMs = startedMs + CHECK_MS
+    }
+    const { references } = this.#components
+    /** Failures whose contents must still be here. */
+    const left = new Set<string>()
+    let after: CID | undefined
+    while (true) {
+      const cids = await references.incomplete.list({ limit: PAGE, ...(after && { after }) })
+      after = cids.at(-1)
+      if (after === undefined) break
+      const due = cids.filter((cid) => this.#isDue(cid))
+      await this.#completeAll(due, signal)
+      for (const key of cids.map(keyOf)) if (this.#failures.has(key)) left.add(key)
+    }
+    await this.#confirmations.send({ signal })
+    let nextAtMs = this.#damagedAtMs
+    for (const [key, { againAtMs }] of this.#failures) {
+      if (!left.has(key)) this.#failures.delete(key)
+      else nextAtMs = Math.min(nextAtMs, againAtMs)
+    }
+    const waitMs = Math.max(RETRY_MS_MIN, nextAtMs - systemTime.clock.monotonicMs())
+    return this.#confirmations.isWaiting ? CONFIRM_AGAIN_MS : waitMs
+  }
+
+  #isDue(cid: CID): boolean {
+    const failure = this.#failures.get(keyOf(cid))
+    return failure === undefined || failure.againAtMs <= systemTime.clock.monotonicMs()
+  }
+
+  async #completeAll(cids: readonly CID[], signal: AbortSignal): Promise<void> {
+    if (cids.length === 0) return
+    const { authority, references, network } = this.#components
+    const view = await authority.read({ stale: true, signal })
+    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'placement' })
+    const page: Page = { view, lease, signal, complete: [], noting: Promise.resolve() }
+    try {
+      const lacking: { cid: CID; missing: Missing }[] = []
+      // A content that this replica doesn't place here was released, or the replica is behind.
+      const placed = cids.filter((cid) => isPlacedOn(view, this.#peerId, cid.bytes))
+      await atOnce(LOOKUPS_AT_ONCE, placed, async (cid) => {
+        const missing = await missingOf(cid, this.#components.store, { lease, signal })
+        if (missing === undefined) this.#completed(cid, page)
+        else lacking.push({ cid, missing })
+      })
+      const lost = lacking.map(({ cid }) => cid)
+      // Without a majority the cluster can't note it now, but the files can be fetched.
+      const withdrawn = this.#confirmations.withdraw(view, lost, { signal }).catch((err) => {
+        this.#log.debug({ err }, 'could not report that files are incomplete here')
+      })
+      const members = await network.membersWith(lost, { signal })
+      // The fewer copies there are, the sooner one is made.
+      const order = lacking
+        .map((each, i) => ({ ...each, from: sourcesOf(view, each.cid, members[i]!) }))
+        .filter(({ cid }) => !this.#confirmations.isLeaving(view, cid))
+        .sort((a, b) => a.from.length - b.from.length)
+      await atOnce(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))
+      await page.noting
+      await withdrawn
+      await this.#confirmations.send({ signal })
+      await this.#findPaths(signal)
+    } finally {
+      await page.noting.catch(() => {})
+      await lease.release()
+    }
+  }
+
+  async #complete(
+    { cid, missing, from: [first] }: Incomplete & { from: string[] },
+    page: Page,
+  ): Promise<void> {
+    const { view, signal, lease } = page
+    const mayBeFound = first !== undefined || isPublic(view, cid)
+    if ((mayBeFound && (await this.#fetch(cid, first, page))) || (await this.#rebuild(cid, page))) {
+      this.#completed(cid, page)
+      return
+    }
+    const { store, placementSync } = this.#components
+    const left = mayBeFound ? await missingOf(cid, store, { lease, signal }) : undefined
+    // The next attempt continues with the chunks that have arrived.
+    if (left?.isRoot === false) {
+      await placementSync.place([cid], lease, view.appliedIndex, { isComplete: false })
+    }
+    this.#failed(cid, left ?? missing)
+  }
+
+  /** @returns whether the content is complete now */
+  async #fetch(cid: CID, from: string | undefined, page: Page): Promise<boolean> {
+    const { view, signal, lease } = page
+    const session = this.#components.network.openSession(cid, {
+      timeoutMs: STALL_MS,
+      membersOnly: !isPublic(view, cid),
+      ...(from !== undefined && { from }),
+    })
+    try {
+      await this.#fetcher.complete(cid, session, { lease, signal })
+      this.#lacksRoom = false
+      this.#log.info({ cid: formatCid(cid), peers: session.peers() }, 'completed a file')
+      return true
+    } catch (error) {
+      signal.throwIfAborted()
+      this.#lacksRoom = error instanceof DiskFullError
+      this.#log.debug({ cid: formatCid(cid), err: toDpsError(error) }, 'could not complete a file')
+      return false
+    } finally {
+      session.close()
+    }
+  }
+
+  /** Calculates a slice that no node can send. Returns false if that fails, or if the content is no slice. */
+  async #rebuild(cid: CID, { view, lease, signal }: Page): Promise<boolean> {
+    try {
+      const isRebuilt = await rebuildSlice(this.#components, view, cid, { lease, signal })
+      if (isRebuilt) this.#log.info({ cid: formatCid(cid) }, 'calculated a lost slice')
+      return isRebuilt
+    } catch (error) {
+      signal.throwIfAborted()
+      const fields = { cid: formatCid(cid), err: toDpsError(error) }
+      this.#log.debug(fields, 'could not calculate a lost slice')
+      return false
+    }
+  }
+
+  /** Contents that are completed while a batch is noted go into the next one. */
+  #completed(cid: CID, page: Page): void {
+    page.complete.push(cid)
+    page.noting = page.noting.then(() => this.#noteComplete(page))
+    // Reported at the end of the page.
+    page.noting.catch(() => {})
+  }
+
+  async #noteComplete({ complete, view, lease, signal }: Page): Promise<void> {
+    const cids = complete.splice(0)
+    if (cids.length === 0) return
+    const { store, placementSync } = this.#components
+    await store.barrier({ signal })
+    await placementSync.place(cids, lease, view.appliedIndex)
+    for (const cid of cids) this.#failures.delete(keyOf(cid))
+  }
+
+  #failed(cid: CID, missing: Missing): void {
+    const key = keyOf(cid)
+    const before = this.#failures.get(key)
+    const attempts = (before?.attempts ?? 0) + 1
+    if (attempts === 1 && this.#failures.size >= FAILURES_MAX) return
+    const waitMs = Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** (attempts - 1))
+    const againAtMs = systemTime.clock.monotonicMs() + waitMs
+    this.#failures.set(key, { ...before, cid, missing, attempts, againAtMs })
+  }
+
+  /** Looks up the paths of the reported files. This reads the whole namespace. */
+  async #findPaths(signal: AbortSignal): Promise<void> {
+    const failures = [...this.#failures.values()].slice(0, NAMED_MAX)
+    if (failures.every(({ paths }) => paths !== undefined)) return
+    const view = await this.#components.authority.read({ stale: true, signal })
+    const cids = failures.map(({ cid }) => cid)
+    const paths = await pathsOf(view, cids, { signal })
+    for (const failure of failures) failure.paths = paths.get(formatCid(failure.cid)) ?? []
+  }
+
+  /** Fetches damaged chunks from members. They are found when they are read. */
+  async #replaceDamaged(signal: AbortSignal): Promise<void> {
+    const { store, network } = this.#components
+    let isLost = false
+    let isReplaced = false
+    for await (const { digest, kind } of store.damaged({ signal })) {
+      const cid = cidOf(kind, digest)
+      const [members = []] = await network.membersWith([cid], { signal })
+      const [from] = members
+      if (from === undefined) {
+        isLost = true
+        continue
+      }
+      const session = network.openSession(cid, { timeoutMs: STALL_MS, membersOnly: true, from })
+      try {
+        await this.#fetcher.loadBlock(cid, session, undefined, { signal })
+        isReplaced = true
+        this.#log.info({ cid: formatCid(cid), peers: session.peers() }, 'replaced a damaged chunk')
+      } catch (error) {
+        signal.throwIfAborted()
+        this.#log.debug({ err: toDpsError(error) }, 'could not replace a damaged chunk')
+      } finally {
+        session.close()
+      }
+    }
+    // Otherwise a power cut could undo the repair.
+    if (isReplaced) await store.barrier({ signal })
+    if (isLost) await this.#noteDamagedSlices(signal)
+  }
+
+  /**
+   * Marks damaged slices as incomplete, so that this node calculates them again. No other node has their
+   * chunks.
+   */
+  async #noteDamagedSlices(signal: AbortSignal): Promise<void> {
+    const { authority, placementSync } = this.#components
+    const view = await authority.read({ stale: true, signal })
+    const slices = await this.#sliceCheck.next(view, { signal })
+    await placementSync.place(slices, undefined, view.appliedIndex, { isComplete: false })
+  }
+}
+
+/**
+ * The members from which a content can be fetched.
+ *
+ * @param members those that have its first block. A node that has lost a slice may still have this block
+ */
+function sourcesOf(view: View, { bytes }: CID, members: string[]): string[] {
+  if (!isSlice(view, bytes)) return members
+  return sliceSourcesOf(view, bytes).filter((peerId) => members.includes(peerId))
+}
+
+/** The worker stores each piece before it fetches further ones. So a pause after each piece slows all of its work. */
+function restingStore({
+  store,
+  userDelays,
+}: HolderFetchComponents): HolderFetchComponents['store'] {
+  if (userDelays === undefined) return store
+  return {
+    put: async (chunks, options) => {
+      const stored = await store.put(chunks, options)
+      await userDelays.rest(options)
+      return stored
+    },
+    barrier: store.barrier.bind(store),
+    has: store.has.bind(store),
+    get: store.get.bind(store),
+    stats: store.stats.bind(store),
+    damaged: store.damaged.bind(store),
+  }
+}
+
+function keyOf({ bytes }: CID): KeyText {
+  return contentKey(bytes)
+}
+
+function missingText({ chunks, sizeBytes, isAll, isRoot }: Missing): string {
+  if (isRoot) return 'it'
+  const what = `${chunks} of its chunks (${(sizeBytes / 1e6).toFixed(1)} MB)`
+  return isAll ? what : 'its list of chunks'
+}

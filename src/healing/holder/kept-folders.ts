@@ -1,0 +1,285 @@
+/**
+ * Keeps folders of the cluster on this node, so that they can be read without any other node.
+ *
+ * A person chooses the folders. This worker follows the changes of the namespace: it fetches new files, and releases
+ * files that are no longer in such a folder. These copies don't count for the health of the cluster.
+ */
+import type { CID } from 'multiformats/cid'
+import {
+  type AbortOptions,
+  atOnce,
+  DpsError,
+  delay,
+  PacedWorker,
+  type Part,
+  RunningOperations,
+  raceSignal,
+  systemTime,
+} from '../../base/index.js'
+import { cidOfBytes, digestOf, formatCid, type HashPool, SlabPool } from '../../content/index.js'
+import { SLAB_BYTES } from '../../ingest/index.js'
+import {
+  type AuthorityClient,
+  type Change,
+  type ChangeFeed,
+  type EntryInfo,
+  isPublic,
+  placeOf,
+  statEntry,
+  type View,
+  walkEntries,
+} from '../../metadata/index.js'
+import type { Log } from '../../observability/index.js'
+import { Fetcher, type FilesNetwork } from '../../read/index.js'
+import type { ChunkStore, Lease, References } from '../../store/index.js'
+
+export interface KeptFoldersComponents {
+  authority: Pick<AuthorityClient, 'read'>
+  feed: Pick<ChangeFeed, 'read'>
+  references: Pick<
+    References,
+    'keep' | 'areKept' | 'releaseKept' | 'openLease' | 'suspendedLeases' | 'pin'
+  >
+  store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
+  hashes: HashPool
+  network: FilesNetwork
+  /** Remembers the chosen folders by their paths. */
+  table: {
+    put(key: string, value: Uint8Array): Promise<void>
+    del(key: string): Promise<void>
+    iterator(range: object): AsyncIterable<[string, Uint8Array]>
+  }
+  log: Log
+}
+
+export interface KeptFolder {
+  path: string
+  files: number
+  sizeBytes: number
+  /** Files that are not here yet. */
+  missingFiles: number
+  /** True while the node looks for files and fetches them. */
+  isBusy: boolean
+}
+
+interface File {
+  cid: CID
+  sizeBytes: number
+}
+
+const SLABS = 2
+const FILES_AT_ONCE = 8
+const STALL_MS = 15_000
+const LEASE_TTL_MS = 3600_000
+const RETRY_MS = 30_000
+/** Several changes are looked at together. */
+const QUIET_MS = 200
+/** Looking at a folder again takes at most this part of the time. */
+const REST_FACTOR = 10
+
+const UNKNOWN = { files: 0, sizeBytes: 0, missingFiles: 0, isBusy: true }
+
+export class KeptFolders implements Part {
+  readonly serviceId = 'kept-folders'
+  readonly #components: KeptFoldersComponents
+  readonly #log: Log
+  readonly #fetcher: Fetcher
+  readonly #running = new RunningOperations()
+  readonly #worker: PacedWorker
+  readonly #folders = new Map<string, KeptFolder | undefined>()
+  readonly #stopping = new AbortController()
+  #following: Promise<void> | undefined
+  #waiting: (() => void)[] = []
+  /** How long the last look took without fetching anything. */
+  #lookMs = 0
+
+  constructor(components: KeptFoldersComponents) {
+    this.#components = components
+    this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
+    const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
+    this.#fetcher = new Fetcher({ ...components, slabs, running: this.#running })
+    const context = { ...systemTime, log: this.#log }
+    this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
+      name: 'kept-folders',
+      retryMinMs: RETRY_MS,
+      onError: (err) => this.#log.debug({ err }, 'could not look at the kept folders'),
+    })
+  }
+
+  async start(): Promise<void> {
+    for await (const [path] of this.#components.table.iterator({})) {
+      this.#folders.set(path, undefined)
+    }
+    if (this.#folders.size > 0) this.#begin()
+  }
+
+  /** Without a chosen folder, nothing runs. */
+  #begin(): void {
+    this.#following ??= this.#follow(this.#stopping.signal).catch((err) => {
+      if (!this.#stopping.signal.aborted) this.#log.warn({ err }, 'stopped following changes')
+    })
+    this.#worker.start()
+    this.#worker.wake()
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
+    await this.#following
+    await this.#worker.stop()
+    await this.#running.stop()
+  }
+
+  /**
+   * Yields the progress until this node has tried to fetch all files of the folder. It goes on if the caller stops,
+   * and tries again later what could not be fetched.
+   *
+   * @throws NOT_FOUND if there is no such path
+   */
+  async *add(path: string, { signal }: AbortOptions = {}): AsyncGenerator<KeptFolder> {
+    statEntry(await this.#components.authority.read({ ...(signal && { signal }) }), placeOf(path))
+    await this.#components.table.put(path, new Uint8Array(0))
+    this.#folders.set(path, undefined)
+    this.#begin()
+    for (let shown: KeptFolder | undefined; this.#folders.has(path); ) {
+      const folder = this.#folders.get(path)
+      if (folder === shown || folder === undefined) {
+        await raceSignal(new Promise<void>((resolve) => this.#waiting.push(resolve)), signal)
+        continue
+      }
+      shown = folder
+      yield folder
+      if (!folder.isBusy) return
+    }
+  }
+
+  /** The files stay on the disk until the next garbage collection. @returns whether it was kept */
+  async remove(path: string, { signal }: AbortOptions = {}): Promise<boolean> {
+    signal?.throwIfAborted()
+    await this.#components.table.del(path)
+    const wasKept = this.#folders.delete(path)
+    if (wasKept) this.#begin()
+    for (const resolve of this.#waiting.splice(0)) resolve()
+    return wasKept
+  }
+
+  async list({ signal }: AbortOptions = {}): Promise<KeptFolder[]> {
+    signal?.throwIfAborted()
+    return [...this.#folders].map(([path, folder]) => {
+      return folder ?? { path, ...UNKNOWN }
+    })
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
+    for await (const { isReset, changes } of this.#components.feed.read({ signal })) {
+      if (!isReset && !changes.some((change) => this.#concerns(change))) continue
+      await delay(Math.max(QUIET_MS, this.#lookMs * REST_FACTOR), { signal })
+      this.#worker.wake()
+    }
+  }
+
+  #concerns({ path, from = path }: Change): boolean {
+    return [...this.#folders.keys()].some((folder) => {
+      return [path, from].some((each) => isWithin(each, folder) || isWithin(folder, each))
+    })
+  }
+
+  async #look(signal: AbortSignal): Promise<number | undefined> {
+    const { authority, references } = this.#components
+    const startedMs = performance.now()
+    const view = await authority.read({ stale: true, signal })
+    const wanted = new Set<number>()
+    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
+    let missing = 0
+    let hasFetched = false
+    try {
+      for (const path of [...this.#folders.keys()]) {
+        const folder: KeptFolder = { path, ...UNKNOWN }
+        const lacking: File[] = []
+        for await (const files of filesBelow(view, path, { signal })) {
+          for (const { cid } of files) wanted.add(keyOf(cid))
+          folder.files += files.length
+          folder.sizeBytes += files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+          const areKept = await references.areKept(files.map(({ cid }) => cid))
+          lacking.push(...files.filter((_, i) => !areKept[i]))
+        }
+        folder.missingFiles = lacking.length
+        this.#report(folder)
+        hasFetched ||= lacking.length > 0
+        await atOnce(FILES_AT_ONCE, lacking, async ({ cid }) => {
+          if (await this.#fetch(view, cid, { lease, signal })) folder.missingFiles--
+          this.#report(folder)
+        })
+        missing += folder.missingFiles
+        this.#report({ ...folder, isBusy: false })
+      }
+      const select = async (cids: CID[]) => cids.filter((cid) => !wanted.has(keyOf(cid)))
+      await references.releaseKept({ signal, select })
+    } finally {
+      await lease.release()
+    }
+    if (!hasFetched) this.#lookMs = performance.now() - startedMs
+    return missing > 0 ? RETRY_MS : undefined
+  }
+
+  #report(folder: KeptFolder): void {
+    // It may have been removed meanwhile.
+    if (this.#folders.has(folder.path)) this.#folders.set(folder.path, { ...folder })
+    for (const resolve of this.#waiting.splice(0)) resolve()
+  }
+
+  /** @returns whether the whole file is here now */
+  async #fetch(
+    view: View,
+    cid: CID,
+    { lease, signal }: { lease: Lease; signal: AbortSignal },
+  ): Promise<boolean> {
+    const { network, references, store } = this.#components
+    const membersOnly = !isPublic(view, cid)
+    const session = network.openSession(cid, { timeoutMs: STALL_MS, membersOnly })
+    try {
+      await this.#fetcher.complete(cid, session, { lease, signal })
+      await store.barrier({ signal })
+      await references.keep([cid], lease)
+      return true
+    } catch (err) {
+      signal.throwIfAborted()
+      this.#log.debug({ err, cid: formatCid(cid) }, 'could not fetch a file of a kept folder')
+      return false
+    } finally {
+      session.close()
+    }
+  }
+}
+
+function isWithin(path: string, folder: string): boolean {
+  return path === folder || path.startsWith(folder === '/' ? '/' : `${folder}/`)
+}
+
+/** Some bytes of the hash. If two contents have the same ones, one may be kept for too long, which is harmless. */
+function keyOf(cid: CID): number {
+  return Buffer.from(digestOf(cid)).readUIntBE(0, 6)
+}
+
+async function* filesBelow(
+  view: View,
+  path: string,
+  options: AbortOptions,
+): AsyncGenerator<File[]> {
+  let entry: EntryInfo
+  try {
+    entry = statEntry(view, placeOf(path))
+  } catch {
+    // It was removed or renamed. If something is at this path again, it is kept.
+    return
+  }
+  if (entry.directoryId === undefined) yield filesOf([entry])
+  else
+    for await (const { entries } of walkEntries(view, entry.directoryId, options))
+      yield filesOf(entries)
+}
+
+function filesOf(entries: readonly EntryInfo[]): File[] {
+  return entries.flatMap(({ fileId, sizeBytes }) => {
+    return fileId === undefined ? [] : [{ cid: cidOfBytes(fileId), sizeBytes }]
+  })
+}

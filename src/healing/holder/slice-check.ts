@@ -1,0 +1,65 @@
+/**
+ * Finds the slices on this node that lack chunks.
+ *
+ * It is not known which slice contains a damaged chunk. So this class reads the manifests of all slices, some
+ * at each check.
+ */
+import type { CID } from 'multiformats/cid'
+import type { AbortOptions } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
+import { type ExtentNumber, extentsPlacedOn, type View } from '../../metadata/index.js'
+import { missingOf } from '../../read/index.js'
+import type { ChunkStore, References } from '../../store/index.js'
+
+/** Extents per check. The manifests of their slices are read from the disk. */
+const EXTENTS_MAX = 1_000
+
+export interface SliceCheckComponents {
+  references: Pick<References, 'placements'>
+  store: Pick<ChunkStore, 'get' | 'has'>
+}
+
+export class SliceCheck {
+  readonly #components: SliceCheckComponents
+  readonly #peerId: string
+  /** The last extent that was looked at. */
+  #after: ExtentNumber | undefined
+
+  constructor(components: SliceCheckComponents, peerId: string) {
+    this.#components = components
+    this.#peerId = peerId
+  }
+
+  /** Checks the next slices, and returns those that lack chunks. After the last slice, it begins again. */
+  async next(view: View, options: AbortOptions): Promise<CID[]> {
+    const { references, store } = this.#components
+    const slices = await this.#nextSlices(view, options)
+    // Slices without a placement here are new. `PlacementSync` looks for their chunks.
+    const placements = await references.placements(slices)
+    const incomplete: CID[] = []
+    for (const [i, cid] of slices.entries()) {
+      if (placements[i] === undefined) continue
+      if ((await missingOf(cid, store, options)) !== undefined) incomplete.push(cid)
+    }
+    return incomplete
+  }
+
+  async #nextSlices(view: View, options: AbortOptions): Promise<CID[]> {
+    const after = this.#after
+    const range = { ...options, ...(after !== undefined && { after }) }
+    const slices: CID[] = []
+    let looked = 0
+    for await (const page of extentsPlacedOn(view, this.#peerId, range)) {
+      for (const { extent, record } of page) {
+        for (const { peerId, slice } of record.holders) {
+          if (peerId !== this.#peerId || slice === undefined) continue
+          slices.push(cidOfBytes(record.coding!.slices[slice]!))
+        }
+        this.#after = extent
+        if (++looked === EXTENTS_MAX) return slices
+      }
+    }
+    this.#after = undefined
+    return slices
+  }
+}

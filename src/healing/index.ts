@@ -1,0 +1,43 @@
+/**
+ * Makes the disks hold what the cluster's state says.
+ *
+ * `copies/` plans which nodes must hold an extent, `holder/` makes this node hold its share,
+ * `checks/` finds damage, `space/` frees what nothing keeps, and `watch/` reports on all of it.
+ *
+ * Goals: reads and writes are never blocked. Chunks that a pin or a running write needs are
+ * never freed. Damage is reported, and repaired when another peer has the chunk.
+ * Non-goals: deciding what to keep (pins and the cluster's state do that).
+ */
+export { CopiesCheck } from './checks/copies-check.js'
+export { Scrubber } from './checks/scrubber.js'
+export { Verifier, type VerifyEvent } from './checks/verifier.js'
+export { Balancer } from './copies/balancer.js'
+export { Drains } from './copies/drains.js'
+export { copyMembers } from './copies/members.js'
+export { ExtentOverview } from './copies/overview.js'
+export { Policies } from './copies/policies.js'
+export { CopiesService } from './copies/service.js'
+export { CopiesWorker } from './copies/worker.js'
+export { claimContents } from './holder/former-contents.js'
+export { FormerSlices } from './holder/former-slices.js'
+export { HolderFetch } from './holder/holder-fetch.js'
+export { KeptFolders } from './holder/kept-folders.js'
+export { PlacementSync } from './holder/placement-sync.js'
+export { CachedContents } from './space/cached-contents.js'
+export {
+  type CollectEvent,
+  Collector,
+  type CollectorInit,
+  type LeasedSpace,
+} from './space/collector.js'
+export { EarlyDrop } from './space/early-drop.js'
+export { explainSpace } from './space/explain.js'
+export { LastCopies } from './space/last-copies.js'
+export { PurgedContents } from './space/purged-contents.js'
+export { type FolderBytes, SpaceMeter } from './space/space-meter.js'
+export { UncleanStart } from './space/unclean-start.js'
+export { type AlertMessage, type AlertReceiver, AlertSender } from './watch/alert-sender.js'
+export { ClusterWatch } from './watch/cluster-watch.js'
+export { Failures, type ImaginedFailure } from './watch/failures.js'
+export { Monitor } from './watch/monitor.js'
+export type { Move } from './watch/moves.js'

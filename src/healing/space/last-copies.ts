@@ -1,0 +1,153 @@
+/**
+ * Saves files of which this node has the last bytes by chance: as a cache, or as a whole copy that was released when the
+ * file was erasure coded.
+ *
+ * While a file can't be read from its holders, the collector frees none of its chunks. If the holders are no longer
+ * members, for example after `cluster recover`, and this node has all chunks, it becomes a holder. Then the file gets its
+ * copies again like any other.
+ */
+import {
+  type AbortOptions,
+  type Clock,
+  DpsError,
+  PacedWorker,
+  type Part,
+  type Timers,
+} from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
+import {
+  type AuthorityClient,
+  contentsOfExtents,
+  copiesCount,
+  type ExtentNumber,
+  type FileId,
+  isSlice,
+  segmentedFiles,
+  unreadableExtents,
+  type View,
+} from '../../metadata/index.js'
+import type { Log } from '../../observability/index.js'
+import type { CopyMember } from '../copies/members.js'
+import type { CachedContents, IsCached } from './cached-contents.js'
+
+export interface LastCopiesComponents {
+  authority: Pick<AuthorityClient, 'read' | 'execute'>
+  members(): ReadonlyMap<string, CopyMember>
+  cache: Pick<CachedContents, 'chunksOf'>
+  /** Whether all chunks of a content are on this disk, and durable. */
+  isComplete(fileId: FileId, options: AbortOptions): Promise<boolean>
+  /** Runs `work` while no collection runs, and until this node keeps what `work` has placed on it. */
+  protecting(work: () => Promise<void>, options: AbortOptions): Promise<void>
+  clock: Pick<Clock, 'monotonicMs'>
+  timers: Pick<Timers, 'after'>
+  log: Log
+}
+
+const LOOK_MS = 2_000
+
+export class LastCopies implements Part {
+  readonly serviceId = 'last-copies'
+  readonly #components: LastCopiesComponents
+  readonly #peerId: string
+  readonly #log: Log
+  readonly #worker: PacedWorker
+  /** The peer ids of the members at the last complete look. */
+  #looked = ''
+
+  constructor(components: LastCopiesComponents, { peerId }: { peerId: string }) {
+    this.#components = components
+    this.#peerId = peerId
+    this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
+    this.#worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
+      name: 'last-copies',
+      retryMinMs: LOOK_MS,
+      onError: (err) => this.#log.debug({ err }, 'could not look for last copies; trying again'),
+    })
+  }
+
+  async start(): Promise<void> {
+    this.#worker.start(LOOK_MS)
+  }
+
+  async stop(): Promise<void> {
+    await this.#worker.stop()
+  }
+
+  /**
+   * Finds the chunks that the collector must not free. Reads all extents.
+   *
+   * @param options.isFull true if this node needs the space. Then it trusts that members which are away will return
+   */
+  async find({ isFull, ...options }: AbortOptions & { isFull: boolean }): Promise<IsCached> {
+    const { authority, cache } = this.#components
+    const view = await authority.read({ ...options, stale: true })
+    const members = this.#components.members()
+    const counts = (peerId: string) =>
+      peerId === this.#peerId ||
+      (isFull ? members.has(peerId) : members.get(peerId)?.answers === true)
+    async function* unreadable() {
+      const extents = (await unreadableExtents(view, counts, options)).map(({ extent }) => extent)
+      if (extents.length === 0) return
+      for await (const page of contentsOfExtents(view, extents, options))
+        yield* page.map(cidOfBytes)
+      for await (const { fileId } of segmentedFiles(view, options)) {
+        if (copiesCount(view, fileId, counts) === 0) yield cidOfBytes(fileId)
+      }
+    }
+    return cache.chunksOf(unreadable(), options)
+  }
+
+  async #look(options: AbortOptions): Promise<number> {
+    const { authority } = this.#components
+    const members = this.#components.members()
+    const peerIds = [...members.keys()].sort().join()
+    if (peerIds === this.#looked || !members.has(this.#peerId)) return LOOK_MS
+    const view = await authority.read(options)
+    const isMember = (peerId: string) => members.has(peerId)
+    for (const { extent, record } of await unreadableExtents(view, isMember, options)) {
+      // The read may have waited long for a quorum. If a holder has joined meanwhile, the next look decides.
+      const now = this.#components.members()
+      if (record.holders.some(({ peerId }) => now.has(peerId) && !members.has(peerId))) continue
+      await this.#rescue(await filesOf(view, extent, options), options)
+    }
+    // A reader has the blocks of a segmented file, but not those of its segments.
+    for await (const { fileId } of segmentedFiles(view, options)) {
+      const now = this.#components.members()
+      if (copiesCount(view, fileId, (peerId) => now.has(peerId)) === 0)
+        await this.#rescue([fileId], options)
+    }
+    this.#looked = peerIds
+    return LOOK_MS
+  }
+
+  async #rescue(fileIds: readonly FileId[], options: AbortOptions): Promise<void> {
+    const { isComplete, protecting } = this.#components
+    const complete: FileId[] = []
+    for (const fileId of fileIds) if (await isComplete(fileId, options)) complete.push(fileId)
+    if (complete.length === 0) return
+    await protecting(async () => {
+      // A collection that began before the holders left may have freed chunks since.
+      for (const fileId of complete) {
+        if (await isComplete(fileId, options)) continue
+        throw new DpsError('ABORTED', 'chunks of a last copy were freed meanwhile')
+      }
+      await this.#claim(complete, options)
+    }, options)
+    this.#log.info({ files: complete.length }, 'this node had the last copies of files')
+  }
+
+  async #claim(fileIds: readonly FileId[], options: AbortOptions): Promise<void> {
+    for (const fileId of fileIds) {
+      const claim = { type: 'claimContents' as const, peerId: this.#peerId, fileIds: [fileId] }
+      await this.#components.authority.execute(claim, options)
+    }
+  }
+}
+
+async function filesOf(view: View, extent: ExtentNumber, options: AbortOptions): Promise<FileId[]> {
+  const files: FileId[] = []
+  for await (const page of contentsOfExtents(view, [extent], options)) {
+    files.push(...page.filter((fileId) => !isSlice(view, fileId)))
+  }
+  return files
+}

@@ -1,0 +1,136 @@
+/**
+ * Deletes the bytes of purged contents from this node. Without it, the collector would keep them as a cache for some
+ * time.
+ */
+import type { CID } from 'multiformats/cid'
+import {
+  type AbortOptions,
+  type Clock,
+  DpsError,
+  PacedWorker,
+  type Part,
+  type Timers,
+} from '../../base/index.js'
+import { cidOfBytes, digestOf, formatCid } from '../../content/index.js'
+import {
+  type AuthorityClient,
+  contentOf,
+  contentOfKey,
+  type Getter,
+  isPurgeKey,
+  type KeyText,
+  purgeOf,
+  purges,
+} from '../../metadata/index.js'
+import type { Table } from '../../network/index.js'
+import type { Log } from '../../observability/index.js'
+import type { ChunkStore } from '../../store/index.js'
+import type { Collector } from './collector.js'
+
+export interface PurgedContentsComponents {
+  authority: Pick<AuthorityClient, 'read' | 'onApplied'>
+  store: Pick<ChunkStore, 'has'>
+  collector: Pick<Collector, 'collect'>
+  /** Thumbnails of pictures, by CID. */
+  thumbnails: { del(key: string): Promise<void> }
+  /** Stores the time of the latest purge for which a collection has run. */
+  table: Pick<Table, 'get' | 'put'>
+  clock: Clock
+  timers: Timers
+  log: Log
+}
+
+/** Time until the next attempt, if something on this node still needs the bytes. */
+const RETRY_MS = 60 * 60_000
+const KEY = 'purge'
+const NO_PURGE = Buffer.alloc(0)
+
+export class PurgedContents implements Part {
+  readonly serviceId = 'purged-contents'
+  readonly #components: PurgedContentsComponents
+  readonly #worker: PacedWorker
+  #unfollow = () => {}
+  /** Counts the purged contents that were released. */
+  readonly #requests = { made: 0, done: 0 }
+
+  constructor(components: PurgedContentsComponents) {
+    this.#components = components
+    this.#worker = new PacedWorker(components, (signal) => this.#delete({ signal }), {
+      name: 'purge',
+      retryMinMs: 10_000,
+      onError: (err) => components.log.warn({ err }, 'could not delete purged contents yet'),
+    })
+  }
+
+  async start(): Promise<void> {
+    this.#unfollow = this.#components.authority.onApplied((keys, state) => {
+      // A segment or a slice with purged bytes is released later, when it has been rewritten.
+      const isReleased = keys !== 'all' && keys.some((key) => isPurgedAndGone(state, key))
+      if (isReleased) this.#requests.made++
+      if (isReleased || keys === 'all' || keys.some(isPurgeKey)) this.#worker.wake()
+    })
+    this.#worker.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#unfollow()
+    await this.#worker.stop()
+  }
+
+  /** @throws NOT_FOUND if the content was purged, and isn't stored here for another reason */
+  async check(cid: CID, options: AbortOptions): Promise<void> {
+    const { authority, store } = this.#components
+    const view = await authority.read({ ...options, stale: true })
+    const purge = purgeOf(view, cid.bytes)
+    if (purge === undefined || contentOf(view, cid.bytes) !== undefined) return
+    const [isStored] = await store.has([digestOf(cid)], options)
+    if (isStored) return
+    const day = new Date(purge.timeMs).toISOString().slice(0, 10)
+    throw new DpsError('NOT_FOUND', `${formatCid(cid)} was purged on ${day}`)
+  }
+
+  async #delete(options: AbortOptions): Promise<number | undefined> {
+    const { collector, log, thumbnails, table } = this.#components
+    const { made, done } = this.#requests
+    const latest = await this.#latestPurge(options)
+    for (const cid of await this.#gone(options)) await thumbnails.del(formatCid(cid))
+    // The holders of an erasure coded file don't have its first block, so each purge needs a collection.
+    const isNew = made > done || !latest.equals((await table.get(KEY)) ?? NO_PURGE)
+    if (!isNew && (await this.#stored(options)) === 0) return undefined
+    // Also frees the cache, because chunks don't know to which contents they belong.
+    for await (const _ of collector.collect({ ...options, erases: true }));
+    await table.put(KEY, latest)
+    this.#requests.done = made
+    const left = await this.#stored(options)
+    if (left === 0) return undefined
+    log.warn({ left }, 'purged contents are still pinned, published or in use on this node')
+    return RETRY_MS
+  }
+
+  /** Changes with each purge, as it is stored in the table. The latest time would not, after a clock that was ahead. */
+  async #latestPurge(options: AbortOptions): Promise<Buffer> {
+    const all = await purges(await this.#components.authority.read({ ...options, stale: true }))
+    const sum = all.reduce((sum, { timeMs }) => sum + BigInt(timeMs), 0n)
+    return all.length === 0 ? NO_PURGE : Buffer.from(String(sum))
+  }
+
+  /** Counts the purged contents that are still on this disk. */
+  async #stored(options: AbortOptions): Promise<number> {
+    const digests = (await this.#gone(options)).map(digestOf)
+    return (await this.#components.store.has(digests, options)).filter(Boolean).length
+  }
+
+  /** Returns the purged contents that nobody has put again. */
+  async #gone(options: AbortOptions): Promise<CID[]> {
+    const view = await this.#components.authority.read({ ...options, stale: true })
+    const gone = (await purges(view)).filter(({ fileId }) => contentOf(view, fileId) === undefined)
+    return gone.map(({ fileId }) => cidOfBytes(fileId))
+  }
+}
+
+function isPurgedAndGone(state: Getter, key: KeyText): boolean {
+  const fileId = contentOfKey(key)
+  return (
+    fileId !== undefined && state.get(key) === undefined && purgeOf(state, fileId) !== undefined
+  )
+}

@@ -1,0 +1,223 @@
+/**
+ * Remembers the result of reading each local file, so that unchanged files are not read again.
+ *
+ * A file counts as unchanged while its path, device, inode, size and both times are the same. A
+ * remembered result is only used while all chunks of the file are stored. The table is a cache:
+ * rows may be lost at any time, and no write is synced.
+ */
+import { createHash, randomInt } from 'node:crypto'
+import { type BigIntStats, readFileSync } from 'node:fs'
+import { type AbortOptions, SerialQueue, toDpsError } from '../base/index.js'
+import { type Chunking, cidOf, type Digest, digestOf, treeBlocks } from '../content/index.js'
+import type { ChunkStore, Lease, MetaDb } from '../store/index.js'
+import type { Ingested } from './ingest.js'
+
+/**
+ * A file that is written twice within one clock tick of its file system keeps its times, and FAT
+ * has ticks of two seconds. So a file is remembered only if it had not changed for this long.
+ */
+const CLOCK_TICK_MS = 3_000
+/**
+ * Linux writes a file's bytes to the disk up to 30 seconds after its times. A power cut in
+ * between leaves old bytes with new times. So the result for a recently changed file is valid
+ * only until the next boot.
+ */
+const WRITTEN_BACK_MS = 60_000
+/** Each row takes about 130 bytes. */
+const ROWS_MAX = 2_000_000
+const ROWS_TOGETHER = 1_000
+const CHUNKS_TOGETHER = 512
+
+/**
+ * Sizes of the fields: format (1), boot (4), identity (40), number of chunks (8), manifest (32),
+ * content (32).
+ */
+const ROW_BYTES = 117
+const FORMAT = 1
+const [BOOT_AT, IDENTITY_AT, CHUNKS_AT, MANIFEST_AT, CONTENT_AT] = [1, 5, 45, 53, 85]
+
+export interface LocalFile {
+  path: string
+  stats: BigIntStats
+}
+
+export interface KnownFilesComponents {
+  meta: MetaDb
+  store: Pick<ChunkStore, 'has' | 'get'>
+}
+
+interface FindOptions extends AbortOptions {
+  lease?: Lease
+  /** Whether other nodes keep a file, so that it need not be stored here. */
+  isKept?: ((cid: Ingested['cid']) => Promise<boolean>) | undefined
+}
+
+export class KnownFiles {
+  readonly #store: KnownFilesComponents['store']
+  readonly #table: ReturnType<typeof tableOf>
+  readonly #rowsMax: number
+  readonly #boot: number
+  #waiting = new Map<string, Buffer>()
+  #rows: number | undefined
+  readonly #writing = new SerialQueue()
+
+  constructor(
+    { meta, store }: KnownFilesComponents,
+    { rowsMax = ROWS_MAX, boot = currentBoot() } = {},
+  ) {
+    this.#store = store
+    this.#table = tableOf(meta)
+    this.#rowsMax = rowsMax
+    this.#boot = boot
+  }
+
+  /**
+   * Returns the remembered result for each file, or undefined when the file must be read. The
+   * lease protects the chunks of the files that were found.
+   */
+  async find(
+    files: readonly LocalFile[],
+    chunking: Chunking,
+    options: FindOptions = {},
+  ): Promise<(Ingested | undefined)[]> {
+    const rows = await this.#table.getMany(files.map(({ path }) => keyOf(path, chunking)))
+    const known = rows.map((row, i) => row && this.#parse(row, files[i]!.stats))
+    // For a file with one chunk, these two digests are all that must be checked.
+    const digests = known.flatMap((file) => (file ? [digestOf(file.cid), file.sha256] : []))
+    if (digests.length === 0) return known
+    const here = (await this.#store.has(digests, options)).values()
+    const found: (Ingested | undefined)[] = []
+    for (const file of known) {
+      if (file === undefined) {
+        found.push(undefined)
+        continue
+      }
+      const [hasManifest, hasContent] = [here.next().value, here.next().value]
+      const isStored =
+        hasManifest &&
+        (file.chunks === 0 || (file.chunks === 1 ? hasContent : await this.#hasTree(file, options)))
+      found.push(isStored || (await options.isKept?.(file.cid)) ? file : undefined)
+    }
+    return found
+  }
+
+  /**
+   * @param readAtMs time when reading began. The file must have matched `stats` before and after
+   * it.
+   */
+  add(
+    { path, stats }: LocalFile,
+    chunking: Chunking,
+    { cid, chunks, sha256 }: Ingested,
+    readAtMs: number,
+  ): void {
+    const changedAtNs = stats.mtimeNs > stats.ctimeNs ? stats.mtimeNs : stats.ctimeNs
+    const restedMs = readAtMs - Number(changedAtNs / 1_000_000n)
+    if (restedMs <= CLOCK_TICK_MS) return
+    const row = Buffer.alloc(ROW_BYTES)
+    row[0] = FORMAT
+    row.writeUInt32BE(restedMs > WRITTEN_BACK_MS ? ANY_BOOT : this.#boot, BOOT_AT)
+    row.set(identityOf(stats), IDENTITY_AT)
+    row.writeDoubleBE(chunks, CHUNKS_AT)
+    row.set(digestOf(cid), MANIFEST_AT)
+    row.set(sha256, CONTENT_AT)
+    this.#waiting.set(keyOf(path, chunking), row)
+    if (this.#waiting.size >= ROWS_TOGETHER) void this.flush()
+  }
+
+  /** Writes the added rows. Never rejects, because a failing cache must not fail a publish. */
+  flush(): Promise<void> {
+    return this.#writing.run(() => this.#write()).catch(() => {})
+  }
+
+  async #write(): Promise<void> {
+    const waiting = [...this.#waiting]
+    this.#waiting.clear()
+    if (waiting.length === 0) return
+    this.#rows ??= Number((await this.#table.get(ROWS)) ?? 0)
+    // Emptying the table costs one reading of all files. Finding the rows of deleted files would
+    // cost more.
+    if (this.#rows + waiting.length > this.#rowsMax) {
+      await this.#table.clear()
+      this.#rows = 0
+    }
+    this.#rows += waiting.length
+    const rows = waiting.map(([key, value]) => ({ type: 'put' as const, key, value }))
+    const count = { type: 'put' as const, key: ROWS, value: Buffer.from(String(this.#rows)) }
+    await this.#table.batch([...rows, count])
+  }
+
+  #parse(bytes: Uint8Array, stats: BigIntStats): Ingested | undefined {
+    const row = Buffer.from(bytes)
+    if (row.length !== ROW_BYTES || row[0] !== FORMAT) return undefined
+    if (![ANY_BOOT, this.#boot].includes(row.readUInt32BE(BOOT_AT))) return undefined
+    if (!identityOf(stats).equals(row.subarray(IDENTITY_AT, CHUNKS_AT))) return undefined
+    return {
+      cid: cidOf('manifest', row.subarray(MANIFEST_AT, CONTENT_AT)),
+      sizeBytes: Number(stats.size),
+      chunks: row.readDoubleBE(CHUNKS_AT),
+      newBytes: 0,
+      sha256: row.subarray(CONTENT_AT),
+    }
+  }
+
+  /** Whether every chunk and manifest of a file is stored. */
+  async #hasTree({ cid }: Ingested, options: FindOptions): Promise<boolean> {
+    const load = async (cid: Ingested['cid']) => {
+      const found = await this.#store.get(digestOf(cid), options)
+      return found?.bytes ?? new Uint8Array(0)
+    }
+    let digests: Digest[] = []
+    const areHere = async () => {
+      const here = await this.#store.has(digests, options)
+      digests = []
+      return here.every(Boolean)
+    }
+    try {
+      for await (const { digest } of treeBlocks(cid, load, options)) {
+        digests.push(digest)
+        if (digests.length === CHUNKS_TOGETHER && !(await areHere())) return false
+      }
+      return await areHere()
+    } catch (error) {
+      // A manifest is missing or damaged. It is stored again when the file is read.
+      if (['INVALID_ARGUMENT', 'DATA_LOSS'].includes(toDpsError(error).code)) return false
+      throw error
+    }
+  }
+}
+
+const ANY_BOOT = 0
+
+/** Identifies this boot of the system, or this process where the system has no id for it. */
+function currentBoot(): number {
+  try {
+    const id = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8')
+    return Number.parseInt(id.slice(0, 8), 16) || 1
+  } catch {
+    return randomInt(1, 2 ** 32)
+  }
+}
+
+/** Key of the number of rows written since the table was empty. All other keys are longer. */
+const ROWS = 'rows'
+
+function keyOf(path: string, chunking: Chunking): string {
+  const text = JSON.stringify([path, chunking])
+  return createHash('sha256').update(text).digest('base64').slice(0, 24)
+}
+
+function identityOf({ dev, ino, size, mtimeNs, ctimeNs }: BigIntStats): Buffer {
+  const identity = Buffer.alloc(CHUNKS_AT - IDENTITY_AT)
+  const parts = [dev, ino, size, mtimeNs, ctimeNs]
+  for (const [i, part] of parts.entries())
+    identity.writeBigUInt64BE(BigInt.asUintN(64, part), 8 * i)
+  return identity
+}
+
+function tableOf(meta: MetaDb) {
+  return meta.sublevel<string, Uint8Array>('known-files', {
+    keyEncoding: 'utf8',
+    valueEncoding: 'view',
+  })
+}

@@ -1,0 +1,158 @@
+/** Reads local files and folders for publish and put. */
+
+import type { AbortOptions } from '../base/index.js'
+import type { Chunking } from '../content/index.js'
+import type { Lease } from '../store/index.js'
+import { SMALL_FILE_BYTES } from './file-limit.js'
+import type { Ingest, Ingested, IngestOptions } from './ingest.js'
+import type { KnownFiles, LocalFile } from './known-files.js'
+import { type FoundEntry, type LostEntry, listFolder } from './list-folder.js'
+import { readFile } from './read-file.js'
+import type { SmallReads } from './small-reads.js'
+
+/** Fewer small files in a folder aren't worth a worker. */
+const TOGETHER_MIN = 16
+
+export interface LocalEntry extends FoundEntry {
+  /** The result of an earlier reading, if the file has not changed since. */
+  known: Ingested | undefined
+  /** Set for a small file that is being stored together with others. Its result is undefined if the file couldn't be read. */
+  storing?: (() => Promise<Ingested | undefined>) | undefined
+}
+
+export interface LocalFilesComponents {
+  ingest: Ingest
+  known: Pick<KnownFiles, 'find' | 'add'>
+  /** With this, small files are stored together while their folder is listed. */
+  smallReads?: SmallReads
+}
+
+export interface LocalFilesInit {
+  chunking: Chunking
+  /** Undefined when nothing is stored. Then earlier results are not used either. */
+  lease: Lease | undefined
+  /** Reads every file, even unchanged ones. */
+  forceRead: boolean
+  /** Whether other nodes keep a file, so that it need not be read again. */
+  isKept?(cid: Ingested['cid']): Promise<boolean>
+  /** Called with the size of each file that need not be read. */
+  onKnown(bytes: number): void
+}
+
+export class LocalFiles {
+  readonly #components: LocalFilesComponents
+  readonly #init: LocalFilesInit
+
+  constructor(components: LocalFilesComponents, init: LocalFilesInit) {
+    this.#components = components
+    this.#init = init
+  }
+
+  /** Lists a folder in byte order of the names. Rejects when it can't be listed. */
+  async list(
+    folder: string,
+    options: AbortOptions = {},
+  ): Promise<AsyncIterable<LocalEntry | LostEntry>> {
+    return this.#entries(await listFolder(folder, options), options)
+  }
+
+  /** Prepares the next page while the caller works on the current one. */
+  async *#entries(
+    pages: AsyncIterable<(FoundEntry | LostEntry)[]>,
+    options: AbortOptions,
+  ): AsyncGenerator<LocalEntry | LostEntry> {
+    const iterator = pages[Symbol.asyncIterator]()
+    const look = async () => {
+      const { done, value: page } = await iterator.next()
+      return done ? undefined : this.#withKnown(page, options)
+    }
+    for (let page = await look(); page !== undefined; ) {
+      const next = look()
+      next.catch(() => {})
+      yield* page
+      page = await next
+    }
+  }
+
+  async #withKnown(
+    page: readonly (FoundEntry | LostEntry)[],
+    options: AbortOptions,
+  ): Promise<(LocalEntry | LostEntry)[]> {
+    const files = page.filter(
+      (entry): entry is FoundEntry => 'stats' in entry && entry.stats.isFile(),
+    )
+    const known = await this.#known(files, options)
+    const knownOf = new Map(files.map((file, i) => [file.name, known[i]]))
+    const small = files.filter(({ stats }, i) => !known[i] && stats.size <= SMALL_FILE_BYTES)
+    const storingOf = this.#beginTogether(small, options)
+    return page.map((entry) =>
+      'error' in entry
+        ? entry
+        : { ...entry, known: knownOf.get(entry.name), storing: storingOf.get(entry) },
+    )
+  }
+
+  #beginTogether(
+    files: readonly LocalFile[],
+    options: AbortOptions,
+  ): Map<LocalFile, LocalEntry['storing']> {
+    const { smallReads } = this.#components
+    if (smallReads === undefined || files.length < TOGETHER_MIN) return new Map()
+    const all = this.#storeTogether(smallReads, files, options)
+    // The error is thrown when one of the files is asked for.
+    all.catch(() => {})
+    return new Map(files.map((file) => [file, async () => (await all).get(file)]))
+  }
+
+  async #storeTogether(
+    smallReads: SmallReads,
+    files: readonly LocalFile[],
+    options: AbortOptions,
+  ): Promise<Map<LocalFile, Ingested>> {
+    const { ingest, known } = this.#components
+    const { chunking, lease } = this.#init
+    const readAtMs = Date.now()
+    const contents = await smallReads.read(files)
+    const read = files.filter((_, i) => contents[i] !== undefined)
+    const ingested = await ingest.manySmall(
+      contents.filter((bytes) => bytes !== undefined),
+      options,
+    )
+    const stored = new Map(read.map((file, i) => [file, ingested[i]!]))
+    if (lease === undefined) return stored
+    for (const [file, result] of stored) known.add(file, chunking, result, readAtMs)
+    return stored
+  }
+
+  async #known(
+    files: readonly LocalFile[],
+    options: AbortOptions,
+  ): Promise<(Ingested | undefined)[]> {
+    const { chunking, lease, forceRead, isKept } = this.#init
+    if (lease === undefined || forceRead || files.length === 0) return files.map(() => undefined)
+    return await this.#components.known.find(files, chunking, { ...options, lease, isKept })
+  }
+
+  /**
+   * Stores a file, unless it is stored already. Then `isKnown` is true, and the sink gets nothing. `changed` is true
+   * when the file was modified while it was read.
+   */
+  async store(
+    file: LocalFile & Partial<LocalEntry>,
+    options: IngestOptions = {},
+  ): Promise<{ ingested: Ingested; changed: boolean; isKnown: boolean }> {
+    const { chunking, lease, onKnown } = this.#init
+    const { ingest, known: knownFiles } = this.#components
+    const stored = await file.storing?.()
+    if (stored !== undefined) return { ingested: stored, changed: false, isKnown: false }
+    const known = 'known' in file ? file.known : (await this.#known([file], options))[0]
+    if (known !== undefined) {
+      onKnown(known.sizeBytes)
+      return { ingested: known, changed: false, isKnown: true }
+    }
+    const readAtMs = Date.now()
+    const { ingested, changed } = await readFile(ingest, file, options)
+    if (!changed && lease !== undefined) knownFiles.add(file, chunking, ingested, readAtMs)
+    return { ingested, changed, isKnown: false }
+  }
+}

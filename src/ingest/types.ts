@@ -1,0 +1,96 @@
+/** The options and the events of storing files of this machine. */
+import type { ErrorCode } from '../base/index.js'
+
+export type EntryKind = 'file' | 'directory'
+
+export interface PublishOptions {
+  /**
+   * Size of all chunks; 0 or absent: automatic, grows with the offset (see AUTO_CHUNKING in
+   * content).
+   */
+  chunkSizeBytes?: number
+  /** @default 'fixed' */
+  chunker?: 'fixed' | 'fastcdc'
+  /** Only computes CIDs and stores nothing. */
+  onlyHash?: boolean
+  noPin?: boolean
+  /** Number of copies to create on other peers. */
+  replicate?: number
+  /** Removes the pin after this time; 0 or absent: never. */
+  ttlMs?: number
+  /** Name of the pin. By default the name of the published file or folder. */
+  name?: string
+  /** Reads all files, including those that are unchanged since they were last read. */
+  forceRead?: boolean
+  /** Counts the total number of bytes, for progress events. */
+  total?: boolean
+}
+
+/**
+ * A local path as the caller sees it. `dev` and `ino` ensure that the node finds the same file
+ * there.
+ */
+export interface PublishSource {
+  path: string
+  /** `stat.dev` and `stat.ino` in decimal. Empty: not checked (for callers in the same process). */
+  dev: string
+  ino: string
+}
+
+export interface PublishProgress {
+  type: 'progress'
+  doneBytes: number
+  /**
+   * The part of `doneBytes` that did not have to be read. Leave it out when estimating the
+   * remaining time.
+   */
+  unreadBytes: number
+  /** 0 while the total is being counted. */
+  totalBytes: number
+  files: number
+}
+
+export type PublishEvent = PublishProgress | AddedEvent | PublishSummary | Notice
+
+/** One file or folder, reported only when its bytes are durable. */
+export interface AddedEvent {
+  type: 'added'
+  cid: string
+  name: string
+  kind: EntryKind
+  sizeBytes: number
+  chunks: number
+  /** Number of the item's bytes that were not stored before. */
+  newBytes: number
+}
+
+export interface PublishSummary {
+  type: 'summary'
+  root: string
+  files: number
+  sizeBytes: number
+  newBytes: number
+  /** Number of entries that were left out. Each one was reported by a notice. */
+  failed: number
+  announced: boolean
+  copies: CopyResult[]
+  copiesWanted: number
+}
+
+export interface CopyResult {
+  peerId: string
+  where: string
+  /** Empty when the copy was made. */
+  error: string
+  /** The code of the error. */
+  code?: ErrorCode
+}
+
+/** Information for the user about something that did not make the whole operation fail. */
+export interface Notice {
+  type: 'notice'
+  /** Name of an error code, or SKIPPED, CHANGED or KEPT. */
+  code: string
+  message: string
+  path: string
+}

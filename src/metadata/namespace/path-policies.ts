@@ -1,0 +1,85 @@
+/** Finds the policy of a put, and decides whether peers outside of the cluster may read a content. */
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, toDpsError } from '../../base/index.js'
+import { isPastPolicy, isPinPolicy, isSegmentPolicy } from '../contents/extents.js'
+import { policyNamed, unknownPolicy } from '../contents/policies.js'
+import { contentOf } from '../contents/reads.js'
+import type { Policy } from '../contents/types.js'
+import type { View } from '../machine/view.js'
+import { DEFAULT_POLICY, folderPolicy } from './folder-policies.js'
+import { type EntryInfo, listEntries, statEntry } from './reads.js'
+import type { DirectoryId, Place } from './types.js'
+
+/** @throws NOT_FOUND */
+export function policyOf(view: View, name: string): Policy {
+  const policy = policyNamed(view, name)
+  if (policy !== undefined) return policy
+  throw unknownPolicy(name)
+}
+
+/** The policy that a new file in this folder gets. @param policy as the caller has named it */
+export function policyOfNew(view: View, place: Place, policy = DEFAULT_POLICY): string {
+  if (policy !== DEFAULT_POLICY) return policy
+  const folder = nearestFolder(view, { ...place, names: place.names.slice(0, -1) })
+  return folderPolicy(view, folder.directoryId ?? place.directoryId).policy
+}
+
+/** The folder at a place, or the nearest one above it that exists. */
+export function nearestFolder(view: View, { directoryId, names }: Place): EntryInfo {
+  for (let depth = names.length; depth > 0; depth--) {
+    try {
+      return statEntry(view, { directoryId, names: names.slice(0, depth) })
+    } catch (error) {
+      if (toDpsError(error).code !== 'NOT_FOUND') throw error
+    }
+  }
+  return statEntry(view, { directoryId, names: [] })
+}
+
+/** Whether the content is at a path now, not only among the past versions. */
+export function hasPath(view: View, cid: CID): boolean {
+  return currentPolicies(view, cid).some((policy) => !isPinPolicy(policy))
+}
+
+/** The policies of the paths and pins that the content has now. */
+function currentPolicies(view: View, cid: CID): string[] {
+  const policies = contentOf(view, cid.bytes)?.policies ?? []
+  return policies
+    .map(({ policy }) => policy)
+    .filter((policy) => !isPastPolicy(policy) && !isSegmentPolicy(policy))
+}
+
+/** Whether the cluster has this content and peers outside of it must not learn about it. */
+export function isPrivate(view: View, cid: CID): boolean {
+  return contentOf(view, cid.bytes) !== undefined && !isPublic(view, cid)
+}
+
+/**
+ * Whether the cluster has this content and everybody may read it. Each path of a content has its
+ * own policy, and the strictest one applies. So a public path never reveals what another one
+ * keeps private. What the cluster has pinned was published. A content that only past versions have is private.
+ */
+export function isPublic(view: View, cid: CID): boolean {
+  const policies = currentPolicies(view, cid)
+  const isOpen = (policy: string) =>
+    isPinPolicy(policy) || policyNamed(view, policy)?.announce === true
+  return policies.length > 0 && policies.every(isOpen)
+}
+
+/** Whether a file below this folder has a policy that makes it public. Reads all entries. */
+export async function hasPublicFiles(
+  view: View,
+  folder: DirectoryId | undefined,
+  options: AbortOptions,
+): Promise<boolean> {
+  const folders = [folder]
+  for (let id = folders.pop(); id !== undefined; id = folders.pop()) {
+    for await (const page of listEntries(view, id, options)) {
+      for (const entry of page) {
+        if (entry.directoryId !== undefined) folders.push(entry.directoryId)
+        else if (policyNamed(view, entry.policy ?? '')?.announce) return true
+      }
+    }
+  }
+  return false
+}

@@ -1,0 +1,51 @@
+/** Paths in the cluster's namespace, as users write them. */
+
+import type { CID } from 'multiformats/cid'
+import type { AbortOptions } from '../../base/index.js'
+import { cidOfBytes, formatCid } from '../../content/index.js'
+import { segmentedFiles, storedAs } from '../contents/reads.js'
+import type { View } from '../machine/view.js'
+import { pathOfNames } from './bucket-names.js'
+import { namesOfPath } from './import.js'
+import { pathsNaming } from './reads.js'
+import { type Place, ROOT_DIRECTORY } from './types.js'
+
+/** @throws INVALID_ARGUMENT unless the path begins with a slash */
+export function placeOf(path: string): Place {
+  return { directoryId: ROOT_DIRECTORY, names: namesOfPath(path) }
+}
+
+export function joinPath(directory: string, name: string): string {
+  return directory === '/' || directory === '' ? `/${name}` : `${directory}/${name}`
+}
+
+/** Normalizes a path: `/a//b/` becomes `/a/b`. */
+export function plainPath(path: string): string {
+  return pathOfNames(namesOfPath(path))
+}
+
+/**
+ * Returns the paths of the cluster's files that have these contents, by the text of their CIDs. A segment has
+ * the paths of its files.
+ */
+export async function pathsOf(
+  view: View,
+  cids: readonly CID[],
+  options: AbortOptions = {},
+): Promise<Map<string, string[]>> {
+  const hexOf = (fileId: Uint8Array) => Buffer.from(fileId).toString('hex')
+  const asked = new Set(cids.map(({ bytes }) => hexOf(bytes)))
+  const wanted = new Set(asked)
+  for await (const { fileId, segments } of segmentedFiles(view, options)) {
+    if (segments.some((segment) => asked.has(hexOf(segment.fileId)))) wanted.add(hexOf(fileId))
+  }
+  const paths = new Map<string, string[]>()
+  for await (const { path, fileId } of pathsNaming(view, wanted, options)) {
+    const contents = new Set([fileId, ...storedAs(view, fileId)])
+    for (const each of [...contents].filter((each) => asked.has(hexOf(each)))) {
+      const cid = formatCid(cidOfBytes(each))
+      paths.set(cid, [...(paths.get(cid) ?? []), path])
+    }
+  }
+  return paths
+}

@@ -1,0 +1,48 @@
+/** Stores what a read has fetched, as far as there is room. A read must not fail because its cache can't grow. */
+import { DiskFullError } from '../base/index.js'
+import type { Notice } from '../ingest/index.js'
+import type { ChunkStore } from '../store/index.js'
+
+type Store = Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
+
+export const NOT_CACHED: Notice = {
+  type: 'notice',
+  code: 'RESOURCE_EXHAUSTED',
+  message: 'the disk of this node is full, so the node keeps no copy',
+  path: '',
+}
+
+/** Throws every error except that of a full disk. */
+export function unlessFull(error: unknown): void {
+  if (!(error instanceof DiskFullError)) throw error
+}
+
+/** A chunk store that skips writes once its disk was full. */
+export class CacheWrites implements Store {
+  isFull = false
+  readonly #store: Store
+
+  constructor(store: Store) {
+    this.#store = store
+  }
+
+  readonly put: Store['put'] = async (chunks, options) =>
+    (await this.#attempt(() => this.#store.put(chunks, options))) ??
+    chunks.map(() => ({ stored: false }))
+
+  readonly barrier: Store['barrier'] = (options) =>
+    this.#attempt(() => this.#store.barrier(options))
+  readonly has: Store['has'] = (digests, options) => this.#store.has(digests, options)
+  readonly get: Store['get'] = (digest, options) => this.#store.get(digest, options)
+  readonly stats: Store['stats'] = (options) => this.#store.stats(options)
+
+  async #attempt<T>(write: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return this.isFull ? undefined : await write()
+    } catch (error) {
+      unlessFull(error)
+      this.isFull = true
+      return undefined
+    }
+  }
+}

@@ -1,0 +1,19 @@
+/** Finds out what a CID leads to. */
+import type { CID } from 'multiformats/cid'
+import type { AbortOptions } from '../base/index.js'
+import { kindOf, openRoot } from '../content/index.js'
+import type { EntryKind } from '../ingest/index.js'
+import type { Fetcher } from './fetch.js'
+import type { ContentSession } from './network.js'
+
+/** Returns the kind and size of a content. Its manifest is loaded and stored for that. */
+export async function describe(
+  cid: CID,
+  fetcher: Fetcher,
+  session: ContentSession,
+  options: AbortOptions = {},
+): Promise<{ kind: EntryKind; sizeBytes: number }> {
+  if (kindOf(cid) === 'manifest') return openRoot(cid, fetcher.reader(session), options)
+  const bytes = await fetcher.loadBlock(cid, session, undefined, { ...options, ahead: true })
+  return { kind: 'file', sizeBytes: bytes.length }
+}

@@ -1,0 +1,369 @@
+/** Stores one file or folder with everything in it, and verifies it. */
+import type { CID } from 'multiformats/cid'
+import {
+  batches,
+  childController,
+  copyBytes,
+  DpsError,
+  everyMs,
+  Limit,
+  runs,
+} from '../base/index.js'
+import {
+  cidOf,
+  type Digest,
+  type DirectoryEntry,
+  digestOf,
+  type FileChunk,
+  fileChunks,
+  formatCid,
+  type HashPool,
+  kindOf,
+  type LoadManifest,
+  openEntry,
+  openRoot,
+  type SlabPool,
+  walkFolder,
+} from '../content/index.js'
+import { type EntryKind, inTurn, SLAB_BYTES } from '../ingest/index.js'
+import type { ChunkStore, Lease } from '../store/index.js'
+import type { ContentSession } from './network.js'
+import type { OutputFile } from './output-file.js'
+import type { FetchEvent } from './types.js'
+
+/** Chunks up to this size get their own buffer, so that slabs stay free for large ones. */
+const SMALL_BYTES_MAX = 32 * 1024
+/** Large files of one folder that are fetched at the same time. */
+const FILES_AT_ONCE = 32
+/** So many files begin together, in two such groups at most. Small ones then share lookups, messages and writes. */
+const GROUP_FILES = 128
+/** Number of chunks whose presence is checked together. */
+const LOOKUP_CHUNKS = 512
+const PROGRESS_EVERY_MS = 100
+
+export interface FetchRunComponents {
+  store: Pick<ChunkStore, 'put' | 'has' | 'get' | 'stats'>
+  hashes: HashPool
+  slabs: SlabPool
+  /** Returns the sha2-256 of a composed file, if the cluster knows it. */
+  hashOf?(cid: CID): Promise<Digest | undefined>
+  /** Whether the cluster has this content, and so vouches for its size. */
+  isOfCluster?(cid: CID): Promise<boolean>
+}
+
+interface ChunkRef {
+  digest: Digest
+  sizeBytes: number
+}
+
+export type Root = Awaited<ReturnType<typeof openRoot>>
+
+export interface FetchedRoot {
+  kind: EntryKind
+  sizeBytes: number
+}
+
+interface FileInit {
+  signal: AbortSignal
+  load: LoadManifest
+  /** Gets the bytes of the file. */
+  into?: OutputFile | undefined
+}
+
+/** The state of one running fetch. */
+export class FetchRun {
+  /** Limit for the entries of a folder; undefined for the default. */
+  maxEntries: number | undefined
+  /** True if the content need not be stored here. */
+  isOptional = false
+  fetchedBytes = 0
+  chunks = 0
+  readonly #components: FetchRunComponents
+  readonly #session: ContentSession
+  readonly #lease: Lease
+  readonly #push: (event: FetchEvent) => Promise<void> | undefined
+  readonly #load: LoadManifest
+  readonly #limit = new Limit(FILES_AT_ONCE)
+  readonly #progress: () => void
+  #doneBytes = 0
+  #totalBytes = 0
+
+  constructor(
+    load: LoadManifest,
+    components: FetchRunComponents,
+    session: ContentSession,
+    lease: Lease,
+    push: (event: FetchEvent) => Promise<void> | undefined,
+  ) {
+    this.#components = components
+    this.#session = session
+    this.#lease = lease
+    this.#push = push
+    this.#load = load
+    this.#progress = everyMs(PROGRESS_EVERY_MS, () => {
+      push({ type: 'progress', doneBytes: this.#doneBytes, totalBytes: this.#totalBytes })
+    })
+  }
+
+  /** @param into gets the bytes if the content is a file */
+  async root(cid: CID, signal: AbortSignal, into?: OutputFile): Promise<FetchedRoot> {
+    if (kindOf(cid) === 'chunk') {
+      const [here] = await this.#components.store.has([digestOf(cid)], { lease: this.#lease })
+      const bytes = await this.#load(cid, { signal })
+      if (!here) this.fetchedBytes = bytes.length
+      await into?.write(bytes, 0)
+      return { kind: 'file', sizeBytes: bytes.length }
+    }
+    const root = await openRoot(cid, this.#load, { signal })
+    this.#totalBytes = root.sizeBytes
+    await this.#refuseWhatCannotFit(cid, root.sizeBytes)
+    if (root.kind === 'file') await this.#file(cid, root, { signal, load: this.#load, into })
+    else await this.#directory(cid, signal)
+    this.#push({ type: 'progress', doneBytes: root.sizeBytes, totalBytes: root.sizeBytes })
+    return { kind: root.kind, sizeBytes: root.sizeBytes }
+  }
+
+  /** Refuses content that claims to be larger than the disk, before anything is written. */
+  async #refuseWhatCannotFit(cid: CID, sizeBytes: number): Promise<void> {
+    const { store, isOfCluster } = this.#components
+    const { freeBytes, bytes } = await store.stats()
+    if (sizeBytes <= freeBytes + bytes) return
+    if (this.isOptional && (await isOfCluster?.(cid))) return
+    throw new DpsError(
+      'RESOURCE_EXHAUSTED',
+      `the content has ${sizeBytes} bytes, but the disk has only ${freeBytes} free`,
+      { hint: `get a part of it with: dps-node cat ${formatCid(cid)} --offset N --length N` },
+    )
+  }
+
+  async #directory(cid: CID, signal: AbortSignal): Promise<void> {
+    const controller = childController(signal)
+    const running = new Set<Promise<void>>()
+    let onGroupEnded = () => {}
+    let failure: { error: unknown } | undefined
+    const maxEntries = this.maxEntries
+    const options = { signal: controller.signal, ...(maxEntries && { maxEntries }) }
+    try {
+      for await (const { entry, isRepeated } of walkFolder(cid, this.#load, options)) {
+        if (isRepeated) {
+          this.#doneBytes += entry.sizeBytes
+          this.#progress()
+        }
+        if (entry.kind !== 'file') continue
+        const fetch = () => this.#entryFile(entry, controller.signal)
+        const task = (entry.sizeBytes <= SMALL_BYTES_MAX ? fetch() : this.#limit.run(fetch))
+          .catch((error) => {
+            failure ??= { error }
+            controller.abort(error)
+          })
+          .finally(() => {
+            running.delete(task)
+            if (running.size <= GROUP_FILES) onGroupEnded()
+          })
+        running.add(task)
+        if (running.size >= 2 * GROUP_FILES) {
+          await new Promise<void>((resolve) => {
+            onGroupEnded = resolve
+          })
+        }
+      }
+    } catch (error) {
+      failure ??= { error }
+    }
+    await Promise.all(running)
+    controller.dispose()
+    if (failure !== undefined) throw failure.error
+  }
+
+  async #entryFile(
+    entry: Extract<DirectoryEntry, { cid: CID }>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (kindOf(entry.cid) === 'chunk') {
+      await this.#smallRun([{ digest: digestOf(entry.cid), sizeBytes: entry.sizeBytes }], signal)
+      return
+    }
+    const load = this.#keeping(entry.cid)
+    const root = await openEntry(entry, load, { signal })
+    if (root.kind === 'file') await this.#file(entry.cid, root, { signal, load })
+  }
+
+  /** Loads manifests, and this one only once. A file needs its root several times. */
+  #keeping(root: CID): LoadManifest {
+    let kept: Promise<Uint8Array> | undefined
+    return (cid, options) => {
+      if (!cid.equals(root)) return this.#load(cid, options)
+      kept ??= Promise.resolve(this.#load(cid, options))
+      return kept
+    }
+  }
+
+  async #file(cid: CID, root: Root & { kind: 'file' }, init: FileInit): Promise<void> {
+    const { signal, into } = init
+    this.chunks += root.chunks
+    const missing = await this.#missingBytes(cid, init)
+    if (missing === 0 && into === undefined) {
+      this.#doneBytes += root.sizeBytes
+      this.#progress()
+      return
+    }
+    const small = root.sizeBytes <= SMALL_BYTES_MAX
+    const digest = small
+      ? await this.#smallFile(cid, init, missing === root.sizeBytes)
+      : await this.#longFile(cid, root.chunks, signal, into)
+    const expected = root.sha256 ?? (await this.#components.hashOf?.(cid))
+    if (digest !== undefined && expected !== undefined && !equal(digest, expected)) {
+      throw new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`, {
+        hint: 'its manifest is wrong: ask its publisher to publish it again',
+      })
+    }
+  }
+
+  async #missingBytes(cid: CID, { signal, load }: FileInit): Promise<number> {
+    let missing = 0
+    for await (const refs of batches(fileChunks(cid, load, { signal }), LOOKUP_CHUNKS)) {
+      const here = await this.#components.store.has(
+        refs.map(({ digest }) => digest),
+        { lease: this.#lease, signal },
+      )
+      for (const [i, ref] of refs.entries()) if (!here[i]) missing += ref.sizeBytes
+    }
+    return missing
+  }
+
+  async #smallFile(
+    cid: CID,
+    { signal, load, into }: FileInit,
+    isAllMissing: boolean,
+  ): Promise<Digest | undefined> {
+    const refs: ChunkRef[] = []
+    for await (const ref of fileChunks(cid, load, { signal })) refs.push(ref)
+    const bytes = Buffer.concat(await this.#smallRun(refs, signal, isAllMissing))
+    await into?.write(bytes, 0)
+    // The hash of a single chunk is its digest, which was verified when the chunk arrived.
+    return refs.length === 1 ? refs[0]!.digest : this.#components.hashes.digest(bytes)
+  }
+
+  async #smallRun(
+    refs: readonly ChunkRef[],
+    signal: AbortSignal,
+    isAllMissing = false,
+  ): Promise<Uint8Array[]> {
+    const { store } = this.#components
+    const all: Uint8Array[] = []
+    for (const { digest, sizeBytes } of refs) {
+      const cid = cidOf('chunk', digest)
+      const options = { signal, lease: this.#lease }
+      const [here] = isAllMissing ? [false] : await store.has([digest], options)
+      const local = here ? await getOrDamaged(store, digest, signal) : undefined
+      const bytes = local ?? (await this.#session.fetch({ cid, sizeBytes }, undefined, { signal }))
+      if (local === undefined) await store.put([{ digest, kind: 'chunk', bytes }], options)
+      all.push(bytes)
+      if (!here) this.fetchedBytes += sizeBytes
+      this.#doneBytes += sizeBytes
+      this.#progress()
+    }
+    return all
+  }
+
+  /** Fetches a large file in runs of consecutive chunks, each of which fills one slab. */
+  async #longFile(
+    cid: CID,
+    chunks: number,
+    parent: AbortSignal,
+    into?: OutputFile,
+  ): Promise<Digest | undefined> {
+    const { hashes, slabs } = this.#components
+    const controller = childController(parent)
+    const { signal } = controller
+    const whole = chunks > 1 ? hashes.stream() : undefined
+    // Not a `SerialQueue`: an error must stop everything after it.
+    let inOrder: Promise<void> = Promise.resolve()
+    let offset = 0
+    try {
+      for await (const refs of runs(fileChunks(cid, this.#load, { signal }), SLAB_BYTES)) {
+        const slab = await slabs.acquire({ signal })
+        const work = this.#run(refs, slab.buffer, signal)
+        work.catch((error) => controller.abort(error))
+        inOrder = inTurn(inOrder, work)
+          .then(async (bytes) => {
+            const run = slab.buffer.subarray(0, bytes)
+            const from = offset
+            offset += bytes
+            await Promise.all([whole?.update(run), into?.write(run, from)])
+          })
+          .finally(() => slab.release())
+        inOrder.catch((error) => controller.abort(error))
+      }
+      await inOrder
+      return await whole?.digest()
+    } catch (error) {
+      controller.abort(error)
+      await inOrder.catch(() => {})
+      throw error
+    } finally {
+      whole?.close()
+      controller.dispose()
+    }
+  }
+
+  async #run(refs: readonly FileChunk[], buffer: Uint8Array, signal: AbortSignal): Promise<number> {
+    const { store } = this.#components
+    let at = 0
+    const places = refs.map(({ digest, sizeBytes, offset }) => {
+      const into = buffer.subarray(at, at + sizeBytes)
+      at += sizeBytes
+      return { digest, into, offset }
+    })
+    const here = await store.has(
+      refs.map(({ digest }) => digest),
+      { lease: this.#lease, signal },
+    )
+    const fetched = await settled(
+      places.map(async ({ digest, into, offset }, i) => {
+        const local = here[i] ? await getOrDamaged(store, digest, signal) : undefined
+        if (local !== undefined) copyBytes(into, local)
+        else {
+          const ref = { cid: cidOf('chunk', digest), sizeBytes: into.length, offset }
+          await this.#session.fetch(ref, into, { signal })
+        }
+        this.#doneBytes += into.length
+        this.#progress()
+        return local === undefined ? { digest, bytes: into, kind: 'chunk' as const } : undefined
+      }),
+    )
+    const fresh = fetched.filter((chunk) => chunk !== undefined)
+    if (fresh.length > 0) {
+      await store.put(fresh, { signal, lease: this.#lease })
+      for (const { bytes } of fresh) this.fetchedBytes += bytes.length
+    }
+    return at
+  }
+}
+
+/** Returns a stored chunk, or undefined when it is missing or damaged. */
+export async function getOrDamaged(
+  store: Pick<ChunkStore, 'get'>,
+  digest: Digest,
+  signal?: AbortSignal,
+): Promise<Uint8Array | undefined> {
+  try {
+    return (await store.get(digest, { ...(signal && { signal }) }))?.bytes
+  } catch (error) {
+    if (error instanceof DpsError && error.code === 'DATA_LOSS') return undefined
+    throw error
+  }
+}
+
+/** Like `Promise.all`, but rejects only after all have ended: then their buffers are free. */
+async function settled<T>(work: Promise<T>[]): Promise<T[]> {
+  const results = await Promise.allSettled(work)
+  return results.map((result) => {
+    if (result.status === 'rejected') throw result.reason
+    return result.value
+  })
+}
+
+function equal(a: Uint8Array, b: Uint8Array): boolean {
+  return Buffer.compare(a, b) === 0
+}

@@ -1,0 +1,215 @@
+/** Fetches content from the store or from peers, verifies it, and stores what is new. */
+
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, type RunningOperations, streamEvents } from '../base/index.js'
+import {
+  decodeManifest,
+  digestKey,
+  digestOf,
+  formatCid,
+  kindOf,
+  type LoadManifest,
+} from '../content/index.js'
+import type { PublishSource } from '../ingest/index.js'
+import { requestIdsOf } from '../observability/index.js'
+import type { ChunkStore, Lease, References } from '../store/index.js'
+import { CacheWrites, NOT_CACHED, unlessFull } from './cache-writes.js'
+import { type FetchedRoot, FetchRun, type FetchRunComponents, getOrDamaged } from './fetch-run.js'
+import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
+import { OutputFile } from './output-file.js'
+import { longerPinNotice } from './pin-notice.js'
+import type { FetchEvent, FetchOptions } from './types.js'
+
+/** Limit for bytes that readers already have while the store is still writing them. */
+const ARRIVING_BYTES_MAX = 4 * 1024 * 1024
+/** The chunks of an interrupted get stay for this long, so that the get can continue. */
+const LEASE_TTL_MS = 3600 * 1000
+export const FETCH_TIMEOUT_MS = 30_000
+
+export interface FetcherComponents extends FetchRunComponents {
+  store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
+  references: Pick<References, 'openLease' | 'suspendedLeases' | 'pin'>
+  running: RunningOperations
+  network: FilesNetwork
+  /** Called for a content of which blocks are about to be stored as cache. */
+  noteCached?(cid: CID): void
+}
+
+export interface BlockOptions extends AbortOptions, Omit<BlockRef, 'cid'> {
+  /** Resolves before the bytes are stored, for callers that only read. */
+  ahead?: boolean
+  /** Stores the bytes only if there is room. With `ahead`, a full disk is no error either. */
+  cache?: CacheWrites | undefined
+}
+
+export class Fetcher {
+  readonly #components: FetcherComponents
+  /** Chunks and manifests that are being written to the store, by digest. */
+  readonly #arriving = new Map<string, Uint8Array>()
+  #arrivingBytes = 0
+
+  constructor(components: FetcherComponents) {
+    this.#components = components
+  }
+
+  /**
+   * Stores everything below `cid`: durable (and pinned if requested) when the summary comes. Without a pin, a full
+   * disk is no error: `into` gets the bytes all the same, and a notice says that they were not stored.
+   */
+  fetch(
+    cid: CID,
+    options: FetchOptions & { from?: string; pin?: { name: string; ttlMs?: number } } = {},
+  ): AsyncGenerator<FetchEvent> {
+    return streamEvents<FetchEvent>(
+      async (push, signal) => {
+        const { references, network, noteCached } = this.#components
+        const subject = formatCid(cid)
+        const isOptional = options.pin === undefined
+        const cache = isOptional ? new CacheWrites(this.#components.store) : undefined
+        const store = cache ?? this.#components.store
+        if (isOptional) noteCached?.(options.root ?? cid)
+        const init = { ttlMs: LEASE_TTL_MS, purpose: 'get', subject, isOptional }
+        const lease = await references.openLease(init)
+        const session = network.openSession(options.root ?? cid, {
+          timeoutMs: options.timeoutMs || FETCH_TIMEOUT_MS,
+          ...(options.from !== undefined && { from: options.from }),
+          ...requestIdsOf(options),
+        })
+        try {
+          const run = new FetchRun(
+            (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache }),
+            { ...this.#components, store },
+            session,
+            lease,
+            push,
+          )
+          run.isOptional = isOptional
+          run.maxEntries = options.maxEntries
+          const { kind, sizeBytes, isWritten } = await writing(options.into, (into) =>
+            run.root(cid, signal, into),
+          )
+          await store.barrier({ signal })
+          // The lease must still protect the chunks now: a collection may start at any time.
+          const earlier = options.pin && (await references.pin(cid, { ...options.pin, lease }))
+          if (earlier) await push(longerPinNotice(formatCid(cid), earlier))
+          // Announced, because the original publisher may disappear.
+          if (options.pin !== undefined) network.announceLater([cid])
+          else if (cache?.isFull) await push(NOT_CACHED)
+          else await network.announceCopy(cid).catch(unlessFull)
+          await push({
+            type: 'summary',
+            cid: formatCid(cid),
+            kind,
+            sizeBytes,
+            chunks: run.chunks,
+            resumedBytes: sizeBytes - run.fetchedBytes,
+            peers: session.peers(),
+            isWritten,
+          })
+          // The content is complete, so leases of earlier attempts are not needed.
+          for (const left of references.suspendedLeases()) {
+            if (left.purpose === 'get' && left.subject === subject)
+              await left.release().catch(unlessFull)
+          }
+          await lease.release().catch(unlessFull)
+        } catch (error) {
+          // The lease stays, so that the next attempt finds the chunks fetched so far.
+          await lease.suspend().catch(unlessFull)
+          throw error
+        } finally {
+          session.close()
+        }
+      },
+      options.signal,
+      this.#components.running,
+    )
+  }
+
+  /** Stores everything below `cid` that is missing here. The lease protects all of it. */
+  async complete(
+    cid: CID,
+    session: ContentSession,
+    { lease, signal }: { lease: Lease; signal: AbortSignal },
+  ): Promise<void> {
+    await new FetchRun(
+      this.loader(session, lease),
+      this.#components,
+      session,
+      lease,
+      () => undefined,
+    ).root(cid, signal)
+  }
+
+  /** Returns a function that loads manifests from the store or from peers, and stores them: without a lease only if there is room. */
+  loader(session: ContentSession, lease?: Lease): LoadManifest {
+    const cache = lease === undefined ? new CacheWrites(this.#components.store) : undefined
+    return (cid, options) => this.loadBlock(cid, session, lease, { ...options, cache })
+  }
+
+  /** Like {@link loader}, for callers that only read. */
+  reader(session: ContentSession): LoadManifest {
+    return (cid, options) => this.loadBlock(cid, session, undefined, { ...options, ahead: true })
+  }
+
+  /** Loads one manifest or chunk from the store or from peers. */
+  async loadBlock(
+    cid: CID,
+    session: Pick<ContentSession, 'fetch'>,
+    lease?: Lease,
+    options: BlockOptions = {},
+  ): Promise<Uint8Array> {
+    const { store } = this.#components
+    const { signal, sizeBytes, offset } = options
+    const arriving = this.#arriving.get(digestKey(digestOf(cid)))
+    const here = arriving ?? (await getOrDamaged(store, digestOf(cid), signal))
+    if (here !== undefined) return here
+    const bytes = await session.fetch(
+      {
+        cid,
+        ...(sizeBytes !== undefined && { sizeBytes }),
+        ...(offset !== undefined && { offset }),
+      },
+      undefined,
+      { ...(signal && { signal }) },
+    )
+    // The digest is right, but the manifest may still be malformed.
+    if (kindOf(cid) === 'manifest') decodeManifest(bytes)
+    const room = this.#arrivingBytes + bytes.length <= ARRIVING_BYTES_MAX
+    if (options.ahead && room) this.#keepLater(cid, bytes)
+    else {
+      const into = options.cache ?? (options.ahead ? new CacheWrites(store) : store)
+      await into.put([{ digest: digestOf(cid), kind: kindOf(cid), bytes }], {
+        ...(signal && { signal }),
+        ...(lease && { lease }),
+      })
+    }
+    return bytes
+  }
+
+  #keepLater(cid: CID, bytes: Uint8Array): void {
+    const { store, running } = this.#components
+    const digest = digestOf(cid)
+    const key = digestKey(digest)
+    this.#arriving.set(key, bytes)
+    this.#arrivingBytes += bytes.length
+    const arrived = () => {
+      if (this.#arriving.get(key) === bytes) this.#arriving.delete(key)
+      this.#arrivingBytes -= bytes.length
+    }
+    // A failing store reports its own errors. The bytes that were read are correct.
+    running.add(store.put([{ digest, kind: kindOf(cid), bytes }]).then(arrived, arrived))
+  }
+}
+
+/** Runs `work` with the open file, and closes it. */
+async function writing(
+  source: PublishSource | undefined,
+  work: (into: OutputFile | undefined) => Promise<FetchedRoot>,
+): Promise<FetchedRoot & { isWritten: boolean }> {
+  const into = source && (await OutputFile.open(source))
+  const root = await work(into).catch(async (error) => {
+    await into?.close(0)
+    throw error
+  })
+  return { ...root, isWritten: (await into?.close(root.sizeBytes)) ?? false }
+}

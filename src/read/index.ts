@@ -1,0 +1,22 @@
+/**
+ * The one way out: reads a content by its CID, wherever its chunks are.
+ *
+ * Goals: every byte is verified. A range costs only its own chunks. An interrupted get can be resumed.
+ * Callers don't notice whether chunks come from this disk, from a holder or from erasure coded slices.
+ * Non-goals: the protocol between peers (exchange), finding peers (network), paths (drive).
+ */
+export { type ChunkPlace, chunkPlaces } from './chunk-places.js'
+export { composeStoreOf } from './compose-store.js'
+export { describe } from './describe.js'
+export { ExtentSession } from './extent-session.js'
+export { FETCH_TIMEOUT_MS, Fetcher } from './fetch.js'
+export { getOrDamaged } from './fetch-run.js'
+export { ContentHandle, type OpenContent } from './handle.js'
+export { HandleMemory, type HandleMemoryInit } from './handle-memory.js'
+export { type Missing, missingOf } from './missing.js'
+export { type BlockRef, type ContentSession, type FilesNetwork, offlineNetwork } from './network.js'
+export { OpenExtents } from './open-extents.js'
+export { longerPinNotice } from './pin-notice.js'
+export { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './sliced-extent.js'
+export { SwarmNetwork } from './swarm.js'
+export * from './types.js'

@@ -1,0 +1,352 @@
+/** Connects the files service to other peers: combines chunk exchange and peer discovery. */
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, batches, DpsError, raceSignal, toDpsError } from '../base/index.js'
+import { cidOf, digestOf, formatCid, type HashPool, treeBlocks } from '../content/index.js'
+import {
+  type ChunkClient,
+  FetchSession,
+  type FoundProvider,
+  type PeerRecord,
+  type Reputation,
+  type StoreOptions,
+  type Unreadable,
+  type Unsynced,
+} from '../exchange/index.js'
+import type { CopyResult } from '../ingest/index.js'
+import type { AuthorityClient } from '../metadata/index.js'
+import type { Discovery, Host, Provider } from '../network/index.js'
+import { type Log, type RequestIds, requestIdsOf } from '../observability/index.js'
+import type { ChunkStore, NewChunk } from '../store/index.js'
+import { ExtentSession } from './extent-session.js'
+import type { ContentSession, FilesNetwork, SessionOptions } from './network.js'
+import { OpenExtents } from './open-extents.js'
+import { providersOf } from './providers.js'
+
+/** A copy may be terabytes, so a peer gets a day to fetch it. */
+const SEED_TIMEOUT_MS = 24 * 3600 * 1000
+/** An unused session stays open for this long, so that the next call of the same request can use it. */
+export const SESSION_LINGER_MS = 2_000
+/** Members must answer within this time which contents they have. */
+const MEMBERS_WAIT_MS = 5_000
+/** The latency that is assumed for peers that are not connected, or whose latency is not known. */
+const UNKNOWN_MS = 1e6
+const UNREACHABLE_MS = 1e9
+/** Bytes of a typical request, for comparing peers. */
+const REQUEST_BYTES = 1024 * 1024
+/** Number of digests that are added to the announcing queue at once. */
+const ANNOUNCE_BATCH = 1024
+
+export interface SwarmNetworkComponents {
+  host: Pick<Host, 'peerId' | 'addrs' | 'peers' | 'isConnected' | 'onConnect'>
+  discovery: Pick<Discovery, 'provide' | 'provideLater' | 'forget' | 'findProviders'>
+  client: ChunkClient
+  hashes: HashPool
+  reputation: Reputation
+  store: Pick<ChunkStore, 'get' | 'has'>
+  /** Knows which contents are segmented or erasure coded. Without it, none is. */
+  authority?: Pick<AuthorityClient, 'read'>
+  /** Returns the other nodes that must have a content because the cluster placed it there. */
+  holders?: (cid: CID) => Promise<readonly Provider[]>
+  /**
+   * Whether the cluster has the content under a policy that announces nothing; undefined when
+   * that is not known now.
+   */
+  isPrivate?: (cid: CID) => Promise<boolean | undefined>
+  /** Allows peers outside of the cluster to read copies that were fetched. */
+  share(cids: readonly CID[]): Promise<void>
+  /** Whether a peer is a member of the cluster. */
+  isMember?: (peerId: string) => boolean
+  log: Log
+}
+
+interface KnownProviders {
+  peers: readonly Provider[]
+  /** Whether this node is connected to a holder of the content. */
+  isHolderConnected: boolean
+}
+
+interface SharedSession {
+  session: ContentSession
+  users: number
+  linger?: NodeJS.Timeout
+}
+
+export interface SwarmNetworkInit {
+  /** The CIDs to announce: `roots` are published and pinned contents, `all` adds their chunks. */
+  strategy: 'roots' | 'all' | 'none'
+}
+
+export class SwarmNetwork implements FilesNetwork {
+  /** Says why the cluster can't read a content now. Set by the part that knows. */
+  whyUnreadable: (root: CID) => Promise<Unreadable | undefined> = async () => undefined
+  readonly #components: SwarmNetworkComponents
+  readonly #strategy: SwarmNetworkInit['strategy']
+  readonly #shared = new Map<string, SharedSession>()
+  readonly #openExtents: OpenExtents
+
+  constructor(components: SwarmNetworkComponents, init: SwarmNetworkInit) {
+    const log = components.log.child({ component: 'files', service_id: 'files' })
+    this.#components = { ...components, log }
+    this.#strategy = init.strategy
+    this.#openExtents = new OpenExtents({ store: components.store, network: this })
+  }
+
+  /**
+   * Opens a session for the chunks of a root. One request often makes several calls (open, list,
+   * read). They share a session, and so its providers, if the next call follows soon.
+   */
+  openSession(root: CID, options: SessionOptions): ContentSession {
+    const { from, timeoutMs, requestId = '', membersOnly = false } = options
+    if (from !== undefined) return this.#newSession(root, options)
+    const key = `${requestId} ${timeoutMs} ${membersOnly} ${formatCid(root)}`
+    const shared = this.#shared.get(key) ?? { session: this.#newSession(root, options), users: 0 }
+    this.#shared.set(key, shared)
+    shared.users++
+    clearTimeout(shared.linger)
+    let open = true
+    return {
+      fetch: (ref, into, options) => shared.session.fetch(ref, into, options),
+      peers: () => shared.session.peers(),
+      close: () => {
+        if (!open) return
+        open = false
+        shared.users--
+        if (shared.users > 0) return
+        shared.linger = setTimeout(() => {
+          this.#shared.delete(key)
+          shared.session.close()
+        }, SESSION_LINGER_MS)
+        shared.linger.unref()
+      },
+    }
+  }
+
+  #newSession(root: CID, options: SessionOptions): ContentSession {
+    const { from, timeoutMs, membersOnly = false } = options
+    const { client, hashes, reputation, log } = this.#components
+    const ids = requestIdsOf(options)
+    let isFirst = true
+    const findProviders = (cid: CID, options: AbortOptions = {}) => {
+      const known = this.#knownProviders(cid, from)
+      const others = this.#findProviders(cid, root, { ...options, ...ids, membersOnly })
+      const found = knownFirst(known, others, { isFirst })
+      isFirst = false
+      return found
+    }
+    const whyUnreadable = () => this.whyUnreadable(root)
+    const session = new FetchSession(
+      { client, hashes, reputation, log },
+      { root, findProviders, whyUnreadable, stallTimeoutMs: timeoutMs, ...ids },
+    )
+    const { authority, store, host } = this.#components
+    if (authority === undefined) return session
+    const isConnected = (peerId: string) => host.isConnected(peerId)
+    const known = { authority, store, network: this, openExtents: this.#openExtents, isConnected }
+    return new ExtentSession(known, root, session)
+  }
+
+  /** Returns the peers that should have the content, without asking any peer. The nearest is the first. */
+  async #knownProviders(cid: CID, from: string | undefined): Promise<KnownProviders> {
+    const { holders, host, reputation } = this.#components
+    const placed = (await holders?.(cid)) ?? []
+    const connected = new Map(host.peers().map(({ peerId, latencyMs }) => [peerId, latencyMs]))
+    const distance = ({ peerId }: Provider) => {
+      if (!connected.has(peerId)) return UNREACHABLE_MS
+      const latencyMs = connected.get(peerId) ?? UNKNOWN_MS
+      return expectedMs(latencyMs, reputation.recordOf(peerId))
+    }
+    const others = placed.filter(({ peerId }) => peerId !== from)
+    others.sort((a, b) => distance(a) - distance(b))
+    return {
+      peers: from === undefined ? others : [{ peerId: from, addrs: [] }, ...others],
+      isHolderConnected: others.some(({ peerId }) => connected.has(peerId)),
+    }
+  }
+
+  /**
+   * Asks peers who has the content. Asking a peer for a CID reveals the CID, and anyone who knows
+   * a CID can read its content. So when `root` is private, only members of the cluster are asked.
+   */
+  async *#findProviders(
+    cid: CID,
+    root: CID,
+    { membersOnly = false, ...options }: AbortOptions & RequestIds & { membersOnly?: boolean },
+  ): AsyncGenerator<FoundProvider> {
+    const { isPrivate } = this.#components
+    if (!membersOnly && (await isPrivate?.(root)) !== true) {
+      yield* providersOf(cid, this.#components, options)
+      return
+    }
+    const members = {
+      ...this.#components,
+      host: { peers: () => this.#members() },
+      discovery: { findProviders: noProviders },
+    }
+    yield* providersOf(cid, members, options)
+  }
+
+  async announce(roots: readonly CID[], waitMs: number, signal?: AbortSignal): Promise<boolean> {
+    if (this.#strategy === 'none') return false
+    const { discovery, host, log } = this.#components
+    this.announceLater(roots)
+    if (this.#strategy === 'all') {
+      this.#announceTrees(roots).catch((error) =>
+        log.warn({ err: error }, 'could not announce the chunks'),
+      )
+    }
+    if (host.peers().length === 0) return false
+    const deadline = AbortSignal.timeout(waitMs)
+    const either = signal ? AbortSignal.any([signal, deadline]) : deadline
+    try {
+      const { peers } = await raceSignal(discovery.provide(roots, { signal: either }), either)
+      return peers > 0
+    } catch (error) {
+      signal?.throwIfAborted()
+      log.warn({ err: error }, 'could not announce now: it stays in the queue')
+      return false
+    }
+  }
+
+  announceLater(cids: readonly CID[]): void {
+    if (this.#strategy === 'none') return
+    const { discovery, log } = this.#components
+    discovery
+      .provideLater(cids)
+      .catch((error) => log.warn({ err: error }, 'could not add to the announcing queue'))
+  }
+
+  async announceCopy(cid: CID): Promise<void> {
+    const { share, isPrivate = async () => false } = this.#components
+    if (this.#strategy === 'none' || (await isPrivate(cid)) !== false) return
+    await share([cid])
+    this.announceLater([cid])
+  }
+
+  async forget(cids: readonly CID[]): Promise<void> {
+    await this.#components.discovery.forget(cids)
+  }
+
+  async seed(root: CID, copies: number, options: AbortOptions = {}): Promise<CopyResult[]> {
+    const { client, host } = this.#components
+    const from = { peerId: host.peerId, addrs: host.addrs() }
+    const candidates = host.peers().map(({ peerId, addr }) => ({ peerId, addr }))
+    const results: CopyResult[] = []
+    let made = 0
+    const takeTurns = async () => {
+      while (made < copies) {
+        const candidate = candidates.shift()
+        if (candidate === undefined) return
+        const { peerId, addr } = candidate
+        // Counted before the copy is made, so that parallel tasks never make too many.
+        made++
+        try {
+          await client.replicate(peerId, root, from, { ...options, timeoutMs: SEED_TIMEOUT_MS })
+          results.push({ peerId, where: addr, error: '' })
+        } catch (error) {
+          made--
+          options.signal?.throwIfAborted()
+          const { code, message } = toDpsError(error)
+          results.push({ peerId, where: addr, error: message, code })
+        }
+      }
+    }
+    await Promise.all(Array.from({ length: Math.min(copies, candidates.length) }, takeTurns))
+    return results
+  }
+
+  async membersWith(cids: readonly CID[], options: AbortOptions = {}): Promise<string[][]> {
+    const { client } = this.#components
+    const found = cids.map((): string[] => [])
+    const ask = async ({ peerId }: { peerId: string }) => {
+      const has = await client.has(peerId, cids, { ...options, timeoutMs: MEMBERS_WAIT_MS })
+      for (const [i, isThere] of has.entries()) if (isThere) found[i]!.push(peerId)
+    }
+    // A member that doesn't answer counts as not having them.
+    await Promise.allSettled(this.#members().map(ask))
+    options.signal?.throwIfAborted()
+    return found
+  }
+
+  async store(
+    peerId: string,
+    lease: string,
+    chunks: readonly NewChunk[],
+    options: StoreOptions = {},
+  ): Promise<void> {
+    await this.#components.client.store(peerId, lease, chunks, options)
+  }
+
+  sync(peerId: string, unsynced: Unsynced, options: AbortOptions = {}): Promise<void> {
+    return this.#components.client.sync(peerId, unsynced, options)
+  }
+
+  onMember(listener: () => void): () => void {
+    const { host, isMember } = this.#components
+    return host.onConnect((peerId) => {
+      if (isMember?.(peerId)) listener()
+    })
+  }
+
+  #members(): ReturnType<Host['peers']> {
+    const { host, isMember } = this.#components
+    return host.peers().filter(({ peerId }) => isMember?.(peerId) === true)
+  }
+
+  async providers(cid: CID, timeoutMs: number, options: AbortOptions = {}): Promise<CopyResult[]> {
+    // Without any connected peer, the DHT would wait for the first one.
+    if (this.#components.host.peers().length === 0) return []
+    const deadline = AbortSignal.timeout(timeoutMs)
+    const signal = options.signal ? AbortSignal.any([options.signal, deadline]) : deadline
+    const found: CopyResult[] = []
+    try {
+      for await (const { peerId, addrs } of this.#findProviders(cid, cid, { signal })) {
+        found.push({ peerId, where: addrs[0] ?? '', error: '' })
+      }
+    } catch {
+      options.signal?.throwIfAborted()
+    }
+    return found
+  }
+
+  async #announceTrees(roots: readonly CID[]): Promise<void> {
+    const { discovery, store } = this.#components
+    const load = async (cid: CID) => {
+      const here = await store.get(digestOf(cid))
+      if (here === undefined)
+        throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored here`)
+      return here.bytes
+    }
+    for (const root of roots) {
+      for await (const blocks of batches(treeBlocks(root, load), ANNOUNCE_BATCH)) {
+        await discovery.provideLater(blocks.map(({ kind, digest }) => cidOf(kind, digest)))
+      }
+    }
+  }
+}
+
+async function* noProviders(): AsyncGenerator<Provider> {
+  yield* []
+}
+
+/**
+ * In the first search for a content, only its holders are found if one is connected. The session
+ * searches again when they turn out to lack something, or are gone.
+ */
+async function* knownFirst(
+  known: Promise<KnownProviders>,
+  others: AsyncIterable<FoundProvider>,
+  { isFirst }: { isFirst: boolean },
+): AsyncGenerator<FoundProvider> {
+  const { peers, isHolderConnected } = await known
+  const sent = new Set(peers.map(({ peerId }) => peerId))
+  yield* peers
+  if (isFirst && isHolderConnected) return
+  for await (const provider of others) if (!sent.has(provider.peerId)) yield provider
+}
+
+/** How long a peer probably takes to send a chunk, from its latency, speed and reliability. */
+export function expectedMs(latencyMs: number, record: PeerRecord | undefined): number {
+  const { bytesPerSecond, reliability = 1 } = record ?? {}
+  const sendingMs = bytesPerSecond === undefined ? 0 : (1000 * REQUEST_BYTES) / bytesPerSecond
+  return (latencyMs + sendingMs) / Math.max(reliability, 0.01)
+}

@@ -1,0 +1,85 @@
+/** Parameters and results of the files service. Sizes are in bytes, durations in milliseconds. */
+
+import type { CID } from 'multiformats/cid'
+import type { AbortOptions } from '../base/index.js'
+import type { DirectoryEntry } from '../content/index.js'
+import type { CopyResult, EntryKind, Notice, PublishSource } from '../ingest/index.js'
+import type { RequestIds } from '../observability/index.js'
+
+export type FetchEvent =
+  | { type: 'progress'; doneBytes: number; totalBytes: number }
+  | FetchSummary
+  | Notice
+
+export interface FetchSummary {
+  type: 'summary'
+  cid: string
+  kind: EntryKind
+  sizeBytes: number
+  /** Number of chunks of all files. A chunk that occurs several times counts each time. */
+  chunks: number
+  /** Number of bytes that were already on this node's disk. */
+  resumedBytes: number
+  /** Ids of the peers that sent data. */
+  peers: string[]
+  /** Whether the file of {@link FetchOptions.into} is complete. */
+  isWritten: boolean
+}
+
+/** An entry for a new directory. Its content must be stored already. */
+export type NewDirectoryEntry = DirectoryEntry
+
+export interface StatResult {
+  cid: string
+  kind: EntryKind
+  sizeBytes: number
+  chunks: number
+  /** Largest chunk size that the chunking uses. */
+  chunkSizeBytes: number
+  /** Hexadecimal; `pending` for a composed file whose hash is not known yet; empty for a directory. */
+  sha256: string
+  chunking: string
+  copies: CopyResult[]
+  localBytes: number
+  /** `recursive`, or empty when it is not pinned. */
+  pinned: string
+  /** Number of entries of a directory. */
+  entries: number
+}
+
+/** Passed on with a request, up to the last peer that it reaches. */
+export interface CallOptions extends AbortOptions, RequestIds {
+  /** Set for calls that only read, if their caller accepts a stale answer. See `ReadOptions` of the metadata. */
+  onStale?: (() => void) | undefined
+}
+
+export interface FetchOptions extends CallOptions {
+  /** The call fails when no peer answers for this long. @default 30_000 */
+  timeoutMs?: number
+  /** Largest number of entries of a folder, including all its subfolders. @default 10 million */
+  maxEntries?: number
+  /**
+   * The root that the content belongs to. Its providers are asked for the content. @default the
+   * content itself
+   */
+  root?: CID
+  /**
+   * Only members of the cluster may learn the CID. @default depends on the root's policy in the
+   * cluster
+   */
+  membersOnly?: boolean
+  /** An empty file of this machine that gets the bytes of a file while they arrive. */
+  into?: PublishSource
+}
+
+/** A content that this node keeps until the pin is removed or expires. */
+export interface PinInfo {
+  cid: CID
+  name: string
+  kind: EntryKind
+  sizeBytes: number
+  /** Milliseconds since the epoch. */
+  createdAt: number
+  /** Undefined when the pin never expires. */
+  expiresAt: number | undefined
+}

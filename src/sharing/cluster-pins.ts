@@ -1,0 +1,155 @@
+/**
+ * Pins that belong to the cluster. It places such a file or folder on its nodes with a policy, and heals it, as if it
+ * were at a path.
+ */
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, DpsError } from '../base/index.js'
+import { cidOfBytes, formatCid } from '../content/index.js'
+import type { PlacementSync } from '../healing/index.js'
+import type { Notice } from '../ingest/index.js'
+import {
+  type Authority,
+  clusterPinOf,
+  clusterPins,
+  copiesCount,
+  policyOf,
+  type View,
+} from '../metadata/index.js'
+import type { FetchEvent, FetchSummary, PinInfo } from '../read/index.js'
+import type { References } from '../store/index.js'
+import { checkCopies, copiesOfPut, type WantedCopies, type Writes } from '../write/index.js'
+import type { FilesService } from './service.js'
+
+export interface ClusterPinsComponents {
+  writes: Pick<Writes, 'begin' | 'nodes'>
+  authority: Pick<Authority, 'read' | 'execute'>
+  files: Pick<FilesService, 'pinAdd' | 'pinRemove'>
+  placementSync: Pick<PlacementSync, 'settled'>
+  references: Pick<References, 'pinOf'>
+  peerId: string
+}
+
+type PinAddParameters = Parameters<FilesService['pinAdd']>
+
+export interface ClusterPinOptions extends Omit<NonNullable<PinAddParameters[1]>, 'ttlMs'> {
+  policy: string
+}
+
+export interface ClusterPinInfo extends PinInfo {
+  policy: string
+}
+
+export class ClusterPins {
+  readonly #components: ClusterPinsComponents
+
+  constructor(components: ClusterPinsComponents) {
+    this.#components = components
+  }
+
+  /**
+   * Fetches a content and pins it for the cluster. This replaces a pin of this node. If it fails, the pins stay as they
+   * were.
+   *
+   * @throws NOT_FOUND if there is no such policy, or if no peer has the content
+   */
+  async *add(
+    cid: CID,
+    { policy, ...options }: ClusterPinOptions,
+    call: PinAddParameters[2] = {},
+  ): AsyncGenerator<FetchEvent> {
+    const { authority, files, references } = this.#components
+    const { signal = new AbortController().signal } = call
+    const wanted = copiesOfPut(await authority.read({ signal }), policy)
+    const wasPinned = (await references.pinOf(cid)) !== undefined
+    let summary: FetchSummary | undefined
+    // While this node pins the content, its chunks can't be freed.
+    for await (const event of files.pinAdd(cid, options, call)) {
+      if (event.type === 'summary') summary = event
+      else if (!wasPinned || event.type === 'progress') yield event
+    }
+    if (summary === undefined) return
+    try {
+      const pin = { policy, name: options.name ?? '' }
+      const copies = await this.#place(cid, summary, pin, wanted, signal)
+      const full = wanted.code === undefined ? wanted.copies : wanted.code.parity + 1
+      if (copies < full) yield fewCopies(copies, full)
+    } catch (error) {
+      if (!wasPinned) await files.pinRemove(cid)
+      throw error
+    }
+    await files.pinRemove(cid)
+    yield summary
+  }
+
+  /** @returns how many nodes have the content now */
+  async #place(
+    cid: CID,
+    { kind, sizeBytes }: FetchSummary,
+    { policy, name }: { policy: string; name: string },
+    wanted: WantedCopies,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const { authority, writes, placementSync, peerId } = this.#components
+    const before = await authority.read({ signal })
+    const isFolder = kind === 'directory'
+    if (isFolder && policyOf(before, policy).needed > 1) throw uncodedFolder(cid, policy)
+    // A pin is public.
+    const isWhole = wanted.code === undefined
+    const write = await writes.begin({ wanted: { ...wanted, isWhole }, signal })
+    const copiesOnline = (view: View) => {
+      const online = writes.nodes().filter(({ isOnline }) => isOnline)
+      return copiesCount(view, cid.bytes, (id) => online.some((node) => node.peerId === id))
+    }
+    try {
+      const ended = await (await write.addStored(cid, sizeBytes)).end()
+      checkCopies(Math.max(ended?.copies ?? 0, copiesOnline(before)), wanted, ended?.problem)
+      const pin = { fileId: cid.bytes, sizeBytes, isFolder, policy, name, written: ended?.written }
+      await write.execute({ type: 'pinContent', ...pin, by: peerId, copies: wanted.copies })
+    } finally {
+      write.close()
+    }
+    // After this, the pin of this node is not needed any more.
+    await placementSync.settled({ signal })
+    return copiesOnline(await authority.read({ signal }))
+  }
+
+  /** @returns whether the cluster had pinned the content */
+  async remove(cid: CID, options: AbortOptions = {}): Promise<boolean> {
+    const { authority } = this.#components
+    // A node without a cluster that answers can still remove its own pins.
+    const view = await authority.read({ ...options, stale: true })
+    if (clusterPinOf(view, cid.bytes) === undefined) return false
+    const command = { type: 'unpinContent' as const, fileId: cid.bytes }
+    return (await authority.execute(command, options)).wasPinned
+  }
+
+  async *list(options: AbortOptions = {}): AsyncGenerator<ClusterPinInfo> {
+    const view = await this.#components.authority.read({ ...options, stale: true })
+    for await (const { fileId, isFolder, pinnedAtMs, ...pin } of clusterPins(view, options)) {
+      const kind = isFolder ? 'directory' : 'file'
+      yield { ...pin, cid: cidOfBytes(fileId), kind, createdAt: pinnedAtMs, expiresAt: undefined }
+    }
+  }
+
+  /** The policy with which the cluster keeps a pinned content. Undefined if the cluster hasn't pinned it. */
+  async policyOf(cid: CID, options: AbortOptions = {}): Promise<string | undefined> {
+    const view = await this.#components.authority.read({ ...options, stale: true })
+    return clusterPinOf(view, cid.bytes)?.policy
+  }
+}
+
+function fewCopies(copies: number, wanted: number): Notice {
+  const exist = copies === 1 ? '1 copy exists' : `${copies} copies exist`
+  const message = `${exist} so far; ${wanted} are wanted`
+  return { type: 'notice', code: 'KEPT', message, path: '' }
+}
+
+function uncodedFolder(cid: CID, policy: string): DpsError {
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    `a published folder can't be erasure coded, and the policy '${policy}' asks for that`,
+    {
+      hint: `give it a path, where each file is coded: dps-node put ${formatCid(cid)} /NAME --policy ${policy}`,
+    },
+  )
+}

@@ -1,0 +1,19 @@
+/**
+ * Shares contents by their CIDs: publish, get, pins, IPFS.
+ *
+ * Goals: an `added` event means that the data is durable. Only what is public is announced.
+ * Non-goals: paths (drive), deciding what is garbage (healing).
+ *
+ * @example
+ * for await (const event of files.publishPaths([{ path: '/data', dev: '', ino: '' }], {})) …
+ */
+export { ClusterPins } from './cluster-pins.js'
+export { BitswapBlocks } from './ipfs/bitswap-blocks.js'
+export { BitswapServer } from './ipfs/bitswap-server.js'
+export { GatewayBlocks } from './ipfs/gateway-blocks.js'
+export { IpfsAnnouncer } from './ipfs/ipfs-announcer.js'
+export { IpfsContents, parseIpfsCid } from './ipfs/ipfs-contents.js'
+export { type BlockSource, IpfsReader } from './ipfs/ipfs-reader.js'
+export { OnlyHash } from './only-hash.js'
+export { PinAnnouncer } from './pin-announcer.js'
+export { type FilesComponents, FilesService } from './service.js'

@@ -1,0 +1,97 @@
+/** Announces the roots of `publish --ipfs` in the DHT of IPFS, so that IPFS nodes find this node by a CID alone. */
+import type { CID } from 'multiformats/cid'
+import {
+  type AbortOptions,
+  batches,
+  HOUR_MS,
+  PacedWorker,
+  type PacedWorkerComponents,
+  type Part,
+  toDpsError,
+} from '../../base/index.js'
+import type { IpfsDht } from '../../network/index.js'
+import type { Log } from '../../observability/index.js'
+import type { IpfsContents } from './ipfs-contents.js'
+
+/** The interval that Kubo uses. Peers keep a record for 48 hours, and its addresses for 24. */
+const RENEW_MS = 22 * HOUR_MS
+const ROOTS_AT_ONCE = 8
+const RETRY_MIN_MS = 10_000
+
+type Dht = Pick<IpfsDht, 'announce' | 'close'>
+
+export interface IpfsAnnouncerComponents extends PacedWorkerComponents {
+  contents: Pick<IpfsContents, 'roots' | 'onPublish'>
+  connect(options: AbortOptions): Promise<Dht>
+  log: Log
+}
+
+/** It is connected to the DHT only while it has something to announce. */
+export class IpfsAnnouncer implements Part {
+  readonly serviceId = 'announce-ipfs'
+  readonly #components: IpfsAnnouncerComponents
+  readonly #log: Log
+  readonly #worker: PacedWorker
+  /** When each root must be announced again. It is not stored, because addresses may change with a restart. */
+  readonly #dueMs = new Map<string, number>()
+
+  constructor(components: IpfsAnnouncerComponents) {
+    this.#components = components
+    this.#log = components.log.child({ component: 'ipfs', service_id: this.serviceId })
+    this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
+      name: 'ipfs-announcements',
+      retryMinMs: RETRY_MIN_MS,
+      retryMaxMs: HOUR_MS,
+      onError: (error) => {
+        const { message, hint } = toDpsError(error)
+        this.#log.warn({ hint }, `could not announce in the DHT of IPFS: ${message}`)
+      },
+    })
+    components.contents.onPublish(() => this.#worker.wake())
+  }
+
+  async start(): Promise<void> {
+    this.#worker.start()
+  }
+
+  stop(): Promise<void> {
+    return this.#worker.stop()
+  }
+
+  async #step(signal: AbortSignal): Promise<number | undefined> {
+    const { clock, connect } = this.#components
+    for (const [root, dueMs] of this.#dueMs) {
+      if (dueMs <= clock.monotonicMs()) this.#dueMs.delete(root)
+    }
+    let dht: Dht | undefined
+    let failure: PromiseRejectedResult | undefined
+    try {
+      for await (const roots of batches(this.#dueRoots(signal), ROOTS_AT_ONCE)) {
+        const connected = dht ?? (await connect({ signal }))
+        dht = connected
+        const results = await Promise.allSettled(
+          roots.map((root) => this.#announce(connected, root, signal)),
+        )
+        failure ??= results.find((result) => result.status === 'rejected')
+      }
+    } finally {
+      await dht?.close()
+    }
+    if (failure !== undefined) throw failure.reason
+    // The map is in the order of the announcements.
+    const [nextMs] = this.#dueMs.values()
+    return nextMs === undefined ? undefined : Math.max(0, nextMs - clock.monotonicMs())
+  }
+
+  async *#dueRoots(signal: AbortSignal): AsyncGenerator<CID> {
+    for await (const root of this.#components.contents.roots({ signal })) {
+      if (!this.#dueMs.has(`${root}`)) yield root
+    }
+  }
+
+  async #announce(dht: Dht, root: CID, signal: AbortSignal): Promise<void> {
+    const peers = await dht.announce(root.multihash.bytes, { signal })
+    this.#dueMs.set(`${root}`, this.#components.clock.monotonicMs() + RENEW_MS)
+    this.#log.info({ peers }, `announced ${root} in the DHT of IPFS`)
+  }
+}

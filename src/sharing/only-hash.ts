@@ -1,0 +1,55 @@
+/** Computes the CIDs that publishing would produce, without a store or a node. */
+
+import { DpsError, RunningOperations } from '../base/index.js'
+import { HashPool, SlabPool } from '../content/index.js'
+import {
+  type PublishEvent,
+  type PublishOptions,
+  type PublishSource,
+  SLAB_BYTES,
+} from '../ingest/index.js'
+import { offlineNetwork } from '../read/index.js'
+import { Publisher } from './publish.js'
+
+const SLABS = 8
+
+export class OnlyHash {
+  readonly #hashes = new HashPool()
+  readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
+  readonly #running = new RunningOperations()
+  readonly #publisher = new Publisher({
+    hashes: this.#hashes,
+    slabs: this.#slabs,
+    running: this.#running,
+    network: offlineNetwork(''),
+    store: { put: unused, has: unused, get: unused, barrier: unused },
+    references: { pin: unused, share: unused, openLease: unused, suspendedLeases: unused },
+    known: { find: unused, add: () => {}, flush: async () => {} },
+  })
+
+  paths(
+    sources: readonly PublishSource[],
+    options: PublishOptions & { recursive?: boolean },
+    signal?: AbortSignal,
+  ): AsyncGenerator<PublishEvent> {
+    return this.#publisher.paths(sources, { ...options, onlyHash: true }, signal)
+  }
+
+  stream(
+    source: AsyncIterable<Uint8Array>,
+    options: PublishOptions,
+    signal?: AbortSignal,
+  ): AsyncGenerator<PublishEvent> {
+    return this.#publisher.stream(source, { ...options, onlyHash: true }, signal)
+  }
+
+  async close(): Promise<void> {
+    await this.#running.stop()
+    this.#slabs.close()
+    await this.#hashes.close()
+  }
+}
+
+function unused(): never {
+  throw new DpsError('INTERNAL', 'hashing alone needs no store')
+}

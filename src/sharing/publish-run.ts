@@ -1,0 +1,358 @@
+/**
+ * The state of one running publish. A root is reported as `added` when it is durable and pinned.
+ * The files in a folder are reported together with their root, because before that the collector
+ * could free them.
+ */
+
+import type { CID } from 'multiformats/cid'
+import { DpsError, type EventQueue } from '../base/index.js'
+import {
+  type Chunking,
+  type DirectoryEntry,
+  DirectoryTreeBuilder,
+  digestOf,
+  formatCid,
+  type HashPool,
+  type LoadManifest,
+  type ManifestBlock,
+  readableName,
+  type SlabPool,
+  walkFolder,
+} from '../content/index.js'
+import {
+  type AddedEvent,
+  type CopyResult,
+  type EntryKind,
+  FileLimit,
+  Ingest,
+  type KnownFiles,
+  type LocalEntry,
+  type LocalFile,
+  LocalFiles,
+  leftOut,
+  ProgressReporter,
+  type PublishEvent,
+  type PublishOptions,
+  readTarget,
+  SmallReads,
+} from '../ingest/index.js'
+import { type FilesNetwork, longerPinNotice, type NewDirectoryEntry } from '../read/index.js'
+import type { ChunkStore, Lease, References } from '../store/index.js'
+
+/** Largest number of children that are read ahead. They are added to the directory in order. */
+const CHILDREN_AHEAD = 256
+/**
+ * A publish waits this long for its announcement. After that, the queue continues in the
+ * background.
+ */
+const ANNOUNCE_WAIT_MS = 10_000
+/** The files in a folder are announced after the publish, which is faster then. With more than this, it begins earlier. */
+const UNANNOUNCED_MAX = 20_000
+
+type Item = { cid: CID; kind: EntryKind; sizeBytes: number; chunks: number; newBytes: number }
+/** An entry of a directory. A symlink has no item. */
+type Child = { entry: DirectoryEntry; item?: Item }
+export type Push = EventQueue<PublishEvent>['push']
+
+export interface PublishRunComponents {
+  store: Pick<ChunkStore, 'put' | 'has' | 'get' | 'barrier'>
+  references: Pick<References, 'pin' | 'share'>
+  known: Pick<KnownFiles, 'find' | 'add' | 'flush'>
+  hashes: HashPool
+  slabs: SlabPool
+  /** Without a running node, it announces nothing; the next start does. */
+  network: FilesNetwork
+}
+
+export interface PublishRunInit {
+  options: PublishOptions
+  chunking: Chunking
+  push: Push
+  signal: AbortSignal
+  /** Undefined when nothing is stored. */
+  lease: Lease | undefined
+}
+
+export class PublishRun {
+  readonly ingest: Ingest
+  readonly progress: ProgressReporter
+  readonly #components: PublishRunComponents
+  readonly #init: PublishRunInit
+  readonly #files: LocalFiles
+  readonly #limit = new FileLimit()
+  readonly #smallReads = new SmallReads()
+  readonly #roots: CID[] = []
+  readonly #unannounced: CID[] = []
+  /**
+   * Number of chunks and new bytes of each item below the next root, in the order in which the
+   * items are reported. Everything else is read from the manifests at that time, so a million
+   * files take only 16 MB.
+   */
+  #below: number[] = []
+  #sizeBytes = 0
+  #newBytes = 0
+  #failed = 0
+
+  constructor(components: PublishRunComponents, init: PublishRunInit) {
+    const { options, chunking, push, lease } = init
+    this.#components = components
+    this.#init = init
+    this.progress = new ProgressReporter(push)
+    this.ingest = new Ingest(components, {
+      chunking,
+      onlyHash: options.onlyHash ?? false,
+      ...(lease && { lease }),
+      onRead: (bytes) => this.progress.read(bytes),
+    })
+    this.#files = new LocalFiles(
+      { ingest: this.ingest, known: components.known, smallReads: this.#smallReads },
+      {
+        chunking,
+        lease,
+        forceRead: options.forceRead ?? false,
+        onKnown: (bytes) => this.progress.skipped(bytes),
+      },
+    )
+  }
+
+  async file(file: LocalFile): Promise<Item> {
+    const { ingested, changed } = await this.#files.store(file, { signal: this.#init.signal })
+    if (changed) {
+      const path = readableName(file.path)
+      this.#notice('CHANGED', `${path} changed while it was read`, path)
+    }
+    const { cid, sizeBytes, chunks, newBytes } = ingested
+    return { kind: 'file', cid, sizeBytes, chunks, newBytes }
+  }
+
+  /** @param name path from the root on, used in `added` events */
+  async directory(path: string, name: string): Promise<Item> {
+    const { signal } = this.#init
+    const builder = this.directoryBuilder()
+    const ahead: Promise<Child | undefined>[] = []
+    // Children are added in the order of their names, even if they were read in another order.
+    const addOldest = async () => {
+      const child = await ahead.shift()
+      if (child === undefined) return
+      if (child.item !== undefined) await this.#added(child.item, `${name}/${child.entry.name}`)
+      await builder.add(child.entry)
+    }
+    try {
+      for await (const child of await this.#files.list(path, { signal })) {
+        signal.throwIfAborted()
+        if ('error' in child) {
+          this.#leftOut(child.path, child.error)
+        } else if (child.stats.isDirectory()) {
+          // Only one subdirectory is read at a time. Its files are enough to keep the disk busy,
+          // and the memory depends only on the depth.
+          while (ahead.length > 0) await addOldest()
+          ahead.push(this.#subdirectory(child, `${name}/${child.name}`))
+          await addOldest()
+        } else {
+          const read = () => this.#child(child)
+          const entry = child.storing ? read() : this.#limit.run(child.stats, read)
+          entry.catch(() => {})
+          ahead.push(entry)
+        }
+        if (ahead.length >= CHILDREN_AHEAD) await addOldest()
+      }
+      while (ahead.length > 0) await addOldest()
+    } catch (error) {
+      await Promise.allSettled(ahead)
+      throw error
+    }
+    return builder.finish()
+  }
+
+  async #subdirectory({ path, name }: LocalEntry, fullName: string): Promise<Child | undefined> {
+    try {
+      const item = await this.directory(path, fullName)
+      const { cid, sizeBytes } = item
+      return { entry: { name, kind: 'directory', cid, sizeBytes }, item }
+    } catch (error) {
+      return this.#leftOut(path, error)
+    }
+  }
+
+  async #child(child: LocalEntry): Promise<Child | undefined> {
+    const { name, path, stats } = child
+    this.#init.signal.throwIfAborted()
+    try {
+      if (stats.isSymbolicLink()) {
+        const target = await readTarget(path)
+        return { entry: { name, kind: 'symlink', target, sizeBytes: 0 } }
+      }
+      if (!stats.isFile()) {
+        const readable = readableName(path)
+        this.#notice('SKIPPED', `${readable} is neither file, folder nor symlink`, readable)
+        return undefined
+      }
+      const item = await this.file(child)
+      const { cid, sizeBytes } = item
+      return { entry: { name, kind: 'file', cid, sizeBytes }, item }
+    } catch (error) {
+      return this.#leftOut(path, error)
+    }
+  }
+
+  /**
+   * Refuses entries whose content is not stored, because pinning the directory also keeps its
+   * entries. From this check on, the lease protects their chunks.
+   */
+  async refuseMissing(entries: readonly NewDirectoryEntry[]): Promise<void> {
+    const named = entries.flatMap((entry) => (entry.kind === 'symlink' ? [] : [entry]))
+    const here = await this.#components.store.has(
+      named.map(({ cid }) => digestOf(cid)),
+      this.#storing(),
+    )
+    const missing = named.find((_, i) => !here[i])
+    if (missing === undefined) return
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `'${readableName(missing.name)}' is not stored here: ${formatCid(missing.cid)}`,
+      { hint: 'upload it again, then create the directory' },
+    )
+  }
+
+  directoryBuilder(): { add(entry: DirectoryEntry): Promise<void>; finish(): Promise<Item> } {
+    let newBytes = 0
+    const builder = new DirectoryTreeBuilder(async (block: ManifestBlock) => {
+      if (this.#init.options.onlyHash) return
+      const chunks = [{ ...block, kind: 'manifest' as const }]
+      const [put] = await this.#components.store.put(chunks, this.#storing())
+      if (put?.stored) newBytes += block.bytes.length
+    })
+    return {
+      add: async (entry) => builder.add(entry),
+      finish: async () => {
+        const { cid, sizeBytes } = await builder.finish()
+        this.#newBytes += newBytes
+        return { cid, kind: 'directory', sizeBytes, chunks: 0, newBytes }
+      },
+    }
+  }
+
+  /** Completes one root: makes it durable, pins it, then reports it with everything below. */
+  async root(item: Item, name: string): Promise<void> {
+    const { store, references } = this.#components
+    const { options, signal, push } = this.#init
+    this.#count(item)
+    this.#roots.push(item.cid)
+    if (!options.onlyHash) {
+      await store.barrier({ signal })
+      if (options.noPin) {
+        await references.share([item.cid])
+      } else {
+        const earlier = await references.pin(item.cid, {
+          name: options.name ?? name,
+          ...(this.#init.lease && { lease: this.#init.lease }),
+          ...(options.ttlMs ? { ttlMs: options.ttlMs } : {}),
+        })
+        if (earlier) await push(longerPinNotice(name || formatCid(item.cid), earlier))
+      }
+      await this.#reportBelow(item, name)
+    }
+    await push(addedEvent(item, name))
+  }
+
+  async finish(): Promise<void> {
+    const root = this.#roots.at(-1)
+    const { network } = this.#components
+    const { options, signal, push } = this.#init
+    const live = !options.onlyHash && root !== undefined
+    const announced = live && (await network.announce(this.#roots, ANNOUNCE_WAIT_MS, signal))
+    const copiesWanted = options.replicate ?? 0
+    const copies: CopyResult[] = []
+    if (live && copiesWanted > 0) {
+      for (const cid of this.#roots) {
+        copies.push(...(await network.seed(cid, copiesWanted, { signal })))
+      }
+    }
+    await push({
+      type: 'summary',
+      root: root === undefined ? '' : formatCid(root),
+      files: this.progress.files,
+      sizeBytes: this.#sizeBytes,
+      newBytes: this.#newBytes,
+      failed: this.#failed,
+      announced,
+      copies,
+      copiesWanted,
+    })
+  }
+
+  async #added(item: Item, name: string): Promise<void> {
+    this.#count(item)
+    if (this.#init.options.onlyHash) await this.#init.push(addedEvent(item, name))
+    else this.#below.push(item.chunks, item.newBytes)
+  }
+
+  async #reportBelow(root: Item, name: string): Promise<void> {
+    const below = this.#below
+    this.#below = []
+    if (below.length === 0) return
+    const { store } = this.#components
+    const { signal, push } = this.#init
+    const load: LoadManifest = async (cid) => {
+      const found = await store.get(digestOf(cid), { signal })
+      if (found !== undefined) return found.bytes
+      throw new DpsError('DATA_LOSS', `${formatCid(cid)} was stored but is missing now`)
+    }
+    let next = 0
+    for await (const { entry, folder } of walkFolder(root.cid, load, { signal, isTrusted: true })) {
+      if (entry.kind === 'symlink') continue
+      const [chunks = 0, newBytes = 0] = below.slice(next, next + 2)
+      next += 2
+      await push(addedEvent({ ...entry, chunks, newBytes }, `${name}/${folder}${entry.name}`))
+      if (this.#unannounced.push(entry.cid) === UNANNOUNCED_MAX) this.#announceFiles()
+    }
+  }
+
+  #announceFiles(): void {
+    this.#components.network.announceLater(this.#unannounced.splice(0))
+  }
+
+  /** Call it at the end, also after an error. */
+  close(): void {
+    this.progress.end()
+    this.#smallReads.close()
+    if (this.#unannounced.length > 0) setImmediate(() => this.#announceFiles())
+  }
+
+  #count(item: Item): void {
+    if (item.kind === 'directory') return
+    this.progress.files++
+    this.#sizeBytes += item.sizeBytes
+    this.#newBytes += item.newBytes
+  }
+
+  #storing(): { signal: AbortSignal; lease?: Lease } {
+    const { signal, lease } = this.#init
+    return { signal, ...(lease && { lease }) }
+  }
+
+  #leftOut(path: string, error: unknown): undefined {
+    this.#init.signal.throwIfAborted()
+    const notice = leftOut(path, error)
+    this.#init.push(notice)
+    // A file that was deleted meanwhile doesn't count as failed.
+    if (notice.code !== 'CHANGED') this.#failed++
+    return undefined
+  }
+
+  #notice(code: string, message: string, path: string): void {
+    this.#init.push({ type: 'notice', code, message, path })
+  }
+}
+
+function addedEvent(item: Item, name: string): AddedEvent {
+  return {
+    type: 'added',
+    cid: formatCid(item.cid),
+    name: readableName(name),
+    kind: item.kind,
+    sizeBytes: item.sizeBytes,
+    chunks: item.chunks,
+    newBytes: item.newBytes,
+  }
+}

@@ -1,0 +1,153 @@
+/** Publishes content: stores, pins and announces it. */
+import { basename, resolve as resolvePath } from 'node:path'
+import { type RunningOperations, streamEvents, toDpsError } from '../base/index.js'
+import { compareNames, readableName } from '../content/index.js'
+import {
+  checkSource,
+  chunkingOf,
+  type PublishEvent,
+  type PublishOptions,
+  type PublishSource,
+  StreamReader,
+} from '../ingest/index.js'
+import type { NewDirectoryEntry } from '../read/index.js'
+import type { Lease, References } from '../store/index.js'
+import { PublishRun, type PublishRunComponents, type Push } from './publish-run.js'
+
+/**
+ * Chunks stay for this long after the last one was stored, so that an interrupted publish can continue.
+ */
+const LEASE_TTL_MS = 24 * 3600 * 1000
+const PURPOSE = 'publish'
+
+export interface PublisherComponents extends PublishRunComponents {
+  references: Pick<References, 'pin' | 'share' | 'openLease' | 'suspendedLeases'>
+  running: RunningOperations
+}
+
+type Work = (run: PublishRun, signal: AbortSignal) => Promise<void>
+
+export class Publisher {
+  readonly #components: PublisherComponents
+
+  constructor(components: PublisherComponents) {
+    this.#components = components
+  }
+
+  /** Publishes files and folders that the node itself can read. Each source becomes a root. */
+  paths(
+    sources: readonly PublishSource[],
+    options: PublishOptions & { recursive?: boolean },
+    signal?: AbortSignal,
+  ): AsyncGenerator<PublishEvent> {
+    const work = async (run: PublishRun) => {
+      const opened = []
+      for (const source of sources) opened.push(await checkSource(source, options.recursive))
+      if (options.total) run.progress.expect(opened)
+      for (const file of opened) {
+        const name = basename(resolvePath(file.path))
+        const isFolder = file.stats.isDirectory()
+        const item = isFolder ? await run.directory(file.path, name) : await run.file(file)
+        await run.root(item, name)
+      }
+    }
+    return this.#publish(options, signal, work, subjectOf(sources))
+  }
+
+  /** Publishes a stream of unknown length. */
+  stream(
+    source: AsyncIterable<Uint8Array>,
+    options: PublishOptions,
+    signal?: AbortSignal,
+  ): AsyncGenerator<PublishEvent> {
+    return this.#publish(options, signal, async (run, signal) => {
+      const reader = new StreamReader(source)
+      try {
+        const ingested = await run.ingest.stream(reader, { signal })
+        await run.root({ ...ingested, kind: 'file' }, options.name ?? '')
+      } finally {
+        await reader.close()
+      }
+    })
+  }
+
+  /** Creates a directory from contents that are stored already. */
+  directory(
+    entries: readonly NewDirectoryEntry[],
+    options: PublishOptions,
+    signal?: AbortSignal,
+  ): AsyncGenerator<PublishEvent> {
+    return this.#publish(options, signal, async (run) => {
+      const sorted = [...entries].sort((a, b) => compareNames(a.name, b.name))
+      await run.refuseMissing(sorted)
+      const builder = run.directoryBuilder()
+      for (const entry of sorted) await builder.add(entry)
+      await run.root(await builder.finish(), options.name ?? '')
+    })
+  }
+
+  #publish(
+    options: PublishOptions,
+    signal: AbortSignal | undefined,
+    work: Work,
+    subject = '',
+  ): AsyncGenerator<PublishEvent> {
+    return streamEvents<PublishEvent>(
+      (push, signal) => this.#run(options, push, signal, work, subject),
+      signal,
+      this.#components.running,
+    )
+  }
+
+  async #run(
+    options: PublishOptions,
+    push: Push,
+    signal: AbortSignal,
+    work: Work,
+    subject: string,
+  ): Promise<void> {
+    const { references, known } = this.#components
+    const chunking = chunkingOf(options)
+    // Also without pins: the collector must not free what a running publish has stored.
+    const lease = options.onlyHash
+      ? undefined
+      : await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: PURPOSE, subject })
+    const run = new PublishRun(this.#components, { options, chunking, push, signal, lease })
+    try {
+      await work(run, signal)
+      await run.finish()
+    } catch (error) {
+      run.close()
+      await known.flush()
+      // A full disk needs the space now. An upload can't be recognised when it comes again.
+      const isResumable = subject !== '' && toDpsError(error).code !== 'RESOURCE_EXHAUSTED'
+      await (isResumable ? lease?.suspend() : lease?.release())
+      throw error
+    }
+    try {
+      await known.flush()
+      if (lease !== undefined) await this.#release(lease, subject)
+    } finally {
+      run.close()
+    }
+  }
+
+  /** Also releases the leases of interrupted publishes, because this one has pinned what they had stored. */
+  async #release(lease: Lease, subject: string): Promise<void> {
+    for (const left of this.#components.references.suspendedLeases()) {
+      if (subject !== '' && left.purpose === PURPOSE && left.subject === subject) {
+        await left.release()
+      }
+    }
+    await lease.release()
+  }
+}
+
+/**
+ * Names the work of a publish, for `gc` and for the next publish of the same paths. Only the first
+ * path is named, because there can be thousands.
+ */
+function subjectOf(sources: readonly PublishSource[]): string {
+  const first = readableName(resolvePath(sources[0]?.path ?? ''))
+  return sources.length > 1 ? `${first} and ${sources.length - 1} more` : first
+}

@@ -1,0 +1,486 @@
+/** The files service, which the API calls. */
+
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, batches, DpsError, RunningOperations } from '../base/index.js'
+import {
+  AUTO_CHUNKING,
+  chunkBytesMax,
+  cidOf,
+  type Digest,
+  type DirectoryEntry,
+  digestHex,
+  digestKey,
+  digestOf,
+  directoryEntries,
+  eachOnce,
+  effectiveChunking,
+  formatCid,
+  type HashPool,
+  kindOf,
+  type LoadManifest,
+  openRoot,
+  SlabPool,
+  treeBlocks,
+} from '../content/index.js'
+import {
+  type EntryKind,
+  type KnownFiles,
+  type PublishEvent,
+  type PublishOptions,
+  type PublishSource,
+  SLAB_BYTES,
+} from '../ingest/index.js'
+import { requestIdsOf } from '../observability/index.js'
+import {
+  type CallOptions,
+  type ChunkPlace,
+  ContentHandle,
+  type ContentSession,
+  chunkPlaces,
+  describe,
+  FETCH_TIMEOUT_MS,
+  type FetchEvent,
+  Fetcher,
+  type FetchOptions,
+  type FetchSummary,
+  type FilesNetwork,
+  getOrDamaged,
+  HandleMemory,
+  type HandleMemoryInit,
+  type NewDirectoryEntry,
+  type PinInfo,
+  type StatResult,
+} from '../read/index.js'
+import type { ChunkStore, Lease, References } from '../store/index.js'
+import { Publisher } from './publish.js'
+
+/**
+ * Number of slabs (4 MiB each) for publishing, and the same for fetching. They limit the memory,
+ * however many calls run.
+ */
+const SLABS = 8
+/** `stat` searches for copies on other peers for this long. */
+const COPIES_WAIT_MS = 1_000
+const LOOKUP_BLOCKS = 512
+/** Shown as the hash of a composed file until it is known. */
+const PENDING = 'pending'
+
+export interface FilesComponents {
+  store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'getPart' | 'stats'>
+  references: Pick<
+    References,
+    | 'pin'
+    | 'unpin'
+    | 'pins'
+    | 'pinOf'
+    | 'share'
+    | 'isPublicRoot'
+    | 'openLease'
+    | 'suspendedLeases'
+    | 'read'
+  >
+  known: KnownFiles
+  hashes: HashPool
+  network: FilesNetwork
+  /** Returns the sha2-256 of a composed file, if the cluster knows it. */
+  hashOf?(cid: CID): Promise<Digest | undefined>
+  /** Whether the cluster has this content. */
+  isOfCluster?(cid: CID): Promise<boolean>
+  /** Called for a content of which blocks are about to be stored as cache. */
+  noteCached?(cid: CID): void
+  /** Peer id of this node, shown among the copies in `stat`. */
+  peerId: string
+}
+
+export class FilesService {
+  readonly serviceId = 'files'
+  readonly #components: FilesComponents
+  readonly #publisher: Publisher
+  readonly #fetcher: Fetcher
+  readonly #slabs: SlabPool[]
+  readonly #running = new RunningOperations()
+  readonly #handleMemory: HandleMemory
+
+  constructor(components: FilesComponents, init: { handles?: HandleMemoryInit } = {}) {
+    this.#components = components
+    this.#handleMemory = new HandleMemory(init.handles)
+    // Separate pools, so that a get which waits for slow peers never delays a publish.
+    const publishSlabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
+    const fetchSlabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
+    this.#slabs = [publishSlabs, fetchSlabs]
+    const running = this.#running
+    this.#publisher = new Publisher({ ...components, running, slabs: publishSlabs })
+    this.#fetcher = new Fetcher({ ...components, running, slabs: fetchSlabs })
+  }
+
+  /**
+   * Cancels running calls (UNAVAILABLE) and waits for their end. After that, this service doesn't
+   * use the store.
+   */
+  async stop(): Promise<void> {
+    await this.#running.stop()
+    for (const slabs of this.#slabs) slabs.close()
+  }
+
+  publishPaths(
+    sources: readonly PublishSource[],
+    options: PublishOptions & { recursive?: boolean },
+    { signal }: AbortOptions = {},
+  ): AsyncIterable<PublishEvent> {
+    return this.#publisher.paths(sources, options, signal)
+  }
+
+  publishStream(
+    source: AsyncIterable<Uint8Array>,
+    options: PublishOptions,
+    { signal }: AbortOptions = {},
+  ): AsyncIterable<PublishEvent> {
+    return this.#publisher.stream(source, options, signal)
+  }
+
+  publishDirectory(
+    entries: readonly NewDirectoryEntry[],
+    options: PublishOptions,
+    { signal }: AbortOptions = {},
+  ): AsyncIterable<PublishEvent> {
+    return this.#publisher.directory(entries, options, signal)
+  }
+
+  /** @param options.from a peer that has the content, so that no search is needed. */
+  fetch(
+    cid: CID,
+    options: FetchOptions & { from?: string } = {},
+    call: CallOptions = {},
+  ): AsyncIterable<FetchEvent> {
+    return this.#fetcher.fetch(cid, { ...options, ...call })
+  }
+
+  /** Opens a content, to read it by offset or as a stream. The caller must close it. */
+  open(cid: CID, options: FetchOptions = {}): Promise<ContentHandle> {
+    const components = {
+      store: this.#components.store,
+      fetcher: this.#fetcher,
+      references: this.#components.references,
+      memory: this.#handleMemory,
+      running: this.#running,
+      openSession: () => this.#session(cid, options),
+    }
+    return ContentHandle.open(cid, components, options.signal ? { signal: options.signal } : {})
+  }
+
+  /**
+   * Returns the CID at a path below a directory. @throws NOT_FOUND naming the part that doesn't
+   * exist.
+   */
+  async resolve(root: CID, path: readonly string[], options: FetchOptions = {}): Promise<CID> {
+    let cid = root
+    for (const name of path) {
+      let found: DirectoryEntry | undefined
+      for await (const entry of this.list(cid, { root, ...options, from: name })) {
+        found = entry
+        break
+      }
+      if (found?.name === '') {
+        throw new DpsError('INVALID_ARGUMENT', `${formatCid(cid)} is a file`)
+      }
+      if (found?.name !== name) throw new DpsError('NOT_FOUND', `no '${name}' in ${formatCid(cid)}`)
+      if (found.kind === 'symlink') {
+        throw new DpsError('INVALID_ARGUMENT', `'${name}' is a symlink to '${found.target}'`)
+      }
+      cid = found.cid
+    }
+    return cid
+  }
+
+  /**
+   * Lists a directory in byte order of the names, starting at the name `from` if it is given. A
+   * file lists itself with an empty name.
+   */
+  async *list(
+    cid: CID,
+    options: FetchOptions & { from?: string } = {},
+  ): AsyncGenerator<DirectoryEntry> {
+    const session = this.#session(cid, options)
+    try {
+      const load = this.#fetcher.loader(session)
+      const abort = options.signal ? { signal: options.signal } : {}
+      const { kind, sizeBytes } = await describe(cid, this.#fetcher, session, abort)
+      if (kind === 'file') {
+        yield { name: '', kind, cid, sizeBytes }
+        return
+      }
+      yield* directoryEntries(cid, load, { ...abort, ...(options.from && { from: options.from }) })
+    } finally {
+      session.close()
+    }
+  }
+
+  stat(cid: CID, options: FetchOptions = {}): Promise<StatResult> {
+    return this.#withSession(cid, options, (session) => this.#stat(cid, session, options))
+  }
+
+  /** Lists the chunks of a file with the nodes that have them, in pages. */
+  async *chunks(cid: CID, options: FetchOptions = {}): AsyncGenerator<ChunkPlace[]> {
+    const session = this.#session(cid, options)
+    try {
+      yield* chunkPlaces(this.#components, cid, this.#fetcher.loader(session), options)
+    } finally {
+      session.close()
+    }
+  }
+
+  /** Fetches a content, then pins it. */
+  pinAdd(
+    cid: CID,
+    pin: { name?: string; ttlMs?: number; from?: string } & Pick<
+      FetchOptions,
+      'timeoutMs' | 'maxEntries'
+    > = {},
+    call: CallOptions = {},
+  ): AsyncIterable<FetchEvent> {
+    const { name = '', ttlMs, ...options } = pin
+    return this.#fetcher.fetch(cid, { ...options, ...call, pin: { name, ...(ttlMs && { ttlMs }) } })
+  }
+
+  /** Fetches and pins a content at the request of the peer that has it. Returns what was stored. */
+  async keepFrom(
+    peerId: string,
+    cid: CID,
+    options: CallOptions = {},
+  ): Promise<{ chunks: number; newBytes: number }> {
+    let summary: FetchSummary | undefined
+    for await (const event of this.pinAdd(cid, { from: peerId }, options)) {
+      if (event.type === 'summary') summary = event
+    }
+    const { sizeBytes = 0, resumedBytes = 0, chunks = 0 } = summary ?? {}
+    return { chunks, newBytes: sizeBytes - resumedBytes }
+  }
+
+  /**
+   * Stores everything below `cid` that is missing here. The lease protects all of it.
+   *
+   * @param options.found returns chunks and manifests that needn't be fetched from peers
+   */
+  async complete(
+    cid: CID,
+    {
+      found = () => undefined,
+      from = {},
+      ...options
+    }: {
+      lease: Lease
+      signal: AbortSignal
+      found?: (cid: CID) => Uint8Array | undefined
+      from?: Pick<FetchOptions, 'root' | 'membersOnly'>
+    },
+  ): Promise<void> {
+    await this.#withSession(cid, from, async (peers) => {
+      const session: ContentSession = {
+        fetch: async (ref, into, abort) => {
+          const bytes = found(ref.cid)
+          if (bytes === undefined) return peers.fetch(ref, into, abort)
+          into?.set(bytes)
+          return into ?? bytes
+        },
+        peers: () => peers.peers(),
+        close: () => {},
+      }
+      await this.#fetcher.complete(cid, session, options)
+    })
+  }
+
+  /** Gives `work` a function that loads manifests and chunks from this disk, or from the members that have `root`. */
+  withLoader<T>(root: CID, work: (load: LoadManifest) => Promise<T>): Promise<T> {
+    return this.#withSession(root, { membersOnly: true }, (session) =>
+      work(this.#fetcher.reader(session)),
+    )
+  }
+
+  /**
+   * Returns the bytes of the manifests and chunks below `cid` that are new to the caller.
+   *
+   * @param options.seen the `digestKey` of each block that the caller has. Returned blocks are added
+   */
+  async *blocks(
+    cid: CID,
+    { seen, ...options }: Pick<FetchOptions, 'signal' | 'timeoutMs'> & { seen: Set<string> },
+  ): AsyncGenerator<Uint8Array> {
+    const session = this.#session(cid, options)
+    try {
+      const load = this.#fetcher.reader(session)
+      for await (const { kind, digest, offset } of treeBlocks(cid, load, options)) {
+        if (seen.has(digestKey(digest))) continue
+        yield await load(cidOf(kind, digest), { ...options, offset })
+        seen.add(digestKey(digest))
+      }
+    } finally {
+      session.close()
+    }
+  }
+
+  /** Fetches one chunk or manifest from peers again, to replace a damaged one. */
+  async refetch(cid: CID, options: FetchOptions = {}): Promise<void> {
+    await this.#withSession(cid, options, (session) =>
+      this.#fetcher.loadBlock(cid, session, undefined, options),
+    )
+    await this.#components.store.barrier(options)
+  }
+
+  /**
+   * Removes a pin. The chunks stay on disk until the next collection. @throws NOT_FOUND when it
+   * was not pinned.
+   */
+  async pinRemove(cid: CID, options: AbortOptions = {}): Promise<void> {
+    options.signal?.throwIfAborted()
+    const { references, network } = this.#components
+    if (!(await references.unpin(cid))) {
+      throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not pinned`)
+    }
+    // The content may still be public, because a path in the namespace can refer to it too.
+    if (!(await references.isPublicRoot(cid))) await network.forget([cid])
+  }
+
+  /** Lists pins without using the network. If the manifest is missing or damaged, the size is 0. */
+  async *pins(options: AbortOptions = {}): AsyncGenerator<PinInfo> {
+    for await (const pin of this.#components.references.pins()) {
+      options.signal?.throwIfAborted()
+      const what = await this.#pinned(pin.cid)
+      yield {
+        cid: pin.cid,
+        name: pin.name,
+        ...what,
+        createdAt: pin.createdAt,
+        expiresAt: pin.expiresAt,
+      }
+    }
+  }
+
+  async #pinned(cid: CID): Promise<{ kind: EntryKind; sizeBytes: number }> {
+    const load: LoadManifest = async (cid) => {
+      const bytes = await getOrDamaged(this.#components.store, digestOf(cid))
+      if (bytes === undefined)
+        throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored here`)
+      return bytes
+    }
+    try {
+      if (kindOf(cid) === 'manifest') {
+        const { kind, sizeBytes } = await openRoot(cid, load)
+        return { kind, sizeBytes }
+      }
+      return { kind: 'file', sizeBytes: (await load(cid)).length }
+    } catch {
+      return { kind: 'file', sizeBytes: 0 }
+    }
+  }
+
+  async #stat(cid: CID, session: ContentSession, options: FetchOptions): Promise<StatResult> {
+    const { references, network, peerId } = this.#components
+    const abort = options.signal ? { signal: options.signal } : {}
+    const copies = network.providers(cid, COPIES_WAIT_MS, abort)
+    copies.catch(() => {})
+    const load = this.#fetcher.loader(session)
+    const local = await this.#localBytes(cid, session, abort)
+    const known = {
+      cid: formatCid(cid),
+      localBytes: local.bytes,
+      pinned: (await references.pinOf(cid)) === undefined ? '' : 'recursive',
+      copies: [
+        ...(local.complete ? [{ peerId, where: 'this node', error: '' }] : []),
+        ...(await copies.catch(() => [])),
+      ],
+    }
+    if (kindOf(cid) === 'chunk') {
+      const { sizeBytes } = await describe(cid, this.#fetcher, session, abort)
+      const sha256 = digestHex(digestOf(cid))
+      const kind = 'file' as const
+      const one = { kind, sizeBytes, chunks: 1, chunkSizeBytes: sizeBytes, sha256, entries: 0 }
+      return { ...known, ...one, chunking: '' }
+    }
+    const root = await openRoot(cid, load, abort)
+    // A chunk that occurs several times was counted only once, so a complete file reports its
+    // full size.
+    const here = (sizeBytes: number) => (local.complete ? sizeBytes : local.bytes)
+    if (root.kind === 'directory') {
+      const { kind, sizeBytes, entries } = root
+      const file = { chunks: 0, chunkSizeBytes: 0, sha256: '', chunking: '' }
+      return { ...known, ...file, kind, sizeBytes, entries, localBytes: here(sizeBytes) }
+    }
+    const { kind, sizeBytes, chunks, chunking } = root
+    const sha256 = root.sha256 ?? (await this.#components.hashOf?.(cid))
+    // New chunks of a composed file are cut by the default chunking.
+    const cutBy = root.sha256 ? chunking : effectiveChunking(AUTO_CHUNKING, sizeBytes)
+    const chunkSizeBytes = cutBy === undefined ? 0 : chunkBytesMax(cutBy)
+    return {
+      ...known,
+      localBytes: here(sizeBytes),
+      kind,
+      sizeBytes,
+      chunks,
+      chunkSizeBytes,
+      sha256: sha256 ? digestHex(sha256) : PENDING,
+      chunking: root.sha256 ? (chunking?.kind ?? '') : 'composed',
+      entries: 0,
+    }
+  }
+
+  /** Returns how many bytes of a tree are on this disk. Missing manifests are fetched. */
+  async #localBytes(
+    cid: CID,
+    session: ContentSession,
+    options: AbortOptions,
+  ): Promise<{ bytes: number; complete: boolean }> {
+    const { store } = this.#components
+    if (kindOf(cid) === 'chunk') {
+      const here = await store.get(digestOf(cid), options)
+      return { bytes: here?.bytes.length ?? 0, complete: here !== undefined }
+    }
+    let bytes = 0
+    let complete = true
+    const load = this.#fetcher.loader(session)
+    const blocks = treeBlocks(cid, load, { ...options, skip: eachOnce() })
+    for await (const batch of batches(blocks, LOOKUP_BLOCKS)) {
+      const here = await store.has(
+        batch.map(({ digest }) => digest),
+        options,
+      )
+      for (const [i, block] of batch.entries()) {
+        if (!here[i]) complete = false
+        else if (block.kind === 'chunk') bytes += block.sizeBytes
+      }
+    }
+    return { bytes, complete }
+  }
+
+  #session(cid: CID, options: FetchOptions): ContentSession {
+    const { root, timeoutMs, membersOnly } = options
+    const { network, noteCached } = this.#components
+    const session = network.openSession(root ?? cid, {
+      timeoutMs: timeoutMs || FETCH_TIMEOUT_MS,
+      ...requestIdsOf(options),
+      ...(membersOnly !== undefined && { membersOnly }),
+    })
+    let isNoted = false
+    return {
+      fetch: (ref, into, abort) => {
+        if (!isNoted) noteCached?.(root ?? cid)
+        isNoted = true
+        return session.fetch(ref, into, abort)
+      },
+      peers: () => session.peers(),
+      close: () => session.close(),
+    }
+  }
+
+  async #withSession<T>(
+    cid: CID,
+    options: FetchOptions,
+    work: (session: ContentSession) => Promise<T>,
+  ): Promise<T> {
+    const session = this.#session(cid, options)
+    try {
+      return await work(session)
+    } finally {
+      session.close()
+    }
+  }
+}

@@ -1,0 +1,63 @@
+/** Loads the blocks that a write sends, without caching them: a file may be larger than this node. */
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, copyOf, runs } from '../base/index.js'
+import { cidOf, digestOf, type LoadManifest } from '../content/index.js'
+import { SLAB_BYTES } from '../ingest/index.js'
+import { FETCH_TIMEOUT_MS, type FilesNetwork, getOrDamaged } from '../read/index.js'
+import type { ChunkStore, NewChunk } from '../store/index.js'
+
+export interface BlockLoaderComponents {
+  store: Pick<ChunkStore, 'get'>
+  network: Pick<FilesNetwork, 'openSession'>
+}
+
+/**
+ * Returns a function that loads blocks from this disk, or else from members.
+ *
+ * @param root the content whose holders are asked
+ * @param options.holders nodes that have the blocks, if the cluster doesn't know the content
+ */
+export function blockLoader(
+  { store, network }: BlockLoaderComponents,
+  root: CID,
+  { signal, holders }: AbortOptions & { holders?: readonly string[] } = {},
+): LoadManifest {
+  return async (cid, where) => {
+    const here = await getOrDamaged(store, digestOf(cid), signal)
+    if (here !== undefined) return here
+    // Calls that follow each other share the session.
+    const session = network.openSession(root, { timeoutMs: FETCH_TIMEOUT_MS, membersOnly: true })
+    try {
+      const ref = { cid, offset: where?.offset, ...(holders && { holders }) }
+      return await session.fetch(ref, undefined, { signal })
+    } finally {
+      session.close()
+    }
+  }
+}
+
+export interface UnloadedBlock extends Pick<NewChunk, 'digest' | 'kind'> {
+  sizeBytes: number
+  offset?: number
+  load: LoadManifest
+}
+
+/** Loads consecutive blocks together, up to 4 MiB. */
+export async function* loadedRuns<T extends UnloadedBlock>(
+  blocks: AsyncIterable<T> | Iterable<T>,
+): AsyncGenerator<(T & NewChunk)[]> {
+  for await (const run of runs(blocks, SLAB_BYTES)) {
+    yield await Promise.all(
+      run.map(async (block) => {
+        const { digest, kind, offset, load } = block
+        return { ...block, bytes: await load(cidOf(kind, digest), { offset }) }
+      }),
+    )
+  }
+}
+
+/** Copies bytes in shared memory, because the caller reuses it. */
+export function withOwnBytes(chunk: NewChunk): NewChunk {
+  if (!(chunk.bytes.buffer instanceof SharedArrayBuffer)) return chunk
+  return { ...chunk, bytes: copyOf(chunk.bytes) }
+}

@@ -1,0 +1,531 @@
+/**
+ * Sends the blocks of a write to the nodes that will hold them, while the write reads on.
+ *
+ * A holder that fails, or that is much slower than the others, is left behind. It gets no more blocks of the current
+ * extents, and these are committed with this holder as pending. The holder then fetches or calculates the rest by itself.
+ * So only holders that are needed for `copiesMin` can slow a write. If an extent has fewer whole copies than that at its
+ * end, other nodes get it before the commit.
+ */
+import type { CID } from 'multiformats/cid'
+import { batches, DpsError, freeMemory, Limit, raceSignal } from '../base/index.js'
+import {
+  cidOf,
+  type ErasureCode,
+  eachOnce,
+  type SliceBlocks,
+  sliceCount,
+  treeBlocks,
+} from '../content/index.js'
+import type { Unsynced } from '../exchange/index.js'
+import { Backlog } from '../ingest/index.js'
+import { copiesOn, type PlacedHolder } from '../metadata/index.js'
+import type { Log } from '../observability/index.js'
+import type { FilesNetwork } from '../read/index.js'
+import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
+import { blockLoader, loadedRuns, type UnloadedBlock, withOwnBytes } from './blocks.js'
+import type { ByteWindow } from './byte-window.js'
+import type { ChosenHolder, HolderChoice } from './holder-choice.js'
+import { HolderLink } from './holder-link.js'
+import type { WantedCopies } from './wanted-copies.js'
+
+/**
+ * Slow holders may delay a put by this time, and by a tenth of its duration, before they are left
+ * behind.
+ */
+const PATIENCE_MS = 250
+const PATIENCE_SHARE = 0.1
+/** The same for a put that has filled the window. A holder may pause for this long while its disk takes earlier files. */
+const LARGE_PATIENCE_MS = 1000
+/** Interval at which the put checks whether a slow holder delays it. */
+const TICK_MS = 50
+/** Beyond this part of a file, holders sync their disks once at its end instead of after each message. */
+const SYNCED_BYTES_MAX = 4 * 1024 * 1024
+/** Files that are sent to a spare node at the same time. Each one keeps up to 4 MiB in memory. */
+const REPEATED_AT_ONCE = 8
+/** The members are asked for this many blocks at once. */
+const ASKED_BLOCKS = 512
+
+export interface CopiesComponents {
+  holderChoice: Pick<HolderChoice, 'next' | 'spread' | 'spare' | 'avoid' | 'isGood'>
+  network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith' | 'openSession'>
+  store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
+  /** Limits the memory for chunks that all writes together are sending to holders. */
+  window: ByteWindow
+  /** Peer id of this node. */
+  peerId: string
+  log: Log
+}
+
+export interface CopiesInit {
+  /** The name of the write's lease on other holders. */
+  name: string
+  /** The write's lease on this node. */
+  lease: Lease
+  wanted: WantedCopies
+  signal: AbortSignal
+}
+
+interface ExtentCopiesInit {
+  /** Whether this node gets a whole copy. Then an error of its disk fails the write. */
+  isOwn: boolean
+  /** False if the copy on this node doesn't count, because it is a part-time node or a witness. */
+  isSelfCounted?: boolean
+  code?: ErasureCode
+  onBytes?(bytes: number): void
+}
+
+interface SpareCopy {
+  link: HolderLink
+  isComplete: boolean
+}
+
+/** The copies of one write. Call `close` at its end. */
+export class Copies {
+  readonly components: CopiesComponents
+  readonly init: CopiesInit
+  readonly #links = new Map<string, HolderLink>()
+  /** Extents whose holders the write is waiting for. */
+  readonly #ending = new Set<ExtentCopies>()
+  /** Unfinished extents of which this node has no copy, so that they depend on their other holders. */
+  readonly #elsewhere = new Set<ExtentCopies>()
+  readonly #repeated = new Limit(REPEATED_AT_ONCE)
+  /** One element for each message that waits for room in the window. */
+  readonly #waitingForRoom = new Set<{ extent: ExtentCopies }>()
+  #isLarge = false
+  readonly #startedMs = performance.now()
+  #timer: NodeJS.Timeout | undefined
+  #hurriedAtMs: number | undefined
+  #isClosed = false
+
+  constructor(components: CopiesComponents, init: CopiesInit) {
+    this.components = components
+    this.init = init
+  }
+
+  /**
+   * Begins whole copies, one of them on this node. Small files that follow each other get the same holders.
+   *
+   * @param having peer ids of nodes that have most of the blocks already. They are preferred if they may get new files
+   */
+  beginOwn(having: readonly string[] = []): ExtentCopies {
+    const { holderChoice, peerId: self } = this.components
+    const group = holderChoice.next(this.init.wanted)
+    const near = having.filter((peerId) => peerId !== self && holderChoice.isGood(peerId))
+    const others = group.holders.filter(({ peerId }) => !near.includes(peerId))
+    const preferred = near.map((peerId) => ({ peerId, isUsed: true }))
+    const holders = [...preferred, ...others].slice(0, group.holders.length)
+    const { isSelfCounted, add: onBytes } = group
+    return this.#copiesAt(holders, { isOwn: true, isSelfCounted, onBytes })
+  }
+
+  /** Begins whole copies on any nodes. */
+  beginSpread(): ExtentCopies {
+    const { holderChoice, peerId: self } = this.components
+    const { wanted } = this.init
+    // A node keeps a chunk that it has already, also a damaged one. Only this node reads its own before.
+    if (wanted.isRewrite && wanted.copies === 1) return this.beginOwn()
+    const holders = holderChoice.spread(wanted)
+    if (!holders.some(({ isUsed }) => isUsed)) return this.beginOwn()
+    const others = holders.filter(({ peerId }) => peerId !== self)
+    return this.#copiesAt(others, { isOwn: others.length < holders.length })
+  }
+
+  /** Begins the slices of an extent. Undefined if the policy has no erasure code, or if too few nodes can take a slice. */
+  beginCoded(): ExtentCopies | undefined {
+    const { wanted } = this.init
+    const { code, copiesMin } = wanted
+    if (code === undefined) return undefined
+    const holders = this.components.holderChoice.spread(wanted, code)
+    const used = holders.filter(({ isUsed }) => isUsed).length
+    if (holders.length < sliceCount(code) || used < code.data + copiesMin - 1) return undefined
+    return this.#copiesAt(holders, { isOwn: false, code })
+  }
+
+  #copiesAt(holders: readonly ChosenHolder[], init: ExtentCopiesInit): ExtentCopies {
+    if (this.#isClosed) throw new DpsError('CANCELLED', 'the write was closed')
+    const links = holders.map((holder) => this.#linkTo(holder))
+    if (links.length > 0) this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref()
+    const extent = new ExtentCopies(this, links, init)
+    if (!init.isOwn) this.#elsewhere.add(extent)
+    return extent
+  }
+
+  #linkTo({ peerId, isUsed }: ChosenHolder): HolderLink {
+    const known = this.#links.get(peerId)
+    if (isUsed && known?.isBehind === false) return known
+    const { holderChoice, log, peerId: self } = this.components
+    const network = peerId === self ? this.#ownDisk() : this.components.network
+    const link = new HolderLink({ holderChoice, network, log }, { lease: this.init.name }, peerId)
+    if (isUsed) this.#links.set(peerId, link)
+    else link.leaveBehind()
+    return link
+  }
+
+  /** This node as the holder of a slice. Its disk may fail or be slow like any other. */
+  #ownDisk(): Pick<FilesNetwork, 'store' | 'sync'> {
+    const { store } = this.components
+    const { lease } = this.init
+    return {
+      store: (_peerId, _name, chunks, { signal } = {}) =>
+        raceSignal(store.put(chunks, { lease }), signal),
+      sync: (_peerId, _unsynced, { signal } = {}) => raceSignal(store.barrier(), signal),
+    }
+  }
+
+  /**
+   * Sends contents to one more node.
+   *
+   * @param holders peer ids of other nodes that have them
+   * @param tried peer ids of spare nodes that have failed
+   * @returns undefined if no other node can take them
+   */
+  sendToSpare(
+    cids: readonly CID[],
+    holders: readonly string[],
+    tried: readonly string[],
+  ): Promise<SpareCopy | undefined> {
+    return this.#repeated.run(async () => {
+      const { signal } = this.init
+      const failed = [...this.#links.values()].filter(({ failure }) => failure !== undefined)
+      const except = [...holders, ...tried, ...failed.map((link) => link.peerId)]
+      const peerId = this.components.holderChoice.spare(except)
+      if (peerId === undefined) return undefined
+      const link = this.#linkTo({ peerId, isUsed: true })
+      const copy = new ExtentCopies(this, [link], { isOwn: false })
+      const loader = (cid: CID) => blockLoader(this.components, cid, { signal, holders })
+      async function* blocks() {
+        for (const [cid, load] of cids.map((each) => [each, loader(each)] as const)) {
+          for await (const block of treeBlocks(cid, load, { signal, skip: eachOnce() })) {
+            yield { ...block, load }
+          }
+        }
+      }
+      for await (const run of loadedRuns(blocks())) {
+        if (copy.isReadable) await copy.add(run)
+      }
+      await copy.sync()
+      return { link, isComplete: copy.copies === 1 }
+    })
+  }
+
+  /** Waits until the window has room for these bytes. Returns undefined if the write was cancelled. */
+  async room(extent: ExtentCopies, bytes: number): Promise<(() => void) | undefined> {
+    const waiting = { extent }
+    this.#waitingForRoom.add(waiting)
+    try {
+      return await this.components.window.acquire(bytes, this.init)
+    } catch {
+      return undefined
+    } finally {
+      this.#waitingForRoom.delete(waiting)
+    }
+  }
+
+  /** Resolves when the work is done, and counts the time for which `extent` waits for slow holders. */
+  async ending(extent: ExtentCopies, work: Promise<unknown>): Promise<void> {
+    this.#ending.add(extent)
+    await work
+    this.#ending.delete(extent)
+    this.#elsewhere.delete(extent)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    clearInterval(this.#timer)
+    for (const link of this.#links.values()) link.leaveBehind()
+  }
+
+  /** However long the write has taken, slow holders may delay it only for a moment from now on. */
+  hurry(): void {
+    this.#hurriedAtMs = performance.now()
+  }
+
+  #tick(): void {
+    const nowMs = performance.now()
+    this.#isLarge ||= this.#waitingForRoom.size > 0
+    const leastMs = this.#isLarge ? LARGE_PATIENCE_MS : PATIENCE_MS
+    const patienceMs = leastMs + PATIENCE_SHARE * (nowMs - this.#startedMs)
+    const isLate = nowMs - (this.#hurriedAtMs ?? nowMs) > PATIENCE_MS
+    for (const link of this.#delaying()) {
+      if ([...this.#elsewhere].some((extent) => extent.needs(link))) continue
+      link.delayMs += TICK_MS
+      if (link.delayMs <= patienceMs) {
+        if (isLate) link.leaveBehind()
+        continue
+      }
+      const { peerId, delayMs } = link
+      this.components.log.info({ peer: peerId, delay_ms: delayMs }, 'a holder is too slow')
+      link.leaveBehind()
+      this.components.holderChoice.avoid(peerId)
+    }
+  }
+
+  /** Returns the holders that delay an extent, although it could continue without them. */
+  #delaying(): Set<HolderLink> {
+    const delaying = new Set<HolderLink>()
+    for (const extent of this.#ending) {
+      if (extent.copies < this.init.wanted.copiesMin) continue
+      for (const link of extent.waiting()) delaying.add(link)
+    }
+    // Messages of any extent may fill the window.
+    const links = [...this.#links.values()].filter(({ isBehind }) => !isBehind)
+    const waitingBytes = links.map((link) => link.waitingBytes).sort((a, b) => a - b)
+    const lagBytes = this.components.window.sizeBytes / 2
+    for (const { extent } of this.#waitingForRoom) {
+      const neededBytes = waitingBytes[Math.max(1, extent.linksNeeded) - 1] ?? Infinity
+      for (const link of links) if (link.waitingBytes > neededBytes + lagBytes) delaying.add(link)
+    }
+    return delaying
+  }
+}
+
+/** The whole copies or the slices of one extent. */
+export class ExtentCopies {
+  readonly isOwn: boolean
+  readonly code: ErasureCode | undefined
+  /** The number of holders that `copiesMin` needs besides this node's whole copy. */
+  readonly linksNeeded: number
+  /** The bytes that this node didn't have before, if it gets a whole copy. */
+  newBytes = 0
+  readonly #write: Copies
+  /** Under an erasure code, one for each slice. */
+  #links: readonly HolderLink[]
+  readonly #isSelfCounted: boolean
+  readonly #onBytes: ExtentCopiesInit['onBytes']
+  /** Number of messages for each holder that it has not answered yet. */
+  readonly #waiting = new Map<HolderLink, number>()
+  /** Holders that lack a part of the extent. */
+  readonly #lacking = new Set<HolderLink>()
+  readonly #sending = new Set<Promise<void>>()
+  /**
+   * Holders that must sync their disks at the end. This includes those that got no message, because their chunks may be
+   * from another write that has not ended.
+   */
+  readonly #unsynced: Map<HolderLink, Unsynced>
+  #addedBytes = 0
+  /** Chunks that are still on their way to nodes that the write waits for. */
+  readonly #backlog = new Backlog()
+
+  constructor(write: Copies, links: readonly HolderLink[], init: ExtentCopiesInit) {
+    const { isOwn, isSelfCounted = isOwn, code, onBytes } = init
+    this.#write = write
+    this.#links = links
+    this.isOwn = isOwn
+    this.code = code
+    this.#isSelfCounted = isSelfCounted
+    this.linksNeeded = write.init.wanted.copiesMin + (code?.data ?? 1) - (isSelfCounted ? 2 : 1)
+    this.#onBytes = onBytes
+    this.#unsynced = new Map(links.map((link) => [link, nothingYet()]))
+    for (const link of links) if (link.isBehind) this.#lacking.add(link)
+  }
+
+  /** The number of nodes that must fail before the blocks that have arrived so far can't be read. */
+  get copies(): number {
+    return this.#copiesOn(this.#live().filter((link) => !this.#waiting.has(link)))
+  }
+
+  /** False once too many holders have failed. */
+  get isReadable(): boolean {
+    return this.isOwn || this.#copiesOn(this.#live()) > 0
+  }
+
+  #copiesOn(links: readonly HolderLink[]): number {
+    const holders = links.map(({ peerId }) => ({ peerId, state: 'confirmed' as const }))
+    const coding = this.code && { needed: this.code.data }
+    return copiesOn({ coding }, holders) + (this.#isSelfCounted ? 1 : 0)
+  }
+
+  #live(): HolderLink[] {
+    return this.#links.filter((link) => !this.#lacking.has(link))
+  }
+
+  /** Whether the extent would have fewer copies than `copiesMin` without this holder. */
+  needs(link: HolderLink): boolean {
+    const left = this.#live().filter(({ isBehind }) => !isBehind)
+    return left.includes(link) && left.length <= this.linksNeeded
+  }
+
+  /** The reason why there are fewer copies than wanted. */
+  get problem(): string {
+    const { peerId, failure } = this.#failed ?? {}
+    return failure === undefined ? 'no other node can take files' : `${peerId}: ${failure.message}`
+  }
+
+  get #failed(): HolderLink | undefined {
+    return this.#links.find((link) => link.failure !== undefined)
+  }
+
+  /** The holders that are not done yet. */
+  waiting(): Iterable<HolderLink> {
+    return this.#waiting.keys()
+  }
+
+  /**
+   * Sends blocks to all holders of whole copies. Resolves as soon as the caller may go on and reuse the bytes.
+   *
+   * @param blocks `having`: the peer ids of other nodes that have a block already
+   * @throws the error of this node's disk; UNAVAILABLE or RESOURCE_EXHAUSTED if no holder is left
+   */
+  async add(blocks: readonly (NewChunk & { having?: readonly string[] })[]): Promise<void> {
+    const { components, init } = this.#write
+    const { lease, signal } = init
+    const storing = this.isOwn ? components.store.put(blocks, { lease, signal }) : []
+    const sending = this.#send(blocks, (own) =>
+      this.#links.map(({ peerId }) => own.filter((_, i) => !blocks[i]!.having?.includes(peerId))),
+    )
+    await Promise.allSettled([storing, sending])
+    for (const [i, { stored }] of (await storing).entries()) {
+      if (stored) this.newBytes += blocks[i]!.bytes.length
+    }
+    await sending
+  }
+
+  /** Like {@link add}, for copies of which one is on this node. Loads only the blocks that a holder lacks. */
+  async addUnloaded(blocks: AsyncIterable<UnloadedBlock> | Iterable<UnloadedBlock>): Promise<void> {
+    const { components, init } = this.#write
+    const { store, network } = components
+    const { lease, signal } = init
+    const isLacking = (having: readonly string[]) =>
+      this.#live().some(({ peerId }) => !having.includes(peerId))
+    async function* needed() {
+      for await (const some of batches(blocks, ASKED_BLOCKS)) {
+        const digests = some.map(({ digest }) => digest)
+        const cids = some.map(({ digest, kind }) => cidOf(kind, digest))
+        lease.protect(digests)
+        const here = await store.has(digests, { signal })
+        const members = isLacking([]) ? await network.membersWith(cids, { signal }) : []
+        for (const [i, block] of some.entries()) {
+          const having = members[i] ?? []
+          // A rewrite reads them all, because it releases the other copies.
+          if (init.wanted.isRewrite || !here[i] || isLacking(having)) yield { ...block, having }
+        }
+      }
+    }
+    for await (const run of loadedRuns(needed())) await this.add(run)
+  }
+
+  /** Like {@link add}, for the holders of slices. */
+  addSlices(blocks: SliceBlocks): Promise<void> {
+    return this.#send([...new Set(blocks.flat())], () => blocks)
+  }
+
+  /** @param divide returns the blocks for each holder. It gets all blocks, in memory that the caller doesn't reuse */
+  async #send(
+    blocks: readonly NewChunk[],
+    divide: (own: readonly NewChunk[]) => readonly (readonly NewChunk[])[],
+  ): Promise<void> {
+    this.#checkReadable()
+    const bytes = blocks.reduce((sum, block) => sum + block.bytes.byteLength, 0)
+    this.#onBytes?.(bytes)
+    this.#addedBytes += bytes
+    const isLarge = this.code !== undefined || this.#addedBytes > SYNCED_BYTES_MAX
+    if (blocks.length === 0 || this.#live().length === 0) return
+    const release = await this.#write.room(this, bytes)
+    const { signal } = this.#write.init
+    if (release === undefined) throw signal.reason
+    const own = blocks.map(withOwnBytes)
+    const shares = divide(own)
+    const send = (link: HolderLink) => {
+      const share = shares[this.#links.indexOf(link)]!
+      if (share.length === 0) return Promise.resolve(true)
+      const unsynced = isLarge ? (this.#unsynced.get(link) ?? nothingYet()) : undefined
+      if (unsynced === undefined) this.#unsynced.delete(link)
+      else this.#unsynced.set(link, unsynced)
+      return this.#waitFor(link, link.store(share, bytes, unsynced))
+    }
+    const answers = this.#live().map(send)
+    const sending: Promise<void> = Promise.all(answers)
+      .then((areStored) => {
+        release()
+        // A holder that was left behind may still get the rest of a message.
+        if (areStored.includes(false)) return
+        for (const [i, block] of own.entries()) if (block !== blocks[i]) freeMemory(block.bytes)
+      })
+      .finally(() => this.#sending.delete(sending))
+    this.#sending.add(sending)
+    this.#backlog.add(enough(answers, this.linksNeeded))
+    // A write that was cancelled doesn't wait for holders that no longer answer.
+    await raceSignal(this.#backlog.room(), signal).catch(() => {})
+  }
+
+  #checkReadable(): void {
+    if (this.isReadable) return
+    const cause = this.#failed?.failure
+    const isFull = cause?.code === 'RESOURCE_EXHAUSTED'
+    const message = `too few nodes could store a part of the file (${this.problem})`
+    throw new DpsError(isFull ? 'RESOURCE_EXHAUSTED' : 'UNAVAILABLE', message, {
+      cause,
+      hint: isFull ? 'see what takes the space: dps-node status' : 'see: dps-node node ls',
+    })
+  }
+
+  async #waitFor(link: HolderLink, answer: Promise<boolean>): Promise<boolean> {
+    this.#waiting.set(link, (this.#waiting.get(link) ?? 0) + 1)
+    const isStored = await answer
+    if (!isStored) this.#lacking.add(link)
+    const left = this.#waiting.get(link)! - 1
+    if (left > 0) this.#waiting.set(link, left)
+    else this.#waiting.delete(link)
+    return isStored
+  }
+
+  /** Waits until all holders that were not left behind have all blocks on their disks. */
+  async sync(): Promise<void> {
+    const syncs = [...this.#unsynced]
+      .filter(([link]) => !this.#lacking.has(link))
+      .map(([link, unsynced]) => this.#waitFor(link, link.sync(unsynced)))
+    await this.#write.ending(this, Promise.all([...this.#sending, ...syncs]))
+  }
+
+  /**
+   * Like {@link sync}. Returns all holders, beginning with this node if it has a whole copy. If that doesn't count, it
+   * is only a holder while no other node has the extent.
+   *
+   * @param cids the contents in the extent. Spare nodes get whole copies of them if too many holders have failed
+   * @throws UNAVAILABLE or RESOURCE_EXHAUSTED if the extent can't be read from the holders that are left
+   */
+  async end(cids: readonly CID[]): Promise<PlacedHolder[]> {
+    await this.sync()
+    this.#checkReadable()
+    if (this.code === undefined) await this.#replaceFailed(cids)
+    const others = this.#links.map((link): PlacedHolder => {
+      return { peerId: link.peerId, state: this.#lacking.has(link) ? 'pending' : 'confirmed' }
+    })
+    const isNeeded = this.#isSelfCounted || this.#live().length === 0
+    const { peerId } = this.#write.components
+    return isNeeded ? [{ peerId, state: 'confirmed' }, ...others] : others
+  }
+
+  async #replaceFailed(cids: readonly CID[]): Promise<void> {
+    const tried: string[] = []
+    while (this.#live().length < Math.min(this.linksNeeded, this.#links.length)) {
+      const holders = this.#live().map(({ peerId }) => peerId)
+      const spare = await this.#write.sendToSpare(cids, holders, tried)
+      if (spare === undefined) return
+      const { link, isComplete } = spare
+      tried.push(link.peerId)
+      if (!isComplete) continue
+      const replaced =
+        this.#links.find(({ peerId }) => peerId === link.peerId) ??
+        this.#links.find((each) => this.#lacking.has(each))
+      this.#lacking.delete(link)
+      this.#links = this.#links.map((each) => (each === replaced ? link : each))
+    }
+  }
+}
+
+function nothingYet(): Unsynced {
+  return { runIds: new Set() }
+}
+
+/** Resolves when this number of answers are true, or when there are no further answers. */
+function enough(answers: readonly Promise<boolean>[], needed: number): Promise<void> {
+  return new Promise((resolve) => {
+    let missing = needed
+    const count = (isStored: boolean) => {
+      if (isStored && --missing <= 0) resolve()
+    }
+    Promise.all(answers.map((answer) => answer.then(count))).then(() => resolve())
+    if (missing <= 0) resolve()
+  })
+}

@@ -1,0 +1,16 @@
+/**
+ * The one way in: stores the bytes of files on their holders, for every protocol.
+ *
+ * Goals: a commit that returns is durable on enough nodes. An interrupted write changes nothing.
+ * No node needs room for the whole file.
+ * Non-goals: what a path means (drive), copies that are lost later (healing).
+ */
+export { type Committed, putOne, refusal, type WrittenFile } from './commits.js'
+export { SMALL_BYTES } from './extent-writer.js'
+export { FileWriter } from './file-writer.js'
+export type { ClusterNode } from './holder-choice.js'
+export type { LocalPlacements, UploadName } from './local-placements.js'
+export { Rewriter } from './rewriter.js'
+export { isEnded, leaseNameOf, PUT_PURPOSE } from './upload.js'
+export { checkCopies, copiesOfPut, type WantedCopies } from './wanted-copies.js'
+export { Write, Writes } from './write.js'

@@ -1,0 +1,364 @@
+/**
+ * The one background job that writes bytes anew. It erasure codes the extents of small files, follows changed policies
+ * in either direction, compacts what is mostly unused, and gets purged bytes out of slices and segments.
+ *
+ * It reads the blocks that are still needed, stores them through an ordinary write, and swaps the old for the new with
+ * one command. The holders of an extent take turns. After a crash, the next look finds the same work.
+ */
+import type { CID } from 'multiformats/cid'
+import {
+  type Clock,
+  DpsError,
+  PacedWorker,
+  type Part,
+  type Timers,
+  toDpsError,
+} from '../base/index.js'
+import {
+  cidOfBytes,
+  digestKey,
+  type ErasureCode,
+  MAX_CHUNK_BYTES,
+  STRIPED_CHUNKS_MAX,
+  slicesBytes,
+  treeBlocks,
+} from '../content/index.js'
+import {
+  type AuthorityClient,
+  contentOf,
+  contentsOfExtents,
+  copiesCount,
+  copiesOn,
+  DEFAULT_COPIES,
+  EXTENT_BYTES,
+  type ExtentIndex,
+  type ExtentNumber,
+  type ExtentRecord,
+  extentOf,
+  extentWith,
+  type FileId,
+  isSameFile,
+  keepingPolicies,
+  policiesOf,
+  purgeOf,
+  readNode,
+  type Segment,
+  segmentedFiles,
+  sliceNumber,
+  type View,
+} from '../metadata/index.js'
+import type { Log } from '../observability/index.js'
+import { loadedRuns, type UnloadedBlock } from './blocks.js'
+import {
+  compactionOf,
+  copiesOfRewrite,
+  mustBeWhole,
+  needsRewrite,
+  needsSegments,
+  possibleCode,
+} from './rewrite-plan.js'
+import { checkCopies } from './wanted-copies.js'
+import type { Write, WriteInit, Writes } from './write.js'
+
+const LOOK_MS = 2_000
+/** The segments of all files are read at this interval, or less often if that takes more than `SCAN_SHARE` of the time. */
+const SCAN_MS = 10_000
+const SCAN_SHARE = 0.02
+/** Extents per look, for each group of extents. */
+const LOOKED_AT_MAX = 10_000
+/** An extent that isn't full is left alone while it still changes, because more small files may join it. */
+const QUIET_MS = 5_000
+/** A file that is still being changed is not compacted, because its next version would share the old segments again. */
+const REST_MS = 10 * 60_000
+/** After each failure, the time until the next attempt doubles up to this. */
+const RETRY_MS_MAX = 10 * 60_000
+/** Slices must take at most this part of the space of whole copies. Otherwise they are not worth the work. */
+const SPACE_SHARE_MAX = 0.8
+
+type Extents = Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan'>
+
+export interface RewriterComponents {
+  writes: Pick<Writes, 'begin' | 'nodes' | 'loader'>
+  authority: Pick<AuthorityClient, 'read'>
+  /** `index` is undefined until the state was read. */
+  overview: { readonly index: Extents | undefined }
+  clock: Pick<Clock, 'monotonicMs'>
+  timers: Pick<Timers, 'after'>
+  log: Log
+}
+
+interface Job {
+  /** Changes with the record from which the job was planned. */
+  key: string
+  /** The time for which the job must have been seen before it runs. */
+  waitMs: number
+  /** Resolves with false if there is nothing to gain until the record changes. */
+  run(signal: AbortSignal): Promise<boolean>
+}
+
+/** When each job that was seen is due, and how long it waits after its next failure. */
+type Schedule = Map<string, { dueMs: number; retryMs: number }>
+
+export class Rewriter implements Part {
+  readonly serviceId = 'rewriter'
+  readonly #components: RewriterComponents
+  readonly #peerId: string
+  readonly #log: Log
+  readonly #worker: PacedWorker
+  #extents: Schedule = new Map()
+  #contents: Schedule = new Map()
+  #scanAtMs = 0
+  #failure: DpsError | undefined
+  /** The number of extents that a look passes over, because earlier looks found nothing to do with them. */
+  #skipped = 0
+
+  constructor(components: RewriterComponents, { peerId }: { peerId: string }) {
+    this.#components = components
+    this.#peerId = peerId
+    this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
+    this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
+      name: 'rewriter',
+      retryMinMs: LOOK_MS,
+      onError: (err) => this.#log.debug({ err }, 'could not rewrite; trying again'),
+    })
+  }
+
+  async start(): Promise<void> {
+    this.#worker.start()
+  }
+
+  stop(): Promise<void> {
+    return this.#worker.stop()
+  }
+
+  /** @throws the last error of a job, so that `diag workers` shows it */
+  async #step(signal: AbortSignal): Promise<number> {
+    await this.#look(signal)
+    const failure = this.#failure
+    this.#failure = undefined
+    if (failure !== undefined) throw failure
+    return LOOK_MS
+  }
+
+  async #look(signal: AbortSignal): Promise<void> {
+    const { overview, authority, clock } = this.#components
+    const { index } = overview
+    if (index === undefined) return
+    const view = await authority.read({ stale: true, signal })
+    this.#extents = await this.#runDue(this.#extentJobs(view, index), this.#extents, signal)
+    const startMs = clock.monotonicMs()
+    if (startMs < this.#scanAtMs) return
+    const jobs = await this.#contentJobs(view, index, signal)
+    const restMs = Math.max(SCAN_MS, (clock.monotonicMs() - startMs) / SCAN_SHARE)
+    this.#contents = await this.#runDue(jobs, this.#contents, signal)
+    this.#scanAtMs = clock.monotonicMs() + restMs
+  }
+
+  /** One job that fails must not hold up the others. */
+  async #runDue(jobs: readonly Job[], before: Schedule, signal: AbortSignal): Promise<Schedule> {
+    const { clock } = this.#components
+    const nowMs = clock.monotonicMs()
+    const schedule: Schedule = new Map()
+    for (const { key, waitMs, run } of jobs) {
+      const time = before.get(key) ?? { dueMs: nowMs + waitMs, retryMs: QUIET_MS }
+      schedule.set(key, time)
+      if (time.dueMs > nowMs) continue
+      try {
+        if (!(await run(signal))) time.dueMs = Number.POSITIVE_INFINITY
+      } catch (err) {
+        signal.throwIfAborted()
+        // A published folder, or too many short chunks.
+        const isUnsuitable = toDpsError(err).code === 'INVALID_ARGUMENT'
+        time.dueMs = isUnsuitable ? Number.POSITIVE_INFINITY : clock.monotonicMs() + time.retryMs
+        time.retryMs = Math.min(RETRY_MS_MAX, 2 * time.retryMs)
+        if (!isUnsuitable) this.#failure = toDpsError(err)
+      }
+    }
+    return schedule
+  }
+
+  #extentJobs(view: View, index: Extents): Job[] {
+    const policyOf = policiesOf(view)
+    const nodes = this.#takers()
+    const groups = new Set(index.groups().filter((group) => needsRewrite(group, policyOf, nodes)))
+    const limit = groups.size * LOOKED_AT_MAX
+    const extents = index.extentsIn(groups, limit, this.#skipped)
+    const online = this.#online()
+    const jobs = extents.flatMap((extent): Job | never[] => {
+      const record = extentOf(view, extent)
+      if (record === undefined || !this.#isTurn(record, extent, online)) return []
+      const { version, coding, sizeBytes } = record
+      const waitMs = coding === undefined && sizeBytes < EXTENT_BYTES ? QUIET_MS : 0
+      const run = (signal: AbortSignal) => this.#rewriteExtent(view, extent, version, signal)
+      // The code that a policy names may change, too.
+      const code = possibleCode(policyNamesOf(record), policyOf, nodes)
+      return { key: `extent ${extent} ${version} ${code?.data} ${code?.parity}`, waitMs, run }
+    })
+    const isIdle = jobs.every(({ key }) => this.#extents.get(key)?.dueMs === Infinity)
+    if (isIdle) this.#skipped = extents.length === limit ? this.#skipped + limit : 0
+    return jobs
+  }
+
+  async #contentJobs(view: View, index: Extents, signal: AbortSignal): Promise<Job[]> {
+    const jobs: Job[] = []
+    const online = this.#online()
+    const add = (fileId: FileId, first: FileId, without: readonly Segment[], waitMs: number) => {
+      const record = extentWith(view, first)
+      if (record === undefined || !this.#isTurn(record, fileId.at(-1)!, online)) return
+      const cid = cidOfBytes(fileId)
+      const run = (signal: AbortSignal) => this.#rewriteContent(view, cid, without, signal)
+      jobs.push({ key: `${cid} ${cidOfBytes(first)} ${waitMs}`, waitMs, run })
+    }
+    for await (const { fileId, segments } of segmentedFiles(view, { signal })) {
+      const { without, isUrgent } = compactionOf(view, fileId, segments) ?? {}
+      if (without !== undefined) add(fileId, segments[0]!.fileId, without, isUrgent ? 0 : REST_MS)
+    }
+    const large = index.extentsLargerThan(EXTENT_BYTES).sort((a, b) => a - b)
+    for await (const fileIds of large.length === 0
+      ? []
+      : contentsOfExtents(view, large, { signal })) {
+      for (const fileId of fileIds) if (needsSegments(view, fileId)) add(fileId, fileId, [], 0)
+    }
+    return jobs
+  }
+
+  #online(): Set<string> {
+    const nodes = this.#components.writes.nodes()
+    return new Set(nodes.flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])))
+  }
+
+  /** The number of nodes that can take a slice now. */
+  #takers(): number {
+    const nodes = this.#components.writes.nodes()
+    return nodes.filter((node) => node.isCounted && node.isOnline && node.freeBytes > 0).length
+  }
+
+  /** Whether this node is the one that acts, among the holders that it can reach. */
+  #isTurn({ holders }: ExtentRecord, number: number, online: ReadonlySet<string>): boolean {
+    const able = holders.filter(({ peerId, state }) => state !== 'pending' && online.has(peerId))
+    return able[number % able.length]?.peerId === this.#peerId
+  }
+
+  async #rewriteExtent(
+    view: View,
+    extent: ExtentNumber,
+    version: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const record = extentOf(view, extent)
+    if (record?.version !== version) return true
+    const policies = policyNamesOf(record)
+    const cids: CID[] = []
+    for await (const fileIds of contentsOfExtents(view, [extent], { signal })) {
+      cids.push(...fileIds.filter((id) => sliceNumber(record, id) === undefined).map(cidOfBytes))
+    }
+    // It is divided first.
+    if (record.sizeBytes > EXTENT_BYTES && cids.some(({ bytes }) => needsSegments(view, bytes))) {
+      return true
+    }
+    const code = possibleCode(policies, policiesOf(view), this.#takers())
+    const counted = this.#components.writes.nodes().filter(({ isCounted }) => isCounted).length
+    const isPurged = record.coding?.slices.some((fileId) => purgeOf(view, fileId) !== undefined)
+    // Whole copies would take twice the space until a node that is away or full can take its slice.
+    if (code === undefined && !isPurged && possibleCode(policies, policiesOf(view), counted)) {
+      throw new DpsError('UNAVAILABLE', 'too few nodes can take a slice now')
+    }
+    const blocks = await this.#blocksOf(cids, signal)
+    const isCoded = code !== undefined && isWorthCoding(blocks, code)
+    if (!isCoded && record.coding === undefined) return code === undefined
+    const members = record.holders.filter(({ peerId }) => isMember(view, peerId))
+    const copies = copiesOfRewrite(view, policies, copiesOn(record, members))
+    const wanted = isCoded ? { ...copies, copiesMin: code.parity + 1 } : copies
+    await this.#writing({ wanted, signal }, async (write) => {
+      const writer = write.beginExtent({ isCoded })
+      for await (const run of loadedRuns(blocks)) await writer.add(run)
+      const { written, copies, problem } = await writer.end(cids)
+      checkCopies(copies, wanted, problem)
+      await write.execute({ type: 'rewriteExtent', uploadId: write.id, extent, version, written })
+    })
+    this.#log.debug({ extent, coded: isCoded }, 'rewrote an extent')
+    return true
+  }
+
+  /** The manifests and chunks of these contents, each once. */
+  async #blocksOf(cids: readonly CID[], signal: AbortSignal): Promise<UnloadedBlock[]> {
+    const blocks = new Map<string, UnloadedBlock>()
+    for (const cid of cids) {
+      const load = this.#components.writes.loader(cid, signal)
+      const skip = (digest: Uint8Array) => blocks.has(`manifest ${digestKey(digest)}`)
+      for await (const { digest, kind, sizeBytes } of treeBlocks(cid, load, { signal, skip })) {
+        blocks.set(`${kind} ${digestKey(digest)}`, {
+          digest: digest.slice(),
+          kind,
+          sizeBytes,
+          load,
+        })
+      }
+    }
+    return [...blocks.values()]
+  }
+
+  async #rewriteContent(
+    view: View,
+    cid: CID,
+    without: readonly Segment[],
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const fileId = cid.bytes
+    const content = contentOf(view, fileId)
+    if (content === undefined) return true
+    const policies = keepingPolicies(content)
+    const copiesNow = copiesCount(view, fileId, (peerId) => isMember(view, peerId))
+    const isWhole = mustBeWhole(view, fileId, content)
+    const wanted = { ...copiesOfRewrite(view, policies, copiesNow), isWhole }
+    const isDropped = (segment: { fileId: FileId }) =>
+      content.extent !== undefined ||
+      without.some((each) => isSameFile(each.fileId, segment.fileId))
+    return this.#writing({ wanted, signal }, async (write) => {
+      const sharing = { sources: [cid], without: isDropped }
+      const file = await write.addStored(cid, content.sizeBytes, sharing)
+      const { written, copies, problem } = (await file.end())!
+      checkCopies(copies, wanted, problem)
+      const command = { type: 'rewriteContent' as const, uploadId: write.id, fileId, policies }
+      const { isChanged } = await write.execute({ ...command, written })
+      if (!isChanged) throw new DpsError('ABORTED', 'the file has changed meanwhile')
+      this.#log.debug({ cid: String(cid) }, 'rewrote a file')
+      // If the segments are the same as before, another attempt would change nothing either.
+      return false
+    })
+  }
+
+  async #writing<T>(init: WriteInit, work: (write: Write) => Promise<T>): Promise<T> {
+    if (this.#takers() < init.wanted.copiesMin) {
+      throw new DpsError('UNAVAILABLE', 'too few nodes can take a copy now')
+    }
+    const write = await this.#components.writes.begin(init)
+    try {
+      return await work(write)
+    } finally {
+      write.close()
+    }
+  }
+}
+
+function policyNamesOf({ policies }: ExtentRecord): string[] {
+  return policies.map(({ policy }) => policy)
+}
+
+/** Extents still name former members as holders. A node has no record before the cluster has its own. */
+function isMember(view: View, peerId: string): boolean {
+  return readNode(view, peerId)?.state !== 'removed'
+}
+
+/** Whether these blocks can be striped, and whether that saves space. */
+function isWorthCoding(blocks: readonly UnloadedBlock[], code: ErasureCode): boolean {
+  const chunks = blocks.filter(({ kind }) => kind === 'chunk')
+  const sizeOf = (some: readonly UnloadedBlock[]) =>
+    some.reduce((sum, each) => sum + each.sizeBytes, 0)
+  const manifests = blocks.length - chunks.length
+  const packedBytes = sizeOf(blocks) - sizeOf(chunks) + 4 * manifests
+  if (chunks.length > STRIPED_CHUNKS_MAX || manifests === 0 || packedBytes > MAX_CHUNK_BYTES)
+    return false
+  const spaceMax = SPACE_SHARE_MAX * DEFAULT_COPIES * sizeOf(chunks)
+  return chunks.length >= code.data && slicesBytes(code, chunks) <= spaceMax
+}

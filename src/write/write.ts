@@ -1,0 +1,316 @@
+/**
+ * The one way in: every protocol stores files through a `Write`. Only this folder chooses holders, decides what enough
+ * copies are, and commits.
+ *
+ * @example
+ * const write = await writes.begin({ wanted: copiesOfPut(view, policy), signal })
+ * try {
+ *   const file = await write.addStored(cid, sizeBytes) // or `beginFile` for a stream
+ *   return await write.commit({ place, content, attributes }, file)
+ * } finally {
+ *   write.close() // gives up whatever wasn't committed
+ * }
+ */
+import type { CID } from 'multiformats/cid'
+import { DpsError, type Random, systemRandom } from '../base/index.js'
+import { eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
+import { blocksOf, type SmallTree } from '../ingest/index.js'
+import {
+  type Authority,
+  type CommandOf,
+  contentOf,
+  holdersOf,
+  type NewSegment,
+  type PutItem,
+  type ResultOf,
+  type View,
+} from '../metadata/index.js'
+import type { Log } from '../observability/index.js'
+import type { FilesNetwork } from '../read/index.js'
+import type { ChunkStore, Lease } from '../store/index.js'
+import { blockLoader } from './blocks.js'
+import { ByteWindow } from './byte-window.js'
+import { Commits, type CommitsComponents, type Committed, type WrittenFile } from './commits.js'
+import { Copies, type ExtentCopies } from './copies.js'
+import { ExtentWriter, endedOf, SMALL_BYTES } from './extent-writer.js'
+import { FileWriter, type SharingOptions } from './file-writer.js'
+import { type ClusterNode, HolderChoice } from './holder-choice.js'
+import { leaseNameOf, Upload, type UploadComponents } from './upload.js'
+import type { WantedCopies } from './wanted-copies.js'
+
+/** Memory for the chunks of all writes on their way to other nodes. */
+const COPIES_BYTES = 32 * 1024 * 1024
+
+export interface WritesComponents {
+  authority: Pick<Authority, 'execute' | 'read' | 'status'>
+  placementSync: CommitsComponents['placementSync'] & UploadComponents['placementSync']
+  references: UploadComponents['references']
+  store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
+  network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith' | 'openSession' | 'whyUnreadable'>
+  files: {
+    /** Stores everything below `cid` that is missing on this node. */
+    complete(
+      cid: CID,
+      options: { lease: Lease; signal: AbortSignal; from: { membersOnly: boolean } },
+    ): Promise<void>
+  }
+  /** Returns the nodes of the cluster that may hold files, including this one. */
+  nodes(): readonly ClusterNode[]
+  /** Peer id of this node. */
+  peerId: string
+  random?: Random
+  log: Log
+}
+
+export interface WriteInit {
+  wanted: WantedCopies
+  signal: AbortSignal
+}
+
+interface WriteComponents extends WritesComponents {
+  holderChoice: HolderChoice
+  window: ByteWindow
+}
+
+/** Begins the writes of one node. They share their memory, and what is known about slow holders. */
+export class Writes {
+  readonly #components: WriteComponents
+
+  constructor(components: WritesComponents) {
+    const holderChoice = new HolderChoice({ nodes: () => components.nodes() }, components)
+    this.#components = { ...components, holderChoice, window: new ByteWindow(COPIES_BYTES) }
+  }
+
+  /** The nodes that may hold files, including this one. */
+  nodes(): readonly ClusterNode[] {
+    return this.#components.nodes()
+  }
+
+  /** Loads blocks from this disk, or else from the holders of a content. Stores nothing. */
+  loader(root: CID, signal?: AbortSignal): LoadManifest {
+    return blockLoader(this.#components, root, { signal })
+  }
+
+  /** @throws UNAVAILABLE without a quorum; RESOURCE_EXHAUSTED if this disk is full */
+  async begin(init: WriteInit): Promise<Write> {
+    return new Write(this.#components, init, await Upload.open(this.#components, init.signal))
+  }
+}
+
+/** Stores files under one policy, and commits them. All its commits are one change for `undo`. Call `close` at its end. */
+export class Write {
+  readonly wanted: WantedCopies
+  readonly #components: WriteComponents
+  readonly #signal: AbortSignal
+  readonly #upload: Upload
+  readonly #copies: Copies
+  readonly #commits: Commits
+  /** True if this node may have segments or slices of this write. It learns from the state that it must keep them. */
+  #placesLater = false
+  #hasFailed = false
+
+  constructor(components: WriteComponents, { wanted, signal }: WriteInit, upload: Upload) {
+    const { name, lease } = upload
+    this.wanted = wanted
+    this.#components = components
+    this.#signal = signal
+    this.#upload = upload
+    this.#copies = new Copies(components, { name: leaseNameOf(name), lease, wanted, signal })
+    this.#commits = new Commits(components, { upload: name, lease, wanted, signal })
+  }
+
+  /** The number of this change. */
+  get id(): number {
+    return this.#upload.name.uploadId
+  }
+
+  /** Protects what is stored on this disk until the write has ended. */
+  get lease(): Lease {
+    return this.#upload.lease
+  }
+
+  /** Whether a whole command has failed. Then begin another write. */
+  get hasFailed(): boolean {
+    return this.#commits.hasFailed || this.#hasFailed
+  }
+
+  /** Begins a file whose blocks arrive one after the other. */
+  beginFile(): FileWriter {
+    const { holderChoice } = this.#components
+    return new FileWriter({
+      wanted: this.wanted,
+      beginExtent: (isFirst) => this.#beginExtent(isFirst),
+      beginCopies: (near) => this.#copies.beginOwn(near),
+      addSegments: (segments) => this.#addSegments(segments),
+      loader: (root) => this.loader(root),
+      view: () => this.#view(),
+      online: (view, fileId) => ({
+        holders: holdersOf(view, fileId).filter((peerId) => holderChoice.isOnline(peerId)),
+        copies: holderChoice.onlineCounter()(view, fileId),
+      }),
+    })
+  }
+
+  #beginExtent(isFirst: boolean): ExtentWriter {
+    const { code, isRewrite } = this.wanted
+    const isNear = isFirst && !isRewrite
+    return this.#extentWriter(code !== undefined, (isLarge) => {
+      if (!isLarge && (isNear || code !== undefined)) return this.#copies.beginOwn()
+      return this.#beginCoded() ?? (isNear ? this.#copies.beginOwn() : this.#copies.beginSpread())
+    })
+  }
+
+  /** Begins an extent that replaces another one. @param isCoded false: whole copies, whatever the policy is */
+  beginExtent({ isCoded }: { isCoded: boolean }): ExtentWriter {
+    this.#placesLater = true
+    return this.#extentWriter(false, () => {
+      const copies = isCoded ? this.#beginCoded() : this.#copies.beginSpread()
+      if (copies !== undefined) return copies
+      throw new DpsError('UNAVAILABLE', 'too few nodes can take a slice now')
+    })
+  }
+
+  #beginCoded(): ExtentCopies | undefined {
+    const copies = this.#copies.beginCoded()
+    this.#placesLater ||= copies !== undefined
+    return copies
+  }
+
+  #extentWriter(waits: boolean, open: (isLarge: boolean) => ExtentCopies): ExtentWriter {
+    const { random = systemRandom } = this.#components
+    return new ExtentWriter({ open, waits, random, signal: this.#signal })
+  }
+
+  /** Stores files that fit into one chunk each. They share one message to each holder. */
+  async addSmall(trees: readonly Pick<SmallTree, 'cid' | 'blocks'>[]): Promise<WrittenFile[]> {
+    const extent = this.#extentWriter(false, () => this.#copies.beginOwn())
+    await extent.add(blocksOf(trees))
+    const cids = trees.map(({ cid }) => cid)
+    return cids.map((cid) => ({ cid, newBytes: 0, end: () => extent.end(cids) }))
+  }
+
+  /**
+   * Stores a file or a published folder whose blocks are on this disk or in `sources`. Nothing is sent if the cluster
+   * has it. The caller must keep the blocks on this disk until the commit.
+   *
+   * @param options.file has got some of the blocks already
+   * @throws ABORTED if a source is gone
+   */
+  async addStored(
+    cid: CID,
+    sizeBytes: number,
+    { file, ...sharing }: SharingOptions & { file?: FileWriter | undefined } = {},
+  ): Promise<WrittenFile> {
+    if (!this.wanted.isRewrite && (await this.isKept(cid))) {
+      return { cid, newBytes: 0, end: async () => undefined }
+    }
+    const isWhole = this.wanted.isWhole || sizeBytes <= SMALL_BYTES
+    const written =
+      file === undefined && isWhole
+        ? await this.#addWhole(cid, sharing.sources ?? [])
+        : await (file ?? this.beginFile()).complete(cid, sizeBytes, sharing)
+    return { ...written, isUnleased: true }
+  }
+
+  /** Whether the cluster has the content, and no reason is known why it couldn't be read. */
+  async isKept(cid: CID): Promise<boolean> {
+    const { holderChoice, network } = this.#components
+    const view = await this.#view()
+    if (contentOf(view, cid.bytes) === undefined) return false
+    if (holderChoice.onlineCounter()(view, cid.bytes) === 0) return false
+    return (await network.whyUnreadable?.(cid)) === undefined
+  }
+
+  /** Makes whole copies, preferably on the holders of the sources, and sends only the blocks that these lack. */
+  async #addWhole(cid: CID, sources: readonly CID[]): Promise<WrittenFile> {
+    const { files } = this.#components
+    const signal = this.#signal
+    const [first = cid, ...others] = sources
+    const view = await this.#view()
+    for (const source of others.filter(({ bytes }) => contentOf(view, bytes) !== undefined))
+      await files.complete(source, { lease: this.lease, signal, from: { membersOnly: true } })
+    const copies = this.#copies.beginOwn(holdersOf(view, first.bytes))
+    const load = this.loader(first)
+    async function* blocks() {
+      for await (const block of treeBlocks(cid, load, { signal, skip: eachOnce() })) {
+        yield { ...block, load }
+      }
+    }
+    await copies.addUnloaded(blocks())
+    const end = async () => endedOf(copies, { holders: await copies.end([cid]) })
+    return { cid, newBytes: copies.newBytes, end }
+  }
+
+  /** Like {@link Writes.loader}. */
+  loader(root: CID): LoadManifest {
+    return blockLoader(this.#components, root, { signal: this.#signal })
+  }
+
+  /** Call it after the last chunk if somebody waits for the end. Slow holders may then delay it only for a moment. */
+  hurry(): void {
+    this.#copies.hurry()
+  }
+
+  /**
+   * Adds an entry to the next commit, without waiting for it. Entries are committed in the order of the calls. `outcome`
+   * rejects if this entry was refused, which doesn't affect the others.
+   */
+  add(item: PutItem, file?: WrittenFile): Promise<{ outcome: Promise<Committed> }> {
+    return this.#commits.add(item, file)
+  }
+
+  /** Resolves when all entries that were added are committed. */
+  drain(): Promise<void> {
+    return this.#commits.drain()
+  }
+
+  /** Commits the last entries with the command that ends the write. @returns the outcome of each one */
+  async finish(
+    last: readonly { item: PutItem; file: WrittenFile }[] = [],
+  ): Promise<Promise<Committed>[]> {
+    const outcomes = await this.#commits.finish(last)
+    if (this.#placesLater) this.#upload.abandon()
+    else await this.#upload.end()
+    return outcomes
+  }
+
+  /** Commits the only entry, and ends the write. @throws the reason why the entry was refused */
+  async commit(item: PutItem, file: WrittenFile): Promise<Committed> {
+    const [outcome] = await this.finish([{ item, file }])
+    return outcome!
+  }
+
+  /** Executes another command that makes the cluster keep what was written. */
+  async execute<T extends 'addSegments' | 'rewriteExtent' | 'rewriteContent' | 'pinContent'>(
+    command: CommandOf<T>,
+  ): Promise<ResultOf<T>> {
+    const { authority, store } = this.#components
+    const signal = this.#signal
+    this.#placesLater = true
+    // The blocks must be durable before the cluster counts on them.
+    await store.barrier({ signal })
+    if (this.#upload.isOver) throw new DpsError('CANCELLED', 'the write was closed')
+    const { clusterId } = this.#upload.name
+    try {
+      return (await authority.execute(command, { signal, clusterId })) as ResultOf<T>
+    } catch (error) {
+      this.#hasFailed = true
+      throw error
+    }
+  }
+
+  async #addSegments(segments: readonly NewSegment[]): Promise<void> {
+    const { policy, copies } = this.wanted
+    await this.execute({ type: 'addSegments', uploadId: this.id, policy, copies, segments })
+  }
+
+  #view(): Promise<View> {
+    return this.#components.authority.read({ stale: true, signal: this.#signal })
+  }
+
+  /** Gives up whatever wasn't committed. The holders keep the blocks until they know what was. */
+  close(): void {
+    this.#copies.close()
+    this.#upload.abandon()
+  }
+}

@@ -1,0 +1,133 @@
+/** Uploads of S3: in parts, and of many small objects. */
+import { expect, test, vi } from 'vitest'
+import { Buckets, type MultipartUpload, type ObjectDetails } from '../../src/drive/index.js'
+import { ROOT_DIRECTORY, S3_UPLOADS_FOLDER, statEntry, uploads } from '../../src/metadata/index.js'
+import { randomBytes } from '../content/support.js'
+import { collect, pieces } from '../support/files.js'
+import { collected, NamespaceWorld, SELF } from '../support/namespace.js'
+
+const MIB = 1024 * 1024
+const none = new Map<string, string>()
+const details = (etag = ''): ObjectDetails => ({ etag, headers: none, metadata: none, tags: none })
+
+/** Begins an upload with two parts. `onCommit` runs when the object is about to be committed. */
+async function startUpload(
+  onCommit?: (upload: MultipartUpload, buckets: Buckets) => Promise<unknown>,
+) {
+  const world = await NamespaceWorld.create()
+  const node = await world.start()
+  const { authority } = world
+  const buckets = new Buckets({
+    authority: authority as never,
+    namespace: node.namespace,
+    files: node.files,
+    peerId: SELF,
+  })
+  await buckets.create('backups')
+  const place = { bucket: 'backups', key: 'a' }
+  const id = await buckets.multipart.create({ ...place, details: details() })
+  const upload = (await buckets.multipart.find(id, place))!
+  const parts = [randomBytes(5 * MIB, 1), randomBytes(MIB, 2)]
+  const put = (number: number, bytes: Uint8Array) =>
+    buckets.multipart.putPart(upload, number, pieces(bytes, MIB), {
+      details: () => details('00'.repeat(16)),
+    })
+  for (const [at, part] of parts.entries()) await put(at + 1, part)
+  const complete = async () => {
+    const stored = await buckets.multipart.parts(upload, {})
+    const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
+    const { directoryId } = statEntry(authority.state, place)
+    // The leader does this soon after a folder is removed.
+    const prune = async () => {
+      const names = ['00001', '00002', 'about']
+      await authority.execute({ type: 'prune', directoryId: directoryId!, names })
+      await collected(node)
+    }
+    let isOpen = false
+    authority.quorum = async () => {
+      if (!onCommit || isOpen || authority.commands.at(-1)?.type !== 'openUpload') return
+      isOpen = true
+      await onCommit(upload, buckets)
+      await prune()
+    }
+    await buckets.complete(upload, stored)
+    await prune()
+  }
+  const read = async () => {
+    await collected(node)
+    const object = await buckets.open('backups', 'a')
+    const bytes = Buffer.concat(await collect(object.stream()))
+    object.close()
+    return bytes
+  }
+  return { node, complete, read, bytes: Buffer.concat(parts) }
+}
+
+test('there is no object if its parts are freed while the upload is completed', async () => {
+  const { complete, read } = await startUpload((upload, { multipart }) => multipart.abort(upload))
+  await expect(complete()).rejects.toMatchObject({ code: 'ABORTED' })
+  await expect(read()).rejects.toMatchObject({ code: 'NOT_FOUND' })
+})
+
+test('an object keeps its bytes if the upload has ended', async () => {
+  const { complete, read, bytes, node } = await startUpload()
+  await complete()
+  await node.namespace.past.empty({ all: true })
+  expect((await read()).equals(bytes)).toBe(true)
+})
+
+test('the list of a large upload shows parts that another node has stored or replaced', async () => {
+  const world = await NamespaceWorld.create()
+  const { namespace, files } = await world.start()
+  const { authority } = world
+  const [here, other] = [1, 2].map(
+    () => new Buckets({ authority: authority as never, namespace, files, peerId: SELF }),
+  ) as [Buckets, Buckets]
+  await here.create('backups')
+  const place = { bucket: 'backups', key: 'a' }
+  const id = await here.multipart.create({ ...place, details: details() })
+  const upload = (await here.multipart.find(id, place))!
+  const put = ({ multipart }: Buckets, number: number, sizeBytes: number) =>
+    multipart.putPart(upload, number, pieces(randomBytes(sizeBytes, number), MIB), {
+      details: () => details('00'.repeat(16)),
+    })
+  const sizes = async () => {
+    const parts = await here.multipart.parts(upload, { after: 99 })
+    return parts.map(({ number, sizeBytes }) => `${number}: ${sizeBytes}`)
+  }
+  await Promise.all(Array.from({ length: 101 }, (_, at) => put(here, at + 1, 1)))
+  expect(await sizes()).toEqual(['100: 1', '101: 1'])
+
+  const page = vi.spyOn(authority.state, 'page')
+  await put(other, 101, 2)
+  await put(other, 9_999, 3)
+  expect(await sizes()).toEqual(['100: 1', '101: 2', '9999: 3'])
+  expect(page).not.toHaveBeenCalled()
+
+  // A node that gets a snapshot isn't told which entries have changed.
+  const applied = vi.spyOn(authority, 'applied').mockImplementation(() => {})
+  await put(other, 101, 4)
+  applied.mockRestore()
+  authority.replaced()
+  expect(await sizes()).toEqual(['100: 1', '101: 4', '9999: 3'])
+})
+
+test('many small objects share an upload, which is closed when no more come', async () => {
+  const world = await NamespaceWorld.create()
+  const { namespace, files } = await world.start()
+  const { authority } = world
+  const buckets = new Buckets({ authority: authority as never, namespace, files, peerId: SELF })
+  await buckets.create('logs')
+  const putFive = async (client: number) => {
+    for (let n = 0; n < 5; n++) {
+      const bytes = pieces(randomBytes(100, 5 * client + n), MIB)
+      await buckets.put('logs', `${client}/${n}`, bytes, { details })
+    }
+  }
+  await Promise.all(Array.from({ length: 20 }, (_, client) => putFive(client)))
+  const count = (wanted: string) => authority.commands.filter(({ type }) => type === wanted).length
+  expect(count('openUpload')).toBeLessThan(count('put'))
+  await expect.poll(() => collect(uploads(authority.state))).toEqual([])
+  const all = { prefix: '', delimiter: '', after: '', limit: 1000 }
+  expect((await buckets.keys('logs', all)).items).toHaveLength(100)
+})

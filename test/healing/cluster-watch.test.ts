@@ -1,0 +1,61 @@
+/** What dashboards get of the cluster: everything once, and then only what has changed. */
+import { expect, test } from 'vitest'
+import { ClusterWatch } from '../../src/healing/index.js'
+import type { NodeReport } from '../../src/metadata/index.js'
+import { ManualTime } from '../support/manual-time.js'
+import { member } from './copies-support.js'
+
+function node(peerId: string) {
+  const space = { capacityBytes: 10, usedBytes: 1, freeBytes: 9, placedBytes: 1 }
+  const work = { servedBytes: 0, provenRanges: 0 }
+  const about = { name: '', zone: '', state: 'online', role: 'voter', kind: 'full-time' as const }
+  return { peerId, ...about, ...space, ...work }
+}
+
+test('watch: sends everything first, and then only what has changed', async () => {
+  const time = new ManualTime()
+  const rates = { clientInRate: 0, clientOutRate: 0, peerRate: 0, writeUs: 0 }
+  const machine = { version: '1.0.0', uptimeMs: 0, disks: [], links: [], apiPort: 0, ...rates }
+  const report: NodeReport = { ...node('a'), complete: true, ageMs: 0, machine }
+  let nodes = [node('a'), node('b')]
+  const watch = new ClusterWatch(
+    {
+      timers: time.timers,
+      clock: { now: () => time.nowMs },
+      cluster: {
+        brief: () => ({ id: 'c', leader: 'a', role: 'voter', mode: '' }),
+        term: 3,
+        leaderlessMs: 0,
+      },
+      records: () => [],
+      copies: { health: () => undefined, nodes: () => nodes },
+      overview: { index: undefined },
+      members: () => new Map([['a', member('a')]]),
+      reportOf: (peerId) => (peerId === 'a' ? report : undefined),
+      clocks: () => new Map([['a', 90_000]]),
+      damagedBlocks: () => 0,
+      fullInMs: () => undefined,
+    },
+    { peerId: 'a' },
+  )
+  const stopping = new AbortController()
+  const changes = watch.watch(stopping)
+  const next = async () => (await changes.next()).value!
+  const first = await next()
+  expect(first.cluster).toMatchObject({ clusterId: 'c', leader: 'a', term: 3 })
+  expect(first.nodes).toMatchObject([
+    { peerId: 'a', version: '1.0.0', clockAheadMs: 90_000 },
+    { peerId: 'b', version: '', clockAheadMs: 0 },
+  ])
+
+  const second = next()
+  nodes = [{ ...node('a'), state: 'suspect' }]
+  time.goTo(1_000)
+  expect(await second).toMatchObject({ nodes: [{ peerId: 'a' }], removed: ['b'] })
+  expect(await second).not.toHaveProperty('cluster')
+
+  const third = next()
+  time.goTo(5_000)
+  stopping.abort()
+  await expect(third, 'nothing has changed').rejects.toThrow()
+})

@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest'
+import { CopyRate } from '../../src/healing/copies/rate.js'
+import { ManualTime } from '../support/manual-time.js'
+
+test('the rate of copying is an average of the last minute, without pauses', () => {
+  const time = new ManualTime()
+  const rate = new CopyRate(time.clock)
+  const copy = (seconds: number, bytes: number) => {
+    for (let i = 0; i < seconds; i++) {
+      time.goTo(time.nowMs + 1000)
+      rate.add(bytes)
+    }
+  }
+  copy(1, 1e9)
+  expect(rate.bytesPerSecond).toBe(0)
+  copy(5, 100)
+  expect(rate.bytesPerSecond).toBe(100)
+  time.goTo(time.nowMs + 3_600_000)
+  copy(1, 1e9)
+  expect(rate.bytesPerSecond).toBe(100)
+  copy(300, 300)
+  expect(rate.bytesPerSecond).toBeCloseTo(300, 0)
+})

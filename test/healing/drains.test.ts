@@ -1,0 +1,33 @@
+/** Waiting for a drained node to be empty. */
+import { expect, test } from 'vitest'
+import { Drains, type DrainsComponents } from '../../src/healing/copies/drains.js'
+
+test('drain: gives up if other nodes fetch a file for a long time and never get it', async () => {
+  const node = { state: 'online', leaving: false, draining: false, kind: 'full-time' }
+  const holders = [
+    { peerId: 'a', state: 'leaving' },
+    { peerId: 'b', state: 'pending' },
+  ]
+  let nowMs = 0
+  const drains = new Drains({
+    authority: { read: async () => {}, execute: async () => {} },
+    members: {
+      resolve: () => ({ peerId: 'a', incarnation: 1 }),
+      records: ['a', 'b'].map((peerId) => ({ ...node, peerId })),
+    },
+    overview: { index: { groups: () => [{ holders, sizeBytes: 5e6 }] } },
+    clock: { monotonicMs: () => (nowMs += 11 * 60_000) },
+  } as unknown as DrainsComponents)
+  let looks = 0
+  const waiting = async () => {
+    for await (const { isEmpty } of drains.drain('a')) {
+      expect(isEmpty).toBe(false)
+      if (++looks > 9) throw new Error('it waits for ever')
+    }
+  }
+  await expect(waiting()).rejects.toMatchObject({
+    code: 'RESOURCE_EXHAUSTED',
+    message: expect.stringContaining('5.0 MB are still on a'),
+  })
+  expect(looks).toBeGreaterThan(2)
+})

@@ -1,0 +1,76 @@
+/** Nodes, zones and disks are named by people, and a drill is refused while it is dangerous. */
+import { expect, test } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { Failures } from '../../src/healing/index.js'
+import { member } from './copies-support.js'
+
+const disk = {
+  path: '/d',
+  state: 'ok',
+  usedBytes: 5,
+  freeBytes: 5,
+  leftBytes: 5,
+  capacityBytes: 10,
+}
+const NOTHING = { nodes: [], zone: '', disk: '' }
+
+/** Three nodes in two zones. `a` has two disks. All have all files. */
+function failures(drilled: string[] = []) {
+  const zones: Record<string, string> = { a: 'House', b: 'House', c: 'Barn' }
+  const ids = Object.keys(zones)
+  const holders = ids.map((peerId) => {
+    return { peerId, state: 'confirmed' as const, isComplete: true, hasSlice: false }
+  })
+  const group = { holders, policies: ['default'], needed: 0, extents: 1, sizeBytes: 100 }
+  const of = () => ({ needed: 1, shards: 3, announce: false })
+  return new Failures(
+    {
+      cluster: { brief: () => ({ id: 'c', leader: 'a', role: 'voter', mode: '' }) },
+      records: {
+        resolve: (name) => {
+          if (!ids.includes(name)) throw new DpsError('NOT_FOUND', `no member matches ${name}`)
+          return { peerId: name } as never
+        },
+      },
+      overview: { index: { groups: () => [group], policies: { of } }, rate: {} } as never,
+      watch: {
+        nodes: () => [
+          {
+            peerId: 'a',
+            disks: [
+              { ...disk, id: 'x1' },
+              { ...disk, id: 'x2' },
+            ],
+          } as never,
+          { peerId: 'b', disks: [{ ...disk, id: 'y1' }] } as never,
+        ],
+      },
+      members: () => new Map(ids.map((id) => [id, member(id, { zone: zones[id]! })])),
+      drills: { run: async (peerId) => void drilled.push(peerId) },
+      clock: { now: () => 1_000 },
+    },
+    { graceMs: 0 },
+  )
+}
+
+test('what if: a zone means its nodes, and the only disk of a node means the node', () => {
+  const { imagine } = { imagine: (what: object) => failures().imagine({ ...NOTHING, ...what }) }
+  expect(imagine({ zone: 'House' }).failed).toEqual(['a', 'b'])
+  expect(imagine({ disk: 'y' }).failed).toEqual(['b'])
+  expect(imagine({ disk: 'x1' })).toMatchObject({ failed: [], votersLeft: 3 })
+  expect(() => imagine({ disk: 'x' })).toThrow('several disks have an id that begins with "x"')
+  expect(() => imagine({ zone: 'Moon' })).toThrow('no node is in the zone "Moon"')
+  expect(() => imagine({ nodes: ['d'] })).toThrow('no member matches d')
+  expect(() => imagine({})).toThrow('nothing was named that fails')
+})
+
+test('drill: runs for two minutes, and only if another node may fail meanwhile', async () => {
+  const drilled: string[] = []
+  const all = failures(drilled)
+  expect(await all.drill('b', 0)).toEqual({ peerId: 'b', untilMs: 121_000 })
+  expect(drilled).toEqual(['b'])
+  const risky = failures(drilled)
+  risky.imagine = () => ({ summary: 'bad', votersLeft: 2, votersNeeded: 2, margin: 0 }) as never
+  await expect(risky.drill('b', 0)).rejects.toThrow('a drill is too dangerous now: bad')
+  expect(drilled).toHaveLength(1)
+})

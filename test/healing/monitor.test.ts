@@ -1,0 +1,129 @@
+/** Alerts, samples for charts, and the list of moves. */
+import { expect, test } from 'vitest'
+import { alertsOf } from '../../src/healing/watch/alerts.js'
+import { Moves } from '../../src/healing/watch/moves.js'
+import { type ClusterSample, SAMPLE_EVERY_MS, Samples } from '../../src/healing/watch/samples.js'
+import type { WatchedNode } from '../../src/healing/watch/watched-cluster.js'
+
+const HOUR_MS = 3_600_000
+
+function node(name: string, facts: Partial<WatchedNode> = {}): WatchedNode {
+  return {
+    peerId: `id-${name}`,
+    name,
+    zone: '',
+    state: 'online',
+    role: 'voter',
+    kind: 'full-time',
+    capacityBytes: 100,
+    usedBytes: 1,
+    freeBytes: 99,
+    placedBytes: 1,
+    servedBytes: 0,
+    provenRanges: 0,
+    stateSinceMs: 0,
+    version: '',
+    startedMs: 0,
+    disks: [],
+    links: [],
+    clockAheadMs: 0,
+    clientInRate: 0,
+    clientOutRate: 0,
+    peerRate: 0,
+    writeMs: 0,
+    pendingBytes: 0,
+    sources: [],
+    ...facts,
+  }
+}
+
+const disk = { id: 'd', path: '/d', state: 'ok', usedBytes: 95, freeBytes: 5, capacityBytes: 100 }
+
+test('alerts: say what is wrong, the most urgent first', () => {
+  const files = {
+    margin: 0,
+    marginAfterRepair: 1,
+    summary: '',
+    extents: 1,
+    underReplicated: 1,
+    leftBytes: 1,
+    rateBytesPerSecond: 0,
+    secondsLeft: 1,
+    canHeal: true,
+  }
+  const nodes = [
+    node('attic', { state: 'offline' }),
+    node('bench', { clockAheadMs: 120_000, disks: [{ ...disk, leftBytes: 5 }] }),
+    node('laptop', { state: 'offline', kind: 'part-time' }),
+  ]
+  const alerts = alertsOf({ files, nodes, isLeaderless: false, damagedBlocks: 1 })
+  expect(alerts.map(({ level, message }) => `${level}: ${message}`)).toEqual([
+    'critical: No node may fail now',
+    "critical: 1 block of the history can't be verified",
+    'warning: attic does not answer',
+    'warning: The clock of bench is 2 min fast',
+    'warning: The disk of bench is nearly full',
+  ])
+  expect(new Set(alerts.map(({ id }) => id)).size).toBe(alerts.length)
+  const leaderless = alertsOf({ files, nodes, isLeaderless: true, damagedBlocks: 0 })
+  expect(leaderless.map(({ message }) => message)).not.toContain('No node may fail now')
+  expect(leaderless[0]).toMatchObject({ id: 'no-leader', level: 'critical' })
+  const quiet = {
+    files: { ...files, margin: 1 },
+    nodes: [node('a'), node('b')],
+    isLeaderless: false,
+  }
+  expect(alertsOf({ ...quiet, damagedBlocks: 0 })).toEqual([])
+  const alone = { files, nodes: [node('a')], isLeaderless: true, damagedBlocks: 0 }
+  expect(alertsOf(alone), 'a single node needs no warning').toEqual([])
+})
+
+test('alerts: tell two nodes with the same name apart', () => {
+  const nodes = [node('a', { name: 'vm' }), node('b', { name: 'vm', state: 'offline' })]
+  const { peerId } = nodes[1]!
+  expect(
+    alertsOf({ files: undefined, nodes, isLeaderless: false, damagedBlocks: 0 }),
+  ).toMatchObject([
+    {
+      message: `vm (${peerId}) does not answer`,
+      hint: expect.stringContaining(`remove ${peerId}`),
+    },
+  ])
+})
+
+function sample(timeMs: number, usedBytes: number): ClusterSample {
+  return { timeMs, inRate: 10, outRate: 20, writeMsMax: timeMs % 7, writeMs: 1, usedBytes }
+}
+
+test('samples: the last hour in detail, older ones as averages, and never more than a limit', () => {
+  const samples = new Samples()
+  const DAYS = 3
+  const endMs = DAYS * 24 * HOUR_MS
+  for (let ms = 0; ms <= endMs; ms += SAMPLE_EVERY_MS) samples.add(sample(ms, ms / HOUR_MS))
+  const hour = samples.read(HOUR_MS, endMs)
+  expect(hour.stepMs).toBe(SAMPLE_EVERY_MS)
+  expect(hour.samples.length).toBeGreaterThan(350)
+  expect(hour.samples.length).toBeLessThanOrEqual(361)
+  expect(samples.read(24 * HOUR_MS, endMs).samples.length).toBeLessThanOrEqual(361)
+  const all = samples.read(30 * 24 * HOUR_MS, endMs).samples
+  expect(all[0]).toMatchObject({ timeMs: 0, inRate: 10, writeMsMax: 6 })
+
+  const restored = new Samples()
+  restored.load('damaged')
+  restored.load(samples.toJson())
+  expect(restored.read(HOUR_MS, endMs).samples.length).toBeGreaterThan(350)
+  // One byte an hour.
+  expect(restored.fullInMs(240)! / HOUR_MS).toBeCloseTo(240, -1)
+  expect(new Samples().fullInMs(240)).toBeUndefined()
+})
+
+test('moves: running ones first, and finished ones with their end', () => {
+  const moves = new Moves()
+  moves.update([{ peerId: 'a', pendingBytes: 10 }], 1)
+  moves.update([{ peerId: 'a', pendingBytes: 4 }], 2)
+  expect(moves.list()).toEqual([
+    { peerId: 'a', startedAtMs: 1, endedAtMs: undefined, totalBytes: 10, leftBytes: 4 },
+  ])
+  moves.update([{ peerId: 'b', pendingBytes: 1 }], 3)
+  expect(moves.list()).toMatchObject([{ peerId: 'b' }, { peerId: 'a', endedAtMs: 3, leftBytes: 0 }])
+})

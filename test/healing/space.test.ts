@@ -1,0 +1,233 @@
+/** What takes the space of a node, what is freed by itself, and what may be dropped early. */
+import { describe, expect, test, vi } from 'vitest'
+import { DiskFullError } from '../../src/base/index.js'
+import { cidOf, parseCid } from '../../src/content/index.js'
+import { CachedContents, Collector, EarlyDrop, SpaceMeter } from '../../src/healing/index.js'
+import { pastVersions } from '../../src/metadata/index.js'
+import type { Table } from '../../src/network/index.js'
+import { silentLog } from '../../src/observability/index.js'
+import { randomChunk } from '../support/chunk-store-suite.js'
+import { randomBytes } from '../support/data.js'
+import { collect, pieces } from '../support/files.js'
+import { ManualTime } from '../support/manual-time.js'
+import { NamespaceWorld, SELF } from '../support/namespace.js'
+import { cleanUp, eventually } from '../support/temp.js'
+
+const CHUNK = 64 * 1024
+
+function memoryTable(): Table {
+  const rows = new Map<string, Uint8Array>()
+  return {
+    get: async (key: string) => rows.get(key),
+    put: async (key: string, value: Uint8Array) => void rows.set(key, value),
+    del: async (key: string) => void rows.delete(key),
+    iterator: async function* () {
+      yield* [...rows]
+    },
+  } as unknown as Table
+}
+
+async function setUp() {
+  const world = await NamespaceWorld.create()
+  const process = await world.start()
+  const { store } = world
+  const authority = world.authority as never
+  const { state } = world.authority
+  const { references, namespace, collector, placementSync } = process
+  const time = new ManualTime()
+  const clock = { ...time.clock, now: () => state.timeMs }
+  const cache = new CachedContents({ authority, store, references, table: memoryTable() })
+  await cache.start()
+  const shared = { authority, store, references, collector, cache, clock }
+  const folders = async () => ({
+    chunks: (await store.stats()).bytes,
+    history: 0,
+    ballast: 0,
+    other: 0,
+  })
+  const meter = new SpaceMeter(
+    { ...shared, folders, hasEnded: () => false, changes: () => 0 },
+    { peerId: SELF },
+  )
+  const put = async (path: string, bytes: Uint8Array) => {
+    const events = namespace.putStream(pieces(bytes, CHUNK), path, { chunkSizeBytes: CHUNK })
+    return (await collect(events)).flatMap((event) =>
+      event.type === 'added' ? parseCid(event.cid) : [],
+    )[0]!
+  }
+  /** In whole chunks, so that the manifests don't count. */
+  const chunksUsed = async () => {
+    await placementSync.settled()
+    const use = Object.entries(await meter.measure())
+    expect(use.reduce((sum, [, bytes]) => sum + bytes, 0)).toBe((await store.stats()).bytes)
+    const chunks = use.map(([name, bytes]) => [name, Math.floor(bytes / CHUNK)] as const)
+    return Object.fromEntries(chunks.filter(([, count]) => count > 0))
+  }
+  const pastPaths = async () => (await collect(pastVersions(state))).flat().map(({ path }) => path)
+  return { world, ...process, state, store, time, shared, cache, put, chunksUsed, pastPaths }
+}
+
+const chunks = (count: number, seed: number) => randomBytes(count * CHUNK, seed)
+
+test('space: each chunk counts once, for the reason that keeps it', async () => {
+  const { namespace, references, store, put, chunksUsed } = await setUp()
+  // The old version shares three of its four chunks with the current one.
+  await put('/a', Buffer.concat([chunks(3, 1), chunks(1, 2)]))
+  await put('/a', Buffer.concat([chunks(3, 1), chunks(2, 3)]))
+  await namespace.mkdir('/folder', {})
+  await put('/folder/b', chunks(6, 4))
+  await put('/folder/same as b', chunks(6, 4))
+  await namespace.remove('/folder', { recursive: true })
+  await namespace.mkdir('/.s3-uploads', {})
+  await put('/.s3-uploads/part', chunks(2, 5))
+  await store.put([randomChunk(4 * CHUNK)])
+  const lease = await references.openLease({ ttlMs: 3_600_000, purpose: 'upload' })
+  await store.put([randomChunk(CHUNK)], { lease })
+  expect(await chunksUsed()).toEqual({
+    filesBytes: 5,
+    versionsBytes: 7,
+    uploadsBytes: 3,
+    garbageBytes: 4,
+  })
+})
+
+test('space: new files are no garbage when a full disk keeps them from being counted', async () => {
+  const { references, store, put, chunksUsed } = await setUp()
+  vi.spyOn(references, 'settle').mockRejectedValue(new DiskFullError('the disk is full'))
+  await store.put([randomChunk(CHUNK)])
+  await put('/a', chunks(2, 1))
+  await put('/a', Buffer.concat([chunks(3, 2), chunks(1, 3)]))
+  await put('/a', Buffer.concat([chunks(3, 2), chunks(2, 4)]))
+  expect(await chunksUsed()).toEqual({ filesBytes: 5, versionsBytes: 3, garbageBytes: 1 })
+})
+
+describe('background collections', () => {
+  async function running(isNearlyFull = () => false) {
+    const all = await setUp()
+    const { references, store, cache, time } = all
+    const changes = () => references.changes
+    const collector = new Collector(
+      { store, references, cache, time, changes, isNearlyFull },
+      { intervalMs: 3_600_000 },
+    )
+    cleanUp(() => collector.stop())
+    await collector.start()
+    const pass = async (ms: number) => {
+      time.goTo(time.nowMs + ms)
+      await eventually('the collector rests', () => time.pending === 1)
+    }
+    return { ...all, pass }
+  }
+
+  test('free deleted files within minutes, also those that were read here, and keep the cache', async () => {
+    const { namespace, store, cache, put, chunksUsed, pass } = await running()
+    await cache.note(await put('/read', chunks(2, 1)))
+    await put('/unread', chunks(3, 2))
+    const foreign = randomChunk(CHUNK)
+    await cache.note(cidOf('chunk', foreign.digest))
+    await store.put([foreign])
+    for (const path of ['/read', '/unread']) await namespace.remove(path)
+    await namespace.past.empty()
+    expect(await chunksUsed()).toEqual({ cacheBytes: 1, garbageBytes: 5 })
+    await pass(5 * 60_000)
+    expect(await chunksUsed()).toEqual({ cacheBytes: 1 })
+  })
+
+  test('free the cache within seconds after the disk became full', async () => {
+    let isFull = false
+    const { store, cache, chunksUsed, pass } = await running(() => isFull)
+    const foreign = randomChunk(CHUNK)
+    await cache.note(cidOf('chunk', foreign.digest))
+    await store.put([foreign])
+    await pass(5 * 60_000)
+    expect(await chunksUsed()).toEqual({ cacheBytes: 1 })
+    isFull = true
+    await pass(5_000)
+    expect(await chunksUsed()).toEqual({})
+  })
+
+  test('keep chunks that are older than the records, as after the loss of meta/', async () => {
+    const { shared, store } = await setUp()
+    const [before, after] = [randomChunk(10), randomChunk(10)]
+    await store.put([before])
+    const cache = new CachedContents({ ...shared, table: memoryTable() })
+    await cache.start()
+    await store.put([after])
+    const infos = await store.info([before.digest, after.digest])
+    const isCached = await cache.find()
+    expect(infos.map((info) => isCached(info!))).toEqual([true, false])
+  })
+})
+
+describe('dropping early', () => {
+  /** The trash has two files that free nothing or little, and then three with four chunks each. */
+  async function full(chunksMax: number, audit = async () => {}) {
+    const all = await setUp()
+    const { namespace, store, shared, time, put } = all
+    for (const path of ['/kept', '/same']) await put(path, chunks(1, 9))
+    await put('/tiny', Buffer.from('15 bytes or so'))
+    for (const path of ['/same', '/tiny']) await namespace.remove(path)
+    for (const seed of [1, 2, 3]) {
+      await put(`/${seed}`, chunks(4, seed))
+      await namespace.remove(`/${seed}`)
+    }
+    const audited: string[] = []
+    const drop = new EarlyDrop(
+      {
+        ...shared,
+        lackingBytes: async () => Math.max(0, (await store.stats()).bytes - chunksMax * CHUNK),
+        audit: (versions) =>
+          audit().then(() => void audited.push(...versions.map(({ path }) => path))),
+        timers: time.timers,
+        log: silentLog,
+      },
+      { peerId: SELF },
+    )
+    return { ...all, drop, audited }
+  }
+  const ALL = ['/same', '/tiny', '/1', '/2', '/3']
+
+  test('drops only the oldest versions that make room, and audits them', async () => {
+    const { drop, audited, pastPaths, chunksUsed } = await full(7)
+    await drop.run()
+    expect(audited).toEqual(['/1', '/2'])
+    expect(await pastPaths()).toEqual(['/same', '/tiny', '/3'])
+    expect(await chunksUsed()).toEqual({ filesBytes: 1, versionsBytes: 4 })
+  })
+
+  test('drops nothing if all versions together would not end the shortage', async () => {
+    const { drop, pastPaths } = await full(0.5)
+    await drop.run()
+    expect(await pastPaths()).toEqual(ALL)
+  })
+
+  test('drops nothing if the garbage makes enough room', async () => {
+    const { drop, store, pastPaths } = await full(14)
+    await store.put([randomChunk(4 * CHUNK)])
+    await drop.run()
+    expect(await pastPaths()).toEqual(ALL)
+  })
+
+  test("drops nothing if the audit log can't be written", async () => {
+    const { drop, pastPaths } = await full(7, () => Promise.reject(new Error('no audit')))
+    await expect(drop.run()).rejects.toThrow('no audit')
+    expect(await pastPaths()).toEqual(ALL)
+  })
+})
+
+test('a node with a full disk reads, lists and gets what other nodes have, and refuses to pin it', async () => {
+  const other = await setUp()
+  const bytes = chunks(200, 1)
+  const cid = await other.put('/f', bytes)
+  const { world, files, store } = await setUp()
+  world.connect(other.store)
+  store.put = () => Promise.reject(new DiskFullError('the disk is full'))
+  const handle = await files.open(cid)
+  expect(Buffer.concat(await collect(handle.stream())).equals(bytes)).toBe(true)
+  handle.close()
+  expect(await collect(files.list(cid))).toHaveLength(1)
+  expect(await files.stat(cid)).toMatchObject({ sizeBytes: bytes.length, localBytes: 0 })
+  const events = (await collect(files.fetch(cid))).filter(({ type }) => type !== 'progress')
+  expect(events).toMatchObject([{ code: 'RESOURCE_EXHAUSTED' }, { type: 'summary' }])
+  await expect(collect(files.pinAdd(cid))).rejects.toThrow('the disk is full')
+})

@@ -1,0 +1,57 @@
+import type { CID } from 'multiformats/cid'
+import { expect, test } from 'vitest'
+import type { AbortOptions } from '../../src/base/index.js'
+import { cidOf } from '../../src/content/index.js'
+import { silentLog } from '../../src/observability/index.js'
+import { PinAnnouncer } from '../../src/sharing/index.js'
+import { eventually } from '../support/temp.js'
+
+const cids = Array.from({ length: 600 }, (_, i) => {
+  const digest = new Uint8Array(32)
+  new DataView(digest.buffer).setUint32(0, i)
+  return cidOf('chunk', digest)
+})
+
+const secret = cidOf('chunk', new Uint8Array(32).fill(255))
+
+test('pins: announces everything public at the start, with few writes', async () => {
+  const announced: (readonly CID[])[] = []
+  const announcer = new PinAnnouncer({
+    references: {
+      async *keptRoots() {
+        for (const cid of cids) {
+          yield { cid, reason: 'pinned' as const, name: '', isPublic: true }
+          yield { cid: secret, reason: 'placed' as const, name: '', isPublic: false }
+        }
+      },
+    },
+    discovery: { provideLater: async (batch) => void announced.push([...batch]) },
+    log: silentLog,
+  })
+  await announcer.start()
+  await eventually('all are announced', () => announced.flat().length === cids.length)
+  await announcer.stop()
+  expect(announced.flat()).toEqual(cids)
+  expect(announced.length).toBeLessThan(7)
+})
+
+test("pins: stopping doesn't wait for the remaining announcements", async () => {
+  let read = 0
+  const announcer = new PinAnnouncer({
+    references: {
+      async *keptRoots({ signal }: AbortOptions = {}) {
+        for (;;) {
+          await new Promise(setImmediate)
+          signal?.throwIfAborted()
+          read++
+          yield { cid: cids[0]!, reason: 'pinned' as const, name: '', isPublic: true }
+        }
+      },
+    },
+    discovery: { provideLater: async () => {} },
+    log: silentLog,
+  })
+  await announcer.start()
+  await eventually('it reads', () => read > 0)
+  await announcer.stop()
+})

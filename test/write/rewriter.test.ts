@@ -1,0 +1,311 @@
+/** The background job that writes extents and files anew, with manual time. */
+import type { CID } from 'multiformats/cid'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { sha256 } from '../../src/content/index.js'
+import {
+  contentOf,
+  ExtentIndex,
+  extentWith,
+  purgeOf,
+  ROOT_DIRECTORY,
+  segmentsOf,
+} from '../../src/metadata/index.js'
+import { silentLog } from '../../src/observability/index.js'
+import { Rewriter } from '../../src/write/index.js'
+import { place } from '../metadata/namespace-support.js'
+import { CHUNK_BYTES, randomBytes } from '../support/data.js'
+import { edit, NamespaceWorld, putBytes, SELF, writeAt } from '../support/namespace.js'
+import { placedBlocks } from '../support/placed-blocks.js'
+
+const MIB = 1024 * 1024
+const MINUTE_MS = 60_000
+
+/** Each node has a rewriter, but all of them use the writes of this node. */
+async function cluster(others = 2) {
+  const it = await NamespaceWorld.create()
+  it.addHolders(others)
+  const node = await it.start()
+  const { authority } = it
+  const { state } = authority
+  const overview = { index: new ExtentIndex() }
+  let ms = 0
+  const looks = [SELF, ...it.others.map(({ peerId }) => peerId)].map((peerId) => {
+    let wake = () => rewriter.start()
+    let onEnd = () => {}
+    const after = (_: number, run: () => void) => {
+      wake = async () => run()
+      onEnd()
+      return () => {}
+    }
+    const clock = { monotonicMs: () => ms }
+    const components = {
+      writes: node.writes,
+      authority,
+      overview,
+      clock,
+      timers: { after },
+      log: silentLog,
+    }
+    const rewriter = new Rewriter(components, { peerId })
+    onTestFinished(() => rewriter.stop())
+    return () =>
+      new Promise<void>((resolve) => {
+        onEnd = resolve
+        wake()
+      })
+  })
+  /** Each node looks once at each of these times. */
+  const look = async (...times: number[]) => {
+    for (ms of times) {
+      for (const once of looks) {
+        overview.index = new ExtentIndex()
+        await overview.index.load(state)
+        await once()
+      }
+    }
+  }
+  return {
+    it,
+    node,
+    state,
+    look,
+    /** Looks until all work is done that has to wait for less than a minute. */
+    settle: () => look(...[1, 2, 3, 4].map((step) => ms + step * 15_000)),
+    codeOf: ({ bytes }: CID) => {
+      const { coding } = extentWith(state, bytes)!
+      return coding && `${coding.needed}+${coding.slices.length - coding.needed}`
+    },
+    apply: (path: string, policy: string) =>
+      authority.execute({ type: 'applyPolicy', place: place(path), policy }),
+    rewrites: () => authority.commands.filter(({ type }) => type.startsWith('rewrite')).length,
+  }
+}
+
+describe('rewriter: extents', () => {
+  test('small files are coded together, once no further one has joined them for five seconds', async () => {
+    const { it, node, look, settle, codeOf, rewrites } = await cluster()
+    const files = [1, 2, 3].map((seed) => randomBytes(MIB + seed, seed))
+    const cids: CID[] = []
+    for (const [at, bytes] of files.entries()) {
+      cids.push(await putBytes(node, `/${at}`, bytes, { policy: '2+1' }))
+      await look(4_000 * at)
+    }
+    await look(12_999)
+    expect(rewrites()).toBe(0)
+    await look(13_000)
+    expect(cids.map(codeOf)).toEqual(['2+1', '2+1', '2+1'])
+    await settle()
+    expect(rewrites()).toBe(1)
+    const placed = await placedBlocks(it)
+    expect(placed.sizeBytes).toBeLessThan(6 * MIB)
+    for (const [at, cid] of cids.entries()) await placed.expectFile(cid, files[at]!, [SELF])
+  })
+
+  test('a single chunk is not worth coding', async () => {
+    const { node, settle, rewrites } = await cluster()
+    await putBytes(node, '/a', randomBytes(1000, 1), { policy: '2+1' })
+    await settle()
+    expect(rewrites()).toBe(0)
+  })
+
+  test('a changed policy is followed in each direction', async () => {
+    const { it, node, settle, codeOf, apply } = await cluster(4)
+    const bytes = randomBytes(6 * MIB, 1)
+    const cid = await putBytes(node, '/a', bytes)
+    for (const [policy, code, space] of [
+      ['2+1', '2+1', 1.5],
+      ['3+2', '3+2', 5 / 3],
+      ['2-copies', undefined, 2],
+    ] as const) {
+      await apply('/a', policy)
+      await settle()
+      expect(codeOf(cid)).toBe(code)
+      const placed = await placedBlocks(it)
+      expect(placed.sizeBytes / bytes.length).toBeCloseTo(space, 1)
+      await placed.expectFile(cid, bytes, [SELF])
+    }
+  })
+
+  test.each(['is away', 'fails'])(
+    'slices are not released for one copy because each other node %s',
+    async (what) => {
+      const { it, node, settle, look, codeOf, apply } = await cluster()
+      const cid = await putBytes(node, '/a', randomBytes(6 * MIB, 1), { policy: '2+1' })
+      await apply('/a', '3-copies')
+      const { others, onStore } = it
+      if (what === 'is away') it.others = others.map((each) => ({ ...each, isOnline: false }))
+      else it.onStore = () => Promise.reject(new DpsError('UNAVAILABLE', 'it has crashed'))
+      await settle()
+      expect(codeOf(cid)).toBe('2+1')
+      Object.assign(it, { others, onStore })
+      await look(60 * MINUTE_MS)
+      expect(codeOf(cid)).toBeUndefined()
+    },
+  )
+
+  test('an extent that can not be read does not hold up the others, and is tried again', async () => {
+    const { it, node, look, codeOf } = await cluster(3)
+    const bytes = randomBytes(3 * MIB, 1)
+    const cids = [
+      await putBytes(node, '/a', bytes, { policy: '2+1' }),
+      await putBytes(node, '/b', randomBytes(3 * MIB, 2), { policy: '3+1' }),
+    ]
+    const chunk = bytes.subarray(0, CHUNK_BYTES)
+    for (const disk of [it.store, ...it.members])
+      await disk.quarantine(sha256(chunk), 'a bit flipped')
+    await look(0, 5_000)
+    expect(cids.map(codeOf)).toEqual([undefined, '3+1'])
+    await it.store.put([{ digest: sha256(chunk), kind: 'chunk', bytes: chunk }])
+    await look(9_999)
+    expect(codeOf(cids[0]!)).toBeUndefined()
+    await look(10_000)
+    expect(codeOf(cids[0]!)).toBe('2+1')
+  })
+
+  test('the bytes of a purged file leave the slices at once, those of removed files when they are the most', async () => {
+    const { it, node, state, settle } = await cluster()
+    const files = [1, 2, 3, 4].map((seed) => randomBytes(MIB, seed))
+    const cids: CID[] = []
+    for (const [at, bytes] of files.entries())
+      cids.push(await putBytes(node, `/${at}`, bytes, { policy: '2+1' }))
+    await settle()
+    const left = async () => {
+      await node.namespace.past.empty({ all: true })
+      await settle()
+      const placed = await placedBlocks(it)
+      await placed.expectFile(cids[3]!, files[3]!, [SELF])
+      return files.map((bytes) => placed.hasChunk(bytes.subarray(0, CHUNK_BYTES)))
+    }
+    const [slice] = extentWith(state, cids[0]!.bytes)!.coding!.slices
+    const entries = [{ directoryId: ROOT_DIRECTORY, name: '0' }]
+    await it.authority.execute({
+      type: 'purge',
+      fileId: cids[0]!.bytes,
+      entries,
+      versions: [],
+      by: SELF,
+    })
+    expect(await left()).toEqual([false, true, true, true])
+    // So its holders erase it at once.
+    expect(purgeOf(state, slice!)).toBeDefined()
+    await node.namespace.remove('/1')
+    expect(await left()).toEqual([false, true, true, true])
+    await node.namespace.remove('/2')
+    expect(await left()).toEqual([false, false, false, true])
+  })
+})
+
+describe('rewriter: files', () => {
+  test('a mostly unused segment is given up after ten minutes, unless a past version needs it', async () => {
+    const { it, node, state, look } = await cluster()
+    const bytes = randomBytes(12 * MIB, 1)
+    const base = await putBytes(node, '/a', bytes)
+    const cid = await edit(node, '/a', (file) => file.resize(5 * MIB))
+    await look(0, 10 * MINUTE_MS)
+    expect(segmentsOf(state, cid.bytes)![1]).toMatchObject({ fileId: base.bytes, usedPercent: 41 })
+    await node.namespace.past.empty({ all: true })
+    await look(11 * MINUTE_MS, 20 * MINUTE_MS)
+    expect(contentOf(state, base.bytes)).toBeDefined()
+    await look(21 * MINUTE_MS)
+    expect(contentOf(state, base.bytes)).toBeUndefined()
+    const placed = await placedBlocks(it)
+    expect(placed.sizeBytes / (5 * MIB)).toBeCloseTo(3, 1)
+    await placed.expectFile(cid, bytes.subarray(0, 5 * MIB), [SELF])
+  })
+
+  test.each(['default', '2+1'])(
+    '%s: purged bytes leave a segment that another file shares',
+    async (policy) => {
+      const { it, node, state, settle } = await cluster()
+      const bytes = randomBytes(8 * MIB, 1)
+      const secret = Buffer.from(bytes.subarray(0, CHUNK_BYTES))
+      const base = await putBytes(node, '/secret', bytes, { policy })
+      await it.authority.execute({
+        type: 'copy',
+        items: [{ from: place('/secret'), to: place('/a') }],
+      })
+      const cid = await writeAt(node, '/a', bytes.fill(0, 0, 9).subarray(0, 9), 0)
+      await node.namespace.past.empty({ all: true })
+      const entries = [{ directoryId: ROOT_DIRECTORY, name: 'secret' }]
+      await it.authority.execute({
+        type: 'purge',
+        fileId: base.bytes,
+        entries,
+        versions: [],
+        by: SELF,
+      })
+      expect((await placedBlocks(it)).hasChunk(secret)).toBe(true)
+      await settle()
+      expect(contentOf(state, base.bytes)).toBeUndefined()
+      const placed = await placedBlocks(it)
+      expect(placed.hasChunk(secret)).toBe(false)
+      await placed.expectFile(cid, bytes, [SELF])
+    },
+  )
+
+  test('a purged chunk leaves its segment also if it was overwritten with the bytes of another one', async () => {
+    const { it, node, settle } = await cluster()
+    const bytes = randomBytes(8 * MIB, 1).fill(0, 4 * MIB, 5 * MIB)
+    const secret = Buffer.from(bytes.subarray(0, CHUNK_BYTES))
+    const base = await putBytes(node, '/secret', bytes)
+    await it.authority.execute({
+      type: 'copy',
+      items: [{ from: place('/secret'), to: place('/a') }],
+    })
+    await writeAt(node, '/a', new Uint8Array(CHUNK_BYTES), 0)
+    await node.namespace.past.empty({ all: true })
+    const entries = [{ directoryId: ROOT_DIRECTORY, name: 'secret' }]
+    await it.authority.execute({
+      type: 'purge',
+      fileId: base.bytes,
+      entries,
+      versions: [],
+      by: SELF,
+    })
+    await settle()
+    expect((await placedBlocks(it)).hasChunk(secret)).toBe(false)
+  })
+
+  test('the small segment of a purged file leaves the slices that it shares with other files', async () => {
+    const { it, node, state, settle } = await cluster()
+    await putBytes(node, '/a', randomBytes(8 * MIB, 1), { policy: '2+1' })
+    const secret = randomBytes(CHUNK_BYTES, 2)
+    const cid = await writeAt(node, '/a', secret, 0)
+    const other = await putBytes(node, '/other', randomBytes(3 * MIB, 3), { policy: '2+1' })
+    await settle()
+    expect(extentWith(state, other.bytes)).toMatchObject({ contents: 2, coding: { needed: 2 } })
+    const entries = [{ directoryId: ROOT_DIRECTORY, name: 'a' }]
+    await it.authority.execute({
+      type: 'purge',
+      fileId: cid.bytes,
+      entries,
+      versions: [],
+      by: SELF,
+    })
+    await settle()
+    expect((await placedBlocks(it)).hasChunk(secret)).toBe(false)
+  })
+
+  test('a file that becomes public is joined, and a large one that is no longer public is divided', async () => {
+    const { it, node, state, settle, apply, rewrites } = await cluster()
+    const bytes = randomBytes(65 * MIB, 1)
+    const cid = await putBytes(node, '/a', bytes, { policy: 'public' })
+    const sizes = () =>
+      segmentsOf(state, cid.bytes)
+        ?.slice(1)
+        .map(({ sizeBytes }) => sizeBytes / MIB)
+    await settle()
+    expect(sizes()).toBeUndefined()
+    for (const [policy, expected] of [
+      ['default', [64, 1]],
+      ['public', undefined],
+    ] as const) {
+      await apply('/a', policy)
+      await settle()
+      expect(sizes()).toEqual(expected)
+      await (await placedBlocks(it)).expectFile(cid, bytes, [SELF, 'm0'])
+    }
+    expect(rewrites()).toBe(2)
+  })
+})
