@@ -1,6 +1,6 @@
 /** Files that are read and changed in place over the API of three nodes. */
 import { expect, test } from 'vitest'
-import { randomBytes } from './support/data.js'
+import { CHUNK_BYTES, randomBytes } from './support/data.js'
 import { type LocalPeer, startPeers } from './support/nodes.js'
 import { eventually } from './support/temp.js'
 
@@ -96,6 +96,8 @@ test('open files: a node changes a large file that it does not have, without fet
 
   await change(7 * MIB + 5)
   await edit.syncFile({ handle })
+  // It has stored the new chunk, but not the one that it has replaced.
+  expect(await storedBytes(other)).toBeLessThan(1.5 * CHUNK_BYTES)
   await change(MIB)
   // A copy stores the changed file. Now it has a content that the cluster doesn't know, and that no node has whole.
   await edit.copyRange({ fromHandle: handle, fromOffset: 0, handle, offset: 3 * MIB, length: 100 })

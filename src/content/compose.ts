@@ -115,6 +115,8 @@ class Composer {
   #loose: Uint8Array[] = []
   #looseBytes = 0
   #isPartStart = true
+  /** The chunk that was loaded last. Bytes that are written into a chunk need both of its ends. */
+  #loaded: { cid: CID; bytes: Uint8Array } | undefined
 
   constructor(store: ComposeStore, startsAt: number) {
     this.#store = store
@@ -275,7 +277,10 @@ class Composer {
 
   async #loadChunk({ digest, sizeBytes, offset }: Subtree): Promise<Uint8Array> {
     const cid = cidOf('chunk', digest)
-    const bytes = await this.#store.load(cid, { offset })
+    if (!this.#loaded?.cid.equals(cid)) {
+      this.#loaded = { cid, bytes: await this.#store.load(cid, { offset }) }
+    }
+    const { bytes } = this.#loaded
     if (bytes.length === sizeBytes) return bytes
     throw new DpsError('DATA_LOSS', `${formatCid(cid)} is not as long as its manifest says`)
   }

@@ -40,6 +40,8 @@ export interface BlockOptions extends AbortOptions, Omit<BlockRef, 'cid'> {
   ahead?: boolean
   /** Stores the bytes only if there is room. With `ahead`, a full disk is no error either. */
   cache?: CacheWrites | undefined
+  /** Doesn't store what was fetched. */
+  isTransient?: boolean
 }
 
 export class Fetcher {
@@ -174,6 +176,7 @@ export class Fetcher {
     )
     // The digest is right, but the manifest may still be malformed.
     if (kindOf(cid) === 'manifest') decodeManifest(bytes)
+    if (options.isTransient) return bytes
     const room = this.#arrivingBytes + bytes.length <= ARRIVING_BYTES_MAX
     if (options.ahead && room) this.#keepLater(cid, bytes)
     else {

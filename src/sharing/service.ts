@@ -289,10 +289,16 @@ export class FilesService {
     })
   }
 
-  /** Gives `work` a function that loads manifests and chunks from this disk, or from the members that have `root`. */
+  /**
+   * Gives `work` a function that loads manifests and chunks from this disk, or from the members that have `root`. Only
+   * the manifests are cached: it is for changes, which load a chunk in order to replace it.
+   */
   withLoader<T>(root: CID, work: (load: LoadManifest) => Promise<T>): Promise<T> {
     return this.#withSession(root, { membersOnly: true }, (session) =>
-      work(this.#fetcher.reader(session)),
+      work((cid, where) => {
+        const options = { ...where, ahead: true, isTransient: kindOf(cid) === 'chunk' }
+        return this.#fetcher.loadBlock(cid, session, undefined, options)
+      }),
     )
   }
 

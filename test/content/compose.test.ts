@@ -244,7 +244,7 @@ test('compose: 4 KiB changed in 100 GB touch a few blocks', async () => {
   const [blocks] = await write(50e9)
   expect(blocks).toBeLessThanOrEqual(18)
   for (const offset of [50e9 + 9e6, 53e9, 50e9 + 1]) {
-    expect(await write(offset)).toEqual([2, 1, 2])
+    expect(await write(offset)).toEqual([2, 1, 1])
   }
   store.reset()
   file = await composeFile([{ cid: file.cid }, { cid: file.cid }, { cid: file.cid }], store)
