@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs'
 import { basename } from 'node:path'
-import { destroy, put, startCluster, WARM_UP_BYTES } from './cluster.js'
+import { destroy, put, SLICES, startCluster, untilCoded, WARM_UP_BYTES } from './cluster.js'
 import {
   type BenchNode,
   fetchTo,
@@ -18,17 +18,14 @@ import {
 } from './harness.js'
 
 const SIZE = Number(process.env.BENCH_CODED_BYTES ?? GIB)
-const SLICES = 6
 /** The two last nodes read. They get no files, so that they have nothing of their own. */
 const NODES = SLICES + 2
-const WAIT_MS = 15 * 60_000
 
 export async function run(): Promise<void> {
   const files = Array.from({ length: 4 }, () => randomFile(SIZE))
   const [copied, healthy, damaged, single] = files as [string, string, string, string]
   const warmUp = randomFile(WARM_UP_BYTES)
   const puts: number[] = []
-  const codingSeconds: number[] = []
   const gets: Record<'healthy' | 'missing', number[]> = { healthy: [], missing: [] }
   for (let round = 0; round < ROUNDS; round++) {
     const cluster = await startCluster(NODES)
@@ -41,14 +38,9 @@ export async function run(): Promise<void> {
     const copies = await rate(SIZE, () => put(first, copied, false))
     const coded = await rate(SIZE, () => put(first, healthy, false, '4+2'))
     puts.push(coded / copies)
-    const putAt = performance.now()
-    await isCoded(first, healthy)
-    codingSeconds.push((performance.now() - putAt) / 1000)
     await put(first, damaged, false, '4+2')
     await put(first, single, false, '1-copies')
-    await isCoded(first, damaged)
-    // Otherwise the released whole copies would still be read.
-    for (const { client } of cluster) for await (const _ of client.content.collect({}));
+    for (const file of [healthy, damaged]) await untilCoded(first, file)
     const get = async (reader: BenchNode, file: string) => {
       const cid = await cidOf(first, file)
       return rate(SIZE, () => fetchTo(reader, cid))
@@ -65,7 +57,6 @@ export async function run(): Promise<void> {
   }
   for (const file of [...files, warmUp]) fs.rmSync(file)
   const against = 'get of a file with one copy'
-  note(`seconds from the end of a put until its file is erasure coded: ${codingSeconds.join(', ')}`)
   measure('put-4+2', median(puts), 'put with three copies', 1.1)
   measure('get-4+2', median(gets.healthy), against, 0.9)
   measure('get-4+2-missing-shard', median(gets.missing), against, 0.6)
@@ -78,18 +69,4 @@ function measure(bench: string, ratio: number, against: string, target: number):
 
 async function cidOf({ client }: BenchNode, file: string): Promise<string> {
   return (await client.namespace.statPath({ path: `/${basename(file)}` })).entry!.cid
-}
-
-/** Waits until each node has one slice, and the whole copies are released. */
-async function isCoded({ client }: BenchNode, file: string): Promise<void> {
-  const endMs = performance.now() + WAIT_MS
-  while (performance.now() < endMs) {
-    const stat = await client.namespace.statPath({ path: `/${basename(file)}` })
-    const { underReplicated } = await client.durability.repairStatus({})
-    if (stat.holders.length === SLICES && stat.pendingHolders.length === 0 && !underReplicated) {
-      return
-    }
-    await new Promise((resolve) => setTimeout(resolve, 500))
-  }
-  throw new Error(`${file} was not erasure coded in time`)
 }

@@ -10,7 +10,8 @@ import { ApiClient } from '../src/client/client.js'
 export const MIB = 1024 * 1024
 export const GIB = 1024 * MIB
 export const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 5)
-const BIN = path.resolve(import.meta.dirname, '../../bin/dps-node.cjs')
+export const ROOT = path.resolve(import.meta.dirname, '../..')
+export const BIN = path.join(ROOT, 'bin/dps-node.cjs')
 
 const temp = fs.mkdtempSync(path.join(process.env.BENCH_DIR ?? os.tmpdir(), 'dps-bench-'))
 const children = new Set<ChildProcess>()
@@ -98,21 +99,24 @@ export interface BenchNode {
   destroy(): Promise<void>
 }
 
-export async function startNode(
-  options: {
-    bootstrap?: string[]
-    dataDir?: string
-    env?: Record<string, string>
-    /** Words before the command, for example to run it in a network namespace. */
-    prefix?: readonly string[]
-    listen?: string
-    /** Host and port of the API. */
-    api?: string
-  } = {},
-): Promise<BenchNode> {
+export interface NodeOptions {
+  bootstrap?: string[]
+  dataDir?: string
+  env?: Record<string, string>
+  /** Words before the command, for example to run it in a network namespace. */
+  prefix?: readonly string[]
+  listen?: string
+  /** Host and port of the API. */
+  api?: string
+  /** The program, if it isn't that of this clone. */
+  bin?: string | undefined
+}
+
+export async function startNode(options: NodeOptions = {}): Promise<BenchNode> {
   const dataDir = options.dataDir ?? tempPath('node')
   const { prefix = [], listen = '/ip4/127.0.0.1/tcp/0', api = '127.0.0.1:0' } = options
-  const args = [BIN, 'start', '--json', '--data-dir', dataDir, '--api', api, '--no-mdns']
+  const { bin = BIN } = options
+  const args = [bin, 'start', '--json', '--data-dir', dataDir, '--api', api, '--no-mdns']
   args.push('--listen', listen, '--log-level', process.env.BENCH_LOG ?? 'error')
   for (const addr of options.bootstrap ?? []) args.push('--bootstrap', addr)
   const startedAt = performance.now()

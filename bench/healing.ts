@@ -1,9 +1,8 @@
 /**
- * A node of a cluster of four is lost, and another one makes new copies of its files: the speed in an idle cluster,
+ * A node of a cluster of four is lost, and the others make new copies of its files: the speed in an idle cluster,
  * against that of a get into one node's store, and the latency of users' requests while it happens.
  */
 import fs from 'node:fs'
-import { basename } from 'node:path'
 import { destroy, put, startCluster } from './cluster.js'
 import {
   type BenchNode,
@@ -19,7 +18,7 @@ import {
   report,
 } from './harness.js'
 
-/** The size of the files on the lost node. */
+/** The size of the file. The lost node has most of its extents. */
 const SIZE = Number(process.env.BENCH_HEALING_BYTES ?? 2 * GIB)
 const SMALL_BYTES = 4096
 const USERS = 4
@@ -35,7 +34,7 @@ export async function run(): Promise<void> {
     const baseline = await getSpeed()
     const healing = await loseNode(file)
     await healing.end()
-    const speed = SIZE / 1e6 / (healing.tookMs() / 1000)
+    const speed = healing.speed()
     speeds.push(speed)
     ratios.push(speed / baseline)
     await destroy(healing.left)
@@ -55,7 +54,7 @@ export async function run(): Promise<void> {
     })
     const busyMs = await usersP99(busy.left[0]!, () => isOver)
     await ended
-    const busySpeed = SIZE / 1e6 / (busy.tookMs() / 1000)
+    const busySpeed = busy.speed()
     delays.push(busyMs / quietMs)
     await destroy(busy.left)
     note(`p99 of users ${quietMs} ms, while it heals at ${busySpeed} MB/s ${busyMs} ms`)
@@ -86,19 +85,20 @@ async function getSpeed(): Promise<number> {
 }
 
 /**
- * Puts the file on three of four nodes and kills one of them. Resolves when the fourth begins to make the new copy. The
+ * Puts the file on four nodes and kills one of them. Resolves when the others begin to make the new copies. The
  * time before, in which the cluster waits for the lost node, doesn't count.
  *
  * @param before runs before the node is killed, when all copies are complete
  */
 async function loseNode(file: string, before?: (first: BenchNode) => Promise<void>) {
-  const cluster = await startCluster(4, { DPS_CLUSTER_REPAIR_AFTER: '1s' })
+  const cluster = await startCluster(4, { env: { DPS_CLUSTER_REPAIR_AFTER: '1s' } })
   const first = cluster[0]!
   await put(first, file, false)
   await until(() => isHealed(first))
   await before?.(first)
-  const { holders } = await first.client.namespace.statPath({ path: `/${basename(file)}` })
-  const lost = cluster.slice(1).find(({ peerId }) => holders.includes(peerId))!
+  const lost = cluster[1]!
+  const { nodes } = await first.client.durability.listNodes({})
+  const { placedBytes } = nodes.find(({ peerId }) => peerId === lost.peerId)!
   await lost.kill()
   await until(async () => (await first.client.durability.balanceStatus({})).movingBytes > 0)
   const startedMs = performance.now()
@@ -109,7 +109,8 @@ async function loseNode(file: string, before?: (first: BenchNode) => Promise<voi
       await until(() => isHealed(first))
       endedMs = performance.now()
     },
-    tookMs: () => endedMs - startedMs,
+    /** Megabytes a second. */
+    speed: () => placedBytes / 1e6 / ((endedMs - startedMs) / 1000),
   }
 }
 

@@ -8,9 +8,11 @@ import fs from 'node:fs'
 import path from 'node:path'
 import {
   type BenchNode,
+  BIN,
   MIB,
   median,
   note,
+  ROOT,
   ROUNDS,
   randomFile,
   report,
@@ -18,8 +20,6 @@ import {
   tempPath,
 } from './harness.js'
 
-const ROOT = path.resolve(import.meta.dirname, '../..')
-const BIN = path.join(ROOT, 'bin/dps-node.cjs')
 const FILE_BYTES = 256 * MIB
 const RANDOM_BYTES = 64 * MIB
 const RANDOM_MS = 2_000

@@ -6,11 +6,11 @@
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import os from 'node:os'
-import path from 'node:path'
 import { bareStream } from './bare-stream.js'
 import { freshFetch, twoPeers } from './get.js'
 import {
   type BenchNode,
+  BIN,
   GIB,
   median,
   note,
@@ -28,7 +28,6 @@ import { makeFolder, SMALL_FILES } from './small-files.js'
 export { sink } from './bare-stream.js'
 export { serveSwarm } from './lookups.js'
 
-const BIN = path.resolve(import.meta.dirname, '../../bin/dps-node.cjs')
 const SIZE = Number(process.env.BENCH_PEERS_BYTES ?? GIB)
 
 /** Seconds of a command, and processor time of the daemon that worked for it. */

@@ -1,9 +1,6 @@
 /** `--help`, commands that ask a node, and a start to `Daemon is ready`, against `node -e 0`. */
 import { spawnSync } from 'node:child_process'
-import path from 'node:path'
-import { median, ROUNDS, report, startNode } from './harness.js'
-
-const BIN = path.resolve(import.meta.dirname, '../../bin/dps-node.cjs')
+import { BIN, median, ROUNDS, report, startNode } from './harness.js'
 
 function timed(args: string[]): number {
   const startedAt = performance.now()

@@ -3,11 +3,10 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
-import { MIB, median, note, ROUNDS, report, startNode, tempPath } from './harness.js'
+import { BIN, MIB, median, note, ROUNDS, report, startNode, tempPath } from './harness.js'
 
 const FILES = 4_760
 const BYTES = MIB / 10
-const BIN = path.resolve(import.meta.dirname, '../../bin/dps-node.cjs')
 /** Younger files are read again. */
 const REST_MS = 5_000
 

@@ -1,0 +1,35 @@
+/** Builds an earlier commit from the history of this clone, as a baseline. */
+import { execFileSync, spawnSync } from 'node:child_process'
+import fs from 'node:fs'
+import path from 'node:path'
+import { note, ROOT } from './harness.js'
+
+/** The last commit whose holders kept whole files. `BENCH_COMMIT` names another one, or `none`. */
+export const EARLIER_COMMIT = process.env.BENCH_COMMIT ?? '5ca7d905'
+
+/**
+ * The build uses the packages of this clone, so both programs have the same LevelDB and libp2p.
+ *
+ * @returns the path of its program; undefined, with a note, if the clone doesn't have the commit
+ */
+export function buildEarlier(): string | undefined {
+  const found = spawnSync('git', ['rev-parse', '--verify', `${EARLIER_COMMIT}^{commit}`], {
+    cwd: ROOT,
+    encoding: 'utf8',
+  })
+  if (found.status !== 0) {
+    note(`the baseline is skipped: this clone has no commit ${EARLIER_COMMIT}`)
+    return undefined
+  }
+  const commit = found.stdout.trim()
+  // Below the clone, so that its packages are found.
+  const folder = path.join(ROOT, 'dist/bench', commit)
+  fs.mkdirSync(folder, { recursive: true })
+  const input = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 30 })
+  execFileSync('tar', ['-x', '-C', folder], { input })
+  execFileSync(process.execPath, ['scripts/build.mjs', '--if-stale'], {
+    cwd: folder,
+    stdio: 'pipe',
+  })
+  return path.join(folder, 'bin/dps-node.cjs')
+}
