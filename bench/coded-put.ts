@@ -78,5 +78,5 @@ async function costOf(file: string, bin?: string): Promise<Cost> {
 async function survivesTwo({ client }: BenchNode, file: string): Promise<boolean> {
   const { holders } = await client.namespace.statPath({ path: `/${basename(file)}` })
   // The margin alone may be from before the put.
-  return holders.length >= 3 && (await client.durability.repairStatus({})).margin >= 2
+  return holders.length >= 3 && (await client.durability.repairStatus({})).failuresTolerated >= 2
 }

@@ -6,7 +6,7 @@
 #            So `test -ef`, and every program that compares device and inode, takes them for two files.
 # Seen:      entries=1 contents=same inodes=different
 # For us:    `get --force` must not use inode numbers to notice that two names of a folder collide
-#            (src/cli/content/write-folder.ts).
+#            (src/cli/local/write-folder.ts).
 #
 # Needs root, Debian 12, FUSE and a loop device. Exits with 1 if the behaviour has changed.
 set -euo pipefail

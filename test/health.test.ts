@@ -6,7 +6,7 @@ import { Control, type ControlComponents } from '../src/node/control.js'
 import { MemoryChunkStore } from '../src/store/index.js'
 import { tempDir } from './support/temp.js'
 
-const FILES = { margin: 1, summary: '' }
+const FILES = { failuresTolerated: 1, summary: '' }
 const never = () => new Promise<never>(() => {})
 
 async function controlWith(given: Partial<Record<keyof ControlComponents, object>>) {
@@ -95,7 +95,7 @@ test.for([
 
 test('health: warns of missing copies, unless they are being made', async () => {
   const healthWith = async (secondsLeft: number | undefined) => {
-    const files = { ...FILES, margin: 0, underReplicated: 1, secondsLeft }
+    const files = { ...FILES, failuresTolerated: 0, underReplicated: 1, secondsLeft }
     return await (await controlWith({ watch: { cluster: () => ({ alerts: [], files }) } })).health()
   }
   const problems = [{ message: 'some copies are missing' }]

@@ -145,7 +145,7 @@ test('node API: an erasure coded file leaves a node that is drained', async () =
   const holders = async () => (await a.client.namespace.statPath({ path: '/file' })).holders
   await expect.poll(async () => (await holders()).length).toBe(3)
   const status = async () => await a.client.durability.repairStatus({})
-  await expect.poll(status).toMatchObject({ margin: 1, underReplicated: 0 })
+  await expect.poll(status).toMatchObject({ failuresTolerated: 1, underReplicated: 0 })
 
   const drained = nodes.find(({ node }) => node !== a.node)!
   const { peerId } = drained.node

@@ -507,7 +507,7 @@ describe('the last copies of files', () => {
     expect((await read(survivor, '/film')).equals(film)).toBe(true)
     await eventually(
       'the survivor holds a whole copy',
-      async () => (await client.durability.repairStatus({})).margin === 0,
+      async () => (await client.durability.repairStatus({})).failuresTolerated === 0,
     )
     await drain(client.content.collect({ all: true }))
     expect((await read(survivor, '/film')).equals(film)).toBe(true)

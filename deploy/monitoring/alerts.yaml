@@ -11,7 +11,7 @@ groups:
           description: 'Start it. If it is lost, follow "A machine has died" in docs/deployment.md.'
 
       - alert: DpsFilesUnreadable
-        expr: max(dps_files_margin) < 0
+        expr: max(dps_files_failures_tolerated) < 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -19,7 +19,7 @@ groups:
           description: 'Start the nodes that are away. `dps-node repair ls` lists the files.'
 
       - alert: DpsNoNodeMayFail
-        expr: max(dps_files_margin) == 0 and max(dps_cluster_members) > 1
+        expr: max(dps_files_failures_tolerated) == 0 and max(dps_cluster_members) > 1
         for: 10m
         labels: { severity: critical }
         annotations:

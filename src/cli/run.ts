@@ -9,6 +9,7 @@ import {
   loadSettingsWithSources,
 } from '../config/index.js'
 import { dataDirFlag, type RemoteNode, Session } from './api/session.js'
+import { settingFlags } from './options.js'
 import {
   EXIT_INTERRUPTED,
   fromCommander,
@@ -19,7 +20,6 @@ import {
 } from './output/errors.js'
 import type { HintContext } from './output/hints.js'
 import { type Io, Output } from './output/io.js'
-import { settingFlags } from './program/options.js'
 import { buildProgram, commandPath, type Invocation } from './program/program.js'
 import { onlyReads } from './program/reading.js'
 import { pathOf } from './program/unknown-command.js'

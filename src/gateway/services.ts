@@ -193,7 +193,7 @@ export interface ClusterMonitor
 }
 export type CopiesControl = Pick<
   CopiesService,
-  'health' | 'endangered' | 'marginOf' | 'nodes' | 'noteIfStale'
+  'health' | 'endangered' | 'failuresToleratedBy' | 'nodes' | 'noteIfStale'
 >
 export type GarbageCollector = Pick<Collector, 'collect'>
 export type ContentVerifier = Pick<Verifier, 'verify'>
@@ -260,7 +260,7 @@ export interface NodeHealth {
    * Number of nodes that may fail before a file can't be read. -1: a file can't be read now. Undefined while
    * it is not known.
    */
-  margin?: number | undefined
+  failuresTolerated?: number | undefined
   /** The same as a sentence. Empty while it is not known. */
   summary?: string
   problems: { serviceId: string; message: string; hint: string }[]

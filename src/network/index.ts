@@ -10,8 +10,6 @@
  * const client = new CallClient({ streams: host, log }, { protocol, maxBodyBytes })
  * const { payload, body } = await client.call(peerId, 'echo', { payload }, { signal, timeoutMs })
  */
-import './host/polyfill.js'
-
 export * from './calls/client.js'
 export * from './calls/server.js'
 export * from './calls/types.js'
@@ -20,11 +18,9 @@ export { IpfsDht } from './discovery/ipfs-dht.js'
 export { FrameReader } from './frames/reader.js'
 export { FrameWriter } from './frames/writer.js'
 export { Guest } from './host/guest.js'
-export * from './host/host.js'
 export * from './host/identity.js'
-
 export type { ReservedStream } from './host/reserved.js'
 export { withStandardWindow } from './host/yamux.js'
-
+export * from './host.js'
 export type { Table } from './table.js'
 export { ownMacs, wakeOnLan } from './wake.js'

@@ -49,7 +49,7 @@ const HANG_POLL_MS = 500
 const UNKNOWN_WAIT_MS = 3_000
 const UNKNOWN_POLL_MS = 50
 /** The summary and the problems of the cluster say the same as these alerts. */
-const REPEATED_ALERTS = ['margin', 'no-leader']
+const REPEATED_ALERTS = ['no-failure-tolerated', 'no-leader']
 
 export interface ControlComponents {
   host: Host | undefined
@@ -234,7 +234,7 @@ export class Control implements NodeControl {
     for (const { message, hint } of ofOthers) add('cluster', message, hint)
     // Copies that are being made are no problem. Unreadable files have an alert.
     const isShort = files && files.underReplicated > 0 && files.secondsLeft === undefined
-    if (isShort && files.margin >= 0 && !this.#init.settings.offline)
+    if (isShort && files.failuresTolerated >= 0 && !this.#init.settings.offline)
       add('files', 'some copies are missing', 'list the files: dps-node repair ls')
     for (const { message, hint } of this.#components.paths.problems()) add('files', message, hint)
     for (const { message, hint, problem } of cluster.timeWarnings())
@@ -243,7 +243,12 @@ export class Control implements NodeControl {
       for (const { message, hint } of sender.problems()) add('alerts', message, hint)
     const ofSpace = doesStoreWork && (await this.#unlessDisksFail(call, () => space.problems()))
     for (const { message, hint } of ofSpace || []) add('store', message, hint)
-    return { ok, margin: files?.margin, summary: files?.summary ?? '', problems }
+    return {
+      ok,
+      failuresTolerated: files?.failuresTolerated,
+      summary: files?.summary ?? '',
+      problems,
+    }
   }
 
   /** What this node doesn't know about its cluster, even after a short wait. Undefined if another problem explains it. */

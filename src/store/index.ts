@@ -14,21 +14,17 @@
  * await disks.chunks.barrier()
  */
 export * from './chunks/chunk-store.js'
-export {
-  LevelChunkStore,
-  type LevelChunkStoreInit,
-} from './chunks/level-chunk-store.js'
+export { LevelChunkStore, type LevelChunkStoreInit } from './chunks/level-chunk-store.js'
 export { MemoryChunkStore } from './chunks/memory-chunk-store.js'
 export { openSavedDisk } from './chunks/saved-disk.js'
 export { DataDir, type DataDirPaths } from './disk/data-dir.js'
+export { diskIdOf, otherDisks } from './disk/disk-list.js'
 export { makeRoom, TIGHT_BYTES } from './disk/disk-space.js'
 export { writeFileDurably } from './disk/write-file.js'
-export { diskIdOf, otherDisks } from './disks/disk-list.js'
 export { Disks, type RetireProgress } from './disks/disks.js'
+export type { Lease } from './lease.js'
 export { garbage } from './references/garbage.js'
-export type { Lease } from './references/lease.js'
 export { type MetaDb, openMeta } from './references/meta.js'
-
 export { References } from './references/references.js'
 export type { KeptRoot, Pin } from './references/roots.js'
 export type { Sweep } from './references/sweep.js'

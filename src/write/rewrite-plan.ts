@@ -7,13 +7,13 @@ import {
   copiesWanted,
   type ExtentGroup,
   type FileId,
+  failuresToleratedByPolicy,
   isCodeWanted,
   isNamed,
   isOnlyPast,
   isPublic,
   isSegmentPolicy,
   keepingPolicies,
-  marginOfPolicy,
   type PolicyLookup,
   policiesOf,
   purgeOf,
@@ -70,7 +70,8 @@ export function copiesOfRewrite(
   copiesNow: number,
 ): WantedCopies {
   const policyOf = policiesOf(view)
-  const strictness = (name: string) => marginOfPolicy(policyOf(name)) - policyOf(name).needed / 256
+  const strictness = (name: string) =>
+    failuresToleratedByPolicy(policyOf(name)) - policyOf(name).needed / 256
   const [policy = ''] = [...policies].sort((a, b) => strictness(b) - strictness(a))
   const code = codeWanted(policies, policyOf)
   const copies = copiesWanted(policies, policyOf)

@@ -932,7 +932,7 @@ describe('ls, stat, pin, gc, verify', () => {
     'verify: %d damaged and %d repaired chunks give exit code %d',
     async (damaged, repaired, exit) => {
       const { cli } = await fakeNode({
-        copies: { health: () => ({ margin: 0 }) as never },
+        copies: { health: () => ({ failuresTolerated: 0 }) as never },
         verifier: {
           async *verify() {
             for (let at = 0; at < damaged; at++) {

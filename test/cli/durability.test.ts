@@ -5,8 +5,8 @@ import type { CopiesControl, DrainControl } from '../../src/gateway/index.js'
 import { fakeNode } from './support.js'
 
 const HEALTH = {
-  margin: 1,
-  marginAfterRepair: 2,
+  failuresTolerated: 1,
+  failuresToleratedAfterRepair: 2,
   summary: 'Any 1 node may fail (2 again in about 12 min)',
   extents: 1200,
   underReplicated: 100,

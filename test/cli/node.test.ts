@@ -31,7 +31,7 @@ const STATUS: NodeStatus = {
     },
   ],
   content: { files: 1, chunks: 2, bytes: 3 },
-  health: { ok: true, margin: 1, summary: 'Any 1 node may fail', problems: [] },
+  health: { ok: true, failuresTolerated: 1, summary: 'Any 1 node may fail', problems: [] },
   addrs: [ADDR],
   uptimeMs: 61_000,
   providing: { roots: 4, waiting: 5, nextAt: '' },

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { bootstrapAddress } from '../../src/cli/node/start.js'
+import { momentArgument, pastTime } from '../../src/cli/options.js'
 import { reportOf } from '../../src/cli/output/errors.js'
 import {
   columns,
@@ -16,7 +17,6 @@ import {
 } from '../../src/cli/output/format.js'
 import { Output } from '../../src/cli/output/io.js'
 import { ProgressBar } from '../../src/cli/output/progress.js'
-import { momentArgument, pastTime } from '../../src/cli/program/options.js'
 
 function screen(columns = 100) {
   let text = ''

@@ -4,7 +4,7 @@ import { posix, win32 } from 'node:path'
 import { expect, test } from 'vitest'
 import { completeCommands } from '../../src/base/command-form.js'
 import { windowsWord } from '../../src/base/errors.js'
-import { pathBelow } from '../../src/cli/content/get-place.js'
+import { pathBelow } from '../../src/cli/local/get-place.js'
 import { attributesOf } from '../../src/ingest/index.js'
 
 test.each([

@@ -26,7 +26,12 @@ const monitor = {
   cluster: () => ({
     leader: 'p1',
     alerts: [{ id: 'x', level: 'warning', message: 'm', hint: '', node: '' }],
-    files: { sizeBytes: 100, underReplicated: 2, margin: 1, summary: 'Any 1 node may fail' },
+    files: {
+      sizeBytes: 100,
+      underReplicated: 2,
+      failuresTolerated: 1,
+      summary: 'Any 1 node may fail',
+    },
   }),
   files: async () => 7,
 } as unknown as ClusterMonitor
@@ -71,7 +76,7 @@ test('admin: nodes, rebalances and a summary for scripts', async () => {
     files: 7,
     bytes: 100,
     under_replicated: 2,
-    margin: 1,
+    failures_tolerated: 1,
     summary: 'Any 1 node may fail',
     alerts: [{ level: 'warning', message: 'm' }],
   })

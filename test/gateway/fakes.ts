@@ -135,7 +135,7 @@ export async function startApi(
       pathLocks: scripted(undefined),
       s3Keys: scripted(fakes.s3Keys),
       copies: scripted({
-        marginOf: async () => undefined,
+        failuresToleratedBy: async () => undefined,
         noteIfStale: async () => {},
         ...fakes.copies,
       }),

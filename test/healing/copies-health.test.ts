@@ -132,14 +132,14 @@ test.each([
     '2: Any 2 nodes may fail. There is no room to replace a lost node: add a disk',
   ],
 ])('health: %s', ([members, ...extents], expected) => {
-  const { margin, summary } = healthOf(members!, extents)
-  expect(`${margin}: ${summary}`).toBe(expected)
+  const { failuresTolerated, summary } = healthOf(members!, extents)
+  expect(`${failuresTolerated}: ${summary}`).toBe(expected)
 })
 
 test('health: says how much is left, and for how long', () => {
   expect(healthOf('a b c d', ['abc', 'ab?', 'd'], 100e6)).toMatchObject({
-    margin: 0,
-    marginAfterRepair: 2,
+    failuresTolerated: 0,
+    failuresToleratedAfterRepair: 2,
     extents: 3,
     underReplicated: 2,
     leftBytes: 4 * GB,
@@ -149,7 +149,10 @@ test('health: says how much is left, and for how long', () => {
 })
 
 test('health: copies that nobody can send are not promised', () => {
-  expect(healthOf('a b c d*', ['abc', 'd'])).toMatchObject({ margin: -1, marginAfterRepair: -1 })
+  expect(healthOf('a b c d*', ['abc', 'd'])).toMatchObject({
+    failuresTolerated: -1,
+    failuresToleratedAfterRepair: -1,
+  })
 })
 
 const extentOn = (peerIds: string[], more: Partial<ExtentGroup> = {}, isComplete = true) => ({
@@ -170,28 +173,30 @@ const healthWith = (group: ExtentGroup, c: Partial<CopyMember> = {}) => {
 
 test('health: a node whose disk hangs counts neither as a copy nor as a spare voter', () => {
   expect(healthWith(extentOn(['a', 'b', 'c']), { answers: false, absence: 'disk' })).toMatchObject({
-    margin: 1,
+    failuresTolerated: 1,
     summary:
       '1 of 3 nodes has a disk that does not answer. If another one fails, changes may stop. Some copies are missing: check that disk',
   })
 })
 
 test('health: files are readable if each holder lacks another one', () => {
-  const marginWith = (...lacked: number[]) => {
+  const toleratedWith = (...lacked: number[]) => {
     const holders = lacked.map((file, at): Holder => {
       return { peerId: 'abc'[at]!, state: 'confirmed', missing: [Uint8Array.of(file)] }
     })
-    return healthWith(extentOn(['a', 'b', 'c'], lackingOf(holders), false)).margin
+    return healthWith(extentOn(['a', 'b', 'c'], lackingOf(holders), false)).failuresTolerated
   }
-  expect([marginWith(1, 2, 3), marginWith(1, 1, 2), marginWith(1, 1, 1)]).toEqual([0, 0, -1])
+  expect([toleratedWith(1, 2, 3), toleratedWith(1, 1, 2), toleratedWith(1, 1, 1)]).toEqual([
+    0, 0, -1,
+  ])
 })
 
 test('health: lost files that are only in the trash are reported apart', () => {
   const past = ['past:default', 'base:past:2+1']
   expect(healthWith(extentOn(['gone'], { policies: past }))).toMatchObject({
-    margin: 2,
+    failuresTolerated: 2,
     isPastUnreadable: true,
   })
   const mixed = healthWith(extentOn(['gone'], { policies: ['default', ...past] }))
-  expect(mixed).toMatchObject({ margin: -1, unreadable: 'lost' })
+  expect(mixed).toMatchObject({ failuresTolerated: -1, unreadable: 'lost' })
 })

@@ -2,7 +2,7 @@
  * The leader changes the holders of the most endangered extents first, and only a limited number at a time.
  */
 import { expect, test } from 'vitest'
-import { marginOf } from '../../src/healing/copies/plan.js'
+import { failuresToleratedBy } from '../../src/healing/copies/plan.js'
 import { extentOf } from '../../src/metadata/index.js'
 import { checkLedger } from '../metadata/namespace-support.js'
 import { TestCopies } from './copies-support.js'
@@ -115,46 +115,46 @@ function withoutTwoSlices(peerIds = 'abcdef') {
       record()
         .holders.map(({ peerId, state }) => peerId + marks[state])
         .join(' '),
-    margin: () => marginOf(copies.index.groups()[0]!, copies.members),
+    failuresTolerated: () => failuresToleratedBy(copies.index.groups()[0]!, copies.members),
   }
 }
 
 test('copies: four nodes get all slices of 4+2, and give two of them to a fifth and a sixth node', () => {
-  const { copies, holders, margin } = withoutTwoSlices()
-  expect(margin()).toBe(0)
+  const { copies, holders, failuresTolerated } = withoutTwoSlices()
+  expect(failuresTolerated()).toBe(0)
   copies.look()
-  expect([holders(), margin()]).toEqual(['a b c d a? b? e- f-', 0])
+  expect([holders(), failuresTolerated()]).toEqual(['a b c d a? b? e- f-', 0])
   copies.confirm()
-  expect([holders(), margin(), copies.look()]).toEqual(['a b c d a b e- f-', 1, 0])
+  expect([holders(), failuresTolerated(), copies.look()]).toEqual(['a b c d a b e- f-', 1, 0])
 
   copies.set('g')
   copies.look()
   copies.confirm()
-  expect([holders(), margin(), copies.look()]).toEqual(['a b c d g b a- e- f-', 1, 0])
+  expect([holders(), failuresTolerated(), copies.look()]).toEqual(['a b c d g b a- e- f-', 1, 0])
   copies.set('h')
   copies.look()
   copies.confirm()
-  expect([holders(), margin(), copies.look()]).toEqual(['a b c d g h', 2, 0])
+  expect([holders(), failuresTolerated(), copies.look()]).toEqual(['a b c d g h', 2, 0])
   checkLedger(copies.state)
 })
 
 test('copies: former holders keep their slices while others have two, and count when they return', () => {
-  const { copies, margin } = withoutTwoSlices()
+  const { copies, failuresTolerated } = withoutTwoSlices()
   copies.look()
   copies.confirm()
   copies.set('e')
   copies.set('f')
-  expect(margin()).toBe(2)
+  expect(failuresTolerated()).toBe(2)
 })
 
 test('copies: a slice that two nodes have counts once', () => {
-  const { copies, holders, margin } = withoutTwoSlices('abcdefgh')
+  const { copies, holders, failuresTolerated } = withoutTwoSlices('abcdefgh')
   copies.look()
   const [, , , , successor] = holders().replaceAll('?', '').split(' ') as string[]
   for (const peerId of 'gh') if (peerId !== successor) copies.set(peerId, { answers: false })
   copies.confirm()
   copies.set('e', { keeps: false })
-  expect(margin()).toBe(1)
+  expect(failuresTolerated()).toBe(1)
 })
 
 test('copies: a node with two slices that loses bytes must confirm both again', () => {

@@ -87,7 +87,8 @@ export class CopiesSimulation {
     else if (what < 9) for (const away of this.#all('offline')) this.#setState(away, 'online')
     else if (what === 9 && this.#nodes.size < 9) this.#join()
     else if (what === 10 && node !== undefined) this.#drain(node)
-    else if (what === 11 && node !== undefined && this.#health().margin > 0) this.#wipe(node)
+    else if (what === 11 && node !== undefined && this.#health().failuresTolerated > 0)
+      this.#wipe(node)
     return undefined
   }
 
@@ -118,20 +119,22 @@ export class CopiesSimulation {
   }
 
   #check(): string | undefined {
-    const { margin } = this.#health()
-    const real = this.#realMargin()
-    return margin > real ? `${margin} nodes may fail, but really ${real}` : undefined
+    const { failuresTolerated } = this.#health()
+    const real = this.#reallyTolerated()
+    return failuresTolerated > real
+      ? `${failuresTolerated} nodes may fail, but really ${real}`
+      : undefined
   }
 
   /** Counts only the extents on the disks of running nodes. */
-  #realMargin(): number {
+  #reallyTolerated(): number {
     const running = this.#all('online')
-    let margin = running.length - 1
+    let failuresTolerated = running.length - 1
     for (const [extent, { contents }] of this.#extents()) {
       const copies = running.filter(({ disk }) => (disk.get(extent) ?? 0) >= contents)
-      margin = Math.min(margin, copies.length - 1)
+      failuresTolerated = Math.min(failuresTolerated, copies.length - 1)
     }
-    return margin
+    return failuresTolerated
   }
 
   /** The faults stop. Then every file must get all its copies, and drained nodes must be empty. */
@@ -141,7 +144,7 @@ export class CopiesSimulation {
     const staying = this.#all('online').filter(({ record }) => !record.draining).length
     const wanted = [...this.#extents().values()].map((extent) => copiesWanted(policiesOf(extent)))
     if (wanted.some((copies) => copies > staying)) this.#lost.clear()
-    if (this.#realMargin() < 0 && this.#files.length > 0) return 'a file is lost'
+    if (this.#reallyTolerated() < 0 && this.#files.length > 0) return 'a file is lost'
     let left: string | undefined
     for (let step = 0; step < SETTLE_STEPS; step++) {
       const broken = this.#work()
@@ -193,9 +196,9 @@ export class CopiesSimulation {
 
   /** Loses as many nodes for good as `status` allows. */
   #lose(): string | undefined {
-    const { margin } = this.#health()
+    const { failuresTolerated } = this.#health()
     const running = this.#all('online')
-    const count = Math.min(margin, running.length - 1, this.#random.between(1, 2))
+    const count = Math.min(failuresTolerated, running.length - 1, this.#random.between(1, 2))
     if (count < 1) return undefined
     for (let left = count; left > 0; left--) {
       const [lost] = running.splice(this.#random.below(running.length), 1)
@@ -207,9 +210,9 @@ export class CopiesSimulation {
         stateSinceMs: this.#nowMs,
       })
     }
-    const real = this.#realMargin()
+    const real = this.#reallyTolerated()
     return real < 0
-      ? `a file can't be read after the loss of ${count} of ${margin} nodes`
+      ? `a file can't be read after the loss of ${count} of ${failuresTolerated} nodes`
       : undefined
   }
 

@@ -70,7 +70,8 @@ test('drill: runs for two minutes, and only if another node may fail meanwhile',
   expect(await all.drill('b', 0)).toEqual({ peerId: 'b', untilMs: 121_000 })
   expect(drilled).toEqual(['b'])
   const risky = failures(drilled)
-  risky.imagine = () => ({ summary: 'bad', votersLeft: 2, votersNeeded: 2, margin: 0 }) as never
+  risky.imagine = () =>
+    ({ summary: 'bad', votersLeft: 2, votersNeeded: 2, failuresTolerated: 0 }) as never
   await expect(risky.drill('b', 0)).rejects.toThrow('a drill is too dangerous now: bad')
   expect(drilled).toHaveLength(1)
 })

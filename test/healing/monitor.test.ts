@@ -41,8 +41,8 @@ const disk = { id: 'd', path: '/d', state: 'ok', usedBytes: 95, freeBytes: 5, ca
 
 test('alerts: say what is wrong, the most urgent first', () => {
   const files = {
-    margin: 0,
-    marginAfterRepair: 1,
+    failuresTolerated: 0,
+    failuresToleratedAfterRepair: 1,
     summary: '',
     extents: 1,
     underReplicated: 1,
@@ -69,7 +69,7 @@ test('alerts: say what is wrong, the most urgent first', () => {
   expect(leaderless.map(({ message }) => message)).not.toContain('No node may fail now')
   expect(leaderless[0]).toMatchObject({ id: 'no-leader', level: 'critical' })
   const quiet = {
-    files: { ...files, margin: 1 },
+    files: { ...files, failuresTolerated: 1 },
     nodes: [node('a'), node('b')],
     isLeaderless: false,
   }

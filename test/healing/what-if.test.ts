@@ -32,7 +32,13 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
   [
     'one of three: all copies are still on two nodes',
     imagine('abc', ['abc'], 'a'),
-    { unreadableBytes: 0, votersLeft: 2, votersNeeded: 2, electsLeader: true, margin: 1 },
+    {
+      unreadableBytes: 0,
+      votersLeft: 2,
+      votersNeeded: 2,
+      electsLeader: true,
+      failuresTolerated: 1,
+    },
   ],
   [
     'one of four: the fourth gets the copies after the time for which a node is waited for',
@@ -40,8 +46,8 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
     {
       unreadableBytes: 0,
       electsLeader: false,
-      margin: 1,
-      marginAfterRepair: 2,
+      failuresTolerated: 1,
+      failuresToleratedAfterRepair: 2,
       copyBytes: 2 * GB,
       receivers: ['c', 'd'],
       seconds: 15 * 60 + 20,
@@ -53,7 +59,7 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
     {
       summary: 'Nothing is lost, but files could only be read',
       votersLeft: 1,
-      margin: 0,
+      failuresTolerated: 0,
       copyBytes: 0,
       seconds: undefined,
       usableBytesThen: 0,
@@ -66,13 +72,19 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
       summary: "Some files couldn't be read until it is back",
       unreadableBytes: GB,
       votersLeft: 3,
-      margin: -1,
+      failuresTolerated: -1,
     },
   ],
   [
     'a disk: its node goes on, and only the bytes of the disk are copied',
     imagine('abcd', ['abc'], '', 'b'),
-    { failed: [], votersLeft: 4, margin: 1, marginAfterRepair: 2, copyBytes: GB / 2 },
+    {
+      failed: [],
+      votersLeft: 4,
+      failuresTolerated: 1,
+      failuresToleratedAfterRepair: 2,
+      copyBytes: GB / 2,
+    },
   ],
 ]
 

@@ -6,8 +6,8 @@ import type { TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
-async function margin(node: TestNode): Promise<number> {
-  return JSON.parse((await node.ok(['status', '--json'])).stdout).health.margin
+async function failuresTolerated(node: TestNode): Promise<number> {
+  return JSON.parse((await node.ok(['status', '--json'])).stdout).health.failuresTolerated
 }
 
 /** Reads the whole folder on a node, and compares it byte for byte. */
@@ -30,13 +30,17 @@ test('copies: any 1 of 3 nodes may fail, also the one that took all files', asyn
   const cluster = await TestCluster.start(3)
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
   const original = await putFolder(first, SIZES)
-  await eventually('2 nodes may fail', async () => (await margin(second)) === 2, {
+  await eventually('2 nodes may fail', async () => (await failuresTolerated(second)) === 2, {
     timeoutMs: 120_000,
   })
   expect((await third.ok(['status'])).stdout).toMatch(/^Any 1 node may fail\. /)
-  expect(JSON.parse((await third.ok(['stat', '/folder/3', '--json'])).stdout).margin).toBe(2)
-  expect(await (await fetch(`${third.api}/metrics`)).text()).toMatch(/^dps_files_margin 2$/m)
-  expect(await (await fetch(`${third.api}/health`)).json()).toMatchObject({ margin: 2 })
+  expect(
+    JSON.parse((await third.ok(['stat', '/folder/3', '--json'])).stdout).failuresTolerated,
+  ).toBe(2)
+  expect(await (await fetch(`${third.api}/metrics`)).text()).toMatch(
+    /^dps_files_failures_tolerated 2$/m,
+  )
+  expect(await (await fetch(`${third.api}/health`)).json()).toMatchObject({ failuresTolerated: 2 })
 
   await first.kill('SIGKILL')
   await cluster.leader({ not: first })
@@ -75,7 +79,7 @@ test('node remove: a node leaves when nothing is left on it, and no file loses a
   expect(removed.stdout).toBe(`nothing is left on ${first.peerId}\nremoved ${first.peerId}\n`)
   const nodes = (await second.ok(['node', 'ls', '--json'])).stdout.trim().split('\n')
   expect(nodes.map((line) => JSON.parse(line).peerId)).not.toContain(first.peerId)
-  expect(await margin(second)).toBeGreaterThanOrEqual(0)
+  expect(await failuresTolerated(second)).toBeGreaterThanOrEqual(0)
   await first.kill('SIGKILL')
   for (const node of [second, ...others]) await expectWhole(node, original)
 })
@@ -93,10 +97,10 @@ test('copies: after the loss of a node they are made again, and another one may 
   const [first, second, third, fourth] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
   const original = await putFolder(first, SIZES)
   const isHealed = async () => {
-    const { margin, underReplicated } = JSON.parse(
+    const { failuresTolerated, underReplicated } = JSON.parse(
       (await second.ok(['repair', 'status', '--json'])).stdout,
     )
-    return margin === 2 && underReplicated === 0
+    return failuresTolerated === 2 && underReplicated === 0
   }
   await eventually('all files have 3 copies', isHealed, { timeoutMs: 120_000 })
 

@@ -26,7 +26,10 @@ test('disks: a wiped disk is healed, and the files of a retired one move to othe
   const file = join(tempDir(), 'file')
   await writeRandomFile(file, 20 * MIB, 1)
   await b.ok(['put', file, '/file'])
-  await eventually('both nodes have the file', async () => (await healthOf(b)).margin === 1)
+  await eventually(
+    'both nodes have the file',
+    async () => (await healthOf(b)).failuresTolerated === 1,
+  )
 
   await a.ok(['disk', 'add', two, '--capacity', '2G'])
   await Promise.all((await readdir(one)).map((name) => rm(join(one, name), { recursive: true })))
@@ -36,7 +39,8 @@ test('disks: a wiped disk is healed, and the files of a retired one move to othe
   expect((await healthOf(a)).ok).toBe(false)
   await eventually(
     'the other disk has the file',
-    async () => (await disksOf(a))[1]!.usedBytes > 20 * MIB && (await healthOf(b)).margin === 1,
+    async () =>
+      (await disksOf(a))[1]!.usedBytes > 20 * MIB && (await healthOf(b)).failuresTolerated === 1,
     { timeoutMs: 120_000 },
   )
   expect(await readdir(one)).toEqual([])

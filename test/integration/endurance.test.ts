@@ -64,24 +64,24 @@ async function expectWhole(node: TestNode, path: string, original: Map<string, s
 }
 
 interface Repair {
-  margin: number
+  failuresTolerated: number
   underReplicated: number
   leftBytes: number
 }
 
-async function untilMargin(
+async function untilTolerated(
   node: TestNode,
-  margin: number,
+  failuresTolerated: number,
   { hasTooFewNodes = false } = {},
 ): Promise<void> {
   await eventually(
-    `any ${margin} nodes may fail, and nothing is left to copy`,
+    `any ${failuresTolerated} nodes may fail, and nothing is left to copy`,
     async () => {
       const { stdout } = await node.ok(['repair', 'status', '--json'])
       const now: Repair = JSON.parse(stdout)
       // A failure shows the last status.
       const left = hasTooFewNodes ? { leftBytes: 0 } : { underReplicated: 0 }
-      expect(now, stdout).toMatchObject({ margin, ...left })
+      expect(now, stdout).toMatchObject({ failuresTolerated, ...left })
       return true
     },
     { timeoutMs: TIMEOUT_MS, everyMs: 250 },
@@ -139,7 +139,7 @@ async function clusterWithFiles(policy: string) {
   const args = ['put', '-r', '--policy', policy, folder, '/files']
   await cluster.nodes[0]!.ok(args, { timeoutMs: TIMEOUT_MS })
   await rm(folder, { recursive: true })
-  await untilMargin(cluster.nodes[1]!, 2)
+  await untilTolerated(cluster.nodes[1]!, 2)
   return {
     cluster,
     secondDisks,
@@ -175,7 +175,7 @@ async function wipeDisk(node: TestNode, disk: string): Promise<void> {
     () => node.ok(['verify', '--quick'], { timeoutMs: TIMEOUT_MS }),
     { timeoutMs: TIMEOUT_MS, everyMs: 1000 },
   )
-  await untilMargin(node, 2)
+  await untilTolerated(node, 2)
 }
 
 async function cutPower(cluster: TestCluster, policy: string): Promise<void> {
@@ -253,7 +253,7 @@ test(
 
     const zone = await loseZone(cluster)
     await expectWholeAt(second)
-    await untilMargin(second, 2)
+    await untilTolerated(second, 2)
     for (const node of zone) await node.start()
 
     await wipeDisk(second, secondDisks.get(second)!)
@@ -306,12 +306,12 @@ test(
     const zone = await loseZone(cluster)
     await expectWholeAt(second)
     stage('four nodes get all six slices')
-    await untilMargin(second, 1, { hasTooFewNodes: true })
+    await untilTolerated(second, 1, { hasTooFewNodes: true })
     expect((await second.ok(['status'])).stdout).toMatch(/^2 of 6 nodes are offline\. /)
 
     stage('the zone returns')
     for (const node of zone) await node.start()
-    await untilMargin(second, 2)
+    await untilTolerated(second, 2)
 
     await wipeDisk(third, secondDisks.get(third)!)
     await cutPower(cluster, '4+2')

@@ -30,8 +30,8 @@ async function placedBytes(node: TestNode): Promise<number> {
   return nodes.reduce((sum, each) => sum + each.placedBytes, 0)
 }
 
-async function margin(node: TestNode): Promise<number> {
-  return JSON.parse((await node.ok(['status', '--json'])).stdout).health.margin
+async function failuresTolerated(node: TestNode): Promise<number> {
+  return JSON.parse((await node.ok(['status', '--json'])).stdout).health.failuresTolerated
 }
 
 test('erasure: with 4+2, everything can be read without any two of six nodes', async () => {
@@ -50,7 +50,7 @@ test('erasure: with 4+2, everything can be read without any two of six nodes', a
   const sizeBytes = 70 * MIB + 20 * 300_000
   const isCoded = async () => (await placedBytes(second)) < 1.6 * sizeBytes
   await eventually('the whole copies are gone', isCoded, { timeoutMs: 300_000 })
-  const isSafe = async () => (await margin(second)) === 2
+  const isSafe = async () => (await failuresTolerated(second)) === 2
   await eventually('any two nodes may fail', isSafe)
 
   // Frees the whole copies, if the node is ready for it. Then only the slices can be read.
@@ -103,7 +103,7 @@ test('erasure: a lost slice is calculated again', async () => {
     'the remaining node has the lost slice',
     async () => {
       const now = await stat()
-      return now.margin === 1 && !now.holders.includes(lost.peerId)
+      return now.failuresTolerated === 1 && !now.holders.includes(lost.peerId)
     },
     { timeoutMs: 180_000 },
   )
@@ -115,7 +115,7 @@ test('erasure: a lost slice is calculated again', async () => {
   await second.ok(['policy', 'apply', '/folder/0', '2-copies'])
   const isWhole = async () => (await stat()).holders.length === 2
   await eventually('two whole copies replace the slices', isWhole, { timeoutMs: 180_000 })
-  expect(await stat()).toMatchObject({ cid, policy: '2-copies', margin: 1 })
+  expect(await stat()).toMatchObject({ cid, policy: '2-copies', failuresTolerated: 1 })
   await second.ok(['get', '/folder/0', '-o', join(out, 'again')])
   expect((await describeTree(out)).get('again')).toEqual(original.get('0'))
 })
@@ -133,7 +133,7 @@ test('erasure: a file that is larger than any node is stored, and a new node get
     return holders.includes(fourth.peerId)
   }
   await eventually('the new node has a slice', hasShare, { timeoutMs: 180_000 })
-  await eventually('any node may fail', async () => (await margin(second)) === 1)
+  await eventually('any node may fail', async () => (await failuresTolerated(second)) === 1)
   await first.kill('SIGKILL')
   await cluster.leader()
   await expectWhole(third, original)

@@ -35,13 +35,13 @@ test('witness: either of two nodes may fail, and the cluster goes on', async () 
     const lines = jsonLines<NodeLine>((await second.ok(['node', 'ls', '--json'])).stdout)
     return lines.find(({ peerId }) => peerId === node.peerId)!
   }
-  const hasMargin = (node: TestNode, summary: string) =>
+  const tolerates = (node: TestNode, summary: string) =>
     eventually(summary, async () => (await node.ok(['status'])).stdout.split('\n')[0] === summary, {
       timeoutMs: 90_000,
     })
 
   for (const [i, node] of cluster.nodes.entries()) await put(node, `from-${i}`, (i + 1) * MIB)
-  await hasMargin(second, 'Any 1 node may fail')
+  await tolerates(second, 'Any 1 node may fail')
   await eventually('the extra copies are made, and the witness is empty', async () => {
     const [extra, none] = [await nodeOf(laptop), await nodeOf(witness)]
     return extra.placedBytes === 10 * MIB && none.placedBytes === 0
@@ -55,7 +55,7 @@ test('witness: either of two nodes may fail, and the cluster goes on', async () 
   // The part-time node sleeps, which changes nothing.
   await laptop.kill('SIGKILL')
   await put(first, 'while-it-sleeps')
-  await hasMargin(second, 'Any 1 node may fail')
+  await tolerates(second, 'Any 1 node may fail')
 
   for (const [lost, left] of [
     [first, second],
@@ -68,7 +68,7 @@ test('witness: either of two nodes may fail, and the cluster goes on', async () 
     await readAll(left)
     await put(left, `without-${lost === first ? 'first' : 'second'}`)
     await lost.restart()
-    await hasMargin(left, 'Any 1 node may fail')
+    await tolerates(left, 'Any 1 node may fail')
   }
 
   await laptop.restart()

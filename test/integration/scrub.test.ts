@@ -44,10 +44,10 @@ test('verify --quick and scrub: find flipped bytes in 100 random records, and re
   for (const seed of seeds) await writeRandomFile(join(folder, `${seed}`), FILE_BYTES, seed)
   await first.ok(['put', '-r', folder, '/folder'])
   await eventually('all nodes have all files', async () => {
-    const { margin, underReplicated } = JSON.parse(
+    const { failuresTolerated, underReplicated } = JSON.parse(
       (await second.ok(['repair', 'status', '--json'])).stdout,
     )
-    return margin === 2 && underReplicated === 0
+    return failuresTolerated === 2 && underReplicated === 0
   })
   // A start writes the records from the log of LevelDB to its tables.
   await second.restart()
@@ -73,7 +73,7 @@ test('verify --quick and scrub: find flipped bytes in 100 random records, and re
   const found = () => new Set(second.log.match(/a chunk is damaged \{"digest":"\w+"/g)).size
   await expect.poll(found).toBe(DAMAGED)
   await eventually('the cluster trusts the node again', async () => {
-    return JSON.parse((await first.ok(['status', '--json'])).stdout).health.margin === 2
+    return JSON.parse((await first.ok(['status', '--json'])).stdout).health.failuresTolerated === 2
   })
   expect(JSON.parse((await second.ok(['scrub', 'status', '--json'])).stdout)).toMatchObject({
     state: 'on',

@@ -4,8 +4,8 @@
  */
 import { join } from 'node:path'
 import { Level } from 'level'
-import { Host } from '../../src/network/host/host.js'
 import { loadIdentity } from '../../src/network/host/identity.js'
+import { Host } from '../../src/network/host.js'
 import { silentLog } from '../../src/observability/index.js'
 
 const [dir = '', listen = ''] = process.argv.slice(2)

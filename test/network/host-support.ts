@@ -8,9 +8,9 @@ import {
   type DiscoveryInit,
   type Provider,
 } from '../../src/network/discovery/discovery.js'
-import { Host } from '../../src/network/host/host.js'
 import { loadIdentity } from '../../src/network/host/identity.js'
 import type { HostInit, HostMembers } from '../../src/network/host/init.js'
+import { Host } from '../../src/network/host.js'
 import type { Table } from '../../src/network/table.js'
 import { type Log, silentLog } from '../../src/observability/index.js'
 import { RawPeer } from '../support/raw-peer.js'

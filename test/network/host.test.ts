@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { multiaddr } from '@multiformats/multiaddr'
 import { expect, test } from 'vitest'
-import type { Host } from '../../src/network/host/host.js'
+import type { Host } from '../../src/network/host.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { portOf, recordingLog, startHost } from './host-support.js'
 

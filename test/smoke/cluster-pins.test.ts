@@ -16,7 +16,7 @@ test('publish --policy: a folder can be read after the loss of its publisher', a
   const cid = published.stdout.trim()
   await eventually('any 2 nodes may fail', async () => {
     const { stdout } = await second.ok(['stat', cid, '--json'])
-    return JSON.parse(stdout).margin === 2
+    return JSON.parse(stdout).failuresTolerated === 2
   })
   expect((await third.ok(['pin', 'ls'])).stdout).toBe(`${cid} folder  (on the cluster: 3-copies)\n`)
   expect((await third.ok(['ls', '/'])).stdout).toBe('')

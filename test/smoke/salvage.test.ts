@@ -38,7 +38,7 @@ test('salvage: reads killed nodes, joins what damaged and old disks have, and co
   await a.ok(['put', '-r', '--policy', '3-copies', folder, '/before'])
   const early = await describeTree(folder)
   await eventually('c has its copies', async () => {
-    return JSON.parse((await a.ok(['status', '--json'])).stdout).health.margin === 2
+    return JSON.parse((await a.ok(['status', '--json'])).stdout).health.failuresTolerated === 2
   })
   await c.kill()
 

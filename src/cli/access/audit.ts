@@ -2,8 +2,8 @@
 
 import type { AuditEntry } from '../../contract/index.js'
 import type { CliCommand } from '../api/session.js'
+import { pastTime } from '../options.js'
 import { localTime, shown } from '../output/format.js'
-import { pastTime } from '../program/options.js'
 import { plain } from './users.js'
 
 interface AuditOptions {

@@ -5,7 +5,7 @@ import type { User } from '../../contract/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { usageError } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
-import { firstLine } from '../output/questions.js'
+import { firstLine } from '../questions.js'
 
 interface UserOptions {
   role?: string

@@ -47,7 +47,7 @@ export async function canonicalCid(text: string): Promise<string> {
       `a file's CID shows with: dps-node stat ${shellWord(text)}`,
     )
   }
-  const { canonical } = await import('../content/cid.js')
+  const { canonical } = await import('./cid.js')
   return canonical(text)
 }
 

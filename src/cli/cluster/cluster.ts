@@ -14,7 +14,7 @@ import {
   peerPrefixes,
   shown,
 } from '../output/format.js'
-import { firstLine, isAccepted, isConfirmed } from '../output/questions.js'
+import { firstLine, isAccepted, isConfirmed } from '../questions.js'
 import { availabilityOf } from './availability.js'
 import { nodeKindOf } from './durability.js'
 import { removeMember } from './remove-member.js'

@@ -2,7 +2,7 @@
 import { basename, resolve } from 'node:path'
 import type { NodeDisk } from '../../contract/index.js'
 import type { CliCommand } from '../api/session.js'
-import { unfinished } from '../content/unfinished.js'
+import { unfinished } from '../api/unfinished.js'
 import { tilde } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 

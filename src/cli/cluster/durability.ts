@@ -3,7 +3,7 @@
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { ClusterNode } from '../../contract/index.js'
 import type { CliCommand, Options, Session } from '../api/session.js'
-import { unfinished } from '../content/unfinished.js'
+import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { filesOnlyOn, removeMember } from './remove-member.js'
@@ -11,12 +11,13 @@ import { filesOnlyOn, removeMember } from './remove-member.js'
 export const repairStatus: CliCommand = async (session) => {
   const { client } = await session.running()
   const answer = await client.durability.repairStatus({}, { signal: session.signal })
-  const { margin, marginAfterRepair, extents, underReplicated, leftBytes } = answer
+  const { failuresTolerated, failuresToleratedAfterRepair, extents, underReplicated, leftBytes } =
+    answer
   const { rateBytesPerSecond, secondsLeft = null, summary, canHeal } = answer
   if (session.json) {
     session.value({
-      margin,
-      marginAfterRepair,
+      failuresTolerated,
+      failuresToleratedAfterRepair,
       extents,
       underReplicated,
       leftBytes,

@@ -1,7 +1,7 @@
 /** The commands `history key create`, `show` and `add`. */
 import { DpsError } from '../../base/index.js'
 import type { CliCommand, Session } from '../api/session.js'
-import { firstLine } from '../output/questions.js'
+import { firstLine } from '../questions.js'
 
 function printWords(session: Session, { id, words }: { id: string; words: string }): void {
   if (session.json) session.value({ id, words })

@@ -7,7 +7,7 @@ import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { canonicalCid, clusterPath } from '../api/target.js'
 import { downloadOptions } from '../content/cat.js'
-import { temporaryBeside } from '../content/write-file.js'
+import { temporaryBeside } from '../local/write-file.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, grouped, localTime, shown } from '../output/format.js'
 

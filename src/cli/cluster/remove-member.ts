@@ -2,7 +2,7 @@
 import { shellWord } from '../../base/index.js'
 import type { Session } from '../api/session.js'
 import { count, grouped, shown } from '../output/format.js'
-import { confirmLoss } from '../output/questions.js'
+import { confirmLoss } from '../questions.js'
 
 /** Elections and snapshots can delay the call, and so does reading all paths. */
 const TIMEOUT_MS = 10 * 60_000

@@ -6,7 +6,7 @@ import type { CliCommand, Session } from '../api/session.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, localMinute, shown } from '../output/format.js'
-import { confirmLoss } from '../output/questions.js'
+import { confirmLoss } from '../questions.js'
 
 /** The fields of the API, with the options and labels that stand for them. */
 const PERIODS = [

@@ -20,7 +20,13 @@ export const nodeWhatIf: CliCommand = async (session, [given], options) => {
   const request = { nodes, zone, disk }
   const answer = await client.monitor.whatIf(request, { signal: session.signal })
   const { summary, failed, receivers, unreadableBytes, copyBytes, seconds = null } = answer
-  const { votersLeft, votersNeeded, electsLeader, margin, marginAfterRepair } = answer
+  const {
+    votersLeft,
+    votersNeeded,
+    electsLeader,
+    failuresTolerated,
+    failuresToleratedAfterRepair,
+  } = answer
   const { usableBytes, usableBytesThen } = answer
   if (session.json) {
     session.value({
@@ -30,8 +36,8 @@ export const nodeWhatIf: CliCommand = async (session, [given], options) => {
       votersLeft,
       votersNeeded,
       electsLeader,
-      margin,
-      marginAfterRepair,
+      failuresTolerated,
+      failuresToleratedAfterRepair,
       copyBytes,
       receivers,
       seconds,
@@ -46,8 +52,11 @@ export const nodeWhatIf: CliCommand = async (session, [given], options) => {
   const votes = `${count(votersLeft, 'vote')} left, ${votersNeeded} needed`
   const election = electsLeader ? ', after another leader is elected' : ''
   row('Changes', votersLeft >= votersNeeded ? `possible${election}` : `not possible: ${votes}`)
-  const later = marginAfterRepair > margin ? `, ${marginAfterRepair} after the repair` : ''
-  row('May fail', `${Math.max(0, margin)} more${later}`)
+  const later =
+    failuresToleratedAfterRepair > failuresTolerated
+      ? `, ${failuresToleratedAfterRepair} after the repair`
+      : ''
+  row('May fail', `${Math.max(0, failuresTolerated)} more${later}`)
   const { nodes: all } = await client.durability.listNodes({}, { signal: session.signal })
   const names = receivers.map((id) => all.find(({ peerId }) => peerId === id)?.name || id)
   row(

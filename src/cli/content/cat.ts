@@ -1,10 +1,11 @@
 /** The command `cat`. In a file of its own, because it needs none of the code that writes files. */
+
+import { readStateOf } from '../api/paths.js'
 import type { CliCommand, Options, Session } from '../api/session.js'
 import { isClusterPath, parseTarget, type Target } from '../api/target.js'
-import { readStateOf } from '../namespace/paths.js'
+import { toStdout } from '../local/stdout.js'
 import { lookingFor } from './content.js'
 import type { IpfsTarget } from './ipfs-target.js'
-import { toStdout } from './stdout.js'
 
 export const cat: CliCommand = async (session, [given], options) => {
   const ofIpfs = await ipfsTarget(String(given), options)

@@ -1,9 +1,9 @@
 /** `stat --chunks` lists the chunks of a file, and the nodes that have them. */
 
 import type { ApiClient } from '../../client/index.js'
+import { entryAt, readStateOf } from '../api/paths.js'
 import type { Options, Session } from '../api/session.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
-import { entryAt, readStateOf } from '../namespace/paths.js'
 import { usageError } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 

@@ -4,13 +4,13 @@ import type { FetchEvent, LeasedSpace, Pin, VerifyEvent } from '../../contract/i
 import { nodeNames } from '../api/node-names.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { canonicalCid, isClusterPath, parseTarget } from '../api/target.js'
+import { unfinished } from '../api/unfinished.js'
 import { listPath, statPath } from '../namespace/show.js'
+import { statJson, statScreen } from '../namespace/stat.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, humanBytes, localMinute, shown } from '../output/format.js'
 import { listChunks } from './chunks.js'
 import { keepFolder, listKeptFolders, releaseFolder } from './kept-folders.js'
-import { statJson, statScreen } from './stat.js'
-import { unfinished } from './unfinished.js'
 
 export const ls: CliCommand = async (session, [given = '/'], options) => {
   const long = options.long === true
@@ -267,7 +267,7 @@ export const verify: CliCommand = async (session, [given], options) => {
   const cid = given === undefined ? '' : await canonicalCid(String(given))
   if (options.quick === true) {
     if (given !== undefined) throw usageError('--quick checks the whole cluster, not a single CID')
-    return (await import('../cluster/check-copies.js')).checkCopies(session)
+    return (await import('./check-copies.js')).checkCopies(session)
   }
   const repair = options.repair === true
   const { client, offline } = await session.node({ repair, reportsDamage: true })
@@ -280,7 +280,7 @@ export const verify: CliCommand = async (session, [given], options) => {
   if (remaining > 0) return EXIT_PARTLY
   if (offline || cid !== '') return 0
   // Intact chunks on this node don't prove that the files of the cluster can be read.
-  const { reportUnreadable } = await import('../cluster/lost-files.js')
+  const { reportUnreadable } = await import('./lost-files.js')
   return (await reportUnreadable(session)) ? EXIT_PARTLY : 0
 }
 

@@ -1,10 +1,11 @@
 /** `du` prints the sizes of folders, including everything below them. */
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
+import { formatDuration } from '../../config/index.js'
+import type { StatusResponse_Past } from '../../contract/index.js'
 import type { CliCommand } from '../api/session.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
-import { pastLine } from '../node/status.js'
-import { humanBytes, shown } from '../output/format.js'
+import { grouped, humanBytes, localDay, shown } from '../output/format.js'
 
 interface Sized {
   name: string
@@ -91,4 +92,19 @@ async function bytesBelow(
     }
   }
   return bytes
+}
+
+/**
+ * For example `1.5 GiB: 3 removed, 12 replaced, kept for 7d; the history needs 1.2 GiB of it, until 2027-01-21 at the
+ * latest`.
+ */
+export function pastLine({ removed, replaced, ...past }: StatusResponse_Past): string {
+  const more = past.isPartial ? 'more than ' : ''
+  const kept = `kept for ${formatDuration(past.windowMs)}`
+  const numbers = `${grouped(removed)} removed, ${grouped(replaced)} replaced`
+  const needed =
+    past.historyBytes === 0
+      ? ''
+      : `; the history needs ${humanBytes(past.historyBytes)} of it, until ${localDay(past.historyUntilMs)} at the latest`
+  return `${more}${humanBytes(past.sizeBytes)}: ${numbers}, ${kept}${needed}`
 }

@@ -4,17 +4,22 @@ import { resolve } from 'node:path'
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { FetchEvent } from '../../contract/index.js'
+import { checkKept, entryAt, isSymlink, readStateOf } from '../api/paths.js'
 import type { CliCommand, Options, Session } from '../api/session.js'
 import type { Target } from '../api/target.js'
+import {
+  placeFor,
+  refuseOverwrite,
+  requireFileName,
+  requireParentFolder,
+} from '../local/get-place.js'
+import { toStdout } from '../local/stdout.js'
+import { emptyFileBeside, type FileAttributes, writeFile } from '../local/write-file.js'
+import { contentFolder, isMissing, reportSaved, writeFolder } from '../local/write-folder.js'
 import { getFolder, type PathFolder } from '../namespace/get.js'
-import { checkKept, entryAt, isSymlink, readStateOf } from '../namespace/paths.js'
 import { usageError } from '../output/errors.js'
 import { downloadOptions, ipfsTarget, targetOf } from './cat.js'
 import { type FetchResult, followFetch } from './content.js'
-import { placeFor, refuseOverwrite, requireFileName, requireParentFolder } from './get-place.js'
-import { toStdout } from './stdout.js'
-import { emptyFileBeside, type FileAttributes, writeFile } from './write-file.js'
-import { contentFolder, isMissing, reportSaved, writeFolder } from './write-folder.js'
 
 const JSON_PROGRESS_HZ = 4
 

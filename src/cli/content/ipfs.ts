@@ -4,13 +4,18 @@ import { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import type { IpfsReader } from '../../sharing/index.js'
 import type { Options, Session } from '../api/session.js'
+import {
+  placeFor,
+  refuseOverwrite,
+  requireFileName,
+  requireParentFolder,
+} from '../local/get-place.js'
+import { toStdout } from '../local/stdout.js'
+import { type Downloader, writeFile } from '../local/write-file.js'
+import { type Folder, reportSaved, writeFolder } from '../local/write-folder.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
-import { placeFor, refuseOverwrite, requireFileName, requireParentFolder } from './get-place.js'
 import type { IpfsTarget } from './ipfs-target.js'
-import { toStdout } from './stdout.js'
-import { type Downloader, writeFile } from './write-file.js'
-import { type Folder, reportSaved, writeFolder } from './write-folder.js'
 
 export async function getFromIpfs(
   session: Session,

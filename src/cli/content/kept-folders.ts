@@ -2,9 +2,9 @@
 import { shellWord } from '../../base/index.js'
 import type { KeptFolder } from '../../contract/index.js'
 import type { Session } from '../api/session.js'
+import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
-import { unfinished } from './unfinished.js'
 
 export async function keepFolder(
   session: Session,

@@ -2,9 +2,9 @@
 
 import type { Added, Copy, PublishEvent } from '../../contract/index.js'
 import type { Session } from '../api/session.js'
+import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, shown, transferred } from '../output/format.js'
-import { unfinished } from './unfinished.js'
 
 /** Notices that don't change the exit code. */
 const HARMLESS = ['SKIPPED', 'KEPT']

@@ -1,12 +1,12 @@
 /** The command `publish`. The node reads the files itself if it can. If not, this process sends their bytes. */
 
 import { type CliCommand, type Connection, noNodeError, type Session } from '../api/session.js'
+import { isUnreadableForNode, type PathSource, sourceOf } from '../local/sources.js'
 import type { WireOptions } from '../namespace/upload.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { pinContent } from './content.js'
 import { PublishReport } from './publish-report.js'
-import { isUnreadableForNode, type PathSource, sourceOf } from './sources.js'
 
 export const publish: CliCommand = async (session, [given], options) => {
   const paths = given as string[]

@@ -8,18 +8,18 @@ import { localPath, readableName } from '../../content/index.js'
 import { readTarget } from '../../ingest/index.js'
 import type { MissingParts, Salvage, SavedEntry } from '../../recovery/index.js'
 import type { CliCommand, Session } from '../api/session.js'
-import { EXIT_PARTLY } from '../output/errors.js'
-import { count, humanBytes, shown } from '../output/format.js'
-import { displayPath, pathBelow, requireParentFolder } from './get-place.js'
-import { fileNameProblem, WrittenNames } from './names.js'
-import { type FetchedSymlink, staysInside } from './symlinks.js'
+import { displayPath, pathBelow, requireParentFolder } from '../local/get-place.js'
+import { fileNameProblem, WrittenNames } from '../local/names.js'
+import { type FetchedSymlink, staysInside } from '../local/symlinks.js'
 import {
   type FileAttributes,
   isUnsupported,
   localError,
   NEW_FOLDER_MODE,
   restoreAttributes,
-} from './write-file.js'
+} from '../local/write-file.js'
+import { EXIT_PARTLY } from '../output/errors.js'
+import { count, humanBytes, shown } from '../output/format.js'
 
 export const salvage: CliCommand = async (session, [given], options) => {
   const directories = (given as string[]).map((path) => resolve(session.io.cwd, path))

@@ -1,11 +1,11 @@
 /** `get` for a folder of the namespace. */
 
 import type { ApiClient } from '../../client/index.js'
+import { checkKept, type ReadMoment } from '../api/paths.js'
 import type { Session } from '../api/session.js'
-import { refuseOverwrite } from '../content/get-place.js'
-import type { FileAttributes } from '../content/write-file.js'
-import { type Folder, reportSaved, writeFolder } from '../content/write-folder.js'
-import { checkKept, type ReadMoment } from './paths.js'
+import { refuseOverwrite } from '../local/get-place.js'
+import type { FileAttributes } from '../local/write-file.js'
+import { type Folder, reportSaved, writeFolder } from '../local/write-folder.js'
 
 export interface PathFolder {
   kind: 'directory'
@@ -49,11 +49,11 @@ function pathFolder(session: Session, client: ApiClient, init: PathFolderInit): 
       for await (const { entries } of client.namespace.listPath({ path, ...state }, { signal })) {
         for (const { name, path, kind, cid, sizeBytes, target, mode, mtimeNs } of entries) {
           const isUnavailable = async () => {
-            const { margin = 0 } = await client.namespace.statPath(
+            const { failuresTolerated = 0 } = await client.namespace.statPath(
               { path, ...state, stale: true },
               { signal },
             )
-            return margin < 0
+            return failuresTolerated < 0
           }
           const check = () => checkKept(client, path, { ...state, signal })
           const attributes = { mode, mtimeNs }

@@ -6,13 +6,13 @@ import { shellWord } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { PastVersion, SealedFiles, UndoResponse_Restored } from '../../contract/index.js'
 import { nodeNames } from '../api/node-names.js'
+import { entryAt, isoTime } from '../api/paths.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
+import { sinceOf } from '../options.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, humanBytes, localDay, localMinute, shown } from '../output/format.js'
-import { confirmLoss } from '../output/questions.js'
-import { sinceOf } from '../program/options.js'
-import { entryAt, isoTime } from './paths.js'
+import { confirmLoss } from '../questions.js'
 
 /** With more entries than this, `undo` prints only their number. */
 const NAMED_MAX = 20

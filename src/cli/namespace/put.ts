@@ -6,8 +6,8 @@ import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { isText, localPath, readableName } from '../../content/index.js'
 import { attributesOf, type FoundEntry, listFolder, readTarget } from '../../ingest/index.js'
+import { entryAt } from '../api/paths.js'
 import type { Session } from '../api/session.js'
-import { entryAt } from './paths.js'
 import type { PutReport } from './report.js'
 
 export interface UploadTreeInit {

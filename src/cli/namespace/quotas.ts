@@ -1,8 +1,8 @@
 /** The commands of `quota`. */
 import type { CliCommand } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
+import { sizeArgument } from '../options.js'
 import { humanBytes, shown } from '../output/format.js'
-import { sizeArgument } from '../program/options.js'
 
 export const quotaList: CliCommand = async (session) => {
   const { client } = await session.running()

@@ -2,7 +2,7 @@
 import { posix } from 'node:path'
 import type { PutEvent } from '../../contract/index.js'
 import type { Session } from '../api/session.js'
-import { unfinished } from '../content/unfinished.js'
+import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, shown, transferred } from '../output/format.js'
 

@@ -3,11 +3,11 @@
 import { toDpsError } from '../../base/index.js'
 import type { StatPathResponse, StatResponse } from '../../contract/index.js'
 import { nodeNames } from '../api/node-names.js'
+import { entryJson, isoTime, label, longPrefix, modeText, readStateOf } from '../api/paths.js'
 import type { Options, Session } from '../api/session.js'
-import { exact, fileRows, mayFail, row, statJson } from '../content/stat.js'
-import { unfinished } from '../content/unfinished.js'
+import { unfinished } from '../api/unfinished.js'
 import { grouped, localTime, shown } from '../output/format.js'
-import { entryJson, isoTime, label, longPrefix, modeText, readStateOf } from './paths.js'
+import { exact, fileRows, mayFail, row, statJson } from './stat.js'
 
 export async function listPath(
   session: Session,
@@ -36,7 +36,7 @@ export async function statPath(session: Session, path: string, options: Options)
   const { signal, settings } = session
   const state = await readStateOf(session, client, options)
   const answer = await client.namespace.statPath({ path, ...state }, { signal })
-  const { entry, policy, policyFrom = null, holders, margin = null } = answer
+  const { entry, policy, policyFrom = null, holders, failuresTolerated = null } = answer
   if (entry === undefined) throw unfinished()
   const content =
     entry.kind === 'file'
@@ -60,7 +60,7 @@ export async function statPath(session: Session, path: string, options: Options)
     sha256: entry.sha256 || content?.sha256 || null,
     ctime: isoTime(entry.ctimeNs),
     ...(entry.kind === 'symlink' ? {} : { policy, policyFrom }),
-    ...(entry.kind === 'file' ? { holders, margin } : {}),
+    ...(entry.kind === 'file' ? { holders, failuresTolerated } : {}),
   })
 }
 
@@ -68,7 +68,7 @@ const NO_CONTENT = { chunks: 0, chunkSizeBytes: 0, copies: [] }
 
 function screen(
   session: Session,
-  { entry, policy, policyFrom, holders, margin }: StatPathResponse,
+  { entry, policy, policyFrom, holders, failuresTolerated }: StatPathResponse,
   content: StatResponse | undefined,
   names: ReadonlyMap<string, string>,
 ): void {
@@ -83,7 +83,7 @@ function screen(
     print('Size', exact(entry.sizeBytes))
     if (content !== undefined) fileRows(session, content)
     print('Policy', policyText)
-    if (margin !== undefined) print('May fail', mayFail(margin))
+    if (failuresTolerated !== undefined) print('May fail', mayFail(failuresTolerated))
     for (const holder of holders) print('Holder', names.get(holder) ?? holder)
     if (content !== undefined) print('Here', exact(content.localBytes))
   }

@@ -11,8 +11,8 @@ import { bytesOfName, isText, localPath, readableName } from '../../content/inde
 import type { PublishEvent } from '../../contract/index.js'
 import { type FoundEntry, listFolder, readTarget } from '../../ingest/index.js'
 import type { Session } from '../api/session.js'
-import type { PathSource } from '../content/sources.js'
-import { unfinished } from '../content/unfinished.js'
+import { unfinished } from '../api/unfinished.js'
+import type { PathSource } from '../local/sources.js'
 
 export interface WireOptions {
   chunkSizeBytes: number

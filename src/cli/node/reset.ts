@@ -6,7 +6,7 @@ import { type CliCommand, noDataDirError, type Session } from '../api/session.js
 import { someOf } from '../cluster/cluster.js'
 import { tilde } from '../output/errors.js'
 import { count } from '../output/format.js'
-import { isConfirmed } from '../output/questions.js'
+import { isConfirmed } from '../questions.js'
 import { stopNode } from './status.js'
 
 /** Largest number of files that the question names. */

@@ -2,20 +2,12 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { DpsError, delay } from '../../base/index.js'
-import { formatDuration } from '../../config/index.js'
 import type { StatusResponse, StatusResponse_Past } from '../../contract/index.js'
 import { isAlive, readApiFile } from '../api/node-process.js'
 import { type CliCommand, noNodeError, type Session } from '../api/session.js'
+import { pastLine } from '../content/du.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
-import {
-  columns,
-  count,
-  grouped,
-  humanBytes,
-  humanTime,
-  localDay,
-  shown,
-} from '../output/format.js'
+import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
 
 const STOP_POLL_MS = 25
@@ -46,7 +38,7 @@ export const status: CliCommand = async (session) => {
   const answer = await client.node.status({}, { signal: session.signal })
   if (session.json) session.value(statusJson(answer))
   else statusScreen(session, answer)
-  return (answer.health?.margin ?? 0) < 0 ? EXIT_PARTLY : 0
+  return (answer.health?.failuresTolerated ?? 0) < 0 ? EXIT_PARTLY : 0
 }
 
 function statusJson(answer: StatusResponse): Record<string, unknown> {
@@ -85,7 +77,7 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
     },
     health: {
       ok: answer.health?.ok ?? false,
-      margin: answer.health?.margin ?? null,
+      failuresTolerated: answer.health?.failuresTolerated ?? null,
       summary: answer.health?.summary ?? '',
       problems: (answer.health?.problems ?? []).map(({ serviceId, message, hint }) => ({
         serviceId,
@@ -143,21 +135,6 @@ function pastJson({ historyUntilMs, ...past }: StatusResponse_Past) {
   const { removed, replaced, sizeBytes, isPartial, windowMs, historyBytes } = past
   const historyUntil = historyUntilMs === 0 ? null : new Date(historyUntilMs).toISOString()
   return { removed, replaced, sizeBytes, isPartial, windowMs, historyBytes, historyUntil }
-}
-
-/**
- * For example `1.5 GiB: 3 removed, 12 replaced, kept for 7d; the history needs 1.2 GiB of it, until 2027-01-21 at the
- * latest`.
- */
-export function pastLine({ removed, replaced, ...past }: StatusResponse_Past): string {
-  const more = past.isPartial ? 'more than ' : ''
-  const kept = `kept for ${formatDuration(past.windowMs)}`
-  const numbers = `${grouped(removed)} removed, ${grouped(replaced)} replaced`
-  const needed =
-    past.historyBytes === 0
-      ? ''
-      : `; the history needs ${humanBytes(past.historyBytes)} of it, until ${localDay(past.historyUntilMs)} at the latest`
-  return `${more}${humanBytes(past.sizeBytes)}: ${numbers}, ${kept}${needed}`
 }
 
 function statusScreen(session: Session, answer: StatusResponse): void {

@@ -1,7 +1,7 @@
 /** The commands of `user` and `token`. */
 import { Option } from 'commander'
+import { durationArgument, sizeArgument, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
-import { durationArgument, sizeArgument, wholeNumber } from './options.js'
 
 const ROLES = ['reader', 'writer', 'admin']
 

@@ -1,7 +1,7 @@
 /** The commands of `cluster`. */
 
+import { durationArgument, nodeKindOptions, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
-import { durationArgument, nodeKindOptions, wholeNumber } from './options.js'
 
 export function addClusterCommands({ program, act, leaf, group }: Build): void {
   program.commandsGroup('Cluster:')

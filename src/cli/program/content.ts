@@ -1,7 +1,7 @@
 /** The commands for content. Most of them take a CID or a path of the cluster. */
 
+import { durationArgument, momentArgument, SettingOption, sizeArgument } from '../options.js'
 import type { Build } from './build.js'
-import { durationArgument, momentArgument, SettingOption, sizeArgument } from './options.js'
 
 const STALE = 'for a path: ask only this node, which may not know the latest changes'
 

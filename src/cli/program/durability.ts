@@ -1,12 +1,13 @@
 /** The commands of `policy`, `node`, `disk` and `repair`, and `salvage`. */
-import type { Build } from './build.js'
+
 import {
   durationArgument,
   erasureArgument,
   nodeKindOptions,
   sizeArgument,
   wholeNumber,
-} from './options.js'
+} from '../options.js'
+import type { Build } from './build.js'
 
 export function addDurabilityCommands({ program, act, leaf, group }: Build): void {
   const durability = async () => await import('../cluster/durability.js')
@@ -229,7 +230,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     ),
     async () => (await durability()).repairStatus,
   )
-  const lostFiles = async () => await import('../cluster/lost-files.js')
+  const lostFiles = async () => await import('../content/lost-files.js')
   act(
     leaf(
       repair,

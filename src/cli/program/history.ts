@@ -1,7 +1,7 @@
 /** The commands of `history`. */
 
+import { wholeNumber } from '../options.js'
 import type { Build } from './build.js'
-import { wholeNumber } from './options.js'
 
 export function addHistoryCommands({ program, act, leaf, group }: Build): void {
   program.commandsGroup('History:')

@@ -1,8 +1,7 @@
 /** The commands `web`, `mount`, `umount`, `service` and `demo`. */
 import { Option } from 'commander'
-
+import { momentArgument, sizeArgument, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
-import { momentArgument, sizeArgument, wholeNumber } from './options.js'
 
 export function addLocalCommands({ program, act, leaf, group }: Build): void {
   act(

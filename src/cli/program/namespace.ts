@@ -1,7 +1,7 @@
 /** The commands that change the namespace. Those that read it also accept CIDs, and are in `program-content.ts`. */
 
+import { durationArgument, SettingOption } from '../options.js'
 import type { Build } from './build.js'
-import { durationArgument, SettingOption } from './options.js'
 
 export function addNamespaceCommands({ program, act, leaf }: Build): void {
   program.commandsGroup('Files:')

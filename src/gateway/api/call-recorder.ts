@@ -10,8 +10,8 @@ import type {
 } from '../../observability/index.js'
 import { EVERYTHING, STRANGER } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
-import { audit } from '../audit/audited-calls.js'
 import type { ApiCall } from './api-call.js'
+import { audit } from './audited-calls.js'
 
 export interface CallRecorderComponents {
   metrics: Metrics

@@ -44,7 +44,7 @@ export interface ContentServiceComponents {
   verifier: ContentVerifier
   pins: PinControl
   keptFolders: KeptFolderControl
-  copies: Pick<CopiesControl, 'marginOf'>
+  copies: Pick<CopiesControl, 'failuresToleratedBy'>
   /** Undefined if this node has nothing public. */
   ipfs?: IpfsControl | undefined
 }
@@ -108,8 +108,8 @@ export function contentService({
       const stat = await files.stat(target, { ...options, root })
       const policy = await pins.policyOf(target, call.options)
       if (policy === undefined) return stat
-      const margin = await copies.marginOf(target, call.options)
-      return { ...stat, policy, ...(margin !== undefined && { margin }) }
+      const failuresTolerated = await copies.failuresToleratedBy(target, call.options)
+      return { ...stat, policy, ...(failuresTolerated !== undefined && { failuresTolerated }) }
     },
     async *listChunks({ cid, timeoutMs }, call) {
       const options = { ...timeoutFromWire(timeoutMs), ...call.options }

@@ -14,7 +14,7 @@ const LISTED_MAX = 10_000
 export function historyService(
   history: HistoryControl,
   archive: ArchiveControl,
-  copies: Pick<CopiesControl, 'marginOf'>,
+  copies: Pick<CopiesControl, 'failuresToleratedBy'>,
 ): ServiceMethods<typeof HistoryService> {
   return {
     async *listBlocks(request, { options }) {
@@ -45,7 +45,7 @@ export function historyService(
       const missing: { path: string; reason: string }[] = []
       const contents: ExportedContents = {
         timeoutMs,
-        isUnavailable: async (cid) => ((await copies.marginOf(cid, options)) ?? 0) < 0,
+        isUnavailable: async (cid) => ((await copies.failuresToleratedBy(cid, options)) ?? 0) < 0,
         onMissing: (path, { message }) => missing.push({ path, reason: message }),
       }
       for await (const lines of archive.export({ ...options, ...(withContents && { contents }) })) {

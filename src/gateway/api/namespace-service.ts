@@ -21,7 +21,7 @@ const SEARCH_RESULTS = 1000
 export interface NamespaceServiceComponents {
   namespace: NamespaceFiles
   quotas: QuotaControl
-  copies: Pick<CopiesControl, 'marginOf'>
+  copies: Pick<CopiesControl, 'failuresToleratedBy'>
 }
 
 export function namespaceService({
@@ -84,7 +84,8 @@ export function namespaceService({
     async statPath({ path, stale, ...request }, call) {
       const at = sizeFromWire(request.at, 'at')
       const stat = await namespace.stat(path, { ...call.options, stale, at })
-      const margin = stat.cid && (await copies.marginOf(stat.cid, call.options))
+      const failuresTolerated =
+        stat.cid && (await copies.failuresToleratedBy(stat.cid, call.options))
       const { policy, policyFrom, holders, pendingHolders, notKept } = stat
       return {
         entry: pathEntryToWire(stat),
@@ -92,7 +93,7 @@ export function namespaceService({
         holders,
         pendingHolders,
         ...(policyFrom !== undefined && { policyFrom }),
-        ...(margin !== undefined && { margin }),
+        ...(failuresTolerated !== undefined && { failuresTolerated }),
         ...(notKept !== undefined && { notKept }),
       }
     },

@@ -1,8 +1,8 @@
 /** Converts between the headers of a request and what is kept about an object. */
 
 import type { ObjectDetails, StoredObject } from '../../drive/index.js'
-import { policyOf } from '../http/byte-transfer.js'
 import type { HttpResponse } from '../http/http.js'
+import { policyOf } from '../routes/byte-transfer.js'
 import { headerValueOf } from './amz-headers.js'
 import { S3Error } from './errors.js'
 import { setLockHeaders } from './lock-operations.js'

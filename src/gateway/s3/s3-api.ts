@@ -10,7 +10,7 @@ import {
   principalWith,
 } from '../access/principal.js'
 import type { HttpCall } from '../http/http.js'
-import type { Route } from '../http/routes.js'
+import type { Route } from '../routes/routes.js'
 import { addPresigned, joinRepeated } from './amz-headers.js'
 import { checkOwner } from './bucket-operations.js'
 import { claimOf } from './claim.js'

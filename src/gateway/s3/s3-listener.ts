@@ -3,9 +3,9 @@ import type { ServerResponse } from 'node:http'
 import type { SecureContextOptions } from 'node:tls'
 import type { AccessControl } from '../access/access-control.js'
 import type { CallRunner } from '../api/call-runner.js'
-import { HttpServer, type HttpServerInit } from '../http/http-server.js'
 import { ApiListener, type ApiListenerInit, urlOf } from '../http/listener.js'
 import type { Senders } from '../http/senders.js'
+import { HttpServer, type HttpServerInit } from '../routes/http-server.js'
 import type { S3Api } from './s3-api.js'
 
 export interface S3ListenerComponents {

@@ -6,10 +6,10 @@ import {
   contentOf,
   copiesCount,
   type FileId,
+  failuresToleratedByPolicy,
   holdersOf,
   isSlice,
   KeptFiles,
-  marginOfPolicy,
   namesOfPath,
   type PolicyLookup,
   pathOfNames,
@@ -119,7 +119,9 @@ function judgeOf({ view, members, lost }: EndangeredInput, policyOf: PolicyLooku
     if (copies > 1) return undefined
     if (copiesCount(view, fileId, (peerId) => members.has(peerId)) === 0) return 'lost'
     if (copiesCount(view, fileId, answers) === 0) return 'unavailable'
-    return counted.size > 1 && marginOfPolicy(policyOf(policy)) > 0 ? 'at-risk' : undefined
+    return counted.size > 1 && failuresToleratedByPolicy(policyOf(policy)) > 0
+      ? 'at-risk'
+      : undefined
   }
   return (fileId: FileId, policy: string) => {
     const state = stateOf(fileId, policy)

@@ -11,14 +11,14 @@ import {
   type PolicyLookup,
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
-import { marginOf, waitsForRoom } from './plan.js'
+import { failuresToleratedBy, waitsForRoom } from './plan.js'
 import { type Outlook, summaryOf } from './summary.js'
 
 export interface FilesHealth {
   /** The number of nodes that may fail before a file can't be read. -1 if a file can't be read now. */
-  margin: number
-  /** The margin after all missing copies were made for which there is room. */
-  marginAfterRepair: number
+  failuresTolerated: number
+  /** The same after all missing copies were made for which there is room. */
+  failuresToleratedAfterRepair: number
   /** The first line of `status`. It also considers the majority of voters that changes need. */
   summary: string
   extents: number
@@ -34,7 +34,7 @@ export interface FilesHealth {
   canHeal: boolean
   /** Why files can't be read. `away`: members that have them don't answer. `lost`: no member has some of them. */
   unreadable?: 'away' | 'lost'
-  /** Set if removed or replaced versions can't be read. They don't count for the margin then. */
+  /** Set if removed or replaced versions can't be read. They don't count for `failuresTolerated` then. */
   isPastUnreadable?: true
 }
 
@@ -67,8 +67,8 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const answering = all.filter(({ answers, kind }) => answers && kind === 'full-time').length
   // Without any node nothing can be read, even if there are no files.
   const isEmpty = all.every(({ answers, absence }) => !answers && absence === undefined)
-  let margin = input.hasLosses || isEmpty ? -1 : Math.max(0, answering - 1)
-  let marginAfterRepair = margin
+  let failuresTolerated = input.hasLosses || isEmpty ? -1 : Math.max(0, answering - 1)
+  let failuresToleratedAfterRepair = failuresTolerated
   let isLost = input.hasLosses === true
   let isPastUnreadable = input.hasPastLosses === true
   const allBack = new Map(all.map((each) => [each.peerId, { ...each, answers: true }]))
@@ -80,22 +80,21 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const weaknesses = new Set<Outlook['weakness']>()
   for (const group of groups) {
     const { holders, extents } = group
-    const now = marginNow(group, members)
+    const now = failuresToleratedNow(group, members)
     health.extents += extents
     if (now < 0 && (isOnlyPast(group.policies) || input.pastGroups?.has(group))) {
       isPastUnreadable = true
       continue
     }
     if (now === 0) weaknesses.add(weaknessOf(group, policyOf))
-    isLost ||= now < 0 && marginNow(group, allBack) < 0
-    const later = now < 0 ? now : Math.max(now, laterMargin(group, input))
+    isLost ||= now < 0 && failuresToleratedNow(group, allBack) < 0
+    const later = now < 0 ? now : Math.max(now, failuresToleratedLater(group, input))
     const copies = Math.min(copiesWanted(group.policies, policyOf), staying.length)
-    const wantedMargin = isWhole(group) ? copies - 1 : sliceCount(group) - group.needed
-    margin = Math.min(margin, now)
-    marginAfterRepair = Math.min(marginAfterRepair, later)
-    if (now < wantedMargin) health.underReplicated += extents
-    if (later < wantedMargin)
-      short.push({ group, nodes: isWhole(group) ? copies : sliceCount(group) })
+    const wanted = isWhole(group) ? copies - 1 : sliceCount(group) - group.needed
+    failuresTolerated = Math.min(failuresTolerated, now)
+    failuresToleratedAfterRepair = Math.min(failuresToleratedAfterRepair, later)
+    if (now < wanted) health.underReplicated += extents
+    if (later < wanted) short.push({ group, nodes: isWhole(group) ? copies : sliceCount(group) })
     if (later === now) continue
     health.leftBytes += (later - now) * bytesPerHolder(group)
     for (const { peerId } of holders) {
@@ -107,7 +106,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const roomBytes = takers.reduce((sum, { freeBytes }) => sum + freeBytes, 0)
   if (health.leftBytes > roomBytes) {
     health.leftBytes = 0
-    marginAfterRepair = margin
+    failuresToleratedAfterRepair = failuresTolerated
     lacksRoom = true
   }
   const hasRoom = canHeal(input)
@@ -126,15 +125,16 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const joined = all.filter(({ absence }) => absence !== 'joining')
   const silent = joined.filter(({ answers }) => !answers)
   // Part-time nodes are often off. That alone matters only if they vote, or have the last copy of a file.
-  const matters = margin < 0 || silent.some(({ kind, votes }) => kind !== 'part-time' || votes)
+  const matters =
+    failuresTolerated < 0 || silent.some(({ kind, votes }) => kind !== 'part-time' || votes)
   const away = matters ? silent : []
   const troubled = away.filter(({ absence }) => absence === 'disk').length
   // A voter with a troubled disk may still vote, unless that disk has its log. So it is no spare one.
   const spare = voters.filter(({ answers }) => answers).length - majority
   const doubtful = voters.filter(({ absence }) => absence === 'disk').length
   const outlook: Outlook = {
-    margin,
-    marginAfterRepair,
+    failuresTolerated,
+    failuresToleratedAfterRepair,
     secondsLeft,
     spareVoters: Math.max(spare, Math.min(0, spare + doubtful)),
     members: all.length,
@@ -148,26 +148,26 @@ export function filesHealth(input: HealthInput): FilesHealth {
   }
   const summary = summaryOf(outlook)
   return {
-    margin,
-    marginAfterRepair,
+    failuresTolerated,
+    failuresToleratedAfterRepair,
     summary,
     ...health,
     canHeal: hasRoom,
     rateBytesPerSecond,
     secondsLeft,
-    ...(margin < 0 && { unreadable: isLost ? 'lost' : 'away' }),
+    ...(failuresTolerated < 0 && { unreadable: isLost ? 'lost' : 'away' }),
     ...(isPastUnreadable && { isPastUnreadable }),
   }
 }
 
-/** Like `marginOf`, but an extent also counts as readable if no holder has all of it, and each file is on some holder. */
-export function marginNow(group: Group, members: HealthInput['members']): number {
-  const margin = marginOf(group, members)
-  if (margin >= 0 || group.needed > 0) return margin
+/** Like `failuresToleratedBy`, but an extent also counts as readable if no holder has all of it, and each file is on some holder. */
+export function failuresToleratedNow(group: Group, members: HealthInput['members']): number {
+  const failuresTolerated = failuresToleratedBy(group, members)
+  if (failuresTolerated >= 0 || group.needed > 0) return failuresTolerated
   const there = group.holders.filter(({ peerId, state }) => {
     return state !== 'pending' && members.get(peerId)?.answers === true
   })
-  return there.length > (group.lackingMax ?? there.length) ? 0 : margin
+  return there.length > (group.lackingMax ?? there.length) ? 0 : failuresTolerated
 }
 
 type Group = HealthInput['groups'][number]
@@ -190,8 +190,8 @@ function bytesPerHolder({ sizeBytes, needed }: Group): number {
   return needed === 0 ? sizeBytes : Math.ceil(sizeBytes / needed)
 }
 
-/** The margin that an extent can have soon: with its holders, and others that have free space. */
-function laterMargin(group: Group, { members, policyOf }: HealthInput): number {
+/** How many failures an extent can tolerate soon: with its holders, and others that have free space. */
+function failuresToleratedLater(group: Group, { members, policyOf }: HealthInput): number {
   let found = 0
   for (const { peerId, answers, keeps, takes, freeBytes } of countedMembers(members).values()) {
     const holder = group.holders.find((each) => each.peerId === peerId)

@@ -12,7 +12,7 @@ import {
 } from '../../metadata/index.js'
 import type { Scheme } from '../../placement/index.js'
 import { type CopyMember, countedMembers } from './members.js'
-import { betterHolders, betterSliceHolders, marginOf } from './plan.js'
+import { betterHolders, betterSliceHolders, failuresToleratedBy } from './plan.js'
 import { Receivers } from './receivers.js'
 
 type ExtentLike = Pick<ExtentGroup, 'holders' | 'needed' | 'policies'>
@@ -51,7 +51,7 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
       }
       return betterHolders(holders, input, key)
     }
-    if (marginOf({ holders, needed }, members) < 0) return undefined
+    if (failuresToleratedBy({ holders, needed }, members) < 0) return undefined
     const slices = holders.filter(({ state }) => state !== 'leaving')
     const input = {
       members,
@@ -65,8 +65,8 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
   const urgent = new Map<number, Set<ExtentGroup>>()
   for (const group of groups) {
     if (better(group, 0) === undefined) continue
-    const margin = marginOf(group, members)
-    urgent.set(margin, (urgent.get(margin) ?? new Set()).add(group))
+    const failuresTolerated = failuresToleratedBy(group, members)
+    urgent.set(failuresTolerated, (urgent.get(failuresTolerated) ?? new Set()).add(group))
   }
   const placements: ExtentPlacement[] = []
   for (const [, chosen] of [...urgent].sort(([a], [b]) => a - b)) {

@@ -24,7 +24,7 @@ export interface CopiesInput {
 }
 
 /** The number of nodes that may fail before an extent can't be read. -1 if it can't be read now. */
-export function marginOf(
+export function failuresToleratedBy(
   { holders, needed }: Pick<ExtentGroup, 'holders' | 'needed'>,
   members: CopiesInput['members'],
 ): number {
@@ -57,7 +57,7 @@ export function betterHolders(
 ): string[] | undefined {
   const { members, extraLayout, copies } = input
   // No node could send the bytes to a new holder.
-  if (marginOf({ holders, needed: 0 }, members) < 0) return undefined
+  if (failuresToleratedBy({ holders, needed: 0 }, members) < 0) return undefined
   const all = holders.filter(({ peerId }) => members.has(peerId))
   const isExtra = ({ peerId }: GroupHolder) => members.get(peerId)!.kind === 'part-time'
   const known = all.filter((each) => !isExtra(each))

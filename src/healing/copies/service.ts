@@ -20,7 +20,7 @@ import {
   type UnreadableContent,
   whyUnreadable,
 } from './endangered.js'
-import { type FilesHealth, filesHealth, type HealthInput, marginNow } from './health.js'
+import { type FilesHealth, failuresToleratedNow, filesHealth, type HealthInput } from './health.js'
 import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
 import { PastGroups } from './past-groups.js'
@@ -83,7 +83,9 @@ export class CopiesService {
       groups,
       hasLosses: losses.some(({ lostCount }) => lostCount > 0),
       hasPastLosses: losses.some(({ lost, lostCount }) => lost.length > lostCount),
-      pastGroups: this.#pastGroups.among(groups.filter((group) => marginNow(group, members) < 0)),
+      pastGroups: this.#pastGroups.among(
+        groups.filter((group) => failuresToleratedNow(group, members) < 0),
+      ),
     })
   }
 
@@ -165,15 +167,15 @@ export class CopiesService {
   }
 
   /** The number of nodes that may fail before this content can't be read. Undefined if the cluster doesn't have it. */
-  async marginOf(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
+  async failuresToleratedBy(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
     const state = await this.#components.authority.read({ ...options, stale: true })
     const parts = storedAs(state, cid.bytes)
     const groups = parts.flatMap((fileId) => extentWith(state, fileId) ?? []).map(groupOf)
     if (groups.length === 0) return undefined
     const lost = this.#losses().flatMap(({ lost }) => lost)
     const isLost = lost.some((each) => parts.some((part) => Buffer.compare(part, each) === 0))
-    const { margin, isPastUnreadable } = this.#healthOf({ groups, hasLosses: isLost })
-    return isPastUnreadable ? -1 : margin
+    const { failuresTolerated, isPastUnreadable } = this.#healthOf({ groups, hasLosses: isLost })
+    return isPastUnreadable ? -1 : failuresTolerated
   }
 
   #healthOf(files: Omit<HealthInput, 'members' | 'policyOf' | 'rateBytesPerSecond'>): FilesHealth {
@@ -206,16 +208,16 @@ function groupOf({
 /** The first gauge computes the health and sets the others too, because they are read after it. */
 function measure(metrics: Pick<Metrics, 'gauge'>, health: () => FilesHealth | undefined): void {
   metrics.gauge({
-    name: 'dps_files_margin',
+    name: 'dps_files_failures_tolerated',
     help: "Number of nodes that may fail before something can't be read. -1: something can't be read now.",
-    collect: (margin) => {
+    collect: (failuresTolerated) => {
       const now = health()
       // Without a value there is nothing to show yet.
       if (now === undefined) {
-        for (const gauge of [margin, lacking, left]) gauge.remove()
+        for (const gauge of [failuresTolerated, lacking, left]) gauge.remove()
         return
       }
-      margin.set(now.margin)
+      failuresTolerated.set(now.failuresTolerated)
       lacking.set(now.underReplicated)
       left.set(now.leftBytes)
     },

@@ -1,8 +1,8 @@
 /** The sentence with which `status` begins. Pure. */
 
 export interface Outlook {
-  margin: number
-  marginAfterRepair: number
+  failuresTolerated: number
+  failuresToleratedAfterRepair: number
   secondsLeft: number | undefined
   /** The number of voters that may fail before there is no majority. */
   spareVoters: number
@@ -36,9 +36,9 @@ const ADVICE = {
 
 /** The worst fact comes first, and only a cluster whose nodes all work begins with "Any". */
 export function summaryOf(outlook: Outlook): string {
-  const { margin, absent, isLost } = outlook
+  const { failuresTolerated, absent, isLost } = outlook
   const away = absences(absent)
-  if (margin >= 0) return [...away, ...toleranceOf(outlook)].join('. ')
+  if (failuresTolerated >= 0) return [...away, ...toleranceOf(outlook)].join('. ')
   if (isLost) return ['Some files are lost: no member has them', ...away].join('. ')
   return `Some files can't be read: ${away.join('. ') || 'the nodes that have them are away'}`
 }
@@ -54,11 +54,18 @@ function absences({ of, offline, troubled }: Outlook['absent']): string[] {
 }
 
 function toleranceOf(outlook: Outlook): string[] {
-  const { margin, marginAfterRepair, secondsLeft, spareVoters, members, lack } = outlook
+  const {
+    failuresTolerated,
+    failuresToleratedAfterRepair,
+    secondsLeft,
+    spareVoters,
+    members,
+    lack,
+  } = outlook
   if (spareVoters < 0) return ['Files can only be read: too few nodes answer']
-  if (margin === 0 && members === 1) return ['Only this node has its files']
-  if (marginAfterRepair > margin && secondsLeft !== undefined)
-    return [mayFail(outlook, ` (${marginAfterRepair} again in ${roughly(secondsLeft)})`)]
+  if (failuresTolerated === 0 && members === 1) return ['Only this node has its files']
+  if (failuresToleratedAfterRepair > failuresTolerated && secondsLeft !== undefined)
+    return [mayFail(outlook, ` (${failuresToleratedAfterRepair} again in ${roughly(secondsLeft)})`)]
   return [mayFail(outlook, ''), ...(lack === undefined ? [] : [adviceOf(lack, outlook)])]
 }
 
@@ -72,18 +79,21 @@ function adviceOf(lack: NonNullable<Outlook['lack']>, { absent }: Outlook): stri
 }
 
 /** @param soon a note about the time after the missing copies were made */
-function mayFail({ margin, spareVoters, absent, weakness }: Outlook, soon: string): string {
-  if (margin === 0) {
+function mayFail(
+  { failuresTolerated, spareVoters, absent, weakness }: Outlook,
+  soon: string,
+): string {
+  if (failuresTolerated === 0) {
     if (weakness === 'part-time')
       return `No full-time node may fail${soon}. Part-time nodes may be off: their copies do not count`
     return `No node may fail${soon}${weakness ? `: ${WEAKNESSES[weakness]}` : ''}`
   }
   if (spareVoters === 0 && absent.offline > 0) return 'If another one fails, files can only be read'
   if (spareVoters === 0 && absent.troubled > 0) return 'If another one fails, changes may stop'
-  const any = `Any ${nodes(margin)} may fail${soon}`
-  if (spareVoters >= margin) return any
+  const any = `Any ${nodes(failuresTolerated)} may fail${soon}`
+  if (spareVoters >= failuresTolerated) return any
   if (spareVoters === 0) return `${any}, but then files can only be read`
-  return `Any ${nodes(spareVoters)} may fail. If ${margin} fail, files can only be read`
+  return `Any ${nodes(spareVoters)} may fail. If ${failuresTolerated} fail, files can only be read`
 }
 
 function nodes(count: number): string {

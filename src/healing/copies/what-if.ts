@@ -4,7 +4,7 @@ import { DEFAULT_POLICY, type ExtentGroup, type PolicyLookup } from '../../metad
 import { usableBytes } from '../../placement/index.js'
 import { filesHealth } from './health.js'
 import type { CopyMember } from './members.js'
-import { marginOf } from './plan.js'
+import { failuresToleratedBy } from './plan.js'
 import { disksOf } from './policies.js'
 
 export interface LostDisk {
@@ -38,8 +38,8 @@ export interface FailureOutcome {
   votersNeeded: number
   electsLeader: boolean
   /** The number of further nodes that may fail. -1 if something can't be read. */
-  margin: number
-  marginAfterRepair: number
+  failuresTolerated: number
+  failuresToleratedAfterRepair: number
   copyBytes: number
   /** Peer ids of the nodes that would get the copies. */
   receivers: string[]
@@ -56,7 +56,8 @@ export function whatIf(input: WhatIfInput): FailureOutcome {
   const groups = input.groups.map((group) => (disk ? withoutCopiesOn(group, disk.peerId) : group))
   const health = filesHealth({ groups, members, policyOf, rateBytesPerSecond })
   const lost = groups.filter(
-    (group, at) => marginOf(group, members) < 0 && marginOf(input.groups[at]!, now) >= 0,
+    (group, at) =>
+      failuresToleratedBy(group, members) < 0 && failuresToleratedBy(input.groups[at]!, now) >= 0,
   )
   const voters = [...members.values()].filter(({ votes }) => votes)
   const votersNeeded = majorityOf(voters.length)
@@ -72,8 +73,10 @@ export function whatIf(input: WhatIfInput): FailureOutcome {
     votersLeft,
     votersNeeded,
     electsLeader: leader !== undefined && failed.has(leader),
-    margin: health.margin,
-    marginAfterRepair: canChange ? health.marginAfterRepair : health.margin,
+    failuresTolerated: health.failuresTolerated,
+    failuresToleratedAfterRepair: canChange
+      ? health.failuresToleratedAfterRepair
+      : health.failuresTolerated,
     copyBytes,
     receivers: copyBytes > 0 ? receiversOf(groups, members) : [],
     seconds: copyBytes > 0 ? (health.secondsLeft ?? 0) * share : undefined,
@@ -115,7 +118,13 @@ function receiversOf(groups: readonly ExtentGroup[], members: WhatIfInput['membe
 }
 
 function sentenceOf(outcome: Omit<FailureOutcome, 'summary'>): string {
-  const { unreadableBytes, votersLeft, votersNeeded, margin, marginAfterRepair } = outcome
+  const {
+    unreadableBytes,
+    votersLeft,
+    votersNeeded,
+    failuresTolerated,
+    failuresToleratedAfterRepair,
+  } = outcome
   const canChange = votersLeft >= votersNeeded
   if (unreadableBytes > 0) {
     return canChange
@@ -123,8 +132,8 @@ function sentenceOf(outcome: Omit<FailureOutcome, 'summary'>): string {
       : 'Files could only be read, and some not even that'
   }
   if (!canChange) return 'Nothing is lost, but files could only be read'
-  if (margin > 0) return 'Nothing is lost, and work goes on'
-  return marginAfterRepair > margin
+  if (failuresTolerated > 0) return 'Nothing is lost, and work goes on'
+  return failuresToleratedAfterRepair > failuresTolerated
     ? 'Nothing is lost, but no other node may fail until the copies are made again'
     : 'Nothing is lost, but no other node may fail after it'
 }

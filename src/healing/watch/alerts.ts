@@ -39,13 +39,13 @@ export function alertsOf(input: AlertsInput): Alert[] {
       'start the others; see: dps-node cluster status',
     )
   }
-  if (files !== undefined && files.margin < 0) {
+  if (files !== undefined && files.failuresTolerated < 0) {
     const isLost = files.unreadable === 'lost'
     const message = isLost ? 'Some files are lost' : "Some files can't be read"
     const first = isLost ? '' : 'bring back the nodes or disks that are away; '
     add('critical', 'unreadable', message, `${first}list the files: dps-node repair ls`)
-  } else if (files?.margin === 0 && !isAlone && !isLeaderless) {
-    add('critical', 'margin', 'No node may fail now', marginHint(files, nodes))
+  } else if (files?.failuresTolerated === 0 && !isAlone && !isLeaderless) {
+    add('critical', 'no-failure-tolerated', 'No node may fail now', toleranceHint(files, nodes))
   }
   if (files?.isPastUnreadable) {
     const hint = 'they can be restored if their nodes return; see them: dps-node trash ls'
@@ -115,7 +115,7 @@ function fullHint(space: WatchedNode['space']): string {
     : `it holds ${explainSpace(space).parts}; free some of it, or ${addDisk}`
 }
 
-function marginHint({ underReplicated }: FilesHealth, nodes: AlertsInput['nodes']): string {
+function toleranceHint({ underReplicated }: FilesHealth, nodes: AlertsInput['nodes']): string {
   const storing = nodes.filter(({ kind }) => kind === 'full-time')
   if (storing.some(({ state }) => state === 'offline' || state === 'suspect'))
     return 'start the nodes that are away, or add one'

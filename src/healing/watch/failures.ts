@@ -83,12 +83,12 @@ export class Failures {
   ): Promise<{ peerId: string; untilMs: number }> {
     const { records, drills, clock } = this.#components
     const { peerId } = records.resolve(node)
-    const { summary, votersLeft, votersNeeded, margin } = this.imagine({
+    const { summary, votersLeft, votersNeeded, failuresTolerated } = this.imagine({
       nodes: [peerId],
       zone: '',
       disk: '',
     })
-    if (votersLeft < votersNeeded || margin < 1) {
+    if (votersLeft < votersNeeded || failuresTolerated < 1) {
       throw new DpsError('FAILED_PRECONDITION', `a drill is too dangerous now: ${summary}`, {
         hint: `see what would happen: dps-node node what-if ${node}`,
       })

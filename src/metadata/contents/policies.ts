@@ -83,7 +83,10 @@ export function policyUses(state: Getter, name: string): number {
 }
 
 /** The number of nodes that may fail before a file with this policy can't be read. */
-export function marginOfPolicy({ needed, shards }: Pick<Policy, 'needed' | 'shards'>): number {
+export function failuresToleratedByPolicy({
+  needed,
+  shards,
+}: Pick<Policy, 'needed' | 'shards'>): number {
   return shards - needed
 }
 
@@ -105,10 +108,10 @@ export function codeWanted(
   policyOf: PolicyLookup = BUILT_IN,
 ): ErasureCode | undefined {
   const [strictest] = lookUpAll(names, policyOf).sort(
-    (a, b) => marginOfPolicy(b) - marginOfPolicy(a) || a.needed - b.needed,
+    (a, b) => failuresToleratedByPolicy(b) - failuresToleratedByPolicy(a) || a.needed - b.needed,
   )
   if (strictest === undefined || strictest.needed === 1) return undefined
-  return { data: strictest.needed, parity: marginOfPolicy(strictest) }
+  return { data: strictest.needed, parity: failuresToleratedByPolicy(strictest) }
 }
 
 /**
@@ -124,7 +127,10 @@ export function isCodeWanted(
   const isNamed = policies.some(({ needed, shards }) => {
     return needed === code.needed && shards === code.shards
   })
-  return isNamed && policies.every((each) => marginOfPolicy(each) <= marginOfPolicy(code))
+  return (
+    isNamed &&
+    policies.every((each) => failuresToleratedByPolicy(each) <= failuresToleratedByPolicy(code))
+  )
 }
 
 /** Keeps the policies of a replica in memory. */

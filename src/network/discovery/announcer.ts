@@ -7,9 +7,9 @@
 import { peerIdFromString } from '@libp2p/peer-id'
 import type { AbortOptions } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import type { Host } from '../host/host.js'
 import { PEER_ADDRS_MAX } from '../host/peer-store.js'
 import { boundedSignal } from '../host/signal.js'
+import type { Host } from '../host.js'
 import { encodeProvider, encodeProviderRecord, sendRecords } from './kad.js'
 import { type KadPeer, kadIdOf, nearest, type ProvideKey, regionEnd } from './keys.js'
 

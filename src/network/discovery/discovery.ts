@@ -19,9 +19,9 @@ import {
   turnsOf,
 } from '../../base/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
-import type { Host } from '../host/host.js'
 import { boundedSignal } from '../host/signal.js'
 import { PROVIDERS_PER_ANSWER } from '../host/store.js'
+import type { Host } from '../host.js'
 import type { Table } from '../table.js'
 import { Announcer } from './announcer.js'
 import { type ProvideKey, provideKey, textOf } from './keys.js'

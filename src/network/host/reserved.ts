@@ -7,7 +7,6 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
 import { parseMultiaddr, parsePeerId, withoutPeer, withPeer } from './address.js'
 import type { DpsLibp2p } from './libp2p.js'
-import type { PeerRoutes } from './peer-routes.js'
 
 /** A stream on a reserved connection. */
 export interface ReservedStream {
@@ -28,7 +27,15 @@ export interface ReservedStream {
 export interface ReservedConnectionsInit {
   connectionsOf(peerId: string): Connection[]
   libp2p(): DpsLibp2p
-  routes: Pick<PeerRoutes, 'connect'>
+  /** Connects with `dial`, or in another way if the peer can't be reached directly. */
+  routes: {
+    connect(
+      peerId: string,
+      isReserved: boolean,
+      signal: AbortSignal,
+      dial: (signal: AbortSignal) => Promise<Connection>,
+    ): Promise<Connection>
+  }
 }
 
 const CLOSE_TIMEOUT_MS = 1000

@@ -4,7 +4,7 @@
  */
 import type { AbortOptions } from '../../base/index.js'
 import type { ChunkKind, Digest } from '../../content/index.js'
-import type { Lease } from '../references/lease.js'
+import type { Lease } from '../lease.js'
 
 export interface NewChunk {
   digest: Digest

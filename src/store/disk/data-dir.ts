@@ -2,7 +2,7 @@
 import { chmod, mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
-import { diskIdOf, eraseDisk, otherDisks } from '../disks/disk-list.js'
+import { diskIdOf, eraseDisk, otherDisks } from './disk-list.js'
 import { makeRoom } from './disk-space.js'
 import { LockFile } from './lock-file.js'
 import { writeFileDurably } from './write-file.js'

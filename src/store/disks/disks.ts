@@ -24,8 +24,6 @@ import type { Damage } from '../chunks/chunk-store.js'
 import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
 import type { DataDirPaths } from '../disk/data-dir.js'
-import { makeRoom } from '../disk/disk-space.js'
-import { StallWatch } from '../disk/stall-watch.js'
 import {
   DiskList,
   type DiskMarker,
@@ -35,7 +33,9 @@ import {
   type ListedDisk,
   markDisk,
   readMarker,
-} from './disk-list.js'
+} from '../disk/disk-list.js'
+import { makeRoom } from '../disk/disk-space.js'
+import { StallWatch } from '../disk/stall-watch.js'
 import { DriveSensors, type DriveState } from './drive-sensors.js'
 import { JoinedChunkStore, type JoinedDisk } from './joined-chunk-store.js'
 

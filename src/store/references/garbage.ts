@@ -2,7 +2,7 @@
 import type { AbortOptions } from '../../base/index.js'
 import { digestKey } from '../../content/index.js'
 import type { ChunkInfo, ChunkStore } from '../chunks/chunk-store.js'
-import type { Lease } from './lease.js'
+import type { Lease } from '../lease.js'
 import type { References } from './references.js'
 import type { Sweep } from './sweep.js'
 

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { type Clock, confirmedNow, DiskFullError, isWrongDate } from '../../base/index.js'
 import { type Digest, digestHex, digestKey } from '../../content/index.js'
 import type { ChunkInfo } from '../chunks/chunk-store.js'
-import type { Lease } from './lease.js'
+import type { Lease } from '../lease.js'
 import type { MetaDb } from './meta.js'
 
 interface Row {

@@ -1,7 +1,7 @@
 /** Options of the methods of `References`. */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
-import type { Lease } from './lease.js'
+import type { Lease } from '../lease.js'
 
 export interface PinOptions extends AbortOptions {
   name?: string

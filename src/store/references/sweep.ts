@@ -1,5 +1,5 @@
 import type { ChunkInfo } from '../chunks/chunk-store.js'
-import type { Lease } from './lease.js'
+import type { Lease } from '../lease.js'
 
 /** One run of the collector, as seen by the references. */
 export interface Sweep {

@@ -474,7 +474,7 @@ class FilesRun {
     if (leader?.process === undefined || this.#suspects.size > 0) return 0
     if (this.#nowMs - this.#lastLossMs < NOTICED_MS) return 0
     leader.replica.apply(this.#consensus.state.appliedIndex)
-    return leader.process.durability.copies.health()?.margin ?? 0
+    return leader.process.durability.copies.health()?.failuresTolerated ?? 0
   }
 
   /** Loses as many nodes for good as the cluster says that it can lose. */
@@ -772,7 +772,7 @@ class FilesRun {
     for (const node of this.#up()) {
       // A replica that is behind doesn't know all files.
       if (node.replica.state.appliedIndex < this.#consensus.state.appliedIndex) continue
-      const shown = node.process?.durability.copies.health()?.margin ?? -1
+      const shown = node.process?.durability.copies.health()?.failuresTolerated ?? -1
       if (shown < 0) continue
       const files = [...this.#files]
       const readable = this.#there().filter(({ peerId, chunks }) => {

@@ -98,13 +98,13 @@ export async function searchPaths(path: string, text: string, options: Options):
 export interface Details extends Placement {
   entry: Entry
   /** Number of nodes that may fail before the file can't be read. -1: it can't be read now. Missing for folders. */
-  margin?: number
+  failuresTolerated?: number
 }
 
 export async function statPath(path: string, options?: Options): Promise<Details> {
   const answer = await call('NamespaceService/StatPath', { path }, options)
-  const { entry, holders, pendingHolders, margin } = answer
-  return { entry: entryOf(entry!), holders, pendingHolders, margin }
+  const { entry, holders, pendingHolders, failuresTolerated } = answer
+  return { entry: entryOf(entry!), holders, pendingHolders, failuresTolerated }
 }
 
 export async function makeFolder(path: string, { parents = false } = {}): Promise<void> {

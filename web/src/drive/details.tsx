@@ -154,12 +154,12 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
 }
 
 /** How safe the file is, in one sentence. */
-function outlookOf({ holders, margin }: Known): string | undefined {
-  if (margin === undefined || holders.length < 2) return undefined
+function outlookOf({ holders, failuresTolerated }: Known): string | undefined {
+  if (failuresTolerated === undefined || holders.length < 2) return undefined
   const copies = plural(holders.length, 'copy', 'copies')
-  if (margin < 0) return 'It can’t be read now: the nodes that have it are away.'
-  if (margin === 0) return `${copies}, but none of these nodes may fail now.`
-  return `${copies}. Any ${margin === 1 ? 'one' : margin} of these nodes may fail.`
+  if (failuresTolerated < 0) return 'It can’t be read now: the nodes that have it are away.'
+  if (failuresTolerated === 0) return `${copies}, but none of these nodes may fail now.`
+  return `${copies}. Any ${failuresTolerated === 1 ? 'one' : failuresTolerated} of these nodes may fail.`
 }
 
 function CopyPlaces(known: Known) {

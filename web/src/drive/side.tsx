@@ -24,7 +24,7 @@ interface SideProps {
 
 /** The state that the logo shows. A single machine is no reason for a warning, but an offline member is. */
 function markOf({ status, cluster }: System): MarkState {
-  if ((status.health?.margin ?? 0) < 0) return 'away'
+  if ((status.health?.failuresTolerated ?? 0) < 0) return 'away'
   const { members = [] } = cluster
   return members.every(({ state }) => state === 'online') ? 'whole' : 'away'
 }

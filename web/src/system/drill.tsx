@@ -26,8 +26,8 @@ interface DrillButtonProps {
 
 export function DrillButton({ node, outcome, isOwn }: DrillButtonProps) {
   const [isStarting, setStarting] = useState(false)
-  const { votersLeft, votersNeeded, margin } = outcome
-  const isSafe = votersLeft >= votersNeeded && margin > 0
+  const { votersLeft, votersNeeded, failuresTolerated } = outcome
+  const isSafe = votersLeft >= votersNeeded && failuresTolerated > 0
   const { peerId, stateSinceMs: onlineSinceMs } = node
   const run = () => {
     setStarting(true)

@@ -22,7 +22,9 @@ import { WorthKnowing } from './worth-knowing'
 export function Overview({ watched }: PageProps) {
   const { cluster, nodes } = watched
   const { files, leader } = cluster
-  const isEndangered = cluster.alerts.some(({ id }) => id === 'unreadable' || id === 'margin')
+  const isEndangered = cluster.alerts.some(
+    ({ id }) => id === 'unreadable' || id === 'no-failure-tolerated',
+  )
   const zones = [...new Set(nodes.map(({ zone }) => zone))].sort()
   return (
     <div className="page">
@@ -37,7 +39,7 @@ export function Overview({ watched }: PageProps) {
       </header>
       <Alerts alerts={cluster.alerts} />
       {isEndangered && (
-        <Endangered situation={`${files?.margin} ${nodes.map(({ state }) => state)}`} />
+        <Endangered situation={`${files?.failuresTolerated} ${nodes.map(({ state }) => state)}`} />
       )}
       <Figures watched={watched} />
       <section className={nodes.length > 1 ? 'nodes-and-links' : ''}>
@@ -74,7 +76,7 @@ function Sentence({ files }: { files: ClusterFiles | undefined }) {
   const [main, rest] = sentenceParts(files.summary)
   return (
     <h1 className="sentence">
-      {files.margin < 0 && <Icon name="error" />}
+      {files.failuresTolerated < 0 && <Icon name="error" />}
       {main} {rest && <span>{rest}</span>}
     </h1>
   )

@@ -139,11 +139,20 @@ function Outcome({ outcome, nodes }: { outcome: FailureOutcome; nodes: readonly 
 }
 
 function rowsOf(outcome: FailureOutcome, nodes: readonly NodeState[]): [Level, string, string][] {
-  const { votersLeft, votersNeeded, electsLeader, margin, marginAfterRepair } = outcome
+  const {
+    votersLeft,
+    votersNeeded,
+    electsLeader,
+    failuresTolerated,
+    failuresToleratedAfterRepair,
+  } = outcome
   const { unreadableBytes, usableBytes, usableBytesThen, copyBytes, receivers, seconds } = outcome
   const canChange = votersLeft >= votersNeeded
   const time = seconds === undefined ? '' : formatDuration(seconds * 1000)
-  const later = marginAfterRepair > margin ? `. After ${time}, ${marginAfterRepair}` : ''
+  const later =
+    failuresToleratedAfterRepair > failuresTolerated
+      ? `. After ${time}, ${failuresToleratedAfterRepair}`
+      : ''
   const names = nodes
     .filter(({ peerId }) => receivers.includes(peerId))
     .map((node) => titleOf(node))
@@ -157,9 +166,9 @@ function rowsOf(outcome: FailureOutcome, nodes: readonly NodeState[]): [Level, s
       : ['fine', "Files that can't be read", 'None'],
     canChange ? ['fine', 'Changing files', goesOn] : ['bad', 'Changing files', votes],
     [
-      margin > 0 ? 'fine' : 'care',
+      failuresTolerated > 0 ? 'fine' : 'care',
       'Nodes that may fail next',
-      `${margin > 0 ? margin : 'None'}${later}`,
+      `${failuresTolerated > 0 ? failuresTolerated : 'None'}${later}`,
     ],
     [
       isTight ? 'care' : 'fine',

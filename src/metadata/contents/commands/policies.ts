@@ -8,7 +8,7 @@ import {
   builtInPolicy,
   CHANGEABLE,
   describedPolicy,
-  marginOfPolicy,
+  failuresToleratedByPolicy,
   SLICE_POLICY,
 } from '../policies.js'
 import type { Policy } from '../types.js'
@@ -102,11 +102,11 @@ export function checkPolicy({ needed, shards, minCopies, zones }: Policy): void 
       `a policy needs 1 to ${COPIES_MAX} copies, or an erasure code from 2+1 to 16+4`,
     )
   }
-  const margin = marginOfPolicy({ needed, shards })
-  if (minCopies !== undefined && minCopies > margin + 1) {
+  const failuresTolerated = failuresToleratedByPolicy({ needed, shards })
+  if (minCopies !== undefined && minCopies > failuresTolerated + 1) {
     throw new DpsError(
       'INVALID_ARGUMENT',
-      `a put can't wait for ${minCopies} copies: the policy makes only ${margin + 1}`,
+      `a put can't wait for ${minCopies} copies: the policy makes only ${failuresTolerated + 1}`,
     )
   }
   if (zones !== undefined && zones > shards) {

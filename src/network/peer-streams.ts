@@ -1,14 +1,14 @@
 /** Opens streams to peers: on the right one of their connections, and through a relay if necessary. */
 import type { Connection, Stream } from '@libp2p/interface'
-import type { AbortOptions } from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
-import { HolePuncher } from '../nat/hole-punch.js'
-import { MemberRelay } from '../relay/relay.js'
-import { peerError } from './errors.js'
-import type { DpsLibp2p } from './libp2p.js'
+import type { AbortOptions } from '../base/index.js'
+import type { Log } from '../observability/index.js'
+import { peerError } from './host/errors.js'
+import type { DpsLibp2p } from './host/libp2p.js'
+import { ReservedConnections, type ReservedStream } from './host/reserved.js'
+import { boundedSignal } from './host/signal.js'
+import { HolePuncher } from './nat/hole-punch.js'
 import { PeerRoutes } from './peer-routes.js'
-import { ReservedConnections, type ReservedStream } from './reserved.js'
-import { boundedSignal } from './signal.js'
+import { MemberRelay } from './relay/relay.js'
 
 export interface PeerStreamsInit {
   connections(): Connection[]

@@ -4,7 +4,7 @@
  * It covers every chunk stored after the lease was opened (compared by sequence), and every
  * digest that was passed to `protect` (chunks that a put or a fetch found already stored).
  */
-import type { Digest } from '../../content/index.js'
+import type { Digest } from '../content/index.js'
 
 export interface Lease {
   readonly id: string

@@ -2,7 +2,7 @@
 import { DpsError } from '../../base/index.js'
 import type { Principal, Verb } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
-import { type HttpCall, sendError } from './http.js'
+import { type HttpCall, sendError } from '../http/http.js'
 
 export interface Route {
   /** HTTP method. `GET` also serves `HEAD`. */

@@ -1,8 +1,8 @@
 /** Chooses between a direct connection to a peer and one through another member of the cluster. */
 import type { Connection } from '@libp2p/interface'
-import { childController } from '../../base/index.js'
-import type { HolePuncher } from '../nat/hole-punch.js'
-import type { MemberRelay } from '../relay/relay.js'
+import { childController } from '../base/index.js'
+import type { HolePuncher } from './nat/hole-punch.js'
+import type { MemberRelay } from './relay/relay.js'
 
 /**
  * Time that a direct connection gets before a relay is tried too. A router drops packets from

@@ -1,7 +1,7 @@
 /** Options that set settings, and parsers for the values of other options. */
 import { type Command, Option } from 'commander'
-import { parseDuration, parseSetting, parseSize, settingOf } from '../../config/index.js'
-import { usageError } from '../output/errors.js'
+import { parseDuration, parseSetting, parseSize, settingOf } from '../config/index.js'
+import { usageError } from './output/errors.js'
 
 /** An option that sets a setting. Default, validation and description come from the table of settings. */
 export class SettingOption extends Option {

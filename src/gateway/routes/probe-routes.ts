@@ -5,8 +5,8 @@
 import { DpsError } from '../../base/index.js'
 import type { Metrics } from '../../observability/index.js'
 import { isKnown, seesEverything } from '../access/principal.js'
+import { send, sendJson } from '../http/http.js'
 import type { NodeControl, NodeHealth } from '../services.js'
-import { send, sendJson } from './http.js'
 import type { Route } from './routes.js'
 
 export interface ProbeRoutesComponents {
@@ -44,9 +44,9 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     }),
     probe('/health', 'health', async ({ response }, { options, principal }) => {
       try {
-        const { ok, margin, summary, problems } = await node.health(options)
+        const { ok, failuresTolerated, summary, problems } = await node.health(options)
         const shown = seesEverything(principal) ? problems : withoutDetails(problems)
-        sendJson(response, ok ? 200 : 503, { ok, margin, summary, problems: shown })
+        sendJson(response, ok ? 200 : 503, { ok, failuresTolerated, summary, problems: shown })
       } catch (thrown) {
         sendJson(response, 500, { ok: false })
         throw thrown

@@ -1,11 +1,11 @@
 /** The commands `repair ls` and `repair give-up`: files that can't be read, or that have no copy to spare. */
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import type { EndangeredFile } from '../../contract/index.js'
+import { entryAt } from '../api/paths.js'
 import type { CliCommand, Session } from '../api/session.js'
-import { entryAt } from '../namespace/paths.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
-import { isConfirmed } from '../output/questions.js'
+import { isConfirmed } from '../questions.js'
 
 /** Reading a very large namespace takes minutes. */
 const LIST_TIMEOUT_MS = 3_600_000
@@ -125,7 +125,7 @@ export async function reportUnreadable(session: Session): Promise<boolean> {
       session.note('note: this node does not know yet whether the files of its cluster can be read')
       return undefined
     })
-  if (health === undefined || health.margin >= 0) return false
+  if (health === undefined || health.failuresTolerated >= 0) return false
   if (session.json) session.value({ event: 'unreadable', summary: health.summary })
   else {
     session.line(shown(health.summary))

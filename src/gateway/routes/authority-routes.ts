@@ -3,8 +3,8 @@
  * have it.
  */
 import { DpsError } from '../../base/index.js'
+import { send } from '../http/http.js'
 import type { Certificates } from '../tls/certificates.js'
-import { send } from './http.js'
 import type { Route } from './routes.js'
 
 export function authorityRoutes(authority: () => Certificates['authority']): Route[] {

@@ -1,8 +1,8 @@
 /** Decides which calls the audit log contains. */
 import type { DpsError, ErrorCode } from '../../base/index.js'
 import { EVERYTHING, isAnonymous, type Verb } from '../access/principal.js'
-import type { ApiCall } from '../api/api-call.js'
-import type { AuditedCall, AuditLog } from './audit-log.js'
+import type { AuditedCall, AuditLog } from '../audit/audit-log.js'
+import type { ApiCall } from './api-call.js'
 
 /** The verbs of calls that can change something. */
 const CHANGING: ReadonlySet<Verb> = new Set<Verb>([

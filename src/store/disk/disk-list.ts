@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto'
 import { readdir, readFile, rm } from 'node:fs/promises'
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import { DpsError } from '../../base/index.js'
-import { writeFileDurably } from '../disk/write-file.js'
+import { writeFileDurably } from './write-file.js'
 
 const FORMAT = 1
 const MARKER = 'disk.json'

@@ -1,5 +1,5 @@
 /** The libp2p host: the node's identity, its listeners and its connections. */
-import './polyfill.js'
+import './host/polyfill.js'
 import type { Connection, IdentifyResult, Stream } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import {
@@ -9,38 +9,38 @@ import {
   type Part,
   systemClock,
   systemRandom,
-} from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
-import type { StreamOpener } from '../calls/types.js'
-import { isDialled } from '../nat/hole-punch.js'
-import type { Reachability } from '../nat/reachability.js'
-import { serveTraversal } from '../nat/traversal.js'
-import { parseMultiaddr, parsePeerId, peerIdOf, withoutPeer, withPeer } from './address.js'
-import { PeerAddresses } from './addresses.js'
-import { ConnectionAdmission } from './admission.js'
-import { agentOf, nameOfAgent } from './agent.js'
-import { BackgroundWork } from './background.js'
-import { listenError } from './errors.js'
-import type { HostComponents, HostInit, HostMembers } from './init.js'
-import { isolate } from './isolate.js'
-import { type KnownPeer, KnownPeers } from './known-peers.js'
-import { createLibp2pNode, type DpsLibp2p, kadProtocolOf, PING_PROTOCOL } from './libp2p.js'
-import { InboundLimiter } from './limits.js'
-import { libp2pLogger } from './log.js'
-import { PEER_ADDRS_MAX } from './peer-store.js'
-import { PeerStreams } from './peer-streams.js'
+} from '../base/index.js'
+import type { Log } from '../observability/index.js'
+import type { StreamOpener } from './calls/types.js'
+import { parseMultiaddr, parsePeerId, peerIdOf, withoutPeer, withPeer } from './host/address.js'
+import { PeerAddresses } from './host/addresses.js'
+import { ConnectionAdmission } from './host/admission.js'
+import { agentOf, nameOfAgent } from './host/agent.js'
+import { BackgroundWork } from './host/background.js'
+import { listenError } from './host/errors.js'
+import type { HostComponents, HostInit, HostMembers } from './host/init.js'
+import { isolate } from './host/isolate.js'
+import { type KnownPeer, KnownPeers } from './host/known-peers.js'
+import { createLibp2pNode, type DpsLibp2p, kadProtocolOf, PING_PROTOCOL } from './host/libp2p.js'
+import { InboundLimiter } from './host/limits.js'
+import { libp2pLogger } from './host/log.js'
+import { PEER_ADDRS_MAX } from './host/peer-store.js'
 import {
   type ConnectedPeer,
   describePeer,
   matchPeer,
   measurePeers,
   type PeerFacts,
-} from './peers.js'
-import { loadTransports } from './quic.js'
-import { type DialAddress, dial, pingOn } from './reach.js'
-import { type DialTarget, Redialler } from './redial.js'
-import type { ReservedStream } from './reserved.js'
-import { type HostStore, openHostStore } from './store.js'
+} from './host/peers.js'
+import { loadTransports } from './host/quic.js'
+import { type DialAddress, dial, pingOn } from './host/reach.js'
+import { type DialTarget, Redialler } from './host/redial.js'
+import type { ReservedStream } from './host/reserved.js'
+import { type HostStore, openHostStore } from './host/store.js'
+import { isDialled } from './nat/hole-punch.js'
+import type { Reachability } from './nat/reachability.js'
+import { serveTraversal } from './nat/traversal.js'
+import { PeerStreams } from './peer-streams.js'
 
 type HandleOptions = Parameters<StreamOpener['handle']>[2]
 type StreamListener = Parameters<StreamOpener['handle']>[1]

@@ -5,7 +5,7 @@ import type { AccessControl } from '../access/access-control.js'
 import { isKnown, type Principal } from '../access/principal.js'
 import { ApiCall } from '../api/api-call.js'
 import type { CallRunner } from '../api/call-runner.js'
-import { clientGone } from './body.js'
+import { clientGone } from '../http/body.js'
 import {
   abortResponse,
   type HttpCall,
@@ -13,9 +13,9 @@ import {
   type HttpResponse,
   isClosed,
   sendError,
-} from './http.js'
+} from '../http/http.js'
+import type { Senders } from '../http/senders.js'
 import type { Route, Routes } from './routes.js'
-import type { Senders } from './senders.js'
 
 export interface HttpServerComponents {
   access: AccessControl

@@ -1,6 +1,6 @@
 /** Reads answers from the terminal or from a pipe. */
-import { DpsError } from '../../base/index.js'
-import type { Session } from '../api/session.js'
+import { DpsError } from '../base/index.js'
+import type { Session } from './api/session.js'
 
 /** More than any token needs. */
 const LINE_CHARACTERS_MAX = 64 * 1024

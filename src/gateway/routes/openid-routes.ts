@@ -8,10 +8,10 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { OpenIdLogins } from '../access/openid.js'
 import { cookieOf, setSessionCookie } from '../access/session-cookie.js'
+import { type HttpCall, send, sendJson } from '../http/http.js'
+import { escapeXml } from '../http/xml.js'
 import type { PeopleControl } from '../services.js'
-import { type HttpCall, send, sendJson } from './http.js'
 import type { Route } from './routes.js'
-import { escapeXml } from './xml.js'
 
 const PATH = '/v1/openid'
 const CALLBACK = `${PATH}/callback`

@@ -25,7 +25,9 @@ export function statJson(answer: StatResponse): Record<string, unknown> {
     chunking,
     localBytes: answer.localBytes,
     pinned: answer.pinned || null,
-    ...(answer.policy === '' ? {} : { policy: answer.policy, margin: answer.margin ?? null }),
+    ...(answer.policy === ''
+      ? {}
+      : { policy: answer.policy, failuresTolerated: answer.failuresTolerated ?? null }),
     ...(kind === 'directory' ? { entries } : {}),
   }
 }
@@ -45,7 +47,8 @@ export function statScreen(
   }
   row(session, 'Here', exact(answer.localBytes))
   row(session, 'Pinned', pinnedText(answer))
-  if (answer.margin !== undefined) row(session, 'May fail', mayFail(answer.margin))
+  if (answer.failuresTolerated !== undefined)
+    row(session, 'May fail', mayFail(answer.failuresTolerated))
   if (answer.copies.length === 0) row(session, 'Copies', 'none known')
   for (const { peerId, where } of answer.copies)
     row(session, 'Copy', `${names.get(peerId) ?? peerId}  ${shown(where)}`)
@@ -56,9 +59,11 @@ function pinnedText({ pinned, policy }: StatResponse): string {
   return pinned === '' ? 'no' : pinned
 }
 
-export function mayFail(margin: number): string {
-  if (margin < 0) return "can't be read now: the nodes that have it are away"
-  return margin === 0 ? 'no node: there is no spare copy' : `any ${count(margin, 'node')}`
+export function mayFail(failuresTolerated: number): string {
+  if (failuresTolerated < 0) return "can't be read now: the nodes that have it are away"
+  return failuresTolerated === 0
+    ? 'no node: there is no spare copy'
+    : `any ${count(failuresTolerated, 'node')}`
 }
 
 export function fileRows(session: Session, answer: StatResponse): void {

@@ -2,9 +2,9 @@
 import { DpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { PathEntry } from '../../contract/index.js'
-import type { Options, Session } from '../api/session.js'
-import { unfinished } from '../content/unfinished.js'
 import { humanBytes, localMinute, localTime, shown } from '../output/format.js'
+import type { Options, Session } from './session.js'
+import { unfinished } from './unfinished.js'
 
 /** Which state of the namespace a command reads. */
 export interface ReadMoment {

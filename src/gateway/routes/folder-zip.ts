@@ -1,11 +1,11 @@
 /** Sends a folder of the namespace as a zip file that is written while it is sent. */
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { ApiCall } from '../api/api-call.js'
+import { ResponseWriter } from '../http/body.js'
+import type { HttpCall } from '../http/http.js'
+import { type ZipEntry, ZipWriter } from '../http/zip.js'
 import type { NamespaceFiles, OpenPath, PathInfo } from '../services.js'
-import { ResponseWriter } from './body.js'
 import { describeFile } from './byte-transfer.js'
-import type { HttpCall } from './http.js'
-import { type ZipEntry, ZipWriter } from './zip.js'
 
 /** POSIX file types, which the mode of an entry doesn't contain. */
 const TYPE_BITS = { file: 0o100000, directory: 0o040000, symlink: 0o120000 }

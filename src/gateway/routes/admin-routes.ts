@@ -2,8 +2,9 @@
  * The state of the cluster for scripts, as plain JSON: `GET /admin/nodes`, `/admin/rebalances` and
  * `/admin/summary`. Sizes are bytes, times are ISO 8601 in UTC, and null means unknown.
  */
+
+import { sendJson } from '../http/http.js'
 import type { ClusterMonitor } from '../services.js'
-import { sendJson } from './http.js'
 import type { Route } from './routes.js'
 
 export function adminRoutes(monitor: ClusterMonitor): Route[] {
@@ -64,7 +65,7 @@ async function summary(monitor: ClusterMonitor, options: CallOptions) {
     files: await monitor.files(options),
     bytes: files?.sizeBytes ?? null,
     under_replicated: files?.underReplicated ?? null,
-    margin: files?.margin ?? null,
+    failures_tolerated: files?.failuresTolerated ?? null,
     summary: files?.summary ?? null,
     alerts: alerts.map(({ level, message }) => ({ level, message })),
   }

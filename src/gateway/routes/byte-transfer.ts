@@ -13,10 +13,16 @@ import type { OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { CallRecorder } from '../api/call-recorder.js'
 import { throttleProgress } from '../api/progress.js'
-import { ResponseWriter, requestBody } from './body.js'
-import { endEarly, type HttpCall, type HttpResponse, matchesEtag } from './http.js'
-import { storedType } from './media-types.js'
-import { type BodyPart, type ByteRange, contentRange, multipartOf, parseRanges } from './ranges.js'
+import { ResponseWriter, requestBody } from '../http/body.js'
+import { endEarly, type HttpCall, type HttpResponse, matchesEtag } from '../http/http.js'
+import { storedType } from '../http/media-types.js'
+import {
+  type BodyPart,
+  type ByteRange,
+  contentRange,
+  multipartOf,
+  parseRanges,
+} from '../http/ranges.js'
 
 type ContentToSend = Pick<OpenContent, 'cid' | 'sizeBytes' | 'stream' | 'close'>
 

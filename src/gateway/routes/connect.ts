@@ -9,12 +9,12 @@ import type { UniversalHandler, UniversalServerResponse } from '@connectrpc/conn
 import { type connectNodeAdapter, universalRequestFromNodeRequest } from '@connectrpc/connect-node'
 import { DpsError, raceSignal } from '../../base/index.js'
 import { toConnectError } from '../../contract/index.js'
+import type { ApiCall } from '../api/api-call.js'
+import { sendConnectError } from '../api/connect-error.js'
+import type { ApiMethod } from '../api/methods.js'
 import { ResponseWriter } from '../http/body.js'
 import { abortResponse, type HttpCall } from '../http/http.js'
-import type { Route } from '../http/routes.js'
-import type { ApiCall } from './api-call.js'
-import { sendConnectError } from './connect-error.js'
-import type { ApiMethod } from './methods.js'
+import type { Route } from './routes.js'
 
 type NodeHandler = ReturnType<typeof connectNodeAdapter>
 
