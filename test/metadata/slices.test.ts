@@ -252,3 +252,14 @@ test.each(['removed', 'offline'] as const)(
     expect(isOnlyCopy(view, 'a', FILE)).toBe(true)
   },
 )
+
+test('slices: a former member keeps its slice while another slice moves, but gets no other', () => {
+  const sliced = new Sliced()
+  const cluster = { type: 'foundCluster', clusterId: 'c', mode: 'cluster_only' } as const
+  sliced.state.run({ ...cluster, peerId: 'e', incarnation: 1, name: '', zone: '', addrs: [] })
+  const refused = expect.objectContaining({ code: 'FAILED_PRECONDITION' })
+  expect(() => sliced.place(['a', 'b', 'e', 'f'])).toThrow(refused)
+  expect(() => sliced.place(['a', 'b', 'e', 'c'])).toThrow(refused)
+  sliced.place(['a', 'b', 'e', 'd'])
+  expect(sliced.shown).toBe('0a+ 1b+ 2e? 3d+ 2c-')
+})

@@ -127,7 +127,7 @@ export interface SlicesInput extends Pick<CopiesInput, 'members' | 'layout'> {
 
 /**
  * The nodes that should hold the slices of an erasure coded extent from now on, in the order of the slices. Each slice
- * gets a node of its own as soon as there is one.
+ * gets a node of its own as soon as there is one. Until then it keeps its holder, also one that is no member any more.
  *
  * @param slices the nodes that hold them now, or must get them
  * @returns undefined if no change is needed or possible now
@@ -155,15 +155,17 @@ export function betterSliceHolders(
   const oneEach = { ...layout, limits: { ...layout.limits, perDisk: 1, perNode: 1 } }
   const added = placeMore(oneEach, places, key).map(({ node }) => node)
   const free = added.filter((peerId) => !peerIds.includes(peerId))
-  const homeless = slices.filter((each) => !isStaying(each))
+  // If there are too few free nodes, a slice that is lost needs one more than a slice on a node that is leaving.
+  const homeless = slices
+    .filter((each) => !isStaying(each))
+    .sort((a, b) => Number(isReadable(a, members)) - Number(isReadable(b, members)))
   const moving = [...homeless, ...staying.filter((each) => !firsts.includes(each))]
   const spread = slices.map((each) => free[moving.indexOf(each)] ?? each.peerId)
   const lost = homeless.slice(free.length).filter((each) => !isReadable(each, members))
   const lostAt = lost.map((each) => slices.indexOf(each))
   const shared = sharingNodes(spread, lostAt, input)
   const next = shared ?? spread
-  const isSame = next.every((peerId, at) => peerId === peerIds[at])
-  return !isSame && next.every((peerId) => members.has(peerId)) ? next : undefined
+  return next.every((peerId, at) => peerId === peerIds[at]) ? undefined : next
 }
 
 /**

@@ -14,12 +14,18 @@ function canHold(view: Getter, peerId: string): boolean {
 }
 
 /**
+ * @param kept holders that need not be members
  * @throws INVALID_ARGUMENT unless there are 1 to `HOLDERS_MAX` different ones, FAILED_PRECONDITION if one is not a
  * member of the cluster
  */
-export function checkHolders(view: Getter, peerIds: readonly string[]): void {
+export function checkHolders(
+  view: Getter,
+  peerIds: readonly string[],
+  kept: readonly string[] = [],
+): void {
   checkCount(peerIds)
-  for (const peerId of peerIds) if (!canHold(view, peerId)) throw noMember(peerId)
+  for (const peerId of peerIds)
+    if (!kept.includes(peerId) && !canHold(view, peerId)) throw noMember(peerId)
 }
 
 /**

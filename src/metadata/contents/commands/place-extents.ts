@@ -2,7 +2,7 @@
 import { packed, readMessage } from '../../machine/packed.js'
 import { afterPlacing, afterPlacingSlices, hasRepeatedNode } from '../extents.js'
 import { CHANGED_EXTENTS_MAX, HOLDERS_MAX } from '../limits.js'
-import type { ExtentNumber } from '../types.js'
+import type { ExtentNumber, ExtentRecord } from '../types.js'
 import { contentCommand } from './define.js'
 import { checkHolders } from './holders.js'
 
@@ -44,6 +44,10 @@ function decodePlacements(bytes: Uint8Array): ExtentPlacement[] {
   })
 }
 
+function hasSlice(record: ExtentRecord | undefined, node: string, number: number): boolean {
+  return record?.holders.some(({ peerId, slice }) => peerId === node && slice === number) ?? false
+}
+
 const PLACED = {
   encodeResult: ({ placed }: { placed: number }) => packed((into) => into.u64(placed)),
   decodeResult: (bytes: Uint8Array) =>
@@ -57,8 +61,12 @@ export const placeExtents = contentCommand<PlaceExtentsCommand, { placed: number
   apply: (draft, { extents }) => {
     let placed = 0
     for (const { extent, version, holders } of extents) {
-      checkHolders(draft.view, [...new Set(holders)])
       const record = draft.findExtent(extent)
+      // A slice keeps its holder until another node is free, also one that is no member any more.
+      const kept = holders.filter((node) =>
+        holders.every((each, at) => each !== node || hasSlice(record, node, at)),
+      )
+      checkHolders(draft.view, [...new Set(holders)], kept)
       if (record?.version !== version) continue
       if (record.coding === undefined && hasRepeatedNode(holders)) continue
       if (record.coding !== undefined && record.coding.slices.length !== holders.length) continue
