@@ -97,9 +97,9 @@ export class MemoryChunkStore implements ChunkStore {
     return digests.map((digest) => this.#info(digest))
   }
 
-  /** The sequence of the chunk with this {@link digestKey}. Undefined if it isn't here. */
-  sequenceOf(key: string): number | undefined {
-    return this.#chunks.get(key)?.sequence
+  /** The bytes of the chunk with this {@link digestKey}, without a check. Undefined if it isn't here. */
+  peek(key: string): Uint8Array | undefined {
+    return this.#chunks.get(key)?.bytes
   }
 
   #info(digest: Digest): ChunkInfo | undefined {

@@ -63,8 +63,8 @@ export class Checker {
   /** For each content, the keys of its chunks and manifests. */
   readonly #blocks = new Map<string, readonly string[]>()
   readonly #maps = new Map<string, CodedExtent>()
-  /** Chunks with flipped bits that no node has noticed yet: the sequence of the damaged record. */
-  readonly #damaged = new Map<string, number>()
+  /** The keys of the chunks that were damaged on each node. They may have been replaced since. */
+  readonly #damaged = new Map<string, Set<string>>()
   /** Files that no disk has any more. */
   readonly #givenUp = new Set<string>()
   #onDisk = new Map<string, NodeMask>()
@@ -77,11 +77,16 @@ export class Checker {
   }
 
   /** Flips a bit of a chunk on this node. */
-  async damage(node: SimNode, digest: Digest): Promise<void> {
-    const [info] = await node.chunks.store.info([digest])
-    if (info === undefined) return
+  damage(node: SimNode, digest: Digest): void {
     node.chunks.store.damage(digest)
-    this.#damaged.set(`${node.peerId} ${digestKey(digest)}`, info.sequence)
+    const keys = this.#damaged.get(node.peerId) ?? new Set()
+    this.#damaged.set(node.peerId, keys.add(digestKey(digest)))
+  }
+
+  /** Whether the disk has a chunk with a flipped bit that nobody has read yet. */
+  hasUnnoticedDamage(node: SimNode): boolean {
+    const keys = [...(this.#damaged.get(node.peerId) ?? [])]
+    return keys.some((key) => node.chunks.store.peek(key) !== undefined && !this.#has(node, key))
   }
 
   /**
@@ -157,7 +162,10 @@ export class Checker {
       if (record === undefined) return -1
       const holders = record.holders.filter(({ state }) => state !== 'pending').map((h) => h.peerId)
       const holding = nodes.filter(({ peerId }) => holders.includes(peerId))
-      const gone = holders.filter((holder) => holding.every(({ peerId }) => peerId !== holder))
+      const gone = holders.filter((holder) => {
+        const node = holding.find(({ peerId }) => peerId === holder)
+        return node === undefined || !this.#hasSlices(node, record)
+      })
       const { margin } = this.margin(holding, [{ ...file, cid: cidOfBytes(fileId) }], max)
       return Math.min(margin, copiesIn(record, gone) - 1)
     })
@@ -269,9 +277,18 @@ export class Checker {
 
   /** Whether the chunk is on the disk of this node, and is intact. */
   #has({ peerId, chunks }: SimNode, key: string): boolean {
-    const sequence = chunks.store.sequenceOf(key)
-    if (sequence === undefined) return false
-    return this.#damaged.size === 0 || this.#damaged.get(`${peerId} ${key}`) !== sequence
+    const bytes = chunks.store.peek(key)
+    if (bytes === undefined) return false
+    return !this.#damaged.get(peerId)?.has(key) || Buffer.compare(bytes, archive.get(key)!) === 0
+  }
+
+  /** Whether the node has all blocks of its slices. Chunks that other nodes have by chance can hide a lack. */
+  #hasSlices(node: SimNode, { holders, coding }: ExtentRecord): boolean {
+    return holders.every(({ peerId, state, slice }) => {
+      if (peerId !== node.peerId || state === 'pending' || slice === undefined) return true
+      const blocks = this.#blocks.get(textOfKey(coding!.slices[slice]!)) ?? []
+      return blocks.every((key) => this.#has(node, key))
+    })
   }
 
   #codingOf(fileId: Uint8Array): ExtentCoding | undefined {

@@ -552,7 +552,7 @@ class FilesRun {
       const digest = this.#random.pick(all)
       if (digest === undefined) return
       this.#log(`a chunk on ${node.peerId} is damaged: ${Buffer.from(digest).toString('hex')}`)
-      await this.#checker.damage(node, digest)
+      this.#checker.damage(node, digest)
       this.#damaged.add(node)
       this.world.at(10_000_000, () => node.process && this.#verify(node))
     })
@@ -746,7 +746,9 @@ class FilesRun {
     for (const node of this.#there()) {
       const lack = await this.#checker.lackOf([node])
       if (lack === undefined) {
-        if (this.#nowMs - this.#lastLossMs >= NOTICED_MS) this.#suspects.delete(node)
+        // A chunk that the node doesn't need now may be needed again, before anybody has read it.
+        const isKnown = !this.#checker.hasUnnoticedDamage(node)
+        if (isKnown && this.#nowMs - this.#lastLossMs >= NOTICED_MS) this.#suspects.delete(node)
       } else if (!this.#suspects.has(node)) {
         this.#fail('confirmed', `${lack.peerId} doesn't have all of ${lack.what}`)
       } else this.#lacks.set(node, lack.what)
@@ -902,13 +904,15 @@ class FilesRun {
       const isOn = ({ peerId }: { peerId: string }) => able.some((each) => each.peerId === peerId)
       // Lost nodes and those that are drained stay holders if no other node can take their place.
       const waitsForLost = holders.some((each) => each.state === 'pending' && !isOn(each))
-      // Whole copies stay while a slice has no node.
+      const staying = holders.filter(({ state }) => state !== 'leaving').map(({ peerId }) => peerId)
+      const sharesNodes = new Set(staying).size < staying.length
+      // Former holders stay while a slice has no node of its own.
       const there = holders.filter((each) => {
-        return isOn(each) && !(waitsForLost && each.state === 'leaving')
+        return isOn(each) && !((waitsForLost || sharesNodes) && each.state === 'leaving')
       })
       const isDone =
         there.every(({ state }) => state === 'confirmed') &&
-        there.length === Math.min(wanted, able.length) &&
+        new Set(there.map(({ peerId }) => peerId)).size === Math.min(wanted, able.length) &&
         (able.length < wanted || holders.length === wanted)
       if (!isDone) return `extent ${extent} has not ${wanted} copies: ${JSON.stringify(holders)}`
     }
