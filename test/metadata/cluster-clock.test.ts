@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { confirmedNow, DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/base/index.js'
 import { ClusterClock, type SavedClock } from '../../src/metadata/index.js'
+import { Dates } from '../../src/metadata/time/commands.js'
 
 const TRUE_MS = 1_800_000_000_000
 
@@ -270,4 +271,43 @@ test('clock: a follower goes back when the leader has corrected the time', () =>
   expect(voters.after(HOUR_MS)).toBe(0)
   voters.stateMs = voters.trueMs - 30 * DAY_MS
   expect(voters.leader.now()).toBe(voters.stateMs)
+})
+
+test('clock: if the time goes back beyond a jump, the dates from before the jump move only by the rest', () => {
+  const voters = new Voters(0)
+  voters.after(0)
+  voters.after(100 * DAY_MS)
+  const beforeMs = voters.stateMs
+  voters.aheadMs[0] = 400 * DAY_MS
+  voters.after(HOUR_MS)
+  const duringMs = voters.stateMs
+  voters.aheadMs[0] = -100 * DAY_MS
+  voters.after(DAY_MS)
+  voters.after(29 * DAY_MS)
+  expect(voters.confirmedAheadMs).toBe(0)
+  voters.elapsedMs += DAY_MS
+  const atMs = voters.leader.now()
+  const dates = new Dates({ ...voters.leader.neededShift(TRUE_MS)!, atMs }, atMs)
+  expect(dates.past(duringMs)).toBe(duringMs - 500 * DAY_MS)
+  expect(dates.past(beforeMs)).toBe(beforeMs - 100 * DAY_MS)
+})
+
+test('clock: a node that was away while the time went back deletes nothing by its own time', () => {
+  const voters = new Voters(0, 0, 0)
+  voters.after(0)
+  voters.after(100 * DAY_MS)
+  voters.restart(HOUR_MS, { isRebooted: false })
+  // Meanwhile the others have believed wrong clocks, which are right again now.
+  const writtenMs = voters.stateMs - 30 * DAY_MS
+  voters.stateMs = writtenMs
+  for (const ms of [0, DAY_MS, DAY_MS]) {
+    const doubtedMs = -voters.confirmedAheadMs
+    expect(voters.after(ms)).toBe(0)
+    voters.unconfirmedMs = doubtedMs
+    expect(confirmedNow(voters.leader, writtenMs)).toBe(voters.trueMs - 30 * DAY_MS)
+    expect(confirmedNow(voters.leader, voters.trueMs + 1)).toBe(voters.trueMs)
+    voters.restart(0, { isRebooted: false })
+  }
+  voters.after(DAY_MS)
+  expect(voters.confirmedAheadMs).toBe(0)
 })

@@ -1,10 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { DpsError, type Timers } from '../../src/base/index.js'
+import { DAY_MS, DpsError, type Timers } from '../../src/base/index.js'
 import {
+  type Command,
   LevelStateStore,
   MemoryStateStore,
   type MetadataMachine,
+  pastVersions,
   type Row,
   type StateGeneration,
   type StateStore,
@@ -14,10 +16,12 @@ import { decodeOutcome, encodeMark } from '../../src/metadata/machine/codec.js'
 import { bytesOfKey, rangeOf, STATE_RANGE, textOfKey } from '../../src/metadata/machine/keys.js'
 import { bootMark, MARK_KEY } from '../../src/metadata/machine/mark.js'
 import { withChecksum } from '../../src/metadata/machine/values.js'
+import type { PastVersion } from '../../src/metadata/namespace/types.js'
 import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/sessions/rules.js'
 import type { Entry } from '../../src/raft/index.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { BOOT, entryOf, machineOn, open, TIME_MS } from './machine-support.js'
+import { ATTRIBUTES, place } from './namespace-support.js'
 
 /** Timers that never fire, so that a flush must have another cause. */
 const NEVER: Timers = { after: () => () => {}, turn: () => {}, settle: () => Promise.resolve() }
@@ -402,6 +406,22 @@ test('machine: the time of the state never goes back', async () => {
   await machine.apply([entryOf(1, open, undefined, { timeMs: TIME_MS })])
   await machine.apply([entryOf(2, open, undefined, { timeMs: TIME_MS - 5_000 })])
   expect(machine.mark.timeMs).toBe(TIME_MS)
+  await machine.close()
+})
+
+test("machine: a date is only an estimate while the state's time waits for a correction", async () => {
+  const machine = machineOn(new MemoryStateStore())
+  await machine.open(0)
+  let index = 0
+  const run = (command: Command, timeMs: number) =>
+    machine.apply([entryOf(++index, command, undefined, { timeMs })])
+  await run({ type: 'setUndoWindow', windowMs: DAY_MS }, TIME_MS)
+  for (const timeMs of [TIME_MS - 5_000, TIME_MS - DAY_MS]) {
+    await run({ type: 'mkdir', place: place('/a'), attributes: ATTRIBUTES, parents: false }, timeMs)
+    await run({ type: 'remove', place: place('/a'), recursive: true, by: 'a' }, timeMs)
+  }
+  const { value: versions } = await pastVersions(machine).next()
+  expect(versions.map((each: PastVersion) => each.isDateEstimated)).toEqual([undefined, true])
   await machine.close()
 })
 

@@ -31,7 +31,7 @@ import { COMMAND_NUMBERS } from './command-numbers.js'
 import { requiredLevel } from './feature-level.js'
 import { GenerationInstall } from './install.js'
 import { bytesOfKey, type KeyText, keyAfter, STATE_RANGE } from './keys.js'
-import { bootMark, checkLevel, MARK_KEY, markAt } from './mark.js'
+import { bootMark, checkLevel, MARK_KEY, markAt, timeOfCommand } from './mark.js'
 import { mergeRows, Overlay } from './overlay.js'
 import { StoredSnapshot } from './snapshot.js'
 import type { StateGeneration, StateStore, StoreWrite } from './state-store.js'
@@ -338,10 +338,9 @@ export class MetadataMachine implements StateMachine, View {
       this.#mark = markAt(mark, index, term, mark.timeMs)
       return encodeOutcome(decoded)
     }
-    const { timeMs: leadersMs, confirmedMs, isTimeEstimated, proposal } = decoded
-    // The clocks of leaders differ, but only a correction sets the state's time back.
+    const { confirmedMs, proposal } = decoded
     const isCorrection = proposal.tag === COMMAND_NUMBERS.correctTime
-    const timeMs = isCorrection ? leadersMs : Math.max(mark.timeMs, leadersMs)
+    const { timeMs, isTimeEstimated } = timeOfCommand(decoded, isCorrection ? 0 : mark.timeMs)
     const { voters } = mark.configuration
     const { writes, changes, result } = apply(this, {
       index,

@@ -1,4 +1,4 @@
-import { DpsError } from '../../base/index.js'
+import { CLOCK_TOLERANCE_MS, DpsError } from '../../base/index.js'
 import type { Configuration } from '../../raft/index.js'
 import type { StateMark } from './codec.js'
 import { checkKnownLevel, FIRST_LEVEL } from './feature-level.js'
@@ -28,4 +28,22 @@ export function markAt(
 ): StateMark {
   const mark = { level, index, term, timeMs, configuration: changed }
   return unconfirmedMs > 0 ? { ...mark, unconfirmedMs } : mark
+}
+
+/**
+ * The clocks of leaders differ, but the state's time doesn't go back. So it stands still while it waits for a
+ * correction, and a date from this time is only an estimate.
+ *
+ * @param leaders the time that the leader has written beside the command
+ * @param stateMs the time of the command before it. 0 for a correction
+ */
+export function timeOfCommand(
+  leaders: { timeMs: number; isTimeEstimated?: boolean | undefined },
+  stateMs: number,
+): { timeMs: number; isTimeEstimated: boolean } {
+  const standsStill = stateMs > leaders.timeMs + CLOCK_TOLERANCE_MS
+  return {
+    timeMs: Math.max(stateMs, leaders.timeMs),
+    isTimeEstimated: standsStill || leaders.isTimeEstimated === true,
+  }
 }

@@ -62,6 +62,8 @@ export type TimeDoubt =
 export interface SavedClock {
   steadyMs: number
   uptimeMs: number
+  /** The state's time at the last look. */
+  stateMs?: number | undefined
   timeline: TimelineState
 }
 
@@ -81,6 +83,8 @@ export class ClusterClock implements Clock {
   /** The machine's clock and its uptime, each minus the monotonic clock, when they were last compared. */
   #compared: { clockMs: number; uptimeMs: number }
   #seen: { clusterId: string; stateMs: number } | undefined
+  /** The state's time at the last look, and the steady time of this look. It may be one of an earlier process. */
+  #looked: Pick<SavedClock, 'stateMs' | 'steadyMs'>
   /** Why the next agreed time is special. */
   #next: 'start' | 'joined' | 'setBack' | undefined = 'start'
   /** What the voters' clocks showed at the last look. Undefined if too few of them were known. */
@@ -100,6 +104,7 @@ export class ClusterClock implements Clock {
       steadyMs = saved.steadyMs + (isRebooted ? uptimeMs : Math.max(0, uptimeMs - saved.uptimeMs))
     }
     this.#steadyOffsetMs = steadyMs - monotonicMs
+    this.#looked = saved ?? { steadyMs }
     this.#timeline = new Timeline(
       saved?.timeline ?? { offsetMs: machine.now(), jumps: [], bornMs: 0 },
     )
@@ -127,7 +132,7 @@ export class ClusterClock implements Clock {
     const timeline = this.#timeline
     // Without a replica, `now` can be ahead of the timeline.
     const timeMs = Math.min(nowMs, Math.ceil(timeline.now(steadyMs)) + CLOCK_TOLERANCE_MS)
-    return Math.floor(timeMs - timeline.unconfirmedMs(steadyMs, sinceMs))
+    return Math.floor(timeline.confirmedMs(timeMs, steadyMs, sinceMs))
   }
 
   isEstimated(): boolean {
@@ -146,7 +151,8 @@ export class ClusterClock implements Clock {
 
   save(): SavedClock {
     const [steadyMs, uptimeMs] = [this.#steadyMs(), this.#machine.uptimeMs()]
-    return { steadyMs, uptimeMs, timeline: structuredClone(this.#timeline.state) }
+    const { stateMs } = this.#looked
+    return { steadyMs, uptimeMs, stateMs, timeline: structuredClone(this.#timeline.state) }
   }
 
   /** The voters whose clocks are wrong, as far as this node knows. */
@@ -190,10 +196,12 @@ export class ClusterClock implements Clock {
     if (this.#agreed?.isFollowed !== true || nowMs < EARLIEST_MS) return undefined
     const { shift } = this.#timeline
     const agoMs = this.#steadyMs() - (shift?.atMs ?? 0)
-    const { shiftMs = 0, notBeforeMs = 0 } = (agoMs < HOUR_MS && shift) || {}
+    const { shiftMs = 0, notBeforeMs = 0, beyondMs = 0 } = (agoMs < HOUR_MS && shift) || {}
     if (stateMs > nowMs + CLOCK_TOLERANCE_MS) {
       const isExplained = stateMs + shiftMs <= nowMs + CLOCK_TOLERANCE_MS
-      return isExplained ? { shiftMs, notBeforeMs } : { shiftMs: nowMs - stateMs, notBeforeMs: 0 }
+      return isExplained
+        ? { shiftMs, notBeforeMs, beyondMs }
+        : { shiftMs: nowMs - stateMs, notBeforeMs: 0 }
     }
     if (shiftMs > 0 && foundedMs < nowMs - agoMs - shiftMs / 2) return { shiftMs, notBeforeMs }
     // Another process saw the clock being set. The first date becomes the present, so none is too early.
@@ -218,6 +226,7 @@ export class ClusterClock implements Clock {
   #update(facts: ClusterTimeFacts, steadyMs: number): number {
     const timeline = this.#timeline
     this.#followState(facts, steadyMs)
+    this.#compareWithState(facts, steadyMs)
     const timeMs = this.#agreedMs(facts, steadyMs)
     if (timeMs === undefined) {
       this.#agreed = undefined
@@ -228,7 +237,12 @@ export class ClusterClock implements Clock {
     this.#next = undefined
     if (next === 'joined' && timeMs >= facts.stateMs - CLOCK_TOLERANCE_MS) {
       // The time that this node had on its own says nothing about the cluster.
-      Object.assign(timeline.state, { offsetMs: timeMs - steadyMs, jumps: [], bornMs: undefined })
+      Object.assign(timeline.state, {
+        offsetMs: timeMs - steadyMs,
+        jumps: [],
+        bornMs: undefined,
+        dissent: undefined,
+      })
       timeline.shift = undefined
       this.#isNew = true
     }
@@ -237,6 +251,14 @@ export class ClusterClock implements Clock {
     const isFollowed = timeline.follow(timeMs, steadyMs, how)
     this.#agreed = { timeMs, isFollowed }
     return Math.floor(isFollowed ? timeMs : timeline.now(steadyMs))
+  }
+
+  /** A node that was away may have missed that the time went back. As a leader it must not delete by its own time. */
+  #compareWithState({ stateMs, unconfirmedMs = 0 }: ClusterTimeFacts, steadyMs: number): void {
+    const looked = this.#looked
+    this.#looked = { stateMs, steadyMs }
+    if (stateMs === 0 || stateMs === looked.stateMs) return
+    this.#timeline.compare(stateMs - unconfirmedMs - looked.steadyMs, steadyMs)
   }
 
   /** A node that begins during a doubt must share it, because it may become the leader. */

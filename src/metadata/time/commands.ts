@@ -50,15 +50,16 @@ export const CORRECTED_MAX = 256
 const LAYOUT = 1
 const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
 
-function writeShift(into: PackedWriter, { shiftMs, notBeforeMs }: TimeShift): void {
+function writeShift(into: PackedWriter, { shiftMs, notBeforeMs, beyondMs = 0 }: TimeShift): void {
   into.u8(shiftMs < 0 ? 1 : 0)
   into.u64(Math.round(Math.abs(shiftMs)))
   into.u64(Math.round(notBeforeMs))
+  into.u64(Math.round(beyondMs))
 }
 
 function readShift(from: PackedReader): TimeShift {
   const sign = from.u8() === 0 ? 1 : -1
-  return { shiftMs: sign * from.u64() || 0, notBeforeMs: from.u64() }
+  return { shiftMs: sign * from.u64() || 0, notBeforeMs: from.u64(), beyondMs: from.u64() }
 }
 
 const CORRECTION: RecordCodec<TimeCorrection> = {
@@ -72,7 +73,7 @@ const CORRECTION: RecordCodec<TimeCorrection> = {
       checkLayout(from, LAYOUT)
       return { ...readShift(from), atMs: from.u64() }
     }),
-  bytesMax: () => 26,
+  bytesMax: () => 34,
 }
 
 export function readCorrection(state: Getter): TimeCorrection | undefined {
@@ -91,12 +92,13 @@ export class Dates {
 
   /** For the date of an event. */
   past(timeMs: number): number {
-    const { shiftMs, notBeforeMs, atMs } = this.#correction
+    const { shiftMs, notBeforeMs, beyondMs = 0, atMs } = this.#correction
     // After a clock that was behind, the wrong dates are much nearer to its time than to the right one.
     const isWrong = shiftMs < 0 ? timeMs > this.nowMs : timeMs < atMs - shiftMs / 2
     if (!isWrong) return timeMs
     // If the clock was wrong in several ways, the latest possible date keeps things for long enough.
-    return timeMs + shiftMs < notBeforeMs ? atMs : Math.min(atMs, timeMs + shiftMs)
+    const byMs = timeMs + shiftMs < notBeforeMs ? -beyondMs : shiftMs
+    return Math.min(atMs, Math.max(0, timeMs + byMs))
   }
 
   pastNs(timeNs: bigint): bigint {
@@ -111,9 +113,9 @@ export class Dates {
 
   /** For a deadline of which it is not known when it was set. It may come too soon. */
   shortDeadline(timeMs: number): number {
-    const { shiftMs, notBeforeMs, atMs } = this.#correction
+    const { shiftMs, notBeforeMs, beyondMs = 0, atMs } = this.#correction
     const isWrong = shiftMs < 0 ? timeMs + shiftMs >= notBeforeMs : timeMs < atMs - shiftMs / 2
-    return isWrong ? timeMs + shiftMs : timeMs
+    return isWrong ? timeMs + shiftMs : Math.max(0, timeMs - beyondMs)
   }
 
   /** For the end of a lease, which its holder renews. */
@@ -235,8 +237,8 @@ const correctTime = defineCommand<CorrectTimeCommand, Record<never, never>>({
   encode: (command) => packed((into) => writeShift(into, command)),
   decode: (bytes) =>
     readMessage('correct time', bytes, (from) => ({ type: 'correctTime', ...readShift(from) })),
-  apply: ({ view, timeMs }, { shiftMs, notBeforeMs }) => {
-    const correction = { shiftMs, notBeforeMs, atMs: timeMs }
+  apply: ({ view, timeMs }, { shiftMs, notBeforeMs, beyondMs = 0 }) => {
+    const correction = { shiftMs, notBeforeMs, beyondMs, atMs: timeMs }
     view.putRecord(CORRECTION_KEY, correction, CORRECTION)
     return {}
   },

@@ -92,8 +92,8 @@ export class TimeKeeper implements Part {
     const { clock, log } = this.#components
     const doubt = clock.doubt()
     const saved = clock.save()
-    const { jumps, behindSinceMs, setBackMs } = saved.timeline
-    const doubts = JSON.stringify([doubt?.kind, jumps, behindSinceMs, setBackMs])
+    const { jumps, behindSinceMs, setBackMs, dissent } = saved.timeline
+    const doubts = JSON.stringify([doubt?.kind, jumps, behindSinceMs, setBackMs, dissent])
     const isChanged = doubts !== this.#saved.doubts
     if (!isChanged && clock.monotonicMs() - this.#saved.atMs < SAVE_MS) return LOOK_MS
     if (isChanged && doubt !== undefined && !(doubt.kind === 'ahead' && doubt.isAtStart)) {

@@ -30,6 +30,14 @@ export interface TimelineState {
   behindSinceMs?: number | undefined
   /** How far the time went back when a clock that was behind was believed. */
   setBackMs?: number | undefined
+  /** Set while the state has a confirmed time that is earlier than this node's. */
+  dissent?: Dissent | undefined
+}
+
+/** The node has missed a step of the time. For the dates that others have written, its own time is a jump ahead. */
+interface Dissent extends Pick<Jump, 'toMs' | 'untilMs'> {
+  /** The state's confirmed time minus the steady time. */
+  offsetMs: number
 }
 
 /** Describes how the dates that were written by a wrong clock must change. */
@@ -38,6 +46,8 @@ export interface TimeShift {
   shiftMs: number
   /** The clock was right until this time, so no corrected date is earlier. 0 if it is not known. */
   notBeforeMs: number
+  /** How far the time goes back in addition to the unconfirmed jumps. Dates from before them move only this far. */
+  beyondMs?: number
 }
 
 /** More jumps are merged. */
@@ -74,6 +84,26 @@ export class Timeline {
     let totalMs = 0
     for (const { toMs, sizeMs } of this.jumps(steadyMs)) if (toMs > sinceMs) totalMs += sizeMs
     return totalMs
+  }
+
+  /** The time without the unconfirmed jumps since the time `sinceMs`. */
+  confirmedMs(timeMs: number, steadyMs: number, sinceMs: number): number {
+    const ownMs = timeMs - this.unconfirmedMs(steadyMs, sinceMs)
+    const { dissent } = this.state
+    const counts = dissent !== undefined && dissent.untilMs > steadyMs && dissent.toMs > sinceMs
+    return counts ? Math.min(ownMs, dissent.offsetMs + steadyMs) : ownMs
+  }
+
+  /** Takes the confirmed time of a new command, minus the earliest steady time at which it can have arrived. */
+  compare(offsetMs: number, steadyMs: number): void {
+    const { state } = this
+    const sizeMs = state.offsetMs - this.unconfirmedMs(steadyMs, 0) - offsetMs
+    const isKnown =
+      Math.abs(offsetMs - (state.dissent?.offsetMs ?? Number.NaN)) <= CLOCK_TOLERANCE_MS
+    if (sizeMs <= CLOCK_TOLERANCE_MS) state.dissent = undefined
+    else if (!isKnown) {
+      state.dissent = { offsetMs, toMs: this.now(steadyMs), untilMs: steadyMs + doubtMsOf(sizeMs) }
+    }
   }
 
   /** The steady time at which a clock that is behind by `behindMs` is believed. Undefined: never. */
@@ -150,14 +180,18 @@ export class Timeline {
     const isDoubted = sizeMs <= this.unconfirmedMs(steadyMs, 0) + CLOCK_TOLERANCE_MS
     if (!isDoubted && !isBelieved) {
       state.behindSinceMs ??= steadyMs
-      if (steadyMs < this.believedAtMs(sizeMs)!) return false
+      const believedMs = this.believedAtMs(sizeMs)!
+      // No jump is confirmed while the clock contradicts it.
+      for (const jump of state.jumps) jump.untilMs = Math.max(jump.untilMs, believedMs + HOUR_MS)
+      if (steadyMs < believedMs) return false
       state.setBackMs = sizeMs
     }
     let notBeforeMs = 0
-    for (let leftMs = sizeMs; leftMs > CLOCK_TOLERANCE_MS && state.jumps.length > 0; ) {
+    let leftMs = sizeMs
+    while (leftMs > CLOCK_TOLERANCE_MS && state.jumps.length > 0) {
       const jump = state.jumps.pop()!
       const fromMs = jump.toMs - jump.sizeMs
-      if (isDoubted) notBeforeMs = fromMs - CLOCK_TOLERANCE_MS
+      notBeforeMs = fromMs - CLOCK_TOLERANCE_MS
       const restMs = jump.sizeMs - leftMs
       leftMs = -restMs
       if (restMs <= CLOCK_TOLERANCE_MS) continue
@@ -165,7 +199,9 @@ export class Timeline {
       const untilMs = Math.min(jump.untilMs, steadyMs + doubtMsOf(restMs))
       state.jumps.push({ ...jump, toMs: fromMs + restMs, sizeMs: restMs, untilMs })
     }
-    this.shift = { shiftMs: -sizeMs, notBeforeMs: Math.max(0, notBeforeMs), atMs: steadyMs }
+    const beyondMs = isDoubted || notBeforeMs <= 0 ? 0 : leftMs
+    notBeforeMs = Math.max(0, notBeforeMs - beyondMs)
+    this.shift = { shiftMs: -sizeMs, notBeforeMs, beyondMs, atMs: steadyMs }
     return true
   }
 }

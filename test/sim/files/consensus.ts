@@ -20,6 +20,7 @@ import type {
   Row,
   View,
 } from '../../../src/metadata/index.js'
+import { timeOfCommand } from '../../../src/metadata/machine/mark.js'
 import { NamespaceState } from '../../metadata/namespace-support.js'
 import type { Rng } from '../random.js'
 import type { World } from '../world.js'
@@ -88,13 +89,9 @@ export class Consensus {
   }
 
   commit<C extends Command>(command: C): ResultOf<C['type']> {
-    const {
-      nowMs = Date.now(),
-      confirmedMs = nowMs,
-      isTimeEstimated = false,
-    } = this.clocks?.ofLeader() ?? {}
+    const { nowMs = Date.now(), confirmedMs = nowMs, ...leaders } = this.clocks?.ofLeader() ?? {}
     const earliestMs = command.type === 'correctTime' ? 0 : (this.log.at(-1)?.timeMs ?? 0)
-    const timeMs = Math.max(earliestMs, nowMs)
+    const { timeMs, isTimeEstimated } = timeOfCommand({ timeMs: nowMs, ...leaders }, earliestMs)
     const unconfirmedMs = timeMs - confirmedMs > CLOCK_TOLERANCE_MS ? timeMs - confirmedMs : 0
     this.state.timeMs = timeMs
     const isDoubted = isTimeEstimated || unconfirmedMs > 0
