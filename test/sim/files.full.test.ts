@@ -37,6 +37,7 @@ test('sim: no file is lost while no more nodes fail than may fail', async () => 
     'edit',
     'concatenate',
     'purge',
+    'overtaken',
     'command addSegments',
     'command rewriteExtent',
     'command rewriteContent',

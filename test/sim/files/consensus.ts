@@ -59,6 +59,8 @@ export class Consensus {
   readonly replicas = new Map<string, Replica>()
   /** Called with each command before it is applied. Returns a function that is called after it. */
   onCommit: (command: Command) => () => void = () => () => {}
+  /** Called when a node sends a command. Returns the time in ms by which the command is held up on its way. */
+  onSend: (command: Command) => number = () => 0
 
   constructor(world: World, isConnected: Consensus['isConnected']) {
     this.world = world
@@ -183,6 +185,8 @@ export function authorityOf(
   const authority = {
     execute: async (command: Command, options: ExecuteOptions = {}) => {
       options.signal?.throwIfAborted()
+      const heldUpMs = consensus.onSend(command)
+      if (heldUpMs > 0) await raceSignal(delay(heldUpMs), options.signal)
       await trip(options)
       await majority(options)
       const outcome = attempt(() => consensus.commit(command))

@@ -9,6 +9,8 @@ import { cidOfBytes, erasureCodeOf, formatCid, parseCid } from '../../../src/con
 import { newNode } from '../../../src/metadata/cluster/records.js'
 import { purgeFiles } from '../../../src/metadata/history/purge.js'
 import {
+  type Command,
+  contentOf,
   copiesWanted,
   type ExtentRecord,
   entryIn,
@@ -42,6 +44,9 @@ const NODES_MAX = 8
 /** More files would make a run slower, and find nothing more. */
 const PUTS_MAX = 30
 const EDITS_MAX = 15
+const OVERTAKEN_MAX = 2
+/** A put on a healthy cluster is done by then. */
+const OVERTAKEN_MS = 500
 const POLICIES = ['default', 'default', 'default', '1-copies', '2-copies', '5-copies', '2+1', '4+2']
 const SAFE_POLICIES = POLICIES.filter((policy) => policy !== '1-copies')
 /** One disk is not enough for a file that is erasure coded. */
@@ -75,8 +80,10 @@ function stallOf(seed: number): StallKind | undefined {
 const HANG_NOTICED_MS = 50_000
 /** In these runs the clocks jump too: seeds 200, 204, 208 and so on. */
 const hasJumps = (seed: number) => seed >= 200 && seed % 4 === 0
-/** The last ones are before the earliest possible date. */
-const JUMPS_DAYS = [1, 30, 400, 400, -1, -30, -400, -20_000]
+/** A clock that is reset shows a date before the earliest possible one. */
+const RESET_DAYS = -20_000
+const JUMPS_DAYS = [1, 30, 400, 400, -1, -30, -400, RESET_DAYS, RESET_DAYS]
+const BLACKOUT_MS = 25_000
 const UNDO_WINDOW_MS = 45_000
 const SURGE_AT_MS = 25_000
 /** By then, the other nodes have the files of a drained node. */
@@ -109,8 +116,11 @@ class FilesRun {
   readonly #undoWindowMs: number
   #names = 0
   #edits = 0
-  /** The files that were put, and not made of others. */
-  readonly #putFiles = new WeakSet<AcknowledgedFile>()
+  #overtaken = 0
+  #isSettling = false
+  #isPowerOff = false
+  /** The node that has put each file. Files that were made of others have none. */
+  readonly #putters = new WeakMap<AcknowledgedFile, SimNode>()
   /** One kind of fault that strikes much more often in this run. It changes from seed to seed. */
   readonly #often: Fault | undefined
   readonly counts: Record<string, number> = {}
@@ -128,6 +138,7 @@ class FilesRun {
     if (hasJumps(seed)) this.#consensus.clocks = new Clocks(this.#consensus)
     this.#undoWindowMs = keepsPast(seed) ? UNDO_WINDOW_MS : 0
     const past = new PromisedPast(this.#consensus.state, this.#undoWindowMs)
+    this.#consensus.onSend = (command) => this.#overtake(command)
     this.#consensus.onCommit = (command) => {
       const name = `command ${command.type}`
       this.counts[name] = (this.counts[name] ?? 0) + 1
@@ -271,7 +282,7 @@ class FilesRun {
 
   #put(node: SimNode): void {
     const random = this.#random
-    if (this.#names === PUTS_MAX) return
+    if (this.#names >= PUTS_MAX) return
     const number = this.#names++
     const path = random.chance(0.1)
       ? (random.pick(this.#files)?.path ?? `/${number}`)
@@ -279,7 +290,10 @@ class FilesRun {
     const isSame = random.chance(0.05) && this.#files.length > 0
     const sizeBytes = random.chance(0.5) ? random.between(1, 900) : random.between(1, 12) * 1_000
     const bytes = isSame ? random.pick(this.#files).bytes : bytesOf(number, sizeBytes)
-    const policy = random.pick(this.#policies)
+    this.#putBytes(node, path, bytes, random.pick(this.#policies))
+  }
+
+  #putBytes(node: SimNode, path: string, bytes: Uint8Array, policy: string): void {
     this.#go('put', async () => {
       const { namespace } = node.process!.paths
       async function* source() {
@@ -297,10 +311,30 @@ class FilesRun {
         const file = { path, cid: parseCid(cid), bytes, policy, margin: -1 }
         this.#forgetPath(path)
         this.#files.push(file)
-        this.#putFiles.add(file)
+        this.#putters.set(file, node)
         await this.#checkCopies(file, copies)
       }
     })
+  }
+
+  /**
+   * Sometimes a user is faster than the rewriter: a file joins the extent after the rewriter has read it.
+   *
+   * @returns the time in ms by which the command is held up
+   */
+  #overtake(command: Command): number {
+    if (command.type !== 'rewriteExtent' || this.#overtaken >= OVERTAKEN_MAX) return 0
+    const { state } = this.#consensus
+    const file = this.#files.find(
+      ({ cid }) => contentOf(state, cid.bytes)?.extent === command.extent,
+    )
+    // Only the next files of the same node, under the same policy, join an extent.
+    const node = file && this.#putters.get(file)
+    if (file === undefined || node?.process === undefined || this.#isSettling) return 0
+    this.counts.overtaken = ++this.#overtaken
+    const number = this.#names++
+    this.#putBytes(node, `/${number}`, bytesOf(number, this.#random.between(1, 900)), file.policy)
+    return OVERTAKEN_MS
   }
 
   /** Changes a file in place, as the mount does: writes a few bytes, cuts it off, or extends it with zeros. */
@@ -341,9 +375,9 @@ class FilesRun {
 
   /** Joins two files to a third, as the end of an upload in parts does. Then they share their extents. */
   #concatenate(node: SimNode): void {
-    const plain = this.#files.filter((file) => this.#putFiles.has(file))
+    const plain = this.#files.filter((file) => this.#putters.has(file))
     const parts = [this.#random.pick(plain), this.#random.pick(plain)]
-    if (plain.length === 0 || this.#names === PUTS_MAX) return
+    if (plain.length === 0 || this.#names >= PUTS_MAX) return
     const name = String(this.#names++)
     this.#go('concatenate', async () => {
       const files = parts.map(({ cid, bytes }) => ({ cid, sizeBytes: bytes.length }))
@@ -443,6 +477,7 @@ class FilesRun {
   // What fails
 
   #start(node: SimNode): void {
+    if (this.#isPowerOff) return
     this.#log(`${node.peerId} starts`)
     this.#go('start', () => node.start())
   }
@@ -458,6 +493,18 @@ class FilesRun {
         if (!this.#lost.has(node.peerId) && !node.isUp) this.#start(node)
       })
     }
+  }
+
+  /** All nodes are without power for a while. Returns that time in ms. */
+  #blackOut(): number {
+    this.#log('the power is off')
+    this.#isPowerOff = true
+    this.#kill(this.#up(), true)
+    this.world.at(BLACKOUT_MS * 1_000, () => {
+      this.#isPowerOff = false
+      this.#heal()
+    })
+    return BLACKOUT_MS
   }
 
   /** All nodes return, and all links work again. */
@@ -612,7 +659,9 @@ class FilesRun {
         clocks.aheadMs.clear()
         clocks.allAheadMs = days * DAY_MS
       }
-      const nextMs = Math.min(random.between(5_000, 50_000), untilMs - this.#nowMs)
+      // Machines without a battery for their clocks get such a date from a power cut.
+      const offMs = node === undefined && days === RESET_DAYS ? this.#blackOut() : 0
+      const nextMs = Math.min(offMs + random.between(5_000, 50_000), untilMs - this.#nowMs)
       if (!isOver) this.world.at(Math.ceil(nextMs) * 1_000, jump)
     }
     this.world.at(random.between(8_000, 25_000) * 1_000, jump)
@@ -837,6 +886,7 @@ class FilesRun {
   #settle(): void {
     const { world } = this
     this.#log('the faults stop')
+    this.#isSettling = true
     this.#heal()
     if (2 * this.#there().length <= this.#consensus.records.length) this.#forget()
     // Damaged chunks are only found when they are read.
