@@ -215,7 +215,11 @@ export type { RestoreItem } from './namespace/commands/restore.js'
 export { withUserAttribute } from './namespace/commands/user-attributes.js'
 export type { NewSegment } from './namespace/commands/written.js'
 export { FileTrail } from './namespace/file-trail.js'
-export { DEFAULT_POLICY, inheritsPolicy } from './namespace/folder-policies.js'
+export {
+  DEFAULT_POLICY,
+  ownPolicy,
+  SAME_POLICY,
+} from './namespace/folder-policies.js'
 export { FolderPolicyWorker } from './namespace/folder-policy-worker.js'
 export { FolderSizes } from './namespace/folder-sizes.js'
 export { importNamespace, namesOfPath } from './namespace/import.js'

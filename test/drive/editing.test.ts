@@ -1,5 +1,5 @@
 /** Files that are changed in place. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { digestHex, sha256 } from '../../src/content/index.js'
 import { randomBytes } from '../content/support.js'
 import {
@@ -56,6 +56,21 @@ test.each([2, 6])(
     })
   },
 )
+
+test('edit: a policy that is applied while the change is on its way stays', async () => {
+  const world = await NamespaceWorld.create()
+  const node = await world.start()
+  await put(node, '/a', randomBytes(KIB, 1), { policy: '2-copies' })
+  const { authority } = world
+  const execute = authority.execute.bind(authority)
+  const place = { directoryId: 0, names: ['a'] }
+  vi.spyOn(authority, 'execute').mockImplementation(async (command, options) => {
+    if (command.type === 'put') await execute({ type: 'applyPolicy', place, policy: '5-copies' })
+    return execute(command, options)
+  })
+  await writeAt(node, '/a', randomBytes(2 * KIB, 2))
+  expect(await node.namespace.stat('/a')).toMatchObject({ policy: '5-copies', sizeBytes: 3 * KIB })
+})
 
 test('hash: a node computes the hash of a composed file in the background, also after a crash', async () => {
   const world = await NamespaceWorld.create()

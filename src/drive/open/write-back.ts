@@ -5,8 +5,9 @@ import {
   DEFAULT_POLICY,
   type EntryInfo,
   entryIn,
-  inheritsPolicy,
+  ownPolicy,
   policyOfNew,
+  SAME_POLICY,
   type View,
 } from '../../metadata/index.js'
 import { copiesOfPut, type Write, type Writes, type WrittenFile } from '../../write/index.js'
@@ -152,7 +153,7 @@ export class WriteBack {
     const { cid, sizeBytes, sha256 } = flushed
     // A new file replaces the entry, and takes nothing over from it.
     const before = file.committed.version > 0 ? entry : undefined
-    const policy = policyFor(before)
+    const policy = before === undefined ? DEFAULT_POLICY : SAME_POLICY
     const written = await this.#send(write, file, flushed)
     const { outcome } = await write.add(
       {
@@ -190,7 +191,7 @@ export class WriteBack {
   ): Promise<WriteSession> {
     const { directoryId, name } = place
     const at = { directoryId, names: [name] }
-    const policy = policyOfNew(view, at, policyFor(entry))
+    const policy = policyOfNew(view, at, ownPolicy(entry))
     const isLocked = locks.size > 0
     const key = `${isLocked} ${policy}`
     const known = this.#sessions.get(key)
@@ -216,10 +217,4 @@ export class WriteBack {
     }, forget)
     return opening
   }
-}
-
-/** A new file follows its folder, and a changed one keeps its policy. */
-function policyFor(entry: EntryInfo | undefined): string {
-  if (entry?.fileId === undefined || inheritsPolicy(entry)) return DEFAULT_POLICY
-  return entry.policy!
 }

@@ -3,7 +3,7 @@ import type { AbortOptions } from '../../base/index.js'
 import type { AuthorityClient } from '../authority/authority-on-demand.js'
 import type { View } from '../machine/view.js'
 import { readEntry } from '../namespace/commands/records.js'
-import { DEFAULT_POLICY, inheritsPolicy } from '../namespace/folder-policies.js'
+import { DEFAULT_POLICY, ownPolicy } from '../namespace/folder-policies.js'
 import { PutBatch } from '../namespace/put-batch.js'
 import { type EntryInfo, statEntry, walkEntries } from '../namespace/reads.js'
 import {
@@ -116,8 +116,12 @@ function itemOf(info: EntryInfo, names: readonly string[]): PutItem {
 function contentOf(info: EntryInfo): PutContent {
   const { kind, fileId, sizeBytes, target = '', details, sha256 } = info
   if (fileId !== undefined) {
-    const policy = inheritsPolicy(info) ? DEFAULT_POLICY : info.policy!
-    const file = { kind: 'file' as const, fileId, sizeBytes, policy: policy || DEFAULT_POLICY }
+    const file = {
+      kind: 'file' as const,
+      fileId,
+      sizeBytes,
+      policy: ownPolicy(info) || DEFAULT_POLICY,
+    }
     return { ...file, ...(details && { details }), ...(sha256 && { sha256 }) }
   }
   return kind === 'symlink' ? { kind, target } : { kind: 'directory' }

@@ -11,6 +11,12 @@ import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from './types.js'
 /** The policy that stands for the policy of the folder, and for three copies if no folder has one. */
 export const DEFAULT_POLICY = 'default'
 
+/**
+ * In a put, the policy that the replaced file has at the commit. A writer can't name it, because a new policy gives the
+ * file no new version.
+ */
+export const SAME_POLICY = ''
+
 export const NO_POLICIES: ReadonlyMap<DirectoryId, string> = new Map()
 
 export interface FolderPolicy {
@@ -44,4 +50,9 @@ export function inheritsPolicy({
   isInherited = false,
 }: Partial<Pick<FileEntry, 'policy' | 'isInherited'>>): boolean {
   return isInherited || policy === DEFAULT_POLICY
+}
+
+/** The policy that was set for this file. `default` if it follows its folder, or is no file. */
+export function ownPolicy(entry: Parameters<typeof inheritsPolicy>[0] | undefined): string {
+  return entry?.policy === undefined || inheritsPolicy(entry) ? DEFAULT_POLICY : entry.policy
 }

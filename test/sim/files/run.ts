@@ -252,6 +252,7 @@ class FilesRun {
     else if (dice < 8 || (dice >= 36 && dice < 43)) this.#edit(node)
     else if (dice >= 43 && dice < 46) this.#concatenate(node)
     else if (dice === 46) this.#purge(node)
+    else if (dice === 47 || dice === 48) this.#putFolder(node)
     else if (dice < 50) for (let left = random.between(1, 3); left > 0; left--) this.#put(node)
     else if (dice < 55) this.#get(node)
     else if (dice < 59) this.#remove(node)
@@ -293,6 +294,17 @@ class FilesRun {
     this.#putBytes(node, path, bytes, random.pick(this.#policies))
   }
 
+  /** Puts small files under one policy, so that they share an extent. */
+  #putFolder(node: SimNode): void {
+    const policy = this.#random.pick([...this.#policies, ...this.#policies.slice(-2)])
+    for (let left = 4; left > 0 && this.#names < PUTS_MAX; left--) this.#putSmall(node, policy)
+  }
+
+  #putSmall(node: SimNode, policy: string): void {
+    const number = this.#names++
+    this.#putBytes(node, `/${number}`, bytesOf(number, this.#random.between(600, 1_000)), policy)
+  }
+
   #putBytes(node: SimNode, path: string, bytes: Uint8Array, policy: string): void {
     this.#go('put', async () => {
       const { namespace } = node.process!.paths
@@ -332,8 +344,7 @@ class FilesRun {
     const node = file && this.#putters.get(file)
     if (file === undefined || node?.process === undefined || this.#isSettling) return 0
     this.counts.overtaken = ++this.#overtaken
-    const number = this.#names++
-    this.#putBytes(node, `/${number}`, bytesOf(number, this.#random.between(1, 900)), file.policy)
+    this.#putSmall(node, file.policy)
     return OVERTAKEN_MS
   }
 

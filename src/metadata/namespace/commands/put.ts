@@ -5,7 +5,7 @@ import { checkWritten } from '../../contents/commands/holders.js'
 import type { NewReference } from '../../contents/commands/refer.js'
 import { isSameFile } from '../../contents/extents.js'
 import type { PlacedHolder } from '../../contents/types.js'
-import { DEFAULT_POLICY } from '../folder-policies.js'
+import { DEFAULT_POLICY, ownPolicy, SAME_POLICY } from '../folder-policies.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
 import type {
@@ -117,7 +117,9 @@ function putItem(
   const identity = draft.identityFor(content.kind, entry)
   const common = { ...identity, attributes, ctimeNs: draft.nowNs, version: draft.version }
   if (content.kind === 'file') {
-    const { fileId, sizeBytes, policy, details } = content
+    const { fileId, sizeBytes, details } = content
+    const before = entry?.kind === 'file' ? entry : undefined
+    const policy = content.policy === SAME_POLICY ? ownPolicy(before) : content.policy
     if (target === undefined) {
       throw new DpsError('FAILED_PRECONDITION', 'a file is put under no upload')
     }
