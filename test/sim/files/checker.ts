@@ -48,6 +48,8 @@ type NodeMask = number
 interface CodedExtent {
   /** The keys of the chunks that describe the stripes. */
   head: string[]
+  /** The keys of the manifests that each slice contains. */
+  manifests: Set<string>
   /** For the key of each chunk of data, the keys of its stripe, and how many of them restore it. */
   stripes: Map<string, { chunks: string[]; needed: number }>
 }
@@ -309,8 +311,10 @@ export class Checker {
       if (found === undefined) return blocks.map((key) => ({ on: on(key) }))
       const head = found.head.map(on)
       return blocks.map((key) => {
-        // Otherwise it is a manifest. The slices contain all of them.
-        const { chunks = [], needed = 0 } = found.stripes.get(key) ?? {}
+        if (found.manifests.has(key))
+          return { on: on(key), stripe: { head, chunks: [], needed: 0 } }
+        // No slice restores a block that is in no stripe.
+        const { chunks = [], needed = 1 } = found.stripes.get(key) ?? {}
         return { on: on(key), stripe: { head, chunks: chunks.map(on), needed } }
       })
     })
@@ -338,7 +342,8 @@ export class Checker {
       const map = decodeStripeMap(archive.get(head[1]!)!)
       const { blocks: inAll } = await readSliceHead(cid, load)
       for (const [key, bytes] of inAll) archive.set(key, bytes)
-      this.#maps.set(name, { stripes: stripesOf(map), head: head.slice(1, 3) })
+      const manifests = new Set(inAll.keys())
+      this.#maps.set(name, { stripes: stripesOf(map), head: head.slice(1, 3), manifests })
     }
     return blocks
   }
