@@ -130,7 +130,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'draft.ledger.findExtent(extent)?.version !== version',
       'draft.ledger.findExtent(extent) === undefined',
     ),
-    from: 1,
+    from: 26,
   },
   {
     name: 'a put is acknowledged with too few shards',
@@ -272,6 +272,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a date that was counted on without a clock is trusted',
     patches: patch('metadata/namespace/commands/past.ts', 'draft.isTimeEstimated &&', 'false &&'),
-    from: 204,
+    from: 364,
   },
 ]
