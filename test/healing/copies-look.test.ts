@@ -180,17 +180,17 @@ test('copies: no node gets a second slice while a busy node has none', () => {
 })
 
 test('copies: the only free node gets a lost slice, although two former members had one', () => {
-  const { copies, holders, margin } = withoutTwoSlices('abcdefg')
+  const { copies, holders, failuresTolerated } = withoutTwoSlices('abcdefg')
   for (const peerId of 'ef') copies.members.delete(peerId)
   copies.look()
   copies.confirm()
-  expect([holders(), margin(), copies.look()]).toEqual(['a b c d g f', 1, 0])
+  expect([holders(), failuresTolerated(), copies.look()]).toEqual(['a b c d g f', 1, 0])
 })
 
 test('copies: the only free node gets a lost slice rather than that of a drained node', () => {
-  const { copies, holders, margin } = withoutTwoSlices('abcdefg')
+  const { copies, holders, failuresTolerated } = withoutTwoSlices('abcdefg')
   copies.set('e', { keeps: false, leaves: true, takes: false })
   copies.look()
   copies.confirm()
-  expect([holders(), margin(), copies.look()]).toEqual(['a b c d e g', 2, 0])
+  expect([holders(), failuresTolerated(), copies.look()]).toEqual(['a b c d e g', 2, 0])
 })
