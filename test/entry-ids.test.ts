@@ -1,14 +1,16 @@
 /** What a sync client needs, and what follows a file through renames. With whole nodes in this process. */
 import { createHash } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../src/client/index.js'
 import { jsonLines, cli as runCli } from './cli/support.js'
 import { MIB, randomBytes } from './support/data.js'
 import { collect } from './support/files.js'
-import { startPeer } from './support/nodes.js'
+import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
 import { S3Client } from './support/s3-client.js'
-import { cleanUp } from './support/temp.js'
+import { cleanUp, eventually, tempDir } from './support/temp.js'
 
 async function start() {
   const { node, client, dataDir } = await startPeer('ids')
@@ -19,6 +21,7 @@ async function start() {
   }
   return {
     client,
+    dataDir,
     ok,
     json: async (line: string) => jsonLines(await ok(`${line} --json`)),
     stat: async (path: string) => (await client.namespace.statPath({ path })).entry!,
@@ -157,7 +160,11 @@ test('every write is refused if the entry has another version than it expects', 
   const { version, cid } = await stat('/f')
   await put('/f', 'two')
   await put('/other', 'other')
-  const { namespace, edit, versions, durability } = client
+  const { namespace, edit, versions, durability, history } = client
+  const folder = { path: '/d', version: (await namespace.mkdir({ path: '/d' })).version }
+  const top = { path: '/', version: (await stat('/')).version }
+  const { height } = (await history.seal({})).block!
+  for (const { path } of [folder, top]) await namespace.setAttributes({ path, mode: 0o700 })
   const at = { path: '/f', version }
   const source = { from: '/f', to: '/g', versionFrom: version }
   const target = { from: '/other', to: '/f', versionTo: version }
@@ -175,6 +182,10 @@ test('every write is refused if the entry has another version than it expects', 
     () => edit.renamePath(target),
     () => edit.unlinkPath(at),
     () => edit.setUserAttribute({ ...at, name: 'user.a' }),
+    () => namespace.setQuota({ ...folder, limitBytes: 1 }),
+    () => versions.setUndoWindow({ ...folder, windowMs: 1 }),
+    () => versions.setUndoWindow({ ...top, windowMs: 1 }),
+    ...[at, folder, top].map((each) => () => history.restoreHistory({ ...each, height })),
   ]
   const before = await stat('/')
   for (const write of writes)
@@ -194,6 +205,70 @@ test('every write is refused if the entry has another version than it expects', 
   await expect(write(late.handle, 'X')).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
   for (const each of [handle, late.handle]) await edit.closeFile({ handle: each })
   expect(await ok('cat /f')).toBe('bwo')
+})
+
+test('commands change an entry only if it has the version that --if-version names', async () => {
+  const { ok, put, stat, client, dataDir } = await start()
+  const local = join(tempDir(), 'local')
+  writeFileSync(local, 'local')
+  await put('/d/f', 'one', 'two')
+  const { height } = (await client.history.seal({})).block!
+  const lines = [
+    ['/d/f', `put ${local} /d/f --if-version`],
+    ['/d/f', `put ${(await stat('/d/f')).cid} /d/f --if-version`],
+    ['/d/f', 'expire /d/f 1d --if-version'],
+    ['/d/f', 'policy apply /d/f 1-copies --if-version'],
+    ['/d/f', 'restore /d/f --if-version'],
+    ['/d', `history restore ${height} /d --if-version`],
+    ['/d', 'quota set /d 1GB --if-version'],
+    ['/d', 'quota rm /d --if-version'],
+    ['/d', 'trash keep 1d /d --if-version'],
+    ['/d/f', 'mv /other /d/f --if-target-version'],
+    ['/d/f', 'mv /d/f /d/g --if-version'],
+    ['/d', 'rm -r /d --if-version'],
+  ] as const
+  await put('/other', 'other')
+  for (const [path, line] of lines) {
+    const stale = await runCli(['--data-dir', dataDir, ...line.split(' '), '1', '--json'])
+    expect(stale.stdout + stale.stderr, line).toContain('ABORTED')
+    await ok(`${line} ${(await stat(path)).version}`)
+  }
+  await ok(`put ${local} /new --if-version 0`)
+  await ok(`history restore ${height} /d/f --if-version 0`)
+  expect(await ok('cat /d/f')).toBe('two')
+})
+
+test('a client that was away finds the changes on another member, also after its restart', async () => {
+  const [first, other] = (await startPeers(2)) as [LocalPeer, LocalPeer]
+  const { namespace } = first.client
+  for (const path of ['/same/a', '/old/a', '/gone/a'])
+    await namespace.mkdir({ path, parents: true })
+  const { clusterId } = await first.client.cluster.clusterStatus({})
+  const seen = (await namespace.statPath({ path: '/' })).entry!.version
+  const { id } = (await namespace.statPath({ path: '/old/a' })).entry!
+  await namespace.move({ from: '/old/a', to: '/gone/b' })
+  const firstPage = async ({ client }: LocalPeer, index: number) => {
+    for await (const page of client.namespace.followChanges({ since: { clusterId, index } }))
+      return page
+    throw new Error('the feed has ended')
+  }
+  const changes = [{ kind: 'moved', from: '/old/a', path: '/gone/b' }]
+  expect(await firstPage(other, seen)).toMatchObject({ isReset: false, changes })
+  // As if the cluster had been set back to a backup.
+  expect(await firstPage(other, seen + 1e6)).toMatchObject({ isReset: true })
+
+  await other.node.stop()
+  const { client } = await startPeer('n1', {}, other.dataDir)
+  const changed = async (path: string) => {
+    const pages = await collect(client.namespace.listPath({ path, changedSince: seen }))
+    return pages.flatMap(({ entries }) => entries)
+  }
+  await eventually('there is a quorum again', () => changed('/').catch(() => undefined))
+  expect(await changed('/')).toMatchObject([
+    { path: '/gone', entries: 2 },
+    { path: '/old', entries: 0 },
+  ])
+  expect(await changed('/gone')).toMatchObject([{ path: '/gone/b', id }])
 })
 
 test('a reader that has seen the last change continues after a restart, without a reset', async () => {

@@ -47,6 +47,20 @@ export function wholeNumber(flag: string, min: number, max: number): (text: stri
   }
 }
 
+/** The version that a write expects, as `stat` shows it. @param what the entry, as in "the file" */
+export function versionOption(what: string, flag = '--if-version'): Option {
+  const doc = `only if ${what} still has this version, which stat shows; 0: only if nothing is there`
+  return new Option(`${flag} <version>`, doc).argParser((text) => {
+    if (/^\d{1,15}$/.test(text)) return Number(text)
+    throw badArgument(flag, text, 'the version that dps-node stat shows, or 0')
+  })
+}
+
+/** The value of {@link versionOption}, as a field of a request. */
+export function expectedOf({ ifVersion }: { ifVersion?: unknown }): { version?: number } {
+  return typeof ifVersion === 'number' ? { version: ifVersion } : {}
+}
+
 /** Reads an erasure code like `4+2`. */
 export function erasureArgument(text: string): [data: number, parity: number] {
   const [, data, parity] = /^(\d{1,2})\+(\d)$/.exec(text) ?? []

@@ -175,6 +175,7 @@ export {
   type LockKind,
   type LockRange,
 } from './locks/types.js'
+export { refusal } from './machine/codec.js'
 export type { Command, CommandOf, ResultOf } from './machine/commands.js'
 export { usableFeatureLevel } from './machine/feature-level.js'
 export { type KeyText, rangeOf } from './machine/keys.js'

@@ -17,7 +17,13 @@ import {
 } from '../metadata/index.js'
 import type { FetchEvent, FetchSummary, PinInfo } from '../read/index.js'
 import type { References } from '../store/index.js'
-import { checkCopies, copiesOfPut, type WantedCopies, type Writes } from '../write/index.js'
+import {
+  checkCopies,
+  copiesOfPut,
+  repeatIfGone,
+  type WantedCopies,
+  type Writes,
+} from '../write/index.js'
 import type { FilesService } from './service.js'
 
 export interface ClusterPinsComponents {
@@ -70,7 +76,7 @@ export class ClusterPins {
     if (summary === undefined) return
     try {
       const pin = { policy, name: options.name ?? '' }
-      const copies = await this.#place(cid, summary, pin, wanted, signal)
+      const copies = await repeatIfGone(() => this.#place(cid, summary, pin, wanted, signal))
       const full = wanted.code === undefined ? wanted.copies : wanted.code.parity + 1
       if (copies < full) yield fewCopies(copies, full)
     } catch (error) {

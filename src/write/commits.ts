@@ -4,7 +4,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { DpsError, type ErrorCode } from '../base/index.js'
+import { DpsError } from '../base/index.js'
 import {
   type Authority,
   type CommandOf,
@@ -12,12 +12,14 @@ import {
   type EntryChange,
   type ExecuteOptions,
   holdersOf,
+  onlyChange,
   type PlacedHolder,
   PUT_BYTES_MAX,
   PUT_ITEMS_MAX,
   type PutItem,
   pathAt,
   putItemBytesMax,
+  refusal,
   type View,
   type WrittenContent,
 } from '../metadata/index.js'
@@ -295,23 +297,5 @@ export async function putOne(
   options: ExecuteOptions,
 ): Promise<EntryChange> {
   const put = { type: 'put' as const, items: [item], closes: false, by }
-  const [change] = (await authority.execute(put, options)).items
-  if (change === undefined) {
-    throw new DpsError('INTERNAL', 'the cluster returned no result for a put')
-  }
-  if ('code' in change) throw refusal(change)
-  return change
-}
-
-/** Converts the refusal of one entry into an error. */
-export function refusal({
-  code,
-  message,
-  hint,
-}: {
-  code: ErrorCode
-  message: string
-  hint: string
-}) {
-  return new DpsError(code, message, hint === '' ? {} : { hint })
+  return onlyChange(await authority.execute(put, options))
 }

@@ -154,7 +154,7 @@ export class FileWriter implements ChunkSink {
   /**
    * Sends the blocks that were not added and that no source has.
    *
-   * @throws ABORTED if a source is gone; the errors of {@link add}
+   * @throws NOT_FOUND if a block is neither here nor in a source; the errors of {@link add}
    */
   async complete(cid: CID, sizeBytes: number, options: SharingOptions = {}): Promise<WrittenFile> {
     const { wanted, loader, view: read } = this.#components

@@ -5,7 +5,7 @@
  * No node needs room for the whole file.
  * Non-goals: what a path means (drive), copies that are lost later (healing).
  */
-export { type Committed, putOne, refusal, type WrittenFile } from './commits.js'
+export { type Committed, putOne, type WrittenFile } from './commits.js'
 export { SMALL_BYTES } from './extent-writer.js'
 export { FileWriter } from './file-writer.js'
 export type { ClusterNode } from './holder-choice.js'
@@ -13,4 +13,4 @@ export type { LocalPlacements, UploadName } from './local-placements.js'
 export { Rewriter } from './rewriter.js'
 export { isEnded, leaseNameOf, PUT_PURPOSE } from './upload.js'
 export { checkCopies, copiesOfPut, type WantedCopies } from './wanted-copies.js'
-export { Write, Writes } from './write.js'
+export { repeatIfGone, Write, Writes } from './write.js'

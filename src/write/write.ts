@@ -12,7 +12,7 @@
  * }
  */
 import type { CID } from 'multiformats/cid'
-import { DpsError, type Random, systemRandom } from '../base/index.js'
+import { DpsError, type Random, systemRandom, toDpsError } from '../base/index.js'
 import { eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
 import { blocksOf, type SmallTree } from '../ingest/index.js'
 import {
@@ -40,6 +40,8 @@ import type { WantedCopies } from './wanted-copies.js'
 
 /** Memory for the chunks of all writes on their way to other nodes. */
 const COPIES_BYTES = 32 * 1024 * 1024
+/** Each attempt sees the current segments, so more than two are rarely needed. */
+const GONE_ATTEMPTS = 3
 
 export interface WritesComponents {
   authority: Pick<Authority, 'execute' | 'read' | 'status'>
@@ -70,6 +72,20 @@ export interface WriteInit {
 interface WriteComponents extends WritesComponents {
   holderChoice: HolderChoice
   window: ByteWindow
+}
+
+/**
+ * Repeats a write whose shared segments were removed or rewritten before its commit. `attempt` must begin a new write,
+ * and be able to get the bytes again.
+ */
+export async function repeatIfGone<T>(attempt: () => Promise<T>): Promise<T> {
+  for (let left = GONE_ATTEMPTS - 1; ; left--) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (left === 0 || toDpsError(error).reason !== 'CONTENT_GONE') throw error
+    }
+  }
 }
 
 /** Begins the writes of one node. They share their memory, and what is known about slow holders. */
@@ -194,7 +210,7 @@ export class Write {
    * has it. The caller must keep the blocks on this disk until the commit.
    *
    * @param options.file has got some of the blocks already
-   * @throws ABORTED if a source is gone
+   * @throws NOT_FOUND if a block is neither here nor in a source
    */
   async addStored(
     cid: CID,

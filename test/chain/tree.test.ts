@@ -231,7 +231,7 @@ test('tree: even the worst rows fit into a page', () => {
   // The shortest possible keys, no values, and a rule that ends pages only where it must.
   const certain = cutRule(SECRET)
   const late: typeof certain = (level, rows, size, key, rowBytes) =>
-    size >= 2 ** 14 && certain(level, rows, size, key, rowBytes)
+    Math.floor(size / 256) ** 3 * rowBytes >= 2 ** 18 && certain(level, rows, size, key, rowBytes)
   const keys: Uint8Array[] = []
   for (let a = 0; a < 256; a++) for (let b = 0; b < 256; b++) keys.push(Uint8Array.of(a, b))
   const { root, pages } = buildTree(
@@ -240,10 +240,19 @@ test('tree: even the worst rows fit into a page', () => {
   )
   expect([...rowsOf(new TreeCursor(pages, root))]).toHaveLength(2 ** 16)
   const largest = new Uint8Array(ROW_BYTES_MAX - 2)
-  const builder = new TreeBuilder(late, ({ name, bytes }) => new Page(name, bytes))
-  for (const key of keys.slice(0, 8191)) builder.add([key, new Uint8Array(0)])
-  builder.add([keys[8191]!, largest])
+  const counts: number[] = []
+  const builder = new TreeBuilder(late, ({ name, bytes }) =>
+    counts.push(new Page(name, bytes).rows),
+  )
+  // As many rows of two bytes as a page can have, and then those of one byte, which end it even later.
+  const small = [
+    ...keys.slice(0, 6527),
+    ...Array.from({ length: 230 }, (_, at) => Uint8Array.of(26 + at)),
+  ]
+  for (const key of small) builder.add([key, new Uint8Array(0)])
+  builder.add([keys.at(-1)!, largest])
   builder.finish()
+  expect(counts).toEqual([small.length + 1])
   expect(() => builder.add([Uint8Array.of(255, 255, 255), largest])).toThrow('too large')
 })
 

@@ -1,5 +1,6 @@
 /** Uploads of S3: in parts, and of many small objects. */
 import { expect, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
 import { Buckets, type MultipartUpload, type ObjectDetails } from '../../src/drive/index.js'
 import { ROOT_DIRECTORY, S3_UPLOADS_FOLDER, statEntry, uploads } from '../../src/metadata/index.js'
 import { randomBytes } from '../content/support.js'
@@ -60,13 +61,39 @@ async function startUpload(
     object.close()
     return bytes
   }
-  return { node, complete, read, bytes: Buffer.concat(parts) }
+  return { node, authority, put, complete, read, bytes: Buffer.concat(parts) }
 }
 
 test('there is no object if its parts are freed while the upload is completed', async () => {
   const { complete, read } = await startUpload((upload, { multipart }) => multipart.abort(upload))
-  await expect(complete()).rejects.toMatchObject({ code: 'ABORTED' })
+  await expect(complete()).rejects.toMatchObject({ code: 'UNAVAILABLE', reason: 'CONTENT_GONE' })
   await expect(read()).rejects.toMatchObject({ code: 'NOT_FOUND' })
+})
+
+test('a part stays until its replacement is committed, and then leaves nothing in the trash', async () => {
+  const { authority, put, complete, read, bytes } = await startUpload()
+  const error = new Error('no quorum')
+  await put(2, bytes.subarray(5 * MIB))
+  expect(authority.state.keys('v/')).toEqual([])
+  authority.failure = ({ type }) => (type === 'put' ? { error, applied: false } : undefined)
+  await expect(put(2, randomBytes(100, 3))).rejects.toThrow('no quorum')
+  authority.failure = () => undefined
+  await complete()
+  expect((await read()).equals(bytes)).toBe(true)
+})
+
+test('an upload is completed although the segments of its parts were rewritten before the commit', async () => {
+  const { authority, complete, read, bytes } = await startUpload()
+  authority.failure = ({ type }) => {
+    if (type !== 'put') return undefined
+    authority.failure = () => undefined
+    return {
+      error: new DpsError('UNAVAILABLE', 'gone', { reason: 'CONTENT_GONE' }),
+      applied: false,
+    }
+  }
+  await complete()
+  expect((await read()).equals(bytes)).toBe(true)
 })
 
 test('an object keeps its bytes if the upload has ended', async () => {

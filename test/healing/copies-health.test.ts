@@ -39,7 +39,7 @@ function healthOf(members: string, extents: string[], rateBytesPerSecond = 0): F
     const needed = Number(/^\d/.exec(text)?.[0] ?? 0)
     const holders = [...text.matchAll(/([a-z])(\??)/gi)].map(([, peerId, mark]): GroupHolder => {
       const state = mark === '?' ? 'pending' : 'confirmed'
-      return { peerId: peerId!, state, isComplete: true, hasSlice: needed > 0 }
+      return { peerId: peerId!, state, isComplete: true }
     })
     return {
       holders,
@@ -156,9 +156,7 @@ test('health: copies that nobody can send are not promised', () => {
 })
 
 const extentOn = (peerIds: string[], more: Partial<ExtentGroup> = {}, isComplete = true) => ({
-  holders: peerIds.map(
-    (peerId): GroupHolder => ({ peerId, state: 'confirmed', isComplete, hasSlice: false }),
-  ),
+  holders: peerIds.map((peerId): GroupHolder => ({ peerId, state: 'confirmed', isComplete })),
   policies: ['default'],
   needed: 0,
   extents: 1,

@@ -31,7 +31,7 @@ function plan(members: string, holders: string, copies = 3): string | undefined 
   const now = holders.split(' ').map((word): GroupHolder => {
     const mark = word[1] as keyof typeof STATES | '~'
     const state = mark === '~' ? 'confirmed' : STATES[mark]
-    return { peerId: word[0]!, state, isComplete: mark !== '~', hasSlice: false }
+    return { peerId: word[0]!, state, isComplete: mark !== '~' }
   })
   const layoutFor = (kind: CopyMember['kind'], shards: number) => {
     const open = [...all.values()].filter((each) => each.takes && each.kind === kind)

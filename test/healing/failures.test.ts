@@ -19,7 +19,7 @@ function failures(drilled: string[] = []) {
   const zones: Record<string, string> = { a: 'House', b: 'House', c: 'Barn' }
   const ids = Object.keys(zones)
   const holders = ids.map((peerId) => {
-    return { peerId, state: 'confirmed' as const, isComplete: true, hasSlice: false }
+    return { peerId, state: 'confirmed' as const, isComplete: true }
   })
   const group = { holders, policies: ['default'], needed: 0, extents: 1, sizeBytes: 100 }
   const of = () => ({ needed: 1, shards: 3, announce: false })

@@ -12,7 +12,7 @@ function imagine(members: string, extents: string[], failed: string, disk?: stri
   const groups = extents.map((text): ExtentGroup => {
     const holders = [...text.matchAll(/([a-z])(\??)/g)].map(([, peerId, mark]): GroupHolder => {
       const state = mark === '?' ? 'pending' : 'confirmed'
-      return { peerId: peerId!, state, isComplete: true, hasSlice: false }
+      return { peerId: peerId!, state, isComplete: true }
     })
     return { holders, policies: ['default'], needed: 0, extents: 1, sizeBytes: GB }
   })

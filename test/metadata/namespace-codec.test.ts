@@ -301,9 +301,9 @@ describe('namespace commands: golden bytes', () => {
     [{ type: 'dropVersions', versions: [], expiredOnly: false, keepsHistory: true }, '02 00'],
     [{ type: 'dropVersions', versions: [], expiredOnly: false, by: 'a' }, '04 00 01 61'],
     [{ type: 'remove', place, recursive: false, emptySinceNs: 7n }, `08 ${PLACE} ${EXPECTED}`],
-    [{ type: 'setFolderWindow', place, windowMs: 258 }, `01 ${PLACE} 0000000000000102`],
-    [{ type: 'setFolderWindow', place }, `00 ${PLACE}`],
-    [{ type: 'setUndoWindow', windowMs: 258 }, '0000000000000102'],
+    [{ type: 'setFolderWindow', place, windowMs: 258 }, `01 ${PLACE} 0000000000000102 00`],
+    [{ type: 'setFolderWindow', place, expected: 3 }, `00 ${PLACE} 01 0000000000000003`],
+    [{ type: 'setUndoWindow', windowMs: 258 }, '0000000000000102 00'],
     [{ type: 'prune', directoryId: 258, names: ['a', 'ä'] }, PLACE],
     [{ type: 'openUpload', holder: 'x', ttlMs: 258 }, '0000000000000102 78'],
     [{ type: 'renewUpload', uploadId: 3, ttlMs: 258 }, '0000000000000003 0000000000000102'],
@@ -515,9 +515,12 @@ describe('namespace results: golden bytes', () => {
     const items = [
       { version: 258, replaced: false },
       { code: 'ABORTED' as const, message: 'm', hint: '' },
+      { code: 'ABORTED' as const, reason: 'DISK_FULL' as const, message: 'm', hint: '' },
     ]
     const bytes = put.encodeResult({ items })
-    expect(hex(bytes)).toBe(plain('02 00 0000000000000102 80 0741424f52544544 016d 00'))
+    const failures =
+      '80 0741424f52544544 00 016d 00 80 0741424f52544544 094449534b5f46554c4c 016d 00'
+    expect(hex(bytes)).toBe(plain(`03 00 0000000000000102 ${failures}`))
     expect(put.decodeResult(bytes)).toEqual({ items })
   })
 

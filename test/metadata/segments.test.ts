@@ -148,10 +148,10 @@ test('segments: a node that has no bytes never becomes a holder', () => {
 test('segments: a put fails if a content that it relies on is gone, or is segmented itself', () => {
   const state = segmented()
   const other = fileId('other')
-  expect(put(state, '/x', 'c', { fileId: other, written: 'nothing' })).toBe('ABORTED')
+  expect(put(state, '/x', 'c', { fileId: other, written: 'nothing' })).toBe('UNAVAILABLE')
   for (const id of [fileId('gone'), CHANGED]) {
     const segments = [...SEGMENTS, { fileId: id, sizeBytes: 100, usedPercent: 100 }]
-    expect(put(state, '/x', 'c', { fileId: other, written: { segments } })).toBe('ABORTED')
+    expect(put(state, '/x', 'c', { fileId: other, written: { segments } })).toBe('UNAVAILABLE')
   }
 })
 
@@ -204,7 +204,7 @@ test.each([128, 129, 300])(
 test('segments: those of a refused put go with its upload', () => {
   const state = new NamespaceState()
   expect(put(state, '/x', 'a', { written: { segments: SEGMENTS } }, addSegments(state, 'a'))).toBe(
-    'ABORTED',
+    'UNAVAILABLE',
   )
   expect(state.keys('c/')).toEqual([])
 })

@@ -373,8 +373,10 @@ export async function edit(
   { editing, namespace }: Process,
   path: string,
   change: (file: OpenFile) => unknown,
+  expected: { version?: number } = {},
 ): Promise<CID> {
-  const { handle } = await editing.open(path, { client: 'test', owner: 'me', canWrite: true })
+  const options = { client: 'test', owner: 'me', canWrite: true, ...expected }
+  const { handle } = await editing.open(path, options)
   try {
     await change(handle.named.file)
     await editing.sync(handle)

@@ -11,7 +11,7 @@ import { unfinished } from '../api/unfinished.js'
 import { displayPath, refuseOverwrite } from '../local/get-place.js'
 import { exists, temporaryBeside } from '../local/write-file.js'
 import { changeJson, changeLine } from '../namespace/events.js'
-import { momentArgument } from '../options.js'
+import { expectedOf, momentArgument } from '../options.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, grouped, humanBytes, localTime, shown } from '../output/format.js'
 import { contentsJson, contentsLine, SCAN_TIMEOUT_MS } from './retention.js'
@@ -102,13 +102,14 @@ export const historyDiff: CliCommand = async (session, [from, to]) => {
 }
 
 /** Exits with 3 if something could not be restored. */
-export const historyRestore: CliCommand = async (session, [name, given], { to }) => {
+export const historyRestore: CliCommand = async (session, [name, given], options) => {
+  const { to } = options
   const path = clusterPath(given === undefined ? '/' : String(given))
   const target = to === undefined ? '' : clusterPath(String(to))
   const { client } = await session.node()
   const { at: height } = await readStateOf(session, client, { at: momentArgument(String(name)) })
   const answer = await client.history.restoreHistory(
-    { height, path, target },
+    { height, path, target, ...expectedOf(options) },
     { signal: session.signal, timeoutMs: RESTORE_TIMEOUT_MS },
   )
   const { files, folders, links, failed, failures } = answer

@@ -2,6 +2,7 @@
 
 import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, Session } from '../api/session.js'
+import { expectedOf } from '../options.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 
@@ -56,10 +57,10 @@ interface SetOptions {
   announce?: boolean
 }
 
-export const policyApply: CliCommand = async (session, [path, name]) => {
+export const policyApply: CliCommand = async (session, [path, name], options) => {
   const { client } = await session.running()
   const { signal } = session
-  const request = { path: String(path), policy: String(name) }
+  const request = { path: String(path), policy: String(name), ...expectedOf(options) }
   show(session, await client.durability.applyPolicy(request, { signal }))
   session.note(
     'files below it get this policy now; see how far the copies are: dps-node repair status',

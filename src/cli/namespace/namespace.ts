@@ -1,4 +1,5 @@
 /** The commands `put`, `mkdir`, `mv` and `rm`, which change the namespace. */
+
 import { lstat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
@@ -6,6 +7,7 @@ import { formatDuration, parseDuration } from '../../config/index.js'
 import type { CliCommand, Operand, Session } from '../api/session.js'
 import { clusterPath, parseTarget } from '../api/target.js'
 import { sourceOf } from '../local/sources.js'
+import { expectedOf } from '../options.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, localDay, localMinute, shown } from '../output/format.js'
 import { PutReport } from './report.js'
@@ -20,7 +22,8 @@ export const put: CliCommand = async (session, [source, target], options) => {
   const { chunkSizeBytes, chunker } = session.settings.publish
   const ttlMs = Number(options.ttl ?? 0)
   const policy = (options.policy as string | undefined) ?? ''
-  const wire = { policy, chunkSizeBytes, chunker, ...(ttlMs > 0 && { ttlMs }) }
+  const expected = expectedOf(options)
+  const wire = { policy, chunkSizeBytes, chunker, ...(ttlMs > 0 && { ttlMs }), ...expected }
   const report = new PutReport(session, { quiet: options.quiet === true })
   const { signal, progressHz } = session
   if (given === '-') {
@@ -33,7 +36,8 @@ export const put: CliCommand = async (session, [source, target], options) => {
     return report.finish()
   }
   const cid = await publishedAt(session, given)
-  if (cid !== undefined) return await putContent(session, cid, target, { policy, ttlMs })
+  if (cid !== undefined)
+    return await putContent(session, cid, target, { policy, ttlMs, ...expected })
   const local = await sourceOf(session.io.cwd, given, { recursive, verb: 'put' })
   const { client, offline } = await session.node()
   session.progress.start('putting')
@@ -82,13 +86,13 @@ async function putContent(
   session: Session,
   cid: string,
   target: Operand,
-  { policy, ttlMs }: { policy: string; ttlMs: number },
+  how: { policy: string; ttlMs: number; version?: number },
 ): Promise<number> {
   if (target === undefined) {
     throw usageError('a CID needs a path', `give one: dps-node put ${cid} /photo.jpg`)
   }
   const { client } = await session.node()
-  const request = { cid, path: clusterPath(String(target)), policy, ttlMs }
+  const request = { cid, path: clusterPath(String(target)), ...how }
   session.progress.waiting('fetching what is missing')
   const answer = await client.namespace.putContent(request, {
     signal: session.signal,
@@ -109,7 +113,7 @@ function noteOldFolder(session: Session, path: string, ttlMs: number): void {
   )
 }
 
-export const expire: CliCommand = async (session, [given, after]) => {
+export const expire: CliCommand = async (session, [given, after], options) => {
   const path = clusterPath(String(given))
   const text = String(after)
   const ttlMs = text === 'never' ? 0 : parseDuration(text)
@@ -121,7 +125,8 @@ export const expire: CliCommand = async (session, [given, after]) => {
   }
   const { client } = await session.node()
   const { signal } = session
-  const { expiresAtMs } = await client.namespace.setExpiry({ path, ttlMs }, { signal })
+  const request = { path, ttlMs, ...expectedOf(options) }
+  const { expiresAtMs } = await client.namespace.setExpiry(request, { signal })
   const time = expiresAtMs === 0 ? null : new Date(expiresAtMs).toISOString()
   if (session.json) session.value({ event: 'set', path, expires: time })
   else if (time === null) session.line(`${shown(path)} does not expire`)
@@ -149,10 +154,12 @@ export const mkdir: CliCommand = async (session, [given], options) => {
   }
 }
 
-export const move: CliCommand = async (session, [from, to]) => {
+export const move: CliCommand = async (session, [from, to], options) => {
   const paths = { from: clusterPath(String(from)), to: clusterPath(String(to)) }
   const { client } = await session.node()
-  const moved = await client.namespace.move(paths, { signal: session.signal })
+  const { ifVersion, ifTargetVersion } = options as Record<string, number | undefined>
+  const request = { ...paths, versionFrom: ifVersion, versionTo: ifTargetVersion }
+  const moved = await client.namespace.move(request, { signal: session.signal })
   if (session.json) {
     const { path, version, replaced } = moved
     session.value({ event: 'moved', from: paths.from, path, version, replaced })
@@ -164,7 +171,10 @@ export const move: CliCommand = async (session, [from, to]) => {
 /** Continues after a path that can't be removed. The exit code is 3 if only some were removed. */
 export const remove: CliCommand = async (session, [given], options) => {
   const paths = (given as string[]).map(clusterPath)
-  const recursive = options.recursive === true
+  const how = { recursive: options.recursive === true, ...expectedOf(options) }
+  if (how.version !== undefined && paths.length > 1) {
+    throw usageError('--if-version names the version of one path', 'remove them one by one')
+  }
   const { client } = await session.node()
   const { signal } = session
   const failures: unknown[] = []
@@ -172,7 +182,7 @@ export const remove: CliCommand = async (session, [given], options) => {
   let mayStayPublic = false
   for (const path of paths) {
     try {
-      const answer = await client.namespace.removePath({ path, recursive }, { signal })
+      const answer = await client.namespace.removePath({ path, ...how }, { signal })
       last = { ...answer, path }
       mayStayPublic ||= answer.mayStayPublic
     } catch (error) {

@@ -9,7 +9,7 @@ import { nodeNames } from '../api/node-names.js'
 import { entryAt, isoTime } from '../api/paths.js'
 import type { CliCommand, Session } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
-import { sinceOf } from '../options.js'
+import { expectedOf, sinceOf } from '../options.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, humanBytes, localDay, localMinute, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
@@ -94,7 +94,12 @@ export const restore: CliCommand = async (session, [given, version], options) =>
   const { to } = options as { to?: string }
   const number = version === undefined ? 0 : versionNumber(String(version), path)
   const { client } = await session.node()
-  const request = { path, number, to: to === undefined ? '' : clusterPath(to) }
+  const request = {
+    path,
+    number,
+    to: to === undefined ? '' : clusterPath(to),
+    ...expectedOf(options),
+  }
   const restored = await client.versions.restore(request, { signal: session.signal })
   if (session.json) {
     const { path, version, replaced } = restored
@@ -184,7 +189,7 @@ export const trashKeep: CliCommand = async (session, [given, folder], options) =
   const path = folder === undefined ? '/' : clusterPath(String(folder))
   const { client } = await session.node()
   const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
-  const request = { windowMs, path, inherit }
+  const request = { windowMs, path, inherit, ...expectedOf(options) }
   const { sealed } = await client.versions.setUndoWindow({ ...request, dryRun: true }, call)
   if (sealed?.files) {
     await confirmLoss(session, {

@@ -20,7 +20,12 @@ export interface UploadTreeInit {
   chunker: string
   /** Milliseconds after which the new file or folder expires. */
   ttlMs?: number
+  /** The version that the target must have. */
+  version?: number
 }
+
+/** What applies only to the file or folder that was given, and not to those in it. */
+type TopOptions = Pick<UploadTreeInit, 'ttlMs' | 'version'>
 
 export async function uploadTree(
   session: Session,
@@ -28,14 +33,14 @@ export async function uploadTree(
   report: PutReport,
   init: UploadTreeInit,
 ): Promise<void> {
-  const { local, name, path, ttlMs } = init
+  const { local, name, path } = init
   const tree = new UploadTree(session, client, report, init)
   const stats = await lstat(local, { bigint: true })
   const isInside = stats.isDirectory() ? path.endsWith('/') : await tree.isDirectory(path)
   const at = isInside ? `${path.replace(/\/+$/, '')}/${name}` : path
   report.begin(at)
-  if (stats.isDirectory()) await tree.folder(local, at, stats, ttlMs)
-  else await tree.file(local, at, stats, ttlMs)
+  if (stats.isDirectory()) await tree.folder(local, at, stats, init)
+  else await tree.file(local, at, stats, init)
 }
 
 /** Errors that concern one entry. The other entries are still put. */
@@ -71,7 +76,7 @@ class UploadTree {
     }
   }
 
-  async file(local: string, path: string, stats: BigIntStats, ttlMs?: number): Promise<void> {
+  async file(local: string, path: string, stats: BigIntStats, top: TopOptions = {}): Promise<void> {
     const { signal, progressHz } = this.#session
     const { policy, chunkSizeBytes, chunker } = this.#init
     const bytes = createReadStream(localPath(local), { highWaterMark: 1024 * 1024 })
@@ -82,19 +87,27 @@ class UploadTree {
       progressHz,
       signal,
       ...attributesOf(stats),
-      ...(ttlMs !== undefined && { ttlMs }),
+      ...(top.ttlMs !== undefined && { ttlMs: top.ttlMs }),
+      ...(top.version !== undefined && { version: top.version }),
     }
     await this.#report.follow(this.#client.put(bytes, path, options))
   }
 
-  async folder(local: string, path: string, stats: BigIntStats, ttlMs?: number): Promise<void> {
+  async folder(
+    local: string,
+    path: string,
+    stats: BigIntStats,
+    top: TopOptions = {},
+  ): Promise<void> {
     const { signal } = this.#session
     const { namespace } = this.#client
     const pages = await listFolder(local, { signal })
-    const isNew = !(await this.isDirectory(path))
+    // This call changes no attribute, but fails if the folder has another version.
+    if (top.version) await namespace.setAttributes({ path, version: top.version }, { signal })
+    const isNew = top.version === 0 || !(await this.isDirectory(path))
     const { mode, ...others } = attributesOf(stats)
     if (isNew) {
-      const { version } = await namespace.mkdir({ path, mode, ttlMs: ttlMs ?? 0 }, { signal })
+      const { version } = await namespace.mkdir({ path, mode, ttlMs: top.ttlMs ?? 0 }, { signal })
       this.#report.made('directory', { path, version })
     }
     for await (const page of pages) {

@@ -1,7 +1,7 @@
 /** The commands of `quota`. */
 import type { CliCommand } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
-import { sizeArgument } from '../options.js'
+import { expectedOf, sizeArgument } from '../options.js'
 import { humanBytes, shown } from '../output/format.js'
 
 export const quotaList: CliCommand = async (session) => {
@@ -27,19 +27,23 @@ export const quotaList: CliCommand = async (session) => {
   session.table(rows, 0)
 }
 
-export const quotaSet: CliCommand = async (session, [path, size]) => {
+export const quotaSet: CliCommand = async (session, [path, size], options) => {
   const limitBytes = sizeArgument('<size>')(String(size))
   const { client } = await session.running()
   const request = { path: clusterPath(String(path)), limitBytes }
-  await client.namespace.setQuota(request, { signal: session.signal })
+  await client.namespace.setQuota(
+    { ...request, ...expectedOf(options) },
+    { signal: session.signal },
+  )
   if (session.json) session.value({ event: 'set', ...request })
   else session.line(`${shown(request.path)} may have ${humanBytes(request.limitBytes)}`)
 }
 
-export const quotaRemove: CliCommand = async (session, [given]) => {
+export const quotaRemove: CliCommand = async (session, [given], options) => {
   const { client } = await session.running()
   const path = clusterPath(String(given))
-  await client.namespace.setQuota({ path, limitBytes: 0 }, { signal: session.signal })
+  const request = { path, limitBytes: 0, ...expectedOf(options) }
+  await client.namespace.setQuota(request, { signal: session.signal })
   if (session.json) session.value({ event: 'removed', path })
   else session.line(`${shown(path)} has no quota any more`)
 }

@@ -1,6 +1,6 @@
 /** The commands of `user` and `token`. */
 import { Option } from 'commander'
-import { durationArgument, sizeArgument, wholeNumber } from '../options.js'
+import { durationArgument, sizeArgument, versionOption, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
 const ROLES = ['reader', 'writer', 'admin']
@@ -107,11 +107,13 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       'set <path> <size>',
       'refuse new files when the folder has this size, with everything below it',
       'quota set /photos 100GiB',
-    ),
+    ).addOption(versionOption('<path>')),
     async () => (await quotas()).quotaSet,
   )
   act(
-    leaf(quota, 'rm <path>', 'let a folder grow without a limit', 'quota rm /photos'),
+    leaf(quota, 'rm <path>', 'let a folder grow without a limit', 'quota rm /photos').addOption(
+      versionOption('<path>'),
+    ),
     async () => (await quotas()).quotaRemove,
   )
   act(

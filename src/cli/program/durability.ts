@@ -5,6 +5,7 @@ import {
   erasureArgument,
   nodeKindOptions,
   sizeArgument,
+  versionOption,
   wholeNumber,
 } from '../options.js'
 import type { Build } from './build.js'
@@ -58,7 +59,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'apply <path> <name>',
       'set the policy of a file, or of a folder and everything below it without a policy of its own; "default" is the policy of the folder above',
       'policy apply /photos 4+2',
-    ),
+    ).addOption(versionOption('<path>')),
     async () => (await policies()).policyApply,
   )
   act(

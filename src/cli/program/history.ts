@@ -1,6 +1,6 @@
 /** The commands of `history`. */
 
-import { wholeNumber } from '../options.js'
+import { versionOption, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
 export function addHistoryCommands({ program, act, leaf, group }: Build): void {
@@ -69,7 +69,9 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
       'restore <block> [path]',
       'bring a path back as it was in a block or at a time (default: everything)',
       'history restore 2d /photos',
-    ).option('--to <path>', 'put it there instead'),
+    )
+      .option('--to <path>', 'put it there instead')
+      .addOption(versionOption('the target')),
     async () => (await commands()).historyRestore,
   )
   act(

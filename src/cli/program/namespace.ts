@@ -1,6 +1,6 @@
 /** The commands that change the namespace. Those that read it also accept CIDs, and are in `program-content.ts`. */
 
-import { durationArgument, SettingOption } from '../options.js'
+import { durationArgument, SettingOption, versionOption } from '../options.js'
 import type { Build } from './build.js'
 
 export function addNamespaceCommands({ program, act, leaf }: Build): void {
@@ -28,6 +28,7 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
         durationArgument('--ttl'),
       )
       .option('--force-read', 'read all files, even those that have not changed')
+      .addOption(versionOption('the target'))
       .addOption(
         new SettingOption(
           '--chunk-size <size>',
@@ -51,14 +52,15 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
       'mv <from> <to>',
       'move or rename a file or folder; if <to> is a folder, move into it',
       'mv /inbox/a.jpg /photos/',
-    ),
+    )
+      .addOption(versionOption('<from>'))
+      .addOption(versionOption('the target', '--if-target-version')),
     async () => (await namespace()).move,
   )
   act(
-    leaf(program, 'rm <path...>', 'remove files and folders', 'rm -r /backup/2024').option(
-      '-r, --recursive',
-      'remove folders and everything in them',
-    ),
+    leaf(program, 'rm <path...>', 'remove files and folders', 'rm -r /backup/2024')
+      .option('-r, --recursive', 'remove folders and everything in them')
+      .addOption(versionOption('<path>')),
     async () => (await namespace()).remove,
   )
   act(
@@ -67,7 +69,7 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
       'expire <path> <after>',
       'remove a file or folder after a time like 30d; "never" ends this',
       'expire /inbox/scan.pdf 30d',
-    ),
+    ).addOption(versionOption('<path>')),
     async () => (await namespace()).expire,
   )
   act(

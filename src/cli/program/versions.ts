@@ -1,4 +1,6 @@
 /** The commands `undo`, `versions`, `restore` and `trash`. */
+
+import { versionOption } from '../options.js'
 import type { Build } from './build.js'
 
 export function addVersionCommands({ program, act, leaf, group }: Build): void {
@@ -25,7 +27,9 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
       'restore <path> [n]',
       'bring back a removed file or folder, or version <n> of a file',
       'restore /notes.txt 17 --to /notes-old.txt',
-    ).option('--to <path>', 'restore it to another path'),
+    )
+      .option('--to <path>', 'restore it to another path')
+      .addOption(versionOption('the target')),
     async () => (await past()).restore,
   )
   const trash = group('trash', 'what was removed and can still be restored', 'trash ls')
@@ -54,7 +58,9 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
       'keep [duration] [folder]',
       'show or set for how long the cluster, or one folder, keeps removed and replaced files; 0: not at all; default: as the folder above',
       'trash keep 30d',
-    ).option('--force', 'set 0 without asking, although sealed states lose files'),
+    )
+      .option('--force', 'set 0 without asking, although sealed states lose files')
+      .addOption(versionOption('the folder')),
     async () => (await past()).trashKeep,
   )
 }

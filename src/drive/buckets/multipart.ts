@@ -80,34 +80,19 @@ export class MultipartUploads {
   }
 
   /**
-   * Stores a part. It replaces an earlier one with the same number.
-   * @param options.keepsNoPast the earlier one doesn't go to the trash, where no quota would count it
+   * Stores a part. It replaces an earlier one with the same number, which doesn't become a past version.
    * @throws RESOURCE_EXHAUSTED if a folder above the object has no room for it and all other unfinished parts
    */
   async putPart(
     upload: MultipartUpload,
     number: number,
     source: AsyncIterable<Uint8Array>,
-    {
-      details,
-      keepsNoPast,
-      ...options
-    }: CallOptions & { details: () => ObjectDetails; keepsNoPast?: boolean },
+    { details, ...options }: CallOptions & { details: () => ObjectDetails },
   ): Promise<void> {
     const room = await this.#roomFor(upload, number, options)
     const limited = within(source, () => room)
-    const removeEarlier = () => this.#removePart(upload, number, options)
-    // Only after the last byte, so that a refused part leaves the earlier one.
-    async function* replacing() {
-      yield* limited
-      await removeEarlier()
-    }
-    const bytes = keepsNoPast ? replacing() : limited
-    const how = {
-      policy: await this.#policyFor(upload, options),
-      ...(keepsNoPast && { version: 0 }),
-    }
-    await this.#put(upload.id, nameOf(number), bytes, details, options, how)
+    const policy = await this.#policyFor(upload, options)
+    await this.#put(upload.id, nameOf(number), limited, details, options, { policy })
     this.#prepareEnd(upload, number)
   }
 
@@ -117,13 +102,6 @@ export class MultipartUploads {
     const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
     const policy = policyOfNew(view, place)
     return policyOf(view, policy).announce ? DEFAULT_POLICY : policy
-  }
-
-  async #removePart({ id }: MultipartUpload, number: number, options: CallOptions): Promise<void> {
-    const { authority } = this.#components
-    const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id, nameOf(number)] }
-    if (lookUp(await authority.read({ ...options, stale: true }), place.names) === undefined) return
-    await authority.execute({ type: 'remove', place, recursive: false }, options)
   }
 
   /** Parts are stored elsewhere, so the quota of the object's folder doesn't count them by itself. */
@@ -168,7 +146,7 @@ export class MultipartUploads {
     source: AsyncIterable<Uint8Array>,
     details: () => ObjectDetails,
     options: CallOptions,
-    how: { policy?: string; version?: number } = {},
+    how: { policy?: string } = {},
   ): Promise<void> {
     const put = {
       exactly: true,

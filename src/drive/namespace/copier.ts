@@ -10,10 +10,10 @@ import {
   pathAt,
   placeOf,
   plainPath,
+  refusal,
   statEntry,
   type View,
 } from '../../metadata/index.js'
-import { refusal } from '../../write/index.js'
 import { destinationOf } from './paths.js'
 
 export interface CopyOptions extends AbortOptions {

@@ -10,7 +10,7 @@ import {
 } from '../../metadata/index.js'
 import { composeStoreOf } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
-import { copiesOfPut, type Writes } from '../../write/index.js'
+import { copiesOfPut, repeatIfGone, type Writes } from '../../write/index.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
 import { NEW_FILE_MODE } from './put-run.js'
 
@@ -32,9 +32,27 @@ export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
 /**
  * @param files as {@link concatenate} takes them
  * @returns the version of the new entry
- * @throws ABORTED or ALREADY_EXISTS if the entry has another version than expected; ABORTED if one of the files is gone
+ * @throws ABORTED or ALREADY_EXISTS if the entry has another version than expected; UNAVAILABLE (CONTENT_GONE)
+ * if one of the files is gone
  */
 export async function joinFiles(
+  components: JoinFilesComponents,
+  item: JoinedItem,
+  files: readonly WholeFile[],
+  signal: AbortSignal,
+): Promise<number> {
+  try {
+    return await repeatIfGone(() => join(components, item, files, signal))
+  } catch (cause) {
+    if (toDpsError(cause).code !== 'NOT_FOUND') throw cause
+    const now = await components.authority.read({ signal })
+    if (files.every(({ cid }) => contentOf(now, cid.bytes) !== undefined)) throw cause
+    const message = 'a part of the file was removed meanwhile'
+    throw new DpsError('UNAVAILABLE', message, { cause, reason: 'CONTENT_GONE' })
+  }
+}
+
+async function join(
   components: JoinFilesComponents,
   { details, ...item }: JoinedItem,
   files: readonly WholeFile[],
@@ -56,11 +74,6 @@ export async function joinFiles(
     const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs: nowNs(clock) }
     const entry = { ...item, attributes, content: { kind: 'file' as const, ...file } }
     return (await write.commit(entry, written)).version
-  } catch (cause) {
-    if (toDpsError(cause).code !== 'NOT_FOUND') throw cause
-    const now = await authority.read({ signal })
-    if (files.every(({ cid }) => contentOf(now, cid.bytes) !== undefined)) throw cause
-    throw new DpsError('ABORTED', 'a part of the file was removed meanwhile', { cause })
   } finally {
     write.close()
   }

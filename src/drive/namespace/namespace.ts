@@ -179,8 +179,10 @@ export class Namespace {
    */
   async *follow(options: CallOptions & { since?: FeedPosition } = {}): AsyncIterable<FeedPage> {
     const { since, signal, onStale } = options
-    if (onStale === undefined) await this.#read(options)
-    yield* this.#components.feed.read({ ...(since && { since }), ...abortOf(signal) })
+    const view = onStale === undefined ? await this.#read(options) : undefined
+    // A cluster that was set back to a backup uses log indexes again, so a later position tells nothing.
+    const isKnown = since !== undefined && since.index <= (view?.appliedIndex ?? since.index)
+    yield* this.#components.feed.read({ ...(isKnown && { since }), ...abortOf(signal) })
   }
 
   /**

@@ -21,6 +21,7 @@ import {
   plainPath,
   type RestoreItem,
   ROOT_DIRECTORY,
+  refusal,
   type SealedFiles,
   sealedAmong,
   sealedBelow,
@@ -32,7 +33,6 @@ import {
   versioningOf,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
-import { refusal } from '../../write/index.js'
 import {
   type PathRights,
   type PlacedVersion,
@@ -294,8 +294,9 @@ export class PastVersions {
       path = '/',
       force = false,
       dryRun = false,
+      version: expected,
       ...call
-    }: CallOptions & { path?: string; force?: boolean; dryRun?: boolean } = {},
+    }: CallOptions & { path?: string; force?: boolean; dryRun?: boolean; version?: number } = {},
   ): Promise<SealedFiles> {
     const { authority } = this.#components
     const view = await authority.read(call)
@@ -317,8 +318,9 @@ export class PastVersions {
     if (dryRun) return sealed
     if (sealed.files > 0 && !force) throw takesFromHistory(sealed)
     const window = windowMs === undefined ? {} : { windowMs }
-    if (isRoot) await authority.execute({ type: 'setUndoWindow', windowMs: windowMs! }, call)
-    else await authority.execute({ type: 'setFolderWindow', place, ...window }, call)
+    if (isRoot)
+      await authority.execute({ type: 'setUndoWindow', windowMs: windowMs!, expected }, call)
+    else await authority.execute({ type: 'setFolderWindow', place, ...window, expected }, call)
     return sealed
   }
 }

@@ -12,6 +12,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
+import type { ExpectedVersion } from './types.js'
 
 export interface QuotaState {
   path: string
@@ -38,8 +39,13 @@ export class Quotas {
   }
 
   /** @param limitBytes 0: no limit any more */
-  async set(path: string, limitBytes: number, options: CallOptions = {}): Promise<void> {
-    await this.#authority.execute({ type: 'setQuota', place: placeOf(path), limitBytes }, options)
+  async set(
+    path: string,
+    limitBytes: number,
+    { version: expected, ...options }: CallOptions & ExpectedVersion = {},
+  ): Promise<void> {
+    const place = placeOf(path)
+    await this.#authority.execute({ type: 'setQuota', place, limitBytes, expected }, options)
   }
 }
 

@@ -130,10 +130,12 @@ export class WriteBack {
         const work = (write: Write) => this.#putWith(write, named, { ...options, place, entry })
         return await session.use(work)
       } catch (error) {
-        const { code } = toDpsError(error)
+        const { code, reason } = toDpsError(error)
         const isConflict = code === 'ABORTED' || (code === 'ALREADY_EXISTS' && !options.isNew)
         const isOver = session.hasFailed && code === 'FAILED_PRECONDITION'
-        if (attempt === ATTEMPTS || !((isConflict && !named.isConditional) || isOver)) throw error
+        const mayRepeat =
+          (isConflict && !named.isConditional) || isOver || reason === 'CONTENT_GONE'
+        if (attempt === ATTEMPTS || !mayRepeat) throw error
       }
     }
   }

@@ -278,9 +278,10 @@ export class ResumableUpload {
     try {
       await this.#commit(ahead)
     } catch (error) {
+      const { code, reason } = toDpsError(error)
       // While this node had no connection to the cluster, that may have closed the upload.
-      const isOver = ahead !== undefined && toDpsError(error).code === 'FAILED_PRECONDITION'
-      if (!isOver) throw error
+      const isOver = ahead !== undefined && code === 'FAILED_PRECONDITION'
+      if (!isOver && reason !== 'CONTENT_GONE') throw error
       await this.#commit()
     }
     await this.#init.lease.release()

@@ -7,6 +7,7 @@ import type { ExportedContents } from '../../recovery/index.js'
 import type { ArchiveControl, CopiesControl, HistoryControl } from '../services.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { versionFromWire } from './namespace-codec.js'
 
 /** Keeps the answer to a purge below the limit of a message. */
 const LISTED_MAX = 10_000
@@ -36,7 +37,8 @@ export function historyService(
         yield { changes: changes.map((change) => ({ from: '', ...change })) }
       }
     },
-    restoreHistory({ height, path, target }, { options }) {
+    restoreHistory({ height, path, target, version }, call) {
+      const options = { ...versionFromWire(version), ...call.options }
       const to = target === '' ? {} : { to: target }
       return history.restore(sizeFromWire(height, 'height'), path, { ...to, ...options })
     },

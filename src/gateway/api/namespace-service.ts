@@ -53,7 +53,8 @@ export function namespaceService({
     },
     move: ({ from, to, exactly, ...versions }, call) =>
       namespace.move(from, to, { exactly, ...versionsFromWire(versions) }, call.options),
-    async setQuota({ path, limitBytes }, { options }) {
+    async setQuota({ path, limitBytes, version }, call) {
+      const options = { ...versionFromWire(version), ...call.options }
       await quotas.set(path, sizeFromWire(limitBytes, 'limit_bytes'), options)
       return {}
     },

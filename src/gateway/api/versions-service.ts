@@ -62,8 +62,9 @@ export function versionsService(
       const sealed = force ? 'drop' : keepHistory || !mayForce ? 'keep' : undefined
       return { mayForce, dropped: await past.empty({ ...selection, ...(sealed && { sealed }) }) }
     },
-    async setUndoWindow({ windowMs, path, inherit, force, dryRun }, { options }) {
+    async setUndoWindow({ windowMs, path, inherit, force, dryRun, version }, call) {
       const wanted = inherit ? undefined : sizeFromWire(windowMs, 'window_ms')
+      const options = { ...versionFromWire(version), ...call.options }
       return {
         sealed: await past.setWindow(wanted, { path: path || '/', force, dryRun, ...options }),
       }

@@ -120,7 +120,6 @@ async function putPart(
   let details: ObjectDetails | undefined
   await buckets.multipart.putPart(upload, number, publicCalls.within(call, body), {
     ...call.options,
-    keepsNoPast: call.isPublic,
     details: () => {
       details = { headers: none, metadata: none, tags: none, ...sums() }
       return details

@@ -182,11 +182,12 @@ function isWhole(group: Group): boolean {
   return group.needed === 0
 }
 
-function sliceCount({ holders }: Group): number {
-  return holders.filter(({ hasSlice, state }) => hasSlice && state !== 'leaving').length
+function sliceCount({ holders, needed }: Group): number {
+  return needed === 0 ? 0 : holders.filter(({ state }) => state !== 'leaving').length
 }
 
-function bytesPerHolder({ sizeBytes, needed }: Group): number {
+/** What each holder stores: all of the extents, or one slice of each. */
+export function bytesPerHolder({ sizeBytes, needed }: Pick<Group, 'sizeBytes' | 'needed'>): number {
   return needed === 0 ? sizeBytes : Math.ceil(sizeBytes / needed)
 }
 

@@ -30,7 +30,7 @@ export function failuresToleratedBy(
 ): number {
   const readable = holders.filter((each) => isReadable(each, members))
   const extra = readable.filter(
-    ({ peerId, hasSlice }) => !hasSlice && members.get(peerId)?.kind === 'part-time',
+    ({ peerId }) => needed === 0 && members.get(peerId)?.kind === 'part-time',
   ).length
   const counted = lossesToDestroy(readable, needed) - extra
   // An extra copy doesn't count, but while it answers the extent can be read.

@@ -20,7 +20,13 @@ import {
   type UnreadableContent,
   whyUnreadable,
 } from './endangered.js'
-import { type FilesHealth, failuresToleratedNow, filesHealth, type HealthInput } from './health.js'
+import {
+  bytesPerHolder,
+  type FilesHealth,
+  failuresToleratedNow,
+  filesHealth,
+  type HealthInput,
+} from './health.js'
 import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
 import { PastGroups } from './past-groups.js'
@@ -138,8 +144,8 @@ export class CopiesService {
     const { records, members, reportOf, overview } = this.#components
     const placed = new Map<string, number>()
     for (const { holders, sizeBytes, needed } of overview.index?.groups() ?? []) {
-      for (const { peerId, hasSlice } of holders) {
-        const bytes = hasSlice ? Math.ceil(sizeBytes / needed) : sizeBytes
+      const bytes = bytesPerHolder({ sizeBytes, needed })
+      for (const { peerId } of holders) {
         placed.set(peerId, (placed.get(peerId) ?? 0) + bytes)
       }
     }

@@ -9,6 +9,7 @@ import {
   type NodeReport,
 } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
+import { bytesPerHolder } from '../copies/health.js'
 import type { CopyMember } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
 import { disksOf } from '../copies/policies.js'
@@ -169,10 +170,10 @@ function pendingOf(groups: readonly ExtentGroup[]) {
   const found = new Map<string, { bytes: number; sources: Set<string> }>()
   for (const { holders, needed, sizeBytes } of groups) {
     const sources = holders.filter(({ state, isComplete }) => state !== 'pending' && isComplete)
-    for (const { peerId, state, hasSlice } of holders) {
+    for (const { peerId, state } of holders) {
       if (state !== 'pending') continue
       const of = found.get(peerId) ?? { bytes: 0, sources: new Set() }
-      of.bytes += hasSlice ? Math.ceil(sizeBytes / needed) : sizeBytes
+      of.bytes += bytesPerHolder({ sizeBytes, needed })
       for (const source of sources) of.sources.add(source.peerId)
       found.set(peerId, of)
     }

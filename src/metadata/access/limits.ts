@@ -10,6 +10,8 @@ export const TOKENS_MAX = 10_000
 export const TOKENS_REMOVED_MAX = 1024
 /** The most folders of one user or token. */
 export const PATHS_MAX = 64
+/** The limit for all their paths together. The record of a user must fit into a row of a sealed state. */
+const PATHS_BYTES_MAX = 16 * 1024
 export const TOKEN_TTL_MS_MAX = 100 * 365 * 24 * 3600_000
 const LABEL_BYTES_MAX = 128
 /** Of one user. When there are more, the oldest is removed. */
@@ -51,6 +53,9 @@ export function checkPaths(paths: readonly string[]): void {
       hint: "begin it with '/', for example: /photos",
     })
   }
+  if (Buffer.byteLength(paths.join('')) <= PATHS_BYTES_MAX) return
+  const message = `the paths of all folders together can have at most ${PATHS_BYTES_MAX} bytes`
+  throw new DpsError('INVALID_ARGUMENT', message, { hint: 'name a folder above them instead' })
 }
 
 export function checkLabel(label: string): void {

@@ -3,7 +3,7 @@
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { RequestIds } from '../../observability/index.js'
 import { NotLeaderError } from '../../raft/index.js'
-import type { Outcome, Proposal } from '../machine/codec.js'
+import { type Outcome, type Proposal, refusal } from '../machine/codec.js'
 import type { WireCommand } from '../machine/commands.js'
 
 /** A command with its sequence number and what is known about its attempts. */
@@ -37,10 +37,6 @@ export class Sent implements Proposal {
 export function failureOf(outcome: Outcome): DpsError {
   if (outcome.status === 'refused') return refusal(outcome)
   return unknown(outcome.status)
-}
-
-function refusal({ code, reason, message, hint }: Outcome & { status: 'refused' }): DpsError {
-  return new DpsError(code, message, { reason, ...(hint !== '' && { hint }) })
 }
 
 export function leftBehind(): DpsError {

@@ -15,8 +15,6 @@ export interface GroupHolder {
   state: HolderState
   /** True if it has all files of the extent, or its slice. */
   isComplete: boolean
-  /** Whether it has only a slice. */
-  hasSlice: boolean
   /** The number of the slice. Groups have it only if some holder is leaving, because only then can two be equal. */
   slice?: number
 }
@@ -205,8 +203,7 @@ export function lackingOf(holders: readonly Holder[]): Pick<GroupKey, 'lackingMa
 
 export function groupHolder({ peerId, state, missing, slice }: Holder): GroupHolder {
   const isComplete = missing.length === 0
-  if (slice === undefined) return { peerId, state, isComplete, hasSlice: false }
-  return { peerId, state, isComplete, hasSlice: true, slice }
+  return { peerId, state, isComplete, ...(slice !== undefined && { slice }) }
 }
 
 function withoutNumber({ slice: _, ...holder }: GroupHolder): GroupHolder {
@@ -215,8 +212,8 @@ function withoutNumber({ slice: _, ...holder }: GroupHolder): GroupHolder {
 
 /** Policies may contain any character, so they are at the end and have their lengths. */
 function textOf({ holders, policies, needed, isStale, lackingMax }: GroupKey): string {
-  const texts = holders.map(({ peerId, state, isComplete, hasSlice, slice }) => {
-    return `${peerId} ${state} ${isComplete} ${slice ?? hasSlice}`
+  const texts = holders.map(({ peerId, state, isComplete, slice }) => {
+    return `${peerId} ${state} ${isComplete} ${slice}`
   })
   return [
     needed,

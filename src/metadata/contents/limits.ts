@@ -10,7 +10,7 @@ export const EXTENT_CONTENTS_MAX = 1024
 export const COMMAND_EXTENTS_MAX = 4096
 /** The most segments of one file: more than the 10,000 parts of S3, and their list fits into one command. */
 export const SEGMENTS_MAX = 11_000
-/** The segments in one record. It must fit into a row of a sealed state, which has 8 KiB. */
+/** The segments in one record. It must fit into a row of a sealed state. */
 export const PAGE_SEGMENTS = 128
 /** Enough for any erasure code that is planned. */
 export const HOLDERS_MAX = 32

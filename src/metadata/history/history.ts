@@ -226,17 +226,18 @@ export class History {
    * then stay. The current state is sealed first, so that this can be reverted too.
    *
    * @param options.to where the path goes instead
+   * @param options.version see {@link restorePath}
    * @throws the errors of {@link stateAt}; NOT_FOUND if the path didn't exist. If it fails later, what was
    * restored until then stays
    */
   async restore(
     height: number,
     path: string,
-    { to = path, ...options }: AbortOptions & { to?: string } = {},
+    { to = path, version, ...options }: AbortOptions & { to?: string; version?: number } = {},
   ): Promise<Restored> {
     const { authority, peerId } = this.#components
     const placeOf = (text: string) => ({ directoryId: ROOT_DIRECTORY, names: namesOfPath(text) })
-    const places = { from: placeOf(path), to: placeOf(to) }
+    const places = { from: placeOf(path), to: placeOf(to), version }
     const opened = await this.#open(options)
     try {
       const past = new PastView(opened.store, await this.#versionAt(height, opened, options))

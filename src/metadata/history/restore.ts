@@ -5,7 +5,7 @@ import type { View } from '../machine/view.js'
 import { readEntry } from '../namespace/commands/records.js'
 import { DEFAULT_POLICY, ownPolicy } from '../namespace/folder-policies.js'
 import { PutBatch } from '../namespace/put-batch.js'
-import { type EntryInfo, statEntry, walkEntries } from '../namespace/reads.js'
+import { checkVersion, type EntryInfo, statEntry, walkEntries } from '../namespace/reads.js'
 import {
   type DirectoryId,
   type Place,
@@ -38,11 +38,13 @@ const FAILURES_MAX = 100
  *
  * @param from the path in the past
  * @param to where it goes now
- * @throws NOT_FOUND if the path didn't exist. If it fails later, what was restored until then stays
+ * @param version the version that `to` must have, with everything below it. Files that change while this runs then stay,
+ * and count as failed
+ * @throws NOT_FOUND if the path didn't exist; the errors of {@link checkVersion}. If it fails later, what was restored until then stays
  */
 export async function restorePath(
   source: RestoreSource,
-  { from, to }: { from: Place; to: Place },
+  { from, to, version }: { from: Place; to: Place; version?: number | undefined },
   options: AbortOptions = {},
 ): Promise<Restored> {
   const restored: Restored = { files: 0, folders: 0, links: 0, failures: [], failed: 0 }
@@ -60,8 +62,17 @@ export async function restorePath(
     }
   })
   const entry = statEntry(source.past, from)
+  if (version !== undefined) checkVersion(source.now, to, version)
+  const add = (info: EntryInfo, names: readonly string[], folder: DirectoryId | undefined) => {
+    const item = itemOf(info, names)
+    if (version === undefined || info.kind === 'directory') return batch.add(item)
+    const now = folder === undefined ? undefined : readEntry(source.now, folder, names.at(-1)!)
+    // An entry that has changed since the check has a higher version than the folder had.
+    const expected = now === undefined || now.kind === 'directory' ? 0 : now.version
+    return batch.add({ ...item, expected: Math.min(expected, version) })
+  }
   if (!isUnchanged(source.now, to.names, entry)) {
-    await batch.add(itemOf(entry, to.names))
+    await add(entry, to.names, folderAt(source.now, to.names.slice(0, -1)))
   }
   if (entry.directoryId !== undefined) {
     for await (const page of walkEntries(source.past, entry.directoryId, options)) {
@@ -69,7 +80,7 @@ export async function restorePath(
       const current = folderAt(source.now, names)
       for (const info of page.entries) {
         const isSame = current !== undefined && isSameEntry(source.now, current, info)
-        if (!isSame) await batch.add(itemOf(info, [...names, info.name]))
+        if (!isSame) await add(info, [...names, info.name], current)
       }
     }
   }

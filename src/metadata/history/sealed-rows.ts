@@ -10,6 +10,8 @@ import { pathAt } from '../namespace/reads.js'
 /**
  * The segments of files, people with their rights, the namespace, purged contents and policies, in the order of
  * the keys. Placements, sessions and uploads are left out. They change all the time, and nobody needs their old values.
+ *
+ * Each of these records must fit into a row of a page (`ROW_BYTES_MAX`). A larger one would stop all seals.
  */
 const SEALED = [
   PREFIX.segments,

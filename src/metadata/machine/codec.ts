@@ -49,7 +49,7 @@ export interface Proposal {
 
 export type Outcome =
   | { status: 'done'; result: Uint8Array }
-  | { status: 'refused'; code: ErrorCode; reason?: ErrorReason; message: string; hint: string }
+  | ({ status: 'refused' } & Refused)
   | { status: 'unknownSession' }
   /**
    * The number was used before. Its answer was deleted after the proposer had confirmed receiving it, or
@@ -337,4 +337,17 @@ function readU16(from: Uint8Array, at: number): number {
 
 function bad(message: string): DpsError {
   return new DpsError('INVALID_ARGUMENT', message)
+}
+
+/** Why a command, or one of its items, was not applied. */
+export interface Refused {
+  code: ErrorCode
+  reason?: ErrorReason
+  message: string
+  /** Empty if there is none. */
+  hint: string
+}
+
+export function refusal({ code, reason, message, hint }: Refused): DpsError {
+  return new DpsError(code, message, { reason, ...(hint !== '' && { hint }) })
 }

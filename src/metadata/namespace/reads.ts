@@ -145,10 +145,18 @@ export function fileAt(state: Getter, place: Place): EntryInfo & { fileId: FileI
   })
 }
 
-/** @throws ABORTED unless the entry has this version, ALREADY_EXISTS if there should be none */
+/**
+ * For a folder, changes below it count too.
+ *
+ * @throws ABORTED unless the entry has this version, ALREADY_EXISTS if there should be none
+ */
 export function checkVersion(state: Getter, place: Place, expected: number): void {
   const tree = namespaceTree(state)
-  checkExpected(tree, place, spotAt(tree, place).entry, expected)
+  let entry: NamespaceEntry | undefined = { kind: 'directory', directoryId: place.directoryId }
+  for (const name of place.names) {
+    entry = entry?.kind === 'directory' ? tree.entry(entry.directoryId, name) : undefined
+  }
+  checkExpected(tree, place, entry, expected, true)
 }
 
 /** The entry with this name in a directory, which may have been removed. */

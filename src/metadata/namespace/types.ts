@@ -4,8 +4,8 @@
  * Sizes are in bytes. Times of files are nanoseconds since the epoch, as in POSIX. Times of leases are
  * milliseconds of the leader's clock.
  */
-import type { ErrorCode } from '../../base/index.js'
 import type { FileId, PlacedHolder, WrittenContent } from '../contents/types.js'
+import type { Refused } from '../machine/codec.js'
 
 /**
  * Names a file, symlink or directory for its whole life: through renames, new contents, and the trash. A cluster never
@@ -297,13 +297,7 @@ export interface EntryChange {
   names?: readonly string[]
 }
 
-export interface PutFailure {
-  code: ErrorCode
-  message: string
-  hint: string
-}
-
 /** One result for each item, in the same order. */
 export interface PutResult {
-  items: readonly (EntryChange | PutFailure)[]
+  items: readonly (EntryChange | Refused)[]
 }

@@ -42,7 +42,7 @@ export interface NewReference {
 /**
  * Adds a reference to a content, and creates the content if there is none.
  *
- * @throws INVALID_ARGUMENT if the content has another size, ABORTED if it needs a content that is gone
+ * @throws INVALID_ARGUMENT if the content has another size, UNAVAILABLE (CONTENT_GONE) if it needs a content that is gone
  */
 export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReference): void {
   const { sizeBytes, policy, written, putter } = reference
@@ -61,8 +61,10 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
   referCopy(draft, fileId, policy)
 }
 
+/** Not ABORTED, which callers take for a conflict with the version that they expect. */
 function isGone(): DpsError {
-  return new DpsError('ABORTED', 'the file shares its bytes with one that was removed meanwhile')
+  const message = 'the file shares its bytes with one that was removed or rewritten meanwhile'
+  return new DpsError('UNAVAILABLE', message, { reason: 'CONTENT_GONE', hint: 'try again' })
 }
 
 /** Saves the record of a content that has neither an extent nor segments now. */
@@ -94,7 +96,7 @@ function store(
  * Keeps an existing content as it was written anew, and releases the former extent or segments.
  *
  * @returns false if nothing has changed, because the content is a segment and must keep an extent of its own
- * @throws ABORTED if one of the segments is gone
+ * @throws UNAVAILABLE (CONTENT_GONE) if one of the segments is gone
  */
 export function storeAnew(
   draft: LedgerDraft,

@@ -5,6 +5,7 @@ import type { NamespaceDraft } from '../../namespace/commands/draft.js'
 import { checkAuthor, endEntry, originOf } from '../../namespace/commands/past.js'
 import { applyItems, PUT_CODEC } from '../../namespace/commands/put-codec.js'
 import {
+  checkExpected,
   checkNewPlace,
   checkTarget,
   isDirectory,
@@ -42,12 +43,13 @@ export const bringBack = namespaceCommand<BringBackCommand, PutResult>({
 })
 
 function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryChange {
-  const { place, content, attributes } = item
+  const { place, content, attributes, expected } = item
   checkNewPlace(draft, place)
   const above = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
   makeDirectories(draft, above, { ...attributes, mode: 0o755, mtimeNs: draft.nowNs })
   const spot = spotAt(draft, place)
   const { directoryId, name, entry } = spot
+  checkExpected(draft, place, entry, expected)
   const replaced = entry !== undefined
   const { version, nowNs: ctimeNs } = draft
   if (content.kind === 'directory') {

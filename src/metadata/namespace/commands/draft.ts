@@ -346,7 +346,7 @@ export class NamespaceDraft implements NamespaceTree {
     return slot
   }
 
-  /** Adds a reference to the content. @throws INVALID_ARGUMENT if it has another size, ABORTED, RESOURCE_EXHAUSTED */
+  /** Adds a reference to the content. @throws the errors of {@link refer}; RESOURCE_EXHAUSTED */
   keep(fileId: FileId, reference: NewReference): void {
     if (!this.hasContent(fileId)) this.#countContent(reference.sizeBytes, 1)
     refer(this.ledger, fileId, reference)

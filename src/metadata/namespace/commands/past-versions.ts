@@ -4,12 +4,18 @@ import { COMMAND_EXTENTS_MAX } from '../../contents/limits.js'
 import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
 import { PAST_VERSIONS_MAX, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
-import { type Author, type PastVersion, type Place, ROOT_DIRECTORY } from '../types.js'
+import {
+  type Author,
+  type Expected,
+  type PastVersion,
+  type Place,
+  ROOT_DIRECTORY,
+} from '../types.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { flags, flagsOf, readPlace, writePlace } from './fields.js'
+import { flags, flagsOf, readExpected, readPlace, writeExpected, writePlace } from './fields.js'
 import { checkAuthor, deletePast, dropPast, spanOf } from './past.js'
-import { checkNames, directoryAt } from './walk.js'
+import { checkNames, expectedDirectory } from './walk.js'
 
 /**
  * Drops past versions for good. Numbers of versions that don't exist any more are skipped, and so are those that a
@@ -87,20 +93,28 @@ function withSecondWindow(
 export interface SetUndoWindowCommand {
   type: 'setUndoWindow'
   windowMs: number
+  /** Of the top folder. */
+  expected?: Expected
 }
 
 export const setUndoWindow = namespaceCommand<SetUndoWindowCommand, Record<never, never>>({
   type: 'setUndoWindow',
-  encode: ({ windowMs }) => packed((into) => into.u64(windowMs)),
+  encode: ({ windowMs, expected }) =>
+    packed((into) => {
+      into.u64(windowMs)
+      writeExpected(into, expected)
+    }),
   decode: (bytes) =>
     readMessage('set undo window', bytes, (from) => ({
       type: 'setUndoWindow',
       windowMs: from.u64(),
+      ...readExpected(from),
     })),
   encodeResult: () => new Uint8Array(0),
   decodeResult: () => ({}),
-  apply: (draft, { windowMs }) => {
+  apply: (draft, { windowMs, expected }) => {
     checkWindow(windowMs)
+    expectedDirectory(draft, { directoryId: ROOT_DIRECTORY, names: [] }, expected)
     draft.setUndoWindow(windowMs)
     return {}
   },
@@ -112,28 +126,31 @@ export interface SetFolderWindowCommand {
   place: Place
   /** Undefined: the folder has the window of the folder above it again. */
   windowMs?: number
+  expected?: Expected
 }
 
 export const setFolderWindow = namespaceCommand<SetFolderWindowCommand, Record<never, never>>({
   type: 'setFolderWindow',
-  encode: ({ place, windowMs }) =>
+  encode: ({ place, windowMs, expected }) =>
     packedBriefly((into) => {
       into.u8(flags(windowMs !== undefined))
       writePlace(into, place)
       if (windowMs !== undefined) into.u64(windowMs)
+      writeExpected(into, expected)
     }),
   decode: (bytes) =>
     readMessage('set folder window', bytes, (from) => {
       const hasWindow = flagsOf(from, 1) === 1
       const place = readPlace(from)
-      return { type: 'setFolderWindow', place, ...(hasWindow && { windowMs: from.u64() }) }
+      const window = hasWindow && { windowMs: from.u64() }
+      return { type: 'setFolderWindow', place, ...window, ...readExpected(from) }
     }),
   encodeResult: () => new Uint8Array(0),
   decodeResult: () => ({}),
-  apply: (draft, { place, windowMs }) => {
+  apply: (draft, { place, windowMs, expected }) => {
     checkNames(draft, place)
     checkWindow(windowMs ?? 0)
-    const id = directoryAt(draft, place)
+    const id = expectedDirectory(draft, place, expected)
     if (id === ROOT_DIRECTORY) {
       throw new DpsError('INVALID_ARGUMENT', 'the top folder has no folder above it')
     }

@@ -14,7 +14,7 @@ import { namespaceCommand } from './define.js'
 export interface PinContentCommand extends Omit<ClusterPin, 'pinnedAtMs'> {
   fileId: FileId
   type: 'pinContent'
-  /** Used if the cluster doesn't have the content yet. Without it, the command then fails with ABORTED. */
+  /** Used if the cluster doesn't have the content yet. Without it, the command then fails with the reason CONTENT_GONE. */
   written: WrittenContent | undefined
   /** Peer id of the node that proposes the command. It has the bytes on disk. */
   by: string

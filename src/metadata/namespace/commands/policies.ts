@@ -6,7 +6,7 @@ import { PRUNE_NAMES_MAX } from '../limits.js'
 import type { DirectoryId, Expected, Place } from '../types.js'
 import { namespaceCommand } from './define.js'
 import { readExpected, readPlace, writeExpected, writePlace } from './fields.js'
-import { checkExpected, checkNames, directoryAt, notFound, pathOf, spotAt } from './walk.js'
+import { checkExpected, checkNames, expectedDirectory, notFound, pathOf, spotAt } from './walk.js'
 
 /**
  * Sets the policy of a file or folder. With `default` it has the policy of the folder above it. Files below a folder
@@ -38,9 +38,7 @@ export const applyPolicy = namespaceCommand<ApplyPolicyCommand, Record<never, ne
     checkNames(draft, place)
     draft.policies.check(policy)
     if (place.names.length === 0) {
-      const directoryId = directoryAt(draft, place)
-      checkExpected(draft, place, { kind: 'directory', directoryId }, expected)
-      draft.policies.set(directoryId, policy)
+      draft.policies.set(expectedDirectory(draft, place, expected), policy)
       return {}
     }
     const { directoryId, name, entry } = spotAt(draft, place)

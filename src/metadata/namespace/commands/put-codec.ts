@@ -1,5 +1,5 @@
 /** The message of `put`, and its result. docs/formats.md describes the layouts. */
-import { assert, DpsError, isErrorCode } from '../../../base/index.js'
+import { assert, DpsError, errorReasonOf, isErrorCode } from '../../../base/index.js'
 import { DIGEST_BYTES } from '../../../content/index.js'
 import {
   readHolders,
@@ -9,6 +9,7 @@ import {
   writeWritten,
 } from '../../contents/codec.js'
 import { FILE_ID_BYTES_MAX } from '../../contents/limits.js'
+import { type Refused, refusal } from '../../machine/codec.js'
 import type { CommandHandler } from '../../machine/command.js'
 import {
   type PackedReader,
@@ -20,15 +21,7 @@ import {
 } from '../../machine/packed.js'
 import { readAttributes, readDetails, writeAttributes, writeDetails } from '../codec.js'
 import { PLACEMENTS_MAX, PUT_ITEMS_MAX } from '../limits.js'
-import type {
-  EntryChange,
-  PutCommand,
-  PutContent,
-  PutFailure,
-  PutFile,
-  PutItem,
-  PutResult,
-} from '../types.js'
+import type { EntryChange, PutCommand, PutContent, PutFile, PutItem, PutResult } from '../types.js'
 import type { NamespaceDraft } from './draft.js'
 import { flags, flagsOf, readChange, readPlace, writeChange, writePlace } from './fields.js'
 
@@ -70,7 +63,7 @@ export const PUT_CODEC: Pick<
     }),
   decodeResult: (bytes) =>
     readMessage('result', bytes, (from) => {
-      const items: (EntryChange | PutFailure)[] = []
+      const items: (EntryChange | Refused)[] = []
       for (let left = from.length(PUT_ITEMS_MAX); left > 0; left--) {
         const bits = from.u8()
         items.push(bits === FAILED ? readFailure(from) : readChange(from, bits))
@@ -91,8 +84,8 @@ export function applyItems<T>(
     } catch (error) {
       // DATA_LOSS concerns only this replica, so it is not an answer for the item.
       if (!(error instanceof DpsError) || error.code === 'DATA_LOSS') throw error
-      const { code, message, hint = '' } = error
-      return { code, message, hint }
+      const { code, reason, message, hint = '' } = error
+      return { code, ...(reason && { reason }), message, hint }
     }
   })
   return { items: changes }
@@ -101,9 +94,8 @@ export function applyItems<T>(
 /** The change that a command with one item has made. @throws the error of the item */
 export function onlyChange({ items: [change] }: PutResult): EntryChange {
   assert(change !== undefined, 'each item has a result')
-  if (!('code' in change)) return change
-  const { code, message, hint } = change
-  throw new DpsError(code, message, hint === '' ? {} : { hint })
+  if ('code' in change) throw refusal(change)
+  return change
 }
 
 function readPlacements(from: PackedReader): NonNullable<PutCommand['placements']> {
@@ -210,15 +202,17 @@ function readContent(from: PackedReader, kind: PutContent['kind'], bits: number)
 /** The first byte of an item that failed. For a successful item this byte contains its flags. */
 const FAILED = 0x80
 
-function writeFailure(into: PackedWriter, { code, message, hint }: PutFailure): void {
+function writeFailure(into: PackedWriter, { code, reason, message, hint }: Refused): void {
   into.u8(FAILED)
   into.text(code)
+  into.text(reason ?? '')
   into.text(message)
   into.text(hint)
 }
 
-function readFailure(from: PackedReader): PutFailure {
+function readFailure(from: PackedReader): Refused {
   const code = from.text()
-  const message = from.text()
-  return { code: isErrorCode(code) ? code : 'INTERNAL', message, hint: from.text() }
+  const reason = errorReasonOf(from.text())
+  const texts = { message: from.text(), hint: from.text() }
+  return { code: isErrorCode(code) ? code : 'INTERNAL', ...(reason && { reason }), ...texts }
 }

@@ -5,6 +5,7 @@ import { checkWritten } from '../../contents/commands/holders.js'
 import type { NewReference } from '../../contents/commands/refer.js'
 import { isSameFile } from '../../contents/extents.js'
 import type { PlacedHolder } from '../../contents/types.js'
+import { isUploadPath } from '../bucket-names.js'
 import { DEFAULT_POLICY, ownPolicy, SAME_POLICY } from '../folder-policies.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
@@ -32,6 +33,7 @@ import {
   makeDirectories,
   makeDirectory,
   notDirectory,
+  pathOf,
   spotAt,
   versionOf,
 } from './walk.js'
@@ -165,7 +167,9 @@ function putItem(
     if (isSame) return { version: entry.version, replaced, unchanged: true }
     draft.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
   }
-  endEntry(draft, spot, { by, isReplaced: true, ...(change !== undefined && { change }) })
+  // A replaced part of an S3 upload doesn't go to the trash, where no quota would count it.
+  const endedBy = replaced && isUploadPath(pathOf(draft, place)) ? undefined : by
+  endEntry(draft, spot, { by: endedBy, isReplaced: true, ...(change !== undefined && { change }) })
   return { version: common.version, replaced }
 }
 

@@ -1,9 +1,9 @@
 /** `setQuota` limits the size of a folder, and `countFolder` tells what its files have together. Pure. */
 import { packed, readMessage } from '../../machine/packed.js'
-import type { DirectoryId, Place } from '../types.js'
+import type { DirectoryId, Expected, Place } from '../types.js'
 import { namespaceCommand } from './define.js'
-import { readPlace, writePlace } from './fields.js'
-import { checkNames, directoryAt } from './walk.js'
+import { readExpected, readPlace, writeExpected, writePlace } from './fields.js'
+import { checkNames, expectedDirectory } from './walk.js'
 
 const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
 
@@ -12,24 +12,26 @@ export interface SetQuotaCommand {
   place: Place
   /** 0: no limit any more. */
   limitBytes: number
+  expected?: Expected
 }
 
 export const setQuota = namespaceCommand<SetQuotaCommand, Record<never, never>>({
   type: 'setQuota',
   ...NOTHING,
-  encode: ({ place, limitBytes }) =>
+  encode: ({ place, limitBytes, expected }) =>
     packed((into) => {
       writePlace(into, place)
       into.u64(limitBytes)
+      writeExpected(into, expected)
     }),
   decode: (bytes) =>
     readMessage('set quota', bytes, (from) => {
       const place = readPlace(from)
-      return { type: 'setQuota', place, limitBytes: from.u64() }
+      return { type: 'setQuota', place, limitBytes: from.u64(), ...readExpected(from) }
     }),
-  apply: (draft, { place, limitBytes }) => {
+  apply: (draft, { place, limitBytes, expected }) => {
     checkNames(draft, place)
-    const id = directoryAt(draft, place)
+    const id = expectedDirectory(draft, place, expected)
     if (limitBytes === 0) draft.quotas.set(id, undefined)
     else draft.quotas.limit(id, limitBytes)
     return {}

@@ -227,6 +227,17 @@ export function checkExpected(
   })
 }
 
+/** Like {@link directoryAt}. @throws also the errors of {@link checkExpected} */
+export function expectedDirectory(
+  tree: NamespaceTree,
+  place: Place,
+  expected: Expected,
+): DirectoryId {
+  const directoryId = directoryAt(tree, place)
+  checkExpected(tree, place, { kind: 'directory', directoryId }, expected)
+  return directoryId
+}
+
 export function notFound(tree: NamespaceTree, place: Place, depth = place.names.length): DpsError {
   return new DpsError('NOT_FOUND', `${pathOf(tree, place, depth)} does not exist`)
 }
