@@ -21,10 +21,11 @@ import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
+/** The large files have several segments. */
 const SIZES =
   process.env.npm_lifecycle_event === 'endurance'
     ? { small: 10_000, large: [GIB, GIB, GIB, GIB, 900 * MIB], flipped: 100, puts: 2_000 }
-    : { small: 300, large: [64 * MIB], flipped: 20, puts: 300 }
+    : { small: 300, large: [72 * MIB], flipped: 20, puts: 300 }
 const SMALL_BYTES_MAX = 8_000
 const TIMEOUT_MS = process.env.npm_lifecycle_event === 'endurance' ? 3_600_000 : 600_000
 const DISK_SIZE = '20GB'
@@ -243,7 +244,7 @@ test(
     const { cluster, secondDisks, expectWholeAt } = await clusterWithFiles('default')
     const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
 
-    // The first node has all files, because it took the put.
+    // The first node has the first extent of each file, because it took the put.
     const { flipped } = SIZES
     expect(await flipBytes(first, secondDisks.get(first)!, flipped)).toEqual({
       flipped,
@@ -298,7 +299,7 @@ test(
     stage('the whole copies are freed')
     for (const node of cluster.nodes) await node.run(['gc'], { timeoutMs: TIMEOUT_MS })
 
-    // Each node has a sixth of the chunks. Some of the flipped ones may be left from its whole copies, and not in use.
+    // Each node has a sixth of the chunks.
     const { damaged, repaired } = await flipBytes(third, secondDisks.get(third)!, 6 * SIZES.flipped)
     expect(damaged).toBeGreaterThan(0)
     expect(repaired).toBe(damaged)
