@@ -201,7 +201,7 @@ export class ChunkClient implements Part {
    */
   async sync(peer: string, { runIds }: Unsynced, options: AbortOptions = {}): Promise<void> {
     const request = { payload: new Uint8Array(0) }
-    const reply = await this.#calls.call(peer, METHOD.sync, request, noBody(options))
+    const reply = await this.#calls.call(peer, METHOD.sync, request, repeatable(options))
     const runId = decodeSyncReply(reply.payload)
     if ([...runIds].every((each) => each === runId)) return
     throw new DpsError('DATA_LOSS', 'it has restarted, and may have lost a part of the file')
@@ -223,7 +223,7 @@ export class ChunkClient implements Part {
         bytes.buffer instanceof SharedArrayBuffer ? copyOf(bytes) : bytes,
       ),
     )
-    const reply = await this.#calls.call(peer, METHOD.store, { payload, body }, noBody({}))
+    const reply = await this.#calls.call(peer, METHOD.store, { payload, body }, repeatable({}))
     const { stored, runId } = decodeStoreReply(reply.payload, chunks.length)
     if (runId !== '') unsynced?.runIds.add(runId)
     return stored
@@ -248,6 +248,11 @@ export class ChunkClient implements Part {
     )
     return decodeReplicateReply(reply.payload)
   }
+}
+
+/** For the calls of a write. It may keep no copy of what it has sent, so it would fail with its connections. */
+function repeatable(options: ExchangeOptions): PeerCallOptions {
+  return { ...noBody(options), isRepeatable: true }
 }
 
 function noBody(options: ExchangeOptions): PeerCallOptions {

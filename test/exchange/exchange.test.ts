@@ -1,8 +1,9 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { cidOf, digestOf, sha256 } from '../../src/content/index.js'
 import type { Lease } from '../../src/store/index.js'
-import { bareNodes, patterned, until } from '../network/calls-support.js'
+import { type BareNode, bareNodes, patterned, until } from '../network/calls-support.js'
+import { startHost } from '../network/host-support.js'
 import { chunksOf, clientOf, serve, swarm, type TestChunk } from './support.js'
 
 const KIB = 1024
@@ -222,6 +223,38 @@ test('exchange: chunks can wait for a later sync, which fails if the peer has re
   await serve(other!, { allowed: () => true })
   expect((await failure(clientOf(own!).sync(peer.peerId, unsynced))).code).toBe('DATA_LOSS')
 })
+
+test.each(['sender', 'holder'])(
+  'exchange: chunks and syncs are sent once more if the %s ends the connection',
+  async (side) => {
+    const start = async (): Promise<BareNode> => {
+      const { host } = await startHost()
+      return { libp2p: host.libp2p, peerId: host.peerId, streams: host, cutOff: [], opened: [] }
+    }
+    const [own, other] = [await start(), await start()]
+    await own.libp2p.dial(other.libp2p.getMultiaddrs())
+    const client = clientOf(own)
+    const { peerId, store } = await serve(other, { allowed: () => true })
+    const interrupt = async (): Promise<never> => {
+      const { libp2p } = side === 'sender' ? own : other
+      for (const connection of libp2p.getConnections()) connection.abort(new Error('interrupted'))
+      throw new Error('interrupted')
+    }
+    const put = vi.spyOn(store, 'put').mockImplementationOnce(interrupt)
+    vi.spyOn(store, 'barrier').mockImplementationOnce(interrupt)
+    const bytes = patterned(KIB)
+    const unsynced = { runIds: new Set<string>() }
+    const send = () =>
+      client.store(peerId, 'c/1', [{ digest: sha256(bytes), kind: 'chunk', bytes }], { unsynced })
+    await send()
+    await client.sync(peerId, unsynced)
+    expect([store.chunks.size, store.barriers]).toEqual([1, 1])
+
+    put.mockClear().mockImplementation(interrupt)
+    expect((await failure(send())).code).toBe('UNAVAILABLE')
+    expect(put).toHaveBeenCalledTimes(2)
+  },
+)
 
 test('exchange: a peer whose users wait says so with each chunk', async () => {
   const [own, other] = await bareNodes(2)

@@ -58,6 +58,8 @@ interface PeerState {
   idleSinceMs: number
 }
 
+class StreamLostError extends DpsError {}
+
 /**
  * Calls one protocol of other peers.
  *
@@ -69,8 +71,8 @@ interface PeerState {
  * - `signal.reason` when aborted;
  * - `PeerViolationError` when the peer broke the protocol.
  *
- * Nothing is retried here, because only the caller knows whether a method may run twice. When a
- * call is aborted or misses its deadline, the server is told to cancel it.
+ * A call is repeated only with `isRepeatable`, because only the caller knows whether a method may run
+ * twice. When a call is aborted or misses its deadline, the server is told to cancel it.
  */
 export class CallClient implements Part {
   readonly serviceId: string
@@ -120,11 +122,17 @@ export class CallClient implements Part {
     request: CallRequest = {},
     options: PeerCallOptions = {},
   ): Promise<Answer> {
-    return new Promise((resolve, reject) => {
-      this.#begin(peerId, method, request, options, {
-        onReply: (payload, body, bodyBytes) => resolve({ payload, body, bodyBytes }),
-        onFailed: reject,
+    const attempt = () =>
+      new Promise<Answer>((resolve, reject) => {
+        this.#begin(peerId, method, request, options, {
+          onReply: (payload, body, bodyBytes) => resolve({ payload, body, bodyBytes }),
+          onFailed: reject,
+        })
       })
+    if (!options.isRepeatable) return attempt()
+    return attempt().catch((error) => {
+      if (error instanceof StreamLostError) return attempt()
+      throw error
     })
   }
 
@@ -301,7 +309,7 @@ export class CallClient implements Part {
     const lost =
       error instanceof PeerViolationError
         ? error
-        : new DpsError('UNAVAILABLE', `lost the stream to peer ${peerId}`, { cause: error })
+        : new StreamLostError('UNAVAILABLE', `lost the stream to peer ${peerId}`, { cause: error })
     for (const call of [...peer.calls.values()]) if (call.link === link) call.fail(lost)
   }
 

@@ -98,6 +98,8 @@ export interface PeerCallOptions extends AbortOptions {
    * protocol.
    */
   replyBodyBytesMax?: number
+  /** Set it if the method may run twice. If the stream breaks, the request is then sent once more, with a new deadline. */
+  isRepeatable?: boolean
 }
 
 /** The peer broke the protocol. Its stream was aborted, and the peer should be trusted less. */

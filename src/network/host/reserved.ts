@@ -77,7 +77,13 @@ export class ReservedConnections {
       const connection = free ?? (await routes.connect(peerId, false, signal, dial))
       if (this.#reserved.has(connection)) continue
       this.#shared.add(connection)
-      return connection.newStream(protocol, { signal })
+      try {
+        return await connection.newStream(protocol, { signal })
+      } catch (error) {
+        // When the peer ends a connection, its streams close first, and it counts as open for a moment longer.
+        if (!(error instanceof Error && error.name === 'ConnectionClosedError')) throw error
+        connection.abort(error)
+      }
     }
     throw new DpsError('UNAVAILABLE', `no connection to ${peerId} can be shared`)
   }
