@@ -7,7 +7,16 @@
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import { MAX_CHUNK_BYTES } from './chunking.js'
-import { cidOf, type Digest, digestKey, digestOf, formatCid, kindOf, sha256 } from './cid.js'
+import {
+  cidOf,
+  DIGEST_BYTES,
+  type Digest,
+  digestKey,
+  digestOf,
+  formatCid,
+  kindOf,
+  sha256,
+} from './cid.js'
 import { ComposedTreeBuilder, openFile, openSubtree, type Subtree } from './composed-tree.js'
 import type { NewBlock } from './erasure/slices.js'
 import type { StripedChunk } from './erasure/stripe-map.js'
@@ -31,7 +40,7 @@ export class SegmentRanges<S> {
     else this.#segments.push(segment)
     if (this.#ends.push(end) <= RANGES_MAX) return
     throw new DpsError('RESOURCE_EXHAUSTED', `the file is in more than ${RANGES_MAX} pieces`, {
-      hint: 'get it, and put it again',
+      hint: 'if it was changed in place, get it and put it again; otherwise split it or use larger chunks',
     })
   }
 
@@ -85,16 +94,22 @@ export interface SegmentIndex extends SegmentMap {
 }
 
 const FORMAT = 1
-const HEADER_BYTES = 3
+const HEADER_BYTES = 3 + DIGEST_BYTES
 const SIZE_BYTES = 6
 const RANGE_BYTES = 2 + SIZE_BYTES
-/** Leaves room for the sizes of 65,535 segments. */
+/** Leaves room for the header and the sizes of all segments. */
 const RANGES_MAX = (MAX_CHUNK_BYTES - 2 ** 16 * SIZE_BYTES) / RANGE_BYTES
 
-export function encodeSegmentMap({ ranges, usedBytes }: SegmentMap): Uint8Array {
+/** @param fileIds of the segments after the index. Their hash makes the index another one whenever they change */
+export function encodeSegmentMap(
+  { ranges, usedBytes }: SegmentMap,
+  fileIds: readonly Uint8Array[],
+): Uint8Array {
   const all = ranges.slice()
   const out = Buffer.alloc(HEADER_BYTES + usedBytes.length * SIZE_BYTES + all.length * RANGE_BYTES)
   let at = out.writeUInt16BE(usedBytes.length, out.writeUInt8(FORMAT))
+  out.set(sha256(Buffer.concat(fileIds)), at)
+  at += DIGEST_BYTES
   for (const bytes of usedBytes) at = out.writeUIntBE(bytes, at, SIZE_BYTES)
   for (const { segment, sizeBytes } of all) {
     // Less 1, because the largest file has 2^48 bytes.

@@ -93,6 +93,8 @@ export class FileWriter implements ChunkSink {
   #extent: ExtentWriter | undefined
   /** The full extents. Each promise resolves when the cluster keeps the segment. */
   readonly #sealed = new Map<ExtentWriter, Promise<SizedContent>>()
+  /** The file_id of each extent's segment. It is known before the cluster keeps the segment. */
+  readonly #fileIds = new Map<ExtentWriter, Promise<Uint8Array>>()
   #sealing: Promise<unknown>[] = []
   /** The extent of each chunk that was added, by the key of its digest. */
   readonly #added = new Map<string, ExtentWriter>()
@@ -237,7 +239,11 @@ export class FileWriter implements ChunkSink {
   }
 
   async #seal(extent: ExtentWriter): Promise<NewSegment> {
-    const { cid, sizeBytes, blocks } = await buildSegment([...extent.chunks])
+    const building = buildSegment([...extent.chunks])
+    const fileId = building.then(({ cid }) => cid.bytes)
+    fileId.catch(() => {})
+    this.#fileIds.set(extent, fileId)
+    const { cid, sizeBytes, blocks } = await building
     await extent.add(blocks)
     const written = this.#checked(await extent.end([cid]))
     const isNew = contentOf(await this.#components.view(), cid.bytes) === undefined
@@ -301,7 +307,10 @@ export class FileWriter implements ChunkSink {
     const ranges = new SegmentRanges<number>()
     for (const { segment, sizeBytes } of named.slice())
       ranges.push(numbers.get(segment)!, sizeBytes)
-    const map = encodeSegmentMap({ ranges, usedBytes })
+    const fileIds = [...numbers.keys()].map((each) =>
+      'fileId' in each ? each.fileId : this.#fileIds.get(each)!,
+    )
+    const map = encodeSegmentMap({ ranges, usedBytes }, await Promise.all(fileIds))
     const roots = new Set(shared.map(({ fileId }) => digestKey(digestOf(cidOfBytes(fileId)))))
     const [{ index: before, manifests: sizes } = {}] = sources
     const listed: UnloadedBlock[] = []

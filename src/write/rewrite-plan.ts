@@ -1,4 +1,5 @@
 /** Decides what must be written anew. Reads only the state. */
+import { DpsError } from '../base/index.js'
 import { cidOfBytes, type ErasureCode } from '../content/index.js'
 import {
   type ContentRecord,
@@ -6,8 +7,10 @@ import {
   contentOf,
   copiesWanted,
   type ExtentGroup,
+  extentWith,
   type FileId,
   failuresToleratedByPolicy,
+  holdersOf,
   isCodeWanted,
   isNamed,
   isOnlyPast,
@@ -19,6 +22,7 @@ import {
   purgeOf,
   referencesOf,
   type Segment,
+  segmentsOf,
   type View,
 } from '../metadata/index.js'
 import type { WantedCopies } from './wanted-copies.js'
@@ -91,6 +95,30 @@ export function copiesOfRewrite(
 export function mustBeWhole(view: View, fileId: FileId, content: ContentRecord): boolean {
   const hasCopies = codeWanted(keepingPolicies(content), policiesOf(view)) === undefined
   return hasCopies && isPublic(view, cidOfBytes(fileId))
+}
+
+/**
+ * A file is only joined if it fits. Otherwise each attempt would fill the disks.
+ *
+ * @throws RESOURCE_EXHAUSTED if too few nodes have room for the segments that they lack
+ */
+export function checkRoomToJoin(
+  view: View,
+  fileId: FileId,
+  nodes: readonly { peerId: string; isOnline: boolean; freeBytes: number }[],
+  { copiesMin }: WantedCopies,
+): void {
+  const segments = (segmentsOf(view, fileId) ?? []).map(({ fileId, sizeBytes, usedPercent }) => ({
+    usedBytes: (sizeBytes * usedPercent) / 100,
+    holders: extentWith(view, fileId)?.coding === undefined ? holdersOf(view, fileId) : [],
+  }))
+  const able = nodes.filter(({ peerId, isOnline, freeBytes }) => {
+    const lacking = segments.filter(({ holders }) => !holders.includes(peerId))
+    return isOnline && freeBytes >= lacking.reduce((sum, { usedBytes }) => sum + usedBytes, 0)
+  })
+  if (able.length >= copiesMin) return
+  const message = `too few nodes have room for all of the public file ${cidOfBytes(fileId)}`
+  throw new DpsError('RESOURCE_EXHAUSTED', message, { hint: 'give it a policy that is not public' })
 }
 
 /** Whether a content that is larger than an extent should be divided into segments. */

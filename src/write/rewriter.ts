@@ -50,6 +50,7 @@ import {
 import type { Log } from '../observability/index.js'
 import { loadedRuns, type UnloadedBlock } from './blocks.js'
 import {
+  checkRoomToJoin,
   compactionOf,
   copiesOfRewrite,
   mustBeWhole,
@@ -207,7 +208,7 @@ export class Rewriter implements Part {
       if (record === undefined || !this.#isTurn(record, fileId.at(-1)!, online)) return
       const cid = cidOfBytes(fileId)
       const run = (signal: AbortSignal) => this.#rewriteContent(view, cid, without, signal)
-      jobs.push({ key: `${cid} ${cidOfBytes(first)} ${waitMs}`, waitMs, run })
+      jobs.push({ key: `${cid} ${cidOfBytes(first)} ${without.length} ${waitMs}`, waitMs, run })
     }
     for await (const { fileId, segments } of segmentedFiles(view, { signal })) {
       const { without, isUrgent } = compactionOf(view, fileId, segments) ?? {}
@@ -311,6 +312,7 @@ export class Rewriter implements Part {
     const copiesNow = copiesCount(view, fileId, (peerId) => isMember(view, peerId))
     const isWhole = mustBeWhole(view, fileId, content)
     const wanted = { ...copiesOfRewrite(view, policies, copiesNow), isWhole }
+    if (isWhole) checkRoomToJoin(view, fileId, this.#components.writes.nodes(), wanted)
     const isDropped = (segment: { fileId: FileId }) =>
       content.extent !== undefined ||
       without.some((each) => isSameFile(each.fileId, segment.fileId))

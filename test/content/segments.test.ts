@@ -161,8 +161,9 @@ test('segments: an index is read as it was written, also with many short manifes
   const store = new Store()
   const ranges = new SegmentRanges<number>()
   ranges.push(65_535, 2 ** 48)
-  const map = encodeSegmentMap({ ranges, usedBytes: [258] })
-  expect(Buffer.from(map).toString('hex')).toBe('010001000000000102ffffffffffffffff')
+  const map = encodeSegmentMap({ ranges, usedBytes: [258] }, [Buffer.from('abc')])
+  const hash = 'ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad'
+  expect(Buffer.from(map).toString('hex')).toBe(`010001${hash}000000000102ffffffffffffffff`)
   const listed = Array.from({ length: 5000 }, (_, i) => ({
     digest: digestNo(i),
     sizeBytes: 40 + i,

@@ -17,6 +17,7 @@ import {
   fileId,
   NamespaceState,
   place,
+  slicesAt,
 } from './namespace-support.js'
 import { metadataBytes } from './state-size.js'
 
@@ -198,6 +199,19 @@ describe('extents: holders that a put names', () => {
     expect(put(state, [file('a'), file('b', { written: 1 })], { placements })).toEqual(['OK', 'OK'])
     expect([shown(state, 'a'), shown(state, 'b')]).toEqual(['a+ b?', 'c+ a+'])
     expect(holdersOf(state, fileId('a'))).toEqual([A])
+  })
+
+  test('a file joins no extent in which its only copy would not count', () => {
+    const state = new NamespaceState()
+    put(state, [file('a')], { placements: [on(B, `${C}?`)] })
+    put(state, [file('b')], { placements: [on(`${B}?`, C)] })
+    expect(holdersOf(state, fileId('b'))).toEqual([C])
+  })
+
+  test('a slice gets no path, because it is removed with its extent', () => {
+    const state = new NamespaceState()
+    put(state, [file('coded', { written: slicesAt([A, B, C], 2, { sizeBytes: 7 }) })])
+    expect(put(state, [file('slice 0', { written: 'nothing' })])).toEqual(['INVALID_ARGUMENT'])
   })
 
   test('what a confirmed holder lacks of a file that joins is noted until it confirms again', () => {

@@ -29,6 +29,7 @@ import {
   type View,
   type WrittenExtent,
 } from '../../src/metadata/index.js'
+import { isRefusal } from '../../src/metadata/machine/apply.js'
 import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
 import type { CommandHandler } from '../../src/metadata/machine/command.js'
 import { COMMANDS, type Command, type ResultOf } from '../../src/metadata/machine/commands.js'
@@ -127,7 +128,7 @@ export class NamespaceState implements View {
     const decoded = handler.decode(handler.encode(command))
     const { appliedIndex: index, timeMs } = this
     const context = { view: draft, index, term: 1, voters: this.voters, timeMs, commandVersion }
-    const result = handler.apply({ ...context, ...this.doubt }, decoded)
+    const result = onlyRefused(() => handler.apply({ ...context, ...this.doubt }, decoded))
     this.changes = draft.changes
     this.#sorted = undefined
     for (const [key, { value, fresh }] of draft.writes) {
@@ -338,4 +339,14 @@ export function addSegmentsOf(
     state.run({ type: 'addSegments', uploadId, policy: file.policy, copies: 3, segments })
   }
   return added.map(({ fileId, sizeBytes }) => ({ fileId, sizeBytes, usedPercent: 100 }))
+}
+
+/** An error that would stop all replicas must not look like an answer. Only damaged rows may cause one. */
+function onlyRefused<T>(apply: () => T): T {
+  try {
+    return apply()
+  } catch (cause) {
+    if (isRefusal(cause) || !(cause instanceof DpsError) || cause.code === 'DATA_LOSS') throw cause
+    throw new TypeError(`the command would stop every replica: ${cause.message}`, { cause })
+  }
 }

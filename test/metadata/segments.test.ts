@@ -155,6 +155,15 @@ test('segments: a put fails if a content that it relies on is gone, or is segmen
   }
 })
 
+test('segments: a rewrite that relies on one that is gone is refused, and stops no replica', () => {
+  const state = segmented()
+  const segments = [...SEGMENTS, { fileId: fileId('gone'), sizeBytes: 100, usedPercent: 100 }]
+  const rewrite = { uploadId: open(state, 'c'), fileId: CHANGED, policies: ['4+2'] }
+  expect(() => state.run({ type: 'rewriteContent', ...rewrite, written: { segments } })).toThrow(
+    expect.objectContaining({ reason: 'CONTENT_GONE' }),
+  )
+})
+
 test('segments: one that is shared outlives one of its files', () => {
   const state = segmented()
   put(state, '/other', 'c', {

@@ -173,7 +173,7 @@ async function slicedFile(extents: readonly Holders[]) {
     const written = { ...copiesAt('abcdef'), coding }
     return { fileId: fileId(`segment ${at}`), sizeBytes: SEGMENT_BYTES, isIndex: false, written }
   })
-  const bytes = encodeSegmentMap({ ranges, usedBytes: extents.map(() => SEGMENT_BYTES) })
+  const bytes = encodeSegmentMap({ ranges, usedBytes: extents.map(() => SEGMENT_BYTES) }, [])
   const { cid, sizeBytes, blocks } = await buildSegment([
     { digest: sha256(bytes), sizeBytes: bytes.length },
   ])

@@ -1,6 +1,6 @@
 /** The background job that writes extents and files anew, with manual time. */
 import type { CID } from 'multiformats/cid'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { sha256 } from '../../src/content/index.js'
 import {
@@ -285,6 +285,36 @@ describe('rewriter: files', () => {
     })
     await settle()
     expect((await placedBlocks(it)).hasChunk(secret)).toBe(false)
+  })
+
+  test('other segments mean another index, by which open files notice them', async () => {
+    const { node, state, look } = await cluster()
+    const base = await putBytes(node, '/a', randomBytes(8 * MIB, 1))
+    const cid = await writeAt(node, '/a', randomBytes(6 * MIB, 2), 0)
+    const before = segmentsOf(state, cid.bytes)!
+    await node.namespace.past.empty({ all: true })
+    await look(0, 10 * MINUTE_MS)
+    expect(contentOf(state, base.bytes)).toBeUndefined()
+    const after = segmentsOf(state, cid.bytes)!
+    expect(after).toHaveLength(before.length)
+    expect(after[0]!.fileId).not.toEqual(before[0]!.fileId)
+  })
+
+  test('a public file is not joined while it does not fit', async () => {
+    const { it, node, state, look, apply } = await cluster()
+    await putBytes(node, '/a', randomBytes(8 * MIB, 1), { policy: '2+1' })
+    const cid = await writeAt(node, '/a', Buffer.from('changed'), 0)
+    await apply('/a', 'public')
+    // Otherwise the nodes would get whole copies of the segments first, and need no more room.
+    it.authority.failure = ({ type }) =>
+      type === 'rewriteExtent' ? new DpsError('ABORTED', 'not now') : undefined
+    const nodes = node.writes.nodes().map((each) => ({ ...each, freeBytes: MIB }))
+    const small = vi.spyOn(node.writes, 'nodes').mockReturnValue(nodes)
+    await look(0)
+    expect(segmentsOf(state, cid.bytes)).toBeDefined()
+    small.mockRestore()
+    await look(MINUTE_MS)
+    expect(segmentsOf(state, cid.bytes)).toBeUndefined()
   })
 
   test('a file that becomes public is joined, and a large one that is no longer public is divided', async () => {

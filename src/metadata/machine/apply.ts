@@ -51,7 +51,7 @@ export function apply(view: Getter, logged: LoggedProposal): Applied {
     )
     return answer(draft, proposal, { status: 'done', result: handler.encodeResult(result) })
   } catch (error) {
-    if (!(error instanceof DpsError) || STOPS.has(error.code)) throw error
+    if (!isRefusal(error)) throw error
     // Discards the writes of the refused command and records only that the session was used.
     const unchanged = new Draft(view)
     claim(unchanged, proposal, timeMs)
@@ -79,3 +79,8 @@ const STOPS: ReadonlySet<string> = new Set([
   'UNAVAILABLE',
   'UNIMPLEMENTED',
 ])
+
+/** Whether every replica gets this error from the command, so that it is the command's answer. */
+export function isRefusal(error: unknown): error is DpsError {
+  return error instanceof DpsError && (!STOPS.has(error.code) || error.reason === 'CONTENT_GONE')
+}

@@ -13,6 +13,7 @@ import {
   segmentPolicy,
 } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
+import { SLICE_POLICY } from '../policies.js'
 import type {
   ContentRecord,
   ExtentNumber,
@@ -42,7 +43,7 @@ export interface NewReference {
 /**
  * Adds a reference to a content, and creates the content if there is none.
  *
- * @throws INVALID_ARGUMENT if the content has another size, UNAVAILABLE (CONTENT_GONE) if it needs a content that is gone
+ * @throws INVALID_ARGUMENT if the content has another size or is a slice, UNAVAILABLE (CONTENT_GONE) if it needs a content that is gone
  */
 export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReference): void {
   const { sizeBytes, policy, written, putter } = reference
@@ -55,6 +56,10 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
     return
   }
   checkSize(found, sizeBytes)
+  // It is removed with its extent, whatever else refers to it.
+  if (namesOf(found).includes(SLICE_POLICY)) {
+    throw new DpsError('INVALID_ARGUMENT', 'this CID names an erasure coded slice, not a file')
+  }
   const isNeededAsSegment = isSegmentPolicy(policy) && found.extent === undefined
   if (isNeededAsSegment && written !== undefined) storeAnew(draft, fileId, written, putter)
   else if (written !== undefined) addWritten(draft, fileId, found, { ...reference, written })

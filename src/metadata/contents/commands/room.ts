@@ -46,13 +46,15 @@ function hasRoom({ contents, sizeBytes, coding }: ExtentRecord, moreBytes: numbe
   return isOpen && sizeBytes + moreBytes <= EXTENT_BYTES
 }
 
-/** Whether the extent has exactly these holders, and can note what confirmed ones still lack. */
+/** Whether the extent has exactly these holders, and can note which of them have the file. */
 function canHold({ holders }: ExtentRecord, placed: readonly PlacedHolder[]): boolean {
   return (
     holders.length === placed.length &&
     holders.every(({ peerId, state, missing }, i) => {
       if (peerId !== placed[i]!.peerId || state === 'leaving') return false
-      return placed[i]!.state === 'confirmed' || missing.length < MISSING_MAX
+      // The copy of a pending holder wouldn't count, and it may be the only one.
+      if (placed[i]!.state === 'confirmed') return state === 'confirmed'
+      return missing.length < MISSING_MAX
     })
   )
 }
