@@ -307,7 +307,9 @@ describe('rewriter: files', () => {
     await apply('/a', 'public')
     // Otherwise the nodes would get whole copies of the segments first, and need no more room.
     it.authority.failure = ({ type }) =>
-      type === 'rewriteExtent' ? new DpsError('ABORTED', 'not now') : undefined
+      type === 'rewriteExtent'
+        ? { error: new DpsError('ABORTED', 'not now'), applied: false }
+        : undefined
     const nodes = node.writes.nodes().map((each) => ({ ...each, freeBytes: MIB }))
     const small = vi.spyOn(node.writes, 'nodes').mockReturnValue(nodes)
     await look(0)
