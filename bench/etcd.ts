@@ -1,5 +1,5 @@
 /**
- * The baseline of the metadata authority: etcd as Debian ships it, three members on loopback, fsync on,
+ * The baseline of the metadata client: etcd as Debian ships it, three members on loopback, fsync on,
  * and the smallest gRPC client that Node can have: HTTP/2 and hand-made messages, so that the client
  * takes as little of the machine as it can.
  */

@@ -62,13 +62,21 @@ export async function run(): Promise<void> {
   fs.rmSync(file)
   const ratio = median(ratios)
   report({
-    ...{ bench: 'healing', unit: 'MB/s', value: median(speeds), ratio },
-    ...{ against: "get into one node's store", target: '>= 0.7', reached: ratio >= 0.7 },
+    bench: 'healing',
+    unit: 'MB/s',
+    value: median(speeds),
+    ratio,
+    against: "get into one node's store",
+    target: '>= 0.7',
+    reached: ratio >= 0.7,
   })
   const delay = median(delays)
   report({
-    ...{ bench: 'p99 while it heals', unit: 'times the p99 before', value: delay },
-    ...{ target: '<= 2', reached: delay <= 2 },
+    bench: 'p99 while it heals',
+    unit: 'times the p99 before',
+    value: delay,
+    target: '<= 2',
+    reached: delay <= 2,
   })
 }
 

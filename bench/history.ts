@@ -2,12 +2,12 @@
 import fs from 'node:fs'
 import { checkChain, cutRule, TreeBuilder, type TreeRow, updateTree } from '../src/chain/index.js'
 import { diffStates } from '../src/metadata/history/diff.js'
-import { PageStore } from '../src/metadata/history/page-store.js'
 import { listEntries, PastView } from '../src/metadata/index.js'
 import { bytesOfKey } from '../src/metadata/machine/keys.js'
 import { encodeRecord } from '../src/metadata/machine/state-value.js'
 import { DIRECTORIES, ENTRIES } from '../src/metadata/namespace/codec.js'
 import { directoryKey, entryKey } from '../src/metadata/namespace/keys.js'
+import { PageStore } from '../src/metadata/replica/page-store.js'
 import { chainOf, SECRET } from '../test/chain/support.js'
 import { median, ROUNDS, report, tempPath } from './harness.js'
 
@@ -122,7 +122,8 @@ export async function run(): Promise<void> {
     bench: 'history-seal',
     unit: 's',
     ...medians(seals),
-    ...{ megabytes, megabytesMedian: median(written) / 1e6 },
+    megabytes,
+    megabytesMedian: median(written) / 1e6,
     target: '<= 2 s, <= 5 MB',
     reached: medians(seals).value <= 2 && megabytes <= 5,
   })

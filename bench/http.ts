@@ -115,11 +115,18 @@ function compare(bench: string, unit: string, own: Speed[], bare: Speed[], init:
   const ratio = median(ratios)
   const perCore = (speeds: Speed[]) => median(speeds.map((each) => each.ratePerCore))
   report({
-    ...{ bench, unit, value: median(own.map((each) => each.rate)) },
-    ...{ baseline: median(bare.map((each) => each.rate)), against, ratio },
-    ...{ lowest: Math.min(...ratios), highest: Math.max(...ratios) },
-    ...{ perCore: perCore(own), baselinePerCore: perCore(bare) },
-    ...{ target: `>= ${target}`, reached: ratio >= target },
+    bench,
+    unit,
+    value: median(own.map((each) => each.rate)),
+    baseline: median(bare.map((each) => each.rate)),
+    against,
+    ratio,
+    lowest: Math.min(...ratios),
+    highest: Math.max(...ratios),
+    perCore: perCore(own),
+    baselinePerCore: perCore(bare),
+    target: `>= ${target}`,
+    reached: ratio >= target,
   })
 }
 
@@ -135,7 +142,11 @@ async function transfers(node: BenchNode): Promise<void> {
   const own = `${node.api.url}/v1/files/large`
   const name = path.basename(file)
   const speeds: Record<'publish' | 'up' | 'bare' | 'tuned' | 'down', Speed[]> = {
-    ...{ publish: [], up: [], bare: [], tuned: [], down: [] },
+    publish: [],
+    up: [],
+    bare: [],
+    tuned: [],
+    down: [],
   }
   const measure = async (what: keyof typeof speeds, pid: number, work: () => Promise<unknown>) => {
     const measured = await speed(SIZE / 1e6, pid, work)
@@ -208,8 +219,13 @@ async function firstPage(node: BenchNode): Promise<void> {
   const value = median(times)
   const processorMs = ((processorSeconds(node.pid) - before) * 1000) / times.length
   report({
-    ...{ bench: 'http-first-page', unit: `ms for ${PAGE} of ${ENTRIES} entries, p50`, value },
-    ...{ p99: percentile(times, 99), processorMs, target: '<= 20', reached: value <= 20 },
+    bench: 'http-first-page',
+    unit: `ms for ${PAGE} of ${ENTRIES} entries, p50`,
+    value,
+    p99: percentile(times, 99),
+    processorMs,
+    target: '<= 20',
+    reached: value <= 20,
   })
 }
 

@@ -1,6 +1,6 @@
 /**
  * Three members without gateways, each in a process of its own: libp2p, log and state on disk, the
- * authority. They boot from one configuration, so that no time goes into joining.
+ * metadata client. They boot from one configuration, so that no time goes into joining.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,10 +10,10 @@ import { createInterface } from 'node:readline'
 import { Level } from 'level'
 import { systemClock, systemRandom, systemTimers } from '../src/base/index.js'
 import {
-  Authority,
   ClusterClient,
   ClusterServer,
   type Command,
+  MetadataClient,
   Replica,
   ROOT_DIRECTORY,
 } from '../src/metadata/index.js'
@@ -108,7 +108,7 @@ export async function serveMember(dir: string): Promise<void> {
   say({ peerId: host.peerId, addrs: host.addrs() })
   const parts = { clock: systemClock, timers: systemTimers, random: systemRandom, log: silentLog }
   const client = new ClusterClient({ streams: host, log: silentLog })
-  const authority = new Authority({ ...parts, peers: client })
+  const metadata = new MetadataClient({ ...parts, peers: client })
   let replica: Replica | undefined
   for await (const line of createInterface({ input: process.stdin })) {
     const question = JSON.parse(line) as Question
@@ -120,36 +120,36 @@ export async function serveMember(dir: string): Promise<void> {
         }
         replica = replicaOf(dir, host, members.slice(0, voters), parts)
         const server = new ClusterServer(
-          { streams: host, log: silentLog, receiver: authority },
+          { streams: host, log: silentLog, receiver: metadata },
           { handlers: {}, admit: () => {} },
         )
         await client.start()
-        await authority.start()
+        await metadata.start()
         await server.start()
         await replica.start()
-        authority.replaceReplica(replica)
+        metadata.replaceReplica(replica)
         say(true)
         break
       }
       case 'leads':
-        say(authority.status().leading)
+        say(metadata.status().leading)
         break
       case 'prepare':
-        for (let at = 0; at < FOLDERS; at++) await authority.execute(folderOf(at))
+        for (let at = 0; at < FOLDERS; at++) await metadata.execute(folderOf(at))
         say(true)
         break
       case 'propose': {
-        const call = (count: number) => authority.execute(changeOf(count))
+        const call = (count: number) => metadata.execute(changeOf(count))
         say(await load(question.concurrency, question.seconds, call))
         break
       }
       case 'read':
-        say(await load(question.concurrency, question.seconds, () => authority.read()))
+        say(await load(question.concurrency, question.seconds, () => metadata.read()))
         break
       case 'fill':
         for (let from = 0; from < question.entries; from += FILL_ITEMS) {
           const count = Math.min(FILL_ITEMS, question.entries - from)
-          await authority.execute(fillOf(from, count))
+          await metadata.execute(fillOf(from, count))
         }
         say(true)
         break
@@ -160,7 +160,7 @@ export async function serveMember(dir: string): Promise<void> {
         break
       }
       case 'applied':
-        say(authority.status().appliedIndex)
+        say(metadata.status().appliedIndex)
         break
       case 'installed':
         say(fs.readdirSync(path.join(dir, 'raft')).some((name) => /^state-[1-9]/.test(name)))
@@ -173,7 +173,7 @@ function replicaOf(
   dir: string,
   host: Host,
   members: readonly Address[],
-  parts: ConstructorParameters<typeof Authority>[0] extends infer P ? Omit<P, 'peers'> : never,
+  parts: ConstructorParameters<typeof MetadataClient>[0] extends infer P ? Omit<P, 'peers'> : never,
 ): Replica {
   const id = nodeIdOf(host.peerId, 0)
   const boot = configurationOf(members.map(({ peerId }) => nodeIdOf(peerId, 0)))

@@ -153,9 +153,16 @@ class MountBench {
     const [value, baseline] = [mounted.clone + mounted.build, local.clone + local.build]
     const ratio = value / baseline
     report({
-      ...{ bench: 'mount-project', unit: 's for git clone and build', value, baseline },
-      ...{ against: 'the local disk', ratio, target: '<= 4', reached: ratio <= 4 },
-      ...{ clone: mounted.clone, localClone: local.clone },
+      bench: 'mount-project',
+      unit: 's for git clone and build',
+      value,
+      baseline,
+      against: 'the local disk',
+      ratio,
+      target: '<= 4',
+      reached: ratio <= 4,
+      clone: mounted.clone,
+      localClone: local.clone,
     })
   }
 }

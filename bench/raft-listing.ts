@@ -1,6 +1,7 @@
 /** Listing a folder of a million entries in process, in pages of a thousand, from the disk. */
 import fs from 'node:fs'
 import { systemTimers } from '../src/base/index.js'
+import { encodeCommand, handlerOf } from '../src/metadata/commands/table.js'
 import {
   LevelStateStore,
   listEntries,
@@ -8,7 +9,6 @@ import {
   ROOT_DIRECTORY,
 } from '../src/metadata/index.js'
 import { encodeEntry, encodeProposal } from '../src/metadata/machine/codec.js'
-import { encodeCommand } from '../src/metadata/machine/commands.js'
 import { silentLog } from '../src/observability/index.js'
 import { configurationOf } from '../src/raft/index.js'
 import { MIB, median, note, ROUNDS, report, tempPath } from './harness.js'
@@ -37,7 +37,10 @@ async function fill(machine: MetadataMachine): Promise<void> {
 async function open(path: string): Promise<MetadataMachine> {
   const store = new LevelStateStore(path)
   const boot = configurationOf(['a:0'])
-  const machine = new MetadataMachine({ store, timers: systemTimers, log: silentLog }, { boot })
+  const machine = new MetadataMachine(
+    { store, handlerOf, timers: systemTimers, log: silentLog },
+    { boot },
+  )
   await machine.open(0)
   return machine
 }

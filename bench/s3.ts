@@ -101,10 +101,15 @@ async function large(): Promise<void> {
   const compare = (way: keyof Speeds, against: string, target: number) => {
     const ratio = median(rounds.map(({ own, baseline }) => own[way] / baseline[way]))
     report({
-      ...{ bench: `s3-${way}`, unit: 'MB/s', value: median(rounds.map(({ own }) => own[way])) },
-      ...{ baseline: median(rounds.map(({ baseline }) => baseline[way])), against, ratio },
+      bench: `s3-${way}`,
+      unit: 'MB/s',
+      value: median(rounds.map(({ own }) => own[way])),
+      baseline: median(rounds.map(({ baseline }) => baseline[way])),
+      against,
+      ratio,
       seaweedfs: seaweedVersion && median(rounds.map(({ other }) => other![way])),
-      ...{ target: `>= ${target}`, reached: ratio >= target },
+      target: `>= ${target}`,
+      reached: ratio >= target,
     })
   }
   compare('put', 'publish', 0.6)

@@ -28,8 +28,11 @@ async function smallFiles(): Promise<void> {
   }
   const ratio = storedBytes / (FILES * FILE_BYTES)
   report({
-    ...{ bench: 'space of 10,000 x 4 KiB at 10+4', unit: 'bytes stored for each byte' },
-    ...{ value: ratio, target: '<= 1.8', reached: ratio <= 1.8 },
+    bench: 'space of 10,000 x 4 KiB at 10+4',
+    unit: 'bytes stored for each byte',
+    value: ratio,
+    target: '<= 1.8',
+    reached: ratio <= 1.8,
   })
 }
 
@@ -70,8 +73,11 @@ function deadNode(): void {
   const average = counts.reduce((sum, each) => sum + each, 0) / (NODES - 1)
   const ratio = Math.max(...counts) / average
   report({
-    ...{ bench: "reads of a dead node's data", unit: 'busiest other node / average' },
-    ...{ value: ratio, target: '<= 1.5', reached: ratio <= 1.5 },
+    bench: "reads of a dead node's data",
+    unit: 'busiest other node / average',
+    value: ratio,
+    target: '<= 1.5',
+    reached: ratio <= 1.5,
   })
 }
 
@@ -79,12 +85,18 @@ function deadNode(): void {
 function metadata(): void {
   const perTib = ((metadataBytes(8, GIB) / 8) * 1024) / MIB
   report({
-    ...{ bench: 'metadata of 1 GiB files', unit: 'MiB for each TiB' },
-    ...{ value: perTib, target: '<= 16', reached: perTib <= 16 },
+    bench: 'metadata of 1 GiB files',
+    unit: 'MiB for each TiB',
+    value: perTib,
+    target: '<= 16',
+    reached: perTib <= 16,
   })
   const perFile = metadataBytes(1000, FILE_BYTES) / 1000
   report({
-    ...{ bench: 'metadata of small files', unit: 'bytes for each file' },
-    ...{ value: perFile, target: '<= 400', reached: perFile <= 400 },
+    bench: 'metadata of small files',
+    unit: 'bytes for each file',
+    value: perFile,
+    target: '<= 400',
+    reached: perFile <= 400,
   })
 }

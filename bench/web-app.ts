@@ -34,7 +34,11 @@ async function firstVisit({ client }: BenchNode): Promise<void> {
   const value = median(times)
   const unit = 'ms until the first listing, cold cache'
   report({
-    ...{ bench: 'web-first-visit', unit, value, target: '<= 1000', reached: value <= 1000 },
+    bench: 'web-first-visit',
+    unit,
+    value,
+    target: '<= 1000',
+    reached: value <= 1000,
     // Other work on the machine hardly changes it.
     processorMsOfPage: median(threadTimes),
   })

@@ -44,14 +44,15 @@ test('architecture: the checked graph contains the real imports', () => {
 
 test('architecture: every index.ts begins with what the module is for', () => {
   for (const [file, text] of sources()) {
-    if (file !== `${moduleOf(file)}/index.ts` || moduleOf(file) === 'wire') continue
+    if (!file.endsWith('/index.ts') || moduleOf(file) === 'wire') continue
     expect(text.startsWith('/**'), file).toBe(true)
   }
 })
 
 test('architecture: commands of the state machine give the same result on every platform', () => {
   for (const [file, text] of sources()) {
-    if (!/^metadata\/(.*\/)?(commands|machine)\b/.test(file)) continue
+    if (!/^metadata\/(.*\/)?((s3-)?commands|machine|namespace\/(records|walk|fields))\b/.test(file))
+      continue
     expect(/\b(shellWord|process\.platform)\b/.exec(text)?.[0], file).toBeUndefined()
   }
 })
@@ -69,14 +70,14 @@ test.each([
     except: [],
   },
   {
-    what: 'opens an upload, or commits what was written under one',
-    pattern: /type: '(openUpload|addSegments|rewriteExtent|rewriteContent)'( as const)?,/,
+    what: 'opens a transaction, or commits what was written under one',
+    pattern: /type: '(openTransaction|addSegments|rewriteExtent|rewriteContent)'( as const)?,/,
     except: [
       // They define the commands.
-      'metadata/namespace/commands/uploads.ts',
+      'metadata/namespace/commands/transactions.ts',
       'metadata/namespace/commands/written.ts',
       // A node that joins has its bytes already, and sends none.
-      'metadata/namespace/import.ts',
+      'metadata/history/import.ts',
     ],
   },
   {
@@ -106,6 +107,21 @@ test('architecture: the web app does not tell errors apart by their wording eith
 describe('architecture: each rule finds a violation', () => {
   const a = 'export const a = 1\n'
   const cases: [what: string, rule: Rule, files: Record<string, string>][] = [
+    [
+      'two subfolders that import each other, without a cycle of files',
+      'folder-cycle',
+      { 'store/a/x.ts': `import '../b/y.js'\n`, 'store/b/z.ts': `import '../a/w.js'\n` },
+    ],
+    [
+      'a cycle between a nested folder and a file beside it',
+      'folder-cycle',
+      { 'store/a/b/x.ts': `import '../y.js'\n`, 'store/a/y.ts': `import './b/z.js'\n` },
+    ],
+    [
+      'an import past the entry point of a subfolder',
+      'index',
+      { 'metadata/a/x.ts': `import '../b/y.js'\n`, 'metadata/b/index.ts': '' },
+    ],
     ['a folder that is no module', 'module', { 'utils/strings.ts': a }],
     [
       'an import from a folder that is no module',

@@ -1,12 +1,12 @@
 /** Reads answers from the terminal or from a pipe. */
 import { DpsError } from '../base/index.js'
-import type { Session } from './api/session.js'
+import type { CommandContext } from './api/context.js'
 
 /** More than any token needs. */
 const LINE_CHARACTERS_MAX = 64 * 1024
 
 /** Reads one line from stdin. Secrets are read this way, because other users can see arguments. */
-export async function firstLine(stdin: Session['io']['stdin']): Promise<string> {
+export async function firstLine(stdin: CommandContext['io']['stdin']): Promise<string> {
   let text = ''
   for await (const piece of stdin) {
     text += String(piece)
@@ -16,17 +16,20 @@ export async function firstLine(stdin: Session['io']['stdin']): Promise<string> 
 }
 
 /** Makes a proposal on the terminal, which Enter accepts. Returns undefined if stdin is not a terminal. */
-export async function isAccepted(session: Session, question: string): Promise<boolean | undefined> {
-  if (session.io.stdin.isTTY !== true || session.json) return undefined
-  session.io.stderr.write(`${question} [Y/n] `)
-  return /^(y(es)?)?$/i.test(await firstLine(session.io.stdin))
+export async function isAccepted(
+  context: CommandContext,
+  question: string,
+): Promise<boolean | undefined> {
+  if (context.io.stdin.isTTY !== true || context.json) return undefined
+  context.io.stderr.write(`${question} [Y/n] `)
+  return /^(y(es)?)?$/i.test(await firstLine(context.io.stdin))
 }
 
 /** Asks for a confirmation on the terminal. Returns false if stdin is not a terminal. */
-export async function isConfirmed(session: Session, question: string): Promise<boolean> {
-  if (session.io.stdin.isTTY !== true || session.json) return false
-  session.io.stderr.write(`${question} [y/N] `)
-  return /^y(es)?$/i.test(await firstLine(session.io.stdin))
+export async function isConfirmed(context: CommandContext, question: string): Promise<boolean> {
+  if (context.io.stdin.isTTY !== true || context.json) return false
+  context.io.stderr.write(`${question} [y/N] `)
+  return /^y(es)?$/i.test(await firstLine(context.io.stdin))
 }
 
 /**
@@ -37,11 +40,11 @@ export async function isConfirmed(session: Session, question: string): Promise<b
  * @throws FAILED_PRECONDITION unless the user agrees
  */
 export async function confirmLoss(
-  session: Session,
+  context: CommandContext,
   { warning, force, hint }: { warning: string; force: boolean; hint: string },
 ): Promise<void> {
-  if (force) session.noteAsIs(`warning: ${warning}`)
-  else if (!(await isConfirmed(session, `${warning}\ngo on?`))) {
+  if (force) context.noteAsIs(`warning: ${warning}`)
+  else if (!(await isConfirmed(context, `${warning}\ngo on?`))) {
     throw new DpsError('FAILED_PRECONDITION', warning, { hint: `nothing was changed; ${hint}` })
   }
 }

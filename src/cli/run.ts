@@ -8,7 +8,7 @@ import {
   loadDefaults,
   loadSettingsWithSources,
 } from '../config/index.js'
-import { dataDirFlag, type RemoteNode, Session } from './api/session.js'
+import { CommandContext, dataDirFlag, type RemoteNode } from './api/context.js'
 import { settingFlags } from './options.js'
 import {
   EXIT_INTERRUPTED,
@@ -138,7 +138,7 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
     hasOption: (flag) => hasOption(command, flag),
     nodeFlag: nodeFlag(globals.node, io.env, loaded.settings.dataDir),
   }
-  const session = new Session({
+  const commandContext = new CommandContext({
     io,
     out,
     err,
@@ -156,12 +156,12 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
   let code: number
   try {
     const handler = await spec.load()
-    code = (await handler(session, invocation.args, invocation.options)) ?? 0
+    code = (await handler(commandContext, invocation.args, invocation.options)) ?? 0
   } catch (error) {
-    await session.close().catch(() => {})
-    throw session.explain(error)
+    await commandContext.close().catch(() => {})
+    throw commandContext.explain(error)
   }
-  await session.close()
+  await commandContext.close()
   return code
 }
 

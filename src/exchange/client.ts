@@ -165,7 +165,7 @@ export class ChunkClient implements Part {
    *
    * The bytes may be reused once this settles. After an abort that is only true for shared memory.
    *
-   * @param lease the upload to which the chunks belong. The peer keeps them until it has ended.
+   * @param lease the transaction to which the chunks belong. The peer keeps them until it has ended.
    */
   async store(
     peer: string,

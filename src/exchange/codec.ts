@@ -108,7 +108,7 @@ export function decodeStoreRequest(bytes: Uint8Array): {
   )
   const { lease, sizesBytes } = wire
   if (!/^[!-~]+$/.test(lease) || lease.length > LEASE_CHARS_MAX) {
-    throw bad('store request: it names no upload')
+    throw bad('store request: it names no transaction')
   }
   const digests = unpackDigests('store request', wire.digests, STORE_CHUNKS_MAX)
   if (sizesBytes.length !== digests.length) {

@@ -16,7 +16,7 @@
 export { ChunkClient } from './client.js'
 
 export {
-  PEER_UPLOAD_PURPOSE,
+  PEER_TRANSACTION_PURPOSE,
   PeerLeases,
 } from './peer-leases.js'
 export { type PeerRecord, Reputation } from './reputation.js'

@@ -73,7 +73,7 @@ const PATIENCE_MS_MAX = 50
  * allowed peers.
  *
  * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the chunk on this disk is damaged.
- * - `store` answers when all chunks of the request are on disk. Until their upload has ended, a
+ * - `store` answers when all chunks of the request are on disk. Until their transaction has ended, a
  *   lease protects them. It fails with DATA_LOSS if any bytes don't match their digest, and then
  *   stores nothing. It is idempotent. If the sender will call `sync`, it answers without waiting for the disk.
  * - `sync` answers when all chunks that have arrived are on disk.
@@ -211,7 +211,7 @@ export class ChunkServer implements Part {
       const what = `store: ${body.byteLength} bytes for chunks of ${sizeBytes} bytes`
       throw new DpsError('INVALID_ARGUMENT', what)
     }
-    const upload = await leases.leaseOf(peer, request.lease, sizeBytes, { signal })
+    const transaction = await leases.leaseOf(peer, request.lease, sizeBytes, { signal })
     const slab = await this.#slabs.acquire({ signal })
     let put: { stored: boolean }[]
     try {
@@ -228,13 +228,13 @@ export class ChunkServer implements Part {
       if (chunks.some(({ digest }, i) => compareDigests(actual[i]!, digest) !== 0)) {
         throw new DpsError('DATA_LOSS', 'store: the bytes do not match their digest')
       }
-      put = await store.put(chunks, { signal, lease: upload.lease })
+      put = await store.put(chunks, { signal, lease: transaction.lease })
     } finally {
       slab.release()
     }
     if (!request.syncLater) {
-      // One barrier for several messages of a large upload. It delays the end of an upload by a millisecond for each MiB.
-      const patienceMs = Math.min(PATIENCE_MS_MAX, upload.uploadBytes / 2 ** 20)
+      // One barrier for several messages of a large transaction. It delays the end of a transaction by a millisecond for each MiB.
+      const patienceMs = Math.min(PATIENCE_MS_MAX, transaction.transactionBytes / 2 ** 20)
       await store.barrier({ signal, patienceMs })
     }
     this.#countBytes('in', sizeBytes)

@@ -1,10 +1,10 @@
 /** Reads contents from the node, ahead of programs that read in order. */
 import { DpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
-import { BLOCK_BYTES, type BlockCache, type BlockPieces } from './block-cache.js'
 import type { NodeLink } from './node-link.js'
+import { SPAN_BYTES, type SpanCache, type SpanPieces } from './span-cache.js'
 
-/** Blocks that one request reads ahead at most. */
+/** Spans that one request reads ahead at most. */
 const AHEAD_MAX = 64
 
 export interface ReadContent {
@@ -16,20 +16,20 @@ export interface ReadContent {
 export interface ReadPosition {
   /** Where the next read begins if the program reads in order. */
   next: number
-  /** Blocks to read ahead. Doubles with each read in order. */
+  /** Spans to read ahead. Doubles with each read in order. */
   ahead: number
 }
 
 export class ContentReader {
   readonly #link: NodeLink
-  readonly #cache: BlockCache
+  readonly #cache: SpanCache
   readonly #aheadMax: number
 
-  constructor(link: NodeLink, cache: BlockCache) {
+  constructor(link: NodeLink, cache: SpanCache) {
     this.#link = link
     this.#cache = cache
-    // In a small cache, blocks that are read ahead would push each other out before they are used.
-    this.#aheadMax = Math.max(1, Math.min(AHEAD_MAX, Math.floor(cache.blocksMax / 4)))
+    // In a small cache, spans that are read ahead would push each other out before they are used.
+    this.#aheadMax = Math.max(1, Math.min(AHEAD_MAX, Math.floor(cache.spansMax / 4)))
   }
 
   /** Returns the bytes as parts, or a promise if some of them are not in memory. */
@@ -41,46 +41,45 @@ export class ContentReader {
   ): Buffer[] | Promise<Buffer[]> {
     const end = Math.min(offset + size, content.sizeBytes)
     if (offset >= end) return []
-    const isInOrder = offset === position.next || Math.abs(offset - position.next) <= BLOCK_BYTES
+    const isInOrder = offset === position.next || Math.abs(offset - position.next) <= SPAN_BYTES
     position.ahead = isInOrder ? Math.min(this.#aheadMax, position.ahead * 2) : 1
     position.next = end
-    const first = Math.floor(offset / BLOCK_BYTES)
-    const last = Math.floor((end - 1) / BLOCK_BYTES)
-    const wanted: (BlockPieces | Promise<BlockPieces>)[] = []
+    const first = Math.floor(offset / SPAN_BYTES)
+    const last = Math.floor((end - 1) / SPAN_BYTES)
+    const wanted: (SpanPieces | Promise<SpanPieces>)[] = []
     let isWaiting = false
     for (let index = first; index <= last; index++) {
-      const block =
+      const span =
         this.#cache.get(content.cid, index) ?? this.#fetch(content, index, last, position)
-      if (block instanceof Promise) isWaiting = true
-      wanted.push(block)
+      if (span instanceof Promise) isWaiting = true
+      wanted.push(span)
     }
     this.#readAhead(content, last + 1, position)
-    if (position.ahead === this.#aheadMax && size >= BLOCK_BYTES) {
-      // The kernel has these blocks in its own cache now. A large file would push all others out of this one.
-      for (let index = first; (index + 1) * BLOCK_BYTES <= end; index++) {
+    if (position.ahead === this.#aheadMax && size >= SPAN_BYTES) {
+      // The kernel has these spans in its own cache now. A large file would push all others out of this one.
+      for (let index = first; (index + 1) * SPAN_BYTES <= end; index++) {
         this.#cache.delete(content.cid, index)
       }
     }
-    const cut = (blocks: BlockPieces[]) =>
-      rangeOf(blocks, offset - first * BLOCK_BYTES, end - offset)
-    return isWaiting ? Promise.all(wanted).then(cut) : cut(wanted as BlockPieces[])
+    const cut = (spans: SpanPieces[]) => rangeOf(spans, offset - first * SPAN_BYTES, end - offset)
+    return isWaiting ? Promise.all(wanted).then(cut) : cut(wanted as SpanPieces[])
   }
 
   /** Keeps at least half of the window in memory or on its way. */
   #readAhead(content: ReadContent, next: number, position: ReadPosition): void {
     if (position.ahead < 4) return
     const half = next + Math.floor(position.ahead / 2)
-    if (half * BLOCK_BYTES >= content.sizeBytes || this.#cache.has(content.cid, half)) return
+    if (half * SPAN_BYTES >= content.sizeBytes || this.#cache.has(content.cid, half)) return
     let index = next
     while (this.#cache.has(content.cid, index)) index++
-    if (index * BLOCK_BYTES < content.sizeBytes) this.#fetch(content, index, index, position)
+    if (index * SPAN_BYTES < content.sizeBytes) this.#fetch(content, index, index, position)
   }
 
-  /** Requests a block together with those behind it that are missing too. */
+  /** Requests a span together with those behind it that are missing too. */
   #fetch(content: ReadContent, index: number, last: number, position: ReadPosition) {
     const { cid, sizeBytes } = content
-    const blocks = Math.ceil(sizeBytes / BLOCK_BYTES)
-    const stop = Math.min(blocks, Math.max(last + 1, index + position.ahead))
+    const spans = Math.ceil(sizeBytes / SPAN_BYTES)
+    const stop = Math.min(spans, Math.max(last + 1, index + position.ahead))
     const count = () => {
       let end = index + 1
       while (end < stop && !this.#cache.has(cid, end)) end++
@@ -88,25 +87,25 @@ export class ContentReader {
     }
     const arriving = Array.from({ length: count() }, () => deferred())
     for (const [i, { promise }] of arriving.entries()) this.#cache.put(cid, index + i, promise)
-    const offset = index * BLOCK_BYTES
-    const length = Math.min(arriving.length * BLOCK_BYTES, sizeBytes - offset)
+    const offset = index * SPAN_BYTES
+    const length = Math.min(arriving.length * SPAN_BYTES, sizeBytes - offset)
     let done = 0
     const load = async (client: ApiClient, { signal }: { signal: AbortSignal }) => {
-      const from = done * BLOCK_BYTES
+      const from = done * SPAN_BYTES
       const range = { offset: offset + from, length: length - from, signal }
       const { body } = await client.download(cid, range)
-      let block: Buffer[] = []
-      let missing = Math.min(BLOCK_BYTES, length - from)
+      let span: Buffer[] = []
+      let missing = Math.min(SPAN_BYTES, length - from)
       for await (const piece of body) {
         for (let at = 0; at < piece.byteLength && done < arriving.length; ) {
           const partBytes = Math.min(missing, piece.byteLength - at)
-          block.push(Buffer.from(piece.buffer, piece.byteOffset + at, partBytes))
+          span.push(Buffer.from(piece.buffer, piece.byteOffset + at, partBytes))
           at += partBytes
           missing -= partBytes
           if (missing > 0) continue
-          arriving[done++]?.resolve(block)
-          block = []
-          missing = Math.min(BLOCK_BYTES, length - done * BLOCK_BYTES)
+          arriving[done++]?.resolve(span)
+          span = []
+          missing = Math.min(SPAN_BYTES, length - done * SPAN_BYTES)
         }
       }
       if (done < arriving.length) throw new DpsError('DATA_LOSS', `${cid} is shorter than its size`)
@@ -118,12 +117,12 @@ export class ContentReader {
   }
 }
 
-/** @param offset from the start of the first block */
-function rangeOf(blocks: readonly BlockPieces[], offset: number, length: number): Buffer[] {
+/** @param offset from the start of the first span */
+function rangeOf(spans: readonly SpanPieces[], offset: number, length: number): Buffer[] {
   const parts: Buffer[] = []
   let start = 0
-  for (const block of blocks) {
-    for (const piece of block) {
+  for (const span of spans) {
+    for (const piece of span) {
       const from = Math.max(0, offset - start)
       const to = Math.min(piece.byteLength, offset + length - start)
       if (from < to) parts.push(piece.subarray(from, to))
@@ -134,17 +133,17 @@ function rangeOf(blocks: readonly BlockPieces[], offset: number, length: number)
 }
 
 interface Deferred {
-  promise: Promise<BlockPieces>
-  resolve(block: BlockPieces): void
+  promise: Promise<SpanPieces>
+  resolve(span: SpanPieces): void
   reject(error: unknown): void
 }
 
 function deferred(): Deferred {
   let settle: Omit<Deferred, 'promise'> | undefined
-  const promise = new Promise<BlockPieces>((resolve, reject) => {
+  const promise = new Promise<SpanPieces>((resolve, reject) => {
     settle = { resolve, reject }
   })
-  // Nobody may wait for a block that was read ahead.
+  // Nobody may wait for a span that was read ahead.
   promise.catch(() => {})
   return { promise, ...settle! }
 }

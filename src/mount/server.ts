@@ -1,6 +1,5 @@
 /** Serves a mounted folder until it is unmounted. */
 import { DpsError } from '../base/index.js'
-import { BlockCache } from './block-cache.js'
 import { ChangeFollower } from './changes.js'
 import { ContentReader } from './content-reader.js'
 import { FuseDevice, WRITE_BYTES_MAX } from './device.js'
@@ -20,6 +19,7 @@ import { encodeInit } from './protocol/answers.js'
 import { type ErrnoName, FEATURES, MINOR } from './protocol/numbers.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
 import { SpaceReport } from './space-report.js'
+import { SpanCache } from './span-cache.js'
 import { Starting } from './starting.js'
 import { HISTORY_NAME, Tree } from './tree.js'
 
@@ -88,7 +88,7 @@ async function start(init: MountServerInit, { link, journal, notifier }: StartCo
   const root = await rootOf(link, init)
   const tree = new Tree({ link, path, root, height, isStrict, journal })
   const history = height === 0 ? await historyOf(tree, link, path) : undefined
-  const reader = new ContentReader(link, new BlockCache(init.cacheBytes))
+  const reader = new ContentReader(link, new SpanCache(init.cacheBytes))
   const forget = ({ node }: Pick<Inode, 'node'>) =>
     notifier.sent({ kind: 'inode', node, onlyAttributes: false })
   const files = new MountedFiles({ tree, link, reader, journal, forget })

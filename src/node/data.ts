@@ -31,42 +31,42 @@ export interface DataPlaneInit {
   storage: Storage
   /** Undefined without a network. */
   host: Host | undefined
-  metadata: MetadataPlane
+  metadataParts: MetadataPlane
 }
 
 export type DataPlane = ReturnType<typeof dataPlane>
 
 export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const { settings, peerId, meta, log, userDelays } = environment
-  const { storage, host, metadata } = init
+  const { storage, host, metadataParts } = init
   const { store, references, hashes, known } = storage
   const swarm = host && swarmOf(environment, { ...init, host })
   const network = swarm?.network ?? offlineNetwork(settings.dataDir)
   const shared = { store, references, known, hashes, network, peerId }
-  const { authority } = metadata
+  const { metadata } = metadataParts
   const cache = new CachedContents({
-    authority,
+    metadata,
     store,
     references,
     table: tableOf(environment, 'cached'),
   })
   const files = new FilesService({
     ...shared,
-    hashOf: (cid) => hashHere(metadata, cid),
+    hashOf: (cid) => hashHere(metadataParts, cid),
     isOfCluster: (cid) => cache.isOfCluster(cid),
     noteCached: (cid) => void cache.note(cid),
   })
   const lazy = settings.offline
   const uploadTable = tableOf(environment, 'uploads')
   const keptTable = tableOf(environment, 'kept-folders')
-  const nodes = () => nodesOf(metadata, host, peerId)
+  const nodes = () => nodesOf(metadataParts, host, peerId)
   const own = { files, meta, log, lazy, nodes, uploadTable, keptTable, userDelays }
-  const paths = namespaceParts({ ...shared, ...metadata, ...own })
+  const paths = namespaceParts({ ...shared, ...metadataParts, ...own })
   const peerLeases = new PeerLeases({
     references,
     store,
-    ended: paths.endedUploads,
-    isMember: (peer) => init.metadata.members.isMember(peer),
+    ended: paths.endedTransactions,
+    isMember: (peer) => init.metadataParts.members.isMember(peer),
   })
   const parts: Part[] = [cache, ...(swarm?.parts ?? []), files, ...paths.parts]
   if (host !== undefined) {
@@ -118,7 +118,7 @@ function ipfsOf(environment: Environment, { storage, host }: DataPlaneInit) {
 type Online = DataPlaneInit & { host: Host }
 
 /** Finds other nodes that have a content, and fetches chunks from them. */
-function swarmOf(environment: Environment, { storage, host, metadata }: Online) {
+function swarmOf(environment: Environment, { storage, host, metadataParts }: Online) {
   const { settings, log, metrics, userDelays } = environment
   const { store, references, hashes } = storage
   const { strategy, intervalMs } = settings.provide
@@ -143,11 +143,11 @@ function swarmOf(environment: Environment, { storage, host, metadata }: Online) 
       hashes,
       reputation,
       store,
-      authority: metadata.authority,
-      holders: (cid) => otherHoldersOf(metadata, host.peerId, cid),
+      metadata: metadataParts.metadata,
+      holders: (cid) => otherHoldersOf(metadataParts, host.peerId, cid),
       // Nothing is public for a node that talks only to members.
-      isPrivate: async (cid) => isClusterOnly || isPrivateHere(metadata, cid),
-      isMember: (peer) => metadata.members.isMember(peer),
+      isPrivate: async (cid) => isClusterOnly || isPrivateHere(metadataParts, cid),
+      isMember: (peer) => metadataParts.members.isMember(peer),
       share: (cids) => references.share(cids),
       log,
     },
@@ -161,9 +161,9 @@ function chunkServerOf(
   { settings, log, metrics, userDelays }: Environment,
   init: Online & { files: FilesService; peerLeases: PeerLeases },
 ): ChunkServer {
-  const { storage, host, metadata, files, peerLeases: leases } = init
+  const { storage, host, metadataParts, files, peerLeases: leases } = init
   const { store, references, hashes } = storage
-  const { members } = metadata
+  const { members } = metadataParts
   const allowed = new Set(settings.exchange.allow)
   return new ChunkServer(
     {
@@ -180,7 +180,7 @@ function chunkServerOf(
       },
       fetchFrom: (from, cid, options) => files.keepFrom(from.peerId, cid, options),
       onServed: (bytes) => {
-        metadata.contribution.servedBytes += bytes
+        metadataParts.contribution.servedBytes += bytes
       },
       userDelays,
       log,

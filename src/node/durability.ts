@@ -52,7 +52,7 @@ export interface DurabilityPlaneInit {
   storage: Storage
   /** Undefined without a network. */
   host: Host | undefined
-  metadata: MetadataPlane
+  metadataParts: MetadataPlane
   data: DataPlane
 }
 
@@ -60,23 +60,23 @@ export type DurabilityPlane = ReturnType<typeof durabilityPlane>
 
 export function durabilityPlane(
   environment: Environment,
-  { storage, host, metadata, data }: DurabilityPlaneInit,
+  { storage, host, metadataParts, data }: DurabilityPlaneInit,
 ) {
   const { settings, dir, peerId, log, metrics } = environment
-  const { reports, cluster } = metadata
+  const { reports, cluster } = metadataParts
   const { store, references } = storage
   const { files, paths, peerLeases, discovery, cache } = data
   reports.findLost = paths.lostContents
   const reportOf = (peerId: string) => reports.of(peerId)
   const records = () =>
     host === undefined || cluster.brief().leader !== undefined
-      ? metadata.members.records
-      : recordsWithoutLeader(metadata.members.records, {
+      ? metadataParts.members.records
+      : recordsWithoutLeader(metadataParts.members.records, {
           self: peerId,
           leaderlessMs: cluster.leaderlessMs,
           isConnected: (other) => host.isConnected(other),
           reportAgeMs: (other) => reportOf(other)?.ageMs,
-          nowMs: metadata.clock.now(),
+          nowMs: metadataParts.clock.now(),
         })
   const settled = async (options: AbortOptions) => {
     await paths.settled(options).catch(async (cause) => {
@@ -88,7 +88,7 @@ export function durabilityPlane(
     await peerLeases.releaseEnded(options)
   }
   let applied = 0
-  metadata.authority.onApplied(() => applied++)
+  metadataParts.metadata.onApplied(() => applied++)
   const changes = () => applied + references.changes + store.nextSequence
   const uncleanStart = new UncleanStart(
     {
@@ -102,18 +102,18 @@ export function durabilityPlane(
     },
     { wasUnclean: dir.wasUnclean },
   )
-  const { authority, clock } = metadata
+  const { metadata, clock } = metadataParts
   const members = () =>
     copyMembers({
       records: records(),
-      voters: new Set(metadata.members.configuration.voters.map(peerOf)),
+      voters: new Set(metadataParts.members.configuration.voters.map(peerOf)),
       reportOf,
       nowMs: clock.now(),
       graceMs: settings.cluster.repairAfterMs,
     })
   const lastCopies: LastCopies = new LastCopies(
     {
-      authority,
+      metadata,
       members,
       cache,
       isComplete: async (fileId, options) => {
@@ -146,9 +146,9 @@ export function durabilityPlane(
     },
     { intervalMs: settings.gc.intervalMs, cacheBytesMax: settings.store.cacheMaxBytes },
   )
-  const space = spaceParts(environment, { storage, metadata, data, collector, changes })
+  const space = spaceParts(environment, { storage, metadataParts, data, collector, changes })
   const purged = new PurgedContents({
-    authority: metadata.authority,
+    metadata: metadataParts.metadata,
     store,
     collector,
     thumbnails: tableOf(environment, 'thumbnails'),
@@ -168,10 +168,10 @@ export function durabilityPlane(
   })
   const table = tableOf(environment, 'durability')
   const scrubber = new Scrubber({ store, verifier, table, log, ...systemTime }, settings.scrub)
-  const overview = new ExtentOverview({ authority, log, ...systemTime })
-  const worker = new CopiesWorker({ authority, overview, members, log, ...systemTime })
+  const overview = new ExtentOverview({ metadata, log, ...systemTime })
+  const worker = new CopiesWorker({ metadata, overview, members, log, ...systemTime })
   const copies = new CopiesService({
-    authority,
+    metadata,
     overview,
     members,
     records,
@@ -185,14 +185,21 @@ export function durabilityPlane(
   }
   const monitor: Monitor = new Monitor({
     watch: () => watch,
-    history: metadata.history,
+    history: metadataParts.history,
     table: tableOf(environment, 'monitor'),
     log,
-    ...{ clock: systemClock, timers: systemTime.timers },
+    clock: systemClock,
+    timers: systemTime.timers,
   })
   const watch: ClusterWatch = new ClusterWatch(
     {
-      ...{ cluster, copies, overview, members, reportOf, clock, timers: systemTime.timers },
+      cluster,
+      copies,
+      overview,
+      members,
+      reportOf,
+      clock,
+      timers: systemTime.timers,
       records,
       clocks: () =>
         new Map(clock.deviations().map(({ nodeId, aheadMs }) => [peerOf(nodeId), aheadMs])),
@@ -204,30 +211,44 @@ export function durabilityPlane(
   const alertSenders = alertReceivers(settings).map(
     (receiver) =>
       new AlertSender({
-        ...{ cluster: () => watch.cluster(), receiver },
-        ...{ clock: systemClock, timers: systemTime.timers, log },
+        cluster: () => watch.cluster(),
+        receiver,
+        clock: systemClock,
+        timers: systemTime.timers,
+        log,
       }),
   )
   const failures = new Failures(
     {
-      ...{ cluster, records: metadata.members, overview, watch, members },
-      ...{ drills: metadata.drills, clock: systemClock },
+      cluster,
+      records: metadataParts.members,
+      overview,
+      watch,
+      members,
+      drills: metadataParts.drills,
+      clock: systemClock,
     },
     { graceMs: settings.cluster.repairAfterMs },
   )
   const copiesCheck = new CopiesCheck(
     {
-      ...{ verifier, store, authority, overview, table, log, ...systemTime },
-      members: metadata.members,
+      verifier,
+      store,
+      metadata,
+      overview,
+      table,
+      log,
+      ...systemTime,
+      members: metadataParts.members,
       streams: host,
       onProven: (ranges) => {
-        metadata.contribution.provenRanges += ranges
+        metadataParts.contribution.provenRanges += ranges
       },
     },
     { peerId },
   )
   const rewriter = new Rewriter(
-    { writes: paths.writes, authority, overview, log, ...systemTime },
+    { writes: paths.writes, metadata, overview, log, ...systemTime },
     { peerId },
   )
   const parts: Part[] = [
@@ -240,9 +261,9 @@ export function durabilityPlane(
     ...(settings.offline ? [] : [purged, lastCopies]),
     ...alertSenders,
   ]
-  const drains = new Drains({ authority, overview, members: metadata.members, ...systemTime })
-  const balancer = new Balancer({ authority, overview, members, ...systemTime })
-  const policies = new Policies({ authority, members })
+  const drains = new Drains({ metadata, overview, members: metadataParts.members, ...systemTime })
+  const balancer = new Balancer({ metadata, overview, members, ...systemTime })
+  const policies = new Policies({ metadata, members })
   const services = { collector, verifier, scrubber, copiesCheck, copies, drains, policies }
   return { ...services, space, balancer, monitor, watch, failures, alertSenders, parts }
 }

@@ -19,7 +19,7 @@ import type { Storage } from './storage.js'
 export interface GatewayPlaneInit {
   storage: Storage
   host: Host | undefined
-  metadata: MetadataPlane
+  metadataParts: MetadataPlane
   data: DataPlane
   durability: DurabilityPlane
   /** Called when a client asks the node to stop. */
@@ -28,9 +28,9 @@ export interface GatewayPlaneInit {
 
 export async function gatewayPlane(environment: Environment, init: GatewayPlaneInit) {
   const { settings, instanceId, peerId, dir, meta, log, audit, metrics } = environment
-  const { storage, host, metadata, data, durability, askToStop } = init
+  const { storage, host, metadataParts, data, durability, askToStop } = init
   const { disks, store, references } = storage
-  const { automaticJoin, cluster, people, history, s3Keys } = metadata
+  const { automaticJoin, cluster, people, history, s3Keys } = metadataParts
   const { files, ipfs, paths, discovery, reputation } = data
   const { collector, verifier, scrubber, copiesCheck, copies, drains, policies } = durability
   const { balancer, monitor, watch, failures, alertSenders } = durability
@@ -60,9 +60,9 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     paths
   const table = tableOf(environment, 'browser-sessions')
   const clock: Clock = {
-    now: () => metadata.clock.latestNow(),
-    monotonicMs: () => metadata.clock.monotonicMs(),
-    confirmedNow: (sinceMs) => metadata.clock.confirmedNow(sinceMs),
+    now: () => metadataParts.clock.latestNow(),
+    monotonicMs: () => metadataParts.clock.monotonicMs(),
+    confirmedNow: (sinceMs) => metadataParts.clock.confirmedNow(sinceMs),
   }
   const sessions = new BrowserSessions({ clock, table })
   const services = {
@@ -100,7 +100,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       nodes: () => watch.nodes(),
       contacts: () => watch.contacts(),
       files: async (call?: CallOptions) => {
-        const view = await metadata.authority.read({ ...call, stale: true })
+        const view = await metadataParts.metadata.read({ ...call, stale: true })
         return namespaceTotals(view).files
       },
       moves: () => monitor.moves.list(),
@@ -113,7 +113,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         failures.drill(node, durationMs, call),
     },
     addedSpace: async (call?: CallOptions) => {
-      await metadata.reports.refresh(call)
+      await metadataParts.reports.refresh(call)
       return policies.bytesBecauseOf(peerId, call)
     },
     disks: {
@@ -144,8 +144,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       ...(spans && { spans }),
       explainFull: durability.space.explain,
       userDelays: environment.userDelays,
-      authorities: metadata.authorities,
-      quorumContact: metadata.quorumContact,
+      authorities: metadataParts.authorities,
+      quorumContact: metadataParts.quorumContact,
       sessions,
       thumbnails: tableOf(environment, 'thumbnails'),
       log,
@@ -182,9 +182,9 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   )
   const configuredBuckets = new ConfiguredBuckets(
     {
-      authority: metadata.authority,
+      metadata: metadataParts.metadata,
       buckets,
-      isJoining: metadata.isJoining,
+      isJoining: metadataParts.isJoining,
       clock,
       timers: systemTimers,
       log,
@@ -199,8 +199,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   const ready: Part = {
     serviceId: 'ready',
     start: async () => {
-      metadata.machine.apiPort = Number(new URL(api.url).port)
-      metadata.machine.space = () => durability.space.meter.latest()
+      metadataParts.machine.apiPort = Number(new URL(api.url).port)
+      metadataParts.machine.space = () => durability.space.meter.latest()
       control.started()
     },
     stop: async () => control.stopping(),

@@ -2,7 +2,6 @@
 import { DpsError, type Part, systemClock, systemRandom, systemTimers } from '../base/index.js'
 import {
   AccessDirectory,
-  Authority,
   AuthorityStore,
   AutomaticJoin,
   ChangeFeed,
@@ -16,6 +15,7 @@ import {
   Drills,
   History,
   MemberKeys,
+  MetadataClient,
   NodeReports,
   NoTransport,
   type OwnReport,
@@ -56,7 +56,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const signer = { peerId, sign: (bytes: Uint8Array) => identity.privateKey.sign(bytes) }
   const client = host && new ClusterClient({ streams: host, log, metrics })
   const shared = { clock, timers: systemTimers, random: systemRandom, log, metrics }
-  const direct = new Authority({
+  const direct = new MetadataClient({
     ...shared,
     peers: client ?? NO_PEERS,
     level: () => usableFeatureLevel(current.replica),
@@ -84,7 +84,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const cluster = new Cluster(
     {
       ...shared,
-      authority: direct,
+      metadata: direct,
       members,
       current,
       network,
@@ -97,7 +97,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
             ...shared,
             feed,
             makeTransport: () => transportOf({ clusterId, id }),
-            sealing: { authority: direct, signer, others: pageCalls, memberKeys },
+            sealing: { metadata: direct, signer, others: pageCalls, memberKeys },
           },
           { path, clusterId, id, boot, diverged, ...ticksOf(settings) },
         ),
@@ -111,7 +111,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       lazy: settings.offline,
     },
   )
-  const { authority } = cluster
+  const { metadata } = cluster
   /** What this node has done for others since its start. */
   const contribution = { servedBytes: 0, provenRanges: 0 }
   /** Parts that don't depend on others, so they may start at the same time as the host. */
@@ -137,7 +137,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   )
   const quorumContact = new QuorumContact(
     {
-      authority,
+      metadata,
       replica: () => {
         if (current.replica === undefined) return undefined
         const { clusterId, machine } = current.replica
@@ -150,12 +150,12 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     },
     { isPassive: settings.offline },
   )
-  /** Parts that must start before those that use the authority. */
+  /** Parts that must start before those that use the metadata client. */
   const parts: Part[] = [
-    new TimeKeeper({ ...shared, authority: direct, table: tableOf(environment, 'time') }),
+    new TimeKeeper({ ...shared, metadata: direct, table: tableOf(environment, 'time') }),
     quorumContact,
-    new SessionSweeper({ ...shared, authority }),
-    new TokenSweeper({ ...shared, authority }),
+    new SessionSweeper({ ...shared, metadata }),
+    new TokenSweeper({ ...shared, metadata }),
   ]
   const drills = new Drills({
     cluster,
@@ -169,14 +169,14 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     clock: systemClock,
     table: tableOf(environment, 'cosigner'),
   })
-  const people = new AccessDirectory({ authority, current })
-  const authorities = new AuthorityStore({ authority, memberKeys })
+  const people = new AccessDirectory({ metadata, current })
+  const authorities = new AuthorityStore({ metadata, memberKeys })
   const reportedLost = () => members.records.flatMap((each) => reports.of(each.peerId)?.lost ?? [])
-  const history = new History({ authority, current, clock, peerId, memberKeys, reportedLost })
+  const history = new History({ metadata, current, clock, peerId, memberKeys, reportedLost })
   const isJoining = () => automaticJoin?.isPending ?? false
-  const s3Keys = new S3Keys({ ...shared, authority, memberKeys, isJoining }, settings.s3)
+  const s3Keys = new S3Keys({ ...shared, metadata, memberKeys, isJoining }, settings.s3)
   if (!settings.offline) {
-    parts.push(s3Keys, new SealSchedule({ ...shared, authority }, settings.history))
+    parts.push(s3Keys, new SealSchedule({ ...shared, metadata }, settings.history))
   }
   /** Started last, because joining replaces the state that the other parts use. */
   const { join } = settings.cluster
@@ -209,7 +209,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     parts.push(server, announceAddresses)
   }
   const services = {
-    authority,
+    metadata,
     authorities,
     automaticJoin,
     isJoining,

@@ -26,7 +26,6 @@ import {
 import { FormerSlices, HolderFetch, KeptFolders, PlacementSync } from '../healing/index.js'
 import type { KnownFiles } from '../ingest/index.js'
 import {
-  type AuthorityClient,
   type ChangeFeed,
   type Cluster,
   type ClusterMembers,
@@ -36,6 +35,7 @@ import {
   holdersOf,
   isPrivate,
   type MemberKeys,
+  type Metadata,
   NamespaceJanitor,
   type NodeReports,
   pathsOf,
@@ -52,7 +52,7 @@ import type { ChunkStore, MetaDb, References } from '../store/index.js'
 import { type ClusterNode, isEnded, Writes } from '../write/index.js'
 
 export interface NamespacePartsInit {
-  authority: AuthorityClient
+  metadata: Metadata
   cluster: Cluster
   /** The table that stores the records of uploads. */
   uploadTable: Table
@@ -98,10 +98,10 @@ export interface NamespaceParts {
    */
   settled(options: AbortOptions): Promise<void>
   /**
-   * Returns those of these uploads, by the names of their leases, that have ended. What they have
+   * Returns those of these transactions, by the names of their leases, that have ended. What they have
    * committed is placed here by then.
    */
-  endedUploads(leases: readonly string[], options: AbortOptions): Promise<string[]>
+  endedTransactions(leases: readonly string[], options: AbortOptions): Promise<string[]>
   /** Notes that these contents lack chunks on this node, so that it fetches them. */
   noteIncomplete(cids: readonly CID[], options: AbortOptions): Promise<void>
   repairSlice: HolderFetch['repairSlice']
@@ -116,28 +116,28 @@ export interface NamespaceParts {
 const SETTLE_TIMEOUT_MS = 20_000
 
 export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
-  const { authority, cluster, clock, references, store, network, peerId, log, lazy } = init
+  const { metadata, cluster, clock, references, store, network, peerId, log, lazy } = init
   const placementSync = new PlacementSync(
-    { authority, references, store, network, log, importing: () => cluster.importing },
+    { metadata, references, store, network, log, importing: () => cluster.importing },
     { peerId, lazy },
   )
   const holderFetch = new HolderFetch({ ...init, placementSync }, { peerId })
   const formerSlices = new FormerSlices({ ...init, placementSync }, { peerId })
-  const janitor = new NamespaceJanitor({ authority, clock, timers: systemTimers, log })
-  const folderPolicies = new FolderPolicyWorker({ authority, clock, timers: systemTimers, log })
-  const quotaWorker = new QuotaWorker({ authority, clock, timers: systemTimers, log })
+  const janitor = new NamespaceJanitor({ metadata, clock, timers: systemTimers, log })
+  const folderPolicies = new FolderPolicyWorker({ metadata, clock, timers: systemTimers, log })
+  const quotaWorker = new QuotaWorker({ metadata, clock, timers: systemTimers, log })
   const hasher = new ContentHasher(init)
   const writes = new Writes({ ...init, placementSync })
   const namespace = new Namespace({ ...init, writes, hasher })
   const uploads = new Uploads({ ...init, writes, hasher, table: init.uploadTable })
   const editing = new OpenFiles({ ...init, writes, hasher, namespace })
-  const pathLocks = new PathLocks({ authority, clock, peerId })
+  const pathLocks = new PathLocks({ metadata, clock, peerId })
   const pins = new ClusterPins({ ...init, writes, placementSync })
   const keptFolders = new KeptFolders({ ...init, table: init.keptTable })
-  const buckets = new Buckets({ authority, namespace, files: init.files, peerId })
-  const lifecycle = new BucketLifecycle({ authority, buckets, clock, timers: systemTimers, log })
+  const buckets = new Buckets({ metadata, namespace, files: init.files, peerId })
+  const lifecycle = new BucketLifecycle({ metadata, buckets, clock, timers: systemTimers, log })
   const settle = async (signal: AbortSignal) => {
-    await authority.read({ signal })
+    await metadata.read({ signal })
     await janitor.settled({ signal })
     await placementSync.settled({ signal })
   }
@@ -160,7 +160,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     keptFolders,
     archive: new HistoryArchive({ ...init, placementSync }),
     buckets,
-    quotas: new Quotas(authority),
+    quotas: new Quotas(metadata),
     pathLocks,
     // A command without a running node has nobody to ask, and no time for work in the background.
     parts: [
@@ -175,30 +175,30 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     settled,
     repairSlice: (cid, options) => holderFetch.repairSlice(cid, options),
     noteIncomplete: async (cids, options) => {
-      const { appliedIndex } = await authority.read({ ...options, stale: true })
+      const { appliedIndex } = await metadata.read({ ...options, stale: true })
       await placementSync.place(cids, undefined, appliedIndex, { isComplete: false })
     },
     problems: () => holderFetch.problems(),
     lostContents: () => holderFetch.lostContents(),
-    endedUploads: async (leases, options) => {
-      const view = await authority.read(options)
-      const { clusterId } = authority.status()
+    endedTransactions: async (leases, options) => {
+      const view = await metadata.read(options)
+      const { clusterId } = metadata.status()
       await placementSync.settled(options)
       return leases.filter((lease) => isEnded(view, clusterId, lease))
     },
     pathsOf: async (cids, options) =>
-      pathsOf(await authority.read({ ...options, stale: true }), cids, options),
+      pathsOf(await metadata.read({ ...options, stale: true }), cids, options),
   }
 }
 
 /** Returns the other nodes that keep a content, according to this node's replica. */
 export async function otherHoldersOf(
-  { authority, cluster }: { authority: AuthorityClient; cluster: Cluster },
+  { metadata, cluster }: { metadata: Metadata; cluster: Cluster },
   self: string,
   cid: CID,
 ): Promise<{ peerId: string; addrs: string[] }[]> {
   // The replica may be unavailable for a moment. The content may still be found in the swarm.
-  const view = await authority.read({ stale: true }).catch(() => undefined)
+  const view = await metadata.read({ stale: true }).catch(() => undefined)
   const holders = view === undefined ? [] : holdersOf(view, cid.bytes)
   return holders
     .filter((peerId) => peerId !== self)
@@ -207,19 +207,19 @@ export async function otherHoldersOf(
 
 /** Whether the content is private according to this node's replica; undefined without a replica. */
 export async function isPrivateHere(
-  { authority }: { authority: AuthorityClient },
+  { metadata }: { metadata: Metadata },
   cid: CID,
 ): Promise<boolean | undefined> {
-  const view = await authority.read({ stale: true }).catch(() => undefined)
+  const view = await metadata.read({ stale: true }).catch(() => undefined)
   return view && isPrivate(view, cid)
 }
 
 /** The hash of a composed file, according to this node's replica; undefined if it is not known. */
 export async function hashHere(
-  { authority }: { authority: AuthorityClient },
+  { metadata }: { metadata: Metadata },
   cid: CID,
 ): Promise<Digest | undefined> {
-  const view = await authority.read({ stale: true }).catch(() => undefined)
+  const view = await metadata.read({ stale: true }).catch(() => undefined)
   return view && hashOf(view, cid)
 }
 

@@ -194,21 +194,21 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
   const environment = { ...opened, clock, audit }
   const storage = storageOf(environment, { isOnline })
   const host = isOnline ? hostOf(environment, members) : undefined
-  const metadata = metadataPlane(environment, { storage, host, members, current })
-  const data = dataPlane(environment, { storage, host, metadata })
-  const durability = durabilityPlane(environment, { storage, host, metadata, data })
-  const planes = { storage, host, metadata, data, durability }
+  const metadataParts = metadataPlane(environment, { storage, host, members, current })
+  const data = dataPlane(environment, { storage, host, metadataParts })
+  const durability = durabilityPlane(environment, { storage, host, metadataParts, data })
+  const planes = { storage, host, metadataParts, data, durability }
   const { api, token, ...gateway } = await gatewayPlane(environment, { ...planes, askToStop })
   const parts = [
     // Started together, because some of them wait for the disk and one needs the processor.
-    [storage.disks, ...(host === undefined ? [] : [host]), ...metadata.early],
+    [storage.disks, ...(host === undefined ? [] : [host]), ...metadataParts.early],
     ...storage.parts,
-    ...metadata.parts,
+    ...metadataParts.parts,
     ...data.parts,
     ...durability.parts,
     ...gateway.parts,
     ...data.background,
-    ...(metadata.automaticJoin === undefined ? [] : [metadata.automaticJoin]),
+    ...(metadataParts.automaticJoin === undefined ? [] : [metadataParts.automaticJoin]),
     gateway.ready,
   ]
   return { host, api, token, parts }

@@ -2,7 +2,7 @@
 import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DiskFullError, humanBytes, systemTimers } from '../base/index.js'
-import { PEER_UPLOAD_PURPOSE } from '../exchange/index.js'
+import { PEER_TRANSACTION_PURPOSE } from '../exchange/index.js'
 import {
   type Collector,
   EarlyDrop,
@@ -26,7 +26,7 @@ import type { Storage } from './storage.js'
 
 export interface SpacePartsInit {
   storage: Storage
-  metadata: MetadataPlane
+  metadataParts: MetadataPlane
   data: DataPlane
   collector: Collector
   /** Returns another number whenever the stored chunks or their references may have changed. */
@@ -37,17 +37,17 @@ export type SpaceParts = ReturnType<typeof spaceParts>
 
 export function spaceParts(environment: Environment, init: SpacePartsInit) {
   const { settings, dir, peerId, log, audit } = environment
-  const { storage, metadata, data, collector, changes } = init
+  const { storage, metadataParts, data, collector, changes } = init
   const { disks, store, references } = storage
-  const { authority, clock, reports } = metadata
-  const shared = { authority, store, references, collector, clock }
+  const { metadata, clock, reports } = metadataParts
+  const shared = { metadata, store, references, collector, clock }
   const folders = async () =>
     folderBytes(
       dir.paths,
       (await disks.list()).map(({ path }) => path),
     )
   const hasEnded = (view: View, { purpose, subject }: Lease) =>
-    purpose === PEER_UPLOAD_PURPOSE && isEnded(view, authority.status().clusterId, subject)
+    purpose === PEER_TRANSACTION_PURPOSE && isEnded(view, metadata.status().clusterId, subject)
   const meter = new SpaceMeter(
     { ...shared, hasEnded, cache: data.cache, folders, changes },
     { peerId },

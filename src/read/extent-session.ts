@@ -13,7 +13,6 @@ import {
   type SegmentIndex,
 } from '../content/index.js'
 import {
-  type AuthorityClient,
   contentOf,
   copiesCount,
   type ExtentCoding,
@@ -24,6 +23,7 @@ import {
   hasBytes,
   isSameFile,
   isSlice,
+  type Metadata,
   pathsOf,
   readNode,
   segmentsOf,
@@ -38,7 +38,7 @@ import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './slice
 const OPEN_MAX = 4
 
 export interface ExtentSessionComponents extends SlicedExtentComponents {
-  authority: Pick<AuthorityClient, 'read'>
+  metadata: Pick<Metadata, 'read'>
   /** Shared by all sessions. */
   openExtents: Pick<OpenExtents, 'open'>
   isConnected(peerId: string): boolean
@@ -79,7 +79,7 @@ export class ExtentSession implements ContentSession {
 
   async fetch(ref: BlockRef, into?: Uint8Array, options: AbortOptions = {}): Promise<Uint8Array> {
     // The replica may be unavailable for a moment.
-    const view = await this.#components.authority.read({ stale: true }).catch(() => undefined)
+    const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
     const layout = this.#layoutIn(view)
     if (layout === undefined) return this.#session.fetch(ref, into, options)
     const { stored } = layout

@@ -59,7 +59,7 @@ export interface FilesNetwork {
    */
   membersWith(cids: readonly CID[], options?: AbortOptions): Promise<string[][]>
   /**
-   * Stores chunks on the disk of another member, which keeps them until the upload `lease` has
+   * Stores chunks on the disk of another member, which keeps them until the transaction `lease` has
    * ended. See `ChunkClient.store`.
    */
   store(

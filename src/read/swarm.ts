@@ -13,7 +13,7 @@ import {
   type Unsynced,
 } from '../exchange/index.js'
 import type { CopyResult } from '../ingest/index.js'
-import type { AuthorityClient } from '../metadata/index.js'
+import type { Metadata } from '../metadata/index.js'
 import type { Discovery, Host, Provider } from '../network/index.js'
 import { type Log, type RequestIds, requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, NewChunk } from '../store/index.js'
@@ -44,7 +44,7 @@ export interface SwarmNetworkComponents {
   reputation: Reputation
   store: Pick<ChunkStore, 'get' | 'has'>
   /** Knows which contents are segmented or erasure coded. Without it, none is. */
-  authority?: Pick<AuthorityClient, 'read'>
+  metadata?: Pick<Metadata, 'read'>
   /** Returns the other nodes that must have a content because the cluster placed it there. */
   holders?: (cid: CID) => Promise<readonly Provider[]>
   /**
@@ -138,10 +138,10 @@ export class SwarmNetwork implements FilesNetwork {
       { client, hashes, reputation, log },
       { root, findProviders, whyUnreadable, stallTimeoutMs: timeoutMs, ...ids },
     )
-    const { authority, store, host } = this.#components
-    if (authority === undefined) return session
+    const { metadata, store, host } = this.#components
+    if (metadata === undefined) return session
     const isConnected = (peerId: string) => host.isConnected(peerId)
-    const known = { authority, store, network: this, openExtents: this.#openExtents, isConnected }
+    const known = { metadata, store, network: this, openExtents: this.#openExtents, isConnected }
     return new ExtentSession(known, root, session)
   }
 

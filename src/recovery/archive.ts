@@ -5,7 +5,6 @@ import { ExportedHistory, type HistoryKey } from '../chain/index.js'
 import { cidOfBytes, digestHex, digestOf, treeBlocks } from '../content/index.js'
 import { claimContents, type PlacementSync } from '../healing/index.js'
 import {
-  type AuthorityClient,
   type Cluster,
   type ContentSource,
   type CosignedBlock,
@@ -17,6 +16,7 @@ import {
   keyOfWords,
   lastSealed,
   type MemberKeys,
+  type Metadata,
   namesOfPath,
   PastView,
   type PutItem,
@@ -31,7 +31,7 @@ export interface HistoryArchiveComponents {
   cosigner: Pick<Cosigner, 'cosign'>
   memberKeys: Pick<MemberKeys, 'add' | 'create' | 'current' | 'keys'>
   cluster: Pick<Cluster, 'rebuild'>
-  authority: Pick<AuthorityClient, 'execute' | 'read'>
+  metadata: Pick<Metadata, 'execute' | 'read'>
   files: Pick<FilesService, 'blocks' | 'complete'>
   references: Pick<References, 'openLease'>
   placementSync: Pick<PlacementSync, 'settled'>
@@ -122,7 +122,7 @@ export class HistoryArchive {
     try {
       await checkExported(exported, options)
       const block = lastSealed(exported)
-      const { authority, peerId } = this.#components
+      const { metadata, peerId } = this.#components
       const past = new PastView(exported.pages, block)
       const { height, timeMs } = block
       const imported = { height, timeMs, files: 0, failed: 0, failures: [] as string[] }
@@ -134,7 +134,7 @@ export class HistoryArchive {
       await this.#withContents(exported, block, options, async (missing) => {
         const isStored = (fileId: Uint8Array) => !missing.has(cidOfBytes(fileId).toString())
         const all = { ...options, isStored, onFailure }
-        const { files } = await importNamespace(past, authority, under, peerId, all)
+        const { files } = await importNamespace(past, metadata, under, peerId, all)
         imported.files += files
       })
       return imported
@@ -145,16 +145,16 @@ export class HistoryArchive {
 
   /** The key with which the history is encrypted. Undefined if it is not encrypted. */
   async key(options: AbortOptions = {}): Promise<WrittenKey | undefined> {
-    const { authority, memberKeys } = this.#components
-    const view = await authority.read({ ...options, stale: true })
+    const { metadata, memberKeys } = this.#components
+    const view = await metadata.read({ ...options, stale: true })
     const key = await memberKeys.current(view, options)
     return key && writtenKey(key)
   }
 
   /** See {@link MemberKeys.create}. */
   async createKey(options: AbortOptions = {}): Promise<WrittenKey> {
-    const { authority, memberKeys } = this.#components
-    return writtenKey(await memberKeys.create(authority, options))
+    const { metadata, memberKeys } = this.#components
+    return writtenKey(await memberKeys.create(metadata, options))
   }
 
   /** Gives this node a key, to read an encrypted file of another cluster. */
@@ -193,7 +193,7 @@ export class HistoryArchive {
     options: AbortOptions,
     use: (missing: ReadonlySet<string>) => Promise<void>,
   ): Promise<void> {
-    const { authority, peerId, references, placementSync } = this.#components
+    const { metadata, peerId, references, placementSync } = this.#components
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'history import' })
     try {
       let batch: Uint8Array[] = []
@@ -206,10 +206,10 @@ export class HistoryArchive {
         }
         await this.#store(exported, cid, lease, options)
         if (batch.push(fileId) < BATCH) continue
-        await claimContents(authority, peerId, batch, options)
+        await claimContents(metadata, peerId, batch, options)
         batch = []
       }
-      await claimContents(authority, peerId, batch, options)
+      await claimContents(metadata, peerId, batch, options)
       await use(missing)
       await placementSync.settled(options)
     } finally {

@@ -205,9 +205,9 @@ export class Salvage {
 
   /** Calculates the lost chunks of erasure coded files. */
   #sessionOf(cid: CID): ContentSession {
-    const authority = { read: async () => this.#view }
+    const metadata = { read: async () => this.#view }
     const sources = { store: this.#chunks, network: NO_PEERS, openExtents: this.#openExtents }
-    return new ExtentSession({ authority, ...sources, isConnected: () => false }, cid, NO_SESSION)
+    return new ExtentSession({ metadata, ...sources, isConnected: () => false }, cid, NO_SESSION)
   }
 
   async close(): Promise<void> {

@@ -8,10 +8,10 @@ import { cidOfBytes, formatCid } from '../content/index.js'
 import type { PlacementSync } from '../healing/index.js'
 import type { Notice } from '../ingest/index.js'
 import {
-  type Authority,
   clusterPinOf,
   clusterPins,
   copiesCount,
+  type MetadataClient,
   policyOf,
   type View,
 } from '../metadata/index.js'
@@ -28,7 +28,7 @@ import type { FilesService } from './service.js'
 
 export interface ClusterPinsComponents {
   writes: Pick<Writes, 'begin' | 'nodes'>
-  authority: Pick<Authority, 'read' | 'execute'>
+  metadata: Pick<MetadataClient, 'read' | 'execute'>
   files: Pick<FilesService, 'pinAdd' | 'pinRemove'>
   placementSync: Pick<PlacementSync, 'settled'>
   references: Pick<References, 'pinOf'>
@@ -63,9 +63,9 @@ export class ClusterPins {
     { policy, ...options }: ClusterPinOptions,
     call: PinAddParameters[2] = {},
   ): AsyncGenerator<FetchEvent> {
-    const { authority, files, references } = this.#components
+    const { metadata, files, references } = this.#components
     const { signal = new AbortController().signal } = call
-    const wanted = copiesOfPut(await authority.read({ signal }), policy)
+    const wanted = copiesOfPut(await metadata.read({ signal }), policy)
     const wasPinned = (await references.pinOf(cid)) !== undefined
     let summary: FetchSummary | undefined
     // While this node pins the content, its chunks can't be freed.
@@ -95,8 +95,8 @@ export class ClusterPins {
     wanted: WantedCopies,
     signal: AbortSignal,
   ): Promise<number> {
-    const { authority, writes, placementSync, peerId } = this.#components
-    const before = await authority.read({ signal })
+    const { metadata, writes, placementSync, peerId } = this.#components
+    const before = await metadata.read({ signal })
     const isFolder = kind === 'directory'
     if (isFolder && policyOf(before, policy).needed > 1) throw uncodedFolder(cid, policy)
     // A pin is public.
@@ -116,21 +116,21 @@ export class ClusterPins {
     }
     // After this, the pin of this node is not needed any more.
     await placementSync.settled({ signal })
-    return copiesOnline(await authority.read({ signal }))
+    return copiesOnline(await metadata.read({ signal }))
   }
 
   /** @returns whether the cluster had pinned the content */
   async remove(cid: CID, options: AbortOptions = {}): Promise<boolean> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     // A node without a cluster that answers can still remove its own pins.
-    const view = await authority.read({ ...options, stale: true })
+    const view = await metadata.read({ ...options, stale: true })
     if (clusterPinOf(view, cid.bytes) === undefined) return false
     const command = { type: 'unpinContent' as const, fileId: cid.bytes }
-    return (await authority.execute(command, options)).wasPinned
+    return (await metadata.execute(command, options)).wasPinned
   }
 
   async *list(options: AbortOptions = {}): AsyncGenerator<ClusterPinInfo> {
-    const view = await this.#components.authority.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     for await (const { fileId, isFolder, pinnedAtMs, ...pin } of clusterPins(view, options)) {
       const kind = isFolder ? 'directory' : 'file'
       yield { ...pin, cid: cidOfBytes(fileId), kind, createdAt: pinnedAtMs, expiresAt: undefined }
@@ -139,7 +139,7 @@ export class ClusterPins {
 
   /** The policy with which the cluster keeps a pinned content. Undefined if the cluster hasn't pinned it. */
   async policyOf(cid: CID, options: AbortOptions = {}): Promise<string | undefined> {
-    const view = await this.#components.authority.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     return clusterPinOf(view, cid.bytes)?.policy
   }
 }

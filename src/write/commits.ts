@@ -6,12 +6,12 @@
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../base/index.js'
 import {
-  type Authority,
   type CommandOf,
   contentOf,
   type EntryChange,
   type ExecuteOptions,
   holdersOf,
+  type MetadataClient,
   onlyChange,
   type PlacedHolder,
   PUT_BYTES_MAX,
@@ -26,7 +26,7 @@ import {
 import type { ChunkStore, Lease } from '../store/index.js'
 import type { EndedExtent } from './extent-writer.js'
 import type { HolderChoice } from './holder-choice.js'
-import type { LocalPlacements, UploadName } from './local-placements.js'
+import type { LocalPlacements, TransactionName } from './local-placements.js'
 import { checkCopies, type WantedCopies } from './wanted-copies.js'
 
 /** Longest wait for the path of a committed entry, because the rest of the put waits too. */
@@ -36,7 +36,7 @@ const WAITING_MAX = 4 * PUT_ITEMS_MAX
 
 export interface CommitsComponents {
   holderChoice: Pick<HolderChoice, 'onlineCounter'>
-  authority: Pick<Authority, 'execute' | 'read'>
+  metadata: Pick<MetadataClient, 'execute' | 'read'>
   placementSync: Pick<LocalPlacements, 'place'>
   store: Pick<ChunkStore, 'barrier'>
   /** Peer id of this node, which makes the changes. */
@@ -44,7 +44,7 @@ export interface CommitsComponents {
 }
 
 export interface CommitsInit {
-  upload: UploadName
+  transaction: TransactionName
   lease: Lease
   wanted: WantedCopies
   signal: AbortSignal
@@ -118,7 +118,7 @@ export class Commits {
     this.#throwFailure()
   }
 
-  /** Resolves when everything is committed and the upload is closed. The command with the last entries closes it. */
+  /** Resolves when everything is committed and the transaction is closed. The command with the last entries closes it. */
   async finish(
     last: readonly { item: PutItem; file: WrittenFile }[],
   ): Promise<Promise<Committed>[]> {
@@ -176,13 +176,13 @@ export class Commits {
   }
 
   async #commit(batch: readonly PendingEntry[]): Promise<void> {
-    const { authority, placementSync, peerId: by } = this.#components
-    const { upload, lease, wanted, signal } = this.#init
-    const { uploadId, clusterId } = upload
+    const { metadata, placementSync, peerId: by } = this.#components
+    const { transaction, lease, wanted, signal } = this.#init
+    const { transactionId, clusterId } = transaction
     const closes = this.#isFinishing && this.#waiting.length === 0
     await this.#checkCopies(batch)
-    const put = { uploadId, ...withPlacements(batch), closes, copies: wanted.copies, by }
-    const result = await authority.execute({ type: 'put', ...put }, { signal, clusterId })
+    const put = { transactionId, ...withPlacements(batch), closes, copies: wanted.copies, by }
+    const result = await metadata.execute({ type: 'put', ...put }, { signal, clusterId })
     this.#isClosed = closes
     let index = 0
     const own = batch.flatMap(({ file, ended }, i) => {
@@ -215,8 +215,8 @@ export class Commits {
   async #checkCopies(batch: readonly PendingEntry[]): Promise<void> {
     const { wanted, signal } = this.#init
     if (wanted.strictPolicy === undefined) return
-    const { authority, holderChoice, peerId } = this.#components
-    const view = await authority.read({ stale: true, signal })
+    const { metadata, holderChoice, peerId } = this.#components
+    const view = await metadata.read({ stale: true, signal })
     const copiesOnline = holderChoice.onlineCounter()
     for (const { file, ended } of batch) {
       if (file === undefined) continue
@@ -236,10 +236,10 @@ export class Commits {
    * Returns this node's state once it includes the commit, or undefined when that takes too long.
    */
   async #viewAt(index: number): Promise<View | undefined> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     try {
-      const view = await authority.read({ stale: true })
-      return view.appliedIndex >= index ? view : await authority.read({ timeoutMs: PATH_MS })
+      const view = await metadata.read({ stale: true })
+      return view.appliedIndex >= index ? view : await metadata.read({ timeoutMs: PATH_MS })
     } catch {
       // The entry is committed, so a failure to find its path must not fail the put.
       return undefined
@@ -287,15 +287,15 @@ function withPlacements(
   return { items, placements: [...placements.values()].map(({ holders }) => holders) }
 }
 
-/** Puts one entry that needs no upload: a folder, a symlink, or a file that is stored already. */
+/** Puts one entry that needs no transaction: a folder, a symlink, or a file that is stored already. */
 export async function putOne(
   {
-    authority,
+    metadata,
     peerId: by,
-  }: Pick<CommitsComponents, 'peerId'> & { authority: Pick<Authority, 'execute'> },
+  }: Pick<CommitsComponents, 'peerId'> & { metadata: Pick<MetadataClient, 'execute'> },
   item: PutItem,
   options: ExecuteOptions,
 ): Promise<EntryChange> {
   const put = { type: 'put' as const, items: [item], closes: false, by }
-  return onlyChange(await authority.execute(put, options))
+  return onlyChange(await metadata.execute(put, options))
 }

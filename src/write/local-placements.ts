@@ -2,16 +2,16 @@ import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import type { Lease } from '../store/index.js'
 
-/** Identifies an upload. The number is only unique within its cluster. */
-export interface UploadName {
-  readonly uploadId: number
+/** Identifies a transaction. The number is only unique within its cluster. */
+export interface TransactionName {
+  readonly transactionId: number
   readonly clusterId: string
 }
 
 /** Keeps the contents that the state places on this node. It takes over the chunks of a write from its lease. */
 export interface LocalPlacements {
   /**
-   * Resolves when a put may open an upload. Before that, it could be mistaken for one of an
+   * Resolves when a put may open a transaction. Before that, it could be mistaken for one of an
    * earlier process.
    */
   ready(options?: AbortOptions): Promise<void>
@@ -29,8 +29,8 @@ export interface LocalPlacements {
     options?: { isComplete?: boolean },
   ): Promise<void>
   /**
-   * Ends a put that failed or whose outcome is unknown. Closes its upload, keeps what it may have
+   * Ends a put that failed or whose outcome is unknown. Closes its transaction, keeps what it may have
    * committed, then releases its lease.
    */
-  abandon(upload: UploadName | undefined, lease: Lease): void
+  abandon(transaction: TransactionName | undefined, lease: Lease): void
 }

@@ -24,7 +24,6 @@ import {
   treeBlocks,
 } from '../content/index.js'
 import {
-  type AuthorityClient,
   contentOf,
   contentsOfExtents,
   copiesCount,
@@ -39,6 +38,7 @@ import {
   type FileId,
   isSameFile,
   keepingPolicies,
+  type Metadata,
   policiesOf,
   purgeOf,
   readNode,
@@ -80,7 +80,7 @@ type Extents = Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan'>
 
 export interface RewriterComponents {
   writes: Pick<Writes, 'begin' | 'nodes' | 'loader'>
-  authority: Pick<AuthorityClient, 'read'>
+  metadata: Pick<Metadata, 'read'>
   /** `index` is undefined until the state was read. */
   overview: { readonly index: Extents | undefined }
   clock: Pick<Clock, 'monotonicMs'>
@@ -142,10 +142,10 @@ export class Rewriter implements Part {
   }
 
   async #look(signal: AbortSignal): Promise<void> {
-    const { overview, authority, clock } = this.#components
+    const { overview, metadata, clock } = this.#components
     const { index } = overview
     if (index === undefined) return
-    const view = await authority.read({ stale: true, signal })
+    const view = await metadata.read({ stale: true, signal })
     this.#extents = await this.#runDue(this.#extentJobs(view, index), this.#extents, signal)
     const startMs = clock.monotonicMs()
     if (startMs < this.#scanAtMs) return
@@ -275,7 +275,13 @@ export class Rewriter implements Part {
       for await (const run of loadedRuns(blocks)) await writer.add(run)
       const { written, copies, problem } = await writer.end(cids)
       checkCopies(copies, wanted, problem)
-      await write.execute({ type: 'rewriteExtent', uploadId: write.id, extent, version, written })
+      await write.execute({
+        type: 'rewriteExtent',
+        transactionId: write.id,
+        extent,
+        version,
+        written,
+      })
     })
     this.#log.debug({ extent, coded: isCoded }, 'rewrote an extent')
     return true
@@ -321,7 +327,7 @@ export class Rewriter implements Part {
       const file = await write.addStored(cid, content.sizeBytes, sharing)
       const { written, copies, problem } = (await file.end())!
       checkCopies(copies, wanted, problem)
-      const command = { type: 'rewriteContent' as const, uploadId: write.id, fileId, policies }
+      const command = { type: 'rewriteContent' as const, transactionId: write.id, fileId, policies }
       const { isChanged } = await write.execute({ ...command, written })
       if (!isChanged) throw new DpsError('ABORTED', 'the file has changed meanwhile')
       this.#log.debug({ cid: String(cid) }, 'rewrote a file')

@@ -16,10 +16,10 @@ import { DpsError, type Random, systemRandom, toDpsError } from '../base/index.j
 import { eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
 import { blocksOf, type SmallTree } from '../ingest/index.js'
 import {
-  type Authority,
   type CommandOf,
   contentOf,
   holdersOf,
+  type MetadataClient,
   type NewSegment,
   type PutItem,
   type ResultOf,
@@ -35,7 +35,7 @@ import { Copies, type ExtentCopies } from './copies.js'
 import { ExtentWriter, endedOf, SMALL_BYTES } from './extent-writer.js'
 import { FileWriter, type SharingOptions } from './file-writer.js'
 import { type ClusterNode, HolderChoice } from './holder-choice.js'
-import { leaseNameOf, Upload, type UploadComponents } from './upload.js'
+import { leaseNameOf, type TransactionComponents, WriteTransaction } from './transaction.js'
 import type { WantedCopies } from './wanted-copies.js'
 
 /** Memory for the chunks of all writes on their way to other nodes. */
@@ -44,9 +44,9 @@ const COPIES_BYTES = 32 * 1024 * 1024
 const GONE_ATTEMPTS = 3
 
 export interface WritesComponents {
-  authority: Pick<Authority, 'execute' | 'read' | 'status'>
-  placementSync: CommitsComponents['placementSync'] & UploadComponents['placementSync']
-  references: UploadComponents['references']
+  metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
+  placementSync: CommitsComponents['placementSync'] & TransactionComponents['placementSync']
+  references: TransactionComponents['references']
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
   network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith' | 'openSession' | 'whyUnreadable'>
   files: {
@@ -109,7 +109,11 @@ export class Writes {
 
   /** @throws UNAVAILABLE without a quorum; RESOURCE_EXHAUSTED if this disk is full */
   async begin(init: WriteInit): Promise<Write> {
-    return new Write(this.#components, init, await Upload.open(this.#components, init.signal))
+    return new Write(
+      this.#components,
+      init,
+      await WriteTransaction.open(this.#components, init.signal),
+    )
   }
 }
 
@@ -118,31 +122,35 @@ export class Write {
   readonly wanted: WantedCopies
   readonly #components: WriteComponents
   readonly #signal: AbortSignal
-  readonly #upload: Upload
+  readonly #transaction: WriteTransaction
   readonly #copies: Copies
   readonly #commits: Commits
   /** True if this node may have segments or slices of this write. It learns from the state that it must keep them. */
   #placesLater = false
   #hasFailed = false
 
-  constructor(components: WriteComponents, { wanted, signal }: WriteInit, upload: Upload) {
-    const { name, lease } = upload
+  constructor(
+    components: WriteComponents,
+    { wanted, signal }: WriteInit,
+    transaction: WriteTransaction,
+  ) {
+    const { name, lease } = transaction
     this.wanted = wanted
     this.#components = components
     this.#signal = signal
-    this.#upload = upload
+    this.#transaction = transaction
     this.#copies = new Copies(components, { name: leaseNameOf(name), lease, wanted, signal })
-    this.#commits = new Commits(components, { upload: name, lease, wanted, signal })
+    this.#commits = new Commits(components, { transaction: name, lease, wanted, signal })
   }
 
   /** The number of this change. */
   get id(): number {
-    return this.#upload.name.uploadId
+    return this.#transaction.name.transactionId
   }
 
   /** Protects what is stored on this disk until the write has ended. */
   get lease(): Lease {
-    return this.#upload.lease
+    return this.#transaction.lease
   }
 
   /** Whether a whole command has failed. Then begin another write. */
@@ -285,8 +293,8 @@ export class Write {
     last: readonly { item: PutItem; file: WrittenFile }[] = [],
   ): Promise<Promise<Committed>[]> {
     const outcomes = await this.#commits.finish(last)
-    if (this.#placesLater) this.#upload.abandon()
-    else await this.#upload.end()
+    if (this.#placesLater) this.#transaction.abandon()
+    else await this.#transaction.end()
     return outcomes
   }
 
@@ -300,15 +308,15 @@ export class Write {
   async execute<T extends 'addSegments' | 'rewriteExtent' | 'rewriteContent' | 'pinContent'>(
     command: CommandOf<T>,
   ): Promise<ResultOf<T>> {
-    const { authority, store } = this.#components
+    const { metadata, store } = this.#components
     const signal = this.#signal
     this.#placesLater = true
     // The blocks must be durable before the cluster counts on them.
     await store.barrier({ signal })
-    if (this.#upload.isOver) throw new DpsError('CANCELLED', 'the write was closed')
-    const { clusterId } = this.#upload.name
+    if (this.#transaction.isOver) throw new DpsError('CANCELLED', 'the write was closed')
+    const { clusterId } = this.#transaction.name
     try {
-      return (await authority.execute(command, { signal, clusterId })) as ResultOf<T>
+      return (await metadata.execute(command, { signal, clusterId })) as ResultOf<T>
     } catch (error) {
       this.#hasFailed = true
       throw error
@@ -317,16 +325,16 @@ export class Write {
 
   async #addSegments(segments: readonly NewSegment[]): Promise<void> {
     const { policy, copies } = this.wanted
-    await this.execute({ type: 'addSegments', uploadId: this.id, policy, copies, segments })
+    await this.execute({ type: 'addSegments', transactionId: this.id, policy, copies, segments })
   }
 
   #view(): Promise<View> {
-    return this.#components.authority.read({ stale: true, signal: this.#signal })
+    return this.#components.metadata.read({ stale: true, signal: this.#signal })
   }
 
   /** Gives up whatever wasn't committed. The holders keep the blocks until they know what was. */
   close(): void {
     this.#copies.close()
-    this.#upload.abandon()
+    this.#transaction.abandon()
   }
 }

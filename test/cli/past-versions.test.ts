@@ -1,6 +1,6 @@
 /** The commands `undo`, `versions`, `restore` and `trash`, with a namespace behind the API. */
 import { expect, test } from 'vitest'
-import { DEFAULT_RETENTION } from '../../src/metadata/history/retention.js'
+import { DEFAULT_RETENTION } from '../../src/metadata/seals/retention.js'
 import { bound, NamespaceWorld } from '../support/namespace.js'
 import { fakeNode, jsonLines } from './support.js'
 

@@ -4,14 +4,14 @@ import type { CopyMember } from '../../src/healing/copies/members.js'
 import { Policies } from '../../src/healing/index.js'
 import { member } from '../healing/copies-support.js'
 import { ATTRIBUTES, fileId, place } from '../metadata/namespace-support.js'
-import { SoloAuthority } from '../support/namespace.js'
+import { SoloMetadata } from '../support/namespace.js'
 import { fakeNode } from './support.js'
 
 /** A node in a cluster of these members. */
 async function clusterOf(...members: CopyMember[]) {
-  const authority = new SoloAuthority()
+  const metadata = new SoloMetadata()
   const byId = new Map(members.map((each) => [each.peerId, each]))
-  const policies = new Policies({ authority: authority as never, members: () => byId })
+  const policies = new Policies({ metadata: metadata as never, members: () => byId })
   const nodes = () => members.map(({ peerId }) => ({ peerId, name: `node-${peerId}` })) as never
   const { cli } = await fakeNode({
     copies: { nodes },
@@ -25,11 +25,11 @@ async function clusterOf(...members: CopyMember[]) {
     },
   })
   const put = (path: string, policy: string) => {
-    authority.state.run({ type: 'openUpload', holder: 'a', ttlMs: 1000 })
+    metadata.state.run({ type: 'openTransaction', holder: 'a', ttlMs: 1000 })
     const content = { kind: 'file' as const, fileId: fileId(path), sizeBytes: 9, policy }
     const items = [{ place: place(path), content, attributes: ATTRIBUTES }]
-    const { appliedIndex: uploadId } = authority.state
-    authority.state.run({ type: 'put', uploadId, items, closes: true, by: 'a' })
+    const { appliedIndex: transactionId } = metadata.state
+    metadata.state.run({ type: 'put', transactionId, items, closes: true, by: 'a' })
   }
   /** Returns the columns of the output, or the code and the error. */
   const run = async (...argv: string[]) => {
@@ -47,7 +47,7 @@ async function clusterOf(...members: CopyMember[]) {
       .split('\n')
       .map((line) => line.replace(/ {2,}/g, ' | '))
   }
-  return { authority, put, run, cli }
+  return { metadata, put, run, cli }
 }
 
 const three = ['a', 'b', 'c'].map((peerId) => member(peerId, { freeBytes: 2 ** 30 }))
@@ -116,7 +116,7 @@ test('policy set: refuses what the nodes cannot hold, and what has no meaning', 
 })
 
 test('policy rm: refuses to remove a policy that files have, and names them', async () => {
-  const { run, put, authority } = await clusterOf(...three)
+  const { run, put, metadata } = await clusterOf(...three)
   await run('set', 'photos', '--replicas', '2')
   for (const name of ['/a', '/b', '/c', '/d']) put(name, 'photos')
   const inUse = (by: string) => [
@@ -125,7 +125,7 @@ test('policy rm: refuses to remove a policy that files have, and names them', as
   ]
   expect(await run('rm', 'photos')).toEqual(inUse('/a, /b, /c and 1 more'))
   for (const name of ['/a', '/b', '/c']) {
-    authority.state.run({ type: 'remove', place: place(name), recursive: false, by: 'a' })
+    metadata.state.run({ type: 'remove', place: place(name), recursive: false, by: 'a' })
   }
   expect(await run('rm', 'photos')).toEqual(inUse('/d'))
   expect((await run('apply', '/d', 'default'))[0]).toContain('default | 3 copies')

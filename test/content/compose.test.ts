@@ -307,8 +307,13 @@ test('compose: children that do not match their parent are refused', async () =>
   const directory = new DirectoryTreeBuilder(store.emit)
   const over = (cid: CID, sizeBytes: number, chunks: number, level = 1) => {
     const bytes = encodeManifest({
-      ...{ type: 'composed', level, digests: [digestOf(cid)], sizesBytes: [sizeBytes] },
-      ...{ chunkCounts: [chunks], sizeBytes, chunks },
+      type: 'composed',
+      level,
+      digests: [digestOf(cid)],
+      sizesBytes: [sizeBytes],
+      chunkCounts: [chunks],
+      sizeBytes,
+      chunks,
     })
     store.map.set(digestKey(sha256(bytes)), bytes)
     return cidOf('manifest', sha256(bytes))

@@ -8,10 +8,10 @@ import {
   type ObjectDetails,
   type ObjectVersion,
 } from '../../src/drive/index.js'
-import { RETAINED, RETAINED_KEY } from '../../src/metadata/history/retention.js'
 import { contentOf, ROOT_DIRECTORY } from '../../src/metadata/index.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import { packed } from '../../src/metadata/machine/packed.js'
+import { RETAINED, RETAINED_KEY } from '../../src/metadata/seals/retention.js'
 import { randomBytes } from '../support/data.js'
 import { pieces } from '../support/files.js'
 import { NamespaceWorld, SELF } from '../support/namespace.js'
@@ -23,13 +23,13 @@ const DETAILS: ObjectDetails = { etag: 'x', headers: none, metadata: none, tags:
 
 async function start() {
   const world = await NamespaceWorld.create()
-  const { state } = world.authority
+  const { state } = world.metadata
   // Uploads begin by the clock of their node.
   state.timeMs = Date.now()
   const node = await world.start()
-  const authority = Object.assign(world.authority, { status: () => ({ leading: true }) }) as never
+  const metadata = Object.assign(world.metadata, { status: () => ({ leading: true }) }) as never
   const buckets = new Buckets({
-    authority,
+    metadata,
     namespace: node.namespace,
     files: node.files,
     peerId: SELF,
@@ -37,7 +37,7 @@ async function start() {
   await buckets.create('logs')
   const due: (() => void)[] = []
   const worker = new BucketLifecycle({
-    authority,
+    metadata,
     buckets,
     clock: { now: () => state.timeMs, monotonicMs: () => 0 },
     timers: {

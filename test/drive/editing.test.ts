@@ -61,10 +61,10 @@ test('edit: a policy that is applied while the change is on its way stays', asyn
   const world = await NamespaceWorld.create()
   const node = await world.start()
   await put(node, '/a', randomBytes(KIB, 1), { policy: '2-copies' })
-  const { authority } = world
-  const execute = authority.execute.bind(authority)
+  const { metadata } = world
+  const execute = metadata.execute.bind(metadata)
   const place = { directoryId: 0, names: ['a'] }
-  vi.spyOn(authority, 'execute').mockImplementation(async (command, options) => {
+  vi.spyOn(metadata, 'execute').mockImplementation(async (command, options) => {
     if (command.type === 'put') await execute({ type: 'applyPolicy', place, policy: '5-copies' })
     return execute(command, options)
   })
@@ -91,6 +91,6 @@ test('hash: a node computes the hash of a composed file in the background, also 
   })
   expect(hash).toBe(digestHex(sha256(Buffer.concat([bytes, bytes, bytes]))))
   // The content between the two changes was replaced, so it is not read.
-  const hashed = world.authority.commands.filter(({ type }) => type === 'setContentHash')
+  const hashed = world.metadata.commands.filter(({ type }) => type === 'setContentHash')
   expect(hashed).toHaveLength(1)
 })

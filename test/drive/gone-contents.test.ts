@@ -12,13 +12,13 @@ async function start() {
   const world = await NamespaceWorld.create()
   const node = await world.start()
   await putBytes(node, '/same', BYTES)
-  const { authority } = world
+  const { metadata } = world
   /** Destroys `/same` just before the next put. */
   const removeLater = () => {
-    authority.failure = ({ type }) => {
+    metadata.failure = ({ type }) => {
       if (type !== 'put') return undefined
-      authority.failure = () => undefined
-      authority.state.run({ type: 'remove', place: place('/same'), recursive: false })
+      metadata.failure = () => undefined
+      metadata.state.run({ type: 'remove', place: place('/same'), recursive: false })
       return undefined
     }
   }

@@ -5,9 +5,9 @@ import { syncBuiltinESMExports } from 'node:module'
 import path from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import type { PutEvent } from '../../src/drive/index.js'
-import { encodeCommand } from '../../src/metadata/machine/commands.js'
+import { encodeCommand } from '../../src/metadata/commands/table.js'
 import { collect, tempFolder } from '../support/files.js'
-import { NamespaceWorld, type Process, SoloAuthority } from '../support/namespace.js'
+import { NamespaceWorld, type Process, SoloMetadata } from '../support/namespace.js'
 
 /** Makes one file-system call fail for one path, as for a missing permission or a deleted file. */
 function failing(method: 'readdir' | 'readlink' | 'open', at: string, code: string): void {
@@ -114,14 +114,14 @@ test('put -r: a put for a certain version fails if the folder has another one', 
 })
 
 test('put -r: many links with long targets are split into commands of allowed size', async () => {
-  const authority = new SoloAuthority()
-  const node = await (await NamespaceWorld.create(authority)).start()
+  const metadata = new SoloMetadata()
+  const node = await (await NamespaceWorld.create(metadata)).start()
   const folder = await tree()
   const target = 'x'.repeat(4000)
   for (let i = 0; i < 600; i++) await fs.symlink(target, path.join(folder, 'sub', `l${i}`))
   const events = await putTree(node, folder)
   expect(events.at(-1)).toMatchObject({ symlinks: 601, failed: 0 })
-  const sizes = authority.commands.map((command) =>
+  const sizes = metadata.commands.map((command) =>
     command.type === 'put' ? encodeCommand(command).body.byteLength : 0,
   )
   expect(Math.max(...sizes)).toBeLessThan(1024 * 1024)

@@ -7,7 +7,7 @@ import { type PutEvent, Quotas } from '../../src/drive/index.js'
 import { contentsPlacedOn } from '../../src/metadata/index.js'
 import { NamespaceState } from '../metadata/namespace-support.js'
 import { collect, pieces, tempFolder } from '../support/files.js'
-import { collected, NamespaceWorld, type Process, SoloAuthority } from '../support/namespace.js'
+import { collected, NamespaceWorld, type Process, SoloMetadata } from '../support/namespace.js'
 
 async function* bytesOf(text: string): AsyncGenerator<Uint8Array> {
   yield new TextEncoder().encode(text)
@@ -49,8 +49,8 @@ describe('namespace: putting', () => {
   })
 
   test('a put into a folder that is renamed meanwhile returns the new path', async () => {
-    const authority = new SoloAuthority()
-    const node = await (await NamespaceWorld.create(authority)).start()
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
     await node.namespace.mkdir('/old')
     async function* renaming() {
       yield* bytesOf('hello')
@@ -65,11 +65,11 @@ describe('namespace: putting', () => {
     await mkdir(folder)
     await writeFile(path.join(folder, 'x'), 'x')
     let puts = 0
-    authority.failure = ({ type }) => {
+    metadata.failure = ({ type }) => {
       // The first command creates the folder, the next ones fill it.
       if (type === 'put' && ++puts === 2) {
         const place = (name: string) => ({ directoryId: 0, names: [name] })
-        authority.state.run({
+        metadata.state.run({
           type: 'rename',
           from: place('new'),
           to: place('newest'),
@@ -91,18 +91,18 @@ describe('namespace: putting', () => {
     const node = await world.start()
     const get = vi.spyOn(world.store, 'get')
     // As in a cluster, where a linearizable read takes longer than the answer to a commit.
-    world.authority.quorum = () => new Promise((resolve) => setTimeout(resolve, 5))
+    world.metadata.quorum = () => new Promise((resolve) => setTimeout(resolve, 5))
     for (let i = 0; i < 20; i++) await put(node, `/f${i}`, `file ${i}`)
     await node.placementSync.settled()
     expect(get).not.toHaveBeenCalled()
   })
 
   test('a small file needs two commands: one for the upload, one for the commit', async () => {
-    const authority = new SoloAuthority()
-    const node = await (await NamespaceWorld.create(authority)).start()
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
     await put(node, '/a', 'a')
-    expect(authority.commands.map(({ type }) => type)).toEqual(['openUpload', 'put'])
-    expect(authority.state.keys('u/')).toEqual([])
+    expect(metadata.commands.map(({ type }) => type)).toEqual(['openTransaction', 'put'])
+    expect(metadata.state.keys('u/')).toEqual([])
   })
 
   test('the source goes into an existing folder, as with cp', async () => {
@@ -123,8 +123,8 @@ describe('namespace: putting', () => {
   })
 
   test('a folder is stored with links, modes and times, in few commands', async () => {
-    const authority = new SoloAuthority()
-    const node = await (await NamespaceWorld.create(authority)).start()
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
     const folder = path.join(await tempFolder(), 'tree')
     await mkdir(path.join(folder, 'sub'), { recursive: true })
     for (let i = 0; i < 300; i++) await writeFile(path.join(folder, 'sub', `f${i}`), `file ${i}`)
@@ -137,7 +137,7 @@ describe('namespace: putting', () => {
     await utimes(path.join(folder, 'sub'), then, then)
     const source = { path: folder, dev: '', ino: '' }
     // While a slow commit runs, further items wait and go into the next one.
-    authority.quorum = () => new Promise((resolve) => setTimeout(resolve, 20))
+    metadata.quorum = () => new Promise((resolve) => setTimeout(resolve, 20))
     const events = await collect(node.namespace.putPath(source, '/', { recursive: true }))
     expect(summaryOf(events)).toMatchObject({ files: 301, directories: 2, symlinks: 1, failed: 0 })
     expect(await namesIn(node, '/tree')).toEqual(['link', 'run.sh', 'sub'])
@@ -149,7 +149,7 @@ describe('namespace: putting', () => {
     expect(script.attributes).toEqual({ mode: 0o755, uid, gid, mtimeNs })
     expect((await node.namespace.stat('/tree/sub')).attributes.mtimeNs).toBe(mtimeNs)
     expect((await node.namespace.stat('/tree/link')).target).toBe('sub/f1')
-    const puts = authority.commands.filter(({ type }) => type === 'put').length
+    const puts = metadata.commands.filter(({ type }) => type === 'put').length
     expect(puts).toBeLessThan(60)
   })
 
@@ -225,10 +225,10 @@ describe('namespace: putting', () => {
   })
 
   test('an upload ends as soon as it is too large for the quota of a folder', async () => {
-    const authority = new SoloAuthority()
-    const node = await (await NamespaceWorld.create(authority)).start()
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
     await node.namespace.mkdir('/a')
-    const quotas = new Quotas(authority as never)
+    const quotas = new Quotas(metadata as never)
     await quotas.set('/a', 10)
     async function* endless(): AsyncGenerator<Uint8Array> {
       for (;;) yield* bytesOf('123456')
@@ -312,10 +312,10 @@ describe('namespace: what is kept', () => {
   })
 
   test('a file that is removed before its put has returned leaves no chunks', async () => {
-    const authority = new SoloAuthority()
-    const node = await (await NamespaceWorld.create(authority)).start()
-    const execute = authority.execute.bind(authority)
-    authority.execute = async (command, options) => {
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
+    const execute = metadata.execute.bind(metadata)
+    metadata.execute = async (command, options) => {
       const result = await execute(command, options)
       if (command.type !== 'put') return result
       // Another client removes the file while the answer is on its way.
@@ -331,27 +331,27 @@ describe('namespace: what is kept', () => {
   })
 
   test('a file stays if its commit was applied but the answer was lost', async () => {
-    const authority = new SoloAuthority()
-    const node = await (await NamespaceWorld.create(authority)).start()
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
     const error = new DpsError('UNAVAILABLE', 'nobody knows')
-    authority.failure = ({ type }) => (type === 'put' ? { error, applied: true } : undefined)
+    metadata.failure = ({ type }) => (type === 'put' ? { error, applied: true } : undefined)
     await expect(put(node, '/a', 'one')).rejects.toThrow('nobody knows')
-    authority.failure = () => undefined
+    metadata.failure = () => undefined
     await node.placementSync.settled()
     expect(await collected(node)).toBe(0)
     expect(await textAt(node, '/a')).toBe('one')
   })
 
   test('a put ends when its node joins another cluster, without effect there', async () => {
-    const authority = new SoloAuthority()
-    const node = await (await NamespaceWorld.create(authority)).start()
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
     const theirs = new NamespaceState()
     async function* moving(): AsyncGenerator<Uint8Array> {
       yield new TextEncoder().encode('one')
       // In the other cluster, the same number belongs to another node's upload.
-      theirs.run({ type: 'openUpload', holder: 'you', ttlMs: 60_000 })
-      Object.assign(authority, { state: theirs, clusterId: 'theirs' })
-      authority.replaced()
+      theirs.run({ type: 'openTransaction', holder: 'you', ttlMs: 60_000 })
+      Object.assign(metadata, { state: theirs, clusterId: 'theirs' })
+      metadata.replaced()
     }
     const putting = collect(node.namespace.putStream(moving(), '/a'))
     await expect(putting).rejects.toMatchObject({ code: 'ABORTED' })
@@ -362,14 +362,14 @@ describe('namespace: what is kept', () => {
   })
 
   test("a lost commit can't take effect later, because its upload ends before its chunks are freed", async () => {
-    const authority = new SoloAuthority()
-    const node = await (await NamespaceWorld.create(authority)).start()
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
     const error = new DpsError('UNAVAILABLE', 'nobody knows')
-    authority.failure = ({ type }) => (type === 'put' ? { error, applied: false } : undefined)
+    metadata.failure = ({ type }) => (type === 'put' ? { error, applied: false } : undefined)
     await expect(put(node, '/a', 'one')).rejects.toThrow('nobody knows')
-    authority.failure = () => undefined
+    metadata.failure = () => undefined
     await node.placementSync.settled()
-    expect(authority.state.keys('u/')).toEqual([])
+    expect(metadata.state.keys('u/')).toEqual([])
     expect(await collected(node)).toBe(2)
   })
 })
@@ -398,14 +398,14 @@ describe('namespace: after a crash', () => {
     const putting = collect(before.namespace.putStream(endless(), '/a'))
     putting.catch(() => {})
     await expect.poll(() => hasChunks(world)).toBe(true)
-    expect(world.authority.state.keys('u/')).toHaveLength(1)
+    expect(world.metadata.state.keys('u/')).toHaveLength(1)
     // No command reaches the cluster any more, as if the process had been killed.
-    world.authority.quorum = () => new Promise(() => {})
+    world.metadata.quorum = () => new Promise(() => {})
     await before.stop()
-    world.authority.quorum = () => Promise.resolve()
+    world.metadata.quorum = () => Promise.resolve()
     const after = await world.start()
     await after.placementSync.settled()
-    expect(world.authority.state.keys('u/')).toEqual([])
+    expect(world.metadata.state.keys('u/')).toEqual([])
     expect(await collected(after)).toBeGreaterThan(0)
     expect(await collected(after)).toBe(0)
   })
@@ -416,7 +416,7 @@ describe('namespace: after a crash', () => {
     for (let i = 0; i < 20; i++) await put(before, `/f${i}`, `file ${i}`)
     const cids = (await collect(before.namespace.list('/'))).flat().map(({ cid }) => cid!)
     await before.stop()
-    const { state } = world.authority
+    const { state } = world.metadata
     for (let i = 0; i < 20; i += 2) {
       state.run({ type: 'remove', place: { directoryId: 0, names: [`f${i}`] }, recursive: false })
     }
@@ -448,7 +448,7 @@ describe('namespace: after a crash', () => {
     const quorum = new Promise<void>((resolve) => {
       found = resolve
     })
-    world.authority.quorum = () => quorum
+    world.metadata.quorum = () => quorum
     const after = await world.start()
     const sweep = after.references.sweep()
     await after.references.settle()
@@ -464,11 +464,11 @@ describe('namespace: after a crash', () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     await put(node, '/a', 'one')
-    const { rows } = world.authority.state
+    const { rows } = world.metadata.state
     const before = [...rows]
     rows.clear()
     world.importing = true
-    world.authority.replaced()
+    world.metadata.replaced()
     await new Promise((resolve) => setTimeout(resolve, 50))
     expect(await collect(node.references.placed())).toHaveLength(1)
     for (const [key, row] of before) rows.set(key, row)
@@ -531,11 +531,11 @@ describe('namespace: in another cluster', () => {
     await put(node, '/a', 'one')
     await put(node, '/b', 'two')
     await node.placementSync.settled()
-    const { authority } = world
-    const old = authority.state
+    const { metadata } = world
+    const old = metadata.state
     const go = (clusterId: string, state: NamespaceState) => {
-      Object.assign(authority, { clusterId, state })
-      authority.replaced()
+      Object.assign(metadata, { clusterId, state })
+      metadata.replaced()
     }
     go('another', new NamespaceState())
     return { world, node, old, go }
@@ -561,18 +561,18 @@ describe('namespace: in another cluster', () => {
     const node = await world.start()
     await put(node, '/a', 'one')
     await node.placementSync.settled()
-    const { authority } = world
+    const { metadata } = world
     let moved!: () => void
     const quorum = new Promise<void>((resolve) => {
       moved = resolve
     })
     const { cid } = await node.namespace.stat('/a')
-    authority.quorum = () => quorum
-    authority.applied([`h/me/${Buffer.from(cid!.bytes).toString('latin1')}`])
-    Object.assign(authority, { clusterId: 'another', state: new NamespaceState() })
+    metadata.quorum = () => quorum
+    metadata.applied([`h/me/${Buffer.from(cid!.bytes).toString('latin1')}`])
+    Object.assign(metadata, { clusterId: 'another', state: new NamespaceState() })
     moved()
     await node.placementSync.settled()
-    authority.replaced()
+    metadata.replaced()
     expect(await collected(node)).toBe(0)
   })
 

@@ -128,7 +128,7 @@ test('open files: a write fails if a folder above has no room, and the file keep
   const world = await NamespaceWorld.create()
   const { editing, namespace } = await world.start()
   await namespace.mkdir('/q')
-  await new Quotas(world.authority as never).set('/q', 5)
+  await new Quotas(world.metadata as never).set('/q', 5)
   const call = { principal: OWNER, usePaths: () => {}, paths: ['/q/a'], options: {} } as never
   const service = editService(editing)
   const openWrite = async (path = '/q/a') => {
@@ -146,7 +146,7 @@ test('open files: a write fails if a folder above has no room, and the file keep
   await expect(service.closeFile(tooMuch, call)).rejects.toMatchObject(full)
   expect(await namespace.stat('/q/a')).toMatchObject({ sizeBytes: 5 })
   // A file that isn't committed yet also needs room.
-  await new Quotas(world.authority as never).set('/q', 7)
+  await new Quotas(world.metadata as never).set('/q', 7)
   const [b, c] = [await openWrite('/q/b'), await openWrite('/q/c')]
   await service.writeFile({ handle: b.handle, ranges: rangesOf('12') } as never, call)
   const one = { handle: c.handle, ranges: rangesOf('1') } as never
@@ -252,7 +252,7 @@ test('open files: writes fail while the disk is full, and nothing that was accep
 /** Two nodes of one cluster. They share the disk, so that each can read what the other has written. */
 async function twoNodes(): Promise<[Process, Process, NamespaceWorld]> {
   const first = await NamespaceWorld.create()
-  const second = await NamespaceWorld.create(first.authority)
+  const second = await NamespaceWorld.create(first.metadata)
   second.store = first.store
   return [await first.start(), await second.start(), first]
 }
@@ -294,7 +294,7 @@ test('open files: owners on two nodes that lock a file see what the other has wr
 })
 
 test('open files: a node that has lost its locks can no longer write', async () => {
-  const [a, b, { authority }] = await twoNodes()
+  const [a, b, { metadata }] = await twoNodes()
   const atA = (await a.editing.open('/a', { ...NEW, wait: true })).handle
   await a.editing.lock(atA, 'flock', { ...WHOLE, owner: 'p' }, { waits: false })
   await atA.named.file.write(0, bytesOf('old'))
@@ -305,7 +305,7 @@ test('open files: a node that has lost its locks can no longer write', async () 
   })
   const waiting = b.editing.lock(atB, 'flock', wanted, { waits: true })
   // As if the first node had been away.
-  authority.state.timeMs += 60_000
+  metadata.state.timeMs += 60_000
   expect((await waiting).state).toBe('held')
   await expect(a.editing.sync(atA)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
   expect(() => a.editing.writable(atA.id, 'me')).toThrow('the lock on this file is lost')

@@ -79,7 +79,7 @@ describe('past versions', () => {
     }
     await node.namespace.remove('/a')
     await node.namespace.remove('/dir', { recursive: true })
-    const state = await world.authority.read()
+    const state = await world.metadata.read()
     expect(cids.map((cid) => isPrivate(state, cid))).toEqual([true, false])
   })
 
@@ -144,7 +144,7 @@ describe('undo', () => {
     const content = { kind: 'directory' as const }
     const attributes = { mode: 0o755, uid: 0, gid: 0, mtimeNs: 0n }
     const items = [{ place: { directoryId: 0, names }, content, attributes }]
-    await world.authority.execute({ type: 'put', items, closes: false, by: 'another' })
+    await world.metadata.execute({ type: 'put', items, closes: false, by: 'another' })
     expect(await undo(node)).toMatchObject([
       { path: '/a/b', error: { code: 'FAILED_PRECONDITION' } },
       { path: '/a', error: { code: 'FAILED_PRECONDITION' } },
@@ -222,7 +222,7 @@ describe('undo', () => {
     await node.namespace.remove('/a')
     const items = [{ place: { directoryId: 0, names: ['a'] }, content: { kind: 'directory' } }]
     const attributes = { mode: 0o755, uid: 0, gid: 0, mtimeNs: 0n }
-    await world.authority.execute({
+    await world.metadata.execute({
       type: 'put',
       items: [{ ...items[0]!, attributes }] as never,
       closes: false,

@@ -2,7 +2,12 @@
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { Buckets, type MultipartUpload, type ObjectDetails } from '../../src/drive/index.js'
-import { ROOT_DIRECTORY, S3_UPLOADS_FOLDER, statEntry, uploads } from '../../src/metadata/index.js'
+import {
+  ROOT_DIRECTORY,
+  S3_UPLOADS_FOLDER,
+  statEntry,
+  transactions,
+} from '../../src/metadata/index.js'
 import { randomBytes } from '../content/support.js'
 import { collect, pieces } from '../support/files.js'
 import { collected, NamespaceWorld, SELF } from '../support/namespace.js'
@@ -17,9 +22,9 @@ async function startUpload(
 ) {
   const world = await NamespaceWorld.create()
   const node = await world.start()
-  const { authority } = world
+  const { metadata } = world
   const buckets = new Buckets({
-    authority: authority as never,
+    metadata: metadata as never,
     namespace: node.namespace,
     files: node.files,
     peerId: SELF,
@@ -37,16 +42,16 @@ async function startUpload(
   const complete = async () => {
     const stored = await buckets.multipart.parts(upload, {})
     const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
-    const { directoryId } = statEntry(authority.state, place)
+    const { directoryId } = statEntry(metadata.state, place)
     // The leader does this soon after a folder is removed.
     const prune = async () => {
       const names = ['00001', '00002', 'about']
-      await authority.execute({ type: 'prune', directoryId: directoryId!, names })
+      await metadata.execute({ type: 'prune', directoryId: directoryId!, names })
       await collected(node)
     }
     let isOpen = false
-    authority.quorum = async () => {
-      if (!onCommit || isOpen || authority.commands.at(-1)?.type !== 'openUpload') return
+    metadata.quorum = async () => {
+      if (!onCommit || isOpen || metadata.commands.at(-1)?.type !== 'openTransaction') return
       isOpen = true
       await onCommit(upload, buckets)
       await prune()
@@ -61,7 +66,7 @@ async function startUpload(
     object.close()
     return bytes
   }
-  return { node, authority, put, complete, read, bytes: Buffer.concat(parts) }
+  return { node, metadata, put, complete, read, bytes: Buffer.concat(parts) }
 }
 
 test('there is no object if its parts are freed while the upload is completed', async () => {
@@ -71,22 +76,22 @@ test('there is no object if its parts are freed while the upload is completed', 
 })
 
 test('a part stays until its replacement is committed, and then leaves nothing in the trash', async () => {
-  const { authority, put, complete, read, bytes } = await startUpload()
+  const { metadata, put, complete, read, bytes } = await startUpload()
   const error = new Error('no quorum')
   await put(2, bytes.subarray(5 * MIB))
-  expect(authority.state.keys('v/')).toEqual([])
-  authority.failure = ({ type }) => (type === 'put' ? { error, applied: false } : undefined)
+  expect(metadata.state.keys('v/')).toEqual([])
+  metadata.failure = ({ type }) => (type === 'put' ? { error, applied: false } : undefined)
   await expect(put(2, randomBytes(100, 3))).rejects.toThrow('no quorum')
-  authority.failure = () => undefined
+  metadata.failure = () => undefined
   await complete()
   expect((await read()).equals(bytes)).toBe(true)
 })
 
 test('an upload is completed although the segments of its parts were rewritten before the commit', async () => {
-  const { authority, complete, read, bytes } = await startUpload()
-  authority.failure = ({ type }) => {
+  const { metadata, complete, read, bytes } = await startUpload()
+  metadata.failure = ({ type }) => {
     if (type !== 'put') return undefined
-    authority.failure = () => undefined
+    metadata.failure = () => undefined
     return {
       error: new DpsError('UNAVAILABLE', 'gone', { reason: 'CONTENT_GONE' }),
       applied: false,
@@ -106,9 +111,9 @@ test('an object keeps its bytes if the upload has ended', async () => {
 test('the list of a large upload shows parts that another node has stored or replaced', async () => {
   const world = await NamespaceWorld.create()
   const { namespace, files } = await world.start()
-  const { authority } = world
+  const { metadata } = world
   const [here, other] = [1, 2].map(
-    () => new Buckets({ authority: authority as never, namespace, files, peerId: SELF }),
+    () => new Buckets({ metadata: metadata as never, namespace, files, peerId: SELF }),
   ) as [Buckets, Buckets]
   await here.create('backups')
   const place = { bucket: 'backups', key: 'a' }
@@ -125,25 +130,25 @@ test('the list of a large upload shows parts that another node has stored or rep
   await Promise.all(Array.from({ length: 101 }, (_, at) => put(here, at + 1, 1)))
   expect(await sizes()).toEqual(['100: 1', '101: 1'])
 
-  const page = vi.spyOn(authority.state, 'page')
+  const page = vi.spyOn(metadata.state, 'page')
   await put(other, 101, 2)
   await put(other, 9_999, 3)
   expect(await sizes()).toEqual(['100: 1', '101: 2', '9999: 3'])
   expect(page).not.toHaveBeenCalled()
 
   // A node that gets a snapshot isn't told which entries have changed.
-  const applied = vi.spyOn(authority, 'applied').mockImplementation(() => {})
+  const applied = vi.spyOn(metadata, 'applied').mockImplementation(() => {})
   await put(other, 101, 4)
   applied.mockRestore()
-  authority.replaced()
+  metadata.replaced()
   expect(await sizes()).toEqual(['100: 1', '101: 4', '9999: 3'])
 })
 
 test('many small objects share an upload, which is closed when no more come', async () => {
   const world = await NamespaceWorld.create()
   const { namespace, files } = await world.start()
-  const { authority } = world
-  const buckets = new Buckets({ authority: authority as never, namespace, files, peerId: SELF })
+  const { metadata } = world
+  const buckets = new Buckets({ metadata: metadata as never, namespace, files, peerId: SELF })
   await buckets.create('logs')
   const putFive = async (client: number) => {
     for (let n = 0; n < 5; n++) {
@@ -152,9 +157,9 @@ test('many small objects share an upload, which is closed when no more come', as
     }
   }
   await Promise.all(Array.from({ length: 20 }, (_, client) => putFive(client)))
-  const count = (wanted: string) => authority.commands.filter(({ type }) => type === wanted).length
-  expect(count('openUpload')).toBeLessThan(count('put'))
-  await expect.poll(() => collect(uploads(authority.state))).toEqual([])
+  const count = (wanted: string) => metadata.commands.filter(({ type }) => type === wanted).length
+  expect(count('openTransaction')).toBeLessThan(count('put'))
+  await expect.poll(() => collect(transactions(metadata.state))).toEqual([])
   const all = { prefix: '', delimiter: '', after: '', limit: 1000 }
   expect((await buckets.keys('logs', all)).items).toHaveLength(100)
 })

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { formatCid } from '../../src/content/index.js'
 import { Arrival, SILENCE_MS } from '../../src/drive/uploads/arrival.js'
-import { uploads as openUploads } from '../../src/metadata/index.js'
+import { transactions } from '../../src/metadata/index.js'
 import { missingOf } from '../../src/read/missing.js'
 import { MemoryChunkStore } from '../../src/store/index.js'
 import { collect } from '../support/files.js'
@@ -104,7 +104,7 @@ test('a large upload goes on while the cluster has no majority', async () => {
   const world = await NamespaceWorld.create()
   const { uploads } = await world.start()
   const { id } = await uploads.create({ path: '/x', sizeBytes: 65 * MIB })
-  world.authority.quorum = () => new Promise(() => {})
+  world.metadata.quorum = () => new Promise(() => {})
   const first = uploads.append(id, 0, sent(randomBytes(MIB), lost), { signal })
   await expect(first).rejects.toBe(lost)
   expect(await uploads.state(id)).toMatchObject({ storedBytes: MIB })
@@ -117,11 +117,12 @@ test('a large upload is put although the cluster has given it up meanwhile', asy
   const { id } = await uploads.create({ path: '/x', sizeBytes: bytes.length })
   const most = uploads.append(id, 0, sent(bytes.subarray(0, -1), lost), { signal })
   await expect(most).rejects.toBe(lost)
-  const opened = world.authority.commands.filter(({ type }) => type === 'openUpload')
+  const opened = world.metadata.commands.filter(({ type }) => type === 'openTransaction')
   expect(opened).toHaveLength(1)
-  const uploadIds: number[] = []
-  for await (const { uploadId } of openUploads(world.authority.state)) uploadIds.push(uploadId)
-  await world.authority.execute({ type: 'closeUploads', uploadIds, expiredOnly: false })
+  const transactionIds: number[] = []
+  for await (const { transactionId } of transactions(world.metadata.state))
+    transactionIds.push(transactionId)
+  await world.metadata.execute({ type: 'closeTransactions', transactionIds, expiredOnly: false })
   const last = uploads.append(id, bytes.length - 1, sent(bytes.subarray(-1)), { signal })
   expect(await last).toMatchObject({ put: { path: '/x' } })
 })
@@ -200,10 +201,10 @@ test('a file that could not be put is put when the client asks again', async () 
   const { uploads } = await world.start()
   const { id } = await uploads.create({ path: '/x', sizeBytes: 1, version: 0 })
   const error = new DpsError('UNAVAILABLE', 'no quorum')
-  world.authority.failure = ({ type }) => (type === 'put' ? { error, applied: false } : undefined)
+  world.metadata.failure = ({ type }) => (type === 'put' ? { error, applied: false } : undefined)
   await expect(uploads.append(id, 0, sent(Buffer.from('x')), { signal })).rejects.toBe(error)
   await expect(uploads.state(id)).rejects.toBe(error)
-  world.authority.failure = () => undefined
+  world.metadata.failure = () => undefined
   expect(await uploads.state(id)).toMatchObject({ put: { path: '/x' } })
 })
 

@@ -100,7 +100,7 @@ test('exchange: small chunks of many callers share few messages; large ones wait
     openMax = Math.max(openMax, open)
     await new Promise((resolve) => setTimeout(resolve, 20))
     open -= sizeBytes
-    return { lease: {} as Lease, uploadBytes: 0 }
+    return { lease: {} as Lease, transactionBytes: 0 }
   }
   const peer = await serve(helper!, { allowed: () => true, leases: { leaseOf } })
   const client = clientOf(owner!)

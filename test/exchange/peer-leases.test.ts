@@ -1,4 +1,4 @@
-/** Chunks that peers store here during their uploads, with real references and their garbage. */
+/** Chunks that peers store here during their transactions, with real references and their garbage. */
 import { expect, test, vi } from 'vitest'
 import { PeerLeases } from '../../src/exchange/index.js'
 import { garbage, MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
@@ -15,8 +15,8 @@ async function world() {
     const meta = await openMeta(path)
     const references: References = new References({ meta, store, clock })
     await references.start()
-    const ended = async (uploads: readonly string[]) =>
-      uploads.filter((upload) => world.ended.has(upload))
+    const ended = async (transactions: readonly string[]) =>
+      transactions.filter((transaction) => world.ended.has(transaction))
     const leases: PeerLeases = new PeerLeases(
       {
         references,
@@ -25,7 +25,7 @@ async function world() {
         clock,
         isMember: (peer) => peer === 'member',
       },
-      { ttlMs: HOUR_MS, uploadsPerPeerMax: 2 },
+      { ttlMs: HOUR_MS, transactionsPerPeerMax: 2 },
     )
     const close = async () => {
       await references.stop()
@@ -49,9 +49,9 @@ async function world() {
       await world.close()
       Object.assign(world, await open())
     },
-    async store(upload: string, text: string, peer = 'p') {
+    async store(transaction: string, text: string, peer = 'p') {
       const bytes = new Uint8Array(Buffer.from(text))
-      const { lease } = await world.leases.leaseOf(peer, upload, bytes.length)
+      const { lease } = await world.leases.leaseOf(peer, transaction, bytes.length)
       await store.put([newChunk(bytes)], { lease })
     },
     async garbage(): Promise<number> {
@@ -68,14 +68,14 @@ async function world() {
   return world
 }
 
-test('uploads of peers: their chunks are kept until the upload has ended, also after a restart', async () => {
+test('transactions of peers: their chunks are kept until the transaction has ended, also after a restart', async () => {
   const it = await world()
   await it.store('c/1', 'one')
   await it.store('c/2', 'two')
   expect(await it.garbage()).toBe(0)
   it.ended.add('c/1')
   await it.leases.releaseEnded()
-  // The lease of the second upload covers everything stored since it was opened.
+  // The lease of the second transaction covers everything stored since it was opened.
   expect(await it.garbage()).toBe(1)
   await it.restart()
   await it.leases.releaseEnded()
@@ -85,7 +85,7 @@ test('uploads of peers: their chunks are kept until the upload has ended, also a
   expect(await it.garbage()).toBe(2)
 })
 
-test('uploads of peers: one that never ends frees its space when it has been silent for an hour', async () => {
+test('transactions of peers: one that never ends frees its space when it has been silent for an hour', async () => {
   const it = await world()
   await it.store('c/1', 'one')
   it.nowMs += HOUR_MS - 1
@@ -99,7 +99,7 @@ test('uploads of peers: one that never ends frees its space when it has been sil
   expect(await it.garbage()).toBe(2)
 })
 
-test('uploads of peers: each peer has limits of its own; ended uploads make room', async () => {
+test('transactions of peers: each peer has limits of its own; ended transactions make room', async () => {
   const it = await world()
   await it.store('c/1', 'one')
   await it.store('c/2', 'two')
@@ -117,7 +117,7 @@ test('uploads of peers: each peer has limits of its own; ended uploads make room
   await it.store('c/4', 'more')
 })
 
-test('uploads of peers: a member may fill the disk with one', async () => {
+test('transactions of peers: a member may fill the disk with one', async () => {
   const it = await world()
   it.stats.freeBytes = 10
   for (const text of ['first', 'second', 'third']) await it.store('c/1', text, 'member')
@@ -126,7 +126,7 @@ test('uploads of peers: a member may fill the disk with one', async () => {
   })
 })
 
-test('peer leases: an upload that begins while others are released is released too when it ends', async () => {
+test('peer leases: a transaction that begins while others are released is released too when it ends', async () => {
   const { leases, ended } = await world()
   const first = (await leases.leaseOf('p', 'first', 1)).lease
   await leases.leaseOf('other peer', 'running', 1)
@@ -143,7 +143,7 @@ test('peer leases: an upload that begins while others are released is released t
   expect(release).toHaveBeenCalledOnce()
 })
 
-test('uploads of peers: that of a member keeps its chunks while its source pauses', async () => {
+test('transactions of peers: that of a member keeps its chunks while its source pauses', async () => {
   const it = await world()
   await it.store('c/1', 'one', 'member')
   it.nowMs += 48 * HOUR_MS

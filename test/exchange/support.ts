@@ -101,7 +101,7 @@ export async function serve(
     {
       streams: node.streams,
       store,
-      leases: { leaseOf: async () => ({ lease: testLease, uploadBytes: 0 }) },
+      leases: { leaseOf: async () => ({ lease: testLease, transactionBytes: 0 }) },
       hashes: hashes(),
       allowed: () => false,
       readable: async (_peer, digests) => digests.map(() => true),

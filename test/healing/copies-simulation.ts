@@ -176,9 +176,9 @@ export class CopiesSimulation {
     const sizeBytes =
       random.below(2) === 0 ? random.between(1, 1000) : random.between(60, 300) * MIB
     const content = { kind: 'file' as const, fileId: fileId(name), sizeBytes, policy }
-    this.#execute({ type: 'openUpload', holder: record.peerId, ttlMs: 1000 })
+    this.#execute({ type: 'openTransaction', holder: record.peerId, ttlMs: 1000 })
     const items = [{ place: place(`/${name}`), content, attributes: ATTRIBUTES }]
-    this.#execute({ type: 'put', uploadId: this.#state.appliedIndex, items, closes: true })
+    this.#execute({ type: 'put', transactionId: this.#state.appliedIndex, items, closes: true })
     this.#files.push(name)
     // It had the bytes on disk before it said so.
     const { disk } = this.#nodes.get(record.peerId)!

@@ -69,16 +69,22 @@ export class TestCopies {
     const extent = contentOf(this.state, fileId(name))!.extent!
     const { version, sizeBytes } = extentOf(this.state, extent)!
     const written = slicesAt(peerIds, needed, { name, sizeBytes: sizeBytes / needed })
-    this.run({ type: 'openUpload', holder: peerIds[0]!, ttlMs: 1000 })
-    this.run({ type: 'rewriteExtent', uploadId: this.state.appliedIndex, extent, version, written })
+    this.run({ type: 'openTransaction', holder: peerIds[0]!, ttlMs: 1000 })
+    this.run({
+      type: 'rewriteExtent',
+      transactionId: this.state.appliedIndex,
+      extent,
+      version,
+      written,
+    })
     return extent
   }
 
   #put(name: string, sizeBytes: number, holder: string, policy: string): void {
-    this.run({ type: 'openUpload', holder, ttlMs: 1000 })
+    this.run({ type: 'openTransaction', holder, ttlMs: 1000 })
     const content = { kind: 'file' as const, fileId: fileId(name), sizeBytes, policy }
     const items = [{ place: place(`/${name}`), content, attributes: ATTRIBUTES }]
-    this.run({ type: 'put', uploadId: this.state.appliedIndex, items, closes: true })
+    this.run({ type: 'put', transactionId: this.state.appliedIndex, items, closes: true })
   }
 
   /** @returns the number of extents that were placed */

@@ -34,12 +34,12 @@ async function blocksOf(slice: CID, store: MemoryChunkStore): Promise<CID[]> {
 /** A cluster of three nodes that has one file with the policy 2+1. This node has one of the slices. */
 async function sliced() {
   const it = await NamespaceWorld.create()
-  const { authority } = it
+  const { metadata } = it
   it.addHolders(2)
   const node = await it.start()
   const root = await putBytes(node, '/a', randomBytes(8 * MIB, 1), { policy: '2+1' })
-  const extent = contentOf(authority.state, root.bytes)!.extent!
-  const record = () => extentOf(authority.state, extent)!
+  const extent = contentOf(metadata.state, root.bytes)!.extent!
+  const record = () => extentOf(metadata.state, extent)!
   const { slice } = record().holders.find(({ peerId }) => peerId === SELF)!
   const isConfirmed = () => {
     const { holders } = record()
@@ -75,7 +75,7 @@ test.each([
   { who: 'a holder that has not noticed its loss', isHolder: true },
 ])('a slice is calculated although $who has its manifest', async ({ isHolder }) => {
   const { it, slice, extent, record } = await sliced()
-  const { store, authority } = it
+  const { store, metadata } = it
   const remains = new MemoryChunkStore()
   const { bytes } = (await store.get(digestOf(slice)))!
   await remains.put([{ digest: digestOf(slice), kind: kindOf(slice), bytes }])
@@ -84,13 +84,13 @@ test.each([
   const placeOn = (holder: string) => {
     const holders = peerIds.map((each) => (each === SELF ? holder : each))
     const extents = [{ extent, version: record().version, holders }]
-    return authority.execute({ type: 'placeExtents', extents })
+    return metadata.execute({ type: 'placeExtents', extents })
   }
   // The slice moves to another node and returns. This node has none of it by then.
   const former = isHolder ? 'm2' : 'd'
   await placeOn(former)
   const extents = [{ extent, version: record().version }]
-  await authority.execute({ type: 'confirmExtents', peerId: former, extents })
+  await metadata.execute({ type: 'confirmExtents', peerId: former, extents })
   const before = await it.start()
   await before.placementSync.settled()
   expect(await collected(before)).toBeGreaterThan(0)

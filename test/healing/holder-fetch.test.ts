@@ -8,12 +8,7 @@ import { MemoryChunkStore } from '../../src/store/index.js'
 import { ATTRIBUTES } from '../metadata/namespace-support.js'
 import { randomBytes } from '../support/data.js'
 import { collect } from '../support/files.js'
-import {
-  collected,
-  NamespaceWorld,
-  type Process,
-  type SoloAuthority,
-} from '../support/namespace.js'
+import { collected, NamespaceWorld, type Process, type SoloMetadata } from '../support/namespace.js'
 import { eventually } from '../support/temp.js'
 
 const MIB = 1024 * 1024
@@ -34,7 +29,7 @@ async function isComplete({ references }: Process): Promise<boolean> {
   return (await references.incomplete.list({ limit: 1 })).length === 0
 }
 
-function extentOfFile({ state }: SoloAuthority, { bytes }: CID) {
+function extentOfFile({ state }: SoloMetadata, { bytes }: CID) {
   const number = contentOf(state, bytes)?.extent ?? -1
   return { number, ...extentOf(state, number)! }
 }
@@ -196,7 +191,7 @@ describe('holders complete themselves', () => {
   test('a public file is announced only when it is complete', async () => {
     const { it, other } = await wiped((process) => put(process, '/p', 1, { policy: 'public' }))
     // The database of references is new too, so this node doesn't know that it ever had the file.
-    const fresh = await NamespaceWorld.create(it.authority)
+    const fresh = await NamespaceWorld.create(it.metadata)
     const node = await fresh.start()
     await eventually('it is missed', () => node.holderFetch.problems().length > 0)
     expect(node.announced).toEqual([])
@@ -211,9 +206,9 @@ describe('holders complete themselves', () => {
     const cid = parseCid(await put(await source.start(), '/a'))
     const it = await NamespaceWorld.create()
     const node = await it.start()
-    const { authority } = it
-    const { uploadId } = await authority.execute({
-      type: 'openUpload',
+    const { metadata } = it
+    const { transactionId } = await metadata.execute({
+      type: 'openTransaction',
       holder: 'other',
       ttlMs: 1e6,
     })
@@ -221,8 +216,8 @@ describe('holders complete themselves', () => {
     const item = { place: { directoryId: 0, names: ['a'] }, attributes: ATTRIBUTES }
     const items = [{ ...item, content: { ...content, policy: 'default' } }]
     const both = ['me', 'other'].map((peerId) => ({ peerId, state: 'confirmed' as const }))
-    await authority.execute({ type: 'put', uploadId, items, closes: true, placements: [both] })
-    const states = () => extentOfFile(authority, cid).holders.map(({ state }) => state)
+    await metadata.execute({ type: 'put', transactionId, items, closes: true, placements: [both] })
+    const states = () => extentOfFile(metadata, cid).holders.map(({ state }) => state)
     await eventually('it is pending', () => states().join() === 'pending,confirmed')
     return { source, it, node, cid, isConfirmed: () => states().join() === 'confirmed,confirmed' }
   }
@@ -240,7 +235,7 @@ describe('holders complete themselves', () => {
     for await (const { digest } of source.store.list()) {
       await it.store.put([{ digest, ...(await source.store.get(digest))! }], { lease })
     }
-    await node.placementSync.place([cid], lease, it.authority.state.appliedIndex)
+    await node.placementSync.place([cid], lease, it.metadata.state.appliedIndex)
     await eventually('it is confirmed', isConfirmed)
   })
 
@@ -250,9 +245,9 @@ describe('holders complete themselves', () => {
     const files = [await put(putter, '/a'), await put(putter, '/b')].map(parseCid)
     const it = await NamespaceWorld.create()
     const node = await it.start()
-    const { authority } = it
-    const { uploadId } = await authority.execute({
-      type: 'openUpload',
+    const { metadata } = it
+    const { transactionId } = await metadata.execute({
+      type: 'openTransaction',
       holder: 'other',
       ttlMs: 1e6,
     })
@@ -261,8 +256,8 @@ describe('holders complete themselves', () => {
       const content = { kind: 'file' as const, fileId: cid.bytes, sizeBytes: MIB + 2 }
       return { place, content: { ...content, policy: 'default' }, attributes: ATTRIBUTES }
     })
-    await authority.execute({ type: 'put', uploadId, items, closes: true })
-    const extent = () => extentOfFile(authority, files[0]!)
+    await metadata.execute({ type: 'put', transactionId, items, closes: true })
+    const extent = () => extentOfFile(metadata, files[0]!)
     const holders = () => extent().holders.map(({ peerId, state }) => `${peerId} ${state}`)
     expect(holders()).toEqual(['other confirmed'])
 
@@ -278,7 +273,7 @@ describe('holders complete themselves', () => {
     it.connect(half)
     const { number, version } = extent()
     const placed = [{ extent: number, version, holders: ['me'] }]
-    await authority.execute({ type: 'placeExtents', extents: placed })
+    await metadata.execute({ type: 'placeExtents', extents: placed })
     await eventually('one file is missing', () => node.holderFetch.problems().length === 1)
     expect(holders()).toEqual(['me pending', 'other leaving'])
     it.connect(rest)
@@ -290,14 +285,14 @@ describe('holders complete themselves', () => {
     const node = await it.start()
     const file = parseCid(await put(node, '/a'))
     await put(await other.start(), '/a')
-    const { authority } = it
-    const extent = () => extentOfFile(authority, file)
+    const { metadata } = it
+    const extent = () => extentOfFile(metadata, file)
     const holders = () => extent().holders.map(({ peerId, state }) => `${peerId} ${state}`)
     const current = () => ({ extent: extent().number, version: extent().version })
     const placeOn = (...holders: string[]) =>
-      authority.execute({ type: 'placeExtents', extents: [{ ...current(), holders }] })
+      metadata.execute({ type: 'placeExtents', extents: [{ ...current(), holders }] })
     await placeOn('me', 'other')
-    await authority.execute({ type: 'confirmExtents', peerId: 'other', extents: [current()] })
+    await metadata.execute({ type: 'confirmExtents', peerId: 'other', extents: [current()] })
     const { digest } = (await collect(it.store.list())).find(({ kind }) => kind === 'chunk')!
     it.store.damage(digest)
 

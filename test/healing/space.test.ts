@@ -31,14 +31,14 @@ async function setUp() {
   const world = await NamespaceWorld.create()
   const process = await world.start()
   const { store } = world
-  const authority = world.authority as never
-  const { state } = world.authority
+  const metadata = world.metadata as never
+  const { state } = world.metadata
   const { references, namespace, collector, placementSync } = process
   const time = new ManualTime()
   const clock = { ...time.clock, now: () => state.timeMs }
-  const cache = new CachedContents({ authority, store, references, table: memoryTable() })
+  const cache = new CachedContents({ metadata, store, references, table: memoryTable() })
   await cache.start()
-  const shared = { authority, store, references, collector, cache, clock }
+  const shared = { metadata, store, references, collector, cache, clock }
   const folders = async () => ({
     chunks: (await store.stats()).bytes,
     history: 0,

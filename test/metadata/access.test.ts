@@ -1,11 +1,16 @@
 /** Users and tokens in the replicated state. */
 import { expect, test } from 'vitest'
-import { readToken, readTotals, readUser } from '../../src/metadata/access/records.js'
-import { unneededTokens } from '../../src/metadata/access/token-sweeper.js'
+import {
+  type Command,
+  decodeResult,
+  encodeCommand,
+  handlerOf,
+} from '../../src/metadata/commands/table.js'
 import { apply } from '../../src/metadata/machine/apply.js'
 import { decodeOutcome } from '../../src/metadata/machine/codec.js'
-import { type Command, decodeResult, encodeCommand } from '../../src/metadata/machine/commands.js'
 import type { StateValue } from '../../src/metadata/machine/state-value.js'
+import { readToken, readTotals, readUser } from '../../src/metadata/users/records.js'
+import { unneededTokens } from '../../src/metadata/workers/token-sweeper.js'
 import { TIME_MS } from './machine-support.js'
 
 /** A state without disk, to which single commands are applied. */
@@ -16,7 +21,11 @@ function emptyState() {
   const execute = (command: Command) => {
     const proposal = { ...encodeCommand(command), session: 0, seq: 0, lowest: 0 }
     index++
-    const applied = apply(state, { index, term: 1, voters: ['a:1'], timeMs: TIME_MS, proposal })
+    const applied = apply(
+      state,
+      { index, term: 1, voters: ['a:1'], timeMs: TIME_MS, proposal },
+      handlerOf,
+    )
     for (const [key, { value }] of applied.writes) {
       if (value === undefined) rows.delete(key)
       else rows.set(key, value)
@@ -45,8 +54,13 @@ test('a user is created once, and changes keep what is not given', () => {
   expect(execute({ type: 'setUser', name: 'noor', isNew: false })).toBe('NOT_FOUND')
   expect(execute({ type: 'setUser', name: 'mira', isNew: false, role: 'reader' })).toEqual({})
   expect(readUser(state, 'mira')).toMatchObject({
-    ...{ name: 'mira', role: 'reader', paths: ['/photos'], createdAtMs: TIME_MS },
-    ...{ id: 1, passwordIndex: 1, password: { log2N: 15 } },
+    name: 'mira',
+    role: 'reader',
+    paths: ['/photos'],
+    createdAtMs: TIME_MS,
+    id: 1,
+    passwordIndex: 1,
+    password: { log2N: 15 },
   })
   execute({ type: 'setUser', name: 'mira', isNew: false, password })
   expect(readUser(state, 'mira')!.passwordIndex).toBeGreaterThan(1)

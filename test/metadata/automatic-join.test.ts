@@ -1,8 +1,8 @@
 /** A new node joins the cluster in its settings. */
 import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { encodeToken } from '../../src/metadata/cluster/codec.js'
 import { AutomaticJoin } from '../../src/metadata/index.js'
+import { encodeToken } from '../../src/metadata/members/calls-codec.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ManualTime } from '../support/manual-time.js'
 import { eventually } from '../support/temp.js'

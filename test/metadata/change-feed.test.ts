@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { systemTimers } from '../../src/base/index.js'
+import { handlerOf } from '../../src/metadata/commands/table.js'
 import {
   type Change,
   ChangeFeed,
@@ -116,9 +117,9 @@ describe('changes of commands', () => {
   /** Runs commands and describes the changes of the last one. */
   function changesOf(...commands: Command[]): string[] {
     const state = new NamespaceState()
-    const { uploadId } = state.run({ type: 'openUpload', holder: 'me', ttlMs: 1000 })
+    const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
     for (const command of commands) {
-      state.run(command.type === 'put' ? { ...command, uploadId } : command)
+      state.run(command.type === 'put' ? { ...command, transactionId } : command)
     }
     expect(state.changes.every(({ version }) => version === state.appliedIndex)).toBe(true)
     return state.changes.map(({ kind, from, path }) => `${kind} ${from ? `${from} ` : ''}${path}`)
@@ -182,7 +183,10 @@ test('the state machine reports where it starts, each command that changed somet
     },
   }
   const make = () =>
-    new MetadataMachine({ store, timers: systemTimers, log: silentLog, feed }, { boot: BOOT })
+    new MetadataMachine(
+      { store, handlerOf, timers: systemTimers, log: silentLog, feed },
+      { boot: BOOT },
+    )
   const machine = make()
   await machine.open(0)
   const mkdir = (path: string) =>

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { confirmedNow, DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/base/index.js'
+import { Dates } from '../../src/metadata/commands/correct-time.js'
 import { ClusterClock, type SavedClock } from '../../src/metadata/index.js'
-import { Dates } from '../../src/metadata/time/commands.js'
 
 const TRUE_MS = 1_800_000_000_000
 

@@ -18,8 +18,8 @@ import {
   encodeStanding,
   encodeToken,
   type Token,
-} from '../../src/metadata/cluster/codec.js'
-import { CLUSTER_CODECS } from '../../src/metadata/cluster/records-codec.js'
+} from '../../src/metadata/members/calls-codec.js'
+import { CLUSTER_CODECS } from '../../src/metadata/members/records-codec.js'
 
 const SECRET = createHash('sha256').update('secret').digest()
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { beforeEach, describe, expect, test } from 'vitest'
-import { listInvitations } from '../../src/metadata/cluster/records.js'
+import { decodeResult } from '../../src/metadata/commands/table.js'
 import {
   type Command,
   listNodes,
@@ -10,7 +10,7 @@ import {
   readNode,
 } from '../../src/metadata/index.js'
 import { decodeOutcome } from '../../src/metadata/machine/codec.js'
-import { decodeResult } from '../../src/metadata/machine/commands.js'
+import { listInvitations } from '../../src/metadata/members/records.js'
 import { entryOf, machineOn, TIME_MS } from './machine-support.js'
 
 const HASH = new Uint8Array(createHash('sha256').update('secret').digest())

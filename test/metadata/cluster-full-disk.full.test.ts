@@ -16,23 +16,23 @@ test.runIf(canMount())('cluster: a member recovers by itself after its disk was 
   const disk = smallDisk(DISK_BYTES)!
   const nodes = new LocalNodes()
   const node = await nodes.start('nodeA', disk)
-  await node.authority.execute(mkdir('/before'))
+  await node.metadata.execute(mkdir('/before'))
   const filler = join(disk, 'filler')
   try {
     writeFileSync(filler, Buffer.alloc(DISK_BYTES))
   } catch {}
   const filling = async () => {
-    for (let i = 0; i < 50_000; i++) await node.authority.execute(mkdir(`/${i}`))
+    for (let i = 0; i < 50_000; i++) await node.metadata.execute(mkdir(`/${i}`))
   }
   // It is unknown whether the command that hit the full disk was applied.
   await expect(filling()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  await expect(node.authority.execute(mkdir('/full'))).rejects.toMatchObject({
+  await expect(node.metadata.execute(mkdir('/full'))).rejects.toMatchObject({
     code: 'RESOURCE_EXHAUSTED',
   })
   expect(node.cluster.problems()).toMatchObject([{ message: expect.stringContaining('full') }])
 
   rmSync(filler)
   await eventually('it has no problems any more', () => node.cluster.problems().length === 0)
-  await node.authority.execute(mkdir('/after'))
-  await node.authority.read()
+  await node.metadata.execute(mkdir('/after'))
+  await node.metadata.read()
 })

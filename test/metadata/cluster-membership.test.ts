@@ -35,9 +35,9 @@ function shared() {
 
 beforeEach(async () => {
   open = []
-  const authority = { onApplied: () => () => {}, replaceReplica: () => {} }
+  const metadata = { onApplied: () => () => {}, replaceReplica: () => {} }
   membership = new ClusterMembership(
-    { ...shared(), authority, makeReplica: replicaOf, timers: systemTimers, log: silentLog },
+    { ...shared(), metadata, makeReplica: replicaOf, timers: systemTimers, log: silentLog },
     { path: join(tempDir(), 'raft'), ...FOUNDER },
   )
   await membership.load()
@@ -90,9 +90,9 @@ test('membership: after it was closed on a full disk, it does not open its repli
     }
     return Object.assign(replica, { runner: { ...replica.runner, failed: Promise.resolve(full) } })
   }
-  const authority = { onApplied: () => () => {}, replaceReplica: () => {} }
+  const metadata = { onApplied: () => () => {}, replaceReplica: () => {} }
   const other = new ClusterMembership(
-    { ...shared(), authority, makeReplica, timers, log: silentLog },
+    { ...shared(), metadata, makeReplica, timers, log: silentLog },
     { path: join(tempDir(), 'raft'), ...FOUNDER },
   )
   await other.load()

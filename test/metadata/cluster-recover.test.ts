@@ -2,13 +2,13 @@ import { cpSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { systemClock, systemTimers } from '../../src/base/index.js'
-import type { MemberClient } from '../../src/metadata/cluster/calls.js'
-import type { Probe } from '../../src/metadata/cluster/codec.js'
+import type { MemberClient } from '../../src/metadata/client/member-calls.js'
 import type { Membership } from '../../src/metadata/cluster/member-dir.js'
-import { ClusterMembers } from '../../src/metadata/cluster/members.js'
 import type { ClusterMembership } from '../../src/metadata/cluster/membership.js'
 import { assessRecovery, buildRecovered, openWhole } from '../../src/metadata/cluster/recover.js'
 import { listNodes, readCluster, readNode } from '../../src/metadata/index.js'
+import type { Probe } from '../../src/metadata/members/calls-codec.js'
+import { ClusterMembers } from '../../src/metadata/members/members.js'
 import { silentLog } from '../../src/observability/index.js'
 import { configurationOf, LevelLogStore, type RunnerStatus } from '../../src/raft/index.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -98,11 +98,11 @@ test('recovery: applies the whole log, and leaves one voter', async () => {
   const cluster = new LocalCluster(3)
   await cluster.startAll()
   const leader = await cluster.leader()
-  const { authority, id, path } = leader
+  const { metadata, id, path } = leader
   const peerId = id.slice(0, 2)
   const member = { peerId, incarnation: 1 }
   const described = { name: 'survivor', zone: '', addrs: [] }
-  await authority.execute({
+  await metadata.execute({
     type: 'foundCluster',
     clusterId: 'test',
     mode: 'hybrid',
@@ -112,7 +112,7 @@ test('recovery: applies the whole log, and leaves one voter', async () => {
   const others = cluster.ids.filter((other) => other !== id)
   for (const other of others) cluster.network.cut.add(other)
   // This entry is only on the disk of a leader that could not commit it.
-  const lonely = authority.execute(
+  const lonely = metadata.execute(
     { type: 'describeNode', ...member, name: 'last-word', zone: '', addrs: [] },
     { timeoutMs: 2_000 },
   )

@@ -8,8 +8,8 @@ import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { PastVersions } from '../../src/drive/namespace/past-versions.js'
 import { checkOf } from '../../src/metadata/cluster/member-dir.js'
-import { nodeKey } from '../../src/metadata/cluster/records.js'
-import { Authority, clusterPinOf, listNodes, statEntry } from '../../src/metadata/index.js'
+import { clusterPinOf, listNodes, MetadataClient, statEntry } from '../../src/metadata/index.js'
+import { nodeKey } from '../../src/metadata/members/records.js'
 import { configurationOf, LevelLogStore } from '../../src/raft/index.js'
 import { collect } from '../support/files.js'
 import { cleanUp, eventually } from '../support/temp.js'
@@ -38,9 +38,9 @@ test("cluster: a status request during a change of cluster doesn't restore the o
     while (!over) await Promise.all([b.cluster.status(), new Promise(setImmediate)])
   })()
   await nodes.join(b, a)
-  expect(b.authority.status().clusterId).toBe(a.cluster.clusterId)
+  expect(b.metadata.status().clusterId).toBe(a.cluster.clusterId)
   await b.cluster.leave()
-  expect(b.authority.status()).toMatchObject({ clusterId: b.cluster.clusterId, nodeId: 'nodeB:1' })
+  expect(b.metadata.status()).toMatchObject({ clusterId: b.cluster.clusterId, nodeId: 'nodeB:1' })
   over = true
   await looking
 })
@@ -48,16 +48,16 @@ test("cluster: a status request during a change of cluster doesn't restore the o
 test('cluster: a member that has received the whole state has the same versions, and undoes the same', async () => {
   const nodes = new LocalNodes({ keepLogBytes: 1_000 })
   const a = await nodes.start('nodeA')
-  await a.authority.execute(mkdir('/made'))
+  await a.metadata.execute(mkdir('/made'))
   const move = { from: place('/made'), to: place('/moved'), into: false, by: 'nodeA' }
-  await a.authority.execute({ type: 'rename', ...move })
-  const before = statEntry(await a.authority.read(), place('/'))
+  await a.metadata.execute({ type: 'rename', ...move })
+  const before = statEntry(await a.metadata.read(), place('/'))
   await stopWithCutLog(nodes, a)
   const b = await nodes.start('nodeB')
   await nodes.join(b, await nodes.start(a.peerId, a.root))
-  const { authority } = b
-  expect(statEntry(await authority.read(), place('/'))).toEqual(before)
-  const undone = await collect(new PastVersions({ authority, peerId: 'nodeA' }).undo())
+  const { metadata } = b
+  expect(statEntry(await metadata.read(), place('/'))).toEqual(before)
+  const undone = await collect(new PastVersions({ metadata, peerId: 'nodeA' }).undo())
   expect(undone.flat()).toMatchObject([{ path: '/made', movedTo: '/moved' }])
 })
 
@@ -72,8 +72,8 @@ test('cluster: a damaged state is replaced while the node runs', async () => {
   await damage(raft, nodeKey(b.peerId))
   const back = await nodes.start(c.peerId, c.root)
   await eventually('it is put aside', () => existsSync(join(raft, 'state.damaged')))
-  await back.authority.execute(mkdir('/after'))
-  expect((await listNodes(await back.authority.read())).length).toBe(3)
+  await back.metadata.execute(mkdir('/after'))
+  expect((await listNodes(await back.metadata.read())).length).toBe(3)
   expect(back.cluster.problems()).toEqual([])
   // The next start doesn't treat the new state as damaged.
   expect(readdirSync(raft)).not.toContain('state-damaged')
@@ -85,8 +85,8 @@ test('cluster: a damaged state is replaced while the node runs', async () => {
  */
 async function stopWithCutLog(nodes: LocalNodes, { peerId, root }: LocalNode): Promise<void> {
   for (let round = 0; round < 20; round++) {
-    const { authority } = nodes.running.get(peerId) ?? (await nodes.start(peerId, root))
-    for (let at = 0; at < 30; at++) await authority.execute({ type: 'openSession' })
+    const { metadata } = nodes.running.get(peerId) ?? (await nodes.start(peerId, root))
+    for (let at = 0; at < 30; at++) await metadata.execute({ type: 'openSession' })
     await nodes.stop(peerId)
     const log = new LevelLogStore({}, { path: join(root, 'raft', 'log') })
     const { snapshot } = await log.open(configurationOf([`${peerId}:1`]))
@@ -108,8 +108,8 @@ test('cluster: a founder with a short log repairs its state at the next start, a
     writeFileSync(join(raft, 'state-damaged'), '')
     const back = await nodes.start(a.peerId, a.root)
     expect(existsSync(join(raft, 'state.damaged'))).toBe(true)
-    await back.authority.execute(mkdir(`/after-${round}`))
-    expect((await listNodes(await back.authority.read())).length).toBe(3)
+    await back.metadata.execute(mkdir(`/after-${round}`))
+    expect((await listNodes(await back.metadata.read())).length).toBe(3)
     await eventually('it is well', () => back.cluster.problems().length === 0)
   }
 })
@@ -136,7 +136,7 @@ test('cluster: a node without contact to the others can join again or continue a
   })
   const { token } = await b.cluster.invite()
   expect(await lost.cluster.join(token)).toMatchObject({ caughtUp: true, keptAside: '' })
-  await lost.authority.execute(mkdir('/after'))
+  await lost.metadata.execute(mkdir('/after'))
   await eventually('it is well', () => lost.cluster.problems().length === 0)
 
   const again = await lose()
@@ -156,7 +156,7 @@ test('cluster: files that are put while a node joins are not lost', async () => 
   const { clusterId } = b.cluster
   let made = 0
   nodes.onCall = async (_, method, when) => {
-    if (method === 'join' && when === 'after') await b.authority.execute(mkdir(`/late-${++made}`))
+    if (method === 'join' && when === 'after') await b.metadata.execute(mkdir(`/late-${++made}`))
   }
   const { token } = await a.cluster.invite()
   await expect(b.cluster.join(token)).rejects.toMatchObject({
@@ -164,11 +164,11 @@ test('cluster: files that are put while a node joins are not lost', async () => 
     hint: expect.stringContaining('--import-under'),
   })
   expect(b.cluster.clusterId).toBe(clusterId)
-  expect(statEntry(await b.authority.read(), place('/late-1')).kind).toBe('directory')
+  expect(statEntry(await b.metadata.read(), place('/late-1')).kind).toBe('directory')
 
   await b.cluster.join(token, { importUnder: '/from-b' })
   for (const late of ['late-1', 'late-2']) {
-    expect(statEntry(await a.authority.read(), place(`/from-b/${late}`)).kind).toBe('directory')
+    expect(statEntry(await a.metadata.read(), place(`/from-b/${late}`)).kind).toBe('directory')
   }
 })
 
@@ -176,11 +176,11 @@ test('cluster: --import-under also imports files that are put while the node joi
   const nodes = new LocalNodes()
   const [a, b] = await Promise.all([nodes.start('nodeA'), nodes.start('nodeB')])
   nodes.onCall = async (_, method, when) => {
-    if (method === 'join' && when === 'after') await b.authority.execute(mkdir('/late'))
+    if (method === 'join' && when === 'after') await b.metadata.execute(mkdir('/late'))
   }
   const { token } = await a.cluster.invite()
   await b.cluster.join(token, { importUnder: '/from-b' })
-  expect(statEntry(await a.authority.read(), place('/from-b/late')).kind).toBe('directory')
+  expect(statEntry(await a.metadata.read(), place('/from-b/late')).kind).toBe('directory')
 })
 
 test('cluster: a node that joins brings along the pins of its own cluster', async () => {
@@ -188,7 +188,7 @@ test('cluster: a node that joins brings along the pins of its own cluster', asyn
   const [a, b] = await Promise.all([nodes.start('nodeA'), nodes.start('nodeB')])
   const holders = [{ peerId: b.peerId, state: 'confirmed' as const }]
   const pin = { fileId: fileId('x'), sizeBytes: 1, isFolder: false, policy: 'default', name: 'x' }
-  await b.authority.execute({
+  await b.metadata.execute({
     type: 'pinContent',
     ...pin,
     written: { holders },
@@ -197,7 +197,7 @@ test('cluster: a node that joins brings along the pins of its own cluster', asyn
   })
   await nodes.join(b, a)
   await eventually('the pin is in the new cluster', async () => {
-    return clusterPinOf(await a.authority.read(), pin.fileId)?.name === 'x'
+    return clusterPinOf(await a.metadata.read(), pin.fileId)?.name === 'x'
   })
 })
 
@@ -218,11 +218,11 @@ test('cluster: files that were not imported yet stay on a node that leaves or jo
   const [a, b] = await Promise.all([nodes.start('nodeA'), nodes.start('nodeB')])
   const link = { kind: 'symlink', target: 'b' } as const
   const item = { place: place('/link'), attributes: ATTRIBUTES }
-  await b.authority.execute({ type: 'put', items: [{ ...item, content: link }], closes: false })
+  await b.metadata.execute({ type: 'put', items: [{ ...item, content: link }], closes: false })
   // Another link already has the path to which this one would be imported.
   const inTheWay = { ...item, place: place('/here/link'), content: { ...link, target: 'a' } }
-  await a.authority.execute(mkdir('/here'))
-  await a.authority.execute({ type: 'put', items: [inTheWay], closes: false })
+  await a.metadata.execute(mkdir('/here'))
+  await a.metadata.execute({ type: 'put', items: [inTheWay], closes: false })
   const { token } = await a.cluster.invite()
   const joining = b.cluster.join(token, { importUnder: '/here' })
   await expect(joining).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
@@ -235,7 +235,7 @@ test('cluster: files that were not imported yet stay on a node that leaves or jo
   await eventually('it votes', () => again.cluster.brief().role === 'voter')
   await again.cluster.leave()
   await eventually('they are back', async () => {
-    return statEntry(await again.authority.read(), place('/here/link')).target === 'b'
+    return statEntry(await again.metadata.read(), place('/here/link')).target === 'b'
   })
   await eventually('all is done', () => !again.cluster.importing)
 })
@@ -290,7 +290,7 @@ test('cluster: many nodes join at once while the leader changes', async () => {
 })
 
 test('cluster: a new node can invite at once, even if founding failed at first', async () => {
-  const execute = vi.spyOn(Authority.prototype, 'execute')
+  const execute = vi.spyOn(MetadataClient.prototype, 'execute')
   cleanUp(() => execute.mockRestore())
   execute.mockRejectedValueOnce(new DpsError('UNAVAILABLE', 'the disk is slow'))
   const { cluster } = await new LocalNodes().start('p1')

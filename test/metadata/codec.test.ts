@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { COMMANDS, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import * as codec from '../../src/metadata/machine/codec.js'
-import { COMMANDS, encodeCommand, handlerOf } from '../../src/metadata/machine/commands.js'
 import { encodeRecord } from '../../src/metadata/machine/state-value.js'
 import { configurationOf } from '../../src/raft/index.js'
 

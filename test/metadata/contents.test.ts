@@ -6,10 +6,10 @@ import { ATTRIBUTES, fileId, NamespaceState, place } from './namespace-support.j
 const HOLDER = '12D3KooWholder'
 
 function put(state: NamespaceState, path: string, policy: string): void {
-  const { uploadId } = state.run({ type: 'openUpload', holder: HOLDER, ttlMs: 1000 })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: HOLDER, ttlMs: 1000 })
   const content = { kind: 'file' as const, fileId: fileId('same'), sizeBytes: 4, policy }
   const items = [{ place: place(path), content, attributes: ATTRIBUTES }]
-  state.run({ type: 'put', uploadId, items, closes: true })
+  state.run({ type: 'put', transactionId, items, closes: true })
 }
 
 const remove = (state: NamespaceState, path: string) =>

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { Deadlines } from '../../src/metadata/authority/deadline.js'
+import { Deadlines } from '../../src/metadata/client/deadline.js'
 import { ManualTime } from '../support/manual-time.js'
 
 function codeOf(deadline: { check(): void }): string | undefined {

@@ -45,7 +45,11 @@ test('expiry: an expired file is in the trash, and restoring it ends the expiry'
   set('/b', 0)
   set('/c', 3 * HOUR_MS)
   const moved: Command = {
-    ...{ type: 'rename', from: place('/c'), to: place('/d'), into: false, by: 'x' },
+    type: 'rename',
+    from: place('/c'),
+    to: place('/d'),
+    into: false,
+    by: 'x',
   }
   state.run(moved)
 
@@ -101,7 +105,10 @@ test('expiry: a put sets it for new entries, and not for a folder that existed b
   const state = new NamespaceState()
   const attributes = { mode: 0o755, uid: 0, gid: 0, mtimeNs: 0n }
   const folder = (path: string) => ({
-    ...{ place: place(path), content: { kind: 'directory' as const }, attributes, ttlMs: HOUR_MS },
+    place: place(path),
+    content: { kind: 'directory' as const },
+    attributes,
+    ttlMs: HOUR_MS,
   })
   state.run({ type: 'mkdir', place: place('/old'), attributes, parents: false })
   state.run({ type: 'put', items: [folder('/old'), folder('/new')], closes: false })

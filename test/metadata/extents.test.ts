@@ -38,11 +38,11 @@ function file(text: string, more: Partial<PutFile> = {}): PutFile {
 /** Puts files at the paths of their positions. @returns the codes of the items */
 function put(state: NamespaceState, files: readonly PutFile[], init: PutInit = {}): string[] {
   const { putter = A, ...more } = init
-  const { uploadId } = state.run({ type: 'openUpload', holder: putter, ttlMs: 1000 })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: putter, ttlMs: 1000 })
   const items = files.map((content, i): PutItem => {
     return { place: place(`/${state.appliedIndex}-${i}`), content, attributes: ATTRIBUTES }
   })
-  const result = state.run({ type: 'put', uploadId, items, closes: true, ...more })
+  const result = state.run({ type: 'put', transactionId, items, closes: true, ...more })
   checkLedger(state)
   return result.items.map((each) => ('code' in each ? each.code : 'OK'))
 }
@@ -107,14 +107,14 @@ describe('extents: which files share one', () => {
 
   test('large files of a removed folder go in several commands, so that each one is short', () => {
     const state = new NamespaceState()
-    const { uploadId } = state.run({ type: 'openUpload', holder: A, ttlMs: 1000 })
+    const { transactionId } = state.run({ type: 'openTransaction', holder: A, ttlMs: 1000 })
     const items = ['a', 'b', 'c'].map((name): PutItem => {
       const large = { name, sizeBytes: 70 * 1024 * MIB, policy: 'default' }
-      const segments = addSegmentsOf(state, large, { uploadId, written: copiesAt([A]) })
+      const segments = addSegmentsOf(state, large, { transactionId, written: copiesAt([A]) })
       const content = file(name, { sizeBytes: large.sizeBytes, written: { segments } })
       return { place: place(`/folder/${name}`), content, attributes: ATTRIBUTES, parents: true }
     })
-    state.run({ type: 'put', uploadId, items, closes: true })
+    state.run({ type: 'put', transactionId, items, closes: true })
     const { directoryId = 0 } = statEntry(state, place('/folder'))
     state.run({ type: 'remove', place: place('/folder'), recursive: true })
     const prune = { type: 'prune' as const, directoryId, names: ['a', 'b', 'c'] }

@@ -1,6 +1,6 @@
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
+import { COMMANDS, encodeCommand } from '../../src/metadata/commands/table.js'
 import { MemoryStateStore } from '../../src/metadata/index.js'
-import { COMMANDS, encodeCommand } from '../../src/metadata/machine/commands.js'
 import {
   RELEASES,
   readFeatureLevel,
@@ -43,7 +43,7 @@ test('feature level: a cluster uses a new command once all members are updated',
   }
 
   const updated = await update('a')
-  await expect(updated.authority.execute(COMMAND)).rejects.toMatchObject({
+  await expect(updated.metadata.execute(COMMAND)).rejects.toMatchObject({
     code: 'FAILED_PRECONDITION',
     hint: 'see which ones must be updated: dps-node cluster status',
   })
@@ -51,14 +51,14 @@ test('feature level: a cluster uses a new command once all members are updated',
   expect(warnings.map(({ hint }) => hint)).toEqual(['update dps-node on b', 'update dps-node on c'])
   // What old members know still works.
   handler.leastVersion = () => 1
-  await updated.authority.execute(COMMAND)
+  await updated.metadata.execute(COMMAND)
   delete handler.leastVersion
 
   await update('b')
-  await expect(updated.authority.execute(COMMAND)).rejects.toThrow('older dps-node')
+  await expect(updated.metadata.execute(COMMAND)).rejects.toThrow('older dps-node')
   const last = await update('c')
   await eventually('the new command works', () =>
-    last.authority.execute(COMMAND).then(
+    last.metadata.execute(COMMAND).then(
       () => true,
       () => false,
     ),

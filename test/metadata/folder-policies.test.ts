@@ -3,26 +3,26 @@ import { expect, onTestFinished, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
 import { FolderPolicyWorker, pastVersions, policyAt, policyUses } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { SoloAuthority } from '../support/namespace.js'
+import { SoloMetadata } from '../support/namespace.js'
 import { checkLedger, place, putText } from './namespace-support.js'
 
 /** A leader that gives files the policies of their folders. */
 async function leader() {
-  const authority = new SoloAuthority()
-  const { state } = authority
+  const metadata = new SoloMetadata()
+  const { state } = metadata
   const leading = { status: () => ({ leading: true }), onChange: () => () => {} }
   const worker = new FolderPolicyWorker({
     ...systemTime,
-    authority: Object.assign(authority, leading) as never,
+    metadata: Object.assign(metadata, leading) as never,
     log: silentLog,
   })
   await worker.start()
   onTestFinished(() => worker.stop())
   const apply = (path: string, policy: string) =>
-    authority.execute({ type: 'applyPolicy', place: place(path), policy })
+    metadata.execute({ type: 'applyPolicy', place: place(path), policy })
   const move = (from: string, to: string) => {
     const places = { from: place(from), to: place(to) }
-    return authority.execute({ type: 'rename', ...places, into: false, by: 'me' })
+    return metadata.execute({ type: 'rename', ...places, into: false, by: 'me' })
   }
   /** The policies of these paths after all changes, with the path from which each one has it. */
   const shown = async (...paths: string[]) => {
@@ -33,7 +33,7 @@ async function leader() {
       return from === undefined ? policy : `${policy} from ${from}`
     })
   }
-  return { authority, state, apply, move, shown }
+  return { metadata, state, apply, move, shown }
 }
 
 test('folder policies: new and existing files inherit from the nearest folder that has one', async () => {
@@ -56,7 +56,7 @@ test('folder policies: new and existing files inherit from the nearest folder th
 })
 
 test('folder policies: files follow their folder when they are moved, copied or restored', async () => {
-  const { authority, state, apply, move, shown } = await leader()
+  const { metadata, state, apply, move, shown } = await leader()
   for (const path of ['/a/1', '/a/x/2', '/b/3']) putText(state, path, path)
   await apply('/a', '4+2')
   await shown()
@@ -65,12 +65,12 @@ test('folder policies: files follow their folder when they are moved, copied or 
   await move('/b/3', '/a/3')
   expect(await shown('/b/1', '/b/x/2', '/a/3')).toEqual(['default', 'default', '4+2 from /a'])
   const copied = [{ from: place('/a/3'), to: place('/b/3') }]
-  await authority.execute({ type: 'copy', items: copied, by: 'me' })
-  await authority.execute({ type: 'remove', place: place('/a'), recursive: true, by: 'me' })
+  await metadata.execute({ type: 'copy', items: copied, by: 'me' })
+  await metadata.execute({ type: 'remove', place: place('/a'), recursive: true, by: 'me' })
   const past: number[] = []
   for await (const page of pastVersions(state)) past.push(...page.map(({ number }) => number))
   const items = [{ past: past.at(-1)!, place: place('/c') }]
-  await authority.execute({ type: 'restore', items, by: 'me' })
+  await metadata.execute({ type: 'restore', items, by: 'me' })
   expect(await shown('/b/3', '/c/3')).toEqual(['default', '4+2 from /c'])
 })
 
@@ -87,16 +87,16 @@ test('folder policies: a second name with a weaker policy weakens nothing', asyn
 })
 
 test('folder policies: a policy is in use until no file and folder has it', async () => {
-  const { authority, state, apply, shown } = await leader()
+  const { metadata, state, apply, shown } = await leader()
   const policy = { needed: 1, shards: 2, announce: false }
   await expect(apply('/', 'photos')).rejects.toMatchObject({ code: 'NOT_FOUND' })
-  await authority.execute({ type: 'setPolicy', name: 'photos', policy })
+  await metadata.execute({ type: 'setPolicy', name: 'photos', policy })
   putText(state, '/a/1', 'one')
   await apply('/a', 'photos')
   await shown()
   expect(policyUses(state, 'photos')).toBe(2)
   expect(state.refusal({ type: 'removePolicy', name: 'photos' })).toBe('FAILED_PRECONDITION')
-  await authority.execute({ type: 'remove', place: place('/a/1'), recursive: false, by: 'me' })
+  await metadata.execute({ type: 'remove', place: place('/a/1'), recursive: false, by: 'me' })
   await apply('/a', 'default')
   expect(state.refusal({ type: 'removePolicy', name: 'photos' })).toBe('OK')
 })

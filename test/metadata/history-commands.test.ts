@@ -3,15 +3,15 @@ import { sign } from 'node:crypto'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { ChainCheck, formatBlock } from '../../src/chain/index.js'
 import { PastVersions } from '../../src/drive/namespace/past-versions.js'
-import { blockAt, lastHeight, noteAt } from '../../src/metadata/history/blocks.js'
+import type { Command } from '../../src/metadata/commands/table.js'
+import { purgeOf } from '../../src/metadata/contents/purges.js'
 import { purgeFiles } from '../../src/metadata/history/purge.js'
-import { purgeOf } from '../../src/metadata/history/purges.js'
-import { retainedBlocks } from '../../src/metadata/history/retention.js'
-import { readSeal } from '../../src/metadata/history/seal.js'
 import { contentOf, pastVersions } from '../../src/metadata/index.js'
-import type { Command } from '../../src/metadata/machine/commands.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import { numberOfKey } from '../../src/metadata/namespace/keys.js'
+import { blockAt, lastHeight, noteAt } from '../../src/metadata/seals/blocks.js'
+import { retainedBlocks } from '../../src/metadata/seals/retention.js'
+import { readSeal } from '../../src/metadata/seals/seal.js'
 import { nodeIdOf } from '../../src/raft/index.js'
 import { newSigner, SIGNERS, type Signer } from '../chain/support.js'
 import {
@@ -36,7 +36,7 @@ describe('blocks', () => {
     state.run({ type: 'foundCluster', clusterId: 'c1', mode: 'hybrid', ...self })
   })
 
-  const authority = () => ({
+  const metadata = () => ({
     read: async () => state,
     execute: async (command: Command) => state.run(command) as never,
   })
@@ -146,13 +146,13 @@ describe('blocks', () => {
       for (const path of paths) {
         state.run({ type: 'remove', place: place(path), recursive: false, by: 'x' })
       }
-      const { read, execute } = authority()
+      const { read, execute } = metadata()
       const commands: Command[] = []
       const counted = (command: Command) => {
         if (commands.push(command) > 10) throw new Error('it does not end')
         return execute(command)
       }
-      const past = new PastVersions({ authority: { read, execute: counted }, peerId: 'x' })
+      const past = new PastVersions({ metadata: { read, execute: counted }, peerId: 'x' })
       expect(await past.empty()).toBe(1)
       expect(
         ['/a', '/b', 'new'].map((text) => contentOf(state, fileId(text)) !== undefined),
@@ -186,7 +186,7 @@ describe('blocks', () => {
       expect(contentOf(state, fileId('first'))).toBeDefined()
 
       for (const text of ['second', 'third']) putText(state, '/a', text)
-      const purged = purgeFiles(authority(), { path: '/a', by: 'x', nowMs: 0 })
+      const purged = purgeFiles(metadata(), { path: '/a', by: 'x', nowMs: 0 })
       await expect(purged).rejects.toThrow('a locked block of the history contains this file')
       // Not even a version that no locked block contains is destroyed.
       expect(contentOf(state, fileId('second'))).toBeDefined()
@@ -197,7 +197,7 @@ describe('blocks', () => {
     for (const path of ['/a', '/b/c/d', '/e/f', '/g']) putText(state, path, 'secret')
     putText(state, '/a', 'other')
     state.run({ type: 'remove', place: place('/b'), recursive: true, by: 'x' })
-    const { items } = await purgeFiles(authority(), { fileId: fileId('secret'), by: 'x', nowMs: 0 })
+    const { items } = await purgeFiles(metadata(), { fileId: fileId('secret'), by: 'x', nowMs: 0 })
     expect(items.map(({ path }) => path)).toEqual(['/g', '/b/c/d', '/e/f', '/a'])
     expect(contentOf(state, fileId('secret'))).toBeUndefined()
     expect(contentOf(state, fileId('other'))).toBeDefined()
@@ -206,16 +206,16 @@ describe('blocks', () => {
   })
   test('a purge destroys all earlier versions of a file, however many there are', async () => {
     const texts = ['secret', ...Array.from({ length: 1100 }, (_, n) => `draft ${n % 2}`)]
-    const { uploadId } = state.run({ type: 'openUpload', holder: 'me', ttlMs: 1000 })
+    const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
     const items = texts.map((text) => ({
       place: place('/diary'),
       content: { kind: 'file' as const, fileId: fileId(text), sizeBytes: 1, policy: 'default' },
       attributes: ATTRIBUTES,
     }))
     for (const some of [items.slice(0, 600), items.slice(600)]) {
-      state.run({ type: 'put', uploadId, items: some, closes: false, by: 'x' })
+      state.run({ type: 'put', transactionId, items: some, closes: false, by: 'x' })
     }
-    const purged = await purgeFiles(authority(), { path: '/diary', by: 'x', nowMs: 0 })
+    const purged = await purgeFiles(metadata(), { path: '/diary', by: 'x', nowMs: 0 })
     expect(purged.items).toHaveLength(texts.length)
     expect(state.keys('c/')).toEqual([])
   })

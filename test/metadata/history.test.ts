@@ -14,10 +14,10 @@ import {
 } from '../../src/chain/index.js'
 import { levelDb } from '../../src/leveldb/index.js'
 import { History } from '../../src/metadata/history/history.js'
-import { PageStore } from '../../src/metadata/history/page-store.js'
-import { readSeal } from '../../src/metadata/history/seal.js'
 import { bytesOfKey, PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { checkedValue, withChecksum } from '../../src/metadata/machine/values.js'
+import { PageStore } from '../../src/metadata/replica/page-store.js'
+import { readSeal } from '../../src/metadata/seals/seal.js'
 import { type Log, silentLog } from '../../src/observability/index.js'
 import { SIGNERS } from '../chain/support.js'
 import { eventually } from '../support/temp.js'
@@ -30,7 +30,7 @@ const signerOf = (peerId: string) => {
 }
 
 const mkdir = (node: LocalNode, path: string) =>
-  node.authority.execute({
+  node.metadata.execute({
     type: 'mkdir',
     place: place(path),
     attributes: ATTRIBUTES,
@@ -39,12 +39,12 @@ const mkdir = (node: LocalNode, path: string) =>
 
 /** Seals the metadata, and resolves when all voters have signed the block. */
 async function seal(node: LocalNode, signatures: number): Promise<number> {
-  const { height, index } = await node.authority.execute({
+  const { height, index } = await node.metadata.execute({
     type: 'seal',
     secret: Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8),
   })
   await eventually(`block ${height} has ${signatures} signatures`, async () => {
-    const found = readSeal(await node.authority.read())
+    const found = readSeal(await node.metadata.read())
     return found?.block.index === index && found.signatures.length === signatures
   })
   return height
@@ -52,7 +52,7 @@ async function seal(node: LocalNode, signatures: number): Promise<number> {
 
 async function blocksOf(node: LocalNode, { stale = false } = {}) {
   const notes: string[] = []
-  const view = await node.authority.read({ stale })
+  const view = await node.metadata.read({ stale })
   for await (const rows of view.range(rangeOf(PREFIX.blocks))) {
     notes.push(...rows.map(([, note]) => Buffer.from(note).toString()))
   }
@@ -81,7 +81,7 @@ test('history: all members compute the same root, and sign one chain', async () 
   await mkdir(b!, '/two')
   await mkdir(b!, '/two/three')
   expect(await seal(b!, 3)).toBe(2)
-  await a!.authority.execute({ type: 'remove', place: place('/one'), recursive: false })
+  await a!.metadata.execute({ type: 'remove', place: place('/one'), recursive: false })
   expect(await seal(c!, 3)).toBe(3)
 
   const notes = await blocksOf(c!)
@@ -165,7 +165,7 @@ test('history: a state is not deleted while somebody reads', async () => {
   await seal(node, 1)
   const reading = new History(node).export()
   await reading.next()
-  await node.authority.execute({ type: 'releaseBlocks', heights: [1] })
+  await node.metadata.execute({ type: 'releaseBlocks', heights: [1] })
   await seal(node, 1)
   expect(await oldest()).toBe(first)
   await reading.return()
@@ -258,7 +258,7 @@ test('history: a member with another state names the difference, and gets the ri
   await seal(a, 3)
   await eventually('the state is right', async () => {
     const names: string[] = []
-    const view = await back.authority.read({ stale: true })
+    const view = await back.metadata.read({ stale: true })
     for await (const rows of view.range(rangeOf(PREFIX.entries))) {
       names.push(...rows.map(([key]) => textOfKey(key.subarray(11))))
     }

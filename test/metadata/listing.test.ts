@@ -67,8 +67,8 @@ async function world() {
     const from = machine.appliedIndex + 1
     await machine.apply(commands.map((command, at) => entryOf(from + at, command)))
   }
-  const authority = { read: async () => machine }
-  const namespace = new Namespace({ authority } as never)
+  const metadata = { read: async () => machine }
+  const namespace = new Namespace({ metadata } as never)
   const list = async (path: string, limit?: number) => {
     const names: string[] = []
     for await (const page of namespace.list(path, limit === undefined ? {} : { limit })) {

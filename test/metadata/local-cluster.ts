@@ -10,7 +10,7 @@ import {
   systemTimers,
   toDpsError,
 } from '../../src/base/index.js'
-import { Authority, type Peers, Replica } from '../../src/metadata/index.js'
+import { MetadataClient, type Peers, Replica } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import {
   configurationOf,
@@ -29,7 +29,7 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
  */
 export class LocalNetwork {
   readonly receivers = new Map<NodeId, Receiver>()
-  readonly authorities = new Map<NodeId, Authority>()
+  readonly authorities = new Map<NodeId, MetadataClient>()
   readonly cut = new Set<NodeId>()
   /** For each replica, the members from which it accepts messages. Without an entry it accepts all. */
   readonly admits = new Map<NodeId, (from: NodeId) => boolean>()
@@ -111,7 +111,7 @@ export interface Member {
   id: NodeId
   path: string
   replica: Replica
-  authority: Authority
+  metadata: MetadataClient
 }
 
 export interface ClusterInit {
@@ -139,7 +139,7 @@ export class LocalCluster {
 
   async start(id: NodeId): Promise<Member> {
     const path = join(this.#root, id.replace(':', '-'))
-    const authority = new Authority({
+    const metadata = new MetadataClient({
       peers: this.#peersOf(id),
       clock: systemClock,
       timers: systemTimers,
@@ -148,9 +148,9 @@ export class LocalCluster {
     })
     const replica = this.replica(id, path)
     await replica.start()
-    authority.replaceReplica(replica)
-    this.network.authorities.set(id, authority)
-    const member = { id, path, replica, authority }
+    metadata.replaceReplica(replica)
+    this.network.authorities.set(id, metadata)
+    const member = { id, path, replica, metadata }
     this.members.set(id, member)
     return member
   }
@@ -204,10 +204,10 @@ export class LocalCluster {
   }
 
   async stop(id: NodeId): Promise<void> {
-    const { authority, replica } = this.member(id)
+    const { metadata, replica } = this.member(id)
     this.members.delete(id)
     this.network.authorities.delete(id)
-    await authority.stop()
+    await metadata.stop()
     await replica.stop()
   }
 
@@ -219,8 +219,8 @@ export class LocalCluster {
   leader(): Promise<Member> {
     return eventually('a leader', () => {
       const seen = [...this.members.values()].filter(({ id }) => !this.network.cut.has(id))
-      const leading = seen.find(({ authority }) => authority.status().leading)
-      const agreed = seen.every(({ authority }) => authority.status().leader === leading?.id)
+      const leading = seen.find(({ metadata }) => metadata.status().leading)
+      const agreed = seen.every(({ metadata }) => metadata.status().leader === leading?.id)
       return agreed ? leading : undefined
     })
   }

@@ -10,29 +10,26 @@ import {
   systemTimers,
   toDpsError,
 } from '../../src/base/index.js'
-import type {
-  CLUSTER_METHOD,
-  ClusterNetwork,
-  MemberServer,
-} from '../../src/metadata/cluster/calls.js'
-import {
-  decodeJoinRequest,
-  decodeProbe,
-  encodeJoinRequest,
-  encodeProbe,
-} from '../../src/metadata/cluster/codec.js'
+import type { CLUSTER_METHOD, ClusterNetwork } from '../../src/metadata/client/member-calls.js'
+import type { MemberServer } from '../../src/metadata/cluster/member-server.js'
 import type { MembershipInit } from '../../src/metadata/cluster/membership-worker.js'
 import {
-  Authority,
   type BlockSigner,
   Cluster,
   ClusterMembers,
   CurrentReplica,
+  MetadataClient,
   PageCalls,
   type Peers,
   Replica,
   usableFeatureLevel,
 } from '../../src/metadata/index.js'
+import {
+  decodeJoinRequest,
+  decodeProbe,
+  encodeJoinRequest,
+  encodeProbe,
+} from '../../src/metadata/members/calls-codec.js'
 import { type Log, Metrics, silentLog } from '../../src/observability/index.js'
 import { peerOf } from '../../src/raft/index.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -43,7 +40,7 @@ export interface LocalNode {
   /** The directory that contains `raft/`. */
   root: string
   cluster: Cluster
-  authority: Authority
+  metadata: MetadataClient
   current: CurrentReplica
   metrics: Metrics
   pageCalls: PageCalls
@@ -89,13 +86,13 @@ export class LocalNodes {
     const metrics = new Metrics()
     const { keepLogBytes, signerOf } = this.#init
     const current = new CurrentReplica()
-    const authority = new Authority({
+    const metadata = new MetadataClient({
       ...parts,
       peers: this.#peersOf(peerId),
       level: () => usableFeatureLevel(current.replica),
     })
-    const execute = authority.execute.bind(authority)
-    authority.execute = (command, options) =>
+    const execute = metadata.execute.bind(metadata)
+    metadata.execute = (command, options) =>
       command.type === 'raiseLevel' && this.older.has(peerId)
         ? Promise.reject(new DpsError('UNIMPLEMENTED', 'this program is too old'))
         : execute(command, options)
@@ -105,7 +102,7 @@ export class LocalNodes {
     const cluster = new Cluster(
       {
         ...parts,
-        authority,
+        metadata,
         members,
         current,
         metrics,
@@ -116,7 +113,7 @@ export class LocalNodes {
               ...parts,
               metrics,
               ...(signerOf && {
-                sealing: { authority, signer: signerOf(peerId), others: pageCalls },
+                sealing: { metadata, signer: signerOf(peerId), others: pageCalls },
               }),
               makeTransport: () =>
                 new LocalTransport(this.#messages(clusterId), nodeId, (id) =>
@@ -147,9 +144,9 @@ export class LocalNodes {
         ...this.#init,
       },
     )
-    await authority.start()
+    await metadata.start()
     await cluster.start()
-    const node = { peerId, root, cluster, authority, current, metrics, pageCalls }
+    const node = { peerId, root, cluster, metadata, current, metrics, pageCalls }
     this.running.set(peerId, node)
     await cluster.open()
     return node
@@ -160,7 +157,7 @@ export class LocalNodes {
     if (node === undefined) return
     this.running.delete(peerId)
     await node.cluster.stop()
-    await node.authority.stop()
+    await node.metadata.stop()
   }
 
   /** Resolves when the node is a voter in the cluster of `through`. */
@@ -223,9 +220,9 @@ export class LocalNodes {
     return {
       propose: async (target, proposal) => {
         await new Promise((resolve) => setImmediate(resolve))
-        const { authority, cluster } = this.#other(peerOf(target.to))
+        const { metadata, cluster } = this.#other(peerOf(target.to))
         cluster.server.admit({ peer: from, method: 'propose' })
-        return authority.receiveProposal(target, proposal)
+        return metadata.receiveProposal(target, proposal)
       },
     }
   }

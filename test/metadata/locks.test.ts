@@ -1,7 +1,7 @@
 /** Locks of files: which ones exist at the same time, who waits, and what ends with a session. */
 import { describe, expect, test } from 'vitest'
+import { encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import { type Command, type FileLock, type LockAction, locksOf } from '../../src/metadata/index.js'
-import { encodeCommand, handlerOf } from '../../src/metadata/machine/commands.js'
 import { NamespaceState } from './namespace-support.js'
 import { generator } from './random.js'
 
@@ -32,7 +32,7 @@ describe('locks: golden bytes', () => {
   const cases: [Command, string][] = [
     [{ type: 'openLockSession', holder: 'x', ttlMs: 258 }, '0000000000000102 0178'],
     [
-      { type: 'renewLockSession', session: 3, ttlMs: 258, uploads: [7] },
+      { type: 'renewLockSession', session: 3, ttlMs: 258, transactions: [7] },
       '0000000000000003 0000000000000102 01 0000000000000007',
     ],
     [{ type: 'endLockSessions', sessions: [3] }, '01 0000000000000003'],
@@ -115,17 +115,17 @@ test('locks: the locks of an expired session are free, and its files can no long
   const locks = new Locks()
   const { state } = locks
   const [a, b] = [locks.open('a', 1000), locks.open('b', 1e6)]
-  const { uploadId } = state.run({ type: 'openUpload', holder: 'a', ttlMs: 1e6 })
-  state.run({ type: 'renewLockSession', session: a, ttlMs: 1000, uploads: [uploadId] })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'a', ttlMs: 1e6 })
+  state.run({ type: 'renewLockSession', session: a, ttlMs: 1000, transactions: [transactionId] })
   locks.set({ session: a })
   expect(locks.set({ session: b }, 'wait').state).toBe('waiting')
   state.timeMs += 2000
-  const put = { type: 'put' as const, uploadId, items: [], closes: false }
+  const put = { type: 'put' as const, transactionId, items: [], closes: false }
   expect(state.refusal(put)).toBe('OK')
   state.run({ type: 'reviewLocks', files: [FILE] })
   expect(locksOf(state, FILE)).toMatchObject({ held: [{ session: b }], waiting: [] })
   expect(state.refusal(put)).toBe('FAILED_PRECONDITION')
-  const renew = { type: 'renewLockSession' as const, session: a, ttlMs: 1000, uploads: [] }
+  const renew = { type: 'renewLockSession' as const, session: a, ttlMs: 1000, transactions: [] }
   expect(state.refusal(renew)).toBe('FAILED_PRECONDITION')
   const lock = { session: a, owner: 'p', isExclusive: false, start: 50, end: 60 }
   expect(state.refusal({ type: 'setLock', action: 'lock', file: FILE, lock })).toBe(

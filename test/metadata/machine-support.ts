@@ -1,5 +1,6 @@
 /** Helpers that create log entries and state machines. */
 import { systemTimers } from '../../src/base/index.js'
+import { type Command, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import {
   LevelStateStore,
   type MachineInit,
@@ -7,7 +8,6 @@ import {
   type StateStore,
 } from '../../src/metadata/index.js'
 import { encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
-import { type Command, encodeCommand } from '../../src/metadata/machine/commands.js'
 import { bytesOfKey, type KeyText } from '../../src/metadata/machine/keys.js'
 import { silentLog } from '../../src/observability/index.js'
 import { configurationOf, type Entry } from '../../src/raft/index.js'
@@ -37,7 +37,7 @@ export function machineOn(
   init: Partial<MachineInit> = {},
   timers = systemTimers,
 ): MetadataMachine {
-  return new MetadataMachine({ store, timers, log: silentLog }, { boot: BOOT, ...init })
+  return new MetadataMachine({ store, handlerOf, timers, log: silentLog }, { boot: BOOT, ...init })
 }
 
 export const open = { type: 'openSession' } as const

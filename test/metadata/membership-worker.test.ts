@@ -1,15 +1,15 @@
 import { beforeEach, expect, test } from 'vitest'
 import type { Timers } from '../../src/base/index.js'
+import { decodeResult } from '../../src/metadata/commands/table.js'
 import {
-  type Authority,
   type Command,
   MembershipWorker,
   MemoryStateStore,
+  type MetadataClient,
   type MetadataMachine,
   readNode,
 } from '../../src/metadata/index.js'
 import { decodeOutcome } from '../../src/metadata/machine/codec.js'
-import { decodeResult } from '../../src/metadata/machine/commands.js'
 import { silentLog } from '../../src/observability/index.js'
 import {
   type Configuration,
@@ -55,12 +55,12 @@ class World {
       turn: (run) => run(),
       settle: async () => {},
     }
-    const authority = {
+    const metadata = {
       execute: (command: Command) => this.execute(command),
       read: async () => this.machine,
-    } as unknown as Authority
+    } as unknown as MetadataClient
     this.worker = new MembershipWorker({
-      authority,
+      metadata,
       runner: () => ({
         id: 'p1:1',
         status: () => this.#status(),

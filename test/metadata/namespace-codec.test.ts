@@ -1,24 +1,24 @@
 import { describe, expect, test } from 'vitest'
+import { type Command, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import { SEGMENTS } from '../../src/metadata/contents/codec.js'
 import { CONTENTS, EXTENTS } from '../../src/metadata/index.js'
-import { type Command, encodeCommand, handlerOf } from '../../src/metadata/machine/commands.js'
 import { encodeRecord } from '../../src/metadata/machine/state-value.js'
 import {
   DIRECTORIES,
   ENTRIES,
   PAST_VERSIONS,
   TOTALS,
-  UPLOADS,
+  TRANSACTIONS,
 } from '../../src/metadata/namespace/codec.js'
 import { setAttributes } from '../../src/metadata/namespace/commands/attributes.js'
 import { mkdir } from '../../src/metadata/namespace/commands/mkdir.js'
 import { put } from '../../src/metadata/namespace/commands/put.js'
 import { prune } from '../../src/metadata/namespace/commands/remove.js'
 import {
-  closeUploads,
-  openUpload,
-  renewUpload,
-} from '../../src/metadata/namespace/commands/uploads.js'
+  closeTransactions,
+  openTransaction,
+  renewTransaction,
+} from '../../src/metadata/namespace/commands/transactions.js'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 const plain = (text: string) => text.replaceAll(' ', '')
@@ -166,13 +166,13 @@ describe('namespace records: golden bytes', () => {
        0000000000000001 0000000000000002 0178 70`.replaceAll('\n', ''),
     ],
     [
-      'an upload',
-      encodeRecord(UPLOADS, { holder: 'x', startedAtMs: 1, expiresAtMs: 2 }),
+      'a transaction',
+      encodeRecord(TRANSACTIONS, { holder: 'x', startedAtMs: 1, expiresAtMs: 2 }),
       '01 0000000000000001 0000000000000002 00 78',
     ],
     [
-      'an upload that holds a segment',
-      encodeRecord(UPLOADS, {
+      'a transaction that holds a segment',
+      encodeRecord(TRANSACTIONS, {
         holder: 'x',
         startedAtMs: 1,
         expiresAtMs: 2,
@@ -203,7 +203,7 @@ test.each([
   ['another layout', '02 0000000000000001 0000000000000002 78'],
   ['a record that is cut off', '01 0000000000000001 00'],
 ])('namespace records: %s is damage', (_name, bytes) => {
-  expect(() => UPLOADS.decode(Buffer.from(plain(bytes), 'hex'))).toThrow(
+  expect(() => TRANSACTIONS.decode(Buffer.from(plain(bytes), 'hex'))).toThrow(
     expect.objectContaining({ code: 'DATA_LOSS' }),
   )
 })
@@ -219,7 +219,7 @@ describe('namespace commands: golden bytes', () => {
     [
       {
         type: 'put',
-        uploadId: 3,
+        transactionId: 3,
         items: [
           {
             place,
@@ -244,7 +244,10 @@ describe('namespace commands: golden bytes', () => {
         type: 'put',
         items: [
           {
-            ...{ place, content: { kind: 'symlink', target: 't' }, attributes, parents: false },
+            place,
+            content: { kind: 'symlink', target: 't' },
+            attributes,
+            parents: false,
             ttlMs: 7,
           },
         ],
@@ -255,7 +258,7 @@ describe('namespace commands: golden bytes', () => {
     [
       {
         type: 'put',
-        uploadId: 3,
+        transactionId: 3,
         items: [
           {
             place,
@@ -305,10 +308,13 @@ describe('namespace commands: golden bytes', () => {
     [{ type: 'setFolderWindow', place, expected: 3 }, `00 ${PLACE} 01 0000000000000003`],
     [{ type: 'setUndoWindow', windowMs: 258 }, '0000000000000102 00'],
     [{ type: 'prune', directoryId: 258, names: ['a', 'ä'] }, PLACE],
-    [{ type: 'openUpload', holder: 'x', ttlMs: 258 }, '0000000000000102 78'],
-    [{ type: 'renewUpload', uploadId: 3, ttlMs: 258 }, '0000000000000003 0000000000000102'],
+    [{ type: 'openTransaction', holder: 'x', ttlMs: 258 }, '0000000000000102 78'],
     [
-      { type: 'closeUploads', uploadIds: [3, 258], expiredOnly: true },
+      { type: 'renewTransaction', transactionId: 3, ttlMs: 258 },
+      '0000000000000003 0000000000000102',
+    ],
+    [
+      { type: 'closeTransactions', transactionIds: [3, 258], expiredOnly: true },
       '01 02 0000000000000003 0000000000000102',
     ],
     [
@@ -333,7 +339,7 @@ describe('namespace commands: golden bytes', () => {
     [
       {
         type: 'addSegments',
-        uploadId: 3,
+        transactionId: 3,
         policy: 'p',
         copies: 2,
         segments: [{ fileId, sizeBytes: 9, isIndex: true, written: { holders } }],
@@ -343,7 +349,7 @@ describe('namespace commands: golden bytes', () => {
     [
       {
         type: 'rewriteContent',
-        uploadId: 3,
+        transactionId: 3,
         fileId,
         policies: ['p'],
         written: { segments: [{ fileId, sizeBytes: 9, usedPercent: 7 }] },
@@ -354,7 +360,7 @@ describe('namespace commands: golden bytes', () => {
     [
       {
         type: 'rewriteExtent',
-        uploadId: 1,
+        transactionId: 1,
         extent: 3,
         version: 258,
         written: { holders, coding: { needed: 4, slices: [{ fileId, sizeBytes: 9 }] } },
@@ -376,8 +382,15 @@ describe('namespace commands: golden bytes', () => {
     [{ type: 'removePolicy', name: 'p' }, '0170'],
     [
       {
-        ...{ type: 'pinContent', fileId, sizeBytes: 9, isFolder: true, policy: 'p', name: 'n' },
-        ...{ written: { holders }, by: 'y', copies: 3 },
+        type: 'pinContent',
+        fileId,
+        sizeBytes: 9,
+        isFolder: true,
+        policy: 'p',
+        name: 'n',
+        written: { holders },
+        by: 'y',
+        copies: 3,
       },
       `${FILE_ID} 0000000000000009 01 0170 016e 01 00 ${HOLDERS} 0179 03`,
     ],
@@ -400,7 +413,12 @@ describe('namespace commands: golden bytes', () => {
     [
       {
         type: 'setRetention',
-        ...{ allMs: 1, hourlyMs: 2, dailyMs: 3, weeklyMs: 4, monthlyMs: 5, lockMs: 6 },
+        allMs: 1,
+        hourlyMs: 2,
+        dailyMs: 3,
+        weeklyMs: 4,
+        monthlyMs: 5,
+        lockMs: 6,
       },
       '0000000000000001 0000000000000002 0000000000000003 0000000000000004 0000000000000005 0000000000000006',
     ],
@@ -465,8 +483,14 @@ describe('namespace commands: golden bytes', () => {
     [{ type: 'stackMarker', past: 3, drop: 4 }, '01 0000000000000003 0000000000000004'],
     [
       {
-        ...{ type: 'removeVersion', place, expected: 0, by: 'x' },
-        ...{ marker: 3, heir: 4, isLatest: true, seen: [{ number: 3, isReplaced: false }] },
+        type: 'removeVersion',
+        place,
+        expected: 0,
+        by: 'x',
+        marker: 3,
+        heir: 4,
+        isLatest: true,
+        seen: [{ number: 3, isReplaced: false }],
       },
       `0e ${PLACE} 0000000000000000 0000000000000003 0000000000000004 01 0000000000000003 00 01 78`,
     ],
@@ -493,7 +517,7 @@ describe('namespace commands: golden bytes', () => {
     const refused = expect.objectContaining({ code: 'INVALID_ARGUMENT' })
     const shorter = body.subarray(0, -1)
     // The last field of this command is a text without a length, so any end is valid.
-    if (command.type !== 'openUpload') {
+    if (command.type !== 'openTransaction') {
       expect(() => decode(shorter)).toThrow(refused)
       expect(() => decode(Buffer.concat([body, Buffer.from([0])]))).toThrow(refused)
     }
@@ -526,11 +550,11 @@ describe('namespace results: golden bytes', () => {
 
   test('numbers', () => {
     expect(hex(prune.encodeResult({ left: 1 }))).toBe('0000000000000001')
-    const opened = openUpload.encodeResult({ uploadId: 1, expiresAtMs: 2 })
+    const opened = openTransaction.encodeResult({ transactionId: 1, expiresAtMs: 2 })
     expect(hex(opened)).toBe('00000000000000010000000000000002')
-    expect(openUpload.decodeResult(opened)).toEqual({ uploadId: 1, expiresAtMs: 2 })
-    expect(hex(renewUpload.encodeResult({ expiresAtMs: 2 }))).toBe('0000000000000002')
-    expect(hex(closeUploads.encodeResult({ closed: 1 }))).toBe('0000000000000001')
+    expect(openTransaction.decodeResult(opened)).toEqual({ transactionId: 1, expiresAtMs: 2 })
+    expect(hex(renewTransaction.encodeResult({ expiresAtMs: 2 }))).toBe('0000000000000002')
+    expect(hex(closeTransactions.encodeResult({ closed: 1 }))).toBe('0000000000000001')
   })
 })
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { isOnlyCopy, onlyCopiesOf } from '../../src/metadata/cluster/only-copies.js'
-import { RETAINED, RETAINED_KEY, retainedBlocks } from '../../src/metadata/history/retention.js'
+import { encodeCommand } from '../../src/metadata/commands/table.js'
 import {
   type Command,
   contentOf,
@@ -12,15 +12,15 @@ import {
   S3_VERSIONS_ATTRIBUTE,
   statEntry,
 } from '../../src/metadata/index.js'
-import { encodeCommand } from '../../src/metadata/machine/commands.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import { encodeRecord } from '../../src/metadata/machine/state-value.js'
+import { RETAINED, RETAINED_KEY, retainedBlocks } from '../../src/metadata/seals/retention.js'
 import { silentLog } from '../../src/observability/index.js'
 import { eventually } from '../support/temp.js'
 import { ATTRIBUTES, fileId, NamespaceState, place, putText } from './namespace-support.js'
 
-/** An authority with a single state. The test decides whether it is the leader. */
-class FakeAuthority {
+/** A metadata client with a single state. The test decides whether it is the leader. */
+class FakeMetadata {
   readonly state = new NamespaceState()
   readonly commands: Command[] = []
   leading = true
@@ -58,7 +58,7 @@ class FakeAuthority {
   }
 }
 
-function janitor(authority: FakeAuthority) {
+function janitor(metadata: FakeMetadata) {
   const due: (() => void)[] = []
   const timers = {
     after: (delayMs: number, run: () => void) => {
@@ -67,13 +67,13 @@ function janitor(authority: FakeAuthority) {
       return () => {}
     },
   }
-  const clock = { now: () => authority.state.timeMs, monotonicMs: () => 0 }
-  const parts = { authority: authority as never, clock, timers, log: silentLog }
+  const clock = { now: () => metadata.state.timeMs, monotonicMs: () => 0 }
+  const parts = { metadata: metadata as never, clock, timers, log: silentLog }
   return { janitor: new NamespaceJanitor(parts), due }
 }
 
 function fill(state: NamespaceState, path: string, files: number): void {
-  const { uploadId } = state.run({ type: 'openUpload', holder: 'me', ttlMs: 1000 })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
   const items = Array.from({ length: files }, (_, i) => ({
     place: place(`${path}/${i % 7}/file ${i}`),
     content: { kind: 'file' as const, fileId: fileId(`${i}`), sizeBytes: 1, policy: '' },
@@ -82,53 +82,54 @@ function fill(state: NamespaceState, path: string, files: number): void {
   }))
   for (let at = 0; at < files; at += 500) {
     const batch = items.slice(at, at + 500)
-    state.run({ type: 'put', uploadId, items: batch, closes: false })
+    state.run({ type: 'put', transactionId, items: batch, closes: false })
   }
-  state.run({ type: 'closeUploads', uploadIds: [uploadId], expiredOnly: false })
+  state.run({ type: 'closeTransactions', transactionIds: [transactionId], expiredOnly: false })
 }
 
 describe('janitor', () => {
   test('a removed folder is pruned completely, with commands of limited size', async () => {
-    const authority = new FakeAuthority()
-    const { state } = authority
-    const { janitor: worker } = janitor(authority)
+    const metadata = new FakeMetadata()
+    const { state } = metadata
+    const { janitor: worker } = janitor(metadata)
     await worker.start()
     fill(state, '/big', 3000)
     fill(state, '/kept', 10)
-    await authority.execute({ type: 'remove', place: place('/big'), recursive: true })
+    await metadata.execute({ type: 'remove', place: place('/big'), recursive: true })
     await worker.settled()
     expect(state.keys('t/')).toEqual([])
     expect(state.keys('c/')).toHaveLength(10)
-    const prunes = authority.commands.filter((command) => command.type === 'prune')
+    const prunes = metadata.commands.filter((command) => command.type === 'prune')
     expect(prunes.length).toBeGreaterThan(7)
     for (const { names } of prunes) expect(names.length).toBeLessThanOrEqual(512)
     await worker.stop()
   })
 
   test('only the leader prunes, and a new leader continues', async () => {
-    const authority = new FakeAuthority()
-    const { state } = authority
-    authority.leading = false
+    const metadata = new FakeMetadata()
+    const { state } = metadata
+    metadata.leading = false
     fill(state, '/big', 2000)
     state.run({ type: 'remove', place: place('/big'), recursive: true })
-    const { janitor: worker } = janitor(authority)
+    const { janitor: worker } = janitor(metadata)
     await worker.start()
     await worker.settled()
-    expect(authority.commands).toEqual([])
-    authority.lead(true)
+    expect(metadata.commands).toEqual([])
+    metadata.lead(true)
     await worker.settled()
     expect(state.keys('e/')).toEqual([])
     await worker.stop()
   })
 
-  test('only expired uploads are ended', async () => {
-    const authority = new FakeAuthority()
-    const { state } = authority
-    const open = (ttlMs: number) => state.run({ type: 'openUpload', holder: 'me', ttlMs }).uploadId
+  test('only expired transactions are ended', async () => {
+    const metadata = new FakeMetadata()
+    const { state } = metadata
+    const open = (ttlMs: number) =>
+      state.run({ type: 'openTransaction', holder: 'me', ttlMs }).transactionId
     open(1000)
     open(100_000)
     state.timeMs += 5000
-    const { janitor: worker, due } = janitor(authority)
+    const { janitor: worker, due } = janitor(metadata)
     await worker.start()
     due.shift()?.()
     await expect.poll(() => state.keys('u/').length).toBe(1)
@@ -151,10 +152,10 @@ describe('import', () => {
   function former(): NamespaceState {
     const state = new NamespaceState()
     fill(state, '/a/b', 30)
-    const { uploadId } = state.run({ type: 'openUpload', holder: 'me', ttlMs: 1000 })
+    const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
     const content = { kind: 'symlink' as const, target: 'b' }
     const items = [{ place: place('/a/link'), content, attributes: ATTRIBUTES }]
-    state.run({ type: 'put', uploadId, items, closes: true })
+    state.run({ type: 'put', transactionId, items, closes: true })
     return state
   }
 
@@ -172,7 +173,7 @@ describe('import', () => {
 
   test('a namespace is imported completely below a path, and the import can be repeated', async () => {
     const from = former()
-    const into = new FakeAuthority()
+    const into = new FakeMetadata()
     fill(into.state, '/theirs', 3)
     for (let time = 0; time < 2; time++) {
       const { files } = await importNamespace(from, into as never, '/from/laptop', 'me')
@@ -191,7 +192,7 @@ describe('import', () => {
 
   test('imported folders keep their times and modes', async () => {
     const from = former()
-    const into = new FakeAuthority()
+    const into = new FakeMetadata()
     from.run({ type: 'setAttributes', place: place('/a/b'), mtimeNs: 7n, mode: 0o700 })
     await importNamespace(from, into as never, '/', 'me')
     const { attributes } = statEntry(into.state, place('/a/b'))
@@ -206,7 +207,7 @@ describe('import', () => {
       const item = { place: place(`${above}/${i}`), content, attributes: ATTRIBUTES, parents: true }
       from.run({ type: 'put', items: [item], closes: false })
     }
-    const into = new FakeAuthority()
+    const into = new FakeMetadata()
     await importNamespace(from, into as never, '/', 'me')
     const sizes = into.commands.map((command) =>
       command.type === 'put' ? encodeCommand(command).body.byteLength : 0,
@@ -216,19 +217,19 @@ describe('import', () => {
   })
 
   test('an existing entry stays, and stops a conflicting import', async () => {
-    const into = new FakeAuthority()
+    const into = new FakeMetadata()
     const { state } = into
-    const { uploadId } = state.run({ type: 'openUpload', holder: 'you', ttlMs: 1000 })
+    const { transactionId } = state.run({ type: 'openTransaction', holder: 'you', ttlMs: 1000 })
     const content = { kind: 'file' as const, fileId: fileId('other'), sizeBytes: 5, policy: '' }
     const item = { place: place('/a/link'), content, attributes: ATTRIBUTES, parents: true }
-    state.run({ type: 'put', uploadId, items: [item], closes: true })
+    state.run({ type: 'put', transactionId, items: [item], closes: true })
     const importing = importNamespace(former(), into as never, '/', 'me')
     await expect(importing).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
     expect(statEntry(state, place('/a/link')).kind).toBe('file')
   })
 
   test('a content that is not stored here is not imported', async () => {
-    const importing = importNamespace(former(), new FakeAuthority() as never, '/', 'somebody else')
+    const importing = importNamespace(former(), new FakeMetadata() as never, '/', 'somebody else')
     await expect(importing).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
   })
 })
@@ -237,9 +238,9 @@ describe('past versions', () => {
   const DAY_MS = 86_400_000
 
   test('expired ones are dropped unless a block needs them or a bucket keeps them', async () => {
-    const authority = new FakeAuthority()
-    const { state } = authority
-    const { janitor: worker, due } = janitor(authority)
+    const metadata = new FakeMetadata()
+    const { state } = metadata
+    const { janitor: worker, due } = janitor(metadata)
     const texts = () =>
       ['locked', 'version', 'sealed', 'expired', 'new', 'now'].filter((text) =>
         contentOf(state, fileId(text)),

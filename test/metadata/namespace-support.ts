@@ -2,6 +2,7 @@
 import { expect } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { cidOf, sha256 } from '../../src/content/index.js'
+import { COMMANDS, type Command, type ResultOf } from '../../src/metadata/commands/table.js'
 import {
   NEXT_EXTENT,
   OPEN_EXTENTS,
@@ -32,7 +33,6 @@ import {
 import { isRefusal } from '../../src/metadata/machine/apply.js'
 import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
 import type { CommandHandler } from '../../src/metadata/machine/command.js'
-import { COMMANDS, type Command, type ResultOf } from '../../src/metadata/machine/commands.js'
 import { Draft } from '../../src/metadata/machine/draft.js'
 import { bytesOfKey, keyAfter, keyOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { type RecordCodec, StateValue } from '../../src/metadata/machine/state-value.js'
@@ -46,8 +46,8 @@ import {
   PAST_VERSIONS,
   POSITIONS,
   TOTALS,
+  TRANSACTIONS,
   UNDO_WINDOW,
-  UPLOADS,
 } from '../../src/metadata/namespace/codec.js'
 import { ADDED_SEGMENTS_MAX } from '../../src/metadata/namespace/commands/written.js'
 import type { Place } from '../../src/metadata/namespace/types.js'
@@ -182,7 +182,7 @@ const CODECS: Record<string, RecordCodec<unknown>> = {
   d: DIRECTORIES as RecordCodec<unknown>,
   e: ENTRIES as RecordCodec<unknown>,
   c: CONTENTS as RecordCodec<unknown>,
-  u: UPLOADS as RecordCodec<unknown>,
+  u: TRANSACTIONS as RecordCodec<unknown>,
   v: PAST_VERSIONS as RecordCodec<unknown>,
   P: SEGMENTS as RecordCodec<unknown>,
   x: EXTENTS as RecordCodec<unknown>,
@@ -219,10 +219,10 @@ export function checkLedger(state: NamespaceState): void {
   const extents = new Map<string, Omit<ExtentRecord, 'version' | 'holders'>>()
   const members = new Set<string>()
   const segmented: string[] = []
-  /** The references that files and uploads must have to segments, and those that the segments count. */
+  /** The references that files and transactions must have to segments, and those that the segments count. */
   const [toSegments, counted]: [string[], string[]] = [[], []]
   for (const key of state.keys('u/')) {
-    const { policy = '', segments = [] } = UPLOADS.decode(state.rows.get(key)![1]).held ?? {}
+    const { policy = '', segments = [] } = TRANSACTIONS.decode(state.rows.get(key)![1]).held ?? {}
     for (const each of segments)
       toSegments.push(`${segmentPolicy(policy, each)} ${keyOf(each.fileId)}`)
   }
@@ -296,13 +296,15 @@ export function putText(
   text: string,
   by: string | undefined = '12D3KooWnode',
 ): void {
-  const { uploadId } = state.run({ type: 'openUpload', holder: 'me', ttlMs: 1000 })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
   const content = {
-    ...{ kind: 'file' as const, fileId: fileId(text), sizeBytes: text.length },
+    kind: 'file' as const,
+    fileId: fileId(text),
+    sizeBytes: text.length,
     policy: 'default',
   }
   const items = [{ place: place(path), content, attributes: ATTRIBUTES, parents: true }]
-  const result = state.run({ type: 'put', uploadId, items, closes: true, ...(by && { by }) })
+  const result = state.run({ type: 'put', transactionId, items, closes: true, ...(by && { by }) })
   expect(result.items[0]).not.toHaveProperty('code')
 }
 
@@ -326,7 +328,7 @@ export function slicesAt(
 export function addSegmentsOf(
   state: Pick<NamespaceState, 'run'>,
   file: { name: string; sizeBytes: number; policy: string },
-  { uploadId, written }: { uploadId: number; written: WrittenExtent },
+  { transactionId, written }: { transactionId: number; written: WrittenExtent },
 ): Segment[] {
   const sizes = [1]
   for (let left = file.sizeBytes; left > 0; left -= EXTENT_BYTES)
@@ -336,7 +338,7 @@ export function addSegmentsOf(
   })
   for (let at = 0; at < added.length; at += ADDED_SEGMENTS_MAX) {
     const segments = added.slice(at, at + ADDED_SEGMENTS_MAX)
-    state.run({ type: 'addSegments', uploadId, policy: file.policy, copies: 3, segments })
+    state.run({ type: 'addSegments', transactionId, policy: file.policy, copies: 3, segments })
   }
   return added.map(({ fileId, sizeBytes }) => ({ fileId, sizeBytes, usedPercent: 100 }))
 }

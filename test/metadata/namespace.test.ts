@@ -19,8 +19,8 @@ import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namesp
 
 const HOLDER = 'peer-a'
 
-function openUpload(state: NamespaceState, holder = HOLDER): number {
-  return state.run({ type: 'openUpload', holder, ttlMs: 60_000 }).uploadId
+function openTransaction(state: NamespaceState, holder = HOLDER): number {
+  return state.run({ type: 'openTransaction', holder, ttlMs: 60_000 }).transactionId
 }
 
 function file(text: string): PutContent {
@@ -33,9 +33,9 @@ function item(path: string, content: PutContent, more: Partial<PutItem> = {}): P
 
 /** Puts one entry. @returns the code of its error, or OK */
 function put(state: NamespaceState, path: string, content: PutContent, more = {}): string {
-  const uploadId = openUpload(state)
+  const transactionId = openTransaction(state)
   const items = [item(path, content, more)]
-  const [outcome] = state.run({ type: 'put', uploadId, items, closes: true }).items
+  const [outcome] = state.run({ type: 'put', transactionId, items, closes: true }).items
   return outcome !== undefined && 'code' in outcome ? outcome.code : 'OK'
 }
 
@@ -203,9 +203,9 @@ describe('namespace: contents', () => {
   test('a second node that puts a content holds it too; both let go when it is removed', () => {
     const state = new NamespaceState()
     put(state, '/a', file('one'))
-    const uploadId = openUpload(state, 'peer-b')
+    const transactionId = openTransaction(state, 'peer-b')
     const items = [item('/b', file('one'))]
-    state.run({ type: 'put', uploadId, items, closes: true, copies: 2 })
+    state.run({ type: 'put', transactionId, items, closes: true, copies: 2 })
     expect(holdersOf(state, fileId('one'))).toEqual(['peer-a', 'peer-b'])
     state.run({ type: 'remove', place: place('/a'), recursive: false })
     expect(isPlacedOn(state, 'peer-b', fileId('one'))).toBe(true)
@@ -236,34 +236,40 @@ describe('namespace: contents', () => {
   })
 })
 
-describe('namespace: uploads', () => {
-  test('commits after the end of an upload are refused', () => {
+describe('namespace: transactions', () => {
+  test('commits after the end of a transaction are refused', () => {
     const state = new NamespaceState()
-    const uploadId = openUpload(state)
-    state.run({ type: 'closeUploads', uploadIds: [uploadId], expiredOnly: false })
+    const transactionId = openTransaction(state)
+    state.run({ type: 'closeTransactions', transactionIds: [transactionId], expiredOnly: false })
     const items = [item('/a', file('one'))]
-    const refusal = state.refusal({ type: 'put', uploadId, items, closes: true })
+    const refusal = state.refusal({ type: 'put', transactionId, items, closes: true })
     expect(refusal).toBe('FAILED_PRECONDITION')
     expect(state.keys('c/')).toEqual([])
   })
 
-  test('an expired upload is ended by the leader’s time, a renewed one is not', () => {
+  test('an expired transaction is ended by the leader’s time, a renewed one is not', () => {
     const state = new NamespaceState()
-    const [first, second] = [openUpload(state), openUpload(state)]
+    const [first, second] = [openTransaction(state), openTransaction(state)]
     state.timeMs += 50_000
-    state.run({ type: 'renewUpload', uploadId: second, ttlMs: 60_000 })
-    const close = { type: 'closeUploads' as const, uploadIds: [first, second], expiredOnly: true }
+    state.run({ type: 'renewTransaction', transactionId: second, ttlMs: 60_000 })
+    const close = {
+      type: 'closeTransactions' as const,
+      transactionIds: [first, second],
+      expiredOnly: true,
+    }
     expect(state.run(close).closed).toBe(0)
     state.timeMs += 20_000
     expect(state.run(close).closed).toBe(1)
-    expect(state.refusal({ type: 'renewUpload', uploadId: first, ttlMs: 1 })).toBe('NOT_FOUND')
-    expect(state.refusal({ type: 'renewUpload', uploadId: second, ttlMs: 1 })).toBe('OK')
+    expect(state.refusal({ type: 'renewTransaction', transactionId: first, ttlMs: 1 })).toBe(
+      'NOT_FOUND',
+    )
+    expect(state.refusal({ type: 'renewTransaction', transactionId: second, ttlMs: 1 })).toBe('OK')
   })
 
   test("failed files of a batch don't affect the others", async () => {
     const state = new NamespaceState()
     put(state, '/plain', file('one'))
-    const uploadId = openUpload(state)
+    const transactionId = openTransaction(state)
     const dots = { directoryId: 0, names: ['new', 'folder', '..', 'b'] }
     const items = [
       item('/a', file('two')),
@@ -272,7 +278,7 @@ describe('namespace: uploads', () => {
       item('/plain/b', file('three'), { parents: true }),
       item('/x/y/c', file('two'), { parents: true }),
     ]
-    const result = state.run({ type: 'put', uploadId, items, closes: true })
+    const result = state.run({ type: 'put', transactionId, items, closes: true })
     const codes = result.items.map((each) => ('code' in each ? each.code : 'OK'))
     expect(codes).toEqual(['OK', 'INVALID_ARGUMENT', 'ABORTED', 'FAILED_PRECONDITION', 'OK'])
     expect(await shown(state, TEXTS)).toEqual(
@@ -323,9 +329,9 @@ describe('namespace: directories', () => {
     put(state, '/a/b/c', file('one'), { parents: true })
     const { directoryId } = statEntry(state, place('/a/b'))
     state.run({ type: 'rename', from: place('/a/b'), to: place('/z'), into: false })
-    const uploadId = openUpload(state)
+    const transactionId = openTransaction(state)
     const items = [{ ...item('', file('two')), place: place('d', directoryId) }]
-    state.run({ type: 'put', uploadId, items, closes: true })
+    state.run({ type: 'put', transactionId, items, closes: true })
     expect(statEntry(state, place('/z/d')).kind).toBe('file')
   })
 

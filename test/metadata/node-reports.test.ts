@@ -1,7 +1,7 @@
 /** Members exchange their free disk space. */
 import { expect, test } from 'vitest'
-import { newNode } from '../../src/metadata/cluster/records.js'
 import { type NodeRecord, NodeReports, recordsWithoutLeader } from '../../src/metadata/index.js'
+import { newNode } from '../../src/metadata/members/records.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ManualTime } from '../support/manual-time.js'
 import { eventually } from '../support/temp.js'

@@ -7,8 +7,8 @@ import {
 import { SESSIONS } from '../../src/metadata/machine/codec.js'
 import { textOfKey } from '../../src/metadata/machine/keys.js'
 import { Overlay } from '../../src/metadata/machine/overlay.js'
+import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/machine/session-rules.js'
 import { StateValue } from '../../src/metadata/machine/state-value.js'
-import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/sessions/rules.js'
 import { eventually } from '../support/temp.js'
 import { BOOT, entryOf, machineOn, open, TIME_MS } from './machine-support.js'
 

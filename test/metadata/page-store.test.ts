@@ -13,8 +13,8 @@ import {
   TreeWalk,
 } from '../../src/chain/index.js'
 import { levelDb } from '../../src/leveldb/index.js'
-import { PageStore } from '../../src/metadata/history/page-store.js'
 import { rangeOf } from '../../src/metadata/machine/keys.js'
+import { PageStore } from '../../src/metadata/replica/page-store.js'
 import {
   buildTree,
   rowsOfState,

@@ -48,11 +48,17 @@ describe('past versions', () => {
     remove(state, '/a/f')
     const [removed, replaced] = await allOf(state)
     expect(replaced).toMatchObject({
-      ...{ path: '/a/f', isReplaced: true, endedBy: 'other' },
-      ...{ untilIndex: second, entry: { origin: { index: first } } },
+      path: '/a/f',
+      isReplaced: true,
+      endedBy: 'other',
+      untilIndex: second,
+      entry: { origin: { index: first } },
     })
     expect(removed).toMatchObject({
-      ...{ path: '/a/f', isReplaced: false, endedBy: BY, endedAtMs: state.timeMs },
+      path: '/a/f',
+      isReplaced: false,
+      endedBy: BY,
+      endedAtMs: state.timeMs,
       untilIndex: state.appliedIndex,
       entry: { origin: { by: 'other', index: second } },
     })
@@ -212,14 +218,14 @@ describe('restoring', () => {
         const versions = (await allOf(state)).map(({ number }) => number)
         const past = versions[random(versions.length + 1)] ?? 0
         const by = random(5) === 0 ? {} : { by: BY }
-        const { uploadId } = state.run({ type: 'openUpload', holder: 'me', ttlMs: 1000 })
+        const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
         const content = { kind: 'file' as const, fileId: fileId(`${random(6)}`), sizeBytes: 1 }
         const file = { ...content, policy: `${random(2)}` }
         const item = { place: place(path()), content: file, attributes: ATTRIBUTES, parents: true }
         const steps = [
           {
             type: 'put' as const,
-            uploadId,
+            transactionId,
             items: [item, { ...item, place: place(path()) }],
             closes: true,
             ...by,

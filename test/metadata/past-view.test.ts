@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { cutRule } from '../../src/chain/index.js'
 import { PastView } from '../../src/metadata/history/past-view.js'
-import { isSealed } from '../../src/metadata/history/sealed-rows.js'
 import { listEntries, ROOT_DIRECTORY, statEntry, type View } from '../../src/metadata/index.js'
 import { ALL_ENTRIES } from '../../src/metadata/namespace/keys.js'
+import { isSealed } from '../../src/metadata/replica/sealed-rows.js'
 import { buildTree, SECRET } from '../chain/support.js'
 import { ATTRIBUTES, NamespaceState, place } from './namespace-support.js'
 

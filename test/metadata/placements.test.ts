@@ -1,5 +1,6 @@
 /** A node that follows the changes of its placements knows what is placed on it. */
 import { expect, test } from 'vitest'
+import { encodeCommand } from '../../src/metadata/commands/table.js'
 import {
   type Command,
   contentsOfExtents,
@@ -10,7 +11,6 @@ import {
   PlacementChanges,
 } from '../../src/metadata/index.js'
 import { encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
-import { encodeCommand } from '../../src/metadata/machine/commands.js'
 import { STATE_RANGE } from '../../src/metadata/machine/keys.js'
 import { MARK_KEY } from '../../src/metadata/machine/mark.js'
 import type { Entry } from '../../src/raft/index.js'
@@ -79,12 +79,12 @@ test('a file that leaves an extent while its former holder looks at it is not fo
     state.run(command)
     former.changes.add(state.written, state)
   }
-  run({ type: 'openUpload', holder: 'peer-a', ttlMs: 1000 })
+  run({ type: 'openTransaction', holder: 'peer-a', ttlMs: 1000 })
   const items = ['one', 'two'].map((name) => {
     const content = { kind: 'file' as const, fileId: fileId(name), sizeBytes: 1, policy: '' }
     return { place: place(`/${name}`), content, attributes: ATTRIBUTES }
   })
-  run({ type: 'put', uploadId: 1, items, closes: true })
+  run({ type: 'put', transactionId: 1, items, closes: true })
   await former.look(state)
   expect(former.disk.size).toBe(2)
   const versionOf = (extent: number) => extentOf(state, extent)!.version

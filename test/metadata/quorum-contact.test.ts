@@ -15,7 +15,7 @@ function machine() {
     }
     const contact = new QuorumContact(
       {
-        authority: { read, onChange: () => () => {} },
+        metadata: { read, onChange: () => () => {} },
         replica: () => replica,
         table: {
           get: async (key) => records.get(key),

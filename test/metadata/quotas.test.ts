@@ -3,25 +3,25 @@ import { expect, onTestFinished, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
 import { leastRoom, QuotaWorker, quotas } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { SoloAuthority } from '../support/namespace.js'
+import { SoloMetadata } from '../support/namespace.js'
 import { eventually } from '../support/temp.js'
 import { ATTRIBUTES, fileId, type NamespaceState, place, putText } from './namespace-support.js'
 
 async function leader() {
-  const authority = new SoloAuthority()
+  const metadata = new SoloMetadata()
   const leading = { status: () => ({ leading: true }), onChange: () => () => {} }
   const worker = new QuotaWorker({
     ...systemTime,
-    authority: Object.assign(authority, leading) as never,
+    metadata: Object.assign(metadata, leading) as never,
     log: silentLog,
   })
   await worker.start()
   onTestFinished(() => worker.stop())
-  const { state } = authority
+  const { state } = metadata
   const limit = (path: string, limitBytes: number) =>
-    authority.execute({ type: 'setQuota', place: place(path), limitBytes })
+    metadata.execute({ type: 'setQuota', place: place(path), limitBytes })
   const move = (from: string, to: string) =>
-    authority.execute({ type: 'rename', from: place(from), to: place(to), into: false, by: 'me' })
+    metadata.execute({ type: 'rename', from: place(from), to: place(to), into: false, by: 'me' })
   /** What the folders use, when everything is counted. */
   const used = () =>
     eventually('all folders are counted', () => {
@@ -29,18 +29,20 @@ async function leader() {
       if (found.some(({ marked }) => marked > 0)) return undefined
       return Object.fromEntries(found.map(({ path, usedBytes }) => [path, usedBytes]))
     })
-  return { authority, state, limit, move, used }
+  return { metadata, state, limit, move, used }
 }
 
 /** Returns the outcome, also of a put that is refused. */
 function put(state: NamespaceState, path: string, text: string) {
-  const { uploadId } = state.run({ type: 'openUpload', holder: 'me', ttlMs: 1000 })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
   const content = {
-    ...{ kind: 'file' as const, fileId: fileId(text), sizeBytes: text.length },
+    kind: 'file' as const,
+    fileId: fileId(text),
+    sizeBytes: text.length,
     policy: 'default',
   }
   const items = [{ place: place(path), content, attributes: ATTRIBUTES }]
-  return state.run({ type: 'put', uploadId, items, closes: true }).items[0]
+  return state.run({ type: 'put', transactionId, items, closes: true }).items[0]
 }
 
 test('a file that makes a folder too large is refused, and others are not', async () => {
@@ -63,7 +65,7 @@ test('a file that makes a folder too large is refused, and others are not', asyn
 })
 
 test('folders that are moved, removed and restored are counted', async () => {
-  const { authority, state, limit, move, used } = await leader()
+  const { metadata, state, limit, move, used } = await leader()
   for (const path of ['/a/1', '/a/x/2', '/b/3']) putText(state, path, '12345')
   await limit('/a', 100)
   await limit('/b', 12)
@@ -71,13 +73,13 @@ test('folders that are moved, removed and restored are counted', async () => {
   await move('/a/x', '/b/x')
   expect(await used()).toEqual({ '/a': 5, '/b': 10 })
   await move('/a/1', '/c')
-  await authority.execute({ type: 'remove', place: place('/b/x'), recursive: true, by: 'me' })
+  await metadata.execute({ type: 'remove', place: place('/b/x'), recursive: true, by: 'me' })
   expect(await used()).toEqual({ '/a': 0, '/b': 5 })
   await move('/b', '/a/b')
   expect(await used()).toEqual({ '/a': 5, '/a/b': 5 })
   const { directoryId } = place('/')
   expect(leastRoom(state, directoryId)).toBeUndefined()
-  await authority.execute({ type: 'remove', place: place('/a'), recursive: true, by: 'me' })
+  await metadata.execute({ type: 'remove', place: place('/a'), recursive: true, by: 'me' })
   expect(await used()).toEqual({})
 })
 

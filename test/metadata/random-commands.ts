@@ -28,7 +28,7 @@ export class RandomCommands {
   }
 
   put(): void {
-    this.#run({ type: 'openUpload', holder: this.pick(PEERS), ttlMs: 1000 })
+    this.#run({ type: 'openTransaction', holder: this.pick(PEERS), ttlMs: 1000 })
     const items = Array.from({ length: 1 + this.random(4) }, () => {
       const path = `/${this.random(12)}`
       this.#names.add(path)
@@ -38,9 +38,9 @@ export class RandomCommands {
       const content = { kind: 'file' as const, fileId: fileId(text), sizeBytes, policy }
       return { place: place(path), content, attributes: ATTRIBUTES }
     })
-    const uploadId = this.#state.appliedIndex
+    const transactionId = this.#state.appliedIndex
     const copies = 1 + this.random(3)
-    this.#run({ type: 'put', uploadId, items, closes: true, copies })
+    this.#run({ type: 'put', transactionId, items, closes: true, copies })
   }
 
   remove(): void {

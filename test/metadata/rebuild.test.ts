@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { systemClock, systemTimers } from '../../src/base/index.js'
 import { ExportedHistory } from '../../src/chain/index.js'
-import { readUser } from '../../src/metadata/access/records.js'
 import { buildFromHistory } from '../../src/metadata/cluster/rebuild.js'
 import { openWhole } from '../../src/metadata/cluster/recover.js'
 import { lastSealed } from '../../src/metadata/history/export.js'
@@ -19,6 +18,7 @@ import {
 } from '../../src/metadata/index.js'
 import { PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { TOTALS_KEY } from '../../src/metadata/namespace/keys.js'
+import { readUser } from '../../src/metadata/users/records.js'
 import { silentLog } from '../../src/observability/index.js'
 import { SIGNERS } from '../chain/support.js'
 import { tempDir } from '../support/temp.js'
@@ -54,9 +54,9 @@ async function rowsOf(view: View): Promise<Map<string, string>> {
 
 test('a rebuilt state has the same folders, files, segments, expiry times, policies, people and blocks', async () => {
   const node = await new LocalNodes({ signerOf }).start(signer)
-  const { authority, peerId } = node
+  const { metadata, peerId } = node
   const twice = { needed: 1, shards: 2, announce: false }
-  await authority.execute({ type: 'setPolicy', name: 'twice', policy: twice })
+  await metadata.execute({ type: 'setPolicy', name: 'twice', policy: twice })
   const password = {
     salt: new Uint8Array(16),
     hash: new Uint8Array(32).fill(7),
@@ -65,8 +65,12 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
     p: 1,
   }
   const anna = { name: 'anna', role: 'reader', paths: ['/x'] } as const
-  await authority.execute({ type: 'setUser', isNew: true, ...anna, password })
-  const { uploadId } = await authority.execute({ type: 'openUpload', holder: peerId, ttlMs: 1e6 })
+  await metadata.execute({ type: 'setUser', isNew: true, ...anna, password })
+  const { transactionId } = await metadata.execute({
+    type: 'openTransaction',
+    holder: peerId,
+    ttlMs: 1e6,
+  })
   const content = { kind: 'file', fileId: fileId('a'), sizeBytes: 7, policy: 'twice' } as const
   const items = ['/x/a', '/x/b'].map((path) => ({
     place: place(path),
@@ -74,7 +78,7 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
     attributes: ATTRIBUTES,
     parents: true,
   }))
-  await authority.execute({ type: 'put', uploadId, items, closes: false })
+  await metadata.execute({ type: 'put', transactionId, items, closes: false })
   // This file shares the first one, and has two segments of its own.
   const segments = ['index', 'a', 'added'].map((text) => ({
     fileId: fileId(text),
@@ -86,9 +90,9 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
     isIndex: at === 0,
     written: copiesAt([peerId]),
   }))
-  await authority.execute({
+  await metadata.execute({
     type: 'addSegments',
-    uploadId,
+    transactionId,
     policy: 'default',
     copies: 3,
     segments: added,
@@ -100,8 +104,8 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
     written: { segments },
   }
   const item = { place: place('/changed'), content: changed, attributes: ATTRIBUTES }
-  await authority.execute({ type: 'put', uploadId, items: [item], closes: true })
-  await authority.execute({ type: 'setExpiry', place: place('/x/a'), ttlMs: 1e9 })
+  await metadata.execute({ type: 'put', transactionId, items: [item], closes: true })
+  await metadata.execute({ type: 'setExpiry', place: place('/x/a'), ttlMs: 1e9 })
   const history = new History(node)
   await history.seal()
   const file = join(tempDir(), 'history')
@@ -117,7 +121,7 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
   const { boot, clusterId } = await buildFromHistory(exported, lastSealed(exported), init, parts)
   exported.close()
   const rebuilt = await openWhole({ log: to, state: to, boot }, parts)
-  const before = await authority.read()
+  const before = await metadata.read()
   const rows = await rowsOf(before)
   expect([...rows.keys()].filter((key) => key.startsWith(PREFIX.expiries))).toHaveLength(1)
   expect(await rowsOf(rebuilt)).toEqual(rows)

@@ -10,7 +10,7 @@ import {
   STATE_RANGE,
   textOfKey,
 } from '../../src/metadata/machine/keys.js'
-import { SESSION_WINDOW, sessionKey } from '../../src/metadata/sessions/rules.js'
+import { SESSION_WINDOW, sessionKey } from '../../src/metadata/machine/session-rules.js'
 import { eventually, PATIENCE_MS } from '../support/temp.js'
 import { LocalCluster, type Member } from './local-cluster.js'
 import { damage, open } from './machine-support.js'
@@ -34,8 +34,8 @@ async function stateOf(view: View): Promise<string[]> {
 }
 
 async function settled(cluster: LocalCluster): Promise<void> {
-  const { authority } = await cluster.leader()
-  const { appliedIndex } = authority.status()
+  const { metadata } = await cluster.leader()
+  const { appliedIndex } = metadata.status()
   await eventually('all have applied', () =>
     [...cluster.members.values()].every(
       ({ replica }) => replica.machine.appliedIndex >= appliedIndex,
@@ -56,10 +56,10 @@ async function equalStates(cluster: LocalCluster): Promise<string[]> {
  * Executes many commands. Each one opens a session, so the number of sessions shows how often commands were
  * applied.
  */
-async function openMany({ authority }: Member, count: number): Promise<number[]> {
+async function openMany({ metadata }: Member, count: number): Promise<number[]> {
   return Promise.all(
     Array.from({ length: count }, async () => {
-      return (await authority.execute(open, { timeoutMs: PATIENCE_MS })).session
+      return (await metadata.execute(open, { timeoutMs: PATIENCE_MS })).session
     }),
   )
 }
@@ -90,16 +90,16 @@ describe('replica', () => {
     const leader = await cluster.leader()
     const follower = await cluster.follower()
     const [{ session: one }, { session: two }] = await Promise.all([
-      leader.authority.execute(open),
-      follower.authority.execute(open),
+      leader.metadata.execute(open),
+      follower.metadata.execute(open),
     ])
     expect(one).not.toBe(two)
-    for (const { authority } of cluster.members.values()) {
-      const view = await authority.read()
+    for (const { metadata } of cluster.members.values()) {
+      const view = await metadata.read()
       expect([view.get(sessionKey(one)), view.get(sessionKey(two))]).not.toContain(undefined)
     }
     await expect(
-      follower.authority.execute({
+      follower.metadata.execute({
         type: 'rename',
         from: { directoryId: 0, names: ['a'] },
         to: { directoryId: 0, names: ['b'] },
@@ -122,7 +122,7 @@ describe('replica', () => {
       over = true
     })
     while (!over) {
-      const leading = members.find(({ authority }) => authority.status().leading)
+      const leading = members.find(({ metadata }) => metadata.status().leading)
       if (leading !== undefined) cluster.network.cut.add(leading.id)
       await new Promise((resolve) => setTimeout(resolve, 300))
       cluster.network.cut.clear()
@@ -131,10 +131,10 @@ describe('replica', () => {
     await done
     expect(new Set(answered).size).toBe(3 * 12 * 20)
     await equalStates(cluster)
-    const sessions = await sessionsIn(await members[0]!.authority.read())
+    const sessions = await sessionsIn(await members[0]!.metadata.read())
     for (const session of answered) expect(sessions.has(session)).toBe(true)
     // The other sessions were opened by the authorities themselves, more than one if an answer was lost. Each
-    // authority used only one of them, so no command was applied twice.
+    // metadata client used only one of them, so no command was applied twice.
     const used = [...sessions].filter(([, highest]) => highest > 0)
     expect(used.map(([, highest]) => highest)).toEqual([240, 240, 240])
   })
@@ -146,10 +146,10 @@ describe('replica', () => {
     const before = await stateOf(member!.replica.view)
     await cluster.stop(member!.id)
     const again = await cluster.start(member!.id)
-    const view = await again.authority.read()
+    const view = await again.metadata.read()
     expect(await stateOf(view)).toEqual(before)
     expect(sessions.every((session) => view.get(sessionKey(session)) !== undefined)).toBe(true)
-    await again.authority.execute(open)
+    await again.metadata.execute(open)
   })
 
   test('replica: a member that was away for long gets a snapshot, even if its transfer is interrupted', async () => {
@@ -201,7 +201,7 @@ describe('replica: a damaged state', () => {
     await cluster.stop(member!.id)
     await damageMark(member!.path)
     const again = await cluster.start(member!.id)
-    await again.authority.read()
+    await again.metadata.read()
     expect(await stateOf(again.replica.view)).toEqual(before)
     expect(again.replica.runner.status().healing).toBe(false)
   })
@@ -233,7 +233,7 @@ test('replica: more commands than the window of a session can run at once', asyn
   const follower = await cluster.follower()
   const sessions = await openMany(follower, SESSION_WINDOW + 500)
   expect(new Set(sessions).size).toBe(SESSION_WINDOW + 500)
-  const view = await follower.authority.read()
+  const view = await follower.metadata.read()
   let outcomes = 0
   for await (const rows of view.range(rangeOf('r/'))) outcomes += rows.length
   expect(outcomes).toBeLessThanOrEqual(SESSION_WINDOW)

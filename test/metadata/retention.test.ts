@@ -3,7 +3,7 @@ import {
   isRetained,
   type RetainedBlock,
   releasedBlocks,
-} from '../../src/metadata/history/retention.js'
+} from '../../src/metadata/seals/retention.js'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS

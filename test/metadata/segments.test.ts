@@ -1,8 +1,6 @@
 /** Segmented files in the ledger: they keep their segments, and pass their policies on to them. */
 import { expect, test } from 'vitest'
 import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
-import { newNode, nodeKey } from '../../src/metadata/cluster/records.js'
-import { encodeNode } from '../../src/metadata/cluster/records-codec.js'
 import {
   codeWanted,
   contentOf,
@@ -17,6 +15,8 @@ import {
   type WrittenContent,
 } from '../../src/metadata/index.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import { newNode, nodeKey } from '../../src/metadata/members/records.js'
+import { encodeNode } from '../../src/metadata/members/records-codec.js'
 import {
   ATTRIBUTES,
   addSegmentsOf,
@@ -40,23 +40,23 @@ const SEGMENTS: Segment[] = [
 ]
 
 function open(state: NamespaceState, holder: string): number {
-  return state.run({ type: 'openUpload', holder, ttlMs: 1000 }).uploadId
+  return state.run({ type: 'openTransaction', holder, ttlMs: 1000 }).transactionId
 }
 
 /** Adds the index and the segment with the new chunks. */
 function addSegments(
   state: NamespaceState,
   holder: string,
-  uploadId = open(state, holder),
+  transactionId = open(state, holder),
 ): number {
   const segments = [0, 2].map((at) => ({
     ...SEGMENTS[at]!,
     isIndex: at === 0,
     written: copiesAt([holder]),
   }))
-  state.run({ type: 'addSegments', uploadId, policy: '4+2', copies: 1, segments })
+  state.run({ type: 'addSegments', transactionId, policy: '4+2', copies: 1, segments })
   checkLedger(state)
-  return uploadId
+  return transactionId
 }
 
 /** Puts a file on one node. @returns the code of the refusal, or OK */
@@ -65,11 +65,11 @@ function put(
   path: string,
   holder: string,
   file: Partial<PutFile>,
-  uploadId = open(state, holder),
+  transactionId = open(state, holder),
 ): string {
   const content: PutFile = { kind: 'file', fileId: CHANGED, sizeBytes: 100, policy: '4+2', ...file }
   const items = [{ place: place(path), content, attributes: ATTRIBUTES }]
-  const [result] = state.run({ type: 'put', uploadId, items, closes: true, copies: 3 }).items
+  const [result] = state.run({ type: 'put', transactionId, items, closes: true, copies: 3 }).items
   checkLedger(state)
   return 'code' in result! ? result.code : 'OK'
 }
@@ -89,10 +89,10 @@ function rewrite(
   written: WrittenContent,
   policies = ['4+2'],
 ): boolean {
-  const uploadId = open(state, 'c')
+  const transactionId = open(state, 'c')
   const { isChanged } = state.run({
     type: 'rewriteContent',
-    uploadId,
+    transactionId,
     fileId: id,
     policies,
     written,
@@ -158,7 +158,7 @@ test('segments: a put fails if a content that it relies on is gone, or is segmen
 test('segments: a rewrite that relies on one that is gone is refused, and stops no replica', () => {
   const state = segmented()
   const segments = [...SEGMENTS, { fileId: fileId('gone'), sizeBytes: 100, usedPercent: 100 }]
-  const rewrite = { uploadId: open(state, 'c'), fileId: CHANGED, policies: ['4+2'] }
+  const rewrite = { transactionId: open(state, 'c'), fileId: CHANGED, policies: ['4+2'] }
   expect(() => state.run({ type: 'rewriteContent', ...rewrite, written: { segments } })).toThrow(
     expect.objectContaining({ reason: 'CONTENT_GONE' }),
   )
@@ -177,13 +177,13 @@ test('segments: one that is shared outlives one of its files', () => {
   expect(state.keys('c/')).toEqual([])
 })
 
-test('segments: an upload keeps them until it is closed, and adds none afterwards', () => {
+test('segments: a transaction keeps them until it is closed, and adds none afterwards', () => {
   const state = new NamespaceState()
   const [first, second] = [addSegments(state, 'a'), addSegments(state, 'a')]
   // A command may be repeated if its answer was lost.
   addSegments(state, 'a', second)
   const close = (id: number) =>
-    state.run({ type: 'closeUploads', uploadIds: [id], expiredOnly: false })
+    state.run({ type: 'closeTransactions', transactionIds: [id], expiredOnly: false })
   close(first)
   expect(policiesOf(state, ADDED)).toEqual(['segment:4+2'])
   close(second)
@@ -198,11 +198,11 @@ test.each([128, 129, 300])(
   'segments: a list of %i is read whole, and a shorter one replaces all of it',
   (count) => {
     const state = new NamespaceState()
-    const uploadId = open(state, 'a')
+    const transactionId = open(state, 'a')
     const file = { name: 'large', sizeBytes: (count - 1) * 2 ** 26, policy: '4+2' }
-    const segments = addSegmentsOf(state, file, { uploadId, written: copiesAt('a') })
+    const segments = addSegmentsOf(state, file, { transactionId, written: copiesAt('a') })
     expect(
-      put(state, '/file', 'a', { sizeBytes: file.sizeBytes, written: { segments } }, uploadId),
+      put(state, '/file', 'a', { sizeBytes: file.sizeBytes, written: { segments } }, transactionId),
     ).toBe('OK')
     expect(segmentsOf(state, CHANGED)).toEqual(segments)
     rewrite(state, CHANGED, { segments: segments.slice(0, 2) })
@@ -210,7 +210,7 @@ test.each([128, 129, 300])(
   },
 )
 
-test('segments: those of a refused put go with its upload', () => {
+test('segments: those of a refused put go with its transaction', () => {
   const state = new NamespaceState()
   expect(put(state, '/x', 'a', { written: { segments: SEGMENTS } }, addSegments(state, 'a'))).toBe(
     'UNAVAILABLE',
@@ -250,12 +250,12 @@ test('segments: a rewritten file releases those that it no longer names', () => 
   expect(namespaceTotals(state)).toMatchObject({ contents: 1, sizeBytes: 100 })
 })
 
-test('segments: no file is rewritten that is gone, has other policies, is a segment, or whose upload has ended', () => {
+test('segments: no file is rewritten that is gone, has other policies, is a segment, or whose transaction has ended', () => {
   const state = segmented()
   expect(rewrite(state, fileId('gone'), copiesAt('c'))).toBe(false)
   expect(rewrite(state, CHANGED, copiesAt('c'), ['1-copies'])).toBe(false)
   expect(rewrite(state, BASE, { segments: [SEGMENTS[0]!, SEGMENTS[2]!] })).toBe(false)
-  const late = { uploadId: 1, fileId: CHANGED, policies: ['4+2'], written: copiesAt('c') }
+  const late = { transactionId: 1, fileId: CHANGED, policies: ['4+2'], written: copiesAt('c') }
   expect(state.refusal({ type: 'rewriteContent', ...late })).toBe('FAILED_PRECONDITION')
   expect(holdersOf(state, CHANGED)).toEqual(['b', 'a'])
 })

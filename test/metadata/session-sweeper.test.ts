@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Clock, Timers } from '../../src/base/index.js'
 import { type Command, MemoryStateStore, SessionSweeper } from '../../src/metadata/index.js'
-import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/sessions/rules.js'
+import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/machine/session-rules.js'
 import { silentLog } from '../../src/observability/index.js'
 import { eventually } from '../support/temp.js'
 import { entryOf, machineOn, open, TIME_MS } from './machine-support.js'
@@ -30,7 +30,7 @@ async function world() {
   const clock: Clock = { now: () => nowMs, monotonicMs: () => 0 }
   const commands: Command[] = []
   const state = { leading: true }
-  const authority = {
+  const metadata = {
     status: () => state as never,
     read: async () => machine,
     execute: async (command: Command) => {
@@ -40,7 +40,7 @@ async function world() {
       return {} as never
     },
   }
-  const sweeper = new SessionSweeper({ authority, clock, timers, log: silentLog })
+  const sweeper = new SessionSweeper({ metadata, clock, timers, log: silentLog })
   await sweeper.start()
   return {
     machine,

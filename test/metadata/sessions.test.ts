@@ -1,19 +1,19 @@
 import fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { SESSION_COMMANDS } from '../../src/metadata/commands/sessions.js'
+import { type Command, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import type { Getter } from '../../src/metadata/index.js'
 import { apply } from '../../src/metadata/machine/apply.js'
 import { decodeOutcome, type Proposal, SESSIONS } from '../../src/metadata/machine/codec.js'
-import { type Command, encodeCommand } from '../../src/metadata/machine/commands.js'
 import { keyOf } from '../../src/metadata/machine/keys.js'
-import type { StateValue } from '../../src/metadata/machine/state-value.js'
-import { SESSION_COMMANDS } from '../../src/metadata/sessions/commands.js'
 import {
   outcomeKey,
   SESSION_TTL_MS,
   SESSION_WINDOW,
   sessionKey,
-} from '../../src/metadata/sessions/rules.js'
+} from '../../src/metadata/machine/session-rules.js'
+import type { StateValue } from '../../src/metadata/machine/state-value.js'
 import { open, TIME_MS } from './machine-support.js'
 
 /** A state to which entries are applied one by one. */
@@ -28,13 +28,17 @@ class State implements Getter {
   apply(command: Command, at: Partial<Proposal> = {}, timeMs = TIME_MS) {
     const numbers = { session: 0, seq: 0, lowest: at.seq ?? 0, ...at }
     const proposal = { ...encodeCommand(command), ...numbers }
-    const { writes, result } = apply(this, {
-      index: ++this.index,
-      term: 1,
-      voters: [],
-      timeMs,
-      proposal,
-    })
+    const { writes, result } = apply(
+      this,
+      {
+        index: ++this.index,
+        term: 1,
+        voters: [],
+        timeMs,
+        proposal,
+      },
+      handlerOf,
+    )
     for (const [text, { value }] of writes) {
       if (value === undefined) this.rows.delete(text)
       else this.rows.set(text, value)

@@ -6,11 +6,11 @@ import { eventually, tempDir } from '../support/temp.js'
 import { type LocalNode, LocalNodes } from './local-nodes.js'
 import { ATTRIBUTES, place } from './namespace-support.js'
 
-const mkdir = ({ authority }: LocalNode, path: string) =>
-  authority.execute({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: false })
+const mkdir = ({ metadata }: LocalNode, path: string) =>
+  metadata.execute({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: false })
 
-async function has({ authority }: LocalNode, path: string, stale = false): Promise<boolean> {
-  const view = await authority.read({ stale })
+async function has({ metadata }: LocalNode, path: string, stale = false): Promise<boolean> {
+  const view = await metadata.read({ stale })
   try {
     return statEntry(view, place(path)) !== undefined
   } catch {
@@ -23,7 +23,7 @@ test('set back: the member that a restored majority has left behind keeps its pa
   const ids = ['nodeA', 'nodeB', 'nodeC']
   const first = await Promise.all(ids.map((id) => nodes.start(id)))
   for (const node of first.slice(1)) await nodes.join(node, first[0]!)
-  for (const node of first) await node.authority.read()
+  for (const node of first) await node.metadata.read()
   const stopAll = async () => void (await Promise.all(ids.map((id) => nodes.stop(id))))
   await stopAll()
   const backups = first.map(({ root }) => {
@@ -33,7 +33,7 @@ test('set back: the member that a restored majority has left behind keeps its pa
   })
   const second = await Promise.all(first.map(({ peerId, root }) => nodes.start(peerId, root)))
   await mkdir(second[2]!, '/lost')
-  await second[2]!.authority.read()
+  await second[2]!.metadata.read()
   await stopAll()
 
   const [a] = await Promise.all([

@@ -4,8 +4,6 @@ import { systemTime } from '../../src/base/index.js'
 import { Confirmations } from '../../src/healing/holder/confirmations.js'
 import { LastCopies } from '../../src/healing/space/last-copies.js'
 import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
-import { newNode, nodeKey } from '../../src/metadata/cluster/records.js'
-import { encodeNode } from '../../src/metadata/cluster/records-codec.js'
 import {
   contentOf,
   type ExtentRecord,
@@ -17,6 +15,8 @@ import {
   type WrittenExtent,
 } from '../../src/metadata/index.js'
 import { StateValue } from '../../src/metadata/machine/state-value.js'
+import { newNode, nodeKey } from '../../src/metadata/members/records.js'
+import { encodeNode } from '../../src/metadata/members/records-codec.js'
 import { silentLog } from '../../src/observability/index.js'
 import { eventually } from '../support/temp.js'
 import {
@@ -42,10 +42,10 @@ class Sliced {
   }
 
   put(path: string, holder = 'a'): void {
-    this.state.run({ type: 'openUpload', holder, ttlMs: 1000 })
+    this.state.run({ type: 'openTransaction', holder, ttlMs: 1000 })
     const content = { kind: 'file' as const, fileId: FILE, sizeBytes: 9, policy: '3+1' }
     const items = [{ place: place(path), content, attributes: ATTRIBUTES }]
-    this.state.run({ type: 'put', uploadId: this.state.appliedIndex, items, closes: true })
+    this.state.run({ type: 'put', transactionId: this.state.appliedIndex, items, closes: true })
     checkLedger(this.state)
   }
 
@@ -63,8 +63,14 @@ class Sliced {
 
   rewrite(written: WrittenExtent, version = this.record.version): boolean {
     const { state, extent } = this
-    const { uploadId } = state.run({ type: 'openUpload', holder: 'a', ttlMs: 1000 })
-    const { isChanged } = state.run({ type: 'rewriteExtent', uploadId, extent, version, written })
+    const { transactionId } = state.run({ type: 'openTransaction', holder: 'a', ttlMs: 1000 })
+    const { isChanged } = state.run({
+      type: 'rewriteExtent',
+      transactionId,
+      extent,
+      version,
+      written,
+    })
     checkLedger(state)
     return isChanged
   }
@@ -114,7 +120,7 @@ test('slices: a node confirms its slice when it has that, although it lacks the 
   const lacking = [FILE, fileId('slice 0')]
   const confirmations = new Confirmations(
     {
-      authority: {
+      metadata: {
         read: async () => state,
         execute: async (command) => state.run(command),
       },
@@ -140,7 +146,7 @@ test('slices: a node with a released copy leaves them alone, also if their holde
   let reads = 0
   const lastCopies = new LastCopies(
     {
-      authority: {
+      metadata: {
         read: async () => {
           members = PEERS
           reads++
@@ -205,7 +211,7 @@ test('slices: a rewrite swaps them for others or for whole copies, unless the ex
   expect(sliced.state.keys('c/')).toHaveLength(1)
 })
 
-test('slices: a rewrite is refused if too few of them were stored, or if its upload has ended', () => {
+test('slices: a rewrite is refused if too few of them were stored, or if its transaction has ended', () => {
   const sliced = new Sliced()
   const { holders, coding } = slicesAt(PEERS, 3, { name: 'other' })
   const two = holders.map((each, i) => (i < 2 ? each : { ...each, state: 'pending' as const }))
@@ -213,7 +219,7 @@ test('slices: a rewrite is refused if too few of them were stored, or if its upl
   expect(() => sliced.rewrite({ holders: two, coding })).toThrow(invalid)
   expect(() => sliced.rewrite({ holders: holders.slice(1), coding })).toThrow(invalid)
   const { extent, record } = sliced
-  const late = { uploadId: 1, extent, version: record.version, written: { holders, coding } }
+  const late = { transactionId: 1, extent, version: record.version, written: { holders, coding } }
   expect(sliced.state.refusal({ type: 'rewriteExtent', ...late })).toBe('FAILED_PRECONDITION')
   expect(sliced.record).toEqual(record)
 })

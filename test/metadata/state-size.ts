@@ -11,11 +11,15 @@ export function metadataBytes(files: number, sizeBytes: number): number {
   const holders = [...'abc'].map((last): PlacedHolder => {
     return { peerId: `12D3KooWLbnn${'x'.repeat(39)}${last}`, state: 'confirmed' }
   })
-  const { uploadId } = state.run({ type: 'openUpload', holder: holders[0]!.peerId, ttlMs: 1000 })
+  const { transactionId } = state.run({
+    type: 'openTransaction',
+    holder: holders[0]!.peerId,
+    ttlMs: 1000,
+  })
   const items = Array.from({ length: files }, (_, i) => {
     const file = { name: `${i}`, sizeBytes, policy: 'default' }
     const segmented = sizeBytes > EXTENT_BYTES && {
-      written: { segments: addSegmentsOf(state, file, { uploadId, written: { holders } }) },
+      written: { segments: addSegmentsOf(state, file, { transactionId, written: { holders } }) },
     }
     const content = {
       kind: 'file' as const,
@@ -26,7 +30,13 @@ export function metadataBytes(files: number, sizeBytes: number): number {
     }
     return { place: place(`/file ${i}`), content, attributes: ATTRIBUTES }
   })
-  const result = state.run({ type: 'put', uploadId, items, closes: true, placements: [holders] })
+  const result = state.run({
+    type: 'put',
+    transactionId,
+    items,
+    closes: true,
+    placements: [holders],
+  })
   const stored = result.items.filter((item) => !('code' in item)).length
   if (stored < files) throw new Error(`only ${stored} of ${files} files were put`)
   const rows = [...state.rows.values()]

@@ -1,7 +1,7 @@
 /** Every key prefix and command number belongs to one subject. */
 import { expect, test } from 'vitest'
+import { COMMANDS } from '../../src/metadata/commands/table.js'
 import { COMMAND_NUMBERS } from '../../src/metadata/machine/command-numbers.js'
-import { COMMANDS } from '../../src/metadata/machine/commands.js'
 import { PREFIX } from '../../src/metadata/machine/keys.js'
 import { sources } from '../support/architecture.js'
 
@@ -20,7 +20,7 @@ test('every command has the number of its name in the list, and every number a c
 })
 
 /** The pages of the history have a database of their own. */
-const OTHERS = ['metadata/machine/keys.ts', 'metadata/history/page-files.ts']
+const OTHERS = ['metadata/machine/keys.ts', 'metadata/replica/page-files.ts']
 
 test('keys are made from the list of prefixes only', () => {
   const own = [...sources()].flatMap(([path, text]) => {

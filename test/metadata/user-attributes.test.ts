@@ -1,22 +1,25 @@
 /** The `user.*` attributes of entries. */
 import { expect, test } from 'vitest'
+import { encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import { statEntry } from '../../src/metadata/index.js'
-import { encodeCommand, handlerOf } from '../../src/metadata/machine/commands.js'
 import { encodeRecord } from '../../src/metadata/machine/state-value.js'
 import { DIRECTORIES, ENTRIES } from '../../src/metadata/namespace/codec.js'
 import { ATTRIBUTES, fileId, NamespaceState, place } from './namespace-support.js'
 
 const value = new Uint8Array([7])
 const set = (path: string, name: string, options = {}) => ({
-  ...{ type: 'setUserAttribute' as const, place: place(path), name, value },
+  type: 'setUserAttribute' as const,
+  place: place(path),
+  name,
+  value,
   ...options,
 })
 
 function put(state: NamespaceState, path: string, text: string) {
-  const { uploadId } = state.run({ type: 'openUpload', holder: 'me', ttlMs: 1000 })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
   const content = { kind: 'file' as const, fileId: fileId(text), sizeBytes: 1, policy: 'default' }
   const items = [{ place: place(path), content, attributes: ATTRIBUTES }]
-  state.run({ type: 'put', uploadId, items, closes: true, by: 'me' })
+  state.run({ type: 'put', transactionId, items, closes: true, by: 'me' })
 }
 
 const userOf = (state: NamespaceState, path: string) => [

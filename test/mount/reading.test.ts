@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { BLOCK_BYTES, BlockCache } from '../../src/mount/block-cache.js'
 import { ContentReader } from '../../src/mount/content-reader.js'
 import { FolderListing, folderLoader } from '../../src/mount/folder-listing.js'
 import { MountJournal } from '../../src/mount/journal.js'
+import { SPAN_BYTES, SpanCache } from '../../src/mount/span-cache.js'
 import { Tree } from '../../src/mount/tree.js'
 import { randomBytes } from '../support/data.js'
 import { tempDir } from '../support/temp.js'
@@ -13,7 +13,7 @@ function linkTo(client: object) {
 }
 
 test('mount: a file that is read in order is requested once, and leaves other files in the cache', async () => {
-  const bytes = randomBytes(100 * BLOCK_BYTES + 5, 1)
+  const bytes = randomBytes(100 * SPAN_BYTES + 5, 1)
   let requestedBytes = 0
   async function* piecesOf(from: number, to: number) {
     for (let at = from; at < to; at += 50_000) yield bytes.slice(at, Math.min(to, at + 50_000))
@@ -22,20 +22,18 @@ test('mount: a file that is read in order is requested once, and leaves other fi
     requestedBytes += length
     return { body: piecesOf(offset, offset + length) }
   }
-  const cache = new BlockCache(30 * BLOCK_BYTES)
+  const cache = new SpanCache(30 * SPAN_BYTES)
   const reader = new ContentReader(linkTo({ download }), cache)
-  const small = { cid: 'small', sizeBytes: 2 * BLOCK_BYTES }
-  const part = await reader.read(small, BLOCK_BYTES - 3, 60_000, { next: 0, ahead: 1 })
-  expect(Buffer.concat(part).equals(bytes.subarray(BLOCK_BYTES - 3, BLOCK_BYTES + 59_997))).toBe(
-    true,
-  )
+  const small = { cid: 'small', sizeBytes: 2 * SPAN_BYTES }
+  const part = await reader.read(small, SPAN_BYTES - 3, 60_000, { next: 0, ahead: 1 })
+  expect(Buffer.concat(part).equals(bytes.subarray(SPAN_BYTES - 3, SPAN_BYTES + 59_997))).toBe(true)
 
   requestedBytes = 0
   const large = { cid: 'large', sizeBytes: bytes.length }
   const position = { next: 0, ahead: 1 }
   const parts = []
-  for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
-    parts.push(...(await reader.read(large, at, BLOCK_BYTES, position)))
+  for (let at = 0; at < bytes.length; at += SPAN_BYTES) {
+    parts.push(...(await reader.read(large, at, SPAN_BYTES, position)))
   }
   expect(Buffer.concat(parts).equals(bytes)).toBe(true)
   expect(requestedBytes).toBe(bytes.length)

@@ -165,7 +165,7 @@ const SEGMENT_BYTES = 64 * MIB
 /** A state with one file, which has a segment for each of these extents if there are several. Its index is on this disk. */
 async function slicedFile(extents: readonly Holders[]) {
   const [state, store, root] = [new NamespaceState(), new MemoryChunkStore(), fileId('file')]
-  const { uploadId } = state.run({ type: 'openUpload', holder: 'a', ttlMs: 1000 })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'a', ttlMs: 1000 })
   const ranges = new SegmentRanges<number>()
   const added = extents.map(({ slices }, at) => {
     ranges.push(at + 1, SEGMENT_BYTES)
@@ -181,7 +181,7 @@ async function slicedFile(extents: readonly Holders[]) {
   const all = [{ fileId: cid.bytes, sizeBytes, isIndex: true, written: copiesAt('a') }, ...added]
   const isSegmented = extents.length > 1
   if (isSegmented)
-    state.run({ type: 'addSegments', uploadId, policy: '4+2', copies: 3, segments: all })
+    state.run({ type: 'addSegments', transactionId, policy: '4+2', copies: 3, segments: all })
   const written = isSegmented
     ? { segments: all.map((each) => ({ ...each, usedPercent: 100 })) }
     : added[0]!.written
@@ -193,12 +193,12 @@ async function slicedFile(extents: readonly Holders[]) {
     written,
   }
   const items = [{ place: place('/photo.jpg'), content, attributes: ATTRIBUTES }]
-  state.run({ type: 'put', uploadId, items, closes: true })
+  state.run({ type: 'put', transactionId, items, closes: true })
   const open = (network: Holders['network']) => {
     const sources = { network, store, openExtents: new OpenExtents({ network, store }) }
     const components = {
       ...sources,
-      authority: { read: async () => state },
+      metadata: { read: async () => state },
       isConnected: () => true,
     }
     return new ExtentSession(components, cidOfBytes(root), network.openSession())

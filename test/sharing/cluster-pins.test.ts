@@ -42,7 +42,7 @@ test.each(['file', 'folder'] as const)(
     const cid = await publish(node, what)
     const events = await collect(node.pins.add(cid, { policy: '3-copies', name: 'mine' }))
     expect(events.at(-1)).toMatchObject({ type: 'summary', sizeBytes: 1000 })
-    expect(holdersOf(it.authority.state, cid.bytes).sort()).toEqual([SELF, 'n1', 'n2'])
+    expect(holdersOf(it.metadata.state, cid.bytes).sort()).toEqual([SELF, 'n1', 'n2'])
     for (const store of stores.values()) {
       const here = []
       for await (const { digest } of it.store.list()) here.push(digest)
@@ -52,9 +52,9 @@ test.each(['file', 'folder'] as const)(
     expect(await pinsOf(node)).toEqual([`mine 3-copies ${kind}`])
     // The pin of the cluster replaces that of this node, and no path shows it.
     expect(await collect(node.files.pins())).toEqual([])
-    expect(statEntry(it.authority.state, place('/')).entries).toBe(0)
+    expect(statEntry(it.metadata.state, place('/')).entries).toBe(0)
     expect(await collected(node)).toBe(0)
-    checkLedger(it.authority.state)
+    checkLedger(it.metadata.state)
   },
 )
 
@@ -64,11 +64,11 @@ test('pin rm: ends the placement, and the chunks can be freed', async () => {
   await collect(node.pins.add(cid, { policy: '2-copies' }))
   expect(await node.pins.remove(cid)).toBe(true)
   expect(await node.pins.remove(cid)).toBe(false)
-  expect(contentOf(it.authority.state, cid.bytes)).toBeUndefined()
+  expect(contentOf(it.metadata.state, cid.bytes)).toBeUndefined()
   await node.placementSync.settled()
   expect(await collected(node, { all: true })).toBeGreaterThan(0)
   expect(await it.store.has([digestOf(cid)])).toEqual([false])
-  checkLedger(it.authority.state)
+  checkLedger(it.metadata.state)
 })
 
 test('pin add: another policy replaces the first one', async () => {
@@ -77,7 +77,7 @@ test('pin add: another policy replaces the first one', async () => {
   for (const policy of ['2-copies', '3-copies', '3-copies']) {
     await collect(node.pins.add(cid, { policy }))
   }
-  expect(contentOf(it.authority.state, cid.bytes)?.policies).toEqual([
+  expect(contentOf(it.metadata.state, cid.bytes)?.policies).toEqual([
     { policy: 'pin:3-copies', references: 1 },
   ])
 })
@@ -104,9 +104,9 @@ test('pins of the cluster are public, unless a path keeps the content private', 
   await node.namespace.remove('/private')
   await node.placementSync.settled()
   expect(await node.references.isPublicRoot(cid)).toBe(true)
-  const content = contentOf(it.authority.state, cid.bytes)!
+  const content = contentOf(it.metadata.state, cid.bytes)!
   expect(content.extent).toBeDefined()
-  checkLedger(it.authority.state)
+  checkLedger(it.metadata.state)
 })
 
 test('a holder looks for everything below a folder that it must have', async () => {

@@ -39,7 +39,7 @@ const stubs: Plugin = {
 }
 
 /** The simulator adds its own command to this table. */
-const COMMANDS_FILE = 'metadata/machine/commands.ts'
+const COMMANDS_FILE = 'metadata/commands/table.ts'
 const REGISTER = `
 import { SIM_REGISTER } from '../../../test/sim/register.js'
 byType.set(SIM_REGISTER.type, SIM_REGISTER as never)

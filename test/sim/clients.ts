@@ -134,14 +134,14 @@ export class Clients {
     const { checks } = this.#simulation
     if (input.type === 'get') {
       const floor = checks.highestCommit
-      const view = await host.authority!.read()
+      const view = await host.metadata!.read()
       checks.served(host.id!, view.appliedIndex, floor)
       const value = view.get(registerKey(input.key))
       return { value: value === undefined ? '' : textOf(value.bytes) }
     }
     const { key, value } = input
     const command = { type: 'simRegister', put: input.type === 'put', key, value }
-    await host.authority!.execute(command as never)
+    await host.metadata!.execute(command as never)
     return { value: '' }
   }
 

@@ -3,10 +3,11 @@
  * any.
  */
 import { DpsError, toDpsError } from '../../src/base/index.js'
-import { Authority } from '../../src/metadata/authority/authority.js'
+import { MetadataClient } from '../../src/metadata/client/metadata-client.js'
+import type { Peers } from '../../src/metadata/client/peers.js'
 import { MembershipWorker } from '../../src/metadata/cluster/membership-worker.js'
-import type { Peers } from '../../src/metadata/cluster/peers.js'
-import { touchesCluster } from '../../src/metadata/cluster/records.js'
+import { handlerOf } from '../../src/metadata/commands/table.js'
+import { touchesCluster } from '../../src/metadata/members/records.js'
 import type { Log } from '../../src/observability/index.js'
 import {
   type Configuration,
@@ -55,7 +56,7 @@ export class Host implements TransportEndpoint {
   transport: SimTransport | undefined
   runner: RaftRunner | undefined
   machine: WatchedMachine | undefined
-  authority: Authority | undefined
+  metadata: MetadataClient | undefined
   /** The error with which the replica stopped because of a fault. An operator restarts it. */
   failure: DpsError | undefined
   /** True when a fault has given the replica a reason to stop. */
@@ -140,6 +141,7 @@ export class Host implements TransportEndpoint {
     const machine = new WatchedMachine(
       {
         store: new SimStateStore(this.disk, this.#stateArea, this.#state, process),
+        handlerOf,
         timers: process,
         log: SILENT,
       },
@@ -182,7 +184,7 @@ export class Host implements TransportEndpoint {
         if (this.process === process && process.alive) {
           this.machine = machine
           this.runner = runner
-          this.authority = this.#authorityOf(process, runner, machine)
+          this.metadata = this.#authorityOf(process, runner, machine)
           if (plan.replaceAfterMs !== undefined) this.#startWorker(process, plan.replaceAfterMs)
         }
       },
@@ -190,7 +192,7 @@ export class Host implements TransportEndpoint {
     )
   }
 
-  #authorityOf(process: SimProcess, runner: RaftRunner, machine: WatchedMachine): Authority {
+  #authorityOf(process: SimProcess, runner: RaftRunner, machine: WatchedMachine): MetadataClient {
     const network = this.#network
     const random = this.#world.stream(`${this.id} authority ${this.lives}`)
     const peers: Peers = {
@@ -199,30 +201,30 @@ export class Host implements TransportEndpoint {
           this,
           peerOf(target.to),
           async () => {
-            const { authority } = network.get(peerOf(target.to)) as Host
-            if (authority === undefined) throw new DpsError('UNAVAILABLE', 'it is not ready')
-            return authority.receiveProposal(target, proposal)
+            const { metadata } = network.get(peerOf(target.to)) as Host
+            if (metadata === undefined) throw new DpsError('UNAVAILABLE', 'it is not ready')
+            return metadata.receiveProposal(target, proposal)
           },
           options,
         ),
     }
-    const authority = new Authority(
+    const metadata = new MetadataClient(
       { peers, clock: process, timers: process, random, log: SILENT },
       { timeoutMs: PATIENCE_MS, attemptTimeoutMs: 1_500 },
     )
-    authority.replaceReplica({ clusterId: 'sim', runner, machine })
-    return authority
+    metadata.replaceReplica({ clusterId: 'sim', runner, machine })
+    return metadata
   }
 
   /** Starts the worker that changes the members as the node records demand, ten times as fast as usual. */
   #startWorker(process: SimProcess, replaceAfterMs: number): void {
-    const authority = this.authority!
+    const metadata = this.metadata!
     const worker = new MembershipWorker(
-      { authority, runner: () => this.runner, clock: process, timers: process, log: SILENT },
+      { metadata, runner: () => this.runner, clock: process, timers: process, log: SILENT },
       { checkMs: 100, suspectAfterMs: 1_500, offlineAfterMs: 2_500, replaceAfterMs },
     )
-    authority.onChange(() => worker.wake())
-    authority.onApplied((keys) => keys !== 'all' && touchesCluster(keys) && worker.wake())
+    metadata.onChange(() => worker.wake())
+    metadata.onApplied((keys) => keys !== 'all' && touchesCluster(keys) && worker.wake())
     void worker.start()
   }
 
@@ -246,7 +248,7 @@ export class Host implements TransportEndpoint {
     this.transport = undefined
     this.runner = undefined
     this.machine = undefined
-    this.authority = undefined
+    this.metadata = undefined
     this.disk.crash(power)
     this.#checks.forget(this.id!)
     this.#network.lost(this)

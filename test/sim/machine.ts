@@ -1,8 +1,8 @@
 /** The real state machine. It reports its input and its resulting states to the checks. */
 
-import { type SealedState, SealingMachine } from '../../src/metadata/history/sealing-machine.js'
 import { bytesOfKey, textOfKey } from '../../src/metadata/machine/keys.js'
 import type { MachineComponents, MachineInit } from '../../src/metadata/machine/machine.js'
+import { type SealedState, SealingMachine } from '../../src/metadata/replica/sealing-machine.js'
 import type { Entry, NodeId, StateInstall } from '../../src/raft/index.js'
 import type { Checks } from './checks.js'
 import { Roots } from './seals.js'

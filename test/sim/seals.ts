@@ -6,9 +6,9 @@ import {
   TreeBuilder,
   updateTree,
 } from '../../src/chain/index.js'
-import { sealedRows } from '../../src/metadata/history/sealed-rows.js'
-import type { SealedState } from '../../src/metadata/history/sealing-machine.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import { sealedRows } from '../../src/metadata/replica/sealed-rows.js'
+import type { SealedState } from '../../src/metadata/replica/sealing-machine.js'
 import type { Rng } from './random.js'
 import type { Simulation } from './simulation.js'
 
@@ -28,12 +28,12 @@ export class Seals {
   start(): void {
     const { world, hosts } = this.#simulation
     world.at(this.#random.exponential(SEAL_MS * 1_000), () => {
-      const { authority, name: peerId, serving } = this.#random.pick(hosts)
+      const { metadata, name: peerId, serving } = this.#random.pick(hosts)
       const self = { peerId, incarnation: 1, name: '', zone: '', addrs: [] }
       const found = { type: 'foundCluster', clusterId: 'sim', mode: 'hybrid', ...self } as const
       // Only the first of these commands founds the cluster. The others are refused.
-      if (serving) void authority?.execute(found).catch(() => {})
-      if (serving) void authority?.execute({ type: 'seal', secret: SECRET }).catch(() => {})
+      if (serving) void metadata?.execute(found).catch(() => {})
+      if (serving) void metadata?.execute({ type: 'seal', secret: SECRET }).catch(() => {})
       this.start()
     })
   }

@@ -43,7 +43,9 @@ const ALLOWED_SIDEWAYS = new Set(['index.ts > config'])
 /** Code that decides without clock, chance, I/O or waiting. */
 const PURE = [
   /^raft\/core\//,
-  /^metadata\/(machine\/(apply|draft|keys|command)\.ts$|\w+\/commands\b|sessions\/rules\.ts$)/,
+  /^metadata\/machine\/(apply|draft|keys|command|session-rules)\.ts$/,
+  /^metadata\/namespace\/(records|walk|fields)\.ts$/,
+  /^metadata\/(commands\/|\w+\/(s3-)?commands\b)/,
 ]
 /** The modules that pure code may import besides files of its own folder. */
 const PURE_IMPORTS = /^(base|chain|content|placement|metadata)\//
@@ -59,6 +61,7 @@ export type Rule =
   | 'own-index'
   | 'index-logic'
   | 'cycle'
+  | 'folder-cycle'
   | 'wire'
   | 'console'
   | 'error'
@@ -115,7 +118,7 @@ export function checkArchitecture(files: ReadonlyMap<string, string>): Violation
     if (LAYERS[moduleOf(file)] === undefined)
       add('module', file, `no such module: ${moduleOf(file)}`)
     for (const { target } of imports) {
-      if (target !== undefined) checkImport(file, target, add)
+      if (target !== undefined) checkImport(file, target, files, add)
     }
     checkCode(source, file, imports, add)
     if (!READS_FOREIGN_MESSAGES.has(file)) {
@@ -128,7 +131,28 @@ export function checkArchitecture(files: ReadonlyMap<string, string>): Violation
     }
   }
   for (const cycle of cyclesOf(graph)) add('cycle', cycle[0]!, cycle.join(' > '))
+  for (const cycle of cyclesOf(folderGraph(graph))) {
+    if (cycle.some((name) => name.endsWith('/'))) add('folder-cycle', cycle[0]!, cycle.join(' > '))
+  }
   return violations
+}
+
+/**
+ * Which folders and files import which of their siblings, at every depth inside the modules.
+ * The names of folders end with a slash.
+ */
+function folderGraph(graph: ReadonlyMap<string, readonly string[]>): Map<string, string[]> {
+  const folders = new Map<string, string[]>()
+  for (const [file, targets] of graph) {
+    for (const target of targets) {
+      const [from, to] = [file.split(/(?<=\/)/), target.split(/(?<=\/)/)]
+      const shared = from.findIndex((name, at) => name !== to[at])
+      if (shared < 1) continue
+      const sibling = (names: string[]) => names.slice(0, shared + 1).join('')
+      folders.set(sibling(from), [...(folders.get(sibling(from)) ?? []), sibling(to)])
+    }
+  }
+  return folders
 }
 
 function exportedTypes(source: ts.SourceFile): string[] {
@@ -161,6 +185,7 @@ function importsOf(text: string, file: string, files: ReadonlyMap<string, string
 function checkImport(
   file: string,
   target: string,
+  files: ReadonlyMap<string, string>,
   add: (rule: Rule, file: string, detail: string) => void,
 ): void {
   const [from, to] = [moduleOf(file), moduleOf(target)]
@@ -172,6 +197,11 @@ function checkImport(
   if (from === to) {
     if (from.endsWith('.ts')) return
     if (target === `${to}/index.ts`) add('own-index', file, `imports its own module's index.ts`)
+    const folder = /^[^/]+\/[^/]+\//.exec(target)?.[0]
+    const entry = `${folder}index.ts`
+    if (files.has(entry) && !file.startsWith(folder!) && target !== entry) {
+      add('index', file, `imports ${target} past ${entry}`)
+    }
     return
   }
   const [layerFrom, layerTo] = [LAYERS[from], LAYERS[to]]
@@ -222,7 +252,7 @@ function checkCode(
 ): void {
   const module = moduleOf(file)
   const pure = PURE.some((pattern) => pattern.test(file))
-  const isIndex = file === `${module}/index.ts`
+  const isIndex = file.endsWith('/index.ts')
   const at = (node: ts.Node) => `line ${source.getLineAndCharacterOfPosition(node.pos).line + 1}`
 
   if (isIndex) {

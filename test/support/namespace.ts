@@ -37,7 +37,7 @@ import { collect, pieces, tempFolder } from './files.js'
 export const SELF = 'me'
 
 /** Applies commands at once. A test can delay reads, and make commands fail. */
-export class SoloAuthority {
+export class SoloMetadata {
   state: NamespaceState
   clusterId = 'mine'
   readonly commands: Command[] = []
@@ -121,7 +121,7 @@ export function onlineNode(peerId: string): ClusterNode {
 /** Everything that outlives a process: the disk, the `meta` database, the cluster's state. */
 export class NamespaceWorld {
   store = new MemoryChunkStore()
-  readonly authority: SoloAuthority
+  readonly metadata: SoloMetadata
   importing = false
   /** Added to the time of uploads. */
   laterMs = 0
@@ -142,13 +142,13 @@ export class NamespaceWorld {
   readonly #onMember = new Set<() => void>()
   readonly #meta: string
 
-  static async create(authority = new SoloAuthority()): Promise<NamespaceWorld> {
-    return new NamespaceWorld(path.join(await tempFolder(), 'meta'), authority)
+  static async create(metadata = new SoloMetadata()): Promise<NamespaceWorld> {
+    return new NamespaceWorld(path.join(await tempFolder(), 'meta'), metadata)
   }
 
-  private constructor(meta: string, authority: SoloAuthority) {
+  private constructor(meta: string, metadata: SoloMetadata) {
     this.#meta = meta
-    this.authority = authority
+    this.metadata = metadata
   }
 
   connect(member: MemoryChunkStore): void {
@@ -173,8 +173,8 @@ export class NamespaceWorld {
   #extentNetwork(): Pick<FilesNetwork, 'openSession' | 'membersWith' | 'onMember'> {
     const network = this.#memberNetwork()
     const sources = { network, store: this.store }
-    const { authority } = this
-    const components = { ...sources, authority, isConnected: () => true }
+    const { metadata } = this
+    const components = { ...sources, metadata, isConnected: () => true }
     const openSession: FilesNetwork['openSession'] = (root, options) => {
       const session = network.openSession(root, options)
       if (!this.readsExtents) return session
@@ -219,7 +219,7 @@ export class NamespaceWorld {
   }
 
   async start(): Promise<Process> {
-    const { store, authority } = this
+    const { store, metadata } = this
     const meta = await openMeta(this.#meta)
     const references = new References({ meta, store })
     await references.start()
@@ -234,13 +234,13 @@ export class NamespaceWorld {
       sync: (...request: Parameters<FilesNetwork['sync']>) => this.onSync(...request),
       announceLater: (cids: readonly unknown[]) => void announced.push(...cids.map(String)),
       announceCopy: async (cid: CID) => {
-        if (!isPrivate(authority.state, cid)) announced.push(String(cid))
+        if (!isPrivate(metadata.state, cid)) announced.push(String(cid))
       },
       forget: async (cids: readonly unknown[]) => void forgotten.push(...cids.map(String)),
     }
     const placementSync = new PlacementSync(
       {
-        authority,
+        metadata,
         references,
         store,
         network,
@@ -251,39 +251,53 @@ export class NamespaceWorld {
     )
     const holderFetch = new HolderFetch(
       {
-        ...{ authority: authority as never, placementSync, references, store, hashes, network },
+        metadata: metadata as never,
+        placementSync,
+        references,
+        store,
+        hashes,
+        network,
         userDelays: { rest: (options) => this.onRest(options) },
         log: silentLog,
       },
       { peerId: SELF },
     )
     const files = new FilesService({
-      ...{ store, references, known, hashes, network, peerId: SELF },
-      hashOf: async (cid) => hashOf(authority.state, cid),
+      store,
+      references,
+      known,
+      hashes,
+      network,
+      peerId: SELF,
+      hashOf: async (cid) => hashOf(metadata.state, cid),
     })
     const hasher = new ContentHasher(
-      { meta, files, hashes, authority: authority as never, log: silentLog },
+      { meta, files, hashes, metadata: metadata as never, log: silentLog },
       { restMs: 0 },
     )
     const base = { placementSync, files, store, references, network, hashes, hasher }
-    const common = { ...base, authority: authority as never, peerId: SELF, log: silentLog }
+    const common = { ...base, metadata: metadata as never, peerId: SELF, log: silentLog }
     const writes = new Writes({ ...common, nodes: () => [onlineNode(SELF), ...this.others] })
     const shared = { ...common, writes }
     const namespace = new Namespace({
       ...shared,
       known,
-      feed: authority.feed,
-      history: { stateAt: async () => authority.state, sealBefore: async () => {} },
+      feed: metadata.feed,
+      history: { stateAt: async () => metadata.state, sealBefore: async () => {} },
     })
     const pins = new ClusterPins(shared)
     const table = meta.sublevel<string, Uint8Array>('uploads', {
-      ...{ keyEncoding: 'utf8', valueEncoding: 'view' },
+      keyEncoding: 'utf8',
+      valueEncoding: 'view',
     })
     const clock = { ...systemClock, now: () => Date.now() + this.laterMs }
     const uploads = new Uploads({ ...shared, log: silentLog, table, clock })
     const editing = new OpenFiles({
-      ...{ ...shared, namespace, log: silentLog, feed: authority.feed },
-      clock: { now: () => authority.state.timeMs },
+      ...shared,
+      namespace,
+      log: silentLog,
+      feed: metadata.feed,
+      clock: { now: () => metadata.state.timeMs },
     })
     const collector = new Collector({
       store,

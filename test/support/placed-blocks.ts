@@ -28,8 +28,8 @@ import { type NamespaceWorld, SELF } from './namespace.js'
 
 /** Fails if a holder lacks a block that it has confirmed. */
 export async function placedBlocks(world: NamespaceWorld) {
-  const { authority } = world
-  const { state } = authority
+  const { metadata } = world
+  const { state } = metadata
   checkLedger(state)
   const disks = new Map<string, Map<string, Uint8Array>>()
   for (const peerId of [SELF, ...world.members.map((_, i) => `m${i}`)]) {
@@ -75,7 +75,7 @@ export async function placedBlocks(world: NamespaceWorld) {
     const sources = { network, store: new MemoryChunkStore() }
     const components = {
       ...sources,
-      authority,
+      metadata,
       openExtents: new OpenExtents(sources),
       isConnected: () => true,
     }

@@ -35,7 +35,7 @@ const LEFT_OUT = /large|versioned/
 const COMPARED_HEADERS = /^(etag|content-(range|type)|x-amz-(checksum|meta)-.*)$/
 const VARYING = /<(LastModified|CreationDate|Location|RequestId|Message)>[^<]*/g
 
-/** The parts of an answer that are the same in each run, but for the id of an upload. */
+/** The parts of an answer that are the same in each run, but for the id of a transaction. */
 export function essenceOf({ status, headers, bytes }: S3Answer) {
   return {
     status,

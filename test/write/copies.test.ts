@@ -43,8 +43,8 @@ function find<T extends PutEvent['type']>(events: PutEvent[], type: T) {
 }
 
 /** The states of the holders of the file's last extent, by peer id. */
-function holdersOf({ authority }: NamespaceWorld, cid: { bytes: Uint8Array }) {
-  const { holders } = extentWith(authority.state, storedAs(authority.state, cid.bytes).at(-1)!)!
+function holdersOf({ metadata }: NamespaceWorld, cid: { bytes: Uint8Array }) {
+  const { holders } = extentWith(metadata.state, storedAs(metadata.state, cid.bytes).at(-1)!)!
   return Object.fromEntries(holders.map(({ peerId, state }) => [peerId, state]))
 }
 
@@ -160,7 +160,7 @@ describe('put: copies on other nodes', () => {
   test('holders that are removed from the cluster during the put do not fail it, and do not count', async () => {
     const { it, node } = await worldOf(['n1', 'n2'], async () => {
       // From now on, this node is the only member.
-      const { state, clusterId } = it.authority
+      const { state, clusterId } = it.metadata
       const member = { peerId: SELF, incarnation: 1, name: '', zone: '', addrs: [] }
       state.run({ type: 'foundCluster', clusterId, mode: 'hybrid', ...member })
       it.others = []
@@ -175,7 +175,7 @@ describe('put: copies on other nodes', () => {
       if (isFull) throw new DpsError('RESOURCE_EXHAUSTED', 'the disk is full')
     })
     const policy = { needed: 1, shards: 3, minCopies: 2, announce: false }
-    it.authority.state.run({ type: 'setPolicy', name: 'safe', policy })
+    it.metadata.state.run({ type: 'setPolicy', name: 'safe', policy })
     const tryPut = () => put(node, '/a', randomBytes(10, 1), { policy: 'safe' })
     await expect(tryPut()).rejects.toMatchObject({
       code: 'UNAVAILABLE',
@@ -259,7 +259,7 @@ describe('put: copies on other nodes', () => {
     const { it, node } = await worldOf(['n1', 'n2'])
     await node.namespace.mkdir('/few')
     const apply = (policy: string) =>
-      it.authority.execute({
+      it.metadata.execute({
         type: 'applyPolicy',
         place: { directoryId: ROOT_DIRECTORY, names: ['few'] },
         policy,
@@ -283,7 +283,7 @@ describe('put: copies on other nodes', () => {
     const options = { recursive: true }
     const root = summaryOf(await collect(node.files.publishPaths([source], options)))!.root
     const before = await it.store.stats()
-    const execute = vi.spyOn(it.authority, 'execute')
+    const execute = vi.spyOn(it.metadata, 'execute')
     const put = await node.namespace.putContent(parseCid(root!), '/named', { policy: '2-copies' })
     expect(put).toEqual({ path: '/named', files: 101, directories: 2, leftOut: 0 })
     expect(execute.mock.calls.length, 'many files are committed at once').toBeLessThan(10)

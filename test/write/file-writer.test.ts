@@ -12,7 +12,7 @@ import {
   segmentsOf,
   statEntry,
 } from '../../src/metadata/index.js'
-import { namesOfPath } from '../../src/metadata/namespace/import.js'
+import { namesOfPath } from '../../src/metadata/namespace/paths.js'
 import { CHUNK_BYTES, randomBytes } from '../support/data.js'
 import { collect, pieces } from '../support/files.js'
 import { bytesAt, edit, NamespaceWorld, putBytes, SELF, writeAt } from '../support/namespace.js'
@@ -25,13 +25,13 @@ const MIB = 1024 * 1024
 async function cluster(others: number) {
   const it = await NamespaceWorld.create()
   it.addHolders(others)
-  const { onStore: store, authority } = it
+  const { onStore: store, metadata } = it
   const sent = { bytes: 0 }
   it.onStore = (peerId, lease, chunks) => {
     for (const { bytes } of chunks) sent.bytes += bytes.length
     return store(peerId, lease, chunks)
   }
-  const { state } = authority
+  const { state } = metadata
   const segments = (cid: CID) => segmentsOf(state, cid.bytes)?.slice(1) ?? []
   return { it, state, sent, segments, node: await it.start() }
 }
@@ -212,7 +212,7 @@ describe('write: files that are made of others', () => {
 
   test('an object of S3 shares its parts, which get its policy', async () => {
     const { it, state, node, sent, segments } = await cluster(2)
-    const buckets = new Buckets({ ...node, authority: it.authority as never, peerId: SELF })
+    const buckets = new Buckets({ ...node, metadata: it.metadata as never, peerId: SELF })
     await buckets.create('backups')
     const none = new Map<string, string>()
     const details: ObjectDetails = {
@@ -221,7 +221,7 @@ describe('write: files that are made of others', () => {
       metadata: none,
       tags: none,
     }
-    await it.authority.execute({
+    await it.metadata.execute({
       type: 'applyPolicy',
       place: { directoryId: 0, names: namesOfPath('s3://backups') },
       policy: '2+1',

@@ -26,8 +26,8 @@ async function cluster(others = 2) {
   const it = await NamespaceWorld.create()
   it.addHolders(others)
   const node = await it.start()
-  const { authority } = it
-  const { state } = authority
+  const { metadata } = it
+  const { state } = metadata
   const overview = { index: new ExtentIndex() }
   let ms = 0
   const looks = [SELF, ...it.others.map(({ peerId }) => peerId)].map((peerId) => {
@@ -41,7 +41,7 @@ async function cluster(others = 2) {
     const clock = { monotonicMs: () => ms }
     const components = {
       writes: node.writes,
-      authority,
+      metadata,
       overview,
       clock,
       timers: { after },
@@ -77,8 +77,8 @@ async function cluster(others = 2) {
       return coding && `${coding.needed}+${coding.slices.length - coding.needed}`
     },
     apply: (path: string, policy: string) =>
-      authority.execute({ type: 'applyPolicy', place: place(path), policy }),
-    rewrites: () => authority.commands.filter(({ type }) => type.startsWith('rewrite')).length,
+      metadata.execute({ type: 'applyPolicy', place: place(path), policy }),
+    rewrites: () => metadata.commands.filter(({ type }) => type.startsWith('rewrite')).length,
   }
 }
 
@@ -179,7 +179,7 @@ describe('rewriter: extents', () => {
     }
     const [slice] = extentWith(state, cids[0]!.bytes)!.coding!.slices
     const entries = [{ directoryId: ROOT_DIRECTORY, name: '0' }]
-    await it.authority.execute({
+    await it.metadata.execute({
       type: 'purge',
       fileId: cids[0]!.bytes,
       entries,
@@ -221,14 +221,14 @@ describe('rewriter: files', () => {
       const bytes = randomBytes(8 * MIB, 1)
       const secret = Buffer.from(bytes.subarray(0, CHUNK_BYTES))
       const base = await putBytes(node, '/secret', bytes, { policy })
-      await it.authority.execute({
+      await it.metadata.execute({
         type: 'copy',
         items: [{ from: place('/secret'), to: place('/a') }],
       })
       const cid = await writeAt(node, '/a', bytes.fill(0, 0, 9).subarray(0, 9), 0)
       await node.namespace.past.empty({ all: true })
       const entries = [{ directoryId: ROOT_DIRECTORY, name: 'secret' }]
-      await it.authority.execute({
+      await it.metadata.execute({
         type: 'purge',
         fileId: base.bytes,
         entries,
@@ -249,14 +249,14 @@ describe('rewriter: files', () => {
     const bytes = randomBytes(8 * MIB, 1).fill(0, 4 * MIB, 5 * MIB)
     const secret = Buffer.from(bytes.subarray(0, CHUNK_BYTES))
     const base = await putBytes(node, '/secret', bytes)
-    await it.authority.execute({
+    await it.metadata.execute({
       type: 'copy',
       items: [{ from: place('/secret'), to: place('/a') }],
     })
     await writeAt(node, '/a', new Uint8Array(CHUNK_BYTES), 0)
     await node.namespace.past.empty({ all: true })
     const entries = [{ directoryId: ROOT_DIRECTORY, name: 'secret' }]
-    await it.authority.execute({
+    await it.metadata.execute({
       type: 'purge',
       fileId: base.bytes,
       entries,
@@ -276,7 +276,7 @@ describe('rewriter: files', () => {
     await settle()
     expect(extentWith(state, other.bytes)).toMatchObject({ contents: 2, coding: { needed: 2 } })
     const entries = [{ directoryId: ROOT_DIRECTORY, name: 'a' }]
-    await it.authority.execute({
+    await it.metadata.execute({
       type: 'purge',
       fileId: cid.bytes,
       entries,
@@ -306,7 +306,7 @@ describe('rewriter: files', () => {
     const cid = await writeAt(node, '/a', Buffer.from('changed'), 0)
     await apply('/a', 'public')
     // Otherwise the nodes would get whole copies of the segments first, and need no more room.
-    it.authority.failure = ({ type }) =>
+    it.metadata.failure = ({ type }) =>
       type === 'rewriteExtent'
         ? { error: new DpsError('ABORTED', 'not now'), applied: false }
         : undefined

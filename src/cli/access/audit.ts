@@ -1,7 +1,7 @@
 /** The command `audit`. */
 
 import type { AuditEntry } from '../../contract/index.js'
-import type { CliCommand } from '../api/session.js'
+import type { CliCommand } from '../api/context.js'
 import { pastTime } from '../options.js'
 import { localTime, shown } from '../output/format.js'
 import { plain } from './users.js'
@@ -14,9 +14,9 @@ interface AuditOptions {
   refused?: boolean
 }
 
-export const audit: CliCommand = async (session, _, options) => {
+export const audit: CliCommand = async (context, _, options) => {
   const { count: limit, since, user: who = '', path = '', refused } = options as AuditOptions
-  const { client } = await session.running()
+  const { client } = await context.running()
   const request = {
     limit,
     who,
@@ -24,12 +24,12 @@ export const audit: CliCommand = async (session, _, options) => {
     refusedOnly: refused === true,
     ...(since !== undefined && { sinceMs: pastTime('--since', since) }),
   }
-  const { entries } = await client.access.listAudit(request, { signal: session.signal })
+  const { entries } = await client.access.listAudit(request, { signal: context.signal })
   // The newest entry is last, as in other logs.
   entries.reverse()
-  if (session.json) for (const entry of entries) session.value(jsonOf(entry))
-  else if (entries.length > 0) session.table(entries.map(rowOf), 4)
-  else session.note('nothing was changed or refused')
+  if (context.json) for (const entry of entries) context.value(jsonOf(entry))
+  else if (entries.length > 0) context.table(entries.map(rowOf), 4)
+  else context.note('nothing was changed or refused')
 }
 
 function jsonOf({ timeUs, who, from, method, paths, subject, code, requestId, count }: AuditEntry) {

@@ -1,7 +1,7 @@
 /** The commands of `share`. */
 
 import type { Token } from '../../contract/index.js'
-import type { CliCommand } from '../api/session.js'
+import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
 import { plain } from './users.js'
 
@@ -11,28 +11,28 @@ interface ShareOptions {
   newPassword?: boolean
 }
 
-export const share: CliCommand = async (session, [path], options) => {
+export const share: CliCommand = async (context, [path], options) => {
   const { ttl: ttlMs = 0, upload = false, newPassword = false } = options as ShareOptions
-  const connection = await session.running()
+  const connection = await context.running()
   const { client } = connection
-  const { signal } = session
+  const { signal } = context
   const { entry } = await client.namespace.statPath({ path: plain(String(path)) }, { signal })
   const request = { paths: [entry!.path], share: upload ? 'drop' : 'view', ttlMs, newPassword }
   const { secret, token, url, ca, password } = await client.access.createToken(request, { signal })
   const link = `${url || connection.url}/#share=${secret}`
-  if (session.json) {
-    session.value({ ...jsonOf(token!), link, ...(password !== '' && { password }) })
+  if (context.json) {
+    context.value({ ...jsonOf(token!), link, ...(password !== '' && { password }) })
     return
   }
-  session.line(link)
-  if (password !== '') session.line(`password: ${password}`)
+  context.line(link)
+  if (password !== '') context.line(`password: ${password}`)
   if (token!.expiresAtMs === 0) {
-    session.note(`the link never expires; end it with: dps-node share rm ${token!.id}`)
+    context.note(`the link never expires; end it with: dps-node share rm ${token!.id}`)
   }
   if (url === '') {
-    session.note(`only browsers on this machine can open it; ${howToLetOthersIn(connection.url)}`)
+    context.note(`only browsers on this machine can open it; ${howToLetOthersIn(connection.url)}`)
   } else if (ca !== '') {
-    session.note(`it works in your network; browsers warn of it until they trust ${url}/#trust`)
+    context.note(`it works in your network; browsers warn of it until they trust ${url}/#trust`)
   }
 }
 
@@ -42,20 +42,20 @@ export function howToLetOthersIn(url: string): string {
   return `to let others connect, run this and restart the node: dps-node config set api.listen 0.0.0.0:${port || 80}`
 }
 
-export const shareList: CliCommand = async (session) => {
-  const { client } = await session.running()
-  const { tokens } = await client.access.listTokens({}, { signal: session.signal })
+export const shareList: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const { tokens } = await client.access.listTokens({}, { signal: context.signal })
   const links = tokens.filter(({ share }) => share !== '')
-  if (session.json) for (const token of links) session.value(jsonOf(token))
-  else if (links.length > 0) session.table(links.map(rowOf), 1)
-  else session.note('nothing is shared; create a link with: dps-node share /photos')
+  if (context.json) for (const token of links) context.value(jsonOf(token))
+  else if (links.length > 0) context.table(links.map(rowOf), 1)
+  else context.note('nothing is shared; create a link with: dps-node share /photos')
 }
 
-export const shareRemove: CliCommand = async (session, [id]) => {
-  const { client } = await session.running()
-  await client.access.removeToken({ id: String(id) }, { signal: session.signal })
-  if (session.json) session.value({ event: 'removed', id })
-  else session.line(`removed the link ${shown(String(id))}`)
+export const shareRemove: CliCommand = async (context, [id]) => {
+  const { client } = await context.running()
+  await client.access.removeToken({ id: String(id) }, { signal: context.signal })
+  if (context.json) context.value({ event: 'removed', id })
+  else context.line(`removed the link ${shown(String(id))}`)
 }
 
 function jsonOf({ id, user, paths, share, createdAtMs, expiresAtMs, hasPassword }: Token) {

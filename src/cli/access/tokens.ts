@@ -1,36 +1,36 @@
 /** The commands of `token`. */
 
 import type { Token } from '../../contract/index.js'
-import type { CliCommand } from '../api/session.js'
+import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
 import { plain } from './users.js'
 
-export const tokenList: CliCommand = async (session) => {
-  const { client } = await session.running()
-  const answer = await client.access.listTokens({}, { signal: session.signal })
+export const tokenList: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const answer = await client.access.listTokens({}, { signal: context.signal })
   const tokens = answer.tokens.filter(({ share }) => share === '')
-  if (session.json) for (const token of tokens) session.value(jsonOf(token))
-  else if (tokens.length > 0) session.table(tokens.map(rowOf), 4)
-  else session.note('there are no tokens; create one with: dps-node token create')
+  if (context.json) for (const token of tokens) context.value(jsonOf(token))
+  else if (tokens.length > 0) context.table(tokens.map(rowOf), 4)
+  else context.note('there are no tokens; create one with: dps-node token create')
 }
 
-export const tokenCreate: CliCommand = async (session, [label = ''], options) => {
+export const tokenCreate: CliCommand = async (context, [label = ''], options) => {
   const { path: paths = [], readOnly = false, ttl: ttlMs = 0 } = options as CreateOptions
-  const { client } = await session.running()
+  const { client } = await context.running()
   const request = { label: String(label), paths: paths.map(plain), readOnly, ttlMs }
   const { secret, token, url, ca } = await client.access.createToken(request, {
-    signal: session.signal,
+    signal: context.signal,
   })
-  if (session.json) {
-    session.value({ ...jsonOf(token!), token: secret, url: url || null, ca: ca || null })
+  if (context.json) {
+    context.value({ ...jsonOf(token!), token: secret, url: url || null, ca: ca || null })
     return
   }
-  session.line(secret)
+  context.line(secret)
   if (url !== '') {
     const trusted = ca === '' ? '' : ` DPS_CA=${ca}`
-    session.note(`use it on another machine with: export DPS_NODE=${url}${trusted} DPS_TOKEN=…`)
+    context.note(`use it on another machine with: export DPS_NODE=${url}${trusted} DPS_TOKEN=…`)
   }
-  session.note(`the token is shown only now; remove it with: dps-node token rm ${token!.id}`)
+  context.note(`the token is shown only now; remove it with: dps-node token rm ${token!.id}`)
 }
 
 interface CreateOptions {
@@ -39,11 +39,11 @@ interface CreateOptions {
   ttl?: number
 }
 
-export const tokenRemove: CliCommand = async (session, [id]) => {
-  const { client } = await session.running()
-  await client.access.removeToken({ id: String(id) }, { signal: session.signal })
-  if (session.json) session.value({ event: 'removed', id })
-  else session.line(`removed the token ${shown(String(id))}`)
+export const tokenRemove: CliCommand = async (context, [id]) => {
+  const { client } = await context.running()
+  await client.access.removeToken({ id: String(id) }, { signal: context.signal })
+  if (context.json) context.value({ event: 'removed', id })
+  else context.line(`removed the token ${shown(String(id))}`)
 }
 
 function jsonOf({ id, label, user, role, paths, createdAtMs, expiresAtMs }: Token) {

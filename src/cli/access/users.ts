@@ -2,7 +2,7 @@
 
 import type { ApiClient } from '../../client/index.js'
 import type { User } from '../../contract/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 import { firstLine } from '../questions.js'
@@ -15,31 +15,31 @@ interface UserOptions {
   passwordStdin?: boolean
 }
 
-export const userList: CliCommand = async (session) => {
-  const { client } = await session.running()
-  const { signal } = session
+export const userList: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const { signal } = context
   const { users } = await client.access.listUsers({}, { signal })
   const { quotas } = await client.namespace.listQuotas({}, { signal })
-  if (session.json) {
-    for (const user of users) session.value(jsonOf(user, quotas))
+  if (context.json) {
+    for (const user of users) context.value(jsonOf(user, quotas))
     return
   }
   if (users.length === 0) {
-    session.note('only you can use the drive; add somebody with: dps-node user add NAME')
+    context.note('only you can use the drive; add somebody with: dps-node user add NAME')
     return
   }
-  session.table(
+  context.table(
     users.map((user) => rowOf(user, quotas)),
     2,
   )
 }
 
-export const userAdd: CliCommand = async (session, [name], options) => {
+export const userAdd: CliCommand = async (context, [name], options) => {
   const { passwordStdin = false } = options as UserOptions
-  await change(session, String(name), { ...options, isNew: true, newPassword: !passwordStdin })
+  await change(context, String(name), { ...options, isNew: true, newPassword: !passwordStdin })
 }
 
-export const userSet: CliCommand = async (session, [name], options) => {
+export const userSet: CliCommand = async (context, [name], options) => {
   const { newPassword, passwordStdin } = options as UserOptions
   if (Object.keys(options).length === 0) {
     throw usageError('nothing to change', 'see: dps-node user set --help')
@@ -47,15 +47,19 @@ export const userSet: CliCommand = async (session, [name], options) => {
   if (newPassword && passwordStdin) {
     throw usageError('give either --new-password or --password-stdin', '')
   }
-  await change(session, String(name), { ...options, isNew: false })
+  await change(context, String(name), { ...options, isNew: false })
 }
 
-async function change(session: Session, name: string, options: UserOptions & { isNew: boolean }) {
+async function change(
+  context: CommandContext,
+  name: string,
+  options: UserOptions & { isNew: boolean },
+) {
   const { role = '', path = [], passwordStdin, newPassword = false, isNew, quota } = options
   const paths = path.map(plain)
-  const password = passwordStdin ? await passwordFrom(session) : ''
-  const { client } = await session.running()
-  const { signal } = session
+  const password = passwordStdin ? await passwordFrom(context) : ''
+  const { client } = await context.running()
+  const { signal } = context
   // Checked first, so that nothing is changed when the quota isn't possible.
   if (quota !== undefined) await checkFolder(client, { name, isNew, paths }, { signal })
   const request = { name, isNew, role, paths, password, newPassword }
@@ -65,15 +69,15 @@ async function change(session: Session, name: string, options: UserOptions & { i
     await client.namespace.setQuota({ path: folderOf(user)!, limitBytes: quota }, { signal })
   }
   const { quotas } = await client.namespace.listQuotas({}, { signal })
-  if (session.json) {
+  if (context.json) {
     const chosen = answer.password === '' ? {} : { password: answer.password }
-    session.value({ ...jsonOf(user, quotas), ...chosen })
+    context.value({ ...jsonOf(user, quotas), ...chosen })
     return
   }
-  session.table([rowOf(user, quotas)], 2)
+  context.table([rowOf(user, quotas)], 2)
   if (answer.password === '') return
-  session.line(`password: ${answer.password}`)
-  session.note('the password is shown only now')
+  context.line(`password: ${answer.password}`)
+  context.note('the password is shown only now')
 }
 
 /** The quota of a user is that of the only folder that the user may use. Undefined if there is no such folder. */
@@ -100,7 +104,7 @@ async function checkFolder(
   await client.namespace.statPath({ path: folder }, options)
 }
 
-async function passwordFrom({ io }: Session): Promise<string> {
+async function passwordFrom({ io }: CommandContext): Promise<string> {
   const password = await firstLine(io.stdin)
   if (password !== '') return password
   throw usageError(
@@ -109,11 +113,11 @@ async function passwordFrom({ io }: Session): Promise<string> {
   )
 }
 
-export const userRemove: CliCommand = async (session, [name]) => {
-  const { client } = await session.running()
-  await client.access.removeUser({ name: String(name) }, { signal: session.signal })
-  if (session.json) session.value({ event: 'removed', name })
-  else session.line(`removed the user ${shown(String(name))}`)
+export const userRemove: CliCommand = async (context, [name]) => {
+  const { client } = await context.running()
+  await client.access.removeUser({ name: String(name) }, { signal: context.signal })
+  if (context.json) context.value({ event: 'removed', name })
+  else context.line(`removed the user ${shown(String(name))}`)
 }
 
 /** `/photos/` means `/photos`. */

@@ -3,7 +3,7 @@ import { DpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { PathEntry } from '../../contract/index.js'
 import { humanBytes, localMinute, localTime, shown } from '../output/format.js'
-import type { Options, Session } from './session.js'
+import type { CommandContext, Options } from './context.js'
 import { unfinished } from './unfinished.js'
 
 /** Which state of the namespace a command reads. */
@@ -15,15 +15,15 @@ export interface ReadMoment {
 
 /** Reads the options `--stale` and `--at`. Says which block it chose. */
 export async function readStateOf(
-  session: Session,
+  context: CommandContext,
   client: ApiClient,
   { stale, at }: Options,
 ): Promise<ReadMoment> {
   if (at === undefined) return { stale: stale === true, at: 0 }
-  const { signal } = session
+  const { signal } = context
   const { block } = await client.history.showBlock({ block: String(at) }, { signal })
   if (block === undefined) throw unfinished()
-  session.note(`as of block ${block.height}, ${localTime(block.time)}`)
+  context.note(`as of block ${block.height}, ${localTime(block.time)}`)
   return { stale: true, at: block.height }
 }
 

@@ -1,27 +1,27 @@
 /** The commands `rebalance`: how evenly files are spread over the nodes. */
 
 import type { BalanceStatusResponse } from '../../contract/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { humanBytes, humanTime, shown } from '../output/format.js'
 
-export const balanceStatus: CliCommand = async (session) => {
-  const { client } = await session.running()
-  const { signal } = session
+export const balanceStatus: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const { signal } = context
   const status = await client.durability.balanceStatus({}, { signal })
-  if (session.json) {
-    session.value(jsonOf(status))
+  if (context.json) {
+    context.value(jsonOf(status))
     return
   }
   const { movingBytes, leftBytes, rateBytesPerSecond, secondsLeft } = status
   const allBytes = movingBytes + leftBytes
-  if (allBytes === 0) session.line('Nothing has to move')
+  if (allBytes === 0) context.line('Nothing has to move')
   else {
     const rate = rateBytesPerSecond > 0 ? `, at ${humanBytes(rateBytesPerSecond)}/s` : ''
     const time = secondsLeft === undefined ? '' : `, about ${humanTime(secondsLeft * 1000)} left`
-    session.line(`${humanBytes(allBytes)} still move to other nodes${rate}${time}`)
+    context.line(`${humanBytes(allBytes)} still move to other nodes${rate}${time}`)
   }
   const { nodes } = await client.durability.listNodes({}, { signal })
-  const labelOf = session.peerLabels(nodes.map(({ peerId }) => peerId))
+  const labelOf = context.peerLabels(nodes.map(({ peerId }) => peerId))
   const loads = new Map(status.nodes.map(({ peerId, load }) => [peerId, load]))
   const rows = nodes.flatMap(({ peerId, name, placedBytes }) => {
     const load = loads.get(peerId)
@@ -29,25 +29,25 @@ export const balanceStatus: CliCommand = async (session) => {
     const text = `${humanBytes(placedBytes)} of files, ${Math.round(load * 100)} % of its space`
     return [[labelOf(peerId), shown(name) || '-', text]]
   })
-  session.table(rows, 1)
+  context.table(rows, 1)
 }
 
-export const balanceRun: CliCommand = async (session) => {
-  const { client } = await session.running()
-  session.progress.start('moving files')
+export const balanceRun: CliCommand = async (context) => {
+  const { client } = await context.running()
+  context.progress.start('moving files')
   let totalBytes = 0
-  for await (const status of client.durability.balance({}, { signal: session.signal })) {
+  for await (const status of client.durability.balance({}, { signal: context.signal })) {
     const left = status.movingBytes + status.leftBytes
     totalBytes = Math.max(totalBytes, left)
-    session.progress.update(totalBytes - left, totalBytes)
+    context.progress.update(totalBytes - left, totalBytes)
   }
-  session.progress.clear()
-  await showEnd(session)
+  context.progress.clear()
+  await showEnd(context)
 }
 
-async function showEnd(session: Session): Promise<void> {
-  if (session.json) session.value({ event: 'balanced' })
-  else session.line('the files are spread as evenly as their policies allow')
+async function showEnd(context: CommandContext): Promise<void> {
+  if (context.json) context.value({ event: 'balanced' })
+  else context.line('the files are spread as evenly as their policies allow')
 }
 
 function jsonOf(status: BalanceStatusResponse): Record<string, unknown> {

@@ -1,7 +1,7 @@
 /** The commands `disk`: they list, add and retire the disks of this node. */
 import { basename, resolve } from 'node:path'
 import type { NodeDisk } from '../../contract/index.js'
-import type { CliCommand } from '../api/session.js'
+import type { CliCommand } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { tilde } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
@@ -11,11 +11,11 @@ const MIB = 1024 * 1024
 const ID_CHARS = 8
 const HOURS_OF_YEAR = 8766
 
-export const diskList: CliCommand = async (session) => {
-  const { client } = await session.node()
-  const { disks } = await client.disks.listDisks({}, { signal: session.signal })
-  if (session.json) {
-    for (const disk of disks) session.value(disk)
+export const diskList: CliCommand = async (context) => {
+  const { client } = await context.node()
+  const { disks } = await client.disks.listDisks({}, { signal: context.signal })
+  if (context.json) {
+    for (const disk of disks) context.value(disk)
     return
   }
   const rows = disks.map(({ id, path, state, usedBytes, leftBytes, celsius, hoursOn }) => [
@@ -27,50 +27,50 @@ export const diskList: CliCommand = async (session) => {
     celsius > 0 ? `${celsius} °C` : '',
     hoursOn > 0 ? `${(hoursOn / HOURS_OF_YEAR).toFixed(1)} years on` : '',
   ])
-  session.table(rows, 1)
+  context.table(rows, 1)
 }
 
 function isOpen(state: NodeDisk['state']): boolean {
   return state !== 'missing' && state !== 'failing'
 }
 
-export const diskAdd: CliCommand = async (session, [folder], { capacity }) => {
-  const { client } = await session.node()
+export const diskAdd: CliCommand = async (context, [folder], { capacity }) => {
+  const { client } = await context.node()
   const request = {
-    path: resolve(session.io.cwd, String(folder)),
+    path: resolve(context.io.cwd, String(folder)),
     capacityBytes: (capacity as number | undefined) ?? 0,
   }
-  const answer = await client.disks.addDisk(request, { signal: session.signal })
+  const answer = await client.disks.addDisk(request, { signal: context.signal })
   const { disk, usableBytes } = answer
-  if (session.json) {
-    session.value({ event: 'added', ...disk, usableBytes: usableBytes ?? null })
+  if (context.json) {
+    context.value({ event: 'added', ...disk, usableBytes: usableBytes ?? null })
     return
   }
-  session.line(
+  context.line(
     `added ${shown(tilde(disk!.path))} with ${humanBytes(disk!.leftBytes)} of free space`,
   )
   if (usableBytes === undefined) return
   if (usableBytes >= MIB) {
-    session.line(`with it, the cluster can store ${humanBytes(usableBytes)} more`)
+    context.line(`with it, the cluster can store ${humanBytes(usableBytes)} more`)
   } else {
     const why = 'each file has copies on several nodes, so the others need more space too'
-    session.note(`note: the cluster can't store more files yet: ${why}`)
+    context.note(`note: the cluster can't store more files yet: ${why}`)
   }
 }
 
-export const diskRetire: CliCommand = async (session, [given]) => {
-  const { client } = await session.node()
-  const { signal } = session
+export const diskRetire: CliCommand = async (context, [given]) => {
+  const { client } = await context.node()
+  const { signal } = context
   const text = String(given)
   const disk =
-    basename(text) !== text || text.startsWith('.') ? resolve(session.io.cwd, text) : text
-  session.progress.start('moving')
+    basename(text) !== text || text.startsWith('.') ? resolve(context.io.cwd, text) : text
+  context.progress.start('moving')
   for await (const event of client.disks.retireDisk({ disk }, { signal })) {
     const { path, movedBytes, isEmpty } = event
-    session.progress.update(movedBytes, 0)
+    context.progress.update(movedBytes, 0)
     if (!isEmpty) continue
-    if (session.json) session.value({ event: 'retired', path, movedBytes })
-    else session.line(`nothing is left on ${shown(tilde(path))}`)
+    if (context.json) context.value({ event: 'retired', path, movedBytes })
+    else context.line(`nothing is left on ${shown(tilde(path))}`)
     return
   }
   throw unfinished()

@@ -2,20 +2,20 @@
 
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { ClusterNode } from '../../contract/index.js'
-import type { CliCommand, Options, Session } from '../api/session.js'
+import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { filesOnlyOn, removeMember } from './remove-member.js'
 
-export const repairStatus: CliCommand = async (session) => {
-  const { client } = await session.running()
-  const answer = await client.durability.repairStatus({}, { signal: session.signal })
+export const repairStatus: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const answer = await client.durability.repairStatus({}, { signal: context.signal })
   const { failuresTolerated, failuresToleratedAfterRepair, extents, underReplicated, leftBytes } =
     answer
   const { rateBytesPerSecond, secondsLeft = null, summary, canHeal } = answer
-  if (session.json) {
-    session.value({
+  if (context.json) {
+    context.value({
       failuresTolerated,
       failuresToleratedAfterRepair,
       extents,
@@ -28,11 +28,11 @@ export const repairStatus: CliCommand = async (session) => {
     })
     return
   }
-  session.line(shown(summary))
-  const row = (label: string, text: string) => session.line(`${label.padEnd(11)}${text}`)
+  context.line(shown(summary))
+  const row = (label: string, text: string) => context.line(`${label.padEnd(11)}${text}`)
   row('Extents', `${grouped(extents)}, ${grouped(underReplicated)} with too few copies`)
   if (underReplicated === 0) {
-    const balance = await client.durability.balanceStatus({}, { signal: session.signal })
+    const balance = await client.durability.balanceStatus({}, { signal: context.signal })
     const bytes = balance.movingBytes + balance.leftBytes
     if (bytes > 0) row('Moving', `${humanBytes(bytes)} to emptier nodes`)
   }
@@ -42,17 +42,17 @@ export const repairStatus: CliCommand = async (session) => {
   row('Time left', `about ${humanTime(secondsLeft * 1000)}`)
 }
 
-export const nodeList: CliCommand = async (session) => {
-  const { client } = await session.running()
-  const { nodes } = await client.durability.listNodes({}, { signal: session.signal })
-  if (session.json) {
+export const nodeList: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const { nodes } = await client.durability.listNodes({}, { signal: context.signal })
+  if (context.json) {
     for (const node of nodes) {
       const { peerId, name, zone, state, role, placedBytes } = node
       const { capacityBytes = null, usedBytes = null, freeBytes = null } = node
       const { servedBytes = null, provenRanges = null } = node
       const space = { capacityBytes, usedBytes, freeBytes, placedBytes }
       const kind = { partTime: node.kind === 'part-time', witness: node.kind === 'witness' }
-      session.value({
+      context.value({
         peerId,
         name,
         zone,
@@ -66,18 +66,18 @@ export const nodeList: CliCommand = async (session) => {
     }
     return
   }
-  const labelOf = session.peerLabels(nodes.map(({ peerId }) => peerId))
+  const labelOf = context.peerLabels(nodes.map(({ peerId }) => peerId))
   const rows = nodes.map((node) => [
     labelOf(node.peerId),
     shown(node.name) || '-',
     node.state,
-    session.verbose ? `${node.kind} ${node.role}` : node.kind,
+    context.verbose ? `${node.kind} ${node.role}` : node.kind,
     `${humanBytes(node.placedBytes)} of files`,
     spaceOf(node),
-    session.verbose && node.servedBytes ? `${humanBytes(node.servedBytes)} sent` : '',
+    context.verbose && node.servedBytes ? `${humanBytes(node.servedBytes)} sent` : '',
     node.zone === '' ? '' : `zone ${shown(node.zone)}`,
   ])
-  session.table(rows, 1)
+  context.table(rows, 1)
 }
 
 function spaceOf({ freeBytes, capacityBytes, kind }: ClusterNode): string {
@@ -86,7 +86,7 @@ function spaceOf({ freeBytes, capacityBytes, kind }: ClusterNode): string {
   return `${humanBytes(freeBytes)} free of ${humanBytes(capacityBytes)}`
 }
 
-export const nodeSet: CliCommand = async (session, [given], options) => {
+export const nodeSet: CliCommand = async (context, [given], options) => {
   const node = String(given)
   const changes = {
     ...nodeKindOf(options),
@@ -96,26 +96,26 @@ export const nodeSet: CliCommand = async (session, [given], options) => {
   if (Object.keys(changes).length === 0) {
     throw usageError('there is nothing to change', 'see: dps-node node set --help')
   }
-  const { client } = await session.running()
+  const { client } = await context.running()
   const { peerId } = await client.durability.setNode(
     { node, ...changes },
-    { signal: session.signal },
+    { signal: context.signal },
   )
-  if (session.json) session.value({ event: 'changed', peerId, ...changes })
-  else session.line(`changed ${shown(node)}`)
-  if (changes.kind === 'witness') session.note('files on it move to the other nodes')
+  if (context.json) context.value({ event: 'changed', peerId, ...changes })
+  else context.line(`changed ${shown(node)}`)
+  if (changes.kind === 'witness') context.note('files on it move to the other nodes')
 }
 
-export const nodeWake: CliCommand = async (session, [given]) => {
-  const { client } = await session.running()
+export const nodeWake: CliCommand = async (context, [given]) => {
+  const { client } = await context.running()
   const request = { node: String(given) }
-  const { peerId, macs } = await client.durability.wakeNode(request, { signal: session.signal })
-  if (session.json) {
-    session.value({ event: 'sent', peerId, macs })
+  const { peerId, macs } = await client.durability.wakeNode(request, { signal: context.signal })
+  if (context.json) {
+    context.value({ event: 'sent', peerId, macs })
     return
   }
-  session.line(`sent a wake-up packet to ${shown(request.node)} (${macs.join(', ')})`)
-  session.note('it works if wake-on-LAN is switched on in the settings of that machine')
+  context.line(`sent a wake-up packet to ${shown(request.node)} (${macs.join(', ')})`)
+  context.note('it works if wake-on-LAN is switched on in the settings of that machine')
 }
 
 /** Reads the options `--witness`, `--part-time`, `--full-time` and `--capacity`. */
@@ -133,21 +133,21 @@ export function nodeKindOf(options: Options): { kind?: string; capacityBytes?: n
 
 const KINDS = { witness: 'witness', partTime: 'part-time', fullTime: 'full-time' }
 
-export const nodeDrain: CliCommand = async (session, [node]) => {
-  await drain(session, String(node))
+export const nodeDrain: CliCommand = async (context, [node]) => {
+  await drain(context, String(node))
 }
 
-export const nodeUndrain: CliCommand = async (session, [node]) => {
-  const { client } = await session.running()
-  const { signal } = session
+export const nodeUndrain: CliCommand = async (context, [node]) => {
+  const { client } = await context.running()
+  const { signal } = context
   const { peerId } = await client.durability.undrainNode({ node: String(node) }, { signal })
-  if (session.json) session.value({ event: 'undrained', peerId })
-  else session.line(`${shown(String(node))} gets files again`)
+  if (context.json) context.value({ event: 'undrained', peerId })
+  else context.line(`${shown(String(node))} gets files again`)
 }
 
-export const nodeRemove: CliCommand = async (session, [given], options) => {
-  const { client } = await session.running()
-  const { signal } = session
+export const nodeRemove: CliCommand = async (context, [given], options) => {
+  const { client } = await context.running()
+  const { signal } = context
   const node = String(given)
   const { peerId: self, name } = await client.node.id({}, { signal })
   if (node === name || (node.length >= PREFIX_CHARS_MIN && self.startsWith(node))) {
@@ -155,33 +155,33 @@ export const nodeRemove: CliCommand = async (session, [given], options) => {
       hint: 'use: dps-node cluster leave',
     })
   }
-  const peer = await drain(session, node).catch(async (error) => {
+  const peer = await drain(context, node).catch(async (error) => {
     // Files that can't be moved are a reason to ask, if only this node has them.
     const isStuck = ['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)
-    if (!isStuck || (await filesOnlyOn(session, node)).onlyCopies === 0) throw error
-    session.note(toDpsError(error).message)
+    if (!isStuck || (await filesOnlyOn(context, node)).onlyCopies === 0) throw error
+    context.note(toDpsError(error).message)
     return node
   })
-  await removeMember(session, peer, options.force === true)
+  await removeMember(context, peer, options.force === true)
 }
 
 /** A shorter text is always a node name, never the beginning of a peer id. */
 const PREFIX_CHARS_MIN = 6
 
 /** @returns the peer id of the node, once it holds no files of the cluster */
-async function drain(session: Session, node: string): Promise<string> {
-  const { client } = await session.running()
-  const { signal } = session
-  session.progress.start('moving files')
+async function drain(context: CommandContext, node: string): Promise<string> {
+  const { client } = await context.running()
+  const { signal } = context
+  context.progress.start('moving files')
   let totalBytes = 0
   let peerId = ''
   for await (const event of client.durability.drainNode({ node }, { signal })) {
     peerId = event.peerId
     totalBytes = Math.max(totalBytes, event.leftBytes)
-    session.progress.update(totalBytes - event.leftBytes, totalBytes)
+    context.progress.update(totalBytes - event.leftBytes, totalBytes)
     if (!event.isEmpty) continue
-    if (session.json) session.value({ event: 'drained', peerId })
-    else session.line(`nothing is left on ${shown(node)}`)
+    if (context.json) context.value({ event: 'drained', peerId })
+    else context.line(`nothing is left on ${shown(node)}`)
     return peerId
   }
   throw unfinished()

@@ -1,24 +1,24 @@
 /** The commands `history key create`, `show` and `add`. */
 import { DpsError } from '../../base/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { firstLine } from '../questions.js'
 
-function printWords(session: Session, { id, words }: { id: string; words: string }): void {
-  if (session.json) session.value({ id, words })
-  else session.line(words)
+function printWords(context: CommandContext, { id, words }: { id: string; words: string }): void {
+  if (context.json) context.value({ id, words })
+  else context.line(words)
 }
 
-export const keyCreate: CliCommand = async (session) => {
-  const { client } = await session.node()
-  printWords(session, await client.history.createHistoryKey({}, { signal: session.signal }))
-  session.note('write these words down: without them, nobody can read exported files')
+export const keyCreate: CliCommand = async (context) => {
+  const { client } = await context.node()
+  printWords(context, await client.history.createHistoryKey({}, { signal: context.signal }))
+  context.note('write these words down: without them, nobody can read exported files')
 }
 
-export const keyShow: CliCommand = async (session) => {
-  const { client } = await session.node()
-  const key = await client.history.showHistoryKey({}, { signal: session.signal })
+export const keyShow: CliCommand = async (context) => {
+  const { client } = await context.node()
+  const key = await client.history.showHistoryKey({}, { signal: context.signal })
   if (key.words !== '') {
-    printWords(session, key)
+    printWords(context, key)
     return
   }
   throw new DpsError('NOT_FOUND', 'the history is not encrypted', {
@@ -26,10 +26,10 @@ export const keyShow: CliCommand = async (session) => {
   })
 }
 
-export const keyAdd: CliCommand = async (session) => {
-  const words = await firstLine(session.io.stdin)
-  const { client } = await session.node()
-  const { id } = await client.history.addHistoryKey({ words }, { signal: session.signal })
-  if (session.json) session.value({ id })
-  else session.line(`added the key ${id}`)
+export const keyAdd: CliCommand = async (context) => {
+  const words = await firstLine(context.io.stdin)
+  const { client } = await context.node()
+  const { id } = await client.history.addHistoryKey({ words }, { signal: context.signal })
+  if (context.json) context.value({ id })
+  else context.line(`added the key ${id}`)
 }

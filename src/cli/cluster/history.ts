@@ -4,8 +4,8 @@ import { join, resolve } from 'node:path'
 import { shellWord } from '../../base/index.js'
 import { type ChainFault, type ChainSummary, checkFile, HistoryKeys } from '../../chain/index.js'
 import type { Block, PurgedContent, SealedContents } from '../../contract/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { readStateOf } from '../api/paths.js'
-import type { CliCommand, Session } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
 import { displayPath, refuseOverwrite } from '../local/get-place.js'
@@ -25,17 +25,17 @@ const SEAL_TIMEOUT_MS = 5 * 60_000
 const RESTORE_TIMEOUT_MS = 3600_000
 const HASH_CHARS = 12
 
-export const historyList: CliCommand = async (session, _, { count: limit = 0 }) => {
-  const { client } = await session.node()
-  const { signal } = session
+export const historyList: CliCommand = async (context, _, { count: limit = 0 }) => {
+  const { client } = await context.node()
+  const { signal } = context
   let isEmpty = true
   for await (const { blocks } of client.history.listBlocks({ limit: Number(limit) }, { signal })) {
     isEmpty &&= blocks.length === 0
-    if (session.json) for (const block of blocks) session.value(blockJson(block))
-    else session.table(blocks.map(blockRow), 5)
-    if (session.out.closed) return
+    if (context.json) for (const block of blocks) context.value(blockJson(block))
+    else context.table(blocks.map(blockRow), 5)
+    if (context.out.closed) return
   }
-  if (isEmpty) session.note('there are no blocks yet; make one with: dps-node history seal')
+  if (isEmpty) context.note('there are no blocks yet; make one with: dps-node history seal')
 }
 
 function blockJson(block: Block): Record<string, unknown> {
@@ -54,17 +54,17 @@ function blockRow({ height, time, files, folders, sizeBytes, hash }: Block): str
   ]
 }
 
-export const historyShow: CliCommand = async (session, [name], { qr }) => {
-  const { client } = await session.node()
-  const { signal } = session
+export const historyShow: CliCommand = async (context, [name], { qr }) => {
+  const { client } = await context.node()
+  const { signal } = context
   const { block, note } = await client.history.showBlock({ block: String(name) }, { signal })
   if (block === undefined) throw unfinished()
   const { signers, voters } = block
-  if (session.json) {
-    session.value({ ...blockJson(block), signers, voters, note })
+  if (context.json) {
+    context.value({ ...blockJson(block), signers, voters, note })
     return
   }
-  const row = (label: string, text: string) => session.line(`${label.padEnd(9)}${text}`)
+  const row = (label: string, text: string) => context.line(`${label.padEnd(9)}${text}`)
   row('Height', grouped(block.height))
   row('Hash', block.hash)
   row('Time', localTime(block.time))
@@ -73,17 +73,17 @@ export const historyShow: CliCommand = async (session, [name], { qr }) => {
   row('Folders', grouped(block.folders))
   row('Links', grouped(block.links))
   row('Signed', `by ${signers.length} of ${count(voters, 'voter')}`)
-  for (const signer of signers) session.line(`  ${signer}`)
+  for (const signer of signers) context.line(`  ${signer}`)
   if (qr !== true) return
   const { qrCode, blockText } = await import('./known-blocks.js')
   row('Text', blockText(block))
-  session.line(qrCode(blockText(block)))
+  context.line(qrCode(blockText(block)))
 }
 
 /** Compares two blocks. Without the second one, it compares with the newest block. */
-export const historyDiff: CliCommand = async (session, [from, to]) => {
-  const { client } = await session.node()
-  const { signal } = session
+export const historyDiff: CliCommand = async (context, [from, to]) => {
+  const { client } = await context.node()
+  const { signal } = context
   const heightOf = async (name: string) => {
     const { block } = await client.history.showBlock({ block: momentArgument(name) }, { signal })
     return block?.height ?? 0
@@ -94,44 +94,44 @@ export const historyDiff: CliCommand = async (session, [from, to]) => {
   }
   for await (const { changes } of client.history.diffBlocks(heights, { signal })) {
     const lines = changes.map((change) =>
-      session.json ? JSON.stringify(changeJson(change)) : changeLine(change),
+      context.json ? JSON.stringify(changeJson(change)) : changeLine(change),
     )
-    await session.out.writeSlowly(`${lines.join('\n')}\n`)
-    if (session.out.closed) return
+    await context.out.writeSlowly(`${lines.join('\n')}\n`)
+    if (context.out.closed) return
   }
 }
 
 /** Exits with 3 if something could not be restored. */
-export const historyRestore: CliCommand = async (session, [name, given], options) => {
+export const historyRestore: CliCommand = async (context, [name, given], options) => {
   const { to } = options
   const path = clusterPath(given === undefined ? '/' : String(given))
   const target = to === undefined ? '' : clusterPath(String(to))
-  const { client } = await session.node()
-  const { at: height } = await readStateOf(session, client, { at: momentArgument(String(name)) })
+  const { client } = await context.node()
+  const { at: height } = await readStateOf(context, client, { at: momentArgument(String(name)) })
   const answer = await client.history.restoreHistory(
     { height, path, target, ...expectedOf(options) },
-    { signal: session.signal, timeoutMs: RESTORE_TIMEOUT_MS },
+    { signal: context.signal, timeoutMs: RESTORE_TIMEOUT_MS },
   )
   const { files, folders, links, failed, failures } = answer
-  if (session.json) session.value({ height, path: target || path, files, folders, links, failed })
+  if (context.json) context.value({ height, path: target || path, files, folders, links, failed })
   else {
     const some = links === 0 ? '' : `, ${count(links, 'link')}`
-    session.line(`restored ${count(files, 'file')}, ${count(folders, 'folder')}${some}`)
+    context.line(`restored ${count(files, 'file')}, ${count(folders, 'folder')}${some}`)
   }
-  for (const failure of failures) session.noteAsIs(`warning: ${failure}`)
-  if (failed > failures.length) session.note(`warning: ${grouped(failed)} entries failed in all`)
+  for (const failure of failures) context.noteAsIs(`warning: ${failure}`)
+  if (failed > failures.length) context.note(`warning: ${grouped(failed)} entries failed in all`)
   return failed === 0 ? 0 : EXIT_PARTLY
 }
 
-export const historySeal: CliCommand = async (session) => {
-  const { client } = await session.node()
+export const historySeal: CliCommand = async (context) => {
+  const { client } = await context.node()
   const { block } = await client.history.seal(
     {},
-    { signal: session.signal, timeoutMs: SEAL_TIMEOUT_MS },
+    { signal: context.signal, timeoutMs: SEAL_TIMEOUT_MS },
   )
   if (block === undefined) throw unfinished()
-  if (session.json) session.value(blockJson(block))
-  else session.line(`sealed block ${grouped(block.height)}: ${contentsOf(block)}`)
+  if (context.json) context.value(blockJson(block))
+  else context.line(`sealed block ${grouped(block.height)}: ${contentsOf(block)}`)
 }
 
 function contentsOf({ files, folders, sizeBytes }: Block): string {
@@ -139,62 +139,62 @@ function contentsOf({ files, folders, sizeBytes }: Block): string {
 }
 
 /** Exits with 3 if something is damaged or lost. An exported file needs neither a node nor a data directory. */
-export const historyVerify: CliCommand = async (session, [file], { against }) => {
-  const path = file === undefined ? undefined : resolve(session.io.cwd, String(file))
+export const historyVerify: CliCommand = async (context, [file], { against }) => {
+  const path = file === undefined ? undefined : resolve(context.io.cwd, String(file))
   let steps: AsyncGenerator<ChainFault | PurgedContent, ChainSummary> =
-    path === undefined ? checkNode(session) : checkFile(path, keysOf(session))
+    path === undefined ? checkNode(context) : checkFile(path, keysOf(context))
   if (against !== undefined) {
     const { checkAgainst } = await import('./known-blocks.js')
-    steps = checkAgainst(session, steps, String(against), path)
+    steps = checkAgainst(context, steps, String(against), path)
   }
   for (;;) {
     const { done, value } = await steps.next()
     if (done) {
       // Damaged states can't be searched.
       const isSearched = file === undefined && value.damaged === 0
-      const contents = isSearched ? await checkContents(session) : undefined
-      return summarize(session, value, file === undefined ? 'this node' : 'the file', contents)
+      const contents = isSearched ? await checkContents(context) : undefined
+      return summarize(context, value, file === undefined ? 'this node' : 'the file', contents)
     }
     if ('cid' in value) {
-      purgedLine(session, value)
+      purgedLine(context, value)
       continue
     }
     const { height, what } = value
-    if (session.json) session.value({ event: 'damaged', height, what })
-    else session.line(`damaged: block ${grouped(height)}: ${what}`)
+    if (context.json) context.value({ event: 'damaged', height, what })
+    else context.line(`damaged: block ${grouped(height)}: ${what}`)
   }
 }
 
 /** Lists the files of sealed states that can't be restored. */
-async function checkContents(session: Session): Promise<SealedContents> {
-  const { client } = await session.node()
-  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
+async function checkContents(context: CommandContext): Promise<SealedContents> {
+  const { client } = await context.node()
+  const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const contents = await client.history.checkSealedContents({}, call)
   for (const { path, cause, firstHeight, lastHeight } of contents.files) {
     const blocks =
       firstHeight === lastHeight ? `block ${firstHeight}` : `blocks ${firstHeight} to ${lastHeight}`
-    if (session.json) session.value({ event: 'missing', path, cause, firstHeight, lastHeight })
-    else session.line(`${cause}: ${shown(path)} of ${blocks}`)
+    if (context.json) context.value({ event: 'missing', path, cause, firstHeight, lastHeight })
+    else context.line(`${cause}: ${shown(path)} of ${blocks}`)
   }
   return contents
 }
 
-function purgedLine(session: Session, { cid, timeMs, by }: PurgedContent): void {
+function purgedLine(context: CommandContext, { cid, timeMs, by }: PurgedContent): void {
   const time = new Date(timeMs).toISOString()
-  if (session.json) session.value({ event: 'purged', cid, time, by })
-  else session.line(`purged on ${localTime(time)}: ${cid}`)
+  if (context.json) context.value({ event: 'purged', cid, time, by })
+  else context.line(`purged on ${localTime(time)}: ${cid}`)
 }
 
 /** The keys in the data directory, if there is one. */
-function keysOf({ settings }: Session): HistoryKeys {
+function keysOf({ settings }: CommandContext): HistoryKeys {
   return new HistoryKeys(join(settings.dataDir, 'history.keys'))
 }
 
 async function* checkNode(
-  session: Session,
+  context: CommandContext,
 ): AsyncGenerator<ChainFault | PurgedContent, ChainSummary> {
-  const { client } = await session.node()
-  for await (const { event } of client.history.verifyHistory({}, { signal: session.signal })) {
+  const { client } = await context.node()
+  for await (const { event } of client.history.verifyHistory({}, { signal: context.signal })) {
     if (event.case === 'damaged' || event.case === 'purged') yield event.value
     if (event.case === 'summary') return event.value
   }
@@ -202,15 +202,15 @@ async function* checkNode(
 }
 
 function summarize(
-  session: Session,
+  context: CommandContext,
   { blocks, damaged, states, unknownKey, missingFiles = 0 }: ChainSummary,
   place: string,
   contents: SealedContents | undefined,
 ): number {
   // Files that somebody has deleted or purged on purpose are no failure.
   const exitCode = damaged + missingFiles + (contents?.lost ?? 0) === 0 ? 0 : EXIT_PARTLY
-  if (session.json) {
-    session.value({
+  if (context.json) {
+    context.value({
       event: 'summary',
       blocks,
       damaged,
@@ -221,29 +221,29 @@ function summarize(
     return exitCode
   }
   const verdict = damaged === 0 ? 'all are intact' : `${grouped(damaged)} damaged`
-  session.line(`checked ${count(blocks, 'block')}: ${verdict}`)
-  if (contents !== undefined) session.line(contentsLine(contents))
+  context.line(`checked ${count(blocks, 'block')}: ${verdict}`)
+  if (contents !== undefined) context.line(contentsLine(contents))
   if (missingFiles > 0)
-    session.line(`${place} lacks the contents of ${count(missingFiles, 'file')}`)
+    context.line(`${place} lacks the contents of ${count(missingFiles, 'file')}`)
   if (unknownKey !== undefined) {
-    session.note('note: the states of the blocks are encrypted, and were not checked')
-    session.note(`add the key ${unknownKey} with: dps-node history key add`)
+    context.note('note: the states of the blocks are encrypted, and were not checked')
+    context.note(`add the key ${unknownKey} with: dps-node history key add`)
   } else if (states < blocks) {
-    session.note(`note: ${place} has the sealed states of ${grouped(states)} of them`)
+    context.note(`note: ${place} has the sealed states of ${grouped(states)} of them`)
   }
   return exitCode
 }
 
-export const historyExport: CliCommand = async (session, [file], { force, withContents }) => {
-  const { client } = await session.node()
-  const { signal, io, out } = session
-  const request = { withContents: withContents === true, timeoutMs: session.settings.get.timeoutMs }
+export const historyExport: CliCommand = async (context, [file], { force, withContents }) => {
+  const { client } = await context.node()
+  const { signal, io, out } = context
+  const request = { withContents: withContents === true, timeoutMs: context.settings.get.timeoutMs }
   const answers = client.history.exportHistory(request, { signal })
   let missingFiles = 0
   async function* texts(): AsyncGenerator<string> {
     for await (const { lines, missing } of answers) {
       for (const { path, reason } of missing)
-        session.noteAsIs(`note: ${shown(path)} left out: ${shown(reason)}`)
+        context.noteAsIs(`note: ${shown(path)} left out: ${shown(reason)}`)
       missingFiles += missing.length
       yield lines.join('')
     }
@@ -268,9 +268,9 @@ export const historyExport: CliCommand = async (session, [file], { force, withCo
   }
   const without = missingFiles > 0 ? `, without the contents of ${count(missingFiles, 'file')}` : ''
   const name = displayPath(io.cwd, saved)
-  session.line(`saved ${shown(name)}${without}`)
+  context.line(`saved ${shown(name)}${without}`)
   if (saved !== path)
-    session.noteAsIs(`${shown(String(file))} was kept, because it may have these files`)
-  session.note(`check it anywhere with: dps-node history verify ${shellWord(name)}`)
+    context.noteAsIs(`${shown(String(file))} was kept, because it may have these files`)
+  context.note(`check it anywhere with: dps-node history verify ${shellWord(name)}`)
   return missingFiles > 0 ? EXIT_PARTLY : 0
 }

@@ -12,7 +12,7 @@ import {
   parseNote,
   splitCosigned,
 } from '../../chain/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { grouped } from '../output/format.js'
 import { withFile } from './rebuild.js'
@@ -31,18 +31,18 @@ export function qrCode(text: string): string {
   return encodeQR(text, 'ascii').trimEnd()
 }
 
-export const historyCosign: CliCommand = async (session, [file]) => {
-  const { client } = await session.node()
-  const { signal } = session
-  const { height, hash, note, seenHeight } = await withFile(session, client, String(file), (path) =>
+export const historyCosign: CliCommand = async (context, [file]) => {
+  const { client } = await context.node()
+  const { signal } = context
+  const { height, hash, note, seenHeight } = await withFile(context, client, String(file), (path) =>
     client.history.cosign({ path }, { signal, timeoutMs: COSIGN_TIMEOUT_MS }),
   )
-  if (session.json) {
-    session.value({ height, hash, note, seenHeight })
+  if (context.json) {
+    context.value({ height, hash, note, seenHeight })
     return
   }
-  session.out.write(note)
-  session.note(
+  context.out.write(note)
+  context.note(
     seenHeight === 0
       ? `signed block ${grouped(height)}. This node sees the history for the first time`
       : `signed block ${grouped(height)}. The history contains block ${grouped(seenHeight)}, which this node saw before`,
@@ -59,15 +59,15 @@ const COSIGN_TIMEOUT_MS = 3600_000
  * @param path the exported history, or undefined for the history of the node
  */
 export async function* checkAgainst<Step>(
-  session: Session,
+  context: CommandContext,
   steps: AsyncGenerator<Step, ChainSummary>,
   given: string,
   path: string | undefined,
 ): AsyncGenerator<Step | ChainFault, ChainSummary> {
-  const known = knownBlock(resolve(session.io.cwd, given), given)
+  const known = knownBlock(resolve(context.io.cwd, given), given)
   const summary = yield* steps
   const { height, hash } = known
-  const found = await hashAt(session, height, path)
+  const found = await hashAt(context, height, path)
   if (found === hash) return summary
   const what =
     found === undefined
@@ -91,7 +91,7 @@ function knownBlock(path: string, given: string): KnownBlock {
 }
 
 async function hashAt(
-  session: Session,
+  context: CommandContext,
   height: number,
   path: string | undefined,
 ): Promise<string | undefined> {
@@ -101,8 +101,8 @@ async function hashAt(
     const note = exported.notes[height - 1]
     return note && blockHash(parseNote(note).text)
   }
-  const { client } = await session.node()
-  const { signal } = session
+  const { client } = await context.node()
+  const { signal } = context
   const shown = client.history.showBlock({ block: String(height) }, { signal })
   const { block } = await shown.catch((error) => {
     if (toDpsError(error).code === 'NOT_FOUND') return { block: undefined }

@@ -1,35 +1,35 @@
 /** The commands of `policy`. */
 
 import type { ApiClient } from '../../client/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { expectedOf } from '../options.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 
 type Policy = Awaited<ReturnType<ApiClient['durability']['showPolicy']>>
 
-export const policyList: CliCommand = async (session) => {
-  const { client } = await session.running()
-  const { policies } = await client.durability.listPolicies({}, { signal: session.signal })
-  if (session.json) {
-    for (const policy of policies) session.value(jsonOf(policy))
+export const policyList: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const { policies } = await client.durability.listPolicies({}, { signal: context.signal })
+  if (context.json) {
+    for (const policy of policies) context.value(jsonOf(policy))
     return
   }
-  session.table(policies.map(rowOf), 1)
-  session.note('other numbers work too: 1-copies to 9-copies, and erasure codes from 2+1 to 16+4')
-  session.note(
+  context.table(policies.map(rowOf), 1)
+  context.note('other numbers work too: 1-copies to 9-copies, and erasure codes from 2+1 to 16+4')
+  context.note(
     'with too few nodes, files get fewer copies, or whole copies in place of an erasure code',
   )
-  session.note('tiny files always get whole copies')
+  context.note('tiny files always get whole copies')
 }
 
-export const policyShow: CliCommand = async (session, [name]) => {
-  const { client } = await session.running()
-  const { signal } = session
-  show(session, await client.durability.showPolicy({ name: String(name) }, { signal }))
+export const policyShow: CliCommand = async (context, [name]) => {
+  const { client } = await context.running()
+  const { signal } = context
+  show(context, await client.durability.showPolicy({ name: String(name) }, { signal }))
 }
 
-export const policySet: CliCommand = async (session, [name], options) => {
+export const policySet: CliCommand = async (context, [name], options) => {
   const { replicas, erasure, minCopies, zones, announce = false } = options as SetOptions
   if ((replicas === undefined) === (erasure === undefined)) {
     const hint = 'for example: dps-node policy set photos --replicas 3'
@@ -44,8 +44,8 @@ export const policySet: CliCommand = async (session, [name], options) => {
     ...(minCopies !== undefined && { minCopies }),
     ...(zones !== undefined && { zones }),
   }
-  const { client } = await session.running()
-  show(session, await client.durability.setPolicy(policy, { signal: session.signal }))
+  const { client } = await context.running()
+  show(context, await client.durability.setPolicy(policy, { signal: context.signal }))
 }
 
 interface SetOptions {
@@ -57,26 +57,26 @@ interface SetOptions {
   announce?: boolean
 }
 
-export const policyApply: CliCommand = async (session, [path, name], options) => {
-  const { client } = await session.running()
-  const { signal } = session
+export const policyApply: CliCommand = async (context, [path, name], options) => {
+  const { client } = await context.running()
+  const { signal } = context
   const request = { path: String(path), policy: String(name), ...expectedOf(options) }
-  show(session, await client.durability.applyPolicy(request, { signal }))
-  session.note(
+  show(context, await client.durability.applyPolicy(request, { signal }))
+  context.note(
     'files below it get this policy now; see how far the copies are: dps-node repair status',
   )
 }
 
-export const policyRemove: CliCommand = async (session, [name]) => {
-  const { client } = await session.running()
-  await client.durability.removePolicy({ name: String(name) }, { signal: session.signal })
-  if (session.json) session.value({ event: 'removed', name })
-  else session.line(`removed the policy ${shown(String(name))}`)
+export const policyRemove: CliCommand = async (context, [name]) => {
+  const { client } = await context.running()
+  await client.durability.removePolicy({ name: String(name) }, { signal: context.signal })
+  if (context.json) context.value({ event: 'removed', name })
+  else context.line(`removed the policy ${shown(String(name))}`)
 }
 
-function show(session: Session, policy: Policy): void {
-  if (session.json) session.value(jsonOf(policy))
-  else session.table([rowOf(policy)], 1)
+function show(context: CommandContext, policy: Policy): void {
+  if (context.json) context.value(jsonOf(policy))
+  else context.table([rowOf(policy)], 1)
 }
 
 function jsonOf(policy: Policy) {

@@ -4,7 +4,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { canonicalCid, clusterPath } from '../api/target.js'
 import { downloadOptions } from '../content/cat.js'
 import { temporaryBeside } from '../local/write-file.js'
@@ -14,57 +14,57 @@ import { count, grouped, localTime, shown } from '../output/format.js'
 /** So long, because all paths are written again. */
 const REBUILD_TIMEOUT_MS = 3600_000
 
-export const historyRebuild: CliCommand = async (session, _, { from }) => {
-  const { client } = await session.node()
-  const { signal } = session
-  const answer = await withFile(session, client, String(from), (path) =>
+export const historyRebuild: CliCommand = async (context, _, { from }) => {
+  const { client } = await context.node()
+  const { signal } = context
+  const answer = await withFile(context, client, String(from), (path) =>
     client.history.rebuild({ path }, { signal, timeoutMs: REBUILD_TIMEOUT_MS }),
   )
   const { clusterId, height, time, files, folders, links, keptAside } = answer
-  if (session.json) {
-    session.value({ clusterId, height, time, files, folders, links, keptAside })
+  if (context.json) {
+    context.value({ clusterId, height, time, files, folders, links, keptAside })
     return
   }
   const contents = `${count(files, 'file')} in ${count(folders, 'folder')}`
-  session.line(
+  context.line(
     `rebuilt the cluster from block ${grouped(height)} (${localTime(time)}): ${contents}`,
   )
-  session.note('invite the nodes that have the files: dps-node cluster invite')
+  context.note('invite the nodes that have the files: dps-node cluster invite')
 }
 
 /** Exits with 3 if something could not be imported. */
-export const historyImport: CliCommand = async (session, [file], { to }) => {
+export const historyImport: CliCommand = async (context, [file], { to }) => {
   const target = to === undefined ? '/' : clusterPath(String(to))
-  const { client } = await session.node()
-  const { signal } = session
-  const answer = await withFile(session, client, String(file), (path) =>
+  const { client } = await context.node()
+  const { signal } = context
+  const answer = await withFile(context, client, String(file), (path) =>
     client.history.importHistory({ path, target }, { signal, timeoutMs: REBUILD_TIMEOUT_MS }),
   )
   const { height, time, files, failed, failures } = answer
-  if (session.json) session.value({ height, time, files, failed, path: target })
-  else session.line(`imported ${count(files, 'file')} as of ${localTime(time)} to ${shown(target)}`)
-  for (const failure of failures) session.noteAsIs(`warning: ${failure}`)
-  if (failed > failures.length) session.note(`warning: ${grouped(failed)} entries failed in all`)
+  if (context.json) context.value({ height, time, files, failed, path: target })
+  else context.line(`imported ${count(files, 'file')} as of ${localTime(time)} to ${shown(target)}`)
+  for (const failure of failures) context.noteAsIs(`warning: ${failure}`)
+  if (failed > failures.length) context.note(`warning: ${grouped(failed)} entries failed in all`)
   return failed === 0 ? 0 : EXIT_PARTLY
 }
 
 /** Calls `use` with the path of the exported history. A published one is fetched first. */
 export async function withFile<T>(
-  session: Session,
+  context: CommandContext,
   client: ApiClient,
   given: string,
   use: (path: string) => Promise<T>,
 ): Promise<T> {
-  const path = resolve(session.io.cwd, given)
+  const path = resolve(context.io.cwd, given)
   if (existsSync(path)) return use(path)
   const cid = await canonicalCid(given).catch(() => undefined)
   if (cid === undefined) {
     throw new DpsError('NOT_FOUND', `${given}: no such file, and not a CID`, { exitCode: 4 })
   }
   // The data directory is the place that both this command and the node can read.
-  const temporary = temporaryBeside(join(session.settings.dataDir, 'history'))
+  const temporary = temporaryBeside(join(context.settings.dataDir, 'history'))
   try {
-    const { body } = await client.download(cid, downloadOptions(session))
+    const { body } = await client.download(cid, downloadOptions(context))
     await writeFile(temporary, body, { flag: 'wx', mode: 0o600 })
     return await use(temporary)
   } finally {

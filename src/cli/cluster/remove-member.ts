@@ -1,6 +1,6 @@
 /** The last step of `cluster remove` and `node remove`. */
 import { shellWord } from '../../base/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 import { count, grouped, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 
@@ -8,37 +8,37 @@ import { confirmLoss } from '../questions.js'
 const TIMEOUT_MS = 10 * 60_000
 
 /** The files that can't be read without a member. Changes nothing. */
-export async function filesOnlyOn(session: Session, peer: string) {
-  const { client } = await session.running()
-  const call = { signal: session.signal, timeoutMs: TIMEOUT_MS }
+export async function filesOnlyOn(context: CommandContext, peer: string) {
+  const { client } = await context.running()
+  const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
   return client.cluster.remove({ peer, dryRun: true }, call)
 }
 
 /** Names the files that can't be read without the member, and asks unless `force` is set. */
 export async function removeMember(
-  session: Session,
+  context: CommandContext,
   peer: string,
   force: boolean,
 ): Promise<undefined> {
-  const { names, onlyCopies: files } = await filesOnlyOn(session, peer)
+  const { names, onlyCopies: files } = await filesOnlyOn(context, peer)
   if (files > 0) {
     for (const name of names) {
-      if (session.json) session.value({ event: 'unreadable', name })
-      else session.line(`unreadable without ${shown(peer)}: ${shown(name)}`)
+      if (context.json) context.value({ event: 'unreadable', name })
+      else context.line(`unreadable without ${shown(peer)}: ${shown(name)}`)
     }
-    if (files > names.length) session.note(`and ${grouped(files - names.length)} more`)
-    await confirmLoss(session, {
+    if (files > names.length) context.note(`and ${grouped(files - names.length)} more`)
+    await confirmLoss(context, {
       warning: `${count(files, 'file')} can't be read without ${shown(peer)}, until it joins again with its disks`,
       force,
       hint: `if the node still runs, move its files first: dps-node node drain ${shellWord(peer)}; to remove it anyway, add --force`,
     })
   }
-  const { client } = await session.running()
-  const call = { signal: session.signal, timeoutMs: TIMEOUT_MS }
+  const { client } = await context.running()
+  const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
   const { peerId, role, onlyCopies } = await client.cluster.remove(
     { peer, force: force || files > 0 },
     call,
   )
-  if (session.json) session.value({ event: 'removed', peerId, role, onlyCopies })
-  else session.line(`removed ${peerId}`)
+  if (context.json) context.value({ event: 'removed', peerId, role, onlyCopies })
+  else context.line(`removed ${peerId}`)
 }

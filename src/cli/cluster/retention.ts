@@ -2,7 +2,7 @@
 import { shellWord } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { PurgeResponse, SealedContents } from '../../contract/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, localMinute, shown } from '../output/format.js'
@@ -17,9 +17,9 @@ const PERIODS = [
   ['monthlyMs', 'monthly', 'Monthly states'],
 ] as const
 
-export const retentionShow: CliCommand = async (session) => {
-  const { client } = await session.node()
-  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
+export const retentionShow: CliCommand = async (context) => {
+  const { client } = await context.node()
+  const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const retention = await client.history.showRetention({}, call)
   const { lockMs } = retention
   const { windows } = await client.versions.listUndoWindows({}, call)
@@ -28,12 +28,12 @@ export const retentionShow: CliCommand = async (session) => {
     .filter(({ windowMs }) => windowMs === 0 && lockMs === 0)
     .map(({ path }) => path)
   const contents = await client.history.checkSealedContents({}, call)
-  if (session.json) {
+  if (context.json) {
     const periods = Object.fromEntries(PERIODS.map(([field]) => [field, retention[field]]))
-    session.value({ ...periods, lockMs, foldersNotKept: unkept, contents: contentsJson(contents) })
+    context.value({ ...periods, lockMs, foldersNotKept: unkept, contents: contentsJson(contents) })
     return
   }
-  const row = (label: string, text: string) => session.line(`${label.padEnd(16)}${text}`)
+  const row = (label: string, text: string) => context.line(`${label.padEnd(16)}${text}`)
   for (const [field, , label] of PERIODS) {
     const ms = retention[field]
     row(label, ms === 0 ? 'not kept' : `kept for ${formatDuration(ms)}`)
@@ -46,7 +46,7 @@ export const retentionShow: CliCommand = async (session) => {
       `${shown(path)}: the states lose its files when they are replaced or removed`,
     )
   }
-  if (contents.incompleteStates > 0) session.note('list these files with: dps-node history verify')
+  if (contents.incompleteStates > 0) context.note('list these files with: dps-node history verify')
 }
 
 export function contentsJson(contents: SealedContents) {
@@ -69,7 +69,7 @@ export function contentsLine(contents: SealedContents): string {
   return `${count(lost + deleted + purged, 'file')} in ${where} can't be restored: ${causes.join(', ')}${unread}`
 }
 
-export const retentionSet: CliCommand = async (session, _, options) => {
+export const retentionSet: CliCommand = async (context, _, options) => {
   const changes = Object.fromEntries(
     [...PERIODS, ['lockMs', 'lock'] as const].flatMap(([field, name]) => {
       const text = options[name]
@@ -79,8 +79,8 @@ export const retentionSet: CliCommand = async (session, _, options) => {
   if (Object.keys(changes).length === 0) {
     throw usageError('nothing to set', 'for example: dps-node history retention set --daily 90d')
   }
-  const { client } = await session.node()
-  const { signal } = session
+  const { client } = await context.node()
+  const { signal } = context
   const before = await client.history.showRetention({}, { signal })
   const rule = {
     ...Object.fromEntries(PERIODS.map(([field]) => [field, before[field]])),
@@ -90,28 +90,28 @@ export const retentionSet: CliCommand = async (session, _, options) => {
   const { endingStates } = await client.history.setRetention({ ...rule, dryRun: true }, { signal })
   const force = options.force === true
   if (endingStates > 0) {
-    await confirmLoss(session, {
+    await confirmLoss(context, {
       warning: `${count(endingStates, 'sealed state')} will be deleted now, with the files that only these have`,
       force,
       hint: 'to set it anyway, add --force',
     })
   }
   await client.history.setRetention({ ...rule, force: force || endingStates > 0 }, { signal })
-  await retentionShow(session, _, options)
+  await retentionShow(context, _, options)
 }
 
-export const historyFind: CliCommand = async (session, [given]) => {
+export const historyFind: CliCommand = async (context, [given]) => {
   const text = String(given)
   const target = isClusterPath(text) ? { path: text } : { cid: (await parseTarget(text)).ref }
-  const { client } = await session.node()
-  session.progress.waiting('searching the history')
-  const options = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
+  const { client } = await context.node()
+  context.progress.waiting('searching the history')
+  const options = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const { found } = await client.history.findInHistory(target, options)
-  if (session.json) {
+  if (context.json) {
     for (const { path, cid, firstHeight, lastHeight, ...times } of found) {
       const firstTime = new Date(times.firstTimeMs).toISOString()
       const lastTime = new Date(times.lastTimeMs).toISOString()
-      session.value({ path, cid, firstHeight, firstTime, lastHeight, lastTime })
+      context.value({ path, cid, firstHeight, firstTime, lastHeight, lastTime })
     }
     return
   }
@@ -121,7 +121,7 @@ export const historyFind: CliCommand = async (session, [given]) => {
     cid,
     shown(path),
   ])
-  session.table(rows, 3)
+  context.table(rows, 3)
 }
 
 /** Reading all paths of a large cluster takes some time, and so does the new block. */
@@ -138,52 +138,55 @@ const KINDS: Record<string, string> = {
  * Always asks on a terminal. A script needs `--force` if sealed states lose a file, or if more than one current file is
  * destroyed.
  */
-export const purge: CliCommand = async (session, [given], options) => {
+export const purge: CliCommand = async (context, [given], options) => {
   const text = String(given)
   const target = isClusterPath(text) ? { path: text } : { cid: (await parseTarget(text)).ref }
-  const { client } = await session.node()
-  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
-  session.progress.waiting('searching all paths')
+  const { client } = await context.node()
+  const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
+  context.progress.waiting('searching all paths')
   const plan = await client.history.purge({ ...target, dryRun: true }, call)
-  showPlan(session, plan)
+  showPlan(context, plan)
   if (options.dryRun === true) return
   const { itemCount, fileCount, sealedCount, planId } = plan
   const what = count(itemCount + plan.dropped.length, 'item')
-  const isAsking = session.io.stdin.isTTY === true && !session.json
+  const isAsking = context.io.stdin.isTTY === true && !context.json
   if (options.force !== true && (isAsking || sealedCount > 0 || fileCount > 1)) {
     const sealed =
       sealedCount === 0 ? '' : `; sealed states of the history contain ${grouped(sealedCount)}`
-    await confirmLoss(session, {
+    await confirmLoss(context, {
       warning: `this destroys ${what} for good${sealed}`,
       force: false,
       hint: `to destroy what is listed: dps-node purge ${shellWord(text)} --force`,
     })
   }
-  session.progress.waiting('purging')
+  context.progress.waiting('purging')
   await client.history.purge({ ...target, planId }, call)
-  if (session.json) {
-    session.value({ event: 'purged', items: itemCount })
+  if (context.json) {
+    context.value({ event: 'purged', items: itemCount })
     return
   }
   const isShared = plan.others.length > 0
-  session.line(
+  context.line(
     `purged ${what}${isShared ? ', but not the bytes that other files have' : ' for good'}`,
   )
   const bytes = isShared ? 'the bytes that no other file has' : 'the bytes'
-  session.note(`the nodes delete ${bytes} now; pinned, published and downloaded copies stay`)
+  context.note(`the nodes delete ${bytes} now; pinned, published and downloaded copies stay`)
 }
 
-function showPlan(session: Session, { items, itemCount, dropped, others }: PurgeResponse): void {
-  if (session.json) {
+function showPlan(
+  context: CommandContext,
+  { items, itemCount, dropped, others }: PurgeResponse,
+): void {
+  if (context.json) {
     for (const [event, list] of [
       ['listed', items],
       ['stays', others],
     ] as const) {
       for (const { path, kind, cid, sizeBytes, isSealed } of list) {
-        session.value({ event, path, kind, cid, sizeBytes, sealed: isSealed })
+        context.value({ event, path, kind, cid, sizeBytes, sealed: isSealed })
       }
     }
-    for (const path of dropped) session.value({ event: 'listed', path, kind: 'removed' })
+    for (const path of dropped) context.value({ event: 'listed', path, kind: 'removed' })
     return
   }
   const rows = items.map(({ path, kind, sizeBytes, isSealed }) => [
@@ -192,22 +195,22 @@ function showPlan(session: Session, { items, itemCount, dropped, others }: Purge
     kind === 'pin' ? '' : humanBytes(sizeBytes),
     isSealed ? 'in sealed states' : '',
   ])
-  session.line('to be destroyed:')
-  session.table(
+  context.line('to be destroyed:')
+  context.table(
     [...rows, ...dropped.map((path) => [`  ${shown(path)}`, KINDS.removed!, '', ''])],
     0,
   )
-  if (itemCount > items.length) session.line(`  and ${grouped(itemCount - items.length)} more`)
+  if (itemCount > items.length) context.line(`  and ${grouped(itemCount - items.length)} more`)
   if (others.length === 0) return
-  session.line('these have the same bytes, and stay:')
-  session.table(
+  context.line('these have the same bytes, and stay:')
+  context.table(
     others.map(({ path, kind }) => [`  ${shown(path)}`, KINDS[kind] ?? kind]),
     0,
   )
-  session.note(
+  context.note(
     'note: while these bytes stay, sealed states can still show and restore the purged files that had them',
   )
-  session.note(
+  context.note(
     `to destroy a content wherever it is, name its CID: dps-node purge ${others[0]!.cid}`,
   )
 }

@@ -1,24 +1,24 @@
 /** `node what-if` shows what would happen if nodes failed, and `node drill` tries it. */
 import { DpsError } from '../../base/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, humanTime, shown } from '../output/format.js'
 
-export const nodeWhatIf: CliCommand = async (session, [given], options) => {
+export const nodeWhatIf: CliCommand = async (context, [given], options) => {
   const nodes = Array.isArray(given) ? given.map(String) : []
   const { zone = '', disk = '' } = options as { zone?: string; disk?: string }
   if (options.add !== undefined) {
     if (nodes.length > 1 || zone !== '' || disk !== '') {
       throw usageError('--add takes at most one node, and no --zone or --disk')
     }
-    return showRoom(session, nodes[0], options.add as number)
+    return showRoom(context, nodes[0], options.add as number)
   }
   if (nodes.length === 0 && zone === '' && disk === '') {
     throw usageError('name what fails', 'for example: dps-node node what-if nas')
   }
-  const { client } = await session.running()
+  const { client } = await context.running()
   const request = { nodes, zone, disk }
-  const answer = await client.monitor.whatIf(request, { signal: session.signal })
+  const answer = await client.monitor.whatIf(request, { signal: context.signal })
   const { summary, failed, receivers, unreadableBytes, copyBytes, seconds = null } = answer
   const {
     votersLeft,
@@ -28,8 +28,8 @@ export const nodeWhatIf: CliCommand = async (session, [given], options) => {
     failuresToleratedAfterRepair,
   } = answer
   const { usableBytes, usableBytesThen } = answer
-  if (session.json) {
-    session.value({
+  if (context.json) {
+    context.value({
       summary,
       failed,
       unreadableBytes,
@@ -46,8 +46,8 @@ export const nodeWhatIf: CliCommand = async (session, [given], options) => {
     })
     return
   }
-  session.line(shown(summary))
-  const row = (label: string, text: string) => session.line(`${label.padEnd(12)}${text}`)
+  context.line(shown(summary))
+  const row = (label: string, text: string) => context.line(`${label.padEnd(12)}${text}`)
   row('Unreadable', unreadableBytes === 0 ? 'nothing' : `${humanBytes(unreadableBytes)} of files`)
   const votes = `${count(votersLeft, 'vote')} left, ${votersNeeded} needed`
   const election = electsLeader ? ', after another leader is elected' : ''
@@ -57,7 +57,7 @@ export const nodeWhatIf: CliCommand = async (session, [given], options) => {
       ? `, ${failuresToleratedAfterRepair} after the repair`
       : ''
   row('May fail', `${Math.max(0, failuresTolerated)} more${later}`)
-  const { nodes: all } = await client.durability.listNodes({}, { signal: session.signal })
+  const { nodes: all } = await client.durability.listNodes({}, { signal: context.signal })
   const names = receivers.map((id) => all.find(({ peerId }) => peerId === id)?.name || id)
   row(
     'To copy',
@@ -70,12 +70,12 @@ export const nodeWhatIf: CliCommand = async (session, [given], options) => {
 
 /** @param name of the node that would get a disk; undefined for a new node */
 async function showRoom(
-  session: Session,
+  context: CommandContext,
   name: string | undefined,
   sizeBytes: number,
 ): Promise<void> {
-  const { signal } = session
-  const { client } = await session.running()
+  const { signal } = context
+  const { client } = await context.running()
   const { nodes } = await client.durability.listNodes({}, { signal })
   const found = nodes.filter((node) => name && (node.name === name || node.peerId.startsWith(name)))
   if (name !== undefined && found.length !== 1) {
@@ -84,23 +84,23 @@ async function showRoom(
   }
   const request = { peerId: found[0]?.peerId ?? '', sizeBytes }
   const { usableBytes } = await client.durability.estimateRoom(request, { signal })
-  if (session.json) return session.value({ sizeBytes, usableBytes })
+  if (context.json) return context.value({ sizeBytes, usableBytes })
   const what = `${humanBytes(sizeBytes)} ${name === undefined ? 'in a new node' : `more in ${shown(name)}`}`
   const isUseful = usableBytes >= sizeBytes / 1000
-  session.line(
+  context.line(
     isUseful
       ? `With ${what}, the cluster could store ${humanBytes(usableBytes)} more`
       : `With ${what}, the cluster could store no more: each file has copies on several nodes, so others need space too`,
   )
 }
 
-export const nodeDrill: CliCommand = async (session, [given], options) => {
+export const nodeDrill: CliCommand = async (context, [given], options) => {
   const node = String(given)
-  const { client } = await session.running()
+  const { client } = await context.running()
   const request = { node, durationMs: Number(options.for ?? 0) }
-  const { peerId, untilMs } = await client.monitor.runDrill(request, { signal: session.signal })
+  const { peerId, untilMs } = await client.monitor.runDrill(request, { signal: context.signal })
   const until = new Date(untilMs).toISOString()
-  if (session.json) session.value({ event: 'drill', peerId, until })
-  else session.line(`${shown(node)} acts as if it had failed, until ${until}`)
-  session.note('watch the others: dps-node status')
+  if (context.json) context.value({ event: 'drill', peerId, until })
+  else context.line(`${shown(node)} acts as if it had failed, until ${until}`)
+  context.note('watch the others: dps-node status')
 }

@@ -1,30 +1,30 @@
 /** The command `cat`. In a file of its own, because it needs none of the code that writes files. */
 
+import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { readStateOf } from '../api/paths.js'
-import type { CliCommand, Options, Session } from '../api/session.js'
 import { isClusterPath, parseTarget, type Target } from '../api/target.js'
 import { toStdout } from '../local/stdout.js'
 import { lookingFor } from './content.js'
 import type { IpfsTarget } from './ipfs-target.js'
 
-export const cat: CliCommand = async (session, [given], options) => {
+export const cat: CliCommand = async (context, [given], options) => {
   const ofIpfs = await ipfsTarget(String(given), options)
   if (ofIpfs !== undefined) {
-    return (await import('./ipfs.js')).catFromIpfs(session, ofIpfs, options)
+    return (await import('./ipfs.js')).catFromIpfs(context, ofIpfs, options)
   }
   const target = await targetOf(String(given))
-  const { client } = await session.node()
+  const { client } = await context.node()
   const offset = (options.offset as number | undefined) ?? 0
   const length = options.length as number | undefined
-  const range = { ...downloadOptions(session), offset, ...(length === undefined ? {} : { length }) }
+  const range = { ...downloadOptions(context), offset, ...(length === undefined ? {} : { length }) }
   if (typeof target === 'string') {
-    const state = await readStateOf(session, client, options)
-    await toStdout(session, client.downloadPath(target, { ...range, ...state }))
+    const state = await readStateOf(context, client, options)
+    await toStdout(context, client.downloadPath(target, { ...range, ...state }))
     return
   }
   if (length === 0) return
-  session.progress.waiting(lookingFor(target.cid))
-  await toStdout(session, client.download(target.cid, { ...range, path: target.names }))
+  context.progress.waiting(lookingFor(target.cid))
+  await toStdout(context, client.download(target.cid, { ...range, path: target.names }))
 }
 
 /** Parses a CID at once, so that a wrong one fails before a node is started. Paths stay as they are. */
@@ -38,6 +38,6 @@ export async function ipfsTarget(given: string, options: Options): Promise<IpfsT
   return (await import('./ipfs-target.js')).parseIpfsTarget(given, options)
 }
 
-export function downloadOptions({ settings, signal }: Session) {
+export function downloadOptions({ settings, signal }: CommandContext) {
   return { timeoutMs: settings.get.timeoutMs, signal }
 }

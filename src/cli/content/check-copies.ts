@@ -1,35 +1,35 @@
 /** The command `verify --quick`: asks all nodes whether they have their files. */
 
 import type { NodeCheck } from '../../contract/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, shown } from '../output/format.js'
 import { reportUnreadable } from './lost-files.js'
 
-export async function checkCopies(session: Session): Promise<number> {
-  const { client } = await session.running()
-  session.progress.waiting('asking all nodes')
-  const request = { signal: session.signal, timeoutMs: CHECK_TIMEOUT_MS }
+export async function checkCopies(context: CommandContext): Promise<number> {
+  const { client } = await context.running()
+  context.progress.waiting('asking all nodes')
+  const request = { signal: context.signal, timeoutMs: CHECK_TIMEOUT_MS }
   const { nodes } = await client.durability.checkCopies({}, request)
   const isWhole = nodes.every(
     ({ error, missing, repaired }) => error === '' && missing === repaired,
   )
-  if (session.json) {
+  if (context.json) {
     for (const { peerId, error, checked, missing, repaired, asked, failed } of nodes) {
-      session.value({ event: 'node', peerId, error, checked, missing, repaired, asked, failed })
+      context.value({ event: 'node', peerId, error, checked, missing, repaired, asked, failed })
     }
     const sum = (key: 'checked' | 'missing' | 'repaired') =>
       nodes.reduce((total, node) => total + node[key], 0)
     const total = { checked: sum('checked'), damaged: sum('missing'), repaired: sum('repaired') }
-    session.value({ event: 'summary', ...total })
+    context.value({ event: 'summary', ...total })
   } else {
-    const labelOf = session.peerLabels(nodes.map(({ peerId }) => peerId))
-    session.table(
+    const labelOf = context.peerLabels(nodes.map(({ peerId }) => peerId))
+    context.table(
       nodes.map((node) => [labelOf(node.peerId), ...resultOf(node)]),
       1,
     )
   }
-  const isUnreadable = await reportUnreadable(session)
+  const isUnreadable = await reportUnreadable(context)
   return isWhole && !isUnreadable ? 0 : EXIT_PARTLY
 }
 

@@ -1,18 +1,22 @@
 /** `stat --chunks` lists the chunks of a file, and the nodes that have them. */
 
 import type { ApiClient } from '../../client/index.js'
+import type { CommandContext, Options } from '../api/context.js'
 import { entryAt, readStateOf } from '../api/paths.js'
-import type { Options, Session } from '../api/session.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 
-export async function listChunks(session: Session, given: string, options: Options): Promise<void> {
-  const { signal, settings } = session
-  const { client } = await session.node()
-  const cid = await fileOf(session, client, given, options)
+export async function listChunks(
+  context: CommandContext,
+  given: string,
+  options: Options,
+): Promise<void> {
+  const { signal, settings } = context
+  const { client } = await context.node()
+  const cid = await fileOf(context, client, given, options)
   const { nodes } = await client.durability.listNodes({}, { signal })
-  const labelOf = session.peerLabels(nodes.map(({ peerId }) => peerId))
+  const labelOf = context.peerLabels(nodes.map(({ peerId }) => peerId))
   const nameOf = (peerId: string) => {
     const name = nodes.find((node) => node.peerId === peerId)?.name
     const isUnique = name && nodes.filter((node) => node.name === name).length === 1
@@ -21,12 +25,12 @@ export async function listChunks(session: Session, given: string, options: Optio
   const request = { cid, timeoutMs: settings.get.timeoutMs }
   for await (const { chunks } of client.content.listChunks(request, { signal })) {
     for (const { index, cid, offset, sizeBytes, holders } of chunks) {
-      if (session.json) {
-        session.value({ index, cid, offset, sizeBytes, holders })
+      if (context.json) {
+        context.value({ index, cid, offset, sizeBytes, holders })
         continue
       }
       const where = holders.map(nameOf).join(', ') || 'no node that is online'
-      session.line(
+      context.line(
         `${`${index}`.padStart(5)}  ${cid}  ${humanBytes(sizeBytes).padStart(9)}  ${where}`,
       )
     }
@@ -34,14 +38,14 @@ export async function listChunks(session: Session, given: string, options: Optio
 }
 
 async function fileOf(
-  session: Session,
+  context: CommandContext,
   client: ApiClient,
   given: string,
   options: Options,
 ): Promise<string> {
   if (!isClusterPath(given)) return (await parseTarget(given)).ref
-  const state = await readStateOf(session, client, options)
-  const { kind, cid, path } = await entryAt(client, given, { ...state, signal: session.signal })
+  const state = await readStateOf(context, client, options)
+  const { kind, cid, path } = await entryAt(client, given, { ...state, signal: context.signal })
   if (kind === 'file') return cid
   throw usageError(`${shown(path)} is not a file, and only files have chunks`)
 }

@@ -1,8 +1,8 @@
 /** The commands `ls`, `stat`, `pin`, `gc` and `verify`. */
 import { DpsError } from '../../base/index.js'
 import type { FetchEvent, LeasedSpace, Pin, VerifyEvent } from '../../contract/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
-import type { CliCommand, Session } from '../api/session.js'
 import { canonicalCid, isClusterPath, parseTarget } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
 import { listPath, statPath } from '../namespace/show.js'
@@ -12,31 +12,31 @@ import { count, humanBytes, localMinute, shown } from '../output/format.js'
 import { listChunks } from './chunks.js'
 import { keepFolder, listKeptFolders, releaseFolder } from './kept-folders.js'
 
-export const ls: CliCommand = async (session, [given = '/'], options) => {
+export const ls: CliCommand = async (context, [given = '/'], options) => {
   const long = options.long === true
   if (isClusterPath(String(given))) {
-    await listPath(session, String(given), { long, options })
+    await listPath(context, String(given), { long, options })
     return
   }
   const target = await parseTarget(String(given))
-  const { client } = await session.node()
-  const request = { cid: target.ref, timeoutMs: session.settings.get.timeoutMs }
-  session.progress.waiting(lookingFor(target.cid))
-  const entries = client.content.list(request, { signal: session.signal })
+  const { client } = await context.node()
+  const request = { cid: target.ref, timeoutMs: context.settings.get.timeoutMs }
+  context.progress.waiting(lookingFor(target.cid))
+  const entries = client.content.list(request, { signal: context.signal })
   for await (const entry of entries) {
     const { kind, cid, sizeBytes } = entry
     // The list of a file contains only the file itself, without a name. The given path may end with its name.
     const name = entry.name || (target.names.at(-1) ?? '')
-    if (session.json) {
+    if (context.json) {
       const link = kind === 'symlink' ? { target: entry.target } : {}
-      session.value({ name, kind, cid, sizeBytes, ...link })
+      context.value({ name, kind, cid, sizeBytes, ...link })
       continue
     }
     const mark = kind === 'directory' ? '/' : ''
     const arrow = kind === 'symlink' ? ` -> ${shown(entry.target)}` : ''
-    const called = name === '' ? '' : ` ${session.bold(shown(name))}${mark}${arrow}`
+    const called = name === '' ? '' : ` ${context.bold(shown(name))}${mark}${arrow}`
     const label = `${cid === '' ? '-' : cid}${called}`
-    session.line(long ? `${longPrefix(kind, sizeBytes)}  ${label}` : label)
+    context.line(long ? `${longPrefix(kind, sizeBytes)}  ${label}` : label)
   }
 }
 
@@ -65,18 +65,18 @@ async function* sortedByName(pins: AsyncIterable<Pin>): AsyncGenerator<Pin> {
   yield* first?.sort((a, b) => (key(a) < key(b) ? -1 : 1)) ?? []
 }
 
-async function listPins(session: Session, long: boolean): Promise<void> {
-  await listKeptFolders(session)
-  const { client } = await session.node()
-  const pins = client.content.pinList({}, { signal: session.signal })
+async function listPins(context: CommandContext, long: boolean): Promise<void> {
+  await listKeptFolders(context)
+  const { client } = await context.node()
+  const pins = client.content.pinList({}, { signal: context.signal })
   for await (const pin of sortedByName(pins)) {
-    if (session.json) {
-      session.value(pinJson(pin))
+    if (context.json) {
+      context.value(pinJson(pin))
       continue
     }
     const ends = pin.expiresAt === '' ? '' : `  until ${pin.expiresAt}`
     const label = pinLabel(pin)
-    session.line(long ? `${longPrefix(pin.kind, pin.sizeBytes)}  ${label}${ends}` : label)
+    context.line(long ? `${longPrefix(pin.kind, pin.sizeBytes)}  ${label}${ends}` : label)
   }
 }
 
@@ -93,29 +93,29 @@ function pinJson({ cid, name, kind, sizeBytes, createdAt, expiresAt, policy }: P
 /** Longer than the API's usual minute, because the node reads every manifest of a folder. */
 const STAT_MS_MAX = 3600 * 1000
 
-export const stat: CliCommand = async (session, [given], options) => {
+export const stat: CliCommand = async (context, [given], options) => {
   if (options.chunks === true) {
-    await listChunks(session, String(given), options)
+    await listChunks(context, String(given), options)
     return
   }
   if (isClusterPath(String(given))) {
-    await statPath(session, String(given), options)
+    await statPath(context, String(given), options)
     return
   }
   const target = await parseTarget(String(given))
-  const { client } = await session.node()
-  session.progress.waiting(lookingFor(target.cid))
+  const { client } = await context.node()
+  context.progress.waiting(lookingFor(target.cid))
   const answer = await client.content.stat(
-    { cid: target.ref, timeoutMs: session.settings.get.timeoutMs },
-    { signal: session.signal, timeoutMs: STAT_MS_MAX },
+    { cid: target.ref, timeoutMs: context.settings.get.timeoutMs },
+    { signal: context.signal, timeoutMs: STAT_MS_MAX },
   )
-  if (session.json) session.value(statJson(answer))
-  else statScreen(session, answer, await nodeNames(session))
+  if (context.json) context.value(statJson(answer))
+  else statScreen(context, answer, await nodeNames(context))
 }
 
-export const pinAdd: CliCommand = async (session, [given], options) => {
+export const pinAdd: CliCommand = async (context, [given], options) => {
   const targets = given as string[]
-  for (const path of targets.filter(isClusterPath)) await keepFolder(session, path, options)
+  for (const path of targets.filter(isClusterPath)) await keepFolder(context, path, options)
   const cids = await Promise.all(targets.filter((each) => !isClusterPath(each)).map(canonicalCid))
   const pin = {
     name: (options.name as string | undefined) ?? '',
@@ -123,23 +123,23 @@ export const pinAdd: CliCommand = async (session, [given], options) => {
     policy: (options.policy as string | undefined) ?? '',
   }
   for (const cid of cids) {
-    const summary = await pinContent(session, cid, pin)
-    if (session.json) session.value({ event: 'pinned', ...summary })
-    else session.line(`pinned ${cid}`)
+    const summary = await pinContent(context, cid, pin)
+    if (context.json) context.value({ event: 'pinned', ...summary })
+    else context.line(`pinned ${cid}`)
   }
 }
 
 export async function pinContent(
-  session: Session,
+  context: CommandContext,
   cid: string,
   pin: { name: string; ttlMs?: number; policy: string },
 ): Promise<FetchResult> {
-  const { client } = await session.node()
-  const { timeoutMs, maxEntries } = session.settings.get
-  const { progressHz, signal } = session
+  const { client } = await context.node()
+  const { timeoutMs, maxEntries } = context.settings.get
+  const { progressHz, signal } = context
   const request = { ...pin, cid, timeoutMs, maxEntries, progressHz }
   const events = client.content.pinAdd(request, { signal })
-  return followFetch(session, events, `pinning ${cid.slice(0, 12)}…`)
+  return followFetch(context, events, `pinning ${cid.slice(0, 12)}…`)
 }
 
 export interface FetchResult {
@@ -153,89 +153,89 @@ export interface FetchResult {
 
 /** Shows the progress of a fetch. Resolves to its summary. */
 export async function followFetch(
-  session: Session,
+  context: CommandContext,
   events: AsyncIterable<FetchEvent>,
   label: string,
   onProgress?: (doneBytes: number, totalBytes: number) => void,
 ): Promise<FetchResult> {
-  session.progress.start(label)
-  session.progress.waiting(`${label}: looking for peers that have it`)
+  context.progress.start(label)
+  context.progress.waiting(`${label}: looking for peers that have it`)
   let result: FetchResult | undefined
   for await (const { event } of events) {
     if (event.case === 'progress') {
       const { doneBytes, totalBytes } = event.value
-      session.progress.update(doneBytes, totalBytes)
+      context.progress.update(doneBytes, totalBytes)
       onProgress?.(doneBytes, totalBytes)
     } else if (event.case === 'notice') {
-      session.noteAsIs(`note: ${event.value.message}`)
+      context.noteAsIs(`note: ${event.value.message}`)
     } else if (event.case === 'summary') {
       const { cid, kind, sizeBytes, resumedBytes, peers, isWritten } = event.value
       result = { cid, kind, sizeBytes, resumedBytes, peers, isWritten }
     }
   }
-  session.progress.clear()
+  context.progress.clear()
   if (result === undefined) throw unfinished()
   return result
 }
 
 /** Unpins all given CIDs and paths. If some were not pinned, it fails with NOT_FOUND (exit 4) at the end. */
-export const pinRemove: CliCommand = async (session, [given]) => {
+export const pinRemove: CliCommand = async (context, [given]) => {
   const targets = await Promise.all(
     (given as string[]).map((each) => (isClusterPath(each) ? each : canonicalCid(each))),
   )
   let failure: unknown
   for (const target of targets) {
     const remove = isClusterPath(target) ? releaseFolder : unpin
-    await remove(session, target).catch((error) => {
+    await remove(context, target).catch((error) => {
       failure ??= error
     })
   }
   if (failure !== undefined) throw failure
 }
 
-async function unpin(session: Session, cid: string): Promise<void> {
-  const { client } = await session.node()
-  await client.content.pinRemove({ cid }, { signal: session.signal })
-  if (session.json) session.value({ event: 'unpinned', cid })
-  else session.line(`unpinned ${cid}`)
+async function unpin(context: CommandContext, cid: string): Promise<void> {
+  const { client } = await context.node()
+  await client.content.pinRemove({ cid }, { signal: context.signal })
+  if (context.json) context.value({ event: 'unpinned', cid })
+  else context.line(`unpinned ${cid}`)
 }
 
-export const pinList: CliCommand = async (session, [given], options) => {
+export const pinList: CliCommand = async (context, [given], options) => {
   if (given === undefined) {
-    await listPins(session, options.long === true)
+    await listPins(context, options.long === true)
     return
   }
   const cid = await canonicalCid(String(given))
-  const { client } = await session.node()
-  for await (const pin of client.content.pinList({}, { signal: session.signal })) {
+  const { client } = await context.node()
+  for await (const pin of client.content.pinList({}, { signal: context.signal })) {
     if (pin.cid !== cid) continue
-    if (session.json) session.value(pinJson(pin))
-    else session.line(pinLabel(pin))
+    if (context.json) context.value(pinJson(pin))
+    else context.line(pinLabel(pin))
     return
   }
   throw new DpsError('NOT_FOUND', `${cid} is not pinned`)
 }
 
-export const gc: CliCommand = async (session, _args, options) => {
+export const gc: CliCommand = async (context, _args, options) => {
   const dryRun = options.dryRun === true
   const request = { dryRun, former: options.former === true, all: options.all === true }
-  const { client } = await session.node()
-  session.progress.start('checking')
+  const { client } = await context.node()
+  context.progress.start('checking')
   let done = false
-  for await (const { event } of client.content.collect(request, { signal: session.signal })) {
+  for await (const { event } of client.content.collect(request, { signal: context.signal })) {
     if (event.case === 'progress') {
-      session.progress.updateCount(event.value.checked, event.value.total, 'chunks')
+      context.progress.updateCount(event.value.checked, event.value.total, 'chunks')
     } else if (event.case === 'summary') {
       done = true
       const { chunks, bytes, reclaimedBytes, leased } = event.value
-      if (session.json) {
+      if (context.json) {
         const kept = leased.map(leasedJson)
-        session.value({ event: 'summary', chunks, bytes, reclaimedBytes, dryRun, leased: kept })
+        context.value({ event: 'summary', chunks, bytes, reclaimedBytes, dryRun, leased: kept })
       } else {
         const what = `${count(chunks, 'chunk')}, ${humanBytes(bytes)}`
         const back = dryRun ? '' : ` (${humanBytes(reclaimedBytes)} back on the disk)`
-        session.line(`${dryRun ? 'would free' : 'freed'} ${what}${back}`)
-        noteLeased(session, leased)
+        context.line(`${dryRun ? 'would free' : 'freed'} ${what}${back}`)
+        noteLeased(context, leased)
       }
     }
   }
@@ -250,62 +250,62 @@ function leasedJson({ purpose, subject, chunks, bytes, untilMs, isRunning }: Lea
 }
 
 /** Prints how much space unfinished work uses, and how to free it. */
-function noteLeased(session: Session, leased: readonly LeasedSpace[]): void {
+function noteLeased(context: CommandContext, leased: readonly LeasedSpace[]): void {
   for (const { purpose, subject, bytes, untilMs, isRunning } of leased) {
     const what = `${purpose}${subject === '' ? '' : ` of ${subject}`}`
     const why = isRunning
       ? `a running ${what}`
       : `an interrupted ${what}, until ${localMinute(untilMs)}`
-    session.noteAsIs(`note: ${humanBytes(bytes)} kept for ${why}`)
+    context.noteAsIs(`note: ${humanBytes(bytes)} kept for ${why}`)
   }
   if (leased.every(({ isRunning }) => isRunning)) return
-  session.note('hint: free it now with: dps-node gc --all')
+  context.note('hint: free it now with: dps-node gc --all')
 }
 
 /** The exit code is 3 if damaged chunks remain or files can't be read. Repaired chunks are listed, but are no failure. */
-export const verify: CliCommand = async (session, [given], options) => {
+export const verify: CliCommand = async (context, [given], options) => {
   const cid = given === undefined ? '' : await canonicalCid(String(given))
   if (options.quick === true) {
     if (given !== undefined) throw usageError('--quick checks the whole cluster, not a single CID')
-    return (await import('./check-copies.js')).checkCopies(session)
+    return (await import('./check-copies.js')).checkCopies(context)
   }
   const repair = options.repair === true
-  const { client, offline } = await session.node({ repair, reportsDamage: true })
-  const request = { cid, repair, progressHz: session.progressHz }
-  const events = client.content.verify(request, { signal: session.signal })
-  const remaining = await reportVerify(session, events)
-  if (remaining > 0 && !session.json) {
-    session.note(`hint: ${repairHint({ repair, offline })}`)
+  const { client, offline } = await context.node({ repair, reportsDamage: true })
+  const request = { cid, repair, progressHz: context.progressHz }
+  const events = client.content.verify(request, { signal: context.signal })
+  const remaining = await reportVerify(context, events)
+  if (remaining > 0 && !context.json) {
+    context.note(`hint: ${repairHint({ repair, offline })}`)
   }
   if (remaining > 0) return EXIT_PARTLY
   if (offline || cid !== '') return 0
   // Intact chunks on this node don't prove that the files of the cluster can be read.
   const { reportUnreadable } = await import('./lost-files.js')
-  return (await reportUnreadable(session)) ? EXIT_PARTLY : 0
+  return (await reportUnreadable(context)) ? EXIT_PARTLY : 0
 }
 
 /** Shows the events of a check. @returns the number of chunks that are still damaged */
 export async function reportVerify(
-  session: Session,
+  context: CommandContext,
   events: AsyncIterable<VerifyEvent>,
 ): Promise<number> {
-  session.progress.start('verifying')
+  context.progress.start('verifying')
   for await (const { event } of events) {
     if (event.case === 'progress') {
       const { checked, total, bytes } = event.value
-      session.progress.updateCount(checked, total, `chunks, ${humanBytes(bytes)}`)
+      context.progress.updateCount(checked, total, `chunks, ${humanBytes(bytes)}`)
     } else if (event.case === 'damaged') {
       const { cid, reason, repaired, files } = event.value
-      if (session.json) session.value({ event: 'damaged', cid, reason, repaired, files })
+      if (context.json) context.value({ event: 'damaged', cid, reason, repaired, files })
       else
-        session.line(
+        context.line(
           `damaged ${cid} ${shown(reason)}${repaired ? ' (repaired)' : ''}${needed(files)}`,
         )
     } else if (event.case === 'summary') {
       const { checked, damaged, repaired } = event.value
-      if (session.json) session.value({ event: 'summary', checked, damaged, repaired })
+      if (context.json) context.value({ event: 'summary', checked, damaged, repaired })
       else {
-        session.line(`${count(checked, 'chunk')} checked, ${damaged} damaged, ${repaired} repaired`)
+        context.line(`${count(checked, 'chunk')} checked, ${damaged} damaged, ${repaired} repaired`)
       }
       return damaged - repaired
     }

@@ -3,7 +3,7 @@ import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration } from '../../config/index.js'
 import type { StatusResponse_Past } from '../../contract/index.js'
-import type { CliCommand } from '../api/session.js'
+import type { CliCommand } from '../api/context.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { grouped, humanBytes, localDay, shown } from '../output/format.js'
 
@@ -14,31 +14,31 @@ interface Sized {
 }
 
 /** Prints the folders in a folder, then the folder itself. */
-export const du: CliCommand = async (session, [given = '/'], options) => {
+export const du: CliCommand = async (context, [given = '/'], options) => {
   const path = String(given)
   const stale = options.stale === true
-  const { signal, settings } = session
+  const { signal, settings } = context
   const target = isClusterPath(path) ? undefined : await parseTarget(path)
-  const { client } = await session.node()
+  const { client } = await context.node()
   let total = 0
   const print = (name: string, sizeBytes: number) => {
-    if (session.json) session.value({ path: name, sizeBytes })
-    else session.line(`${humanBytes(sizeBytes).padStart(9)}  ${shown(name)}`)
+    if (context.json) context.value({ path: name, sizeBytes })
+    else context.line(`${humanBytes(sizeBytes).padStart(9)}  ${shown(name)}`)
   }
   const entries: AsyncIterable<Sized> =
     target === undefined
       ? pathEntries(client, path, { stale, signal })
       : contentEntries(client, { cid: target.ref, timeoutMs: settings.get.timeoutMs }, signal)
-  session.progress.waiting(`adding up ${path}`)
+  context.progress.waiting(`adding up ${path}`)
   for await (const { name, isFolder, sizeBytes } of entries) {
     total += sizeBytes
     if (isFolder) print(`${path.replace(/\/$/, '')}/${name}`, sizeBytes)
   }
   print(path, total)
-  if (path !== '/' || session.json) return
+  if (path !== '/' || context.json) return
   const { past } = await client.node.status({}, { signal })
   if (past === undefined || past.sizeBytes === 0) return
-  session.note(`the trash holds ${pastLine(past)}; free it with: dps-node trash empty --all`)
+  context.note(`the trash holds ${pastLine(past)}; free it with: dps-node trash empty --all`)
 }
 
 /** The manifest of a folder contains the size of each folder in it. */

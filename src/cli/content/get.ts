@@ -4,8 +4,8 @@ import { resolve } from 'node:path'
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { FetchEvent } from '../../contract/index.js'
+import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { checkKept, entryAt, isSymlink, readStateOf } from '../api/paths.js'
-import type { CliCommand, Options, Session } from '../api/session.js'
 import type { Target } from '../api/target.js'
 import {
   placeFor,
@@ -23,21 +23,21 @@ import { type FetchResult, followFetch } from './content.js'
 
 const JSON_PROGRESS_HZ = 4
 
-export const get: CliCommand = async (session, [given], options) => {
+export const get: CliCommand = async (context, [given], options) => {
   const force = options.force === true
   const output = options.output as string | undefined
   if (output === '') throw usageError('the output has an empty name')
   const ofIpfs = await ipfsTarget(String(given), options)
   if (ofIpfs !== undefined) {
-    return (await import('./ipfs.js')).getFromIpfs(session, ofIpfs, options)
+    return (await import('./ipfs.js')).getFromIpfs(context, ofIpfs, options)
   }
   const target = await targetOf(String(given))
-  const { client } = await session.node()
-  const { signal, settings } = session
-  const source = await sourceOf(session, client, target, options)
+  const { client } = await context.node()
+  const { signal, settings } = context
+  const source = await sourceOf(context, client, target, options)
   const { name } = source
   if (output === undefined) requireFileName(name)
-  const wanted = resolve(session.io.cwd, output ?? name)
+  const wanted = resolve(context.io.cwd, output ?? name)
   // Checked before anything is fetched. Checked again before writing, because the files here may change.
   if (output !== '-') {
     await refuseOverwrite(wanted, force)
@@ -45,24 +45,24 @@ export const get: CliCommand = async (session, [given], options) => {
   }
   if (source.kind === 'directory') {
     if (output === '-') throw usageError(`${source.path} is a folder`, 'give a folder: -o OUT')
-    return getFolder(session, client, source, { wanted, force })
+    return getFolder(context, client, source, { wanted, force })
   }
   const request = {
     cid: source.ref,
     timeoutMs: settings.get.timeoutMs,
     maxEntries: settings.get.maxEntries,
-    progressHz: session.json ? JSON_PROGRESS_HZ : session.progressHz,
+    progressHz: context.json ? JSON_PROGRESS_HZ : context.progressHz,
   }
-  const onProgress = session.json
+  const onProgress = context.json
     ? (doneBytes: number, totalBytes: number) =>
-        session.value({ event: 'progress', doneBytes, totalBytes })
+        context.value({ event: 'progress', doneBytes, totalBytes })
     : undefined
   const follow = (events: AsyncIterable<FetchEvent>) =>
-    followFetch(session, events, 'fetching', onProgress)
+    followFetch(context, events, 'fetching', onProgress)
   if (output === '-') {
     const { cid, kind } = await follow(client.content.fetch(request, { signal }))
     if (kind === 'directory') throw usageError(`${cid} is a folder`, 'give a folder: -o OUT')
-    await toStdout(session, client.download(cid, downloadOptions(session)))
+    await toStdout(context, client.download(cid, downloadOptions(context)))
     return 0
   }
   const { attributes } = source
@@ -71,7 +71,7 @@ export const get: CliCommand = async (session, [given], options) => {
   const fetched = await fetchInto(client, request, into).catch(async (error) => {
     // Only the files of the namespace have attributes.
     isIncomplete =
-      attributes === undefined && isMissing(error) && (await isFolder(session, client, source.ref))
+      attributes === undefined && isMissing(error) && (await isFolder(context, client, source.ref))
     if (!isIncomplete) throw error
     const nothing = { sizeBytes: 0, resumedBytes: 0, peers: [], written: undefined }
     return { ...nothing, cid: source.ref, kind: 'directory' }
@@ -82,21 +82,25 @@ export const get: CliCommand = async (session, [given], options) => {
     if (written !== undefined) await rm(written, { force: true })
     throw error
   })
-  session.progress.start('writing')
+  context.progress.start('writing')
   const summary = { cid, path, resumedBytes, peers, kind }
   if (kind === 'directory') {
-    const folder = contentFolder(session, client, cid)
+    const folder = contentFolder(context, client, cid)
     const { maxEntries } = request
     const init = { folder, sizeBytes, path, force, maxEntries, hasWaited: isIncomplete }
-    return reportSaved(session, await writeFolder(session, client, init), summary)
+    return reportSaved(context, await writeFolder(context, client, init), summary)
   }
   const kept = attributes === undefined ? {} : { attributes }
-  await writeFile(session, client, { cid, sizeBytes, path, force, written, ...kept })
-  return reportSaved(session, { sizeBytes, leftOut: [] }, summary)
+  await writeFile(context, client, { cid, sizeBytes, path, force, written, ...kept })
+  return reportSaved(context, { sizeBytes, leftOut: [] }, summary)
 }
 
 /** Asks only for what the node has fetched already. */
-async function isFolder({ signal }: Session, client: ApiClient, cid: string): Promise<boolean> {
+async function isFolder(
+  { signal }: CommandContext,
+  client: ApiClient,
+  cid: string,
+): Promise<boolean> {
   try {
     // The list of a file contains only the file itself, without a name.
     for await (const { name } of client.content.list({ cid, timeoutMs: 1 }, { signal }))
@@ -152,7 +156,7 @@ interface Source {
 
 /** Looks up a path of the namespace. A file is then fetched by its CID, a folder by its path. */
 async function sourceOf(
-  session: Session,
+  context: CommandContext,
   client: ApiClient,
   target: Target | string,
   options: Options,
@@ -161,8 +165,8 @@ async function sourceOf(
     const { ref, names, cid } = target
     return { ref, name: names.at(-1) ?? cid }
   }
-  const { signal } = session
-  const state = await readStateOf(session, client, options)
+  const { signal } = context
+  const state = await readStateOf(context, client, options)
   const found = await entryAt(client, target, { ...state, signal })
   const { kind, path, name, cid, mode, mtimeNs, ...entry } = found
   const attributes = { mode, mtimeNs }

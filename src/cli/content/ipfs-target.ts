@@ -1,6 +1,6 @@
 /** Recognises the CIDs of files that other programs offer on IPFS. In a file of its own, because `get` loads it for each CID. */
 import { CID } from 'multiformats/cid'
-import type { Options } from '../api/session.js'
+import type { Options } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 

@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import type { IpfsReader } from '../../sharing/index.js'
-import type { Options, Session } from '../api/session.js'
+import type { CommandContext, Options } from '../api/context.js'
 import {
   placeFor,
   refuseOverwrite,
@@ -18,11 +18,11 @@ import { shown } from '../output/format.js'
 import type { IpfsTarget } from './ipfs-target.js'
 
 export async function getFromIpfs(
-  session: Session,
+  context: CommandContext,
   { cid, names }: IpfsTarget,
   options: Options,
 ): Promise<number> {
-  const { cwd } = session.io
+  const { cwd } = context.io
   const force = options.force === true
   const name = names.at(-1) ?? cid.toString()
   const output = options.output as string | undefined
@@ -32,8 +32,8 @@ export async function getFromIpfs(
     await refuseOverwrite(wanted, force)
     await requireParentFolder(wanted)
   }
-  const reader = await readerOf(session, cid, options)
-  session.progress.waiting(`looking for ${cid}`)
+  const reader = await readerOf(context, cid, options)
+  context.progress.waiting(`looking for ${cid}`)
   const found = await reader.open(cid, names)
   const { kind } = found
   if (kind === 'symlink') {
@@ -42,34 +42,34 @@ export async function getFromIpfs(
   const downloader = downloaderOf(reader)
   if (output === '-') {
     if (kind === 'directory') throw usageError(`${cid} is a folder`, 'give a folder: -o OUT')
-    await toStdout(session, downloader.download(`${found.cid}`))
+    await toStdout(context, downloader.download(`${found.cid}`))
     return 0
   }
   const path = await placeFor(wanted, kind, name)
   await refuseOverwrite(path, force, kind)
-  session.progress.start('fetching')
+  context.progress.start('fetching')
   const init = { sizeBytes: found.sizeBytes, path, force }
   const summary = { cid: `${found.cid}`, path, resumedBytes: 0, peers: [], kind }
   if (kind === 'directory') {
-    const { maxEntries } = session.settings.get
+    const { maxEntries } = context.settings.get
     const folder = folderOf(reader, found.cid)
     return reportSaved(
-      session,
-      await writeFolder(session, downloader, { folder, maxEntries, ...init }),
+      context,
+      await writeFolder(context, downloader, { folder, maxEntries, ...init }),
       summary,
     )
   }
-  await writeFile(session, downloader, { cid: `${found.cid}`, ...init })
-  return reportSaved(session, { sizeBytes: found.sizeBytes, leftOut: [] }, summary)
+  await writeFile(context, downloader, { cid: `${found.cid}`, ...init })
+  return reportSaved(context, { sizeBytes: found.sizeBytes, leftOut: [] }, summary)
 }
 
 export async function catFromIpfs(
-  session: Session,
+  context: CommandContext,
   { cid, names }: IpfsTarget,
   options: Options,
 ): Promise<void> {
-  const reader = await readerOf(session, cid, options)
-  session.progress.waiting(`looking for ${cid}`)
+  const reader = await readerOf(context, cid, options)
+  context.progress.waiting(`looking for ${cid}`)
   const found = await reader.open(cid, names)
   if (found.kind !== 'file') {
     throw new DpsError('FAILED_PRECONDITION', `${[cid, ...names].join('/')} is not a file`, {
@@ -78,17 +78,17 @@ export async function catFromIpfs(
   }
   const { offset, length } = options as { offset?: number; length?: number }
   const range = { ...(offset !== undefined && { offset }), ...(length !== undefined && { length }) }
-  await toStdout(session, downloaderOf(reader).download(`${found.cid}`, range))
+  await toStdout(context, downloaderOf(reader).download(`${found.cid}`, range))
 }
 
-async function readerOf(session: Session, cid: CID, options: Options): Promise<IpfsReader> {
-  const { signal, settings } = session
+async function readerOf(context: CommandContext, cid: CID, options: Options): Promise<IpfsReader> {
+  const { signal, settings } = context
   const { ipfsGateways, timeoutMs } = settings.get
   const { BitswapBlocks, GatewayBlocks, IpfsReader } = await import('../../sharing/index.js')
   const from = options.from as string | undefined
   if (from !== undefined && /^\/.*\/(tcp\/\d+|p2p\/\w+)$/.test(from)) {
     const blocks = await BitswapBlocks.connect(from, { signal, timeoutMs })
-    session.closeAtEnd(() => blocks.close())
+    context.closeAtEnd(() => blocks.close())
     return new IpfsReader(blocks, { signal })
   }
   const gateways = from === undefined ? ipfsGateways : [gatewayOf(from)]

@@ -1,13 +1,13 @@
 /** The commands `pin` for paths: folders of the cluster that this node keeps whole, whatever is added to them. */
 import { shellWord } from '../../base/index.js'
 import type { KeptFolder } from '../../contract/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
 
 export async function keepFolder(
-  session: Session,
+  context: CommandContext,
   path: string,
   options: Record<string, unknown>,
 ): Promise<void> {
@@ -18,43 +18,43 @@ export async function keepFolder(
       `for more copies on other nodes: dps-node policy apply ${shellWord(path)} 3-copies`,
     )
   }
-  const { client } = await session.node()
-  session.progress.start(`keeping ${shown(path)}`)
+  const { client } = await context.node()
+  context.progress.start(`keeping ${shown(path)}`)
   let folder: KeptFolder | undefined
-  for await (folder of client.content.keepFolder({ path }, { signal: session.signal })) {
+  for await (folder of client.content.keepFolder({ path }, { signal: context.signal })) {
     const { files, missingFiles } = folder
-    session.progress.updateCount(files - missingFiles, files, 'files')
+    context.progress.updateCount(files - missingFiles, files, 'files')
   }
-  session.progress.clear()
+  context.progress.clear()
   if (folder === undefined) throw unfinished()
-  if (session.json) {
-    session.value({ event: 'pinned', ...folderJson(folder) })
+  if (context.json) {
+    context.value({ event: 'pinned', ...folderJson(folder) })
     return
   }
-  session.line(`pinned ${shown(path)}: ${count(folder.files, 'file')} on this node`)
+  context.line(`pinned ${shown(path)}: ${count(folder.files, 'file')} on this node`)
   if (folder.missingFiles === 0) return
   const missing = count(folder.missingFiles, 'file')
-  session.note(`warning: ${missing} can't be fetched now; the node tries again by itself`)
+  context.note(`warning: ${missing} can't be fetched now; the node tries again by itself`)
 }
 
-export async function releaseFolder(session: Session, path: string): Promise<void> {
-  const { client } = await session.node()
-  await client.content.releaseFolder({ path }, { signal: session.signal })
-  if (session.json) session.value({ event: 'unpinned', path })
-  else session.line(`unpinned ${shown(path)}`)
+export async function releaseFolder(context: CommandContext, path: string): Promise<void> {
+  const { client } = await context.node()
+  await client.content.releaseFolder({ path }, { signal: context.signal })
+  if (context.json) context.value({ event: 'unpinned', path })
+  else context.line(`unpinned ${shown(path)}`)
 }
 
-export async function listKeptFolders(session: Session): Promise<void> {
-  const { client } = await session.node()
-  const { folders } = await client.content.keptFolders({}, { signal: session.signal })
+export async function listKeptFolders(context: CommandContext): Promise<void> {
+  const { client } = await context.node()
+  const { folders } = await client.content.keptFolders({}, { signal: context.signal })
   for (const folder of folders) {
-    if (session.json) {
-      session.value(folderJson(folder))
+    if (context.json) {
+      context.value(folderJson(folder))
       continue
     }
     const { path, files, sizeBytes, missingFiles } = folder
     const missing = missingFiles === 0 ? '' : `, ${grouped(missingFiles)} of them missing`
-    session.line(`${shown(path)}  (${count(files, 'file')}${missing}, ${humanBytes(sizeBytes)})`)
+    context.line(`${shown(path)}  (${count(files, 'file')}${missing}, ${humanBytes(sizeBytes)})`)
   }
 }
 

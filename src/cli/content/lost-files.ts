@@ -1,8 +1,8 @@
 /** The commands `repair ls` and `repair give-up`: files that can't be read, or that have no copy to spare. */
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import type { EndangeredFile } from '../../contract/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
-import type { CliCommand, Session } from '../api/session.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { isConfirmed } from '../questions.js'
@@ -13,16 +13,16 @@ const LIST_TIMEOUT_MS = 3_600_000
 const READS_AT_ONCE = 32
 
 /** The exit code is 3 if a file can't be read. */
-export const repairList: CliCommand = async (session, [path = '/']) => {
-  const { files, unlisted } = await findFiles(session, String(path))
-  showFiles(session, files)
+export const repairList: CliCommand = async (context, [path = '/']) => {
+  const { files, unlisted } = await findFiles(context, String(path))
+  showFiles(context, files)
   const isWhole = unlisted === 0 && !files.some(isUnreadable)
-  if (session.json) return isWhole ? 0 : EXIT_PARTLY
-  if (files.length === 0 && isWhole) session.line('no file is lost or at risk')
+  if (context.json) return isWhole ? 0 : EXIT_PARTLY
+  if (files.length === 0 && isWhole) context.line('no file is lost or at risk')
   if (files.some(({ state }) => state === 'unavailable'))
-    session.note('hint: start the nodes that are named; see: dps-node node ls')
+    context.note('hint: start the nodes that are named; see: dps-node node ls')
   if (files.some(({ state }) => state === 'lost')) {
-    session.note(
+    context.note(
       `hint: put lost files again, let a former member join again, or give them up: dps-node repair give-up ${shellWord(String(path))}`,
     )
   }
@@ -30,41 +30,41 @@ export const repairList: CliCommand = async (session, [path = '/']) => {
 }
 
 /** Moves unreadable files to the trash, so that they can still be restored if their bytes return. */
-export const repairGiveUp: CliCommand = async (session, [path = '/'], options) => {
-  const found = await findUnreadable(session, String(path))
+export const repairGiveUp: CliCommand = async (context, [path = '/'], options) => {
+  const found = await findUnreadable(context, String(path))
   let files = found.files.filter((file) => file.path !== '')
   const pins = found.files.filter((file) => file.path === '')
-  for (const { cid } of pins) session.note(`hint: give up the pin with: dps-node pin rm ${cid}`)
+  for (const { cid } of pins) context.note(`hint: give up the pin with: dps-node pin rm ${cid}`)
   let left = pins.length + found.unlisted
   if (files.length === 0) {
-    if (!session.json && left === 0) session.line('all files can be read: nothing is given up')
+    if (!context.json && left === 0) context.line('all files can be read: nothing is given up')
     return left === 0 ? 0 : EXIT_PARTLY
   }
   if (options.force !== true) {
-    await confirm(session, files, String(path))
+    await confirm(context, files, String(path))
     // Their nodes may have returned while the question was open.
-    const again = await findUnreadable(session, String(path))
+    const again = await findUnreadable(context, String(path))
     const still = new Set(again.files.map((file) => file.path))
     for (const { path } of files) {
-      if (!still.has(path)) session.noteAsIs(`${shown(path)} stays: it can be read again`)
+      if (!still.has(path)) context.noteAsIs(`${shown(path)} stays: it can be read again`)
     }
     files = files.filter((file) => still.has(file.path))
   }
-  const { client } = await session.running()
+  const { client } = await context.running()
   for (const { path, version } of files) {
     try {
       // With its version, so that a file that was put again meanwhile stays.
       const { keptUntilMs } = await client.namespace.removePath(
         { path, version },
-        { signal: session.signal },
+        { signal: context.signal },
       )
-      if (session.json) session.value({ event: 'removed', path })
-      else session.line(`${keptUntilMs === 0 ? 'removed' : 'moved to the trash:'} ${shown(path)}`)
+      if (context.json) context.value({ event: 'removed', path })
+      else context.line(`${keptUntilMs === 0 ? 'removed' : 'moved to the trash:'} ${shown(path)}`)
     } catch (error) {
       const { code, message } = toDpsError(error)
-      if (session.signal.aborted || code === 'UNAVAILABLE' || code === 'PERMISSION_DENIED')
+      if (context.signal.aborted || code === 'UNAVAILABLE' || code === 'PERMISSION_DENIED')
         throw error
-      session.noteAsIs(`${shown(path)} stays: ${shown(message)}`)
+      context.noteAsIs(`${shown(path)} stays: ${shown(message)}`)
       left++
     }
   }
@@ -76,60 +76,64 @@ export const repairGiveUp: CliCommand = async (session, [path = '/'], options) =
  *
  * @throws UNAVAILABLE without a quorum: to a node that is cut off, healthy files on other nodes look unavailable
  */
-async function findUnreadable(session: Session, path: string) {
-  const { client } = await session.running()
-  await entryAt(client, '/', { signal: session.signal })
-  const { files, unlisted } = await findFiles(session, path)
+async function findUnreadable(context: CommandContext, path: string) {
+  const { client } = await context.running()
+  await entryAt(client, '/', { signal: context.signal })
+  const { files, unlisted } = await findFiles(context, path)
   const listed = files.filter(isUnreadable)
   const unreadable: EndangeredFile[] = []
   for (let at = 0; at < listed.length; at += READS_AT_ONCE) {
     const batch = listed.slice(at, at + READS_AT_ONCE)
-    const reads = await Promise.all(batch.map(({ path }) => path !== '' && canRead(session, path)))
+    const reads = await Promise.all(batch.map(({ path }) => path !== '' && canRead(context, path)))
     unreadable.push(...batch.filter((_, i) => !reads[i]))
   }
   return { files: unreadable, unlisted }
 }
 
 /** Reads the whole file. @throws errors that say nothing about its bytes */
-async function canRead(session: Session, path: string): Promise<boolean> {
-  const { client } = await session.running()
+async function canRead(context: CommandContext, path: string): Promise<boolean> {
+  const { client } = await context.running()
   try {
-    const { body } = await client.downloadPath(path, { signal: session.signal })
+    const { body } = await client.downloadPath(path, { signal: context.signal })
     for await (const _ of body);
     return true
   } catch (error) {
-    session.signal.throwIfAborted()
+    context.signal.throwIfAborted()
     if (['UNAVAILABLE', 'DATA_LOSS', 'NOT_FOUND'].includes(toDpsError(error).code)) return false
     throw error
   }
 }
 
-async function confirm(session: Session, files: EndangeredFile[], path: string): Promise<void> {
-  showFiles(session, files)
+async function confirm(
+  context: CommandContext,
+  files: EndangeredFile[],
+  path: string,
+): Promise<void> {
+  showFiles(context, files)
   const what = count(files.length, 'file')
   const waiting = files.filter(({ state }) => state === 'unavailable').length
-  if (waiting > 0) session.note(`note: ${waiting} of them can be read again if their nodes return`)
-  if (await isConfirmed(session, `Remove ${what}, as rm does?`)) return
+  if (waiting > 0) context.note(`note: ${waiting} of them can be read again if their nodes return`)
+  if (await isConfirmed(context, `Remove ${what}, as rm does?`)) return
   throw new DpsError('FAILED_PRECONDITION', `this would remove ${what}`, {
     hint: `to do it: dps-node repair give-up ${shellWord(path)} --force`,
   })
 }
 
 /** Says so if the cluster has files that can't be read. @returns whether it has */
-export async function reportUnreadable(session: Session): Promise<boolean> {
-  const { client } = await session.running()
+export async function reportUnreadable(context: CommandContext): Promise<boolean> {
+  const { client } = await context.running()
   const health = await client.durability
-    .repairStatus({}, { signal: session.signal })
+    .repairStatus({}, { signal: context.signal })
     .catch((error) => {
       if (toDpsError(error).code !== 'UNAVAILABLE') throw error
-      session.note('note: this node does not know yet whether the files of its cluster can be read')
+      context.note('note: this node does not know yet whether the files of its cluster can be read')
       return undefined
     })
   if (health === undefined || health.failuresTolerated >= 0) return false
-  if (session.json) session.value({ event: 'unreadable', summary: health.summary })
+  if (context.json) context.value({ event: 'unreadable', summary: health.summary })
   else {
-    session.line(shown(health.summary))
-    session.note('hint: list them with: dps-node repair ls')
+    context.line(shown(health.summary))
+    context.note('hint: list them with: dps-node repair ls')
   }
   return true
 }
@@ -141,16 +145,16 @@ function isUnreadable({ state }: EndangeredFile): boolean {
 const ORDER = ['lost', 'unavailable', 'at-risk']
 
 /** @returns the files, the worst first, and the number of lost ones that only another node can name */
-async function findFiles(session: Session, path: string) {
-  const { client } = await session.running()
+async function findFiles(context: CommandContext, path: string) {
+  const { client } = await context.running()
   const files: EndangeredFile[] = []
   let unlisted = 0
-  const options = { signal: session.signal, timeoutMs: LIST_TIMEOUT_MS }
+  const options = { signal: context.signal, timeoutMs: LIST_TIMEOUT_MS }
   for await (const page of client.durability.listEndangeredFiles({ path }, options)) {
     files.push(...page.files)
     for (const { node, files } of page.unlisted) {
       unlisted += files
-      session.note(
+      context.note(
         `note: ${shown(node)} has lost ${count(files, 'more file')}; run this command there`,
       )
     }
@@ -161,10 +165,10 @@ async function findFiles(session: Session, path: string) {
   return { files, unlisted }
 }
 
-function showFiles(session: Session, files: readonly EndangeredFile[]): void {
-  if (session.json) {
+function showFiles(context: CommandContext, files: readonly EndangeredFile[]): void {
+  if (context.json) {
     for (const { path, cid, sizeBytes, state, away } of files)
-      session.value({ path: path || null, cid, sizeBytes, state, away })
+      context.value({ path: path || null, cid, sizeBytes, state, away })
     return
   }
   const rows = files.map(({ path, cid, sizeBytes, state, awayNames }) => [
@@ -173,5 +177,5 @@ function showFiles(session: Session, files: readonly EndangeredFile[]): void {
     path === '' ? `pin ${cid}` : shown(path),
     awayNames.length === 0 ? '' : `waits for ${shown(awayNames.join(', '))}`,
   ])
-  session.table(rows, 2)
+  context.table(rows, 2)
 }

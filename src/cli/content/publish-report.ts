@@ -1,7 +1,7 @@
 /** Prints each published entry, and one summary for all calls of a command. */
 
 import type { Added, Copy, PublishEvent } from '../../contract/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, shown, transferred } from '../output/format.js'
@@ -20,7 +20,7 @@ export class PublishReport {
   added = 0
   /** The published files and folders themselves, without what is in the folders. */
   readonly roots: Pick<Added, 'cid' | 'name'>[] = []
-  readonly #session: Session
+  readonly #context: CommandContext
   readonly #init: PublishReportInit
   readonly #startedAtMs = performance.now()
   #sum = { root: '', files: 0, sizeBytes: 0, newBytes: 0, failed: 0, announced: true }
@@ -30,8 +30,8 @@ export class PublishReport {
   #summaries = 0
   #partly = false
 
-  constructor(session: Session, init: PublishReportInit) {
-    this.#session = session
+  constructor(context: CommandContext, init: PublishReportInit) {
+    this.#context = context
     this.#init = init
   }
 
@@ -43,45 +43,45 @@ export class PublishReport {
   }
 
   finish(): number {
-    const session = this.#session
+    const context = this.#context
     const { root, files, sizeBytes, newBytes, failed, announced } = this.#sum
     const copies = this.#copies
-    if (session.json) {
+    if (context.json) {
       const replicas = this.#copiesWanted > 0 ? { copiesWanted: this.#copiesWanted, copies } : {}
       const totals = { files, sizeBytes, newBytes, failed, announced }
-      session.value({ event: 'summary', root, ...totals, ...replicas })
+      context.value({ event: 'summary', root, ...totals, ...replicas })
     } else {
-      if (this.#init.style === 'root' && root !== '') session.line(root)
+      if (this.#init.style === 'root' && root !== '') context.line(root)
       this.#printCopies()
       const { style, verb } = this.#init
       const elapsedMs = performance.now() - this.#startedAtMs
-      if (style === 'full') session.sumUp(`${verb} ${transferred({ ...this.#sum, elapsedMs })}`)
-      if (failed > 0) session.note(`${entries(failed)} left out`)
+      if (style === 'full') context.sumUp(`${verb} ${transferred({ ...this.#sum, elapsedMs })}`)
+      if (failed > 0) context.note(`${entries(failed)} left out`)
     }
     return this.#partly || failed > 0 || this.#copiesMissing ? EXIT_PARTLY : 0
   }
 
   #printCopies(): void {
-    const session = this.#session
+    const context = this.#context
     for (const { peerId, where, error } of this.#copies) {
       const place = where === '' ? peerId : `${peerId} (${where})`
-      session.noteAsIs(error === '' ? `copied to ${place}` : `no copy on ${place}: ${error}`)
+      context.noteAsIs(error === '' ? `copied to ${place}` : `no copy on ${place}: ${error}`)
     }
     if (this.#copies.some(({ code }) => code === 'PERMISSION_DENIED')) {
-      session.note('hint: a peer takes copies from the peer ids in its setting exchange.allow')
+      context.note('hint: a peer takes copies from the peer ids in its setting exchange.allow')
     }
     if (!this.#copiesMissing) return
     const made = this.#copies.filter(({ error }) => error === '').length
-    session.note(`only ${made} of ${count(this.#copiesWanted, 'copy', 'copies')} made`)
+    context.note(`only ${made} of ${count(this.#copiesWanted, 'copy', 'copies')} made`)
   }
 
   #process({ event }: PublishEvent): void {
-    const session = this.#session
+    const context = this.#context
     switch (event.case) {
       case 'progress': {
         const { doneBytes, totalBytes, files, unreadBytes } = event.value
         const extra = files > 1 ? count(files, 'file') : ''
-        session.progress.update(doneBytes, totalBytes, extra, unreadBytes)
+        context.progress.update(doneBytes, totalBytes, extra, unreadBytes)
         break
       }
       case 'added':
@@ -113,7 +113,7 @@ export class PublishReport {
       }
       case 'notice': {
         const { code, message } = event.value
-        session.noteAsIs(`note: ${message}`)
+        context.noteAsIs(`note: ${message}`)
         if (!HARMLESS.includes(code)) this.#partly = true
         break
       }
@@ -124,14 +124,14 @@ export class PublishReport {
   #printAdded(added: readonly Added[]): void {
     this.added += added.length
     for (const { cid, name } of added) if (!name.includes('/')) this.roots.push({ cid, name })
-    const session = this.#session
-    if (session.json || this.#init.style !== 'root') {
-      session.line(added.map((each) => this.#lineOf(each)).join('\n'))
+    const context = this.#context
+    if (context.json || this.#init.style !== 'root') {
+      context.line(added.map((each) => this.#lineOf(each)).join('\n'))
     }
   }
 
   #lineOf({ cid, name, sizeBytes, chunks, newBytes, kind }: Added): string {
-    if (this.#session.json) {
+    if (this.#context.json) {
       return JSON.stringify({ event: 'added', cid, name, sizeBytes, chunks, newBytes, kind })
     }
     return this.#init.style === 'cids' ? cid : `added ${cid} ${shown(name === '' ? '-' : name)}`

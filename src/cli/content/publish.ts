@@ -1,6 +1,11 @@
 /** The command `publish`. The node reads the files itself if it can. If not, this process sends their bytes. */
 
-import { type CliCommand, type Connection, noNodeError, type Session } from '../api/session.js'
+import {
+  type CliCommand,
+  type CommandContext,
+  type Connection,
+  noNodeError,
+} from '../api/context.js'
 import { isUnreadableForNode, type PathSource, sourceOf } from '../local/sources.js'
 import type { WireOptions } from '../namespace/upload.js'
 import { usageError } from '../output/errors.js'
@@ -8,12 +13,12 @@ import { shown } from '../output/format.js'
 import { pinContent } from './content.js'
 import { PublishReport } from './publish-report.js'
 
-export const publish: CliCommand = async (session, [given], options) => {
+export const publish: CliCommand = async (context, [given], options) => {
   const paths = given as string[]
   const recursive = options.recursive === true
   if (paths.filter((path) => path === '-').length > 1)
     throw usageError('"-" (stdin) can be given only once')
-  const { publish: settings } = session.settings
+  const { publish: settings } = context.settings
   if (settings.chunker === 'fastcdc' && settings.chunkSizeBytes !== 0) {
     throw usageError(
       '--chunk-size can only be used with the fixed chunker',
@@ -23,28 +28,28 @@ export const publish: CliCommand = async (session, [given], options) => {
   const sources: PathSource[] = []
   for (const path of paths) {
     if (path !== '-')
-      sources.push(await sourceOf(session.io.cwd, path, { recursive, verb: 'publish' }))
+      sources.push(await sourceOf(context.io.cwd, path, { recursive, verb: 'publish' }))
   }
-  const report = new PublishReport(session, {
+  const report = new PublishReport(context, {
     style: options.quieter === true ? 'root' : options.quiet === true ? 'cids' : 'full',
     verb: options.onlyHash === true ? 'hashed' : 'published',
   })
   if (options.onlyHash === true) {
-    session.progress.start('hashing')
-    await hashOnly(session, { paths, sources, recursive, report })
+    context.progress.start('hashing')
+    await hashOnly(context, { paths, sources, recursive, report })
     return report.finish()
   }
-  const connection = await session.node()
+  const connection = await context.node()
   const policy = options.policy as string | undefined
   if (policy !== undefined) {
     if (!settings.pin || settings.ttlMs > 0) {
       throw usageError('--policy keeps content without an end: leave out --ttl and --no-pin')
     }
     // Checked before anything is stored.
-    await connection.client.durability.showPolicy({ name: policy }, { signal: session.signal })
+    await connection.client.durability.showPolicy({ name: policy }, { signal: context.signal })
   }
   // Only a running node can copy to peers. Checked before anything is stored.
-  if (connection.offline && settings.replicate > 0) throw noNodeError(session.settings.dataDir)
+  if (connection.offline && settings.replicate > 0) throw noNodeError(context.settings.dataDir)
   const wire: WireOptions = {
     chunkSizeBytes: settings.chunkSizeBytes,
     chunker: settings.chunker,
@@ -54,13 +59,13 @@ export const publish: CliCommand = async (session, [given], options) => {
     ttlMs: settings.ttlMs,
     name: (options.name as string | undefined) ?? '',
   }
-  session.progress.start('publishing')
+  context.progress.start('publishing')
   const forceRead = options.forceRead === true
   // Consecutive paths go into one call, so that many small files share the syncs of the disk.
   let pathsRun: PathSource[] = []
   const publishRun = async () => {
     if (pathsRun.length > 0) {
-      await publishPaths(session, connection, pathsRun, { recursive, forceRead, wire, report })
+      await publishPaths(context, connection, pathsRun, { recursive, forceRead, wire, report })
     }
     pathsRun = []
   }
@@ -68,10 +73,10 @@ export const publish: CliCommand = async (session, [given], options) => {
     if (path === '-') {
       await publishRun()
       await report.follow(
-        connection.client.upload(session.io.stdin, {
+        connection.client.upload(context.io.stdin, {
           ...wire,
-          progressHz: session.progressHz,
-          signal: session.signal,
+          progressHz: context.progressHz,
+          signal: context.signal,
         }),
       )
     } else {
@@ -81,31 +86,31 @@ export const publish: CliCommand = async (session, [given], options) => {
   await publishRun()
   if (policy !== undefined) {
     for (const { cid, name } of report.roots) {
-      await pinContent(session, cid, { name: wire.name || name, policy })
+      await pinContent(context, cid, { name: wire.name || name, policy })
     }
   }
   if (options.ipfs === true) {
     const isQuiet = options.quiet === true || options.quieter === true
-    await offerToIpfs(session, connection, { roots: report.roots, isQuiet })
+    await offerToIpfs(context, connection, { roots: report.roots, isQuiet })
   }
   return report.finish()
 }
 
 /** Makes IPFS forms of what was published, and prints their CIDs. */
 async function offerToIpfs(
-  session: Session,
+  context: CommandContext,
   { client }: Connection,
   { roots, isQuiet }: Pick<PublishReport, 'roots'> & { isQuiet: boolean },
 ): Promise<void> {
   let hasGateway = true
   for (const { cid, name } of roots) {
-    const offered = await client.content.offerToIpfs({ cid }, { signal: session.signal })
+    const offered = await client.content.offerToIpfs({ cid }, { signal: context.signal })
     hasGateway = offered.hasGateway
-    if (session.json) session.value({ event: 'ipfs', cid: offered.cid, name })
-    else session.line(isQuiet ? offered.cid : `ipfs  ${offered.cid} ${shown(name || '-')}`)
+    if (context.json) context.value({ event: 'ipfs', cid: offered.cid, name })
+    else context.line(isQuiet ? offered.cid : `ipfs  ${offered.cid} ${shown(name || '-')}`)
   }
   if (hasGateway) return
-  session.note(
+  context.note(
     'note: others can fetch it only if this node answers them; turn it on, then restart the node: dps-node config set ipfs.bitswap true',
   )
 }
@@ -118,7 +123,7 @@ interface RunOptions {
 }
 
 async function publishPaths(
-  session: Session,
+  context: CommandContext,
   connection: Connection,
   sources: readonly PathSource[],
   { recursive, forceRead, wire, report }: RunOptions,
@@ -128,12 +133,12 @@ async function publishPaths(
     sources: sources.map(({ path, dev, ino }) => ({ path, dev, ino })),
     recursive,
     options: { ...wire, forceRead },
-    progressHz: session.progressHz,
+    progressHz: context.progressHz,
     batches: true,
   }
   const before = report.added
   try {
-    await report.follow(client.content.publishPaths(request, { signal: session.signal }))
+    await report.follow(client.content.publishPaths(request, { signal: context.signal }))
     return
   } catch (error) {
     if (report.added > before || connection.offline || !isUnreadableForNode(error)) throw error
@@ -141,7 +146,7 @@ async function publishPaths(
   // The node may run in a container or as another user. This process can read the paths.
   const { uploadPath } = await import('../namespace/upload.js')
   for (const source of sources) {
-    await report.follow(uploadPath(session, client, source, wire))
+    await report.follow(uploadPath(context, client, source, wire))
   }
 }
 
@@ -155,20 +160,20 @@ interface HashOnlyInit {
 }
 
 /** Computes CIDs in this process, without a node or a data directory. */
-async function hashOnly(session: Session, init: HashOnlyInit): Promise<void> {
+async function hashOnly(context: CommandContext, init: HashOnlyInit): Promise<void> {
   const { paths, sources, recursive, report } = init
-  const { chunker, chunkSizeBytes } = session.settings.publish
+  const { chunker, chunkSizeBytes } = context.settings.publish
   const { OnlyHash } = await import('../../sharing/index.js')
   const { publishEventToWire } = await import('../../gateway/index.js')
   const hasher = new OnlyHash()
-  const options = { chunker, chunkSizeBytes, recursive, total: session.progress.enabled }
+  const options = { chunker, chunkSizeBytes, recursive, total: context.progress.enabled }
   const rest = [...sources]
   try {
     for (const path of paths) {
       const events =
         path === '-'
-          ? hasher.stream(session.io.stdin, options, session.signal)
-          : hasher.paths([rest.shift()!], options, session.signal)
+          ? hasher.stream(context.io.stdin, options, context.signal)
+          : hasher.paths([rest.shift()!], options, context.signal)
       await report.follow(map(events, publishEventToWire))
     }
   } finally {

@@ -7,7 +7,7 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import { localPath, readableName } from '../../content/index.js'
 import { readTarget } from '../../ingest/index.js'
 import type { MissingParts, Salvage, SavedEntry } from '../../recovery/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { displayPath, pathBelow, requireParentFolder } from '../local/get-place.js'
 import { fileNameProblem, WrittenNames } from '../local/names.js'
 import { type FetchedSymlink, staysInside } from '../local/symlinks.js'
@@ -21,19 +21,19 @@ import {
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 
-export const salvage: CliCommand = async (session, [given], options) => {
-  const directories = (given as string[]).map((path) => resolve(session.io.cwd, path))
-  const out = resolve(session.io.cwd, options.to as string)
+export const salvage: CliCommand = async (context, [given], options) => {
+  const directories = (given as string[]).map((path) => resolve(context.io.cwd, path))
+  const out = resolve(context.io.cwd, options.to as string)
   await requireParentFolder(out)
   await refuseToWriteInto(directories, out)
   const { Salvage } = await import('../../recovery/index.js')
   const scratch = await mkdtemp(join(tmpdir(), 'dps-salvage-'))
   try {
-    session.progress.waiting('reading the disks')
+    context.progress.waiting('reading the disks')
     const source = await Salvage.open({ directories, scratch })
     try {
-      for (const problem of source.problems) session.noteAsIs(`warning: ${problem}`)
-      const writer = new SalvageWriter(session, source, out)
+      for (const problem of source.problems) context.noteAsIs(`warning: ${problem}`)
+      const writer = new SalvageWriter(context, source, out)
       await writer.run()
       return writer.report()
     } finally {
@@ -73,7 +73,7 @@ function concernsOneEntry(error: unknown): boolean {
 
 /** Writes the files folder by folder. It can be repeated: complete files are not written again. */
 class SalvageWriter {
-  readonly #session: Session
+  readonly #context: CommandContext
   readonly #source: Salvage
   readonly #out: string
   readonly #links: (FetchedSymlink & { entry: SavedEntry })[] = []
@@ -84,14 +84,14 @@ class SalvageWriter {
   #resumedFiles = 0
   #doneBytes = 0
 
-  constructor(session: Session, source: Salvage, out: string) {
-    this.#session = session
+  constructor(context: CommandContext, source: Salvage, out: string) {
+    this.#context = context
     this.#source = source
     this.#out = out
   }
 
   async run(): Promise<void> {
-    this.#session.progress.start('writing')
+    this.#context.progress.start('writing')
     await this.#makeFolder([])
     await this.#folder(0, [])
     // Links come last, so that nothing is written through them.
@@ -99,7 +99,7 @@ class SalvageWriter {
   }
 
   async #folder(directoryId: number, names: readonly string[]): Promise<void> {
-    const { signal } = this.#session
+    const { signal } = this.#context
     const written = new WrittenNames()
     for await (const entries of this.#source.entries(directoryId, { signal })) {
       for (const entry of entries) {
@@ -156,7 +156,7 @@ class SalvageWriter {
     const file = await open(localPath(unfinished), O_RDWR | O_CREAT | (O_NOFOLLOW ?? 0), 0o600)
     let missing: MissingParts | undefined
     try {
-      const options = { signal: this.#session.signal, onBytes: this.#showBytes }
+      const options = { signal: this.#context.signal, onBytes: this.#showBytes }
       missing = await this.#source.copy({ fileId: fileId!, sizeBytes }, file, options)
     } finally {
       await file.close()
@@ -180,8 +180,8 @@ class SalvageWriter {
     const path = `/${names.join('/')}`
     const unfinished = `${this.#place(names)}.incomplete`
     if (missingBytes === sizeBytes) await rm(localPath(unfinished))
-    if (this.#session.json) {
-      this.#session.value({ event: 'incomplete', path, sizeBytes, missingBytes, nodes })
+    if (this.#context.json) {
+      this.#context.value({ event: 'incomplete', path, sizeBytes, missingBytes, nodes })
     }
     const where = nodes.length > 0 ? `; it was also on: ${nodes.join(', ')}` : ''
     const missing = `${humanBytes(missingBytes)} of ${humanBytes(sizeBytes)} are missing`
@@ -210,7 +210,7 @@ class SalvageWriter {
 
   #leaveOut(names: readonly string[], reason: string): void {
     const path = `/${names.join('/')}`
-    if (this.#session.json) this.#session.value({ event: 'leftOut', path, reason })
+    if (this.#context.json) this.#context.value({ event: 'leftOut', path, reason })
     this.#leftOut.push(`${shown(readableName(path))}: ${reason}`)
   }
 
@@ -221,16 +221,16 @@ class SalvageWriter {
   readonly #showBytes = (bytes: number): void => {
     this.#doneBytes += bytes
     const { sizeBytes } = this.#source.totals()
-    this.#session.progress.update(this.#doneBytes, sizeBytes, count(this.#files, 'file'))
+    this.#context.progress.update(this.#doneBytes, sizeBytes, count(this.#files, 'file'))
   }
 
   /** @returns the exit code */
   report(): number {
-    const session = this.#session
+    const context = this.#context
     const incomplete = this.#incomplete.length
     const leftOut = this.#leftOut.length
-    if (session.json) {
-      session.value({
+    if (context.json) {
+      context.value({
         event: 'summary',
         path: this.#out,
         files: this.#files,
@@ -240,12 +240,12 @@ class SalvageWriter {
         leftOut,
       })
     } else {
-      for (const line of [...this.#incomplete, ...this.#leftOut]) session.line(line)
-      const place = shown(displayPath(session.io.cwd, this.#out))
+      for (const line of [...this.#incomplete, ...this.#leftOut]) context.line(line)
+      const place = shown(displayPath(context.io.cwd, this.#out))
       const before = this.#resumedFiles > 0 ? `, ${this.#resumedFiles} of them before` : ''
-      session.line(`saved ${count(this.#files, 'file')} to ${place}${before}`)
-      if (incomplete > 0) session.line(`${count(incomplete, 'file')} incomplete`)
-      if (leftOut > 0) session.line(`${count(leftOut, 'entry', 'entries')} left out`)
+      context.line(`saved ${count(this.#files, 'file')} to ${place}${before}`)
+      if (incomplete > 0) context.line(`${count(incomplete, 'file')} incomplete`)
+      if (leftOut > 0) context.line(`${count(leftOut, 'entry', 'entries')} left out`)
     }
     return incomplete + leftOut > 0 ? EXIT_PARTLY : 0
   }

@@ -1,7 +1,7 @@
 /** Reads many small files from the node in one call, which takes a fraction of the time of single downloads. */
 
 import type { ApiClient } from '../../client/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 
 /** The limits of `ReadSmallFiles`. */
 export const SMALL_FILE_BYTES_MAX = 32 * 1024
@@ -13,13 +13,13 @@ interface Batch {
 }
 
 export class SmallFileReader {
-  readonly #session: Session
+  readonly #context: CommandContext
   readonly #content: Pick<ApiClient['content'], 'readSmallFiles'>
   #next: Batch | undefined
   #hasFailed = false
 
-  constructor(session: Session, content: Pick<ApiClient['content'], 'readSmallFiles'>) {
-    this.#session = session
+  constructor(context: CommandContext, content: Pick<ApiClient['content'], 'readSmallFiles'>) {
+    this.#context = context
     this.#content = content
   }
 
@@ -44,7 +44,7 @@ export class SmallFileReader {
     const call = async () => {
       await new Promise((resolve) => setImmediate(resolve))
       if (this.#next?.cids === cids) this.#next = undefined
-      const { settings, signal } = this.#session
+      const { settings, signal } = this.#context
       const request = { cids, timeoutMs: settings.get.timeoutMs }
       const { files } = await this.#content.readSmallFiles(request, { signal })
       return files.map(({ data }) => data)

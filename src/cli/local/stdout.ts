@@ -1,13 +1,16 @@
 /** Writes a file to stdout as fast as the reader takes it. */
 
 import type { Download } from '../../client/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 
-export async function toStdout(session: Session, download: Promise<Download>): Promise<void> {
+export async function toStdout(
+  context: CommandContext,
+  download: Promise<Download>,
+): Promise<void> {
   const { body } = await download
-  session.progress.clear()
+  context.progress.clear()
   for await (const piece of body) {
-    await session.out.writeSlowly(piece)
-    if (session.out.closed) return
+    await context.out.writeSlowly(piece)
+    if (context.out.closed) return
   }
 }

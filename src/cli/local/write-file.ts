@@ -6,7 +6,7 @@ import { basename, dirname, join } from 'node:path'
 import { DpsError, toDpsError, writeSparse } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { localPath } from '../../content/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 
 /** The source of the bytes: a node, or programs of IPFS. */
 export type Downloader = Pick<ApiClient, 'download'> & Partial<Pick<ApiClient, 'content'>>
@@ -91,19 +91,19 @@ function createFile(path: string, hasAttributes: boolean): Promise<FileHandle> {
 
 /** Writes to a temporary name and renames the file, so that nobody reads an incomplete one. */
 export async function writeFile(
-  session: Session,
+  context: CommandContext,
   client: Downloader,
   { cid, sizeBytes, path, force, attributes, written }: WriteFileInit,
 ): Promise<void> {
   const temporary = written ?? temporaryBeside(path)
   try {
     if (written === undefined) {
-      await download(session, client, {
+      await download(context, client, {
         cid,
         sizeBytes,
         path: temporary,
         hasAttributes: attributes !== undefined,
-        onBytes: showBytes(session, sizeBytes),
+        onBytes: showBytes(context, sizeBytes),
       })
     }
     if (attributes !== undefined) await restoreAttributes(temporary, attributes)
@@ -118,11 +118,11 @@ export async function writeFile(
   }
 }
 
-function showBytes(session: Session, totalBytes: number): (bytes: number) => void {
+function showBytes(context: CommandContext, totalBytes: number): (bytes: number) => void {
   let done = 0
   return (bytes) => {
     done += bytes
-    session.progress.update(done, totalBytes)
+    context.progress.update(done, totalBytes)
   }
 }
 
@@ -166,11 +166,11 @@ const WRITE_BYTES = 1024 * 1024
 
 /** Writes the bytes of a file to a new path. @throws DATA_LOSS if their number is wrong */
 export async function download(
-  session: Session,
+  context: CommandContext,
   client: Downloader,
   { cid, sizeBytes, path, hasAttributes, timeoutMs, onBytes }: DownloadInit,
 ): Promise<void> {
-  const { settings, signal } = session
+  const { settings, signal } = context
   const handle = await createFile(path, hasAttributes)
   try {
     let seen = 0

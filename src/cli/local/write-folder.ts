@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { DpsError, Limit, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { localPath, nameOfBytes, readableName } from '../../content/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { entries, grouped, humanBytes, shown } from '../output/format.js'
 import { displayPath } from './get-place.js'
@@ -52,8 +52,8 @@ export interface FolderEntry {
 }
 
 /** Returns the folder with this CID. */
-export function contentFolder(session: Session, client: ApiClient, cid: string): Folder {
-  const { settings, signal } = session
+export function contentFolder(context: CommandContext, client: ApiClient, cid: string): Folder {
+  const { settings, signal } = context
   const request = { cid, timeoutMs: settings.get.timeoutMs }
   return {
     async *entries() {
@@ -64,7 +64,7 @@ export function contentFolder(session: Session, client: ApiClient, cid: string):
         yield entry
       }
     },
-    folder: (entry) => contentFolder(session, client, entry.cid),
+    folder: (entry) => contentFolder(context, client, entry.cid),
   }
 }
 
@@ -112,13 +112,13 @@ const UNKNOWN_TIMEOUT_MS = 5_000
  * @throws if the folder itself can't be listed or created, or has too many entries. Then no new folder is left
  */
 export async function writeFolder(
-  session: Session,
+  context: CommandContext,
   client: Downloader,
   { folder, path, force, ...init }: WriteFolderInit,
 ): Promise<WrittenFolder> {
   const merge = force && (await exists(path))
   const root = merge ? path : temporaryBeside(path)
-  const writer = new FolderWriter(session, client, { ...init, root, merge })
+  const writer = new FolderWriter(context, client, { ...init, root, merge })
   try {
     if (!merge) await makeFolder(root, folder.attributes)
     await writer.folder(folder, [], !merge)
@@ -143,24 +143,24 @@ export async function writeFolder(
  * @returns the exit code
  */
 export function reportSaved(
-  session: Session,
+  context: CommandContext,
   { sizeBytes, leftOut }: WrittenFolder,
   summary: { path: string } & Record<string, unknown>,
 ): number {
-  session.progress.clear()
+  context.progress.clear()
   for (const { path, reason } of leftOut)
-    session.noteAsIs(`note: ${shown(path)} left out: ${shown(reason)}`)
+    context.noteAsIs(`note: ${shown(path)} left out: ${shown(reason)}`)
   const isComplete = leftOut.length === 0
-  if (session.json) {
+  if (context.json) {
     const missing = isComplete ? {} : { leftOut: leftOut.map(({ path }) => path) }
-    session.value({ event: 'summary', ...summary, sizeBytes, ...missing })
+    context.value({ event: 'summary', ...summary, sizeBytes, ...missing })
   } else {
     const without = isComplete ? '' : `, without ${entries(leftOut.length)}`
-    const path = shown(displayPath(session.io.cwd, summary.path))
-    session.line(`saved ${path} (${humanBytes(sizeBytes)})${without}`)
+    const path = shown(displayPath(context.io.cwd, summary.path))
+    context.line(`saved ${path} (${humanBytes(sizeBytes)})${without}`)
   }
   if (leftOut.some(({ hasFailed }) => hasFailed)) {
-    session.note('to try the missing files again, repeat the command with --force')
+    context.note('to try the missing files again, repeat the command with --force')
   }
   return isComplete ? 0 : EXIT_PARTLY
 }
@@ -176,7 +176,7 @@ interface FolderWriterInit extends Pick<WriteFolderInit, 'sizeBytes' | 'maxEntri
 
 class FolderWriter {
   readonly written: WrittenFolder = { sizeBytes: 0, leftOut: [] }
-  readonly #session: Session
+  readonly #context: CommandContext
   readonly #client: Downloader
   readonly #root: string
   readonly #sizeBytes: number
@@ -196,10 +196,10 @@ class FolderWriter {
   #doneBytes = 0
   #files = 0
 
-  constructor(session: Session, client: Downloader, init: FolderWriterInit) {
-    this.#session = session
+  constructor(context: CommandContext, client: Downloader, init: FolderWriterInit) {
+    this.#context = context
     this.#client = client
-    this.#small = client.content && new SmallFileReader(session, client.content)
+    this.#small = client.content && new SmallFileReader(context, client.content)
     this.#root = init.root
     this.#sizeBytes = init.sizeBytes
     this.#merge = init.merge
@@ -293,7 +293,7 @@ class FolderWriter {
     const onBytes = (bytes: number) => {
       this.#doneBytes += bytes
       const files = `${grouped(this.#files + 1)} files`
-      this.#session.progress.update(this.#doneBytes, this.#sizeBytes, files)
+      this.#context.progress.update(this.#doneBytes, this.#sizeBytes, files)
     }
     // Files of a new folder need no temporary names, because the folder has one until it is complete.
     const place = this.#merge ? temporaryBeside(path) : path
@@ -321,7 +321,7 @@ class FolderWriter {
   async #download(entry: FolderEntry, init: DownloadInit): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.error
     const timeoutMs = this.#hasWaited ? await this.#shorterTimeoutMs(entry) : undefined
-    await download(this.#session, this.#client, { ...init, timeoutMs }).catch((error) => {
+    await download(this.#context, this.#client, { ...init, timeoutMs }).catch((error) => {
       this.#hasWaited ||= isMissing(error)
       throw error
     })
@@ -329,7 +329,7 @@ class FolderWriter {
 
   async #shorterTimeoutMs({ isUnavailable }: FolderEntry): Promise<number | undefined> {
     if (isUnavailable === undefined) {
-      return Math.min(UNKNOWN_TIMEOUT_MS, this.#session.settings.get.timeoutMs)
+      return Math.min(UNKNOWN_TIMEOUT_MS, this.#context.settings.get.timeoutMs)
     }
     return (await isUnavailable().catch(() => false)) ? UNAVAILABLE_TIMEOUT_MS : undefined
   }
@@ -361,7 +361,7 @@ class FolderWriter {
 
   /** Leaves an entry out. @throws if the whole command must end */
   #fail(names: readonly string[], error: unknown): void {
-    this.#session.signal.throwIfAborted()
+    this.#context.signal.throwIfAborted()
     if (this.#failure !== undefined) throw this.#failure.error
     const { code, message } = toDpsError(error)
     // The folder itself is invalid or too large, not one of its files.

@@ -1,32 +1,32 @@
 /** `events`: follows the changes of the namespace. */
 
 import type { EntryChange } from '../../contract/index.js'
-import type { CliCommand } from '../api/session.js'
+import type { CliCommand } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 
 /** Ends only with Ctrl-C, or when the node stops. */
-export const events: CliCommand = async (session, _args, options) => {
+export const events: CliCommand = async (context, _args, options) => {
   const since = options.since === undefined ? {} : { since: positionOf(String(options.since)) }
-  const { client } = await session.running()
-  const { signal } = session
+  const { client } = await context.running()
+  const { signal } = context
   for await (const page of client.namespace.followChanges(since, { signal })) {
     const { position, isReset, changes } = page
     const at = `${position?.clusterId}:${position?.index}`
-    if (session.json && isReset) session.value({ event: 'reset', position: at })
+    if (context.json && isReset) context.value({ event: 'reset', position: at })
     else if (isReset && options.since !== undefined) {
-      session.note(
+      context.note(
         'warning: changes are missing here: this node no longer has all changes since that position',
       )
     }
     const last = changes.at(-1)
     for (const change of changes) {
       // Only the last change of an answer gets a position. Continuing from there misses no change.
-      if (session.json)
-        session.value({ ...changeJson(change), ...(change === last && { position: at }) })
-      else session.line(changeLine(change))
+      if (context.json)
+        context.value({ ...changeJson(change), ...(change === last && { position: at }) })
+      else context.line(changeLine(change))
     }
-    if (session.out.closed) return
+    if (context.out.closed) return
   }
 }
 

@@ -1,8 +1,8 @@
 /** `get` for a folder of the namespace. */
 
 import type { ApiClient } from '../../client/index.js'
+import type { CommandContext } from '../api/context.js'
 import { checkKept, type ReadMoment } from '../api/paths.js'
-import type { Session } from '../api/session.js'
 import { refuseOverwrite } from '../local/get-place.js'
 import type { FileAttributes } from '../local/write-file.js'
 import { type Folder, reportSaved, writeFolder } from '../local/write-folder.js'
@@ -16,16 +16,16 @@ export interface PathFolder {
 }
 
 export async function getFolder(
-  session: Session,
+  context: CommandContext,
   client: ApiClient,
   { path: from, state, attributes }: PathFolder,
   { wanted: path, force }: { wanted: string; force: boolean },
 ): Promise<number> {
   await refuseOverwrite(path, force, 'directory')
-  session.progress.start('writing')
-  const folder = pathFolder(session, client, { path: from, state, attributes })
-  const written = await writeFolder(session, client, { folder, sizeBytes: 0, path, force })
-  return reportSaved(session, written, {
+  context.progress.start('writing')
+  const folder = pathFolder(context, client, { path: from, state, attributes })
+  const written = await writeFolder(context, client, { folder, sizeBytes: 0, path, force })
+  return reportSaved(context, written, {
     cid: null,
     resumedBytes: 0,
     peers: [],
@@ -40,9 +40,9 @@ interface PathFolderInit {
   attributes?: FileAttributes
 }
 
-function pathFolder(session: Session, client: ApiClient, init: PathFolderInit): Folder {
+function pathFolder(context: CommandContext, client: ApiClient, init: PathFolderInit): Folder {
   const { path, state, attributes } = init
-  const { signal } = session
+  const { signal } = context
   return {
     ...(attributes !== undefined && { attributes }),
     async *entries() {
@@ -64,7 +64,7 @@ function pathFolder(session: Session, client: ApiClient, init: PathFolderInit): 
     folder: (entry) => {
       const below = path === '/' ? `/${entry.name}` : `${path}/${entry.name}`
       const kept = entry.attributes === undefined ? {} : { attributes: entry.attributes }
-      return pathFolder(session, client, { path: below, state, ...kept })
+      return pathFolder(context, client, { path: below, state, ...kept })
     },
   }
 }

@@ -4,7 +4,7 @@ import { lstat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
-import type { CliCommand, Operand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext, Operand } from '../api/context.js'
 import { clusterPath, parseTarget } from '../api/target.js'
 import { sourceOf } from '../local/sources.js'
 import { expectedOf } from '../options.js'
@@ -15,32 +15,32 @@ import { PutReport } from './report.js'
 /** The default target of `put`. The entry keeps its name. */
 const ROOT = '/'
 
-export const put: CliCommand = async (session, [source, target], options) => {
+export const put: CliCommand = async (context, [source, target], options) => {
   const given = String(source)
   const path = target === undefined ? ROOT : clusterPath(String(target))
   const recursive = options.recursive === true
-  const { chunkSizeBytes, chunker } = session.settings.publish
+  const { chunkSizeBytes, chunker } = context.settings.publish
   const ttlMs = Number(options.ttl ?? 0)
   const policy = (options.policy as string | undefined) ?? ''
   const expected = expectedOf(options)
   const wire = { policy, chunkSizeBytes, chunker, ...(ttlMs > 0 && { ttlMs }), ...expected }
-  const report = new PutReport(session, { quiet: options.quiet === true })
-  const { signal, progressHz } = session
+  const report = new PutReport(context, { quiet: options.quiet === true })
+  const { signal, progressHz } = context
   if (given === '-') {
     if (target === undefined || path.endsWith('/')) {
       throw usageError('a file from stdin needs a name', 'give one: dps-node put - /notes.txt')
     }
-    const { client } = await session.node()
-    session.progress.start('putting')
-    await report.follow(client.put(session.io.stdin, path, { ...wire, progressHz, signal }))
+    const { client } = await context.node()
+    context.progress.start('putting')
+    await report.follow(client.put(context.io.stdin, path, { ...wire, progressHz, signal }))
     return report.finish()
   }
-  const cid = await publishedAt(session, given)
+  const cid = await publishedAt(context, given)
   if (cid !== undefined)
-    return await putContent(session, cid, target, { policy, ttlMs, ...expected })
-  const local = await sourceOf(session.io.cwd, given, { recursive, verb: 'put' })
-  const { client, offline } = await session.node()
-  session.progress.start('putting')
+    return await putContent(context, cid, target, { policy, ttlMs, ...expected })
+  const local = await sourceOf(context.io.cwd, given, { recursive, verb: 'put' })
+  const { client, offline } = await context.node()
+  context.progress.start('putting')
   const { path: at, dev, ino } = local
   const forceRead = options.forceRead === true
   const request = {
@@ -60,15 +60,15 @@ export const put: CliCommand = async (session, [source, target], options) => {
     if (offline) throw new DpsError(code, message)
     // The node may run in a container or as another user. This process can read the path.
     const { uploadTree } = await import('./put.js')
-    await uploadTree(session, client, report, { local: at, name: basename(at), path, ...wire })
+    await uploadTree(context, client, report, { local: at, name: basename(at), path, ...wire })
   }
   if (ttlMs === 0 || report.isNew) return report.finish()
-  noteOldFolder(session, report.path, ttlMs)
+  noteOldFolder(context, report.path, ttlMs)
   return report.finish() || EXIT_PARTLY
 }
 
 /** The CID in an argument, unless there is a local file with this name. */
-async function publishedAt({ io }: Session, given: string): Promise<string | undefined> {
+async function publishedAt({ io }: CommandContext, given: string): Promise<string | undefined> {
   try {
     const { cid, names } = await parseTarget(given)
     const isLocal = await lstat(resolve(io.cwd, given)).catch(() => undefined)
@@ -83,7 +83,7 @@ const PUT_CONTENT_TIMEOUT_MS = 24 * 3600_000
 
 /** Gives a published file or folder a path. */
 async function putContent(
-  session: Session,
+  context: CommandContext,
   cid: string,
   target: Operand,
   how: { policy: string; ttlMs: number; version?: number },
@@ -91,29 +91,29 @@ async function putContent(
   if (target === undefined) {
     throw usageError('a CID needs a path', `give one: dps-node put ${cid} /photo.jpg`)
   }
-  const { client } = await session.node()
+  const { client } = await context.node()
   const request = { cid, path: clusterPath(String(target)), ...how }
-  session.progress.waiting('fetching what is missing')
+  context.progress.waiting('fetching what is missing')
   const answer = await client.namespace.putContent(request, {
-    signal: session.signal,
+    signal: context.signal,
     timeoutMs: PUT_CONTENT_TIMEOUT_MS,
   })
   const { path, files, directories, leftOut } = answer
-  if (session.json) session.value({ event: 'added', cid, path, files, directories, leftOut })
-  else session.line(`added ${session.verbose ? `${cid} ` : ''}${shown(path)}`)
+  if (context.json) context.value({ event: 'added', cid, path, files, directories, leftOut })
+  else context.line(`added ${context.verbose ? `${cid} ` : ''}${shown(path)}`)
   if (leftOut === 0) return 0
-  session.note(`${count(leftOut, 'entry', 'entries')} left out: the names are not UTF-8`)
+  context.note(`${count(leftOut, 'entry', 'entries')} left out: the names are not UTF-8`)
   return EXIT_PARTLY
 }
 
 /** The folder can contain older files, which must not expire. */
-function noteOldFolder(session: Session, path: string, ttlMs: number): void {
-  session.note(
+function noteOldFolder(context: CommandContext, path: string, ttlMs: number): void {
+  context.note(
     `${shown(path)} existed before, so it doesn't expire; to change that: dps-node expire ${shellWord(path)} ${formatDuration(ttlMs)}`,
   )
 }
 
-export const expire: CliCommand = async (session, [given, after], options) => {
+export const expire: CliCommand = async (context, [given, after], options) => {
   const path = clusterPath(String(given))
   const text = String(after)
   const ttlMs = text === 'never' ? 0 : parseDuration(text)
@@ -123,60 +123,60 @@ export const expire: CliCommand = async (session, [given, after], options) => {
       'accepted: never, or a duration like 30d',
     )
   }
-  const { client } = await session.node()
-  const { signal } = session
+  const { client } = await context.node()
+  const { signal } = context
   const request = { path, ttlMs, ...expectedOf(options) }
   const { expiresAtMs } = await client.namespace.setExpiry(request, { signal })
   const time = expiresAtMs === 0 ? null : new Date(expiresAtMs).toISOString()
-  if (session.json) session.value({ event: 'set', path, expires: time })
-  else if (time === null) session.line(`${shown(path)} does not expire`)
-  else session.line(`${shown(path)} will be removed at ${localMinute(time)}`)
+  if (context.json) context.value({ event: 'set', path, expires: time })
+  else if (time === null) context.line(`${shown(path)} does not expire`)
+  else context.line(`${shown(path)} will be removed at ${localMinute(time)}`)
 }
 
 /** Fails for a folder that exists, except with `-p`. */
-export const mkdir: CliCommand = async (session, [given], options) => {
+export const mkdir: CliCommand = async (context, [given], options) => {
   const paths = (given as string[]).map(clusterPath)
   const parents = options.parents === true
-  const { client } = await session.node()
-  const { signal } = session
+  const { client } = await context.node()
+  const { signal } = context
   for (const path of paths) {
     const made = await client.namespace.mkdir({ path, parents }, { signal }).catch((error) => {
       throw error instanceof DpsError && error.code === 'NOT_FOUND' && !parents
         ? new DpsError(error.code, error.message, { hint: 'make its parents too: -p' })
         : error
     })
-    if (session.json) {
+    if (context.json) {
       const { version, created } = made
-      session.value({ event: 'made', path: made.path, version, created })
+      context.value({ event: 'made', path: made.path, version, created })
     } else if (made.created) {
-      session.line(`made ${shown(made.path)}/`)
+      context.line(`made ${shown(made.path)}/`)
     }
   }
 }
 
-export const move: CliCommand = async (session, [from, to], options) => {
+export const move: CliCommand = async (context, [from, to], options) => {
   const paths = { from: clusterPath(String(from)), to: clusterPath(String(to)) }
-  const { client } = await session.node()
+  const { client } = await context.node()
   const { ifVersion, ifTargetVersion } = options as Record<string, number | undefined>
   const request = { ...paths, versionFrom: ifVersion, versionTo: ifTargetVersion }
-  const moved = await client.namespace.move(request, { signal: session.signal })
-  if (session.json) {
+  const moved = await client.namespace.move(request, { signal: context.signal })
+  if (context.json) {
     const { path, version, replaced } = moved
-    session.value({ event: 'moved', from: paths.from, path, version, replaced })
+    context.value({ event: 'moved', from: paths.from, path, version, replaced })
   } else {
-    session.line(`moved ${shown(paths.from)} to ${shown(moved.path)}`)
+    context.line(`moved ${shown(paths.from)} to ${shown(moved.path)}`)
   }
 }
 
 /** Continues after a path that can't be removed. The exit code is 3 if only some were removed. */
-export const remove: CliCommand = async (session, [given], options) => {
+export const remove: CliCommand = async (context, [given], options) => {
   const paths = (given as string[]).map(clusterPath)
   const how = { recursive: options.recursive === true, ...expectedOf(options) }
   if (how.version !== undefined && paths.length > 1) {
     throw usageError('--if-version names the version of one path', 'remove them one by one')
   }
-  const { client } = await session.node()
-  const { signal } = session
+  const { client } = await context.node()
+  const { signal } = context
   const failures: unknown[] = []
   let last: { path: string; keptUntilMs: number; historyUntilMs: number } | undefined
   let mayStayPublic = false
@@ -188,28 +188,28 @@ export const remove: CliCommand = async (session, [given], options) => {
     } catch (error) {
       if (signal.aborted || paths.length === 1) throw error
       failures.push(error)
-      session.noteAsIs(`not removed: ${toDpsError(error).message}`)
+      context.noteAsIs(`not removed: ${toDpsError(error).message}`)
       continue
     }
     const { keptUntilMs } = last
     const keptUntil = keptUntilMs > 0 ? new Date(keptUntilMs).toISOString() : null
-    if (session.json) session.value({ event: 'removed', path, keptUntil })
-    else session.line(`removed ${shown(path)}`)
+    if (context.json) context.value({ event: 'removed', path, keptUntil })
+    else context.line(`removed ${shown(path)}`)
   }
-  if (last !== undefined && last.keptUntilMs > 0 && !session.json) {
+  if (last !== undefined && last.keptUntilMs > 0 && !context.json) {
     const until = localDay(last.keptUntilMs)
-    session.note(
+    context.note(
       `kept until ${until}; bring it back with: dps-node restore ${shellWord(last.path)}`,
     )
     if (last.historyUntilMs > last.keptUntilMs) {
       const latest = localDay(last.historyUntilMs)
-      session.note(
+      context.note(
         `the history may need its space until ${latest}: dps-node history retention show`,
       )
     }
     // The command that removes a folder doesn't visit its files, so it can't change their policies.
     if (mayStayPublic) {
-      session.note(
+      context.note(
         'files with the policy public in a removed folder stay public while it is kept; to free everything in the trash now: dps-node trash empty',
       )
     }

@@ -5,9 +5,9 @@
 import { shellWord } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { PastVersion, SealedFiles, UndoResponse_Restored } from '../../contract/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
 import { entryAt, isoTime } from '../api/paths.js'
-import type { CliCommand, Session } from '../api/session.js'
 import { clusterPath } from '../api/target.js'
 import { expectedOf, sinceOf } from '../options.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
@@ -17,37 +17,37 @@ import { confirmLoss } from '../questions.js'
 /** With more entries than this, `undo` prints only their number. */
 const NAMED_MAX = 20
 
-export const undo: CliCommand = async (session, [given], options) => {
+export const undo: CliCommand = async (context, [given], options) => {
   const path = given === undefined ? '' : clusterPath(String(given))
   const { since } = options as { since?: string }
   const when = since === undefined ? {} : sinceOf(since)
-  const { client } = await session.node()
-  const { signal, json } = session
+  const { client } = await context.node()
+  const { signal, json } = context
   let undone = 0
   let hasRemoved = false
   const failures: string[] = []
-  session.progress.waiting('undoing')
+  context.progress.waiting('undoing')
   for await (const { entries } of client.versions.undo({ path, ...when }, { signal })) {
     for (const entry of entries) {
       const { path, error, hint, movedTo } = entry
       if (error !== '') {
         failures.push(error)
-        session.noteAsIs(`not undone: ${error}${hint === '' ? '' : `; ${session.hint(hint)}`}`)
+        context.noteAsIs(`not undone: ${error}${hint === '' ? '' : `; ${context.hint(hint)}`}`)
         continue
       }
       undone++
       const event = UNDONE[entry.change] ?? 'restored'
       hasRemoved ||= event === 'removed'
-      if (json) session.value({ event, path, ...(movedTo !== '' && { from: movedTo }) })
-      else if (undone <= NAMED_MAX) session.line(undoneLine(event, entry))
+      if (json) context.value({ event, path, ...(movedTo !== '' && { from: movedTo }) })
+      else if (undone <= NAMED_MAX) context.line(undoneLine(event, entry))
     }
   }
   if (undone > NAMED_MAX && !json)
-    session.line(
+    context.line(
       `undid the changes of ${count(undone, 'file or folder', 'files and folders')} in all`,
     )
-  if (hasRemoved && !json) session.note('what was removed is in the trash; see: dps-node trash ls')
-  if (undone === 0 && failures.length === 0) session.note('nothing was changed since')
+  if (hasRemoved && !json) context.note('what was removed is in the trash; see: dps-node trash ls')
+  if (undone === 0 && failures.length === 0) context.note('nothing was changed since')
   if (failures.length === 0) return 0
   return undone > 0 ? EXIT_PARTLY : 1
 }
@@ -63,49 +63,49 @@ function undoneLine(
   return `${event} ${shown(path)}, which was ${change} at ${localMinute(endedAtMs)}`
 }
 
-export const versions: CliCommand = async (session, [given]) => {
+export const versions: CliCommand = async (context, [given]) => {
   const path = clusterPath(String(given))
-  const { client } = await session.node()
-  const { signal } = session
+  const { client } = await context.node()
+  const { signal } = context
   const { versions } = await client.versions.listVersions({ path }, { signal })
   const now = await entryAt(client, path, { stale: false, signal }).catch(() => undefined)
-  if (session.json) {
-    for (const version of versions) session.value(versionJson(version))
+  if (context.json) {
+    for (const version of versions) context.value(versionJson(version))
     return
   }
   const current =
     now === undefined ? [] : [['now', localMinute(isoTime(now.mtimeNs)), size(now), '']]
-  const ending = endings(session, versions, await nodeNames(session))
+  const ending = endings(context, versions, await nodeNames(context))
   const rows = versions.map((version) => [
     String(version.number),
     localMinute(isoTime(version.mtimeNs)),
     size(version),
     ending(version),
   ])
-  session.table([['VERSION', 'MODIFIED', 'SIZE', ''], ...current, ...rows], 3)
+  context.table([['VERSION', 'MODIFIED', 'SIZE', ''], ...current, ...rows], 3)
   const [latest] = versions
   if (latest === undefined) return
-  session.note(`bring one back with: dps-node restore ${shellWord(path)} ${latest.number}`)
+  context.note(`bring one back with: dps-node restore ${shellWord(path)} ${latest.number}`)
 }
 
 /** Restores a past version of a path: the given one, or the latest. */
-export const restore: CliCommand = async (session, [given, version], options) => {
+export const restore: CliCommand = async (context, [given, version], options) => {
   const path = clusterPath(String(given))
   const { to } = options as { to?: string }
   const number = version === undefined ? 0 : versionNumber(String(version), path)
-  const { client } = await session.node()
+  const { client } = await context.node()
   const request = {
     path,
     number,
     to: to === undefined ? '' : clusterPath(to),
     ...expectedOf(options),
   }
-  const restored = await client.versions.restore(request, { signal: session.signal })
-  if (session.json) {
+  const restored = await client.versions.restore(request, { signal: context.signal })
+  if (context.json) {
     const { path, version, replaced } = restored
-    session.value({ event: 'restored', path, version, replaced })
+    context.value({ event: 'restored', path, version, replaced })
   } else {
-    session.line(`restored ${shown(restored.path)}`)
+    context.line(`restored ${shown(restored.path)}`)
   }
 }
 
@@ -117,41 +117,41 @@ function versionNumber(text: string, path: string): number {
   )
 }
 
-export const trashList: CliCommand = async (session, _, options) => {
+export const trashList: CliCommand = async (context, _, options) => {
   const all = options.all === true
-  const { client } = await session.node()
-  const names = session.json ? new Map() : await nodeNames(session)
-  for await (const { versions } of client.versions.listTrash({ all }, { signal: session.signal })) {
-    if (session.json) for (const version of versions) session.value(versionJson(version))
+  const { client } = await context.node()
+  const names = context.json ? new Map() : await nodeNames(context)
+  for await (const { versions } of client.versions.listTrash({ all }, { signal: context.signal })) {
+    if (context.json) for (const version of versions) context.value(versionJson(version))
     else {
-      const ending = endings(session, versions, names)
+      const ending = endings(context, versions, names)
       const rows = versions.map((version) => [
         `${shown(version.path)}${version.kind === 'directory' ? '/' : ''}`,
         size(version),
         ending(version),
         keptUntil(version),
       ])
-      session.table(rows, 0)
+      context.table(rows, 0)
     }
-    if (session.out.closed) return
+    if (context.out.closed) return
   }
 }
 
 /** Reading all files of a large trash, or of a large folder, takes some time. */
 const SCAN_TIMEOUT_MS = 3600_000
 
-export const trashEmpty: CliCommand = async (session, [given], options) => {
+export const trashEmpty: CliCommand = async (context, [given], options) => {
   const path = given === undefined ? '' : clusterPath(String(given))
   const selection = { all: options.all === true, path }
   const [force, keepHistory] = [options.force === true, options.keepHistory === true]
   if (force && keepHistory) throw usageError('--force and --keep-history exclude each other')
-  const { client } = await session.node()
-  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
+  const { client } = await context.node()
+  const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const preview = await client.versions.emptyTrash({ ...selection, force, dryRun: true }, call)
   const sealed = preview.sealed?.files ? preview.sealed : undefined
   const isTaken = sealed !== undefined && preview.mayForce && !keepHistory
   if (isTaken) {
-    await confirmLoss(session, {
+    await confirmLoss(context, {
       warning: `sealed states of the history lose ${sealedFiles(sealed)}`,
       force,
       hint: 'add --keep-history to leave these in the trash, or --force to destroy them too',
@@ -159,15 +159,15 @@ export const trashEmpty: CliCommand = async (session, [given], options) => {
   }
   const request = { ...selection, force: force || isTaken, keepHistory }
   const { dropped } = await client.versions.emptyTrash(request, call)
-  if (session.json) session.value({ event: 'emptied', dropped })
-  else session.line(dropped === 0 ? 'nothing was dropped' : `dropped ${count(dropped, 'item')}`)
+  if (context.json) context.value({ event: 'emptied', dropped })
+  else context.line(dropped === 0 ? 'nothing was dropped' : `dropped ${count(dropped, 'item')}`)
   if (sealed !== undefined && !isTaken) {
     const who = preview.mayForce ? '' : '; only an admin can destroy them'
-    session.noteAsIs(`kept for the sealed states of the history: ${sealedFiles(sealed)}${who}`)
+    context.noteAsIs(`kept for the sealed states of the history: ${sealedFiles(sealed)}${who}`)
   }
   const retention = await client.history.showRetention({}, call).catch(() => undefined)
   if (retention !== undefined && retention.lockMs > 0) {
-    session.note('the locked history keeps its files; see: dps-node history retention show')
+    context.note('the locked history keeps its files; see: dps-node history retention show')
   }
 }
 
@@ -177,8 +177,8 @@ function sealedFiles({ files, sizeBytes, examples }: SealedFiles): string {
   return `${count(files, 'file')} (${humanBytes(sizeBytes)}): ${examples.map(shown).join(', ')}${more}`
 }
 
-export const trashKeep: CliCommand = async (session, [given, folder], options) => {
-  if (given === undefined) return showWindows(session)
+export const trashKeep: CliCommand = async (context, [given, folder], options) => {
+  if (given === undefined) return showWindows(context)
   const text = String(given)
   const inherit = text === 'default'
   const windowMs = text === '0' || inherit ? 0 : parseDuration(text)
@@ -187,12 +187,12 @@ export const trashKeep: CliCommand = async (session, [given, folder], options) =
     throw usageError(`bad duration: ${JSON.stringify(text)}`, accepted)
   }
   const path = folder === undefined ? '/' : clusterPath(String(folder))
-  const { client } = await session.node()
-  const call = { signal: session.signal, timeoutMs: SCAN_TIMEOUT_MS }
+  const { client } = await context.node()
+  const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const request = { windowMs, path, inherit, ...expectedOf(options) }
   const { sealed } = await client.versions.setUndoWindow({ ...request, dryRun: true }, call)
   if (sealed?.files) {
-    await confirmLoss(session, {
+    await confirmLoss(context, {
       warning: `sealed states of the history lose each file as soon as it is replaced or removed. They contain ${sealedFiles(sealed)}`,
       force: options.force === true,
       hint: `to set it anyway: dps-node trash keep ${text} ${shellWord(path)} --force`,
@@ -201,12 +201,12 @@ export const trashKeep: CliCommand = async (session, [given, folder], options) =
   const force = options.force === true || Boolean(sealed?.files)
   await client.versions.setUndoWindow({ ...request, force }, call)
   const files = `removed and replaced files${path === '/' ? '' : ` in ${shown(path)}`}`
-  if (session.json) session.value({ event: 'set', path, windowMs: inherit ? null : windowMs })
-  else if (inherit) session.line(`${files} are kept as long as in the folder above`)
-  else if (windowMs === 0) session.line(`${files} are no longer kept, not even for the history`)
-  else session.line(`${files} are kept for ${formatDuration(windowMs)}`)
+  if (context.json) context.value({ event: 'set', path, windowMs: inherit ? null : windowMs })
+  else if (inherit) context.line(`${files} are kept as long as in the folder above`)
+  else if (windowMs === 0) context.line(`${files} are no longer kept, not even for the history`)
+  else context.line(`${files} are kept for ${formatDuration(windowMs)}`)
   if (path !== '/') {
-    session.note(
+    context.note(
       `what is in the trash already keeps at least its time; to free it now: dps-node trash empty ${shellWord(path)} --all`,
     )
   }
@@ -214,20 +214,20 @@ export const trashKeep: CliCommand = async (session, [given, folder], options) =
   const { hourlyMs = 0, dailyMs = 0, weeklyMs = 0, monthlyMs = 0 } = retention ?? {}
   const longestMs = Math.max(hourlyMs, dailyMs, weeklyMs, monthlyMs)
   if (windowMs === 0 || longestMs <= windowMs) return
-  session.note(
+  context.note(
     `the history may keep them for up to ${formatDuration(longestMs)}; see: dps-node history retention show`,
   )
 }
 
-async function showWindows(session: Session): Promise<undefined> {
-  const { client } = await session.node()
-  const { windows } = await client.versions.listUndoWindows({}, { signal: session.signal })
-  if (session.json) {
-    for (const { path, windowMs } of windows) session.value({ path, windowMs })
+async function showWindows(context: CommandContext): Promise<undefined> {
+  const { client } = await context.node()
+  const { windows } = await client.versions.listUndoWindows({}, { signal: context.signal })
+  if (context.json) {
+    for (const { path, windowMs } of windows) context.value({ path, windowMs })
     return
   }
   const kept = (ms: number) => (ms === 0 ? 'not kept' : `kept for ${formatDuration(ms)}`)
-  session.table(
+  context.table(
     windows.map(({ path, windowMs }) => [shown(path), kept(windowMs)]),
     0,
   )
@@ -235,11 +235,11 @@ async function showWindows(session: Session): Promise<undefined> {
 
 /** Returns a function that says how a version ended, for example `replaced 2026-12-24 18:00 by 12D3KooWabcd`. */
 function endings(
-  session: Session,
+  context: CommandContext,
   versions: readonly PastVersion[],
   names: ReadonlyMap<string, string>,
 ) {
-  const idOf = session.peerLabels(versions.map(({ endedBy }) => endedBy))
+  const idOf = context.peerLabels(versions.map(({ endedBy }) => endedBy))
   const label = (peerId: string) => names.get(peerId) ?? idOf(peerId)
   return ({ isReplaced, endedAtMs, endedBy, formerPath }: PastVersion): string =>
     `${isReplaced ? 'replaced' : 'removed'} ${localMinute(endedAtMs)} by ${label(endedBy)}${formerPath ? `, as ${shown(formerPath)}` : ''}`

@@ -6,8 +6,8 @@ import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { isText, localPath, readableName } from '../../content/index.js'
 import { attributesOf, type FoundEntry, listFolder, readTarget } from '../../ingest/index.js'
+import type { CommandContext } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
-import type { Session } from '../api/session.js'
 import type { PutReport } from './report.js'
 
 export interface UploadTreeInit {
@@ -28,13 +28,13 @@ export interface UploadTreeInit {
 type TopOptions = Pick<UploadTreeInit, 'ttlMs' | 'version'>
 
 export async function uploadTree(
-  session: Session,
+  context: CommandContext,
   client: ApiClient,
   report: PutReport,
   init: UploadTreeInit,
 ): Promise<void> {
   const { local, name, path } = init
-  const tree = new UploadTree(session, client, report, init)
+  const tree = new UploadTree(context, client, report, init)
   const stats = await lstat(local, { bigint: true })
   const isInside = stats.isDirectory() ? path.endsWith('/') : await tree.isDirectory(path)
   const at = isInside ? `${path.replace(/\/+$/, '')}/${name}` : path
@@ -53,20 +53,20 @@ const OF_ONE_ENTRY: ReadonlySet<string> = new Set([
 ])
 
 class UploadTree {
-  readonly #session: Session
+  readonly #context: CommandContext
   readonly #client: ApiClient
   readonly #report: PutReport
   readonly #init: UploadTreeInit
 
-  constructor(session: Session, client: ApiClient, report: PutReport, init: UploadTreeInit) {
-    this.#session = session
+  constructor(context: CommandContext, client: ApiClient, report: PutReport, init: UploadTreeInit) {
+    this.#context = context
     this.#client = client
     this.#report = report
     this.#init = init
   }
 
   async isDirectory(path: string): Promise<boolean> {
-    const { signal } = this.#session
+    const { signal } = this.#context
     try {
       const { kind } = await entryAt(this.#client, path, { stale: false, signal })
       return kind === 'directory'
@@ -77,7 +77,7 @@ class UploadTree {
   }
 
   async file(local: string, path: string, stats: BigIntStats, top: TopOptions = {}): Promise<void> {
-    const { signal, progressHz } = this.#session
+    const { signal, progressHz } = this.#context
     const { policy, chunkSizeBytes, chunker } = this.#init
     const bytes = createReadStream(localPath(local), { highWaterMark: 1024 * 1024 })
     const options = {
@@ -99,7 +99,7 @@ class UploadTree {
     stats: BigIntStats,
     top: TopOptions = {},
   ): Promise<void> {
-    const { signal } = this.#session
+    const { signal } = this.#context
     const { namespace } = this.#client
     const pages = await listFolder(local, { signal })
     // This call changes no attribute, but fails if the folder has another version.
@@ -129,7 +129,7 @@ class UploadTree {
   }
 
   async #child({ name, path: local, stats }: FoundEntry, folder: string): Promise<void> {
-    const { signal } = this.#session
+    const { signal } = this.#context
     signal.throwIfAborted()
     const path = `${folder}/${name}`
     if (!isText(name)) return this.#notText(local, 'its name')

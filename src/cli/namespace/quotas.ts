@@ -1,20 +1,21 @@
 /** The commands of `quota`. */
-import type { CliCommand } from '../api/session.js'
+
+import type { CliCommand } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { expectedOf, sizeArgument } from '../options.js'
 import { humanBytes, shown } from '../output/format.js'
 
-export const quotaList: CliCommand = async (session) => {
-  const { client } = await session.running()
-  const { quotas } = await client.namespace.listQuotas({}, { signal: session.signal })
-  if (session.json) {
+export const quotaList: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const { quotas } = await client.namespace.listQuotas({}, { signal: context.signal })
+  if (context.json) {
     for (const { path, limitBytes, usedBytes, isCounting } of quotas) {
-      session.value({ path, limitBytes, usedBytes, isCounting })
+      context.value({ path, limitBytes, usedBytes, isCounting })
     }
     return
   }
   if (quotas.length === 0) {
-    session.note('no folder has a quota; set one with: dps-node quota set /photos 100GB')
+    context.note('no folder has a quota; set one with: dps-node quota set /photos 100GB')
     return
   }
   const rows = quotas.map(({ path, limitBytes, usedBytes, isCounting }) => {
@@ -24,26 +25,26 @@ export const quotaList: CliCommand = async (session) => {
       isCounting ? 'counting' : '',
     ]
   })
-  session.table(rows, 0)
+  context.table(rows, 0)
 }
 
-export const quotaSet: CliCommand = async (session, [path, size], options) => {
+export const quotaSet: CliCommand = async (context, [path, size], options) => {
   const limitBytes = sizeArgument('<size>')(String(size))
-  const { client } = await session.running()
+  const { client } = await context.running()
   const request = { path: clusterPath(String(path)), limitBytes }
   await client.namespace.setQuota(
     { ...request, ...expectedOf(options) },
-    { signal: session.signal },
+    { signal: context.signal },
   )
-  if (session.json) session.value({ event: 'set', ...request })
-  else session.line(`${shown(request.path)} may have ${humanBytes(request.limitBytes)}`)
+  if (context.json) context.value({ event: 'set', ...request })
+  else context.line(`${shown(request.path)} may have ${humanBytes(request.limitBytes)}`)
 }
 
-export const quotaRemove: CliCommand = async (session, [given], options) => {
-  const { client } = await session.running()
+export const quotaRemove: CliCommand = async (context, [given], options) => {
+  const { client } = await context.running()
   const path = clusterPath(String(given))
   const request = { path, limitBytes: 0, ...expectedOf(options) }
-  await client.namespace.setQuota(request, { signal: session.signal })
-  if (session.json) session.value({ event: 'removed', path })
-  else session.line(`${shown(path)} has no quota any more`)
+  await client.namespace.setQuota(request, { signal: context.signal })
+  if (context.json) context.value({ event: 'removed', path })
+  else context.line(`${shown(path)} has no quota any more`)
 }

@@ -1,7 +1,7 @@
 /** Prints the entries that `put` stores, and one summary for all calls of a command. */
 import { posix } from 'node:path'
 import type { PutEvent } from '../../contract/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, shown, transferred } from '../output/format.js'
@@ -47,7 +47,7 @@ const NOTHING: Sums = {
 }
 
 export class PutReport {
-  readonly #session: Session
+  readonly #context: CommandContext
   /** Prints only the CIDs of files. */
   readonly #quiet: boolean
   readonly #sums: Sums = { ...NOTHING }
@@ -65,8 +65,8 @@ export class PutReport {
   /** True once an entry was printed. */
   begun = false
 
-  constructor(session: Session, { quiet }: { quiet: boolean }) {
-    this.#session = session
+  constructor(context: CommandContext, { quiet }: { quiet: boolean }) {
+    this.#context = context
     this.#quiet = quiet
   }
 
@@ -86,12 +86,12 @@ export class PutReport {
         this.#print(event.value)
       } else if (event.case === 'notice') {
         const { code, message } = event.value
-        this.#session.noteAsIs(`note: ${message}`)
+        this.#context.noteAsIs(`note: ${message}`)
         if (!HARMLESS.includes(code)) this.#partly = true
       } else if (event.case === 'progress') {
         const { doneBytes, totalBytes, files, unreadBytes } = event.value
         const extra = files > 1 ? count(files, 'file') : ''
-        this.#session.progress.update(doneBytes, totalBytes, extra, unreadBytes)
+        this.#context.progress.update(doneBytes, totalBytes, extra, unreadBytes)
       }
     }
     if (!done) throw unfinished()
@@ -124,7 +124,7 @@ export class PutReport {
   }
 
   skipped(message: string): void {
-    this.#session.noteAsIs(`note: ${message}`)
+    this.#context.noteAsIs(`note: ${message}`)
   }
 
   /** One entry could not be put. */
@@ -134,20 +134,20 @@ export class PutReport {
   }
 
   finish(): number {
-    const session = this.#session
-    session.progress.clear()
+    const context = this.#context
+    context.progress.clear()
     const { failed } = this.#sums
-    if (session.json) {
-      session.value({ event: 'summary', path: this.#path, ...this.#sums, ...this.#places })
+    if (context.json) {
+      context.value({ event: 'summary', path: this.#path, ...this.#sums, ...this.#places })
     } else {
       const elapsedMs = performance.now() - this.#startedAtMs
-      if (!this.#quiet) session.sumUp(`put ${transferred({ ...this.#sums, elapsedMs })}`)
-      if (failed > 0) session.note(`${entries(failed)} could not be put`)
+      if (!this.#quiet) context.sumUp(`put ${transferred({ ...this.#sums, elapsedMs })}`)
+      if (failed > 0) context.note(`${entries(failed)} could not be put`)
       const { copies, copiesWanted } = this.#places
       if (!this.#quiet && this.#sums.files > 0 && copies < copiesWanted) {
         const exist = copies === 1 ? '1 copy exists' : `${copies} copies exist`
         const mayFail = ['no node', '1 node'][copies - 1] ?? `${copies - 1} nodes`
-        session.note(
+        context.note(
           this.#erasureCode === ''
             ? `note: ${exist} so far; ${copiesWanted} are wanted`
             : `note: ${mayFail} may fail so far; the missing parts of ${this.#erasureCode} follow`,
@@ -164,11 +164,11 @@ export class PutReport {
   #print(added: Added): void {
     this.begun = true
     this.#first ??= added.path
-    const session = this.#session
+    const context = this.#context
     const { path, kind, cid, sizeBytes, chunks, newBytes, version, replaced, unchanged } = added
-    if (session.json) {
+    if (context.json) {
       const known = { path, kind, cid: cid === '' ? null : cid, sizeBytes, chunks, newBytes }
-      session.value({
+      context.value({
         event: 'added',
         name: posix.basename(path),
         ...known,
@@ -177,11 +177,11 @@ export class PutReport {
         ...(unchanged && { unchanged }),
       })
     } else if (this.#quiet) {
-      if (cid !== '') session.line(cid)
+      if (cid !== '') context.line(cid)
     } else {
-      const id = session.verbose ? `${cid || '-'} ` : ''
+      const id = context.verbose ? `${cid || '-'} ` : ''
       const word = unchanged ? 'unchanged' : 'added'
-      session.line(`${word} ${id}${shown(path)}${kind === 'directory' ? '/' : ''}`)
+      context.line(`${word} ${id}${shown(path)}${kind === 'directory' ? '/' : ''}`)
     }
   }
 }

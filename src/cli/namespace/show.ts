@@ -2,39 +2,43 @@
 
 import { toDpsError } from '../../base/index.js'
 import type { StatPathResponse, StatResponse } from '../../contract/index.js'
+import type { CommandContext, Options } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
 import { entryJson, isoTime, label, longPrefix, modeText, readStateOf } from '../api/paths.js'
-import type { Options, Session } from '../api/session.js'
 import { unfinished } from '../api/unfinished.js'
 import { grouped, localTime, shown } from '../output/format.js'
 import { exact, fileRows, mayFail, row, statJson } from './stat.js'
 
 export async function listPath(
-  session: Session,
+  context: CommandContext,
   path: string,
   { long, options }: { long: boolean; options: Options },
 ): Promise<void> {
-  const { client } = await session.node()
-  const { signal } = session
-  const state = await readStateOf(session, client, options)
+  const { client } = await context.node()
+  const { signal } = context
+  const state = await readStateOf(context, client, options)
   const request = { path, ...state, folderSizes: long }
   for await (const { entries } of client.namespace.listPath(request, { signal })) {
     const lines = entries.map((entry) => {
-      if (session.json) return JSON.stringify(entryJson(entry))
-      const name = `${session.verbose && entry.cid !== '' ? `${entry.cid} ` : ''}${label(entry)}`
+      if (context.json) return JSON.stringify(entryJson(entry))
+      const name = `${context.verbose && entry.cid !== '' ? `${entry.cid} ` : ''}${label(entry)}`
       if (!long) return name
       return `${longPrefix(entry)}  ${name}`
     })
     // Waits after each page, so that a slow reader doesn't cause a million lines to be held in memory.
-    if (lines.length > 0) await session.out.writeSlowly(`${lines.join('\n')}\n`)
-    if (session.out.closed) return
+    if (lines.length > 0) await context.out.writeSlowly(`${lines.join('\n')}\n`)
+    if (context.out.closed) return
   }
 }
 
-export async function statPath(session: Session, path: string, options: Options): Promise<void> {
-  const { client } = await session.node()
-  const { signal, settings } = session
-  const state = await readStateOf(session, client, options)
+export async function statPath(
+  context: CommandContext,
+  path: string,
+  options: Options,
+): Promise<void> {
+  const { client } = await context.node()
+  const { signal, settings } = context
+  const state = await readStateOf(context, client, options)
   const answer = await client.namespace.statPath({ path, ...state }, { signal })
   const { entry, policy, policyFrom = null, holders, failuresTolerated = null } = answer
   if (entry === undefined) throw unfinished()
@@ -45,16 +49,16 @@ export async function statPath(session: Session, path: string, options: Options)
           .catch((error) => {
             // The entry can be shown without its content.
             signal.throwIfAborted()
-            session.noteAsIs(`note: its content can't be reached: ${toDpsError(error).message}`)
+            context.noteAsIs(`note: its content can't be reached: ${toDpsError(error).message}`)
             return undefined
           })
       : undefined
-  if (!session.json) {
-    screen(session, answer, content, await nodeNames(session))
+  if (!context.json) {
+    screen(context, answer, content, await nodeNames(context))
     return
   }
   const { name: _, ...known } = entryJson(entry)
-  session.value({
+  context.value({
     ...(content === undefined ? NO_CONTENT : statJson(content)),
     ...known,
     sha256: entry.sha256 || content?.sha256 || null,
@@ -67,13 +71,13 @@ export async function statPath(session: Session, path: string, options: Options)
 const NO_CONTENT = { chunks: 0, chunkSizeBytes: 0, copies: [] }
 
 function screen(
-  session: Session,
+  context: CommandContext,
   { entry, policy, policyFrom, holders, failuresTolerated }: StatPathResponse,
   content: StatResponse | undefined,
   names: ReadonlyMap<string, string>,
 ): void {
   if (entry === undefined) return
-  const print = (label: string, text: string) => row(session, label, text)
+  const print = (label: string, text: string) => row(context, label, text)
   const isOwn = policyFrom === undefined || policyFrom === entry.path
   const policyText = isOwn ? policy : `${policy} (from ${shown(policyFrom)})`
   print('Path', shown(entry.path))
@@ -81,7 +85,7 @@ function screen(
   if (entry.kind === 'file') {
     print('CID', entry.cid)
     print('Size', exact(entry.sizeBytes))
-    if (content !== undefined) fileRows(session, content)
+    if (content !== undefined) fileRows(context, content)
     print('Policy', policyText)
     if (failuresTolerated !== undefined) print('May fail', mayFail(failuresTolerated))
     for (const holder of holders) print('Holder', names.get(holder) ?? holder)

@@ -1,11 +1,11 @@
 /** The output of `stat` for a content. */
 
 import type { StatResponse } from '../../contract/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
 
-export function row(session: Session, label: string, text: string): void {
-  session.line(`${label.padEnd(12)}${text}`)
+export function row(context: CommandContext, label: string, text: string): void {
+  context.line(`${label.padEnd(12)}${text}`)
 }
 
 export function exact(bytes: number): string {
@@ -33,25 +33,25 @@ export function statJson(answer: StatResponse): Record<string, unknown> {
 }
 
 export function statScreen(
-  session: Session,
+  context: CommandContext,
   answer: StatResponse,
   names: ReadonlyMap<string, string>,
 ): void {
-  row(session, 'CID', answer.cid)
-  row(session, 'Kind', answer.kind)
-  row(session, 'Size', exact(answer.sizeBytes))
+  row(context, 'CID', answer.cid)
+  row(context, 'Kind', answer.kind)
+  row(context, 'Size', exact(answer.sizeBytes))
   if (answer.kind === 'directory') {
-    row(session, 'Entries', grouped(answer.entries))
+    row(context, 'Entries', grouped(answer.entries))
   } else {
-    fileRows(session, answer)
+    fileRows(context, answer)
   }
-  row(session, 'Here', exact(answer.localBytes))
-  row(session, 'Pinned', pinnedText(answer))
+  row(context, 'Here', exact(answer.localBytes))
+  row(context, 'Pinned', pinnedText(answer))
   if (answer.failuresTolerated !== undefined)
-    row(session, 'May fail', mayFail(answer.failuresTolerated))
-  if (answer.copies.length === 0) row(session, 'Copies', 'none known')
+    row(context, 'May fail', mayFail(answer.failuresTolerated))
+  if (answer.copies.length === 0) row(context, 'Copies', 'none known')
   for (const { peerId, where } of answer.copies)
-    row(session, 'Copy', `${names.get(peerId) ?? peerId}  ${shown(where)}`)
+    row(context, 'Copy', `${names.get(peerId) ?? peerId}  ${shown(where)}`)
 }
 
 function pinnedText({ pinned, policy }: StatResponse): string {
@@ -66,9 +66,9 @@ export function mayFail(failuresTolerated: number): string {
     : `any ${count(failuresTolerated, 'node')}`
 }
 
-export function fileRows(session: Session, answer: StatResponse): void {
-  row(session, 'Chunks', grouped(answer.chunks))
-  row(session, 'Chunk size', exact(answer.chunkSizeBytes))
-  if (answer.chunking !== '') row(session, 'Chunking', answer.chunking)
-  if (answer.sha256 !== '') row(session, 'SHA-256', answer.sha256)
+export function fileRows(context: CommandContext, answer: StatResponse): void {
+  row(context, 'Chunks', grouped(answer.chunks))
+  row(context, 'Chunk size', exact(answer.chunkSizeBytes))
+  if (answer.chunking !== '') row(context, 'Chunking', answer.chunking)
+  if (answer.sha256 !== '') row(context, 'SHA-256', answer.sha256)
 }

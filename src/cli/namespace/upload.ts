@@ -10,7 +10,7 @@ import type { ApiClient } from '../../client/index.js'
 import { bytesOfName, isText, localPath, readableName } from '../../content/index.js'
 import type { PublishEvent } from '../../contract/index.js'
 import { type FoundEntry, listFolder, readTarget } from '../../ingest/index.js'
-import type { Session } from '../api/session.js'
+import type { CommandContext } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import type { PathSource } from '../local/sources.js'
 
@@ -38,13 +38,13 @@ interface NewEntry {
  * nothing protects the entries before the folder is pinned.
  */
 export async function* uploadPath(
-  session: Session,
+  context: CommandContext,
   client: ApiClient,
   source: PathSource,
   options: WireOptions,
 ): AsyncGenerator<PublishEvent> {
   const name = basename(source.path)
-  const upload = new PathUpload(session, client, options)
+  const upload = new PathUpload(context, client, options)
   if (!source.isDirectory) {
     yield* upload.file(source.path, name, true)
     return
@@ -58,7 +58,7 @@ export async function* uploadPath(
 }
 
 class PathUpload {
-  readonly #session: Session
+  readonly #context: CommandContext
   readonly #client: ApiClient
   readonly #options: WireOptions
   #files = 0
@@ -66,15 +66,15 @@ class PathUpload {
   #newBytes = 0
   #failed = 0
 
-  constructor(session: Session, client: ApiClient, options: WireOptions) {
-    this.#session = session
+  constructor(context: CommandContext, client: ApiClient, options: WireOptions) {
+    this.#context = context
     this.#client = client
     this.#options = options
   }
 
   /** @param isRoot true for the path that was given. Only this one is pinned, copied and named as requested */
   async *file(path: string, name: string, isRoot: boolean): AsyncGenerator<PublishEvent> {
-    const { signal, progressHz } = this.#session
+    const { signal, progressHz } = this.#context
     const bytes = createReadStream(localPath(path), { highWaterMark: 1024 * 1024 })
     const options = { ...this.#optionsFor(name, isRoot), progressHz, signal }
     const events = this.#client.upload(bytes, options)
@@ -82,7 +82,7 @@ class PathUpload {
   }
 
   async *folder(path: string, name: string, isRoot: boolean): AsyncGenerator<PublishEvent> {
-    const { signal } = this.#session
+    const { signal } = this.#context
     const entries: NewEntry[] = []
     for await (const page of await listFolder(path, { signal })) {
       for (const child of page) {
@@ -92,7 +92,7 @@ class PathUpload {
           yield* this.#child(child, `${name}/${child.name}`, entries)
         } catch (error) {
           if (!isUnreadable(error)) throw error
-          this.#session.noteAsIs(`note: ${readableName(child.path)} left out: permission denied`)
+          this.#context.noteAsIs(`note: ${readableName(child.path)} left out: permission denied`)
           this.#failed++
         }
       }
@@ -113,7 +113,7 @@ class PathUpload {
       return
     }
     if (!stats.isDirectory() && !stats.isFile()) {
-      this.#session.noteAsIs(`note: ${readableName(path)} is neither file, folder nor symlink`)
+      this.#context.noteAsIs(`note: ${readableName(path)} is neither file, folder nor symlink`)
       return
     }
     const events = stats.isDirectory()

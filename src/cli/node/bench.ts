@@ -8,8 +8,8 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DpsError } from '../../base/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { findRunningNode, hasDataDir } from '../api/node-process.js'
-import type { CliCommand, Session } from '../api/session.js'
 import { columns, humanBytes } from '../output/format.js'
 
 const MIB = 1024 * 1024
@@ -27,41 +27,41 @@ interface Measure {
   note: string
 }
 
-export const bench: CliCommand = async (session, _args, options) => {
+export const bench: CliCommand = async (context, _args, options) => {
   const sizeBytes = (options.size as number | undefined) ?? SIZE_DEFAULT
   if (sizeBytes < MIB || sizeBytes > SIZE_MAX) {
     throw new DpsError('INVALID_ARGUMENT', `bad value for --size: ${sizeBytes} bytes`, {
       hint: 'accepted: a size from 1MiB to 16GiB',
     })
   }
-  const { dataDir } = session.settings
+  const { dataDir } = context.settings
   const where = hasDataDir(dataDir) ? dataDir : tmpdir()
   const directory = await mkdtemp(join(where, 'bench-'))
   const rows: string[][] = []
   const print = (measure: Measure) => {
-    if (session.json) session.value({ event: 'measure', ...measure })
+    if (context.json) context.value({ event: 'measure', ...measure })
     rows.push([measure.measure, valueText(measure), measure.note])
   }
   try {
     const steps = [
-      () => hashing(sizeBytes, session.signal),
-      () => diskWrite(directory, sizeBytes, session.signal),
-      () => diskRead(directory, session.signal),
-      () => commits(directory, session.signal),
-      () => loopback(sizeBytes, session.signal),
+      () => hashing(sizeBytes, context.signal),
+      () => diskWrite(directory, sizeBytes, context.signal),
+      () => diskRead(directory, context.signal),
+      () => commits(directory, context.signal),
+      () => loopback(sizeBytes, context.signal),
     ]
     for (const [index, step] of steps.entries()) {
-      session.progress.start('measuring')
-      session.progress.updateCount(index + 1, steps.length, 'measures')
+      context.progress.start('measuring')
+      context.progress.updateCount(index + 1, steps.length, 'measures')
       print(await step())
-      session.signal.throwIfAborted()
+      context.signal.throwIfAborted()
     }
-    const call = await nodeCall(session)
+    const call = await nodeCall(context)
     if (call !== undefined) print(call)
   } finally {
     await rm(directory, { recursive: true, force: true })
   }
-  if (!session.json) for (const line of columns(rows, [1])) session.line(line)
+  if (!context.json) for (const line of columns(rows, [1])) context.line(line)
 }
 
 function valueText({ value, unit }: Measure): string {
@@ -207,13 +207,13 @@ async function loopback(sizeBytes: number, signal: AbortSignal): Promise<Measure
 }
 
 /** Measures a call of the running node's API. Undefined if no node is running. */
-async function nodeCall(session: Session): Promise<Measure | undefined> {
-  if ((await findRunningNode(session.settings.dataDir)) === undefined) return undefined
-  const { client } = await session.running()
+async function nodeCall(context: CommandContext): Promise<Measure | undefined> {
+  if ((await findRunningNode(context.settings.dataDir)) === undefined) return undefined
+  const { client } = await context.running()
   const times: number[] = []
   for (let call = 0; call < CALLS; call++) {
     const start = performance.now()
-    await client.node.id({}, { signal: session.signal })
+    await client.node.id({}, { signal: context.signal })
     times.push(performance.now() - start)
   }
   return { measure: 'node', value: median(times), unit: 'ms', note: 'a call of its API, median' }

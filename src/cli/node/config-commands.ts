@@ -15,66 +15,66 @@ import {
   settingValue,
   shownValue,
 } from '../../config/index.js'
+import { type CliCommand, noDataDirError } from '../api/context.js'
 import { hasDataDir } from '../api/node-process.js'
-import { type CliCommand, noDataDirError } from '../api/session.js'
 import { reportOf, tilde } from '../output/errors.js'
 import { setInToml } from './config-file.js'
 import { checkMode } from './start.js'
 
-export const configShow: CliCommand = async (session) => {
-  const { settings, sources } = session
-  if (session.json) {
+export const configShow: CliCommand = async (context) => {
+  const { settings, sources } = context
+  if (context.json) {
     const all: Record<string, Record<string, unknown>> = {}
     for (const { key } of settingsTable()) {
       const [section, name] = key.split('.') as [string, string]
       all[section] ??= {}
       all[section][name] = jsonValue(key, shownValue(settings, key))
     }
-    session.value({ dataDir: settings.dataDir, ...all })
+    context.value({ dataDir: settings.dataDir, ...all })
     return
   }
-  session.line(`# ${configPathOf(settings.dataDir)}`)
+  context.line(`# ${configPathOf(settings.dataDir)}`)
   let section = ''
   for (const { key } of settingsTable()) {
     const [head, name] = key.split('.') as [string, string]
-    if (head !== section) session.line(`\n[${head}]`)
+    if (head !== section) context.line(`\n[${head}]`)
     section = head
     const source = sources.get(key) ?? 'default'
     const mark = source === 'default' ? '' : `  # ${SOURCE_WORDS[source]}`
-    session.line(`${name} = ${formatSetting(key, shownValue(settings, key))}${session.dim(mark)}`)
+    context.line(`${name} = ${formatSetting(key, shownValue(settings, key))}${context.dim(mark)}`)
   }
 }
 
 const SOURCE_WORDS = { default: 'default', file: 'this file', env: 'environment', flag: 'flag' }
 
 /** Prints one setting, or one section in the form of `config show`. */
-export const configGet: CliCommand = async (session, [key]) => {
-  const { settings } = session
+export const configGet: CliCommand = async (context, [key]) => {
+  const { settings } = context
   const name = String(key)
   const section = settingsTable().filter(({ key }) => key.startsWith(`${name}.`))
   if (section.length > 0) {
     const values = section.map(({ key }) => [key, shownValue(settings, key)] as const)
     const short = (key: string) => key.slice(name.length + 1)
-    if (session.json) {
-      session.value(
+    if (context.json) {
+      context.value(
         Object.fromEntries(values.map(([key, value]) => [short(key), jsonValue(key, value)])),
       )
     } else {
       for (const [key, value] of values) {
-        session.line(`${short(key)} = ${formatSetting(key, value)}`)
+        context.line(`${short(key)} = ${formatSetting(key, value)}`)
       }
     }
     return
   }
   settingOf(name)
   const value = jsonValue(name, settingValue(settings, name))
-  if (session.json) session.value(value)
-  else if (Array.isArray(value)) for (const item of value) session.line(String(item))
-  else session.line(String(value))
+  if (context.json) context.value(value)
+  else if (Array.isArray(value)) for (const item of value) context.line(String(item))
+  else context.line(String(value))
 }
 
-export const configSet: CliCommand = async (session, [key, text]) => {
-  const { dataDir } = session.settings
+export const configSet: CliCommand = async (context, [key, text]) => {
+  const { dataDir } = context.settings
   const name = String(key)
   const value = parseSetting(name, String(text))
   if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
@@ -99,13 +99,13 @@ export const configSet: CliCommand = async (session, [key, text]) => {
     await rm(temporary, { force: true })
     throw error
   }
-  if (session.json) session.value({ key: name, value: jsonValue(name, hideIfSecret(name, value)) })
-  else session.note('a running node uses the new value after its next start')
+  if (context.json) context.value({ key: name, value: jsonValue(name, hideIfSecret(name, value)) })
+  else context.note('a running node uses the new value after its next start')
 }
 
 /** Reports all problems, not only the first one. The exit code is 2 if there are any. */
-export const configCheck: CliCommand = async (session) => {
-  const { dataDir } = session.settings
+export const configCheck: CliCommand = async (context) => {
+  const { dataDir } = context.settings
   if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
   const path = configPathOf(dataDir)
   const file = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
@@ -115,18 +115,18 @@ export const configCheck: CliCommand = async (session) => {
   const problems: DpsError[] = []
   const collect = (problem: DpsError) => problems.push(problem)
   await parseConfigFile(file, path, collect)
-  parseEnvironment(session.io.env, collect)
+  parseEnvironment(context.io.env, collect)
   const last = problems.pop()
   for (const problem of problems) {
-    session.err.write(
-      reportOf(problem, { json: session.json, colors: session.colors.err, stack: false }),
+    context.err.write(
+      reportOf(problem, { json: context.json, colors: context.colors.err, stack: false }),
     )
   }
   if (last !== undefined) throw last
-  const { settings } = await loadSettingsWithSources({ dataDir, env: session.io.env })
+  const { settings } = await loadSettingsWithSources({ dataDir, env: context.io.env })
   checkMode(settings)
-  if (session.json) session.value({ ok: true, path })
-  else session.line(`${tilde(path)} is valid`)
+  if (context.json) context.value({ ok: true, path })
+  else context.line(`${tilde(path)} is valid`)
 }
 
 /** Converts sizes and durations to their text in TOML (`"1GiB"`). Other values stay as they are. */

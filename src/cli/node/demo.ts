@@ -7,7 +7,7 @@ import { raceSignal } from '../../base/index.js'
 import { ApiClient } from '../../client/index.js'
 import { loadSettings } from '../../config/index.js'
 import type { DpsNode } from '../../node/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { count } from '../output/format.js'
 
 const NODES = 3
@@ -18,20 +18,20 @@ interface DemoNode {
   node: DpsNode
 }
 
-export const demo: CliCommand = async (session, _args, options) => {
-  const { signal } = session
+export const demo: CliCommand = async (context, _args, options) => {
+  const { signal } = context
   const folder = await mkdtemp(join(tmpdir(), 'dps-demo-'))
   const nodes: DemoNode[] = []
   try {
     const total = (options.nodes as number | undefined) ?? NODES
-    session.progress.start('starting')
+    context.progress.start('starting')
     for (const name of 'abcdefghi'.slice(0, total)) {
       signal.throwIfAborted()
-      session.progress.updateCount(nodes.length + 1, total, 'nodes')
+      context.progress.updateCount(nodes.length + 1, total, 'nodes')
       nodes.push(await startNode(folder, name))
     }
     await joinAll(nodes, signal)
-    announce(session, folder, nodes)
+    announce(context, folder, nodes)
     // `dps-node stop` works for each node. The demo ends when all nodes have stopped.
     const allStopped = Promise.all(
       nodes.map(async ({ node }) => {
@@ -83,32 +83,32 @@ async function joinAll([first, ...others]: readonly DemoNode[], signal: AbortSig
   }
 }
 
-function announce(session: Session, folder: string, nodes: readonly DemoNode[]): void {
-  if (session.json) {
+function announce(context: CommandContext, folder: string, nodes: readonly DemoNode[]): void {
+  if (context.json) {
     const list = nodes.map(({ name, dataDir, node }) => ({
       name,
       dataDir,
       peerId: node.peerId,
       api: node.api.url,
     }))
-    session.value({ event: 'ready', folder, nodes: list })
+    context.value({ event: 'ready', folder, nodes: list })
     return
   }
-  const { program } = session.io
+  const { program } = context.io
   const first = nodes[0]!
   const last = nodes.at(-1)!
   const on = ({ dataDir }: DemoNode) => `--data-dir ${dataDir}`
-  session.line(`A cluster of ${count(nodes.length, 'node')} runs on this machine:`)
-  for (const { name, node } of nodes) session.line(`  ${name}  ${node.api.url}`)
-  session.line('')
-  session.line('Try in another terminal:')
-  session.line(`  echo hello | ${program} put - /hello.txt ${on(first)}`)
-  session.line(`  ${program} cat /hello.txt ${on(last)}`)
-  session.line(`  ${program} cluster status ${on(first)}`)
+  context.line(`A cluster of ${count(nodes.length, 'node')} runs on this machine:`)
+  for (const { name, node } of nodes) context.line(`  ${name}  ${node.api.url}`)
+  context.line('')
+  context.line('Try in another terminal:')
+  context.line(`  echo hello | ${program} put - /hello.txt ${on(first)}`)
+  context.line(`  ${program} cat /hello.txt ${on(last)}`)
+  context.line(`  ${program} cluster status ${on(first)}`)
   if (nodes.length > 2) {
-    session.line(`  ${program} stop ${on(first)}     # the others continue`)
-    session.line(`  ${program} ls / ${on(last)}`)
+    context.line(`  ${program} stop ${on(first)}     # the others continue`)
+    context.line(`  ${program} ls / ${on(last)}`)
   }
-  session.line('')
-  session.line('Ctrl-C ends the demo and deletes its files.')
+  context.line('')
+  context.line('Ctrl-C ends the demo and deletes its files.')
 }

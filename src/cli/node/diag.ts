@@ -3,24 +3,24 @@ import { cpus, freemem, release, totalmem } from 'node:os'
 import { DpsError } from '../../base/index.js'
 import { packageVersion, settingsTable, shownValue } from '../../config/index.js'
 import type { Worker } from '../../contract/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { columns, grouped, humanTime, shown } from '../output/format.js'
 
-export const diag: CliCommand = async (session, [what]) => {
-  if (what === undefined) return await bundle(session)
-  if (what === 'healthy') return await healthy(session)
-  if (what === 'workers') return await workers(session)
+export const diag: CliCommand = async (context, [what]) => {
+  if (what === undefined) return await bundle(context)
+  if (what === 'healthy') return await healthy(context)
+  if (what === 'workers') return await workers(context)
   throw usageError(
     `unknown command 'diag ${String(what)}'`,
     'there are: diag, diag healthy, diag workers',
   )
 }
 
-async function workers(session: Session): Promise<void> {
-  const { client } = await session.running()
-  const { workers } = await client.node.listWorkers({}, { signal: session.signal })
-  if (session.json) {
+async function workers(context: CommandContext): Promise<void> {
+  const { client } = await context.running()
+  const { workers } = await client.node.listWorkers({}, { signal: context.signal })
+  if (context.json) {
     for (const {
       name,
       state,
@@ -32,7 +32,7 @@ async function workers(session: Session): Promise<void> {
       lastError: last,
     } of workers) {
       const lastError = last ? { code: last.code, message: last.message, ageMs: last.ageMs } : null
-      session.value({
+      context.value({
         name,
         state,
         steps,
@@ -56,7 +56,7 @@ async function workers(session: Session): Promise<void> {
       : '',
   ])
   const heading = ['WORKER', 'STATE', 'STEPS', 'FAILED', 'BUSY', 'LAST ERROR']
-  for (const line of columns([heading, ...rows], [2, 3, 4])) session.line(line)
+  for (const line of columns([heading, ...rows], [2, 3, 4])) context.line(line)
 }
 
 function stateOf({ state, stepMs, nextInMs }: Worker): string {
@@ -65,24 +65,24 @@ function stateOf({ state, stepMs, nextInMs }: Worker): string {
 }
 
 /** @throws UNAVAILABLE (exit 1) with a list of the problems if the node is not healthy */
-async function healthy(session: Session): Promise<void> {
-  const { client } = await session.running()
-  const { health } = await client.node.status({}, { signal: session.signal })
+async function healthy(context: CommandContext): Promise<void> {
+  const { client } = await context.running()
+  const { health } = await client.node.status({}, { signal: context.signal })
   if (health?.ok) {
     const problems = health.problems.map(({ serviceId, message, hint }) => ({
       serviceId,
       message,
       hint,
     }))
-    if (session.json) session.value({ ok: true, problems })
+    if (context.json) context.value({ ok: true, problems })
     else {
-      session.line('healthy')
-      for (const { message } of problems) session.noteAsIs(`warning: ${shown(message)}`)
+      context.line('healthy')
+      for (const { message } of problems) context.noteAsIs(`warning: ${shown(message)}`)
     }
     return
   }
   const problems = (health?.problems ?? []).map(({ serviceId, message, hint }) => {
-    return `${serviceId}: ${message}${hint === '' ? '' : `; ${session.hint(hint)}`}`
+    return `${serviceId}: ${message}${hint === '' ? '' : `; ${context.hint(hint)}`}`
   })
   throw new DpsError('UNAVAILABLE', `not healthy: ${problems.join('. ') || 'no answer'}`, {
     hint: 'see: dps-node status',
@@ -90,10 +90,10 @@ async function healthy(session: Session): Promise<void> {
 }
 
 /** The report must not contain the identity key or the API's token, so neither of them is read. */
-async function bundle(session: Session): Promise<void> {
-  const { client, offline } = await session.node()
-  const { json } = await client.node.diagnose({}, { signal: session.signal })
-  const { settings, sources } = session
+async function bundle(context: CommandContext): Promise<void> {
+  const { client, offline } = await context.node()
+  const { json } = await client.node.diagnose({}, { signal: context.signal })
+  const { settings, sources } = context
   const changed: Record<string, unknown> = {}
   for (const { key } of settingsTable()) {
     const source = sources.get(key)
@@ -109,8 +109,8 @@ async function bundle(session: Session): Promise<void> {
     settings: changed,
     node: parsed(json),
   }
-  if (session.json) session.value(report)
-  else session.out.line(JSON.stringify(report, null, 2))
+  if (context.json) context.value(report)
+  else context.out.line(JSON.stringify(report, null, 2))
 }
 
 function parsed(json: string): unknown {

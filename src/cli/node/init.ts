@@ -2,12 +2,12 @@
 import { writeFile } from 'node:fs/promises'
 import { DpsError } from '../../base/index.js'
 import { configPathOf, defaultConfigFile, type Settings } from '../../config/index.js'
+import type { CliCommand } from '../api/context.js'
 import { findRunningNode, hasDataDir } from '../api/node-process.js'
-import type { CliCommand } from '../api/session.js'
 import { tilde } from '../output/errors.js'
 
-export const init: CliCommand = async (session) => {
-  const { settings } = session
+export const init: CliCommand = async (context) => {
+  const { settings } = context
   const { dataDir } = settings
   if ((await findRunningNode(dataDir)) !== undefined) {
     throw new DpsError('FAILED_PRECONDITION', `a node is running on ${tilde(dataDir)}`, {
@@ -29,12 +29,12 @@ export const init: CliCommand = async (session) => {
   } finally {
     await node.stop()
   }
-  if (session.json) {
-    session.value({ event: 'initialised', dataDir, peerId, created })
+  if (context.json) {
+    context.value({ event: 'initialised', dataDir, peerId, created })
     return
   }
-  session.line(`${created ? 'created' : 'already there:'} ${tilde(dataDir)}`)
-  session.line(`Peer ID    ${peerId}`)
+  context.line(`${created ? 'created' : 'already there:'} ${tilde(dataDir)}`)
+  context.line(`Peer ID    ${peerId}`)
 }
 
 /** Creates the data directory if there is none. Returns true if it was created. */

@@ -3,9 +3,9 @@ import { closeSync, mkdirSync, readdirSync, realpathSync, statSync, writeSync } 
 import { dirname, join, resolve } from 'node:path'
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import { ApiClient } from '../../client/index.js'
+import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { isAlive, readApiFile } from '../api/node-process.js'
 import { entryAt, readStateOf } from '../api/paths.js'
-import type { CliCommand, Options, Session } from '../api/session.js'
 import { tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 
@@ -13,26 +13,26 @@ const WAIT_MS = 120_000
 const WAIT_STEP_MS = 250
 const CACHE_BYTES = 256 * 1024 * 1024
 
-export const mount: CliCommand = async (session, [given], options) => {
+export const mount: CliCommand = async (context, [given], options) => {
   if (process.platform !== 'linux') {
     throw new DpsError('UNIMPLEMENTED', 'folders can only be mounted on Linux')
   }
-  if (options.serve !== undefined) return await serve(session, options)
-  if (given === undefined || given === 'ls') return await list(session)
+  if (options.serve !== undefined) return await serve(context, options)
+  if (given === undefined || given === 'ls') return await list(context)
   const mounts = await import('../../mount/index.js')
   const folder = resolve(String(given))
   await removeDeadMount(folder)
   checkFolder(folder)
   const path = String(options.path ?? '/')
-  if (options.wait === true) await nodeOf(session)
-  const { client } = await session.running()
-  const { at } = await readStateOf(session, client, options)
-  const entry = await entryAt(client, path, { at, stale: at > 0, signal: session.signal })
+  if (options.wait === true) await nodeOf(context)
+  const { client } = await context.running()
+  const { at } = await readStateOf(context, client, options)
+  const entry = await entryAt(client, path, { at, stale: at > 0, signal: context.signal })
   if (entry.kind !== 'directory') {
     throw new DpsError('FAILED_PRECONDITION', `${shown(path)} is not a folder`)
   }
   const isReadOnly = options.readOnly === true || at > 0
-  const { dataDir } = session.settings
+  const { dataDir } = context.settings
   const statePath = join(resolve(dataDir), 'mounts', encodeURIComponent(folder))
   const logPath = `${statePath}.log`
   mkdirSync(dirname(logPath), { recursive: true })
@@ -55,19 +55,19 @@ export const mount: CliCommand = async (session, [given], options) => {
       }),
     ],
   })
-  if (session.json) session.value({ event: 'mounted', folder, path: entry.path, isReadOnly })
-  else session.line(`mounted ${shown(entry.path)} at ${shown(tilde(folder))}`)
+  if (context.json) context.value({ event: 'mounted', folder, path: entry.path, isReadOnly })
+  else context.line(`mounted ${shown(entry.path)} at ${shown(tilde(folder))}`)
 }
 
 /** Waits until a node runs, because the machine may be starting. */
-async function nodeOf(session: Session): Promise<void> {
+async function nodeOf(context: CommandContext): Promise<void> {
   const untilMs = performance.now() + WAIT_MS
-  while ((await session.findNode()) === undefined && performance.now() < untilMs) {
-    await delay(WAIT_STEP_MS, { signal: session.signal })
+  while ((await context.findNode()) === undefined && performance.now() < untilMs) {
+    await delay(WAIT_STEP_MS, { signal: context.signal })
   }
 }
 
-export const umount: CliCommand = async (session, [given], options) => {
+export const umount: CliCommand = async (context, [given], options) => {
   const { listMounts, unmount } = await import('../../mount/index.js')
   const folder = resolve(String(given))
   if (!listMounts().some((one) => one.folder === folder)) {
@@ -76,20 +76,20 @@ export const umount: CliCommand = async (session, [given], options) => {
     })
   }
   await unmount(folder, { isLazy: options.lazy === true })
-  if (session.json) session.value({ event: 'unmounted', folder })
-  else session.line(`unmounted ${shown(tilde(folder))}`)
+  if (context.json) context.value({ event: 'unmounted', folder })
+  else context.line(`unmounted ${shown(tilde(folder))}`)
 }
 
-async function list(session: Session): Promise<void> {
+async function list(context: CommandContext): Promise<void> {
   const { listMounts } = await import('../../mount/index.js')
   const mounts = listMounts()
-  if (session.json) for (const one of mounts) session.value(one)
-  else if (mounts.length === 0) session.note('nothing is mounted')
+  if (context.json) for (const one of mounts) context.value(one)
+  else if (mounts.length === 0) context.note('nothing is mounted')
   else {
     const rows = mounts.map(({ folder, path, isReadOnly }) => {
       return [shown(folder), shown(path), isReadOnly ? 'read-only' : '']
     })
-    session.table([['FOLDER', 'PATH', ''], ...rows], 0)
+    context.table([['FOLDER', 'PATH', ''], ...rows], 0)
   }
 }
 
@@ -111,7 +111,7 @@ function serverOptions(path: string, height: number, options: Options) {
 }
 
 /** Runs in the process that the keeper starts. */
-async function serve({ settings, io, err }: Session, options: Options): Promise<void> {
+async function serve({ settings, io, err }: CommandContext, options: Options): Promise<void> {
   const { serveMount, FUSE_FD, FUSE_READ_FD, READY_FD, SUCCESSOR_VARIABLE } = await import(
     '../../mount/index.js'
   )

@@ -4,8 +4,8 @@ import { mkdir, realpath, rm, writeFile } from 'node:fs/promises'
 import { homedir, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { DpsError, delay } from '../../base/index.js'
+import { type CliCommand, type CommandContext, dataDirFlag } from '../api/context.js'
 import { findRunningNode, type RunningNode } from '../api/node-process.js'
-import { type CliCommand, dataDirFlag, type Session } from '../api/session.js'
 import { tilde } from '../output/errors.js'
 import { type UnitInit, unitText } from './service-unit.js'
 
@@ -13,9 +13,9 @@ const UNIT = 'dps-node.service'
 const READY_TIMEOUT_MS = 30_000
 const POLL_MS = 100
 
-export const serviceInstall: CliCommand = async (session, _args, options) => {
-  const service = await Service.open(session, options.system === true)
-  const { dataDir } = session.settings
+export const serviceInstall: CliCommand = async (context, _args, options) => {
+  const service = await Service.open(context, options.system === true)
+  const { dataDir } = context.settings
   const program = await installedProgram()
   // For the node of another user, only the service manager knows the state.
   const isOwn = !service.system || service.user === userInfo().username
@@ -29,32 +29,32 @@ export const serviceInstall: CliCommand = async (session, _args, options) => {
     command: [process.execPath, program, 'start', ...dataDirArguments(dataDir)],
     ...(service.system && { user: service.user }),
   })
-  const found = isOwn ? await untilReady(session) : undefined
-  if (session.json) {
-    session.value({ event: 'installed', unit: service.path, api: found?.url ?? null })
+  const found = isOwn ? await untilReady(context) : undefined
+  if (context.json) {
+    context.value({ event: 'installed', unit: service.path, api: found?.url ?? null })
     return
   }
-  session.line(`installed ${tilde(service.path)}`)
-  if (found !== undefined) session.line(`API        ${found.url}`)
-  else if (isOwn) session.note(`warning: the node is not ready yet; see: ${service.logCommand}`)
+  context.line(`installed ${tilde(service.path)}`)
+  if (found !== undefined) context.line(`API        ${found.url}`)
+  else if (isOwn) context.note(`warning: the node is not ready yet; see: ${service.logCommand}`)
   if (service.system && service.user === 'root') {
-    session.note(
+    context.note(
       'warning: the node runs as root; run this command with sudo as another user instead',
     )
   }
   if (!service.system && !(await service.startsWithoutLogin())) {
-    session.note(
+    context.note(
       'note: it starts when you log in; to start it with the machine: sudo loginctl enable-linger $USER',
     )
   }
-  session.note(`note: its log shows with: ${service.logCommand}`)
+  context.note(`note: its log shows with: ${service.logCommand}`)
 }
 
-export const serviceRemove: CliCommand = async (session, _args, options) => {
-  const service = await Service.open(session, options.system === true)
+export const serviceRemove: CliCommand = async (context, _args, options) => {
+  const service = await Service.open(context, options.system === true)
   await service.remove()
-  if (session.json) session.value({ event: 'removed', unit: service.path })
-  else session.line(`removed ${tilde(service.path)}; the data stays`)
+  if (context.json) context.value({ event: 'removed', unit: service.path })
+  else context.line(`removed ${tilde(service.path)}; the data stays`)
 }
 
 /** The unit of one user, or of the whole machine. */
@@ -64,12 +64,12 @@ class Service {
   /** The user that the node runs as. */
   readonly user: string
   readonly logCommand: string
-  readonly #session: Session
+  readonly #context: CommandContext
 
-  private constructor(session: Session, system: boolean) {
-    const { env } = session.io
+  private constructor(context: CommandContext, system: boolean) {
+    const { env } = context.io
     const home = env.XDG_CONFIG_HOME || join(env.HOME || homedir(), '.config')
-    this.#session = session
+    this.#context = context
     this.system = system
     this.path = join(system ? '/etc/systemd/system' : join(home, 'systemd', 'user'), UNIT)
     // With sudo, the node runs as the user who called it, not as root.
@@ -78,14 +78,14 @@ class Service {
   }
 
   /** @throws UNIMPLEMENTED if systemd doesn't answer */
-  static async open(session: Session, system: boolean): Promise<Service> {
-    const service = new Service(session, system)
+  static async open(context: CommandContext, system: boolean): Promise<Service> {
+    const service = new Service(context, system)
     const { code, output } = await service.#systemctl('show', '--property=Version')
     if (code === 0) return service
     const why = output.trim().split('\n')[0] ?? ''
     const what = 'services need systemd, which does not answer here'
     throw new DpsError('UNIMPLEMENTED', why === '' ? what : `${what}: ${why}`, {
-      hint: `run this at the start of the machine: dps-node start${dataDirFlag(session.settings.dataDir)}`,
+      hint: `run this at the start of the machine: dps-node start${dataDirFlag(context.settings.dataDir)}`,
     })
   }
 
@@ -142,7 +142,7 @@ class Service {
 
   #run(command: string, args: readonly string[]): Promise<{ code: number; output: string }> {
     return new Promise((resolve, reject) => {
-      const { env } = this.#session.io
+      const { env } = this.#context.io
       const child = spawn(command, args, { env, stdio: ['ignore', 'pipe', 'pipe'] })
       let output = ''
       for (const stream of [child.stdout, child.stderr]) {
@@ -182,7 +182,7 @@ function dataDirArguments(dataDir: string): string[] {
   return dataDirFlag(dataDir) === '' ? [] : ['--data-dir', dataDir]
 }
 
-async function untilReady({ settings, signal }: Session): Promise<RunningNode | undefined> {
+async function untilReady({ settings, signal }: CommandContext): Promise<RunningNode | undefined> {
   const deadline = performance.now() + READY_TIMEOUT_MS
   for (;;) {
     const found = await findRunningNode(settings.dataDir)

@@ -1,17 +1,17 @@
 /** `start` runs a node until a signal or `dps-node stop` ends it. */
 import { commandIn, DpsError, isInstalled, raceSignal } from '../../base/index.js'
 import { packageVersion, type Settings } from '../../config/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { findRunningNode } from '../api/node-process.js'
-import type { CliCommand, Session } from '../api/session.js'
 import { needsFolder } from '../output/called-as.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
 import { ensureDataDir } from './init.js'
 
-export const start: CliCommand = async (session) => {
-  const { settings, signal } = session
+export const start: CliCommand = async (context) => {
+  const { settings, signal } = context
   // The output may go to a file on a full disk, and the node is needed to make room there.
-  session.out.isEssential = false
+  context.out.isEssential = false
   checkMode(settings)
   if ((await findRunningNode(settings.dataDir)) !== undefined) {
     throw new DpsError(
@@ -24,8 +24,8 @@ export const start: CliCommand = async (session) => {
   const { createNode } = await import('../../node/index.js')
   const node = await createNode({
     ...settings,
-    log: logOf(session),
-    commandForm: session.commandForm,
+    log: logOf(context),
+    commandForm: context.commandForm,
   })
   try {
     // A signal doesn't interrupt the start, because a half started node can't be stopped cleanly.
@@ -37,7 +37,7 @@ export const start: CliCommand = async (session) => {
   let code = EXIT_INTERRUPTED
   try {
     if (!signal.aborted) {
-      announceReady(session, node)
+      announceReady(context, node)
       // `bin/load.cjs` then keeps the compiled code for the next start.
       process.emit('dps-node-ready' as 'exit', 0)
       code = 0
@@ -55,7 +55,7 @@ export const start: CliCommand = async (session) => {
 }
 
 /** On a terminal, only warnings follow the first screen, unless the user has asked for more. */
-function logOf({ settings: { log }, sources, err, verbose }: Session): Settings['log'] {
+function logOf({ settings: { log }, sources, err, verbose }: CommandContext): Settings['log'] {
   const isChosen = verbose || (sources.get('log.level') ?? 'default') !== 'default'
   return err.isTTY && !isChosen ? { ...log, level: 'warn' } : log
 }
@@ -67,14 +67,14 @@ interface ReadyNode {
   createLogin(): string
 }
 
-function announceReady(session: Session, node: ReadyNode): void {
+function announceReady(context: CommandContext, node: ReadyNode): void {
   const { peerId } = node
   const addrs = node.addrs()
-  if (session.json) {
-    session.value({ event: 'ready', peerId, addrs, api: node.api.url })
+  if (context.json) {
+    context.value({ event: 'ready', peerId, addrs, api: node.api.url })
     return
   }
-  const { commandForm: form, out, settings } = session
+  const { commandForm: form, out, settings } = context
   const { mode } = settings.node
   // A login code is printed only on a terminal, because a pipe may lead to a log file.
   const drive = out.isTTY ? node.createLogin() : settings.api.publicUrl || node.api.url
@@ -84,8 +84,8 @@ function announceReady(session: Session, node: ReadyNode): void {
     ...(mode === 'local_only' ? [] : [['cluster invite', 'add another machine to the drive']]),
     ['--help', 'see what else there is'],
   ].map(([words, what]) => [`  ${commandIn(form, words!)}`, `# ${what}`])
-  const folder = needsFolder(form.program) ? `, in ${shown(tilde(session.io.cwd))}` : ''
-  const lines = [`Your drive ${session.bold(drive)}`, '', `In another terminal${folder}:`]
+  const folder = needsFolder(form.program) ? `, in ${shown(tilde(context.io.cwd))}` : ''
+  const lines = [`Your drive ${context.bold(drive)}`, '', `In another terminal${folder}:`]
   lines.push(...columns(next), '')
   const bootstrap = mode === 'cluster_only' ? undefined : bootstrapAddress(addrs)
   if (bootstrap !== undefined) {
@@ -101,10 +101,10 @@ function announceReady(session: Session, node: ReadyNode): void {
     `Data       ${shown(tilde(settings.dataDir))}`,
     `Peer ID    ${peerId}`,
     // On a terminal, a dozen addresses would push the first line out of sight.
-    ...(session.verbose || !out.isTTY ? addrs.map((addr) => `Listening  ${addr}`) : []),
+    ...(context.verbose || !out.isTTY ? addrs.map((addr) => `Listening  ${addr}`) : []),
     'Daemon is ready',
   )
-  for (const line of lines) session.line(line)
+  for (const line of lines) context.line(line)
 }
 
 /** Returns the address that is most likely to work from another machine. */

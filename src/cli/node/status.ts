@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { DpsError, delay } from '../../base/index.js'
 import type { StatusResponse, StatusResponse_Past } from '../../contract/index.js'
+import { type CliCommand, type CommandContext, noNodeError } from '../api/context.js'
 import { isAlive, readApiFile } from '../api/node-process.js'
-import { type CliCommand, noNodeError, type Session } from '../api/session.js'
 import { pastLine } from '../content/du.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
@@ -14,30 +14,30 @@ const STOP_POLL_MS = 25
 // Longer than the time after which the node itself gives up stopping its parts.
 const STOP_WAIT_MS = 120_000
 
-export const id: CliCommand = async (session) => {
-  const { client } = await session.node()
-  const { signal } = session
+export const id: CliCommand = async (context) => {
+  const { client } = await context.node()
+  const { signal } = context
   const { peerId, name, addrs, version, protocols, instanceId, nodeVersion } = await client.node.id(
     {},
     { signal },
   )
-  if (session.json) {
-    session.value({ peerId, name, addrs, version, protocols, instanceId, nodeVersion })
+  if (context.json) {
+    context.value({ peerId, name, addrs, version, protocols, instanceId, nodeVersion })
     return
   }
-  session.line(`Peer ID    ${peerId}`)
-  session.line(`Name       ${shown(name)}`)
-  for (const addr of addrs) session.line(`Address    ${addr}`)
-  session.line(`Version    dps-node ${version} (Node.js ${nodeVersion.replace(/^v/, '')})`)
-  for (const protocol of protocols) session.line(`Protocol   ${protocol}`)
+  context.line(`Peer ID    ${peerId}`)
+  context.line(`Name       ${shown(name)}`)
+  for (const addr of addrs) context.line(`Address    ${addr}`)
+  context.line(`Version    dps-node ${version} (Node.js ${nodeVersion.replace(/^v/, '')})`)
+  for (const protocol of protocols) context.line(`Protocol   ${protocol}`)
 }
 
 /** The exit code is 3 if files can't be read. */
-export const status: CliCommand = async (session) => {
-  const { client } = await session.node()
-  const answer = await client.node.status({}, { signal: session.signal })
-  if (session.json) session.value(statusJson(answer))
-  else statusScreen(session, answer)
+export const status: CliCommand = async (context) => {
+  const { client } = await context.node()
+  const answer = await client.node.status({}, { signal: context.signal })
+  if (context.json) context.value(statusJson(answer))
+  else statusScreen(context, answer)
   return (answer.health?.failuresTolerated ?? 0) < 0 ? EXIT_PARTLY : 0
 }
 
@@ -137,15 +137,15 @@ function pastJson({ historyUntilMs, ...past }: StatusResponse_Past) {
   return { removed, replaced, sizeBytes, isPartial, windowMs, historyBytes, historyUntil }
 }
 
-function statusScreen(session: Session, answer: StatusResponse): void {
+function statusScreen(context: CommandContext, answer: StatusResponse): void {
   const { content, providing, health, past } = answer
-  const row = (label: string, text: string) => session.line(`${label.padEnd(11)}${text}`)
-  if (health?.summary) session.line(shown(health.summary))
+  const row = (label: string, text: string) => context.line(`${label.padEnd(11)}${text}`)
+  if (health?.summary) context.line(shown(health.summary))
   row('Peer', `${answer.peerId}${answer.name === '' ? '' : ` (${shown(answer.name)})`}`)
   const state = answer.online ? `up ${humanTime(answer.uptimeMs)}` : 'not running'
   row('Mode', `${answer.mode}, ${state}, dps-node ${answer.version}`)
-  row('Cluster', session.verbose ? clusterLine(answer) : answer.cluster?.id || 'only this node')
-  if (session.verbose) for (const addr of answer.addrs) row('Address', addr)
+  row('Cluster', context.verbose ? clusterLine(answer) : answer.cluster?.id || 'only this node')
+  if (context.verbose) for (const addr of answer.addrs) row('Address', addr)
   if (answer.reachability !== undefined) {
     const { reachable, detail, router } = answer.reachability
     const word = reachable === undefined ? 'unknown' : reachable ? 'yes' : 'no'
@@ -167,7 +167,7 @@ function statusScreen(session: Session, answer: StatusResponse): void {
   for (const bucket of answer.publicBuckets) {
     row('Public', `${shown(bucket.path)}: anybody may ${rightsOf(bucket)}`)
   }
-  if (providing !== undefined && answer.online && session.verbose) {
+  if (providing !== undefined && answer.online && context.verbose) {
     const left = grouped(providing.waiting)
     const waiting = providing.waiting > 0 ? `, ${left} waiting` : ''
     row('Announcing', `${count(providing.roots, 'root')}${waiting}`)
@@ -175,12 +175,12 @@ function statusScreen(session: Session, answer: StatusResponse): void {
   const well: [string, number] =
     health?.problems.length === 0 ? ['ok', 32] : ['ok, with warnings', 33]
   const [word, color] = health?.ok ? well : ['problems', 31]
-  row('Health', session.colors.out ? `\x1b[${color}m${word}\x1b[0m` : word)
+  row('Health', context.colors.out ? `\x1b[${color}m${word}\x1b[0m` : word)
   const problems = (health?.problems ?? []).map(({ serviceId, message, hint: given }) => {
-    const hint = session.hint(given)
+    const hint = context.hint(given)
     return [`  ${shown(serviceId)}`, `${shown(message)}${hint === '' ? '' : `; ${hint}`}`]
   })
-  for (const line of columns(problems)) session.line(line)
+  for (const line of columns(problems)) context.line(line)
 }
 
 function clusterLine({ peerId, online, cluster }: StatusResponse): string {
@@ -193,21 +193,21 @@ function clusterLine({ peerId, online, cluster }: StatusResponse): string {
   return `${cluster.id} (${cluster.role})${led}`
 }
 
-export const stop: CliCommand = async (session) => {
-  const { dataDir } = session.settings
-  if ((await session.findNode()) === undefined) throw noNodeError(dataDir)
-  await stopNode(session)
-  if (session.json) session.value({ event: 'stopped' })
-  else session.line('stopped')
+export const stop: CliCommand = async (context) => {
+  const { dataDir } = context.settings
+  if ((await context.findNode()) === undefined) throw noNodeError(dataDir)
+  await stopNode(context)
+  if (context.json) context.value({ event: 'stopped' })
+  else context.line('stopped')
 }
 
 /** Stops the node on the data directory and waits until it has ended. Does nothing if none is running. */
-export async function stopNode(session: Session): Promise<void> {
-  const { dataDir } = session.settings
-  const { signal } = session
-  const found = await session.findNode()
+export async function stopNode(context: CommandContext): Promise<void> {
+  const { dataDir } = context.settings
+  const { signal } = context
+  const found = await context.findNode()
   if (found === undefined) return
-  const { client } = await session.running()
+  const { client } = await context.running()
   await client.node.stop({}, { signal })
   const deadline = performance.now() + STOP_WAIT_MS
   while (!isDown(dataDir, found)) {

@@ -5,24 +5,24 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { childController, delay } from '../../base/index.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 
 /** A browser that starts on a busy machine needs this long. */
 const OPEN_MS = 20_000
 
-export const web: CliCommand = async (session, _args, options) => {
-  const { client } = await session.running()
-  const call = childController(session.signal)
+export const web: CliCommand = async (context, _args, options) => {
+  const { client } = await context.running()
+  const call = childController(context.signal)
   try {
     const events = client.access.webLogin({}, { signal: call.signal })[Symbol.asyncIterator]()
     const { url, expires } = (await events.next()).value!
-    if (session.json) {
-      session.value({ url, expires })
-    } else if (options.print === true || !hasDesktop(session)) {
-      session.line(url)
-    } else if (!(await openBrowser(session, url, events.next()))) {
-      session.note('note: no browser has opened the web app. Open this address:')
-      session.line(url)
+    if (context.json) {
+      context.value({ url, expires })
+    } else if (options.print === true || !hasDesktop(context)) {
+      context.line(url)
+    } else if (!(await openBrowser(context, url, events.next()))) {
+      context.note('note: no browser has opened the web app. Open this address:')
+      context.line(url)
     }
   } finally {
     // Ends the call. The login stays valid.
@@ -32,7 +32,7 @@ export const web: CliCommand = async (session, _args, options) => {
 }
 
 /** Whether a browser can open a window here. */
-function hasDesktop({ io: { env } }: Session): boolean {
+function hasDesktop({ io: { env } }: CommandContext): boolean {
   if (process.platform !== 'linux') return true
   return Boolean(env.DISPLAY || env.WAYLAND_DISPLAY)
 }
@@ -50,7 +50,7 @@ const OPENERS: Partial<Record<NodeJS.Platform, readonly string[]>> = {
  * installed as a snap can read neither hidden folders nor `/tmp`.
  */
 async function openBrowser(
-  { signal, io: { env } }: Session,
+  { signal, io: { env } }: CommandContext,
   url: string,
   used: Promise<unknown>,
 ): Promise<boolean> {

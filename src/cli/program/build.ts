@@ -1,6 +1,6 @@
 /** Types for the files that define commands. */
 import type { Command } from 'commander'
-import type { CliCommand } from '../api/session.js'
+import type { CliCommand } from '../api/context.js'
 
 export interface HandlerSpec {
   /** Imports the code of the command, so that only the command that runs is loaded. */

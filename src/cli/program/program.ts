@@ -1,7 +1,7 @@
 /** Defines the commands with their arguments, options and help. Loads no large modules. */
 import { Command } from 'commander'
 import { packageVersion } from '../../config/index.js'
-import type { CliCommand, Operand, Options } from '../api/session.js'
+import type { CliCommand, Operand, Options } from '../api/context.js'
 import { SettingOption, sizeArgument, wholeNumber } from '../options.js'
 import { usageError } from '../output/errors.js'
 import type { Output } from '../output/io.js'
@@ -361,12 +361,12 @@ function addOtherCommands({ program, act, leaf }: Build, out: ProgramInit['out']
   program.commandsGroup('Other:')
   act(
     leaf(program, 'version', 'print the version', 'version'),
-    async () => async (session) => {
-      if (session.json) {
+    async () => async (context) => {
+      if (context.json) {
         const { version: node } = process
-        session.value({ version: packageVersion(), nodeVersion: node })
+        context.value({ version: packageVersion(), nodeVersion: node })
       } else {
-        session.line(`dps-node ${packageVersion()}`)
+        context.line(`dps-node ${packageVersion()}`)
       }
     },
     true,
@@ -380,8 +380,8 @@ function addOtherCommands({ program, act, leaf }: Build, out: ProgramInit['out']
     ),
     async () => {
       const { completionFor } = await import('./completion.js')
-      return async (session, [shell]) => {
-        session.out.write(completionFor(program, String(shell)))
+      return async (context, [shell]) => {
+        context.out.write(completionFor(program, String(shell)))
       }
     },
     true,

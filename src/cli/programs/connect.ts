@@ -2,7 +2,7 @@
 import { DpsError, shellWord } from '../../base/index.js'
 import { howToLetOthersIn } from '../access/shares.js'
 import { plain } from '../access/users.js'
-import type { CliCommand, Session } from '../api/session.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { createKey } from './s3-keys.js'
@@ -119,21 +119,21 @@ interface ConnectOptions {
   readOnly?: boolean
 }
 
-export const connect: CliCommand = async (session, [given], options) => {
+export const connect: CliCommand = async (context, [given], options) => {
   const program = String(given)
   const [s3, dav] = [S3_PROGRAMS, DAV_PROGRAMS].map((all) => Object.hasOwn(all, program))
   if (!s3 && !dav) {
     const names = Object.keys({ ...S3_PROGRAMS, ...DAV_PROGRAMS }).join(', ')
     throw usageError(`no configuration for '${program}', only for ${names}`)
   }
-  const { config, trust, remove } = await (s3 ? connectS3 : connectDav)(session, program, options)
-  if (session.json) session.value({ program, config })
-  else session.line(config)
+  const { config, trust, remove } = await (s3 ? connectS3 : connectDav)(context, program, options)
+  if (context.json) context.value({ program, config })
+  else context.line(config)
   if (trust !== undefined) {
-    const { url } = await session.running()
-    session.note(`note: first save the cluster's certificate from ${url}/ca.crt, and ${trust}`)
+    const { url } = await context.running()
+    context.note(`note: first save the cluster's certificate from ${url}/ca.crt, and ${trust}`)
   }
-  session.note(`note: to take the access away again: dps-node ${remove}`)
+  context.note(`note: to take the access away again: dps-node ${remove}`)
 }
 
 interface Connected {
@@ -145,12 +145,12 @@ interface Connected {
 }
 
 async function connectS3(
-  session: Session,
+  context: CommandContext,
   program: string,
   { path = '/', readOnly = false }: ConnectOptions,
 ): Promise<Connected> {
   const { config, trust } = S3_PROGRAMS[program]!
-  const key = await createKey(session, { path, readOnly })
+  const key = await createKey(context, { path, readOnly })
   const prefix = plain(path).replace(/^(s3:\/)?\//, '')
   return {
     config: config({ ...key, prefix, readOnly }),
@@ -160,15 +160,15 @@ async function connectS3(
 }
 
 async function connectDav(
-  session: Session,
+  context: CommandContext,
   program: string,
   { path = '/', readOnly = false }: ConnectOptions,
 ): Promise<Connected> {
   const { config, trust, needsTls } = DAV_PROGRAMS[program]!
   const folder = plain(clusterPath(path))
   if (folder.startsWith('s3:')) throw usageError('WebDAV shows folders, not buckets')
-  const { client, url: ownUrl } = await session.running()
-  const { signal } = session
+  const { client, url: ownUrl } = await context.running()
+  const { signal } = context
   // The program keeps the token in a file, so it must not manage the cluster.
   const request = { label: 'WebDAV', paths: [folder], readOnly, role: 'writer' }
   const { secret, token, url, ca } = await client.access.createToken(request, { signal })

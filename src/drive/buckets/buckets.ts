@@ -6,8 +6,8 @@
 import { DpsError, delay, Gathering, raceSignal, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
-  type AuthorityClient,
   listEntries,
+  type Metadata,
   nameOfS3Bucket,
   onlyChange,
   pathOfNames,
@@ -43,7 +43,7 @@ import { type BucketSettings, changeSettings, settingsIn } from './settings.js'
 import { ObjectVersions, type ObjectVersionsComponents } from './versions.js'
 
 export interface BucketsComponents extends ObjectVersionsComponents {
-  authority: Pick<AuthorityClient, 'execute' | 'read' | 'onApplied'>
+  metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
   namespace: Pick<Namespace, 'putStream' | 'smallPuts' | 'open' | 'mkdir' | 'join'>
 }
 
@@ -76,11 +76,11 @@ export class Buckets {
     this.multipart = new MultipartUploads(components)
     this.versions = new ObjectVersions(components)
     this.locks = new ObjectLocks(components)
-    this.public = new PublicBuckets({ authority: components.authority, multipart: this.multipart })
+    this.public = new PublicBuckets({ metadata: components.metadata, multipart: this.multipart })
   }
 
   async list(options: CallOptions = {}): Promise<Bucket[]> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const found = new Map<string, Bucket>()
     for await (const page of listEntries(view, ROOT_DIRECTORY, options)) {
       for (const { kind, name: given, attributes } of page) {
@@ -93,7 +93,7 @@ export class Buckets {
   }
 
   async find(name: string, options: BucketReadOptions = {}): Promise<Bucket | undefined> {
-    return bucketNamed(await this.#components.authority.read(options), name)
+    return bucketNamed(await this.#components.metadata.read(options), name)
   }
 
   /** Like {@link find}, before an object is put. While many are put, their callers share the question to the cluster. */
@@ -103,22 +103,22 @@ export class Buckets {
   }
 
   async #readTogether(batch: readonly WaitingRead[]): Promise<void> {
-    const { authority, namespace } = this.#components
-    const view = await authority.read()
+    const { metadata, namespace } = this.#components
+    const view = await metadata.read()
     for (const { done } of batch) done(view)
     if (namespace.smallPuts.isBusy) await delay(READ_PAUSE_MS)
   }
 
   /** @throws NOT_FOUND */
   async settings(name: string, options: CallOptions = {}): Promise<BucketSettings> {
-    const found = bucketIn(await this.#components.authority.read(options), name)
+    const found = bucketIn(await this.#components.metadata.read(options), name)
     if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${name}`)
     return settingsIn(found.info)
   }
 
   /** Changes some settings of a bucket. Undefined removes one. @throws NOT_FOUND */
   set(name: string, changes: BucketSettings, options: CallOptions = {}): Promise<void> {
-    return changeSettings(this.#components.authority, name, changes, options)
+    return changeSettings(this.#components.metadata, name, changes, options)
   }
 
   /** @throws ALREADY_EXISTS */
@@ -131,8 +131,8 @@ export class Buckets {
 
   /** Empty folders don't count. @throws FAILED_PRECONDITION if the bucket has objects or versions, NOT_FOUND */
   async remove(name: string, options: CallOptions = {}): Promise<void> {
-    const { authority, peerId: by } = this.#components
-    const found = bucketIn(await authority.read(options), name)
+    const { metadata, peerId: by } = this.#components
+    const found = bucketIn(await metadata.read(options), name)
     const all = { prefix: '', delimiter: '', after: '', limit: 1 }
     const { items } = await this.keys(name, all, options)
     const any = { prefix: '', delimiter: '', after: { key: '', id: '' }, limit: 1 }
@@ -142,7 +142,7 @@ export class Buckets {
     const recursive = found?.hasKeys === false
     const hasLock = found?.info.attributes.user?.has(S3_LOCK_ATTRIBUTE)
     const empty = hasLock ? { emptySinceNs: found!.info.ctimeNs } : {}
-    await authority.execute({ type: 'remove', place, recursive, by, ...empty }, options)
+    await metadata.execute({ type: 'remove', place, recursive, by, ...empty }, options)
     // Otherwise a new bucket with this name would have them.
     const uploads = await this.multipart.list(name, options)
     for (const upload of uploads) await this.multipart.abort(upload, options)
@@ -150,7 +150,7 @@ export class Buckets {
 
   /** @throws NOT_FOUND */
   async keys(bucket: string, list: ListKeysOptions, options: CallOptions = {}): Promise<KeyPage> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const found = bucketIn(view, bucket)
     if (found?.info.directoryId === undefined) {
       throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
@@ -167,7 +167,7 @@ export class Buckets {
     key: string,
     options: BucketReadOptions = {},
   ): Promise<StoredObject | undefined> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const found = bucketIn(view, bucket)
     const info = found && lookUp(view, namesIn(view, bucket, key))
     if (info?.kind !== 'file' || (!found?.hasKeys && key.endsWith('/'))) return undefined
@@ -176,7 +176,7 @@ export class Buckets {
 
   /** The caller must close the result. @throws NOT_FOUND */
   async open(bucket: string, key: string, options: CallOptions = {}): Promise<OpenPath> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     if (key.endsWith('/') && !bucketIn(view, bucket)?.hasKeys) {
       throw new DpsError('NOT_FOUND', `${key} is no file`)
     }
@@ -230,7 +230,7 @@ export class Buckets {
 
   async #placeOfNew(bucket: string, key: string, options: CallOptions) {
     // The caller has just looked for the bucket, so this node knows it.
-    const view = await this.#components.authority.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     const isFile = bucketIn(view, bucket)?.hasKeys === false
     if (isFile) checkFileKey(key)
     return { names: namesIn(view, bucket, key), isFile }
@@ -252,9 +252,9 @@ export class Buckets {
     to: { bucket: string; key: string },
     { details, version, ...options }: ExpectedObject & { details?: ObjectDetails } = {},
   ): Promise<number> {
-    const { authority, peerId: by } = this.#components
+    const { metadata, peerId: by } = this.#components
     const { names, isFile } = await this.#placeOfNew(to.bucket, to.key, options)
-    const view = await authority.read({ ...options, stale: true })
+    const view = await metadata.read({ ...options, stale: true })
     const item = {
       from: { directoryId: ROOT_DIRECTORY, names: namesIn(view, from.bucket, from.key) },
       to: { directoryId: ROOT_DIRECTORY, names },
@@ -263,7 +263,7 @@ export class Buckets {
       ...(version !== undefined && { expected: version }),
       ...(details !== undefined && { details: encodeDetails(details) }),
     }
-    const copied = onlyChange(await authority.execute({ type: 'copy', items: [item], by }, options))
+    const copied = onlyChange(await metadata.execute({ type: 'copy', items: [item], by }, options))
     return copied.version
   }
 
@@ -286,7 +286,7 @@ export class Buckets {
     number: number,
     options: CallOptions = {},
   ): Promise<void> {
-    const view = await this.#components.authority.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     const names = namesIn(view, from.bucket, from.key)
     const none = new Map<string, string>()
     const { etag, checksum } = from.details
@@ -305,8 +305,8 @@ export class Buckets {
     key: string,
     { version: expected, ...options }: ExpectedObject = {},
   ): Promise<number | undefined> {
-    const { authority, peerId: by } = this.#components
-    const view = await authority.read({ ...options, stale: true })
+    const { metadata, peerId: by } = this.#components
+    const view = await metadata.read({ ...options, stale: true })
     const hasKeys = bucketIn(view, bucket)?.hasKeys
     const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
     const isFolder = !hasKeys && lookUp(view, place.names)?.kind === 'directory'
@@ -315,7 +315,7 @@ export class Buckets {
     const remove = { type: 'remove' as const, place, recursive: false, by, parents: !hasKeys }
     try {
       const condition = expected === undefined ? {} : { expected }
-      return (await authority.execute({ ...remove, ...condition }, options)).change
+      return (await metadata.execute({ ...remove, ...condition }, options)).change
     } catch (error) {
       const { code } = toDpsError(error)
       // A folder with files stays.

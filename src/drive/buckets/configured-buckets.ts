@@ -7,13 +7,13 @@ import {
   type Timers,
   withDeadline,
 } from '../../base/index.js'
-import type { AuthorityClient } from '../../metadata/index.js'
+import type { Metadata } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { Buckets } from './buckets.js'
 import { BUCKET_NAME, bucketIn } from './entries.js'
 
 export interface ConfiguredBucketsComponents {
-  authority: Pick<AuthorityClient, 'read'>
+  metadata: Pick<Metadata, 'read'>
   buckets: Pick<Buckets, 'create'>
   /** True while the node has not joined the cluster that its settings name. */
   isJoining(): boolean
@@ -63,12 +63,12 @@ export class ConfiguredBuckets implements Part {
   }
 
   async #step(signal: AbortSignal): Promise<number | undefined> {
-    const { authority, buckets, isJoining } = this.#components
+    const { metadata, buckets, isJoining } = this.#components
     // Until then the node has a cluster of its own.
     if (isJoining()) return RETRY_MS_MIN
     for (const name of this.#names) {
       // A restart needs no quorum if the buckets exist.
-      if (bucketIn(await authority.read({ signal, stale: true }), name) !== undefined) continue
+      if (bucketIn(await metadata.read({ signal, stale: true }), name) !== undefined) continue
       await buckets.create(name, { signal }).catch((error) => {
         if (!(error instanceof DpsError) || error.code !== 'ALREADY_EXISTS') throw error
       })

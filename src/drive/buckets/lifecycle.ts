@@ -9,7 +9,7 @@ import {
   type Timers,
   toDpsError,
 } from '../../base/index.js'
-import { type Authority, isLeading } from '../../metadata/index.js'
+import { isLeading, type MetadataClient } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { Buckets } from './buckets.js'
 import { objectOf } from './entries.js'
@@ -17,7 +17,7 @@ import type { LifecycleRule } from './settings.js'
 import type { VersionPage } from './versions.js'
 
 export interface LifecycleComponents {
-  authority: Pick<Authority, 'status' | 'execute'>
+  metadata: Pick<MetadataClient, 'status' | 'execute'>
   buckets: Buckets
   /** The cluster's clock. */
   clock: Pick<Clock, 'now' | 'monotonicMs'>
@@ -58,8 +58,8 @@ export class BucketLifecycle implements Part {
   }
 
   async #look(options: { signal: AbortSignal }): Promise<number> {
-    const { authority, buckets } = this.#components
-    if (!isLeading(authority)) return INTERVAL_MS
+    const { metadata, buckets } = this.#components
+    if (!isLeading(metadata)) return INTERVAL_MS
     for (const { name } of await buckets.list(options)) {
       const { lifecycle = [] } = await buckets.settings(name, options)
       for (const rule of lifecycle) if (rule.isEnabled) await this.#apply(name, rule, options)
@@ -103,7 +103,7 @@ function ifChanged(error: unknown): void {
 }
 
 async function expireVersions(
-  { authority, buckets }: Pick<LifecycleComponents, 'authority' | 'buckets'>,
+  { metadata, buckets }: Pick<LifecycleComponents, 'metadata' | 'buckets'>,
   bucket: string,
   { prefix, earlierDays }: LifecycleRule,
   { nowMs, ...options }: At,
@@ -118,7 +118,7 @@ async function expireVersions(
     )
     // Locked versions stay. Any key can set these rules, so they must not shorten the history.
     const drop = { type: 'dropVersions' as const, versions, expiredOnly: false, keepsHistory: true }
-    if (versions.length > 0) await authority.execute(drop, options)
+    if (versions.length > 0) await metadata.execute(drop, options)
     const last = page.items.at(-1)
     after = page.isTruncated && last !== undefined && 'id' in last ? last : undefined
   }

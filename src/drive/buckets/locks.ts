@@ -1,8 +1,8 @@
 /** Object Lock: buckets whose objects can be protected from deletion. The state machine enforces the locks. */
 import { DpsError } from '../../base/index.js'
 import {
-  type AuthorityClient,
   type EntryInfo,
+  type Metadata,
   ROOT_DIRECTORY,
   S3_LOCK_ATTRIBUTE,
 } from '../../metadata/index.js'
@@ -20,26 +20,26 @@ export interface BucketLock {
 }
 
 export class ObjectLocks {
-  readonly #authority: Pick<AuthorityClient, 'execute' | 'read'>
+  readonly #metadata: Pick<Metadata, 'execute' | 'read'>
 
-  constructor({ authority }: { authority: Pick<AuthorityClient, 'execute' | 'read'> }) {
-    this.#authority = authority
+  constructor({ metadata }: { metadata: Pick<Metadata, 'execute' | 'read'> }) {
+    this.#metadata = metadata
   }
 
   /** Undefined if objects of this bucket can't be locked. */
   async ofBucket(bucket: string, options: BucketReadOptions = {}): Promise<BucketLock | undefined> {
-    const found = bucketIn(await this.#authority.read(options), bucket)
+    const found = bucketIn(await this.#metadata.read(options), bucket)
     return found && bucketLockIn(found.info)
   }
 
   /** From now on, objects in this bucket can be locked. This can't be undone. The bucket must keep versions. */
   async setForBucket(bucket: string, lock: BucketLock, options: CallOptions = {}): Promise<void> {
-    const found = bucketIn(await this.#authority.read(options), bucket)
+    const found = bucketIn(await this.#metadata.read(options), bucket)
     if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
     const value = Buffer.from(JSON.stringify(lock))
     const place = { directoryId: ROOT_DIRECTORY, names: found.names }
     const name = S3_LOCK_ATTRIBUTE
-    await this.#authority.execute({ type: 'setUserAttribute', place, name, value }, options)
+    await this.#metadata.execute({ type: 'setUserAttribute', place, name, value }, options)
   }
 
   /**
@@ -54,9 +54,9 @@ export class ObjectLocks {
     details: ObjectDetails,
     { mayShorten = false, ...options }: CallOptions & { mayShorten?: boolean } = {},
   ): Promise<void> {
-    const view = await this.#authority.read({ ...options, stale: true })
+    const view = await this.#metadata.read({ ...options, stale: true })
     const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
-    await this.#authority.execute(
+    await this.#metadata.execute(
       {
         type: 'describeObject',
         place,

@@ -5,9 +5,9 @@
 import { createHash, randomBytes } from 'node:crypto'
 import type { WholeFile } from '../../content/index.js'
 import {
-  type AuthorityClient,
   DEFAULT_POLICY,
   listEntries,
+  type Metadata,
   onlyChange,
   policyOf,
   policyOfNew,
@@ -34,7 +34,7 @@ const SIZES_MAX = 1000
 const WITH_CHECKSUMS_BYTES_MAX = 8 * 1024
 
 export interface MultipartComponents {
-  authority: Pick<AuthorityClient, 'execute' | 'read' | 'onApplied'>
+  metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
   namespace: Pick<Namespace, 'putStream' | 'join' | 'mkdir'>
 }
 
@@ -52,7 +52,7 @@ export class MultipartUploads {
 
   constructor(components: MultipartComponents) {
     this.#components = components
-    this.#lists = new PartLists(components.authority)
+    this.#lists = new PartLists(components.metadata)
   }
 
   /** @param details the metadata, tags and lock of the object */
@@ -75,7 +75,7 @@ export class MultipartUploads {
     options: CallOptions = {},
   ): Promise<MultipartUpload | undefined> {
     if (!ID.test(id)) return undefined
-    const found = uploadIn(await this.#components.authority.read(options), id)
+    const found = uploadIn(await this.#components.metadata.read(options), id)
     return found?.bucket === bucket && found.key === key ? found : undefined
   }
 
@@ -98,7 +98,7 @@ export class MultipartUploads {
 
   /** The object shares the extents of its parts, so they get its policy. Unfinished parts are never public. */
   async #policyFor({ bucket, key }: MultipartUpload, options: CallOptions): Promise<string> {
-    const view = await this.#components.authority.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
     const policy = policyOfNew(view, place)
     return policyOf(view, policy).announce ? DEFAULT_POLICY : policy
@@ -106,7 +106,7 @@ export class MultipartUploads {
 
   /** Parts are stored elsewhere, so the quota of the object's folder doesn't count them by itself. */
   async #roomFor(upload: MultipartUpload, number: number, options: CallOptions): Promise<Room> {
-    const view = await this.#components.authority.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     const { bucket, key } = upload
     const names = namesIn(view, bucket, key)
     const room = roomAt(view, { directoryId: ROOT_DIRECTORY, names })
@@ -136,7 +136,7 @@ export class MultipartUploads {
       expectedFrom: from.version,
       details: encodeDetails(details),
     }
-    onlyChange(await this.#components.authority.execute({ type: 'copy', items: [item] }, options))
+    onlyChange(await this.#components.metadata.execute({ type: 'copy', items: [item] }, options))
     this.#prepareEnd(upload, number)
   }
 
@@ -163,7 +163,7 @@ export class MultipartUploads {
     { after = 0, limit = PARTS_MAX }: { after?: number; limit?: number },
     options: CallOptions = {},
   ): Promise<UploadedPart[]> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const folder = lookUp(view, [S3_UPLOADS_FOLDER, id])
     const parts = folder === undefined ? [] : await this.#lists.read(view, folder, options)
     return parts.filter(({ number }) => number > after).slice(0, limit)
@@ -176,7 +176,7 @@ export class MultipartUploads {
 
   /** All unfinished uploads to a bucket, sorted by their keys. */
   async list(bucket: string, options: CallOptions = {}): Promise<MultipartUpload[]> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const { directoryId } = lookUp(view, [S3_UPLOADS_FOLDER]) ?? {}
     const found: MultipartUpload[] = []
     if (directoryId === undefined) return found
@@ -235,9 +235,9 @@ export class MultipartUploads {
   /** Removes an upload with its parts. They don't become past versions. */
   async abort({ id }: MultipartUpload, options: CallOptions = {}): Promise<void> {
     const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
-    const { authority } = this.#components
-    const { directoryId } = lookUp(await authority.read({ stale: true }), place.names) ?? {}
-    await authority.execute({ type: 'remove', place, recursive: true }, options)
+    const { metadata } = this.#components
+    const { directoryId } = lookUp(await metadata.read({ stale: true }), place.names) ?? {}
+    await metadata.execute({ type: 'remove', place, recursive: true }, options)
     if (directoryId !== undefined) this.#lists.drop(directoryId)
   }
 }

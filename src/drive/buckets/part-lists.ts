@@ -5,12 +5,12 @@
 import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes, type WholeFile } from '../../content/index.js'
 import {
-  type AuthorityClient,
   changedNames,
   type DirectoryId,
   type EntryInfo,
   entryIn,
   listEntries,
+  type Metadata,
   type View,
 } from '../../metadata/index.js'
 import { type ListedObject, listedObject } from './entries.js'
@@ -38,11 +38,11 @@ interface KeptList {
 
 export class PartLists {
   readonly #lists = new Map<DirectoryId, KeptList>()
-  readonly #authority: Pick<AuthorityClient, 'onApplied'>
+  readonly #metadata: Pick<Metadata, 'onApplied'>
   #stopListening: (() => void) | undefined
 
-  constructor(authority: Pick<AuthorityClient, 'onApplied'>) {
-    this.#authority = authority
+  constructor(metadata: Pick<Metadata, 'onApplied'>) {
+    this.#metadata = metadata
   }
 
   /** Returns the parts in the order of their numbers. @param folder that of the upload */
@@ -72,7 +72,7 @@ export class PartLists {
   }
 
   #keep(view: View, id: DirectoryId): KeptList {
-    this.#stopListening ??= this.#authority.onApplied((keys) => {
+    this.#stopListening ??= this.#metadata.onApplied((keys) => {
       for (const [each, { changed }] of this.#lists) {
         if (keys === 'all') this.drop(each)
         else for (const name of changedNames(keys, each)) changed.add(name)

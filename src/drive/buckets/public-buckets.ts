@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto'
 import { DpsError, humanBytes, shellWord } from '../../base/index.js'
 import {
-  type AuthorityClient,
   isGranted,
   leastRoom,
   listPublicAccess,
+  type Metadata,
   NO_PUBLIC_ACCESS,
   nameOfS3Bucket,
   namesInPath,
@@ -91,7 +91,7 @@ export class PublicRights {
 }
 
 export interface PublicBucketsComponents {
-  authority: Pick<AuthorityClient, 'execute' | 'read' | 'onApplied'>
+  metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
   multipart: Pick<MultipartUploads, 'list' | 'parts'>
 }
 
@@ -104,19 +104,19 @@ export class PublicBuckets {
 
   /** A bucket that doesn't exist grants nothing. */
   async rights(bucket: string, options: BucketReadOptions = {}): Promise<PublicRights> {
-    return rightsIn(await this.#components.authority.read(options), bucket)
+    return rightsIn(await this.#components.metadata.read(options), bucket)
   }
 
   /** The listener runs after rights may have changed. @returns removes the listener */
   onChange(listener: () => void): () => void {
-    return this.#components.authority.onApplied((keys) => {
+    return this.#components.metadata.onApplied((keys) => {
       if (keys === 'all' || touchesPublicAccess(keys)) listener()
     })
   }
 
   /** The buckets in which anybody may do something. */
   async list(options: BucketReadOptions = {}): Promise<PublicBucket[]> {
-    const all = await listPublicAccess(await this.#components.authority.read(options), options)
+    const all = await listPublicAccess(await this.#components.metadata.read(options), options)
     return [...all].flatMap(([name, { policy, hasPublicAcl, objectAclsSince }]) => {
       if (policy.grants.length === 0 && !hasPublicAcl && objectAclsSince === 0) return []
       return {
@@ -132,7 +132,7 @@ export class PublicBuckets {
 
   /** Whether anybody may read the file at this path of the namespace. */
   async isReadable(path: string, options: CallOptions = {}): Promise<boolean> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const names = namesInPath(path)
     const [top = '', ...below] = names
     const info = lookUp(view, names)
@@ -147,13 +147,13 @@ export class PublicBuckets {
     changes: Pick<SetPublicAccessCommand, 'policy' | 'hasPublicAcl'>,
     options: CallOptions = {},
   ): Promise<void> {
-    const { authority } = this.#components
-    const view = await authority.read(options)
+    const { metadata } = this.#components
+    const view = await metadata.read(options)
     const directoryId = directoryOf(view, bucket)
     for (const pattern of patternsOf(changes.policy?.grants ?? [], 'PutObject')) {
       quotaAt(view, bucket, pattern)
     }
-    await authority.execute({ type: 'setPublicAccess', directoryId, ...changes }, options)
+    await metadata.execute({ type: 'setPublicAccess', directoryId, ...changes }, options)
   }
 
   /**
@@ -161,19 +161,19 @@ export class PublicBuckets {
    * {@link withdraw}. So a copy that a writer makes in the drive is private.
    */
   async markFor(bucket: string, key: string, options: CallOptions = {}): Promise<string> {
-    const { authority } = this.#components
-    const view = await authority.read(options)
+    const { metadata } = this.#components
+    const view = await metadata.read(options)
     const known = rightsIn(view, bucket).access.objectAclsSince
     if (known > 0) return markOf(known, key)
     const change = { directoryId: directoryOf(view, bucket), hasObjectAcls: true }
-    const { since } = await authority.execute({ type: 'setPublicAccess', ...change }, options)
+    const { since } = await metadata.execute({ type: 'setPublicAccess', ...change }, options)
     return markOf(since, key)
   }
 
   /** Ends the policy and all public ACLs of a bucket, and of a folder with its name. @throws NOT_FOUND if there are none */
   async withdraw(bucket: string, options: CallOptions = {}): Promise<void> {
-    const { authority } = this.#components
-    const view = await authority.read(options)
+    const { metadata } = this.#components
+    const view = await metadata.read(options)
     const names = [s3BucketName(bucket), bucket].filter(
       (name) => publicAccessOf(view, name) !== NO_PUBLIC_ACCESS,
     )
@@ -184,7 +184,7 @@ export class PublicBuckets {
     }
     const none = { policy: NO_PUBLIC_ACCESS.policy, hasPublicAcl: false, hasObjectAcls: false }
     for (const directoryId of names.map((name) => lookUp(view, [name])!.directoryId!)) {
-      await authority.execute({ type: 'setPublicAccess', directoryId, ...none }, options)
+      await metadata.execute({ type: 'setPublicAccess', directoryId, ...none }, options)
     }
   }
 
@@ -200,13 +200,13 @@ export class PublicBuckets {
     key: string,
     { beginsUpload, ...call }: CallOptions & { beginsUpload: boolean },
   ): Promise<Room> {
-    const { authority, multipart } = this.#components
+    const { metadata, multipart } = this.#components
     const options = { ...call, stale: true }
     // Before the files are counted: a completed upload must not be missing from both.
     const uploads = await multipart.list(bucket, options)
     const parts = await Promise.all(uploads.map((upload) => multipart.parts(upload, {}, options)))
     const partBytes = parts.flat().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    const view = await authority.read(options)
+    const view = await metadata.read(options)
     const { limitBytes, usedBytes } = quotaAt(view, bucket, key)
     const { pastBytes = 0, entries = 0 } = uploadUseOf(view, bucketIn(view, bucket)!.names[0]) ?? {}
     const problem = new DpsError(

@@ -1,8 +1,8 @@
 /** The settings of a bucket, which programs make by S3. They are attributes of its folder. */
 import { DpsError } from '../../base/index.js'
 import {
-  type AuthorityClient,
   type EntryInfo,
+  type Metadata,
   ROOT_DIRECTORY,
   S3_SETTINGS_ATTRIBUTE,
 } from '../../metadata/index.js'
@@ -66,18 +66,18 @@ function parsed(bytes: Uint8Array): unknown {
 
 /** Changes some settings. Undefined removes one. @throws NOT_FOUND, RESOURCE_EXHAUSTED if they are too long */
 export async function changeSettings(
-  authority: Pick<AuthorityClient, 'execute' | 'read'>,
+  metadata: Pick<Metadata, 'execute' | 'read'>,
   bucket: string,
   changes: BucketSettings,
   options: CallOptions,
 ): Promise<void> {
-  const found = bucketIn(await authority.read(options), bucket)
+  const found = bucketIn(await metadata.read(options), bucket)
   if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
   const place = { directoryId: ROOT_DIRECTORY, names: found.names }
   // Each setting has its own attribute, so that changes of different settings at the same time don't undo each other.
   for (const [setting, changed = null] of Object.entries(changes)) {
     const name = `${S3_SETTINGS_ATTRIBUTE}.${setting}`
     const value = Buffer.from(JSON.stringify({ [setting]: changed }))
-    await authority.execute({ type: 'setUserAttribute', place, name, value }, options)
+    await metadata.execute({ type: 'setUserAttribute', place, name, value }, options)
   }
 }

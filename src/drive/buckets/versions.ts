@@ -5,8 +5,8 @@
 import { DpsError, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
-  type AuthorityClient,
   isKeptVersion,
+  type Metadata,
   pastVersionOf,
   ROOT_DIRECTORY,
   S3_VERSIONS_ATTRIBUTE,
@@ -39,7 +39,7 @@ export interface ListVersionsOptions {
 }
 
 export interface ObjectVersionsComponents {
-  authority: Pick<AuthorityClient, 'execute' | 'read'>
+  metadata: Pick<Metadata, 'execute' | 'read'>
   files: Pick<FilesService, 'open'>
   /** Peer id of this node, which makes the changes. */
   peerId: string
@@ -57,7 +57,7 @@ export class ObjectVersions {
     bucket: string,
     options: BucketReadOptions = {},
   ): Promise<VersioningStatus | undefined> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const { directoryId } = bucketIn(view, bucket)?.info ?? {}
     const versioning = directoryId === undefined ? undefined : versioningOf(view, directoryId)
     return versioning && (versioning.length % 2 === 1 ? 'Enabled' : 'Suspended')
@@ -69,8 +69,8 @@ export class ObjectVersions {
     status: VersioningStatus,
     options: CallOptions = {},
   ): Promise<void> {
-    const { authority } = this.#components
-    const view = await authority.read(options)
+    const { metadata } = this.#components
+    const view = await metadata.read(options)
     const { names, info, hasKeys } = found(bucketIn(view, bucket), bucket)
     if (!hasKeys) {
       throw new DpsError('UNIMPLEMENTED', `${bucket} is a folder, and can't keep versions for ever`)
@@ -92,7 +92,7 @@ export class ObjectVersions {
     const value = Buffer.from(switches.join())
     const place = { directoryId: ROOT_DIRECTORY, names }
     const name = S3_VERSIONS_ATTRIBUTE
-    await authority.execute({ type: 'setUserAttribute', place, name, value }, options)
+    await metadata.execute({ type: 'setUserAttribute', place, name, value }, options)
   }
 
   /** All versions of a key, the newest first. @param options.limit reads only this many past versions */
@@ -101,7 +101,7 @@ export class ObjectVersions {
     key: string,
     { limit, ...options }: BucketReadOptions & { limit?: number } = {},
   ): Promise<ObjectVersion[]> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const { info, hasKeys } = found(bucketIn(view, bucket), bucket)
     if (hasKeys) return versionsOf(view, info.directoryId!, key, limit)
     const file = key.endsWith('/') ? undefined : lookUp(view, namesIn(view, bucket, key))
@@ -113,7 +113,7 @@ export class ObjectVersions {
     { prefix, delimiter, after, limit }: ListVersionsOptions,
     options: CallOptions = {},
   ): Promise<VersionPage> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const { info, hasKeys } = found(bucketIn(view, bucket), bucket)
     const { directoryId } = info
     if (!hasKeys) {
@@ -197,8 +197,8 @@ export class ObjectVersions {
     const versions = await this.of(bucket, key, options)
     const { source, id, object } = versions[0] ?? {}
     if (object !== undefined) return undefined
-    const { authority } = this.#components
-    const view = await authority.read({ ...options, stale: true })
+    const { metadata } = this.#components
+    const view = await metadata.read({ ...options, stale: true })
     const past = source && pastVersionOf(view, source.number)
     // Otherwise the past version expires, and the new marker would end with it.
     const isKept = past !== undefined && isKeptVersion(versioningOf(view, past.directoryId), past)
@@ -209,7 +209,7 @@ export class ObjectVersions {
         ? { type: 'firstMarker' as const, place }
         : { type: 'stackMarker' as const, past: source.number }
     try {
-      return String((await authority.execute(command, options)).newest)
+      return String((await metadata.execute(command, options)).newest)
     } catch (error) {
       if (toDpsError(error).code !== 'ABORTED') throw error
       return undefined
@@ -222,10 +222,10 @@ export class ObjectVersions {
     at: number,
     options: CallOptions,
   ): Promise<void> {
-    const { authority, peerId: by } = this.#components
+    const { metadata, peerId: by } = this.#components
     const { key, isLatest, object, source, stackedAt } = versions[at]!
     if (stackedAt !== undefined) {
-      await authority.execute(
+      await metadata.execute(
         { type: 'stackMarker', past: source!.number, drop: stackedAt },
         options,
       )
@@ -236,9 +236,9 @@ export class ObjectVersions {
     const next = versions[at + 1]
     // The markers that follow a removed object are stacked on those before it.
     const heir = object !== undefined && !isLatest ? next?.source?.number : next?.past
-    const view = await authority.read({ ...options, stale: true })
+    const view = await metadata.read({ ...options, stale: true })
     const { names } = found(bucketIn(view, bucket), bucket)
-    await authority.execute(
+    await metadata.execute(
       {
         type: 'removeVersion',
         place: { directoryId: ROOT_DIRECTORY, names: [...names, key] },

@@ -13,7 +13,7 @@ import {
   type LoadManifest,
   openRoot,
 } from '../../content/index.js'
-import { type Authority, contentOf, hasPath, type View } from '../../metadata/index.js'
+import { contentOf, hasPath, type MetadataClient, type View } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { MetaDb } from '../../store/index.js'
@@ -29,7 +29,7 @@ export interface ContentHasherComponents {
   meta: MetaDb
   files: Pick<FilesService, 'open'>
   hashes: Pick<HashPool, 'stream'>
-  authority: Pick<Authority, 'execute' | 'read'>
+  metadata: Pick<MetadataClient, 'execute' | 'read'>
   log: Log
 }
 
@@ -82,11 +82,11 @@ export class ContentHasher implements Part {
     // More is left only if the clock was ahead when the content was added.
     if (leftMs > 0 && leftMs <= this.#restMs) return leftMs
     const cid = cidOfBytes(key.slice(TIME_BYTES))
-    const { authority } = this.#components
-    const view = await authority.read({ signal })
+    const { metadata } = this.#components
+    const view = await metadata.read({ signal })
     if (hasPath(view, cid) && hashOf(view, cid) === undefined) {
       const sha256 = await this.#hash(cid, signal)
-      await authority.execute({ type: 'setContentHash', fileId: cid.bytes, sha256 }, { signal })
+      await metadata.execute({ type: 'setContentHash', fileId: cid.bytes, sha256 }, { signal })
     }
     await this.#queue.del(key)
     return 0

@@ -1,12 +1,12 @@
 /** Copies files and folders within the namespace. The contents are shared, so no bytes are copied. */
 import type { AbortOptions } from '../../base/index.js'
 import {
-  type Authority,
   COPY_ITEMS_MAX,
   type CopyItem,
   type DirectoryId,
   type EntryInfo,
   listEntries,
+  type MetadataClient,
   pathAt,
   placeOf,
   plainPath,
@@ -35,7 +35,7 @@ export interface CopiedPath {
 
 /** Copies an entry. If a folder fails in the middle, the entries that were copied until then stay. */
 export async function copyPath(
-  authority: Pick<Authority, 'execute' | 'read'>,
+  metadata: Pick<MetadataClient, 'execute' | 'read'>,
   from: string,
   to: string,
   {
@@ -46,13 +46,13 @@ export async function copyPath(
     ...options
   }: CopyOptions & { by: string },
 ): Promise<CopiedPath> {
-  const view = await authority.read(options)
+  const view = await metadata.read(options)
   const source = statEntry(view, placeOf(from))
   const at = exactly
     ? { place: placeOf(to), path: plainPath(to) }
     : destinationOf(view, to, source.name)
   const copy = async (items: CopyItem[]) =>
-    (await authority.execute({ type: 'copy', items, by }, options)).items
+    (await metadata.execute({ type: 'copy', items, by }, options)).items
   const item = { from: placeOf(from), to: at.place, expected, expectedFrom }
   const [top] = await copy([item])
   if (top === undefined || 'code' in top) throw refusal(top!)
@@ -88,7 +88,7 @@ export async function copyPath(
       todo.push(...(await copyEntries(next)))
     }
   }
-  const path = pathAt(await authority.read({ ...options, stale: true }), at.place) ?? at.path
+  const path = pathAt(await metadata.read({ ...options, stale: true }), at.place) ?? at.path
   return { path, version: top.version, replaced: top.replaced, ...counts }
 }
 

@@ -2,9 +2,9 @@
 import { type Clock, DpsError, nowNs, toDpsError } from '../../base/index.js'
 import { concatenate, type HashPool, type WholeFile } from '../../content/index.js'
 import {
-  type Authority,
   contentOf,
   DEFAULT_POLICY,
+  type MetadataClient,
   type PutItem,
   policyOfNew,
 } from '../../metadata/index.js'
@@ -16,7 +16,7 @@ import { NEW_FILE_MODE } from './put-run.js'
 
 export interface JoinFilesComponents {
   writes: Pick<Writes, 'begin'>
-  authority: Pick<Authority, 'read'>
+  metadata: Pick<MetadataClient, 'read'>
   store: Pick<ChunkStore, 'put' | 'get'>
   hashes: HashPool
   hasher: Pick<ContentHasher, 'add'>
@@ -45,7 +45,7 @@ export async function joinFiles(
     return await repeatIfGone(() => join(components, item, files, signal))
   } catch (cause) {
     if (toDpsError(cause).code !== 'NOT_FOUND') throw cause
-    const now = await components.authority.read({ signal })
+    const now = await components.metadata.read({ signal })
     if (files.every(({ cid }) => contentOf(now, cid.bytes) !== undefined)) throw cause
     const message = 'a part of the file was removed meanwhile'
     throw new DpsError('UNAVAILABLE', message, { cause, reason: 'CONTENT_GONE' })
@@ -58,8 +58,8 @@ async function join(
   files: readonly WholeFile[],
   signal: AbortSignal,
 ): Promise<number> {
-  const { authority, writes, hasher, clock } = components
-  const view = await authority.read({ signal })
+  const { metadata, writes, hasher, clock } = components
+  const view = await metadata.read({ signal })
   const wanted = copiesOfPut(view, policyOfNew(view, item.place))
   const write = await writes.begin({ wanted, signal })
   try {

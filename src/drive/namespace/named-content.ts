@@ -5,8 +5,8 @@ import { atOnce, type Clock, nowNs } from '../../base/index.js'
 import { directoryEntries, isText, openRoot } from '../../content/index.js'
 import {
   type Attributes,
-  type Authority,
   DEFAULT_POLICY,
+  type MetadataClient,
   type Place,
   type PutContent,
   pathAt,
@@ -26,7 +26,7 @@ const PAGE_FILES = 512
 
 export interface NameContentComponents {
   writes: Pick<Writes, 'begin'>
-  authority: Pick<Authority, 'read'>
+  metadata: Pick<MetadataClient, 'read'>
   files: Pick<FilesService, 'complete'>
   hasher: Pick<ContentHasher, 'add'>
   /** The cluster's time, for the times of new files. @default this machine's */
@@ -62,8 +62,8 @@ export async function nameContent(
   path: string,
   { policy = DEFAULT_POLICY, ttlMs, version, signal }: NameContentOptions,
 ): Promise<NamedContent> {
-  const { authority, files, hasher, writes } = components
-  const view = await authority.read({ signal })
+  const { metadata, files, hasher, writes } = components
+  const view = await metadata.read({ signal })
   const at = destinationOf(view, path, '')
   const wanted = copiesOfPut(view, policyOfNew(view, at.place, policy))
   const write = await writes.begin({ wanted, signal })
@@ -116,7 +116,7 @@ export async function nameContent(
     } else await addFile(cid, root.sizeBytes, at.place)
     await write.finish()
     if (refusal !== undefined) throw refusal.error
-    const now = await authority.read({ stale: true, signal })
+    const now = await metadata.read({ stale: true, signal })
     return { path: pathAt(now, at.place) ?? at.path, ...counts }
   } finally {
     write.close()

@@ -12,7 +12,6 @@ import { cidOfBytes, type HashPool, SlabPool, type WholeFile } from '../../conte
 import { type KnownFiles, type PublishSource, SLAB_BYTES } from '../../ingest/index.js'
 import {
   type Attributes,
-  type Authority,
   type ChangeFeed,
   contentOf,
   currentPathOf,
@@ -28,6 +27,7 @@ import {
   isForS3Only,
   joinPath,
   listEntries,
+  type MetadataClient,
   type NumberedVersion,
   newestFiles,
   pastVersions,
@@ -77,7 +77,7 @@ const SYMLINK_MODE = 0o777
 export interface NamespaceComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
   clock?: Pick<Clock, 'now'>
-  authority: Pick<Authority, 'execute' | 'read' | 'status'>
+  metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
   writes: Pick<Writes, 'begin' | 'nodes' | 'loader'>
   files: Pick<FilesService, 'open' | 'complete'>
   store: Pick<ChunkStore, 'put' | 'get'>
@@ -206,7 +206,10 @@ export class Namespace {
     const place = placeOf(path)
     // `put` says who makes the change, so that it can be undone. `mkdir` doesn't.
     const item = {
-      ...{ place, content: { kind: 'directory' as const }, attributes, parents },
+      place,
+      content: { kind: 'directory' as const },
+      attributes,
+      parents,
       ...(ttlMs !== undefined && { ttlMs }),
       ...(options.hasImplicitParents && { hasImplicitParents: true }),
     }
@@ -259,7 +262,7 @@ export class Namespace {
       version,
       replaced,
       names = target.names,
-    } = await this.#components.authority.execute(
+    } = await this.#components.metadata.execute(
       {
         type: 'rename',
         from: placeOf(from),
@@ -284,8 +287,8 @@ export class Namespace {
     options: Omit<CopyOptions, 'signal'> = {},
     { signal }: CallOptions = {},
   ): Promise<CopiedPath> {
-    const { authority, peerId: by } = this.#components
-    return copyPath(authority, from, to, { ...options, by, ...abortOf(signal) })
+    const { metadata, peerId: by } = this.#components
+    return copyPath(metadata, from, to, { ...options, by, ...abortOf(signal) })
   }
 
   async #mustBeDirectory(path: string, call: CallOptions): Promise<void> {
@@ -315,7 +318,7 @@ export class Namespace {
     historyUntilMs: number
     mayStayPublic: boolean
   }> {
-    const { authority, peerId: by } = this.#components
+    const { metadata, peerId: by } = this.#components
     const { recursive = false, version: expected } = options
     if (path.endsWith('/')) await this.#mustBeDirectory(path, call)
     let mayStayPublic = false
@@ -327,11 +330,11 @@ export class Namespace {
       if (isLarge) await this.#components.history.sealBefore(call)
     }
     const command = { type: 'remove' as const, place: placeOf(path), recursive, by }
-    const { change } = await authority.execute(
+    const { change } = await metadata.execute(
       { ...command, ...(expected !== undefined && { expected }) },
       call,
     )
-    const view = await authority.read({ stale: true })
+    const view = await metadata.read({ stale: true })
     const version = await versionEndedBy(view, change)
     const keptUntilMs = version === undefined ? 0 : undoWindows(view).keptUntilMs(version)
     return {
@@ -348,7 +351,7 @@ export class Namespace {
     call: CallOptions = {},
   ): Promise<{ version: number }> {
     const { version: expected, ...attributes } = options
-    const { version } = await this.#components.authority.execute(
+    const { version } = await this.#components.metadata.execute(
       {
         type: 'setAttributes',
         place: placeOf(path),
@@ -372,7 +375,7 @@ export class Namespace {
     { version: expected, ...call }: CallOptions & ExpectedVersion = {},
   ): Promise<{ expiresAtMs: number }> {
     const command = { type: 'setExpiry' as const, place: placeOf(path), ttlMs, expected }
-    return this.#components.authority.execute(command, call)
+    return this.#components.metadata.execute(command, call)
   }
 
   async stat(path: string, options: ReadPathOptions = {}): Promise<PathStat> {
@@ -510,7 +513,7 @@ export class Namespace {
 
   #read({ stale = false, at = 0, signal, onStale }: ReadPathOptions): Promise<View> {
     if (at > 0) return this.#components.history.stateAt(at, abortOf(signal))
-    return this.#components.authority.read({ stale, onStale, ...abortOf(signal) })
+    return this.#components.metadata.read({ stale, onStale, ...abortOf(signal) })
   }
 }
 

@@ -2,10 +2,10 @@
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
-  type Authority,
   type DirectoryId,
   historyUntilMs,
   listEntries,
+  type MetadataClient,
   mayDropEarly,
   type NumberedVersion,
   namesInPath,
@@ -43,7 +43,7 @@ import type { ExpectedVersion, PastEntry, UndoneEntry } from './types.js'
 import { batchesOf, type MayChange, oneChange, stateAt, type UndoStep } from './undo.js'
 
 export interface PastVersionsComponents {
-  authority: Pick<Authority, 'execute' | 'read'>
+  metadata: Pick<MetadataClient, 'execute' | 'read'>
   /** Peer id of this node, which makes the changes. */
   peerId: string
 }
@@ -66,7 +66,7 @@ export class PastVersions {
     path: string,
     { mayUse, ...call }: CallOptions & PathRights = {},
   ): Promise<PastEntry[]> {
-    const view = await this.#components.authority.read(call)
+    const view = await this.#components.metadata.read(call)
     const versions = await versionsOfPath(view, path, { ...call, mayUse })
     return versions.map((version) => pastEntry(view, version))
   }
@@ -81,7 +81,7 @@ export class PastVersions {
     mayUse,
     ...call
   }: CallOptions & PathRights & { all?: boolean } = {}): AsyncGenerator<PastEntry[]> {
-    const view = await this.#components.authority.read(call)
+    const view = await this.#components.metadata.read(call)
     for await (const page of placedVersions(view, { ...call, mayUse })) {
       const listed = page.filter(
         ({ version }) => !version.isHistoryOnly && (all || !version.isReplaced),
@@ -106,8 +106,8 @@ export class PastVersions {
       ...call
     }: CallOptions & PathRights & ExpectedVersion & { number?: number; to?: string } = {},
   ): Promise<{ path: string; version: number; replaced: boolean }> {
-    const { authority, peerId: by } = this.#components
-    const view = await authority.read(call)
+    const { metadata, peerId: by } = this.#components
+    const view = await metadata.read(call)
     const versions = await versionsOfPath(view, path, { ...call, mayUse })
     const isWanted = (each: NumberedVersion) => number === undefined || each.number === number
     const found = versions.find(({ version }) => isWanted(version))
@@ -118,7 +118,7 @@ export class PastVersions {
     const items = [
       { past: version.number, expected, ...(target !== undefined && { place: placeOf(target) }) },
     ]
-    const change = onlyChange(await authority.execute({ type: 'restore', items, by }, call))
+    const change = onlyChange(await metadata.execute({ type: 'restore', items, by }, call))
     const { names = [], replaced } = change
     return { path: pathOfNames(names), version: change.version, replaced }
   }
@@ -143,8 +143,8 @@ export class PastVersions {
     path?: string
     mayChange?: MayChange
   } = {}): AsyncGenerator<UndoneEntry[]> {
-    const { authority, peerId } = this.#components
-    const view = await authority.read(call)
+    const { metadata, peerId } = this.#components
+    const view = await metadata.read(call)
     const below = plainPath(path)
     const steps =
       sinceMs === undefined
@@ -158,13 +158,13 @@ export class PastVersions {
   }
 
   async #restoreAll(steps: readonly UndoStep[], call: AbortOptions): Promise<UndoneEntry[]> {
-    const { authority, peerId: by } = this.#components
+    const { metadata, peerId: by } = this.#components
     const items = steps.flatMap((step): RestoreItem[] => {
       if (step.kind === 'restore') return [{ past: step.past.number, expected: step.expected }]
       return step.kind === 'remove' ? [{ place: step.place, expected: step.expected }] : []
     })
     const restore = { type: 'restore' as const, items, by }
-    const changes = items.length === 0 ? [] : (await authority.execute(restore, call)).items
+    const changes = items.length === 0 ? [] : (await metadata.execute(restore, call)).items
     let next = 0
     return steps.map((step): UndoneEntry => {
       if (step.kind === 'keep') return keptEntry(step)
@@ -188,22 +188,22 @@ export class PastVersions {
     { from, to, path, timeMs, expected }: UndoStep & { kind: 'moveBack' },
     call: AbortOptions,
   ): Promise<UndoneEntry> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     const moved = { change: 'moved' as const, changedAtMs: timeMs, movedTo: path }
     try {
       const expectedFrom = expected === undefined ? {} : { expectedFrom: expected }
       const places = { from, to, into: false, expectedTo: 0, ...expectedFrom }
-      await authority.execute({ type: 'rename', ...places, by: UNDO_AUTHOR }, call)
+      await metadata.execute({ type: 'rename', ...places, by: UNDO_AUTHOR }, call)
     } catch (error) {
       if (!(error instanceof DpsError) || !REFUSALS.has(error.code)) throw error
       return { path, ...moved, error }
     }
-    return { path: pathAt(await authority.read({ ...call, stale: true }), to) ?? path, ...moved }
+    return { path: pathAt(await metadata.read({ ...call, stale: true }), to) ?? path, ...moved }
   }
 
   /** The files that sealed states would lose if the trash were emptied. */
   async sealedInTrash(options: TrashSelection & CallOptions = {}): Promise<SealedFiles> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     return (await sealedAmong(view, await droppable(view, options), options)).lost
   }
 
@@ -220,7 +220,7 @@ export class PastVersions {
     sealed: choice,
     ...options
   }: TrashSelection & CallOptions & { sealed?: 'drop' | 'keep' } = {}): Promise<number> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const versions = await droppable(view, options)
     const { sealed, losing, lost } = await sealedAmong(view, versions, options)
     if (choice === undefined && lost.files > 0) throw takesFromHistory(lost)
@@ -239,17 +239,17 @@ export class PastVersions {
   }
 
   async #drop(numbers: number[], keepsHistory: boolean, call: CallOptions): Promise<number> {
-    const { authority, peerId: by } = this.#components
+    const { metadata, peerId: by } = this.#components
     let dropped = 0
     for (let at = 0; at < numbers.length; at += PAST_VERSIONS_MAX) {
       for (let versions = numbers.slice(at, at + PAST_VERSIONS_MAX); versions.length > 0; ) {
         const drop = { type: 'dropVersions' as const, versions, expiredOnly: false, keepsHistory }
-        const result = await authority.execute({ ...drop, by }, call)
+        const result = await metadata.execute({ ...drop, by }, call)
         // The others are locked.
         if (result.dropped === 0) break
         dropped += result.dropped
         // A command with many large files ends early.
-        const after = await authority.read(call)
+        const after = await metadata.read(call)
         versions = versions.filter((number) => pastVersionOf(after, number) !== undefined)
       }
     }
@@ -258,7 +258,7 @@ export class PastVersions {
 
   /** The space that past versions hold, and for how long they are kept. */
   async space(call: CallOptions = {}): Promise<PastSpace & { windowMs: number }> {
-    const view = await this.#components.authority.read({ ...call, stale: true })
+    const view = await this.#components.metadata.read({ ...call, stale: true })
     const index = view.appliedIndex
     if (this.#counted?.view !== view || this.#counted.index !== index) {
       this.#counted = { view, index, space: await pastSpace(view, call) }
@@ -268,7 +268,7 @@ export class PastVersions {
 
   /** The undo window of the cluster, with the path `/`, and those that folders have of their own. */
   async windows(call: CallOptions = {}): Promise<{ path: string; windowMs: number }[]> {
-    const view = await this.#components.authority.read(call)
+    const view = await this.#components.metadata.read(call)
     const { clusterMs, folders } = undoWindows(view)
     const own = [...folders].flatMap(([directoryId, windowMs]) => {
       const path = pathAt(view, { directoryId, names: [] })
@@ -298,8 +298,8 @@ export class PastVersions {
       ...call
     }: CallOptions & { path?: string; force?: boolean; dryRun?: boolean; version?: number } = {},
   ): Promise<SealedFiles> {
-    const { authority } = this.#components
-    const view = await authority.read(call)
+    const { metadata } = this.#components
+    const view = await metadata.read(call)
     const place = placeOf(path)
     const { directoryId } = statEntry(view, place)
     if (directoryId === undefined)
@@ -319,8 +319,8 @@ export class PastVersions {
     if (sealed.files > 0 && !force) throw takesFromHistory(sealed)
     const window = windowMs === undefined ? {} : { windowMs }
     if (isRoot)
-      await authority.execute({ type: 'setUndoWindow', windowMs: windowMs!, expected }, call)
-    else await authority.execute({ type: 'setFolderWindow', place, ...window, expected }, call)
+      await metadata.execute({ type: 'setUndoWindow', windowMs: windowMs!, expected }, call)
+    else await metadata.execute({ type: 'setFolderWindow', place, ...window, expected }, call)
     return sealed
   }
 }

@@ -27,9 +27,9 @@ import {
 } from '../../ingest/index.js'
 import {
   type Attributes,
-  type Authority,
   DEFAULT_POLICY,
   joinPath,
+  type MetadataClient,
   type Place,
   type PutItem,
   pathAt,
@@ -48,7 +48,7 @@ export const NEW_FILE_MODE = 0o644
 
 export interface PutRunComponents {
   writes: Pick<Writes, 'begin' | 'nodes'>
-  authority: Pick<Authority, 'read'>
+  metadata: Pick<MetadataClient, 'read'>
   /** The cluster's time, for the times of new files. @default this machine's */
   clock?: Pick<Clock, 'now'>
   store: Pick<ChunkStore, 'put'>
@@ -80,7 +80,7 @@ export class PutRun {
   readonly #reporting = new Set<Promise<void>>()
   readonly #files: LocalFiles
   readonly #components: PutRunComponents
-  readonly #authority: PutRunComponents['authority']
+  readonly #metadata: PutRunComponents['metadata']
   /** Path of the file or folder that is being put. */
   #path = ''
   /** The folder itself, by its directory id, which doesn't change when it is renamed. */
@@ -100,7 +100,7 @@ export class PutRun {
   private constructor(components: PutRunComponents, init: PutRunInit, write: Write) {
     const { chunking, push, options } = init
     this.#init = init
-    this.#authority = components.authority
+    this.#metadata = components.metadata
     this.#components = components
     this.#write = write
     this.progress = new ProgressReporter(push)
@@ -158,7 +158,9 @@ export class PutRun {
     const attributes = this.#attributes(attributesOf(stats))
     const { version: expected, ttlMs } = this.#init.options
     const made = await this.#write.add({
-      ...{ place: at.place, content: FOLDER, attributes },
+      place: at.place,
+      content: FOLDER,
+      attributes,
       ...(expected !== undefined && { expected }),
       ...(ttlMs !== undefined && { ttlMs }),
     })
@@ -284,7 +286,7 @@ export class PutRun {
     this.#reporting.add(telling)
   }
 
-  /** Waits until everything is committed, closes the upload, and reports the summary. */
+  /** Waits until everything is committed, closes the transaction, and reports the summary. */
   async end(): Promise<void> {
     // Reporting a folder may add the entry that restores its time, so this repeats until nothing
     // is left.
@@ -294,7 +296,7 @@ export class PutRun {
     }
     if (!this.#isFinished) await this.#write.finish()
     if (this.#folder !== undefined) {
-      const view = await this.#authority.read({ stale: true })
+      const view = await this.#metadata.read({ stale: true })
       this.#path = pathAt(view, this.#folder) ?? this.#path
     }
     const { file: files, directory: directories, symlink: symlinks } = this.#counts

@@ -43,7 +43,7 @@ export class Putter {
     return this.#put(options, signal, async (begin, signal) => {
       const file = await this.#checkSource(source, options.recursive)
       const name = options.name ?? basename(resolvePath(file.path))
-      const view = await this.#components.authority.read({ signal })
+      const view = await this.#components.metadata.read({ signal })
       const at = (file.stats.isDirectory() ? folderDestinationOf : destinationOf)(view, path, name)
       if (file.stats.isFile()) checkRoom(roomAt(view, at.place), Number(file.stats.size))
       const run = await begin(view, at)
@@ -83,7 +83,7 @@ export class Putter {
       let room: Room | undefined
       const reader = new StreamReader(within(source, () => room))
       try {
-        const view = await this.#components.authority.read({ signal })
+        const view = await this.#components.metadata.read({ signal })
         const at = options.exactly
           ? { place: placeOf(path), path: plainPath(path) }
           : destinationOf(view, path, options.name ?? '')

@@ -1,9 +1,9 @@
 /** Limits for the sizes of folders. */
 import type { DpsError } from '../../base/index.js'
 import {
-  type Authority,
   folderFull,
   leastRoom,
+  type MetadataClient,
   nearestFolder,
   type Place,
   placeOf,
@@ -23,14 +23,14 @@ export interface QuotaState {
 }
 
 export class Quotas {
-  readonly #authority: Pick<Authority, 'execute' | 'read'>
+  readonly #metadata: Pick<MetadataClient, 'execute' | 'read'>
 
-  constructor(authority: Pick<Authority, 'execute' | 'read'>) {
-    this.#authority = authority
+  constructor(metadata: Pick<MetadataClient, 'execute' | 'read'>) {
+    this.#metadata = metadata
   }
 
   async list(options: CallOptions = {}): Promise<QuotaState[]> {
-    const found = quotas(await this.#authority.read(options))
+    const found = quotas(await this.#metadata.read(options))
     return found
       .map(({ path, limitBytes, usedBytes, marked }) => {
         return { path, limitBytes, usedBytes, isCounting: marked > 0 }
@@ -45,7 +45,7 @@ export class Quotas {
     { version: expected, ...options }: CallOptions & ExpectedVersion = {},
   ): Promise<void> {
     const place = placeOf(path)
-    await this.#authority.execute({ type: 'setQuota', place, limitBytes, expected }, options)
+    await this.#metadata.execute({ type: 'setQuota', place, limitBytes, expected }, options)
   }
 }
 

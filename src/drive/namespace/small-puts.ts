@@ -2,7 +2,7 @@
  * Puts small objects of S3 together: those that arrive while others are being put share an upload, a write, a
  * message to each holder, and a command. For a single small file, these cost far more than its bytes.
  *
- * All objects of an upload are one change for `undo`. So files that people put are not put in this way.
+ * All objects of a transaction are one change for `undo`. So files that people put are not put in this way.
  */
 import { isDeepStrictEqual } from 'node:util'
 import {
@@ -15,8 +15,8 @@ import {
 import type { HashPool } from '../../content/index.js'
 import { smallTree } from '../../ingest/index.js'
 import {
-  type Authority,
   DEFAULT_POLICY,
+  type MetadataClient,
   type PutFile,
   type PutItem,
   placeOf,
@@ -43,7 +43,7 @@ const BATCHES_PER_WRITE = 16
 
 export interface SmallPutsComponents {
   writes: Pick<Writes, 'begin'>
-  authority: Pick<Authority, 'read'>
+  metadata: Pick<MetadataClient, 'read'>
   /** The cluster's time, for the times of new files. @default this machine's */
   clock?: Pick<Clock, 'now'>
   hashes: HashPool
@@ -92,15 +92,17 @@ export class SmallPuts {
     path: string,
     { details, parents, version, signal }: SmallObjectOptions,
   ): Promise<number> {
-    const { authority, running } = this.#components
-    const view = await authority.read({ stale: true, ...(signal && { signal }) })
+    const { metadata, running } = this.#components
+    const view = await metadata.read({ stale: true, ...(signal && { signal }) })
     const place = placeOf(path)
     checkRoom(roomAt(view, place), bytes.length)
     const wanted = copiesOfPut(view, policyOfNew(view, place))
     const mtimeNs = nowNs(this.#components.clock)
     const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs }
     const itemOf: Waiting['itemOf'] = (file) => ({
-      ...{ place, attributes, parents },
+      place,
+      attributes,
+      parents,
       content: { kind: 'file', ...file, policy: DEFAULT_POLICY, details },
       ...(version !== undefined && { expected: version }),
     })

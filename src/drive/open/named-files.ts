@@ -2,10 +2,10 @@
 import { posix } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import {
-  type Authority,
   type ChangeFeed,
   type DirectoryId,
   joinPath,
+  type MetadataClient,
   type Place,
   placeOf,
   ROOT_DIRECTORY,
@@ -17,7 +17,7 @@ import type { EntryPlace, NamedFile } from './named-file.js'
 const { basename, dirname } = posix
 
 export interface FollowComponents {
-  authority: Pick<Authority, 'read'>
+  metadata: Pick<MetadataClient, 'read'>
   feed: Pick<ChangeFeed, 'read'>
 }
 
@@ -70,7 +70,7 @@ export class NamedFiles {
 
   /** Open files also follow when another node moves them, or a folder above them. */
   async follow(
-    { feed, authority }: FollowComponents,
+    { feed, metadata }: FollowComponents,
     options: { signal: AbortSignal },
   ): Promise<void> {
     for await (const { changes } of feed.read(options)) {
@@ -82,7 +82,7 @@ export class NamedFiles {
           if (known === 0 || known >= version) continue
           if (named.path.startsWith(`${from}/`)) named.path = path + named.path.slice(from.length)
           else if (named.path === from && !named.isConditional) {
-            const view = await authority.read({ stale: true })
+            const view = await metadata.read({ stale: true })
             const place = placeAfterMove(view, named, path)
             // Without a place, the next commit finds out that the file is gone.
             if (place === undefined) continue

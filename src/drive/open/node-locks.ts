@@ -7,7 +7,6 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import {
-  type Authority,
   conflictOf,
   type FileLock,
   fileLocksKey,
@@ -16,6 +15,7 @@ import {
   type LockRange,
   lockSessionOf,
   locksOf,
+  type MetadataClient,
 } from '../../metadata/index.js'
 
 /** After a crash of this node, its locks are free after this time. */
@@ -29,7 +29,7 @@ const REVIEW_MS = 2_000
 const END_MS = 2_000
 
 export interface NodeLocksComponents {
-  authority: Pick<Authority, 'execute' | 'read' | 'onApplied'>
+  metadata: Pick<MetadataClient, 'execute' | 'read' | 'onApplied'>
   /** The cluster's clock. */
   clock: Pick<Clock, 'now'>
   peerId: string
@@ -45,11 +45,11 @@ export interface LockOutcome {
   conflict?: FileLock
 }
 
-interface Session {
+interface OwnLockSession {
   readonly id: number
   /** On the clock of `performance.now()`. */
   expiresMs: number
-  readonly uploads: Set<number>
+  readonly transactions: Set<number>
   /** Locks by file and owner. */
   readonly locks: Set<string>
   timer: NodeJS.Timeout
@@ -60,7 +60,7 @@ interface Session {
 export class NodeLocks {
   readonly #components: NodeLocksComponents
   readonly #onLost: () => void
-  #session: Promise<Session> | undefined
+  #session: Promise<OwnLockSession> | undefined
 
   /** @param onLost called when the cluster may have given the locks of this node to others */
   constructor(components: NodeLocksComponents, onLost: () => void) {
@@ -94,7 +94,7 @@ export class NodeLocks {
   }
 
   async #lock(
-    session: Session,
+    session: OwnLockSession,
     file: LockedFile,
     wanted: WantedLock,
     { waits, signal }: AbortOptions & { waits: boolean },
@@ -122,8 +122,8 @@ export class NodeLocks {
 
   /** Returns a lock of another owner that prevents this one. */
   async conflict(file: LockedFile, wanted: WantedLock): Promise<FileLock | undefined> {
-    const { authority, clock } = this.#components
-    const view = await authority.read()
+    const { metadata, clock } = this.#components
+    const view = await metadata.read()
     const own = await this.#session?.catch(() => undefined)
     const held = locksOf(view, file).held.filter(({ session }) => {
       return (lockSessionOf(view, session)?.expiresAtMs ?? 0) > clock.now()
@@ -132,21 +132,21 @@ export class NodeLocks {
   }
 
   /**
-   * Connects an upload with the locks of this node: if they are lost, it can't commit anything more.
+   * Connects a transaction with the locks of this node: if they are lost, it can't commit anything more.
    * @throws FAILED_PRECONDITION if they are lost already
    */
-  async bind(uploadId: number): Promise<void> {
+  async bind(transactionId: number): Promise<void> {
     const session = await this.#session
     if (session === undefined) throw lost()
-    session.uploads.add(uploadId)
+    session.transactions.add(transactionId)
     await this.#renew(session)
   }
 
-  async unbind(uploadId: number): Promise<void> {
-    ;(await this.#session?.catch(() => undefined))?.uploads.delete(uploadId)
+  async unbind(transactionId: number): Promise<void> {
+    ;(await this.#session?.catch(() => undefined))?.transactions.delete(transactionId)
   }
 
-  #opened(): Promise<Session> {
+  #opened(): Promise<OwnLockSession> {
     this.#session ??= this.#open().catch((error) => {
       this.#session = undefined
       throw error
@@ -154,18 +154,18 @@ export class NodeLocks {
     return this.#session
   }
 
-  async #open(): Promise<Session> {
-    const { authority, peerId: holder } = this.#components
+  async #open(): Promise<OwnLockSession> {
+    const { metadata, peerId: holder } = this.#components
     const expiresMs = performance.now() + TTL_MS
     const command = { type: 'openLockSession' as const, holder, ttlMs: TTL_MS }
-    const { session: id } = await authority.execute(command)
+    const { session: id } = await metadata.execute(command)
     const timer = setInterval(() => this.#tick(session), IDLE_MS / 2).unref()
-    const shared = { uploads: new Set<number>(), locks: new Set<string>() }
-    const session: Session = { id, expiresMs, ...shared, timer, idleMs: 0, isOver: false }
+    const shared = { transactions: new Set<number>(), locks: new Set<string>() }
+    const session: OwnLockSession = { id, expiresMs, ...shared, timer, idleMs: 0, isOver: false }
     return session
   }
 
-  #tick(session: Session): void {
+  #tick(session: OwnLockSession): void {
     const leftMs = session.expiresMs - performance.now()
     session.idleMs = session.locks.size === 0 ? session.idleMs + IDLE_MS / 2 : 0
     if (leftMs <= 0) this.#lose(session)
@@ -173,13 +173,13 @@ export class NodeLocks {
     else if (leftMs < TTL_MS - RENEW_MS) this.#renew(session).catch(() => {})
   }
 
-  async #renew(session: Session): Promise<void> {
-    const { authority } = this.#components
+  async #renew(session: OwnLockSession): Promise<void> {
+    const { metadata } = this.#components
     const expiresMs = performance.now() + TTL_MS
-    const { id, uploads } = session
-    const renewed = { session: id, ttlMs: TTL_MS, uploads: [...uploads] }
+    const { id, transactions } = session
+    const renewed = { session: id, ttlMs: TTL_MS, transactions: [...transactions] }
     try {
-      await authority.execute({ type: 'renewLockSession', ...renewed })
+      await metadata.execute({ type: 'renewLockSession', ...renewed })
       session.expiresMs = expiresMs
     } catch (error) {
       if (toDpsError(error).code === 'FAILED_PRECONDITION') this.#lose(session)
@@ -187,16 +187,16 @@ export class NodeLocks {
     }
   }
 
-  async #end(session: Session): Promise<void> {
+  async #end(session: OwnLockSession): Promise<void> {
     this.#forget(session)
     const command = { type: 'endLockSessions' as const, sessions: [session.id] }
     // If nobody answers, the session expires by itself.
     const signal = AbortSignal.timeout(END_MS)
-    await this.#components.authority.execute(command, { signal })
+    await this.#components.metadata.execute(command, { signal })
   }
 
   /** Returns false if the session was over before. */
-  #forget(session: Session): boolean {
+  #forget(session: OwnLockSession): boolean {
     if (session.isOver) return false
     session.isOver = true
     clearInterval(session.timer)
@@ -204,16 +204,16 @@ export class NodeLocks {
     return true
   }
 
-  #lose(session: Session): void {
+  #lose(session: OwnLockSession): void {
     if (this.#forget(session) && session.locks.size > 0) this.#onLost()
   }
 
-  async #set(session: Session, action: LockAction, file: LockedFile, wanted: WantedLock) {
-    const { authority } = this.#components
+  async #set(session: OwnLockSession, action: LockAction, file: LockedFile, wanted: WantedLock) {
+    const { metadata } = this.#components
     const { owner, isExclusive, start, end } = wanted
     const lock = { session: session.id, owner, isExclusive, start, end }
     try {
-      return await authority.execute({ type: 'setLock', action, file, lock })
+      return await metadata.execute({ type: 'setLock', action, file, lock })
     } catch (error) {
       if (toDpsError(error).code === 'FAILED_PRECONDITION') this.#lose(session)
       throw error
@@ -222,15 +222,15 @@ export class NodeLocks {
 
   /** Resolves when a lock that has waited belongs to its owner. */
   async #granted(
-    session: Session,
+    session: OwnLockSession,
     file: LockedFile,
     id: number,
     signal: AbortSignal | undefined,
   ): Promise<void> {
-    const { authority, clock } = this.#components
+    const { metadata, clock } = this.#components
     const key = fileLocksKey(file)
     let wake = () => {}
-    const stop = authority.onApplied((keys) => {
+    const stop = metadata.onApplied((keys) => {
       if (keys === 'all' || keys.includes(key)) wake()
     })
     const timer = setInterval(() => wake(), REVIEW_MS)
@@ -240,13 +240,13 @@ export class NodeLocks {
           wake = resolve
         })
         if (session.expiresMs < performance.now()) throw lost()
-        const view = await authority.read({ stale: true })
+        const view = await metadata.read({ stale: true })
         const { held, waiting } = locksOf(view, file)
         if (view.appliedIndex >= id && !waiting.some((lock) => lock.id === id)) return
         const isOver = held.some((lock) => {
           return (lockSessionOf(view, lock.session)?.expiresAtMs ?? 0) <= clock.now()
         })
-        if (isOver) await authority.execute({ type: 'reviewLocks', files: [file] })
+        if (isOver) await metadata.execute({ type: 'reviewLocks', files: [file] })
         await raceSignal(changed, signal)
       }
     } finally {

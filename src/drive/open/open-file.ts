@@ -227,7 +227,7 @@ export class OpenFile {
   }
 
   #view(): Promise<View> {
-    return this.#components.authority.read({ stale: true })
+    return this.#components.metadata.read({ stale: true })
   }
 
   /**

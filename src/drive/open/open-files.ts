@@ -61,7 +61,7 @@ const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NO
 export interface OpenFilesComponents
   extends Omit<OpenFileComponents, 'small' | 'memory'>,
     WriteBackComponents {
-  authority: WriteBackComponents['authority'] & NodeLocksComponents['authority']
+  metadata: WriteBackComponents['metadata'] & NodeLocksComponents['metadata']
   clock: NodeLocksComponents['clock']
   peerId: string
   namespace: Pick<Namespace, 'move' | 'remove'>
@@ -196,7 +196,7 @@ export class OpenFiles implements Part {
     const grows = sizeBytes > file.committed.sizeBytes
     if (quotaFolder === undefined || place === undefined || !grows) return
     const { directoryId, name } = place
-    const view = await this.#components.authority.read({ stale: true })
+    const view = await this.#components.metadata.read({ stale: true })
     const room = roomAt(view, { directoryId, names: [name] })
     checkRoom(room, sizeBytes + this.#files.growthOf(quotaFolder, named))
   }
@@ -285,7 +285,7 @@ export class OpenFiles implements Part {
     if (outcome.state !== 'held') return outcome
     const { owner } = wanted
     named.locks.set(`${kind} ${owner}`, { file, owner, handle: id })
-    const view = await this.#components.authority.read()
+    const view = await this.#components.metadata.read()
     this.#upToDate(named, entryIn(view, file.directoryId, file.name), view)
     return outcome
   }
@@ -348,7 +348,7 @@ export class OpenFiles implements Part {
     options: RenameOptions = {},
     call: CallOptions = {},
   ): Promise<{ version: number }> {
-    const view = await this.#components.authority.read({ stale: true })
+    const view = await this.#components.metadata.read({ stale: true })
     const moved = this.#files.at(spotOf(view, from))
     const replaced = this.#files.at(spotOf(view, to))
     // A commit meanwhile would create the old name again, or replace what was moved. The order prevents deadlocks.
@@ -364,16 +364,16 @@ export class OpenFiles implements Part {
     { noReplace = false, ...versions }: RenameOptions,
     call: CallOptions,
   ): Promise<{ version: number }> {
-    const { authority, namespace } = this.#components
+    const { metadata, namespace } = this.#components
     const isChecked = versions.versionFrom !== undefined || versions.versionTo !== undefined
     if (moved?.file.committed.version === 0 && moved.place !== undefined && !isChecked) {
-      this.#renameNew(moved, await authority.read({ stale: true }), to, noReplace)
+      this.#renameNew(moved, await metadata.read({ stale: true }), to, noReplace)
       return { version: 0 }
     }
     if (moved !== undefined) await this.#writeBack.commitNow(moved)
     const options = { exactly: true, ...versions, ...(noReplace && { versionTo: 0 }) }
     const { version, path } = await namespace.move(from, to, options, call)
-    this.#files.place(moved, spotOf(await authority.read({ stale: true }), to), path)
+    this.#files.place(moved, spotOf(await metadata.read({ stale: true }), to), path)
     if (moved !== undefined) moved.file.committed = { ...moved.file.committed, version }
     return { version }
   }
@@ -397,7 +397,7 @@ export class OpenFiles implements Part {
     path: string,
     { version, ...call }: CallOptions & ExpectedVersion = {},
   ): Promise<void> {
-    const view = await this.#components.authority.read({ stale: true })
+    const view = await this.#components.metadata.read({ stale: true })
     const named = this.#files.at(spotOf(view, path))
     const remove = async () => {
       // Nobody else has seen a file that isn't committed yet.
@@ -422,11 +422,11 @@ export class OpenFiles implements Part {
     if (attribute.name === S3_LOCK_ATTRIBUTE || attribute.name === S3_VERSIONS_ATTRIBUTE) {
       throw new DpsError('PERMISSION_DENIED', `only S3 clients can change ${attribute.name}`)
     }
-    const view = await this.#components.authority.read({ stale: true })
+    const view = await this.#components.metadata.read({ stale: true })
     const place = placeOf(path)
     const named = place.names.length > 0 && this.#files.at(spotOf(view, path))
     const command = { type: 'setUserAttribute' as const, place, ...attribute }
-    const set = () => this.#components.authority.execute(command, call)
+    const set = () => this.#components.metadata.execute(command, call)
     if (!named) return set()
     return named.commits.run(async () => {
       const isNew = named.file.committed.version === 0 && named.place !== undefined
@@ -447,7 +447,7 @@ export class OpenFiles implements Part {
     { create = false, exclusive = false, attributes, version }: Partial<OpenOptions>,
     options: AbortOptions,
   ): Promise<{ named: NamedFile; created: boolean }> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const path = plainPath(given)
     const place = spotOf(view, path)
     const entry = entryIn(view, place.directoryId, place.name)

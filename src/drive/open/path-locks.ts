@@ -6,13 +6,13 @@
 import { randomUUID } from 'node:crypto'
 import { type AbortOptions, DpsError, SerialQueue } from '../../base/index.js'
 import {
-  type Authority,
   END_OF_FILE,
   type FileLock,
   type LockedFile,
   lockedFiles,
   lockSessionOf,
   locksOf,
+  type MetadataClient,
   pathAt,
   placeOf,
   plainPath,
@@ -53,7 +53,7 @@ interface OwnLock {
 }
 
 export interface PathLocksComponents extends NodeLocksComponents {
-  authority: Pick<Authority, 'execute' | 'read' | 'onApplied'>
+  metadata: Pick<MetadataClient, 'execute' | 'read' | 'onApplied'>
 }
 
 export class PathLocks {
@@ -87,7 +87,7 @@ export class PathLocks {
       const others = await this.on(path, { ...options, isWithBelow: isDeep })
       if (others.some((other) => other.isExclusive || isExclusive)) return undefined
       const id = randomUUID()
-      const view = await this.#components.authority.read({ ...options, stale: true })
+      const view = await this.#components.metadata.read({ ...options, stale: true })
       const file = lockedFileAt(view, placeOf(path).names)
       if (file === undefined) throw new DpsError('NOT_FOUND', `there is no folder for ${path}`)
       const owner = `path ${id} ${isDeep ? 'all' : 'one'}`
@@ -112,14 +112,14 @@ export class PathLocks {
   /** Ends a lock, also one that another node keeps. Returns whether the path has it. */
   async unlock(path: string, id: string, options: AbortOptions = {}): Promise<boolean> {
     const own = this.#own.get(id)
-    const { authority } = this.#components
-    const view = await authority.read(options)
+    const { metadata } = this.#components
+    const view = await metadata.read(options)
     const held = heldOn(view, placeOf(path).names, this.#components.clock.now())
     const found = held.find(({ lock }) => lock.id === id)
     if (found === undefined) return false
     const { file, record } = found
     if (own === undefined) {
-      await authority.execute({ type: 'setLock', action: 'unlock', file, lock: record }, options)
+      await metadata.execute({ type: 'setLock', action: 'unlock', file, lock: record }, options)
     } else {
       this.#forget(id)
       await this.#locks.unlock(file, record)
@@ -142,8 +142,8 @@ export class PathLocks {
       ...options
     }: AbortOptions & { isMember?: boolean; isWithBelow?: boolean; stale?: boolean } = {},
   ): Promise<PathLock[]> {
-    const { authority, clock } = this.#components
-    const view = await authority.read(options)
+    const { metadata, clock } = this.#components
+    const view = await metadata.read(options)
     const nowMs = clock.now()
     const { names } = placeOf(path)
     const found = heldOn(view, names, nowMs, isMember).map(({ lock }) => this.#described(lock))

@@ -3,7 +3,7 @@
  * one large content may stay on its holders: this is the base.
  */
 import type { CID } from 'multiformats/cid'
-import { type Authority, contentOf, type View } from '../../metadata/index.js'
+import { contentOf, type MetadataClient, type View } from '../../metadata/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { Lease, References } from '../../store/index.js'
 import { SMALL_BYTES } from '../../write/index.js'
@@ -11,7 +11,7 @@ import { fetchOptionsOf } from './contents.js'
 import type { FileRange, StoredContent } from './layout.js'
 
 export interface RemoteBaseComponents {
-  authority: Pick<Authority, 'read'>
+  metadata: Pick<MetadataClient, 'read'>
   files: Pick<FilesService, 'complete'>
   references: Pick<References, 'placements' | 'incomplete'>
 }
@@ -27,7 +27,7 @@ export async function fetchAllButBase(
   pieces: readonly FileRange[],
   { stored, lease }: { stored: Set<string>; lease: Lease },
 ): Promise<CID | undefined> {
-  const { authority, references } = components
+  const { metadata, references } = components
   let chosen: CID | undefined
   for (const content of contentsOf(pieces)) {
     const { cid } = content
@@ -35,7 +35,7 @@ export async function fetchAllButBase(
     const [placement] = await references.placements([cid])
     const [isIncomplete] = await references.incomplete.includes([cid])
     if (placement === undefined && !isIncomplete) {
-      const base = baseOf(await authority.read({ stale: true }), content)
+      const base = baseOf(await metadata.read({ stale: true }), content)
       chosen ??= base
       if (base?.equals(chosen)) continue
     }

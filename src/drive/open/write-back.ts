@@ -1,10 +1,10 @@
 /** Commits the changes of open files: soon after a file is closed, or when a client waits for it. */
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import {
-  type Authority,
   DEFAULT_POLICY,
   type EntryInfo,
   entryIn,
+  type MetadataClient,
   ownPolicy,
   policyOfNew,
   SAME_POLICY,
@@ -15,10 +15,10 @@ import type { ContentHasher } from '../namespace/content-hasher.js'
 import type { EntryPlace, NamedFile } from './named-file.js'
 import type { NodeLocks } from './node-locks.js'
 import type { FinishedState, FlushedFile, OpenFile } from './open-file.js'
-import { WriteSession } from './write-session.js'
+import { SharedWrite } from './shared-write.js'
 
-/** A session ends after this time, because the changes of one session are undone together. */
-const SESSION_MS = 2_000
+/** A shared write ends after this time, because the changes of one shared write are undone together. */
+const SHARED_MS = 2_000
 /** A closed file is often renamed or removed at once, so it is committed only after this time. */
 const REST_MS = 20
 /** Time until the changes that this node has applied were reported. */
@@ -28,7 +28,7 @@ const ATTEMPTS = 10
 
 export interface WriteBackComponents {
   writes: Pick<Writes, 'begin'>
-  authority: Pick<Authority, 'read' | 'execute'>
+  metadata: Pick<MetadataClient, 'read' | 'execute'>
   hasher: Pick<ContentHasher, 'add'>
 }
 
@@ -44,7 +44,7 @@ export class WriteBack {
   readonly #locks: NodeLocks
   readonly #onGone: (named: NamedFile) => void
   /** By policy, and whether the files are locked. */
-  readonly #sessions = new Map<string, { opening: Promise<WriteSession>; session?: WriteSession }>()
+  readonly #shared = new Map<string, { opening: Promise<SharedWrite>; shared?: SharedWrite }>()
   readonly #stopping = new AbortController()
 
   /** @param onGone called when another node has removed a file that was changed here */
@@ -59,8 +59,8 @@ export class WriteBack {
   }
 
   async stop(): Promise<void> {
-    for (const { session } of this.#sessions.values()) session?.retire()
-    this.#sessions.clear()
+    for (const { shared } of this.#shared.values()) shared?.retire()
+    this.#shared.clear()
     this.#stopping.abort(
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )
@@ -90,7 +90,7 @@ export class WriteBack {
     const at = { directoryId: place.directoryId, names: [place.name] }
     for (const [name, value] of userAttributes) {
       const command = { type: 'setUserAttribute' as const, place: at, name, value }
-      const { version } = await this.#components.authority.execute(command)
+      const { version } = await this.#components.metadata.execute(command)
       file.committed = { ...file.committed, version }
     }
     named.userAttributes = undefined
@@ -104,35 +104,35 @@ export class WriteBack {
     const at = { directoryId, names: [name] }
     const expected = isConditional ? file.committed.version : undefined
     const command = { type: 'setAttributes' as const, place: at, expected, ...finished.attributes }
-    const { version } = await this.#components.authority.execute(command)
+    const { version } = await this.#components.metadata.execute(command)
     await file.committedAs({ ...file.committed, version }, finished)
   }
 
   async #put(named: NamedFile, options: WriteBackOptions): Promise<void> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     for (let attempt = 1; named.place !== undefined; attempt++) {
       const { place } = named
       const { directoryId, name } = place
       const isKnown = named.file.committed.version > 0
       // Another node may have committed a newer version. The first attempt finds out.
-      let view = await authority.read({ stale: attempt === 1 })
+      let view = await metadata.read({ stale: attempt === 1 })
       let entry = entryIn(view, directoryId, name)
       if (entry === undefined && isKnown && !named.isConditional) {
-        view = await authority.read()
+        view = await metadata.read()
         entry = entryIn(view, directoryId, name)
         // If another node has moved the file, its new place is known soon.
         if (entry === undefined) await delay(MOVED_MS)
         if (entry === undefined && named.place !== place) continue
         if (entry === undefined) return this.#onGone(named)
       }
-      const session = await this.#sessionFor(view, { ...named, place }, entry)
+      const shared = await this.#sharedFor(view, { ...named, place }, entry)
       try {
         const work = (write: Write) => this.#putWith(write, named, { ...options, place, entry })
-        return await session.use(work)
+        return await shared.use(work)
       } catch (error) {
         const { code, reason } = toDpsError(error)
         const isConflict = code === 'ABORTED' || (code === 'ALREADY_EXISTS' && !options.isNew)
-        const isOver = session.hasFailed && code === 'FAILED_PRECONDITION'
+        const isOver = shared.hasFailed && code === 'FAILED_PRECONDITION'
         const mayRepeat =
           (isConflict && !named.isConditional) || isOver || reason === 'CONTENT_GONE'
         if (attempt === ATTEMPTS || !mayRepeat) throw error
@@ -186,36 +186,36 @@ export class WriteBack {
     return write.addStored(cid, sizeBytes, { sources })
   }
 
-  #sessionFor(
+  #sharedFor(
     view: View,
     { place, locks }: Pick<NamedFile, 'locks'> & { place: EntryPlace },
     entry: EntryInfo | undefined,
-  ): Promise<WriteSession> {
+  ): Promise<SharedWrite> {
     const { directoryId, name } = place
     const at = { directoryId, names: [name] }
     const policy = policyOfNew(view, at, ownPolicy(entry))
     const isLocked = locks.size > 0
     const key = `${isLocked} ${policy}`
-    const known = this.#sessions.get(key)
-    if (known !== undefined && !known.session?.hasFailed) return known.opening
+    const known = this.#shared.get(key)
+    if (known !== undefined && !known.shared?.hasFailed) return known.opening
     const { signal } = this.#stopping
-    const opening = WriteSession.open(this.#components.writes, {
+    const opening = SharedWrite.open(this.#components.writes, {
       wanted: copiesOfPut(view, policy),
       signal,
       ...(isLocked && { locks: this.#locks }),
     })
-    const current: { opening: Promise<WriteSession>; session?: WriteSession } = { opening }
-    this.#sessions.set(key, current)
+    const current: { opening: Promise<SharedWrite>; shared?: SharedWrite } = { opening }
+    this.#shared.set(key, current)
     const forget = () => {
-      if (this.#sessions.get(key) === current) this.#sessions.delete(key)
+      if (this.#shared.get(key) === current) this.#shared.delete(key)
     }
-    opening.then((session) => {
-      current.session = session
+    opening.then((shared) => {
+      current.shared = shared
       const retire = () => {
         forget()
-        session.retire()
+        shared.retire()
       }
-      setTimeout(retire, SESSION_MS).unref()
+      setTimeout(retire, SHARED_MS).unref()
     }, forget)
     return opening
   }

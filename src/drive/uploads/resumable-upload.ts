@@ -12,7 +12,7 @@ import {
   type SlabPool,
 } from '../../content/index.js'
 import { type ChunkSink, Ingest, StreamReader } from '../../ingest/index.js'
-import { type Authority, policyOfNew } from '../../metadata/index.js'
+import { type MetadataClient, policyOfNew } from '../../metadata/index.js'
 import { composeStoreOf } from '../../read/index.js'
 import type { ChunkStore, Lease } from '../../store/index.js'
 import { copiesOfPut, type FileWriter, type Write, type Writes } from '../../write/index.js'
@@ -43,7 +43,7 @@ interface Ahead {
 
 export interface ResumableUploadComponents {
   writes: Pick<Writes, 'begin'>
-  authority: Pick<Authority, 'read'>
+  metadata: Pick<MetadataClient, 'read'>
   store: Pick<ChunkStore, 'put' | 'get' | 'barrier'>
   hasher: Pick<ContentHasher, 'add'>
   hashes: HashPool
@@ -180,10 +180,10 @@ export class ResumableUpload {
   }
 
   async #beginWrite(): Promise<Write> {
-    const { authority, writes } = this.#components
+    const { metadata, writes } = this.#components
     const { signal } = this.#init
     const { place, policy } = this.record
-    const view = await authority.read({ stale: true, signal })
+    const view = await metadata.read({ stale: true, signal })
     return writes.begin({ wanted: copiesOfPut(view, policyOfNew(view, place, policy)), signal })
   }
 

@@ -116,7 +116,7 @@ export class Uploads implements Part {
     if (!(sizeBytes <= MAX_CONTENT_BYTES)) {
       throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
     }
-    const view = await this.#components.authority.read({ ...(signal && { signal }) })
+    const view = await this.#components.metadata.read({ ...(signal && { signal }) })
     policyOf(view, policy)
     const { clock } = this.#components
     const mtimeNs = BigInt(clock.now()) * 1_000_000n

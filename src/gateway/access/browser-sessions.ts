@@ -48,7 +48,7 @@ export interface Login {
   expires: Date
 }
 
-interface Session {
+interface BrowserSession {
   createdMs: number
   usedMs: number
   /** Undefined: the owner of the node. */
@@ -65,7 +65,7 @@ export class BrowserSessions {
   readonly serviceId = 'browser-sessions'
   readonly #components: BrowserSessionsComponents
   /** The sessions by the hash of their secret. So the database contains no secrets. */
-  #sessions = new Map<string, Session>()
+  #sessions = new Map<string, BrowserSession>()
   /** The unused logins by the hash of their code. */
   readonly #logins = new LRUCache<string, { expiresMs: number; onUsed(): void }>({
     max: LOGINS_MAX,
@@ -184,7 +184,7 @@ export class BrowserSessions {
   }
 }
 
-function hasEnded({ createdMs, usedMs }: Session, nowMs: number): boolean {
+function hasEnded({ createdMs, usedMs }: BrowserSession, nowMs: number): boolean {
   return nowMs - usedMs > IDLE_MS || nowMs - createdMs > SESSION_MS
 }
 

@@ -16,7 +16,7 @@ import {
   type Timers,
   toDpsError,
 } from '../../base/index.js'
-import type { AuthorityClient } from '../../metadata/index.js'
+import type { Metadata } from '../../metadata/index.js'
 import { type Call, CallClient, CallServer, type StreamOpener } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import type { ChunkStore } from '../../store/index.js'
@@ -39,7 +39,7 @@ const METHOD = { check: 'check', prove: 'prove' } as const
 export interface CopiesCheckComponents {
   verifier: Pick<Verifier, 'verify'>
   store: Pick<ChunkStore, 'get' | 'quarantine'>
-  authority: Pick<AuthorityClient, 'read' | 'execute'>
+  metadata: Pick<Metadata, 'read' | 'execute'>
   overview: Pick<ExtentOverview, 'index'>
   members: { others(): string[]; isMember(peerId: string): boolean }
   /** Undefined without a network. */
@@ -187,11 +187,11 @@ export class CopiesCheck implements Part {
 
   /** Asks another node to prove random parts of the files that both nodes have. */
   async #audit(peerId: string, options: AbortOptions): Promise<{ asked: number; failed: number }> {
-    const { store, authority, overview } = this.#components
+    const { store, metadata, overview } = this.#components
     const client = this.#client
     if (overview.index === undefined || client === undefined) return { asked: 0, failed: 0 }
     const nodes = [this.#peerId, peerId]
-    const audit = await newAudit(store, authority, overview.index, nodes, options)
+    const audit = await newAudit(store, metadata, overview.index, nodes, options)
     const asked = audit.ranges.length
     if (asked === 0) return { asked, failed: 0 }
     const call = { ...options, timeoutMs: PROVE_TIMEOUT_MS, replyBodyBytesMax: 0 }
@@ -201,7 +201,7 @@ export class CopiesCheck implements Part {
     if (extents.length > 0) {
       this.#log.warn({ peer: peerId, extents }, 'a node could not prove that it has its files')
       // It confirms them again after it has looked at its disk.
-      await authority.execute({ type: 'unconfirmExtents', peerId, extents }, options)
+      await metadata.execute({ type: 'unconfirmExtents', peerId, extents }, options)
     }
     return { asked, failed: extents.length }
   }

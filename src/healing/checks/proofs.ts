@@ -13,10 +13,10 @@ import {
   treeBlocks,
 } from '../../content/index.js'
 import {
-  type AuthorityClient,
   contentsOfExtents,
   type ExtentIndex,
   type ExtentNumber,
+  type Metadata,
   type View,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
@@ -53,7 +53,7 @@ export interface Audit extends Challenge {
 /** Chooses random ranges that both nodes must have. Slices have no second copy, so they are left out. */
 export async function newAudit(
   store: Store,
-  authority: Pick<AuthorityClient, 'read'>,
+  metadata: Pick<Metadata, 'read'>,
   index: Pick<ExtentIndex, 'groups' | 'extentsIn'>,
   peerIds: readonly string[],
   options: AbortOptions,
@@ -63,7 +63,7 @@ export async function newAudit(
     return needed === 0 && peerIds.every((id) => complete.some(({ peerId }) => peerId === id))
   })
   const common = index.extentsIn(new Set(groups), Number.POSITIVE_INFINITY)
-  const view = await authority.read({ ...options, stale: true })
+  const view = await metadata.read({ ...options, stale: true })
   const ranges: ChunkRange[] = []
   const extents: ExtentNumber[] = []
   const count = Math.min(EXTENTS_MAX, common.length)

@@ -1,12 +1,12 @@
 /** Says how evenly the files are spread over the nodes, and spreads them more evenly at the request of a user. */
 import { type AbortOptions, type Clock, delay } from '../../base/index.js'
-import type { AuthorityClient, GroupHolder } from '../../metadata/index.js'
+import type { GroupHolder, Metadata } from '../../metadata/index.js'
 import { Loads, movesAwayFrom, movingNow, nextMoves, TOLERANCE } from './balance.js'
 import { type CopyMember, countedMembers } from './members.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface BalancerComponents {
-  authority: Pick<AuthorityClient, 'execute' | 'read'>
+  metadata: Pick<Metadata, 'execute' | 'read'>
   overview: Pick<ExtentOverview, 'index' | 'rate'>
   members(): ReadonlyMap<string, CopyMember>
   clock: Pick<Clock, 'monotonicMs'>
@@ -44,7 +44,7 @@ export class Balancer {
    * caller stops waiting are completed.
    */
   async *run(options: AbortOptions = {}): AsyncGenerator<BalanceStatus> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     while (true) {
       const look = await this.#look(FINE_TOLERANCE, options)
       if (look !== undefined) {
@@ -52,7 +52,7 @@ export class Balancer {
         yield status
         if (extents.length === 0 && status.movingBytes === 0) return
         // The leader may have changed an extent meanwhile. Then the command skips it.
-        if (extents.length > 0) await authority.execute({ type: 'placeExtents', extents }, options)
+        if (extents.length > 0) await metadata.execute({ type: 'placeExtents', extents }, options)
       }
       await delay(LOOK_MS, options)
     }
@@ -69,7 +69,7 @@ export class Balancer {
     sizeBytes: number,
     options: AbortOptions = {},
   ): AsyncGenerator<number> {
-    const { authority, overview, members } = this.#components
+    const { metadata, overview, members } = this.#components
     const { index } = overview
     if (index === undefined) return
     const bytesOn = (test: (holder: GroupHolder) => boolean) =>
@@ -83,20 +83,20 @@ export class Balancer {
       yield movedBytes
       const leavingBytes = bytesOn(({ state }) => state === 'leaving')
       const leftBytes = sizeBytes - movedBytes - leavingBytes
-      const state = await authority.read({ ...options, stale: true })
+      const state = await metadata.read({ ...options, stale: true })
       const extents =
         leftBytes > 0 ? movesAwayFrom(peerId, leftBytes, { members: members(), index, state }) : []
-      if (extents.length > 0) await authority.execute({ type: 'placeExtents', extents }, options)
+      if (extents.length > 0) await metadata.execute({ type: 'placeExtents', extents }, options)
       else if (leavingBytes === 0) return
       await delay(LOOK_MS, options)
     }
   }
 
   async #look(tolerance: number, options: AbortOptions) {
-    const { authority, overview, members } = this.#components
+    const { metadata, overview, members } = this.#components
     const { index, rate } = overview
     if (index === undefined) return undefined
-    const state = await authority.read({ ...options, stale: true })
+    const state = await metadata.read({ ...options, stale: true })
     const known = members()
     const counted = countedMembers(known)
     const groups = index.groups()
@@ -112,7 +112,11 @@ export class Balancer {
       allBytes > 0 && rateBytesPerSecond > 0 ? allBytes / rateBytesPerSecond : undefined
     const nodes = [...counted.keys()].map((peerId) => ({ peerId, load: loads.of(peerId) }))
     const status: BalanceStatus = {
-      ...{ movingBytes, leftBytes, secondsLeft, rateBytesPerSecond, nodes },
+      movingBytes,
+      leftBytes,
+      secondsLeft,
+      rateBytesPerSecond,
+      nodes,
     }
     return { extents, status }
   }

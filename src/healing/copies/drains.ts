@@ -1,10 +1,10 @@
 /** Empties nodes: moves all files that the cluster has placed on a node to others. */
 import { type AbortOptions, type Clock, DpsError, delay } from '../../base/index.js'
-import { type AuthorityClient, type ClusterMembers, extentsPlacedOn } from '../../metadata/index.js'
+import { type ClusterMembers, extentsPlacedOn, type Metadata } from '../../metadata/index.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface DrainsComponents {
-  authority: Pick<AuthorityClient, 'execute' | 'read'>
+  metadata: Pick<Metadata, 'execute' | 'read'>
   members: Pick<ClusterMembers, 'resolve' | 'records'>
   overview: Pick<ExtentOverview, 'index'>
   clock: Pick<Clock, 'monotonicMs'>
@@ -68,10 +68,10 @@ export class Drains {
   }
 
   async #set(node: string, draining: boolean, options: AbortOptions): Promise<string> {
-    const { authority, members } = this.#components
-    await authority.read(options)
+    const { metadata, members } = this.#components
+    await metadata.read(options)
     const { peerId, incarnation } = members.resolve(node)
-    await authority.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
+    await metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
     return peerId
   }
 
@@ -89,7 +89,7 @@ export class Drains {
 
   /** Reads the newest state, because the overview may be a moment behind. */
   async #isEmpty(peerId: string, options: AbortOptions): Promise<boolean> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     for await (const page of extentsPlacedOn(view, peerId, options)) {
       if (page.length > 0) return false
     }

@@ -6,17 +6,12 @@ import {
   type Part,
   type Timers,
 } from '../../base/index.js'
-import {
-  type AuthorityClient,
-  ExtentIndex,
-  type Getter,
-  type KeyText,
-} from '../../metadata/index.js'
+import { ExtentIndex, type Getter, type KeyText, type Metadata } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { CopyRate } from './rate.js'
 
 export interface ExtentOverviewComponents {
-  authority: Pick<AuthorityClient, 'read' | 'onApplied'>
+  metadata: Pick<Metadata, 'read' | 'onApplied'>
   clock: Pick<Clock, 'monotonicMs'>
   timers: Pick<Timers, 'after'>
   log: Log
@@ -46,7 +41,7 @@ export class ExtentOverview implements Part {
 
   /** Reads the extents in the background. Takes about a second for each million. */
   async start(): Promise<void> {
-    this.#unhook = this.#components.authority.onApplied((keys, state) => {
+    this.#unhook = this.#components.metadata.onApplied((keys, state) => {
       if (keys !== 'all') this.#update(keys, state)
       else {
         this.index = this.#followed = undefined
@@ -70,7 +65,7 @@ export class ExtentOverview implements Part {
   }
 
   async #load(options: AbortOptions): Promise<undefined> {
-    const view = await this.#components.authority.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     const index = new ExtentIndex()
     this.#followed = index
     await index.load(view, options)

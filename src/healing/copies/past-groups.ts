@@ -3,7 +3,6 @@
  * its contents are read, in the background. Meant for the few groups that can't be read.
  */
 import {
-  type AuthorityClient,
   contentKey,
   contentOf,
   contentsOfExtents,
@@ -12,11 +11,12 @@ import {
   isOnlyPast,
   isSlice,
   type KeyText,
+  type Metadata,
 } from '../../metadata/index.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface PastGroupsComponents {
-  authority: Pick<AuthorityClient, 'read' | 'onApplied'>
+  metadata: Pick<Metadata, 'read' | 'onApplied'>
   overview: Pick<ExtentOverview, 'index'>
 }
 
@@ -37,7 +37,7 @@ export class PastGroups {
 
   constructor(components: PastGroupsComponents) {
     this.#components = components
-    components.authority.onApplied((keys) => {
+    components.metadata.onApplied((keys) => {
       for (const [group, finding] of this.#findings) {
         if (keys === 'all' || keys.some((key) => finding.keys.has(key)))
           this.#findings.delete(group)
@@ -62,11 +62,11 @@ export class PastGroups {
   }
 
   async #read(group: ExtentGroup, finding: Finding): Promise<void> {
-    const { authority, overview } = this.#components
+    const { metadata, overview } = this.#components
     if (group.extents > WATCHED_MAX) return
     const extents = overview.index?.extentsIn(new Set([group]), WATCHED_MAX) ?? []
     for (const extent of extents) finding.keys.add(extentKey(extent))
-    const view = await authority.read({ stale: true })
+    const view = await metadata.read({ stale: true })
     let hasPast = false
     const ascending = extents.sort((a, b) => a - b)
     for await (const fileIds of contentsOfExtents(view, ascending)) {

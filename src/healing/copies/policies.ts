@@ -2,12 +2,12 @@
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
-  type AuthorityClient,
   builtInPolicy,
   checkPolicy,
   clusterPins,
   DEFAULT_POLICY,
   FolderSizes,
+  type Metadata,
   namesOfPath,
   type Place,
   type Policy,
@@ -26,7 +26,7 @@ import { type Disk, usableBytes } from '../../placement/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 
 export interface PoliciesComponents {
-  authority: Pick<AuthorityClient, 'execute' | 'read'>
+  metadata: Pick<Metadata, 'execute' | 'read'>
   members(): ReadonlyMap<string, CopyMember>
 }
 
@@ -59,7 +59,7 @@ export class Policies {
   }
 
   async list(options: AbortOptions = {}): Promise<PolicyInfo[]> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const stored = await storedPolicies(view, options)
     const names = new Set([...EXAMPLES, ...stored.keys()])
     return [...names].map((name) => this.#infoOf(view, name, policyNamed(view, name)!))
@@ -67,7 +67,7 @@ export class Policies {
 
   /** @throws NOT_FOUND */
   async show(name: string, options: AbortOptions = {}): Promise<PolicyInfo> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     const policy = policyNamed(view, name)
     if (policy !== undefined) return this.#infoOf(view, name, policy)
     throw unknownPolicy(name)
@@ -79,10 +79,10 @@ export class Policies {
    * @throws INVALID_ARGUMENT, FAILED_PRECONDITION if there are too few nodes or zones for it
    */
   async set(name: string, policy: Policy, options: AbortOptions = {}): Promise<PolicyInfo> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     checkPolicy(policy)
     this.#checkNodes(policy)
-    await authority.execute({ type: 'setPolicy', name, policy }, options)
+    await metadata.execute({ type: 'setPolicy', name, policy }, options)
     return this.show(name, options)
   }
 
@@ -119,16 +119,16 @@ export class Policies {
     name: string,
     { version: expected, ...options }: AbortOptions & { version?: number } = {},
   ): Promise<PolicyInfo> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     const place = { directoryId: ROOT_DIRECTORY, names: namesOfPath(path) }
-    const view = await authority.read(options)
+    const view = await metadata.read(options)
     if (name !== DEFAULT_POLICY) {
       const policy = await this.show(name, options)
       this.#checkNodes(policy)
       await this.#checkRoom(view, place, policy, options)
     }
-    await authority.execute({ type: 'applyPolicy', place, policy: name, expected }, options)
-    return this.show(policyAt(await authority.read(options), place).policy, options)
+    await metadata.execute({ type: 'applyPolicy', place, policy: name, expected }, options)
+    return this.show(policyAt(await metadata.read(options), place).policy, options)
   }
 
   /** Compares the space that the files need in addition with the free space. */
@@ -155,11 +155,11 @@ export class Policies {
 
   /** @throws FAILED_PRECONDITION with some paths if files have the policy */
   async remove(name: string, options: AbortOptions = {}): Promise<void> {
-    const { authority } = this.#components
-    const view = await authority.read(options)
+    const { metadata } = this.#components
+    const view = await metadata.read(options)
     const files = policyUses(view, name)
     if (files > 0) throw await this.#inUse(view, name, files, options)
-    await authority.execute({ type: 'removePolicy', name }, options)
+    await metadata.execute({ type: 'removePolicy', name }, options)
   }
 
   async #inUse(view: View, name: string, files: number, options: AbortOptions): Promise<DpsError> {

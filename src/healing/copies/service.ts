@@ -2,11 +2,11 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import {
-  type AuthorityClient,
   type ExtentRecord,
   extentWith,
   groupHolder,
   lackingOf,
+  type Metadata,
   type NodeKind,
   type NodeRecord,
   type NodeReport,
@@ -32,7 +32,7 @@ import type { ExtentOverview } from './overview.js'
 import { PastGroups } from './past-groups.js'
 
 export interface CopiesServiceComponents {
-  authority: Pick<AuthorityClient, 'read' | 'onApplied'>
+  metadata: Pick<Metadata, 'read' | 'onApplied'>
   overview: Pick<ExtentOverview, 'index' | 'rate'>
   members(): ReadonlyMap<string, CopyMember>
   records(): readonly NodeRecord[]
@@ -121,12 +121,12 @@ export class CopiesService {
   /** Calls `onStale` of the options if this node has no quorum. For answers that come from memory. Never waits for a quorum. */
   async noteIfStale(options: AbortOptions): Promise<void> {
     // A node without a replica still tells what it has in memory.
-    await this.#components.authority.read({ ...options, stale: true }).catch(() => {})
+    await this.#components.metadata.read({ ...options, stale: true }).catch(() => {})
   }
 
   async #endangeredInput(options: AbortOptions): Promise<EndangeredInput> {
-    const { authority, members } = this.#components
-    const view = await authority.read({ ...options, stale: true })
+    const { metadata, members } = this.#components
+    const view = await metadata.read({ ...options, stale: true })
     return { view, members: members(), lost: this.#losses().flatMap(({ lost }) => lost) }
   }
 
@@ -174,7 +174,7 @@ export class CopiesService {
 
   /** The number of nodes that may fail before this content can't be read. Undefined if the cluster doesn't have it. */
   async failuresToleratedBy(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
-    const state = await this.#components.authority.read({ ...options, stale: true })
+    const state = await this.#components.metadata.read({ ...options, stale: true })
     const parts = storedAs(state, cid.bytes)
     const groups = parts.flatMap((fileId) => extentWith(state, fileId) ?? []).map(groupOf)
     if (groups.length === 0) return undefined

@@ -8,10 +8,10 @@
  */
 import { type Clock, PacedWorker, type Part, type Timers } from '../../base/index.js'
 import {
-  type Authority,
   CHANGED_EXTENTS_MAX,
   type ExtentPlacement,
   isLeading,
+  type MetadataClient,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { nextMoves } from './balance.js'
@@ -20,7 +20,7 @@ import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface CopiesWorkerComponents {
-  authority: Pick<Authority, 'status' | 'read' | 'execute' | 'onChange'>
+  metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange'>
   overview: Pick<ExtentOverview, 'index'>
   members(): ReadonlyMap<string, CopyMember>
   clock: Pick<Clock, 'monotonicMs'>
@@ -49,7 +49,7 @@ export class CopiesWorker implements Part {
   }
 
   async start(): Promise<void> {
-    this.#unhook = this.#components.authority.onChange(() => this.#worker.wake())
+    this.#unhook = this.#components.metadata.onChange(() => this.#worker.wake())
     this.#worker.start()
   }
 
@@ -59,11 +59,11 @@ export class CopiesWorker implements Part {
   }
 
   async #look(signal: AbortSignal): Promise<number | undefined> {
-    const { authority, overview, members } = this.#components
-    if (!isLeading(authority)) return undefined
+    const { metadata, overview, members } = this.#components
+    if (!isLeading(metadata)) return undefined
     const { index } = overview
     if (index === undefined) return LOOK_MS
-    const state = await authority.read({ stale: true, signal })
+    const state = await metadata.read({ stale: true, signal })
     const input = { members: members(), index, state }
     const repairs = nextPlacements(input)
     await this.#place(repairs, 'placed extents on other nodes', signal)
@@ -80,7 +80,7 @@ export class CopiesWorker implements Part {
   ): Promise<void> {
     for (let at = 0; at < placements.length; at += CHANGED_EXTENTS_MAX) {
       const extents = placements.slice(at, at + CHANGED_EXTENTS_MAX)
-      await this.#components.authority.execute({ type: 'placeExtents', extents }, { signal })
+      await this.#components.metadata.execute({ type: 'placeExtents', extents }, { signal })
       this.#log.debug({ extents: extents.length }, message)
     }
   }

@@ -9,7 +9,6 @@ import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
-  type AuthorityClient,
   CHANGED_EXTENTS_MAX,
   contentOf,
   contentsOfExtents,
@@ -22,6 +21,7 @@ import {
   hasBytes,
   holderOn,
   lastToStay,
+  type Metadata,
   sliceNumber,
   type View,
 } from '../../metadata/index.js'
@@ -29,7 +29,7 @@ import { missingOf } from '../../read/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
 
 export interface ConfirmationsComponents {
-  authority: Pick<AuthorityClient, 'read' | 'execute'>
+  metadata: Pick<Metadata, 'read' | 'execute'>
   references: Pick<References, 'areComplete'>
   store: Pick<ChunkStore, 'get' | 'has'>
 }
@@ -82,7 +82,7 @@ export class Confirmations {
     while (extents.length > 0) {
       const some = extents.splice(0, CHANGED_EXTENTS_MAX)
       const command = { type: 'unconfirmExtents' as const, peerId: this.#peerId, extents: some }
-      await this.#components.authority.execute(command, options)
+      await this.#components.metadata.execute(command, options)
       // They may be complete by now.
       for (const extent of some) this.#extents.add(extent)
     }
@@ -99,12 +99,12 @@ export class Confirmations {
    * so does everything if it fails.
    */
   async send(options: AbortOptions): Promise<void> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     if (this.#isFirst) await this.#findAll(options)
     const candidates = [...this.#extents]
     while (candidates.length > 0) {
       // Linearizable, so that it includes what this node has withdrawn.
-      const view = await authority.read(options)
+      const view = await metadata.read(options)
       const extents: { extent: ExtentNumber; version: number }[] = []
       for (const extent of candidates.splice(0, CHANGED_EXTENTS_MAX)) {
         const record = extentOf(view, extent)
@@ -124,7 +124,7 @@ export class Confirmations {
       }
       if (extents.length === 0) continue
       const confirm = { type: 'confirmExtents' as const, peerId: this.#peerId, extents }
-      await authority.execute(confirm, options)
+      await metadata.execute(confirm, options)
     }
   }
 
@@ -134,7 +134,7 @@ export class Confirmations {
   }
 
   async #findAll(options: AbortOptions): Promise<void> {
-    const view = await this.#components.authority.read(options)
+    const view = await this.#components.metadata.read(options)
     for await (const page of extentsPlacedOn(view, this.#peerId, options)) {
       for (const { extent, record } of page) if (this.#isOpen(record)) this.#extents.add(extent)
     }

@@ -8,10 +8,10 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import {
-  type Authority,
   CLAIMED_CONTENTS_MAX,
   contentOf,
   isPlacedOn,
+  type MetadataClient,
   readCluster,
 } from '../../metadata/index.js'
 import { missingOf } from '../../read/index.js'
@@ -19,7 +19,7 @@ import type { ChunkStore, References } from '../../store/index.js'
 import type { PlacedContents } from './placed-contents.js'
 
 export interface FormerContentsComponents {
-  authority: Pick<Authority, 'read' | 'execute'>
+  metadata: Pick<MetadataClient, 'read' | 'execute'>
   references: Pick<References, 'releaseFormer'>
   store: Pick<ChunkStore, 'get' | 'has'>
   placed: Pick<PlacedContents, 'place'>
@@ -34,8 +34,8 @@ export async function claimFormerContents(
   peerId: string,
   options: AbortOptions,
 ): Promise<void> {
-  const { authority, references } = components
-  const cluster = readCluster(await authority.read(options))
+  const { metadata, references } = components
+  const cluster = readCluster(await metadata.read(options))
   for (const of of cluster?.formerIds ?? []) {
     const select = (cids: CID[]) => claim(components, peerId, cids, options)
     await references.releaseFormer({ ...options, of, select })
@@ -44,7 +44,7 @@ export async function claimFormerContents(
 
 /** Makes this node a holder of contents that it has on disk, if they have too few copies. */
 export async function claimContents(
-  authority: Pick<Authority, 'execute'>,
+  metadata: Pick<MetadataClient, 'execute'>,
   peerId: string,
   fileIds: readonly Uint8Array[],
   options: AbortOptions,
@@ -53,30 +53,30 @@ export async function claimContents(
     const some = fileIds.slice(at, at + CLAIMED_CONTENTS_MAX)
     const command = { type: 'claimContents' as const, peerId, fileIds: some }
     // A command with large files ends early.
-    at += (await authority.execute(command, options)).looked
+    at += (await metadata.execute(command, options)).looked
   }
 }
 
 /** @returns the contents about which the cluster decides from now on */
 async function claim(
-  { authority, store, placed }: FormerContentsComponents,
+  { metadata, store, placed }: FormerContentsComponents,
   peerId: string,
   cids: readonly CID[],
   options: AbortOptions,
 ): Promise<CID[]> {
-  const before = await authority.read({ ...options, stale: true })
+  const before = await metadata.read({ ...options, stale: true })
   const complete: CID[] = []
   for (const cid of cids) {
     if (contentOf(before, cid.bytes) === undefined) continue
     if ((await missingOf(cid, store, options)) === undefined) complete.push(cid)
   }
   await claimContents(
-    authority,
+    metadata,
     peerId,
     complete.map(({ bytes }) => bytes),
     options,
   )
-  const view = await authority.read(options)
+  const view = await metadata.read(options)
   const own = complete.filter(({ bytes }) => isPlacedOn(view, peerId, bytes))
   // Before they are released, so that their chunks are kept at every moment.
   await placed.place(view, own, options)

@@ -32,9 +32,9 @@ import {
 } from '../../content/index.js'
 import { SLAB_BYTES } from '../../ingest/index.js'
 import {
-  type AuthorityClient,
   contentOf,
   copiesCount,
+  type Metadata,
   readCluster,
   type View,
 } from '../../metadata/index.js'
@@ -52,7 +52,7 @@ import { claimContents } from './former-contents.js'
 import type { PlacementSync } from './placement-sync.js'
 
 export interface FormerSlicesComponents {
-  authority: Pick<AuthorityClient, 'read' | 'execute' | 'onApplied'>
+  metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   placementSync: Pick<PlacementSync, 'place'>
   references: Pick<References, 'former' | 'openLease' | 'suspendedLeases' | 'pin'>
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
@@ -108,10 +108,10 @@ export class FormerSlices implements Part {
   }
 
   async start(): Promise<void> {
-    const { authority, network } = this.#components
+    const { metadata, network } = this.#components
     this.#stopListening = [
       // This node has joined another cluster.
-      authority.onApplied((keys) => {
+      metadata.onApplied((keys) => {
         if (keys !== 'all') return
         this.#done.clear()
         this.#worker.wake()
@@ -129,8 +129,8 @@ export class FormerSlices implements Part {
 
   /** @throws UNAVAILABLE if something is left to do */
   async #look(signal: AbortSignal): Promise<undefined> {
-    const { authority, references, store } = this.#components
-    const cluster = readCluster(await authority.read({ stale: true, signal }))
+    const { metadata, references, store } = this.#components
+    const cluster = readCluster(await metadata.read({ stale: true, signal }))
     if (cluster === undefined) return undefined
     const slices = await this.#openSlices(cluster.formerIds, signal)
     if (slices.length === 0) return undefined
@@ -200,7 +200,7 @@ export class FormerSlices implements Part {
     const extent = await SlicedExtent.open(this.#components, coding, sharedChunks(), { signal })
     if (extent === undefined) return false
     try {
-      const view = await this.#components.authority.read({ stale: true, signal })
+      const view = await this.#components.metadata.read({ stale: true, signal })
       const missing = extent.manifests().filter((cid) => isMissing(view, cid))
       if (missing.length === 0) return true
       if (await this.#isWithOther(name, work)) return false
@@ -222,7 +222,7 @@ export class FormerSlices implements Part {
 
   /** Stores a whole copy of the file, and makes this node its holder. */
   async #restoreFile(cid: CID, extent: SlicedExtent, { lease, signal }: Work): Promise<void> {
-    const { authority, network, placementSync, store } = this.#components
+    const { metadata, network, placementSync, store } = this.#components
     const others = network.openSession(cid, { timeoutMs: STALL_MS, membersOnly: true })
     const session: ContentSession = {
       fetch: async (ref, into, options = {}) => {
@@ -241,8 +241,8 @@ export class FormerSlices implements Part {
       session.close()
     }
     await store.barrier({ signal })
-    await claimContents(authority, this.#peerId, [cid.bytes], { signal })
-    const { appliedIndex } = await authority.read({ stale: true, signal })
+    await claimContents(metadata, this.#peerId, [cid.bytes], { signal })
+    const { appliedIndex } = await metadata.read({ stale: true, signal })
     await placementSync.place([cid], lease, appliedIndex)
     this.#log.info({ cid: formatCid(cid) }, 'restored an erasure coded file')
   }

@@ -26,7 +26,6 @@ import {
 import { cidOf, digestOf, formatCid, type HashPool, SlabPool } from '../../content/index.js'
 import { SLAB_BYTES } from '../../ingest/index.js'
 import {
-  type AuthorityClient,
   contentKey,
   contentOf,
   copiesCount,
@@ -36,6 +35,7 @@ import {
   isPublic,
   isSlice,
   type KeyText,
+  type Metadata,
   pathsOf,
   sliceSourcesOf,
   type View,
@@ -69,7 +69,7 @@ const CHECK_MS = 60_000
 const FAILURES_MAX = 10_000
 
 export interface HolderFetchComponents {
-  authority: Pick<AuthorityClient, 'read' | 'execute' | 'onApplied'>
+  metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   placementSync: Pick<PlacementSync, 'place' | 'onAdded'>
   references: Pick<
     References,
@@ -145,9 +145,9 @@ export class HolderFetch implements Part {
   }
 
   async start(): Promise<void> {
-    const { authority, placementSync, network, references } = this.#components
+    const { metadata, placementSync, network, references } = this.#components
     this.#stopListening = [
-      authority.onApplied((keys) => {
+      metadata.onApplied((keys) => {
         if (keys !== 'all' && this.#failures.size > 0) this.#retryChanged(keys)
       }),
       references.incomplete.onLoss(() => this.#worker.wake()),
@@ -196,7 +196,7 @@ export class HolderFetch implements Part {
   async lostContents(): Promise<{ current: Uint8Array[]; past: Uint8Array[] }> {
     const found = { current: [] as Uint8Array[], past: [] as Uint8Array[] }
     if (this.#failures.size === 0) return found
-    const view = await this.#components.authority.read({ stale: true }).catch(() => undefined)
+    const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
     if (view === undefined) return found
     const self = this.#peerId
     const lost = [...this.#failures.values()].filter(({ cid: { bytes: fileId } }) => {
@@ -245,8 +245,8 @@ export class HolderFetch implements Part {
     cid: CID,
     { signal = this.#running.signal }: AbortOptions = {},
   ): Promise<boolean> {
-    const { authority, references } = this.#components
-    const view = await authority.read({ stale: true, signal })
+    const { metadata, references } = this.#components
+    const view = await metadata.read({ stale: true, signal })
     if (!isSlice(view, cid.bytes)) return false
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'placement' })
     try {
@@ -303,8 +303,8 @@ export class HolderFetch implements Part {
 
   async #completeAll(cids: readonly CID[], signal: AbortSignal): Promise<void> {
     if (cids.length === 0) return
-    const { authority, references, network } = this.#components
-    const view = await authority.read({ stale: true, signal })
+    const { metadata, references, network } = this.#components
+    const view = await metadata.read({ stale: true, signal })
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'placement' })
     const page: Page = { view, lease, signal, complete: [], noting: Promise.resolve() }
     try {
@@ -425,7 +425,7 @@ export class HolderFetch implements Part {
   async #findPaths(signal: AbortSignal): Promise<void> {
     const failures = [...this.#failures.values()].slice(0, NAMED_MAX)
     if (failures.every(({ paths }) => paths !== undefined)) return
-    const view = await this.#components.authority.read({ stale: true, signal })
+    const view = await this.#components.metadata.read({ stale: true, signal })
     const cids = failures.map(({ cid }) => cid)
     const paths = await pathsOf(view, cids, { signal })
     for (const failure of failures) failure.paths = paths.get(formatCid(failure.cid)) ?? []
@@ -466,8 +466,8 @@ export class HolderFetch implements Part {
    * chunks.
    */
   async #noteDamagedSlices(signal: AbortSignal): Promise<void> {
-    const { authority, placementSync } = this.#components
-    const view = await authority.read({ stale: true, signal })
+    const { metadata, placementSync } = this.#components
+    const view = await metadata.read({ stale: true, signal })
     const slices = await this.#sliceCheck.next(view, { signal })
     await placementSync.place(slices, undefined, view.appliedIndex, { isComplete: false })
   }

@@ -19,11 +19,11 @@ import {
 import { cidOfBytes, digestOf, formatCid, type HashPool, SlabPool } from '../../content/index.js'
 import { SLAB_BYTES } from '../../ingest/index.js'
 import {
-  type AuthorityClient,
   type Change,
   type ChangeFeed,
   type EntryInfo,
   isPublic,
+  type Metadata,
   placeOf,
   statEntry,
   type View,
@@ -34,7 +34,7 @@ import { Fetcher, type FilesNetwork } from '../../read/index.js'
 import type { ChunkStore, Lease, References } from '../../store/index.js'
 
 export interface KeptFoldersComponents {
-  authority: Pick<AuthorityClient, 'read'>
+  metadata: Pick<Metadata, 'read'>
   feed: Pick<ChangeFeed, 'read'>
   references: Pick<
     References,
@@ -136,7 +136,7 @@ export class KeptFolders implements Part {
    * @throws NOT_FOUND if there is no such path
    */
   async *add(path: string, { signal }: AbortOptions = {}): AsyncGenerator<KeptFolder> {
-    statEntry(await this.#components.authority.read({ ...(signal && { signal }) }), placeOf(path))
+    statEntry(await this.#components.metadata.read({ ...(signal && { signal }) }), placeOf(path))
     await this.#components.table.put(path, new Uint8Array(0))
     this.#folders.set(path, undefined)
     this.#begin()
@@ -184,9 +184,9 @@ export class KeptFolders implements Part {
   }
 
   async #look(signal: AbortSignal): Promise<number | undefined> {
-    const { authority, references } = this.#components
+    const { metadata, references } = this.#components
     const startedMs = performance.now()
-    const view = await authority.read({ stale: true, signal })
+    const view = await metadata.read({ stale: true, signal })
     const wanted = new Set<number>()
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
     let missing = 0

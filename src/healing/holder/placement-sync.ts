@@ -25,19 +25,19 @@ import {
 } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
-  type Authority,
   contentsOfExtents,
   contentsPlacedOn,
   type Getter,
   isPlacedOn,
   isPublic,
+  type MetadataClient,
   PlacementChanges,
-  uploads,
+  transactions,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { Lease, References } from '../../store/index.js'
 import type { LocalPlacements } from '../../write/index.js'
-import { PUT_PURPOSE, type UploadName } from '../../write/index.js'
+import { PUT_PURPOSE, type TransactionName } from '../../write/index.js'
 import { claimFormerContents } from './former-contents.js'
 import {
   type AddedListener,
@@ -53,7 +53,7 @@ const RETRY_MS_MAX = 10_000
 const IMPORT_POLL_MS = 500
 
 export interface PlacementSyncComponents extends PlacedContentsComponents {
-  authority: Pick<Authority, 'read' | 'execute' | 'onApplied' | 'status'>
+  metadata: Pick<MetadataClient, 'read' | 'execute' | 'onApplied' | 'status'>
   references: PlacedContentsComponents['references'] &
     Pick<
       References,
@@ -71,7 +71,7 @@ export interface PlacementSyncInit {
 }
 
 interface Abandoned {
-  upload: UploadName | undefined
+  transaction: TransactionName | undefined
   lease: Lease
 }
 
@@ -94,8 +94,8 @@ export class PlacementSync implements Part, LocalPlacements {
   readonly #placedMeanwhile = new Set<string>()
   /** Contents that a put is placing now. It also looks whether their placement has changed since. */
   readonly #placing = new Set<string>()
-  /** Uploads of an earlier process that must be closed; undefined until they are known. */
-  #oldUploads: number[] | undefined
+  /** Transactions of an earlier process that must be closed; undefined until they are known. */
+  #oldTransactions: number[] | undefined
   /** True while a step runs on work that was already taken from the fields above. */
   #busy = true
   readonly #worker: PacedWorker
@@ -128,7 +128,7 @@ export class PlacementSync implements Part, LocalPlacements {
    */
   async start(): Promise<void> {
     this.#keepEverything()
-    this.#stopListening = this.#components.authority.onApplied((keys, state) =>
+    this.#stopListening = this.#components.metadata.onApplied((keys, state) =>
       this.#onApplied(keys, state),
     )
     if (!this.#lazy) this.#worker.start()
@@ -142,7 +142,7 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   ready(options: AbortOptions = {}): Promise<void> {
-    return this.#until(() => this.#oldUploads !== undefined, options)
+    return this.#until(() => this.#oldTransactions !== undefined, options)
   }
 
   /** Resolves when this node keeps exactly the contents that the state places on it. */
@@ -178,10 +178,10 @@ export class PlacementSync implements Part, LocalPlacements {
     index: number,
     isComplete: boolean,
   ): Promise<void> {
-    const { authority } = this.#components
-    const before = await authority.read({ stale: true })
+    const { metadata } = this.#components
+    const before = await metadata.read({ stale: true })
     await this.#placed.record(before, cids, { ...(lease && { lease }), isComplete })
-    const view = await authority.read({ stale: true })
+    const view = await metadata.read({ stale: true })
     // No second check is needed if the state still says the same now, because later changes are
     // reported later.
     for (const cid of cids) {
@@ -196,8 +196,8 @@ export class PlacementSync implements Part, LocalPlacements {
     if (isComplete) this.#placed.reportComplete(view, cids)
   }
 
-  abandon(upload: UploadName | undefined, lease: Lease): void {
-    this.#abandoned.push({ upload, lease })
+  abandon(transaction: TransactionName | undefined, lease: Lease): void {
+    this.#abandoned.push({ transaction, lease })
     this.#worker.wake()
   }
 
@@ -249,39 +249,43 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   async #step(options: { signal: AbortSignal }): Promise<void> {
-    if (this.#oldUploads === undefined) await this.#findOldUploads(options)
-    else if (this.#oldUploads.length > 0) await this.#endOldUploads(this.#oldUploads, options)
+    if (this.#oldTransactions === undefined) await this.#findOldTransactions(options)
+    else if (this.#oldTransactions.length > 0)
+      await this.#endOldTransactions(this.#oldTransactions, options)
     else if (this.#compare) await this.#compareAll(options)
     else if (!this.#changes.isEmpty) await this.#applyChanges(options)
     else if (this.#abandoned.length > 0) await this.#endAbandoned(options)
   }
 
-  async #findOldUploads(options: { signal: AbortSignal }): Promise<void> {
-    const view = await this.#components.authority.read(options)
+  async #findOldTransactions(options: { signal: AbortSignal }): Promise<void> {
+    const view = await this.#components.metadata.read(options)
     const own: number[] = []
-    for await (const { uploadId, holder } of uploads(view, options)) {
-      if (holder === this.#peerId) own.push(uploadId)
+    for await (const { transactionId, holder } of transactions(view, options)) {
+      if (holder === this.#peerId) own.push(transactionId)
     }
-    this.#oldUploads = own
+    this.#oldTransactions = own
   }
 
-  /** Closes uploads of an earlier process. After that, they can't commit anything more. */
-  async #endOldUploads(own: readonly number[], options: { signal: AbortSignal }): Promise<void> {
-    const uploadIds = own.slice(0, BATCH)
-    const close = { type: 'closeUploads' as const, uploadIds, expiredOnly: false }
-    await this.#components.authority.execute(close, options)
-    this.#oldUploads = own.slice(BATCH)
+  /** Closes transactions of an earlier process. After that, they can't commit anything more. */
+  async #endOldTransactions(
+    own: readonly number[],
+    options: { signal: AbortSignal },
+  ): Promise<void> {
+    const transactionIds = own.slice(0, BATCH)
+    const close = { type: 'closeTransactions' as const, transactionIds, expiredOnly: false }
+    await this.#components.metadata.execute(close, options)
+    this.#oldTransactions = own.slice(BATCH)
   }
 
   /** Compares what the state lists with what is kept on disk, in both directions. */
   async #compareAll(options: { signal: AbortSignal }): Promise<void> {
-    const { authority, references } = this.#components
+    const { metadata, references } = this.#components
     // Reset before the state is read, so that later changes cause another comparison.
     this.#compare = false
     this.#placedMeanwhile.clear()
     try {
-      const view = await authority.read(options)
-      const { clusterId } = authority.status()
+      const view = await metadata.read(options)
+      const { clusterId } = metadata.status()
       for await (const fileIds of contentsPlacedOn(view, this.#peerId, options)) {
         const own = fileIds.filter((fileId) => isPlacedOn(view, this.#peerId, fileId))
         await this.#placed.place(view, own.map(cidOfBytes), options)
@@ -332,7 +336,7 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Releases leases of puts of an earlier process. Their uploads are closed, and committed
+   * Releases leases of puts of an earlier process. Their transactions are closed, and committed
    * contents are kept by now.
    */
   async #releaseLeases(): Promise<void> {
@@ -345,7 +349,7 @@ export class PlacementSync implements Part, LocalPlacements {
     const { extents, contents, end } = this.#changes.take()
     this.#placedMeanwhile.clear()
     try {
-      const view = await this.#components.authority.read(options)
+      const view = await this.#components.metadata.read(options)
       const placed = new Batch((cids) => {
         const others = cids.filter((cid) => !this.#placing.has(keyOf(cid)))
         return this.#placed.place(view, others, options)
@@ -369,12 +373,12 @@ export class PlacementSync implements Part, LocalPlacements {
 
   /** Drops contents, but reads the state again first and keeps those that it lists. */
   async #drop(cids: readonly CID[], options: { signal: AbortSignal }): Promise<void> {
-    const { authority, references, importing } = this.#components
+    const { metadata, references, importing } = this.#components
     while (importing?.()) await delay(IMPORT_POLL_MS, options)
     const placedBy = (await references.placedBy()) ?? ''
-    const view = await authority.read(options)
+    const view = await metadata.read(options)
     // Read after the view, so that it is never older.
-    const hasLeft = placedBy !== '' && placedBy !== authority.status().clusterId
+    const hasLeft = placedBy !== '' && placedBy !== metadata.status().clusterId
     const isGone = (cid: CID) =>
       !isPlacedOn(view, this.#peerId, cid.bytes) && !this.#placedMeanwhile.has(keyOf(cid))
     // Checked and dropped without an `await` in between, so that a put can't place them between
@@ -386,16 +390,20 @@ export class PlacementSync implements Part, LocalPlacements {
   async #endAbandoned(options: { signal: AbortSignal }): Promise<void> {
     const [first] = this.#abandoned
     if (first === undefined) return
-    const { upload, lease } = first
-    if (upload !== undefined) {
-      const { uploadId, clusterId } = upload
-      const close = { type: 'closeUploads' as const, uploadIds: [uploadId], expiredOnly: false }
-      await this.#components.authority.execute(close, { ...options, clusterId }).catch((error) => {
-        // This node has left that cluster, so the upload can't commit anything more.
+    const { transaction, lease } = first
+    if (transaction !== undefined) {
+      const { transactionId, clusterId } = transaction
+      const close = {
+        type: 'closeTransactions' as const,
+        transactionIds: [transactionId],
+        expiredOnly: false,
+      }
+      await this.#components.metadata.execute(close, { ...options, clusterId }).catch((error) => {
+        // This node has left that cluster, so the transaction can't commit anything more.
         if (toDpsError(error).code !== 'ABORTED') throw error
       })
-      // This read makes sure that all changes which the upload committed are known here.
-      await this.#components.authority.read(options)
+      // This read makes sure that all changes which the transaction committed are known here.
+      await this.#components.metadata.read(options)
       if (!this.#changes.isEmpty) await this.#applyChanges(options)
     }
     await lease.release()

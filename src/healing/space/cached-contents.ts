@@ -16,12 +16,12 @@ import {
   manifestChildren,
   parseCid,
 } from '../../content/index.js'
-import { type Authority, contentOf } from '../../metadata/index.js'
+import { contentOf, type MetadataClient } from '../../metadata/index.js'
 import type { Table } from '../../network/index.js'
 import type { ChunkInfo, ChunkStore, References } from '../../store/index.js'
 
 export interface CachedContentsComponents {
-  authority: Pick<Authority, 'read'>
+  metadata: Pick<MetadataClient, 'read'>
   store: Pick<ChunkStore, 'get' | 'has' | 'nextSequence'>
   references: Pick<References, 'shared'>
   /** The contents that were read here, by CID. The value is 1 for those of the cluster, else 0. */
@@ -66,17 +66,17 @@ export class CachedContents implements Part {
 
   /** Whether the cluster has this content, according to this node's replica. */
   async isOfCluster(cid: CID): Promise<boolean> {
-    const view = await this.#components.authority.read({ stale: true }).catch(() => undefined)
+    const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
     return view !== undefined && contentOf(view, cid.bytes) !== undefined
   }
 
   /** Finds the chunks of the cache, and forgets contents of which nothing is left. Reads all cached manifests. */
   async find(options: AbortOptions = {}): Promise<IsCached> {
-    const { authority, store, references, table } = this.#components
+    const { metadata, store, references, table } = this.#components
     // A content that was noted since the last search may still wait for its first block.
     const mayForget = !this.#isNoting
     this.#isNoting = false
-    const view = await authority.read({ ...options, stale: true }).catch(() => undefined)
+    const view = await metadata.read({ ...options, stale: true }).catch(() => undefined)
     const found = new Set<number>()
     const deleted = new Set<string>()
     for await (const [key, [wasOfCluster]] of table.iterator({})) {

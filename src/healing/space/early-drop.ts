@@ -11,7 +11,7 @@ import {
   type Timers,
 } from '../../base/index.js'
 import {
-  type Authority,
+  type MetadataClient,
   mayDropEarly,
   type NumberedVersion,
   pastVersionOf,
@@ -23,7 +23,7 @@ import type { Collector } from './collector.js'
 import { ImaginedRemovals } from './imagined-removals.js'
 
 export interface EarlyDropComponents {
-  authority: Pick<Authority, 'read' | 'execute'>
+  metadata: Pick<MetadataClient, 'read' | 'execute'>
   references: Pick<References, 'settle' | 'imagineUnplacing'>
   collector: Pick<Collector, 'collect' | 'exclusive'>
   /** The bytes that this node must free so that the cluster has room again. 0 if it has room. */
@@ -90,8 +90,8 @@ export class EarlyDrop implements Part {
 
   /** The oldest versions that together free so many bytes here. None if all together free less. */
   async #choose(bytes: number, options: AbortOptions): Promise<NumberedVersion[]> {
-    const { authority, references, clock } = this.#components
-    const view = await authority.read(options)
+    const { metadata, references, clock } = this.#components
+    const view = await metadata.read(options)
     await references.settle(options)
     const imagine = () =>
       new ImaginedRemovals({ view, references, peerId: this.#peerId, countsShares: false })
@@ -122,13 +122,13 @@ export class EarlyDrop implements Part {
   }
 
   async #drop(all: readonly NumberedVersion[], options: AbortOptions): Promise<void> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     let versions = all.map(({ number }) => number)
     while (versions.length > 0) {
       const drop = { type: 'dropVersions' as const, versions, expiredOnly: false }
-      if ((await authority.execute(drop, options)).dropped === 0) return
+      if ((await metadata.execute(drop, options)).dropped === 0) return
       // A command with large files ends early.
-      const view = await authority.read(options)
+      const view = await metadata.read(options)
       versions = versions.filter((number) => pastVersionOf(view, number) !== undefined)
     }
   }

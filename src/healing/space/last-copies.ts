@@ -16,12 +16,12 @@ import {
 } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
-  type AuthorityClient,
   contentsOfExtents,
   copiesCount,
   type ExtentNumber,
   type FileId,
   isSlice,
+  type Metadata,
   segmentedFiles,
   unreadableExtents,
   type View,
@@ -31,7 +31,7 @@ import type { CopyMember } from '../copies/members.js'
 import type { CachedContents, IsCached } from './cached-contents.js'
 
 export interface LastCopiesComponents {
-  authority: Pick<AuthorityClient, 'read' | 'execute'>
+  metadata: Pick<Metadata, 'read' | 'execute'>
   members(): ReadonlyMap<string, CopyMember>
   cache: Pick<CachedContents, 'chunksOf'>
   /** Whether all chunks of a content are on this disk, and durable. */
@@ -79,8 +79,8 @@ export class LastCopies implements Part {
    * @param options.isFull true if this node needs the space. Then it trusts that members which are away will return
    */
   async find({ isFull, ...options }: AbortOptions & { isFull: boolean }): Promise<IsCached> {
-    const { authority, cache } = this.#components
-    const view = await authority.read({ ...options, stale: true })
+    const { metadata, cache } = this.#components
+    const view = await metadata.read({ ...options, stale: true })
     const members = this.#components.members()
     const counts = (peerId: string) =>
       peerId === this.#peerId ||
@@ -98,11 +98,11 @@ export class LastCopies implements Part {
   }
 
   async #look(options: AbortOptions): Promise<number> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     const members = this.#components.members()
     const peerIds = [...members.keys()].sort().join()
     if (peerIds === this.#looked || !members.has(this.#peerId)) return LOOK_MS
-    const view = await authority.read(options)
+    const view = await metadata.read(options)
     const isMember = (peerId: string) => members.has(peerId)
     for (const { extent, record } of await unreadableExtents(view, isMember, options)) {
       // The read may have waited long for a quorum. If a holder has joined meanwhile, the next look decides.
@@ -139,7 +139,7 @@ export class LastCopies implements Part {
   async #claim(fileIds: readonly FileId[], options: AbortOptions): Promise<void> {
     for (const fileId of fileIds) {
       const claim = { type: 'claimContents' as const, peerId: this.#peerId, fileIds: [fileId] }
-      await this.#components.authority.execute(claim, options)
+      await this.#components.metadata.execute(claim, options)
     }
   }
 }

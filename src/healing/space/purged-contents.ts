@@ -13,12 +13,12 @@ import {
 } from '../../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../../content/index.js'
 import {
-  type AuthorityClient,
   contentOf,
   contentOfKey,
   type Getter,
   isPurgeKey,
   type KeyText,
+  type Metadata,
   purgeOf,
   purges,
 } from '../../metadata/index.js'
@@ -28,7 +28,7 @@ import type { ChunkStore } from '../../store/index.js'
 import type { Collector } from './collector.js'
 
 export interface PurgedContentsComponents {
-  authority: Pick<AuthorityClient, 'read' | 'onApplied'>
+  metadata: Pick<Metadata, 'read' | 'onApplied'>
   store: Pick<ChunkStore, 'has'>
   collector: Pick<Collector, 'collect'>
   /** Thumbnails of pictures, by CID. */
@@ -63,7 +63,7 @@ export class PurgedContents implements Part {
   }
 
   async start(): Promise<void> {
-    this.#unfollow = this.#components.authority.onApplied((keys, state) => {
+    this.#unfollow = this.#components.metadata.onApplied((keys, state) => {
       // A segment or a slice with purged bytes is released later, when it has been rewritten.
       const isReleased = keys !== 'all' && keys.some((key) => isPurgedAndGone(state, key))
       if (isReleased) this.#requests.made++
@@ -79,8 +79,8 @@ export class PurgedContents implements Part {
 
   /** @throws NOT_FOUND if the content was purged, and isn't stored here for another reason */
   async check(cid: CID, options: AbortOptions): Promise<void> {
-    const { authority, store } = this.#components
-    const view = await authority.read({ ...options, stale: true })
+    const { metadata, store } = this.#components
+    const view = await metadata.read({ ...options, stale: true })
     const purge = purgeOf(view, cid.bytes)
     if (purge === undefined || contentOf(view, cid.bytes) !== undefined) return
     const [isStored] = await store.has([digestOf(cid)], options)
@@ -109,7 +109,7 @@ export class PurgedContents implements Part {
 
   /** Changes with each purge, as it is stored in the table. The latest time would not, after a clock that was ahead. */
   async #latestPurge(options: AbortOptions): Promise<Buffer> {
-    const all = await purges(await this.#components.authority.read({ ...options, stale: true }))
+    const all = await purges(await this.#components.metadata.read({ ...options, stale: true }))
     const sum = all.reduce((sum, { timeMs }) => sum + BigInt(timeMs), 0n)
     return all.length === 0 ? NO_PURGE : Buffer.from(String(sum))
   }
@@ -122,7 +122,7 @@ export class PurgedContents implements Part {
 
   /** Returns the purged contents that nobody has put again. */
   async #gone(options: AbortOptions): Promise<CID[]> {
-    const view = await this.#components.authority.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     const gone = (await purges(view)).filter(({ fileId }) => contentOf(view, fileId) === undefined)
     return gone.map(({ fileId }) => cidOfBytes(fileId))
   }

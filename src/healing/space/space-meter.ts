@@ -3,8 +3,8 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, type Clock, DpsError, type Part, raceSignal } from '../../base/index.js'
 import { digestKey, digestOf } from '../../content/index.js'
 import {
-  type Authority,
   isOnlyForHistory,
+  type MetadataClient,
   pastVersions,
   ROOT_DIRECTORY,
   S3_UPLOADS_FOLDER,
@@ -29,7 +29,7 @@ export interface FolderBytes {
 }
 
 export interface SpaceMeterComponents {
-  authority: Pick<Authority, 'read'>
+  metadata: Pick<MetadataClient, 'read'>
   store: Pick<ChunkStore, 'list'>
   references: Pick<
     References,
@@ -128,7 +128,7 @@ export class SpaceMeter implements Part {
       (): CID[] => [],
       () => references.uncounted(),
     )
-    const view = await this.#components.authority.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     const current = new Map(uncounted.map((cid) => [digestKey(digestOf(cid)), cid]))
     const onPast = (cid: CID) => current.delete(digestKey(digestOf(cid)))
     const past = await this.#measurePast(view, onPast, options)

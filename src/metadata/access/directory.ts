@@ -1,18 +1,22 @@
 /** The users and tokens that this node knows. */
 import type { AbortOptions } from '../../base/index.js'
-import type { ExecuteOptions } from '../authority/authority.js'
-import type { AuthorityClient } from '../authority/authority-on-demand.js'
-import type { CurrentReplica } from '../authority/current-replica.js'
-import type { ResultOf } from '../machine/commands.js'
-import { PREFIX } from '../machine/keys.js'
-import { s3BucketName } from '../namespace/bucket-names.js'
-import { publicAccessKey } from '../namespace/public-access.js'
-import type { AccessCommand } from './codec.js'
-import { listTokens, listUsers, readToken, readUser } from './records.js'
-import type { AccessToken, User } from './types.js'
+import type { ExecuteOptions, Metadata } from '../client/index.js'
+import type { ResultOf } from '../commands/index.js'
+import { PREFIX } from '../machine/index.js'
+import { publicAccessKey, s3BucketName } from '../namespace/index.js'
+import type { CurrentReplica } from '../replica/index.js'
+import {
+  type AccessCommand,
+  type AccessToken,
+  listTokens,
+  listUsers,
+  readToken,
+  readUser,
+  type User,
+} from '../users/index.js'
 
 export interface AccessDirectoryComponents {
-  authority: AuthorityClient
+  metadata: Metadata
   current: CurrentReplica
 }
 
@@ -47,24 +51,24 @@ export class AccessDirectory {
   }
 
   async users(options: AbortOptions = {}): Promise<User[]> {
-    return listUsers(await this.#components.authority.read(options), options)
+    return listUsers(await this.#components.metadata.read(options), options)
   }
 
   async tokens(options: AbortOptions = {}): Promise<AccessToken[]> {
-    return listTokens(await this.#components.authority.read(options), options)
+    return listTokens(await this.#components.metadata.read(options), options)
   }
 
-  /** Changes users or tokens. Rejects like {@link Authority.execute}. */
+  /** Changes users or tokens. Rejects like {@link MetadataClient.execute}. */
   change<C extends AccessCommand>(
     command: C,
     options?: ExecuteOptions,
   ): Promise<ResultOf<C['type']>> {
-    return this.#components.authority.execute(command, options)
+    return this.#components.metadata.execute(command, options)
   }
 
   /** The listener runs after users or tokens may have changed. @returns removes the listener */
   onChange(listener: () => void): () => void {
-    return this.#components.authority.onApplied((keys) => {
+    return this.#components.metadata.onApplied((keys) => {
       const isChange = (key: string) => SUBJECTS.some((prefix) => key.startsWith(prefix))
       if (keys === 'all' || keys.some(isChange)) listener()
     })

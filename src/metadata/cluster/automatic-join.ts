@@ -1,8 +1,8 @@
 /** A new node joins the cluster that its settings name, without a command. */
 import { type Clock, type DpsError, PacedWorker, type Part, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
+import { decodeToken, type Token } from '../members/index.js'
 import type { Cluster } from './cluster.js'
-import { decodeToken, type Token } from './codec.js'
 
 export interface AutomaticJoinComponents {
   cluster: Pick<Cluster, 'brief' | 'join'>

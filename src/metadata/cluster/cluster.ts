@@ -13,19 +13,39 @@ import {
 import type { HistoryKeys } from '../../chain/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
-import type { Authority } from '../authority/authority.js'
-import { type AuthorityClient, AuthorityOnDemand } from '../authority/authority-on-demand.js'
-import { newSeal } from '../history/seal.js'
-import type { ClockDeviation, TimeDoubt } from '../time/cluster-clock.js'
-import { type ClusterNetwork, MemberClient, MemberServer } from './calls.js'
-import { encodeToken, SECRET_BYTES, TOKEN_ADDRS_MAX } from './codec.js'
+import {
+  type ClusterNetwork,
+  MemberClient,
+  type Metadata,
+  type MetadataClient,
+  MetadataOnDemand,
+} from '../client/index.js'
+import {
+  type ClusterStatus,
+  type ClusterWarning,
+  encodeToken,
+  type Invitation,
+  type JoinOutcome,
+  type LeaveOutcome,
+  type MemberOutcome,
+  type NodeChanges,
+  type NodeRecord,
+  type RebuildOutcome,
+  type RecoverOutcome,
+  readCluster,
+  SECRET_BYTES,
+  TOKEN_ADDRS_MAX,
+  type WantedRole,
+} from '../members/index.js'
+import { newSeal } from '../seals/index.js'
+import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import { checkMajorityWithout } from './majority.js'
+import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
 import { type MembershipInit, MembershipWorker } from './membership-worker.js'
 import { measureCluster } from './metrics.js'
 import { ClusterMoves, type JoinOptions } from './moves.js'
 import { EXAMPLES, type OnlyCopies, onlyCopiesOf } from './only-copies.js'
-import { readCluster } from './records.js'
 import {
   clockWarnings,
   clusterStatus,
@@ -35,23 +55,10 @@ import {
   timeWarnings,
   warningsOf,
 } from './status.js'
-import type {
-  ClusterStatus,
-  ClusterWarning,
-  Invitation,
-  JoinOutcome,
-  LeaveOutcome,
-  MemberOutcome,
-  NodeChanges,
-  NodeRecord,
-  RebuildOutcome,
-  RecoverOutcome,
-  WantedRole,
-} from './types.js'
 import { ClusterUpkeep } from './upkeep.js'
 
 export interface ClusterComponents {
-  authority: AuthorityClient & Pick<Authority, 'replaceReplica'>
+  metadata: Metadata & Pick<MetadataClient, 'replaceReplica'>
   members: ClusterMembershipComponents['members']
   current: ClusterMembershipComponents['current']
   makeReplica: ClusterMembershipComponents['makeReplica']
@@ -94,8 +101,8 @@ const POLL_MS = 50
 export class Cluster implements Part {
   readonly serviceId = 'cluster'
   /** For all commands and reads of this node. With `lazy` it opens the replica on the first use. */
-  readonly authority: AuthorityClient
-  readonly #components: Omit<ClusterComponents, 'authority'>
+  readonly metadata: Metadata
+  readonly #components: Omit<ClusterComponents, 'metadata'>
   readonly #init: ClusterInit
   readonly #membership: ClusterMembership
   readonly #client: MemberClient | undefined
@@ -108,16 +115,16 @@ export class Cluster implements Part {
   constructor(components: ClusterComponents, init: ClusterInit) {
     const log = components.log.child({ component: 'cluster', service_id: this.serviceId })
     const { members, current, network, clock, timers, makeReplica, makeRoom } = components
-    const authority = init.lazy
-      ? new AuthorityOnDemand(components.authority, this)
-      : components.authority
-    this.authority = authority
+    const metadata = init.lazy
+      ? new MetadataOnDemand(components.metadata, this)
+      : components.metadata
+    this.metadata = metadata
     this.#components = { ...components, log }
     this.#init = init
     const { path, peerId, mode } = init
     this.#membership = new ClusterMembership(
       {
-        authority: components.authority,
+        metadata: components.metadata,
         members,
         current,
         makeReplica,
@@ -131,12 +138,12 @@ export class Cluster implements Part {
     const membership = this.#membership
     measureCluster(components.metrics, membership)
     this.#client = network === undefined ? undefined : new MemberClient(network)
-    this.server = new MemberServer({ membership, authority, clock, log })
+    this.server = new MemberServer({ membership, metadata, clock, log })
     this.#worker = new MembershipWorker(
-      { authority, runner: () => this.#membership.runner, clock, timers, log },
+      { metadata, runner: () => this.#membership.runner, clock, timers, log },
       init,
     )
-    const shared = { membership, authority, network, client: this.#client, clock, timers, log }
+    const shared = { membership, metadata, network, client: this.#client, clock, timers, log }
     this.#moves = new ClusterMoves(shared, init)
     const moves = this.#moves
     const resume = async (options: AbortOptions) => void (await moves.resume(options))
@@ -284,7 +291,7 @@ export class Cluster implements Part {
     const { peerId } = this.#init
     const id = base58btc.encode(randomBytes(9)).slice(1)
     const secret = randomBytes(SECRET_BYTES)
-    const { expiresAtMs } = await this.authority.execute(
+    const { expiresAtMs } = await this.metadata.execute(
       {
         type: 'createInvitation',
         id,
@@ -323,7 +330,7 @@ export class Cluster implements Part {
     options: AbortOptions = {},
   ): Promise<{ onlyCopies: number; examples: string[] }> {
     await this.open()
-    const view = await this.authority.read({ ...options, stale: true })
+    const view = await this.metadata.read({ ...options, stale: true })
     const { peerId } = this.#init
     const { onlyCopies, names } = await onlyCopiesOf(view, peerId, options)
     return { onlyCopies, examples: names.slice(0, EXAMPLES) }
@@ -373,7 +380,7 @@ export class Cluster implements Part {
         options,
       )
     const member = { peerId, incarnation }
-    await this.authority.execute({ type: 'setWantedRole', wantedRole, ...member }, options)
+    await this.metadata.execute({ type: 'setWantedRole', wantedRole, ...member }, options)
     await this.#until(
       () => roleOf(this.#membership, id) === wantedRole,
       `${peerId} is not a ${wantedRole} yet: it becomes one as soon as it has caught up`,
@@ -402,7 +409,7 @@ export class Cluster implements Part {
         hint: 'invite another node first: dps-node cluster invite',
       })
     }
-    await this.authority.execute({ type: 'setNode', peerId, incarnation, ...changes }, options)
+    await this.metadata.execute({ type: 'setNode', peerId, incarnation, ...changes }, options)
     return { peerId }
   }
 
@@ -448,7 +455,7 @@ export class Cluster implements Part {
       'removing',
       options,
     )
-    const lost = await onlyCopiesOf(await this.authority.read(options), peerId, options)
+    const lost = await onlyCopiesOf(await this.metadata.read(options), peerId, options)
     if (dryRun) return { peerId, role: roleOf(this.#membership, id), ...lost }
     if (lost.onlyCopies > 0 && !force) {
       const some = lost.names.slice(0, EXAMPLES).join(', ')
@@ -457,11 +464,11 @@ export class Cluster implements Part {
       })
     }
     // So that the history has the state from before.
-    await this.authority.execute(newSeal(), options).catch((err) => {
+    await this.metadata.execute(newSeal(), options).catch((err) => {
       options.signal?.throwIfAborted()
       this.#components.log.warn({ err }, 'could not seal the metadata before removing a node')
     })
-    await this.authority.execute({ type: 'retireNode', peerId, incarnation }, options)
+    await this.metadata.execute({ type: 'retireNode', peerId, incarnation }, options)
     const { members } = this.#membership
     await this.#until(() => members.isGone(id), `${peerId} has not been removed yet`, options)
     return { peerId, role: '', ...lost }
@@ -486,7 +493,7 @@ export class Cluster implements Part {
 
   /** Finds a member in the newest records, so that one that has just joined is found too. */
   async #find(peer: string, options: AbortOptions): Promise<NodeRecord> {
-    await this.authority.read(options)
+    await this.metadata.read(options)
     await this.#membership.refreshed()
     return this.#membership.members.resolve(peer)
   }

@@ -1,8 +1,8 @@
 /** Lets members act as if they had failed, so that people see what the others do. */
 import { type AbortOptions, DpsError, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from './calls.js'
-import { decodeDrillRequest, encodeDrillRequest } from './codec.js'
+import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../client/index.js'
+import { decodeDrillRequest, encodeDrillRequest } from '../members/index.js'
 
 export interface DrillsComponents {
   cluster: { brief(): { id: string } }

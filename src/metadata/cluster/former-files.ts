@@ -1,15 +1,15 @@
 /** Imports the files and pins that a node had before it joined a cluster. */
 import { type AbortOptions, type Clock, DpsError, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import type { Authority } from '../authority/authority.js'
-import { importNamespace, importPins } from '../namespace/import.js'
+import type { MetadataClient } from '../client/index.js'
+import { importNamespace, importPins } from '../history/index.js'
 import { readMember } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
 import { openWhole } from './recover.js'
 
 interface FormerFilesComponents {
   membership: ClusterMembership
-  authority: Pick<Authority, 'execute' | 'read'>
+  metadata: Pick<MetadataClient, 'execute' | 'read'>
   clock: Clock
   timers: Timers
   log: Log
@@ -21,7 +21,7 @@ export async function importFormerFiles(
   peerId: string,
   options: AbortOptions,
 ): Promise<number> {
-  const { membership, authority, log } = components
+  const { membership, metadata, log } = components
   const { pendingImport } = membership.current
   if (pendingImport === undefined) return 0
   const { from, under } = pendingImport
@@ -33,8 +33,8 @@ export async function importFormerFiles(
   }
   const kept = await openWhole({ log: from, state: from, boot }, components, options)
   try {
-    const { files } = await importNamespace(kept, authority, under, peerId, options)
-    await importPins(kept, authority, peerId, options)
+    const { files } = await importNamespace(kept, metadata, under, peerId, options)
+    await importPins(kept, metadata, peerId, options)
     await membership.importDone(from)
     log.info({ files, under }, 'imported the files of this node into the cluster')
     return files

@@ -1,7 +1,7 @@
 /** Checks before a voter is demoted or removed whether the others could still change anything. */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
-import type { MemberClient } from './calls.js'
+import type { MemberClient } from '../client/index.js'
 import type { ClusterMembership } from './membership.js'
 import { ALIVE_MS } from './membership-worker.js'
 import { hasMajority } from './plan.js'

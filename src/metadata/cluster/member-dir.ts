@@ -18,7 +18,7 @@ import { base58btc } from 'multiformats/bases/base58'
 import { DpsError } from '../../base/index.js'
 import { type Configuration, configurationOf, type NodeId, nodeIdOf } from '../../raft/index.js'
 import { writeFileDurably } from '../../store/index.js'
-import type { MemberAddress } from './codec.js'
+import type { MemberAddress } from '../members/index.js'
 
 const MEMBER_FORMAT = 1
 const MEMBER_FILE = 'member.json'

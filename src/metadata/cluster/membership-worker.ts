@@ -17,14 +17,18 @@ import {
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, type RaftRunner } from '../../raft/index.js'
-import type { Authority } from '../authority/authority.js'
+import type { MetadataClient } from '../client/index.js'
+import {
+  isUnseen,
+  listInvitations,
+  listNodes,
+  type NodeRecord,
+  PRUNE_IDS_MAX,
+} from '../members/index.js'
 import { type MemberFacts, type MembershipStep, nextStep } from './plan.js'
-import { isUnseen, listInvitations, listNodes } from './records.js'
-import { PRUNE_IDS_MAX } from './records-codec.js'
-import type { NodeRecord } from './types.js'
 
 export interface MembershipComponents {
-  authority: Pick<Authority, 'execute' | 'read'>
+  metadata: Pick<MetadataClient, 'execute' | 'read'>
   /** The Raft runner of this node. Undefined while there is no replica. */
   runner(): Pick<RaftRunner, 'id' | 'status' | 'proposeChange' | 'transfer'> | undefined
   clock: Clock
@@ -127,7 +131,7 @@ export class MembershipWorker implements Part {
       id === runner.id
         ? 0
         : Math.min(status.heardMs.get(id) ?? Number.POSITIVE_INFINITY, knownMs(id))
-    const view = await this.#components.authority.read({ stale: true, signal })
+    const view = await this.#components.metadata.read({ stale: true, signal })
     const records = await listNodes(view, { signal })
     // The command that creates the cluster has not been applied yet.
     if (records.length === 0) return this.#init.checkMs
@@ -268,7 +272,7 @@ export class MembershipWorker implements Part {
   async #prune(nowMs: number, signal: AbortSignal): Promise<void> {
     if (nowMs - this.#prunedAtMs < PRUNE_EVERY_MS) return
     this.#prunedAtMs = nowMs
-    const view = await this.#components.authority.read({ stale: true, signal })
+    const view = await this.#components.metadata.read({ stale: true, signal })
     const wallMs = confirmedNow(this.#components.clock)
     const all = await listInvitations(view, { signal })
     const ids = all.filter(({ expiresAtMs }) => expiresAtMs <= wallMs).map(({ id }) => id)
@@ -276,9 +280,12 @@ export class MembershipWorker implements Part {
     await this.#execute({ type: 'pruneInvitations', ids: ids.slice(0, PRUNE_IDS_MAX) }, signal)
   }
 
-  async #execute(command: Parameters<Authority['execute']>[0], signal: AbortSignal): Promise<void> {
+  async #execute(
+    command: Parameters<MetadataClient['execute']>[0],
+    signal: AbortSignal,
+  ): Promise<void> {
     try {
-      await this.#components.authority.execute(command, { signal, timeoutMs: STEP_TIMEOUT_MS })
+      await this.#components.metadata.execute(command, { signal, timeoutMs: STEP_TIMEOUT_MS })
     } catch (error) {
       // Another command changed the member first. The next check sees the current state.
       if (toDpsError(error).code !== 'NOT_FOUND') throw error

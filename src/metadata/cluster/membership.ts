@@ -1,7 +1,7 @@
 /**
  * This node's current membership: its directory, its replica and the other members.
  *
- * The membership can be replaced while the node is running. For the code that uses the authority, the replica
+ * The membership can be replaced while the node is running. For the code that uses the metadata client, the replica
  * is then missing for a moment.
  */
 import { statfs } from 'node:fs/promises'
@@ -15,15 +15,13 @@ import {
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, type RaftRunner, type RunnerStatus } from '../../raft/index.js'
-import type { Authority } from '../authority/authority.js'
-import type { CurrentReplica } from '../authority/current-replica.js'
-import type { Replica } from '../authority/replica.js'
+import type { MetadataClient } from '../client/index.js'
+import { type ClusterMembers, listNodes, touchesCluster } from '../members/index.js'
+import type { CurrentReplica, Replica } from '../replica/index.js'
 import { MemberDir, type Membership } from './member-dir.js'
-import type { ClusterMembers } from './members.js'
-import { listNodes, touchesCluster } from './records.js'
 
 export interface ClusterMembershipComponents {
-  authority: Pick<Authority, 'onApplied' | 'replaceReplica'>
+  metadata: Pick<MetadataClient, 'onApplied' | 'replaceReplica'>
   /** Both are kept up to date here, for the parts that read them. */
   members: ClusterMembers
   current: CurrentReplica
@@ -133,7 +131,7 @@ export class ClusterMembership {
   async #open(): Promise<void> {
     const { current, path } = this.dir
     if (this.replica !== undefined || current.removed) return
-    const { authority, makeReplica } = this.#components
+    const { metadata, makeReplica } = this.#components
     await this.dir.checkLog()
     const replica = makeReplica(current, path)
     try {
@@ -153,11 +151,11 @@ export class ClusterMembership {
     })
     this.#unhook = [
       replica.runner.onChange(() => this.#onRaft()),
-      authority.onApplied((keys) => {
+      metadata.onApplied((keys) => {
         if (keys === 'all' || touchesCluster(keys)) this.refresh()
       }),
     ]
-    authority.replaceReplica(replica)
+    metadata.replaceReplica(replica)
     this.#onRaft()
     this.refresh()
   }
@@ -243,7 +241,7 @@ export class ClusterMembership {
     this.#components.current.replica = undefined
     this.#leaderlessSinceMs = undefined
     for (const unhook of this.#unhook) unhook()
-    this.#components.authority.replaceReplica(undefined)
+    this.#components.metadata.replaceReplica(undefined)
     await replica.stop()
   }
 

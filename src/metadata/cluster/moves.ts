@@ -12,11 +12,21 @@ import {
 import type { HistoryKeys } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
 import { configurationOf, peerOf } from '../../raft/index.js'
-import type { Authority } from '../authority/authority.js'
-import { programLevel } from '../machine/feature-level.js'
-import { holdsFiles, holdsPins, namesOfPath } from '../namespace/import.js'
-import type { ClusterNetwork, MemberClient } from './calls.js'
-import { type Admission, decodeToken, type JoinApplication, type Token } from './codec.js'
+import type { ClusterNetwork, MemberClient, MetadataClient } from '../client/index.js'
+import { holdsFiles, holdsPins } from '../history/index.js'
+import { programLevel } from '../machine/index.js'
+import {
+  type Admission,
+  decodeToken,
+  type JoinApplication,
+  type JoinOutcome,
+  type LeaveOutcome,
+  type NodeChanges,
+  type RebuildOutcome,
+  type RecoverOutcome,
+  type Token,
+} from '../members/index.js'
+import { namesOfPath } from '../namespace/index.js'
 import { importFormerFiles } from './former-files.js'
 import { checkMajorityWithout } from './majority.js'
 import { foundingOf } from './member-dir.js'
@@ -25,17 +35,10 @@ import { EXAMPLES, onlyCopiesOf } from './only-copies.js'
 import { rebuildCluster } from './rebuild-move.js'
 import { assessRecovery, buildRecovered, openWhole } from './recover.js'
 import { DIVERGED_HINT } from './status.js'
-import type {
-  JoinOutcome,
-  LeaveOutcome,
-  NodeChanges,
-  RebuildOutcome,
-  RecoverOutcome,
-} from './types.js'
 
 export interface MovesComponents {
   membership: ClusterMembership
-  authority: Pick<Authority, 'execute' | 'read'>
+  metadata: Pick<MetadataClient, 'execute' | 'read'>
   network: ClusterNetwork | undefined
   client: MemberClient | undefined
   clock: Clock
@@ -297,9 +300,9 @@ export class ClusterMoves {
   }
 
   async #caughtUp({ signal }: AbortOptions): Promise<boolean> {
-    const { authority, membership } = this.#components
+    const { metadata, membership } = this.#components
     try {
-      await authority.read({ timeoutMs: CATCH_UP_MS, ...(signal !== undefined && { signal }) })
+      await metadata.read({ timeoutMs: CATCH_UP_MS, ...(signal !== undefined && { signal }) })
       await membership.refreshed()
       return true
     } catch (error) {
@@ -369,13 +372,13 @@ export class ClusterMoves {
 
   /** Asks the cluster to remove this node, and resolves when it has done so. */
   async #retire(others: readonly string[], options: AbortOptions): Promise<void> {
-    const { membership, authority } = this.#components
+    const { membership, metadata } = this.#components
     const { nodeId } = membership.current
     await checkMajorityWithout(this.#components, nodeId, 'removing', options)
     const record = membership.members.recordOf(nodeId)
     if (record !== undefined && !record.leaving) {
       const { peerId, incarnation } = record
-      await authority.execute({ type: 'retireNode', peerId, incarnation }, options)
+      await metadata.execute({ type: 'retireNode', peerId, incarnation }, options)
     }
     await this.#untilOut(others, options)
   }

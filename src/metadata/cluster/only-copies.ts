@@ -1,12 +1,11 @@
 /** Finds the files that the cluster can't read any more if one node leaves. */
 import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
-import { contentsPlacedOn, copiesCount, isSlice } from '../contents/reads.js'
-import type { FileId } from '../contents/types.js'
-import { KeptFiles } from '../history/kept-files.js'
-import type { Getter, View } from '../machine/view.js'
-import { clusterPins } from '../namespace/pins.js'
-import { readNode } from './records.js'
+import { contentsPlacedOn, copiesCount, type FileId, isSlice } from '../contents/index.js'
+import { KeptFiles } from '../history/index.js'
+import type { Getter, View } from '../machine/index.js'
+import { readNode } from '../members/index.js'
+import { clusterPins } from '../namespace/index.js'
 
 export interface OnlyCopies {
   /** The number of current files, past versions and pins. */

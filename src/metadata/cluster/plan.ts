@@ -7,7 +7,7 @@
  */
 import { majorityOf } from '../../base/index.js'
 import { type Configuration, type NodeId, nodeIdOf } from '../../raft/index.js'
-import type { NodeRecord } from './types.js'
+import type { NodeRecord } from '../members/index.js'
 
 export type MembershipStep =
   | { kind: 'addLearner' | 'promote' | 'demote' | 'remove'; id: NodeId }

@@ -2,11 +2,10 @@
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { ExportedHistory, type HistoryKeys } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
-import { checkExported, lastSealed } from '../history/export.js'
-import { holdsFiles } from '../namespace/import.js'
+import { checkExported, holdsFiles, lastSealed } from '../history/index.js'
+import type { RebuildOutcome } from '../members/index.js'
 import type { ClusterMembership } from './membership.js'
 import { buildFromHistory, type RebuildInit } from './rebuild.js'
-import type { RebuildOutcome } from './types.js'
 
 export interface RebuildSource {
   /** The exported history. */

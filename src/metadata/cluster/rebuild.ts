@@ -19,38 +19,61 @@ import {
 } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
 import { type Configuration, configurationOf, LevelLogStore, nodeIdOf } from '../../raft/index.js'
-import { encodeTotals as encodeAccessTotals } from '../access/codec.js'
-import { ACCESS_TOTALS_KEY } from '../access/records.js'
-import { SEGMENTS } from '../contents/codec.js'
-import { LedgerDraft } from '../contents/commands/draft.js'
-import { refer, referCopy, unrefer } from '../contents/commands/refer.js'
-import { isNamed, joinedPages, segmentPolicy } from '../contents/extents.js'
-import { segmentsKey } from '../contents/keys.js'
-import type { FileId, Segment, SizedContent } from '../contents/types.js'
-import { HISTORY_KEY_KEY } from '../history/commands/set-history-key.js'
-import { SEAL_KEY, SEALS, SECRET_BYTES } from '../history/seal.js'
-import { encodeMark } from '../machine/codec.js'
-import type { Draft } from '../machine/draft.js'
-import { programLevel } from '../machine/feature-level.js'
-import { bytesOfKey, keyAfter, keyOf, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
-import { LevelStateStore } from '../machine/level-state-store.js'
-import { MARK_KEY } from '../machine/mark.js'
-import { RecordDraft } from '../machine/record-draft.js'
-import { StateBuilder } from '../machine/state-builder.js'
-import { DIRECTORIES, ENTRIES, POSITIONS, TOTALS } from '../namespace/codec.js'
-import { DETACHED, readTotals } from '../namespace/commands/records.js'
 import {
+  type FileId,
+  isNamed,
+  joinedPages,
+  LedgerDraft,
+  refer,
+  referCopy,
+  SEGMENTS,
+  type Segment,
+  type SizedContent,
+  segmentPolicy,
+  segmentsKey,
+  unrefer,
+} from '../contents/index.js'
+import {
+  bytesOfKey,
+  type Draft,
+  encodeMark,
+  keyAfter,
+  keyOf,
+  LevelStateStore,
+  MARK_KEY,
+  PREFIX,
+  programLevel,
+  RecordDraft,
+  rangeOf,
+  StateBuilder,
+  textOfKey,
+} from '../machine/index.js'
+import {
+  CLUSTER_KEY,
+  encodeCluster,
+  encodeNode,
+  newNode,
+  nodeKey,
+  withFormer,
+} from '../members/index.js'
+import {
+  DETACHED,
+  DIRECTORIES,
+  ENTRIES,
   entryDirectoryOf,
   entryNameOf,
   expiryKey,
   numberOfKey,
+  POSITIONS,
   positionKey,
+  readTotals,
+  TOTALS,
   TOTALS_KEY,
   trashKey,
-} from '../namespace/keys.js'
+} from '../namespace/index.js'
+import { HISTORY_KEY_KEY, SEAL_KEY, SEALS, SECRET_BYTES } from '../seals/index.js'
+import { ACCESS_TOTALS_KEY, encodeTotals as encodeAccessTotals } from '../users/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
-import { CLUSTER_KEY, newNode, nodeKey } from './records.js'
-import { encodeCluster, encodeNode, withFormer } from './records-codec.js'
 
 export interface RebuildInit {
   /** An empty directory. */

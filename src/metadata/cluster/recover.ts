@@ -18,18 +18,15 @@ import {
   nodeIdOf,
   peerOf,
 } from '../../raft/index.js'
-import { PAGES_DIRECTORY } from '../history/stored-pages.js'
-import { encodeEntry, encodeProposal } from '../machine/codec.js'
-import { type Command, encodeCommand } from '../machine/commands.js'
-import { LevelStateStore } from '../machine/level-state-store.js'
-import { MetadataMachine } from '../machine/machine.js'
-import type { MemberClient } from './calls.js'
-import type { Probe } from './codec.js'
+import type { MemberClient } from '../client/index.js'
+import { type Command, encodeCommand, handlerOf } from '../commands/index.js'
+import { encodeEntry, encodeProposal, LevelStateStore, MetadataMachine } from '../machine/index.js'
+import { type Probe, readCluster } from '../members/index.js'
+import { PAGES_DIRECTORY } from '../replica/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
 import { hasMajority } from './plan.js'
 import { createLog } from './rebuild.js'
-import { readCluster } from './records.js'
 
 const PROBE_TIMEOUT_MS = 3_000
 
@@ -271,7 +268,7 @@ export async function openWhole(
 ): Promise<MetadataMachine> {
   const { entries, generation } = await readLog(log, boot)
   const store = new LevelStateStore(state)
-  const machine = new MetadataMachine({ store, timers, log: logger }, { boot })
+  const machine = new MetadataMachine({ store, handlerOf, timers, log: logger }, { boot })
   await machine.open(generation, options)
   try {
     const rest = entries.filter(({ index }) => index > machine.appliedIndex)

@@ -16,15 +16,15 @@ import {
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { peerOf } from '../../raft/index.js'
-import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from './calls.js'
+import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../client/index.js'
 import {
+  type ClusterMembers,
   decodeReportRequest,
   decodeReports,
   encodeReportRequest,
   encodeReports,
   type NodeReport,
-} from './codec.js'
-import type { ClusterMembers } from './members.js'
+} from '../members/index.js'
 
 export type OwnReport = Omit<NodeReport, 'peerId' | 'ageMs'>
 

@@ -5,7 +5,7 @@ import { systemTimers } from '../../base/index.js'
 import { linkedCopy } from '../../leveldb/index.js'
 import { silentLog } from '../../observability/index.js'
 import { peerOf } from '../../raft/index.js'
-import type { View } from '../machine/view.js'
+import type { View } from '../machine/index.js'
 import { readMember } from './member-dir.js'
 import { openWhole, readLog } from './recover.js'
 

@@ -1,18 +1,18 @@
 /** Combines what this node and its leader know for `cluster status`. */
 import { type AbortOptions, DAY_MS, DpsError, toDpsError } from '../../base/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
-import type { ClockDeviation, TimeDoubt } from '../time/cluster-clock.js'
-import type { MemberClient } from './calls.js'
-import type { Probe } from './codec.js'
-import type { ClusterMembership } from './membership.js'
-import { hasMajority } from './plan.js'
+import type { MemberClient } from '../client/index.js'
 import type {
   ClusterMember,
   ClusterStatus,
   ClusterWarning,
   MemberRole,
   NodeRecord,
-} from './types.js'
+  Probe,
+} from '../members/index.js'
+import type { ClockDeviation, TimeDoubt } from '../time/index.js'
+import type { ClusterMembership } from './membership.js'
+import { hasMajority } from './plan.js'
 
 /** Short, so that a member that doesn't answer can't delay the output for long. */
 const PROBE_TIMEOUT_MS = 1_000

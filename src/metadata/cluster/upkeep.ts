@@ -12,16 +12,15 @@ import {
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { peerOf } from '../../raft/index.js'
-import type { Authority } from '../authority/authority.js'
-import type { Replica } from '../authority/replica.js'
-import { programLevel, readFeatureLevel } from '../machine/feature-level.js'
-import type { ClusterNetwork, MemberClient } from './calls.js'
+import type { ClusterNetwork, MemberClient, MetadataClient } from '../client/index.js'
+import { programLevel, readFeatureLevel } from '../machine/index.js'
+import { readCluster } from '../members/index.js'
+import type { Replica } from '../replica/index.js'
 import type { ClusterMembership } from './membership.js'
-import { readCluster } from './records.js'
 
 export interface UpkeepComponents {
   membership: ClusterMembership
-  authority: Pick<Authority, 'execute'>
+  metadata: Pick<MetadataClient, 'execute'>
   network: ClusterNetwork | undefined
   client: MemberClient | undefined
   /** Continues an import that a join left unfinished. */
@@ -126,12 +125,12 @@ export class ClusterUpkeep implements Part {
 
   /** Creates the record of the cluster. Without this record, only its first member can be the leader. */
   async #createCluster(signal: AbortSignal): Promise<void> {
-    const { membership, authority } = this.#components
+    const { membership, metadata } = this.#components
     const { current, replica } = membership
     if (replica === undefined || readCluster(replica.machine) !== undefined) return
     const { clusterId, mode, nodeId } = current
     const member = { peerId: peerOf(nodeId), incarnation: incarnationOf(nodeId) }
-    await authority.execute(
+    await metadata.execute(
       { type: 'foundCluster', clusterId, mode, ...member, ...this.#description() },
       { signal, timeoutMs: COMMAND_TIMEOUT_MS },
     )
@@ -139,7 +138,7 @@ export class ClusterUpkeep implements Part {
 
   /** Allows new commands as soon as the programs of all members know them. */
   async #raiseLevel(signal: AbortSignal): Promise<void> {
-    const { membership, authority, client } = this.#components
+    const { membership, metadata, client } = this.#components
     const current = featureLevelOf(membership)
     if (current >= programLevel()) return
     const { clusterId } = membership.current
@@ -153,10 +152,7 @@ export class ClusterUpkeep implements Part {
     signal.throwIfAborted()
     const level = Math.min(programLevel(), ...levels)
     if (level <= current) return
-    await authority.execute(
-      { type: 'raiseLevel', level },
-      { signal, timeoutMs: COMMAND_TIMEOUT_MS },
-    )
+    await metadata.execute({ type: 'raiseLevel', level }, { signal, timeoutMs: COMMAND_TIMEOUT_MS })
   }
 
   /**
@@ -164,7 +160,7 @@ export class ClusterUpkeep implements Part {
    * mode.
    */
   async #setMode(signal: AbortSignal): Promise<void> {
-    const { membership, authority } = this.#components
+    const { membership, metadata } = this.#components
     const { mode, lazy } = this.#init
     const { configuration, records } = membership.members
     const machine = membership.replica?.machine
@@ -172,7 +168,7 @@ export class ClusterUpkeep implements Part {
     const others = records.filter(({ state }) => state !== 'removed').length - 1
     if (lazy || cluster === undefined || cluster.mode === mode) return
     if (others > 0 || configuration.voters.length + configuration.learners.length > 1) return
-    await authority.execute(
+    await metadata.execute(
       { type: 'setClusterMode', mode },
       { signal, timeoutMs: COMMAND_TIMEOUT_MS },
     )
@@ -180,7 +176,7 @@ export class ClusterUpkeep implements Part {
 
   /** Updates this node's record if its name, zone or addresses have changed. */
   async #describe(signal: AbortSignal): Promise<void> {
-    const { membership, authority } = this.#components
+    const { membership, metadata } = this.#components
     const { nodeId } = membership.current
     const record = membership.members.recordOf(nodeId)
     if (record === undefined || record.leaving || record.state === 'removed') return
@@ -193,7 +189,7 @@ export class ClusterUpkeep implements Part {
     // A single command without a running node has no addresses and must not change the record.
     if (addrs.length === 0 || (same && record.name === name && record.zone === zone)) return
     const member = { peerId: record.peerId, incarnation: record.incarnation }
-    await authority.execute(
+    await metadata.execute(
       { type: 'describeNode', ...member, name, zone, addrs },
       { signal, timeoutMs: COMMAND_TIMEOUT_MS },
     )
@@ -201,14 +197,14 @@ export class ClusterUpkeep implements Part {
 
   /** Updates the MAC addresses in this node's record, by which others can wake it. */
   async #reportMacs(signal: AbortSignal): Promise<void> {
-    const { membership, authority, network } = this.#components
+    const { membership, metadata, network } = this.#components
     const record = membership.members.recordOf(membership.current.nodeId)
     const macs = network?.macs?.() ?? []
     if (record === undefined || record.leaving || record.state === 'removed') return
     if (macs.length === 0 || macs.join() === record.macs.join()) return
     const { peerId, incarnation } = record
     const options = { signal, timeoutMs: COMMAND_TIMEOUT_MS }
-    await authority.execute({ type: 'setNodeMacs', peerId, incarnation, macs }, options)
+    await metadata.execute({ type: 'setNodeMacs', peerId, incarnation, macs }, options)
   }
 
   #description(): { name: string; zone: string; addrs: readonly string[] } {

@@ -4,11 +4,11 @@ import {
   checkLayout,
   type PackedReader,
   type PackedWriter,
+  type RecordCodec,
   readRecord,
   textBytesMax,
   unreadable,
-} from '../machine/packed.js'
-import type { RecordCodec } from '../machine/state-value.js'
+} from '../machine/index.js'
 import { HOLDERS_MAX, OPEN_EXTENTS_MAX, SEGMENTS_MAX } from './limits.js'
 import type {
   ContentRecord,
@@ -261,7 +261,9 @@ export function readPolicy(from: PackedReader): Policy {
   const bits = from.u8()
   if (bits > ANNOUNCED) throw unreadable(`unknown flags ${bits}`)
   return {
-    ...{ needed, shards, announce: bits === ANNOUNCED },
+    needed,
+    shards,
+    announce: bits === ANNOUNCED,
     ...(minCopies > 0 && { minCopies }),
     ...(zones > 0 && { zones }),
   }

@@ -3,8 +3,7 @@
  * safe the files are and which extents need another holder. The index takes 12 bytes for each extent.
  */
 import type { AbortOptions } from '../../base/index.js'
-import { type KeyText, textOfKey } from '../machine/keys.js'
-import type { Getter, View } from '../machine/view.js'
+import { type Getter, type KeyText, textOfKey, type View } from '../machine/index.js'
 import { EXTENTS } from './codec.js'
 import { ALL_EXTENTS, extentOfKey } from './keys.js'
 import { PolicyTable } from './policies.js'

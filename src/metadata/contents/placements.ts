@@ -3,8 +3,7 @@
  * of its placements when it starts, and then follows the changes.
  */
 import type { AbortOptions } from '../../base/index.js'
-import { type KeyText, readU64, textOfKey } from '../machine/keys.js'
-import type { Getter, View } from '../machine/view.js'
+import { type Getter, type KeyText, readU64, textOfKey, type View } from '../machine/index.js'
 import { EXTENTS } from './codec.js'
 import { holderOn, sliceNumber } from './extents.js'
 import {

@@ -4,8 +4,7 @@
  */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { type ErasureCode, erasureCodeOf } from '../../content/index.js'
-import { type KeyText, textOfKey } from '../machine/keys.js'
-import type { Getter, View } from '../machine/view.js'
+import { type Getter, type KeyText, textOfKey, type View } from '../machine/index.js'
 import { POLICIES, POLICY_USES } from './codec.js'
 import { INDEX } from './extents.js'
 import { ALL_POLICIES, policyKey, policyNameOf, policyUsesKey } from './keys.js'

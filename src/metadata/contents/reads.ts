@@ -1,7 +1,6 @@
 /** Functions that read the ledger from a view of the state. */
 import type { AbortOptions } from '../../base/index.js'
-import { PREFIX, textOfKey } from '../machine/keys.js'
-import type { Getter, View } from '../machine/view.js'
+import { type Getter, PREFIX, textOfKey, type View } from '../machine/index.js'
 import { CONTENTS, EXTENTS, SEGMENTS } from './codec.js'
 import { copiesOn, hasBytes, isReadableFrom, joinedPages, sliceNumber } from './extents.js'
 import {

@@ -11,8 +11,8 @@ import {
   formatCosignature,
   parseNote,
 } from '../../chain/index.js'
+import type { BlockSigner } from '../replica/index.js'
 import { checkExported } from './export.js'
-import type { BlockSigner } from './state-sealer.js'
 
 export interface CosignerComponents {
   signer: BlockSigner

@@ -1,14 +1,18 @@
 /** Compares two sealed states, and returns the differences as changes of paths. */
 import { diffTrees, type PageSource, type RowDifference } from '../../chain/index.js'
-import type { Change } from '../changes/feed.js'
-import { isSameFile } from '../contents/extents.js'
-import { PREFIX, textOfKey } from '../machine/keys.js'
-import { ENTRIES } from '../namespace/codec.js'
-import { idOf } from '../namespace/commands/records.js'
-import { entryDirectoryOf, entryNameOf } from '../namespace/keys.js'
-import { pathAt } from '../namespace/reads.js'
-import type { DirectoryId, NamespaceEntry, NamespaceId } from '../namespace/types.js'
-import type { SealedVersion } from './page-store.js'
+import { isSameFile } from '../contents/index.js'
+import { type Change, PREFIX, textOfKey } from '../machine/index.js'
+import {
+  type DirectoryId,
+  ENTRIES,
+  entryDirectoryOf,
+  entryNameOf,
+  idOf,
+  type NamespaceEntry,
+  type NamespaceId,
+  pathAt,
+} from '../namespace/index.js'
+import type { SealedVersion } from '../replica/index.js'
 import { PastView } from './past-view.js'
 
 /**

@@ -11,15 +11,17 @@ import {
   rowsOf,
   TreeCursor,
 } from '../../chain/index.js'
-import type { FileId } from '../contents/types.js'
-import type { Getter } from '../machine/view.js'
-import { pathOfNames } from '../namespace/bucket-names.js'
-import { ENTRIES } from '../namespace/codec.js'
-import { ALL_ENTRIES } from '../namespace/keys.js'
-import { walkEntries } from '../namespace/reads.js'
-import { ROOT_DIRECTORY } from '../namespace/types.js'
-import { blockAt, lastHeight } from './blocks.js'
-import type { PageStore } from './page-store.js'
+import type { FileId } from '../contents/index.js'
+import type { Getter } from '../machine/index.js'
+import {
+  ALL_ENTRIES,
+  ENTRIES,
+  pathOfNames,
+  ROOT_DIRECTORY,
+  walkEntries,
+} from '../namespace/index.js'
+import type { PageStore } from '../replica/index.js'
+import { blockAt, lastHeight } from '../seals/index.js'
 import { PastView } from './past-view.js'
 
 export interface ExportOptions extends AbortOptions {

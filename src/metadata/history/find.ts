@@ -1,13 +1,19 @@
 /** Finds the sealed states in which a content existed. */
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import { type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
-import type { Getter } from '../machine/view.js'
-import { ENTRIES } from '../namespace/codec.js'
-import { spotAt } from '../namespace/commands/walk.js'
-import { entryDirectoryOf, entryNameOf } from '../namespace/keys.js'
-import { type EntryInfo, namespaceTree, pathAt, statEntry } from '../namespace/reads.js'
-import type { FileEntry, Place } from '../namespace/types.js'
-import type { SealedVersion } from './page-store.js'
+import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/index.js'
+import {
+  ENTRIES,
+  type EntryInfo,
+  entryDirectoryOf,
+  entryNameOf,
+  type FileEntry,
+  namespaceTree,
+  type Place,
+  pathAt,
+  spotAt,
+  statEntry,
+} from '../namespace/index.js'
+import type { SealedVersion } from '../replica/index.js'
 import { PastView } from './past-view.js'
 
 export interface KeptState {

@@ -10,39 +10,40 @@ import {
   withDeadline,
 } from '../../base/index.js'
 import { type ChainFault, type ChainSummary, checkChain } from '../../chain/index.js'
-import type { ReadOptions } from '../authority/authority.js'
-import type { AuthorityClient } from '../authority/authority-on-demand.js'
-import type { CurrentReplica } from '../authority/current-replica.js'
-import type { Change } from '../changes/feed.js'
-import { isSameFile } from '../contents/extents.js'
-import type { View } from '../machine/view.js'
-import { namesOfPath } from '../namespace/import.js'
-import { statEntry } from '../namespace/reads.js'
-import { ROOT_DIRECTORY } from '../namespace/types.js'
-import { blockAt, blocksBelow, lastHeight, noteAt, type SignedBlock } from './blocks.js'
-import { checkLock } from './commands/set-retention.js'
+import type { Metadata, ReadOptions } from '../client/index.js'
+import { isSameFile, purges } from '../contents/index.js'
+import type { Change, View } from '../machine/index.js'
+import { namesOfPath, ROOT_DIRECTORY, statEntry } from '../namespace/index.js'
+import type { CurrentReplica, PageStore, SealedVersion } from '../replica/index.js'
+import {
+  agreedRoot,
+  blockAt,
+  blocksBelow,
+  checkLock,
+  lastHeight,
+  newSeal,
+  noteAt,
+  type Retention,
+  type RetentionRule,
+  readSeal,
+  releasedBlocks,
+  retainedBlocks,
+  retentionOf,
+  SEAL_KEY,
+  type SignedBlock,
+} from '../seals/index.js'
 import { diffStates } from './diff.js'
 import { type ExportOptions, exportLines } from './export.js'
 import { type FoundContent, findFiles, findPath, type KeptState } from './find.js'
 import type { MemberKeys } from './member-keys.js'
 import { findMissing, type SealedContents } from './missing-contents.js'
-import type { PageStore, SealedVersion } from './page-store.js'
 import { PastView } from './past-view.js'
 import { type Purged, type PurgeRequest, purgeFiles } from './purge.js'
-import { purges } from './purges.js'
 import { type Restored, restorePath } from './restore.js'
-import {
-  type Retention,
-  type RetentionRule,
-  releasedBlocks,
-  retainedBlocks,
-  retentionOf,
-} from './retention.js'
-import { agreedRoot, newSeal, readSeal, SEAL_KEY } from './seal.js'
 import { SIGNING_MS } from './seal-schedule.js'
 
 export interface HistoryComponents {
-  authority: AuthorityClient
+  metadata: Metadata
   current: CurrentReplica
   /** The cluster's time. @default this machine's */
   clock?: Pick<Clock, 'now' | 'confirmedNow'>
@@ -235,7 +236,7 @@ export class History {
     path: string,
     { to = path, version, ...options }: AbortOptions & { to?: string; version?: number } = {},
   ): Promise<Restored> {
-    const { authority, peerId } = this.#components
+    const { metadata, peerId } = this.#components
     const placeOf = (text: string) => ({ directoryId: ROOT_DIRECTORY, names: namesOfPath(text) })
     const places = { from: placeOf(path), to: placeOf(to), version }
     const opened = await this.#open(options)
@@ -243,8 +244,8 @@ export class History {
       const past = new PastView(opened.store, await this.#versionAt(height, opened, options))
       statEntry(past, places.from)
       await this.seal(options)
-      const now = await authority.read(options)
-      return await restorePath({ authority, peerId, past, now }, places, options)
+      const now = await metadata.read(options)
+      return await restorePath({ metadata, peerId, past, now }, places, options)
     } finally {
       opened.done()
     }
@@ -257,7 +258,7 @@ export class History {
   async sealBefore(options: AbortOptions = {}): Promise<void> {
     const seal = readSeal(await this.#read(options))
     if (seal !== undefined && agreedRoot(seal) === undefined) return
-    await this.#components.authority.execute(newSeal(), options)
+    await this.#components.metadata.execute(newSeal(), options)
   }
 
   /**
@@ -266,23 +267,23 @@ export class History {
    * @returns the first block that contains everything up to this call
    */
   async seal(options: AbortOptions = {}): Promise<SignedBlock> {
-    const { index } = await this.#components.authority.execute(newSeal(), options)
+    const { index } = await this.#components.metadata.execute(newSeal(), options)
     const wait = (signal: AbortSignal) => this.#blockWith(index, signal)
     return withDeadline(SIGNING_MS, 'signing the block', wait, options)
   }
 
   async #blockWith(index: number, signal: AbortSignal): Promise<SignedBlock> {
-    const { authority } = this.#components
+    const { metadata } = this.#components
     for (;;) {
       let unfollow = () => {}
       const changed = new Promise<void>((resolve) => {
-        unfollow = authority.onApplied((keys) => {
+        unfollow = metadata.onApplied((keys) => {
           if (keys === 'all' || keys.includes(SEAL_KEY)) resolve()
         })
         signal.addEventListener('abort', () => resolve(), { once: true })
       })
       try {
-        const view = await authority.read({ stale: true })
+        const view = await metadata.read({ stale: true })
         const block = blockAt(view, lastHeight(view))
         if (block !== undefined && block.index >= index) return block
         await changed
@@ -336,9 +337,9 @@ export class History {
    * @throws the errors of {@link purgeFiles}
    */
   async purge(request: PurgeRequest, options: AbortOptions = {}): Promise<Purged> {
-    const { authority, clock = systemClock, peerId: by } = this.#components
+    const { metadata, clock = systemClock, peerId: by } = this.#components
     const purged = await purgeFiles(
-      authority,
+      metadata,
       { ...request, by, nowMs: confirmedNow(clock) },
       options,
     )
@@ -366,8 +367,8 @@ export class History {
       ...options
     }: AbortOptions & { force?: boolean; dryRun?: boolean } = {},
   ): Promise<number> {
-    const { authority, clock = systemClock } = this.#components
-    const view = await authority.read(options)
+    const { metadata, clock = systemClock } = this.#components
+    const view = await metadata.read(options)
     const blocks = retainedBlocks(view)
     checkLock(retentionOf(view), retention)
     const endingAt = (nowMs: number) => {
@@ -386,12 +387,12 @@ export class History {
         },
       )
     }
-    await authority.execute({ type: 'setRetention', ...retention }, options)
+    await metadata.execute({ type: 'setRetention', ...retention }, options)
     return ending.length
   }
 
   #read({ signal, onStale }: ReadOptions): Promise<View> {
-    return this.#components.authority.read({ stale: true, onStale, ...(signal && { signal }) })
+    return this.#components.metadata.read({ stale: true, onStale, ...(signal && { signal }) })
   }
 }
 

@@ -1,19 +1,25 @@
 /** Lists all files that the cluster keeps: current ones, past versions, and those in removed folders. */
 import type { AbortOptions } from '../../base/index.js'
-import type { FileId } from '../contents/types.js'
-import type { View } from '../machine/view.js'
-import { namesInPath, pathOfNames } from '../namespace/bucket-names.js'
-import { ENTRIES } from '../namespace/codec.js'
-import { DETACHED, readDirectory } from '../namespace/commands/records.js'
-import { ALL_ENTRIES, entryDirectoryOf, entryNameOf, entryRange } from '../namespace/keys.js'
-import { type NumberedVersion, pastVersions } from '../namespace/past-versions.js'
+import type { FileId } from '../contents/index.js'
+import type { View } from '../machine/index.js'
 import {
+  ALL_ENTRIES,
+  DETACHED,
   type DirectoryId,
+  ENTRIES,
   type EntryName,
+  entryDirectoryOf,
+  entryNameOf,
+  entryRange,
   type FileEntry,
+  type NumberedVersion,
+  namesInPath,
+  pastVersions,
+  pathOfNames,
   ROOT_DIRECTORY,
-} from '../namespace/types.js'
-import { isRetained, sealedStates } from './retention.js'
+  readDirectory,
+} from '../namespace/index.js'
+import { isRetained, sealedStates } from '../seals/index.js'
 
 /** Something that keeps a content in the cluster. */
 export interface ContentUse {

@@ -7,11 +7,15 @@ import { randomBytes } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
 import { HISTORY_KEY_BYTES, HistoryKey, HistoryKeys } from '../../chain/index.js'
 import { writeFileDurably } from '../../store/index.js'
-import type { AuthorityClient } from '../authority/authority-on-demand.js'
-import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../cluster/calls.js'
-import type { ClusterMembers } from '../cluster/members.js'
-import type { Getter } from '../machine/view.js'
-import { historyKeyId } from './commands/set-history-key.js'
+import {
+  CLUSTER_METHOD,
+  type ClusterCall,
+  type ClusterNetwork,
+  type Metadata,
+} from '../client/index.js'
+import type { Getter } from '../machine/index.js'
+import type { ClusterMembers } from '../members/index.js'
+import { historyKeyId } from '../seals/index.js'
 
 export interface MemberKeysComponents {
   /** The file with the keys that this node knows. */
@@ -90,12 +94,12 @@ export class MemberKeys {
 
   /** Turns encryption on, or replaces the key. The members then encrypt all stored states again. */
   async create(
-    authority: Pick<AuthorityClient, 'execute'>,
+    metadata: Pick<Metadata, 'execute'>,
     options: AbortOptions = {},
   ): Promise<HistoryKey> {
     // First on disk: the cluster must never use a key that nobody has.
     const key = await this.createSecret()
-    await authority.execute({ type: 'setHistoryKey', id: key.id }, options)
+    await metadata.execute({ type: 'setHistoryKey', id: key.id }, options)
     return key
   }
 }

@@ -1,17 +1,17 @@
 /** Finds the files of sealed states whose contents the cluster no longer has. */
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import { contentOf, copiesCount, storedAs } from '../contents/reads.js'
-import type { FileId } from '../contents/types.js'
-import { type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
-import type { Getter } from '../machine/view.js'
-import { isUploadPath } from '../namespace/bucket-names.js'
-import { ENTRIES } from '../namespace/codec.js'
-import { entryDirectoryOf, entryNameOf } from '../namespace/keys.js'
-import { pathAt } from '../namespace/reads.js'
-import type { Place } from '../namespace/types.js'
+import { contentOf, copiesCount, type FileId, purgeOf, storedAs } from '../contents/index.js'
+import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/index.js'
+import {
+  ENTRIES,
+  entryDirectoryOf,
+  entryNameOf,
+  isUploadPath,
+  type Place,
+  pathAt,
+} from '../namespace/index.js'
 import type { KeptState } from './find.js'
 import { PastView } from './past-view.js'
-import { purgeOf } from './purges.js'
 
 /**
  * - `purged`: destroyed with `purge`

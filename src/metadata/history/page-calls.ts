@@ -3,17 +3,16 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
 import { type NewPage, type PageName, pageName } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
-import type { CurrentReplica } from '../authority/current-replica.js'
-import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../cluster/calls.js'
+import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../client/index.js'
 import {
+  type ClusterMembers,
   decodePages,
   decodePagesRequest,
   encodePages,
   encodePagesRequest,
   PAGES_MAX,
-} from '../cluster/codec.js'
-import type { ClusterMembers } from '../cluster/members.js'
-import type { OtherMembers } from './state-fetcher.js'
+} from '../members/index.js'
+import type { CurrentReplica, OtherMembers } from '../replica/index.js'
 
 export interface PageCallsComponents {
   current: CurrentReplica

@@ -8,9 +8,16 @@ import {
   TreeCursor,
   type TreeRow,
 } from '../../chain/index.js'
-import { bytesOfKey, type KeyText, keyAfter } from '../machine/keys.js'
-import { StateValue } from '../machine/state-value.js'
-import type { KeyRange, PageRange, Row, View } from '../machine/view.js'
+import {
+  bytesOfKey,
+  type KeyRange,
+  type KeyText,
+  keyAfter,
+  type PageRange,
+  type Row,
+  StateValue,
+  type View,
+} from '../machine/index.js'
 
 const PAGE_ROWS = 1000
 

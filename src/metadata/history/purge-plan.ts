@@ -2,21 +2,24 @@
 import { createHash } from 'node:crypto'
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
-import { isSameFile } from '../contents/extents.js'
-import type { FileId } from '../contents/types.js'
-import { textOfKey } from '../machine/keys.js'
-import type { View } from '../machine/view.js'
-import { isBucketName, pathOfNames } from '../namespace/bucket-names.js'
-import { changeNotes, identityOf } from '../namespace/change-notes.js'
-import { FileTrail } from '../namespace/file-trail.js'
-import { namesOfPath } from '../namespace/import.js'
-import { isLockedEntry, lockedObject } from '../namespace/object-lock.js'
-import type { NumberedVersion } from '../namespace/past-versions.js'
-import { clusterPinOf } from '../namespace/pins.js'
-import type { EntryName } from '../namespace/types.js'
-import { lockedContent } from './commands/purge.js'
+import { type FileId, isSameFile } from '../contents/index.js'
+import { textOfKey, type View } from '../machine/index.js'
+import {
+  changeNotes,
+  clusterPinOf,
+  type EntryName,
+  FileTrail,
+  identityOf,
+  isBucketName,
+  isLockedEntry,
+  lockedContent,
+  lockedObject,
+  type NumberedVersion,
+  namesOfPath,
+  pathOfNames,
+} from '../namespace/index.js'
+import { isRetained, lockedBlocks, retainedBlocks, retentionOf } from '../seals/index.js'
 import { type ContentUse, type KeptFile, KeptFiles, spanOfFile } from './kept-files.js'
-import { isRetained, lockedBlocks, retainedBlocks, retentionOf } from './retention.js'
 
 export interface PurgeTarget {
   /** A file with its earlier versions, or all files in a folder. It may have been removed. Alternatively `fileId`. */

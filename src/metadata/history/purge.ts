@@ -1,15 +1,10 @@
 /** Destroys files for good: exactly those that `purge-plan.ts` has listed. */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
-import type { AuthorityClient } from '../authority/authority-on-demand.js'
-import { isNamed, isSameFile } from '../contents/extents.js'
-import { contentOf } from '../contents/reads.js'
-import { textOfKey } from '../machine/keys.js'
-import type { View } from '../machine/view.js'
-import { readEntry } from '../namespace/commands/records.js'
-import { PAST_VERSIONS_MAX } from '../namespace/limits.js'
-import { pastVersionOf } from '../namespace/past-versions.js'
-import { PURGE_ITEMS_MAX } from './commands/purge.js'
+import type { Metadata } from '../client/index.js'
+import { contentOf, isNamed, isSameFile } from '../contents/index.js'
+import { textOfKey, type View } from '../machine/index.js'
+import { PAST_VERSIONS_MAX, PURGE_ITEMS_MAX, pastVersionOf, readEntry } from '../namespace/index.js'
 import type { ContentUse, KeptFile } from './kept-files.js'
 import { type PurgePlan, type PurgeTarget, planPurge } from './purge-plan.js'
 
@@ -30,25 +25,25 @@ export interface Purged {
   planId: string
 }
 
-type Executor = Pick<AuthorityClient, 'execute' | 'read'>
+type Executor = Pick<Metadata, 'execute' | 'read'>
 
 /**
  * @param request.by peer id of this node
  * @throws the errors of {@link planPurge}; ABORTED if the files changed since they were listed
  */
 export async function purgeFiles(
-  authority: Executor,
+  metadata: Executor,
   { dryRun = false, planId, by, nowMs, ...target }: PurgeRequest & { by: string; nowMs: number },
   options: AbortOptions = {},
 ): Promise<Purged> {
-  const view = await authority.read(options)
+  const view = await metadata.read(options)
   const plan = await planPurge(view, target, { ...options, nowMs })
   if (planId !== undefined && planId !== plan.id) {
     throw new DpsError('ABORTED', 'the files have changed since they were listed', {
       hint: 'nothing was destroyed; run the command again',
     })
   }
-  if (!dryRun) await destroy(authority, plan, by, options)
+  if (!dryRun) await destroy(metadata, plan, by, options)
   const { files, pins, dropped, others, id } = plan
   return {
     items: [...files, ...pins],
@@ -59,7 +54,7 @@ export async function purgeFiles(
 }
 
 async function destroy(
-  authority: Executor,
+  metadata: Executor,
   { files, pins, dropped, others }: PurgePlan,
   by: string,
   options: AbortOptions,
@@ -69,8 +64,8 @@ async function destroy(
   for (const file of files) contents.get(textOfKey(file.fileId))!.files.push(file)
   for (const { fileId } of pins) {
     // Afterwards it may not be known in which extent the content was.
-    await authority.execute({ type: 'purge', fileId, entries: [], versions: [], by }, options)
-    await authority.execute({ type: 'unpinContent', fileId }, options)
+    await metadata.execute({ type: 'purge', fileId, entries: [], versions: [], by }, options)
+    await metadata.execute({ type: 'unpinContent', fileId }, options)
   }
   for (const { item, files } of contents.values()) {
     let left = files
@@ -78,20 +73,17 @@ async function destroy(
       const some = left.slice(0, PURGE_ITEMS_MAX)
       const entries = some.filter(({ version }) => version === undefined)
       const versions = some.flatMap(({ version }) => version?.number ?? [])
-      await authority.execute(
-        { type: 'purge', fileId: item.fileId, entries, versions, by },
-        options,
-      )
+      await metadata.execute({ type: 'purge', fileId: item.fileId, entries, versions, by }, options)
       // A command with large files ends early.
-      const view = await authority.read(options)
+      const view = await metadata.read(options)
       left = [...some.filter((file) => isThere(view, file)), ...left.slice(some.length)]
     } while (left.length > 0)
   }
   for (let at = 0; at < dropped.length; at += PAST_VERSIONS_MAX) {
     const versions = dropped.slice(at, at + PAST_VERSIONS_MAX).map(({ number }) => number)
-    await authority.execute({ type: 'dropVersions', versions, expiredOnly: false, by }, options)
+    await metadata.execute({ type: 'dropVersions', versions, expiredOnly: false, by }, options)
   }
-  const after = await authority.read(options)
+  const after = await metadata.read(options)
   for (const { fileId } of others) contents.delete(textOfKey(fileId))
   for (const { item } of contents.values()) {
     if (item.sizeBytes === 0 || !isNamed(contentOf(after, item.fileId))) continue

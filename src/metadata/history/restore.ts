@@ -1,21 +1,25 @@
 /** Gives paths the state that they had in a block. Changes the namespace only, and copies no bytes. */
 import type { AbortOptions } from '../../base/index.js'
-import type { AuthorityClient } from '../authority/authority-on-demand.js'
-import type { View } from '../machine/view.js'
-import { readEntry } from '../namespace/commands/records.js'
-import { DEFAULT_POLICY, ownPolicy } from '../namespace/folder-policies.js'
-import { PutBatch } from '../namespace/put-batch.js'
-import { checkVersion, type EntryInfo, statEntry, walkEntries } from '../namespace/reads.js'
+import type { Metadata } from '../client/index.js'
+import type { View } from '../machine/index.js'
 import {
+  checkVersion,
+  DEFAULT_POLICY,
   type DirectoryId,
+  type EntryInfo,
+  ownPolicy,
   type Place,
+  PutBatch,
   type PutContent,
   type PutItem,
   ROOT_DIRECTORY,
-} from '../namespace/types.js'
+  readEntry,
+  statEntry,
+  walkEntries,
+} from '../namespace/index.js'
 
 export interface RestoreSource {
-  authority: Pick<AuthorityClient, 'execute'>
+  metadata: Pick<Metadata, 'execute'>
   /** Peer id of this node. */
   peerId: string
   past: View
@@ -49,8 +53,8 @@ export async function restorePath(
 ): Promise<Restored> {
   const restored: Restored = { files: 0, folders: 0, links: 0, failures: [], failed: 0 }
   const batch = new PutBatch(async (items) => {
-    const { authority, peerId: by } = source
-    const result = await authority.execute({ type: 'bringBack', items, by }, options)
+    const { metadata, peerId: by } = source
+    const result = await metadata.execute({ type: 'bringBack', items, by }, options)
     for (const [n, change] of result.items.entries()) {
       if ('code' in change) {
         restored.failed++

@@ -1,17 +1,23 @@
 /** Runs on the leader: seals the metadata some time after it has changed, and releases old states. */
 import { type Clock, confirmedNow, PacedWorker, type Part, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import { isLeading } from '../authority/authority.js'
-import type { AuthorityClient } from '../authority/authority-on-demand.js'
-import type { AppliedListener } from '../machine/machine.js'
-import type { Getter } from '../machine/view.js'
-import { namespaceTotals } from '../namespace/reads.js'
-import { RETENTION_KEY, releasedBlocks, retainedBlocks, retentionOf } from './retention.js'
-import { agreedRoot, newSeal, readSeal, SEAL_KEY } from './seal.js'
-import { isSealed } from './sealed-rows.js'
+import { isLeading, type Metadata } from '../client/index.js'
+import type { AppliedListener, Getter } from '../machine/index.js'
+import { namespaceTotals } from '../namespace/index.js'
+import { isSealed } from '../replica/index.js'
+import {
+  agreedRoot,
+  newSeal,
+  RETENTION_KEY,
+  readSeal,
+  releasedBlocks,
+  retainedBlocks,
+  retentionOf,
+  SEAL_KEY,
+} from '../seals/index.js'
 
 export interface SealScheduleComponents {
-  authority: AuthorityClient
+  metadata: Metadata
   clock: Clock
   timers: Timers
   log: Log
@@ -66,7 +72,7 @@ export class SealSchedule implements Part {
 
   async start(): Promise<void> {
     this.#countedMs = this.#components.clock.monotonicMs()
-    this.#unfollow = this.#components.authority.onApplied((...applied) => this.#count(...applied))
+    this.#unfollow = this.#components.metadata.onApplied((...applied) => this.#count(...applied))
     this.#worker.start()
   }
 
@@ -93,27 +99,27 @@ export class SealSchedule implements Part {
 
   /** Every member follows the reports, so a new leader continues after the last one. */
   async #countRunning(state: Getter, signal: AbortSignal): Promise<void> {
-    const { authority, clock } = this.#components
+    const { metadata, clock } = this.#components
     const ranMs = Math.floor(clock.monotonicMs() - this.#countedMs)
     if (retentionOf(state).lockMs === 0 || ranMs < REPORT_MS) return
-    await authority.execute({ type: 'countRunning', ranMs }, { signal })
+    await metadata.execute({ type: 'countRunning', ranMs }, { signal })
   }
 
   async #step(signal: AbortSignal): Promise<number> {
-    const { authority, clock } = this.#components
+    const { metadata, clock } = this.#components
     const soonMs = this.#intervalMs === 0 ? RELEASE_MS : this.#intervalMs / SOONER
-    if (!isLeading(authority)) return soonMs
-    const state = await authority.read({ stale: true })
+    if (!isLeading(metadata)) return soonMs
+    const state = await metadata.read({ stale: true })
     await this.#countRunning(state, signal)
     const heights = releasedBlocks(retainedBlocks(state), confirmedNow(clock), retentionOf(state))
-    if (heights.length > 0) await authority.execute({ type: 'releaseBlocks', heights }, { signal })
+    if (heights.length > 0) await metadata.execute({ type: 'releaseBlocks', heights }, { signal })
     if (this.#intervalMs === 0) return soonMs
     const seal = readSeal(state)
     const isUnfinished = seal !== undefined && agreedRoot(seal) === undefined
     if (this.#changes === 0 && !isUnfinished) return soonMs
     const waitMs = this.#changes >= CHANGES_MANY ? soonMs : this.#intervalMs
     const dueMs = isUnfinished ? this.#sealedMs + SIGNING_MS : this.#changedMs + waitMs
-    if (clock.monotonicMs() >= dueMs) await authority.execute(newSeal(), { signal })
+    if (clock.monotonicMs() >= dueMs) await metadata.execute(newSeal(), { signal })
     return soonMs
   }
 }

@@ -1,16 +1,19 @@
 /** Finds the files that sealed states would lose, so that a person can be asked first. */
 import type { AbortOptions } from '../../base/index.js'
-import { referencesOf } from '../contents/extents.js'
-import { contentOf } from '../contents/reads.js'
-import type { FileId } from '../contents/types.js'
-import type { View } from '../machine/view.js'
-import { isUploadPath, namesInPath, pathOfNames } from '../namespace/bucket-names.js'
-import { spanOf } from '../namespace/commands/past.js'
-import type { NumberedVersion } from '../namespace/past-versions.js'
-import { type EntryInfo, listEntries } from '../namespace/reads.js'
-import type { DirectoryId } from '../namespace/types.js'
-import { undoWindows } from '../namespace/undo-windows.js'
-import { isRetained, sealedStates } from './retention.js'
+import { contentOf, type FileId, referencesOf } from '../contents/index.js'
+import type { View } from '../machine/index.js'
+import {
+  type DirectoryId,
+  type EntryInfo,
+  isUploadPath,
+  listEntries,
+  type NumberedVersion,
+  namesInPath,
+  pathOfNames,
+  spanOf,
+  undoWindows,
+} from '../namespace/index.js'
+import { isRetained, sealedStates } from '../seals/index.js'
 
 /** Files of sealed states, with equal contents counted once. */
 export interface SealedFiles {

@@ -1,12 +1,17 @@
 /** The records of locks. docs/formats.md describes their layouts. */
-import { type KeyText, keyOf, PREFIX, rangeOf, readU64 } from '../machine/keys.js'
+
 import {
+  type KeyText,
+  keyOf,
   type PackedReader,
   type PackedWriter,
+  PREFIX,
+  type RecordCodec,
+  rangeOf,
   readRecord,
+  readU64,
   textBytesMax,
-} from '../machine/packed.js'
-import type { RecordCodec } from '../machine/state-value.js'
+} from '../machine/index.js'
 import type { FileLock, FileLocks, LockedFile, LockSession } from './types.js'
 
 const KINDS = ['flock', 'range'] as const
@@ -51,11 +56,11 @@ export const FILE_LOCKS: RecordCodec<FileLocks> = {
 }
 
 export const LOCK_SESSIONS: RecordCodec<LockSession> = {
-  encode: ({ holder, expiresAtMs, uploads, waits }, into) => {
+  encode: ({ holder, expiresAtMs, transactions, waits }, into) => {
     into.text(holder)
     into.u64(expiresAtMs)
-    into.length(uploads.length)
-    for (const upload of uploads) into.u64(upload)
+    into.length(transactions.length)
+    for (const transaction of transactions) into.u64(transaction)
     into.length(waits.length)
     for (const { owner, ...file } of waits) {
       into.text(owner)
@@ -66,13 +71,13 @@ export const LOCK_SESSIONS: RecordCodec<LockSession> = {
     readRecord('session of locks', bytes, (from) => ({
       holder: from.text(),
       expiresAtMs: from.u64(),
-      uploads: listOf(from, () => from.u64()),
+      transactions: listOf(from, () => from.u64()),
       waits: listOf(from, () => ({ owner: from.text(), ...readFile(from) })),
     })),
-  bytesMax: ({ holder, uploads, waits }) =>
+  bytesMax: ({ holder, transactions, waits }) =>
     waits.reduce(
       (sum, { owner, name }) => sum + 9 + textBytesMax(owner) + textBytesMax(name),
-      16 + textBytesMax(holder) + 8 * uploads.length,
+      16 + textBytesMax(holder) + 8 * transactions.length,
     ),
 }
 

@@ -1,6 +1,6 @@
 /** Reads locks from the state. */
 import type { AbortOptions } from '../../base/index.js'
-import type { Getter, View } from '../machine/view.js'
+import type { Getter, View } from '../machine/index.js'
 import {
   FILE_LOCKS,
   fileLocksKey,

@@ -1,9 +1,9 @@
 /**
  * Advisory locks of files, as `flock` and `fcntl` set them. Each node has a session, which it renews. When the
- * session ends, its locks are free, and the uploads that belong to it are closed: what the node has written under
+ * session ends, its locks are free, and the transactions that belong to it are closed: what the node has written under
  * these locks can't be committed any more.
  */
-import type { DirectoryId } from '../namespace/types.js'
+import type { DirectoryId } from '../namespace/index.js'
 
 /** The two kinds don't affect each other, as on Linux. */
 export type LockKind = 'flock' | 'range'
@@ -17,11 +17,11 @@ export interface LockedFile {
 
 export interface LockRange {
   start: number
-  /** The first byte after the range. {@link END} for everything up to the end of the file. */
+  /** The first byte after the range. {@link END_OF_FILE} for everything up to the end of the file. */
   end: number
 }
 
-export const END = Number.MAX_SAFE_INTEGER
+export const END_OF_FILE = Number.MAX_SAFE_INTEGER
 
 /** Identifies the process or the open file that has a lock. */
 export interface LockOwner {
@@ -52,7 +52,7 @@ export interface LockSession {
   holder: string
   expiresAtMs: number
   /** Closed when the session ends. */
-  uploads: readonly number[]
+  transactions: readonly number[]
   /** What its owners wait for, to find deadlocks. */
   waits: readonly (LockedFile & { owner: string })[]
 }

@@ -1,10 +1,10 @@
 /** Applies one log entry to the state: computes the writes and the answer. */
 import { DpsError } from '../../base/index.js'
-import type { Change } from '../changes/feed.js'
-import { claim, remember } from '../sessions/rules.js'
 import { encodeOutcome, type Outcome, type Proposal } from './codec.js'
-import { handlerOf } from './commands.js'
+import type { HandlerLookup } from './command.js'
 import { Draft, type RowWrite } from './draft.js'
+import type { Change } from './feed.js'
+import { claim, remember } from './session-rules.js'
 import type { Getter } from './view.js'
 
 export interface LoggedProposal {
@@ -35,7 +35,7 @@ export interface Applied {
  *
  * @throws UNIMPLEMENTED for a command of a newer program: this replica must stop
  */
-export function apply(view: Getter, logged: LoggedProposal): Applied {
+export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLookup): Applied {
   const { proposal, ...position } = logged
   const { timeMs } = position
   // Looked up for a repeated command too: a replica that doesn't know the command must stop.

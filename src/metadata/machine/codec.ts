@@ -20,9 +20,9 @@ import {
   SnapshotTail,
   StateMark as WireMark,
 } from '../../wire/metadata/metadata.js'
-import type { ExpireSessions as ExpireSessionsCommand, SessionRecord } from '../sessions/types.js'
 import { readU64, writeU64 } from './keys.js'
 import { briefBytes, PackedReader } from './packed.js'
+import type { ExpireSessions as ExpireSessionsCommand, SessionRecord } from './session-types.js'
 import type { RecordCodec } from './state-value.js'
 
 const ENTRY_FORMAT = 1

@@ -56,6 +56,11 @@ export interface CommandHandler<C extends { type: string }, R> {
   decodeResult(bytes: Uint8Array): R
 }
 
+export type AnyHandler = CommandHandler<{ type: string }, unknown>
+
+/** Looks a command up in the table. @throws UNIMPLEMENTED for a command, or a version of it, that it doesn't have */
+export type HandlerLookup = (command: { tag: number; version: number }) => AnyHandler
+
 /** Infers the command and result types from the literal. */
 export function defineCommand<C extends { type: string }, R>(
   handler: CommandHandler<C, R>,

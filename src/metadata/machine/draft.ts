@@ -1,5 +1,5 @@
 import { DpsError } from '../../base/index.js'
-import type { Change } from '../changes/feed.js'
+import type { Change } from './feed.js'
 import { type KeyText, showKey } from './keys.js'
 import { type RecordCodec, StateValue } from './state-value.js'
 import type { Getter } from './view.js'

@@ -27,7 +27,7 @@ export const PREFIX = {
   purges: 'g/',
   /** Directories that were removed and still have entries. */
   detached: 't/',
-  uploads: 'u/',
+  transactions: 'u/',
   /** Entries that will expire, by time, directory and name. */
   expiries: 'w/',
   /** Past versions by number, the oldest first. */

@@ -17,7 +17,6 @@ import {
   type StateInstall,
   type StateMachine,
 } from '../../raft/index.js'
-import type { Change } from '../changes/feed.js'
 import { apply } from './apply.js'
 import {
   decodeEntry,
@@ -27,8 +26,10 @@ import {
   type Outcome,
   type StateMark,
 } from './codec.js'
+import type { HandlerLookup } from './command.js'
 import { COMMAND_NUMBERS } from './command-numbers.js'
 import { requiredLevel } from './feature-level.js'
+import type { Change } from './feed.js'
 import { GenerationInstall } from './install.js'
 import { bytesOfKey, type KeyText, keyAfter, STATE_RANGE } from './keys.js'
 import { bootMark, checkLevel, MARK_KEY, markAt, timeOfCommand } from './mark.js'
@@ -41,6 +42,7 @@ import type { Getter, KeyRange, PageRange, Row, View } from './view.js'
 
 export interface MachineComponents {
   store: StateStore
+  handlerOf: HandlerLookup
   timers: Timers
   log: Log
   /** Told about each change of the namespace, and when the state was opened (with this state) or replaced. */
@@ -342,15 +344,8 @@ export class MetadataMachine implements StateMachine, View {
     const isCorrection = proposal.tag === COMMAND_NUMBERS.correctTime
     const { timeMs, isTimeEstimated } = timeOfCommand(decoded, isCorrection ? 0 : mark.timeMs)
     const { voters } = mark.configuration
-    const { writes, changes, result } = apply(this, {
-      index,
-      term,
-      timeMs,
-      confirmedMs,
-      isTimeEstimated,
-      voters,
-      proposal,
-    })
+    const logged = { index, term, timeMs, confirmedMs, isTimeEstimated, voters, proposal }
+    const { writes, changes, result } = apply(this, logged, this.#components.handlerOf)
     this.#overlay.add(writes)
     const level = Math.max(mark.level, requiredLevel(proposal))
     const unconfirmedMs = timeMs - (confirmedMs ?? timeMs)

@@ -1,14 +1,16 @@
 /** Notes about entries that were added or moved, with which `undo` finds them. */
 import type { AbortOptions } from '../../base/index.js'
-import { keyOf, PREFIX, rangeOf } from '../machine/keys.js'
 import {
+  keyOf,
   type PackedReader,
   type PackedWriter,
+  PREFIX,
+  type RecordCodec,
+  rangeOf,
   readRecord,
   textBytesMax,
-} from '../machine/packed.js'
-import type { RecordCodec } from '../machine/state-value.js'
-import type { View } from '../machine/view.js'
+  type View,
+} from '../machine/index.js'
 import type { DirectoryId, NamespaceEntry } from './types.js'
 
 /** An entry as it was when the note was written. */

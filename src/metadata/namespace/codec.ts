@@ -6,12 +6,12 @@ import {
   checkLayout,
   type PackedReader,
   type PackedWriter,
+  type RecordCodec,
   readRecord,
   textBytesMax,
   unreadable,
-} from '../machine/packed.js'
-import type { RecordCodec } from '../machine/state-value.js'
-import { flags, flagsOf } from './commands/fields.js'
+} from '../machine/index.js'
+import { flags, flagsOf } from './fields.js'
 import { DETAILS_BYTES_MAX, LATER_MARKERS_MAX, USER_ATTRIBUTES_BYTES_MAX } from './limits.js'
 import type {
   Attributes,
@@ -24,7 +24,7 @@ import type {
   NamespaceEntry,
   NamespaceTotals,
   PastVersion,
-  UploadRecord,
+  TransactionRecord,
   UserAttributes,
 } from './types.js'
 
@@ -189,7 +189,7 @@ export const POSITIONS: RecordCodec<EntryName> = {
   bytesMax: ({ name }) => 8 + CHAR_BYTES_MAX * name.length,
 }
 
-export const UPLOADS: RecordCodec<UploadRecord> = {
+export const TRANSACTIONS: RecordCodec<TransactionRecord> = {
   encode: ({ holder, startedAtMs, expiresAtMs, held }, into) => {
     into.u8(LAYOUT)
     into.u64(startedAtMs)
@@ -204,12 +204,12 @@ export const UPLOADS: RecordCodec<UploadRecord> = {
     }
     into.lastText(holder)
   },
-  decode: (bytes) => readRecord('upload', bytes, readUpload),
+  decode: (bytes) => readRecord('transaction', bytes, readTransaction),
   bytesMax: ({ holder, held: { policy = '', segments = [] } = {} }) =>
     25 + CHAR_BYTES_MAX * (holder.length + policy.length) + segments.length * (CID_BYTES + 1),
 }
 
-function readUpload(from: PackedReader): UploadRecord {
+function readTransaction(from: PackedReader): TransactionRecord {
   checkLayout(from, LAYOUT)
   const startedAtMs = from.u64()
   const expiresAtMs = from.u64()

@@ -1,6 +1,7 @@
 /** Tells to which file a past version belongs today, after renames. */
-import type { Getter } from '../machine/view.js'
-import { positionOf } from './commands/records.js'
+
+import type { Getter } from '../machine/index.js'
+import { positionOf } from './records.js'
 import type { EntryName, NamespaceId, PastVersion } from './types.js'
 
 /** The file that has a past version: where it is now, or where it has ended. */

@@ -2,10 +2,11 @@
  * Finds the policy of a folder. A file with the policy `default` is stored as its folder says: with the policy of the
  * nearest folder above it that has one. Pure.
  */
-import type { Getter } from '../machine/view.js'
+
+import type { Getter } from '../machine/index.js'
 import { FOLDER_POLICIES } from './codec.js'
-import { DETACHED, type NamespaceTree, readDirectory } from './commands/records.js'
 import { FOLDER_POLICIES_KEY } from './keys.js'
+import { DETACHED, type NamespaceTree, readDirectory } from './records.js'
 import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from './types.js'
 
 /** The policy that stands for the policy of the folder, and for three copies if no folder has one. */

@@ -1,6 +1,6 @@
 /** Sizes of folders for a listing, with a limit on the work for very large trees. */
 import { type AbortOptions, toDpsError } from '../../base/index.js'
-import type { View } from '../machine/view.js'
+import type { View } from '../machine/index.js'
 import { listEntries } from './reads.js'
 import type { DirectoryId } from './types.js'
 

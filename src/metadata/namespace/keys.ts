@@ -2,6 +2,7 @@
  * Keys of the namespace. The name is the last part, so a directory lists its entries in the byte order of
  * names.
  */
+
 import {
   bytesOfKey,
   type KeyText,
@@ -10,7 +11,7 @@ import {
   PREFIX,
   rangeOf,
   readU64,
-} from '../machine/keys.js'
+} from '../machine/index.js'
 import type { DirectoryId, NamespaceId } from './types.js'
 
 const ENTRY_PREFIX_BYTES = 11
@@ -53,11 +54,11 @@ export function changedNames(keys: readonly KeyText[], directory: DirectoryId): 
   return keys.filter((key) => key.startsWith(prefix)).map((key) => entryNameOf(bytesOfKey(key)))
 }
 
-export function uploadKey(id: number): KeyText {
-  return keyOf(PREFIX.uploads, id)
+export function transactionKey(id: number): KeyText {
+  return keyOf(PREFIX.transactions, id)
 }
 
-export const UPLOAD_RANGE = rangeOf(PREFIX.uploads)
+export const TRANSACTION_RANGE = rangeOf(PREFIX.transactions)
 
 export function pastVersionKey(number: number): KeyText {
   return keyOf(PREFIX.pastVersions, number)
@@ -163,7 +164,7 @@ export function touchesTrash(keys: readonly KeyText[]): boolean {
   return keys.some((key) => key.startsWith(PREFIX.detached))
 }
 
-/** The id in a key made by {@link uploadKey}, {@link trashKey}, {@link changedFolderKey} or {@link pastVersionKey}. */
+/** The id in a key made by {@link transactionKey}, {@link trashKey}, {@link changedFolderKey} or {@link pastVersionKey}. */
 export function numberOfKey(key: Uint8Array): number {
   return readU64(key, 2)
 }

@@ -37,9 +37,9 @@ export const EXPIRED_MAX = 512
 export const EXPIRY_AUTHOR = 'expiry'
 /** Stands for a peer id when `undo` moves an entry back, so that the next `undo` doesn't move it again. */
 export const UNDO_AUTHOR = 'undo'
-export const CLOSE_UPLOADS_MAX = 1024
-/** The longest lease of an upload. A node that is away for longer has lost its uploads. */
-export const UPLOAD_TTL_MS_MAX = 7 * 24 * 3600 * 1000
+export const CLOSE_TRANSACTIONS_MAX = 1024
+/** The longest lease of a transaction. A node that is away for longer has lost its transactions. */
+export const TRANSACTION_TTL_MS_MAX = 7 * 24 * 3600 * 1000
 /** The limit for all `user.*` attributes of an entry together, as ext4 has it. They are read with each entry. */
 export const USER_ATTRIBUTES_BYTES_MAX = 4096
 /** Linux's XATTR_NAME_MAX. */

@@ -5,7 +5,7 @@
 import { DAY_MS, DpsError } from '../../base/index.js'
 import { S3_LOCK_ATTRIBUTE } from './bucket-names.js'
 import { decodeLock } from './codec.js'
-import type { NamespaceTree } from './commands/records.js'
+import type { NamespaceTree } from './records.js'
 import type { DirectoryId, NamespaceEntry } from './types.js'
 
 export const LOCK_MODES = ['GOVERNANCE', 'COMPLIANCE'] as const

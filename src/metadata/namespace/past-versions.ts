@@ -1,19 +1,16 @@
 /** Functions that read past versions from a view of the state. */
 import type { AbortOptions } from '../../base/index.js'
-import { isOnlyPast, isPastPolicy, referencesOf } from '../contents/extents.js'
-import { contentOf, segmentsOf } from '../contents/reads.js'
+import { contentOf, isOnlyPast, isPastPolicy, referencesOf, segmentsOf } from '../contents/index.js'
+import type { Getter, KeyRange, View } from '../machine/index.js'
 import {
   isRetained,
   lockedBlocks,
   retainedBlocks,
   retainedUntilMs,
   retentionOf,
-} from '../history/retention.js'
-import type { Getter, KeyRange, View } from '../machine/view.js'
+} from '../seals/index.js'
 import { PAST_VERSIONS } from './codec.js'
 import { spanOf } from './commands/past.js'
-import { idOf } from './commands/records.js'
-import { spotAt } from './commands/walk.js'
 import { FolderSizes } from './folder-sizes.js'
 import {
   nameOfPastName,
@@ -27,9 +24,11 @@ import {
 } from './keys.js'
 import { isLockedEntry } from './object-lock.js'
 import { namespaceTree } from './reads.js'
+import { idOf } from './records.js'
 import type { DirectoryId, PastVersion, Place } from './types.js'
 import { undoWindows } from './undo-windows.js'
 import { isKeptVersion, isOnlyMarker, versioningOf } from './versioning.js'
+import { spotAt } from './walk.js'
 
 export interface NumberedVersion extends PastVersion {
   /** Restores and drops name a past version by this number. */
@@ -185,8 +184,12 @@ export async function pastSpace(
   { versionsMax = 10_000, ...abort }: AbortOptions & { versionsMax?: number } = {},
 ): Promise<PastSpace> {
   const space: PastSpace = {
-    ...{ removed: 0, replaced: 0, sizeBytes: 0 },
-    ...{ historyBytes: 0, historyUntilMs: 0, isPartial: false },
+    removed: 0,
+    replaced: 0,
+    sizeBytes: 0,
+    historyBytes: 0,
+    historyUntilMs: 0,
+    isPartial: false,
   }
   const folders = new FolderSizes(view, { listingEntriesMax: versionsMax, isRemoved: true })
   for await (const page of pastVersions(view, { ...abort, limit: versionsMax + 1 })) {

@@ -1,11 +1,16 @@
 /** Finds the policy of a put, and decides whether peers outside of the cluster may read a content. */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, toDpsError } from '../../base/index.js'
-import { isPastPolicy, isPinPolicy, isSegmentPolicy } from '../contents/extents.js'
-import { policyNamed, unknownPolicy } from '../contents/policies.js'
-import { contentOf } from '../contents/reads.js'
-import type { Policy } from '../contents/types.js'
-import type { View } from '../machine/view.js'
+import {
+  contentOf,
+  isPastPolicy,
+  isPinPolicy,
+  isSegmentPolicy,
+  type Policy,
+  policyNamed,
+  unknownPolicy,
+} from '../contents/index.js'
+import type { View } from '../machine/index.js'
 import { DEFAULT_POLICY, folderPolicy } from './folder-policies.js'
 import { type EntryInfo, listEntries, statEntry } from './reads.js'
 import type { DirectoryId, Place } from './types.js'

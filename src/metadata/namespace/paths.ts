@@ -1,12 +1,11 @@
 /** Paths in the cluster's namespace, as users write them. */
 
 import type { CID } from 'multiformats/cid'
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
-import { segmentedFiles, storedAs } from '../contents/reads.js'
-import type { View } from '../machine/view.js'
-import { pathOfNames } from './bucket-names.js'
-import { namesOfPath } from './import.js'
+import { segmentedFiles, storedAs } from '../contents/index.js'
+import type { View } from '../machine/index.js'
+import { BUCKET_PATH, pathOfNames } from './bucket-names.js'
 import { pathsNaming } from './reads.js'
 import { type Place, ROOT_DIRECTORY } from './types.js'
 
@@ -48,4 +47,14 @@ export async function pathsOf(
     }
   }
   return paths
+}
+
+/** Splits a cluster path into names. @throws INVALID_ARGUMENT unless the path begins with a slash */
+export function namesOfPath(path: string): string[] {
+  const [, bucket, key] = BUCKET_PATH.exec(path) ?? []
+  if (bucket !== undefined) return key ? [bucket, key] : [bucket]
+  if (path.startsWith('/')) return path.split('/').filter((name) => name !== '')
+  throw new DpsError('INVALID_ARGUMENT', `'${path}' is not a path in the cluster`, {
+    hint: "cluster paths start with '/'",
+  })
 }

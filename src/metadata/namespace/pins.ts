@@ -3,11 +3,19 @@
  * or not. Such a pin is a reference to the content, like an entry of the namespace.
  */
 import type { AbortOptions } from '../../base/index.js'
-import type { FileId } from '../contents/types.js'
-import { type KeyText, keyOf, PREFIX, rangeOf } from '../machine/keys.js'
-import { checkLayout, readRecord, textBytesMax } from '../machine/packed.js'
-import type { RecordCodec } from '../machine/state-value.js'
-import type { Getter, View } from '../machine/view.js'
+import type { FileId } from '../contents/index.js'
+import {
+  checkLayout,
+  type Getter,
+  type KeyText,
+  keyOf,
+  PREFIX,
+  type RecordCodec,
+  rangeOf,
+  readRecord,
+  textBytesMax,
+  type View,
+} from '../machine/index.js'
 
 export interface ClusterPin {
   policy: string

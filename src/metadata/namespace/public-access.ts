@@ -3,17 +3,22 @@
  * because every writer can set those. They end when the folder is renamed or removed.
  */
 import type { AbortOptions } from '../../base/index.js'
-import { type KeyText, keyOf, PREFIX, rangeOf, textOfKey } from '../machine/keys.js'
 import {
   checkLayout,
+  type Getter,
+  type KeyText,
+  keyOf,
   type PackedReader,
   type PackedWriter,
+  PREFIX,
+  type RecordCodec,
+  rangeOf,
   readRecord,
   textBytesMax,
+  textOfKey,
   unreadable,
-} from '../machine/packed.js'
-import type { RecordCodec } from '../machine/state-value.js'
-import type { Getter, View } from '../machine/view.js'
+  type View,
+} from '../machine/index.js'
 
 /** The actions of S3's policies that can be granted. The state has their positions, so add new ones at the end. */
 export const PUBLIC_ACTIONS = [

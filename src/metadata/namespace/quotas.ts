@@ -1,10 +1,10 @@
 /** The largest sizes that folders may have, with everything below them. */
 import { DpsError } from '../../base/index.js'
-import type { Getter } from '../machine/view.js'
+import type { Getter } from '../machine/index.js'
 import { pathOfNames } from './bucket-names.js'
 import { QUOTA, QUOTA_FOLDERS } from './codec.js'
-import { DETACHED, type NamespaceTree, readDirectory } from './commands/records.js'
 import { QUOTA_FOLDERS_KEY, quotaKey } from './keys.js'
+import { DETACHED, type NamespaceTree, readDirectory } from './records.js'
 import { type DirectoryId, type FolderQuota, ROOT_DIRECTORY } from './types.js'
 
 export const NO_FOLDERS: ReadonlySet<DirectoryId> = new Set()

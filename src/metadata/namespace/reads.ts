@@ -1,26 +1,14 @@
 /** Functions that read the namespace from a view of the state. */
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
-import type { FileId } from '../contents/types.js'
-import { type KeyText, textOfKey } from '../machine/keys.js'
-import type { Getter, PageRange, View } from '../machine/view.js'
-import { CHANGED_FOLDER, ENTRIES, FOLDER_POLICIES, UPLOADS } from './codec.js'
+import type { FileId } from '../contents/index.js'
 import {
-  type NamespaceTree,
-  positionOf,
-  readDirectory,
-  readEntry,
-  readTotals,
-  readUpload,
-} from './commands/records.js'
-import {
-  checkAttached,
-  checkExpected,
-  checkNames,
-  isAttached,
-  notFound,
-  pathOf,
-  spotAt,
-} from './commands/walk.js'
+  type Getter,
+  type KeyText,
+  type PageRange,
+  textOfKey,
+  type View,
+} from '../machine/index.js'
+import { CHANGED_FOLDER, ENTRIES, FOLDER_POLICIES, TRANSACTIONS } from './codec.js'
 import { folderPolicy, inheritsPolicy } from './folder-policies.js'
 import {
   ALL_ENTRIES,
@@ -32,9 +20,17 @@ import {
   FOLDER_POLICIES_KEY,
   numberOfKey,
   readExpiryKey,
+  TRANSACTION_RANGE,
   TRASH_RANGE,
-  UPLOAD_RANGE,
 } from './keys.js'
+import {
+  type NamespaceTree,
+  positionOf,
+  readDirectory,
+  readEntry,
+  readTotals,
+  readTransaction,
+} from './records.js'
 import type {
   Attributes,
   DirectoryId,
@@ -44,8 +40,17 @@ import type {
   NamespaceTotals,
   Origin,
   Place,
-  UploadRecord,
+  TransactionRecord,
 } from './types.js'
+import {
+  checkAttached,
+  checkExpected,
+  checkNames,
+  isAttached,
+  notFound,
+  pathOf,
+  spotAt,
+} from './walk.js'
 
 /** The number of rows to read from disk at once: a page of 1,000 entries, and one to see whether more follow. */
 const PAGE_ROWS = 1001
@@ -344,12 +349,13 @@ async function* filesWhere(
   }
 }
 
-export async function* uploads(
+export async function* transactions(
   view: View,
   options: AbortOptions = {},
-): AsyncGenerator<UploadRecord & { uploadId: number }> {
-  for await (const rows of view.range(UPLOAD_RANGE, options)) {
-    for (const [key, value] of rows) yield { uploadId: numberOfKey(key), ...UPLOADS.decode(value) }
+): AsyncGenerator<TransactionRecord & { transactionId: number }> {
+  for await (const rows of view.range(TRANSACTION_RANGE, options)) {
+    for (const [key, value] of rows)
+      yield { transactionId: numberOfKey(key), ...TRANSACTIONS.decode(value) }
   }
 }
 
@@ -386,8 +392,8 @@ export async function expiredEntries(
   return { entries, nextMs }
 }
 
-export function uploadOf(state: Getter, uploadId: number): UploadRecord | undefined {
-  return readUpload(state, uploadId)
+export function transactionOf(state: Getter, transactionId: number): TransactionRecord | undefined {
+  return readTransaction(state, transactionId)
 }
 
 /** Up to `limit` detached directories that still have to be pruned. */

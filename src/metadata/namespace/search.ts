@@ -1,14 +1,12 @@
 /** Finds entries by their names. */
 import type { AbortOptions } from '../../base/index.js'
-import { isSameFile } from '../contents/extents.js'
-import { contentOf } from '../contents/reads.js'
-import type { FileId } from '../contents/types.js'
-import type { View } from '../machine/view.js'
+import { contentOf, type FileId, isSameFile } from '../contents/index.js'
+import type { View } from '../machine/index.js'
 import { ENTRIES } from './codec.js'
-import { isAttached, isWithin, pathOf } from './commands/walk.js'
 import { ALL_ENTRIES, entryDirectoryOf, entryNameOf } from './keys.js'
 import { type EntryInfo, infoOf, namespaceTree } from './reads.js'
 import type { DirectoryId } from './types.js'
+import { isAttached, isWithin, pathOf } from './walk.js'
 
 export interface SearchOptions extends AbortOptions {
   /** Only entries below this directory. */

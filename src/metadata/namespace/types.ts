@@ -4,8 +4,8 @@
  * Sizes are in bytes. Times of files are nanoseconds since the epoch, as in POSIX. Times of leases are
  * milliseconds of the leader's clock.
  */
-import type { FileId, PlacedHolder, WrittenContent } from '../contents/types.js'
-import type { Refused } from '../machine/codec.js'
+import type { FileId, PlacedHolder, WrittenContent } from '../contents/index.js'
+import type { Refused } from '../machine/index.js'
 
 /**
  * Names a file, symlink or directory for its whole life: through renames, new contents, and the trash. A cluster never
@@ -132,11 +132,11 @@ export interface FolderQuota {
 }
 
 /** A lease for the chunks of a put that isn't committed yet. */
-export interface UploadRecord {
+export interface TransactionRecord {
   /** Peer id of the node that receives the bytes. */
   holder: string
   startedAtMs: number
-  /** After this time the leader may close the upload. Commits under a closed upload are refused. */
+  /** After this time the leader may close the transaction. Commits under a closed transaction are refused. */
   expiresAtMs: number
   /** The segments that it has added for files that are not committed yet. */
   held?: { policy: string; segments: readonly { fileId: FileId; isIndex: boolean }[] }
@@ -160,7 +160,7 @@ export interface PastVersion {
   /** Whether a `restore` ended it. Going back step by step skips such versions. */
   isUndone: boolean
   /**
-   * The number of the change that ended the entry. All commands of one put have the number of their upload, every
+   * The number of the change that ended the entry. All commands of one put have the number of their transaction, every
    * other command has its own log index.
    */
   change: number
@@ -259,20 +259,20 @@ export interface PutItem {
 
 /**
  * Puts the items in the given order. Each item is atomic, and a failed one doesn't affect the others. The
- * holder of the upload must already have the contents on disk.
+ * holder of the transaction must already have the contents on disk.
  */
 export interface PutCommand {
   type: 'put'
   /**
-   * Required if there are files. If the upload is closed, the whole command fails with FAILED_PRECONDITION.
+   * Required if there are files. If the transaction is closed, the whole command fails with FAILED_PRECONDITION.
    */
-  uploadId?: number
+  transactionId?: number
   items: readonly PutItem[]
-  /** Closes the upload together with this command. */
+  /** Closes the transaction together with this command. */
   closes: boolean
   /**
    * Sets of holders for the whole copies of new contents. At least one of each set is
-   * confirmed. @default only the holder of the upload
+   * confirmed. @default only the holder of the transaction
    */
   placements?: readonly (readonly PlacedHolder[])[]
   /**

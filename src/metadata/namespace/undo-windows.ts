@@ -3,12 +3,13 @@
  * above it that has its own, or else that of the cluster. A folder that was moved out of a longer window has a
  * hold: a time before which nothing in it expires. Pure.
  */
-import type { Getter } from '../machine/view.js'
+
+import type { Getter } from '../machine/index.js'
 import { namesInPath } from './bucket-names.js'
 import { FOLDER_NUMBERS, UNDO_WINDOW } from './codec.js'
-import { DETACHED, type NamespaceTree, readDirectory, readEntry } from './commands/records.js'
 import { FOLDER_WINDOWS_KEY, UNDO_WINDOW_KEY } from './keys.js'
 import { UNDO_WINDOW_MS } from './limits.js'
+import { DETACHED, type NamespaceTree, readDirectory, readEntry } from './records.js'
 import { type DirectoryId, type PastVersion, ROOT_DIRECTORY } from './types.js'
 
 export const NO_FOLDERS: ReadonlyMap<DirectoryId, number> = new Map()

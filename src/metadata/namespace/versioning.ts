@@ -1,7 +1,8 @@
 /** Which versions of its objects a bucket of S3 keeps. Pure. */
-import type { Getter } from '../machine/view.js'
+
+import type { Getter } from '../machine/index.js'
 import { S3_VERSIONS_ATTRIBUTE } from './bucket-names.js'
-import { readDirectory } from './commands/records.js'
+import { readDirectory } from './records.js'
 import type { DirectoryId, DirectoryRecord, PastVersion } from './types.js'
 
 /**

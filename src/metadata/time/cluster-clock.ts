@@ -13,9 +13,10 @@ import {
   majorityOf,
 } from '../../base/index.js'
 import type { NodeId } from '../../raft/index.js'
-import type { CurrentReplica } from '../authority/current-replica.js'
-import type { ClusterMembers } from '../cluster/members.js'
-import { Timeline, type TimelineState, type TimeShift } from './timeline.js'
+import type { TimeShift } from '../commands/index.js'
+import type { ClusterMembers } from '../members/index.js'
+import type { CurrentReplica } from '../replica/index.js'
+import { Timeline, type TimelineState } from './timeline.js'
 
 /** Facts from this node's replica that the clock needs. */
 export interface ClusterTimeFacts {

@@ -10,11 +10,7 @@ import {
   type Timers,
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import { type Authority, isLeading } from '../authority/authority.js'
-import { readCluster } from '../cluster/records.js'
-import { bytesOfKey, type KeyText, prefixEnd, textOfKey } from '../machine/keys.js'
-import type { View } from '../machine/view.js'
-import type { ClusterClock, SavedClock } from './cluster-clock.js'
+import { isLeading, type MetadataClient } from '../client/index.js'
 import {
   CORRECTED_MAX,
   correctedRecord,
@@ -22,7 +18,10 @@ import {
   Dates,
   readCorrection,
   type TimeCorrection,
-} from './commands.js'
+} from '../commands/index.js'
+import { bytesOfKey, type KeyText, prefixEnd, textOfKey, type View } from '../machine/index.js'
+import { readCluster } from '../members/index.js'
+import type { ClusterClock, SavedClock } from './cluster-clock.js'
 
 interface ClockTable {
   get(key: string): Promise<Uint8Array | undefined>
@@ -30,7 +29,7 @@ interface ClockTable {
 }
 
 export interface TimeKeeperComponents {
-  authority: Pick<Authority, 'status' | 'read' | 'execute' | 'onChange'>
+  metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange'>
   clock: ClusterClock
   timers: Pick<Timers, 'after'>
   table: ClockTable
@@ -76,7 +75,7 @@ export class TimeKeeper implements Part {
   }
 
   async start(): Promise<void> {
-    this.#unhook = this.#components.authority.onChange(() => this.#correcting.wake())
+    this.#unhook = this.#components.metadata.onChange(() => this.#correcting.wake())
     this.#saving.start()
     this.#correcting.start()
   }
@@ -109,9 +108,9 @@ export class TimeKeeper implements Part {
   }
 
   async #correct(options: AbortOptions): Promise<number | undefined> {
-    const { authority, clock, log } = this.#components
-    if (!isLeading(authority)) return undefined
-    const view = await authority.read({ stale: true })
+    const { metadata, clock, log } = this.#components
+    if (!isLeading(metadata)) return undefined
+    const view = await metadata.read({ stale: true })
     const foundedMs = readCluster(view)?.createdAtMs ?? Number.POSITIVE_INFINITY
     const correction = readCorrection(view)
     const shift = clock.neededShift(foundedMs)
@@ -119,9 +118,9 @@ export class TimeKeeper implements Part {
     if (shift !== undefined && (correction === undefined || shift.shiftMs < 0)) {
       // A new leader may not have applied the correction of the former one yet.
       const index = view.appliedIndex
-      if ((await authority.read(options)).appliedIndex !== index && shift.shiftMs > 0) return 0
+      if ((await metadata.read(options)).appliedIndex !== index && shift.shiftMs > 0) return 0
       if (clock.neededShift(foundedMs) === undefined) return 0
-      await authority.execute({ type: 'correctTime', ...shift }, options)
+      await metadata.execute({ type: 'correctTime', ...shift }, options)
       const shiftMs = Math.round(shift.shiftMs)
       log.warn({ component: 'metadata', shiftMs }, 'the clock was wrong; correcting its dates')
       return 0
@@ -132,11 +131,11 @@ export class TimeKeeper implements Part {
 
   /** After a change of the leader, the next one begins again. Correcting a date twice is harmless. */
   async #correctDates(view: View, correction: TimeCorrection, options: AbortOptions) {
-    const { authority, clock } = this.#components
+    const { metadata, clock } = this.#components
     const { atMs } = correction
     const keys: KeyText[] = []
     const send = (isLast: boolean) =>
-      authority.execute({ type: 'correctDates', atMs, keys: keys.splice(0), isLast }, options)
+      metadata.execute({ type: 'correctDates', atMs, keys: keys.splice(0), isLast }, options)
     for (const prefix of Object.keys(DATED_RECORDS)) {
       const gte = bytesOfKey(prefix)
       for await (const rows of view.range({ gte, lt: prefixEnd(gte) }, options)) {

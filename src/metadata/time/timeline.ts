@@ -7,6 +7,7 @@
  * All methods take `steadyMs`: a count of milliseconds that nobody can set, and that continues across restarts.
  */
 import { CLOCK_TOLERANCE_MS, DAY_MS, EARLIEST_MS, HOUR_MS } from '../../base/index.js'
+import type { TimeShift } from '../commands/index.js'
 
 export interface Jump {
   /** The time directly after the jump. */
@@ -38,16 +39,6 @@ export interface TimelineState {
 interface Dissent extends Pick<Jump, 'toMs' | 'untilMs'> {
   /** The state's confirmed time minus the steady time. */
   offsetMs: number
-}
-
-/** Describes how the dates that were written by a wrong clock must change. */
-export interface TimeShift {
-  /** Negative if the clock was ahead. */
-  shiftMs: number
-  /** The clock was right until this time, so no corrected date is earlier. 0 if it is not known. */
-  notBeforeMs: number
-  /** How far the time goes back in addition to the unconfirmed jumps. Dates from before them move only this far. */
-  beyondMs?: number
 }
 
 /** More jumps are merged. */

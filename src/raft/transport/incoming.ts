@@ -39,7 +39,7 @@ export interface IncomingComponents {
   onAccepted(from: NodeId): void
 }
 
-interface Session {
+interface MemberStream {
   stream: Stream
   peerId: string
   writer: FrameWriter
@@ -49,9 +49,9 @@ interface Session {
 
 export class Incoming {
   readonly #components: IncomingComponents
-  readonly #withoutHello = new Set<Session>()
+  readonly #withoutHello = new Set<MemberStream>()
   /** One for each member. A new stream replaces the old one. */
-  readonly #sessions = new Map<NodeId, Session>()
+  readonly #byMember = new Map<NodeId, MemberStream>()
   #receiver: Receiver | undefined
 
   constructor(components: IncomingComponents) {
@@ -65,16 +65,16 @@ export class Incoming {
   stop(): void {
     this.#receiver = undefined
     const error = new DpsError('UNAVAILABLE', 'this replica stops')
-    for (const session of [...this.#withoutHello, ...this.#sessions.values()])
-      this.#end(session, error)
+    for (const incoming of [...this.#withoutHello, ...this.#byMember.values()])
+      this.#end(incoming, error)
   }
 
   /** Closes the streams of nodes that are no longer members. */
   recheck(knows: (id: NodeId) => boolean): void {
-    for (const [id, session] of this.#sessions) {
+    for (const [id, incoming] of this.#byMember) {
       if (!knows(id))
         this.#refuse(
-          session,
+          incoming,
           new DpsError('PERMISSION_DENIED', `${id} is not a member of this cluster`),
         )
     }
@@ -86,47 +86,47 @@ export class Incoming {
       return
     }
     const writer = new FrameWriter(stream)
-    const session: Session = { stream, peerId, writer, hello: undefined, timer: undefined }
+    const incoming: MemberStream = { stream, peerId, writer, hello: undefined, timer: undefined }
     const late = () =>
-      this.#end(session, new DpsError('DEADLINE_EXCEEDED', 'the member sent no hello in time'))
-    session.timer = setTimeout(late, HELLO_MS)
-    session.timer.unref()
-    this.#withoutHello.add(session)
+      this.#end(incoming, new DpsError('DEADLINE_EXCEEDED', 'the member sent no hello in time'))
+    incoming.timer = setTimeout(late, HELLO_MS)
+    incoming.timer.unref()
+    this.#withoutHello.add(incoming)
     new FrameReader<Frame>(stream, {
       headerBytesMax: RAFT_HEADER_BYTES_MAX,
       bodyBytesMax: APPEND_BYTES_MAX,
       onHeader: (bytes, bodyBytes) => {
         const header = decodeFrame(bytes)
-        const takes = header.kind === 'message' && session.hello !== undefined
+        const takes = header.kind === 'message' && incoming.hello !== undefined
         if (bodyBytes > 0 && !takes) {
           throw new DpsError('INVALID_ARGUMENT', 'raft: unexpected body in a frame')
         }
         return { header, body: takes ? 'keep' : 'drop' }
       },
-      onFrame: (frame, body) => this.#onFrame(session, frame, () => ownCopy(body)),
-      onEnd: () => this.#end(session, new DpsError('UNAVAILABLE', 'the member closed its stream')),
+      onFrame: (frame, body) => this.#onFrame(incoming, frame, () => ownCopy(body)),
+      onEnd: () => this.#end(incoming, new DpsError('UNAVAILABLE', 'the member closed its stream')),
       onError: (error) => {
         if (error.code === 'INVALID_ARGUMENT') {
           const what = 'closed the Raft stream of a peer that sent invalid data'
           this.#components.log.warn({ peer: peerId, err: error }, what)
         }
-        this.#end(session, error)
+        this.#end(incoming, error)
       },
     })
   }
 
-  #onFrame(session: Session, frame: Frame, body: () => Uint8Array): void {
-    const { hello } = session
+  #onFrame(incoming: MemberStream, frame: Frame, body: () => Uint8Array): void {
+    const { hello } = incoming
     if (hello === undefined) {
       if (frame.kind !== 'hello')
         throw new DpsError('INVALID_ARGUMENT', 'raft: the first frame must be a hello')
-      this.#onHello(session, frame.hello)
-    } else if (this.#sessions.get(hello.from) !== session) {
+      this.#onHello(incoming, frame.hello)
+    } else if (this.#byMember.get(hello.from) !== incoming) {
       // The stream was refused or replaced. Ignore the frames that were still on their way.
     } else if (frame.kind === 'ping') {
       const { clock, clones } = this.#components
       clones.heard(hello.from)
-      session.writer.write({
+      incoming.writer.write({
         header: encodePong(frame.number, clock.now(), clones.has(hello.from)),
       })
     } else if (frame.kind === 'message') {
@@ -136,14 +136,14 @@ export class Incoming {
     }
   }
 
-  #onHello(session: Session, hello: Hello): void {
-    session.hello = hello
-    clearTimeout(session.timer)
-    this.#withoutHello.delete(session)
+  #onHello(incoming: MemberStream, hello: Hello): void {
+    incoming.hello = hello
+    clearTimeout(incoming.timer)
+    this.#withoutHello.delete(incoming)
     try {
-      this.#components.check(session.peerId, hello)
+      this.#components.check(incoming.peerId, hello)
     } catch (error) {
-      this.#refuse(session, toDpsError(error))
+      this.#refuse(incoming, toDpsError(error))
       return
     }
     if (
@@ -151,38 +151,38 @@ export class Incoming {
       !this.#components.clones.admit(hello.from, hello.instance)
     ) {
       const error = new DpsError('ALREADY_EXISTS', `another running node has the id ${hello.from}`)
-      this.#refuse(session, error)
+      this.#refuse(incoming, error)
       return
     }
-    const old = this.#sessions.get(hello.from)
-    this.#sessions.set(hello.from, session)
+    const old = this.#byMember.get(hello.from)
+    this.#byMember.set(hello.from, incoming)
     if (old !== undefined)
       this.#end(old, new DpsError('ABORTED', 'the member opened a newer stream'))
     this.#components.onAccepted(hello.from)
   }
 
   /** Sends the reason before closing, so that it appears in the other node's log. */
-  #refuse(session: Session, error: DpsError): void {
-    this.#forget(session)
-    const { stream, writer } = session
+  #refuse(incoming: MemberStream, error: DpsError): void {
+    this.#forget(incoming)
+    const { stream, writer } = incoming
     writer.write({ header: encodeRefusal(error) })
-    session.timer = setTimeout(() => stream.abort(error), REFUSED_MS)
-    session.timer.unref()
-    stream.addEventListener('close', () => clearTimeout(session.timer))
+    incoming.timer = setTimeout(() => stream.abort(error), REFUSED_MS)
+    incoming.timer.unref()
+    stream.addEventListener('close', () => clearTimeout(incoming.timer))
     void writer.flushed().then(() => stream.close().catch(() => {}))
   }
 
-  #end(session: Session, error: DpsError): void {
-    clearTimeout(session.timer)
-    this.#forget(session)
-    session.writer.end()
-    session.stream.abort(error)
+  #end(incoming: MemberStream, error: DpsError): void {
+    clearTimeout(incoming.timer)
+    this.#forget(incoming)
+    incoming.writer.end()
+    incoming.stream.abort(error)
   }
 
-  #forget(session: Session): void {
-    this.#withoutHello.delete(session)
-    const from = session.hello?.from
-    if (from !== undefined && this.#sessions.get(from) === session) this.#sessions.delete(from)
+  #forget(incoming: MemberStream): void {
+    this.#withoutHello.delete(incoming)
+    const from = incoming.hello?.from
+    if (from !== undefined && this.#byMember.get(from) === incoming) this.#byMember.delete(from)
   }
 }
 

@@ -73,7 +73,7 @@ export const SERVICE_BUGS: readonly Bug[] = [
     name: 'retries without a session',
     story: 'Every attempt of a command has its own number, so each attempt is applied.',
     patches: patch(
-      'metadata/authority/authority.ts',
+      'metadata/client/metadata-client.ts',
       '      await deadline.race(this.#pause(attempt))\n      try {',
       `      await deadline.race(this.#pause(attempt))
       Object.assign(sent, { session: 0, seq: 0, lowest: 0 })
@@ -88,11 +88,11 @@ export const SERVICE_BUGS: readonly Bug[] = [
     story: 'The state does not check whether it has already answered a command.',
     patches: [
       ...patch(
-        'metadata/sessions/rules.ts',
+        'metadata/machine/session-rules.ts',
         'seq <= highest ? view.get(outcomeKey(session, seq))?.bytes : undefined',
         'undefined as Uint8Array | undefined',
       ),
-      ...patch('metadata/sessions/rules.ts', 'view.putNew(', 'view.put('),
+      ...patch('metadata/machine/session-rules.ts', 'view.putNew(', 'view.put('),
     ],
     by: 'exactly-once',
     also: ['linearizability'],
@@ -104,11 +104,11 @@ export const SERVICE_BUGS: readonly Bug[] = [
       'The second of two concurrent commands is mistaken for the first one, and gets its answer.',
     patches: [
       ...patch(
-        'metadata/sessions/client-session.ts',
+        'metadata/client/client-session.ts',
         'const seq = this.#next++',
         'const seq = this.#open.size > 0 ? this.#next - 1 : this.#next++',
       ),
-      ...patch('metadata/sessions/rules.ts', 'return isSame ?', 'return true ?'),
+      ...patch('metadata/machine/session-rules.ts', 'return isSame ?', 'return true ?'),
     ],
     by: 'linearizability',
     also: ['exactly-once'],
@@ -144,8 +144,8 @@ export const SERVICE_BUGS: readonly Bug[] = [
     story: 'Applying uses a value that differs between replicas, so their states differ.',
     patches: patch(
       'metadata/machine/machine.ts',
-      ': Math.max(mark.timeMs, leadersMs)',
-      ': Math.max(mark.timeMs, leadersMs) + (this.#durable.index % 3)',
+      'isCorrection ? 0 : mark.timeMs',
+      'Math.max(mark.timeMs, decoded.timeMs) + (this.#durable.index % 3)',
     ),
     by: 'state-machine-safety',
     also: without('state-machine-safety'),

@@ -266,7 +266,11 @@ export const FILES_BUGS: readonly FilesBug[] = [
   },
   {
     name: 'the dates of a wrong clock are not corrected',
-    patches: patch('metadata/time/commands.ts', 'endedAtMs: dates.past(version.endedAtMs),', ''),
+    patches: patch(
+      'metadata/commands/correct-time.ts',
+      'endedAtMs: dates.past(version.endedAtMs),',
+      '',
+    ),
     from: 204,
   },
   {

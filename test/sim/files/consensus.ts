@@ -12,9 +12,9 @@ import {
 } from '../../../src/base/index.js'
 import type {
   AppliedListener,
-  Authority,
   Command,
   ExecuteOptions,
+  MetadataClient,
   NodeRecord,
   ResultOf,
   Row,
@@ -161,12 +161,12 @@ export class Replica {
   }
 }
 
-/** The authority of one process. */
+/** The metadata client of one process. */
 export function authorityOf(
   consensus: Consensus,
   replica: Replica,
   { life, peerId }: { life: Life; peerId: string },
-): Authority {
+): MetadataClient {
   const { random } = consensus
   const trip = async ({ signal }: AbortOptions) => {
     await raceSignal(delay(random.exponential(2)), signal)
@@ -182,7 +182,7 @@ export function authorityOf(
     }
     throw new DpsError('UNAVAILABLE', 'the cluster has no majority')
   }
-  const authority = {
+  const metadata = {
     execute: async (command: Command, options: ExecuteOptions = {}) => {
       options.signal?.throwIfAborted()
       const heldUpMs = consensus.onSend(command)
@@ -221,7 +221,7 @@ export function authorityOf(
       return () => replica.changeListeners.delete(listener)
     },
   }
-  return authority as unknown as Authority
+  return metadata as unknown as MetadataClient
 }
 
 function attempt<T>(work: () => T): () => T {

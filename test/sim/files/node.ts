@@ -19,8 +19,8 @@ import { type ChunkClient, PeerLeases, Reputation } from '../../../src/exchange/
 import { CachedContents } from '../../../src/healing/index.js'
 import { KnownFiles } from '../../../src/ingest/index.js'
 import {
-  type Authority,
   CLUSTER_METHOD,
+  type MetadataClient,
   NodeReports,
   savedClockOf,
   TimeKeeper,
@@ -67,7 +67,7 @@ export interface Cluster {
 export interface NodeProcess {
   life: Life
   store: ChunkStore
-  authority: Authority
+  metadata: MetadataClient
   references: References
   files: FilesService
   paths: NamespaceParts
@@ -167,7 +167,7 @@ export class SimNode {
     const clusterClock = consensus.clocks?.start(peerId, replica, await savedClockOf(table))
     const clock = clusterClock ?? systemClock
     const references = new References({ meta, store, clock })
-    const authority = authorityOf(consensus, replica, { life, peerId })
+    const metadata = authorityOf(consensus, replica, { life, peerId })
     const client = this.#client(life)
     const members = {
       get records() {
@@ -205,7 +205,7 @@ export class SimNode {
       addressesOf: () => [],
       importing: false,
     }
-    const metadata = { authority, members, cluster, clock }
+    const metadataParts = { metadata, members, cluster, clock }
     const network = new SwarmNetwork(
       {
         host: host as never,
@@ -215,8 +215,13 @@ export class SimNode {
           forget: async () => {},
           findProviders: async function* () {},
         } as never,
-        ...{ client, hashes: HASHES, reputation: new Reputation(), store, authority, log },
-        holders: (cid) => otherHoldersOf(metadata as never, peerId, cid),
+        client,
+        hashes: HASHES,
+        reputation: new Reputation(),
+        store,
+        metadata,
+        log,
+        holders: (cid) => otherHoldersOf(metadataParts as never, peerId, cid),
         isPrivate: async () => true,
         isMember: () => true,
         share: async () => {},
@@ -228,7 +233,11 @@ export class SimNode {
     const files = new FilesService(shared)
     const reports = new NodeReports(
       {
-        ...{ cluster, members, log, clock: systemClock, timers: systemTimers },
+        cluster,
+        members,
+        log,
+        clock: systemClock,
+        timers: systemTimers,
         own: async () => {
           const { usedBytes, freeBytes } = await store.stats()
           const complete = await references.isComplete()
@@ -248,10 +257,14 @@ export class SimNode {
       { peerId },
     )
     const paths: NamespaceParts = namespaceParts({
-      ...{ ...shared, ...metadata, files, meta, log },
+      ...shared,
+      ...metadataParts,
+      files,
+      meta,
+      log,
       lazy: false,
       nodes: () => nodesOf({ members: members as never, reports }, host, peerId),
-      uploadTable: meta.sublevel('uploads', { keyEncoding: 'utf8', valueEncoding: 'view' }),
+      uploadTable: meta.sublevel('transactions', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       keptTable: meta.sublevel('kept', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       // Each change opens its file anew, so it needs no reports.
       feed: { read: async function* () {} } as never,
@@ -260,13 +273,15 @@ export class SimNode {
       memberKeys: undefined as never,
       cluster: cluster as never,
     })
-    const peerLeases = new PeerLeases({ references, store, ended: paths.endedUploads })
-    const cached = new CachedContents({ authority, store, references, table })
+    const peerLeases = new PeerLeases({ references, store, ended: paths.endedTransactions })
+    const cached = new CachedContents({ metadata, store, references, table })
     // Nothing is noted as cached here, so all garbage counts as cache.
     const cache = { chunksOf: cached.chunksOf.bind(cached), find: async () => () => true }
     const durability = durabilityPlane(
       {
-        ...{ peerId, log, meta },
+        peerId,
+        log,
+        meta,
         metrics: { gauge: () => ({ set: () => {}, remove: () => {} }) },
         audit: { announce: async () => {} },
         dir: { wasUnclean: this.#wasUnclean },
@@ -292,7 +307,7 @@ export class SimNode {
           : ({
               isConnected: (other: string) => silentMs() !== undefined || host.isConnected(other),
             } as never),
-        metadata: { ...metadata, reports } as never,
+        metadataParts: { ...metadataParts, reports } as never,
         data: { files, paths, peerLeases, cache, discovery: undefined } as never,
       },
     )
@@ -301,13 +316,13 @@ export class SimNode {
     const parts: Part[] = [references, ...paths.parts, ...working]
     if (clusterClock !== undefined) {
       parts.unshift(
-        new TimeKeeper({ authority, clock: clusterClock, timers: systemTimers, table, log }),
+        new TimeKeeper({ metadata, clock: clusterClock, timers: systemTimers, table, log }),
       )
     }
     return {
       life,
       store,
-      authority,
+      metadata,
       references,
       files,
       paths,

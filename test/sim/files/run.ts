@@ -6,7 +6,6 @@
 import type { CID } from 'multiformats/cid'
 import { CLOCK_TOLERANCE_MS, DAY_MS, DpsError, toDpsError } from '../../../src/base/index.js'
 import { cidOfBytes, erasureCodeOf, formatCid, parseCid } from '../../../src/content/index.js'
-import { newNode } from '../../../src/metadata/cluster/records.js'
 import { purgeFiles } from '../../../src/metadata/history/purge.js'
 import {
   type Command,
@@ -19,6 +18,7 @@ import {
   ROOT_DIRECTORY,
 } from '../../../src/metadata/index.js'
 import { PREFIX } from '../../../src/metadata/machine/keys.js'
+import { newNode } from '../../../src/metadata/members/records.js'
 import { PAST_VERSIONS } from '../../../src/metadata/namespace/codec.js'
 import type { Rng } from '../random.js'
 import type { RunOptions, RunResult } from '../simulation.js'
@@ -420,7 +420,7 @@ class FilesRun {
     this.#go('purge', async () => {
       this.#log(`${node.peerId} purges ${file.path}`)
       const request = { path: file.path, by: node.peerId, nowMs: Date.now() }
-      await purgeFiles(node.process!.authority, request)
+      await purgeFiles(node.process!.metadata, request)
     })
   }
 
@@ -480,7 +480,7 @@ class FilesRun {
       file.policy = '1-copies'
       file.margin = 0
       const place = { directoryId: 0, names: [file.path.slice(1)] }
-      await node.process!.authority.execute({ type: 'applyPolicy', place, policy })
+      await node.process!.metadata.execute({ type: 'applyPolicy', place, policy })
       file.policy = policy
     })
   }

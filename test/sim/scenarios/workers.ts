@@ -4,9 +4,9 @@
  */
 import { toDpsError } from '../../../src/base/index.js'
 import { votersWanted } from '../../../src/metadata/cluster/plan.js'
-import { readCluster, readNode } from '../../../src/metadata/cluster/records.js'
-import type { NodeRecord } from '../../../src/metadata/cluster/types.js'
-import type { Command } from '../../../src/metadata/machine/commands.js'
+import type { Command } from '../../../src/metadata/commands/table.js'
+import { readCluster, readNode } from '../../../src/metadata/members/records.js'
+import type { NodeRecord } from '../../../src/metadata/members/types.js'
 import { nodeIdOf } from '../../../src/raft/index.js'
 import { type Host, PATIENCE_MS } from '../host.js'
 import type { Rng } from '../random.js'
@@ -77,7 +77,7 @@ class People {
     const { world } = simulation
     simulation
       .leader()
-      ?.authority?.execute(command)
+      ?.metadata?.execute(command)
       .then(then, (error: unknown) => {
         world.log?.(`people: ${command.type} fails: ${toDpsError(error).message}`)
       })

@@ -3,7 +3,7 @@
  * holder. After a rebuild, the state learns in this way where the contents are.
  */
 import { CID_BYTES } from '../../../content/index.js'
-import { packed, readMessage } from '../../machine/packed.js'
+import { packed, readMessage } from '../../machine/index.js'
 import { keepingPolicies } from '../extents.js'
 import { CLAIMED_CONTENTS_MAX, COMMAND_EXTENTS_MAX } from '../limits.js'
 import { copiesWanted, policiesOf } from '../policies.js'

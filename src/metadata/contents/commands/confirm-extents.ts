@@ -1,5 +1,6 @@
 /** `confirmExtents`: a holder reports that it has everything of these extents on disk. */
-import { packed, readMessage } from '../../machine/packed.js'
+
+import { packed, readMessage } from '../../machine/index.js'
 import { afterConfirming, holderOn } from '../extents.js'
 import { CHANGED_EXTENTS_MAX } from '../limits.js'
 import type { ExtentNumber } from '../types.js'

@@ -1,6 +1,10 @@
-import { type ApplyContext, type CommandHandler, defineCommand } from '../../machine/command.js'
-import { COMMAND_NUMBERS } from '../../machine/command-numbers.js'
-import { RecordDraft } from '../../machine/record-draft.js'
+import {
+  type ApplyContext,
+  COMMAND_NUMBERS,
+  type CommandHandler,
+  defineCommand,
+  RecordDraft,
+} from '../../machine/index.js'
 import { LedgerDraft } from './draft.js'
 
 interface ContentHandler<C extends { type: string }, R>

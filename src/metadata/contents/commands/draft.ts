@@ -1,8 +1,6 @@
 /** The records of contents and extents, as one command reads and changes them. Pure. */
 import { assert, DpsError } from '../../../base/index.js'
-import type { ApplyContext } from '../../machine/command.js'
-import type { Draft } from '../../machine/draft.js'
-import type { RecordDraft } from '../../machine/record-draft.js'
+import type { ApplyContext, Draft, RecordDraft } from '../../machine/index.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
 import { isPinPolicy, joinedPages, plainPolicy } from '../extents.js'
 import {

@@ -1,7 +1,7 @@
 /** Checks the holders that a command names. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { readCluster, readNode } from '../../cluster/records.js'
-import type { Getter } from '../../machine/view.js'
+import type { Getter } from '../../machine/index.js'
+import { readCluster, readNode } from '../../members/index.js'
 import { isReadableFrom, newHolders } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
 import type { WrittenExtent } from '../types.js'

@@ -1,5 +1,6 @@
 /** `placeExtents`: the leader changes which nodes must hold these extents. */
-import { packed, readMessage } from '../../machine/packed.js'
+
+import { packed, readMessage } from '../../machine/index.js'
 import { afterPlacing, afterPlacingSlices, hasRepeatedNode } from '../extents.js'
 import { CHANGED_EXTENTS_MAX, HOLDERS_MAX } from '../limits.js'
 import type { ExtentNumber, ExtentRecord } from '../types.js'

@@ -1,9 +1,9 @@
 /** Puts contents into extents and takes them out. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { PURGES, type Purge, purgeKey } from '../../history/purges.js'
 import { NEXT_EXTENT } from '../codec.js'
 import { counted, isSameFile, keepingPolicies, newHolders } from '../extents.js'
 import { NEXT_EXTENT_KEY } from '../keys.js'
+import { PURGES, type Purge, purgeKey } from '../purges.js'
 import type {
   ContentRecord,
   ExtentNumber,

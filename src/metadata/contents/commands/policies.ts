@@ -1,7 +1,7 @@
 /** `setPolicy` and `removePolicy`. Pure. */
 import { DpsError } from '../../../base/index.js'
 import { isErasureCode } from '../../../content/index.js'
-import { packed, readMessage } from '../../machine/packed.js'
+import { packed, readMessage } from '../../machine/index.js'
 import { readPolicy, writePolicy } from '../codec.js'
 import { COPIES_MAX } from '../limits.js'
 import {

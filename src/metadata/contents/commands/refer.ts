@@ -1,6 +1,6 @@
 /** References to contents. Pure. */
 import { assert, DpsError } from '../../../base/index.js'
-import { readNode } from '../../cluster/records.js'
+import { readNode } from '../../members/index.js'
 import {
   areSamePolicies,
   copiesOn,

@@ -1,6 +1,6 @@
 /** `setContentHash`: a node has read a whole composed file, and reports its hash. */
 import { CID_BYTES, DIGEST_BYTES } from '../../../content/index.js'
-import { packed, readMessage } from '../../machine/packed.js'
+import { packed, readMessage } from '../../machine/index.js'
 import type { FileId } from '../types.js'
 import { contentCommand } from './define.js'
 

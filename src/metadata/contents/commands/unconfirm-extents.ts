@@ -1,5 +1,6 @@
 /** `unconfirmExtents`: a holder reports that it has lost bytes of these extents. */
-import { packed, readMessage } from '../../machine/packed.js'
+
+import { packed, readMessage } from '../../machine/index.js'
 import { afterLosingAll } from '../extents.js'
 import { CHANGED_EXTENTS_MAX } from '../limits.js'
 import type { ExtentNumber } from '../types.js'

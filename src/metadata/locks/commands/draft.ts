@@ -1,9 +1,7 @@
 /** The locks as one command sees them. Pure. */
 import { DpsError } from '../../../base/index.js'
-import type { ApplyContext } from '../../machine/command.js'
-import { RecordDraft } from '../../machine/record-draft.js'
-import { UPLOADS } from '../../namespace/codec.js'
-import { uploadKey } from '../../namespace/keys.js'
+import { type ApplyContext, RecordDraft } from '../../machine/index.js'
+import { TRANSACTIONS, transactionKey } from '../../namespace/index.js'
 import { FILE_LOCKS, fileLocksKey, LOCK_SESSIONS, lockSessionKey } from '../codec.js'
 import { conflictsOf, granted, isSameOwner, NO_LOCKS } from '../rules.js'
 import type { FileLocks, LockedFile, LockOwner, LockSession, WaitingLock } from '../types.js'
@@ -34,12 +32,12 @@ export class LocksDraft {
     return this.#records.slot(lockSessionKey(id), LOCK_SESSIONS)
   }
 
-  /** Ends a session. Its locks are free, and its uploads can't commit anything more. */
+  /** Ends a session. Its locks are free, and its transactions can't commit anything more. */
   endSession(id: number): void {
     const session = this.session(id)
     if (session === undefined) return
-    for (const upload of session.uploads) {
-      const slot = this.#records.slot(uploadKey(upload), UPLOADS)
+    for (const transaction of session.transactions) {
+      const slot = this.#records.slot(transactionKey(transaction), TRANSACTIONS)
       if (slot.now !== undefined) this.#records.set(slot, undefined)
     }
     this.#records.set(this.#session(id), undefined)

@@ -1,8 +1,6 @@
 /** The commands that begin, renew and end the sessions of locks. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { defineCommand } from '../../machine/command.js'
-import { COMMAND_NUMBERS } from '../../machine/command-numbers.js'
-import { packed, readMessage } from '../../machine/packed.js'
+import { COMMAND_NUMBERS, defineCommand, packed, readMessage } from '../../machine/index.js'
 import { LocksDraft, sessionOver } from './draft.js'
 
 const HOLDER_CHARS_MAX = 128
@@ -40,7 +38,7 @@ export const openLockSession = defineCommand<OpenLockSessionCommand, OpenedLockS
     }
     const draft = new LocksDraft(context)
     const expiresAtMs = context.timeMs + checkTtl(ttlMs)
-    draft.setSession(draft.index, { holder, expiresAtMs, uploads: [], waits: [] })
+    draft.setSession(draft.index, { holder, expiresAtMs, transactions: [], waits: [] })
     draft.save()
     return { session: draft.index, expiresAtMs }
   },
@@ -58,32 +56,32 @@ export interface RenewLockSessionCommand {
   type: 'renewLockSession'
   session: number
   ttlMs: number
-  /** The uploads that commit files under these locks. */
-  uploads: readonly number[]
+  /** The transactions that commit files under these locks. */
+  transactions: readonly number[]
 }
 
 export const renewLockSession = defineCommand<RenewLockSessionCommand, { expiresAtMs: number }>({
   type: 'renewLockSession',
   tag: COMMAND_NUMBERS.renewLockSession,
-  encode: ({ session, ttlMs, uploads }) =>
+  encode: ({ session, ttlMs, transactions }) =>
     packed((into) => {
       into.u64(session)
       into.u64(ttlMs)
-      into.length(uploads.length)
-      for (const upload of uploads) into.u64(upload)
+      into.length(transactions.length)
+      for (const transaction of transactions) into.u64(transaction)
     }),
   decode: (bytes) =>
     readMessage('renew lock session', bytes, (from) => {
       const [session, ttlMs] = [from.u64(), from.u64()]
-      const uploads = Array.from({ length: from.length(UPLOADS_MAX) }, () => from.u64())
-      return { type: 'renewLockSession', session, ttlMs, uploads }
+      const transactions = Array.from({ length: from.length(UPLOADS_MAX) }, () => from.u64())
+      return { type: 'renewLockSession', session, ttlMs, transactions }
     }),
-  apply: (context, { session: id, ttlMs, uploads }) => {
+  apply: (context, { session: id, ttlMs, transactions }) => {
     const draft = new LocksDraft(context)
     const session = draft.session(id)
     if (session === undefined) throw sessionOver()
     const expiresAtMs = Math.max(session.expiresAtMs, context.timeMs + checkTtl(ttlMs))
-    draft.setSession(id, { ...session, expiresAtMs, uploads })
+    draft.setSession(id, { ...session, expiresAtMs, transactions })
     draft.save()
     return { expiresAtMs }
   },

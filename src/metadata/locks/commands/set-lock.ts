@@ -1,8 +1,12 @@
 /** `setLock` and `reviewLocks`: lock and unlock ranges of files. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { defineCommand } from '../../machine/command.js'
-import { COMMAND_NUMBERS } from '../../machine/command-numbers.js'
-import { packed, readMessage, unreadable } from '../../machine/packed.js'
+import {
+  COMMAND_NUMBERS,
+  defineCommand,
+  packed,
+  readMessage,
+  unreadable,
+} from '../../machine/index.js'
 import { readFile, readLock, writeFile, writeLock } from '../codec.js'
 import { conflictOf, isSameOwner, locked, unlocked } from '../rules.js'
 import type { FileLock, LockedFile } from '../types.js'

@@ -5,7 +5,8 @@ import {
   type PackedWriter,
   packedBriefly,
   readMessage,
-} from '../../machine/packed.js'
+} from '../../machine/index.js'
+import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import {
   type Attributes,
   type EntryChange,
@@ -14,10 +15,9 @@ import {
   type Place,
   ROOT_DIRECTORY,
 } from '../types.js'
+import { checkAttached, checkExpected, checkNames, notFound, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { checkAttached, checkExpected, checkNames, notFound, spotAt } from './walk.js'
 
 /** Changes only the given attributes. */
 export interface SetAttributesCommand {

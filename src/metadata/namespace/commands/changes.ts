@@ -1,8 +1,9 @@
 /** Tells which entries a command has changed, by their paths. Pure. */
-import type { Change } from '../../changes/feed.js'
+
+import type { Change } from '../../machine/index.js'
 import type { DirectoryId } from '../types.js'
+import { isAttached, pathOf } from '../walk.js'
 import type { NamespaceDraft } from './draft.js'
-import { isAttached, pathOf } from './walk.js'
 
 export function changesOf(draft: NamespaceDraft): Change[] {
   const { version, move } = draft

@@ -5,8 +5,9 @@ import {
   type PackedWriter,
   packedBriefly,
   readMessage,
-} from '../../machine/packed.js'
+} from '../../machine/index.js'
 import { readDetails, writeDetails } from '../codec.js'
+import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { COPY_ITEMS_MAX } from '../limits.js'
 import {
   type Author,
@@ -16,24 +17,22 @@ import {
   type PutResult,
   ROOT_DIRECTORY,
 } from '../types.js'
-import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
-import { flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { checkAuthor, endEntry, originOf, withIdentity, withoutExpiry } from './past.js'
-import { applyItems, PUT_CODEC } from './put-codec.js'
 import {
   checkExpected,
   checkNames,
   checkNewPlace,
   isDirectory,
   isWithin,
-  makeDirectories,
-  makeDirectory,
   notFile,
   notFound,
   pathOf,
   spotAt,
-} from './walk.js'
+} from '../walk.js'
+import { namespaceCommand } from './define.js'
+import type { NamespaceDraft } from './draft.js'
+import { makeDirectories, makeDirectory } from './implicit-directories.js'
+import { checkAuthor, endEntry, originOf, withIdentity, withoutExpiry } from './past.js'
+import { applyItems, PUT_CODEC } from './put-codec.js'
 
 export interface CopyItem {
   from: Place

@@ -1,5 +1,9 @@
-import { type ApplyContext, type CommandHandler, defineCommand } from '../../machine/command.js'
-import { COMMAND_NUMBERS } from '../../machine/command-numbers.js'
+import {
+  type ApplyContext,
+  COMMAND_NUMBERS,
+  type CommandHandler,
+  defineCommand,
+} from '../../machine/index.js'
 import { changesOf } from './changes.js'
 import { NamespaceDraft } from './draft.js'
 

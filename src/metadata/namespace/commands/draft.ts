@@ -3,16 +3,26 @@
  * that fails discards its draft.
  */
 import { assert, DpsError } from '../../../base/index.js'
-import { LedgerDraft } from '../../contents/commands/draft.js'
 import {
   changeReference,
+  type FileId,
+  isNamed,
+  LedgerDraft,
   type NewReference,
+  pastPolicy,
   refer,
   referCopy,
+  segmentPolicy,
   unrefer,
-} from '../../contents/commands/refer.js'
-import { isNamed, pastPolicy, segmentPolicy } from '../../contents/extents.js'
-import type { FileId } from '../../contents/types.js'
+} from '../../contents/index.js'
+import {
+  type ApplyContext,
+  type KeyText,
+  type RecordCodec,
+  RecordDraft,
+  type Slot,
+  textOfKey,
+} from '../../machine/index.js'
 import {
   DEFAULT_RETENTION,
   isRetained,
@@ -24,11 +34,7 @@ import {
   type Retention,
   type Span,
   sealedStates,
-} from '../../history/retention.js'
-import type { ApplyContext } from '../../machine/command.js'
-import { type KeyText, textOfKey } from '../../machine/keys.js'
-import { RecordDraft, type Slot } from '../../machine/record-draft.js'
-import type { RecordCodec } from '../../machine/state-value.js'
+} from '../../seals/index.js'
 import { isBucketName } from '../bucket-names.js'
 import { identityOf, irreversibleKey, LOG_INDEX, type NotedEntry } from '../change-notes.js'
 import {
@@ -38,8 +44,8 @@ import {
   PAST_VERSIONS,
   POSITIONS,
   TOTALS,
+  TRANSACTIONS,
   UNDO_WINDOW,
-  UPLOADS,
 } from '../codec.js'
 import {
   directoryKey,
@@ -52,11 +58,12 @@ import {
   pastVersionKey,
   positionKey,
   TOTALS_KEY,
+  transactionKey,
   trashKey,
   UNDO_WINDOW_KEY,
-  uploadKey,
 } from '../keys.js'
 import { FOLDER_WINDOWS_MAX, UNDO_WINDOW_MS } from '../limits.js'
+import { DETACHED, FRESH_ROOT, FRESH_TOTALS, idOf, type NamespaceTree } from '../records.js'
 import {
   type DirectoryId,
   type DirectoryRecord,
@@ -68,7 +75,7 @@ import {
   type NamespaceTotals,
   type PastVersion,
   ROOT_DIRECTORY,
-  type UploadRecord,
+  type TransactionRecord,
 } from '../types.js'
 import { NO_FOLDERS, UndoWindows } from '../undo-windows.js'
 import { isOnlyMarker } from '../versioning.js'
@@ -76,7 +83,6 @@ import { FolderPolicyDraft } from './folder-policy-draft.js'
 import { NotesDraft } from './notes-draft.js'
 import { PublicAccessDraft } from './public-access-draft.js'
 import { QuotaDraft } from './quota-draft.js'
-import { DETACHED, FRESH_ROOT, FRESH_TOTALS, idOf, type NamespaceTree } from './records.js'
 
 export class NamespaceDraft implements NamespaceTree {
   readonly nowNs: bigint
@@ -497,40 +503,40 @@ export class NamespaceDraft implements NamespaceTree {
     return this.#slot(RETENTION_KEY, RETENTION, DEFAULT_RETENTION).now!
   }
 
-  upload(id: number): UploadRecord | undefined {
-    return this.#upload(id).now
+  transaction(id: number): TransactionRecord | undefined {
+    return this.#transaction(id).now
   }
 
   /** @throws FAILED_PRECONDITION if it is closed */
-  openUpload(id: number): UploadRecord {
-    const upload = this.upload(id)
-    if (upload !== undefined) return upload
-    throw new DpsError('FAILED_PRECONDITION', `upload ${id} is over`, {
+  openTransaction(id: number): TransactionRecord {
+    const transaction = this.transaction(id)
+    if (transaction !== undefined) return transaction
+    throw new DpsError('FAILED_PRECONDITION', `transaction ${id} is over`, {
       hint: 'its lease ran out: put it again',
     })
   }
 
-  /** The upload no longer keeps these segments. @param only @default all */
+  /** The transaction no longer keeps these segments. @param only @default all */
   releaseSegments(id: number, only?: readonly { fileId: FileId }[]): void {
-    const upload = this.upload(id)
-    if (upload?.held === undefined) return
-    const { held, ...rest } = upload
+    const transaction = this.transaction(id)
+    if (transaction?.held === undefined) return
+    const { held, ...rest } = transaction
     const chosen = only && new Set(only.map(({ fileId }) => textOfKey(fileId)))
     const segments = held.segments.filter(({ fileId, isIndex }) => {
       if (chosen?.delete(textOfKey(fileId)) === false) return true
       unrefer(this.ledger, fileId, segmentPolicy(held.policy, { isIndex }))
       return false
     })
-    this.setUpload(id, segments.length === 0 ? rest : { ...rest, held: { ...held, segments } })
+    this.setTransaction(id, segments.length === 0 ? rest : { ...rest, held: { ...held, segments } })
   }
 
-  setUpload(id: number, record: UploadRecord | undefined): void {
+  setTransaction(id: number, record: TransactionRecord | undefined): void {
     if (record === undefined) this.releaseSegments(id)
-    this.#set(this.#upload(id), record)
+    this.#set(this.#transaction(id), record)
   }
 
-  #upload(id: number): Slot<UploadRecord> {
-    return this.#slot(uploadKey(id), UPLOADS)
+  #transaction(id: number): Slot<TransactionRecord> {
+    return this.#slot(transactionKey(id), TRANSACTIONS)
   }
 
   record<T>(key: KeyText, codec: RecordCodec<T>): T | undefined {

@@ -1,15 +1,15 @@
 /** `setExpiry` sets when an entry expires, and `expire` removes entries that have expired. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { COMMAND_EXTENTS_MAX } from '../../contents/limits.js'
-import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
+import { COMMAND_EXTENTS_MAX } from '../../contents/index.js'
+import { packed, packedBriefly, readMessage } from '../../machine/index.js'
+import { readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
 import { EXPIRED_MAX, EXPIRY_AUTHOR, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedBucket } from '../object-lock.js'
 import type { DirectoryId, Expected, Place } from '../types.js'
+import { checkExpected, checkNames, isAttached, notFound, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { readExpected, readPlace, writeExpected, writePlace } from './fields.js'
 import { endEntry, withoutExpiry } from './past.js'
-import { checkExpected, checkNames, isAttached, notFound, spotAt } from './walk.js'
 
 export interface SetExpiryCommand {
   type: 'setExpiry'

@@ -1,9 +1,12 @@
 /** The policies of folders, as one command reads and changes them. Pure. */
 import { DpsError } from '../../../base/index.js'
-import type { LedgerDraft } from '../../contents/commands/draft.js'
-import { changeReference } from '../../contents/commands/refer.js'
-import { builtInPolicy, unknownPolicy } from '../../contents/policies.js'
-import type { RecordDraft } from '../../machine/record-draft.js'
+import {
+  builtInPolicy,
+  changeReference,
+  type LedgerDraft,
+  unknownPolicy,
+} from '../../contents/index.js'
+import type { RecordDraft } from '../../machine/index.js'
 import { CHANGED_FOLDER, FOLDER_POLICIES } from '../codec.js'
 import {
   DEFAULT_POLICY,
@@ -14,8 +17,8 @@ import {
 } from '../folder-policies.js'
 import { changedFolderKey, FOLDER_POLICIES_KEY } from '../keys.js'
 import { FOLDER_POLICIES_MAX } from '../limits.js'
+import { DETACHED, type NamespaceTree } from '../records.js'
 import type { DirectoryId, FileEntry, NamespaceEntry } from '../types.js'
-import { DETACHED, type NamespaceTree } from './records.js'
 
 export interface FolderPolicyDraftInit {
   records: RecordDraft

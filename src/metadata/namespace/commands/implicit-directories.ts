@@ -1,5 +1,7 @@
 /** Directories that only came about through a key of S3. They end with their last key, as Hadoop and fsspec expect. Pure. */
-import type { DirectoryId } from '../types.js'
+
+import { type Attributes, type DirectoryId, type Place, ROOT_DIRECTORY } from '../types.js'
+import { checkAttached, notDirectory } from '../walk.js'
 import type { NamespaceDraft } from './draft.js'
 
 /** Somebody has asked for this directory, so it stays when it becomes empty. */
@@ -33,4 +35,46 @@ function isUnused(draft: NamespaceDraft, id: DirectoryId): boolean {
     draft.windows.heldUntilMs(id, draft.confirmedMs) === 0 &&
     draft.entry(record.parentId, record.name)?.expiresAtMs === undefined
   )
+}
+
+/**
+ * Creates the missing directories of a path with these attributes.
+ * @param isImplicit see `DirectoryRecord`
+ * @returns the id of the last directory
+ */
+export function makeDirectories(
+  draft: NamespaceDraft,
+  place: Place,
+  attributes: Attributes,
+  isImplicit = false,
+): DirectoryId {
+  checkAttached(draft, place.directoryId)
+  let id = place.directoryId
+  for (const [depth, name] of place.names.entries()) {
+    const entry = draft.entry(id, name)
+    // The top-level folder is the bucket.
+    const isBelowTop = id !== ROOT_DIRECTORY
+    if (entry === undefined)
+      id = makeDirectory(draft, id, name, attributes, isImplicit && isBelowTop)
+    else if (entry.kind === 'directory') id = entry.directoryId
+    else throw notDirectory(draft, place, depth + 1)
+  }
+  return id
+}
+
+export function makeDirectory(
+  draft: NamespaceDraft,
+  parentId: DirectoryId,
+  name: string,
+  attributes: Attributes,
+  isImplicit = false,
+): DirectoryId {
+  const directoryId = draft.addDirectory({
+    parentId,
+    name,
+    attributes,
+    ...(isImplicit && { isImplicit }),
+  })
+  draft.setEntry(parentId, name, { kind: 'directory', directoryId })
+  return directoryId
 }

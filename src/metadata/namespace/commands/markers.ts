@@ -3,14 +3,14 @@
  * on it, in the same record. Pure.
  */
 import { DpsError } from '../../../base/index.js'
-import { packed, readMessage } from '../../machine/packed.js'
+import { packed, readMessage } from '../../machine/index.js'
+import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { LATER_MARKERS_MAX } from '../limits.js'
 import type { DeleteMarker, PastVersion, Place } from '../types.js'
 import { isOnlyMarker } from '../versioning.js'
+import { checkNewPlace, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { checkNewPlace, pathOf, spotAt } from './walk.js'
 
 const NEWEST = {
   encodeResult: ({ newest }: { newest: number }) => packed((into) => into.u64(newest)),

@@ -1,21 +1,13 @@
 /** `mkdir`. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { packedBriefly, readMessage } from '../../machine/packed.js'
+import { packedBriefly, readMessage } from '../../machine/index.js'
 import { readAttributes, writeAttributes } from '../codec.js'
+import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import type { Attributes, EntryChange, Place } from '../types.js'
+import { checkNewPlace, directoryAt, pathOf, spotAt, versionOf } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { makeExplicit } from './implicit-directories.js'
-import {
-  checkNewPlace,
-  directoryAt,
-  makeDirectories,
-  makeDirectory,
-  pathOf,
-  spotAt,
-  versionOf,
-} from './walk.js'
+import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
 
 export interface MkdirCommand {
   type: 'mkdir'

@@ -1,5 +1,6 @@
 /** Writes the notes of one command, and drops old ones. Pure. See `change-notes.ts`. */
-import type { RecordDraft } from '../../machine/record-draft.js'
+
+import type { RecordDraft } from '../../machine/index.js'
 import {
   type ChangeNote,
   NOTES,

@@ -1,11 +1,12 @@
 /** `describeObject` changes what S3 keeps about a file. Pure. */
-import { packed, readMessage } from '../../machine/packed.js'
+
+import { packed, readMessage } from '../../machine/index.js'
 import { readDetails, writeDetails } from '../codec.js'
+import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { checkLockChange } from '../object-lock.js'
 import type { EntryChange, Expected, NamespaceEntry, Place } from '../types.js'
+import { checkExpected, checkNames, notFile, notFound, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { checkExpected, checkNames, notFile, notFound, spotAt } from './walk.js'
 
 /** Replaces the details of a file. */
 export interface DescribeObjectCommand {

@@ -1,7 +1,8 @@
 /** The commands `dropVersions`, `setUndoWindow` and `setFolderWindow`. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { COMMAND_EXTENTS_MAX } from '../../contents/limits.js'
-import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
+import { COMMAND_EXTENTS_MAX } from '../../contents/index.js'
+import { packed, packedBriefly, readMessage } from '../../machine/index.js'
+import { flags, flagsOf, readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
 import { PAST_VERSIONS_MAX, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
 import {
@@ -11,11 +12,10 @@ import {
   type Place,
   ROOT_DIRECTORY,
 } from '../types.js'
+import { checkNames, expectedDirectory } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { flags, flagsOf, readExpected, readPlace, writeExpected, writePlace } from './fields.js'
 import { checkAuthor, deletePast, dropPast, spanOf } from './past.js'
-import { checkNames, expectedDirectory } from './walk.js'
 
 /**
  * Drops past versions for good. Numbers of versions that don't exist any more are skipped, and so are those that a

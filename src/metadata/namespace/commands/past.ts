@@ -1,10 +1,11 @@
 /** Turns replaced and removed entries into past versions, or drops them. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { pastPolicy } from '../../contents/extents.js'
-import type { Span } from '../../history/retention.js'
+import { pastPolicy } from '../../contents/index.js'
+import type { Span } from '../../seals/index.js'
 import { isUploadPath, S3_UPLOADS_FOLDER } from '../bucket-names.js'
 import { AUTHOR_BYTES_MAX, TARGET_BYTES_MAX } from '../limits.js'
 import { hasObjectLock, isLockedBucket, isLockedEntry, lockedBucket } from '../object-lock.js'
+import { idOf } from '../records.js'
 import {
   type Author,
   type DirectoryId,
@@ -15,9 +16,8 @@ import {
   type PastVersion,
   ROOT_DIRECTORY,
 } from '../types.js'
+import { pathOf, type Spot } from '../walk.js'
 import type { NamespaceDraft } from './draft.js'
-import { idOf } from './records.js'
-import { pathOf, type Spot } from './walk.js'
 
 /** @throws INVALID_ARGUMENT */
 export function checkAuthor(by: Author): void {

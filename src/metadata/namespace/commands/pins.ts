@@ -1,11 +1,15 @@
 /** `pinContent` and `unpinContent`: the cluster keeps a published file or folder that may have no path. Pure. */
 import { DpsError } from '../../../base/index.js'
 import { CID_BYTES } from '../../../content/index.js'
-import { readWritten, writeWritten } from '../../contents/codec.js'
-import { checkWritten } from '../../contents/commands/holders.js'
-import { pinPolicy } from '../../contents/extents.js'
-import type { FileId, WrittenContent } from '../../contents/types.js'
-import { packedBriefly, readMessage } from '../../machine/packed.js'
+import {
+  checkWritten,
+  type FileId,
+  pinPolicy,
+  readWritten,
+  type WrittenContent,
+  writeWritten,
+} from '../../contents/index.js'
+import { packedBriefly, readMessage } from '../../machine/index.js'
 import { NAME_BYTES_MAX } from '../limits.js'
 import { type ClusterPin, PINS, pinKey } from '../pins.js'
 import { namespaceCommand } from './define.js'

@@ -1,12 +1,12 @@
 /** `applyPolicy` and `inheritPolicy` change how files are stored that exist already. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { COMMAND_EXTENTS_MAX } from '../../contents/limits.js'
-import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
+import { COMMAND_EXTENTS_MAX } from '../../contents/index.js'
+import { packed, packedBriefly, readMessage } from '../../machine/index.js'
+import { readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
 import { PRUNE_NAMES_MAX } from '../limits.js'
 import type { DirectoryId, Expected, Place } from '../types.js'
+import { checkExpected, checkNames, expectedDirectory, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import { readExpected, readPlace, writeExpected, writePlace } from './fields.js'
-import { checkExpected, checkNames, expectedDirectory, notFound, pathOf, spotAt } from './walk.js'
 
 /**
  * Sets the policy of a file or folder. With `default` it has the policy of the folder above it. Files below a folder

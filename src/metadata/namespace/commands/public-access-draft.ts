@@ -1,5 +1,6 @@
 /** The public rights of buckets, as one command reads and changes them. Pure. */
-import type { RecordDraft } from '../../machine/record-draft.js'
+
+import type { RecordDraft } from '../../machine/index.js'
 import { namesInPath } from '../bucket-names.js'
 import {
   isGranted,
@@ -11,6 +12,7 @@ import {
   uploadUseKey,
 } from '../public-access.js'
 import { foldersFrom } from '../quotas.js'
+import type { NamespaceTree } from '../records.js'
 import {
   type DirectoryId,
   type NamespaceEntry,
@@ -19,7 +21,6 @@ import {
   ROOT_DIRECTORY,
 } from '../types.js'
 import type { QuotaDraft } from './quota-draft.js'
-import type { NamespaceTree } from './records.js'
 
 export interface PublicAccessDraftInit {
   records: RecordDraft

@@ -1,6 +1,7 @@
 /** `setPublicAccess` changes what anybody may do in a bucket. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { packed, readMessage } from '../../machine/packed.js'
+import { packed, readMessage } from '../../machine/index.js'
+import { flags, flagsOf } from '../fields.js'
 import {
   type BucketPolicy,
   NO_PUBLIC_ACCESS,
@@ -9,7 +10,6 @@ import {
 } from '../public-access.js'
 import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 import { namespaceCommand } from './define.js'
-import { flags, flagsOf } from './fields.js'
 
 /** Changes only the given fields. */
 export interface SetPublicAccessCommand {

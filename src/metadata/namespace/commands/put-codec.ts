@@ -2,38 +2,39 @@
 import { assert, DpsError, errorReasonOf, isErrorCode } from '../../../base/index.js'
 import { DIGEST_BYTES } from '../../../content/index.js'
 import {
+  FILE_ID_BYTES_MAX,
   readHolders,
   readWritten,
   SEGMENT_BYTES,
   writeHolders,
   writeWritten,
-} from '../../contents/codec.js'
-import { FILE_ID_BYTES_MAX } from '../../contents/limits.js'
-import { type Refused, refusal } from '../../machine/codec.js'
-import type { CommandHandler } from '../../machine/command.js'
+} from '../../contents/index.js'
 import {
+  type CommandHandler,
   type PackedReader,
   type PackedWriter,
   packed,
   packedBriefly,
+  type Refused,
   readMessage,
+  refusal,
   unreadable,
-} from '../../machine/packed.js'
+} from '../../machine/index.js'
 import { readAttributes, readDetails, writeAttributes, writeDetails } from '../codec.js'
+import { flags, flagsOf, readChange, readPlace, writeChange, writePlace } from '../fields.js'
 import { PLACEMENTS_MAX, PUT_ITEMS_MAX } from '../limits.js'
 import type { EntryChange, PutCommand, PutContent, PutFile, PutItem, PutResult } from '../types.js'
 import type { NamespaceDraft } from './draft.js'
-import { flags, flagsOf, readChange, readPlace, writeChange, writePlace } from './fields.js'
 
 export const PUT_CODEC: Pick<
   CommandHandler<PutCommand, PutResult>,
   'encode' | 'decode' | 'encodeResult' | 'decodeResult'
 > = {
-  encode: ({ uploadId, items, closes, placements, copies, by }) =>
+  encode: ({ transactionId, items, closes, placements, copies, by }) =>
     packedBriefly((into) => {
       const given = [placements !== undefined, copies !== undefined, by !== undefined]
-      into.u8(flags(uploadId !== undefined, closes, ...given))
-      if (uploadId !== undefined) into.u64(uploadId)
+      into.u8(flags(transactionId !== undefined, closes, ...given))
+      if (transactionId !== undefined) into.u64(transactionId)
       if (placements !== undefined) into.length(placements.length)
       for (const holders of placements ?? []) writeHolders(into, holders)
       if (copies !== undefined) into.u8(copies)
@@ -44,14 +45,14 @@ export const PUT_CODEC: Pick<
   decode: (bytes) =>
     readMessage('put', bytes, (from) => {
       const bits = flagsOf(from, 5)
-      const upload = bits & 1 ? { uploadId: from.u64() } : {}
+      const transaction = bits & 1 ? { transactionId: from.u64() } : {}
       const placements = bits & 4 ? { placements: readPlacements(from) } : {}
       const copies = bits & 8 ? { copies: from.u8() } : {}
       const by = bits & 16 ? { by: from.text() } : {}
       const items: PutItem[] = []
       for (let left = from.length(PUT_ITEMS_MAX); left > 0; left--) items.push(readItem(from))
       const closes = (bits & 2) !== 0
-      return { type: 'put', ...upload, items, closes, ...placements, ...copies, ...by }
+      return { type: 'put', ...transaction, items, closes, ...placements, ...copies, ...by }
     }),
   encodeResult: ({ items }) =>
     packed((into) => {

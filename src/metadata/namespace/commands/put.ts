@@ -1,10 +1,12 @@
 /** `put` adds files, symlinks and directories to the namespace. Each item is atomic. Pure. */
 import { assert, DpsError } from '../../../base/index.js'
 import { CID_BYTES } from '../../../content/index.js'
-import { checkWritten } from '../../contents/commands/holders.js'
-import type { NewReference } from '../../contents/commands/refer.js'
-import { isSameFile } from '../../contents/extents.js'
-import type { PlacedHolder } from '../../contents/types.js'
+import {
+  checkWritten,
+  isSameFile,
+  type NewReference,
+  type PlacedHolder,
+} from '../../contents/index.js'
 import { isUploadPath } from '../bucket-names.js'
 import { DEFAULT_POLICY, ownPolicy, SAME_POLICY } from '../folder-policies.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
@@ -18,25 +20,23 @@ import type {
   PutItem,
   PutResult,
 } from '../types.js'
-import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
-import { expireAfter } from './expiry.js'
-import { makeExplicit } from './implicit-directories.js'
-import { checkAuthor, endEntry, originOf } from './past.js'
-import { applyItems, PUT_CODEC } from './put-codec.js'
 import {
   checkExpected,
   checkNewPlace,
   checkTarget,
   directoryAt,
   isDirectory,
-  makeDirectories,
-  makeDirectory,
   notDirectory,
   pathOf,
   spotAt,
   versionOf,
-} from './walk.js'
+} from '../walk.js'
+import { namespaceCommand } from './define.js'
+import type { NamespaceDraft } from './draft.js'
+import { expireAfter } from './expiry.js'
+import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
+import { checkAuthor, endEntry, originOf } from './past.js'
+import { applyItems, PUT_CODEC } from './put-codec.js'
 
 const ATTRIBUTES = ['mode', 'uid', 'gid', 'mtimeNs'] as const
 
@@ -49,18 +49,18 @@ export const put = namespaceCommand<PutCommand, PutResult>({
 })
 
 function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
-  const { uploadId, items, closes, by } = command
+  const { transactionId, items, closes, by } = command
   checkAuthor(by)
-  draft.author = { by: by ?? '', change: uploadId ?? draft.version }
-  const upload = uploadId === undefined ? undefined : draft.openUpload(uploadId)
-  const target = upload && targetOf(draft, command, upload.holder)
+  draft.author = { by: by ?? '', change: transactionId ?? draft.version }
+  const transaction = transactionId === undefined ? undefined : draft.openTransaction(transactionId)
+  const target = transaction && targetOf(draft, command, transaction.holder)
   const result = applyItems(draft, items, (item) => {
     const change = putItem(draft, item, target, command)
     const isOldFolder = item.content.kind === 'directory' && change.replaced
     if (item.ttlMs !== undefined && !isOldFolder) expireAfter(draft, item.place, item.ttlMs)
     return change
   })
-  if (closes && uploadId !== undefined) draft.setUpload(uploadId, undefined)
+  if (closes && transactionId !== undefined) draft.setTransaction(transactionId, undefined)
   return result
 }
 
@@ -85,7 +85,7 @@ function putItem(
   draft: NamespaceDraft,
   item: PutItem,
   target: Target | undefined,
-  { by, uploadId: change }: PutOptions,
+  { by, transactionId: change }: PutOptions,
 ): EntryChange {
   const { place, content, expected, parents = false } = item
   let attributes: Attributes = { ...item.attributes, mode: item.attributes.mode & 0o7777 }
@@ -123,7 +123,7 @@ function putItem(
     const before = entry?.kind === 'file' ? entry : undefined
     const policy = content.policy === SAME_POLICY ? ownPolicy(before) : content.policy
     if (target === undefined) {
-      throw new DpsError('FAILED_PRECONDITION', 'a file is put under no upload')
+      throw new DpsError('FAILED_PRECONDITION', 'a file is put under no transaction')
     }
     if (fileId.length !== CID_BYTES || Buffer.byteLength(policy) > POLICY_BYTES_MAX) {
       throw new DpsError('INVALID_ARGUMENT', 'no file id, or too long a name of a policy')

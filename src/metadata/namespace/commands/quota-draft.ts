@@ -1,12 +1,12 @@
 /** The quotas of folders, as one command reads and changes them. Pure. */
 import { DpsError } from '../../../base/index.js'
-import type { RecordDraft } from '../../machine/record-draft.js'
+import type { RecordDraft } from '../../machine/index.js'
 import { QUOTA, QUOTA_FOLDERS } from '../codec.js'
 import { QUOTA_FOLDERS_KEY, quotaKey } from '../keys.js'
 import { QUOTAS_MAX } from '../limits.js'
 import { folderFull, folderPath, foldersFrom, NO_FOLDERS } from '../quotas.js'
+import type { NamespaceTree } from '../records.js'
 import type { DirectoryId, FolderQuota, NamespaceEntry } from '../types.js'
-import type { NamespaceTree } from './records.js'
 
 export interface QuotaDraftInit {
   records: RecordDraft

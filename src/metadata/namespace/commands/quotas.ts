@@ -1,9 +1,10 @@
 /** `setQuota` limits the size of a folder, and `countFolder` tells what its files have together. Pure. */
-import { packed, readMessage } from '../../machine/packed.js'
+
+import { packed, readMessage } from '../../machine/index.js'
+import { readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
 import type { DirectoryId, Expected, Place } from '../types.js'
+import { checkNames, expectedDirectory } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import { readExpected, readPlace, writeExpected, writePlace } from './fields.js'
-import { checkNames, expectedDirectory } from './walk.js'
 
 const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
 

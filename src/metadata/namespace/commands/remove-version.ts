@@ -1,14 +1,15 @@
 /** `removeVersion` removes one version or delete marker of an S3 object, in one step. Sealed states keep its content. Pure. */
-import { packedBriefly, readMessage } from '../../machine/packed.js'
+
+import { packedBriefly, readMessage } from '../../machine/index.js'
+import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
 import type { Place } from '../types.js'
+import { checkExpected, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { flags, flagsOf, readPlace, writePlace } from './fields.js'
 import { isListed, moveMarkers, versionsChanged } from './markers.js'
 import { checkAuthor, deleteEntry, deletePast, spanOf, spanOfEntry } from './past.js'
 import { restoreItem } from './restore.js'
-import { checkExpected, spotAt } from './walk.js'
 
 /** The removed version, and one on each side of it. */
 const SEEN_MAX = 3

@@ -3,16 +3,16 @@
  * reach them any longer. Later commands of limited size delete the entries.
  */
 import { DpsError, posixWord } from '../../../base/index.js'
-import { COMMAND_EXTENTS_MAX } from '../../contents/limits.js'
-import { packed, packedBriefly, readMessage } from '../../machine/packed.js'
+import { COMMAND_EXTENTS_MAX } from '../../contents/index.js'
+import { packed, packedBriefly, readMessage } from '../../machine/index.js'
+import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { PRUNE_NAMES_MAX } from '../limits.js'
 import type { Author, DirectoryId, Expected, Place } from '../types.js'
+import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { flags, flagsOf, readPlace, writePlace } from './fields.js'
 import { removeImplicit } from './implicit-directories.js'
 import { checkAuthor, endEntry } from './past.js'
-import { checkExpected, checkNames, notFound, pathOf, spotAt } from './walk.js'
 
 export interface RemoveCommand {
   type: 'remove'

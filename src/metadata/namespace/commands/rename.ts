@@ -1,7 +1,8 @@
 /** `rename` moves one entry to another name or directory, atomically. Pure. */
 import { assert, DpsError } from '../../../base/index.js'
-import { packedBriefly, readMessage } from '../../machine/packed.js'
+import { packedBriefly, readMessage } from '../../machine/index.js'
 import { isBucketName } from '../bucket-names.js'
+import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { isLockedBucket, isLockedEntry, lockedBucket, lockedObject } from '../object-lock.js'
 import type {
   Author,
@@ -12,18 +13,6 @@ import type {
   Place,
   SymlinkEntry,
 } from '../types.js'
-import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
-import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from './fields.js'
-import { makeExplicit } from './implicit-directories.js'
-import {
-  checkAuthor,
-  checkMoveTo,
-  endEntry,
-  holdFolder,
-  owedUntilMs,
-  withIdentity,
-} from './past.js'
 import {
   checkExpected,
   checkNames,
@@ -37,7 +26,18 @@ import {
   type Spot,
   spotAt,
   versionOf,
-} from './walk.js'
+} from '../walk.js'
+import { namespaceCommand } from './define.js'
+import type { NamespaceDraft } from './draft.js'
+import { makeExplicit } from './implicit-directories.js'
+import {
+  checkAuthor,
+  checkMoveTo,
+  endEntry,
+  holdFolder,
+  owedUntilMs,
+  withIdentity,
+} from './past.js'
 
 export interface RenameCommand {
   type: 'rename'

@@ -5,8 +5,9 @@ import {
   type PackedWriter,
   packedBriefly,
   readMessage,
-} from '../../machine/packed.js'
+} from '../../machine/index.js'
 import { namesInPath } from '../bucket-names.js'
+import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { PAST_VERSIONS_MAX } from '../limits.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
 import {
@@ -20,9 +21,18 @@ import {
   ROOT_DIRECTORY,
 } from '../types.js'
 import { isKeptVersion, versioningIn } from '../versioning.js'
+import {
+  checkExpected,
+  checkNewPlace,
+  isAttached,
+  isDirectory,
+  notFound,
+  pathOf,
+  spotAt,
+} from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { flags, flagsOf, readPlace, writePlace } from './fields.js'
+import { makeDirectories } from './implicit-directories.js'
 import {
   checkAuthor,
   checkMoveTo,
@@ -32,16 +42,6 @@ import {
   withIdentity,
 } from './past.js'
 import { applyItems, PUT_CODEC } from './put-codec.js'
-import {
-  checkExpected,
-  checkNewPlace,
-  isAttached,
-  isDirectory,
-  makeDirectories,
-  notFound,
-  pathOf,
-  spotAt,
-} from './walk.js'
 
 export interface RestoreItem {
   /** The number of a past version. Without it there was no entry, so the entry at `place` is removed. */

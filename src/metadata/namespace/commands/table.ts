@@ -1,5 +1,6 @@
 /** The commands of the namespace, which is a tree of names that refer to contents. */
 import { setAttributes } from './attributes.js'
+import { bringBack } from './bring-back.js'
 import { copy } from './copy.js'
 import { expire, setExpiry } from './expiry.js'
 import { firstMarker, stackMarker } from './markers.js'
@@ -9,13 +10,14 @@ import { dropVersions, setFolderWindow, setUndoWindow } from './past-versions.js
 import { pinContent, unpinContent } from './pins.js'
 import { applyPolicy, inheritPolicy } from './policies.js'
 import { setPublicAccess } from './public-access.js'
+import { purge } from './purge.js'
 import { put } from './put.js'
 import { countFolder, setQuota } from './quotas.js'
 import { prune, remove } from './remove.js'
 import { removeVersion } from './remove-version.js'
 import { rename } from './rename.js'
 import { restore } from './restore.js'
-import { closeUploads, openUpload, renewUpload } from './uploads.js'
+import { closeTransactions, openTransaction, renewTransaction } from './transactions.js'
 import { setUserAttribute } from './user-attributes.js'
 import { addSegments, rewriteContent, rewriteExtent } from './written.js'
 
@@ -25,9 +27,9 @@ export const NAMESPACE_COMMANDS = [
   rename,
   remove,
   prune,
-  openUpload,
-  renewUpload,
-  closeUploads,
+  openTransaction,
+  renewTransaction,
+  closeTransactions,
   setAttributes,
   copy,
   restore,
@@ -51,4 +53,6 @@ export const NAMESPACE_COMMANDS = [
   addSegments,
   rewriteExtent,
   rewriteContent,
+  bringBack,
+  purge,
 ] as const

@@ -1,11 +1,7 @@
 /** `setUserAttribute` sets or removes a `user.*` attribute of an entry. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { packedBriefly, readMessage } from '../../machine/packed.js'
+import { packedBriefly, readMessage } from '../../machine/index.js'
 import { S3_LOCK_ATTRIBUTE, S3_VERSIONS_ATTRIBUTE } from '../bucket-names.js'
-import { ATTRIBUTE_NAME_BYTES_MAX, USER_ATTRIBUTES_BYTES_MAX } from '../limits.js'
-import { lockedObject } from '../object-lock.js'
-import type { Attributes, EntryChange, Expected, Place, UserAttributes } from '../types.js'
-import { namespaceCommand } from './define.js'
 import {
   ENTRY_CHANGE,
   flags,
@@ -14,8 +10,12 @@ import {
   readPlace,
   writeExpected,
   writePlace,
-} from './fields.js'
-import { checkAttached, checkExpected, checkNames, notFound, pathOf, spotAt } from './walk.js'
+} from '../fields.js'
+import { ATTRIBUTE_NAME_BYTES_MAX, USER_ATTRIBUTES_BYTES_MAX } from '../limits.js'
+import { lockedObject } from '../object-lock.js'
+import type { Attributes, EntryChange, Expected, Place, UserAttributes } from '../types.js'
+import { checkAttached, checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
+import { namespaceCommand } from './define.js'
 
 export interface SetUserAttributeCommand {
   type: 'setUserAttribute'

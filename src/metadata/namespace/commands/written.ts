@@ -1,23 +1,27 @@
 /**
  * The commands of a write, besides `put`: they add segments while a large file is written, and keep an extent or a
- * content as it was written anew. All fail with FAILED_PRECONDITION if their upload is closed. Pure.
+ * content as it was written anew. All fail with FAILED_PRECONDITION if their transaction is closed. Pure.
  */
 import { DpsError } from '../../../base/index.js'
 import { CID_BYTES } from '../../../content/index.js'
-import { readWritten, readWrittenExtent, writeWritten } from '../../contents/codec.js'
-import { checkWritten } from '../../contents/commands/holders.js'
-import { replaceHolders } from '../../contents/commands/placement.js'
-import { refer, storeAnew } from '../../contents/commands/refer.js'
-import { keepingPolicies, segmentPolicy } from '../../contents/extents.js'
-import { SEGMENTS_MAX } from '../../contents/limits.js'
-import type {
-  ExtentNumber,
-  FileId,
-  SizedContent,
-  WrittenContent,
-  WrittenExtent,
-} from '../../contents/types.js'
-import { packed, readMessage } from '../../machine/packed.js'
+import {
+  checkWritten,
+  type ExtentNumber,
+  type FileId,
+  keepingPolicies,
+  readWritten,
+  readWrittenExtent,
+  refer,
+  replaceHolders,
+  SEGMENTS_MAX,
+  type SizedContent,
+  segmentPolicy,
+  storeAnew,
+  type WrittenContent,
+  type WrittenExtent,
+  writeWritten,
+} from '../../contents/index.js'
+import { packed, readMessage } from '../../machine/index.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { namespaceCommand } from './define.js'
 
@@ -29,11 +33,11 @@ export interface NewSegment extends SizedContent {
   written: WrittenExtent
 }
 
-/** The upload keeps the segments until it commits a file with them, or is closed. Meanwhile they are healed and moved. */
+/** The transaction keeps the segments until it commits a file with them, or is closed. Meanwhile they are healed and moved. */
 export interface AddSegmentsCommand {
   type: 'addSegments'
-  uploadId: number
-  /** An upload keeps all its segments under the policy that it has named first. */
+  transactionId: number
+  /** A transaction keeps all its segments under the policy that it has named first. */
   policy: string
   /** As in `put`. */
   copies: number
@@ -48,9 +52,9 @@ const CHANGED = {
 
 export const addSegments = namespaceCommand<AddSegmentsCommand, { isChanged: boolean }>({
   type: 'addSegments',
-  encode: ({ uploadId, policy, copies, segments }) =>
+  encode: ({ transactionId, policy, copies, segments }) =>
     packed((into) => {
-      into.u64(uploadId)
+      into.u64(transactionId)
       into.text(policy)
       into.u8(copies)
       into.length(segments.length)
@@ -64,7 +68,7 @@ export const addSegments = namespaceCommand<AddSegmentsCommand, { isChanged: boo
   decode: (bytes) =>
     readMessage('add segments', bytes, (from) => ({
       type: 'addSegments',
-      uploadId: from.u64(),
+      transactionId: from.u64(),
       policy: from.text(),
       copies: from.u8(),
       segments: Array.from({ length: from.length(ADDED_SEGMENTS_MAX) }, () => ({
@@ -74,9 +78,9 @@ export const addSegments = namespaceCommand<AddSegmentsCommand, { isChanged: boo
         written: readWrittenExtent(from),
       })),
     })),
-  apply: (draft, { uploadId, policy: named, copies, segments }) => {
-    const upload = draft.openUpload(uploadId)
-    const { policy = named, segments: before = [] } = upload.held ?? {}
+  apply: (draft, { transactionId, policy: named, copies, segments }) => {
+    const transaction = draft.openTransaction(transactionId)
+    const { policy = named, segments: before = [] } = transaction.held ?? {}
     if (Buffer.byteLength(policy) > POLICY_BYTES_MAX) {
       throw new DpsError('INVALID_ARGUMENT', 'too long a name of a policy')
     }
@@ -85,11 +89,14 @@ export const addSegments = namespaceCommand<AddSegmentsCommand, { isChanged: boo
     }
     for (const { fileId, sizeBytes, isIndex, written } of segments) {
       checkWritten(draft.ledger.view, written)
-      const reference = { sizeBytes, written, putter: upload.holder, copies }
+      const reference = { sizeBytes, written, putter: transaction.holder, copies }
       refer(draft.ledger, fileId, { ...reference, policy: segmentPolicy(policy, { isIndex }) })
     }
     const added = segments.map(({ fileId, isIndex }) => ({ fileId, isIndex }))
-    draft.setUpload(uploadId, { ...upload, held: { policy, segments: [...before, ...added] } })
+    draft.setTransaction(transactionId, {
+      ...transaction,
+      held: { policy, segments: [...before, ...added] },
+    })
     return { isChanged: added.length > 0 }
   },
   ...CHANGED,
@@ -98,7 +105,7 @@ export const addSegments = namespaceCommand<AddSegmentsCommand, { isChanged: boo
 /** Gives an extent the holders and the code with which all its contents were written anew. */
 export interface RewriteExtentCommand {
   type: 'rewriteExtent'
-  uploadId: number
+  transactionId: number
   extent: ExtentNumber
   /** The version of the record whose contents were written. With another one, nothing changes. */
   version: number
@@ -107,21 +114,21 @@ export interface RewriteExtentCommand {
 
 export const rewriteExtent = namespaceCommand<RewriteExtentCommand, { isChanged: boolean }>({
   type: 'rewriteExtent',
-  encode: ({ uploadId, extent, version, written }) =>
+  encode: ({ transactionId, extent, version, written }) =>
     packed((into) => {
-      for (const number of [uploadId, extent, version]) into.u64(number)
+      for (const number of [transactionId, extent, version]) into.u64(number)
       writeWritten(into, written)
     }),
   decode: (bytes) =>
     readMessage('rewrite extent', bytes, (from) => ({
       type: 'rewriteExtent',
-      uploadId: from.u64(),
+      transactionId: from.u64(),
       extent: from.u64(),
       version: from.u64(),
       written: readWrittenExtent(from),
     })),
-  apply: (draft, { uploadId, extent, version, written }) => {
-    draft.openUpload(uploadId)
+  apply: (draft, { transactionId, extent, version, written }) => {
+    draft.openTransaction(transactionId)
     checkWritten(draft.ledger.view, written)
     if (draft.ledger.findExtent(extent)?.version !== version) return { isChanged: false }
     replaceHolders(draft.ledger, extent, written)
@@ -133,7 +140,7 @@ export const rewriteExtent = namespaceCommand<RewriteExtentCommand, { isChanged:
 /** Gives a content other segments, or one extent. Its bytes and its file_id stay the same. */
 export interface RewriteContentCommand {
   type: 'rewriteContent'
-  uploadId: number
+  transactionId: number
   fileId: FileId
   /** The policies that keep the content, sorted. With others, or if it is gone, nothing changes. */
   policies: readonly string[]
@@ -142,9 +149,9 @@ export interface RewriteContentCommand {
 
 export const rewriteContent = namespaceCommand<RewriteContentCommand, { isChanged: boolean }>({
   type: 'rewriteContent',
-  encode: ({ uploadId, fileId, policies, written }) =>
+  encode: ({ transactionId, fileId, policies, written }) =>
     packed((into) => {
-      into.u64(uploadId)
+      into.u64(transactionId)
       into.bytes(fileId)
       into.texts(policies)
       writeWritten(into, written)
@@ -152,13 +159,13 @@ export const rewriteContent = namespaceCommand<RewriteContentCommand, { isChange
   decode: (bytes) =>
     readMessage('rewrite content', bytes, (from) => ({
       type: 'rewriteContent',
-      uploadId: from.u64(),
+      transactionId: from.u64(),
       fileId: from.bytes(CID_BYTES),
       policies: from.texts(),
       written: readWritten(from),
     })),
-  apply: (draft, { uploadId, fileId, policies, written }) => {
-    const { holder } = draft.openUpload(uploadId)
+  apply: (draft, { transactionId, fileId, policies, written }) => {
+    const { holder } = draft.openTransaction(transactionId)
     if ('holders' in written) checkWritten(draft.ledger.view, written)
     const content = draft.ledger.content(fileId)
     if (content === undefined || keepingPolicies(content).join('\0') !== policies.join('\0')) {

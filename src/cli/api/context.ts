@@ -1,0 +1,347 @@
+/** Gives a command its settings, its output, its abort signal, and the API of a node. */
+import { statSync } from 'node:fs'
+import {
+  type CommandForm,
+  completeCommands,
+  DpsError,
+  shellWord,
+  toDpsError,
+} from '../../base/index.js'
+import { ApiClient, type ApiClientInit, trustedBy, trustedWithKey } from '../../client/index.js'
+import type { Settings, Source } from '../../config/index.js'
+import { tilde } from '../output/errors.js'
+import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../output/format.js'
+import { completeHint, type HintContext } from '../output/hints.js'
+import type { Io, Output } from '../output/io.js'
+import { ProgressBar } from '../output/progress.js'
+import { awaitNode, hasDataDir, processUsing, type RunningNode } from './node-process.js'
+
+export type Operand = string | string[] | undefined
+export type Options = Readonly<Record<string, unknown>>
+/** Runs a command. Resolves to its exit code, or to nothing for 0. */
+export type CliCommand = (
+  context: CommandContext,
+  args: readonly Operand[],
+  options: Options,
+  // biome-ignore lint/suspicious/noConfusingVoidType: most handlers just end
+) => Promise<number | void>
+
+export interface CommandContextInit {
+  io: Io
+  out: Output
+  err: Output
+  settings: Settings
+  sources: ReadonlyMap<string, Source>
+  signal: AbortSignal
+  hints: HintContext
+  /** `--verbose`. @default false */
+  verbose?: boolean
+  /** Whether the command may show the node's own replica while there is no quorum. @default false */
+  acceptsStale?: boolean
+  /** A node on another machine. Undefined: the one on the data directory. */
+  remote?: RemoteNode | undefined
+  colors: { out: boolean; err: boolean }
+}
+
+export interface RemoteNode {
+  url: string
+  token: string
+  /** See {@link trustedBy}. */
+  ca: string | undefined
+  /** See {@link trustedWithKey}. */
+  sharedKey: string | undefined
+}
+
+/** A connection to a node. If `offline` is true, the node runs in this process, only for this command. */
+export interface Connection {
+  client: ApiClient
+  offline: boolean
+  /** The address of the API, without a path. */
+  url: string
+}
+
+export class CommandContext {
+  readonly io: Io
+  readonly out: Output
+  readonly err: Output
+  readonly settings: Settings
+  readonly sources: ReadonlyMap<string, Source>
+  /** Aborted by Ctrl-C, and when nobody reads stdout any more. */
+  readonly signal: AbortSignal
+  readonly colors: { out: boolean; err: boolean }
+  readonly progress: ProgressBar
+  /** Whether the user has asked for details, such as CIDs and the roles in Raft. */
+  readonly verbose: boolean
+  readonly #hints: HintContext
+  readonly remote: RemoteNode | undefined
+  readonly #acceptsStale: boolean
+  #saidStale = false
+  #connection: Connection | undefined
+  readonly #closers: (() => Promise<void>)[] = []
+
+  constructor(init: CommandContextInit) {
+    this.io = init.io
+    this.out = init.out
+    this.err = init.err
+    this.settings = init.settings
+    this.sources = init.sources
+    this.signal = init.signal
+    this.colors = init.colors
+    this.verbose = init.verbose ?? false
+    this.#hints = init.hints
+    this.remote = init.remote
+    this.#acceptsStale = init.acceptsStale ?? false
+    this.progress = new ProgressBar(init.err, {
+      enabled: init.err.isTTY && init.settings.output.progress && !init.settings.output.json,
+      colors: init.colors.err,
+    })
+  }
+
+  /** Whether the node was named by its address, and may run on another machine. */
+  get isRemote(): boolean {
+    return this.remote !== undefined
+  }
+
+  /** How the user has to type a command for the same node. */
+  get commandForm(): CommandForm {
+    const { program, nodeFlag } = this.#hints
+    return { program, nodeFlag }
+  }
+
+  get json(): boolean {
+    return this.settings.output.json
+  }
+
+  /** Progress events per second that the node should send. 0 if no progress is shown. */
+  get progressHz(): number {
+    return this.progress.enabled ? 10 : 0
+  }
+
+  /** Prints a line of a result for people. */
+  line(text: string): void {
+    this.progress.clear()
+    this.out.line(text)
+  }
+
+  /** Prints a table for people. The column `elastic` is shortened if the table is wider than the terminal. */
+  table(rows: readonly (readonly string[])[], elastic: number): void {
+    const { isTTY, columns: width } = this.out
+    const lines = isTTY ? fittedColumns(rows, { width, elastic }) : columns(rows)
+    for (const line of lines) this.line(line)
+  }
+
+  /**
+   * Returns a function that formats peer ids for tables. On a terminal it shortens them to prefixes, which
+   * all commands accept.
+   */
+  peerLabels(peerIds: readonly string[]): (peerId: string) => string {
+    return this.out.isTTY ? peerPrefixes(peerIds) : (peerId) => peerId
+  }
+
+  /** Prints a result for programs, as one line of JSON. */
+  value(value: unknown): void {
+    this.progress.clear()
+    this.out.line(JSON.stringify(value))
+  }
+
+  /** Completes a hint from the node, so that its commands can be pasted. Empty if the hint doesn't apply. */
+  hint(text: string): string {
+    return shown(completeHint(text, this.#hints) ?? '')
+  }
+
+  /** Prints information that is not part of the result to stderr. Commands in it are completed as in hints. */
+  note(text: string): void {
+    this.noteAsIs(completeCommands(text, this.#hints))
+  }
+
+  /** As {@link note}, for a text without commands. The names of files in it may look like commands. */
+  noteAsIs(text: string): void {
+    this.progress.clear()
+    if (!this.json) {
+      this.err.line(shown(text))
+      return
+    }
+    // Notes are JSON too, so that programs can parse all of stderr.
+    const [, kind = 'note', what = text] = /^(note|warning): (.*)$/s.exec(text) ?? []
+    this.err.line(JSON.stringify({ [kind]: what }))
+  }
+
+  /** Prints a summary in place of the progress bar. Prints nothing if there was none. */
+  sumUp(text: string): void {
+    if (this.progress.enabled) this.note(text)
+  }
+
+  dim(text: string): string {
+    return this.colors.out ? `\x1b[2m${text}\x1b[0m` : text
+  }
+
+  bold(text: string): string {
+    return this.colors.out ? `\x1b[1m${text}\x1b[0m` : text
+  }
+
+  /** Finds the node that runs on this data directory. Waits for a node that is starting. */
+  findNode(): Promise<RunningNode | undefined> {
+    const { dataDir } = this.settings
+    return awaitNode(dataDir, {
+      signal: this.signal,
+      onWait: (pid) => {
+        if (!this.progress.enabled) return
+        this.note(`note: waiting for process ${pid}, which uses ${tilde(dataDir)}`)
+      },
+    })
+  }
+
+  /** Connects to the running node. Rejects with UNAVAILABLE if none runs on this data directory. */
+  async running(): Promise<Connection> {
+    if (this.#connection !== undefined) return this.#connection
+    if (this.remote !== undefined) return await this.#connectTo(this.remote)
+    const found = await this.findNode()
+    if (found === undefined) throw noNodeError(this.settings.dataDir)
+    return await this.#connect(found, false)
+  }
+
+  /**
+   * Connects to the running node. If there is none, starts a node inside this process that works only on the
+   * data directory. With `repair`, a chunk database that is too damaged to be opened is rebuilt first. With
+   * `reportsDamage`, the command reports damaged chunks itself, so the log doesn't.
+   */
+  async node({ repair = false, reportsDamage = false } = {}): Promise<Connection> {
+    if (this.#connection !== undefined) return this.#connection
+    if (this.remote !== undefined) return await this.#connectTo(this.remote)
+    const { dataDir } = this.settings
+    const found = await this.findNode()
+    if (found !== undefined) return await this.#connect(found, false)
+    if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
+    const { createNode } = await import('../../node/index.js')
+    const settings: Settings = { ...this.settings, offline: true, reportsDamage }
+    // The command prints its own messages. Of the node inside this process, only warnings are interesting.
+    if (!['flag', 'env'].includes(this.sources.get('log.level') ?? '')) {
+      settings.log = { ...settings.log, level: 'warn' }
+    }
+    const start = async (repair: boolean) => {
+      const node = await createNode({ ...settings, repair })
+      this.#closers.push(() => node.stop())
+      await node.start()
+      return node
+    }
+    const node = await start(false)
+      .catch((error) => {
+        if (!repair || toDpsError(error).code !== 'DATA_LOSS') throw error
+        this.note('the chunk database is damaged; it is being rebuilt from its readable parts')
+        return start(true)
+      })
+      .catch(async (error) => {
+        // Another command has just opened the data directory.
+        if (toDpsError(error).exitCode === 11 && (await processUsing(dataDir)) !== undefined)
+          return undefined
+        throw error
+      })
+    if (node === undefined) return await this.node({ repair, reportsDamage })
+    return await this.#connect(node.api, true)
+  }
+
+  async #connectTo({ url, token, ca, sharedKey }: RemoteNode): Promise<Connection> {
+    const tls = sharedKey
+      ? trustedWithKey(sharedKey)
+      : await trustedBy(url, ca, { signal: this.signal })
+    return await this.#connect({ url, token, tls }, false)
+  }
+
+  async #connect({ url, token, tls }: ApiClientInit, offline: boolean): Promise<Connection> {
+    if (this.remote === undefined && this.io.env.DPS_TOKEN) {
+      const advice = offline ? '' : `; to use the token, add --node ${url}`
+      this.noteAsIs(
+        `warning: DPS_TOKEN is ignored, and this command has the owner's rights${advice}`,
+      )
+    }
+    const onStale = this.#acceptsStale
+      ? (since: string) => this.#sayStale(since, offline)
+      : undefined
+    const client = new ApiClient({ url, token, tls, onStale })
+    this.#closers.push(async () => client.close())
+    this.#connection = { client, offline, url }
+    return this.#connection
+  }
+
+  #sayStale(since: string, offline: boolean): void {
+    if (this.#saidStale) return
+    this.#saidStale = true
+    const why = offline ? 'the node is not running' : 'the node has no quorum'
+    const warning = `this may be out of date: ${why}, so changes since ${localTime(since)} are not known here`
+    if (this.json) this.err.line(JSON.stringify({ warning, staleSince: since }))
+    else this.note(`warning: ${warning}`)
+  }
+
+  /** Translates errors of the node inside this process, which the user doesn't know about. */
+  explain(thrown: unknown): DpsError {
+    const error = toDpsError(thrown)
+    const inside = this.#connection?.offline && error.reason === 'NODE_NOT_RUNNING'
+    if (inside) return noNodeError(this.settings.dataDir)
+    // The user didn't cancel the call. The node did, because it is being stopped.
+    if (error.code === 'CANCELLED' && !this.signal.aborted) {
+      return new DpsError('UNAVAILABLE', 'the node is stopping', {
+        reason: 'NODE_STOPPING',
+        cause: error,
+        hint: 'run it again when the node is back; finished work is kept',
+      })
+    }
+    return error
+  }
+
+  /** Adds something that the command has opened. */
+  closeAtEnd(close: () => Promise<void>): void {
+    this.#closers.push(close)
+  }
+
+  /** Closes everything that was opened, in reverse order. Rejects with the first error, after all is closed. */
+  async close(): Promise<void> {
+    this.progress.clear()
+    let failure: unknown
+    for (let closer = this.#closers.pop(); closer !== undefined; closer = this.#closers.pop()) {
+      try {
+        await closer()
+      } catch (error) {
+        failure ??= error
+      }
+    }
+    if (failure !== undefined) throw failure
+  }
+}
+
+export function noNodeError(dataDir: string): DpsError {
+  if (isTaken(dataDir)) return noDataDirError(dataDir)
+  return new DpsError('UNAVAILABLE', `no node is running on ${tilde(dataDir)}`, {
+    reason: 'NODE_NOT_RUNNING',
+    hint: 'start one with: dps-node',
+  })
+}
+
+export function noDataDirError(dataDir: string): DpsError {
+  if (isTaken(dataDir)) {
+    return new DpsError(
+      'FAILED_PRECONDITION',
+      `${tilde(dataDir)} is a file, not a data directory`,
+      {
+        hint: 'choose another with: --data-dir DIR',
+        exitCode: 10,
+      },
+    )
+  }
+  return new DpsError('FAILED_PRECONDITION', `no data directory at ${tilde(dataDir)}`, {
+    hint: 'create one with: dps-node init',
+    exitCode: 10,
+  })
+}
+
+/** Whether the path of the data directory is a file. */
+function isTaken(dataDir: string): boolean {
+  return statSync(dataDir, { throwIfNoEntry: false })?.isDirectory() === false
+}
+
+/** Returns the option that a command in a hint needs to use the same data directory. */
+export function dataDirFlag(dataDir: string): string {
+  const shortened = tilde(dataDir)
+  if (shortened === '~/.dps') return ''
+  // A shell doesn't replace a quoted "~".
+  return ` --data-dir ${shellWord(shortened) === shortened ? shortened : shellWord(dataDir)}`
+}

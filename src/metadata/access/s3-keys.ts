@@ -1,0 +1,188 @@
+/**
+ * The access keys of S3 programs. Signature version 4 needs the secret of a key itself, not only its hash. So the
+ * state contains the secrets encrypted, with a key that each member has in a file of its own ({@link MemberKeys}).
+ * Neither the log nor a history contains a readable secret.
+ *
+ * The key in the settings of a node is not stored, and works only on that node. So it changes and ends with the settings.
+ */
+import { randomBytes } from 'node:crypto'
+import {
+  type AbortOptions,
+  type Clock,
+  DpsError,
+  PacedWorker,
+  type Timers,
+} from '../../base/index.js'
+import { keyIdOf } from '../../chain/index.js'
+import type { Log } from '../../observability/index.js'
+import type { Metadata } from '../client/index.js'
+import type { MemberKeys } from '../history/index.js'
+import { type KeyText, PREFIX, rangeOf, textOfKey, type View } from '../machine/index.js'
+import { decodeS3Key, type S3KeyRecord, s3KeyKey } from '../users/index.js'
+
+export interface S3KeysComponents {
+  metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
+  memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
+  clock: Pick<Clock, 'monotonicMs'>
+  timers: Pick<Timers, 'after'>
+  log: Log
+  /** True while the node has not joined the cluster that its settings name. */
+  isJoining(): boolean
+}
+
+/** The key in the settings of this node. Both are empty without one. */
+export interface S3KeysInit {
+  accessKey: string
+  secretKey: string
+}
+
+/** The key in the settings has `createdAtMs` 0. */
+export interface S3Key extends Omit<S3KeyRecord, 'sealed'> {
+  id: string
+}
+
+export interface S3KeyWithSecret extends S3Key {
+  /** Must not be logged. */
+  secret: string
+}
+
+const RETRY_MS = 10_000
+/** As long as those of AWS, because some programs check this. */
+const ID_CHARS = 20
+const SECRET_BYTES = 30
+const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'
+
+export class S3Keys {
+  readonly serviceId = 's3-keys'
+  readonly #components: S3KeysComponents
+  /** Decrypted keys, by id. The record shows whether the key is still the same. */
+  readonly #known = new Map<string, { sealed: string; key: S3KeyWithSecret }>()
+  readonly #configured: S3KeyWithSecret | undefined
+  readonly #worker: PacedWorker
+  #unhook = () => {}
+
+  /** @throws INVALID_ARGUMENT if only one half of the key is set */
+  constructor(components: S3KeysComponents, { accessKey: id, secretKey: secret }: S3KeysInit) {
+    if ((id === '') !== (secret === '')) {
+      throw new DpsError('INVALID_ARGUMENT', 'only one of s3.access_key and s3.secret_key is set', {
+        hint: 'set both or none; in the environment they are DPS_S3_ACCESS_KEY and DPS_S3_SECRET_KEY',
+      })
+    }
+    if (id !== '') this.#configured = { id, secret, path: '/', readOnly: false, createdAtMs: 0 }
+    this.#components = components
+    // The member that has created the encryption key may be lost, so all others get it soon.
+    this.#worker = new PacedWorker(components, (signal) => this.#learn({ signal }), {
+      name: 's3-keys',
+      retryMinMs: RETRY_MS,
+      onError: (err) =>
+        components.log.debug({ component: 's3', err }, 'access keys are not readable yet'),
+    })
+  }
+
+  async start(): Promise<void> {
+    this.#unhook = this.#components.metadata.onApplied((keys) => {
+      if (keys === 'all' || keys.some(isS3Key)) this.#worker.wake()
+    })
+    this.#worker.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#unhook()
+    await this.#worker.stop()
+  }
+
+  async create(
+    { path, readOnly }: Pick<S3Key, 'path' | 'readOnly'>,
+    options: AbortOptions = {},
+  ): Promise<S3KeyWithSecret> {
+    const { metadata, memberKeys } = this.#components
+    const id = Array.from(randomBytes(ID_CHARS), (byte) => ALPHABET[byte % 32]).join('')
+    const secret = randomBytes(SECRET_BYTES).toString('base64url')
+    const [first] = await listRecords(await metadata.read(options), options)
+    const used = first && keyIdOf(first.sealed)
+    const known = used && (await memberKeys.find(used, options).catch(() => undefined))
+    const key = known || (await memberKeys.createSecret())
+    const sealed = key.encrypt(Buffer.from(`${id}:${secret}`))
+    await metadata.execute({ type: 'createS3Key', id, sealed, path, readOnly }, options)
+    return { id, secret, path, readOnly, createdAtMs: Date.now() }
+  }
+
+  /** @throws NOT_FOUND, FAILED_PRECONDITION for the key in the settings */
+  async remove(id: string, options: AbortOptions = {}): Promise<void> {
+    if (id === this.#configured?.id) {
+      throw new DpsError('FAILED_PRECONDITION', `the key ${id} is in the settings of this node`, {
+        hint: 'remove s3.access_key and s3.secret_key from the settings or the environment, and restart the node',
+      })
+    }
+    await this.#components.metadata.execute({ type: 'removeS3Key', id }, options)
+  }
+
+  async list(options: AbortOptions = {}): Promise<S3Key[]> {
+    const records = await listRecords(await this.#components.metadata.read(options), options)
+    const keys = records.map(({ sealed: _, ...key }) => key)
+    if (this.#configured === undefined) return keys
+    const { secret: _, ...configured } = this.#configured
+    return [configured, ...keys]
+  }
+
+  /**
+   * Finds a key by its id. Returns the same object until the key changes.
+   *
+   * @throws UNAVAILABLE if no member could send the key with which the secret is encrypted, or the node has yet to join
+   */
+  async find(id: string, options: AbortOptions = {}): Promise<S3KeyWithSecret | undefined> {
+    const { metadata, isJoining } = this.#components
+    if (id === this.#configured?.id) {
+      // Objects would go into the node's own cluster, which it is about to leave.
+      if (isJoining()) throw new DpsError('UNAVAILABLE', 'this node has not joined its cluster yet')
+      return this.#configured
+    }
+    const stale = await metadata.read({ ...options, stale: true })
+    // The key may have been created a moment ago through another member.
+    const record = recordOf(stale, id) ?? recordOf(await metadata.read(options), id)
+    if (record === undefined) {
+      this.#known.delete(id)
+      return undefined
+    }
+    const { sealed, ...rest } = record
+    const text = Buffer.from(sealed).toString('base64')
+    const known = this.#known.get(id)
+    if (known?.sealed === text) return known.key
+    const key = await this.#components.memberKeys.find(keyIdOf(sealed) ?? '', options)
+    const [sealedId, secret] = Buffer.from(key.decrypt(sealed)).toString().split(':')
+    if (sealedId !== id || secret === undefined) return undefined
+    const found = { ...rest, id, secret }
+    this.#known.set(id, { sealed: text, key: found })
+    return found
+  }
+
+  async #learn(options: AbortOptions): Promise<undefined> {
+    const view = await this.#components.metadata.read({ ...options, stale: true })
+    const records = await listRecords(view, options)
+    const ids = new Set(records.map(({ sealed }) => keyIdOf(sealed) ?? ''))
+    for (const id of ids) await this.#components.memberKeys.find(id, options)
+  }
+}
+
+function isS3Key(key: KeyText): boolean {
+  return key.startsWith(PREFIX.s3Keys)
+}
+
+function recordOf(view: View, id: string): S3KeyRecord | undefined {
+  const value = view.get(s3KeyKey(id))
+  return value && decodeS3Key(value.bytes)
+}
+
+async function listRecords(
+  view: View,
+  options: AbortOptions,
+): Promise<(S3KeyRecord & { id: string })[]> {
+  const found: (S3KeyRecord & { id: string })[] = []
+  for await (const rows of view.range(rangeOf(PREFIX.s3Keys), options)) {
+    for (const [key, value] of rows) {
+      const id = textOfKey(key).slice(PREFIX.s3Keys.length)
+      found.push({ id, ...decodeS3Key(value) })
+    }
+  }
+  return found
+}

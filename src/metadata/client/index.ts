@@ -1,0 +1,18 @@
+/** Executes commands and reads the state, on any member. */
+export {
+  CLUSTER_METHOD,
+  type ClusterCall,
+  type ClusterNetwork,
+  MemberClient,
+} from './member-calls.js'
+export {
+  type ClientReplica,
+  type ExecuteOptions,
+  isLeading,
+  MetadataClient,
+  type MetadataClientInit,
+  type ReadOptions,
+} from './metadata-client.js'
+export { type Metadata, MetadataOnDemand } from './on-demand.js'
+export { ClusterClient, ClusterServer, type Peers } from './peers.js'
+export { QuorumContact } from './quorum-contact.js'

@@ -1,0 +1,15 @@
+/** The life of a cluster: founding, joining, leaving, recovery. */
+export { AutomaticJoin } from './automatic-join.js'
+export { Cluster } from './cluster.js'
+export { Drills } from './drills.js'
+export { MembershipWorker } from './membership-worker.js'
+export { NoTransport } from './no-transport.js'
+export { recordsWithoutLeader } from './presence.js'
+export {
+  isNearlyFull,
+  NodeReports,
+  nearlyFullBytes,
+  type OwnReport,
+  UNKNOWN_SPACE,
+} from './reports.js'
+export { readSavedMetadata, type SavedMetadata } from './saved-metadata.js'

@@ -1,0 +1,194 @@
+/** Answers the requests of other members, and of nodes that want to join. */
+
+import { createHash } from 'node:crypto'
+import { type Clock, DpsError } from '../../base/index.js'
+import type { Log } from '../../observability/index.js'
+import { nodeIdOf, peerOf } from '../../raft/index.js'
+import { CLUSTER_METHOD, type ClusterCall, type MetadataClient } from '../client/index.js'
+import { programLevel, readFeatureLevel } from '../machine/index.js'
+import {
+  decodeJoinRequest,
+  decodeProbeRequest,
+  decodeStandingRequest,
+  encodeAdmission,
+  encodeProbe,
+  encodeStanding,
+  type JoinApplication,
+  type Probe,
+  readCluster,
+} from '../members/index.js'
+import { JoinGate } from './gate.js'
+import type { ClusterMembership } from './membership.js'
+
+export interface MemberServerComponents {
+  membership: ClusterMembership
+  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  clock: Pick<Clock, 'monotonicMs'>
+  log: Log
+}
+
+/** Answers the requests. */
+export class MemberServer {
+  readonly #components: MemberServerComponents
+  readonly #gate: JoinGate
+
+  constructor(components: MemberServerComponents) {
+    this.#components = components
+    this.#gate = new JoinGate(components.clock)
+  }
+
+  /** The handlers, for the server of the protocol. */
+  handlers(): Record<string, (call: ClusterCall) => Promise<{ payload: Uint8Array }>> {
+    const answer =
+      (work: (call: ClusterCall) => Promise<Uint8Array>) => async (call: ClusterCall) => ({
+        payload: await work(call),
+      })
+    return {
+      [CLUSTER_METHOD.join]: answer((call) => this.join(call)),
+      [CLUSTER_METHOD.probe]: answer((call) => this.probe(call)),
+      [CLUSTER_METHOD.standing]: answer((call) => this.standing(call)),
+    }
+  }
+
+  /** Checks the sender before the request is read. @throws PERMISSION_DENIED, RESOURCE_EXHAUSTED */
+  admit({ peer, method }: { peer: string; method: string }): void {
+    const { members } = this.#components.membership
+    if (method === CLUSTER_METHOD.join) {
+      this.#gate.pass(peer)
+      return
+    }
+    if (members.isMember(peer)) return
+    if (members.wasMember(peer)) {
+      if (method === CLUSTER_METHOD.standing) return
+      throw new DpsError('PERMISSION_DENIED', `peer ${peer} was removed from this cluster`, {
+        hint: 'ask a member for an invitation: dps-node cluster invite',
+      })
+    }
+    throw new DpsError('PERMISSION_DENIED', `peer ${peer} is not a member of this cluster`, {
+      hint: 'ask a member for an invitation: dps-node cluster invite',
+    })
+  }
+
+  /**
+   * Handles the request of a node with an invitation token. Only the answer shows the sender anything of the
+   * cluster.
+   */
+  async join({ peer, payload, signal }: ClusterCall): Promise<Uint8Array> {
+    const { membership, metadata, log } = this.#components
+    const application = decodeJoinRequest(payload)
+    const { current } = membership
+    if (application.clusterId !== current.clusterId || current.removed) {
+      throw new DpsError('NOT_FOUND', `this node is not in the cluster of the token`, {
+        hint: 'ask a member for a new token: dps-node cluster invite',
+      })
+    }
+    const view = await metadata.read({ signal })
+    const cluster = readCluster(view)
+    if (cluster === undefined)
+      throw new DpsError('UNAVAILABLE', 'the cluster is still being created')
+    if (application.level < readFeatureLevel(view)) {
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        'the members of this cluster run a newer dps-node than the joining node',
+        { hint: 'update dps-node on the joining node' },
+      )
+    }
+    if (
+      application.bound &&
+      !cluster.formerIds.includes(application.fromClusterId) &&
+      !isSame(cluster, application)
+    ) {
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        'the joining node has files or other members that it would lose',
+        {
+          hint: 'import its files with: --import-under /imported',
+        },
+      )
+    }
+    const { incarnation } = await metadata.execute(
+      {
+        type: 'admitNode',
+        invitationId: application.invitationId,
+        // The cluster knows only the hash. The secret itself must not get into the log.
+        secretHash: createHash('sha256').update(application.secret).digest(),
+        peerId: peer,
+        name: application.name,
+        zone: application.zone,
+        addrs: application.addrs,
+      },
+      { signal },
+    )
+    const { kind, capacityBytes } = application
+    if (kind !== 'full-time' || capacityBytes > 0) {
+      // Before the answer, so that the node is never treated as a full-time one.
+      const member = { peerId: peer, incarnation }
+      await metadata.execute({ type: 'setNode', ...member, kind, capacityBytes }, { signal })
+    }
+    log.info({ peer }, 'admitted a node by invitation')
+    return encodeAdmission({
+      clusterId: current.clusterId,
+      nodeId: nodeIdOf(peer, incarnation),
+      bootVoters: current.boot.voters,
+      members: membership.members.addresses(),
+      mode: cluster.mode,
+    })
+  }
+
+  async probe({ payload }: ClusterCall): Promise<Uint8Array> {
+    const { clusterId } = decodeProbeRequest(payload)
+    return encodeProbe(this.probeHere(clusterId))
+  }
+
+  /** The state of this node's replica. @throws FAILED_PRECONDITION for another cluster */
+  probeHere(clusterId: string): Probe {
+    const { membership } = this.#components
+    const { current } = membership
+    if (clusterId !== current.clusterId) {
+      throw new DpsError('FAILED_PRECONDITION', `this node is in cluster ${current.clusterId}`)
+    }
+    const status = membership.status()
+    if (status === undefined) throw new DpsError('UNAVAILABLE', 'the replica is not open')
+    const heard = [...status.members].flatMap(([nodeId, { match }]) => {
+      const agoMs = nodeId === status.id ? 0 : status.heardMs.get(nodeId)
+      if (agoMs === undefined) return []
+      return [{ nodeId, agoMs: Math.round(agoMs), matchIndex: match }]
+    })
+    return {
+      clusterId,
+      nodeId: status.id,
+      role: status.role,
+      leader: status.leader,
+      term: status.term,
+      lastIndex: status.lastIndex,
+      lastTerm: status.lastTerm,
+      commitIndex: status.committed,
+      appliedIndex: status.applied,
+      heard,
+      failed: status.state === 'failed',
+      healing: status.healing,
+      ...(status.diverged && { diverged: true }),
+      level: programLevel(),
+    }
+  }
+
+  async standing({ peer, payload }: ClusterCall): Promise<Uint8Array> {
+    const { membership } = this.#components
+    const asked = decodeStandingRequest(payload)
+    const { members, current } = membership
+    // This node knows nothing about other clusters, and answers a peer only about that peer.
+    if (asked.clusterId !== current.clusterId || peerOf(asked.nodeId) !== peer) {
+      throw new DpsError('FAILED_PRECONDITION', `this node is in cluster ${current.clusterId}`)
+    }
+    const member = !members.isGone(asked.nodeId)
+    return encodeStanding({ member, members: member ? members.addresses() : [] })
+  }
+}
+
+/**
+ * True if the node was a member of this cluster before, or its join was interrupted. The cluster then has its
+ * files.
+ */
+function isSame(cluster: { clusterId: string }, application: JoinApplication): boolean {
+  return cluster.clusterId === application.fromClusterId
+}

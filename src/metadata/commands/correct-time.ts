@@ -1,0 +1,327 @@
+/**
+ * `correctTime` and `correctDates`: after a wrong clock was corrected, they correct the state's time, and the dates
+ * that the clock has written into records. Pure.
+ */
+
+import { LOCK_SESSION_TTL_MS_MAX, LOCK_SESSIONS } from '../locks/index.js'
+import {
+  bytesOfKey,
+  COMMAND_NUMBERS,
+  checkLayout,
+  type Draft,
+  defineCommand,
+  encodeRecord,
+  type Getter,
+  type KeyText,
+  keyOf,
+  type PackedReader,
+  type PackedWriter,
+  PREFIX,
+  packed,
+  type RecordCodec,
+  readMessage,
+  readRecord,
+  SESSIONS,
+  textOfKey,
+} from '../machine/index.js'
+import {
+  CLUSTER_KEY,
+  decodeCluster,
+  decodeInvitation,
+  decodeNode,
+  encodeCluster,
+  encodeInvitation,
+  encodeNode,
+} from '../members/index.js'
+import {
+  type Attributes,
+  DIRECTORIES,
+  ENTRIES,
+  entryDirectoryOf,
+  entryNameOf,
+  expiryKey,
+  type NamespaceEntry,
+  NOTES,
+  PAST_VERSIONS,
+  TOTALS_KEY,
+  TRANSACTION_TTL_MS_MAX,
+  TRANSACTIONS,
+} from '../namespace/index.js'
+import { RETAINED, RETAINED_KEY, RETENTION, RETENTION_KEY } from '../seals/index.js'
+import { decodeToken, encodeToken } from '../users/index.js'
+
+/** A correction whose dates are not all corrected yet. */
+export interface TimeCorrection extends TimeShift {
+  /** The right time when the correction began. */
+  atMs: number
+}
+
+const CORRECTION_KEY = keyOf(PREFIX.meta, 'time')
+/** The most records that one command corrects. */
+export const CORRECTED_MAX = 256
+
+const LAYOUT = 1
+const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
+
+function writeShift(into: PackedWriter, { shiftMs, notBeforeMs, beyondMs = 0 }: TimeShift): void {
+  into.u8(shiftMs < 0 ? 1 : 0)
+  into.u64(Math.round(Math.abs(shiftMs)))
+  into.u64(Math.round(notBeforeMs))
+  into.u64(Math.round(beyondMs))
+}
+
+function readShift(from: PackedReader): TimeShift {
+  const sign = from.u8() === 0 ? 1 : -1
+  return { shiftMs: sign * from.u64() || 0, notBeforeMs: from.u64(), beyondMs: from.u64() }
+}
+
+const CORRECTION: RecordCodec<TimeCorrection> = {
+  encode: (correction, into) => {
+    into.u8(LAYOUT)
+    writeShift(into, correction)
+    into.u64(correction.atMs)
+  },
+  decode: (bytes) =>
+    readRecord('correction of the time', bytes, (from) => {
+      checkLayout(from, LAYOUT)
+      return { ...readShift(from), atMs: from.u64() }
+    }),
+  bytesMax: () => 34,
+}
+
+export function readCorrection(state: Getter): TimeCorrection | undefined {
+  return state.get(CORRECTION_KEY)?.record(CORRECTION)
+}
+
+/** Corrects single dates. A date that is right, or was corrected before, stays as it is. */
+export class Dates {
+  readonly #correction: TimeCorrection
+  readonly nowMs: number
+
+  constructor(correction: TimeCorrection, nowMs: number) {
+    this.#correction = correction
+    this.nowMs = nowMs
+  }
+
+  /** For the date of an event. */
+  past(timeMs: number): number {
+    const { shiftMs, notBeforeMs, beyondMs = 0, atMs } = this.#correction
+    // After a clock that was behind, the wrong dates are much nearer to its time than to the right one.
+    const isWrong = shiftMs < 0 ? timeMs > this.nowMs : timeMs < atMs - shiftMs / 2
+    if (!isWrong) return timeMs
+    // If the clock was wrong in several ways, the latest possible date keeps things for long enough.
+    const byMs = timeMs + shiftMs < notBeforeMs ? -beyondMs : shiftMs
+    return Math.min(atMs, Math.max(0, timeMs + byMs))
+  }
+
+  pastNs(timeNs: bigint): bigint {
+    const timeMs = Number(timeNs / 1_000_000n)
+    return timeNs + BigInt(this.past(timeMs) - timeMs) * 1_000_000n
+  }
+
+  /** For a deadline that was set at the date `setMs`, or later. */
+  deadline(timeMs: number, setMs: number): number {
+    return timeMs > setMs ? timeMs + this.past(setMs) - setMs : timeMs
+  }
+
+  /** For a deadline of which it is not known when it was set. It may come too soon. */
+  shortDeadline(timeMs: number): number {
+    const { shiftMs, notBeforeMs, beyondMs = 0, atMs } = this.#correction
+    const isWrong = shiftMs < 0 ? timeMs + shiftMs >= notBeforeMs : timeMs < atMs - shiftMs / 2
+    return isWrong ? timeMs + shiftMs : Math.max(0, timeMs - beyondMs)
+  }
+
+  /** For the end of a lease, which its holder renews. */
+  lease(timeMs: number, ttlMsMax: number): number {
+    if (this.#correction.shiftMs < 0) return Math.min(timeMs, this.nowMs + ttlMsMax)
+    return this.shortDeadline(timeMs)
+  }
+}
+
+/** Programs may give a file any time. Only one that is about the time of the change is from the clock. */
+function timesOf(
+  dates: Dates,
+  { attributes, ctimeNs }: { attributes: Attributes; ctimeNs: bigint },
+): { attributes: Attributes; ctimeNs: bigint } {
+  const corrected = dates.pastNs(ctimeNs)
+  const ageNs = ctimeNs - attributes.mtimeNs
+  const isFromClock = ageNs > -60_000_000_000n && ageNs < 60_000_000_000n
+  const mtimeNs = attributes.mtimeNs + (isFromClock ? corrected - ctimeNs : 0n)
+  return { attributes: { ...attributes, mtimeNs }, ctimeNs: corrected }
+}
+
+function entryOf(dates: Dates, entry: NamespaceEntry): NamespaceEntry {
+  if (entry.kind === 'directory') return entry
+  const times = timesOf(dates, entry)
+  if (entry.kind === 'symlink' || entry.origin === undefined) return { ...entry, ...times }
+  const { origin, expiresAtMs } = entry
+  return {
+    ...entry,
+    ...times,
+    origin: { ...origin, timeMs: dates.past(origin.timeMs) },
+    ...(expiresAtMs !== undefined && { expiresAtMs: dates.deadline(expiresAtMs, origin.timeMs) }),
+  }
+}
+
+type Correct = (dates: Dates, bytes: Uint8Array) => Uint8Array
+
+function withCodec<T>(codec: RecordCodec<T>, correct: (dates: Dates, record: T) => T): Correct {
+  return (dates, bytes) => encodeRecord(codec, correct(dates, codec.decode(bytes)))
+}
+
+/**
+ * The records whose dates decide something, by the beginning of their keys. They are corrected in this order: first
+ * those that give access, and last the record by which the leader sees that a correction is needed.
+ */
+export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
+  [PREFIX.tokens]: (dates, bytes) => {
+    const token = decodeToken('', bytes)
+    const expiresAtMs = dates.deadline(token.expiresAtMs, token.createdAtMs)
+    return encodeToken({ ...token, createdAtMs: dates.past(token.createdAtMs), expiresAtMs })
+  },
+  [PREFIX.invitations]: (dates, bytes) => {
+    const invitation = decodeInvitation('', bytes)
+    return encodeInvitation({
+      ...invitation,
+      expiresAtMs: dates.shortDeadline(invitation.expiresAtMs),
+    })
+  },
+  [PREFIX.nodes]: (dates, bytes) => {
+    const node = decodeNode('', bytes)
+    const stateSinceMs = dates.past(node.stateSinceMs)
+    return encodeNode({ ...node, stateSinceMs, joinedAtMs: dates.past(node.joinedAtMs) })
+  },
+  [PREFIX.sessions]: withCodec(SESSIONS, (dates, session) => ({
+    ...session,
+    activeMs: dates.past(session.activeMs),
+  })),
+  [PREFIX.lockSessions]: withCodec(LOCK_SESSIONS, (dates, session) => ({
+    ...session,
+    expiresAtMs: dates.lease(session.expiresAtMs, LOCK_SESSION_TTL_MS_MAX),
+  })),
+  [PREFIX.transactions]: withCodec(TRANSACTIONS, (dates, transaction) => ({
+    ...transaction,
+    startedAtMs: dates.past(transaction.startedAtMs),
+    expiresAtMs: dates.lease(transaction.expiresAtMs, TRANSACTION_TTL_MS_MAX),
+  })),
+  [RETAINED_KEY]: withCodec(RETAINED, (dates, blocks) =>
+    blocks.map((block) => ({ ...block, timeMs: dates.past(block.timeMs) })),
+  ),
+  [RETENTION_KEY]: withCodec(RETENTION, (dates, retention) => ({
+    ...retention,
+    countedMs: Math.min(retention.countedMs, dates.nowMs),
+  })),
+  [PREFIX.entries]: withCodec(ENTRIES, entryOf),
+  [PREFIX.directories]: withCodec(DIRECTORIES, (dates, directory) => ({
+    ...directory,
+    ...timesOf(dates, directory),
+  })),
+  [PREFIX.pastVersions]: withCodec(PAST_VERSIONS, (dates, version) => ({
+    ...version,
+    entry: entryOf(dates, version.entry),
+    endedAtMs: dates.past(version.endedAtMs),
+  })),
+  [PREFIX.notes]: withCodec(NOTES, (dates, note) => ({ ...note, timeMs: dates.past(note.timeMs) })),
+  [CLUSTER_KEY]: (dates, bytes) => {
+    const cluster = decodeCluster(bytes)
+    return encodeCluster({ ...cluster, createdAtMs: dates.past(cluster.createdAtMs) })
+  },
+}
+
+/** Returns the record with corrected dates. Undefined if it has no wrong ones. */
+export function correctedRecord(
+  dates: Dates,
+  key: KeyText,
+  bytes: Uint8Array,
+): Uint8Array | undefined {
+  if (key === TOTALS_KEY) return undefined
+  const corrected = (DATED_RECORDS[key] ?? DATED_RECORDS[key.slice(0, 2)])?.(dates, bytes)
+  return corrected && Buffer.compare(corrected, bytes) !== 0 ? corrected : undefined
+}
+
+/** The only command whose time may be before the state's time. It replaces an unfinished correction. */
+export interface CorrectTimeCommand extends TimeShift {
+  type: 'correctTime'
+}
+
+const correctTime = defineCommand<CorrectTimeCommand, Record<never, never>>({
+  type: 'correctTime',
+  tag: COMMAND_NUMBERS.correctTime,
+  encode: (command) => packed((into) => writeShift(into, command)),
+  decode: (bytes) =>
+    readMessage('correct time', bytes, (from) => ({ type: 'correctTime', ...readShift(from) })),
+  apply: ({ view, timeMs }, { shiftMs, notBeforeMs, beyondMs = 0 }) => {
+    const correction = { shiftMs, notBeforeMs, beyondMs, atMs: timeMs }
+    view.putRecord(CORRECTION_KEY, correction, CORRECTION)
+    return {}
+  },
+  ...NOTHING,
+})
+
+/** Keys of records without wrong dates are skipped. */
+export interface CorrectDatesCommand {
+  type: 'correctDates'
+  /** Names the correction. The command does nothing if another one has replaced it. */
+  atMs: number
+  keys: readonly KeyText[]
+  /** Ends the correction. */
+  isLast: boolean
+}
+
+const correctDates = defineCommand<CorrectDatesCommand, Record<never, never>>({
+  type: 'correctDates',
+  tag: COMMAND_NUMBERS.correctDates,
+  encode: ({ atMs, keys, isLast }) =>
+    packed((into) => {
+      into.u64(atMs)
+      into.u8(isLast ? 1 : 0)
+      into.length(keys.length)
+      for (const key of keys) {
+        into.length(key.length)
+        into.bytes(bytesOfKey(key))
+      }
+    }),
+  decode: (bytes) =>
+    readMessage('correct dates', bytes, (from) => ({
+      type: 'correctDates',
+      atMs: from.u64(),
+      isLast: from.u8() !== 0,
+      keys: Array.from({ length: from.length(CORRECTED_MAX) }, () =>
+        textOfKey(from.bytes(from.length())),
+      ),
+    })),
+  apply: ({ view, timeMs }, { atMs, keys, isLast }) => {
+    const correction = readCorrection(view)
+    if (correction?.atMs !== atMs) return {}
+    const dates = new Dates(correction, timeMs)
+    for (const key of keys) {
+      const before = view.get(key)?.bytes
+      const after = before && correctedRecord(dates, key, before)
+      if (before === undefined || after === undefined) continue
+      view.put(key, after)
+      if (key.startsWith(PREFIX.entries)) moveExpiry(view, bytesOfKey(key), before, after)
+    }
+    if (isLast) view.delete(CORRECTION_KEY)
+    return {}
+  },
+  ...NOTHING,
+})
+
+function moveExpiry(view: Draft, key: Uint8Array, before: Uint8Array, after: Uint8Array): void {
+  const [old, next] = [ENTRIES.decode(before).expiresAtMs, ENTRIES.decode(after).expiresAtMs]
+  if (old === undefined || next === undefined || old === next) return
+  view.delete(expiryKey(old, entryDirectoryOf(key), entryNameOf(key)))
+  view.put(expiryKey(next, entryDirectoryOf(key), entryNameOf(key)), new Uint8Array(0))
+}
+
+export const TIME_COMMANDS = [correctTime, correctDates] as const
+
+/** Describes how the dates that were written by a wrong clock must change. */
+export interface TimeShift {
+  /** Negative if the clock was ahead. */
+  shiftMs: number
+  /** The clock was right until this time, so no corrected date is earlier. 0 if it is not known. */
+  notBeforeMs: number
+  /** How far the time goes back in addition to the unconfirmed jumps. Dates from before them move only this far. */
+  beyondMs?: number
+}

@@ -1,0 +1,122 @@
+/**
+ * The ledger of contents: the replicated state's records about each content.
+ *
+ * A content counts the entries that refer to it, for each policy. Its chunks belong to one extent, or to
+ * segments that have an extent each. The record of an extent says which nodes must hold it.
+ * The namespace changes the ledger through `refer` and `unrefer`; holders and
+ * the leader change extents with the commands of this folder.
+ *
+ * A policy belongs to the entry that refers to a content. The ledger only counts the references for each
+ * policy. Higher layers know what policies mean and apply the strictest one.
+ */
+export {
+  CONTENTS,
+  EXTENTS,
+  readHolders,
+  readWritten,
+  readWrittenExtent,
+  SEGMENT_BYTES,
+  SEGMENTS,
+  writeHolders,
+  writeWritten,
+} from './codec.js'
+export { LedgerDraft } from './commands/draft.js'
+export { checkWritten } from './commands/holders.js'
+export type { ExtentPlacement } from './commands/place-extents.js'
+export { markPurged, markSlices, replaceHolders } from './commands/placement.js'
+export { checkPolicy } from './commands/policies.js'
+export {
+  changeReference,
+  type NewReference,
+  refer,
+  referCopy,
+  storeAnew,
+  unrefer,
+} from './commands/refer.js'
+export { CONTENT_COMMANDS } from './commands/table.js'
+export {
+  type ExtentGroup,
+  ExtentIndex,
+  type GroupHolder,
+  groupHolder,
+  lackingOf,
+} from './extent-index.js'
+export {
+  copiesOn,
+  hasBytes,
+  hasRepeatedNode,
+  holderOn,
+  isNamed,
+  isOnlyPast,
+  isOnlySegment,
+  isPastPolicy,
+  isPinPolicy,
+  isSameFile,
+  isSegmentPolicy,
+  joinedPages,
+  keepingPolicies,
+  lastToStay,
+  lossesOfSlices,
+  lossesToDestroy,
+  pastPolicy,
+  pinPolicy,
+  referencesOf,
+  segmentPolicy,
+  sliceNumber,
+} from './extents.js'
+export { contentKey, contentOfKey, extentKey, segmentsKey } from './keys.js'
+export {
+  CHANGED_EXTENTS_MAX,
+  CLAIMED_CONTENTS_MAX,
+  COMMAND_EXTENTS_MAX,
+  DEFAULT_COPIES,
+  EXTENT_BYTES,
+  FILE_ID_BYTES_MAX,
+  SEGMENTS_MAX,
+} from './limits.js'
+export { contentsOfExtents, extentsPlacedOn, PlacementChanges } from './placements.js'
+export {
+  builtInPolicy,
+  codeWanted,
+  copiesWanted,
+  failuresToleratedByPolicy,
+  isCodeWanted,
+  type PolicyLookup,
+  policiesOf,
+  policyNamed,
+  policyUses,
+  storedPolicies,
+  unknownPolicy,
+} from './policies.js'
+export { isPurgeKey, PURGES, purgeKey, purgeOf, purges } from './purges.js'
+export {
+  contentOf,
+  contentsPlacedOn,
+  copiesCount,
+  extentOf,
+  extentWith,
+  firstStoredAs,
+  holdersOf,
+  isPlacedOn,
+  isSlice,
+  pendingHoldersOf,
+  segmentedFiles,
+  segmentsOf,
+  sliceSourcesOf,
+  storedAs,
+  unreadableExtents,
+} from './reads.js'
+export type {
+  ContentRecord,
+  ExtentCoding,
+  ExtentNumber,
+  ExtentRecord,
+  FileId,
+  Holder,
+  PlacedHolder,
+  Policy,
+  Segment,
+  SizedContent,
+  WrittenContent,
+  WrittenExtent,
+} from './types.js'

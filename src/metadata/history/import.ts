@@ -1,0 +1,229 @@
+/** Copies a node's former namespace into the cluster that it joined. */
+import { type AbortOptions, DpsError } from '../../base/index.js'
+import type { MetadataClient } from '../client/index.js'
+import {
+  DEFAULT_COPIES,
+  isPlacedOn,
+  policyNamed,
+  type Segment,
+  segmentsOf,
+  storedAs,
+} from '../contents/index.js'
+import type { View } from '../machine/index.js'
+import {
+  ADDED_SEGMENTS_MAX,
+  clusterPins,
+  DEFAULT_POLICY,
+  type EntryInfo,
+  isBucketName,
+  namesOfPath,
+  type Place,
+  PutBatch,
+  type PutContent,
+  type PutItem,
+  ROOT_DIRECTORY,
+  S3_UPLOADS_FOLDER,
+  statEntry,
+  walkEntries,
+} from '../namespace/index.js'
+
+const TRANSACTION_TTL_MS = 24 * 3600 * 1000
+
+/** The methods of the target's metadata client that an import needs. */
+export type ImportTarget = Pick<MetadataClient, 'execute' | 'read'>
+
+export interface ImportOptions extends AbortOptions {
+  /** Whether the holder has all blocks of a content. @default what `from` says; then files keep their segments */
+  isStored?: ((fileId: Uint8Array) => boolean) | undefined
+  /** Called for each entry that can't be copied. Without it, the first one stops the import. */
+  onFailure?: ((item: PutItem, message: string) => void) | undefined
+}
+
+/** True if the namespace has any entries. */
+export function holdsFiles(view: View): boolean {
+  return (statEntry(view, { directoryId: ROOT_DIRECTORY, names: [] }).entries ?? 0) > 0
+}
+
+/** Whether the cluster has pinned anything. */
+export async function holdsPins(view: View): Promise<boolean> {
+  for await (const _ of clusterPins(view)) return true
+  return false
+}
+
+/** Pins in a cluster what another one has pinned. Policies that it doesn't know become `default`. */
+export async function importPins(
+  from: View,
+  into: ImportTarget,
+  holder: string,
+  options: AbortOptions,
+): Promise<void> {
+  const view = await into.read(options)
+  for await (const { pinnedAtMs: _, ...pin } of clusterPins(from, options)) {
+    if (!isStoredOn(from, holder, pin.fileId)) continue
+    const policy = policyNamed(view, pin.policy) === undefined ? DEFAULT_POLICY : pin.policy
+    const holders = [{ peerId: holder, state: 'confirmed' as const }]
+    // The node has all blocks, also of a segmented file. That is split again later.
+    const where = { written: { holders }, by: holder, copies: DEFAULT_COPIES }
+    await into.execute({ type: 'pinContent', ...pin, policy, ...where }, options)
+  }
+}
+
+function isStoredOn(state: View, peerId: string, fileId: Uint8Array): boolean {
+  return storedAs(state, fileId).every((stored) => isPlacedOn(state, peerId, stored))
+}
+
+/**
+ * Copies all entries of a namespace. If a copy was interrupted, call this again: entries that are already
+ * there stay.
+ *
+ * @param from the namespace to copy
+ * @param under path of the target directory, which is created if it is missing
+ * @param holder peer id of the node that stores the contents
+ * @throws ALREADY_EXISTS if another entry has the same path, FAILED_PRECONDITION if the holder doesn't have a
+ * content
+ */
+export async function importNamespace(
+  from: View,
+  into: ImportTarget,
+  under: string,
+  holder: string,
+  { isStored, onFailure, ...options }: ImportOptions = {},
+): Promise<{ files: number }> {
+  const names = namesOfPath(under)
+  const { transactionId } = await into.execute(
+    { type: 'openTransaction', holder, ttlMs: TRANSACTION_TTL_MS },
+    options,
+  )
+  const close = {
+    type: 'closeTransactions' as const,
+    transactionIds: [transactionId],
+    expiredOnly: false,
+  }
+  try {
+    return await copy(from, into, { names, transactionId, holder, isStored, onFailure }, options)
+  } finally {
+    // If closing fails, the transaction expires by itself.
+    await into.execute(close, options).catch(() => {})
+  }
+}
+
+interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure'> {
+  holder: string
+  /** The path of the target directory. */
+  names: readonly string[]
+  transactionId: number
+}
+
+async function copy(
+  from: View,
+  into: ImportTarget,
+  { names, transactionId, holder, isStored, onFailure }: CopyInit,
+  options: AbortOptions,
+): Promise<{ files: number }> {
+  const root = statEntry(from, { directoryId: ROOT_DIRECTORY, names: [] })
+  let files = 0
+  /**
+   * Directories created here. Adding entries changed their times, so their attributes are restored at the
+   * end.
+   */
+  const made: PutItem[] = []
+  const batch = new PutBatch(async (items) => {
+    const result = await into.execute(
+      { type: 'put', transactionId, items, closes: false, copies: DEFAULT_COPIES },
+      options,
+    )
+    for (const [i, outcome] of result.items.entries()) {
+      if (!('code' in outcome)) {
+        const item = items[i]!
+        const isNew = item.content.kind === 'directory' && !outcome.replaced
+        if (isNew) made.push({ ...item, content: { kind: 'directory', restore: true } })
+        continue
+      }
+      if (outcome.code === 'ALREADY_EXISTS' && (await isThere(into, items[i]!, options))) continue
+      if (onFailure === undefined) {
+        throw new DpsError(outcome.code, outcome.message, { hint: outcome.hint })
+      }
+      onFailure(items[i]!, outcome.message)
+    }
+  })
+  const addSegmented = async (item: PutItem, all: readonly Segment[]) => {
+    const written = { holders: [{ peerId: holder, state: 'confirmed' as const }] }
+    const added = all.map(({ fileId, sizeBytes }, at) => ({
+      fileId,
+      sizeBytes,
+      written,
+      isIndex: at === 0,
+    }))
+    const command = {
+      type: 'addSegments' as const,
+      transactionId,
+      policy: DEFAULT_POLICY,
+      copies: DEFAULT_COPIES,
+    }
+    while (added.length > 0) {
+      await into.execute({ ...command, segments: added.splice(0, ADDED_SEGMENTS_MAX) }, options)
+    }
+    await batch.add(item)
+    await batch.flush()
+  }
+  if (names.length > 0) {
+    const { attributes } = root
+    const place = { directoryId: ROOT_DIRECTORY, names }
+    await into.execute({ type: 'mkdir', place, attributes, parents: true }, options)
+  }
+  for await (const { folder, entries } of walkEntries(from, ROOT_DIRECTORY, options)) {
+    for (const info of entries) {
+      const path = [...folder, info.name]
+      // Nobody could continue these uploads.
+      if (path[0] === S3_UPLOADS_FOLDER) continue
+      // Buckets are always at the top.
+      const above = isBucketName(path[0]) ? [] : names
+      const place = { directoryId: ROOT_DIRECTORY, names: [...above, ...path] }
+      const item = itemOf(info, place)
+      if (info.kind === 'file') files++
+      const { content } = item
+      if (content.kind !== 'file' || isStored?.(content.fileId)) {
+        await batch.add(item)
+        continue
+      }
+      if (isStored === undefined && isStoredOn(from, holder, content.fileId)) {
+        const segments = segmentsOf(from, content.fileId)
+        if (segments === undefined) await batch.add(item)
+        else
+          await addSegmented({ ...item, content: { ...content, written: { segments } } }, segments)
+        continue
+      }
+      const message = `the content of /${place.names.join('/')} is not stored on this node`
+      if (onFailure === undefined) throw new DpsError('FAILED_PRECONDITION', message)
+      onFailure(item, message)
+    }
+  }
+  await batch.flush()
+  for (const item of made.splice(0)) await batch.add(item)
+  await batch.flush()
+  return { files }
+}
+
+function itemOf(info: EntryInfo, place: Place): PutItem {
+  const { attributes, kind } = info
+  const common = { place, attributes, ...(kind !== 'directory' && { expected: 0 }) }
+  return { ...common, content: putContentOf(info) }
+}
+
+function putContentOf(info: EntryInfo): PutContent {
+  const { kind, fileId, sizeBytes, target = '', details, sha256 } = info
+  if (kind === 'directory') return { kind }
+  if (kind === 'symlink' || fileId === undefined) return { kind: 'symlink', target }
+  const file = { kind, fileId, sizeBytes, policy: info.policy || DEFAULT_POLICY }
+  return { ...file, ...(details && { details }), ...(sha256 && { sha256 }) }
+}
+
+async function isThere(into: ImportTarget, item: PutItem, options: AbortOptions): Promise<boolean> {
+  const { content, place } = item
+  const there = statEntry(await into.read(options), place)
+  if (content.kind === 'symlink') return there.target === content.target
+  const { fileId } = there
+  return (
+    content.kind === 'file' && fileId !== undefined && Buffer.compare(fileId, content.fileId) === 0
+  )
+}

@@ -1,0 +1,12 @@
+/** Reads, compares, restores, exports and purges past states. */
+export { type CosignedBlock, Cosigner } from './cosigner.js'
+export { type ContentSource, checkExported, fileIdsOf, lastSealed } from './export.js'
+export { History } from './history.js'
+export { holdsFiles, holdsPins, importNamespace, importPins } from './import.js'
+export { type ContentUse, KeptFiles } from './kept-files.js'
+export { keyOfWords, wordsOfKey } from './key-words.js'
+export { MemberKeys } from './member-keys.js'
+export { PageCalls } from './page-calls.js'
+export { PastView } from './past-view.js'
+export { SealSchedule } from './seal-schedule.js'
+export { type SealedFiles, sealedAmong, sealedBelow } from './sealed-files.js'

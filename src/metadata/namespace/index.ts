@@ -1,0 +1,150 @@
+/** The tree of names that refer to contents, with past versions, quotas and pins. */
+export {
+  isBucketName,
+  isForS3Only,
+  isUploadPath,
+  nameOfS3Bucket,
+  namesInPath,
+  pathOfNames,
+  S3_LOCK_ATTRIBUTE,
+  S3_SETTINGS_ATTRIBUTE,
+  S3_UPLOADS_FOLDER,
+  S3_VERSIONS_ATTRIBUTE,
+  s3BucketName,
+} from './bucket-names.js'
+export {
+  type ChangeNote,
+  changeNotes,
+  identityOf,
+  lastIrreversible,
+  NOTES,
+  type NotedEntry,
+} from './change-notes.js'
+export { DIRECTORIES, ENTRIES, PAST_VERSIONS, POSITIONS, TOTALS, TRANSACTIONS } from './codec.js'
+export type { CopyItem } from './commands/copy.js'
+export { spanOf } from './commands/past.js'
+export type { SetPublicAccessCommand } from './commands/public-access.js'
+export { lockedContent, PURGE_ITEMS_MAX } from './commands/purge.js'
+export { onlyChange, putItemBytesMax } from './commands/put-codec.js'
+export type { RestoreItem } from './commands/restore.js'
+export { NAMESPACE_COMMANDS } from './commands/table.js'
+export { withUserAttribute } from './commands/user-attributes.js'
+export { ADDED_SEGMENTS_MAX, type NewSegment } from './commands/written.js'
+export { FileTrail } from './file-trail.js'
+export { DEFAULT_POLICY, inheritsPolicy, ownPolicy, SAME_POLICY } from './folder-policies.js'
+export { FolderSizes } from './folder-sizes.js'
+export {
+  ALL_ENTRIES,
+  changedNames,
+  entryDirectoryOf,
+  entryNameOf,
+  entryRange,
+  expiryKey,
+  isExpiryKey,
+  numberOfKey,
+  positionKey,
+  readExpiryKey,
+  TOTALS_KEY,
+  touchesFolderPolicies,
+  touchesQuotas,
+  touchesTrash,
+  transactionKey,
+  trashKey,
+} from './keys.js'
+export {
+  CLOSE_TRANSACTIONS_MAX,
+  COPY_ITEMS_MAX,
+  EXPIRED_MAX,
+  PAST_VERSIONS_MAX,
+  PRUNE_NAMES_MAX,
+  PUT_BYTES_MAX,
+  PUT_ITEMS_MAX,
+  TARGET_BYTES_MAX,
+  TRANSACTION_TTL_MS_MAX,
+  UNDO_AUTHOR,
+} from './limits.js'
+export { isLockedEntry, LOCK_MODES, lockedObject } from './object-lock.js'
+export {
+  historyUntilMs,
+  isOnlyForHistory,
+  mayDropEarly,
+  type NumberedVersion,
+  type PastSpace,
+  pastNames,
+  pastSpace,
+  pastVersionOf,
+  pastVersions,
+  versionsAround,
+  versionsAt,
+} from './past-versions.js'
+export {
+  hasPath,
+  hasPublicFiles,
+  isPrivate,
+  isPublic,
+  nearestFolder,
+  policyOf,
+  policyOfNew,
+} from './path-policies.js'
+export { joinPath, namesOfPath, pathsOf, placeOf, plainPath } from './paths.js'
+export { clusterPinOf, clusterPins } from './pins.js'
+export {
+  type BucketPolicy,
+  GRANTS_MAX,
+  isGranted,
+  listPublicAccess,
+  NO_PUBLIC_ACCESS,
+  PUBLIC_ACTIONS,
+  type PublicAccess,
+  type PublicAction,
+  type PublicGrant,
+  patternsOf,
+  publicAccessKey,
+  publicAccessOf,
+  touchesPublicAccess,
+  uploadUseOf,
+} from './public-access.js'
+export { PutBatch } from './put-batch.js'
+export { folderFull, leastRoom, quotas } from './quotas.js'
+export {
+  changedFolders,
+  checkVersion,
+  currentPathOf,
+  detachedDirectories,
+  type EntryInfo,
+  entryIn,
+  expiredEntries,
+  fileAt,
+  listEntries,
+  namesOf,
+  namespaceTotals,
+  namespaceTree,
+  pathAt,
+  pathsWithPolicy,
+  policyAt,
+  statEntry,
+  transactionOf,
+  transactions,
+  walkEntries,
+} from './reads.js'
+export { DETACHED, idOf, lastChangeOf, readDirectory, readEntry, readTotals } from './records.js'
+export { filesWith, newestFiles, searchEntries } from './search.js'
+export {
+  type Attributes,
+  type DirectoryId,
+  type EntryChange,
+  type EntryName,
+  type Expected,
+  type FileEntry,
+  type NamespaceEntry,
+  type NamespaceId,
+  type NamespaceTotals,
+  type Place,
+  type PutContent,
+  type PutFile,
+  type PutItem,
+  ROOT_DIRECTORY,
+} from './types.js'
+export { UndoWindows, undoWindows } from './undo-windows.js'
+export { isKeptVersion, isOnlyMarker, isVersioned, versioningOf } from './versioning.js'
+export { spotAt } from './walk.js'

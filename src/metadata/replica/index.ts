@@ -1,0 +1,8 @@
+/** One member's copy of the log and the state, with the pages of its sealed states. */
+export { CurrentReplica } from './current-replica.js'
+export { PageStore, type SealedVersion } from './page-store.js'
+export { Replica } from './replica.js'
+export { isSealed } from './sealed-rows.js'
+export type { OtherMembers } from './state-fetcher.js'
+export type { BlockSigner } from './state-sealer.js'
+export { PAGES_DIRECTORY } from './stored-pages.js'

@@ -1,0 +1,228 @@
+/**
+ * The files of a page store: two LevelDB databases. One contains only pages, under growing numbers. LevelDB writes
+ * such records twice, to its log and to a table, and never merges the tables. The other one, the index, has hashes as
+ * keys. So its tables are merged again and again, but they are small.
+ *
+ * Deleting some pages makes LevelDB write most of the others again. So pages are only noted as free, and deleted
+ * together once there are more than twice as many as the others.
+ *
+ * | database | key | value |
+ * |---|---|---|
+ * | pages | `p/` number | a page |
+ * | index | `f/` number | empty: this page is free |
+ * | index | `n/` | u64 number of the next page, u64 pages in use, u64 free pages |
+ * | index | others | those of the page store |
+ */
+import { join } from 'node:path'
+import { DpsError } from '../../base/index.js'
+import {
+  damagedLevelFiles,
+  type LevelDb,
+  type LevelDbInit,
+  levelDb,
+  levelError,
+  openLevel,
+} from '../../leveldb/index.js'
+import { bytesOfKey, keyOf, packed, rangeOf, readU64 } from '../machine/index.js'
+
+/** In the directory of the pages. */
+const INDEX_DIRECTORY = 'index'
+const PAGES = rangeOf('p/')
+const FREE = rangeOf('f/')
+const COUNTS = bytesOfKey(keyOf('n/'))
+const FREE_FACTOR = 2
+/** So few take little space, and deleting them takes as long as a few seals. */
+const FREE_MIN = 1000
+const MIB = 2 ** 20
+const PAGES_INIT = { writeBufferSize: 4 * MIB, maxFileSize: 8 * MIB, cacheSize: 4 * MIB }
+/** Each time the buffer is full, LevelDB writes most of the index again. */
+const INDEX_INIT = { writeBufferSize: 12 * MIB, maxFileSize: 8 * MIB, cacheSize: 4 * MIB }
+/** Records that are deleted in one write. */
+const WRITTEN_TOGETHER = 10_000
+const SYNC = { sync: true } as object
+
+interface Counts {
+  /** The number of the next page. */
+  next: number
+  used: number
+  free: number
+}
+
+/** Changes that are written together. */
+export interface PageBatch {
+  /** Adds a record to the index. */
+  put(key: Uint8Array, value: Uint8Array): void
+  /** Deletes a record of the index. */
+  del(key: Uint8Array): void
+  /** @returns its number */
+  addPage(bytes: Uint8Array): number
+  replacePage(number: number, bytes: Uint8Array): void
+  freePage(number: number): void
+}
+
+export class PageFiles {
+  readonly #path: string
+  readonly #pages: LevelDb
+  readonly #index: LevelDb
+  #counts: Counts = { next: 1, used: 0, free: 0 }
+
+  private constructor(path: string, pages: LevelDb, index: LevelDb) {
+    this.#path = path
+    this.#pages = pages
+    this.#index = index
+  }
+
+  /** @throws DATA_LOSS if the files are damaged, RESOURCE_EXHAUSTED if the disk is full */
+  static async open(path: string): Promise<PageFiles> {
+    const pages = await openWhole(path, PAGES_INIT)
+    try {
+      const index = await openWhole(join(path, INDEX_DIRECTORY), INDEX_INIT)
+      const files = new PageFiles(path, pages, index)
+      await files.#prepare().catch(async (error) => {
+        await index.close()
+        throw error
+      })
+      return files
+    } catch (error) {
+      await pages.close()
+      throw levelError(error, path)
+    }
+  }
+
+  async #prepare(): Promise<void> {
+    const counts = this.get(COUNTS)
+    if (counts !== undefined) {
+      const [next, used, free] = [readU64(counts, 0), readU64(counts, 8), readU64(counts, 16)]
+      this.#counts = { next, used, free }
+      // A crash can leave pages that the index doesn't know.
+      await this.#pages.clear({ gte: keyOfPage(next), lt: PAGES.lt })
+      return
+    }
+    for await (const key of this.#pages.keys(PAGES)) {
+      this.#counts.next = readU64(key, 2) + 1
+      this.#counts.used++
+    }
+  }
+
+  /** Reads a record of the index. */
+  get(key: Uint8Array): Uint8Array | undefined {
+    return this.#read(this.#index, key)
+  }
+
+  page(number: number): Uint8Array | undefined {
+    return this.#read(this.#pages, keyOfPage(number))
+  }
+
+  #read(db: LevelDb, key: Uint8Array): Uint8Array | undefined {
+    try {
+      return db.getSync(key)
+    } catch (error) {
+      throw levelError(error, this.#path)
+    }
+  }
+
+  /** Reads records of the index. */
+  iterator(range: { gte: Uint8Array; lt: Uint8Array }) {
+    return this.#index.iterator(range)
+  }
+
+  /** All pages with their numbers, also the free ones. */
+  async *pages(): AsyncGenerator<[number: number, bytes: Uint8Array]> {
+    for await (const [key, bytes] of this.#pages.iterator(PAGES)) yield [readU64(key, 2), bytes]
+  }
+
+  /** Writes all changes or none. They survive power loss once this resolves. */
+  async write(fill: (batch: PageBatch) => Promise<void>): Promise<void> {
+    const pages = this.#pages.batch()
+    const index = this.#index.batch()
+    const counts = this.#counts
+    try {
+      await fill({
+        put: (key, value) => void index.put(key, value),
+        del: (key) => void index.del(key),
+        addPage(bytes) {
+          pages.put(keyOfPage(counts.next), bytes)
+          counts.used++
+          return counts.next++
+        },
+        replacePage: (number, bytes) => void pages.put(keyOfPage(number), bytes),
+        freePage(number) {
+          index.put(keyOfFree(number), new Uint8Array(0))
+          counts.used--
+          counts.free++
+        },
+      })
+      index.put(COUNTS, packedCounts(counts))
+      // In this order, the index never names a page that is not stored.
+      if (pages.length > 0) await pages.write(SYNC)
+      await index.write(SYNC)
+    } catch (error) {
+      throw levelError(error, this.#path)
+    } finally {
+      await Promise.all([pages.close(), index.close()])
+    }
+  }
+
+  /** Deletes the free pages, if there are many. */
+  async deleteFree(): Promise<void> {
+    const { used, free } = this.#counts
+    if (free <= Math.max(FREE_MIN, FREE_FACTOR * used)) return
+    try {
+      await this.#deleteFree()
+    } catch (error) {
+      throw levelError(error, this.#path)
+    }
+  }
+
+  async #deleteFree(): Promise<void> {
+    for (;;) {
+      const keys = await this.#index.keys({ ...FREE, limit: WRITTEN_TOGETHER }).all()
+      if (keys.length === 0) break
+      const deletions = keys.map((key) => ({ type: 'del' as const, key }))
+      const ofPages = keys.map((key) => ({ type: 'del' as const, key: keyOfPage(readU64(key, 2)) }))
+      await this.#pages.batch(ofPages, SYNC)
+      await this.#index.batch(deletions, SYNC)
+    }
+    this.#counts.free = 0
+    await this.#index.put(COUNTS, packedCounts(this.#counts), SYNC)
+    await this.compactPages()
+  }
+
+  /** Deletes everything. */
+  async clear(): Promise<void> {
+    await this.#index.clear()
+    await this.#pages.clear()
+    this.#counts = { next: 1, used: 0, free: 0 }
+  }
+
+  /** Writes all pages again, so that the files contain no deleted or replaced ones. */
+  compactPages(): Promise<void> {
+    return this.#pages.compactRange(PAGES.gte, PAGES.lt)
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#pages.close(), this.#index.close()])
+  }
+}
+
+async function openWhole(path: string, init: LevelDbInit): Promise<LevelDb> {
+  // LevelDB hides damage in its logs, and a damaged table can crash the process.
+  const { logs, tables } = await damagedLevelFiles(path)
+  const [damage] = [...tables, ...logs]
+  if (damage !== undefined) throw new DpsError('DATA_LOSS', `${path} is damaged: ${damage}`)
+  return openLevel(() => levelDb(path, init), path)
+}
+
+function keyOfPage(number: number): Uint8Array {
+  return bytesOfKey(keyOf('p/', number))
+}
+
+function keyOfFree(number: number): Uint8Array {
+  return bytesOfKey(keyOf('f/', number))
+}
+
+function packedCounts({ next, used, free }: Counts): Uint8Array {
+  return packed((into) => {
+    for (const count of [next, used, free]) into.u64(count)
+  })
+}

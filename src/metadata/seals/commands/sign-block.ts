@@ -1,0 +1,79 @@
+/** `signBlock`: a voter has computed the root of the sealed state, and signed the block with this root. */
+import { DpsError } from '../../../base/index.js'
+import { formatNote, isSignedBy } from '../../../chain/index.js'
+import {
+  COMMAND_NUMBERS,
+  defineCommand,
+  keyOf,
+  PREFIX,
+  packed,
+  readMessage,
+} from '../../machine/index.js'
+import { RETAINED, RETAINED_KEY, retainedBlocks, retentionOf } from '../retention.js'
+import {
+  agreedRoot,
+  blockText,
+  type RootSignature,
+  readSeal,
+  readSignature,
+  SEAL_KEY,
+  SEALS,
+  writeSignature,
+} from '../seal.js'
+
+/** Only the first signature of each voter counts. */
+export interface SignBlockCommand extends RootSignature {
+  type: 'signBlock'
+  /** The index of the command that sealed the state. */
+  index: number
+}
+
+/** The block exists as soon as more than half of the voters have signed the same root. */
+export const signBlock = defineCommand<SignBlockCommand, { isBlock: boolean }>({
+  type: 'signBlock',
+  tag: COMMAND_NUMBERS.signBlock,
+  encode: (command) =>
+    packed((into) => {
+      into.u64(command.index)
+      writeSignature(into, command)
+    }),
+  decode: (bytes) =>
+    readMessage('sign block', bytes, (from) => ({
+      type: 'signBlock',
+      index: from.u64(),
+      ...readSignature(from),
+    })),
+  apply: ({ view }, { index, signer, root, signature }) => {
+    const seal = readSeal(view)
+    if (seal?.block.index !== index) {
+      throw new DpsError('ABORTED', `the seal at ${index} was replaced by a later one`)
+    }
+    if (!seal.block.voters.includes(signer)) {
+      throw new DpsError('PERMISSION_DENIED', `${signer} was not a voter when the state was sealed`)
+    }
+    if (!isSignedBy(blockText(seal, root), { signer, signature })) {
+      throw new DpsError('INVALID_ARGUMENT', `the signature of ${signer} is wrong`)
+    }
+    const isFirst = seal.signatures.every((other) => other.signer !== signer)
+    const signatures = isFirst ? [...seal.signatures, { signer, root, signature }] : seal.signatures
+    const signed = { ...seal, signatures }
+    view.putRecord(SEAL_KEY, signed, SEALS)
+    const agreed = agreedRoot(signed)
+    if (agreed === undefined) return { isBlock: false }
+    const { height, timeMs } = seal.block
+    if (agreedRoot(seal) === undefined) {
+      const { ranMs } = retentionOf(view)
+      const retained = [...retainedBlocks(view), { height, index, timeMs, ranMs }]
+      view.putRecord(RETAINED_KEY, retained, RETAINED)
+    }
+    // Later signatures are added to the block.
+    const note = formatNote({
+      text: blockText(signed, agreed),
+      signatures: signatures.filter((each) => each.root === agreed),
+    })
+    view.put(keyOf(PREFIX.blocks, height), new TextEncoder().encode(note))
+    return { isBlock: true }
+  },
+  encodeResult: ({ isBlock }) => packed((into) => into.u8(isBlock ? 1 : 0)),
+  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ isBlock: from.u8() === 1 })),
+})

@@ -1,0 +1,13 @@
+/** The commands that sign blocks, and decide how long their states are kept. */
+import { releaseBlocks } from './release-blocks.js'
+import { setHistoryKey } from './set-history-key.js'
+import { countRunning, setRetention } from './set-retention.js'
+import { signBlock } from './sign-block.js'
+
+export const HISTORY_COMMANDS = [
+  signBlock,
+  releaseBlocks,
+  setRetention,
+  countRunning,
+  setHistoryKey,
+] as const

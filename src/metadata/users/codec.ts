@@ -1,0 +1,326 @@
+/**
+ * Converts between the records and commands in `protos/dps/metadata/v1/access.proto` and the types of this
+ * module.
+ */
+import { DpsError, wireBytes } from '../../base/index.js'
+import {
+  AccessTotals,
+  CertificateAuthority,
+  CreateToken,
+  CreateTokenResult,
+  RemoveTokens,
+  RemoveUser,
+  SetLink,
+  SetUser,
+  TokenRecord,
+  UserRecord,
+} from '../../wire/metadata/access.js'
+import {
+  checkLabel,
+  checkName,
+  checkPasskey,
+  checkPassword,
+  checkPaths,
+  checkTokenId,
+  PASSKEYS_MAX,
+  PATHS_MAX,
+  TOKEN_TTL_MS_MAX,
+  TOKENS_REMOVED_MAX,
+} from './limits.js'
+import {
+  type AccessToken,
+  type AuthorityRecord,
+  type Passkey,
+  type PasswordHash,
+  ROLES,
+  SHARE_KINDS,
+  type ShareKind,
+  type User,
+  type UserRole,
+} from './types.js'
+
+export type AccessCommand =
+  | {
+      type: 'setUser'
+      name: string
+      /** True: the user must not exist. False: the user must exist. */
+      isNew: boolean
+      /** Undefined fields stay as they are. */
+      role?: UserRole | undefined
+      paths?: readonly string[] | undefined
+      password?: PasswordHash | undefined
+      /** Added to those of the user. */
+      passkey?: Passkey | undefined
+    }
+  | { type: 'removeUser'; name: string }
+  | {
+      type: 'createToken'
+      id: string
+      secretHash: Uint8Array
+      user: string
+      label: string
+      role: UserRole
+      paths: readonly string[]
+      /** 0: the token never expires. */
+      ttlMs: number
+      share?: ShareKind | undefined
+      parent: string
+      password?: PasswordHash | undefined
+    }
+  | {
+      type: 'setLink'
+      id: string
+      /** Undefined fields stay as they are. */
+      ttlMs?: number | undefined
+      share?: ShareKind | undefined
+      /** `none` removes it. */
+      password?: PasswordHash | 'none' | undefined
+    }
+  | { type: 'removeTokens'; ids: readonly string[] }
+  | ({ type: 'setAuthority' } & AuthorityRecord)
+
+export type AccessCommandOf<T extends AccessCommand['type']> = Extract<AccessCommand, { type: T }>
+
+const HASH_BYTES = 32
+const AUTHORITY_BYTES_MAX = 16 * 1024
+
+export interface Totals {
+  users: number
+  tokens: number
+  shares: number
+}
+
+export function encodeTotals(totals: Totals): Uint8Array {
+  return AccessTotals.encode(totals)
+}
+
+export function decodeTotals(bytes: Uint8Array): Totals {
+  return record('users and tokens', () => AccessTotals.decode(bytes))
+}
+
+export function encodeUser({ role, paths, password, passkeys, ...user }: User): Uint8Array {
+  return UserRecord.encode({
+    ...user,
+    role: roleToWire(role),
+    paths: [...paths],
+    passkeys: passkeys.map(passkeyToWire),
+    ...(password && { password: passwordToWire(password) }),
+  })
+}
+
+export function decodeUser(name: string, bytes: Uint8Array): User {
+  return record(`user ${name}`, () => {
+    const { role, ...wire } = UserRecord.decode(bytes, { limits: { passkeys: PASSKEYS_MAX } })
+    return { ...wire, name, role: roleFrom(role) }
+  })
+}
+
+export function encodeToken(given: AccessToken): Uint8Array {
+  const { role, paths, secretHash, share, password, ...token } = given
+  return TokenRecord.encode({
+    ...token,
+    ...(password && { password: passwordToWire(password) }),
+    role: roleToWire(role),
+    paths: [...paths],
+    secretHash: wireBytes(secretHash),
+    share: shareToWire(share),
+  })
+}
+
+export function decodeToken(id: string, bytes: Uint8Array): AccessToken {
+  return record(`token ${id}`, () => {
+    const { role, share, ...wire } = TokenRecord.decode(bytes)
+    return { ...wire, id, role: roleFrom(role), share: shareFrom(share) }
+  })
+}
+
+export function encodeAuthority({ certificate, sealedKey, name, hosts }: AuthorityRecord) {
+  return CertificateAuthority.encode({
+    name,
+    hosts: [...hosts],
+    certificate: wireBytes(certificate),
+    sealedKey: wireBytes(sealedKey),
+  })
+}
+
+export function decodeAuthority(bytes: Uint8Array): AuthorityRecord {
+  return record('the certificate authority', () => CertificateAuthority.decode(bytes))
+}
+
+type Codec<T extends AccessCommand['type']> = {
+  encode(command: AccessCommandOf<T>): Uint8Array
+  decode(bytes: Uint8Array): AccessCommandOf<T>
+}
+
+/** Decoding checks every field, because the bytes may come from any member. */
+export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
+  setUser: {
+    encode: ({ name, isNew, role, paths = [], password, passkey }) =>
+      SetUser.encode({
+        name,
+        isNew,
+        role: role === undefined ? 0 : roleToWire(role),
+        paths: [...paths],
+        ...(password && { password: passwordToWire(password) }),
+        ...(passkey && { passkey: passkeyToWire(passkey) }),
+      }),
+    decode: (bytes) => {
+      const wire = read(() => SetUser.decode(bytes, { limits: { paths: PATHS_MAX } }))
+      const { name, isNew, role, paths, password, passkey } = wire
+      checkName(name)
+      if (paths.length > 0) checkPaths(paths)
+      if (password !== undefined) checkPassword(password)
+      if (passkey !== undefined) checkPasskey(passkey)
+      return {
+        type: 'setUser',
+        name,
+        isNew,
+        ...(role !== 0 && { role: roleFrom(role) }),
+        ...(paths.length > 0 && { paths }),
+        ...(password && { password }),
+        ...(passkey && { passkey }),
+      }
+    },
+  },
+  removeUser: {
+    encode: (command) => RemoveUser.encode(command),
+    decode: (bytes) => ({ type: 'removeUser', name: read(() => RemoveUser.decode(bytes)).name }),
+  },
+  createToken: {
+    encode: ({ role, paths, secretHash, share, password, ...command }) =>
+      CreateToken.encode({
+        ...command,
+        ...(password && { password: passwordToWire(password) }),
+        share: shareToWire(share),
+        role: roleToWire(role),
+        paths: [...paths],
+        secretHash: wireBytes(secretHash),
+      }),
+    decode: (bytes) => {
+      const wire = read(() => CreateToken.decode(bytes, { limits: { paths: PATHS_MAX } }))
+      const { id, secretHash, user, label, role, paths, ttlMs, parent, password } = wire
+      checkTokenId(id)
+      if (parent !== '') checkTokenId(parent)
+      if (password !== undefined) checkPassword(password)
+      checkLabel(label)
+      checkPaths(paths)
+      if (user !== '') checkName(user)
+      if (secretHash.byteLength !== HASH_BYTES) throw bad('the hash of a token has 32 bytes')
+      checkLifetime(ttlMs)
+      return {
+        type: 'createToken',
+        id,
+        secretHash,
+        user,
+        label,
+        paths,
+        ttlMs,
+        parent,
+        role: roleFrom(role),
+        share: shareFrom(wire.share),
+        ...(password && { password }),
+      }
+    },
+  },
+  setLink: {
+    encode: ({ id, ttlMs, share, password }) =>
+      SetLink.encode({
+        id,
+        ttlMs,
+        share: shareToWire(share),
+        withoutPassword: password === 'none',
+        ...(typeof password === 'object' && { password: passwordToWire(password) }),
+      }),
+    decode: (bytes) => {
+      const { id, ttlMs, password, ...wire } = read(() => SetLink.decode(bytes))
+      checkTokenId(id)
+      if (ttlMs !== undefined) checkLifetime(ttlMs)
+      if (password !== undefined) checkPassword(password)
+      return {
+        type: 'setLink',
+        id,
+        ttlMs,
+        share: shareFrom(wire.share),
+        password: wire.withoutPassword ? 'none' : password,
+      }
+    },
+  },
+  removeTokens: {
+    encode: ({ ids }) => RemoveTokens.encode({ ids: [...ids] }),
+    decode: (bytes) => {
+      const { ids } = read(() =>
+        RemoveTokens.decode(bytes, { limits: { ids: TOKENS_REMOVED_MAX } }),
+      )
+      return { type: 'removeTokens', ids }
+    },
+  },
+  setAuthority: {
+    encode: encodeAuthority,
+    decode: (bytes) => {
+      if (bytes.byteLength > AUTHORITY_BYTES_MAX) throw bad('a certificate authority is too large')
+      return { type: 'setAuthority', ...read(() => CertificateAuthority.decode(bytes)) }
+    },
+  },
+}
+
+export type TokenTimes = Pick<AccessToken, 'createdAtMs' | 'expiresAtMs'>
+
+export function encodeTokenResult(result: TokenTimes): Uint8Array {
+  return CreateTokenResult.encode(result)
+}
+
+export function decodeTokenResult(bytes: Uint8Array): TokenTimes {
+  return read(() => CreateTokenResult.decode(bytes))
+}
+
+function checkLifetime(ttlMs: number): void {
+  if (ttlMs > TOKEN_TTL_MS_MAX) throw bad('a token is valid for at most 100 years')
+}
+
+function passwordToWire({ salt, hash, ...rest }: PasswordHash) {
+  return { ...rest, salt: wireBytes(salt), hash: wireBytes(hash) }
+}
+
+function passkeyToWire({ id, publicKey }: Passkey) {
+  return { id: wireBytes(id), publicKey: wireBytes(publicKey) }
+}
+
+function shareToWire(share: ShareKind | undefined): number {
+  return share === undefined ? 0 : SHARE_KINDS.indexOf(share) + 1
+}
+
+function shareFrom(wire: number): ShareKind | undefined {
+  const share = SHARE_KINDS[wire - 1]
+  if (share === undefined && wire !== 0) throw bad(`unknown kind of link ${wire}`)
+  return share
+}
+
+function roleToWire(role: UserRole): number {
+  return ROLES.indexOf(role) + 1
+}
+
+function roleFrom(wire: number): UserRole {
+  const role = ROLES[wire - 1]
+  if (role === undefined) throw bad(`unknown role ${wire}`)
+  return role
+}
+
+function read<T>(decode: () => T): T {
+  try {
+    return decode()
+  } catch (cause) {
+    throw new DpsError('INVALID_ARGUMENT', 'an access command that cannot be decoded', { cause })
+  }
+}
+
+function record<T>(what: string, decode: () => T): T {
+  try {
+    return decode()
+  } catch (cause) {
+    throw new DpsError('DATA_LOSS', `the record of ${what} is damaged`, { cause })
+  }
+}
+
+function bad(message: string): DpsError {
+  return new DpsError('INVALID_ARGUMENT', message)
+}

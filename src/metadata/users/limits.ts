@@ -1,0 +1,90 @@
+/** Limits for the records of people and tokens, and checks of their fields. Pure. */
+import { DpsError } from '../../base/index.js'
+import { TARGET_BYTES_MAX } from '../namespace/index.js'
+import type { Passkey, PasswordHash } from './types.js'
+
+/** Every node keeps all of them in memory. */
+export const USERS_MAX = 10_000
+export const TOKENS_MAX = 10_000
+/** The most tokens that one command removes. */
+export const TOKENS_REMOVED_MAX = 1024
+/** The most folders of one user or token. */
+export const PATHS_MAX = 64
+/** The limit for all their paths together. The record of a user must fit into a row of a sealed state. */
+const PATHS_BYTES_MAX = 16 * 1024
+export const TOKEN_TTL_MS_MAX = 100 * 365 * 24 * 3600_000
+const LABEL_BYTES_MAX = 128
+/** Of one user. When there are more, the oldest is removed. */
+export const PASSKEYS_MAX = 16
+const PASSKEY_ID_BYTES_MAX = 1023
+/** An RSA key of 4096 bits has 550 bytes. */
+const PUBLIC_KEY_BYTES_MAX = 1024
+
+const NAME = /^[a-z0-9][a-z0-9._@+-]{0,63}$/
+/** Log lines and lists use these names for others than people. */
+const RESERVED = ['owner', 'browser', 'nobody', 'stranger', 'guest']
+const TOKEN_ID = /^[a-z0-9]{8,32}$/
+
+/** @throws INVALID_ARGUMENT */
+export function checkName(name: string): void {
+  if (!NAME.test(name)) {
+    throw new DpsError('INVALID_ARGUMENT', `'${name.slice(0, 80)}' can't be the name of a user`, {
+      hint: 'use up to 64 small letters, digits and . _ @ + -, for example: mira',
+    })
+  }
+  if (!RESERVED.includes(name)) return
+  throw new DpsError('INVALID_ARGUMENT', `the name '${name}' is reserved`, {
+    hint: 'choose another name',
+  })
+}
+
+/** @throws INVALID_ARGUMENT unless the paths are written as in `/a/b` */
+export function checkPaths(paths: readonly string[]): void {
+  if (paths.length === 0 || paths.length > PATHS_MAX) {
+    throw new DpsError('INVALID_ARGUMENT', `1 to ${PATHS_MAX} folders are possible`)
+  }
+  for (const path of paths) {
+    const names = path.split('/').slice(1)
+    const isPlain =
+      path === '/' ||
+      (path.startsWith('/') && names.every((name) => name !== '' && name !== '.' && name !== '..'))
+    if (isPlain && Buffer.byteLength(path) <= TARGET_BYTES_MAX) continue
+    throw new DpsError('INVALID_ARGUMENT', `'${path.slice(0, 200)}' is not the path of a folder`, {
+      hint: "begin it with '/', for example: /photos",
+    })
+  }
+  if (Buffer.byteLength(paths.join('')) <= PATHS_BYTES_MAX) return
+  const message = `the paths of all folders together can have at most ${PATHS_BYTES_MAX} bytes`
+  throw new DpsError('INVALID_ARGUMENT', message, { hint: 'name a folder above them instead' })
+}
+
+export function checkLabel(label: string): void {
+  if (Buffer.byteLength(label) <= LABEL_BYTES_MAX) return
+  throw new DpsError('INVALID_ARGUMENT', `a name has at most ${LABEL_BYTES_MAX} bytes`)
+}
+
+export function checkTokenId(id: string): void {
+  if (!TOKEN_ID.test(id)) throw new DpsError('INVALID_ARGUMENT', 'invalid id of a token')
+}
+
+/** Other members check passwords with these parameters, so they must not cost too much. */
+export function checkPassword({ salt, hash, log2N, r, p }: PasswordHash): void {
+  const isValid =
+    salt.byteLength === 16 &&
+    hash.byteLength === 32 &&
+    log2N >= 14 &&
+    log2N <= 17 &&
+    r === 8 &&
+    p >= 1 &&
+    p <= 4
+  if (!isValid) throw new DpsError('INVALID_ARGUMENT', 'invalid hash of a password')
+}
+
+export function checkPasskey({ id, publicKey }: Passkey): void {
+  const isValid =
+    id.byteLength > 0 &&
+    id.byteLength <= PASSKEY_ID_BYTES_MAX &&
+    publicKey.byteLength > 0 &&
+    publicKey.byteLength <= PUBLIC_KEY_BYTES_MAX
+  if (!isValid) throw new DpsError('INVALID_ARGUMENT', 'invalid passkey')
+}

@@ -1,0 +1,490 @@
+import { describe, expect, test } from 'vitest'
+import {
+  DpsError,
+  systemClock,
+  systemRandom,
+  systemTimers,
+  TIMER_MS_MAX,
+  type Timers,
+} from '../../src/base/index.js'
+import { encodeCommand } from '../../src/metadata/commands/table.js'
+import {
+  type ClientReplica,
+  MemoryStateStore,
+  MetadataClient,
+  type MetadataClientInit,
+  type MetadataMachine,
+} from '../../src/metadata/index.js'
+import {
+  decodeProposal,
+  encodeEntry,
+  encodeProposal,
+  type Proposal,
+} from '../../src/metadata/machine/codec.js'
+import { rangeOf } from '../../src/metadata/machine/keys.js'
+import {
+  SESSION_TTL_MS,
+  SESSION_WINDOW,
+  sessionKey,
+} from '../../src/metadata/machine/session-rules.js'
+import { silentLog } from '../../src/observability/index.js'
+import { type NodeId, NotLeaderError, type ProposeResult } from '../../src/raft/index.js'
+import { PATIENCE_MS } from '../support/temp.js'
+import { machineOn, open } from './machine-support.js'
+
+/** The outcome of a proposal: whether it is applied, and whether it is answered. */
+type Fate = 'done' | 'lostAnswer' | 'lost' | 'busy' | 'notLeader' | 'hangs' | 'tooNew'
+
+/** A cluster without Raft: the test plays the log and applies proposals in the order in which they arrive. */
+class Group {
+  readonly machine: MetadataMachine = machineOn(new MemoryStateStore())
+  leader: NodeId | undefined = 'm1:1'
+  /** The fates of the next proposals. Later ones are done. */
+  fates: Fate[] = []
+  readonly proposals: Proposal[] = []
+  readonly listeners = new Set<() => void>()
+  clusterId = 'test'
+  /** The number of waiting timers of all its authorities. */
+  pending = 0
+  /** When set, timers practically never fire, so only events can end a wait. */
+  timeStands = false
+  readonly #timers: Timers = {
+    ...systemTimers,
+    after: (delayMs, run) => {
+      const over = () => {
+        if (timer !== undefined) this.pending--
+        timer = undefined
+      }
+      const realMs = this.timeStands ? TIMER_MS_MAX : delayMs
+      let timer: (() => void) | undefined = systemTimers.after(realMs, () => {
+        over()
+        run()
+      })
+      this.pending++
+      return () => {
+        timer?.()
+        over()
+      }
+    },
+  }
+
+  async open(): Promise<this> {
+    await this.machine.open(0)
+    return this
+  }
+
+  async propose(data: Uint8Array, waiting?: Promise<never>): Promise<ProposeResult> {
+    const fate = this.fates.shift() ?? 'done'
+    this.proposals.push(decodeProposal(data.subarray(9)))
+    if (fate === 'hangs') return waiting ?? new Promise(() => {})
+    if (fate === 'tooNew') throw new DpsError('UNIMPLEMENTED', 'unknown command')
+    if (fate === 'busy') throw new DpsError('RESOURCE_EXHAUSTED', 'too many proposals')
+    if (fate === 'notLeader') throw new NotLeaderError(undefined)
+    if (fate === 'lost') throw new DpsError('UNAVAILABLE', 'the outcome is unknown')
+    const index = this.machine.appliedIndex + 1
+    const [result] = await this.machine.apply([{ kind: 'command', index, term: 1, data }])
+    if (fate === 'lostAnswer') throw new DpsError('UNAVAILABLE', 'the outcome is unknown')
+    return { index, term: 1, result: result! }
+  }
+
+  elect(leader: NodeId | undefined): void {
+    this.leader = leader
+    for (const listener of this.listeners) listener()
+  }
+
+  /** The replica of one member. */
+  replica(id: NodeId): ClientReplica {
+    const status = () => ({
+      state: 'running',
+      role: this.leader === id ? 'leader' : 'follower',
+      leader: this.leader,
+      term: 1,
+    })
+    return {
+      clusterId: this.clusterId,
+      machine: this.machine,
+      runner: {
+        id,
+        failure: undefined,
+        propose: (data, { deadline } = {}) => {
+          const ended = new Promise<never>((_, reject) => deadline?.onPassed(reject))
+          ended.catch(() => {})
+          return this.propose(data, ended)
+        },
+        readBarrier: async () => {
+          if (this.leader === undefined) throw new DpsError('UNAVAILABLE', 'no majority')
+          return this.machine.appliedIndex
+        },
+        status: status as ClientReplica['runner']['status'],
+        onChange: (listener) => {
+          this.listeners.add(listener)
+          return () => this.listeners.delete(listener)
+        },
+      },
+    }
+  }
+
+  metadata(id: NodeId, init: MetadataClientInit = {}): MetadataClient {
+    const metadata = new MetadataClient(
+      {
+        peers: {
+          propose: async (_target, proposal, { signal }) => {
+            const aborted = new Promise<never>((_, reject) => {
+              signal?.addEventListener('abort', () => reject(signal.reason))
+            })
+            aborted.catch(() => {})
+            return (await this.propose(encodeEntry(1, proposal), aborted)).result
+          },
+        },
+        clock: systemClock,
+        timers: this.#timers,
+        random: systemRandom,
+        log: silentLog,
+      },
+      init,
+    )
+    metadata.replaceReplica(this.replica(id))
+    return metadata
+  }
+
+  /** The number of sessions, including those that the authorities use themselves. */
+  async opened(): Promise<number> {
+    let count = 0
+    for await (const rows of this.machine.range(rangeOf('s/'))) count += rows.length
+    return count
+  }
+}
+
+const members: [string, NodeId][] = [
+  ['at the leader', 'm1:1'],
+  ['at a follower', 'm2:1'],
+]
+
+describe.each(members)('metadata client %s', (_where, id) => {
+  test.each<[string, Fate[]]>([
+    ['goes well', []],
+    ['was applied but not answered', ['lostAnswer', 'lostAnswer']],
+    ['was lost', ['lost', 'lost']],
+    ['met a busy leader', ['busy', 'busy']],
+    ['met no leader', ['notLeader']],
+    ['met all of it', ['lost', 'lostAnswer', 'busy', 'notLeader', 'lostAnswer']],
+  ])('client: a command that %s applies once', async (_what, fates) => {
+    const group = await new Group().open()
+    const metadata = group.metadata(id)
+    await metadata.execute(open)
+    expect(await group.opened()).toBe(2)
+    group.fates = [...fates]
+    const { session } = await metadata.execute(open)
+    expect(await group.opened()).toBe(3)
+    expect(group.machine.get(sessionKey(session))).toBeDefined()
+    // Every attempt used the same sequence number.
+    const attempts = group.proposals.slice(-1 - fates.length)
+    expect(new Set(attempts.map(({ session: of, seq }) => `${of}/${seq}`)).size).toBe(1)
+  })
+
+  test('client: a refused command returns its error and is not repeated', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata(id)
+    const missing = { type: 'rename', from: place('a'), to: place('b') } as never
+    const before = group.proposals.length
+    await expect(metadata.execute(missing)).rejects.toMatchObject({
+      name: 'DpsError',
+      code: 'NOT_FOUND',
+    })
+    expect(group.proposals.length - before).toBe(2)
+  })
+
+  test('client: after the deadline, the error says that the outcome is unknown', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata(id)
+    await metadata.execute(open)
+    group.fates = ['hangs']
+    await expect(metadata.execute(open, { timeoutMs: 50 })).rejects.toMatchObject({
+      code: 'DEADLINE_EXCEEDED',
+    })
+    group.fates = Array.from({ length: 100 }, () => 'lost')
+    await expect(metadata.execute(open, { timeoutMs: 50 })).rejects.toThrow('outcome is unknown')
+    group.fates = []
+    await metadata.execute(open)
+  })
+
+  test('client: an error promises that nothing happened only when no attempt can have been applied', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata(id)
+    await metadata.execute(open)
+    group.fates = ['tooNew']
+    await expect(metadata.execute(open)).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
+    group.fates = ['busy', 'tooNew']
+    await expect(metadata.execute(open)).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
+    expect(await group.opened()).toBe(2)
+    group.fates = ['lostAnswer', 'tooNew']
+    await expect(metadata.execute(open)).rejects.toMatchObject({
+      code: 'UNAVAILABLE',
+      message: expect.stringContaining('unknown'),
+    })
+    expect(await group.opened()).toBe(3)
+  })
+
+  test('client: an abort throws its reason', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata(id)
+    await metadata.execute(open)
+    group.fates = ['hangs']
+    const abort = new AbortController()
+    const running = metadata.execute(open, { signal: abort.signal })
+    const reason = new DpsError('CANCELLED', 'enough')
+    abort.abort(reason)
+    await expect(running).rejects.toBe(reason)
+    await expect(metadata.execute(open, { signal: abort.signal })).rejects.toBe(reason)
+  })
+})
+
+const place = (name: string) => ({ directoryId: 0, names: [name] })
+
+describe('client: sessions', () => {
+  test('client: many commands share one session, and received results are deleted', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m1:1')
+    // More than may be unanswered at once, so some commands must wait.
+    const sessions = await Promise.all(
+      Array.from({ length: 6_000 }, async () => (await metadata.execute(open)).session),
+    )
+    expect(new Set(sessions).size).toBe(6_000)
+    expect(new Set(group.proposals.map(({ session }) => session)).size).toBe(2)
+    // Commands beyond the window are not even proposed.
+    const widths = group.proposals.map(({ seq, lowest }) => seq - lowest + 1)
+    expect(Math.max(...widths)).toBeLessThanOrEqual(SESSION_WINDOW)
+    await metadata.execute(open)
+    let kept = 0
+    for await (const rows of group.machine.range(rangeOf('r/'))) kept += rows.length
+    expect(kept).toBe(1)
+  })
+
+  test('client: a command is applied although a lost future of this node has used its number', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m1:1')
+    await metadata.execute(open)
+    for (const used of [1, 3]) {
+      const { session, seq } = group.proposals.at(-1)!
+      for (let next = seq + 1; next <= seq + used; next++) {
+        const command = encodeCommand({ type: 'expireSessions', sessions: [] })
+        const proposal = encodeProposal({ ...command, session, seq: next, lowest: next })
+        const index = group.machine.appliedIndex + 1
+        const data = encodeEntry(Date.now(), proposal)
+        await group.machine.apply([{ kind: 'command', index, term: 1, data }])
+      }
+      expect((await metadata.execute(open)).session).toBe(group.machine.appliedIndex)
+    }
+  })
+
+  test('client: an expired session is replaced, unless a command may have been applied', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m1:1')
+    await metadata.execute(open)
+    const expire = async () => {
+      const session = group.proposals.at(-1)!.session
+      const late = Math.max(Date.now(), group.machine.mark.timeMs) + SESSION_TTL_MS
+      const index = group.machine.appliedIndex + 1
+      const command = encodeCommand({ type: 'expireSessions', sessions: [session] })
+      const data = encodeEntry(late, encodeProposal({ ...command, session: 0, seq: 0, lowest: 0 }))
+      await group.machine.apply([{ kind: 'command', index, term: 1, data }])
+    }
+    await expire()
+    const before = await group.opened()
+    await metadata.execute(open)
+    // One session opened by the command, and a new one for the metadata client.
+    expect(await group.opened()).toBe(before + 2)
+    group.fates = ['lostAnswer']
+    const propose = group.propose.bind(group)
+    group.propose = async (data) => {
+      try {
+        return await propose(data)
+      } catch (error) {
+        await expire()
+        throw error
+      }
+    }
+    await expect(metadata.execute(open)).rejects.toMatchObject({
+      code: 'UNAVAILABLE',
+      message: expect.stringContaining('unknown'),
+    })
+    group.propose = propose
+    await metadata.execute(open)
+  })
+
+  test('client: if opening a session fails, the next command tries again', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m1:1', { timeoutMs: 60 })
+    group.fates = Array.from({ length: 50 }, () => 'lost')
+    await expect(metadata.execute(open)).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' })
+    group.fates = []
+    await metadata.execute(open, { timeoutMs: PATIENCE_MS })
+  })
+})
+
+describe('client: leaders', () => {
+  test('client: a command waits for a leader, and is sent as soon as there is one', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m2:1')
+    await metadata.execute(open)
+    group.elect(undefined)
+    // Only a change of leader can end the back-off.
+    group.timeStands = true
+    const running = metadata.execute(open)
+    await systemTimers.settle()
+    expect(group.pending, 'it waits').toBeGreaterThan(0)
+    group.elect('m3:1')
+    await running
+  })
+
+  test('client: after a long time without a leader, calls fail early until there is one', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m2:1', { leaderlessMs: 60 })
+    await metadata.execute(open)
+    group.elect(undefined)
+    const noLeader = { code: 'UNAVAILABLE', message: expect.stringContaining('has no leader') }
+    await expect(metadata.execute(open)).rejects.toMatchObject(noLeader)
+    await expect(metadata.read()).rejects.toMatchObject({
+      ...noLeader,
+      hint: expect.stringContaining('cluster status'),
+    })
+    group.elect('m3:1')
+    await metadata.execute(open)
+    await metadata.read()
+  })
+
+  test('client: without a leader, the error says if the command may have been applied', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m1:1', { leaderlessMs: 60 })
+    group.elect('m1:1')
+    await metadata.execute(open)
+    group.fates = ['lost']
+    const running = metadata.execute(open)
+    group.elect(undefined)
+    await expect(running).rejects.toMatchObject({ message: expect.stringContaining('is unknown') })
+  })
+
+  test('client: a command that waits at a former leader is sent to the next one', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m2:1')
+    await metadata.execute(open)
+    group.fates = ['hangs']
+    const running = metadata.execute(open)
+    await new Promise((resolve) => setTimeout(resolve, 20))
+    group.elect('m3:1')
+    await running
+    expect(await group.opened()).toBe(3)
+  })
+
+  test('client: a follower refuses forwarded commands', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m1:1')
+    const there = { clusterId: 'test', to: 'm1:1' }
+    const proposal = (tag: number) => {
+      const bytes = new Uint8Array(28)
+      bytes[25] = tag
+      bytes[27] = 1
+      return bytes
+    }
+    await expect(
+      metadata.receiveProposal({ ...there, to: 'm1:2' }, proposal(1)),
+    ).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    await expect(
+      metadata.receiveProposal({ ...there, clusterId: 'other' }, proposal(1)),
+    ).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    // A command that would stop every replica must not enter the log.
+    await expect(metadata.receiveProposal(there, proposal(250))).rejects.toMatchObject({
+      code: 'UNIMPLEMENTED',
+    })
+    const raise = encodeCommand({ type: 'raiseLevel', level: 1_000 })
+    const tooHigh = encodeProposal({ ...raise, session: 0, seq: 0, lowest: 0 })
+    await expect(metadata.receiveProposal(there, tooHigh)).rejects.toMatchObject({
+      code: 'UNIMPLEMENTED',
+    })
+    await expect(metadata.receiveProposal(there, new Uint8Array(3))).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+    })
+    expect(group.proposals).toEqual([])
+    await metadata.receiveProposal(there, proposal(1))
+    expect(group.proposals.length).toBe(1)
+  })
+
+  test('client: stale reads work alone; linearizable ones wait for a majority', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m2:1')
+    const { session } = await metadata.execute(open)
+    group.elect(undefined)
+    const stale = await metadata.read({ stale: true })
+    expect(stale.get(sessionKey(session))).toBeDefined()
+    await expect(metadata.read({ timeoutMs: 50 })).rejects.toMatchObject({
+      code: 'DEADLINE_EXCEEDED',
+    })
+    const reading = metadata.read()
+    group.elect('m1:1')
+    expect((await reading).get(sessionKey(session))).toBeDefined()
+  })
+
+  test('client: continues with another replica, in a new session', async () => {
+    const [group, other] = [await new Group().open(), await new Group().open()]
+    other.clusterId = 'other'
+    const metadata = group.metadata('m1:1')
+    await metadata.execute(open)
+    let changes = 0
+    metadata.onChange(() => changes++)
+    const heard: unknown[] = []
+    metadata.onApplied((keys) => heard.push(keys))
+    metadata.replaceReplica(undefined)
+    expect(() => metadata.status()).toThrow('no metadata')
+    const running = metadata.execute(open)
+    metadata.replaceReplica(other.replica('m1:1'))
+    await running
+    expect(await other.opened()).toBe(2)
+    expect(await group.opened()).toBe(2)
+    expect(metadata.status()).toMatchObject({ clusterId: 'other', leading: true, leader: 'm1:1' })
+    expect(changes).toBeGreaterThanOrEqual(2)
+    expect(heard[0]).toBe('all')
+    // Events of the former group no longer arrive.
+    const before = changes
+    group.elect('m2:1')
+    expect(changes).toBe(before)
+  })
+
+  test('client: a command is not sent to the next cluster of its node', async () => {
+    const [group, other] = [await new Group().open(), await new Group().open()]
+    other.clusterId = 'other'
+    const metadata = group.metadata('m1:1')
+    await metadata.execute(open)
+    group.fates = Array(100).fill('busy')
+    const running = metadata.execute(open)
+    metadata.replaceReplica(undefined)
+    metadata.replaceReplica(other.replica('m1:1'))
+    await expect(running).rejects.toMatchObject({ code: 'ABORTED' })
+    const late = metadata.execute(open, { clusterId: 'test' })
+    await expect(late).rejects.toMatchObject({ code: 'ABORTED' })
+    expect(other.proposals.filter(({ session }) => session !== 0)).toEqual([])
+  })
+
+  test('client: calls share a timer, which ends with the client', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m1:1')
+    await Promise.all(Array.from({ length: 100 }, () => metadata.execute(open)))
+    expect(group.pending).toBe(1)
+    group.fates = ['hangs']
+    const abort = new AbortController()
+    const hanging = metadata.execute(open, { signal: abort.signal })
+    await metadata.stop()
+    expect(group.pending).toBe(1)
+    abort.abort(new DpsError('CANCELLED', 'enough'))
+    await expect(hanging).rejects.toThrow('enough')
+    expect(group.pending).toBe(0)
+  })
+
+  test('client: after the stop, it refuses commands at once', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m1:1')
+    await metadata.execute(open)
+    await metadata.stop()
+    await expect(metadata.execute(open)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    await expect(metadata.read()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  })
+})
