@@ -52,7 +52,7 @@ export function versionOption(what: string, flag = '--if-version'): Option {
   const doc = `only if ${what} still has this version, which stat shows; 0: only if nothing is there`
   return new Option(`${flag} <version>`, doc).argParser((text) => {
     if (/^\d{1,15}$/.test(text)) return Number(text)
-    throw badArgument(flag, text, 'the version that dps-node stat shows, or 0')
+    throw badArgument(flag, text, 'the version that stat shows, or 0')
   })
 }
 
