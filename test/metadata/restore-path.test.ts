@@ -21,7 +21,7 @@ test('with an expected version, an entry that changes during the restore stays',
     link(now, '/d/b', 'unseen')
     return now.run(command)
   }
-  const source = { authority: { execute } as never, peerId: 'me', past, now }
+  const source = { metadata: { execute } as never, peerId: 'me', past, now }
   const at = place('/d')
   const { version } = statEntry(now, at)
   const restored = await restorePath(source, { from: at, to: at, version })
