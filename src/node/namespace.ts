@@ -238,7 +238,7 @@ export function nodesOf(
     const zone = record?.zone ?? ''
     const { freeBytes, capacityBytes } = reports.of(peerId) ?? UNKNOWN_SPACE
     const isCounted = (record?.kind ?? 'full-time') === 'full-time'
-    const place = { peerId, zone, freeBytes, capacityBytes, isCounted }
+    const place = { peerId, name: record?.name ?? '', zone, freeBytes, capacityBytes, isCounted }
     if (peerId === self) return [{ ...place, isOnline: true }]
     // A leaving or drained node is left out, because its files move to other nodes.
     if (record?.leaving || record?.draining || !isCounted) return []

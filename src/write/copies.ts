@@ -46,7 +46,7 @@ const REPEATED_AT_ONCE = 8
 const ASKED_BLOCKS = 512
 
 export interface CopiesComponents {
-  holderChoice: Pick<HolderChoice, 'next' | 'spread' | 'spare' | 'avoid' | 'isGood'>
+  holderChoice: Pick<HolderChoice, 'next' | 'spread' | 'spare' | 'avoid' | 'isGood' | 'nameOf'>
   network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith' | 'openSession'>
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
   /** Limits the memory for chunks that all writes together are sending to holders. */
@@ -347,8 +347,9 @@ export class ExtentCopies {
 
   /** The reason why there are fewer copies than wanted. */
   get problem(): string {
-    const { peerId, failure } = this.#failed ?? {}
-    return failure === undefined ? 'no other node can take files' : `${peerId}: ${failure.message}`
+    const link = this.#failed
+    if (link?.failure === undefined) return 'no other node can take files'
+    return `${this.#write.components.holderChoice.nameOf(link.peerId)}: ${link.failure.message}`
   }
 
   get #failed(): HolderLink | undefined {
@@ -455,7 +456,9 @@ export class ExtentCopies {
     const message = `too few nodes could store a part of the file (${this.problem})`
     throw new DpsError(isFull ? 'RESOURCE_EXHAUSTED' : 'UNAVAILABLE', message, {
       cause,
-      hint: isFull ? 'see what takes the space: dps-node status' : 'see: dps-node node ls',
+      hint: isFull
+        ? 'see what takes the space on that node: dps-node status'
+        : 'see: dps-node node ls',
     })
   }
 

@@ -27,6 +27,8 @@ const RANK = { good: 0, nearlyFull: 1, avoided: 2, offline: 3 } as const
 /** A node of the cluster that may hold files. */
 export interface ClusterNode {
   peerId: string
+  /** For messages. Empty or missing if the node has none. */
+  name?: string
   zone: string
   /** False for a part-time node or a witness: its copy doesn't count. Such a node is only in the list of its own puts. */
   isCounted: boolean
@@ -95,6 +97,11 @@ export class HolderChoice {
     this.#random = random
     this.#clock = clock
     this.#peerId = peerId
+  }
+
+  /** The name of a node for messages, or else its peer id. */
+  nameOf(peerId: string): string {
+    return this.#nodes().find((node) => node.peerId === peerId)?.name || peerId
   }
 
   /** For a minute, other nodes are preferred to this one, which has failed or was too slow. */

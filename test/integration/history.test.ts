@@ -162,7 +162,7 @@ test('history: blocks can be read, made and checked without a running node', asy
   expect((await node.ok(['history', 'ls'])).stderr).toContain('there are no blocks yet')
   await node.ok(['mkdir', '/a'])
   expect((await node.ok(['history', 'seal'])).stdout).toBe(
-    'sealed block 1: 0 files in 1 folder, 0 B\n',
+    'sealed block 1: 0 files in 1 folder, 0 B with versions and trash\n',
   )
   await node.stop()
   await node.ok(['mkdir', '/b'])

@@ -176,10 +176,11 @@ describe('put: copies on other nodes', () => {
     })
     const policy = { needed: 1, shards: 3, minCopies: 2, announce: false }
     it.metadata.state.run({ type: 'setPolicy', name: 'safe', policy })
+    it.others = it.others.map((each) => ({ ...each, name: 'nas' }))
     const tryPut = () => put(node, '/a', randomBytes(10, 1), { policy: 'safe' })
     await expect(tryPut()).rejects.toMatchObject({
       code: 'UNAVAILABLE',
-      message: "the policy 'safe' needs 2 copies, and only 1 could be made (n1: the disk is full)",
+      message: "the policy 'safe' needs 2 copies, and only 1 could be made (nas: the disk is full)",
     })
     await expect(node.namespace.stat('/a')).rejects.toMatchObject({ code: 'NOT_FOUND' })
     isFull = false
@@ -270,6 +271,15 @@ describe('put: copies on other nodes', () => {
     expect(Object.keys(holdersOf(it, cid))).toHaveLength(2)
     const { policy, policyFrom } = await node.namespace.stat('/few/a')
     expect({ policy, policyFrom }).toEqual({ policy: '2-copies', policyFrom: '/few' })
+  })
+
+  test('links and folders, which have no copies, do not count in the summary', async () => {
+    const { node } = await worldOf(['n1', 'n2'])
+    const path = await tempFolder()
+    await writeFile(join(path, 'file'), 'bytes')
+    await symlink('file', join(path, 'link'))
+    const events = node.namespace.putPath({ path, dev: '', ino: '' }, '/a', { recursive: true })
+    expect(find(await collect(events), 'summary')).toMatchObject({ symlinks: 1, copies: 3 })
   })
 
   test('a published file or folder gets a path, and copies, without new bytes here', async () => {

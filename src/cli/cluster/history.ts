@@ -69,7 +69,7 @@ export const historyShow: CliCommand = async (context, [name], { qr }) => {
   row('Hash', block.hash)
   row('Time', localTime(block.time))
   row('Root', block.root)
-  row('Files', `${grouped(block.files)} (${humanBytes(block.sizeBytes)})`)
+  row('Files', `${grouped(block.files)} (${humanBytes(block.sizeBytes)} with versions and trash)`)
   row('Folders', grouped(block.folders))
   row('Links', grouped(block.links))
   row('Signed', `by ${signers.length} of ${count(voters, 'voter')}`)
@@ -135,7 +135,7 @@ export const historySeal: CliCommand = async (context) => {
 }
 
 function contentsOf({ files, folders, sizeBytes }: Block): string {
-  return `${count(files, 'file')} in ${count(folders, 'folder')}, ${humanBytes(sizeBytes)}`
+  return `${count(files, 'file')} in ${count(folders, 'folder')}, ${humanBytes(sizeBytes)} with versions and trash`
 }
 
 /** Exits with 3 if something is damaged or lost. An exported file needs neither a node nor a data directory. */

@@ -268,7 +268,7 @@ export class PutRun {
     const { outcome } = await this.#write.add(item, file)
     const told = outcome.then(
       ({ version, replaced, unchanged = false, path = said.path, copies }) => {
-        this.#countCopies(copies)
+        if (file !== undefined) this.#countCopies(copies)
         return this.#added({ ...said, path, version, replaced, unchanged })
       },
       (error) => this.#refused(said.path, error),

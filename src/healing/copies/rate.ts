@@ -6,6 +6,8 @@ const PAUSE_MS = 10_000
 const AVERAGE_MS = 60_000
 /** The average is reported only after this time, because a shorter one is not reliable. */
 const ENOUGH_MS = 2_000
+/** A few small files say how little there was to copy, not how fast it goes. */
+const ENOUGH_BYTES = 1024 * 1024
 
 export class CopyRate {
   readonly #clock: Pick<Clock, 'monotonicMs'>
@@ -34,7 +36,8 @@ export class CopyRate {
     }
     this.#lastMs = nowMs
     const tookMs = nowMs - this.#startMs
-    if (tookMs >= ENOUGH_MS) this.#bytesPerSecond = (this.#bytes / tookMs) * 1000
+    const isEnough = tookMs >= ENOUGH_MS && this.#bytes >= ENOUGH_BYTES
+    if (isEnough) this.#bytesPerSecond = (this.#bytes / tookMs) * 1000
     if (tookMs < AVERAGE_MS) return
     this.#startMs = nowMs - tookMs / 2
     this.#bytes /= 2
