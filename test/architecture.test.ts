@@ -73,11 +73,11 @@ test.each([
     what: 'opens a transaction, or commits what was written under one',
     pattern: /type: '(openTransaction|addSegments|rewriteExtent|rewriteContent)'( as const)?,/,
     except: [
+      // A node that joins has its bytes already, and sends none.
+      'metadata/history/import.ts',
       // They define the commands.
       'metadata/namespace/commands/transactions.ts',
       'metadata/namespace/commands/written.ts',
-      // A node that joins has its bytes already, and sends none.
-      'metadata/history/import.ts',
     ],
   },
   {

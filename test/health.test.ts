@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../src/base/index.js'
 import { loadSettings } from '../src/config/config.js'
 import { Control, type ControlComponents } from '../src/node/control.js'
-import { MemoryChunkStore } from '../src/store/index.js'
+import { MemoryChunkStore } from './support/memory-chunk-store.js'
 import { tempDir } from './support/temp.js'
 
 const FILES = { failuresTolerated: 1, summary: '' }

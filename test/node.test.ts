@@ -8,7 +8,7 @@ import type { Buckets, Namespace } from '../src/drive/index.js'
 import type { Discovery } from '../src/network/index.js'
 import { Control } from '../src/node/control.js'
 import { createNode } from '../src/node/index.js'
-import { MemoryChunkStore } from '../src/store/index.js'
+import { MemoryChunkStore } from './support/memory-chunk-store.js'
 import { cleanUp, tempDir } from './support/temp.js'
 
 /** Without a network, because this tests the order in which the parts start and stop. */

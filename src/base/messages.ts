@@ -14,3 +14,12 @@ export function decodeMessage<T>(what: string, decode: () => T): T {
     throw new DpsError('INVALID_ARGUMENT', `${what}: it cannot be decoded`, { cause })
   }
 }
+
+/** Decodes a stored record, so a failure means that it is damaged. @throws DATA_LOSS */
+export function decodeStored<T>(what: string, decode: () => T): T {
+  try {
+    return decode()
+  } catch (cause) {
+    throw new DpsError('DATA_LOSS', `the record of ${what} is damaged`, { cause })
+  }
+}

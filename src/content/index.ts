@@ -37,13 +37,7 @@ export {
   verifyChunk,
 } from './cid.js'
 export { decodeManifest } from './codec.js'
-export {
-  type ComposeStore,
-  composeFile,
-  type FilePart,
-  resizeParts,
-  writeParts,
-} from './compose.js'
+export { type ComposeStore, composeFile, type FilePart } from './compose.js'
 export { ComposedTreeBuilder } from './composed-tree.js'
 export { concatenate, type WholeFile } from './concatenate.js'
 export { cutterFor } from './cutter.js'
@@ -76,23 +70,11 @@ export {
   stripeAt,
 } from './erasure/stripe-map.js'
 export { FastCdc } from './fastcdc.js'
-export {
-  type FileChunk,
-  FileMap,
-  fileChunks,
-  type MapNode,
-} from './file-map.js'
+export { type FileChunk, FileMap, fileChunks, type MapNode } from './file-map.js'
 export { HashPool, type StreamHash } from './hash-pool.js'
 export type { HashAlgorithm } from './hash-worker.js'
 export * from './manifest.js'
-export {
-  bytesOfName,
-  compareNames,
-  isText,
-  localPath,
-  nameOfBytes,
-  readableName,
-} from './names.js'
+export { bytesOfName, compareNames, isText, localPath, nameOfBytes, readableName } from './names.js'
 export * from './record.js'
 export {
   buildSegment,
@@ -121,9 +103,5 @@ export {
   type UnixfsEntry,
   unixfsEntries,
 } from './unixfs-reader.js'
-export {
-  directoryEntries,
-  openRoot,
-  rootInfo,
-} from './walk.js'
+export { directoryEntries, openRoot, rootInfo } from './walk.js'
 export { openEntry, walkFolder } from './walk-folder.js'

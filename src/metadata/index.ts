@@ -168,7 +168,6 @@ export {
   type KeyText,
   LevelStateStore,
   type MachineInit,
-  MemoryStateStore,
   MetadataMachine,
   type PageRange,
   type Row,

@@ -43,7 +43,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const swarm = host && swarmOf(environment, { ...init, host })
   const network = swarm?.network ?? offlineNetwork(settings.dataDir)
   const shared = { store, references, known, hashes, network, peerId }
-  const { metadata } = metadataParts
+  const { metadata, cluster, clock, feed, history, cosigner, memberKeys } = metadataParts
   const cache = new CachedContents({
     metadata,
     store,
@@ -57,11 +57,24 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     noteCached: (cid) => void cache.note(cid),
   })
   const lazy = settings.offline
-  const uploadTable = tableOf(environment, 'uploads')
-  const keptTable = tableOf(environment, 'kept-folders')
-  const nodes = () => nodesOf(metadataParts, host, peerId)
-  const own = { files, meta, log, lazy, nodes, uploadTable, keptTable, userDelays }
-  const paths = namespaceParts({ ...shared, ...metadataParts, ...own })
+  const paths = namespaceParts({
+    ...shared,
+    metadata,
+    cluster,
+    clock,
+    feed,
+    history,
+    cosigner,
+    memberKeys,
+    files,
+    meta,
+    log,
+    lazy,
+    userDelays,
+    nodes: () => nodesOf(metadataParts, host, peerId),
+    uploadTable: tableOf(environment, 'uploads'),
+    keptTable: tableOf(environment, 'kept-folders'),
+  })
   const peerLeases = new PeerLeases({
     references,
     store,

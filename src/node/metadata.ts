@@ -55,9 +55,13 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const { settings, dir, identity, peerId, clock, log, metrics } = environment
   const signer = { peerId, sign: (bytes: Uint8Array) => identity.privateKey.sign(bytes) }
   const client = host && new ClusterClient({ streams: host, log, metrics })
-  const shared = { clock, timers: systemTimers, random: systemRandom, log, metrics }
+  const timers = systemTimers
+  const random = systemRandom
   const direct = new MetadataClient({
-    ...shared,
+    clock,
+    timers,
+    random,
+    log,
     peers: client ?? NO_PEERS,
     level: () => usableFeatureLevel(current.replica),
   })
@@ -83,7 +87,10 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   })
   const cluster = new Cluster(
     {
-      ...shared,
+      clock,
+      timers,
+      log,
+      metrics,
       metadata: direct,
       members,
       current,
@@ -94,7 +101,11 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       makeReplica: ({ clusterId, nodeId: id, boot, diverged = false }, path) =>
         new Replica(
           {
-            ...shared,
+            clock,
+            timers,
+            random,
+            log,
+            metrics,
             feed,
             makeTransport: () => transportOf({ clusterId, id }),
             sealing: { metadata: direct, signer, others: pageCalls, memberKeys },
@@ -122,7 +133,9 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   )
   const reports = new NodeReports(
     {
-      ...shared,
+      clock,
+      timers,
+      log,
       cluster,
       members,
       network,
@@ -152,10 +165,10 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   )
   /** Parts that must start before those that use the metadata client. */
   const parts: Part[] = [
-    new TimeKeeper({ ...shared, metadata: direct, table: tableOf(environment, 'time') }),
+    new TimeKeeper({ clock, timers, log, metadata: direct, table: tableOf(environment, 'time') }),
     quorumContact,
-    new SessionSweeper({ ...shared, metadata }),
-    new TokenSweeper({ ...shared, metadata }),
+    new SessionSweeper({ clock, timers, log, metadata }),
+    new TokenSweeper({ clock, timers, log, metadata }),
   ]
   const drills = new Drills({
     cluster,
@@ -174,9 +187,9 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const reportedLost = () => members.records.flatMap((each) => reports.of(each.peerId)?.lost ?? [])
   const history = new History({ metadata, current, clock, peerId, memberKeys, reportedLost })
   const isJoining = () => automaticJoin?.isPending ?? false
-  const s3Keys = new S3Keys({ ...shared, metadata, memberKeys, isJoining }, settings.s3)
+  const s3Keys = new S3Keys({ clock, timers, log, metadata, memberKeys, isJoining }, settings.s3)
   if (!settings.offline) {
-    parts.push(s3Keys, new SealSchedule({ ...shared, metadata }, settings.history))
+    parts.push(s3Keys, new SealSchedule({ clock, timers, log, metadata }, settings.history))
   }
   /** Started last, because joining replaces the state that the other parts use. */
   const { join } = settings.cluster
@@ -184,7 +197,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     host === undefined || join === ''
       ? undefined
       : new AutomaticJoin(
-          { ...shared, cluster, table: tableOf(environment, 'automatic-join') },
+          { clock, timers, log, cluster, table: tableOf(environment, 'automatic-join') },
           { token: join },
         )
   if (client !== undefined && host !== undefined) {

@@ -117,24 +117,94 @@ const SETTLE_TIMEOUT_MS = 20_000
 
 export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const { metadata, cluster, clock, references, store, network, peerId, log, lazy } = init
+  const { files, known, hashes, feed, history, cosigner, memberKeys, nodes, userDelays } = init
   const placementSync = new PlacementSync(
     { metadata, references, store, network, log, importing: () => cluster.importing },
     { peerId, lazy },
   )
-  const holderFetch = new HolderFetch({ ...init, placementSync }, { peerId })
-  const formerSlices = new FormerSlices({ ...init, placementSync }, { peerId })
+  const holderFetch = new HolderFetch(
+    {
+      metadata,
+      references,
+      store,
+      hashes,
+      network,
+      ...(userDelays && { userDelays }),
+      log,
+      placementSync,
+    },
+    { peerId },
+  )
+  const formerSlices = new FormerSlices(
+    { metadata, references, store, hashes, network, log, placementSync },
+    { peerId },
+  )
   const janitor = new NamespaceJanitor({ metadata, clock, timers: systemTimers, log })
   const folderPolicies = new FolderPolicyWorker({ metadata, clock, timers: systemTimers, log })
   const quotaWorker = new QuotaWorker({ metadata, clock, timers: systemTimers, log })
-  const hasher = new ContentHasher(init)
-  const writes = new Writes({ ...init, placementSync })
-  const namespace = new Namespace({ ...init, writes, hasher })
-  const uploads = new Uploads({ ...init, writes, hasher, table: init.uploadTable })
-  const editing = new OpenFiles({ ...init, writes, hasher, namespace })
+  const hasher = new ContentHasher({ meta: init.meta, files, hashes, metadata, log })
+  const writes = new Writes({
+    metadata,
+    references,
+    store,
+    network,
+    files,
+    nodes,
+    peerId,
+    log,
+    placementSync,
+  })
+  const namespace = new Namespace({
+    clock,
+    metadata,
+    files,
+    store,
+    known,
+    feed,
+    history,
+    hashes,
+    peerId,
+    writes,
+    hasher,
+  })
+  const uploads = new Uploads({
+    references,
+    log,
+    store,
+    clock,
+    hashes,
+    metadata,
+    writes,
+    hasher,
+    table: init.uploadTable,
+  })
+  const editing = new OpenFiles({
+    metadata,
+    clock,
+    peerId,
+    feed,
+    log,
+    store,
+    references,
+    files,
+    hashes,
+    writes,
+    hasher,
+    namespace,
+  })
   const pathLocks = new PathLocks({ metadata, clock, peerId })
-  const pins = new ClusterPins({ ...init, writes, placementSync })
-  const keptFolders = new KeptFolders({ ...init, table: init.keptTable })
-  const buckets = new Buckets({ metadata, namespace, files: init.files, peerId })
+  const pins = new ClusterPins({ metadata, files, references, peerId, writes, placementSync })
+  const keptFolders = new KeptFolders({
+    metadata,
+    feed,
+    references,
+    store,
+    hashes,
+    network,
+    log,
+    table: init.keptTable,
+  })
+  const buckets = new Buckets({ metadata, namespace, files, peerId })
   const lifecycle = new BucketLifecycle({ metadata, buckets, clock, timers: systemTimers, log })
   const settle = async (signal: AbortSignal) => {
     await metadata.read({ signal })
@@ -158,7 +228,17 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     editing,
     pins,
     keptFolders,
-    archive: new HistoryArchive({ ...init, placementSync }),
+    archive: new HistoryArchive({
+      history,
+      cosigner,
+      memberKeys,
+      cluster,
+      metadata,
+      files,
+      references,
+      peerId,
+      placementSync,
+    }),
     buckets,
     quotas: new Quotas(metadata),
     pathLocks,

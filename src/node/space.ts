@@ -40,7 +40,6 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   const { storage, metadataParts, data, collector, changes } = init
   const { disks, store, references } = storage
   const { metadata, clock, reports } = metadataParts
-  const shared = { metadata, store, references, collector, clock }
   const folders = async () =>
     folderBytes(
       dir.paths,
@@ -49,7 +48,17 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   const hasEnded = (view: View, { purpose, subject }: Lease) =>
     purpose === PEER_TRANSACTION_PURPOSE && isEnded(view, metadata.status().clusterId, subject)
   const meter = new SpaceMeter(
-    { ...shared, hasEnded, cache: data.cache, folders, changes },
+    {
+      metadata,
+      store,
+      references,
+      collector,
+      clock,
+      hasEnded,
+      cache: data.cache,
+      folders,
+      changes,
+    },
     { peerId },
   )
 
@@ -72,7 +81,10 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   }
   const earlyDrop = new EarlyDrop(
     {
-      ...shared,
+      metadata,
+      references,
+      collector,
+      clock,
       lackingBytes,
       audit: (versions) =>
         audit.announce(

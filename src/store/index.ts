@@ -15,7 +15,6 @@
  */
 export * from './chunks/chunk-store.js'
 export { LevelChunkStore, type LevelChunkStoreInit } from './chunks/level-chunk-store.js'
-export { MemoryChunkStore } from './chunks/memory-chunk-store.js'
 export { openSavedDisk } from './chunks/saved-disk.js'
 export { DataDir, type DataDirPaths } from './disk/data-dir.js'
 export { diskIdOf, otherDisks } from './disk/disk-list.js'

@@ -20,11 +20,10 @@ import {
   fileChunks,
   kindOf,
   openRoot,
-  resizeParts,
   sha256,
   treeBlocks,
-  writeParts,
 } from '../../src/content/index.js'
+import { resizeParts, writeParts } from '../support/file-parts.js'
 import { Blocks, codeOfAsync, collect, digestNo, fileOf, randomBytes } from './support.js'
 
 const KIB = 1024

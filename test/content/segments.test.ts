@@ -17,12 +17,11 @@ import {
   kindOf,
   type LoadManifest,
   readSegmentIndex,
-  resizeParts,
   SegmentRanges,
   sha256,
   treeBlocks,
-  writeParts,
 } from '../../src/content/index.js'
+import { resizeParts, writeParts } from '../support/file-parts.js'
 import { Blocks, collect, digestNo, randomBytes } from './support.js'
 
 const KIB = 1024

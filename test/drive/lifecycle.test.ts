@@ -4,8 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import type { PublishEvent } from '../../src/ingest/index.js'
-import { MemoryChunkStore, type NewChunk } from '../../src/store/index.js'
+import type { NewChunk } from '../../src/store/index.js'
 import { collect, pieces, summaryOf, tempFolder, world } from '../support/files.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 
 const OPTIONS = { name: 'x' }
 

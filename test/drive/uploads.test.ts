@@ -5,8 +5,8 @@ import { formatCid } from '../../src/content/index.js'
 import { Arrival, SILENCE_MS } from '../../src/drive/uploads/arrival.js'
 import { transactions } from '../../src/metadata/index.js'
 import { missingOf } from '../../src/read/missing.js'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { collect } from '../support/files.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { collected, NamespaceWorld, onlineNode, type Process, SELF } from '../support/namespace.js'
 
 const MIB = 1024 * 1024

@@ -1,8 +1,9 @@
 /** Chunks that peers store here during their transactions, with real references and their garbage. */
 import { expect, test, vi } from 'vitest'
 import { PeerLeases } from '../../src/exchange/index.js'
-import { garbage, MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
+import { garbage, openMeta, References } from '../../src/store/index.js'
 import { all, newChunk } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 const HOUR_MS = 3600 * 1000

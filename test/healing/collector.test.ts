@@ -2,8 +2,9 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { cidOf } from '../../src/content/index.js'
 import { type CollectEvent, Collector, type CollectorInit } from '../../src/healing/index.js'
-import { MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
+import { openMeta, References } from '../../src/store/index.js'
 import { all, newChunk, randomChunk } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 async function world(init: CollectorInit = {}) {

@@ -11,9 +11,9 @@ import {
 } from '../../src/content/index.js'
 import { contentOf, extentOf } from '../../src/metadata/index.js'
 import { missingOf } from '../../src/read/missing.js'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { randomBytes } from '../support/data.js'
 import { collect } from '../support/files.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { collected, NamespaceWorld, putBytes, SELF } from '../support/namespace.js'
 import { eventually } from '../support/temp.js'
 

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import { decodeChallenge, encodeChallenge } from '../../src/healing/checks/codec.js'
 import { failedExtents, prove } from '../../src/healing/checks/proofs.js'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { randomChunk } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 
 const EXTENTS = [7, 7, 8, 9]
 const nonce = new Uint8Array(32).fill(1)

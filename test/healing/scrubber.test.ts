@@ -2,11 +2,11 @@
 import { expect, test } from 'vitest'
 import { Scrubber, type VerifyEvent } from '../../src/healing/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { memoryTable } from '../gateway/fakes.js'
 import { newChunk } from '../support/chunk-store-suite.js'
 import { randomBytes } from '../support/data.js'
 import { ManualTime } from '../support/manual-time.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { eventually } from '../support/temp.js'
 
 const DAY_MS = 24 * 3_600_000

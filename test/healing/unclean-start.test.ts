@@ -1,8 +1,9 @@
 /** A node that was killed or lost its power frees nothing until all other members have reported. */
 import { expect, test } from 'vitest'
 import { Collector, UncleanStart } from '../../src/healing/index.js'
-import { MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
+import { openMeta, References } from '../../src/store/index.js'
 import { newChunk } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 /** A node of a cluster with `b` and `c`, which has a chunk that nothing needs. */

@@ -10,8 +10,9 @@ import {
   formatCid,
 } from '../../src/content/index.js'
 import { Verifier, type VerifyEvent } from '../../src/healing/index.js'
-import { MemoryChunkStore, type NewChunk, openMeta, References } from '../../src/store/index.js'
+import { type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { all, newChunk, randomChunk } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 const CHUNK = 64 * 1024

@@ -6,10 +6,10 @@ import {
   ChangeFeed,
   type Command,
   type FeedPage,
-  MemoryStateStore,
   MetadataMachine,
 } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { BOOT, entryOf, machineOn, open } from './machine-support.js'
 import { ATTRIBUTES, fileId, NamespaceState, place } from './namespace-support.js'
 

@@ -10,7 +10,6 @@ import {
 import { encodeCommand } from '../../src/metadata/commands/table.js'
 import {
   type ClientReplica,
-  MemoryStateStore,
   MetadataClient,
   type MetadataClientInit,
   type MetadataMachine,
@@ -29,6 +28,7 @@ import {
 } from '../../src/metadata/machine/session-rules.js'
 import { silentLog } from '../../src/observability/index.js'
 import { type NodeId, NotLeaderError, type ProposeResult } from '../../src/raft/index.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { PATIENCE_MS } from '../support/temp.js'
 import { machineOn, open } from './machine-support.js'
 

@@ -4,13 +4,13 @@ import { decodeResult } from '../../src/metadata/commands/table.js'
 import {
   type Command,
   listNodes,
-  MemoryStateStore,
   type MetadataMachine,
   readCluster,
   readNode,
 } from '../../src/metadata/index.js'
 import { decodeOutcome } from '../../src/metadata/machine/codec.js'
 import { listInvitations } from '../../src/metadata/members/records.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { entryOf, machineOn, TIME_MS } from './machine-support.js'
 
 const HASH = new Uint8Array(createHash('sha256').update('secret').digest())

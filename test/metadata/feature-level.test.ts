@@ -1,11 +1,11 @@
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { COMMANDS, encodeCommand } from '../../src/metadata/commands/table.js'
-import { MemoryStateStore } from '../../src/metadata/index.js'
 import {
   RELEASES,
   readFeatureLevel,
   requiredLevel,
 } from '../../src/metadata/machine/feature-level.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { eventually } from '../support/temp.js'
 import { LocalNodes } from './local-nodes.js'
 import { entryOf, machineOn } from './machine-support.js'

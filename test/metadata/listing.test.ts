@@ -1,13 +1,13 @@
 /** Listings of a replica that applies entries while its disk is being read. */
 import { expect, test } from 'vitest'
 import { Namespace } from '../../src/drive/index.js'
-import {
-  type Command,
-  MemoryStateStore,
-  type MetadataMachine,
-  type StateGeneration,
-  type StateStore,
+import type {
+  Command,
+  MetadataMachine,
+  StateGeneration,
+  StateStore,
 } from '../../src/metadata/index.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { entryOf, machineOn } from './machine-support.js'
 import { ATTRIBUTES, place } from './namespace-support.js'
 

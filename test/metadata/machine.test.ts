@@ -4,7 +4,6 @@ import { DAY_MS, DpsError, type Timers } from '../../src/base/index.js'
 import {
   type Command,
   LevelStateStore,
-  MemoryStateStore,
   type MetadataMachine,
   pastVersions,
   type Row,
@@ -19,6 +18,7 @@ import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/machine/session-r
 import { withChecksum } from '../../src/metadata/machine/values.js'
 import type { PastVersion } from '../../src/metadata/namespace/types.js'
 import type { Entry } from '../../src/raft/index.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { BOOT, entryOf, machineOn, open, TIME_MS } from './machine-support.js'
 import { ATTRIBUTES, place } from './namespace-support.js'

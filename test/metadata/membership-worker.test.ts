@@ -4,7 +4,6 @@ import { decodeResult } from '../../src/metadata/commands/table.js'
 import {
   type Command,
   MembershipWorker,
-  MemoryStateStore,
   type MetadataClient,
   type MetadataMachine,
   readNode,
@@ -19,6 +18,7 @@ import {
   type NodeId,
   type RunnerStatus,
 } from '../../src/raft/index.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { eventually } from '../support/temp.js'
 import { entryOf, machineOn, TIME_MS } from './machine-support.js'
 

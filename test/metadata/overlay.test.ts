@@ -1,14 +1,11 @@
 import { describe, expect, test } from 'vitest'
-import {
-  MemoryStateStore,
-  type MetadataMachine,
-  type StateGeneration,
-} from '../../src/metadata/index.js'
+import type { MetadataMachine, StateGeneration } from '../../src/metadata/index.js'
 import { SESSIONS } from '../../src/metadata/machine/codec.js'
 import { textOfKey } from '../../src/metadata/machine/keys.js'
 import { Overlay } from '../../src/metadata/machine/overlay.js'
 import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/machine/session-rules.js'
 import { StateValue } from '../../src/metadata/machine/state-value.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { eventually } from '../support/temp.js'
 import { BOOT, entryOf, machineOn, open, TIME_MS } from './machine-support.js'
 

@@ -7,13 +7,13 @@ import {
   contentsPlacedOn,
   extentOf,
   isPlacedOn,
-  MemoryStateStore,
   PlacementChanges,
 } from '../../src/metadata/index.js'
 import { encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
 import { STATE_RANGE } from '../../src/metadata/machine/keys.js'
 import { MARK_KEY } from '../../src/metadata/machine/mark.js'
 import type { Entry } from '../../src/raft/index.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { machineOn } from './machine-support.js'
 import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namespace-support.js'
 import { seeds } from './random.js'

@@ -3,7 +3,6 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
   LevelStateStore,
-  MemoryStateStore,
   type MetadataMachine,
   type Row,
   type StateGeneration,
@@ -16,6 +15,7 @@ import { StoredSnapshot } from '../../src/metadata/machine/snapshot.js'
 import { decodePiece, PIECE_BYTES_MAX } from '../../src/metadata/machine/snapshot-pieces.js'
 import { checkedValue, withChecksum } from '../../src/metadata/machine/values.js'
 import type { StateInstall, StateSnapshot } from '../../src/raft/index.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { tempDir } from '../support/temp.js'
 import { BOOT, entryOf, machineOn, open } from './machine-support.js'
 

@@ -1,8 +1,9 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { LevelStateStore, MemoryStateStore } from '../../src/metadata/index.js'
+import { LevelStateStore } from '../../src/metadata/index.js'
 import { bytesOfKey, keyOf } from '../../src/metadata/machine/keys.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
 import { stateStoreSuite } from '../support/state-store-suite.js'
 import { tempDir } from '../support/temp.js'
 

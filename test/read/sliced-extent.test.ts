@@ -17,7 +17,6 @@ import {
 import { ExtentSession } from '../../src/read/extent-session.js'
 import { OpenExtents } from '../../src/read/open-extents.js'
 import { SlicedExtent, sharedChunks } from '../../src/read/sliced-extent.js'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { encodeSlices } from '../content/slices-support.js'
 import {
   ATTRIBUTES,
@@ -26,6 +25,7 @@ import {
   NamespaceState,
   place,
 } from '../metadata/namespace-support.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 
 const MIB = 1024 * 1024
 

@@ -5,9 +5,9 @@ import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
 import { digestOf, parseCid } from '../../src/content/index.js'
 import { contentOf, holdersOf, statEntry } from '../../src/metadata/index.js'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { checkLedger, place } from '../metadata/namespace-support.js'
 import { collect, tempFolder } from '../support/files.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { collected, NamespaceWorld, onlineNode, type Process, SELF } from '../support/namespace.js'
 
 /** This node and two others, which store everything that they are sent. */

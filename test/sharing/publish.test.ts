@@ -6,8 +6,9 @@ import { DpsError } from '../../src/base/index.js'
 import { bytesOfName, cidOf, formatCid, parseCid, sha256 } from '../../src/content/index.js'
 import type { AddedEvent } from '../../src/ingest/index.js'
 import { leftOut } from '../../src/ingest/paths.js'
-import { MemoryChunkStore, type NewChunk } from '../../src/store/index.js'
+import type { NewChunk } from '../../src/store/index.js'
 import { at, collect, pieces, readAll, summaryOf, tempFolder, world } from '../support/files.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 
 const KIB = 1024
 const MIB = 1024 * KIB

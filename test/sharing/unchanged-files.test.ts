@@ -7,13 +7,9 @@ import { DpsError } from '../../src/base/index.js'
 import { AUTO_CHUNKING, cidOf, decodeManifest, formatCid, sha256 } from '../../src/content/index.js'
 import { Collector } from '../../src/healing/index.js'
 import { KnownFiles, type PublishOptions } from '../../src/ingest/index.js'
-import {
-  type ChunkPutOptions,
-  MemoryChunkStore,
-  type NewChunk,
-  openMeta,
-} from '../../src/store/index.js'
+import { type ChunkPutOptions, type NewChunk, openMeta } from '../../src/store/index.js'
 import { collect, summaryOf, tempFolder, world } from '../support/files.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 
 const KIB = 1024
 

@@ -1,6 +1,5 @@
 /** The `StateStore` on a simulated disk. */
 import { assert, DpsError } from '../../src/base/index.js'
-import { MemoryGeneration } from '../../src/metadata/machine/memory-state-store.js'
 import type {
   CursorRange,
   StateGeneration,
@@ -9,6 +8,7 @@ import type {
   StoreSnapshot,
   StoreWrite,
 } from '../../src/metadata/machine/state-store.js'
+import { MemoryGeneration } from '../support/memory-state-store.js'
 import type { DiskArea, SimDisk } from './disk.js'
 import type { SimProcess } from './process.js'
 

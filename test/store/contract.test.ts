@@ -1,8 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { chunkStoreSuite } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { damageOnDisk, openStore } from './level-support.js'
 
 chunkStoreSuite('memory', async () => {

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { JoinedChunkStore, type JoinedDisk } from '../../src/store/disks/joined-chunk-store.js'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { all, randomChunk } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 
 /** A disk that can fail. Then it loses what no barrier has covered. */
 class FailingStore extends MemoryChunkStore {

@@ -1,8 +1,9 @@
 import { expect, test, vi } from 'vitest'
 import { cidOf, FileTreeBuilder, fixedChunking, sha256 } from '../../src/content/index.js'
-import { garbage, MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
+import { garbage, openMeta, References } from '../../src/store/index.js'
 import { Roots } from '../../src/store/references/roots.js'
 import { all, newChunk } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 const CHUNK = 64 * 1024

@@ -8,8 +8,9 @@ import {
   fixedChunking,
   sha256,
 } from '../../src/content/index.js'
-import { MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
+import { openMeta, References } from '../../src/store/index.js'
 import { newChunk } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 const PATIENCE = { waitMs: 30_000 }

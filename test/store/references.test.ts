@@ -11,8 +11,9 @@ import {
   fixedChunking,
   sha256,
 } from '../../src/content/index.js'
-import { garbage, MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
+import { garbage, openMeta, References } from '../../src/store/index.js'
 import { all, newChunk, randomChunk } from '../support/chunk-store-suite.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 const CHUNK = 64 * 1024

@@ -9,7 +9,8 @@ import { type Digest, digestKey, digestOf, HashPool } from '../../src/content/in
 import { KnownFiles, type PublishEvent } from '../../src/ingest/index.js'
 import { type FilesNetwork, offlineNetwork } from '../../src/read/index.js'
 import { type FilesComponents, FilesService } from '../../src/sharing/index.js'
-import { MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
+import { openMeta, References } from '../../src/store/index.js'
+import { MemoryChunkStore } from './memory-chunk-store.js'
 
 export async function tempFolder(): Promise<string> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'dps-files-'))

@@ -29,10 +29,11 @@ import { ExtentSession } from '../../src/read/extent-session.js'
 import { type FilesNetwork, offlineNetwork } from '../../src/read/index.js'
 import { OpenExtents } from '../../src/read/open-extents.js'
 import { ClusterPins, FilesService } from '../../src/sharing/index.js'
-import { MemoryChunkStore, openMeta, References } from '../../src/store/index.js'
+import { openMeta, References } from '../../src/store/index.js'
 import { type ClusterNode, Writes } from '../../src/write/index.js'
 import { NamespaceState } from '../metadata/namespace-support.js'
 import { collect, pieces, tempFolder } from './files.js'
+import { MemoryChunkStore } from './memory-chunk-store.js'
 
 export const SELF = 'me'
 

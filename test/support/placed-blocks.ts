@@ -22,8 +22,8 @@ import {
 import { ExtentSession } from '../../src/read/extent-session.js'
 import type { BlockRef } from '../../src/read/network.js'
 import { OpenExtents } from '../../src/read/open-extents.js'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { checkLedger } from '../metadata/namespace-support.js'
+import { MemoryChunkStore } from './memory-chunk-store.js'
 import { type NamespaceWorld, SELF } from './namespace.js'
 
 /** Fails if a holder lacks a block that it has confirmed. */

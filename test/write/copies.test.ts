@@ -9,9 +9,9 @@ import type { PutEvent, PutOptions } from '../../src/drive/index.js'
 import { extentWith, ROOT_DIRECTORY, storedAs } from '../../src/metadata/index.js'
 import type { FilesNetwork } from '../../src/read/index.js'
 import { missingOf } from '../../src/read/missing.js'
-import { MemoryChunkStore } from '../../src/store/index.js'
 import { randomBytes } from '../support/data.js'
 import { collect, pieces, summaryOf, tempFolder } from '../support/files.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { NamespaceWorld, onlineNode, type Process, SELF, writeAt } from '../support/namespace.js'
 
 const MIB = 1024 * 1024

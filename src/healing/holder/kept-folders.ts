@@ -97,7 +97,15 @@ export class KeptFolders implements Part {
     this.#components = components
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
     const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
-    this.#fetcher = new Fetcher({ ...components, slabs, running: this.#running })
+    const { store, references, network, hashes } = components
+    this.#fetcher = new Fetcher({
+      store,
+      references,
+      network,
+      hashes,
+      slabs,
+      running: this.#running,
+    })
     const context = { ...systemTime, log: this.#log }
     this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
       name: 'kept-folders',

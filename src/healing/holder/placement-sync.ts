@@ -104,7 +104,8 @@ export class PlacementSync implements Part, LocalPlacements {
   constructor(components: PlacementSyncComponents, { peerId, lazy = false }: PlacementSyncInit) {
     const log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#components = components
-    this.#placed = new PlacedContents({ ...components, log })
+    const { references, store, network } = components
+    this.#placed = new PlacedContents({ references, store, network, log })
     this.#log = log
     this.#peerId = peerId
     this.#changes = new PlacementChanges(peerId)

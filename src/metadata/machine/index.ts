@@ -62,7 +62,6 @@ export {
   MetadataMachine,
 } from './machine.js'
 export { MARK_KEY } from './mark.js'
-export { MemoryStateStore } from './memory-state-store.js'
 export {
   checkLayout,
   PackedReader,

@@ -2,7 +2,7 @@
  * Converts between the records and commands in `protos/dps/metadata/v1/cluster.proto` and the types of this
  * module.
  */
-import { DpsError, wireBytes } from '../../base/index.js'
+import { DpsError, decodeMessage, decodeStored, wireBytes } from '../../base/index.js'
 import {
   AdmitNode,
   AdmitNodeResult,
@@ -122,7 +122,7 @@ export function encodeNode(node: NodeRecord): Uint8Array {
 }
 
 export function decodeNode(peerId: string, bytes: Uint8Array): NodeRecord {
-  return record(`node ${peerId}`, () => {
+  return decodeStored(`node ${peerId}`, () => {
     const { wantedRole, kind, state, ...wire } = NodeRecordWire.decode(bytes)
     return {
       ...wire,
@@ -144,7 +144,7 @@ export function encodeInvitation(invitation: InvitationRecord): Uint8Array {
 }
 
 export function decodeInvitation(id: string, bytes: Uint8Array): InvitationRecord {
-  return record(`invitation ${id}`, () => ({ id, ...InvitationRecordWire.decode(bytes) }))
+  return decodeStored(`invitation ${id}`, () => ({ id, ...InvitationRecordWire.decode(bytes) }))
 }
 
 export function encodeCluster(cluster: ClusterRecord): Uint8Array {
@@ -152,7 +152,7 @@ export function encodeCluster(cluster: ClusterRecord): Uint8Array {
 }
 
 export function decodeCluster(bytes: Uint8Array): ClusterRecord {
-  return record('cluster', () => ClusterRecordWire.decode(bytes))
+  return decodeStored('cluster', () => ClusterRecordWire.decode(bytes))
 }
 
 type Codec<T extends ClusterCommand['type']> = {
@@ -167,7 +167,9 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
   foundCluster: {
     encode: (command) => FoundCluster.encode({ ...command, addrs: [...command.addrs] }),
     decode: (bytes) => {
-      const wire = read(() => FoundCluster.decode(bytes, { limits: { addrs: NODE_ADDRS_MAX } }))
+      const wire = decodeMessage('cluster command', () =>
+        FoundCluster.decode(bytes, { limits: { addrs: NODE_ADDRS_MAX } }),
+      )
       return {
         type: 'foundCluster',
         clusterId: idFrom(wire.clusterId),
@@ -181,7 +183,7 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
     encode: (command) =>
       CreateInvitation.encode({ ...command, secretHash: wireBytes(command.secretHash) }),
     decode: (bytes) => {
-      const wire = read(() => CreateInvitation.decode(bytes))
+      const wire = decodeMessage('cluster command', () => CreateInvitation.decode(bytes))
       if (wire.usesMax < 1 || wire.usesMax > INVITATION_USES_MAX) {
         throw bad(`an invitation has 1 to ${INVITATION_USES_MAX} uses, not ${wire.usesMax}`)
       }
@@ -206,7 +208,9 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
         addrs: [...command.addrs],
       }),
     decode: (bytes) => {
-      const wire = read(() => AdmitNode.decode(bytes, { limits: { addrs: NODE_ADDRS_MAX } }))
+      const wire = decodeMessage('cluster command', () =>
+        AdmitNode.decode(bytes, { limits: { addrs: NODE_ADDRS_MAX } }),
+      )
       return {
         type: 'admitNode',
         invitationId: idFrom(wire.invitationId),
@@ -218,14 +222,16 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
   describeNode: {
     encode: (command) => DescribeNode.encode({ ...command, addrs: [...command.addrs] }),
     decode: (bytes) => {
-      const wire = read(() => DescribeNode.decode(bytes, { limits: { addrs: NODE_ADDRS_MAX } }))
+      const wire = decodeMessage('cluster command', () =>
+        DescribeNode.decode(bytes, { limits: { addrs: NODE_ADDRS_MAX } }),
+      )
       return { type: 'describeNode', ...descriptionFrom(wire), ...memberIdFrom(wire) }
     },
   },
   observeNode: {
     encode: (command) => SetNodeState.encode({ ...command, state: STATES[command.state] }),
     decode: (bytes) => {
-      const wire = read(() => SetNodeState.decode(bytes))
+      const wire = decodeMessage('cluster command', () => SetNodeState.decode(bytes))
       const state = stateFrom(wire.state)
       if (state === 'removed') throw bad("a report can't remove a node")
       // The same text as in versions that didn't know this state, because answers are stored and must be
@@ -238,7 +244,7 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
     encode: (command) =>
       SetWantedRole.encode({ ...command, wantedRole: WANTED_ROLES[command.wantedRole] }),
     decode: (bytes) => {
-      const wire = read(() => SetWantedRole.decode(bytes))
+      const wire = decodeMessage('cluster command', () => SetWantedRole.decode(bytes))
       return {
         type: 'setWantedRole',
         wantedRole: wantedRoleFrom(wire.wantedRole),
@@ -250,20 +256,22 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
     encode: (command) => RetireNode.encode(command),
     decode: (bytes) => ({
       type: 'retireNode',
-      ...memberIdFrom(read(() => RetireNode.decode(bytes))),
+      ...memberIdFrom(decodeMessage('cluster command', () => RetireNode.decode(bytes))),
     }),
   },
   forgetNode: {
     encode: (command) => ForgetNode.encode(command),
     decode: (bytes) => ({
       type: 'forgetNode',
-      ...memberIdFrom(read(() => ForgetNode.decode(bytes))),
+      ...memberIdFrom(decodeMessage('cluster command', () => ForgetNode.decode(bytes))),
     }),
   },
   refoundCluster: {
     encode: (command) => RefoundCluster.encode({ ...command, lost: [...command.lost] }),
     decode: (bytes) => {
-      const wire = read(() => RefoundCluster.decode(bytes, { limits: { lost: LOST_MAX } }))
+      const wire = decodeMessage('cluster command', () =>
+        RefoundCluster.decode(bytes, { limits: { lost: LOST_MAX } }),
+      )
       return {
         type: 'refoundCluster',
         clusterId: idFrom(wire.clusterId),
@@ -276,14 +284,16 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
   pruneInvitations: {
     encode: (command) => PruneInvitations.encode({ ids: [...command.ids] }),
     decode: (bytes) => {
-      const wire = read(() => PruneInvitations.decode(bytes, { limits: { ids: PRUNE_IDS_MAX } }))
+      const wire = decodeMessage('cluster command', () =>
+        PruneInvitations.decode(bytes, { limits: { ids: PRUNE_IDS_MAX } }),
+      )
       return { type: 'pruneInvitations', ids: wire.ids.map(idFrom) }
     },
   },
   setClusterMode: {
     encode: (command) => SetClusterMode.encode(command),
     decode: (bytes) => {
-      const { mode } = read(() => SetClusterMode.decode(bytes))
+      const { mode } = decodeMessage('cluster command', () => SetClusterMode.decode(bytes))
       return { type: 'setClusterMode', mode: nameFrom('mode', mode) }
     },
   },
@@ -291,27 +301,29 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
     encode: (command) => AwaitNode.encode(command),
     decode: (bytes) => ({
       type: 'awaitNode',
-      ...memberIdFrom(read(() => AwaitNode.decode(bytes))),
+      ...memberIdFrom(decodeMessage('cluster command', () => AwaitNode.decode(bytes))),
     }),
   },
   giveUpNode: {
     encode: (command) => GiveUpNode.encode(command),
     decode: (bytes) => ({
       type: 'giveUpNode',
-      ...memberIdFrom(read(() => GiveUpNode.decode(bytes))),
+      ...memberIdFrom(decodeMessage('cluster command', () => GiveUpNode.decode(bytes))),
     }),
   },
   drainNode: {
     encode: (command) => DrainNode.encode(command),
     decode: (bytes) => {
-      const wire = read(() => DrainNode.decode(bytes))
+      const wire = decodeMessage('cluster command', () => DrainNode.decode(bytes))
       return { type: 'drainNode', draining: wire.draining, ...memberIdFrom(wire) }
     },
   },
   setNodeMacs: {
     encode: (command) => SetNodeMacs.encode({ ...command, macs: [...command.macs] }),
     decode: (bytes) => {
-      const wire = read(() => SetNodeMacs.decode(bytes, { limits: { macs: MACS_MAX } }))
+      const wire = decodeMessage('cluster command', () =>
+        SetNodeMacs.decode(bytes, { limits: { macs: MACS_MAX } }),
+      )
       if (wire.macs.some((mac) => !MAC.test(mac))) throw bad('invalid MAC address')
       return { type: 'setNodeMacs', macs: wire.macs, ...memberIdFrom(wire) }
     },
@@ -320,7 +332,7 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
     encode: ({ kind, ...command }) =>
       SetNode.encode({ ...command, ...(kind && { kind: KINDS[kind] }) }),
     decode: (bytes) => {
-      const wire = read(() => SetNode.decode(bytes))
+      const wire = decodeMessage('cluster command', () => SetNode.decode(bytes))
       const { kind, capacityBytes, name, zone } = wire
       return {
         type: 'setNode',
@@ -339,7 +351,7 @@ export function encodeInvited({ expiresAtMs }: { expiresAtMs: number }): Uint8Ar
 }
 
 export function decodeInvited(bytes: Uint8Array): { expiresAtMs: number } {
-  return read(() => CreateInvitationResult.decode(bytes))
+  return decodeMessage('cluster command', () => CreateInvitationResult.decode(bytes))
 }
 
 export function encodeAdmitted({ incarnation }: { incarnation: number }): Uint8Array {
@@ -347,7 +359,7 @@ export function encodeAdmitted({ incarnation }: { incarnation: number }): Uint8A
 }
 
 export function decodeAdmitted(bytes: Uint8Array): { incarnation: number } {
-  return read(() => AdmitNodeResult.decode(bytes))
+  return decodeMessage('cluster command', () => AdmitNodeResult.decode(bytes))
 }
 
 /** The ids of a cluster's predecessors. Only the newest are kept. */
@@ -404,23 +416,6 @@ function kindFrom(wire: number): NodeKind {
   const found = Object.entries(KINDS).find(([, value]) => value === wire)
   if (found === undefined) throw bad(`unknown kind of node ${wire}`)
   return found[0] as NodeKind
-}
-
-function read<T>(decode: () => T): T {
-  try {
-    return decode()
-  } catch (cause) {
-    throw new DpsError('INVALID_ARGUMENT', 'a cluster command that cannot be decoded', { cause })
-  }
-}
-
-/** Decodes a record from the state, so an error means that the record is damaged. */
-function record<T>(what: string, decode: () => T): T {
-  try {
-    return decode()
-  } catch (cause) {
-    throw new DpsError('DATA_LOSS', `the record of ${what} is damaged`, { cause })
-  }
 }
 
 function bad(message: string): DpsError {

@@ -2,7 +2,7 @@
  * Converts between the records and commands in `protos/dps/metadata/v1/access.proto` and the types of this
  * module.
  */
-import { DpsError, wireBytes } from '../../base/index.js'
+import { DpsError, decodeMessage, decodeStored, wireBytes } from '../../base/index.js'
 import {
   AccessTotals,
   CertificateAuthority,
@@ -95,7 +95,7 @@ export function encodeTotals(totals: Totals): Uint8Array {
 }
 
 export function decodeTotals(bytes: Uint8Array): Totals {
-  return record('users and tokens', () => AccessTotals.decode(bytes))
+  return decodeStored('users and tokens', () => AccessTotals.decode(bytes))
 }
 
 export function encodeUser({ role, paths, password, passkeys, ...user }: User): Uint8Array {
@@ -109,7 +109,7 @@ export function encodeUser({ role, paths, password, passkeys, ...user }: User): 
 }
 
 export function decodeUser(name: string, bytes: Uint8Array): User {
-  return record(`user ${name}`, () => {
+  return decodeStored(`user ${name}`, () => {
     const { role, ...wire } = UserRecord.decode(bytes, { limits: { passkeys: PASSKEYS_MAX } })
     return { ...wire, name, role: roleFrom(role) }
   })
@@ -128,7 +128,7 @@ export function encodeToken(given: AccessToken): Uint8Array {
 }
 
 export function decodeToken(id: string, bytes: Uint8Array): AccessToken {
-  return record(`token ${id}`, () => {
+  return decodeStored(`token ${id}`, () => {
     const { role, share, ...wire } = TokenRecord.decode(bytes)
     return { ...wire, id, role: roleFrom(role), share: shareFrom(share) }
   })
@@ -144,7 +144,7 @@ export function encodeAuthority({ certificate, sealedKey, name, hosts }: Authori
 }
 
 export function decodeAuthority(bytes: Uint8Array): AuthorityRecord {
-  return record('the certificate authority', () => CertificateAuthority.decode(bytes))
+  return decodeStored('the certificate authority', () => CertificateAuthority.decode(bytes))
 }
 
 type Codec<T extends AccessCommand['type']> = {
@@ -165,7 +165,9 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
         ...(passkey && { passkey: passkeyToWire(passkey) }),
       }),
     decode: (bytes) => {
-      const wire = read(() => SetUser.decode(bytes, { limits: { paths: PATHS_MAX } }))
+      const wire = decodeMessage('access command', () =>
+        SetUser.decode(bytes, { limits: { paths: PATHS_MAX } }),
+      )
       const { name, isNew, role, paths, password, passkey } = wire
       checkName(name)
       if (paths.length > 0) checkPaths(paths)
@@ -184,7 +186,10 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
   },
   removeUser: {
     encode: (command) => RemoveUser.encode(command),
-    decode: (bytes) => ({ type: 'removeUser', name: read(() => RemoveUser.decode(bytes)).name }),
+    decode: (bytes) => ({
+      type: 'removeUser',
+      name: decodeMessage('access command', () => RemoveUser.decode(bytes)).name,
+    }),
   },
   createToken: {
     encode: ({ role, paths, secretHash, share, password, ...command }) =>
@@ -197,7 +202,9 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
         secretHash: wireBytes(secretHash),
       }),
     decode: (bytes) => {
-      const wire = read(() => CreateToken.decode(bytes, { limits: { paths: PATHS_MAX } }))
+      const wire = decodeMessage('access command', () =>
+        CreateToken.decode(bytes, { limits: { paths: PATHS_MAX } }),
+      )
       const { id, secretHash, user, label, role, paths, ttlMs, parent, password } = wire
       checkTokenId(id)
       if (parent !== '') checkTokenId(parent)
@@ -232,7 +239,9 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
         ...(typeof password === 'object' && { password: passwordToWire(password) }),
       }),
     decode: (bytes) => {
-      const { id, ttlMs, password, ...wire } = read(() => SetLink.decode(bytes))
+      const { id, ttlMs, password, ...wire } = decodeMessage('access command', () =>
+        SetLink.decode(bytes),
+      )
       checkTokenId(id)
       if (ttlMs !== undefined) checkLifetime(ttlMs)
       if (password !== undefined) checkPassword(password)
@@ -248,7 +257,7 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
   removeTokens: {
     encode: ({ ids }) => RemoveTokens.encode({ ids: [...ids] }),
     decode: (bytes) => {
-      const { ids } = read(() =>
+      const { ids } = decodeMessage('access command', () =>
         RemoveTokens.decode(bytes, { limits: { ids: TOKENS_REMOVED_MAX } }),
       )
       return { type: 'removeTokens', ids }
@@ -258,7 +267,10 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
     encode: encodeAuthority,
     decode: (bytes) => {
       if (bytes.byteLength > AUTHORITY_BYTES_MAX) throw bad('a certificate authority is too large')
-      return { type: 'setAuthority', ...read(() => CertificateAuthority.decode(bytes)) }
+      return {
+        type: 'setAuthority',
+        ...decodeMessage('access command', () => CertificateAuthority.decode(bytes)),
+      }
     },
   },
 }
@@ -270,7 +282,7 @@ export function encodeTokenResult(result: TokenTimes): Uint8Array {
 }
 
 export function decodeTokenResult(bytes: Uint8Array): TokenTimes {
-  return read(() => CreateTokenResult.decode(bytes))
+  return decodeMessage('access command', () => CreateTokenResult.decode(bytes))
 }
 
 function checkLifetime(ttlMs: number): void {
@@ -303,22 +315,6 @@ function roleFrom(wire: number): UserRole {
   const role = ROLES[wire - 1]
   if (role === undefined) throw bad(`unknown role ${wire}`)
   return role
-}
-
-function read<T>(decode: () => T): T {
-  try {
-    return decode()
-  } catch (cause) {
-    throw new DpsError('INVALID_ARGUMENT', 'an access command that cannot be decoded', { cause })
-  }
-}
-
-function record<T>(what: string, decode: () => T): T {
-  try {
-    return decode()
-  } catch (cause) {
-    throw new DpsError('DATA_LOSS', `the record of ${what} is damaged`, { cause })
-  }
 }
 
 function bad(message: string): DpsError {

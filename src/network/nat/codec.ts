@@ -5,7 +5,7 @@
 import type { PeerId } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { DpsError } from '../../base/index.js'
+import { DpsError, decodeMessage } from '../../base/index.js'
 import { AutoNatMessage, HolePunchMessage } from '../../wire/network/nat.js'
 
 /** Options for `lpStream`. */
@@ -33,7 +33,9 @@ export function encodeDialRequest(peerId: PeerId, addrs: readonly Multiaddr[]): 
 
 /** Returns the addresses of the sender. Its peer id is ignored, because the connection proves it. */
 export function decodeDialRequest(bytes: Bytes): Multiaddr[] {
-  return read(() => (AutoNatMessage.decode(bytes).dial?.peer?.addrs ?? []).map(addrOf))
+  return decodeMessage('NAT traversal message', () =>
+    (AutoNatMessage.decode(bytes).dial?.peer?.addrs ?? []).map(addrOf),
+  )
 }
 
 export function encodeDialResult({ status, addr }: DialResult): Uint8Array {
@@ -42,7 +44,7 @@ export function encodeDialResult({ status, addr }: DialResult): Uint8Array {
 }
 
 export function decodeDialResult(bytes: Bytes): DialResult {
-  return read(() => {
+  return decodeMessage('NAT traversal message', () => {
     const { status = DIAL_STATUS.refused, addr } = AutoNatMessage.decode(bytes).response ?? {}
     return { status, ...(addr && { addr: addrOf(addr) }) }
   })
@@ -54,18 +56,10 @@ export function encodePunch(type: number, addrs: readonly Multiaddr[] = []): Uin
 
 /** Returns the addresses in a message, which must have this type. */
 export function decodePunch(type: number, bytes: Bytes): Multiaddr[] {
-  const message = read(() => HolePunchMessage.decode(bytes))
+  const message = decodeMessage('NAT traversal message', () => HolePunchMessage.decode(bytes))
   if (message.type !== type) throw new DpsError('INVALID_ARGUMENT', 'unexpected message')
-  return read(() => message.addrs.map(addrOf))
+  return decodeMessage('NAT traversal message', () => message.addrs.map(addrOf))
 }
 
 const bytesOf = (addr: Multiaddr) => addr.bytes as Uint8Array<ArrayBuffer>
 const addrOf = (bytes: Uint8Array) => multiaddr(bytes)
-
-function read<T>(decode: () => T): T {
-  try {
-    return decode()
-  } catch (cause) {
-    throw new DpsError('INVALID_ARGUMENT', 'malformed message', { cause })
-  }
-}

@@ -2,7 +2,7 @@
 import { peerIdFromMultihash, peerIdFromString } from '@libp2p/peer-id'
 import { decode as decodeMultihash } from 'multiformats/hashes/digest'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { DpsError } from '../../base/index.js'
+import { DpsError, decodeMessage } from '../../base/index.js'
 import { HopMessage, type RelayPeer, StopMessage } from '../../wire/network/relay.js'
 
 export const RELAY_STATUS = {
@@ -32,19 +32,21 @@ export const encodeStopStatus = (status: number) =>
 
 /** Returns the peer id to which the sender wants to connect. @throws INVALID_ARGUMENT */
 export function decodeHopConnect(bytes: Bytes): string {
-  const { type, peer } = read(() => HopMessage.decode(bytes))
+  const { type, peer } = decodeMessage('relay message', () => HopMessage.decode(bytes))
   return peerFrom(type === HOP.connect ? peer : undefined)
 }
 
 /** Returns the id of the peer that wants to connect. @throws INVALID_ARGUMENT */
 export function decodeStopConnect(bytes: Bytes): string {
-  const { type, peer } = read(() => StopMessage.decode(bytes))
+  const { type, peer } = decodeMessage('relay message', () => StopMessage.decode(bytes))
   return peerFrom(type === STOP.connect ? peer : undefined)
 }
 
-export const decodeHopStatus = (bytes: Bytes) => read(() => HopMessage.decode(bytes)).status ?? 0
+export const decodeHopStatus = (bytes: Bytes) =>
+  decodeMessage('relay message', () => HopMessage.decode(bytes)).status ?? 0
 
-export const decodeStopStatus = (bytes: Bytes) => read(() => StopMessage.decode(bytes)).status ?? 0
+export const decodeStopStatus = (bytes: Bytes) =>
+  decodeMessage('relay message', () => StopMessage.decode(bytes)).status ?? 0
 
 function peerTo(peerId: string): RelayPeer {
   return { id: peerIdFromString(peerId).toMultihash().bytes as Uint8Array<ArrayBuffer> }
@@ -52,13 +54,7 @@ function peerTo(peerId: string): RelayPeer {
 
 function peerFrom(peer: RelayPeer | undefined): string {
   if (peer === undefined) throw new DpsError('INVALID_ARGUMENT', 'relay: unexpected message')
-  return read(() => peerIdFromMultihash(decodeMultihash(peer.id)).toString())
-}
-
-function read<T>(decode: () => T): T {
-  try {
-    return decode()
-  } catch (cause) {
-    throw new DpsError('INVALID_ARGUMENT', 'relay: malformed message', { cause })
-  }
+  return decodeMessage('relay message', () =>
+    peerIdFromMultihash(decodeMultihash(peer.id)).toString(),
+  )
 }

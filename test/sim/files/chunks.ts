@@ -1,8 +1,8 @@
 /** The chunks of a node on a simulated disk. A power cut takes back the chunks after the last barrier. */
 import { DiskFullError } from '../../../src/base/index.js'
-import type { Digest } from '../../../src/content/index.js'
-import { digestKey } from '../../../src/content/index.js'
-import { type ChunkStore, MemoryChunkStore } from '../../../src/store/index.js'
+import { type Digest, digestKey } from '../../../src/content/index.js'
+import type { ChunkStore } from '../../../src/store/index.js'
+import { MemoryChunkStore } from '../../support/memory-chunk-store.js'
 import type { Life } from './life.js'
 
 export const DISK_BYTES = 64 * 1024 * 1024

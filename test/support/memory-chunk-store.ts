@@ -1,6 +1,5 @@
 /** Stores chunks in memory only, for tests and for nodes that keep nothing. */
-import type { AbortOptions } from '../../base/index.js'
-import { crc32c, DiskFullError, DpsError } from '../../base/index.js'
+import { type AbortOptions, crc32c, DiskFullError, DpsError } from '../../src/base/index.js'
 import {
   type ChunkKind,
   compareDigests,
@@ -9,7 +8,7 @@ import {
   digestKey,
   digestOfKey,
   MAX_CHUNK_BYTES,
-} from '../../content/index.js'
+} from '../../src/content/index.js'
 import type {
   ChunkCollectOptions,
   ChunkInfo,
@@ -20,8 +19,8 @@ import type {
   PartOfChunk,
   StoredChunk,
   StoreStats,
-} from './chunk-store.js'
-import { recordBytes } from './keys.js'
+} from '../../src/store/chunks/chunk-store.js'
+import { recordBytes } from '../../src/store/chunks/keys.js'
 
 interface Held {
   kind: ChunkKind
