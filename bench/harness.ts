@@ -41,11 +41,12 @@ export interface Measure {
 }
 
 export function report(measure: Measure): void {
+  // A figure never looks better than it was.
+  const round = measure.target.startsWith('<') ? Math.ceil : Math.floor
   const rounded = Object.fromEntries(
     Object.entries(measure).map(([key, value]) => [
       key,
-      // Rounded down: a figure never looks better than it was.
-      typeof value === 'number' ? Math.floor(value * 1000) / 1000 : value,
+      typeof value === 'number' ? round(value * 1000) / 1000 : value,
     ]),
   )
   process.stdout.write(`${JSON.stringify(rounded)}\n`)
