@@ -1,5 +1,14 @@
 /** Only an admin who was asked can take files out of the past. Commands and S3, with a whole node in this process. */
-import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { describe, expect, test } from 'vitest'
@@ -557,5 +566,34 @@ test.skipIf(process.platform === 'win32')(
       lines.flatMap((line) => /^(\w+) (\/docs\/\w+)$/.exec(line)?.slice(1).join(' ') ?? []).sort(),
     ).toEqual(['added /docs/b', 'unchanged /docs/a', 'unchanged /docs/link'])
     expect(await trash()).toEqual([])
+  },
+)
+
+test.skipIf(process.platform === 'win32')(
+  'a put of the same bytes says what it changes, and undo takes back another mode',
+  async () => {
+    const { cli, ok, client } = await start()
+    const file = join(tempDir(), 'a')
+    const mode = async () => (await client.namespace.statPath({ path: '/a' })).entry!.mode & 0o777
+    for (const text of ['one', 'two']) {
+      writeFileSync(file, text)
+      chmodSync(file, 0o644)
+      await ok(`put ${file} /a`)
+    }
+    chmodSync(file, 0o600)
+    expect(await ok(`put ${file} /a`)).toContain('added /a')
+    expect(await mode()).toBe(0o600)
+    await ok('undo')
+    expect([await ok('cat /a'), await mode()]).toEqual(['two', 0o644])
+
+    chmodSync(file, 0o644)
+    expect(await ok(`put ${file} /a`)).toContain('unchanged /a')
+    utimesSync(file, 1000, 1000)
+    for (const more of ['', ' --policy 1-copies']) {
+      expect(await cli(`put ${file} /a${more}`)).toMatchObject({
+        stdout: expect.stringContaining('updated /a'),
+        stderr: expect.stringContaining('undo skips that'),
+      })
+    }
   },
 )

@@ -67,6 +67,7 @@ export function durabilityPlane(
   const { store, references } = storage
   const { files, paths, peerLeases, discovery, cache } = data
   reports.findLost = paths.lostContents
+  reports.lacksRoomToRestore = paths.lacksRoomToRestore
   const reportOf = (peerId: string) => reports.of(peerId)
   const records = () =>
     host === undefined || cluster.brief().leader !== undefined
@@ -146,7 +147,14 @@ export function durabilityPlane(
     },
     { intervalMs: settings.gc.intervalMs, cacheBytesMax: settings.store.cacheMaxBytes },
   )
-  const space = spaceParts(environment, { storage, metadataParts, data, collector, changes })
+  const space = spaceParts(environment, {
+    storage,
+    metadataParts,
+    data,
+    collector,
+    lastCopies,
+    changes,
+  })
   const purged = new PurgedContents({
     metadata: metadataParts.metadata,
     store,

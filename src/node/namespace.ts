@@ -108,6 +108,8 @@ export interface NamespaceParts {
   /** Files that must be stored on this node, and that no connected member can send it. */
   problems(): { message: string; hint: string }[]
   lostContents: HolderFetch['lostContents']
+  /** Whether files are missing after a rebuild because this node has no room for them. */
+  lacksRoomToRestore(): boolean
   /** Returns the paths of these contents, according to this node's replica. */
   pathsOf(cids: readonly CID[], options: AbortOptions): Promise<ReadonlyMap<string, string[]>>
 }
@@ -260,6 +262,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     },
     problems: () => holderFetch.problems(),
     lostContents: () => holderFetch.lostContents(),
+    lacksRoomToRestore: () => formerSlices.lacksRoom,
     endedTransactions: async (leases, options) => {
       const view = await metadata.read(options)
       const { clusterId } = metadata.status()

@@ -8,6 +8,7 @@ import {
   EarlyDrop,
   explainSpace,
   type FolderBytes,
+  type LastCopies,
   SpaceMeter,
 } from '../healing/index.js'
 import {
@@ -29,6 +30,7 @@ export interface SpacePartsInit {
   metadataParts: MetadataPlane
   data: DataPlane
   collector: Collector
+  lastCopies: LastCopies
   /** Returns another number whenever the stored chunks or their references may have changed. */
   changes(): number
 }
@@ -37,7 +39,7 @@ export type SpaceParts = ReturnType<typeof spaceParts>
 
 export function spaceParts(environment: Environment, init: SpacePartsInit) {
   const { settings, dir, peerId, log, audit } = environment
-  const { storage, metadataParts, data, collector, changes } = init
+  const { storage, metadataParts, data, collector, lastCopies, changes } = init
   const { disks, store, references } = storage
   const { metadata, clock, reports } = metadataParts
   const folders = async () =>
@@ -56,6 +58,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       clock,
       hasEnded,
       cache: data.cache,
+      lastCopies,
       folders,
       changes,
     },

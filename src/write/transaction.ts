@@ -27,11 +27,12 @@ export class WriteTransaction {
 
   static async open(
     components: TransactionComponents,
+    purpose: typeof PUT_PURPOSE | typeof REWRITE_PURPOSE,
     signal: AbortSignal,
   ): Promise<WriteTransaction> {
     const { metadata, placementSync, references, peerId } = components
     await placementSync.ready({ signal })
-    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE })
+    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose })
     try {
       const command = {
         type: 'openTransaction' as const,
@@ -101,3 +102,5 @@ export function isEnded(view: View, clusterId: string, lease: string): boolean {
 
 /** Purpose of the leases that puts hold. */
 export const PUT_PURPOSE = 'put'
+/** The same for the writes that the node makes by itself. `gc` prints it. */
+export const REWRITE_PURPOSE = 'rewrite in the background'

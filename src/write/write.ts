@@ -35,7 +35,13 @@ import { Copies, type ExtentCopies } from './copies.js'
 import { ExtentWriter, endedOf, SMALL_BYTES } from './extent-writer.js'
 import { FileWriter, type SharingOptions } from './file-writer.js'
 import { type ClusterNode, HolderChoice } from './holder-choice.js'
-import { leaseNameOf, type TransactionComponents, WriteTransaction } from './transaction.js'
+import {
+  leaseNameOf,
+  PUT_PURPOSE,
+  REWRITE_PURPOSE,
+  type TransactionComponents,
+  WriteTransaction,
+} from './transaction.js'
 import type { WantedCopies } from './wanted-copies.js'
 
 /** Memory for the chunks of all writes on their way to other nodes. */
@@ -109,10 +115,11 @@ export class Writes {
 
   /** @throws UNAVAILABLE without a quorum; RESOURCE_EXHAUSTED if this disk is full */
   async begin(init: WriteInit): Promise<Write> {
+    const purpose = init.wanted.isRewrite ? REWRITE_PURPOSE : PUT_PURPOSE
     return new Write(
       this.#components,
       init,
-      await WriteTransaction.open(this.#components, init.signal),
+      await WriteTransaction.open(this.#components, purpose, init.signal),
     )
   }
 }

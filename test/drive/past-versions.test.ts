@@ -177,6 +177,37 @@ describe('undo', () => {
     expect(await textAt(node, '/c')).toBe('one')
   })
 
+  test.each(['/new', '/old'])('finds the changes in a renamed folder below %s', async (folder) => {
+    const node = await (await NamespaceWorld.create()).start()
+    const { namespace } = node
+    await namespace.mkdir('/old')
+    for (const text of ['one', 'two']) await put(node, '/old/replaced', text)
+    await put(node, '/old/removed', 'three')
+    await namespace.remove('/old/removed')
+    await namespace.move('/old', '/new')
+    for (const [change, text] of Object.entries({ removed: 'three', replaced: 'one' })) {
+      const path = `/new/${change}`
+      expect(await undo(node, { path: `${folder}/${change}` })).toMatchObject([{ path, change }])
+      expect(await textAt(node, path)).toBe(text)
+    }
+  })
+
+  test.each(['/new', '/old'])('rewinds a renamed folder with all in it as %s', async (path) => {
+    const world = await NamespaceWorld.create()
+    const node = await world.start()
+    const { namespace } = node
+    await namespace.mkdir('/old')
+    await put(node, '/old/removed', 'one')
+    const sinceMs = world.metadata.state.timeMs + 1
+    world.metadata.state.timeMs += 2
+    await namespace.remove('/old/removed')
+    await put(node, '/old/added', 'two')
+    await namespace.move('/old', '/new')
+    await undo(node, { sinceMs, path })
+    expect(await textAt(node, '/old/removed')).toBe('one')
+    await expect(textAt(node, '/old/added')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  })
+
   test('brings nothing back from a folder that the caller may not change', async () => {
     const node = await (await NamespaceWorld.create()).start()
     const { namespace } = node

@@ -27,7 +27,7 @@ function memoryTable(): Table {
   } as unknown as Table
 }
 
-async function setUp() {
+async function setUp(last: readonly { digest: Uint8Array }[] = []) {
   const world = await NamespaceWorld.create()
   const process = await world.start()
   const { store } = world
@@ -45,8 +45,11 @@ async function setUp() {
     ballast: 0,
     other: 0,
   })
+  const isLast = (chunk: { digest: Uint8Array }) =>
+    last.some(({ digest }) => Buffer.compare(digest, chunk.digest) === 0)
+  const lastCopies = { find: async () => isLast }
   const meter = new SpaceMeter(
-    { ...shared, folders, hasEnded: () => false, changes: () => 0 },
+    { ...shared, folders, lastCopies, hasEnded: () => false, changes: () => 0 },
     { peerId: SELF },
   )
   const put = async (path: string, bytes: Uint8Array) => {
@@ -89,6 +92,13 @@ test('space: each chunk counts once, for the reason that keeps it', async () => 
     uploadsBytes: 3,
     garbageBytes: 4,
   })
+})
+
+test('space: the last copies of a file, which no collection frees, count as files', async () => {
+  const last = randomChunk(2 * CHUNK)
+  const { store, chunksUsed } = await setUp([last])
+  await store.put([last, randomChunk(CHUNK)])
+  expect(await chunksUsed()).toEqual({ filesBytes: 2, garbageBytes: 1 })
 })
 
 test('space: new files are no garbage when a full disk keeps them from being counted', async () => {

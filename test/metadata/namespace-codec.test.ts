@@ -359,6 +359,17 @@ describe('namespace commands: golden bytes', () => {
     [{ type: 'claimContents', peerId: 'x', fileIds: [fileId] }, `0178 01 ${FILE_ID}`],
     [
       {
+        type: 'claimSlices',
+        fileId,
+        written: {
+          holders: [{ peerId: 'x', state: 'confirmed' }],
+          coding: { needed: 1, slices: [{ fileId, sizeBytes: 9 }] },
+        },
+      },
+      `${FILE_ID} 01 01 01 0178 01 01 ${FILE_ID} 0000000000000009`,
+    ],
+    [
+      {
         type: 'rewriteExtent',
         transactionId: 1,
         extent: 3,

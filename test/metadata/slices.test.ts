@@ -269,3 +269,16 @@ test('slices: a former member keeps its slice while another slice moves, but get
   sliced.place(['a', 'b', 'e', 'd'])
   expect(sliced.shown).toBe('0a+ 1b+ 2e? 3d+ 2c-')
 })
+
+test('slices: a claim takes nothing from the holders of a content, and needs enough slices', () => {
+  const sliced = new Sliced()
+  const claim = (written: WrittenExtent) =>
+    sliced.state.run({ type: 'claimSlices', fileId: FILE, written })
+  const former = slicesAt('dcba', 3, { name: 'former' })
+  claim(former)
+  expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
+  for (const peerId of 'ab') sliced.lose(peerId)
+  const pending = { peerId: 'd', state: 'pending' as const }
+  const holders = [...former.holders.slice(0, 2), pending, pending]
+  expect(() => claim({ ...former, holders })).toThrow('too few slices')
+})

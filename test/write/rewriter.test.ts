@@ -341,3 +341,14 @@ describe('rewriter: files', () => {
     expect(rewrites()).toBe(2)
   })
 })
+
+test('the lease of a rewrite is not named after a put, because `gc` prints it', async () => {
+  const { it, node, settle } = await cluster()
+  await putBytes(node, '/f', randomBytes(MIB, 1), { policy: '2+1' })
+  const openLease = vi.spyOn(node.references, 'openLease')
+  await settle()
+  expect(it.metadata.commands.map(({ type }) => type)).toContain('rewriteExtent')
+  const purposes = openLease.mock.calls.map(([{ purpose }]) => purpose)
+  expect(purposes).toContain('rewrite in the background')
+  expect(purposes).not.toContain('put')
+})

@@ -19,8 +19,11 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
   const isWhole = unlisted === 0 && !files.some(isUnreadable)
   if (context.json) return isWhole ? 0 : EXIT_PARTLY
   if (files.length === 0 && isWhole) context.line('no file is lost or at risk')
-  if (files.some(({ state }) => state === 'unavailable'))
+  const waiting = files.filter(({ state }) => state === 'unavailable')
+  if (waiting.some(({ away }) => away.length > 0))
     context.note('hint: start the nodes that are named; see: dps-node node ls')
+  if (waiting.some(({ away }) => away.length === 0))
+    context.note('hint: nodes need room to restore files after the rebuild; see: dps-node status')
   if (files.some(({ state }) => state === 'lost')) {
     context.note(
       `hint: put lost files again, let a former member join again, or give them up: dps-node repair give-up ${shellWord(String(path))}`,
@@ -112,7 +115,8 @@ async function confirm(
   showFiles(context, files)
   const what = count(files.length, 'file')
   const waiting = files.filter(({ state }) => state === 'unavailable').length
-  if (waiting > 0) context.note(`note: ${waiting} of them can be read again if their nodes return`)
+  if (waiting > 0)
+    context.note(`note: ${waiting} of them are not lost: their nodes are away or full`)
   if (await isConfirmed(context, `Remove ${what}, as rm does?`)) return
   throw new DpsError('FAILED_PRECONDITION', `this would remove ${what}`, {
     hint: `to do it: dps-node repair give-up ${shellWord(path)} --force`,

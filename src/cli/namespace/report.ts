@@ -19,6 +19,7 @@ interface Added {
   version: number
   replaced: boolean
   unchanged: boolean
+  updated?: boolean
 }
 
 interface Sums {
@@ -60,6 +61,8 @@ export class PutReport {
   #places = { copies: 1, copiesWanted: 1, members: 1 }
   #erasureCode = ''
   #partly = false
+  /** The number of files that have only got another date, policy or expiry. */
+  #updated = 0
   /** Path of the first entry that was added. */
   #first: string | undefined
   /** True once an entry was printed. */
@@ -142,6 +145,10 @@ export class PutReport {
     } else {
       const elapsedMs = performance.now() - this.#startedAtMs
       if (!this.#quiet) context.sumUp(`put ${transferred({ ...this.#sums, elapsedMs })}`)
+      if (!this.#quiet && this.#updated > 0) {
+        const what = `${count(this.#updated, 'file')} only got another date, policy or expiry`
+        context.note(`note: ${what}; undo skips that, and takes the change before`)
+      }
       if (failed > 0) context.note(`${entries(failed)} could not be put`)
       const { copies, copiesWanted } = this.#places
       if (!this.#quiet && this.#sums.files > 0 && copies < copiesWanted) {
@@ -165,7 +172,9 @@ export class PutReport {
     this.begun = true
     this.#first ??= added.path
     const context = this.#context
-    const { path, kind, cid, sizeBytes, chunks, newBytes, version, replaced, unchanged } = added
+    const { path, kind, cid, sizeBytes, chunks, newBytes, version, replaced, unchanged, updated } =
+      added
+    if (updated) this.#updated++
     if (context.json) {
       const known = { path, kind, cid: cid === '' ? null : cid, sizeBytes, chunks, newBytes }
       context.value({
@@ -175,12 +184,13 @@ export class PutReport {
         version,
         replaced,
         ...(unchanged && { unchanged }),
+        ...(updated && { updated }),
       })
     } else if (this.#quiet) {
       if (cid !== '') context.line(cid)
     } else {
       const id = context.verbose ? `${cid || '-'} ` : ''
-      const word = unchanged ? 'unchanged' : 'added'
+      const word = unchanged ? 'unchanged' : updated ? 'updated' : 'added'
       context.line(`${word} ${id}${shown(path)}${kind === 'directory' ? '/' : ''}`)
     }
   }

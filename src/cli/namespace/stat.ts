@@ -60,7 +60,7 @@ function pinnedText({ pinned, policy }: StatResponse): string {
 }
 
 export function mayFail(failuresTolerated: number): string {
-  if (failuresTolerated < 0) return "can't be read now: the nodes that have it are away"
+  if (failuresTolerated < 0) return "can't be read from its holders now: `status` says why"
   return failuresTolerated === 0
     ? 'no node: there is no spare copy'
     : `any ${count(failuresTolerated, 'node')}`

@@ -173,10 +173,10 @@ export class PastVersions {
       if (step.kind !== 'restore') {
         return { path: step.path, change: 'added', changedAtMs: step.timeMs, ...error }
       }
-      const { path, isReplaced, endedAtMs } = step.past
+      const { isReplaced, endedAtMs } = step.past
       const names = 'code' in change ? undefined : change.names
       return {
-        path: names === undefined ? path : pathOfNames(names),
+        path: names === undefined ? step.path : pathOfNames(names),
         change: isReplaced ? 'replaced' : 'removed',
         changedAtMs: endedAtMs,
         ...error,

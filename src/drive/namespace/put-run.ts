@@ -148,10 +148,17 @@ export class PutRun {
     }
     this.#isFinished = true
     const committed = await this.#write.commit(item, file)
-    const { version, replaced, unchanged = false, path = at.path, copies } = committed
+    const {
+      version,
+      replaced,
+      unchanged = false,
+      updated = false,
+      path = at.path,
+      copies,
+    } = committed
     this.#path = path
     this.#countCopies(copies)
-    await this.#added({ ...fileReport(file, path), version, replaced, unchanged })
+    await this.#added({ ...fileReport(file, path), version, replaced, unchanged, updated })
   }
 
   async folder({ path: local, stats }: LocalFile, at: Destination): Promise<void> {
@@ -267,9 +274,9 @@ export class PutRun {
   async #add(item: PutItem, said: EntryReport, file?: WrittenFile): Promise<void> {
     const { outcome } = await this.#write.add(item, file)
     const told = outcome.then(
-      ({ version, replaced, unchanged = false, path = said.path, copies }) => {
+      ({ version, replaced, unchanged = false, updated = false, path = said.path, copies }) => {
         if (file !== undefined) this.#countCopies(copies)
-        return this.#added({ ...said, path, version, replaced, unchanged })
+        return this.#added({ ...said, path, version, replaced, unchanged, updated })
       },
       (error) => this.#refused(said.path, error),
     )
@@ -362,13 +369,19 @@ export class PutRun {
     version,
     replaced,
     unchanged,
+    updated,
   }: Omit<PutAdded, 'type'>) {
     this.#counts[kind]++
     if (kind === 'file') this.progress.files++
     this.#sizeBytes += sizeBytes
     this.#newBytes += newBytes
     const said = { path, kind, cid, sizeBytes, chunks, newBytes, version, replaced }
-    await this.#init.push({ type: 'added', ...said, ...(unchanged && { unchanged }) })
+    await this.#init.push({
+      type: 'added',
+      ...said,
+      ...(unchanged && { unchanged }),
+      ...(updated && { updated }),
+    })
   }
 
   /** Reports one refused entry. Failures of the whole put are thrown by its commits. */

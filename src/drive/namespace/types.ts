@@ -118,8 +118,10 @@ export interface PutAdded {
   newBytes: number
   version: number
   replaced: boolean
-  /** True if the entry had this content already. */
+  /** True if the entry had this content and these attributes already. */
   unchanged?: boolean
+  /** True if the file has only got another date, policy or expiry. That can't be undone. */
+  updated?: boolean
 }
 
 export interface PutSummary {

@@ -30,7 +30,7 @@ const VERSIONS_MAX = 100
 
 /** `expected` is the version that must still be at the place. If a later change replaced it, the step fails. */
 export type UndoStep =
-  | { kind: 'restore'; past: NumberedVersion; expected: Expected }
+  | { kind: 'restore'; past: NumberedVersion; path: string; expected: Expected }
   | { kind: 'remove'; place: Place; path: string; timeMs: number; expected: Expected }
   | { kind: 'moveBack'; from: Place; to: Place; path: string; timeMs: number; expected: Expected }
   /** An entry that stays: a folder that contains entries of other changes, or an entry whose folder has no trash. */
@@ -75,12 +75,11 @@ export async function oneChange(
   const [first] = steps
   if (first !== undefined) {
     if (by === undefined || below !== '/' || lastIrreversible(view, by) <= newest) return steps
-    const path = first.kind === 'restore' ? first.past.path : first.path
     throw new DpsError(
       'FAILED_PRECONDITION',
       "the last change can't be undone: it destroyed files for good, or its folder has no trash",
       {
-        hint: `nothing was changed; to undo an earlier change, name its path: dps-node undo ${shellWord(path)}`,
+        hint: `nothing was changed; to undo an earlier change, name its path: dps-node undo ${shellWord(first.path)}`,
       },
     )
   }
@@ -173,7 +172,8 @@ const placeAt = ({ directoryId, name }: Slot): Place => ({ directoryId, names: [
 /** Collects steps from the newest event to the oldest. They are carried out in the same order. */
 class Plan {
   readonly #view: View
-  readonly #below: string
+  /** The chosen path, and the paths of today of the folders that are moved back to it. */
+  readonly #below: string[]
   readonly #mayChange: MayChange
   readonly #steps = new Map<number, { step: UndoStep; slot: Slot }>()
   #next = 0
@@ -187,7 +187,7 @@ class Plan {
 
   constructor(view: View, below: string, mayChange: MayChange = () => true) {
     this.#view = view
-    this.#below = below
+    this.#below = [below]
     this.#mayChange = mayChange
   }
 
@@ -234,7 +234,12 @@ class Plan {
       : now === undefined
     const expected = isSameNow ? (now?.version ?? 0) : untilIndex
     const isEmptied = this.#settled.get(keyOf(past)) === false
-    this.#set(past, { kind: 'restore', past, expected: isEmptied ? 0 : expected })
+    this.#set(past, {
+      kind: 'restore',
+      past,
+      path: this.#endedAt(past),
+      expected: isEmptied ? 0 : expected,
+    })
     return true
   }
 
@@ -258,20 +263,22 @@ class Plan {
       } else if (latest === undefined ? isThere : latest.kind === 'restore') {
         const expected = latest === undefined ? step.expected : undefined
         this.#moveBack(noted, movedFrom, { ...step, expected })
+        if (noted.isDirectory && !this.#isChosen(step.path)) this.#below.push(step.path)
       }
     }
   }
 
   /** Goes back to the time before an entry ended. */
   rewindEnd(past: NumberedVersion): void {
-    const { entry, path } = past
+    const { entry } = past
+    const path = this.#endedAt(past)
     if (entry.kind === 'directory') this.#folderPaths.set(entry.directoryId, path)
     if (!this.#isWantedEnd(past)) return
     const now = this.#now(past)
     const isFolder = entry.kind === 'directory' || now?.kind === 'directory'
     // A file can replace the entry that was added. A folder can't, so that entry is removed first.
     if (isFolder && this.#latestStep(past)?.kind === 'remove') this.#settle(past, false)
-    this.#set(past, { kind: 'restore', past, expected: this.#expected(past, now) })
+    this.#set(past, { kind: 'restore', past, path, expected: this.#expected(past, now) })
   }
 
   #remove(noted: NotedEntry, step: Omit<UndoStep & { kind: 'remove' }, 'kind' | 'place'>): void {
@@ -373,14 +380,24 @@ class Plan {
   #isWanted(slot: Slot, movedFrom: Slot | undefined): boolean {
     const paths = [slot, ...(movedFrom ? [movedFrom] : [])].map((each) => this.#pathOf(each))
     return (
-      paths.some((path) => isBelow(path, this.#below)) &&
+      paths.some((path) => this.#isChosen(path)) &&
       paths.every((path) => this.#mayChange(path ?? '/'))
     )
   }
 
-  /** Its folder may have moved since. */
+  #isChosen(path: string | undefined): boolean {
+    return this.#below.some((folder) => isBelow(path, folder))
+  }
+
+  /** Its folder may have moved since. Then both the former path and that of today name it. */
   #isWantedEnd(past: NumberedVersion): boolean {
-    return isBelow(past.path, this.#below) && this.#mayChange(this.#pathOf(past) ?? past.path)
+    const path = this.#endedAt(past)
+    return (this.#isChosen(path) || this.#isChosen(past.path)) && this.#mayChange(path)
+  }
+
+  /** The path at which a version would come back. */
+  #endedAt(past: NumberedVersion): string {
+    return this.#pathOf(past) ?? past.path
   }
 
   /** Undefined if the folder was removed, unless a step restores it. */

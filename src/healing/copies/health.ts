@@ -32,8 +32,11 @@ export interface FilesHealth {
   secondsLeft: number | undefined
   /** Whether the other nodes have room for the copies of any lost node. */
   canHeal: boolean
-  /** Why files can't be read. `away`: members that have them don't answer. `lost`: no member has some of them. */
-  unreadable?: 'away' | 'lost'
+  /**
+   * Why files can't be read. `away`: members that have them don't answer. `lost`: no member has some of them.
+   * `no-room`: after a rebuild, members have no room to restore them.
+   */
+  unreadable?: 'away' | 'lost' | 'no-room'
   /** Set if removed or replaced versions can't be read. They don't count for `failuresTolerated` then. */
   isPastUnreadable?: true
 }
@@ -54,6 +57,8 @@ export interface HealthInput {
   hasPastLosses?: boolean
   /** Those of the groups that contain only removed or replaced files, although their policies don't show it. */
   pastGroups?: ReadonlySet<object>
+  /** The names of the members that have no room to restore files after a rebuild. Files without holders may be among them. */
+  tooFull?: readonly string[]
 }
 
 /** The speed that is assumed until copies were made. An old disk or a busy network is this slow. */
@@ -61,7 +66,7 @@ const SLOW_BYTES_PER_SECOND = 20e6
 
 /** Calculates the health from the complete copies and slices on nodes that answer. */
 export function filesHealth(input: HealthInput): FilesHealth {
-  const { groups, members, policyOf, rateBytesPerSecond } = input
+  const { groups, members, policyOf, rateBytesPerSecond, tooFull = [] } = input
   const all = [...members.values()]
   const staying = [...countedMembers(members).values()].filter(({ leaves }) => !leaves)
   const answering = all.filter(({ answers, kind }) => answers && kind === 'full-time').length
@@ -70,6 +75,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
   let failuresTolerated = input.hasLosses || isEmpty ? -1 : Math.max(0, answering - 1)
   let failuresToleratedAfterRepair = failuresTolerated
   let isLost = input.hasLosses === true
+  let isUnrestored = false
   let isPastUnreadable = input.hasPastLosses === true
   const allBack = new Map(all.map((each) => [each.peerId, { ...each, answers: true }]))
   const health = { extents: 0, underReplicated: 0, leftBytes: 0 }
@@ -87,7 +93,8 @@ export function filesHealth(input: HealthInput): FilesHealth {
       continue
     }
     if (now === 0) weaknesses.add(weaknessOf(group, policyOf))
-    isLost ||= now < 0 && failuresToleratedNow(group, allBack) < 0
+    if (holders.length === 0 && tooFull.length > 0) isUnrestored = true
+    else isLost ||= now < 0 && failuresToleratedNow(group, allBack) < 0
     const later = now < 0 ? now : Math.max(now, failuresToleratedLater(group, input))
     const copies = Math.min(copiesWanted(group.policies, policyOf), staying.length)
     const wanted = isWhole(group) ? copies - 1 : sliceCount(group) - group.needed
@@ -144,9 +151,11 @@ export function filesHealth(input: HealthInput): FilesHealth {
         ? 'part-time'
         : (['copies', 'past', 'policy'] as const).find((each) => weaknesses.has(each)),
     isLost,
+    tooFull: isUnrestored ? tooFull : [],
     lack: lackOf(),
   }
   const summary = summaryOf(outlook)
+  const unreadable = isLost ? 'lost' : isUnrestored ? 'no-room' : 'away'
   return {
     failuresTolerated,
     failuresToleratedAfterRepair,
@@ -155,7 +164,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
     canHeal: hasRoom,
     rateBytesPerSecond,
     secondsLeft,
-    ...(failuresTolerated < 0 && { unreadable: isLost ? 'lost' : 'away' }),
+    ...(failuresTolerated < 0 && { unreadable }),
     ...(isPastUnreadable && { isPastUnreadable }),
   }
 }

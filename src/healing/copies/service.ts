@@ -127,7 +127,16 @@ export class CopiesService {
   async #endangeredInput(options: AbortOptions): Promise<EndangeredInput> {
     const { metadata, members } = this.#components
     const view = await metadata.read({ ...options, stale: true })
-    return { view, members: members(), lost: this.#losses().flatMap(({ lost }) => lost) }
+    const lost = this.#losses().flatMap(({ lost }) => lost)
+    return { view, members: members(), lost, tooFull: this.#tooFull() }
+  }
+
+  /** The names of the members that have no room to restore files after a rebuild. */
+  #tooFull(): string[] {
+    const { records, reportOf } = this.#components
+    return records()
+      .filter(({ peerId }) => reportOf(peerId)?.lacksRoomToRestore === true)
+      .map(({ peerId, name }) => name || peerId)
   }
 
   /** The members that have lost contents as their last holder. */
@@ -189,6 +198,7 @@ export class CopiesService {
     return filesHealth({
       ...files,
       members: members(),
+      tooFull: this.#tooFull(),
       ...(overview.index && { policyOf: overview.index.policies.of }),
       rateBytesPerSecond: overview.rate.bytesPerSecond,
     })

@@ -13,6 +13,8 @@ export interface Outlook {
   weakness: keyof typeof WEAKNESSES | 'part-time' | undefined
   /** True if some files stay unreadable when all members are back. */
   isLost: boolean
+  /** The names of the members that have no room to restore files after a rebuild. */
+  tooFull: readonly string[]
   /**
    * The reason why not more nodes may fail. `node`: copies are missing, and an offline node has them. `disk`:
    * there is no room for the missing copies. `spare`: after the loss of a node, there would be no room to
@@ -36,11 +38,21 @@ const ADVICE = {
 
 /** The worst fact comes first, and only a cluster whose nodes all work begins with "Any". */
 export function summaryOf(outlook: Outlook): string {
-  const { failuresTolerated, absent, isLost } = outlook
+  const { failuresTolerated, absent, isLost, tooFull } = outlook
   const away = absences(absent)
   if (failuresTolerated >= 0) return [...away, ...toleranceOf(outlook)].join('. ')
   if (isLost) return ['Some files are lost: no member has them', ...away].join('. ')
+  if (tooFull.length > 0)
+    return [`Some files are not restored yet: ${noRoomOn(tooFull)}`, ...away].join('. ')
   return `Some files can't be read: ${away.join('. ') || 'the nodes that have them are away'}`
+}
+
+/** What to do if nodes have no room to restore files after a rebuild. */
+export const MAKE_ROOM =
+  'keep the files of the former cluster, and add a disk there: dps-node disk add DIR'
+
+export function noRoomOn(names: readonly string[]): string {
+  return `the rebuild needs more room on ${names.join(', ')}`
 }
 
 function absences({ of, offline, troubled }: Outlook['absent']): string[] {

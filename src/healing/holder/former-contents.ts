@@ -10,9 +10,12 @@ import type { AbortOptions } from '../../base/index.js'
 import {
   CLAIMED_CONTENTS_MAX,
   contentOf,
+  extentWith,
   isPlacedOn,
   type MetadataClient,
   readCluster,
+  sliceNumber,
+  type View,
 } from '../../metadata/index.js'
 import { missingOf } from '../../read/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
@@ -67,7 +70,7 @@ async function claim(
   const before = await metadata.read({ ...options, stale: true })
   const complete: CID[] = []
   for (const cid of cids) {
-    if (contentOf(before, cid.bytes) === undefined) continue
+    if (contentOf(before, cid.bytes) === undefined || isAwaitedSlice(before, cid)) continue
     if ((await missingOf(cid, store, options)) === undefined) complete.push(cid)
   }
   await claimContents(
@@ -81,4 +84,11 @@ async function claim(
   // Before they are released, so that their chunks are kept at every moment.
   await placed.place(view, own, options)
   return complete
+}
+
+/** Whether this is a slice that no holder has yet. Then this node keeps it. */
+function isAwaitedSlice(view: View, { bytes }: CID): boolean {
+  const extent = extentWith(view, bytes)
+  const number = extent && sliceNumber(extent, bytes)
+  return number !== undefined && extent?.holders[number]?.state === 'pending'
 }

@@ -1,9 +1,9 @@
 /**
  * Restores erasure coded files after a cluster was rebuilt from its history.
  *
- * The state of the new cluster doesn't know the slices on the disks of its members. For each extent, the member
- * with the first slice that can be found acts: it stores whole copies of its files and segments, and claims them.
- * Then they are erasure coded again, like small files.
+ * The state of the new cluster doesn't know the slices on the disks of its members. Those of one large file or segment
+ * are claimed as they are, which needs no room. Small files share their slices. For these, the member with the first
+ * slice that can be found acts: it stores whole copies and claims them. Then they are erasure coded again.
  *
  * Each member stores a mark for each of its slices, and the others look for these marks. The chunks of a slice wouldn't
  * do, because nodes also keep those of slices that they have only calculated or passed on, and never act for them.
@@ -12,6 +12,7 @@
  */
 import type { CID } from 'multiformats/cid'
 import {
+  DiskFullError,
   DpsError,
   PacedWorker,
   type Part,
@@ -19,6 +20,7 @@ import {
   systemTime,
 } from '../../base/index.js'
 import {
+  buildSlice,
   cidOf,
   digestOf,
   fileChunks,
@@ -28,6 +30,7 @@ import {
   SlabPool,
   type SliceName,
   sha256,
+  sliceCount,
   sliceNameOf,
 } from '../../content/index.js'
 import { SLAB_BYTES } from '../../ingest/index.js'
@@ -35,6 +38,7 @@ import {
   contentOf,
   copiesCount,
   type Metadata,
+  type PlacedHolder,
   readCluster,
   type View,
 } from '../../metadata/index.js'
@@ -71,12 +75,14 @@ interface Work {
   /** Protects what is stored until the cluster places it here. */
   lease: Lease
   signal: AbortSignal
+  /** Set when this disk has refused a write. */
+  isFull: boolean
 }
 
 /** Memory for large files, in slabs of 4 MiB. */
 const SLABS = 2
 const STALL_MS = 15_000
-const LEASE_TTL_MS = 24 * 3600 * 1000
+const LEASE = { ttlMs: 24 * 3600 * 1000, purpose: 'rebuild' }
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 10 * 60 * 1000
 
@@ -91,6 +97,8 @@ export class FormerSlices implements Part {
   /** Slices whose files the cluster has again. By the text of the CID. */
   readonly #done = new Set<string>()
   #stopListening: (() => void)[] = []
+  /** True if files are still missing because this node had no room at its last attempt. */
+  lacksRoom = false
 
   constructor(components: FormerSlicesComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -135,26 +143,49 @@ export class FormerSlices implements Part {
     await this.#running.stop()
   }
 
-  /** @throws UNAVAILABLE if something is left to do */
+  /** @throws RESOURCE_EXHAUSTED or UNAVAILABLE if something is left to do */
   async #look(signal: AbortSignal): Promise<undefined> {
-    const { metadata, references, store } = this.#components
+    const { metadata, references } = this.#components
     const cluster = readCluster(await metadata.read({ stale: true, signal }))
-    if (cluster === undefined) return undefined
-    const slices = await this.#openSlices(cluster.formerIds, signal)
-    if (slices.length === 0) return undefined
-    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'slices' })
-    const work = { clusterId: cluster.clusterId, lease, signal }
+    const slices = await this.#openSlices(cluster?.formerIds ?? [], signal)
+    this.lacksRoom &&= slices.length > 0
+    if (cluster === undefined || slices.length === 0) return undefined
+    const { clusterId } = cluster
+    const isFull = !(await this.#mark(slices, clusterId, signal))
+    const lease = await references.openLease({ ...LEASE, isOptional: true })
+    const work = { clusterId, lease, signal, isFull }
     let left = slices.length
     try {
-      const marks = slices.map(({ name }) => markOf(cluster.clusterId, name))
-      await store.put(marks, { lease, signal })
       for (const slice of slices) if (await this.#isDoneWith(slice, work)) left--
     } finally {
-      // Other members may still look for the marks.
-      await (left > 0 ? lease.suspend() : lease.release())
+      await lease.release()
     }
+    this.lacksRoom = left > 0 && work.isFull
     if (left === 0) return undefined
-    throw new DpsError('UNAVAILABLE', `the files of ${left} slices are missing`)
+    const what = left === 1 ? 'the files of 1 slice' : `the files of ${left} slices`
+    if (this.lacksRoom) throw new DiskFullError(`this node has no room to restore ${what}`)
+    throw new DpsError('UNAVAILABLE', `${what} wait for other members`)
+  }
+
+  /** Stores the marks for a day, in place of the earlier ones. @returns false if there is no room for them */
+  async #mark(
+    slices: readonly FormerSlice[],
+    clusterId: string,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { references, store } = this.#components
+    const earlier = references.suspendedLeases().filter(({ purpose }) => purpose === LEASE.purpose)
+    const marks = slices.map(({ name }) => markOf(clusterId, name))
+    try {
+      const lease = await references.openLease(LEASE)
+      // At once, because an open lease keeps everything that is stored meanwhile.
+      await store.put(marks, { lease, signal }).finally(() => lease.suspend())
+      for (const each of earlier) await each.release()
+      return true
+    } catch (error) {
+      if (error instanceof DiskFullError) return false
+      throw error
+    }
   }
 
   /** Returns the slices on this disk whose files may still be missing. */
@@ -176,6 +207,7 @@ export class FormerSlices implements Part {
     const key = formatCid(cid)
     const isDone = await this.#restore(cid, name, work).catch((err) => {
       work.signal.throwIfAborted()
+      work.isFull ||= err instanceof DiskFullError
       this.#log.debug({ err, slice: key }, 'could not restore the files of a slice')
       return false
     })
@@ -211,12 +243,46 @@ export class FormerSlices implements Part {
       const view = await this.#components.metadata.read({ stale: true, signal })
       const missing = extent.manifests().filter((cid) => isMissing(view, cid))
       if (missing.length === 0) return true
+      const only = missing.length === 1 && (await isAllOf(extent, missing[0]!, view, signal))
+      if (only) return await this.#claimSlices(missing[0]!, extent, work)
       if (await this.#isWithOther(name, work)) return false
       for (const cid of missing) await this.#restoreFile(cid, extent, work)
       return true
     } finally {
       extent.close()
     }
+  }
+
+  /** @returns false if connected members have too few slices */
+  async #claimSlices(cid: CID, extent: SlicedExtent, work: Work): Promise<boolean> {
+    const { metadata, network } = this.#components
+    const { clusterId, signal } = work
+    const { name, map, encoded } = extent
+    const names = Array.from({ length: sliceCount(map.code) }, (_, slice) => ({ ...name, slice }))
+    const slices = await Promise.all(names.map((each) => buildSlice(map, encoded, each, () => {})))
+    const marks = names.map((each) => cidOf('chunk', markOf(clusterId, each).digest))
+    // A mark may outlast its slice.
+    const [marked, stored] = await Promise.all([
+      network.membersWith(marks, { signal }),
+      network.membersWith(
+        slices.map((each) => each.cid),
+        { signal },
+      ),
+    ])
+    const holders = names.map(({ slice }): PlacedHolder => {
+      const other = marked[slice]!.find((peerId) => stored[slice]!.includes(peerId))
+      const peerId = slice === name.slice ? this.#peerId : other
+      // The leader moves it to a node of its own as soon as there is one.
+      if (peerId === undefined) return { peerId: this.#peerId, state: 'pending' }
+      return { peerId, state: 'confirmed' }
+    })
+    const needed = map.code.data
+    if (holders.filter(({ state }) => state === 'confirmed').length < needed) return false
+    const sized = slices.map(({ cid, sizeBytes }) => ({ fileId: cid.bytes, sizeBytes }))
+    const written = { holders, coding: { needed, slices: sized } }
+    await metadata.execute({ type: 'claimSlices', fileId: cid.bytes, written }, { signal })
+    this.#log.info({ cid: formatCid(cid) }, 'claimed the slices of an erasure coded file')
+    return true
   }
 
   /** Whether a connected member has an earlier slice of this extent. */
@@ -260,6 +326,27 @@ export class FormerSlices implements Part {
 function markOf(clusterId: string, { id, slice }: SliceName): NewChunk {
   const bytes = Buffer.from(`slice ${slice} of ${id}, for ${clusterId}`)
   return { digest: sha256(bytes), kind: 'chunk', bytes }
+}
+
+/** Whether the extent has all blocks of this content, and no other bytes. */
+async function isAllOf(
+  extent: SlicedExtent,
+  cid: CID,
+  view: View,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const codedBytes = extent.map.chunks.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  if ((contentOf(view, cid.bytes)?.sizeBytes ?? 0) < codedBytes) return false
+  const load = (block: CID) => extent.get(digestOf(block), { signal })
+  try {
+    for await (const { digest } of fileChunks(cid, load, { signal })) {
+      if (!extent.has(digest)) return false
+    }
+    return true
+  } catch (error) {
+    if (error instanceof DpsError && error.code === 'NOT_FOUND') return false
+    throw error
+  }
 }
 
 /** Whether the cluster lists a file that no node has. */

@@ -37,7 +37,7 @@ import {
 import type { Log } from '../../observability/index.js'
 import type { Lease, References } from '../../store/index.js'
 import type { LocalPlacements } from '../../write/index.js'
-import { PUT_PURPOSE, type TransactionName } from '../../write/index.js'
+import { PUT_PURPOSE, REWRITE_PURPOSE, type TransactionName } from '../../write/index.js'
 import { claimFormerContents } from './former-contents.js'
 import {
   type AddedListener,
@@ -342,7 +342,7 @@ export class PlacementSync implements Part, LocalPlacements {
    */
   async #releaseLeases(): Promise<void> {
     for (const lease of this.#components.references.suspendedLeases()) {
-      if (lease.purpose === PUT_PURPOSE) await lease.release()
+      if ([PUT_PURPOSE, REWRITE_PURPOSE].includes(lease.purpose)) await lease.release()
     }
   }
 

@@ -36,7 +36,7 @@ export type CollectEvent =
 
 /** Chunks without references that a lease still protects. */
 export interface LeasedSpace {
-  /** Operation that holds the lease: `get`, `publish`, `put`, or `upload` for one of a peer. */
+  /** Operation that holds the lease, for example `get`, `publish`, `put`, or `upload` for one of a peer. */
   purpose: string
   /** CID of a get, path of a publish; empty for other operations. */
   subject: string

@@ -16,6 +16,7 @@ import type { ChunkInfo, ChunkStore, Lease, References } from '../../store/index
 import type { CachedContents } from './cached-contents.js'
 import type { Collector } from './collector.js'
 import { ImaginedRemovals } from './imagined-removals.js'
+import type { LastCopies } from './last-copies.js'
 
 /** The sizes of the node's files, in bytes. */
 export interface FolderBytes {
@@ -37,6 +38,8 @@ export interface SpaceMeterComponents {
   >
   cache: Pick<CachedContents, 'find' | 'chunksOf'>
   collector: Pick<Collector, 'exclusive'>
+  /** Chunks that no collection frees count as files. @default none */
+  lastCopies?: Pick<LastCopies, 'find'>
   /** Whether a lease belongs to a peer's upload that has ended. It is released by the next collection. */
   hasEnded(view: View, lease: Lease): boolean
   folders(): Promise<FolderBytes>
@@ -154,12 +157,13 @@ export class SpaceMeter implements Part {
   }
 
   async #sortChunks(view: View, uncounted: { all: CID[]; current: CID[] }, options: AbortOptions) {
-    const { store, references, cache, hasEnded } = this.#components
+    const { store, references, cache, hasEnded, lastCopies } = this.#components
     const isLeased = (chunk: ChunkInfo) => {
       const lease = references.leaseOf(chunk)
       return lease !== undefined && !hasEnded(view, lease)
     }
     const isCached = await cache.find(options)
+    const isLast = await lastCopies?.find({ ...options, isFull: true })
     const isUncounted = await cache.chunksOf(uncounted.all, options)
     const isUncountedFile = await cache.chunksOf(uncounted.current, options)
     const sums = {
@@ -178,7 +182,7 @@ export class SpaceMeter implements Part {
         const { digest, sizeBytes } = chunk
         sums.count++
         sums.allBytes += sizeBytes
-        if (referenced.has(digestKey(digest)) || isUncountedFile(chunk))
+        if (referenced.has(digestKey(digest)) || isUncountedFile(chunk) || isLast?.(chunk))
           sums.referencedBytes += sizeBytes
         else if (isUncounted(chunk)) sums.uncountedPastBytes += sizeBytes
         else if (isCached(chunk)) sums.cacheBytes += sizeBytes

@@ -1,5 +1,7 @@
 /** Finds what needs the attention of a person. Pure. */
+
 import type { FilesHealth } from '../copies/health.js'
+import { MAKE_ROOM } from '../copies/summary.js'
 import { explainSpace } from '../space/explain.js'
 import type { Alert, WatchedNode } from './watched-cluster.js'
 
@@ -39,7 +41,9 @@ export function alertsOf(input: AlertsInput): Alert[] {
       'start the others; see: dps-node cluster status',
     )
   }
-  if (files !== undefined && files.failuresTolerated < 0) {
+  if (files?.unreadable === 'no-room') {
+    add('critical', 'unreadable', files.summary, MAKE_ROOM)
+  } else if (files !== undefined && files.failuresTolerated < 0) {
     const isLost = files.unreadable === 'lost'
     const message = isLost ? 'Some files are lost' : "Some files can't be read"
     const first = isLost ? '' : 'bring back the nodes or disks that are away; '

@@ -93,6 +93,8 @@ export class NodeReports implements Part {
     current: [],
     past: [],
   })
+  /** See {@link NodeReport.lacksRoomToRestore}. Set by the part that knows. */
+  lacksRoomToRestore = () => false
 
   constructor(components: NodeReportsComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -227,6 +229,7 @@ export class NodeReports implements Part {
       const own = await this.#components.own()
       const lost = [...current, ...past]
       this.#own = lost.length === 0 ? own : { ...own, lost, lostCount: current.length }
+      if (this.lacksRoomToRestore()) this.#own = { ...this.#own, lacksRoomToRestore: true }
       this.#hasFailed = false
     } catch (err) {
       this.#components.log.debug({ err }, 'the disks could not tell how much space is left')

@@ -62,6 +62,7 @@ export const COMMAND_NUMBERS = {
   rewriteContent: 99,
   pinContent: 100,
   unpinContent: 101,
+  claimSlices: 102,
 
   seal: 120,
   signBlock: 121,

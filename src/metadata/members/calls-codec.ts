@@ -283,6 +283,8 @@ export interface NodeReport {
   lostCount?: number | undefined
   /** Their file ids, followed by those of lost contents that only past versions have. Other members learn only the first 16. */
   lost?: readonly Uint8Array[]
+  /** True if the member has slices from before a rebuild, and no room to restore their files. */
+  lacksRoomToRestore?: boolean | undefined
 }
 
 export interface MachineReport {

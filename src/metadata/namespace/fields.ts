@@ -35,19 +35,20 @@ export const ENTRY_CHANGE = {
 }
 
 export function writeChange(into: PackedWriter, result: EntryChange): void {
-  const { version, directoryId, replaced, names, unchanged = false } = result
-  into.u8(flags(replaced, directoryId !== undefined, names !== undefined, unchanged))
+  const { version, directoryId, replaced, names, unchanged = false, updated = false } = result
+  into.u8(flags(replaced, directoryId !== undefined, names !== undefined, unchanged, updated))
   into.u64(version)
   if (directoryId !== undefined) into.u64(directoryId)
   if (names !== undefined) into.texts(names)
 }
 
 export function readChange(from: PackedReader, bits: number): EntryChange {
-  if (bits > 15) throw unreadable(`unknown flags ${bits}`)
+  if (bits > 31) throw unreadable(`unknown flags ${bits}`)
   const result: EntryChange = { version: from.u64(), replaced: (bits & 1) !== 0 }
   if (bits & 2) result.directoryId = from.u64()
   if (bits & 4) result.names = from.texts(NAMES_MAX)
   if (bits & 8) result.unchanged = true
+  if (bits & 16) result.updated = true
   return result
 }
 

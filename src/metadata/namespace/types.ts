@@ -291,8 +291,10 @@ export interface EntryChange {
   directoryId?: DirectoryId
   /** Whether an entry existed at this place before. */
   replaced: boolean
-  /** True if that entry had the same content. */
+  /** True if that entry had the same content and attributes. */
   unchanged?: boolean
+  /** True if that file has only got another date, policy or expiry. No past version keeps the former ones. */
+  updated?: boolean
   /** The final path, relative to the place's directory. Set if the command didn't determine it exactly. */
   names?: readonly string[]
 }

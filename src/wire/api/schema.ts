@@ -385,7 +385,7 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "KeepOpenResponse": "leaseMs double 1, handles double 2",
   "PutPathRequest": "source PublishPathsRequest.Source? 1, path string 2, recursive bool 3, policy string 4, chunkSizeBytes uint32 5, chunker string 6, version double? 7, progressHz uint32 8, forceRead bool 9, ttlMs double 10",
   "PutEvent": "event.progress PublishProgress 1, event.added PutAdded 2, event.summary PutSummary 3, event.notice Notice 4",
-  "PutAdded": "path string 1, kind string 2, cid string 3, sizeBytes double 4, chunks double 5, newBytes double 6, version double 7, replaced bool 8, unchanged bool 9",
+  "PutAdded": "path string 1, kind string 2, cid string 3, sizeBytes double 4, chunks double 5, newBytes double 6, version double 7, replaced bool 8, unchanged bool 9, updated bool 10",
   "PutSummary": "path string 1, files double 2, directories double 3, symlinks double 4, sizeBytes double 5, newBytes double 6, failed double 7, copies double 8, members double 9, copiesWanted double 10, change double 11, erasureCode string 12",
   "MkdirRequest": "path string 1, parents bool 2, mode uint32? 3, uid uint32? 4, gid uint32? 5, ttlMs double 6",
   "MkdirResponse": "path string 1, version double 2, created bool 3",

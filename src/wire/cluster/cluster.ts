@@ -2086,6 +2086,11 @@ export namespace ReportRequest {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface ReportRequestOwnLacksRoomToRestoreFieldEvent {
+    field: '$.own.lacksRoomToRestore'
+    value: boolean
+  }
+
   export function encode (obj: Partial<ReportRequest>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ReportRequest.codec())
   }
@@ -2094,7 +2099,7 @@ export namespace ReportRequest {
     return decodeMessage(buf, ReportRequest.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportRequest>): Generator<ReportRequestClusterIdFieldEvent | ReportRequestOwnPeerIdFieldEvent | ReportRequestOwnFreeBytesFieldEvent | ReportRequestOwnUsedBytesFieldEvent | ReportRequestOwnCapacityBytesFieldEvent | ReportRequestOwnCompleteFieldEvent | ReportRequestOwnAgeMsFieldEvent | ReportRequestOwnServedBytesFieldEvent | ReportRequestOwnProvenRangesFieldEvent | ReportRequestOwnMachineVersionFieldEvent | ReportRequestOwnMachineUptimeMsFieldEvent | ReportRequestOwnMachineDisksIdFieldEvent | ReportRequestOwnMachineDisksPathFieldEvent | ReportRequestOwnMachineDisksStateFieldEvent | ReportRequestOwnMachineDisksUsedBytesFieldEvent | ReportRequestOwnMachineDisksLeftBytesFieldEvent | ReportRequestOwnMachineDisksCapacityBytesFieldEvent | ReportRequestOwnMachineDisksCelsiusFieldEvent | ReportRequestOwnMachineDisksHoursOnFieldEvent | ReportRequestOwnMachineLinksPeerIdFieldEvent | ReportRequestOwnMachineLinksLatencyUsFieldEvent | ReportRequestOwnMachineApiPortFieldEvent | ReportRequestOwnMachineClientInRateFieldEvent | ReportRequestOwnMachineClientOutRateFieldEvent | ReportRequestOwnMachinePeerRateFieldEvent | ReportRequestOwnMachineWriteUsFieldEvent | ReportRequestOwnMachineSpaceFilesBytesFieldEvent | ReportRequestOwnMachineSpaceVersionsBytesFieldEvent | ReportRequestOwnMachineSpaceHistoryBytesFieldEvent | ReportRequestOwnMachineSpaceUploadsBytesFieldEvent | ReportRequestOwnMachineSpaceCacheBytesFieldEvent | ReportRequestOwnMachineSpaceGarbageBytesFieldEvent | ReportRequestOwnMachineSpaceMetadataBytesFieldEvent | ReportRequestOwnMachineSpaceBallastBytesFieldEvent | ReportRequestOwnDiskTroubleMsFieldEvent | ReportRequestOwnLostCountFieldEvent | ReportRequestOwnLostFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportRequest>): Generator<ReportRequestClusterIdFieldEvent | ReportRequestOwnPeerIdFieldEvent | ReportRequestOwnFreeBytesFieldEvent | ReportRequestOwnUsedBytesFieldEvent | ReportRequestOwnCapacityBytesFieldEvent | ReportRequestOwnCompleteFieldEvent | ReportRequestOwnAgeMsFieldEvent | ReportRequestOwnServedBytesFieldEvent | ReportRequestOwnProvenRangesFieldEvent | ReportRequestOwnMachineVersionFieldEvent | ReportRequestOwnMachineUptimeMsFieldEvent | ReportRequestOwnMachineDisksIdFieldEvent | ReportRequestOwnMachineDisksPathFieldEvent | ReportRequestOwnMachineDisksStateFieldEvent | ReportRequestOwnMachineDisksUsedBytesFieldEvent | ReportRequestOwnMachineDisksLeftBytesFieldEvent | ReportRequestOwnMachineDisksCapacityBytesFieldEvent | ReportRequestOwnMachineDisksCelsiusFieldEvent | ReportRequestOwnMachineDisksHoursOnFieldEvent | ReportRequestOwnMachineLinksPeerIdFieldEvent | ReportRequestOwnMachineLinksLatencyUsFieldEvent | ReportRequestOwnMachineApiPortFieldEvent | ReportRequestOwnMachineClientInRateFieldEvent | ReportRequestOwnMachineClientOutRateFieldEvent | ReportRequestOwnMachinePeerRateFieldEvent | ReportRequestOwnMachineWriteUsFieldEvent | ReportRequestOwnMachineSpaceFilesBytesFieldEvent | ReportRequestOwnMachineSpaceVersionsBytesFieldEvent | ReportRequestOwnMachineSpaceHistoryBytesFieldEvent | ReportRequestOwnMachineSpaceUploadsBytesFieldEvent | ReportRequestOwnMachineSpaceCacheBytesFieldEvent | ReportRequestOwnMachineSpaceGarbageBytesFieldEvent | ReportRequestOwnMachineSpaceMetadataBytesFieldEvent | ReportRequestOwnMachineSpaceBallastBytesFieldEvent | ReportRequestOwnDiskTroubleMsFieldEvent | ReportRequestOwnLostCountFieldEvent | ReportRequestOwnLostFieldEvent | ReportRequestOwnLacksRoomToRestoreFieldEvent> {
     return streamMessage(buf, ReportRequest.codec(), opts)
   }
 }
@@ -2409,6 +2414,12 @@ export namespace ReportReply {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface ReportReplyNodesLacksRoomToRestoreFieldEvent {
+    field: '$.nodes[].lacksRoomToRestore'
+    value: boolean
+    index: number
+  }
+
   export function encode (obj: Partial<ReportReply>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ReportReply.codec())
   }
@@ -2417,7 +2428,7 @@ export namespace ReportReply {
     return decodeMessage(buf, ReportReply.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportReply>): Generator<ReportReplyNodesPeerIdFieldEvent | ReportReplyNodesFreeBytesFieldEvent | ReportReplyNodesUsedBytesFieldEvent | ReportReplyNodesCapacityBytesFieldEvent | ReportReplyNodesCompleteFieldEvent | ReportReplyNodesAgeMsFieldEvent | ReportReplyNodesServedBytesFieldEvent | ReportReplyNodesProvenRangesFieldEvent | ReportReplyNodesMachineVersionFieldEvent | ReportReplyNodesMachineUptimeMsFieldEvent | ReportReplyNodesMachineDisksIdFieldEvent | ReportReplyNodesMachineDisksPathFieldEvent | ReportReplyNodesMachineDisksStateFieldEvent | ReportReplyNodesMachineDisksUsedBytesFieldEvent | ReportReplyNodesMachineDisksLeftBytesFieldEvent | ReportReplyNodesMachineDisksCapacityBytesFieldEvent | ReportReplyNodesMachineDisksCelsiusFieldEvent | ReportReplyNodesMachineDisksHoursOnFieldEvent | ReportReplyNodesMachineLinksPeerIdFieldEvent | ReportReplyNodesMachineLinksLatencyUsFieldEvent | ReportReplyNodesMachineApiPortFieldEvent | ReportReplyNodesMachineClientInRateFieldEvent | ReportReplyNodesMachineClientOutRateFieldEvent | ReportReplyNodesMachinePeerRateFieldEvent | ReportReplyNodesMachineWriteUsFieldEvent | ReportReplyNodesMachineSpaceFilesBytesFieldEvent | ReportReplyNodesMachineSpaceVersionsBytesFieldEvent | ReportReplyNodesMachineSpaceHistoryBytesFieldEvent | ReportReplyNodesMachineSpaceUploadsBytesFieldEvent | ReportReplyNodesMachineSpaceCacheBytesFieldEvent | ReportReplyNodesMachineSpaceGarbageBytesFieldEvent | ReportReplyNodesMachineSpaceMetadataBytesFieldEvent | ReportReplyNodesMachineSpaceBallastBytesFieldEvent | ReportReplyNodesDiskTroubleMsFieldEvent | ReportReplyNodesLostCountFieldEvent | ReportReplyNodesLostFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportReply>): Generator<ReportReplyNodesPeerIdFieldEvent | ReportReplyNodesFreeBytesFieldEvent | ReportReplyNodesUsedBytesFieldEvent | ReportReplyNodesCapacityBytesFieldEvent | ReportReplyNodesCompleteFieldEvent | ReportReplyNodesAgeMsFieldEvent | ReportReplyNodesServedBytesFieldEvent | ReportReplyNodesProvenRangesFieldEvent | ReportReplyNodesMachineVersionFieldEvent | ReportReplyNodesMachineUptimeMsFieldEvent | ReportReplyNodesMachineDisksIdFieldEvent | ReportReplyNodesMachineDisksPathFieldEvent | ReportReplyNodesMachineDisksStateFieldEvent | ReportReplyNodesMachineDisksUsedBytesFieldEvent | ReportReplyNodesMachineDisksLeftBytesFieldEvent | ReportReplyNodesMachineDisksCapacityBytesFieldEvent | ReportReplyNodesMachineDisksCelsiusFieldEvent | ReportReplyNodesMachineDisksHoursOnFieldEvent | ReportReplyNodesMachineLinksPeerIdFieldEvent | ReportReplyNodesMachineLinksLatencyUsFieldEvent | ReportReplyNodesMachineApiPortFieldEvent | ReportReplyNodesMachineClientInRateFieldEvent | ReportReplyNodesMachineClientOutRateFieldEvent | ReportReplyNodesMachinePeerRateFieldEvent | ReportReplyNodesMachineWriteUsFieldEvent | ReportReplyNodesMachineSpaceFilesBytesFieldEvent | ReportReplyNodesMachineSpaceVersionsBytesFieldEvent | ReportReplyNodesMachineSpaceHistoryBytesFieldEvent | ReportReplyNodesMachineSpaceUploadsBytesFieldEvent | ReportReplyNodesMachineSpaceCacheBytesFieldEvent | ReportReplyNodesMachineSpaceGarbageBytesFieldEvent | ReportReplyNodesMachineSpaceMetadataBytesFieldEvent | ReportReplyNodesMachineSpaceBallastBytesFieldEvent | ReportReplyNodesDiskTroubleMsFieldEvent | ReportReplyNodesLostCountFieldEvent | ReportReplyNodesLostFieldEvent | ReportReplyNodesLacksRoomToRestoreFieldEvent> {
     return streamMessage(buf, ReportReply.codec(), opts)
   }
 }
@@ -2435,6 +2446,7 @@ export interface NodeReport {
   diskTroubleMs?: number
   lostCount?: number
   lost: Uint8Array<ArrayBuffer>[]
+  lacksRoomToRestore?: boolean
 }
 
 export namespace NodeReport {
@@ -2507,6 +2519,11 @@ export namespace NodeReport {
             w.uint32(114)
             w.bytes(value)
           }
+        }
+
+        if (obj.lacksRoomToRestore != null) {
+          w.uint32(120)
+          w.bool(obj.lacksRoomToRestore)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -2583,6 +2600,10 @@ export namespace NodeReport {
               }
 
               obj.lost.push(reader.bytes())
+              break
+            }
+            case 15: {
+              obj.lacksRoomToRestore = reader.bool()
               break
             }
             default: {
@@ -2694,6 +2715,13 @@ export namespace NodeReport {
 
               obj.lost++
 
+              break
+            }
+            case 15: {
+              yield {
+                field: `${prefix}.lacksRoomToRestore`,
+                value: reader.bool()
+              }
               break
             }
             default: {
@@ -2899,6 +2927,11 @@ export namespace NodeReport {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface NodeReportLacksRoomToRestoreFieldEvent {
+    field: '$.lacksRoomToRestore'
+    value: boolean
+  }
+
   export function encode (obj: Partial<NodeReport>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, NodeReport.codec())
   }
@@ -2907,7 +2940,7 @@ export namespace NodeReport {
     return decodeMessage(buf, NodeReport.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeReport>): Generator<NodeReportPeerIdFieldEvent | NodeReportFreeBytesFieldEvent | NodeReportUsedBytesFieldEvent | NodeReportCapacityBytesFieldEvent | NodeReportCompleteFieldEvent | NodeReportAgeMsFieldEvent | NodeReportServedBytesFieldEvent | NodeReportProvenRangesFieldEvent | NodeReportMachineVersionFieldEvent | NodeReportMachineUptimeMsFieldEvent | NodeReportMachineDisksIdFieldEvent | NodeReportMachineDisksPathFieldEvent | NodeReportMachineDisksStateFieldEvent | NodeReportMachineDisksUsedBytesFieldEvent | NodeReportMachineDisksLeftBytesFieldEvent | NodeReportMachineDisksCapacityBytesFieldEvent | NodeReportMachineDisksCelsiusFieldEvent | NodeReportMachineDisksHoursOnFieldEvent | NodeReportMachineLinksPeerIdFieldEvent | NodeReportMachineLinksLatencyUsFieldEvent | NodeReportMachineApiPortFieldEvent | NodeReportMachineClientInRateFieldEvent | NodeReportMachineClientOutRateFieldEvent | NodeReportMachinePeerRateFieldEvent | NodeReportMachineWriteUsFieldEvent | NodeReportMachineSpaceFilesBytesFieldEvent | NodeReportMachineSpaceVersionsBytesFieldEvent | NodeReportMachineSpaceHistoryBytesFieldEvent | NodeReportMachineSpaceUploadsBytesFieldEvent | NodeReportMachineSpaceCacheBytesFieldEvent | NodeReportMachineSpaceGarbageBytesFieldEvent | NodeReportMachineSpaceMetadataBytesFieldEvent | NodeReportMachineSpaceBallastBytesFieldEvent | NodeReportDiskTroubleMsFieldEvent | NodeReportLostCountFieldEvent | NodeReportLostFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeReport>): Generator<NodeReportPeerIdFieldEvent | NodeReportFreeBytesFieldEvent | NodeReportUsedBytesFieldEvent | NodeReportCapacityBytesFieldEvent | NodeReportCompleteFieldEvent | NodeReportAgeMsFieldEvent | NodeReportServedBytesFieldEvent | NodeReportProvenRangesFieldEvent | NodeReportMachineVersionFieldEvent | NodeReportMachineUptimeMsFieldEvent | NodeReportMachineDisksIdFieldEvent | NodeReportMachineDisksPathFieldEvent | NodeReportMachineDisksStateFieldEvent | NodeReportMachineDisksUsedBytesFieldEvent | NodeReportMachineDisksLeftBytesFieldEvent | NodeReportMachineDisksCapacityBytesFieldEvent | NodeReportMachineDisksCelsiusFieldEvent | NodeReportMachineDisksHoursOnFieldEvent | NodeReportMachineLinksPeerIdFieldEvent | NodeReportMachineLinksLatencyUsFieldEvent | NodeReportMachineApiPortFieldEvent | NodeReportMachineClientInRateFieldEvent | NodeReportMachineClientOutRateFieldEvent | NodeReportMachinePeerRateFieldEvent | NodeReportMachineWriteUsFieldEvent | NodeReportMachineSpaceFilesBytesFieldEvent | NodeReportMachineSpaceVersionsBytesFieldEvent | NodeReportMachineSpaceHistoryBytesFieldEvent | NodeReportMachineSpaceUploadsBytesFieldEvent | NodeReportMachineSpaceCacheBytesFieldEvent | NodeReportMachineSpaceGarbageBytesFieldEvent | NodeReportMachineSpaceMetadataBytesFieldEvent | NodeReportMachineSpaceBallastBytesFieldEvent | NodeReportDiskTroubleMsFieldEvent | NodeReportLostCountFieldEvent | NodeReportLostFieldEvent | NodeReportLacksRoomToRestoreFieldEvent> {
     return streamMessage(buf, NodeReport.codec(), opts)
   }
 }

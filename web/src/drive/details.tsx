@@ -157,7 +157,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
 function outlookOf({ holders, failuresTolerated }: Known): string | undefined {
   if (failuresTolerated === undefined || holders.length < 2) return undefined
   const copies = plural(holders.length, 'copy', 'copies')
-  if (failuresTolerated < 0) return 'It can’t be read now: the nodes that have it are away.'
+  if (failuresTolerated < 0) return 'It can’t be read now. The state of the cluster says why.'
   if (failuresTolerated === 0) return `${copies}, but none of these nodes may fail now.`
   return `${copies}. Any ${failuresTolerated === 1 ? 'one' : failuresTolerated} of these nodes may fail.`
 }

@@ -1,5 +1,6 @@
 /** The commands that change extents and their holders. */
 import { claimContents } from './claim-contents.js'
+import { claimSlices } from './claim-slices.js'
 import { confirmExtents } from './confirm-extents.js'
 import { placeExtents } from './place-extents.js'
 import { removePolicy, setPolicy } from './policies.js'
@@ -12,6 +13,7 @@ export const CONTENT_COMMANDS = [
   setContentHash,
   unconfirmExtents,
   claimContents,
+  claimSlices,
   setPolicy,
   removePolicy,
 ] as const

@@ -38,7 +38,8 @@ import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directo
 import { checkAuthor, endEntry, originOf } from './past.js'
 import { applyItems, PUT_CODEC } from './put-codec.js'
 
-const ATTRIBUTES = ['mode', 'uid', 'gid', 'mtimeNs'] as const
+const ACCESS = ['mode', 'uid', 'gid'] as const
+const ATTRIBUTES = [...ACCESS, 'mtimeNs'] as const
 
 type PutOptions = Omit<PutCommand, 'type'>
 
@@ -144,25 +145,32 @@ function putItem(
       ...(details && { details }),
       ...(content.sha256 && { sha256: content.sha256 }),
     }
-    // With other details it is another version, even if the bytes are the same.
+    // With other details, another mode or another owner it is another version, even if the bytes are the same.
     const isSame =
       details === undefined &&
       entry?.kind === 'file' &&
       isSameFile(entry.fileId, fileId) &&
+      ACCESS.every((name) => entry.attributes[name] === attributes[name]) &&
       !isLockedEntry(entry, draft.confirmedMs)
     const origin = isSame ? entry.origin : by === undefined ? by : originOf(draft, by)
     const file = { kind: 'file' as const, fileId, sizeBytes, ...carried, ...common }
     draft.setEntry(directoryId, name, origin === undefined ? file : { ...file, origin })
     if (isSame) {
       draft.unrefer(entry)
-      return { version: common.version, replaced, unchanged: true }
+      const isUpdated =
+        entry.attributes.mtimeNs !== attributes.mtimeNs ||
+        entry.policy !== inherited ||
+        (entry.isInherited === true) !== isInherited ||
+        (entry.details ?? entry.expiresAtMs ?? item.ttlMs) !== undefined
+      const outcome = isUpdated ? { updated: true } : { unchanged: true }
+      return { version: common.version, replaced, ...outcome }
     }
   } else {
     checkTarget(content.target)
     const isSame =
       entry?.kind === 'symlink' &&
       entry.target === content.target &&
-      entry.expiresAtMs === undefined &&
+      (entry.expiresAtMs ?? item.ttlMs) === undefined &&
       ATTRIBUTES.every((name) => entry.attributes[name] === attributes[name])
     if (isSame) return { version: entry.version, replaced, unchanged: true }
     draft.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
