@@ -87,7 +87,9 @@ describe('trash empty', () => {
     expect(await ok('trash empty', answering('y'))).toBe('dropped 1 item\n')
 
     const summary = "1 file in 1 of 1 kept state can't be restored: 1 deleted"
-    expect(await ok('history retention show')).toContain(summary)
+    // The files of a dropped folder are deleted in the background.
+    const isShown = async () => (await ok('history retention show')).includes(summary)
+    await eventually('the deleted file is shown', isShown)
     expect(await ok('history verify')).toContain(
       `deleted: /dir/old of block 1\nchecked 1 block: all are intact\n${summary}`,
     )
