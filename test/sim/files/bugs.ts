@@ -17,7 +17,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (record?.version !== version) continue',
       'if (record === undefined) continue',
     ),
-    from: 7,
+    from: 33,
   },
   {
     name: 'a former holder is released before its successor has the bytes',
@@ -44,7 +44,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'members.get(peerId)?.answers === true',
       'members.has(peerId)',
     ),
-    from: 5,
+    from: 17,
   },
   {
     name: 'a copy is confirmed before it survives a power cut',
@@ -243,7 +243,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'full disks drop past versions although nobody has allowed it',
     patches: patch('node/space.ts', 'settings.store.dropPastWhenFull && ', ''),
-    from: 100,
+    from: 110,
   },
   {
     name: 'an open connection counts as an answer',
@@ -253,7 +253,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
   {
     name: 'a node whose disk hangs repeats its last report',
     patches: patch('metadata/cluster/reports.ts', '!isSilent && ', ''),
-    from: 105,
+    from: 137,
   },
   {
     name: 'a jump of the clocks is believed at once',
@@ -271,7 +271,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'endedAtMs: dates.past(version.endedAtMs),',
       '',
     ),
-    from: 204,
+    from: 216,
   },
   {
     name: 'a date that was counted on without a clock is trusted',
