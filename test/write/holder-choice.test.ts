@@ -118,7 +118,7 @@ test('holder choice: a file that is put on a part-time node gets all of its copi
 
 test('holder choice: nodes that are leaving, drained, part-time or witnesses get no new files', () => {
   const records = [
-    { peerId: 'a', state: 'online', zone: 'x' },
+    { peerId: 'a', name: 'nas', state: 'online', zone: 'x' },
     { peerId: 'b', state: 'offline', zone: '' },
     { peerId: 'c', state: 'online', zone: '', leaving: true },
     { peerId: 'd', state: 'online', zone: '', draining: true },
@@ -133,10 +133,10 @@ test('holder choice: nodes that are leaving, drained, part-time or witnesses get
   const reports = {
     of: (peerId: string) => (peerId === 'a' ? { ...reported, peerId, ...others } : undefined),
   }
-  const unknown = { freeBytes: 1, capacityBytes: 1, isCounted: true }
+  const unknown = { name: '', freeBytes: 1, capacityBytes: 1, isCounted: true }
   expect(nodesOf({ members, reports }, host, 'self')).toEqual([
     { peerId: 'self', zone: '', isOnline: true, ...unknown },
-    { peerId: 'a', zone: 'x', isOnline: true, isCounted: true, ...reported },
+    { peerId: 'a', name: 'nas', zone: 'x', isOnline: true, isCounted: true, ...reported },
     { peerId: 'b', zone: '', isOnline: false, ...unknown },
     // Members without a record have just joined.
     { peerId: 'e', zone: '', isOnline: true, ...unknown },
