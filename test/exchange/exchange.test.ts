@@ -224,15 +224,20 @@ test('exchange: chunks can wait for a later sync, which fails if the peer has re
   expect((await failure(clientOf(own!).sync(peer.peerId, unsynced))).code).toBe('DATA_LOSS')
 })
 
-test.each(['sender', 'holder'])(
-  'exchange: chunks and syncs are sent once more if the %s ends the connection',
-  async (side) => {
+test.each([
+  ['sender', 1],
+  ['holder', 1],
+  ['holder', 5],
+])(
+  'exchange: chunks and syncs are sent once more if the %s ends its connections (%d)',
+  async (side, connections) => {
     const start = async (): Promise<BareNode> => {
       const { host } = await startHost()
       return { libp2p: host.libp2p, peerId: host.peerId, streams: host, cutOff: [], opened: [] }
     }
     const [own, other] = [await start(), await start()]
-    await own.libp2p.dial(other.libp2p.getMultiaddrs())
+    for (let count = 0; count < connections; count++)
+      await own.libp2p.dial(other.libp2p.getMultiaddrs(), { force: true })
     const client = clientOf(own)
     const { peerId, store } = await serve(other, { allowed: () => true })
     const interrupt = async (): Promise<never> => {

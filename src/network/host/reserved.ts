@@ -45,6 +45,9 @@ const CLOSE_TIMEOUT_MS = 1000
  */
 const ATTEMPTS_MAX = 3
 
+/** The errors with which libp2p refuses a stream on a connection that works. */
+const REFUSALS = new Set(['UnsupportedProtocolError', 'TooManyOutboundProtocolStreamsError'])
+
 export class ReservedConnections {
   readonly #init: ReservedConnectionsInit
   readonly #reserved = new WeakSet<Connection>()
@@ -66,10 +69,15 @@ export class ReservedConnections {
     return true
   }
 
-  /** Opens a stream on a connection that is not reserved. Connects if there is none. */
+  /**
+   * Opens a stream on a connection that is not reserved. Connects if there is none.
+   *
+   * A connection that the peer has ended counts as open until this node reads or writes on it. So if one breaks while
+   * the stream is opened, the next one is tried, and at last a new one.
+   */
   async openShared(peerId: string, protocol: string, signal: AbortSignal): Promise<Stream> {
     const { libp2p, routes } = this.#init
-    for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
+    for (let left = ATTEMPTS_MAX + this.#openOf(peerId).length; left > 0; left--) {
       const open = this.#openOf(peerId)
       const free = open.find((connection) => !this.#reserved.has(connection))
       const dial = (signal: AbortSignal) =>
@@ -80,9 +88,10 @@ export class ReservedConnections {
       try {
         return await connection.newStream(protocol, { signal })
       } catch (error) {
-        // When the peer ends a connection, its streams close first, and it counts as open for a moment longer.
-        if (!(error instanceof Error && error.name === 'ConnectionClosedError')) throw error
-        connection.abort(error)
+        const name = error instanceof Error ? error.name : ''
+        // Its multiplexer has closed, and its status still says open.
+        if (name === 'ConnectionClosedError') connection.abort(error as Error)
+        else if (free === undefined || signal.aborted || REFUSALS.has(name)) throw error
       }
     }
     throw new DpsError('UNAVAILABLE', `no connection to ${peerId} can be shared`)
