@@ -351,3 +351,13 @@ test('the first hash of a content counts, and goes with the content', () => {
   expect(contentOf(state, fileId('one'))).toHaveProperty('sha256')
   checkLedger(state)
 })
+
+test('holders that leave by a plan for one copy stay if a policy asks for more before they are released', () => {
+  const state = new NamespaceState()
+  put(state, [file('one', { policy: '1-copies' })], { placements: [on(A, B, C)] })
+  placeOn(state, 'one', [A])
+  expect(shown(state, 'one')).toBe('a+ b- c-')
+  put(state, [file('one')])
+  confirm(state, 'one', A)
+  expect(shown(state, 'one')).toBe('a+ b+ c+')
+})

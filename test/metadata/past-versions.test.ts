@@ -291,6 +291,23 @@ test('a version that was dated without a clock outlasts the time that the date l
   checkLedger(state)
 })
 
+test('a version that was dated without a clock outlasts a small step of the time, while an earlier jump is doubted', async () => {
+  const state = new NamespaceState()
+  state.run({ type: 'setUndoWindow', windowMs: 10_000 })
+  put(state, '/a', 'one')
+  const confirmedMs = state.timeMs - WEEK_MS
+  state.doubt = { confirmedMs, isTimeEstimated: true }
+  remove(state, '/a')
+  state.doubt = { confirmedMs, isTimeEstimated: false }
+  const versions = (await allOf(state)).map(({ number }) => number)
+  const droppedAfter = (ms: number) => {
+    state.timeMs += ms
+    return state.run({ type: 'dropVersions', versions, expiredOnly: true }).dropped
+  }
+  // The estimate was 50 s behind.
+  expect([50_000, 9_000, 1_000].map(droppedAfter)).toEqual([0, 0, 1])
+})
+
 describe('the longer time of a folder', () => {
   const LONG_MS = 4 * WEEK_MS
   const move = (state: NamespaceState, from: string, to: string) =>

@@ -233,6 +233,11 @@ export function lastToStay(holders: readonly Holder[]): Holder | undefined {
   return staying.length === 1 && holders.length > 1 ? staying[0] : undefined
 }
 
+/** The same holders, none of which leaves. */
+export function recalled(holders: readonly Holder[]): readonly Holder[] {
+  return holders.map((each) => (each.state === 'leaving' ? { ...each, state: 'confirmed' } : each))
+}
+
 /** The holders after one of them has confirmed the extent. */
 export function afterConfirming(holders: readonly Holder[], peerId: string): readonly Holder[] {
   return settled(

@@ -69,6 +69,8 @@ export class Checker {
   readonly #damaged = new Map<string, Set<string>>()
   /** Files that no disk has any more. */
   readonly #givenUp = new Set<string>()
+  /** Contents whose holders were lost before the cluster knew of them. */
+  readonly #bornLost = new Set<string>()
   #onDisk = new Map<string, NodeMask>()
   /** The extents at an index of the log. */
   #extents: { index: number; found: [ExtentNumber, ExtentRecord, Uint8Array[]][] } | undefined
@@ -104,6 +106,28 @@ export class Checker {
       if (!this.isReadableFrom([left], { cid })) this.#givenUp.add(textOfKey(cid.bytes))
     }
     this.#extents = undefined
+  }
+
+  /**
+   * Nodes may be lost after they have stored the bytes of a put, and before its command. No health could count that file.
+   * Call this before the command, and the returned function after it, to give up the new extents that are lost.
+   */
+  giveUpNewOn({ type }: Command, lost: readonly string[]): () => void {
+    if (lost.length === 0 || (type !== 'put' && type !== 'addSegments')) return () => {}
+    const before = new Set(this.#state.keys('c/'))
+    return () => {
+      for (const key of this.#state.keys('c/').filter((each) => !before.has(each))) {
+        const record = extentWith(this.#state, Buffer.from(key.slice(2), 'latin1'))
+        const isLost = copiesIn(record, lost) === 0 && copiesIn(record, []) > 0
+        if (isLost) this.#bornLost.add(key.slice(2))
+      }
+      this.#extents = undefined
+    }
+  }
+
+  wasBornLost({ cid }: { cid: CID }): boolean {
+    if (this.#bornLost.size === 0) return false
+    return storedAs(this.#state, cid.bytes).some((fileId) => this.#bornLost.has(textOfKey(fileId)))
   }
 
   /** Reads which chunks are on the disks of these nodes. */
@@ -272,8 +296,9 @@ export class Checker {
       if (content.extent === undefined || content.policies[0]?.policy === 'slice') continue
       found.set(content.extent, [...(found.get(content.extent) ?? []), fileId])
     }
+    const isLost = (name: string) => this.#givenUp.has(name) || this.#bornLost.has(name)
     return [...found]
-      .filter(([, fileIds]) => !fileIds.some((fileId) => this.#givenUp.has(textOfKey(fileId))))
+      .filter(([, fileIds]) => !fileIds.map(textOfKey).some(isLost))
       .map(([extent, fileIds]) => [extent, extentOf(this.#state, extent)!, fileIds])
   }
 

@@ -108,6 +108,8 @@ class FilesRun {
   readonly #damaged = new Set<SimNode>()
   /** When each node joined, or its drain last ended. */
   readonly #staysSinceMs = new Map<string, number>()
+  /** When each node last returned from being offline. */
+  readonly #backSinceMs = new Map<string, number>()
   #lastLossMs = Number.NEGATIVE_INFINITY
   readonly #hasSurge: boolean
   readonly #stallKind: StallKind | undefined
@@ -145,12 +147,13 @@ class FilesRun {
       const removed = this.#consensus.records
         .filter(({ state }) => state === 'removed')
         .map(({ peerId }) => peerId)
-      const offline = this.#consensus.records.filter(({ state }) => state === 'offline')
-      const lost = [...this.#lost, ...offline.map(({ peerId }) => peerId)]
+      const lost = [...this.#lost, ...this.#offlineFor(command)]
       const applied = this.#checker.beforeCommand(command, this.#knownNodes(), { removed, lost })
+      const newlyLost = this.#checker.giveUpNewOn(command, [...this.#lost])
       return () => {
         const fault = applied()
         if (fault !== undefined) this.#fail('kept', fault)
+        if (this.#nowMs - this.#lastLossMs < NOTICED_MS) newlyLost()
         const early = past.check(this.#nowMs)
         if (early !== undefined) this.#fail('promised', early)
         if (past.expired > 0) this.counts.expired = past.expired
@@ -159,6 +162,16 @@ class FilesRun {
         if (isPlan || this.#random.chance(0.05)) this.#go('margin', () => this.#checkMargin())
       }
     }
+  }
+
+  /** The members that are offline. For a plan, also those that were when it may have been made. */
+  #offlineFor({ type }: Command): string[] {
+    const ageMs = type === 'placeExtents' ? PLAN_MS : 0
+    const offline = this.#consensus.records.filter(({ peerId, state }) => {
+      const backMs = this.#backSinceMs.get(peerId) ?? Number.NEGATIVE_INFINITY
+      return state === 'offline' || this.#nowMs - backMs < ageMs
+    })
+    return offline.map(({ peerId }) => peerId)
   }
 
   /** A cluster in which much else fails, or with files on one node only, can't stand the loss of a disk. */
@@ -322,7 +335,7 @@ class FilesRun {
         this.#log(`${node.peerId} put ${path} (${policy}, ${cid}) on ${copies} nodes`)
         const file = { path, cid: parseCid(cid), bytes, policy, margin: -1 }
         this.#forgetPath(path)
-        this.#files.push(file)
+        if (!this.#acknowledge(file)) continue
         this.#putters.set(file, node)
         await this.#checkCopies(file, copies)
       }
@@ -375,7 +388,7 @@ class FilesRun {
       this.#log(`${node.peerId} changed ${path} to ${formatCid(cid)}`)
       const isNewer = this.#files.some((each) => each.path === path)
       if (isKnown && !isNewer && this.#isAt(path, cid))
-        this.#files.push({ ...file, cid, bytes, margin: -1 })
+        this.#acknowledge({ ...file, cid, bytes, margin: -1 })
     })
   }
 
@@ -408,7 +421,7 @@ class FilesRun {
         policy: 'default',
         margin: -1,
       }
-      this.#files.push(file)
+      this.#acknowledge(file)
     })
   }
 
@@ -422,6 +435,13 @@ class FilesRun {
       const request = { path: file.path, by: node.peerId, nowMs: Date.now() }
       await purgeFiles(node.process!.metadata, request)
     })
+  }
+
+  /** @returns false if the file was lost with its holders before its put was answered */
+  #acknowledge(file: AcknowledgedFile): boolean {
+    if (this.#checker.wasBornLost(file)) return false
+    this.#files.push(file)
+    return true
   }
 
   #forgetPath(path: string): void {
@@ -784,6 +804,7 @@ class FilesRun {
       const next = answers ? 'online' : state === 'online' ? 'suspect' : state
       const isOffline = state === 'suspect' && Date.now() - stateSinceMs >= OFFLINE_MS
       const now = !answers && isOffline ? 'offline' : next
+      if (state === 'offline' && now !== state) this.#backSinceMs.set(peerId, this.#nowMs)
       if (now !== state) this.#change(peerId, () => ({ state: now, stateSinceMs: Date.now() }))
     }
   }
@@ -858,7 +879,9 @@ class FilesRun {
       if (fault !== undefined) this.#fail('segments', fault)
       const max = this.#marginMax(file)
       const { margin } = this.#checker.margin(there, [file], max)
-      if (margin < Math.min(file.margin, max)) {
+      // A drain leaves fewer copies, and nobody may know yet that one of them is damaged.
+      const damaged = [...this.#damaged].filter((node) => this.#suspects.has(node)).length
+      if (margin < Math.min(file.margin, Math.max(0, max - damaged))) {
         this.#fail('kept', `${file.margin} nodes could be lost, now ${margin}: ${file.path}`)
       }
       file.margin = this.#checker.keptMargin(there, file, max)

@@ -2,7 +2,7 @@
 import { assert, DpsError } from '../../../base/index.js'
 import type { ApplyContext, Draft, RecordDraft } from '../../machine/index.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
-import { isPinPolicy, joinedPages, plainPolicy } from '../extents.js'
+import { isPinPolicy, joinedPages, plainPolicy, recalled } from '../extents.js'
 import {
   contentKey,
   extentContentKey,
@@ -13,7 +13,7 @@ import {
   segmentsKey,
 } from '../keys.js'
 import { PAGE_SEGMENTS } from '../limits.js'
-import { builtInPolicy, SLICE_POLICY } from '../policies.js'
+import { builtInPolicy, copiesWanted, policiesOf, SLICE_POLICY } from '../policies.js'
 import type {
   ContentRecord,
   ExtentCoding,
@@ -108,7 +108,20 @@ export class LedgerDraft {
 
   /** Changes an extent, and notifies the holders that are new, changed or removed. */
   setExtent(extent: ExtentNumber, record: Omit<ExtentRecord, 'version'>): void {
-    this.#setExtent(extent, { ...record, version: this.#version })
+    const holders = this.#outgrowsPlan(extent, record) ? recalled(record.holders) : record.holders
+    this.#setExtent(extent, { ...record, holders, version: this.#version })
+  }
+
+  /** Whether holders are leaving by a plan for fewer whole copies than the extent needs from now on. */
+  #outgrowsPlan(extent: ExtentNumber, after: Omit<ExtentRecord, 'version'>): boolean {
+    const isLeft = after.holders.some(({ state }) => state === 'leaving')
+    if (!isLeft || after.coding !== undefined) return false
+    const wanted = ({ policies }: Pick<ExtentRecord, 'policies'>) =>
+      copiesWanted(
+        policies.map(({ policy }) => policy),
+        policiesOf(this.view),
+      )
+    return wanted(after) > wanted(this.extent(extent))
   }
 
   /** Like `setExtent`, but the version stays, so that other holders can still confirm what they looked at. */

@@ -1,5 +1,5 @@
 /** The commands `dropVersions`, `setUndoWindow` and `setFolderWindow`. Pure. */
-import { DpsError } from '../../../base/index.js'
+import { CLOCK_TOLERANCE_MS, DpsError } from '../../../base/index.js'
 import { COMMAND_EXTENTS_MAX } from '../../contents/index.js'
 import { packed, packedBriefly, readMessage } from '../../machine/index.js'
 import { flags, flagsOf, readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
@@ -85,7 +85,9 @@ function withSecondWindow(
   { isDateEstimated: _, ...past }: PastVersion,
 ): PastVersion {
   const windowMs = draft.windows.keptUntilMs(past) - past.endedAtMs
-  const passedMs = Math.max(windowMs, draft.confirmedMs - past.endedAtMs)
+  // The time may have made a step that is too small to be doubted, beside a doubted jump from before the version.
+  const certainMs = Math.max(windowMs, draft.confirmedMs - past.endedAtMs)
+  const passedMs = Math.min(draft.nowMs - past.endedAtMs, certainMs + CLOCK_TOLERANCE_MS)
   return { ...past, windowMs: passedMs + windowMs }
 }
 
