@@ -1,5 +1,6 @@
 /** Extents and their holders: which files share one, who holds it, and how that changes. */
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
 import {
   contentOf,
   type ExtentRecord,
@@ -360,4 +361,14 @@ test('holders that leave by a plan for one copy stay if a policy asks for more b
   put(state, [file('one')])
   confirm(state, 'one', A)
   expect(shown(state, 'one')).toBe('a+ b+ c+')
+})
+
+test('a replica that cannot read its state stops, and does not refuse a file that the others accept', () => {
+  const state = new NamespaceState()
+  const get = state.get.bind(state)
+  vi.spyOn(state, 'get').mockImplementation((key) => {
+    if (key.startsWith('c/')) throw new DpsError('UNAVAILABLE', 'the state is closed')
+    return get(key)
+  })
+  expect(() => put(state, [file('one')])).toThrow('the command would stop every replica')
 })

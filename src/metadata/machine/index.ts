@@ -1,4 +1,5 @@
 /** The replicated state machine: keys, drafts, sessions, stores and snapshots. It knows no command, the table is passed in. */
+export { isRefusal } from './apply.js'
 export {
   commandNumberOf,
   decodeExpired,

@@ -11,6 +11,7 @@ import {
 } from '../../contents/index.js'
 import {
   type CommandHandler,
+  isRefusal,
   type PackedReader,
   type PackedWriter,
   packed,
@@ -83,8 +84,7 @@ export function applyItems<T>(
     try {
       return draft.step(() => apply(item))
     } catch (error) {
-      // DATA_LOSS concerns only this replica, so it is not an answer for the item.
-      if (!(error instanceof DpsError) || error.code === 'DATA_LOSS') throw error
+      if (!isRefusal(error)) throw error
       const { code, reason, message, hint = '' } = error
       return { code, ...(reason && { reason }), message, hint }
     }
