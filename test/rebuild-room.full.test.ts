@@ -60,6 +60,9 @@ test('a rebuild needs no room for large coded files, and says so if small ones l
   const peers = await Promise.all(before.map((_, at) => start(at, 7 * MIB)))
   const [a, ...others] = peers as [LocalPeer, ...LocalPeer[]]
   await ok(a, 'history', 'rebuild', '--from', history)
+  const waiting = await run(a, 'status')
+  expect(waiting.stdout).toMatch(/^Some files are not restored yet: the rebuild /)
+  expect(waiting.stdout).not.toContain('lost')
   const { token } = await a.client.cluster.invite({ uses: 2 })
   for (const { client } of others) await client.cluster.join({ token })
   const listed = async () =>
@@ -68,12 +71,18 @@ test('a rebuild needs no room for large coded files, and says so if small ones l
     )
   await until('only the small files wait', async () => {
     const unreadable = (await listed()).filter((line) => !line.startsWith('at-risk'))
+    expect(unreadable.join()).not.toContain('lost')
     return unreadable.join() === 'unavailable /small/a,unavailable /small/b'
   })
+  await until('the lack of room is known', async () =>
+    (await run(a, 'status')).stdout.includes('more room'),
+  )
   const { stdout: status } = await run(a, 'status')
   expect(status).toMatch(/^Some files are not restored yet: the rebuild needs more room on n\d/)
   expect(status).not.toMatch(/lost|away/)
-  expect((await run(a, 'repair', 'ls')).stderr).toContain('nodes need room')
+  expect((await run(a, 'repair', 'ls')).stderr).toContain(
+    'the rebuild has not restored all files yet',
+  )
 
   await Promise.all(peers.map(({ node }) => node.stop()))
   const [roomy] = (await Promise.all(before.map((_, at) => start(at, 1024 * MIB)))) as [LocalPeer]

@@ -177,7 +177,7 @@ export interface DiskControl {
 }
 export type PolicyControl = Pick<
   Policies,
-  'list' | 'show' | 'set' | 'remove' | 'apply' | 'additionalBytes'
+  'list' | 'show' | 'set' | 'remove' | 'apply' | 'heldBack' | 'additionalBytes'
 >
 /** What dashboards and scripts see of the whole cluster. */
 export interface ClusterMonitor

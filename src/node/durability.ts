@@ -67,7 +67,7 @@ export function durabilityPlane(
   const { store, references } = storage
   const { files, paths, peerLeases, discovery, cache } = data
   reports.findLost = paths.lostContents
-  reports.lacksRoomToRestore = paths.lacksRoomToRestore
+  reports.restoring = paths.restoring
   const reportOf = (peerId: string) => reports.of(peerId)
   const records = () =>
     host === undefined || cluster.brief().leader !== undefined
@@ -184,6 +184,7 @@ export function durabilityPlane(
     members,
     records,
     reportOf,
+    isRestoring: () => paths.restoring().isRestoring === true,
     recheckLosses: (options) => reports.recheckLosses(options),
     metrics,
   })

@@ -40,6 +40,7 @@ import {
   type NodeReports,
   pathsOf,
   QuotaWorker,
+  type Restoring,
   UNKNOWN_SPACE,
 } from '../metadata/index.js'
 import type { Host, Table } from '../network/index.js'
@@ -109,7 +110,7 @@ export interface NamespaceParts {
   problems(): { message: string; hint: string }[]
   lostContents: HolderFetch['lostContents']
   /** Whether files are missing after a rebuild because this node has no room for them. */
-  lacksRoomToRestore(): boolean
+  restoring(): Restoring
   /** Returns the paths of these contents, according to this node's replica. */
   pathsOf(cids: readonly CID[], options: AbortOptions): Promise<ReadonlyMap<string, string[]>>
 }
@@ -262,7 +263,10 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     },
     problems: () => holderFetch.problems(),
     lostContents: () => holderFetch.lostContents(),
-    lacksRoomToRestore: () => formerSlices.lacksRoom,
+    restoring: () => ({
+      ...((placementSync.isComparing || formerSlices.isRestoring) && { isRestoring: true }),
+      ...(formerSlices.lacksRoom && { lacksRoomToRestore: true }),
+    }),
     endedTransactions: async (leases, options) => {
       const view = await metadata.read(options)
       const { clusterId } = metadata.status()

@@ -138,13 +138,15 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     problems: async (): Promise<{ message: string; hint: string }[]> => {
       const stats = await store.stats()
       const { holds, hint } = await advice(meter.latest(), `${MORE_SPACE}, or run: dps-node gc`)
+      // The node frees its cache when it needs the space.
+      const leftBytes = stats.leftBytes + (meter.latest()?.cacheBytes ?? 0)
       const own = `the disk is almost full: ${humanBytes(stats.leftBytes)} can still be stored${holds}`
       const past = dropsEarly
         ? 'this node drops old versions and trash early if that makes room'
         : 'nothing is dropped early'
       const cluster = `the cluster is full: new files are refused or get too few copies, and ${past}`
       return [
-        ...(isAlmostFull(stats) ? [{ message: own, hint }] : []),
+        ...(isAlmostFull({ ...stats, leftBytes }) ? [{ message: own, hint }] : []),
         ...(reports.isClusterFull()
           ? [{ message: cluster, hint: 'see which nodes are full: dps-node node ls' }]
           : []),

@@ -1,11 +1,13 @@
 /** The commands `undo`, `versions`, `restore` and `trash`, with a namespace behind the API. */
 import { expect, test } from 'vitest'
 import { DEFAULT_RETENTION } from '../../src/metadata/seals/retention.js'
+import { place } from '../metadata/namespace-support.js'
 import { bound, NamespaceWorld } from '../support/namespace.js'
 import { fakeNode, jsonLines } from './support.js'
 
 async function node() {
-  const { namespace, files } = await (await NamespaceWorld.create()).start()
+  const world = await NamespaceWorld.create()
+  const { namespace, files } = await world.start()
   const { cli } = await fakeNode({
     namespace: { ...bound(namespace), past: namespace.past },
     files: bound(files),
@@ -13,7 +15,7 @@ async function node() {
   const put = (path: string, text: string) =>
     cli(['put', '-', path], { stdin: [Buffer.from(text)] })
   const textAt = async (path: string) => (await cli(['cat', path])).stdout
-  return { cli, put, textAt }
+  return { cli, put, textAt, state: world.metadata.state }
 }
 
 test('rm says until when a file can be brought back, and its command works', async () => {
@@ -89,4 +91,24 @@ test('undo says what it has brought back', async () => {
   expect(await cli(['undo', '--since', 'yesterday'])).toMatchObject({ code: 2 })
   expect((await cli(['trash', 'keep', '30d'])).stdout).toContain('for 30d')
   expect(await cli(['trash', 'keep', 'long'])).toMatchObject({ code: 2 })
+})
+
+test.each([
+  ['removed', { type: 'remove', place: place('/a'), recursive: false }],
+  ['moved', { type: 'rename', from: place('/a'), to: place('/c'), into: false }],
+  ['replaced', { type: 'copy', items: [{ from: place('/b'), to: place('/a') }] }],
+] as const)('undo names the change by which another node has %s the file', async (_, later) => {
+  const { cli, put, textAt, state } = await node()
+  await put('/b', 'other')
+  await put('/a', 'one')
+  await put('/a', 'two')
+  state.run({ ...later, by: 'attic' })
+  const { code, stderr } = await cli(['undo'])
+  expect([code, stderr]).toEqual([1, expect.stringContaining('/a was changed again through attic')])
+  const [, hinted] = /first: dps-node (undo \/a --change \d+)/.exec(stderr)!
+  expect(await cli(hinted!.split(' '))).toMatchObject({ code: 0 })
+  expect(await textAt('/a')).toBe('two')
+  expect(await cli(['undo'])).toMatchObject({ code: 0 })
+  expect(await textAt('/a')).toBe('one')
+  expect(await cli(['undo', '--change', 'x'])).toMatchObject({ code: 2 })
 })

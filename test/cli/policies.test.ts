@@ -20,13 +20,14 @@ async function clusterOf(...members: CopyMember[]) {
       show: (name, options) => policies.show(name, options),
       set: (name, policy, options) => policies.set(name, policy, options),
       apply: (path, name, options) => policies.apply(path, name, options),
+      heldBack: (path, options) => policies.heldBack(path, options),
       additionalBytes: (...args) => policies.additionalBytes(...args),
       remove: (name, options) => policies.remove(name, options),
     },
   })
-  const put = (path: string, policy: string) => {
+  const put = (path: string, policy: string, bytes = path) => {
     metadata.state.run({ type: 'openTransaction', holder: 'a', ttlMs: 1000 })
-    const content = { kind: 'file' as const, fileId: fileId(path), sizeBytes: 9, policy }
+    const content = { kind: 'file' as const, fileId: fileId(bytes), sizeBytes: 9, policy }
     const items = [{ place: place(path), content, attributes: ATTRIBUTES }]
     const { appliedIndex: transactionId } = metadata.state
     metadata.state.run({ type: 'put', transactionId, items, closes: true, by: 'a' })
@@ -163,4 +164,24 @@ test('node what-if --add: says how much room a disk or a node would bring', asyn
   expect((await cli(['node', 'what-if', 'nas', '--add', '1TiB'])).stderr).toContain(
     'no node is called nas',
   )
+})
+
+test('policy apply: says which files a stricter policy of equal bytes holds back', async () => {
+  const { metadata, put, cli } = await clusterOf(...three)
+  metadata.state.run({ type: 'mkdir', place: place('/f'), attributes: ATTRIBUTES, parents: true })
+  const heldBack = async (path: string, policy: string) =>
+    /note: (.*) stored as before/.exec((await cli(['policy', 'apply', path, policy])).stderr)?.[1]
+  put('/f/alone', 'default')
+  put('/f/twin1', 'default', 'twins')
+  put('/f/twin2', 'default', 'twins')
+  expect(await heldBack('/f', '1-copies')).toBeUndefined()
+
+  put('/f/again', 'default', 'trashed')
+  put('/trashed', 'default', 'trashed')
+  metadata.state.run({ type: 'remove', place: place('/trashed'), recursive: false, by: 'a' })
+  expect(await heldBack('/f', '2+1')).toBe('/f/again (9 B) is')
+  put('/outside', 'default', 'twins')
+  expect(await heldBack('/f', '1-copies')).toBe('3 files, for example /f/again, (27 B) are')
+  expect(await heldBack('/f', '3-copies')).toBeUndefined()
+  expect(await heldBack('/f/again', '2-copies')).toBe('/f/again (9 B) is')
 })

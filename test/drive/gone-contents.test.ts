@@ -1,9 +1,15 @@
 /** A write counts on bytes that the cluster has, and they are removed before its commit. */
-import { expect, test } from 'vitest'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { parseCid } from '../../src/content/index.js'
+import { KnownFiles } from '../../src/ingest/index.js'
 import { randomBytes } from '../content/support.js'
 import { place } from '../metadata/namespace-support.js'
-import { pieces } from '../support/files.js'
+import { collect, pieces, summaryOf } from '../support/files.js'
 import { bytesAt, edit, NamespaceWorld, putBytes, writeAt } from '../support/namespace.js'
+import { tempDir } from '../support/temp.js'
 
 const MIB = 1024 * 1024
 const BYTES = randomBytes(2 * MIB, 1)
@@ -13,16 +19,17 @@ async function start() {
   const node = await world.start()
   await putBytes(node, '/same', BYTES)
   const { metadata } = world
-  /** Destroys `/same` just before the next put. */
+  /** Destroys `/same` just before the next put of a file. */
   const removeLater = () => {
-    metadata.failure = ({ type }) => {
-      if (type !== 'put') return undefined
+    metadata.failure = (command) => {
+      if (command.type !== 'put' || command.items.every(({ content }) => content.kind !== 'file'))
+        return undefined
       metadata.failure = () => undefined
       metadata.state.run({ type: 'remove', place: place('/same'), recursive: false })
       return undefined
     }
   }
-  return { node, removeLater }
+  return { node, metadata, removeLater }
 }
 
 test('a resumable upload is committed all the same', async () => {
@@ -47,10 +54,51 @@ test('an open file that expects a version keeps its changes', async () => {
   expect((await bytesAt(node, '/a')).equals(expected)).toBe(true)
 })
 
-test('the error of a write that is not repeated is no conflict of versions', async () => {
+test('a put of a CID is committed all the same', async () => {
   const { node, removeLater } = await start()
   const { cid } = await node.namespace.stat('/same')
   removeLater()
+  expect(await node.namespace.putContent(cid!, '/a', { version: 0 })).toMatchObject({ files: 1 })
+  expect((await bytesAt(node, '/a')).equals(BYTES)).toBe(true)
+})
+
+test('a put of a published folder sends the file that is gone, and no other one again', async () => {
+  const { node, metadata, removeLater } = await start()
+  const path = tempDir()
+  writeFileSync(join(path, 'same'), BYTES)
+  writeFileSync(join(path, 'other'), 'other')
+  const published = node.files.publishPaths([{ path, dev: '', ino: '' }], { recursive: true })
+  const root = parseCid(summaryOf(await collect(published))!.root!)
+  removeLater()
+  const put = await node.namespace.putContent(root, '/a', { version: 0 })
+  expect(put).toEqual({ path: '/a', files: 2, directories: 1, leftOut: 0 })
+  expect((await bytesAt(node, '/a/same')).equals(BYTES)).toBe(true)
+  const sent = (name: string) =>
+    metadata.commands
+      .flatMap((command) => (command.type === 'put' ? command.items : []))
+      .filter(({ place }) => place.names.join('/') === name).length
+  expect(['a', 'a/other', 'a/same'].map(sent)).toEqual([1, 1, 2])
+})
+
+test('a put of a local file that the cluster had is committed all the same', async () => {
+  const { node, removeLater } = await start()
+  const path = join(tempDir(), 'same')
+  writeFileSync(path, BYTES)
+  // Files that were just changed are always read.
+  vi.spyOn(KnownFiles.prototype, 'find').mockResolvedValueOnce([
+    { cid: (await node.namespace.stat('/same')).cid!, sizeBytes: BYTES.length, chunks: 2 } as never,
+  ])
+  onTestFinished(() => void vi.restoreAllMocks())
+  removeLater()
+  await collect(node.namespace.putPath({ path, dev: '', ino: '' }, '/a', { version: 0 }))
+  expect((await bytesAt(node, '/a')).equals(BYTES)).toBe(true)
+})
+
+test('the error of a write that fails each time is no conflict of versions', async () => {
+  const { node, metadata } = await start()
+  const { cid } = await node.namespace.stat('/same')
+  const error = new DpsError('UNAVAILABLE', 'gone', { reason: 'CONTENT_GONE' })
+  metadata.failure = ({ type }) => (type === 'put' ? { error, applied: false } : undefined)
   await expect(node.namespace.putContent(cid!, '/a', { version: 0 })).rejects.toMatchObject({
     code: 'UNAVAILABLE',
     reason: 'CONTENT_GONE',

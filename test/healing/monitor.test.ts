@@ -33,6 +33,7 @@ function node(name: string, facts: Partial<WatchedNode> = {}): WatchedNode {
     writeMs: 0,
     pendingBytes: 0,
     sources: [],
+    ...(facts.state === 'offline' && { isSilent: true }),
     ...facts,
   }
 }
@@ -89,6 +90,33 @@ test('alerts: tell two nodes with the same name apart', () => {
       hint: expect.stringContaining(`remove ${peerId}`),
     },
   ])
+})
+
+const alertsFor = (...nodes: WatchedNode[]) =>
+  alertsOf({ files: undefined, nodes, isLeaderless: false, damagedBlocks: 0 }).map(
+    ({ message, hint }) => `${message}; ${hint}`,
+  )
+
+test('alerts: name each node that does not answer, also before it counts as offline', () => {
+  expect(
+    alertsFor(
+      node('a', { state: 'offline' }),
+      node('b', { state: 'suspect', isSilent: true }),
+      node('c', { state: 'draining', isSilent: true }),
+      node('d', { state: 'draining' }),
+    ),
+  ).toEqual([
+    'a does not answer; start it, or remove it: dps-node node remove a',
+    'b does not answer; start it',
+    'c does not answer; start it, or remove it: dps-node node remove c',
+  ])
+})
+
+test('alerts: a disk is not nearly full because of its cache', () => {
+  const withCache = (cacheBytes: number) =>
+    alertsFor(node('a', { disks: [{ ...disk, leftBytes: 5 }], space: { cacheBytes } as never }))
+  expect(withCache(6)).toEqual([])
+  expect(withCache(4)).toEqual([expect.stringContaining('The disk of a is nearly full')])
 })
 
 function sample(timeMs: number, usedBytes: number): ClusterSample {

@@ -80,7 +80,11 @@ test.each(seeds(8))(
         if (next.type === 'put' && old) expect(entry.id).toBe(old.id)
         if (next.type === 'rename' && path !== '/') expect(seen.has(entry.id)).toBe(true)
         if (!seen.has(entry.id)) seen.set(entry.id, { entry, folder: now.get(folderOf(path))!.id })
-        if (old?.id !== entry.id) continue
+        if (old?.id !== entry.id) {
+          const isTop = before.get(folderOf(path))?.id === now.get(folderOf(path))!.id
+          if (isTop) expect(entry.version, `${next.type} to ${path}`).toBe(state.appliedIndex)
+          continue
+        }
         const isChanged = subtree(before, path) !== subtree(now, path)
         expect(entry.version, `${next.type} ${path}`).toBe(
           isChanged ? state.appliedIndex : old.version,
@@ -115,4 +119,17 @@ test('a change below a folder stops its removal, but not new attributes', () => 
   const chmod = { type: 'setAttributes', place: place('/a'), mode: 0o700, expected } as const
   expect([state.refusal(chmod), state.refusal(chmod)]).toEqual(['OK', 'ABORTED'])
   expect(state.refusal({ ...remove, expected: statEntry(state, place('/a')).version })).toBe('OK')
+})
+
+test('a folder that is restored has a new version, and so have the folders above it', async () => {
+  const state = new NamespaceState()
+  state.run({ type: 'mkdir', place: place('/a/b/c'), attributes: ATTRIBUTES, parents: true })
+  const { version: expected } = statEntry(state, place('/a/b'))
+  state.run({ type: 'remove', place: place('/a/b'), recursive: true, by })
+  for await (const [removed] of pastVersions(state))
+    state.run({ type: 'restore', items: [{ past: removed!.number }], by })
+  const versions = ['/', '/a', '/a/b'].map((path) => statEntry(state, place(path)).version)
+  expect(versions).toEqual(Array(3).fill(state.appliedIndex))
+  const remove = { type: 'remove', place: place('/a/b'), recursive: true, expected } as const
+  expect(state.refusal(remove)).toBe('ABORTED')
 })

@@ -57,14 +57,28 @@ interface SetOptions {
   announce?: boolean
 }
 
+/** The node reads all entries below the path. */
+const APPLY_TIMEOUT_MS = 3_600_000
+
 export const policyApply: CliCommand = async (context, [path, name], options) => {
   const { client } = await context.running()
   const { signal } = context
   const request = { path: String(path), policy: String(name), ...expectedOf(options) }
-  show(context, await client.durability.applyPolicy(request, { signal }))
+  const applied = await client.durability.applyPolicy(request, {
+    signal,
+    timeoutMs: APPLY_TIMEOUT_MS,
+  })
+  show(context, applied)
   context.note(
     'files below it get this policy now; see how far the copies are: dps-node repair status',
   )
+  if (applied.heldBack === undefined) return
+  const { files, sizeBytes, example } = applied.heldBack
+  const which = files === 1 ? shown(example) : `${files} files, for example ${shown(example)},`
+  context.noteAsIs(
+    `note: ${which} (${humanBytes(sizeBytes)}) ${files === 1 ? 'is' : 'are'} stored as before, while earlier versions, the trash, other paths or pins with a stricter policy have the same bytes`,
+  )
+  context.note('hint: see until when earlier versions are kept: dps-node trash ls --all')
 }
 
 export const policyRemove: CliCommand = async (context, [name]) => {

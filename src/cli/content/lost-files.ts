@@ -23,7 +23,7 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
   if (waiting.some(({ away }) => away.length > 0))
     context.note('hint: start the nodes that are named; see: dps-node node ls')
   if (waiting.some(({ away }) => away.length === 0))
-    context.note('hint: nodes need room to restore files after the rebuild; see: dps-node status')
+    context.note('hint: the rebuild has not restored all files yet; see why: dps-node status')
   if (files.some(({ state }) => state === 'lost')) {
     context.note(
       `hint: put lost files again, let a former member join again, or give them up: dps-node repair give-up ${shellWord(String(path))}`,
@@ -116,7 +116,9 @@ async function confirm(
   const what = count(files.length, 'file')
   const waiting = files.filter(({ state }) => state === 'unavailable').length
   if (waiting > 0)
-    context.note(`note: ${waiting} of them are not lost: their nodes are away or full`)
+    context.note(
+      `note: ${waiting} of them are not lost: their nodes are away, or have not restored them yet`,
+    )
   if (await isConfirmed(context, `Remove ${what}, as rm does?`)) return
   throw new DpsError('FAILED_PRECONDITION', `this would remove ${what}`, {
     hint: `to do it: dps-node repair give-up ${shellWord(path)} --force`,

@@ -19,8 +19,15 @@ const NAMED_MAX = 20
 
 export const undo: CliCommand = async (context, [given], options) => {
   const path = given === undefined ? '' : clusterPath(String(given))
-  const { since } = options as { since?: string }
-  const when = since === undefined ? {} : sinceOf(since)
+  const { since, change } = options as { since?: string; change?: string }
+  if (since !== undefined && change !== undefined)
+    throw usageError('--since and --change exclude each other', 'give only one of them')
+  const when =
+    since !== undefined
+      ? sinceOf(since)
+      : change !== undefined
+        ? { change: changeNumber(change) }
+        : {}
   const { client } = await context.node()
   const { signal, json } = context
   let undone = 0
@@ -109,8 +116,18 @@ export const restore: CliCommand = async (context, [given, version], options) =>
   }
 }
 
+const NUMBER = /^[1-9]\d{0,14}$/
+
+function changeNumber(text: string): number {
+  if (NUMBER.test(text)) return Number(text)
+  throw usageError(
+    `${JSON.stringify(text)} is not the number of a change`,
+    'an undo that is refused names the number',
+  )
+}
+
 function versionNumber(text: string, path: string): number {
-  if (/^[1-9]\d{0,14}$/.test(text)) return Number(text)
+  if (NUMBER.test(text)) return Number(text)
   throw usageError(
     `${JSON.stringify(text)} is not the number of a version`,
     `list them with: dps-node versions ${shellWord(path)}`,

@@ -11,10 +11,12 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
       'undo [path]',
       'undo the last change that was made here',
       'undo --since 2h /photos',
-    ).option(
-      '--since <time>',
-      'undo the changes of all nodes since then: 30m, 2d, 2026-12-24T18:00',
-    ),
+    )
+      .option(
+        '--since <time>',
+        'undo the changes of all nodes since then: 30m, 2d, 2026-12-24T18:00',
+      )
+      .option('--change <number>', 'undo this change, even if another node made it'),
     async () => (await past()).undo,
   )
   act(

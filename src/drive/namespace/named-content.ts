@@ -1,8 +1,8 @@
 /** Gives a published file or folder a path. Bytes that are stored here are not copied. */
 
 import type { CID } from 'multiformats/cid'
-import { atOnce, type Clock, nowNs } from '../../base/index.js'
-import { directoryEntries, isText, openRoot } from '../../content/index.js'
+import { atOnce, type Clock, nowNs, toDpsError } from '../../base/index.js'
+import { directoryEntries, isText, type LoadManifest, openRoot } from '../../content/index.js'
 import {
   type Attributes,
   DEFAULT_POLICY,
@@ -13,7 +13,13 @@ import {
   policyOfNew,
 } from '../../metadata/index.js'
 import type { FilesService } from '../../sharing/index.js'
-import { copiesOfPut, type Writes, type WrittenFile } from '../../write/index.js'
+import {
+  copiesOfPut,
+  repeatIfGone,
+  type Write,
+  type Writes,
+  type WrittenFile,
+} from '../../write/index.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
 import { destinationOf } from './paths.js'
 import { NEW_FILE_MODE } from './put-run.js'
@@ -50,9 +56,12 @@ export interface NameContentOptions {
   signal: AbortSignal
 }
 
+type FileAt = [cid: CID, sizeBytes: number, place: Place]
+
 /**
  * Fetches what is missing here, sends the files to their holders, and commits many of them at once. If it fails in the
- * middle of a folder, the files until then stay.
+ * middle of a folder, the files until then stay. A file that the cluster had, and has dropped before its commit, is sent
+ * after all.
  *
  * @throws NOT_FOUND if no peer has the content
  */
@@ -66,11 +75,12 @@ export async function nameContent(
   const view = await metadata.read({ signal })
   const at = destinationOf(view, path, '')
   const wanted = copiesOfPut(view, policyOfNew(view, at.place, policy))
-  const write = await writes.begin({ wanted, signal })
-  const load = write.loader(cid)
   const counts = { files: 0, directories: 0, leftOut: 0 }
   const mtimeNs = nowNs(components.clock)
+  let write: Write
+  let load: LoadManifest
   let refusal: { error: unknown } | undefined
+  let gone: { error: unknown; files: FileAt[] } | undefined
 
   const add = async (place: Place, content: PutContent, mode: number, file?: WrittenFile) => {
     const attributes: Attributes = { mode, uid: 0, gid: 0, mtimeNs }
@@ -78,22 +88,24 @@ export async function nameContent(
     const expected = place === at.place ? version : undefined
     const { outcome } = await write.add({ place, content, attributes, expected, ...expiry }, file)
     outcome.catch((error) => {
-      refusal ??= { error }
+      if (file && content.kind === 'file' && toDpsError(error).reason === 'CONTENT_GONE') {
+        gone ??= { error, files: [] }
+        gone.files.push([file.cid, content.sizeBytes, place])
+      } else refusal ??= { error }
     })
     // Nothing may go into a folder that was refused.
-    if (expected !== undefined) await outcome
+    if (expected !== undefined && file === undefined) await outcome
   }
-  const addFile = async (file: CID, sizeBytes: number, place: Place) => {
-    const hash = await knownHash(hasher, file, load)
-    const content = { kind: 'file' as const, fileId: file.bytes, sizeBytes, policy, ...hash }
-    await add(place, content, NEW_FILE_MODE, await write.addStored(file, sizeBytes))
-    counts.files++
-  }
+  const addFiles = (all: FileAt[]) =>
+    atOnce(FILES_AT_ONCE, all, async ([file, sizeBytes, place]) => {
+      const hash = await knownHash(hasher, file, load)
+      const content = { kind: 'file' as const, fileId: file.bytes, sizeBytes, policy, ...hash }
+      await add(place, content, NEW_FILE_MODE, await write.addStored(file, sizeBytes))
+    })
   const addFolder = async (folder: CID, place: Place) => {
     await add(place, { kind: 'directory' }, NEW_FOLDER_MODE)
     counts.directories++
-    const waiting: Parameters<typeof addFile>[] = []
-    const addWaiting = () => atOnce(FILES_AT_ONCE, waiting.splice(0), (file) => addFile(...file))
+    const waiting: FileAt[] = []
     for await (const entry of directoryEntries(folder, load, { signal })) {
       const inside = { ...place, names: [...place.names, entry.name] }
       if (!isText(entry.name) || (entry.kind === 'symlink' && !isText(entry.target))) {
@@ -101,24 +113,43 @@ export async function nameContent(
       } else if (entry.kind === 'symlink') {
         await add(inside, { kind: 'symlink', target: entry.target }, 0o777)
       } else if (entry.kind === 'directory') await addFolder(entry.cid, inside)
-      else waiting.push([entry.cid, entry.sizeBytes, inside])
-      if (waiting.length === PAGE_FILES) await addWaiting()
+      else {
+        waiting.push([entry.cid, entry.sizeBytes, inside])
+        counts.files++
+      }
+      if (waiting.length === PAGE_FILES) await addFiles(waiting.splice(0))
     }
-    await addWaiting()
+    await addFiles(waiting)
   }
-
-  try {
-    if (!(await write.isKept(cid))) await files.complete(cid, { lease: write.lease, signal })
+  const addRoot = async () => {
     const root = await openRoot(cid, load, { signal })
     if (root.kind === 'directory') {
       await files.complete(cid, { lease: write.lease, signal })
       await addFolder(cid, at.place)
-    } else await addFile(cid, root.sizeBytes, at.place)
-    await write.finish()
-    if (refusal !== undefined) throw refusal.error
-    const now = await metadata.read({ stale: true, signal })
-    return { path: pathAt(now, at.place) ?? at.path, ...counts }
-  } finally {
-    write.close()
+    } else {
+      await addFiles([[cid, root.sizeBytes, at.place]])
+      counts.files++
+    }
   }
+  const throwFailure = () => {
+    const failure = refusal ?? gone
+    if (failure !== undefined) throw failure.error
+  }
+
+  await repeatIfGone(async () => {
+    const left = gone?.files
+    gone = undefined
+    write = await writes.begin({ wanted, signal })
+    load = write.loader(cid)
+    try {
+      if (!(await write.isKept(cid))) await files.complete(cid, { lease: write.lease, signal })
+      await (left === undefined ? addRoot() : addFiles(left))
+      await write.finish()
+      throwFailure()
+    } finally {
+      write.close()
+    }
+  })
+  const now = await metadata.read({ stale: true, signal })
+  return { path: pathAt(now, at.place) ?? at.path, ...counts }
 }

@@ -1,5 +1,5 @@
 /** Lists and restores the past versions of the namespace: entries that were replaced or removed. */
-import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
+import { type AbortOptions, DpsError, shellWord, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   type DirectoryId,
@@ -21,6 +21,7 @@ import {
   plainPath,
   type RestoreItem,
   ROOT_DIRECTORY,
+  readNode,
   refusal,
   type SealedFiles,
   sealedAmong,
@@ -146,15 +147,49 @@ export class PastVersions {
     const { metadata, peerId } = this.#components
     const view = await metadata.read(call)
     const below = plainPath(path)
-    const steps =
+    const planned =
       sinceMs === undefined
         ? await oneChange(view, { ...call, ...(change ? { change } : { by: peerId }), below })
-        : await stateAt(view, { ...call, timeMs: sinceMs, below })
+        : undefined
+    const steps = planned?.steps ?? (await stateAt(view, { ...call, timeMs: sinceMs!, below }))
+    let explained = 0
     for (const batch of batchesOf(steps)) {
       const moves = batch.filter((step) => step.kind === 'moveBack')
-      if (moves.length > 0) yield await Promise.all(moves.map((move) => this.#moveBack(move, call)))
-      else yield await this.#restoreAll(batch, call)
+      const entries =
+        moves.length > 0
+          ? await Promise.all(moves.map((move) => this.#moveBack(move, call)))
+          : await this.#restoreAll(batch, call)
+      for (const [at, entry] of entries.entries()) {
+        const { error } = entry
+        if (planned === undefined || error === undefined || !CONFLICTS.has(error.code)) continue
+        if (explained++ >= EXPLAINED_MAX) break
+        const step = batch[at]!
+        // A move back fails at its target if that exists.
+        const isAtTarget = step.kind === 'moveBack' && error.code === 'ALREADY_EXISTS'
+        const path = (isAtTarget && pathAt(view, step.to)) || step.path
+        entry.error = await this.#withLaterChange(error, path, planned.index, call)
+      }
+      yield entries
     }
+  }
+
+  /** Adds to the error of a conflict which later change of the path must be undone first, if one can. */
+  async #withLaterChange(
+    cause: DpsError,
+    path: string,
+    refusedIndex: number,
+    call: AbortOptions & { mayChange?: MayChange },
+  ): Promise<DpsError> {
+    const view = await this.#components.metadata.read(call)
+    const later = await oneChange(view, { ...call, below: path }).catch((error) => {
+      if (toDpsError(error).code !== 'NOT_FOUND') throw error
+    })
+    if (!later || later.index <= refusedIndex) return cause
+    const node = readNode(view, later.by)?.name || later.by
+    return new DpsError(cause.code, `${path} was changed again through ${node}`, {
+      hint: `undo that change first: dps-node undo ${shellWord(path)} --change ${later.change}`,
+      cause,
+    })
   }
 
   async #restoreAll(steps: readonly UndoStep[], call: AbortOptions): Promise<UndoneEntry[]> {
@@ -394,6 +429,12 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'NOT_FOUND',
   'PERMISSION_DENIED',
 ])
+
+/** Errors that a later change of the same path causes. */
+const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND'])
+
+/** For so many conflicts of one undo, the later change is searched. Each search may read all past versions. */
+const EXPLAINED_MAX = 10
 
 function keptEntry({ path, timeMs, reason }: UndoStep & { kind: 'keep' }): UndoneEntry {
   const [message, advice] =

@@ -10,7 +10,7 @@ import {
 } from '../../base/index.js'
 import { checkSource, chunkingOf, type PublishSource, StreamReader } from '../../ingest/index.js'
 import { placeOf, plainPath, policyOfNew, type View } from '../../metadata/index.js'
-import { copiesOfPut } from '../../write/index.js'
+import { copiesOfPut, repeatIfGone } from '../../write/index.js'
 import { type Destination, destinationOf, folderDestinationOf } from './paths.js'
 import { PutRun, type PutRunComponents } from './put-run.js'
 import { checkRoom, type Room, roomAt, within } from './quotas.js'
@@ -40,7 +40,7 @@ export class Putter {
     options: PutOptions & { recursive?: boolean },
     signal?: AbortSignal,
   ): AsyncGenerator<PutEvent> {
-    return this.#put(options, signal, async (begin, signal) => {
+    const work: Work = async (begin, signal) => {
       const file = await this.#checkSource(source, options.recursive)
       const name = options.name ?? basename(resolvePath(file.path))
       const view = await this.#components.metadata.read({ signal })
@@ -50,7 +50,11 @@ export class Putter {
       if (options.total) run.progress.expect([file])
       if (file.stats.isDirectory()) await run.folder(file, at)
       else await run.onlyFile(file, at)
-    })
+    }
+    // An unchanged file is not read if the cluster has it, and the cluster may drop it before the commit.
+    return this.#events(signal, (push, signal) =>
+      repeatIfGone(() => this.#run(options, push, signal, work)),
+    )
   }
 
   /**
@@ -79,7 +83,7 @@ export class Putter {
     options: PutOptions,
     signal?: AbortSignal,
   ): AsyncGenerator<PutEvent> {
-    return this.#put(options, signal, async (begin, signal) => {
+    const work: Work = async (begin, signal) => {
       let room: Room | undefined
       const reader = new StreamReader(within(source, () => room))
       try {
@@ -93,15 +97,15 @@ export class Putter {
       } finally {
         await reader.close()
       }
-    })
+    }
+    return this.#events(signal, (push, signal) => this.#run(options, push, signal, work))
   }
 
-  #put(options: PutOptions, signal: AbortSignal | undefined, work: Work): AsyncGenerator<PutEvent> {
-    return streamEvents<PutEvent>(
-      (push, signal) => this.#run(options, push, signal, work),
-      signal,
-      this.#components.running,
-    )
+  #events(
+    signal: AbortSignal | undefined,
+    run: (push: EventQueue<PutEvent>['push'], signal: AbortSignal) => Promise<void>,
+  ): AsyncGenerator<PutEvent> {
+    return streamEvents<PutEvent>(run, signal, this.#components.running)
   }
 
   async #run(

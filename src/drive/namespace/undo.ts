@@ -45,9 +45,19 @@ interface Options extends AbortOptions {
 
 export type MayChange = (path: string) => boolean
 
+interface PlannedChange {
+  steps: UndoStep[]
+  /** The number of the change. */
+  change: number
+  /** The log index of its last command. */
+  index: number
+  /** Peer id of the node that has made it. */
+  by: string
+}
+
 /**
- * Returns the steps that undo one change. This is the change with the given number, or the last one by the given
- * author. Changes that were already undone are skipped, so repeated calls go back step by step.
+ * Plans to undo one change. This is the change with the given number, or the last one by the given author, or the
+ * last one of all. Changes that were already undone are skipped, so repeated calls go back step by step.
  *
  * @throws NOT_FOUND if there is none; FAILED_PRECONDITION if a later change of the author can't be undone, unless
  * `below` names a path
@@ -55,11 +65,12 @@ export type MayChange = (path: string) => boolean
 export async function oneChange(
   view: View,
   { by, change: wanted, below, mayChange, ...abort }: Options & { by?: string; change?: number },
-): Promise<UndoStep[]> {
+): Promise<PlannedChange> {
   const plan = new Plan(view, below, mayChange)
   const changes = wanted === undefined ? new Set<number>() : await commandsOf(view, wanted, abort)
   let oldest = wanted ?? 0
   let newest = 0
+  let author = ''
   for await (const { index, note, past } of newestEvents(view, abort)) {
     if (index < oldest) break
     const made = note ?? { by: past.endedBy, change: past.change }
@@ -68,13 +79,15 @@ export async function oneChange(
     const isDone = note ? await plan.undoNote(note, abort) : plan.undoEnd(past)
     if (!isDone) continue
     newest ||= index
+    author ||= made.by
     changes.add(made.change)
     oldest = wanted === undefined ? made.change : Math.min(oldest, made.change)
   }
   const steps = plan.steps(true)
   const [first] = steps
   if (first !== undefined) {
-    if (by === undefined || below !== '/' || lastIrreversible(view, by) <= newest) return steps
+    if (by === undefined || below !== '/' || lastIrreversible(view, by) <= newest)
+      return { steps, change: oldest, index: newest, by: author }
     throw new DpsError(
       'FAILED_PRECONDITION',
       "the last change can't be undone: it destroyed files for good, or its folder has no trash",

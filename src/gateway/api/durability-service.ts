@@ -2,6 +2,7 @@
 import { DpsError } from '../../base/index.js'
 import type { DurabilityService } from '../../contract/index.js'
 import { kindOf } from '../../metadata/index.js'
+import { seesEverything } from '../access/principal.js'
 import type {
   BalanceControl,
   ClusterControl,
@@ -64,8 +65,16 @@ export function durabilityService({
       ),
     }),
     setPolicy: ({ name, ...policy }, { options }) => policies.set(name, policy, options),
-    applyPolicy: ({ path, policy, version }, { options }) =>
-      policies.apply(path, policy, { ...versionFromWire(version), ...options }),
+    applyPolicy: async ({ path, policy, version }, { principal, options }) => {
+      const applied = await policies.apply(path, policy, {
+        ...versionFromWire(version),
+        ...options,
+      })
+      // It would tell that somebody else has the same bytes.
+      if (!seesEverything(principal)) return applied
+      const heldBack = await policies.heldBack(path, options)
+      return { ...applied, ...(heldBack && { heldBack }) }
+    },
     removePolicy: async ({ name }, { options }) => {
       await policies.remove(name, options)
       return {}

@@ -21,7 +21,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
-import { MAKE_ROOM, noRoomOn } from './summary.js'
+import { explainRebuild, type UnfinishedRebuild } from './summary.js'
 
 export interface EndangeredFile {
   /** Empty for a pin of the cluster. */
@@ -31,7 +31,7 @@ export interface EndangeredFile {
   /** The version of the entry, with which exactly this file can be removed. 0 for a pin. */
   version: number
   /**
-   * `lost`: the members together don't have all of it. `unavailable`: it can be read again when members return, or have room to restore it.
+   * `lost`: the members together don't have all of it. `unavailable`: it can be read again when members return, or have restored it after a rebuild.
    * `at-risk`: it can be read, but unlike its policy demands, the failure of one more node may end that.
    */
   state: 'lost' | 'unavailable' | 'at-risk'
@@ -49,8 +49,7 @@ export interface EndangeredInput {
   members: ReadonlyMap<string, CopyMember>
   /** Contents that their last holder has reported as lost, although the state says that it has them. */
   lost: readonly FileId[]
-  /** The names of the members that have no room to restore files after a rebuild. */
-  tooFull?: readonly string[]
+  rebuild?: UnfinishedRebuild | undefined
 }
 
 /**
@@ -94,7 +93,7 @@ export function whyUnreadable(
   input: EndangeredInput,
   fileId: FileId,
 ): UnreadableContent | undefined {
-  const { view, tooFull = [] } = input
+  const { view, rebuild } = input
   // Readers of slices try other slices.
   if (contentOf(view, fileId) === undefined || isSlice(view, fileId)) return undefined
   const found = judgeOf(input, policiesOf(view))(fileId, '')
@@ -105,9 +104,10 @@ export function whyUnreadable(
     const error = new DpsError('DATA_LOSS', 'the file is lost: no member has all of it', { hint })
     return { away, error }
   }
-  if (away.length === 0 && tooFull.length > 0) {
-    const what = `the file is not restored yet: ${noRoomOn(tooFull)}`
-    return { away, error: new DpsError('UNAVAILABLE', what, { hint: MAKE_ROOM }) }
+  if (away.length === 0 && rebuild !== undefined) {
+    const { cause, hint } = explainRebuild(rebuild)
+    const what = `the file is not restored yet: ${cause}`
+    return { away, error: new DpsError('UNAVAILABLE', what, { hint }) }
   }
   const isOne = away.length === 1
   const what = `the file is on ${awayNames.join(', ')}, which ${isOne ? 'does' : 'do'} not answer`
@@ -115,7 +115,7 @@ export function whyUnreadable(
   return { away, error: new DpsError('UNAVAILABLE', what, { hint }) }
 }
 
-function judgeOf({ view, members, lost, tooFull = [] }: EndangeredInput, policyOf: PolicyLookup) {
+function judgeOf({ view, members, lost, rebuild }: EndangeredInput, policyOf: PolicyLookup) {
   const keyOf = (fileId: FileId) => Buffer.from(fileId).toString('latin1')
   const reported = new Set(lost.map(keyOf))
   const counted = countedMembers(members)
@@ -125,7 +125,7 @@ function judgeOf({ view, members, lost, tooFull = [] }: EndangeredInput, policyO
     const copies = copiesCount(view, fileId, (peerId) => answers(peerId) && counted.has(peerId))
     if (copies > 1) return undefined
     const hasNoHolder = (part: FileId) => holdersOf(view, part).length === 0
-    if (tooFull.length > 0 && storedAs(view, fileId).some(hasNoHolder)) return 'unavailable'
+    if (rebuild !== undefined && storedAs(view, fileId).some(hasNoHolder)) return 'unavailable'
     if (copiesCount(view, fileId, (peerId) => members.has(peerId)) === 0) return 'lost'
     if (copiesCount(view, fileId, answers) === 0) return 'unavailable'
     return counted.size > 1 && failuresToleratedByPolicy(policyOf(policy)) > 0

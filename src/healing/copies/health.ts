@@ -12,7 +12,7 @@ import {
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 import { failuresToleratedBy, waitsForRoom } from './plan.js'
-import { type Outlook, summaryOf } from './summary.js'
+import { explainRebuild, type Outlook, summaryOf, type UnfinishedRebuild } from './summary.js'
 
 export interface FilesHealth {
   /** The number of nodes that may fail before a file can't be read. -1 if a file can't be read now. */
@@ -34,9 +34,11 @@ export interface FilesHealth {
   canHeal: boolean
   /**
    * Why files can't be read. `away`: members that have them don't answer. `lost`: no member has some of them.
-   * `no-room`: after a rebuild, members have no room to restore them.
+   * `unrestored`: a rebuild is not finished.
    */
-  unreadable?: 'away' | 'lost' | 'no-room'
+  unreadable?: 'away' | 'lost' | 'unrestored'
+  /** What to do about an unfinished rebuild. */
+  rebuildHint?: string
   /** Set if removed or replaced versions can't be read. They don't count for `failuresTolerated` then. */
   isPastUnreadable?: true
 }
@@ -57,8 +59,7 @@ export interface HealthInput {
   hasPastLosses?: boolean
   /** Those of the groups that contain only removed or replaced files, although their policies don't show it. */
   pastGroups?: ReadonlySet<object>
-  /** The names of the members that have no room to restore files after a rebuild. Files without holders may be among them. */
-  tooFull?: readonly string[]
+  rebuild?: UnfinishedRebuild | undefined
 }
 
 /** The speed that is assumed until copies were made. An old disk or a busy network is this slow. */
@@ -66,7 +67,7 @@ const SLOW_BYTES_PER_SECOND = 20e6
 
 /** Calculates the health from the complete copies and slices on nodes that answer. */
 export function filesHealth(input: HealthInput): FilesHealth {
-  const { groups, members, policyOf, rateBytesPerSecond, tooFull = [] } = input
+  const { groups, members, policyOf, rateBytesPerSecond, rebuild } = input
   const all = [...members.values()]
   const staying = [...countedMembers(members).values()].filter(({ leaves }) => !leaves)
   const answering = all.filter(({ answers, kind }) => answers && kind === 'full-time').length
@@ -93,7 +94,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
       continue
     }
     if (now === 0) weaknesses.add(weaknessOf(group, policyOf))
-    if (holders.length === 0 && tooFull.length > 0) isUnrestored = true
+    if (holders.length === 0 && rebuild !== undefined) isUnrestored = true
     else isLost ||= now < 0 && failuresToleratedNow(group, allBack) < 0
     const later = now < 0 ? now : Math.max(now, failuresToleratedLater(group, input))
     const copies = Math.min(copiesWanted(group.policies, policyOf), staying.length)
@@ -151,11 +152,11 @@ export function filesHealth(input: HealthInput): FilesHealth {
         ? 'part-time'
         : (['copies', 'past', 'policy'] as const).find((each) => weaknesses.has(each)),
     isLost,
-    tooFull: isUnrestored ? tooFull : [],
+    rebuild: isUnrestored ? rebuild : undefined,
     lack: lackOf(),
   }
   const summary = summaryOf(outlook)
-  const unreadable = isLost ? 'lost' : isUnrestored ? 'no-room' : 'away'
+  const unreadable = isLost ? 'lost' : isUnrestored ? 'unrestored' : 'away'
   return {
     failuresTolerated,
     failuresToleratedAfterRepair,
@@ -165,6 +166,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
     rateBytesPerSecond,
     secondsLeft,
     ...(failuresTolerated < 0 && { unreadable }),
+    ...(outlook.rebuild && { rebuildHint: explainRebuild(outlook.rebuild).hint }),
     ...(isPastUnreadable && { isPastUnreadable }),
   }
 }

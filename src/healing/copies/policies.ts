@@ -23,6 +23,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import { type Disk, usableBytes } from '../../placement/index.js'
+import { type HeldBack, heldBackFiles } from './held-back.js'
 import { type CopyMember, countedMembers } from './members.js'
 
 export interface PoliciesComponents {
@@ -129,6 +130,11 @@ export class Policies {
     }
     await metadata.execute({ type: 'applyPolicy', place, policy: name, expected }, options)
     return this.show(policyAt(await metadata.read(options), place).policy, options)
+  }
+
+  /** The files at or below a path that can't be stored as their policy says. Undefined if there are none. */
+  async heldBack(path: string, options: AbortOptions = {}): Promise<HeldBack | undefined> {
+    return heldBackFiles(await this.#components.metadata.read(options), path, options)
   }
 
   /** Compares the space that the files need in addition with the free space. */

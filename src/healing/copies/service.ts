@@ -30,6 +30,7 @@ import {
 import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
 import { PastGroups } from './past-groups.js'
+import type { UnfinishedRebuild } from './summary.js'
 
 export interface CopiesServiceComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
@@ -37,6 +38,8 @@ export interface CopiesServiceComponents {
   members(): ReadonlyMap<string, CopyMember>
   records(): readonly NodeRecord[]
   reportOf(peerId: string): NodeReport | undefined
+  /** Whether this node is restoring files after a rebuild. Its last report may be older than the rebuild. */
+  isRestoring(): boolean
   /** Gets new reports from the members that have reported losses. */
   recheckLosses(options: AbortOptions): Promise<void>
   metrics: Pick<Metrics, 'gauge'>
@@ -128,15 +131,19 @@ export class CopiesService {
     const { metadata, members } = this.#components
     const view = await metadata.read({ ...options, stale: true })
     const lost = this.#losses().flatMap(({ lost }) => lost)
-    return { view, members: members(), lost, tooFull: this.#tooFull() }
+    return { view, members: members(), lost, rebuild: this.#rebuild() }
   }
 
-  /** The names of the members that have no room to restore files after a rebuild. */
-  #tooFull(): string[] {
-    const { records, reportOf } = this.#components
-    return records()
-      .filter(({ peerId }) => reportOf(peerId)?.lacksRoomToRestore === true)
-      .map(({ peerId, name }) => name || peerId)
+  #rebuild(): UnfinishedRebuild | undefined {
+    const { records, reportOf, isRestoring } = this.#components
+    const restoring = records().filter(({ peerId, state }) => {
+      const report = reportOf(peerId)
+      // A member that has just joined has not said yet what it has.
+      return report === undefined ? state === 'online' || state === 'joining' : report.isRestoring
+    })
+    if (restoring.length === 0 && !isRestoring()) return undefined
+    const tooFull = restoring.filter(({ peerId }) => reportOf(peerId)?.lacksRoomToRestore)
+    return { tooFull: tooFull.map(({ peerId, name }) => name || peerId) }
   }
 
   /** The members that have lost contents as their last holder. */
@@ -198,7 +205,7 @@ export class CopiesService {
     return filesHealth({
       ...files,
       members: members(),
-      tooFull: this.#tooFull(),
+      rebuild: this.#rebuild(),
       ...(overview.index && { policyOf: overview.index.policies.of }),
       rateBytesPerSecond: overview.rate.bytesPerSecond,
     })

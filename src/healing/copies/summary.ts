@@ -1,5 +1,11 @@
 /** The sentence with which `status` begins. Pure. */
 
+/** Members are still restoring their files after a rebuild. So a file without holders may not be lost. */
+export interface UnfinishedRebuild {
+  /** The names of the members that have no room for it. */
+  tooFull: readonly string[]
+}
+
 export interface Outlook {
   failuresTolerated: number
   failuresToleratedAfterRepair: number
@@ -13,8 +19,8 @@ export interface Outlook {
   weakness: keyof typeof WEAKNESSES | 'part-time' | undefined
   /** True if some files stay unreadable when all members are back. */
   isLost: boolean
-  /** The names of the members that have no room to restore files after a rebuild. */
-  tooFull: readonly string[]
+  /** Set if files wait for it. */
+  rebuild: UnfinishedRebuild | undefined
   /**
    * The reason why not more nodes may fail. `node`: copies are missing, and an offline node has them. `disk`:
    * there is no room for the missing copies. `spare`: after the loss of a node, there would be no room to
@@ -38,21 +44,27 @@ const ADVICE = {
 
 /** The worst fact comes first, and only a cluster whose nodes all work begins with "Any". */
 export function summaryOf(outlook: Outlook): string {
-  const { failuresTolerated, absent, isLost, tooFull } = outlook
+  const { failuresTolerated, absent, isLost, rebuild } = outlook
   const away = absences(absent)
   if (failuresTolerated >= 0) return [...away, ...toleranceOf(outlook)].join('. ')
   if (isLost) return ['Some files are lost: no member has them', ...away].join('. ')
-  if (tooFull.length > 0)
-    return [`Some files are not restored yet: ${noRoomOn(tooFull)}`, ...away].join('. ')
+  if (rebuild !== undefined)
+    return [`Some files are not restored yet: ${explainRebuild(rebuild).cause}`, ...away].join('. ')
   return `Some files can't be read: ${away.join('. ') || 'the nodes that have them are away'}`
 }
 
-/** What to do if nodes have no room to restore files after a rebuild. */
-export const MAKE_ROOM =
-  'keep the files of the former cluster, and add a disk there: dps-node disk add DIR'
-
-export function noRoomOn(names: readonly string[]): string {
-  return `the rebuild needs more room on ${names.join(', ')}`
+/** Why a rebuild is not finished, and what to do. */
+export function explainRebuild({ tooFull }: UnfinishedRebuild): { cause: string; hint: string } {
+  if (tooFull.length > 0) {
+    return {
+      cause: `the rebuild needs more room on ${tooFull.join(', ')}`,
+      hint: 'keep the files of the former cluster, and add a disk there: dps-node disk add DIR',
+    }
+  }
+  return {
+    cause: 'the rebuild is still running, or waits for more nodes',
+    hint: 'let all nodes of the former cluster join; list the files: dps-node repair ls',
+  }
 }
 
 function absences({ of, offline, troubled }: Outlook['absent']): string[] {

@@ -99,6 +99,8 @@ export class FormerSlices implements Part {
   #stopListening: (() => void)[] = []
   /** True if files are still missing because this node had no room at its last attempt. */
   lacksRoom = false
+  /** True while this node may have slices whose files are still missing. */
+  isRestoring = false
 
   constructor(components: FormerSlicesComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -130,10 +132,12 @@ export class FormerSlices implements Part {
       metadata.onApplied((keys) => {
         if (keys !== 'all') return
         this.#done.clear()
+        this.isRestoring = true
         this.#worker.wake()
       }),
       network.onMember(() => this.#worker.wake()),
     ]
+    this.isRestoring = true
     this.#worker.start()
   }
 
@@ -148,7 +152,8 @@ export class FormerSlices implements Part {
     const { metadata, references } = this.#components
     const cluster = readCluster(await metadata.read({ stale: true, signal }))
     const slices = await this.#openSlices(cluster?.formerIds ?? [], signal)
-    this.lacksRoom &&= slices.length > 0
+    this.isRestoring = slices.length > 0
+    this.lacksRoom &&= this.isRestoring
     if (cluster === undefined || slices.length === 0) return undefined
     const { clusterId } = cluster
     const isFull = !(await this.#mark(slices, clusterId, signal))
@@ -160,7 +165,8 @@ export class FormerSlices implements Part {
     } finally {
       await lease.release()
     }
-    this.lacksRoom = left > 0 && work.isFull
+    this.isRestoring = left > 0
+    this.lacksRoom = this.isRestoring && work.isFull
     if (left === 0) return undefined
     const what = left === 1 ? 'the files of 1 slice' : `the files of ${left} slices`
     if (this.lacksRoom) throw new DiskFullError(`this node has no room to restore ${what}`)

@@ -123,6 +123,11 @@ export class PlacementSync implements Part, LocalPlacements {
     })
   }
 
+  /** True until the disk was compared with the state, after the start and in a new cluster. */
+  get isComparing(): boolean {
+    return !this.#lazy && this.#allowFreeing !== undefined
+  }
+
   /**
    * Compares in the background, because waiting for a quorum must not delay the start of the
    * node.

@@ -1,7 +1,6 @@
 /** Finds what needs the attention of a person. Pure. */
 
 import type { FilesHealth } from '../copies/health.js'
-import { MAKE_ROOM } from '../copies/summary.js'
 import { explainSpace } from '../space/explain.js'
 import type { Alert, WatchedNode } from './watched-cluster.js'
 
@@ -41,8 +40,8 @@ export function alertsOf(input: AlertsInput): Alert[] {
       'start the others; see: dps-node cluster status',
     )
   }
-  if (files?.unreadable === 'no-room') {
-    add('critical', 'unreadable', files.summary, MAKE_ROOM)
+  if (files?.unreadable === 'unrestored') {
+    add('critical', 'unreadable', files.summary, files.rebuildHint ?? '')
   } else if (files !== undefined && files.failuresTolerated < 0) {
     const isLost = files.unreadable === 'lost'
     const message = isLost ? 'Some files are lost' : "Some files can't be read"
@@ -77,12 +76,12 @@ export function alertsOf(input: AlertsInput): Alert[] {
     const warn = (what: string, message: string, hint: string) =>
       add('warning', id(what), message, hint, node.peerId)
     // Part-time nodes are away often, and nothing depends on them.
-    if (node.state === 'offline' && node.kind !== 'part-time')
+    if (node.isSilent && node.kind !== 'part-time')
       warn(
         'away',
         `${name} does not answer`,
         // Without a leader, nothing can be removed. With unreadable files, it may have their last copies.
-        isLeaderless || files?.unreadable === 'away'
+        isLeaderless || files?.unreadable === 'away' || node.state === 'suspect'
           ? 'start it'
           : `start it, or remove it: dps-node node remove ${operand}`,
       )
@@ -98,9 +97,13 @@ export function alertsOf(input: AlertsInput): Alert[] {
       const where = node.clockAheadMs > 0 ? 'fast' : 'slow'
       warn('clock', `The clock of ${name} is ${minutes} min ${where}`, 'timedatectl set-ntp true')
     }
+    // The node frees its cache when it needs the space. All disks have about the same share of it.
+    const usedBytes = node.disks.reduce((sum, disk) => sum + disk.usedBytes, 0)
+    const cacheShare = Math.min(1, (node.space?.cacheBytes ?? 0) / Math.max(1, usedBytes))
     node.disks.forEach((disk, at) => {
       const title = node.disks.length > 1 ? `Disk ${at + 1} of ${name}` : `The disk of ${name}`
-      const { state, leftBytes, capacityBytes } = disk
+      const { state, capacityBytes } = disk
+      const leftBytes = disk.leftBytes + cacheShare * disk.usedBytes
       if (state === 'failing' || state === 'missing') {
         const problem = state === 'failing' ? 'does not work' : 'is not there'
         add('critical', id(`disk/${disk.id}`), `${title} ${problem}`, disk.path, node.peerId)

@@ -125,9 +125,10 @@ export class ClusterWatch {
   }
 
   nodes(): WatchedNode[] {
-    const { copies, records, reportOf, clocks, clock } = this.#components
+    const { copies, records, members, reportOf, clocks, clock } = this.#components
     const since = new Map(records().map((each) => [each.peerId, each.stateSinceMs]))
     const wrong = clocks()
+    const silent = [...members().values()].filter(({ answers, absence }) => !answers && !absence)
     const pending = pendingOf(this.#components.overview.index?.groups() ?? [])
     return copies.nodes().map((node) => ({
       ...node,
@@ -135,6 +136,7 @@ export class ClusterWatch {
       sources: [...(pending.get(node.peerId)?.sources ?? [])].sort(),
       ...machineOf(reportOf(node.peerId), clock.now()),
       ...(reportOf(node.peerId)?.diskTroubleMs !== undefined && { hasDiskTrouble: true }),
+      ...(silent.some(({ peerId }) => peerId === node.peerId) && { isSilent: true }),
       stateSinceMs: since.get(node.peerId) ?? 0,
       clockAheadMs: wrong.get(node.peerId) ?? 0,
     }))

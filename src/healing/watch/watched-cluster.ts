@@ -38,6 +38,8 @@ export interface WatchedNode extends NodeOverview {
   stateSinceMs: number
   /** Set while a disk hangs or has just gone. The copies on the node don't count meanwhile. */
   hasDiskTrouble?: true
+  /** Set if the node does not answer, also while its state is `suspect`, `draining` or `leaving`. */
+  isSilent?: true
   /** Empty if it is not known. */
   version: string
   /** 0 if it is not known. */

@@ -10,6 +10,7 @@ export {
   NodeReports,
   nearlyFullBytes,
   type OwnReport,
+  type Restoring,
   UNKNOWN_SPACE,
 } from './reports.js'
 export { readSavedMetadata, type SavedMetadata } from './saved-metadata.js'

@@ -28,6 +28,8 @@ import {
 
 export type OwnReport = Omit<NodeReport, 'peerId' | 'ageMs'>
 
+export type Restoring = Pick<NodeReport, 'isRestoring' | 'lacksRoomToRestore'>
+
 export interface NodeReportsComponents {
   /** The current cluster and the peer id of its leader. */
   cluster: { brief(): { id: string; leader: string | undefined } }
@@ -93,8 +95,8 @@ export class NodeReports implements Part {
     current: [],
     past: [],
   })
-  /** See {@link NodeReport.lacksRoomToRestore}. Set by the part that knows. */
-  lacksRoomToRestore = () => false
+  /** How far this node has restored its files from before a rebuild. Set by the part that knows. */
+  restoring = (): Restoring => ({})
 
   constructor(components: NodeReportsComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -228,8 +230,8 @@ export class NodeReports implements Part {
       // Last, so that `complete` is as new as possible.
       const own = await this.#components.own()
       const lost = [...current, ...past]
-      this.#own = lost.length === 0 ? own : { ...own, lost, lostCount: current.length }
-      if (this.lacksRoomToRestore()) this.#own = { ...this.#own, lacksRoomToRestore: true }
+      const losses = lost.length === 0 ? {} : { lost, lostCount: current.length }
+      this.#own = { ...own, ...losses, ...this.restoring() }
       this.#hasFailed = false
     } catch (err) {
       this.#components.log.debug({ err }, 'the disks could not tell how much space is left')

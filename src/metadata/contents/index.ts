@@ -60,6 +60,7 @@ export {
   lossesToDestroy,
   pastPolicy,
   pinPolicy,
+  plainPolicy,
   referencesOf,
   segmentPolicy,
   sliceNumber,

@@ -285,6 +285,8 @@ export interface NodeReport {
   lost?: readonly Uint8Array[]
   /** True if the member has slices from before a rebuild, and no room to restore their files. */
   lacksRoomToRestore?: boolean | undefined
+  /** True if the member may have files from before a rebuild that it has not restored yet. */
+  isRestoring?: boolean | undefined
 }
 
 export interface MachineReport {

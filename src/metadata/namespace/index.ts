@@ -31,7 +31,13 @@ export { NAMESPACE_COMMANDS } from './commands/table.js'
 export { withUserAttribute } from './commands/user-attributes.js'
 export { ADDED_SEGMENTS_MAX, type NewSegment } from './commands/written.js'
 export { FileTrail } from './file-trail.js'
-export { DEFAULT_POLICY, inheritsPolicy, ownPolicy, SAME_POLICY } from './folder-policies.js'
+export {
+  DEFAULT_POLICY,
+  folderPolicy,
+  inheritsPolicy,
+  ownPolicy,
+  SAME_POLICY,
+} from './folder-policies.js'
 export { FolderSizes } from './folder-sizes.js'
 export {
   ALL_ENTRIES,

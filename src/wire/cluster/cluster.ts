@@ -2091,6 +2091,11 @@ export namespace ReportRequest {
     value: boolean
   }
 
+  export interface ReportRequestOwnIsRestoringFieldEvent {
+    field: '$.own.isRestoring'
+    value: boolean
+  }
+
   export function encode (obj: Partial<ReportRequest>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ReportRequest.codec())
   }
@@ -2099,7 +2104,7 @@ export namespace ReportRequest {
     return decodeMessage(buf, ReportRequest.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportRequest>): Generator<ReportRequestClusterIdFieldEvent | ReportRequestOwnPeerIdFieldEvent | ReportRequestOwnFreeBytesFieldEvent | ReportRequestOwnUsedBytesFieldEvent | ReportRequestOwnCapacityBytesFieldEvent | ReportRequestOwnCompleteFieldEvent | ReportRequestOwnAgeMsFieldEvent | ReportRequestOwnServedBytesFieldEvent | ReportRequestOwnProvenRangesFieldEvent | ReportRequestOwnMachineVersionFieldEvent | ReportRequestOwnMachineUptimeMsFieldEvent | ReportRequestOwnMachineDisksIdFieldEvent | ReportRequestOwnMachineDisksPathFieldEvent | ReportRequestOwnMachineDisksStateFieldEvent | ReportRequestOwnMachineDisksUsedBytesFieldEvent | ReportRequestOwnMachineDisksLeftBytesFieldEvent | ReportRequestOwnMachineDisksCapacityBytesFieldEvent | ReportRequestOwnMachineDisksCelsiusFieldEvent | ReportRequestOwnMachineDisksHoursOnFieldEvent | ReportRequestOwnMachineLinksPeerIdFieldEvent | ReportRequestOwnMachineLinksLatencyUsFieldEvent | ReportRequestOwnMachineApiPortFieldEvent | ReportRequestOwnMachineClientInRateFieldEvent | ReportRequestOwnMachineClientOutRateFieldEvent | ReportRequestOwnMachinePeerRateFieldEvent | ReportRequestOwnMachineWriteUsFieldEvent | ReportRequestOwnMachineSpaceFilesBytesFieldEvent | ReportRequestOwnMachineSpaceVersionsBytesFieldEvent | ReportRequestOwnMachineSpaceHistoryBytesFieldEvent | ReportRequestOwnMachineSpaceUploadsBytesFieldEvent | ReportRequestOwnMachineSpaceCacheBytesFieldEvent | ReportRequestOwnMachineSpaceGarbageBytesFieldEvent | ReportRequestOwnMachineSpaceMetadataBytesFieldEvent | ReportRequestOwnMachineSpaceBallastBytesFieldEvent | ReportRequestOwnDiskTroubleMsFieldEvent | ReportRequestOwnLostCountFieldEvent | ReportRequestOwnLostFieldEvent | ReportRequestOwnLacksRoomToRestoreFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportRequest>): Generator<ReportRequestClusterIdFieldEvent | ReportRequestOwnPeerIdFieldEvent | ReportRequestOwnFreeBytesFieldEvent | ReportRequestOwnUsedBytesFieldEvent | ReportRequestOwnCapacityBytesFieldEvent | ReportRequestOwnCompleteFieldEvent | ReportRequestOwnAgeMsFieldEvent | ReportRequestOwnServedBytesFieldEvent | ReportRequestOwnProvenRangesFieldEvent | ReportRequestOwnMachineVersionFieldEvent | ReportRequestOwnMachineUptimeMsFieldEvent | ReportRequestOwnMachineDisksIdFieldEvent | ReportRequestOwnMachineDisksPathFieldEvent | ReportRequestOwnMachineDisksStateFieldEvent | ReportRequestOwnMachineDisksUsedBytesFieldEvent | ReportRequestOwnMachineDisksLeftBytesFieldEvent | ReportRequestOwnMachineDisksCapacityBytesFieldEvent | ReportRequestOwnMachineDisksCelsiusFieldEvent | ReportRequestOwnMachineDisksHoursOnFieldEvent | ReportRequestOwnMachineLinksPeerIdFieldEvent | ReportRequestOwnMachineLinksLatencyUsFieldEvent | ReportRequestOwnMachineApiPortFieldEvent | ReportRequestOwnMachineClientInRateFieldEvent | ReportRequestOwnMachineClientOutRateFieldEvent | ReportRequestOwnMachinePeerRateFieldEvent | ReportRequestOwnMachineWriteUsFieldEvent | ReportRequestOwnMachineSpaceFilesBytesFieldEvent | ReportRequestOwnMachineSpaceVersionsBytesFieldEvent | ReportRequestOwnMachineSpaceHistoryBytesFieldEvent | ReportRequestOwnMachineSpaceUploadsBytesFieldEvent | ReportRequestOwnMachineSpaceCacheBytesFieldEvent | ReportRequestOwnMachineSpaceGarbageBytesFieldEvent | ReportRequestOwnMachineSpaceMetadataBytesFieldEvent | ReportRequestOwnMachineSpaceBallastBytesFieldEvent | ReportRequestOwnDiskTroubleMsFieldEvent | ReportRequestOwnLostCountFieldEvent | ReportRequestOwnLostFieldEvent | ReportRequestOwnLacksRoomToRestoreFieldEvent | ReportRequestOwnIsRestoringFieldEvent> {
     return streamMessage(buf, ReportRequest.codec(), opts)
   }
 }
@@ -2420,6 +2425,12 @@ export namespace ReportReply {
     index: number
   }
 
+  export interface ReportReplyNodesIsRestoringFieldEvent {
+    field: '$.nodes[].isRestoring'
+    value: boolean
+    index: number
+  }
+
   export function encode (obj: Partial<ReportReply>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ReportReply.codec())
   }
@@ -2428,7 +2439,7 @@ export namespace ReportReply {
     return decodeMessage(buf, ReportReply.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportReply>): Generator<ReportReplyNodesPeerIdFieldEvent | ReportReplyNodesFreeBytesFieldEvent | ReportReplyNodesUsedBytesFieldEvent | ReportReplyNodesCapacityBytesFieldEvent | ReportReplyNodesCompleteFieldEvent | ReportReplyNodesAgeMsFieldEvent | ReportReplyNodesServedBytesFieldEvent | ReportReplyNodesProvenRangesFieldEvent | ReportReplyNodesMachineVersionFieldEvent | ReportReplyNodesMachineUptimeMsFieldEvent | ReportReplyNodesMachineDisksIdFieldEvent | ReportReplyNodesMachineDisksPathFieldEvent | ReportReplyNodesMachineDisksStateFieldEvent | ReportReplyNodesMachineDisksUsedBytesFieldEvent | ReportReplyNodesMachineDisksLeftBytesFieldEvent | ReportReplyNodesMachineDisksCapacityBytesFieldEvent | ReportReplyNodesMachineDisksCelsiusFieldEvent | ReportReplyNodesMachineDisksHoursOnFieldEvent | ReportReplyNodesMachineLinksPeerIdFieldEvent | ReportReplyNodesMachineLinksLatencyUsFieldEvent | ReportReplyNodesMachineApiPortFieldEvent | ReportReplyNodesMachineClientInRateFieldEvent | ReportReplyNodesMachineClientOutRateFieldEvent | ReportReplyNodesMachinePeerRateFieldEvent | ReportReplyNodesMachineWriteUsFieldEvent | ReportReplyNodesMachineSpaceFilesBytesFieldEvent | ReportReplyNodesMachineSpaceVersionsBytesFieldEvent | ReportReplyNodesMachineSpaceHistoryBytesFieldEvent | ReportReplyNodesMachineSpaceUploadsBytesFieldEvent | ReportReplyNodesMachineSpaceCacheBytesFieldEvent | ReportReplyNodesMachineSpaceGarbageBytesFieldEvent | ReportReplyNodesMachineSpaceMetadataBytesFieldEvent | ReportReplyNodesMachineSpaceBallastBytesFieldEvent | ReportReplyNodesDiskTroubleMsFieldEvent | ReportReplyNodesLostCountFieldEvent | ReportReplyNodesLostFieldEvent | ReportReplyNodesLacksRoomToRestoreFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ReportReply>): Generator<ReportReplyNodesPeerIdFieldEvent | ReportReplyNodesFreeBytesFieldEvent | ReportReplyNodesUsedBytesFieldEvent | ReportReplyNodesCapacityBytesFieldEvent | ReportReplyNodesCompleteFieldEvent | ReportReplyNodesAgeMsFieldEvent | ReportReplyNodesServedBytesFieldEvent | ReportReplyNodesProvenRangesFieldEvent | ReportReplyNodesMachineVersionFieldEvent | ReportReplyNodesMachineUptimeMsFieldEvent | ReportReplyNodesMachineDisksIdFieldEvent | ReportReplyNodesMachineDisksPathFieldEvent | ReportReplyNodesMachineDisksStateFieldEvent | ReportReplyNodesMachineDisksUsedBytesFieldEvent | ReportReplyNodesMachineDisksLeftBytesFieldEvent | ReportReplyNodesMachineDisksCapacityBytesFieldEvent | ReportReplyNodesMachineDisksCelsiusFieldEvent | ReportReplyNodesMachineDisksHoursOnFieldEvent | ReportReplyNodesMachineLinksPeerIdFieldEvent | ReportReplyNodesMachineLinksLatencyUsFieldEvent | ReportReplyNodesMachineApiPortFieldEvent | ReportReplyNodesMachineClientInRateFieldEvent | ReportReplyNodesMachineClientOutRateFieldEvent | ReportReplyNodesMachinePeerRateFieldEvent | ReportReplyNodesMachineWriteUsFieldEvent | ReportReplyNodesMachineSpaceFilesBytesFieldEvent | ReportReplyNodesMachineSpaceVersionsBytesFieldEvent | ReportReplyNodesMachineSpaceHistoryBytesFieldEvent | ReportReplyNodesMachineSpaceUploadsBytesFieldEvent | ReportReplyNodesMachineSpaceCacheBytesFieldEvent | ReportReplyNodesMachineSpaceGarbageBytesFieldEvent | ReportReplyNodesMachineSpaceMetadataBytesFieldEvent | ReportReplyNodesMachineSpaceBallastBytesFieldEvent | ReportReplyNodesDiskTroubleMsFieldEvent | ReportReplyNodesLostCountFieldEvent | ReportReplyNodesLostFieldEvent | ReportReplyNodesLacksRoomToRestoreFieldEvent | ReportReplyNodesIsRestoringFieldEvent> {
     return streamMessage(buf, ReportReply.codec(), opts)
   }
 }
@@ -2447,6 +2458,7 @@ export interface NodeReport {
   lostCount?: number
   lost: Uint8Array<ArrayBuffer>[]
   lacksRoomToRestore?: boolean
+  isRestoring?: boolean
 }
 
 export namespace NodeReport {
@@ -2524,6 +2536,11 @@ export namespace NodeReport {
         if (obj.lacksRoomToRestore != null) {
           w.uint32(120)
           w.bool(obj.lacksRoomToRestore)
+        }
+
+        if (obj.isRestoring != null) {
+          w.uint32(128)
+          w.bool(obj.isRestoring)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -2604,6 +2621,10 @@ export namespace NodeReport {
             }
             case 15: {
               obj.lacksRoomToRestore = reader.bool()
+              break
+            }
+            case 16: {
+              obj.isRestoring = reader.bool()
               break
             }
             default: {
@@ -2720,6 +2741,13 @@ export namespace NodeReport {
             case 15: {
               yield {
                 field: `${prefix}.lacksRoomToRestore`,
+                value: reader.bool()
+              }
+              break
+            }
+            case 16: {
+              yield {
+                field: `${prefix}.isRestoring`,
                 value: reader.bool()
               }
               break
@@ -2932,6 +2960,11 @@ export namespace NodeReport {
     value: boolean
   }
 
+  export interface NodeReportIsRestoringFieldEvent {
+    field: '$.isRestoring'
+    value: boolean
+  }
+
   export function encode (obj: Partial<NodeReport>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, NodeReport.codec())
   }
@@ -2940,7 +2973,7 @@ export namespace NodeReport {
     return decodeMessage(buf, NodeReport.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeReport>): Generator<NodeReportPeerIdFieldEvent | NodeReportFreeBytesFieldEvent | NodeReportUsedBytesFieldEvent | NodeReportCapacityBytesFieldEvent | NodeReportCompleteFieldEvent | NodeReportAgeMsFieldEvent | NodeReportServedBytesFieldEvent | NodeReportProvenRangesFieldEvent | NodeReportMachineVersionFieldEvent | NodeReportMachineUptimeMsFieldEvent | NodeReportMachineDisksIdFieldEvent | NodeReportMachineDisksPathFieldEvent | NodeReportMachineDisksStateFieldEvent | NodeReportMachineDisksUsedBytesFieldEvent | NodeReportMachineDisksLeftBytesFieldEvent | NodeReportMachineDisksCapacityBytesFieldEvent | NodeReportMachineDisksCelsiusFieldEvent | NodeReportMachineDisksHoursOnFieldEvent | NodeReportMachineLinksPeerIdFieldEvent | NodeReportMachineLinksLatencyUsFieldEvent | NodeReportMachineApiPortFieldEvent | NodeReportMachineClientInRateFieldEvent | NodeReportMachineClientOutRateFieldEvent | NodeReportMachinePeerRateFieldEvent | NodeReportMachineWriteUsFieldEvent | NodeReportMachineSpaceFilesBytesFieldEvent | NodeReportMachineSpaceVersionsBytesFieldEvent | NodeReportMachineSpaceHistoryBytesFieldEvent | NodeReportMachineSpaceUploadsBytesFieldEvent | NodeReportMachineSpaceCacheBytesFieldEvent | NodeReportMachineSpaceGarbageBytesFieldEvent | NodeReportMachineSpaceMetadataBytesFieldEvent | NodeReportMachineSpaceBallastBytesFieldEvent | NodeReportDiskTroubleMsFieldEvent | NodeReportLostCountFieldEvent | NodeReportLostFieldEvent | NodeReportLacksRoomToRestoreFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeReport>): Generator<NodeReportPeerIdFieldEvent | NodeReportFreeBytesFieldEvent | NodeReportUsedBytesFieldEvent | NodeReportCapacityBytesFieldEvent | NodeReportCompleteFieldEvent | NodeReportAgeMsFieldEvent | NodeReportServedBytesFieldEvent | NodeReportProvenRangesFieldEvent | NodeReportMachineVersionFieldEvent | NodeReportMachineUptimeMsFieldEvent | NodeReportMachineDisksIdFieldEvent | NodeReportMachineDisksPathFieldEvent | NodeReportMachineDisksStateFieldEvent | NodeReportMachineDisksUsedBytesFieldEvent | NodeReportMachineDisksLeftBytesFieldEvent | NodeReportMachineDisksCapacityBytesFieldEvent | NodeReportMachineDisksCelsiusFieldEvent | NodeReportMachineDisksHoursOnFieldEvent | NodeReportMachineLinksPeerIdFieldEvent | NodeReportMachineLinksLatencyUsFieldEvent | NodeReportMachineApiPortFieldEvent | NodeReportMachineClientInRateFieldEvent | NodeReportMachineClientOutRateFieldEvent | NodeReportMachinePeerRateFieldEvent | NodeReportMachineWriteUsFieldEvent | NodeReportMachineSpaceFilesBytesFieldEvent | NodeReportMachineSpaceVersionsBytesFieldEvent | NodeReportMachineSpaceHistoryBytesFieldEvent | NodeReportMachineSpaceUploadsBytesFieldEvent | NodeReportMachineSpaceCacheBytesFieldEvent | NodeReportMachineSpaceGarbageBytesFieldEvent | NodeReportMachineSpaceMetadataBytesFieldEvent | NodeReportMachineSpaceBallastBytesFieldEvent | NodeReportDiskTroubleMsFieldEvent | NodeReportLostCountFieldEvent | NodeReportLostFieldEvent | NodeReportLacksRoomToRestoreFieldEvent | NodeReportIsRestoringFieldEvent> {
     return streamMessage(buf, NodeReport.codec(), opts)
   }
 }

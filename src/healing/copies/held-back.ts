@@ -1,0 +1,106 @@
+/** Finds the files that a stricter policy holds back. Bytes are stored once, as the strictest of their policies says. */
+import { isDeepStrictEqual } from 'node:util'
+import type { AbortOptions } from '../../base/index.js'
+import {
+  codeWanted,
+  contentOf,
+  copiesWanted,
+  type FileId,
+  folderPolicy,
+  inheritsPolicy,
+  isOnlyPast,
+  isSegmentPolicy,
+  KeptFiles,
+  type PolicyLookup,
+  pathOfNames,
+  placeOf,
+  plainPolicy,
+  policiesOf,
+  policyAt,
+  referencesOf,
+  segmentsOf,
+  statEntry,
+  type View,
+} from '../../metadata/index.js'
+
+export interface HeldBack {
+  files: number
+  sizeBytes: number
+  /** The path of one of them. */
+  example: string
+}
+
+interface File {
+  path: string
+  fileId: FileId
+  sizeBytes: number
+  /** The policy of its entry. The files of a folder get a new policy in the background. */
+  policy: string
+  wanted: string
+}
+
+/**
+ * Counts the files at or below a path whose bytes also belong to a past version, another path or a pin with a stricter
+ * policy. Reads every entry below the path.
+ *
+ * @throws NOT_FOUND
+ */
+export async function heldBackFiles(
+  view: View,
+  path: string,
+  options: AbortOptions,
+): Promise<HeldBack | undefined> {
+  const policyOf = policiesOf(view)
+  // Only files that share something are kept in memory.
+  const sharing = new Map<string, File[]>()
+  for await (const file of filesAt(view, path, options)) {
+    const content = contentOf(view, file.fileId)
+    if (content === undefined || (referencesOf(content) === 1 && content.extent !== undefined))
+      continue
+    const key = Buffer.from(file.fileId).toString('latin1')
+    if (sharing.get(key)?.push(file) === undefined) sharing.set(key, [file])
+  }
+  const held = [...sharing.values()].flatMap((equal) => {
+    const others = otherPolicies(view, equal)
+    return equal.filter(({ wanted }) => !isStoredAs(wanted, others, policyOf))
+  })
+  const sizeBytes = held.reduce((sum, file) => sum + file.sizeBytes, 0)
+  return held[0] && { files: held.length, sizeBytes, example: held[0].path }
+}
+
+async function* filesAt(view: View, path: string, options: AbortOptions): AsyncGenerator<File> {
+  const place = placeOf(path)
+  const { directoryId, fileId, sizeBytes } = statEntry(view, place)
+  if (fileId !== undefined) {
+    const { policy } = policyAt(view, place)
+    yield { path: pathOfNames(place.names), fileId, sizeBytes, policy, wanted: policy }
+  }
+  if (directoryId === undefined) return
+  for await (const page of KeptFiles.current(view, directoryId, options)) {
+    for (const { path, fileId, sizeBytes, entry, directoryId } of page) {
+      const { policy } = entry
+      const wanted = inheritsPolicy(entry) ? folderPolicy(view, directoryId).policy : policy
+      yield { path, fileId, sizeBytes, policy, wanted }
+    }
+  }
+}
+
+/** The policies under which something else keeps the bytes of these files, which all have one content. */
+function otherPolicies(view: View, files: readonly File[]): string[] {
+  const { fileId } = files[0]!
+  const ofContent = (contentOf(view, fileId)?.policies ?? []).filter(
+    ({ policy, references }) =>
+      !isSegmentPolicy(policy) && references > files.filter((own) => own.policy === policy).length,
+  )
+  // A file that was changed in place shares most segments with its past versions.
+  const ofSegments = (segmentsOf(view, fileId) ?? [])
+    .slice(1)
+    .flatMap((segment) => contentOf(view, segment.fileId)?.policies ?? [])
+    .filter(({ policy }) => isOnlyPast([policy]))
+  return [...new Set([...ofContent, ...ofSegments].map(({ policy }) => plainPolicy(policy)))]
+}
+
+function isStoredAs(wanted: string, others: readonly string[], policyOf: PolicyLookup): boolean {
+  const formOf = (names: string[]) => codeWanted(names, policyOf) ?? copiesWanted(names, policyOf)
+  return isDeepStrictEqual(formOf([wanted]), formOf([wanted, ...others]))
+}
