@@ -1,12 +1,12 @@
 /**
  * Composes a file from parts of other files and from new bytes. Existing chunks are shared and not
  * read, except where two parts meet inside a chunk. New chunks end at the borders of the default
- * chunking, so that equal bytes have equal chunks.
+ * chunking, so that equal bytes have equal chunks. Only a large chunk that is changed inside becomes several.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import type { EmitManifest } from './builders.js'
-import { AUTO_CHUNKING, borderAfter, MAX_CONTENT_BYTES } from './chunking.js'
+import { AUTO_CHUNKING, borderAfter, chunkSizeAt, MAX_CONTENT_BYTES } from './chunking.js'
 import { cidOf, type Digest, formatCid } from './cid.js'
 import { ComposedTreeBuilder, openFile, openSubtree, type Subtree } from './composed-tree.js'
 import type { LoadManifest } from './manifest.js'
@@ -14,6 +14,11 @@ import { openRoot } from './walk.js'
 
 /** Neighbouring chunks that are both shorter than this are joined wherever they meet. */
 const SHORT_BYTES = 32 * 1024
+/**
+ * A chunk that is changed inside is divided into chunks of at least this size. They fill a stripe of an erasure code,
+ * and the next change there replaces only one of them.
+ */
+const DIVIDED_BYTES = chunkSizeAt(AUTO_CHUNKING, 0)
 
 /** A range of an existing file, new bytes, or a number of zeros. */
 export type FilePart =
@@ -92,6 +97,8 @@ class Composer {
   #loose: Uint8Array[] = []
   #looseBytes = 0
   #isPartStart = true
+  /** Whether the loose bytes include a piece of an existing chunk. */
+  #isChanged = false
   /** The chunk that was loaded last. Bytes that are written into a chunk need both of its ends. */
   #loaded: { cid: CID; bytes: Uint8Array } | undefined
 
@@ -178,6 +185,7 @@ class Composer {
         this.#isPartStart = false
       } else if (subtree.level < 0) {
         const bytes = await this.#loadChunk(subtree)
+        this.#isChanged ||= !isWhole
         await this.addBytes(bytes.subarray(Math.max(0, from - begin), to - begin))
       } else {
         await this.#addSubtrees(await openSubtree(subtree, this.#store.load), begin, from, to)
@@ -215,7 +223,7 @@ class Composer {
     if (this.#looseBytes > 0) return this.#cut(this.#looseBytes)
   }
 
-  /** Makes a chunk of the first loose bytes. */
+  /** Puts the first loose bytes into the tree. */
   async #cut(sizeBytes: number): Promise<void> {
     const [first] = this.#loose
     const all = first!.length >= sizeBytes ? first! : Buffer.concat(this.#loose)
@@ -223,8 +231,14 @@ class Composer {
     this.#loose[0] = all.subarray(sizeBytes)
     if (all.length === sizeBytes) this.#loose.shift()
     this.#looseBytes -= sizeBytes
-    const digest = await this.#store.addChunk(all.subarray(0, sizeBytes))
-    await this.#tree.add({ digest, level: -1, sizeBytes, chunks: 1 })
+    const count = this.#isChanged ? Math.max(1, Math.floor(sizeBytes / DIVIDED_BYTES)) : 1
+    const length = Math.ceil(sizeBytes / count)
+    this.#isChanged = false
+    for (let from = 0; from < sizeBytes; from += length) {
+      const bytes = all.subarray(from, Math.min(from + length, sizeBytes))
+      const digest = await this.#store.addChunk(bytes)
+      await this.#tree.add({ digest, level: -1, sizeBytes: bytes.length, chunks: 1 })
+    }
   }
 
   #keepLoose(bytes: Uint8Array): void {

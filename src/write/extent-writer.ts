@@ -1,20 +1,35 @@
 /** Sends the blocks of one new extent to its holders: as whole copies, or erasure coded while they arrive. */
 import type { CID } from 'multiformats/cid'
 import type { Random } from '../base/index.js'
-import { digestKey, SliceEncoder, type StripedChunk } from '../content/index.js'
-import type { WrittenExtent } from '../metadata/index.js'
+import {
+  digestKey,
+  type ErasureCode,
+  SliceEncoder,
+  type StripedChunk,
+  slicesBytes,
+} from '../content/index.js'
+import { DEFAULT_COPIES, type WrittenExtent } from '../metadata/index.js'
 import type { NewChunk } from '../store/index.js'
 import { withOwnBytes } from './blocks.js'
 import type { ExtentCopies } from './copies.js'
 
-/** Under an erasure code, an extent up to this size gets whole copies. It is coded later, together with others. */
+/** Under an erasure code, a file up to this size gets whole copies. It is coded later, together with others. */
 export const SMALL_BYTES = 4 * 1024 * 1024
+/** Slices must take at most this part of the space of whole copies. Otherwise they are not worth the work. */
+const SPACE_SHARE_MAX = 0.8
+
+/** Whether these chunks fill a stripe, and their slices save space. */
+export function savesSpace(code: ErasureCode, chunks: readonly StripedChunk[]): boolean {
+  const sizeBytes = chunks.reduce((sum, chunk) => sum + chunk.sizeBytes, 0)
+  const spaceMax = SPACE_SHARE_MAX * DEFAULT_COPIES * sizeBytes
+  return chunks.length >= code.data && slicesBytes(code, chunks) <= spaceMax
+}
 
 export interface ExtentWriterInit {
-  /** Chooses the holders. Called once. @param isLarge whether the extent has more than {@link SMALL_BYTES} */
+  /** Chooses the holders. Called once. @param isLarge false if the extent is too small to be coded by itself */
   open(isLarge: boolean): ExtentCopies
-  /** True if the holders depend on the size. Then the first blocks wait in memory. */
-  waits: boolean
+  /** The code that a large extent gets. Then the holders depend on the size, and the first blocks wait in memory. */
+  code?: ErasureCode | undefined
   random: Random
   signal: AbortSignal
 }
@@ -68,11 +83,22 @@ export class ExtentWriter {
       const key = digestKey(digest)
       return !this.#manifests.has(key) && this.#manifests.set(key, bytes)
     })
-    if (this.#copies !== undefined || !this.#init.waits || this.sizeBytes > SMALL_BYTES) {
+    if (
+      this.#copies !== undefined ||
+      this.#init.code === undefined ||
+      this.sizeBytes > SMALL_BYTES
+    ) {
       return this.#send(added)
     }
     this.#waiting.push(...added.map(withOwnBytes))
     return Promise.resolve()
+  }
+
+  /** Like {@link add}, for the last blocks of a segment. It doesn't wait for others if it can be coded by itself. */
+  addLastOfSegment(blocks: readonly NewChunk[]): Promise<void> {
+    const { code } = this.#init
+    if (code !== undefined && savesSpace(code, this.chunks)) this.#open(true)
+    return this.add(blocks)
   }
 
   /** Sends the blocks that wait. Call it when no further chunks follow. */
@@ -102,15 +128,19 @@ export class ExtentWriter {
     return endedOf(copies, { holders: await copies.end(contents), coding })
   }
 
-  #send(added: readonly NewChunk[]): Promise<void> {
+  #open(isLarge: boolean): ExtentCopies {
     const { open, random, signal } = this.#init
     if (this.#copies === undefined) {
-      this.#copies = open(this.sizeBytes > SMALL_BYTES)
+      this.#copies = open(isLarge)
       const { code } = this.#copies
       const id = code && Math.floor(random.next() * 2 ** 53)
       this.#encoder = code && new SliceEncoder({ code, id: id!, signal })
     }
-    const copies = this.#copies
+    return this.#copies
+  }
+
+  #send(added: readonly NewChunk[]): Promise<void> {
+    const copies = this.#open(this.sizeBytes > SMALL_BYTES)
     const blocks = [...this.#waiting.splice(0), ...added]
     const chunks = () => blocks.filter(({ kind }) => kind === 'chunk').map(withOwnBytes)
     const adding =

@@ -244,7 +244,7 @@ export class FileWriter implements ChunkSink {
     fileId.catch(() => {})
     this.#fileIds.set(extent, fileId)
     const { cid, sizeBytes, blocks } = await building
-    await extent.add(blocks)
+    await extent.addLastOfSegment(blocks)
     const written = this.#checked(await extent.end([cid]))
     const isNew = contentOf(await this.#components.view(), cid.bytes) === undefined
     if (isNew) this.#newBytes += extent.newBytes

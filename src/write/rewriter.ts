@@ -20,7 +20,6 @@ import {
   type ErasureCode,
   MAX_CHUNK_BYTES,
   STRIPED_CHUNKS_MAX,
-  slicesBytes,
   treeBlocks,
 } from '../content/index.js'
 import {
@@ -28,7 +27,6 @@ import {
   contentsOfExtents,
   copiesCount,
   copiesOn,
-  DEFAULT_COPIES,
   EXTENT_BYTES,
   type ExtentIndex,
   type ExtentNumber,
@@ -49,6 +47,7 @@ import {
 } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
 import { loadedRuns, type UnloadedBlock } from './blocks.js'
+import { savesSpace } from './extent-writer.js'
 import {
   checkRoomToJoin,
   compactionOf,
@@ -73,8 +72,6 @@ const QUIET_MS = 5_000
 const REST_MS = 10 * 60_000
 /** After each failure, the time until the next attempt doubles up to this. */
 const RETRY_MS_MAX = 10 * 60_000
-/** Slices must take at most this part of the space of whole copies. Otherwise they are not worth the work. */
-const SPACE_SHARE_MAX = 0.8
 
 type Extents = Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan'>
 
@@ -367,6 +364,5 @@ function isWorthCoding(blocks: readonly UnloadedBlock[], code: ErasureCode): boo
   const packedBytes = sizeOf(blocks) - sizeOf(chunks) + 4 * manifests
   if (chunks.length > STRIPED_CHUNKS_MAX || manifests === 0 || packedBytes > MAX_CHUNK_BYTES)
     return false
-  const spaceMax = SPACE_SHARE_MAX * DEFAULT_COPIES * sizeOf(chunks)
-  return chunks.length >= code.data && slicesBytes(code, chunks) <= spaceMax
+  return savesSpace(code, chunks)
 }

@@ -13,7 +13,7 @@
  */
 import type { CID } from 'multiformats/cid'
 import { DpsError, type Random, systemRandom, toDpsError } from '../base/index.js'
-import { eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
+import { type ErasureCode, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
 import { blocksOf, type SmallTree } from '../ingest/index.js'
 import {
   type CommandOf,
@@ -185,16 +185,17 @@ export class Write {
   #beginExtent(isFirst: boolean): ExtentWriter {
     const { code, isRewrite } = this.wanted
     const isNear = isFirst && !isRewrite
-    return this.#extentWriter(code !== undefined, (isLarge) => {
+    const open = (isLarge: boolean) => {
       if (!isLarge && (isNear || code !== undefined)) return this.#copies.beginOwn()
       return this.#beginCoded() ?? (isNear ? this.#copies.beginOwn() : this.#copies.beginSpread())
-    })
+    }
+    return this.#extentWriter(open, code)
   }
 
   /** Begins an extent that replaces another one. @param isCoded false: whole copies, whatever the policy is */
   beginExtent({ isCoded }: { isCoded: boolean }): ExtentWriter {
     this.#placesLater = true
-    return this.#extentWriter(false, () => {
+    return this.#extentWriter(() => {
       const copies = isCoded ? this.#beginCoded() : this.#copies.beginSpread()
       if (copies !== undefined) return copies
       throw new DpsError('UNAVAILABLE', 'too few nodes can take a slice now')
@@ -207,14 +208,14 @@ export class Write {
     return copies
   }
 
-  #extentWriter(waits: boolean, open: (isLarge: boolean) => ExtentCopies): ExtentWriter {
+  #extentWriter(open: (isLarge: boolean) => ExtentCopies, code?: ErasureCode): ExtentWriter {
     const { random = systemRandom } = this.#components
-    return new ExtentWriter({ open, waits, random, signal: this.#signal })
+    return new ExtentWriter({ open, code, random, signal: this.#signal })
   }
 
   /** Stores files that fit into one chunk each. They share one message to each holder. */
   async addSmall(trees: readonly Pick<SmallTree, 'cid' | 'blocks'>[]): Promise<WrittenFile[]> {
-    const extent = this.#extentWriter(false, () => this.#copies.beginOwn())
+    const extent = this.#extentWriter(() => this.#copies.beginOwn())
     await extent.add(blocksOf(trees))
     const cids = trees.map(({ cid }) => cid)
     return cids.map((cid) => ({ cid, newBytes: 0, end: () => extent.end(cids) }))

@@ -232,7 +232,7 @@ test('compose: 4 KiB changed in 100 GB touch a few blocks', async () => {
     await builder.add(digestNo(i), size)
     at += size
   }
-  let file: { cid: CID; sizeBytes: number } = await builder.finish(digestNo(-1))
+  let file = await builder.finish(digestNo(-1))
   const write = async (offset: number) => {
     store.reset()
     file = await composeFile(writeParts(file, offset, randomBytes(4 * KIB, offset)), store)
@@ -242,9 +242,11 @@ test('compose: 4 KiB changed in 100 GB touch a few blocks', async () => {
   // The first change of an ordinary file replaces one of its leaves, which are 16 times as long.
   const [blocks] = await write(50e9)
   expect(blocks).toBeLessThanOrEqual(18)
-  for (const offset of [50e9 + 9e6, 53e9, 50e9 + 1]) {
-    expect(await write(offset)).toEqual([2, 1, 1])
-  }
+  const { chunks } = file
+  // A chunk of 2 MiB becomes eight, so a full leaf becomes two. Seven of them are equal in this store.
+  for (const offset of [50e9 + 9e6, 53e9]) expect(await write(offset)).toEqual([3, 1, 1])
+  expect(await write(50e9 + 1)).toEqual([2, 1, 1])
+  expect(file.chunks).toBe(chunks + 2 * 7)
   store.reset()
   file = await composeFile([{ cid: file.cid }, { cid: file.cid }, { cid: file.cid }], store)
   expect(file.sizeBytes).toBe(3 * sizeBytes)

@@ -130,6 +130,15 @@ test.each([
   }
 })
 
+test('stripes: a slice whose shards are all short gets zeros', async () => {
+  const blocks = new Blocks()
+  const chunks = [100_000, 5].map((length) => blocks.add(bytesOf('chunk', length)))
+  const { slices } = await blocks.encode({ data: 2, parity: 1 }, chunks, [bytesOf('one', 40)])
+  const contents = await Promise.all(slices.map(({ cid }) => chunksOf(cid, blocks)))
+  expect(contents.map(({ length }) => length)).toEqual([4, 5, 4])
+  expect(slices[1]!.sizeBytes).toBe(4096)
+})
+
 test('stripes: extents of equal bytes have different slices', async () => {
   const zeros = new Uint8Array(9000)
   const same = {

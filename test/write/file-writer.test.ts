@@ -166,6 +166,19 @@ describe('write: files that are made of others', () => {
     },
   )
 
+  test('the new chunks of a change are coded at once if they fill a stripe', async () => {
+    const { it, state, node, sent, segments } = await cluster(5)
+    const bytes = randomBytes(6 * MIB, 1)
+    await putBytes(node, '/a', bytes, { policy: '4+2' })
+    const changed = randomBytes(4 * CHUNK_BYTES, 2)
+    bytes.set(changed, MIB)
+    sent.bytes = 0
+    const cid = await writeAt(node, '/a', changed, MIB)
+    expect(extentWith(state, segments(cid)[1]!.fileId)?.coding?.slices).toHaveLength(6)
+    expect(sent.bytes).toBeLessThan(1.5 * changed.length)
+    await (await placedBlocks(it)).expectFile(cid, bytes, [SELF, 'm0'])
+  })
+
   test('the tiny segments of many changes are taken along by a later one', async () => {
     const { it, node, segments } = await cluster(2)
     const bytes = randomBytes(12 * MIB, 1)

@@ -7,6 +7,7 @@ import { type ChunkKind, cidOf, type Digest, digestKey, formatCid, sha256 } from
 import { ComposedTreeBuilder } from '../composed-tree.js'
 import { fileChunks } from '../file-map.js'
 import type { ManifestBlock } from '../manifest.js'
+import { COMPOSED_AVERAGE_BYTES_MIN, COMPOSED_SHORT_CHUNKS_MAX } from '../shape.js'
 import { encodeParity, rebuildShards, type Shard } from './coder.js'
 import {
   decodeStripeMap,
@@ -74,7 +75,7 @@ export class SliceEncoder {
   /**
    * @param manifests those that lead from the file_ids in the extent to its chunks. At least one
    * @returns `blocks`: the last stripe, the map, and the manifests of the slices
-   * @throws INVALID_ARGUMENT if a slice would have too many short chunks
+   * @throws INVALID_ARGUMENT if a slice would have over a thousand short chunks
    */
   async finish(
     manifests: readonly Uint8Array[],
@@ -206,7 +207,7 @@ export async function readSliceHead(
 }
 
 /**
- * Builds the name and the manifests of a slice.
+ * Builds the name and the manifests of a slice. If its chunks are too short for a composed file, zeros follow them.
  *
  * @param encoded the chunk that contains the map
  */
@@ -220,12 +221,18 @@ export async function buildSlice(
     throw new DpsError('INTERNAL', `${formatCid(cid)}: a slice shares no manifests`)
   }
   const tree = new ComposedTreeBuilder(load, (block) => emit({ ...block, kind: 'manifest' }))
-  const bytes = sliceName({ id, slice })
-  const name = { digest: sha256(bytes), sizeBytes: bytes.length }
-  await emit({ digest: name.digest, kind: 'chunk', bytes })
-  for (const { digest, sizeBytes } of [name, ...sliceChunks(map, encoded, slice)]) {
-    await tree.add({ digest, level: -1, sizeBytes, chunks: 1 })
+  const add = (chunk: StripedChunk) => tree.add({ ...chunk, level: -1, chunks: 1 })
+  const addNew = async (bytes: Uint8Array) => {
+    const digest = sha256(bytes)
+    await emit({ digest, kind: 'chunk', bytes })
+    await add({ digest, sizeBytes: bytes.length })
   }
+  await addNew(sliceName({ id, slice }))
+  const chunks = sliceChunks(map, encoded, slice)
+  for (const chunk of chunks) await add(chunk)
+  const leastBytes = (1 + chunks.length - COMPOSED_SHORT_CHUNKS_MAX) * COMPOSED_AVERAGE_BYTES_MIN
+  const lacking = leastBytes - tree.sizeBytes
+  if (lacking > 0) await addNew(new Uint8Array(lacking + COMPOSED_AVERAGE_BYTES_MIN))
   const { cid, sizeBytes } = await tree.finish()
   return { cid, sizeBytes }
 }

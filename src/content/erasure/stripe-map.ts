@@ -7,6 +7,7 @@
  */
 import { assert, DpsError } from '../../base/index.js'
 import { compareDigests, DIGEST_BYTES, type Digest } from '../cid.js'
+import { COMPOSED_AVERAGE_BYTES_MIN } from '../shape.js'
 import { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
 
 /** The most chunks of an extent that can be striped. The map of an extent with more could exceed a chunk. */
@@ -135,12 +136,14 @@ export function shardOfSlice(code: ErasureCode, stripe: number, slice: number): 
   return (slice + slices - (stripe % slices)) % slices
 }
 
-/** The space that all slices of these chunks take together. */
+/** The space that all slices of these chunks take together. Short chunks count with the zeros that they may need. */
 export function slicesBytes(code: ErasureCode, chunks: readonly StripedChunk[]): number {
   const map = HEADER_BYTES + chunks.length * (REF_BYTES + (code.parity / code.data) * DIGEST_BYTES)
   let bytes = sliceCount(code) * map
   for (let at = 0; at < chunks.length; at += code.data) {
-    const sizes = chunks.slice(at, at + code.data).map(({ sizeBytes }) => sizeBytes)
+    const sizes = chunks
+      .slice(at, at + code.data)
+      .map(({ sizeBytes }) => Math.max(sizeBytes, COMPOSED_AVERAGE_BYTES_MIN))
     bytes += sizes.reduce((sum, size) => sum + size, 0) + code.parity * Math.max(...sizes)
   }
   return bytes
