@@ -1,5 +1,5 @@
 /** The message of `put`, and its result. docs/formats.md describes the layouts. */
-import { assert, DpsError, errorReasonOf, isErrorCode } from '../../../base/index.js'
+import { assert, errorReasonOf, isErrorCode } from '../../../base/index.js'
 import { DIGEST_BYTES } from '../../../content/index.js'
 import {
   FILE_ID_BYTES_MAX,
