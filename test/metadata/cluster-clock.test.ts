@@ -292,6 +292,23 @@ test('clock: if the time goes back beyond a jump, the dates from before the jump
   expect(dates.past(beforeMs)).toBe(beforeMs - 100 * DAY_MS)
 })
 
+test('clock: if two jumps are taken back one by one, a date from between them does not move into the past', () => {
+  const voters = new Voters(0)
+  voters.after(0)
+  voters.aheadMs[0] = DAY_MS
+  voters.after(MINUTE_MS)
+  const betweenMs = voters.stateMs
+  voters.aheadMs[0] = 30 * DAY_MS
+  voters.after(MINUTE_MS)
+  for (const aheadMs of [DAY_MS, 0]) {
+    voters.aheadMs[0] = aheadMs
+    voters.leader.now()
+  }
+  const atMs = voters.trueMs
+  const dates = new Dates({ ...voters.leader.neededShift(TRUE_MS)!, atMs }, atMs)
+  expect(dates.past(betweenMs)).toBe(atMs)
+})
+
 test('clock: a node that was away while the time went back deletes nothing by its own time', () => {
   const voters = new Voters(0, 0, 0)
   voters.after(0)

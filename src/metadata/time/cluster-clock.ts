@@ -200,9 +200,8 @@ export class ClusterClock implements Clock {
     const { shiftMs = 0, notBeforeMs = 0, beyondMs = 0 } = (agoMs < HOUR_MS && shift) || {}
     if (stateMs > nowMs + CLOCK_TOLERANCE_MS) {
       const isExplained = stateMs + shiftMs <= nowMs + CLOCK_TOLERANCE_MS
-      return isExplained
-        ? { shiftMs, notBeforeMs, beyondMs }
-        : { shiftMs: nowMs - stateMs, notBeforeMs: 0 }
+      // If the time went back in several steps, the last one has taken back the earliest jump.
+      return { shiftMs: isExplained ? shiftMs : nowMs - stateMs, notBeforeMs, beyondMs }
     }
     if (shiftMs > 0 && foundedMs < nowMs - agoMs - shiftMs / 2) return { shiftMs, notBeforeMs }
     // Another process saw the clock being set. The first date becomes the present, so none is too early.
