@@ -29,6 +29,7 @@ async function settle(copies: TestCopies): Promise<number> {
     copies.run({ type: 'placeExtents', extents })
     // What moves now counts: nothing more begins before it has arrived.
     expect((await nextMoves({ members, index, state })).length * 64).toBeLessThan(256)
+    expect(copies.look(), 'no move is taken back').toBe(0)
     copies.confirm()
     moved += extents.length
     expect(copies.look()).toBe(0)

@@ -2,7 +2,7 @@
  * Decides which nodes should hold an extent. Pure.
  *
  * A holder is only replaced when another node can take its place. Copies that exist are preferred to new
- * ones, so a node that returns keeps its copies.
+ * ones, so a node that returns keeps its copies, unless other nodes are fetching them already.
  */
 import {
   type ExtentGroup,
@@ -63,9 +63,13 @@ export function betterHolders(
   const known = all.filter((each) => !isExtra(each))
   const keeping = known.filter(({ peerId }) => members.get(peerId)!.keeps)
   const waiting = keeping.filter((each) => waitsForRoom(each, members))
-  const staying = keeping
-    .filter((each) => !waiting.includes(each))
-    .sort((a, b) => preference(b, members) - preference(a, members))
+  const able = keeping.filter((each) => !waiting.includes(each))
+  const placed = able.filter(({ state }) => state !== 'leaving')
+  // A move goes on while it can. Otherwise each look would take back what the balancer has begun.
+  const goesOn = placed.length >= copies && placed.every((each) => isWell(each, members))
+  const staying = (goesOn ? placed : able).sort(
+    (a, b) => preference(b, members) - preference(a, members),
+  )
   const isSafe = staying.slice(0, copies).every((each) => isReadable(each, members))
   // Further copies are only released when all others can be read.
   const hasBytes = ({ state }: GroupHolder) => state !== 'pending'
@@ -95,6 +99,13 @@ export function betterHolders(
   const now = holders.filter(({ state }) => state !== 'leaving')
   const isSame = now.length === peerIds.length && now.every((each) => peerIds.includes(each.peerId))
   return isSame ? undefined : peerIds
+}
+
+/** Whether the holder has the bytes, or can fetch them. */
+function isWell(holder: GroupHolder, members: CopiesInput['members']): boolean {
+  return holder.state === 'pending'
+    ? members.get(holder.peerId)!.answers
+    : isReadable(holder, members)
 }
 
 /** Whether the node is full and doesn't have the bytes yet. Another one takes its place if it has room. */
