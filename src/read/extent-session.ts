@@ -30,7 +30,7 @@ import {
   type View,
 } from '../metadata/index.js'
 import { getOrDamaged } from './fetch-run.js'
-import type { BlockRef, ContentSession } from './network.js'
+import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 import type { OpenExtent, OpenExtents } from './open-extents.js'
 import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './sliced-extent.js'
 
@@ -38,6 +38,7 @@ import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './slice
 const OPEN_MAX = 4
 
 export interface ExtentSessionComponents extends SlicedExtentComponents {
+  network: SlicedExtentComponents['network'] & Pick<FilesNetwork, 'whyUnreadable'>
   metadata: Pick<Metadata, 'read'>
   /** Shared by all sessions. */
   openExtents: Pick<OpenExtents, 'open'>
@@ -219,7 +220,7 @@ export class ExtentSession implements ContentSession {
     return { opened, close }
   }
 
-  /** Names the nodes whose return would help. */
+  /** Names the nodes whose return would help, if there are any. */
   async #lost(
     extents: readonly ExtentRecord[],
     view: View | undefined,
@@ -228,6 +229,12 @@ export class ExtentSession implements ContentSession {
     const { network, store } = this.#components
     const paths = view && (await pathsOf(view, [this.#root]))
     const [name = formatCid(this.#root)] = paths?.get(formatCid(this.#root)) ?? []
+    const why = await network.whyUnreadable?.(this.#root)
+    // Its holders are no members any more, or have lost their slices.
+    if (why?.away.length === 0) {
+      const { code, message, hint } = why.error
+      return new DpsError(code, `${name}: ${message}`, { cause, hint })
+    }
     const away = new Set<string>()
     for (const { coding, holders } of extents) {
       const cids = coding!.slices.map((fileId) => cidOfBytes(fileId))

@@ -14,7 +14,7 @@ import {
   type StripedChunk,
   sha256,
 } from '../../src/content/index.js'
-import { ExtentSession } from '../../src/read/extent-session.js'
+import { ExtentSession, type ExtentSessionComponents } from '../../src/read/extent-session.js'
 import { OpenExtents } from '../../src/read/open-extents.js'
 import { SlicedExtent, sharedChunks } from '../../src/read/sliced-extent.js'
 import { encodeSlices } from '../content/slices-support.js'
@@ -194,7 +194,7 @@ async function slicedFile(extents: readonly Holders[]) {
   }
   const items = [{ place: place('/photo.jpg'), content, attributes: ATTRIBUTES }]
   state.run({ type: 'put', transactionId, items, closes: true })
-  const open = (network: Holders['network']) => {
+  const open = (network: Holders['network'] & ExtentSessionComponents['network']) => {
     const sources = { network, store, openExtents: new OpenExtents({ network, store }) }
     const components = {
       ...sources,
@@ -289,6 +289,13 @@ test('sliced extents: the error for a lost file names its path and the nodes tha
     message: expect.stringMatching(
       /^\/photo.jpg can't be read: too many nodes that have parts of it are away: a, b, c \(stripe \d+ has 3 chunks left, and 4 are needed\)$/,
     ),
+  })
+
+  const error = new DpsError('DATA_LOSS', 'the file is lost', { hint: 'put it again' })
+  const alone = open({ ...network, whyUnreadable: async () => ({ away: [], error }) })
+  await expect(alone.fetch(ref), 'no member is away').rejects.toMatchObject({
+    message: '/photo.jpg: the file is lost',
+    hint: 'put it again',
   })
 })
 

@@ -155,3 +155,18 @@ test.runIf(mountable)(
     await expectAll(store, [kept!])
   },
 )
+
+test.runIf(mountable)(
+  'full disk: the ballast that freeing has used is back when it ends',
+  async () => {
+    const path = smallDisk(300)
+    const store = await openStore(path, { reserveBytes: 10 * MIB, ballastBytes: 96 * MIB })
+    cleanUp(() => store.stop())
+    const ballastBytes = async () => (await stat(join(path, 'ballast')).catch(() => {}))?.size
+    await eventually('the ballast is written', async () => (await ballastBytes()) === 48 * MIB)
+    const { kept } = await fill(store)
+    await store.collect(each(kept.map(({ digest }) => digest)), { isGarbage: () => true })
+    await store.reclaim()
+    expect(await ballastBytes()).toBe(48 * MIB)
+  },
+)

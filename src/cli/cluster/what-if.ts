@@ -48,7 +48,10 @@ export const nodeWhatIf: CliCommand = async (context, [given], options) => {
   }
   context.line(shown(summary))
   const row = (label: string, text: string) => context.line(`${label.padEnd(12)}${text}`)
-  row('Unreadable', unreadableBytes === 0 ? 'nothing' : `${humanBytes(unreadableBytes)} of files`)
+  row(
+    'Unreadable',
+    unreadableBytes === 0 ? 'nothing' : `at least ${humanBytes(unreadableBytes)} of files`,
+  )
   const votes = `${count(votersLeft, 'vote')} left, ${votersNeeded} needed`
   const election = electsLeader ? ', after another leader is elected' : ''
   row('Changes', votersLeft >= votersNeeded ? `possible${election}` : `not possible: ${votes}`)

@@ -32,7 +32,7 @@ export interface FailureOutcome {
   /** The result in one sentence. */
   summary: string
   failed: string[]
-  /** Size of the files that could not be read. */
+  /** Size of the files that could not be read. Of large ones, only the unreadable segments count. */
   unreadableBytes: number
   votersLeft: number
   votersNeeded: number

@@ -431,7 +431,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
     return this.#whileFreeing(options, async () => {
-      return reclaim(
+      const reclaimed = await reclaim(
         {
           databases: this.#databases,
           reads: this.#reads,
@@ -446,6 +446,8 @@ export class LevelChunkStore implements ChunkStore, Part {
         },
         options,
       )
+      await this.#space.refillBallast()
+      return reclaimed
     })
   }
 

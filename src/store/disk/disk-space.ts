@@ -134,14 +134,22 @@ export class DiskSpace {
     this.#writeBallastAfter(isTight ? 0 : BALLAST_DELAY_MS)
   }
 
+  /** Writes the missing part of the ballast file again, as far as there is room. Call it after work that may have used its space. Never fails. */
+  async refillBallast(): Promise<void> {
+    if (this.#hadBallast) await this.#writeBallastInTurn()
+  }
+
   #writeBallastAfter(delayMs: number): void {
     if (this.#init.ballastBytes === 0 || this.#stopped) return
     this.#ballast = setTimeout(() => {
-      this.#writing = this.#writeBallast()
-        .catch(() => {})
-        .then(() => this.#writeBallastAfter(BALLAST_EVERY_MS))
+      void this.#writeBallastInTurn().then(() => this.#writeBallastAfter(BALLAST_EVERY_MS))
     }, delayMs)
     this.#ballast.unref()
+  }
+
+  #writeBallastInTurn(): Promise<void> {
+    this.#writing = this.#writing.then(() => this.#writeBallast()).catch(() => {})
+    return this.#writing
   }
 
   async #writeBallast(): Promise<void> {

@@ -162,7 +162,11 @@ function rowsOf(outcome: FailureOutcome, nodes: readonly NodeState[]): [Level, s
   const isTight = usableBytesThen < usableBytes / 4
   return [
     unreadableBytes > 0
-      ? ['bad', "Files that can't be read", `${formatBytes(unreadableBytes)}, until it is back`]
+      ? [
+          'bad',
+          "Files that can't be read",
+          `At least ${formatBytes(unreadableBytes)}, until it is back`,
+        ]
       : ['fine', "Files that can't be read", 'None'],
     canChange ? ['fine', 'Changing files', goesOn] : ['bad', 'Changing files', votes],
     [
