@@ -79,7 +79,7 @@ describe('status and id', () => {
       `Address    ${ADDR}`,
       'Peers      1 connected',
       'Disk       /d  1.0 KiB used, 2.0 KiB free of 4.0 KiB',
-      'Content    1 file, 2 chunks, 3 B',
+      'Content    3 B in 2 chunks',
       'Announcing 4 roots, 5 waiting',
       'Health     ok',
       '',

@@ -160,8 +160,7 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
   }
   if (answer.space !== undefined) row('Space', spaceLine(answer.space, answer.spaceAgeMs))
   if (content !== undefined) {
-    const { files, chunks, bytes } = content
-    row('Content', `${count(files, 'file')}, ${count(chunks, 'chunk')}, ${humanBytes(bytes)}`)
+    row('Content', `${humanBytes(content.bytes)} in ${count(content.chunks, 'chunk')}`)
   }
   if (past !== undefined && past.removed + past.replaced > 0) row('Trash', pastLine(past))
   for (const bucket of answer.publicBuckets) {

@@ -421,6 +421,8 @@ export const StatusResponse_DiskSchema: GenMessage<StatusResponse_Disk> = /*@__P
  */
 export type StatusResponse_Content = Message<"dps.api.v1.StatusResponse.Content"> & {
   /**
+   * The contents that this node keeps. Each segment or slice of a large file counts as one.
+   *
    * @generated from field: double files = 1;
    */
   files: number;
