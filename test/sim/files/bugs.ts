@@ -17,7 +17,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (record?.version !== version) continue',
       'if (record === undefined) continue',
     ),
-    from: 33,
+    from: 65,
   },
   {
     name: 'a former holder is released before its successor has the bytes',
