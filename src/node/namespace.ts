@@ -325,7 +325,9 @@ export function nodesOf(
     const zone = record?.zone ?? ''
     const { freeBytes, capacityBytes } = reports.of(peerId) ?? UNKNOWN_SPACE
     const isCounted = (record?.kind ?? 'full-time') === 'full-time'
-    const place = { peerId, name: record?.name ?? '', zone, freeBytes, capacityBytes, isCounted }
+    const hasLosses = (reports.of(peerId)?.lost?.length ?? 0) > 0
+    const name = record?.name ?? ''
+    const place = { peerId, name, zone, freeBytes, capacityBytes, isCounted, hasLosses }
     if (peerId === self) return [{ ...place, isOnline: true }]
     // A leaving or drained node is left out, because its files move to other nodes.
     if (record?.leaving || record?.draining || !isCounted) return []

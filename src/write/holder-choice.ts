@@ -34,6 +34,8 @@ export interface ClusterNode {
   isCounted: boolean
   /** Whether this node has a connection to it. */
   isOnline: boolean
+  /** Set if it has lost contents of which the state still names it as the last holder. */
+  hasLosses?: boolean
   /** Bytes that new files may use. Nodes with 0 are never chosen. */
   freeBytes: number
   capacityBytes: number
@@ -135,6 +137,12 @@ export class HolderChoice {
       this.#nodes().flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])),
     )
     return (state, fileId) => copiesCount(state, fileId, (peerId) => online.has(peerId))
+  }
+
+  /** Whether a content can be read from the online nodes that have lost nothing. A node names only a few of its losses. */
+  isIntact(state: Getter, fileId: Uint8Array): boolean {
+    const sound = this.#nodes().filter(({ isOnline, hasLosses }) => isOnline && !hasLosses)
+    return copiesCount(state, fileId, (peerId) => sound.some((node) => node.peerId === peerId)) > 0
   }
 
   /** Chooses the holders of the next file. Returns fewer than wanted if there are too few nodes. */

@@ -54,7 +54,7 @@ export interface WritesComponents {
   placementSync: CommitsComponents['placementSync'] & TransactionComponents['placementSync']
   references: TransactionComponents['references']
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
-  network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith' | 'openSession' | 'whyUnreadable'>
+  network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith' | 'openSession'>
   files: {
     /** Stores everything below `cid` that is missing on this node. */
     complete(
@@ -246,11 +246,9 @@ export class Write {
 
   /** Whether the cluster has the content, and no reason is known why it couldn't be read. */
   async isKept(cid: CID): Promise<boolean> {
-    const { holderChoice, network } = this.#components
     const view = await this.#view()
     if (contentOf(view, cid.bytes) === undefined) return false
-    if (holderChoice.onlineCounter()(view, cid.bytes) === 0) return false
-    return (await network.whyUnreadable?.(cid)) === undefined
+    return this.#components.holderChoice.isIntact(view, cid.bytes)
   }
 
   /** Makes whole copies, preferably on the holders of the sources, and sends only the blocks that these lack. */

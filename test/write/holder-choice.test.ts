@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import type { NodeRecord } from '../../src/metadata/index.js'
 import { nodesOf } from '../../src/node/namespace.js'
 import { type ClusterNode, HolderChoice } from '../../src/write/holder-choice.js'
+import { ATTRIBUTES, fileId, NamespaceState, place } from '../metadata/namespace-support.js'
 import { seededRandom } from '../support/data.js'
 
 const GROUP_FILES = 1024
@@ -130,16 +131,36 @@ test('holder choice: nodes that are leaving, drained, part-time or witnesses get
   const host = { isConnected: (peerId: string) => peerId !== 'f' }
   const reported = { freeBytes: 5, capacityBytes: 7 }
   const others = { usedBytes: 2, complete: true, ageMs: 0, servedBytes: 0, provenRanges: 0 }
+  const lost = [fileId('lost')]
   const reports = {
-    of: (peerId: string) => (peerId === 'a' ? { ...reported, peerId, ...others } : undefined),
+    of: (peerId: string) => (peerId === 'a' ? { ...reported, peerId, ...others, lost } : undefined),
   }
-  const unknown = { name: '', freeBytes: 1, capacityBytes: 1, isCounted: true }
+  const unknown = { name: '', freeBytes: 1, capacityBytes: 1, isCounted: true, hasLosses: false }
   expect(nodesOf({ members, reports }, host, 'self')).toEqual([
     { peerId: 'self', zone: '', isOnline: true, ...unknown },
-    { peerId: 'a', name: 'nas', zone: 'x', isOnline: true, isCounted: true, ...reported },
+    {
+      peerId: 'a',
+      name: 'nas',
+      zone: 'x',
+      isOnline: true,
+      isCounted: true,
+      hasLosses: true,
+      ...reported,
+    },
     { peerId: 'b', zone: '', isOnline: false, ...unknown },
     // Members without a record have just joined.
     { peerId: 'e', zone: '', isOnline: true, ...unknown },
     { peerId: 'f', zone: '', isOnline: false, ...unknown },
   ])
+})
+
+test('holder choice: a write does not count on a copy whose holder has lost other contents', () => {
+  const state = new NamespaceState()
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'a', ttlMs: 1000 })
+  const content = { kind: 'file' as const, fileId: fileId('one'), sizeBytes: 3, policy: 'default' }
+  const items = [{ place: place('/one'), content, attributes: ATTRIBUTES }]
+  state.run({ type: 'put', transactionId, items, closes: true })
+  const isIntact = (changes: Partial<ClusterNode>) =>
+    choiceOf([node('self'), node('a', changes)]).choice.isIntact(state, content.fileId)
+  expect([{}, { hasLosses: true }, { isOnline: false }].map(isIntact)).toEqual([true, false, false])
 })
