@@ -36,6 +36,11 @@ const PATIENCE_MS = 250
 const PATIENCE_SHARE = 0.1
 /** The same for a put that has filled the window. A holder may pause for this long while its disk takes earlier files. */
 const LARGE_PATIENCE_MS = 1000
+/**
+ * The same under an erasure code, also for a put that is in a hurry. A holder that is only busy must not be left behind:
+ * fewer nodes could fail when the put returns, and the holder would read all other slices to calculate its own.
+ */
+const CODED_PATIENCE_MS = 5000
 /** Interval at which the put checks whether a slow holder delays it. */
 const TICK_MS = 50
 /** Beyond this part of a file, holders sync their disks once at its end instead of after each message. */
@@ -235,7 +240,7 @@ export class Copies {
     for (const link of this.#links.values()) link.leaveBehind()
   }
 
-  /** However long the write has taken, slow holders may delay it only for a moment from now on. */
+  /** However long the write has taken, slow holders may delay whole copies only for a moment from now on. */
   hurry(): void {
     this.#hurriedAtMs = performance.now()
   }
@@ -243,9 +248,10 @@ export class Copies {
   #tick(): void {
     const nowMs = performance.now()
     this.#isLarge ||= this.#waitingForRoom.size > 0
-    const leastMs = this.#isLarge ? LARGE_PATIENCE_MS : PATIENCE_MS
+    const isCoded = this.init.wanted.code !== undefined
+    const leastMs = isCoded ? CODED_PATIENCE_MS : this.#isLarge ? LARGE_PATIENCE_MS : PATIENCE_MS
     const patienceMs = leastMs + PATIENCE_SHARE * (nowMs - this.#startedMs)
-    const isLate = nowMs - (this.#hurriedAtMs ?? nowMs) > PATIENCE_MS
+    const isLate = !isCoded && nowMs - (this.#hurriedAtMs ?? nowMs) > PATIENCE_MS
     for (const link of this.#delaying()) {
       if ([...this.#elsewhere].some((extent) => extent.needs(link))) continue
       link.delayMs += TICK_MS

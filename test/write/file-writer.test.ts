@@ -1,4 +1,5 @@
 /** How a write divides files into extents, codes them, and shares the segments of other files. */
+import { setTimeout } from 'node:timers/promises'
 import type { CID } from 'multiformats/cid'
 import { describe, expect, test } from 'vitest'
 import { DpsError, raceSignal } from '../../src/base/index.js'
@@ -112,6 +113,15 @@ describe('write: erasure coding while the bytes arrive', () => {
       await (await placedBlocks(it)).expectFile(cid, bytes, [SELF])
     },
   )
+
+  test('the put waits for a holder whose disk is busy for a moment', async () => {
+    const { it, state, node } = await cluster(5)
+    it.onSync = async (peerId, _, options) => {
+      if (peerId === 'm1') await setTimeout(1500, undefined, options)
+    }
+    const cid = await putBytes(node, '/a', bytes, { policy: '4+2' })
+    expect(copiesCount(state, cid.bytes)).toBe(3)
+  })
 
   test.each([
     { full: ['m0', 'm1', 'm2'], policy: '4+2', code: 'RESOURCE_EXHAUSTED' },
