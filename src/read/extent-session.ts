@@ -8,7 +8,6 @@ import {
   cidOfBytes,
   digestKey,
   digestOf,
-  formatCid,
   readSegmentIndex,
   type SegmentIndex,
 } from '../content/index.js'
@@ -24,7 +23,6 @@ import {
   isSameFile,
   isSlice,
   type Metadata,
-  pathsOf,
   readNode,
   segmentsOf,
   type View,
@@ -220,20 +218,18 @@ export class ExtentSession implements ContentSession {
     return { opened, close }
   }
 
-  /** Names the nodes whose return would help, if there are any. */
+  /** Names the nodes whose return would help, if there are any. Names no path: the bytes may be somebody else's, too. */
   async #lost(
     extents: readonly ExtentRecord[],
     view: View | undefined,
     cause?: unknown,
   ): Promise<DpsError> {
     const { network, store } = this.#components
-    const paths = view && (await pathsOf(view, [this.#root]))
-    const [name = formatCid(this.#root)] = paths?.get(formatCid(this.#root)) ?? []
     const why = await network.whyUnreadable?.(this.#root)
     // Its holders are no members any more, or have lost their slices.
     if (why?.away.length === 0) {
       const { code, message, hint } = why.error
-      return new DpsError(code, `${name}: ${message}`, { cause, hint })
+      return new DpsError(code, message, { cause, hint })
     }
     const away = new Set<string>()
     for (const { coding, holders } of extents) {
@@ -245,7 +241,7 @@ export class ExtentSession implements ContentSession {
         away.add((view && readNode(view, peerId)?.name) || peerId)
       }
     }
-    const what = `${name} can't be read: too many nodes that have parts of it are away`
+    const what = "the file can't be read: too many nodes that have parts of it are away"
     const detail = cause === undefined ? '' : ` (${toDpsError(cause).message})`
     return new DpsError('DATA_LOSS', `${what}: ${[...away].join(', ')}${detail}`, {
       cause,

@@ -112,3 +112,18 @@ test.each([
   expect(await textAt('/a')).toBe('one')
   expect(await cli(['undo', '--change', 'x'])).toMatchObject({ code: 2 })
 })
+
+test('the hints of undo lead through a move and an edit of another node, and not in a circle', async () => {
+  const { cli, put, textAt, state } = await node()
+  await put('/b', 'other')
+  await put('/a', 'one')
+  await put('/a', 'two')
+  state.run({ type: 'copy', items: [{ from: place('/b'), to: place('/a') }], by: 'attic' })
+  state.run({ type: 'rename', from: place('/a'), to: place('/c'), into: false, by: 'attic' })
+  for (let left = 2; left > 0; left--) {
+    const { stderr } = await cli(['undo'])
+    expect(stderr).toContain('was changed again through attic')
+    await cli(/first: dps-node (undo .* --change \d+)/.exec(stderr)![1]!.split(' '))
+  }
+  expect(await textAt('/a')).toBe('two')
+})

@@ -275,7 +275,7 @@ test('sliced extents: a range is read though an extent before it has no holders'
   await expect(open().fetch(lostRef)).rejects.toMatchObject({ code: 'DATA_LOSS' })
 })
 
-test('sliced extents: the error for a lost file names its path and the nodes that are away', async () => {
+test('sliced extents: the error for a lost file names the nodes that are away, and no path', async () => {
   const holders = await Holders.of(4)
   const { open } = await slicedFile([holders])
   const { network } = holders
@@ -287,14 +287,14 @@ test('sliced extents: the error for a lost file names its path and the nodes tha
   await expect(later.fetch(ref)).rejects.toMatchObject({
     code: 'DATA_LOSS',
     message: expect.stringMatching(
-      /^\/photo.jpg can't be read: too many nodes that have parts of it are away: a, b, c \(stripe \d+ has 3 chunks left, and 4 are needed\)$/,
+      /^the file can't be read: too many nodes that have parts of it are away: a, b, c \(stripe \d+ has 3 chunks left, and 4 are needed\)$/,
     ),
   })
 
   const error = new DpsError('DATA_LOSS', 'the file is lost', { hint: 'put it again' })
   const alone = open({ ...network, whyUnreadable: async () => ({ away: [], error }) })
   await expect(alone.fetch(ref), 'no member is away').rejects.toMatchObject({
-    message: '/photo.jpg: the file is lost',
+    message: 'the file is lost',
     hint: 'put it again',
   })
 })

@@ -117,7 +117,7 @@ async function confirm(
   const waiting = files.filter(({ state }) => state === 'unavailable').length
   if (waiting > 0)
     context.note(
-      `note: ${waiting} of them are not lost: their nodes are away, or have not restored them yet`,
+      `note: ${waiting} of them may not be lost: their nodes are away, or have not restored them yet`,
     )
   if (await isConfirmed(context, `Remove ${what}, as rm does?`)) return
   throw new DpsError('FAILED_PRECONDITION', `this would remove ${what}`, {

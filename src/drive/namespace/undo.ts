@@ -18,6 +18,7 @@ import {
   placeOf,
   ROOT_DIRECTORY,
   readDirectory,
+  UNDO_AUTHOR,
   undoWindows,
   type View,
   versionsAt,
@@ -76,6 +77,8 @@ export async function oneChange(
     const made = note ?? { by: past.endedBy, change: past.change }
     const isWanted = changes.size === 0 || changes.has(made.change) || changes.has(index)
     if (!isWanted || (by !== undefined && made.by !== by)) continue
+    // Otherwise the last change of all could be an undo, and repeated calls would go in a circle.
+    if (wanted === undefined && made.by === UNDO_AUTHOR) continue
     const isDone = note ? await plan.undoNote(note, abort) : plan.undoEnd(past)
     if (!isDone) continue
     newest ||= index
