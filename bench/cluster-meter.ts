@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import fs from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { type BenchNode, MIB } from './harness.js'
+import { type BenchNode, MIB, sum } from './harness.js'
 
 const SAMPLE_MS = 250
 /** Longer than the pauses of the jobs that code and collect extents. */
@@ -77,8 +77,4 @@ export async function until(what: string, isSo: () => Promise<boolean>): Promise
     if (performance.now() > endMs) throw new Error(`waited in vain until ${what}`)
     await sleep(SAMPLE_MS)
   }
-}
-
-function sum(values: Iterable<number>): number {
-  return [...values].reduce((total, value) => total + value, 0)
 }

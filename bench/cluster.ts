@@ -19,6 +19,7 @@ export async function startCluster(
   const nodes: BenchNode[] = []
   for (let at = 0; at < count; at++) nodes.push(await startNode(options))
   const [first, ...others] = nodes as [BenchNode, ...BenchNode[]]
+  if (others.length === 0) return nodes
   const { token } = await first.client.cluster.invite({ uses: others.length })
   for (const { client } of others) await client.cluster.join({ token })
   for (const { client } of nodes) {

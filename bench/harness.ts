@@ -52,6 +52,10 @@ export function report(measure: Measure): void {
   process.stdout.write(`${JSON.stringify(rounded)}\n`)
 }
 
+export function sum(values: Iterable<number>): number {
+  return [...values].reduce((total, value) => total + value, 0)
+}
+
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b)
   const middle = sorted.length >> 1
@@ -190,6 +194,12 @@ export async function unpinAndCollect(node: BenchNode, cid: string): Promise<voi
   }
 }
 
+/** The anonymous memory of a process, in bytes. */
+export function rssAnon(pid: number): number {
+  const status = fs.readFileSync(`/proc/${pid}/status`, 'utf8')
+  return 1024 * Number(/RssAnon:\s+(\d+)/.exec(status)?.[1] ?? 0)
+}
+
 /** Highest `RssAnon` in bytes, sampled every 100 ms while `work` runs. */
 export async function peakRssAnon(
   pids: readonly number[],
@@ -197,11 +207,7 @@ export async function peakRssAnon(
 ): Promise<number[]> {
   const peaks = pids.map(() => 0)
   const sample = () => {
-    for (const [i, pid] of pids.entries()) {
-      const status = fs.readFileSync(`/proc/${pid}/status`, 'utf8')
-      const kib = Number(/RssAnon:\s+(\d+)/.exec(status)?.[1] ?? 0)
-      peaks[i] = Math.max(peaks[i]!, kib * 1024)
-    }
+    for (const [i, pid] of pids.entries()) peaks[i] = Math.max(peaks[i]!, rssAnon(pid))
   }
   const timer = setInterval(sample, 100)
   try {

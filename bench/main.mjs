@@ -47,7 +47,7 @@ for (const name of wanted.length > 0 ? wanted : all) {
     process.execPath,
     [
       // As `bin/dps-node.cjs` sets it.
-      '--heap-growing-percent=300',
+      '--heap-growing-percent=100',
       '--expose-gc',
       '--input-type=module',
       '-e',

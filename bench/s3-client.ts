@@ -14,12 +14,16 @@ export interface Answer {
   /** The headers, in one text. */
   head: string
   text: string
+  /** The length of the body. */
+  bytes: number
 }
 
 export interface SendOptions {
   body?: string | Uint8Array
   /** Names in lower case. */
   headers?: Record<string, string>
+  /** The body of an answer with the status 200 is only counted. */
+  discard?: boolean
 }
 
 export class LightClient {
@@ -41,15 +45,19 @@ export class LightClient {
   async send(
     method: string,
     target: string,
-    { body = '', headers = {} }: SendOptions = {},
+    { body = '', headers = {}, discard = false }: SendOptions = {},
   ): Promise<Answer> {
     const connection = this.#idle.pop() ?? new Connection(this.#url)
     const head = this.#signed(method, target, headers, Buffer.byteLength(body))
-    const answer = await connection.exchange(head, body)
+    const answer = await connection.exchange(head, body, discard)
     this.#idle.push(connection)
     if (answer.status !== 200)
       throw new Error(`${method} ${target}: ${answer.head}\n${answer.text}`)
     return answer
+  }
+
+  close(): void {
+    for (const connection of this.#idle.splice(0)) connection.close()
   }
 
   #signed(method: string, target: string, headers: Record<string, string>, bytes: number): string {
@@ -87,6 +95,8 @@ class Connection {
   /** Bytes that the answer still lacks. Undefined until its headers have arrived. */
   #left: number | undefined
   #head = ''
+  #bytes = 0
+  #discards = false
 
   constructor({ hostname, port }: URL) {
     this.#socket = net.connect({ host: hostname, port: Number(port), noDelay: true })
@@ -95,7 +105,12 @@ class Connection {
     this.#socket.on('close', () => this.#waiting?.reject(new Error('the connection was closed')))
   }
 
-  exchange(head: string, body: string | Uint8Array): Promise<Answer> {
+  close(): void {
+    this.#socket.destroy()
+  }
+
+  exchange(head: string, body: string | Uint8Array, discard: boolean): Promise<Answer> {
+    this.#discards = discard
     this.#socket.cork()
     this.#socket.write(head, 'latin1')
     if (body.length > 0) this.#socket.write(body)
@@ -117,14 +132,21 @@ class Connection {
       if (length === undefined && !this.#head.startsWith('HTTP/1.1 204')) {
         this.#waiting?.reject(new Error(`an answer without a length: ${this.#head}`))
       }
-      this.#left = Number(length ?? 0)
+      this.#bytes = Number(length ?? 0)
+      this.#left = this.#bytes
+      this.#discards &&= this.#head.startsWith('HTTP/1.1 200')
       rest = rest.subarray(end + NEWLINES.length)
     }
     this.#left -= rest.length
-    if (rest.length > 0) this.#pieces.push(rest)
+    if (rest.length > 0 && !this.#discards) this.#pieces.push(rest)
     if (this.#left > 0) return
     const text = Buffer.concat(this.#pieces).toString()
-    const answer = { status: Number(this.#head.slice(9, 12)), head: this.#head, text }
+    const answer = {
+      status: Number(this.#head.slice(9, 12)),
+      head: this.#head,
+      text,
+      bytes: this.#bytes,
+    }
     this.#pieces = []
     this.#left = undefined
     const waiting = this.#waiting

@@ -1,20 +1,17 @@
 /**
- * The S3 service, and beside it SeaweedFS if the command `weed` is installed. curl transfers large files, and a client in
- * this process sends small requests. `BENCH_S3=list,complete,small,large` selects measures.
+ * The S3 service of one node: large files with curl, listings, and the end of an upload. `BENCH_S3=list,complete,large`
+ * selects measures. `rivals.ts` has clusters.
  */
 import { execFile } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import type { S3Access } from '../test/support/s3-client.js'
-import { COPIES, destroy, startCluster } from './cluster.js'
 import {
-  type BenchNode,
   GIB,
   MIB,
   median,
   note,
-  processorSeconds,
   publish,
   ROUNDS,
   randomFile,
@@ -24,41 +21,17 @@ import {
 } from './harness.js'
 import { bareServer } from './http.js'
 import { firstText, LightClient } from './s3-client.js'
-import { type S3Server, seaweedVersion, startSeaweed } from './seaweedfs.js'
+import { type S3Server, serverOf, using } from './s3-servers.js'
 
 const SIZE = Number(process.env.BENCH_S3_BYTES ?? GIB)
-const SMALL_BYTES = 4096
-const SMALL_PUTS = Number(process.env.BENCH_S3_PUTS ?? 3000)
 const CONNECTIONS = 64
 const KEYS = Number(process.env.BENCH_S3_KEYS ?? 100_000)
 const PARTS = Number(process.env.BENCH_S3_PARTS ?? 10_000)
 
 const execute = promisify(execFile)
 
-/** Requests go to the first node. It has the bucket `bench`. */
-async function serverOf(nodes: BenchNode[]): Promise<S3Server> {
-  const { endpoint, id, secret } = await nodes[0]!.client.s3.createKey({})
-  const access = { endpoint, id, secret }
-  await new LightClient(access).send('PUT', '/bench')
-  return { access, pids: nodes.map(({ pid }) => pid), destroy: () => destroy(nodes) }
-}
-
 async function oneNode(): Promise<S3Server> {
   return serverOf([await startNode()])
-}
-
-async function measure<T>(starting: Promise<S3Server>, work: (server: S3Server) => Promise<T>) {
-  const server = await starting
-  try {
-    return await work(server)
-  } finally {
-    await server.destroy()
-  }
-}
-
-/** The same measure with SeaweedFS. Undefined if it isn't installed. */
-async function beside<T>(work: (server: S3Server) => Promise<T>): Promise<T | undefined> {
-  return seaweedVersion === undefined ? undefined : measure(startSeaweed(), work)
 }
 
 /** Runs `work` for all numbers below `count`, some at the same time. */
@@ -87,14 +60,14 @@ async function large(): Promise<void> {
     get: await rate(SIZE, () => curl(access)),
   })
   type Speeds = Awaited<ReturnType<typeof transfer>>
-  const rounds: { own: Speeds; baseline: Speeds; other: Speeds | undefined }[] = []
+  const rounds: { own: Speeds; baseline: Speeds }[] = []
   for (let round = 0; round < ROUNDS; round++) {
     const published = await startNode()
     const put = await rate(SIZE, () => publish(published, file))
     await published.destroy()
     const get = await rate(SIZE, () => execute('curl', ['-sSf', '-o', '/dev/null', direct]))
-    const own = await measure(oneNode(), transfer)
-    rounds.push({ own, baseline: { put, get }, other: await beside(transfer) })
+    const own = await using(oneNode(), transfer)
+    rounds.push({ own, baseline: { put, get } })
   }
   bare.stop()
   fs.rmSync(file)
@@ -107,39 +80,12 @@ async function large(): Promise<void> {
       baseline: median(rounds.map(({ baseline }) => baseline[way])),
       against,
       ratio,
-      seaweedfs: seaweedVersion && median(rounds.map(({ other }) => other![way])),
       target: `>= ${target}`,
       reached: ratio >= target,
     })
   }
   compare('put', 'publish', 0.6)
   compare('get', 'node:http sends the file', 0.5)
-}
-
-/** All rounds use the same server. In the first one, V8 still compiles the code of the nodes. */
-async function putRates({ access, pids }: S3Server) {
-  const s3 = new LightClient(access)
-  const put = (key: string) =>
-    s3.send('PUT', `/bench/${key}`, { body: Buffer.alloc(SMALL_BYTES, `${key} `) })
-  const usedMs = () => pids.reduce((sum, pid) => sum + 1000 * processorSeconds(pid), 0)
-  await forAll(200, (n) => put(`first/${n}`))
-  const [rates, costs]: [number[], number[]] = [[], []]
-  for (let round = 0; round < ROUNDS; round++) {
-    const [startedAt, beforeMs] = [performance.now(), usedMs()]
-    await forAll(SMALL_PUTS, (n) => put(`${round}/${n}`))
-    rates.push(SMALL_PUTS / ((performance.now() - startedAt) / 1000))
-    costs.push((usedMs() - beforeMs) / SMALL_PUTS)
-  }
-  return { value: median(rates), rounds: rates.map(Math.floor), processorMsEach: median(costs) }
-}
-
-/** The target is for three nodes. A fourth gets no copies, but its work for the metadata needs the same processors. */
-async function small(): Promise<void> {
-  const own = await measure(startCluster(COPIES).then(serverOf), putRates)
-  const withFourNodes = (await measure(startCluster(4).then(serverOf), putRates)).value
-  const seaweedfs = (await beside(putRates))?.value
-  const target = { target: '>= 800', reached: own.value >= 800 }
-  report({ bench: 's3-small-puts', unit: 'PUT/s', ...own, withFourNodes, seaweedfs, ...target })
 }
 
 async function listRate({ access }: S3Server): Promise<number> {
@@ -162,15 +108,14 @@ async function listRate({ access }: S3Server): Promise<number> {
 }
 
 async function list(): Promise<void> {
-  const value = await measure(oneNode(), listRate)
-  const seaweedfs = await beside(listRate)
+  const value = await using(oneNode(), listRate)
   const target = { target: '>= 50000', reached: value >= 50_000 }
-  report({ bench: 's3-list', unit: 'keys/s', value, keys: KEYS, seaweedfs, ...target })
+  report({ bench: 's3-list', unit: 'keys/s', value, keys: KEYS, ...target })
 }
 
 /**
  * All parts are copies of one object, because different ones would take 50 GB. The node handles each part by itself all
- * the same. SeaweedFS would copy the bytes, so it is left out.
+ * the same.
  */
 async function completionMs({ access }: S3Server): Promise<number> {
   const s3 = new LightClient(access)
@@ -194,7 +139,7 @@ async function completionMs({ access }: S3Server): Promise<number> {
 /** Each round has a new node. */
 async function complete(): Promise<void> {
   const times: number[] = []
-  for (let round = 0; round < ROUNDS; round++) times.push(await measure(oneNode(), completionMs))
+  for (let round = 0; round < ROUNDS; round++) times.push(await using(oneNode(), completionMs))
   const value = median(times)
   const target = { target: '<= 200', reached: value <= 200 }
   const rounds = times.map(Math.ceil)
@@ -202,9 +147,7 @@ async function complete(): Promise<void> {
 }
 
 export async function run(): Promise<void> {
-  const known = seaweedVersion && `beside SeaweedFS ${seaweedVersion}, with one copy and no fsync`
-  note(known ?? 'without SeaweedFS: there is no command `weed`')
-  for (const [name, work] of Object.entries({ list, complete, small, large })) {
+  for (const [name, work] of Object.entries({ list, complete, large })) {
     if (process.env.BENCH_S3?.split(',').includes(name) === false) continue
     note(name)
     await work()

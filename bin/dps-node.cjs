@@ -15,9 +15,11 @@ if (major < 20 || (major === 20 && minor < 19)) {
 // this number when the first thread is needed.
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
-// Lets the heap grow to four times its size between full garbage collections. V8 counts the bytes of Buffers too, so a
+// Lets the heap grow to twice its size between full garbage collections. V8 counts the bytes of Buffers too, so a
 // node that sent 1 GiB would otherwise collect 97 times, which took half of its processor time.
-require('node:v8').setFlagsFromString('--heap-growing-percent=300')
+require('node:v8').setFlagsFromString('--heap-growing-percent=100')
+// A node collects its garbage when a load has ended.
+require('node:v8').setFlagsFromString('--expose-gc')
 
 // Once a block of this size was freed, the C library of Linux keeps freed memory for the next buffers. Before that, it
 // returns each buffer of a chunk to the system, and every new one costs 256 page faults: up to half of the time of a

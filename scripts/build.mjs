@@ -9,7 +9,7 @@
  * Bundled because start-up pays for every module that is looked up on disk: the libp2p stack takes
  * 139 ms bundled and 501 ms as separate files. See docs/decisions/0030-short-list-of-dependencies.md.
  *
- * There are two bundles. `cli.cjs` has the commands and nothing of a node. `node.cjs` has
+ * There are two main bundles. `cli.cjs` has the commands and nothing of a node. `node.cjs` has
  * the node and the library, and commands load it when they start a node. See
  * docs/decisions/0039-commands-have-their-own-bundle.md.
  */
@@ -116,6 +116,7 @@ async function buildNode(build) {
     plugins: [
       { name: 'no-cluster', setup: replaceCluster },
       { name: 'level-binding', setup: keepLevelBinding },
+      { name: 'webauthn', setup: keepWebAuthnApart },
     ],
   })
   const { metafile } = await build({
@@ -147,6 +148,25 @@ function keepLevelBinding({ onLoad }) {
   onLoad({ filter: /classic-level[/\\]binding\.js$/ }, () => ({
     contents: "module.exports = require('classic-level/binding.js')",
   }))
+}
+
+/** A node keeps the text of its bundle in memory, also the parts that never run. */
+function keepWebAuthnApart({ onResolve, onLoad }) {
+  onResolve({ filter: /^\.\/webauthn\.js$/ }, ({ path }) => ({ path, namespace: 'webauthn' }))
+  onResolve({ filter: /^/, namespace: 'webauthn' }, ({ path }) => ({ path, external: true }))
+  onLoad({ filter: /^/, namespace: 'webauthn' }, () => ({
+    contents: "module.exports = require('./webauthn.cjs')",
+  }))
+}
+
+async function buildWebAuthn(build) {
+  return await build({
+    ...COMMON,
+    entryPoints: { webauthn: 'src/gateway/access/webauthn.ts' },
+    outExtension: { '.js': '.cjs' },
+    ...COMMON_JS,
+    sourcemap: false,
+  })
 }
 
 /** The thread that makes thumbnails, with its WebAssembly code in one file. */
@@ -223,6 +243,7 @@ async function bundle() {
     buildNode(build),
     buildCommands(build),
     buildThumbnailWorker(build),
+    buildWebAuthn(build),
   ])
   // `node.cjs` before the files that load it.
   const files = results.flatMap(({ outputFiles }) => outputFiles)

@@ -221,7 +221,7 @@ describe('sources', () => {
       env,
       flags: { 'node.name': 'flag', 'log.level': undefined },
     })
-    expect(settings.node).toEqual({ name: 'flag', zone: 'env', mode: 'hybrid' })
+    expect(settings.node).toEqual({ name: 'flag', zone: 'env', mode: 'hybrid', memoryBytes: 0 })
     expect(settings.gc.intervalMs).toBe(7_200_000)
     expect(settings.log.level).toBe('info')
     expect(settings).toMatchObject({ dataDir, offline: false, version: packageVersion() })

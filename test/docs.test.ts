@@ -132,7 +132,7 @@ test('docs: each direct dependency has its line, and only those', () => {
 function markdown(): string[] {
   const below = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
   const docs = below.filter((path) => path.endsWith('.md')).map((path) => join('docs', path))
-  return ['README.md', 'CHANGELOG.md', ...docs]
+  return ['README.md', 'CHANGELOG.md', 'SECURITY.md', ...docs]
 }
 
 test('docs: the targets of links exist', () => {

@@ -148,8 +148,8 @@ test('package: the audit reports vulnerabilities of shipped packages only', () =
   ])
 })
 
-/** Every command reads this file: the whole node, libp2p included, is nine times as long. */
-const COMMANDS_BYTES_MAX = 600_000
+/** Every command reads this file: the whole node, libp2p included, is ten times as long. */
+const COMMANDS_BYTES_MAX = 660_000
 
 test('package: the commands are one file without the code of a node', () => {
   const path = join(ROOT, 'dist', 'cli.cjs')

@@ -79,6 +79,7 @@ test('packing: the package contains the program, the schema and the licences, bu
   for (const path of [
     'bin/dps-node.cjs',
     'dist/cli.cjs',
+    'dist/webauthn.cjs',
     'dist/index.js',
     'dist/web/index.html',
     'dist/THIRD-PARTY-LICENSES',
@@ -86,6 +87,7 @@ test('packing: the package contains the program, the schema and the licences, bu
     'docs/recovery.md',
     'protos/dps/api/v1/api.proto',
     'README.md',
+    'SECURITY.md',
     'CHANGELOG.md',
     'LICENSE-MIT',
     'LICENSE-APACHE',

@@ -423,7 +423,9 @@ describe('the last copies of files', () => {
     const remove = (...more: string[]) =>
       runCli(['--data-dir', reader.dataDir, 'cluster', 'remove', 'n1', ...more])
     const named = 'unreadable without n1: /film\nunreadable without n1: /film (earlier version)\n'
-    expect(await remove()).toMatchObject({ code: 1, stdout: named })
+    const refused = await remove()
+    expect(refused.code).toBe(1)
+    expect(refused.stdout.replace(/^revoke invitation .*\n/, '')).toBe(named)
     await expect(reader.client.cluster.remove({ peer: 'n1' })).rejects.toThrow('/film')
     expect((await remove('--force')).code).toBe(0)
     await holder.node.stop()

@@ -1,7 +1,10 @@
 /** The commands with which people, guests and programs get access, on a whole node. */
+import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { type CliOptions, cli, jsonLines } from './cli/support.js'
 import { startPeer } from './support/nodes.js'
+import { tempDir } from './support/temp.js'
 
 async function node() {
   const { client, dataDir, node } = await startPeer('people')
@@ -12,20 +15,22 @@ async function node() {
     return { code, stdout: stdout.trim().replace(/ {2,}/g, ' | '), stderr }
   }
   const json = async (argv: string) => jsonLines((await run(`${argv} --json`)).stdout)
-  return { run, json, url: node.api.url }
+  return { run, json, client, url: node.api.url }
 }
 
 test('user: people with a role, a folder and a quota', async () => {
   const { run, json } = await node()
   expect((await run('user ls')).stderr).toContain('dps-node user add NAME')
   const added = await run('user add mira --role reader --path /photos/ --quota 50GB')
-  expect(added.stdout).toMatch(/^mira \| reader \| \/photos \| 0 B of 46.6 GiB\npassword: \S{12,}$/)
+  expect(added.stdout).toMatch(
+    /^mira \| reader \| \/photos \| 0 B of 46.6 GiB \| 0 of 12207031 entries\npassword: \S{12,}$/,
+  )
   expect(await json('user ls')).toMatchObject([
     { name: 'mira', role: 'reader', paths: ['/photos'], hasPassword: true },
   ])
   const password = { stdin: [Buffer.from('a long enough password\n')] }
   const changed = await run('user set mira --role writer --password-stdin', password)
-  expect(changed.stdout).toBe('mira | writer | /photos | 0 B of 46.6 GiB')
+  expect(changed.stdout).toBe('mira | writer | /photos | 0 B of 46.6 GiB | 0 of 12207031 entries')
   expect((await json('user set mira --new-password'))[0]).toHaveProperty('password')
   for (const [argv, reason] of [
     ['user set mira', 'nothing to change'],
@@ -40,6 +45,9 @@ test('user: people with a role, a folder and a quota', async () => {
   }
   expect((await run('user rm mira')).stdout).toBe('removed the user mira')
   expect(await json('user ls')).toEqual([])
+
+  const created = await run('user add anna --path /team/anna --quota 5GB')
+  expect(created.stderr).toContain('created the folder /team/anna')
 })
 
 test('share, token: links for guests, and tokens for programs', async () => {
@@ -52,6 +60,12 @@ test('share, token: links for guests, and tokens for programs', async () => {
   expect(link).toMatchObject({ path: '/photos', upload: true, hasPassword: true, user: null })
   expect((await run('share ls')).stdout).toContain(' | guests add files, with a password | owner')
   expect(shared.stderr).not.toContain('never expires')
+  expect((await run(`share set ${link!.id} --max-size 1KiB --max-files 2`)).stdout).toContain(
+    'added 0 B of 1.0 KiB, 0 of 2 files',
+  )
+  expect((await json('share /photos --upload --max-files 0'))[0]).toMatchObject({
+    quota: { limitBytes: 1e9, limitFiles: 0 },
+  })
   expect((await run('share /photos')).stderr).toContain('the link never expires')
   expect((await json('share /photos'))[0]).toMatchObject({ upload: false, expires: null })
   expect((await run(`share rm ${link!.id}`)).stdout).toBe(`removed the link ${link!.id}`)
@@ -111,4 +125,66 @@ test('token: is never ignored silently, and its refusals speak of tokens', async
   expect(stderr).toMatch(/may only read.*dps-node token create/s)
   expect(stderr).not.toContain('is ignored')
   expect((await run(`s3 key create --node ${url}`, { env })).stderr).toContain('or S3 keys')
+})
+
+test('the everyday commands work for somebody with one folder, and none asks for more', async () => {
+  const { run, json, client, url } = await node()
+  await run('quota set /photos 1GB')
+  const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create --path /photos')).stdout }
+  const cwd = tempDir()
+  const ok = async (argv: string) => {
+    const { code, stdout, stderr } = await run(argv, { env, cwd })
+    expect(code, `${argv}: ${stderr}`).toBe(0)
+    return stdout
+  }
+  const saved = (path: string) => readFileSync(join(cwd, path), 'utf8')
+  mkdirSync(join(cwd, 'trip/day'), { recursive: true })
+  writeFileSync(join(cwd, 'trip/day/a'), 'one')
+  writeFileSync(join(cwd, 'b'), 'two', { mode: 0o640 })
+  await ok('put -r trip /photos/')
+  await run('history seal')
+  await ok('put b /photos/trip/day/a')
+
+  await ok('get /photos/trip/day/a')
+  await ok('get /photos/trip -o now')
+  await ok('get /photos/trip --at 1 -o then')
+  expect(['a', 'now/day/a', 'then/day/a'].map(saved)).toEqual(['two', 'two', 'one'])
+  expect(statSync(join(cwd, 'a')).mode).toBe(statSync(join(cwd, 'b')).mode)
+  expect(await ok('get /photos/trip/day/a -o -')).toBe('two')
+  expect(await ok('cat /photos/trip/day/a --at 1')).toBe('one')
+  expect(`${await ok('history ls')} ${await ok('history show 1')}`).not.toMatch(/files/i)
+  for (const argv of [
+    'ls -l',
+    'ls /photos --at 1',
+    'du',
+    'status',
+    'quota ls',
+    'stat /photos/trip/day/a',
+    'versions /photos/trip/day/a',
+    'restore /photos/trip/day/a',
+    'share /photos/trip',
+    'mkdir /photos/old',
+    'mv /photos/trip /photos/old',
+    'rm -r /photos/old',
+    'trash ls',
+    'undo',
+    'trash empty',
+  ]) {
+    await ok(argv)
+  }
+  expect(await ok('cat /photos/old/trip/day/a')).toBe('one')
+  expect(await json('audit --refused')).toEqual([])
+  const replaced = client.downloadPath('/photos/old/trip/day/a', { cid: 'another' })
+  await expect(replaced).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
+})
+
+test('commands for the node of this machine refuse another one, and touch neither', async () => {
+  const { run, url } = await node()
+  const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create')).stdout }
+  const mount = process.platform === 'linux' ? [`mount ${join(tempDir(), 'missing')}`] : []
+  for (const argv of [...mount, 'reset --force', 'stop']) {
+    const stderr = expect.stringContaining('works only on the machine of the node')
+    expect(await run(argv, { env }), argv).toMatchObject({ code: 2, stderr })
+  }
+  expect((await run('ls', { env })).stdout).toBe('photos/')
 })

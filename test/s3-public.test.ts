@@ -112,8 +112,9 @@ test('a policy opens what it names, and nothing else', async () => {
   expect((await client.node.status({})).publicBuckets).toMatchObject([shown])
   expect((await client.access.listAudit({})).entries).toContainEqual(
     expect.objectContaining({
-      method: 'S3/PutBucketPolicy',
-      subject: 'GetObject pub/*, ListBucket pub',
+      method: 'setPublicAccess',
+      paths: ['s3://site'],
+      subject: 'anybody may GetObject pub/*, ListBucket pub',
     }),
   )
   await admin.send('DELETE', '/site?policy')

@@ -1,8 +1,9 @@
 /** The WebDAV service of whole nodes. `test/interop/s3.test.ts` has programs of other projects. */
 import { request as httpRequest } from 'node:http'
 import { beforeAll, expect, test } from 'vitest'
+import { ApiClient } from '../src/client/index.js'
 import { type LocalPeer, startPeers } from './support/nodes.js'
-import { eventually } from './support/temp.js'
+import { cleanUp, eventually } from './support/temp.js'
 
 let peers: LocalPeer[]
 let token: string
@@ -82,6 +83,37 @@ test('a lock on one node holds on all, and for everything in the folder', async 
   const unlock = { node: 1, headers: { 'lock-token': lock } }
   expect((await send('UNLOCK', '/locked/', unlock)).status).toBe(204)
   expect((await send('PUT', '/locked/a', { body: 'three' })).status).toBe(204)
+})
+
+test('locks end when their holder may no longer write, and those of others stay', async () => {
+  const { client, node } = peers[0]!
+  const password = 'correct horse battery'
+  const body =
+    '<lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>'
+  await send('MKCOL', '/held/')
+  for (const name of ['removed', 'reader', 'stays']) {
+    await client.access.setUser({ name, isNew: true, password, paths: ['/held'] })
+    const login = `${name}:${password}`
+    expect((await send('LOCK', `/held/${name}`, { body, login })).status).toBe(201)
+  }
+  const { secret, token } = await client.access.createToken({})
+  const program = new ApiClient({ url: node.api.url, token: secret })
+  cleanUp(() => program.close())
+  await send('PUT', '/held/open', { body: 'x' })
+  const { handle } = await program.edit.openWrite({ client: 'a', path: '/held/open' })
+  await program.edit.lockFile({ handle, flock: true, exclusive: true, owner: 'a' })
+  const lockOpen = async () => (await send('LOCK', '/held/open', { body })).status
+  expect(await lockOpen()).toBe(423)
+
+  await client.access.removeUser({ name: 'removed' })
+  await client.access.setUser({ name: 'reader', role: 'reader' })
+  await client.access.removeToken({ id: token!.id })
+
+  const put = async (name: string) => (await send('PUT', `/held/${name}`, { node: 1, body })).status
+  for (const name of ['removed', 'reader'])
+    await eventually(name, async () => (await put(name)) === 204)
+  await eventually('the open file is free', async () => (await lockOpen()) === 200)
+  expect(await put('stays')).toBe(423)
 })
 
 test('a file that arrives without its length is stored only if it is complete', async () => {

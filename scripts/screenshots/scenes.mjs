@@ -240,6 +240,15 @@ export const SCENES = [
     },
   },
   {
+    name: 'account',
+    show: async (page) => {
+      await page.evaluate(() => {
+        location.hash = '#account'
+      })
+      await page.getByText('(this browser)').waitFor()
+    },
+  },
+  {
     name: 'people',
     show: async (page, { isWide }) => {
       await openSystem(page, '/people')

@@ -40,6 +40,8 @@ const ERROR_REASONS = {
   NEEDS_UPLOAD: 'local',
   /** A disk has no room for a write. Other limits, for example quotas, have the same code. */
   DISK_FULL: 'any node',
+  /** The quota of a folder has no room for a change. */
+  QUOTA_EXCEEDED: 'any node',
   /** A write counted on stored bytes that were removed or rewritten meanwhile. It has changed nothing, and can be repeated. */
   CONTENT_GONE: 'any node',
 } as const

@@ -26,11 +26,6 @@ export class Gathering<T extends { failed(error: unknown): void }> {
     return this.#isRunning && Math.max(this.#callers, this.#waiting.length) >= CALLERS_MIN
   }
 
-  /** Whether items wait for the next batch. */
-  get hasWaiting(): boolean {
-    return this.#waiting.length > 0
-  }
-
   add(item: T): void {
     this.#waiting.push(item)
     if (!this.#isRunning) void this.#run()

@@ -1,6 +1,7 @@
 /**
  * The basis of all other modules: errors, lifecycle, abort, clock, random, queues, batches, a limit of tasks, streams, workers and
- * their registry, turns of the event loop, decoding of messages, copies of shared memory, commands in hints, the size of a majority.
+ * their registry, turns of the event loop, decoding of messages, copies of shared memory, commands in hints, the size of a majority,
+ * the times at which disks wake.
  *
  * Goals: one error type with one table of codes; cancellation through all layers; time and
  * randomness that can be replaced in tests.
@@ -12,14 +13,17 @@ export * from './clock.js'
 export * from './command-form.js'
 export * from './copy-bytes.js'
 export { crc32, crc32c } from './crc.js'
+export * from './disk-rest.js'
 export * from './errors.js'
 export { EventQueue, everyMs, RunningOperations, streamEvents } from './events.js'
+export * from './fair-limit.js'
 export * from './free-memory.js'
 export { Gathering } from './gathering.js'
 export * from './human-bytes.js'
 export * from './lifecycle.js'
 export * from './limit.js'
 export * from './majority.js'
+export * from './memory-budget.js'
 export * from './messages.js'
 export * from './paced-worker.js'
 export * from './random.js'

@@ -1,5 +1,6 @@
 import type { AbortOptions } from './abort.js'
 import { type Clock, TIMER_MS_MAX, type Timers } from './clock.js'
+import { untilMultipleOf } from './disk-rest.js'
 import { DpsError, toDpsError } from './errors.js'
 import { withoutSecrets } from './secrets.js'
 import type { WorkerRegistry, WorkerState, WorkerStatus } from './worker-registry.js'
@@ -31,9 +32,17 @@ export interface PacedWorkerInit {
   retryMinMs?: number
   /** The longest time between two attempts. @default `retryMinMs` */
   retryMaxMs?: number
+  /**
+   * True for a task that mostly reacts to changes, which {@link PacedWorker.noteChange} announces. After a minute
+   * without one, it takes a step only every 15 seconds, together with the other such workers. @default false
+   */
+  slowsWhenIdle?: boolean
   /** Reports a failed step, except one that failed because the worker stops. */
   onError?(error: unknown, info: { failures: number; retryMs: number }): void
 }
+
+const IDLE_AFTER_MS = 60_000
+const IDLE_STEP_MS = 15_000
 
 /**
  * Repeats a background task: at intervals, after failures, and whenever something has changed. Steps
@@ -49,6 +58,8 @@ export class PacedWorker {
   #running: Promise<void> | undefined
   /** Set by a `wake` during a step: that step may have used old data, so another one follows. */
   #again = false
+  /** The shortest time that `wakeWithin` was given during a step. */
+  #withinMs: number | undefined
   /** Failed steps since the last successful one. */
   #failures = 0
   readonly #totals = { steps: 0, failures: 0, busyMs: 0 }
@@ -56,6 +67,10 @@ export class PacedWorker {
   #stepStartedMs: number | undefined
   /** Monotonic time of the next step, if a timer is set for it. */
   #dueMs: number | undefined
+  /** Monotonic time of the start, or of the last `noteChange`. */
+  #changedMs = 0
+  /** True while it waits for longer than its step has asked. */
+  #isSlowed = false
   #lastError: { error: DpsError; atMs: number } | undefined
 
   constructor(components: PacedWorkerComponents, step: Step, init: PacedWorkerInit) {
@@ -68,6 +83,7 @@ export class PacedWorker {
   start(delayMs = 0): void {
     if (this.#stopping !== undefined) return
     this.#stopping = new AbortController()
+    this.#changedMs = this.#components.clock.monotonicMs()
     this.#components.log.workers?.add(this)
     if (delayMs === 0) this.wake()
     else this.#wakeAfter(delayMs)
@@ -90,8 +106,25 @@ export class PacedWorker {
     if (this.#running !== undefined) return
     this.#cancel()
     this.#dueMs = undefined
+    this.#isSlowed = false
     // Starts only after `#running` is set, because the step itself may call `wake`.
     this.#running = Promise.resolve().then(() => this.#run(signal))
+  }
+
+  /** Like {@link wake}, but at the latest after `delayMs`, so that one step handles all that happens until then. */
+  wakeWithin(delayMs: number): void {
+    if (this.#stopping?.signal.aborted !== false) return
+    if (this.#running !== undefined) this.#withinMs = Math.min(delayMs, this.#withinMs ?? delayMs)
+    else if ((this.#dueMs ?? Infinity) > this.#components.clock.monotonicMs() + delayMs) {
+      this.#cancel()
+      this.#wakeAfter(delayMs)
+    }
+  }
+
+  /** Restores the full pace of a worker with `slowsWhenIdle`. Unlike `wake`, it adds no steps to a busy one. */
+  noteChange(): void {
+    this.#changedMs = this.#components.clock.monotonicMs()
+    if (this.#isSlowed) this.wake()
   }
 
   /** Resolves when no step is running and there is nothing more to do now. */
@@ -127,6 +160,7 @@ export class PacedWorker {
     let delayMs: number | undefined
     while (this.#again && !signal.aborted) {
       this.#again = false
+      this.#withinMs = undefined
       const startedMs = clock.monotonicMs()
       this.#stepStartedMs = startedMs
       delayMs = await this.#attempt(signal)
@@ -141,6 +175,7 @@ export class PacedWorker {
     }
     this.#running = undefined
     if (delayMs !== undefined && !signal.aborted) this.#wakeAfter(delayMs)
+    if (this.#withinMs !== undefined) this.wakeWithin(this.#withinMs)
   }
 
   async #attempt(signal: AbortSignal): Promise<number | undefined> {
@@ -174,7 +209,11 @@ export class PacedWorker {
 
   #wakeAfter(delayMs: number): void {
     const { clock, timers } = this.#components
-    const waitMs = Math.min(delayMs, TIMER_MS_MAX)
+    const isIdle = clock.monotonicMs() - this.#changedMs >= IDLE_AFTER_MS && this.#failures === 0
+    this.#isSlowed = this.#init.slowsWhenIdle === true && isIdle && delayMs < IDLE_STEP_MS
+    const waitMs = this.#isSlowed
+      ? untilMultipleOf(IDLE_STEP_MS, clock)
+      : Math.min(delayMs, TIMER_MS_MAX)
     this.#dueMs = clock.monotonicMs() + waitMs
     this.#cancel = timers.after(waitMs, () => this.wake())
   }

@@ -152,3 +152,13 @@ export function momentArgument(text: string): string {
 function badArgument(flag: string, text: string, accepts: string): Error {
   return usageError(`bad value for ${flag}: ${JSON.stringify(text)}`, `accepted: ${accepts}`)
 }
+
+/** Adds the options that decide which credentials end with a removed node. */
+export function removalOptions(command: Command): Command {
+  return command
+    .option(
+      '--lost',
+      'the machine is lost or stolen: revoke everything that it issued or knows, and replace the keys of the cluster',
+    )
+    .option('--keep-access', 'keep the tokens, links and S3 keys that its owner has created')
+}

@@ -15,19 +15,24 @@ export async function firstLine(stdin: CommandContext['io']['stdin']): Promise<s
   return text.split('\n', 1)[0]!.trim()
 }
 
+/** Whether a person is there to answer questions. */
+export function isAsked(context: CommandContext): boolean {
+  return context.io.stdin.isTTY === true && !context.json
+}
+
 /** Makes a proposal on the terminal, which Enter accepts. Returns undefined if stdin is not a terminal. */
 export async function isAccepted(
   context: CommandContext,
   question: string,
 ): Promise<boolean | undefined> {
-  if (context.io.stdin.isTTY !== true || context.json) return undefined
+  if (!isAsked(context)) return undefined
   context.io.stderr.write(`${question} [Y/n] `)
   return /^(y(es)?)?$/i.test(await firstLine(context.io.stdin))
 }
 
 /** Asks for a confirmation on the terminal. Returns false if stdin is not a terminal. */
 export async function isConfirmed(context: CommandContext, question: string): Promise<boolean> {
-  if (context.io.stdin.isTTY !== true || context.json) return false
+  if (!isAsked(context)) return false
   context.io.stderr.write(`${question} [y/N] `)
   return /^y(es)?$/i.test(await firstLine(context.io.stdin))
 }

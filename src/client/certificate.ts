@@ -23,7 +23,7 @@ export async function checkCertificate(
       'UNAUTHENTICATED',
       `the certificate of ${url} is not from the cluster that DPS_CA names`,
       {
-        hint: 'compare the address with that of the machine on which the token was created',
+        hint: 'compare the address with that of the machine on which the token was created; if the authority was replaced, ask an admin for the new fingerprint',
       },
     )
   }

@@ -236,18 +236,23 @@ export class ApiClient {
     return this.#download(`/v1/content/${names.join('/')}?${queryOf({ timeoutMs })}`, options)
   }
 
-  /** Like {@link download}, for a file of the namespace. */
+  /**
+   * Like {@link download}, for a file of the namespace.
+   *
+   * @param options.cid the content that the file must have. Otherwise the call fails with FAILED_PRECONDITION
+   */
   downloadPath(
     path: string,
-    options: Omit<DownloadOptions, 'path'> & { stale?: boolean; at?: number } = {},
+    options: Omit<DownloadOptions, 'path'> & { stale?: boolean; at?: number; cid?: string } = {},
   ): Promise<Download> {
-    const { timeoutMs, stale, at } = options
-    return this.#download(`${pathUrl(path)}?${queryOf({ timeoutMs, stale, at })}`, options)
+    const { timeoutMs, stale, at, cid } = options
+    return this.#download(`${pathUrl(path)}?${queryOf({ timeoutMs, stale, at })}`, options, cid)
   }
 
-  async #download(url: string, options: DownloadOptions): Promise<Download> {
+  async #download(url: string, options: DownloadOptions, cid?: string): Promise<Download> {
     const { offset = 0, length, signal } = options
     const headers: Record<string, string> = { [ACCEPT_ERROR_HEADER]: 'accept' }
+    if (cid !== undefined) headers['if-match'] = `"${cid}"`
     const ranged = offset > 0 || length !== undefined
     // A range of zero bytes can't be written, so the first byte is requested. Its answer also has
     // the size.

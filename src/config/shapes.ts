@@ -296,7 +296,7 @@ function scaled(whole: string, fraction: string | undefined, unit: number): numb
 
 /** Returns the shortest text that {@link parseSize} reads back exactly. */
 export function formatSize(bytes: number): string {
-  for (const unit of ['PiB', 'TiB', 'GiB', 'MiB', 'KiB', 'PB', 'TB', 'GB', 'MB', 'KB']) {
+  for (const unit of ['PiB', 'PB', 'TiB', 'TB', 'GiB', 'GB', 'MiB', 'MB', 'KiB', 'KB']) {
     const factor = SIZE_UNITS[unit.toLowerCase()]!
     if (bytes >= factor && bytes % factor === 0) return `${bytes / factor}${unit}`
   }

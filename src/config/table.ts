@@ -3,7 +3,7 @@
  * config.ts.
  */
 
-import { HOUR_MS, MINUTE_MS } from '../base/index.js'
+import { HOUR_MS, MEMORY_BYTES_MIN, MINUTE_MS } from '../base/index.js'
 import type { NodeSettings } from '../node/index.js'
 import { boolean, choice, duration, integer, list, type Shape, size, text } from './shapes.js'
 
@@ -68,6 +68,12 @@ const TABLE: Table = {
       doc: 'Who can find what is stored here. local_only: nobody, because the node has no network. cluster_only: members of the cluster. hybrid and cloud: everyone who knows the CID of something public. cloud also finds the public address of the node, and does not search the local network for peers.',
       fallback: 'hybrid',
       shape: choice(['local_only', 'cluster_only', 'hybrid', 'cloud']),
+    },
+    memoryBytes: {
+      key: 'node.memory',
+      doc: 'Memory budget: the sizes of caches and buffers, and the number of calls at once, follow it. auto: half of the machine’s memory, but at most 1536MiB and the limit of the container or service.',
+      fallback: 0,
+      shape: size({ word: 'auto', minBytes: MEMORY_BYTES_MIN }),
     },
   },
   network: {
@@ -359,7 +365,7 @@ const TABLE: Table = {
     },
     heartbeatMs: {
       key: 'raft.heartbeat',
-      doc: 'How often the leader sends a sign of life; at most a third of the election timeout.',
+      doc: 'How often the leader sends a sign of life; at most a third of the election timeout. While nothing changes, down to half as often.',
       fallback: 250,
       shape: duration({ minMs: 5, maxMs: 20_000 }),
     },
@@ -400,7 +406,7 @@ const TABLE: Table = {
     intervalMs: {
       key: 'gc.interval',
       doc: 'Longest time between two garbage collections; they come sooner while files change; never: only by `dps-node gc`.',
-      fallback: HOUR_MS,
+      fallback: 6 * HOUR_MS,
       shape: duration({ word: 'never', minMs: MINUTE_MS, maxMs: INTERVAL_MS_MAX }),
     },
   },

@@ -101,6 +101,11 @@ export class HashPool {
     this.#waiting = []
     await Promise.all(this.#threads.map((thread) => thread.close()))
   }
+
+  /** A worker keeps each shared buffer that it has read alive until it collects its garbage. Needs `--expose-gc`. */
+  async collectGarbage(): Promise<void> {
+    await Promise.all(this.#threads.map((thread) => thread.collectGarbage()))
+  }
 }
 
 interface Task {
@@ -141,6 +146,13 @@ class HashThread {
     if (this.#isFlushing) return
     this.#isFlushing = true
     process.nextTick(() => this.#flush())
+  }
+
+  async collectGarbage(): Promise<void> {
+    if (this.#worker === undefined) return
+    await new Promise((resolve, reject) => {
+      this.add({ job: { op: 'collect' }, cost: 0, resolve, reject })
+    })
   }
 
   #flush(): void {

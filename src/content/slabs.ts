@@ -1,5 +1,5 @@
 /** A pool of fixed-size buffers in shared memory, which worker threads can read in place. */
-import { type AbortOptions, DpsError } from '../base/index.js'
+import { type AbortOptions, DpsError, memoryFor } from '../base/index.js'
 
 export interface Slab {
   /** `slabBytes` long, on a SharedArrayBuffer. Contains old data of its previous user. */
@@ -10,21 +10,30 @@ export interface Slab {
 
 export interface SlabPoolInit {
   slabBytes: number
-  /** Largest number of slabs. Each one is created when it is first needed. */
+  /** Largest number of slabs. A small memory budget lowers it, down to two. */
   slabs: number
 }
 
 export class SlabPool {
+  /** The pools that have their memory. */
+  static readonly #allocated = new Set<SlabPool>()
   readonly #slabBytes: number
   readonly #slabs: number
   readonly #free: Uint8Array[] = []
   readonly #waiting = new Set<{ give(buffer: Uint8Array): void; fail(error: unknown): void }>()
-  #made = 0
   #closed = false
 
   constructor({ slabBytes, slabs }: SlabPoolInit) {
     this.#slabBytes = slabBytes
-    this.#slabs = slabs
+    this.#slabs = Math.min(slabs, Math.max(2, Math.floor(memoryFor('slabPool') / slabBytes)))
+  }
+
+  /**
+   * Drops the memory of all pools of which no slab is in use. It is freed once this thread and the hash workers have
+   * collected their garbage.
+   */
+  static dropUnused(): void {
+    for (const pool of SlabPool.#allocated) if (pool.#free.length === pool.#slabs) pool.#drop()
   }
 
   /**
@@ -35,7 +44,8 @@ export class SlabPool {
     const { signal } = options
     if (signal?.aborted) return Promise.reject(signal.reason)
     if (this.#closed) return Promise.reject(closed())
-    const buffer = this.#free.pop() ?? this.#make()
+    if (!SlabPool.#allocated.has(this)) this.#allocate()
+    const buffer = this.#free.pop()
     if (buffer !== undefined) return Promise.resolve(this.#lend(buffer))
     return new Promise((resolve, reject) => {
       const onAbort = () => waiter.fail(signal!.reason)
@@ -61,14 +71,25 @@ export class SlabPool {
   /** Waiting calls fail with CANCELLED. Slabs in use stay valid. */
   close(): void {
     this.#closed = true
-    this.#free.length = 0
+    this.#drop()
     for (const waiter of [...this.#waiting]) waiter.fail(closed())
   }
 
-  #make(): Uint8Array | undefined {
-    if (this.#made === this.#slabs) return undefined
-    this.#made++
-    return new Uint8Array(new SharedArrayBuffer(this.#slabBytes))
+  /**
+   * All slabs are one buffer. The C library maps a buffer of 32 MiB by itself, so only the pages that were written
+   * take memory, and all of them return to the system when it is freed.
+   */
+  #allocate(): void {
+    const memory = new SharedArrayBuffer(this.#slabs * this.#slabBytes)
+    for (let at = 0; at < memory.byteLength; at += this.#slabBytes) {
+      this.#free.push(new Uint8Array(memory, at, this.#slabBytes))
+    }
+    SlabPool.#allocated.add(this)
+  }
+
+  #drop(): void {
+    this.#free.length = 0
+    SlabPool.#allocated.delete(this)
   }
 
   #lend(buffer: Uint8Array): Slab {

@@ -128,6 +128,11 @@ export class CallFrameReader {
     return this.#held !== undefined || this.#skipBytes > 0
   }
 
+  /** The whole size of the frame of which a part has arrived. 0 if there is none. */
+  get heldFrameBytes(): number {
+    return this.#held?.byteLength ?? 0
+  }
+
   /**
    * Reads a piece of data. Returns whether a frame was completed. `piece` may be overwritten
    * after that. Throws what `onFrame` and `onTooLarge` throw; then the reader must not be used

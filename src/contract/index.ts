@@ -27,4 +27,5 @@ export {
   STALE_SINCE_HEADER,
   VERSION_HEADER,
 } from './http.js'
+export { DIRECTORY_BYTES_MAX, DIRECTORY_ENTRIES_MAX } from './limits.js'
 export { SHARED_KEY_CIPHERS } from './shared-key.js'

@@ -108,16 +108,16 @@ export class PeerLeases {
       for (const name of transactions.keys()) names.add(name)
     if (names.size === 0) return
     const over = new Set(await ended([...names], options))
-    for (const lease of left) if (over.has(lease.subject)) await lease.release()
+    const leases: (Lease | Promise<Lease>)[] = left.filter(({ subject }) => over.has(subject))
     for (const [peer, transactions] of this.#peers) {
       for (const [name, transaction] of transactions) {
         if (!over.has(name) && !this.#isExpired(transaction)) continue
         transactions.delete(name)
-        await (await transaction.lease).release()
+        leases.push(transaction.lease)
       }
-      // The peer may have begun other transactions meanwhile, in a new map.
-      if (this.#peers.get(peer)?.size === 0) this.#peers.delete(peer)
+      if (transactions.size === 0) this.#peers.delete(peer)
     }
+    await Promise.all(leases.map(async (lease) => (await lease).release()))
   }
 
   #open(transaction: string, ttlMs: number): Promise<Lease> {
@@ -135,13 +135,14 @@ export class PeerLeases {
     sizeBytes: number,
     options: AbortOptions,
   ): Promise<DpsError | undefined> {
-    const freeBytes = await this.#freeBytes(options)
+    const isMember = this.#components.isMember?.(peer) ?? false
+    const freeBytes = isMember ? Infinity : await this.#freeBytes(options)
     const transactions = this.#transactionsOf(peer)
     if (!transactions.has(transaction) && transactions.size >= this.#transactionsPerPeerMax) {
       const what = `peer ${peer} has ${transactions.size} unfinished transactions on this node`
       return new DpsError('RESOURCE_EXHAUSTED', what, { hint: 'try again when some have ended' })
     }
-    if (this.#components.isMember?.(peer)) return undefined
+    if (isMember) return undefined
     let bytes = sizeBytes
     for (const each of transactions.values()) bytes += each.bytes
     if (bytes <= freeBytes) return undefined

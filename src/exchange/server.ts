@@ -67,6 +67,8 @@ const RETRIEVE_BYTES_GUESS = 256 * 1024
 /** Number of `store` requests whose bytes are hashed and written at the same time. */
 const SLABS = 8
 const PATIENCE_MS_MAX = 50
+/** Up to this size, somebody waits for each message of a transaction. */
+const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
 
 /**
  * Serves `has` and `retrieve` for the chunks that a peer may read, and `store`, `sync` and `replicate` to
@@ -211,7 +213,12 @@ export class ChunkServer implements Part {
       const what = `store: ${body.byteLength} bytes for chunks of ${sizeBytes} bytes`
       throw new DpsError('INVALID_ARGUMENT', what)
     }
-    const transaction = await leases.leaseOf(peer, request.lease, sizeBytes, { signal })
+    const { lease, transactionBytes } = await leases.leaseOf(peer, request.lease, sizeBytes, {
+      signal,
+    })
+    const isSmall = transactionBytes <= SMALL_TRANSACTION_BYTES
+    // A file ends with its manifest.
+    const isLast = isSmall && !request.syncLater && request.chunks.at(-1)?.kind === 'manifest'
     const slab = await this.#slabs.acquire({ signal })
     let put: { stored: boolean }[]
     try {
@@ -228,13 +235,13 @@ export class ChunkServer implements Part {
       if (chunks.some(({ digest }, i) => compareDigests(actual[i]!, digest) !== 0)) {
         throw new DpsError('DATA_LOSS', 'store: the bytes do not match their digest')
       }
-      put = await store.put(chunks, { signal, lease: transaction.lease })
+      put = await store.put(chunks, { signal, lease, isLast })
     } finally {
       slab.release()
     }
     if (!request.syncLater) {
       // One barrier for several messages of a large transaction. It delays the end of a transaction by a millisecond for each MiB.
-      const patienceMs = Math.min(PATIENCE_MS_MAX, transaction.transactionBytes / 2 ** 20)
+      const patienceMs = isSmall ? 0 : Math.min(PATIENCE_MS_MAX, transactionBytes / 2 ** 20)
       await store.barrier({ signal, patienceMs })
     }
     this.#countBytes('in', sizeBytes)

@@ -16,6 +16,7 @@
  * await server.start()
  */
 export { BrowserSessions } from './access/browser-sessions.js'
+export { LoginRevoker } from './access/login-revoker.js'
 export { publishEventToWire } from './api/codec.js'
 export { AuditLog } from './audit/audit-log.js'
 export { loadApiServer } from './load-server.js'

@@ -2,21 +2,23 @@
  * The API's server: one port for HTTP and for connections of our own client. Each call of both
  * takes the same way (see {@link CallRunner}).
  */
+
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { type CommandForm, DpsError, type Part, systemClock, systemTimers } from '../base/index.js'
 import type { Buckets, PathLocks } from '../drive/index.js'
-import type { AuthorityStore } from '../metadata/index.js'
 import type { Log, Metrics, SpanRecorder, UserDelays } from '../observability/index.js'
 import { AccessControl } from './access/access-control.js'
 import { type BrowserSessions, loginUrl } from './access/browser-sessions.js'
+import { assign, Connections } from './access/connections.js'
 import { LinkPasswords } from './access/link-passwords.js'
 import { LoginLimits } from './access/login-limits.js'
+import type { LoginRevoker } from './access/login-revoker.js'
 import { OpenIdLogins, type OpenIdSettings } from './access/openid.js'
 import { Passkeys } from './access/passkeys.js'
-import { isKnown } from './access/principal.js'
+import type { Principal } from './access/principal.js'
 import { Principals } from './access/principals.js'
 import { type QuorumFacts, type StaleReadLimits, StaleReads } from './access/stale-reads.js'
 import { CallConnection, type CallConnectionInit } from './api/call-connection.js'
@@ -24,9 +26,10 @@ import { CallRecorder } from './api/call-recorder.js'
 import { CallRunner, type ExplainFull } from './api/call-runner.js'
 import type { ApiMethod } from './api/methods.js'
 import { apiMethods, type Services } from './api/services.js'
-import { isForOthers } from './http/addresses.js'
+import { isForOthers, unmapped } from './http/addresses.js'
 import { ApiListener, type ApiListenerHandlers, urlOf } from './http/listener.js'
 import { Senders, type SendersInit } from './http/senders.js'
+import { MemoryBudget } from './limits/budget.js'
 import { adminRoutes } from './routes/admin-routes.js'
 import { authorityRoutes } from './routes/authority-routes.js'
 import { ByteTransfer } from './routes/byte-transfer.js'
@@ -54,8 +57,8 @@ import { davRoutes } from './webdav/routes.js'
 export interface ApiServerComponents extends Services {
   /** Keeps thumbnails of pictures. @default none are made */
   thumbnails?: ThumbnailTable
-  /** Signs certificates for connections of other machines. Without it, only this machine can connect. */
-  authorities?: Pick<AuthorityStore, 'open'>
+  /** Tells when all logins of browsers have ended. @default they never do */
+  logins?: Pick<LoginRevoker, 'onEnded'>
   /** @default the node is never cut off from a quorum */
   quorumContact?: QuorumFacts
   buckets: Buckets
@@ -122,12 +125,11 @@ export interface ApiServerInit extends SendersInit {
   requestTimeoutMs?: number
   /** Idle connections are closed after this long. @default 60_000 */
   keepAliveTimeoutMs?: number
-  /**
-   * Largest number of connections. Beyond it, the oldest one without a valid token is closed.
-   * @default 256
-   */
+  /** Largest number of connections of all ports: see {@link Connections}. @default 512 */
   connectionsMax?: number
-  /** Largest size of a message; enough for a directory of about 500,000 entries. @default 64 MiB */
+  /** The memory for all calls: see {@link MemoryBudget}. @default its share of `node.memory` */
+  memoryBytes?: number
+  /** Lowers the largest size of a message. @default each method has its own */
   requestBytesMax?: number
   /** Milliseconds for which running calls may continue when the node stops. @default 2_000 */
   stopGraceMs?: number
@@ -149,6 +151,8 @@ export class ApiServer implements Part {
   readonly #sharedKeyListener: ApiListener | undefined
   readonly #recorder: CallRecorder
   readonly #runner: CallRunner
+  readonly #budget: MemoryBudget
+  readonly #allConnections: Connections
   readonly #unaryMethods: ReadonlyMap<string, ApiMethod>
   readonly #connectionInit: CallConnectionInit
   readonly #connections = new Set<CallConnection>()
@@ -175,23 +179,46 @@ export class ApiServer implements Part {
     const { quorumContact } = components
     const staleReads =
       quorumContact && init.staleReads && new StaleReads(quorumContact, init.staleReads)
-    this.#runner = new CallRunner(this.#recorder, clock, components.explainFull, staleReads)
-    principals.onEnded((ended) => this.#runner.endCallsOf(ended))
+    this.#budget = new MemoryBudget(init.memoryBytes)
+    const connections = new Connections(init.connectionsMax)
+    this.#allConnections = connections
+    this.#runner = new CallRunner(
+      this.#recorder,
+      this.#budget,
+      clock,
+      components.explainFull,
+      staleReads,
+    )
+    const endAllOf = (ended: Pick<ReadonlySet<Principal>, 'has'>) => {
+      this.#runner.endCallsOf(ended)
+      connections.closeThoseOf(ended, (principal) => this.#runner.isOutlived(principal))
+    }
+    components.logins?.onEnded(() => principals.endLogins())
+    sessions.onChange(() => principals.check())
+    principals.onEnded(endAllOf)
+    const isRemovedKey = ({ credential }: Principal) =>
+      credential?.kind === 's3Key' && people.hasEnded(credential)
+    people.onChange(() => endAllOf({ has: isRemovedKey }))
     this.#connectionInit = {
       headersTimeoutMs: init.headersTimeoutMs ?? 10_000,
       keepAliveTimeoutMs: init.keepAliveTimeoutMs ?? 60_000,
       unaryTimeoutMs: init.unaryTimeoutMs ?? 60_000,
       requestTimeoutMs: init.requestTimeoutMs ?? 60_000,
-      requestBytesMax: init.requestBytesMax ?? 64 * 1024 * 1024,
+      requestBytesMax: init.requestBytesMax ?? Number.POSITIVE_INFINITY,
     }
-    const methods = apiMethods(components, {
-      web: () => publicUrl ?? this.url,
-      s3: () => publicUrl ?? this.#s3?.url ?? this.url,
-      remote: () => {
-        if (publicUrl !== undefined) return { url: publicUrl, ca: '', isPublicUrl: true }
-        return isForOthers(this.#host) ? this.#certificates?.address(this.port) : undefined
+    const limits = new LoginLimits(systemClock)
+    const methods = apiMethods(
+      { ...components, limits },
+      {
+        web: () => publicUrl ?? this.url,
+        s3: () => publicUrl ?? this.#s3?.url ?? this.url,
+        authorityHosts: () => this.#certificates?.authorityHosts() ?? [],
+        remote: () => {
+          if (publicUrl !== undefined) return { url: publicUrl, ca: '', isPublicUrl: true }
+          return isForOthers(this.#host) ? this.#certificates?.address(this.port) : undefined
+        },
       },
-    })
+    )
     this.#unaryMethods = new Map(
       methods.flatMap((method) =>
         method.isUnary ? [[`${method.desc.parent.typeName}/${method.desc.name}`, method]] : [],
@@ -202,7 +229,12 @@ export class ApiServer implements Part {
       const worker = join(init.webDir, '..', 'thumbnail-worker.js')
       // The first disk is that of the data directory, which also has this table.
       const hasRoom = async () => (await disks.list())[0]?.state !== 'full'
-      this.#thumbnails = new Thumbnails({ table, worker, hasRoom })
+      this.#thumbnails = new Thumbnails({
+        table,
+        worker,
+        hasRoom,
+        memoryBytes: this.#budget.pictureBytes,
+      })
     }
     const { authorities } = components
     const hosts = [this.#host, init.s3Address?.host ?? 'localhost']
@@ -222,7 +254,6 @@ export class ApiServer implements Part {
       )
     }
     const transfer = new ByteTransfer(this.#recorder)
-    const limits = new LoginLimits(systemClock)
     const passwords = new LinkPasswords(limits)
     const paths = pathRoutes({ namespace, transfer })
     const logins = new BasicLogins({ access: this.#access, principals, people, limits })
@@ -232,7 +263,7 @@ export class ApiServer implements Part {
     const publicName = new URL(publicUrl ?? 'http://localhost').hostname
     const { isPublicBucket = () => false } = components
     const s3 = new S3Api(
-      { buckets, transfer, hashes, s3Keys, isPublicBucket, clock: systemClock },
+      { buckets, transfer, hashes, s3Keys, limits, isPublicBucket, clock: systemClock },
       {
         allowsStaleReads: init.staleReads?.isForS3 ?? false,
         allowsSignatureV2: init.s3SignatureV2 ?? true,
@@ -285,21 +316,21 @@ export class ApiServer implements Part {
           webAppRoute(this.#access, init.webDir, init.commandForm),
           s3,
         ),
-        onAuthenticated: (socket) => this.#listener.markAuthenticated(socket),
+        connections,
       },
       this.#connectionInit,
     )
     const listening = {
       ...this.#connectionInit,
-      connectionsMax: init.connectionsMax ?? 256,
       plainHttpFrom: [...trustedProxies, ...(init.plainHttpFrom ?? [])],
     }
     if (init.s3Address !== undefined) {
-      const parts = { access: this.#access, runner: this.#runner, senders, s3 }
+      const parts = { access: this.#access, runner: this.#runner, senders, connections, s3 }
       const plainHttpFrom = [...trustedProxies, ...(init.s3PlainHttpFrom ?? [])]
       this.#s3 = new S3Listener(parts, { ...listening, ...init.s3Address, plainHttpFrom })
     }
     const handlers: ApiListenerHandlers = {
+      connection: (socket) => connections.add(socket),
       request: (request, response) => http.handle(request, response),
       checkContinue: (request, response) =>
         http.handle(request, response, () => (response as ServerResponse).writeContinue()),
@@ -359,15 +390,18 @@ export class ApiServer implements Part {
 
   /** Serves a connection of our own client until one side closes it. */
   #connect(socket: Socket): void {
+    const counted = this.#allConnections.of(socket)
+    const from = unmapped(socket.remoteAddress)
     const connection = new CallConnection(
       socket,
       {
         methods: this.#unaryMethods,
         runner: this.#runner,
+        budget: this.#budget,
         recorder: this.#recorder,
         authenticate: (token) => {
           const principal = this.#access.principalOfToken(token)
-          if (isKnown(principal)) this.#listener.markAuthenticated(socket)
+          if (counted !== undefined) assign(counted, principal, from)
           return principal
         },
       },

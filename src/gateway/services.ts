@@ -31,10 +31,12 @@ import type {
 } from '../healing/index.js'
 import type {
   AccessDirectory,
+  AuthorityStore,
   Cluster,
   History,
   PastSpace,
   S3Keys,
+  ScopeOptions,
   SpaceUse,
 } from '../metadata/index.js'
 import type { CallOptions, OpenContent } from '../read/index.js'
@@ -91,10 +93,18 @@ export type NamespaceFiles = Pick<
 
 export type VersionFiles = Pick<
   Namespace['past'],
-  'versions' | 'trash' | 'restore' | 'undo' | 'empty' | 'sealedInTrash' | 'windows' | 'setWindow'
+  | 'versions'
+  | 'trash'
+  | 'restore'
+  | 'undo'
+  | 'empty'
+  | 'sealedInTrash'
+  | 'hasQuota'
+  | 'windows'
+  | 'setWindow'
 >
 
-export type QuotaControl = Pick<Quotas, 'list' | 'set'>
+export type QuotaControl = Pick<Quotas, 'list' | 'set' | 'cancelUploads'>
 
 export type FileEditing = Pick<
   OpenFiles,
@@ -117,13 +127,24 @@ export type ResumableUploads = Pick<Uploads, 'create' | 'state' | 'append' | 're
 
 export type PeopleControl = Pick<
   AccessDirectory,
-  'user' | 'token' | 'users' | 'tokens' | 'change' | 'onChange'
+  | 'user'
+  | 'token'
+  | 'users'
+  | 'tokens'
+  | 'logins'
+  | 'catchUp'
+  | 'auditRecords'
+  | 'change'
+  | 'onChange'
+  | 'hasEnded'
 >
 
 export type ClusterControl = Pick<
   Cluster,
   | 'status'
   | 'invite'
+  | 'invitations'
+  | 'endInvitation'
   | 'join'
   | 'leave'
   | 'onlyCopies'
@@ -135,6 +156,8 @@ export type ClusterControl = Pick<
   | 'setNode'
   | 'wake'
 >
+
+export type AuthorityControl = Pick<AuthorityStore, 'open' | 'replace' | 'names' | 'onChange'>
 
 export type HistoryControl = Pick<
   History,
@@ -295,7 +318,8 @@ export interface PingResult {
 /** The node's own part of the API. Peers are identified by id, the beginning of it, or name. */
 export interface NodeControl {
   id(call?: CallOptions): Promise<NodeIdentity>
-  status(call?: CallOptions): Promise<NodeStatus>
+  /** With a scope, it has no sums of everybody's files, no paths of this machine, and no texts of problems. */
+  status(call?: CallOptions & ScopeOptions): Promise<NodeStatus>
   /** Must be cheap, because probes call it often. */
   health(call?: CallOptions): Promise<NodeHealth>
   /**

@@ -10,7 +10,7 @@
  * Only files named in MANIFEST count, because a crash can leave half-written tables and logs that
  * were already replayed.
  */
-import { readdir, readFile } from 'node:fs/promises'
+import { open, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { readLevelLog } from './log-format.js'
 import { isWholeTable } from './table.js'
@@ -45,18 +45,44 @@ export async function damagedLevelFiles(path: string): Promise<LevelDamage> {
   if (damagedAt !== undefined) damage.logs.push(`${manifest} at byte ${damagedAt}`)
   const { tables, log } = liveFiles(records)
   const names = (await readdir(path)).sort()
+  const read = fileReader()
   for (const name of names) {
     const number = Number.parseInt(name, 10)
     if (/^\d+\.(ldb|sst)$/.test(name) && tables.has(number)) {
-      if (!isWholeTable(await readFile(join(path, name)))) damage.tables.push(name)
+      if (!isWholeTable(await read(join(path, name)))) damage.tables.push(name)
     } else if (/^\d+\.log$/.test(name) && number >= log) {
-      const found = readLevelLog(await readFile(join(path, name))).damagedAt
+      const found = readLevelLog(await read(join(path, name))).damagedAt
       if (found !== undefined) damage.logs.push(`${name} at byte ${found}`)
     }
   }
   const present = names.some((name) => /\.log$/.test(name) && Number.parseInt(name, 10) === log)
   if (log > 0 && !present) damage.logs.push(`log ${log}, which is missing`)
   return damage
+}
+
+/**
+ * Reads files into one buffer, so the bytes of a file are valid only until the next is read. With a buffer for each, a large
+ * database would fill the memory faster than it is collected.
+ */
+function fileReader(): (path: string) => Promise<Buffer> {
+  let buffer = Buffer.alloc(0)
+  return async (path) => {
+    const file = await open(path)
+    try {
+      const { size } = await file.stat()
+      // With room to spare, because most tables are about as large as the first.
+      if (size > buffer.length) buffer = Buffer.allocUnsafe(Math.ceil(size * 1.25))
+      let length = 0
+      while (length < size) {
+        const { bytesRead } = await file.read(buffer, length, size - length, length)
+        if (bytesRead === 0) break
+        length += bytesRead
+      }
+      return buffer.subarray(0, length)
+    } finally {
+      await file.close()
+    }
+  }
 }
 
 /** The first and the last key of a table. */

@@ -53,9 +53,13 @@ export class MountLocks {
         const answer = await link
           .call(({ edit }) => edit.lockFile(lock, { signal, ...(wait && { timeoutMs: WAIT_MS }) }))
           .catch((error) => {
-            if (!wait || toDpsError(error).code !== 'DEADLINE_EXCEEDED') throw error
+            const { code } = toDpsError(error)
+            if (code === 'PERMISSION_DENIED' && request.type === 'read') return 'skipped' as const
+            if (!wait || code !== 'DEADLINE_EXCEEDED') throw error
             return undefined
           })
+        // A reader gets no lock, and programs like SQLite would not read without one.
+        if (answer === 'skipped') return
         if (answer === undefined) continue
         if (answer.state === 'refused') throw new Refusal('EAGAIN')
         if (answer.state === 'deadlock') throw new Refusal('EDEADLK')

@@ -5,6 +5,7 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import {
   type AbortOptions,
   type Clock,
+  DISK_REST_MS,
   DpsError,
   type Part,
   systemClock,
@@ -49,7 +50,7 @@ type PeerListener = (peerId: string) => void
 const DIAL_TIMEOUT_MS = 15_000
 const ADDRESS_AGE_MS = 72 * 3_600_000
 /** Number of times that the addresses of connected peers are renewed before they would expire. */
-const RENEWALS_PER_AGE = 36
+const RENEWALS_PER_AGE = ADDRESS_AGE_MS / DISK_REST_MS
 
 export class Host implements Part, StreamOpener {
   readonly serviceId = 'host'

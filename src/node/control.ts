@@ -28,7 +28,7 @@ import type {
   SwarmPeer,
 } from '../gateway/index.js'
 import type { AlertSender, ClusterWatch, SpaceMeter } from '../healing/index.js'
-import type { AutomaticJoin, Cluster } from '../metadata/index.js'
+import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import type { NamespaceParts } from './namespace.js'
@@ -127,28 +127,34 @@ export class Control implements NodeControl {
     }
   }
 
-  async status(call: CallOptions = {}): Promise<NodeStatus> {
+  async status({ scope, ...call }: CallOptions & ScopeOptions = {}): Promise<NodeStatus> {
     const { host, discovery, disks, store, references, cluster, paths } = this.#components
     const { settings, peerId, instanceId } = this.#init
-    const content = await this.#unlessDisksFail(call, async () => {
+    const ofEverybody = <T>(work: () => Promise<T>) =>
+      scope ? undefined : this.#unlessDisksFail(call, work)
+    const content = await ofEverybody(async () => {
       const { chunks, bytes } = await store.stats(call)
       return { files: await references.countKeptRoots(call), chunks, bytes }
     })
-    const providing: DiscoveryStatus = discovery?.status() ?? { roots: 0, waiting: 0 }
+    const providing: DiscoveryStatus = (!scope && discovery?.status()) || { roots: 0, waiting: 0 }
     // When no node is running, the command itself opens the cluster data here, to show its last
     // known state.
     await this.#unlessDisksFail(call, () => cluster.open())
     const { mode, ...place } = cluster.brief()
     const isLocal = settings.node.mode === 'local_only'
-    const space = await this.#unlessDisksFail(call, () => this.#components.space.meter.current())
+    const space = await ofEverybody(() => this.#components.space.meter.current())
     const health = await this.health(call)
     const ifKnown = <T>(work: () => Promise<T>) =>
       this.#unlessDisksFail(call, work).catch(() => {
         call.signal?.throwIfAborted()
         return undefined
       })
-    const past = await ifKnown(() => paths.namespace.past.space(call))
-    const publicBuckets = await ifKnown(() => paths.buckets.public.list({ ...call, stale: true }))
+    const past = scope ? undefined : await ifKnown(() => paths.namespace.past.space(call))
+    const publicBuckets = await ifKnown(() =>
+      paths.buckets.public.list({ ...call, stale: true, scope }),
+    )
+    // The used bytes don't grow with a put of what the node has already, which would confirm a guess.
+    const ownDisks = (await ofEverybody(() => disks.list(call))) ?? []
     const reachability = host?.reachability()
     return {
       peerId,
@@ -158,9 +164,9 @@ export class Control implements NodeControl {
       mode: isLocal ? settings.node.mode : mode,
       cluster: place,
       peers: host?.peers().length ?? 0,
-      disks: (await this.#unlessDisksFail(call, () => disks.list(call))) ?? [],
+      disks: ownDisks,
       ...(content && { content }),
-      health,
+      health: scope ? { ...health, problems: [] } : health,
       addrs: host?.addrs() ?? [],
       uptimeMs: performance.now() - this.#startedAtMs,
       providing: {

@@ -195,6 +195,7 @@ export function durabilityPlane(
   const monitor: Monitor = new Monitor({
     watch: () => watch,
     history: metadataParts.history,
+    changes,
     table: tableOf(environment, 'monitor'),
     log,
     clock: systemClock,

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { rename, rm, writeFile } from 'node:fs/promises'
 import { type Clock, type Part, systemTimers } from '../base/index.js'
 import { ConfiguredBuckets } from '../drive/index.js'
-import { BrowserSessions, type CallOptions, loadApiServer } from '../gateway/index.js'
+import { BrowserSessions, type CallOptions, LoginRevoker, loadApiServer } from '../gateway/index.js'
 import type { ImaginedFailure } from '../healing/index.js'
 import { namespaceTotals } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
@@ -64,7 +64,13 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     monotonicMs: () => metadataParts.clock.monotonicMs(),
     confirmedNow: (sinceMs) => metadataParts.clock.confirmedNow(sinceMs),
   }
-  const sessions = new BrowserSessions({ clock, table })
+  const sessions = new BrowserSessions({
+    clock,
+    table,
+    people,
+    nodeName: () => nodeNameOf(settings),
+  })
+  const logins = new LoginRevoker({ people, sessions, table, log })
   const services = {
     clock,
     audit,
@@ -147,6 +153,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       authorities: metadataParts.authorities,
       quorumContact: metadataParts.quorumContact,
       sessions,
+      logins,
       thumbnails: tableOf(environment, 'thumbnails'),
       log,
       metrics,
@@ -191,7 +198,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     },
     settings.offline ? [] : settings.s3.buckets,
   )
-  const parts: Part[] = [...(spans ? [spans] : []), configuredBuckets, sessions, audit, api]
+  const parts: Part[] = [...(spans ? [spans] : []), configuredBuckets, sessions, logins, audit, api]
   if (!settings.offline) {
     parts.push(apiFile(dir.paths.api, () => ({ url: api.url, token, instanceId })))
   }

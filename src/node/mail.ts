@@ -1,6 +1,7 @@
 /** Sends alerts by mail, through a server that the user has configured. */
 import { DpsError } from '../base/index.js'
 import type { AlertMessage, AlertReceiver } from '../healing/index.js'
+import { isLoopback } from '../parsing/index.js'
 
 export interface MailSettings {
   /** The address that the mails go to. */
@@ -49,7 +50,7 @@ async function openTransport(server: URL) {
   const { createTransport } = await import('nodemailer')
   const { protocol, hostname, port, username, password } = server
   const host = hostname.replace(/^\[|\]$/g, '')
-  const isHere = host === 'localhost' || host === '::1' || host.startsWith('127.')
+  const isHere = host === 'localhost' || isLoopback(host)
   return createTransport({
     host,
     secure: protocol === 'smtps:',

@@ -95,6 +95,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       members,
       current,
       network,
+      memberKeys,
       clockDeviations: () => clock.deviations(),
       timeDoubt: () => clock.doubt(),
       makeRoom: storage.makeRoom,
@@ -148,6 +149,8 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     },
     { peerId },
   )
+  direct.onChange(() => reports.noteChange())
+  direct.onApplied(() => reports.noteChange())
   const quorumContact = new QuorumContact(
     {
       metadata,

@@ -17,6 +17,7 @@ import {
   Buckets,
   ContentHasher,
   hashOf,
+  Intake,
   Namespace,
   OpenFiles,
   PathLocks,
@@ -39,7 +40,6 @@ import {
   NamespaceJanitor,
   type NodeReports,
   pathsOf,
-  QuotaWorker,
   type Restoring,
   UNKNOWN_SPACE,
 } from '../metadata/index.js'
@@ -144,7 +144,6 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   )
   const janitor = new NamespaceJanitor({ metadata, clock, timers: systemTimers, log })
   const folderPolicies = new FolderPolicyWorker({ metadata, clock, timers: systemTimers, log })
-  const quotaWorker = new QuotaWorker({ metadata, clock, timers: systemTimers, log })
   const hasher = new ContentHasher({ meta: init.meta, files, hashes, metadata, log })
   const writes = new Writes({
     metadata,
@@ -157,7 +156,9 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     log,
     placementSync,
   })
+  const intake = new Intake(references.uncollected)
   const namespace = new Namespace({
+    intake,
     clock,
     metadata,
     files,
@@ -171,6 +172,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     hasher,
   })
   const uploads = new Uploads({
+    intake,
     references,
     log,
     store,
@@ -182,6 +184,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     table: init.uploadTable,
   })
   const editing = new OpenFiles({
+    intake,
     metadata,
     clock,
     peerId,
@@ -250,7 +253,6 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       placementSync,
       janitor,
       folderPolicies,
-      quotaWorker,
       namespace,
       ...(lazy ? [] : [uploads, editing, pathLocks, holderFetch, formerSlices, keptFolders]),
       ...(lazy ? [] : [hasher, lifecycle]),

@@ -5,14 +5,19 @@
 
 import { randomUUID } from 'node:crypto'
 import { uptime } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { runInNewContext } from 'node:vm'
 import {
   DpsError,
   Lifecycle,
+  type Part,
+  setMemoryBudget,
   systemClock,
   systemTime,
   toDpsError,
   WorkerRegistry,
 } from '../base/index.js'
+import { SlabPool } from '../content/index.js'
 import { type ApiServer, AuditLog } from '../gateway/index.js'
 import {
   ClusterClock,
@@ -28,9 +33,12 @@ import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
 import { gatewayPlane } from './gateway.js'
+import { memoryRelease } from './memory-release.js'
 import { metadataPlane } from './metadata.js'
 import type { NodeSettings } from './settings.js'
-import { storageOf } from './storage.js'
+import { type Storage, storageOf } from './storage.js'
+
+const COLLECT_AGAIN_MS = 100
 
 /** A complete peer. Start it only once; a stopped node can't be started again. */
 export class DpsNode {
@@ -124,6 +132,7 @@ async function startParts(
   instanceId: string,
   askToStop: () => void,
 ): Promise<Running> {
+  setMemoryBudget(settings.node.memoryBytes)
   const dir = await DataDir.open(settings.dataDir, { create: !settings.offline })
   const undo: (() => Promise<unknown>)[] = [() => dir.close()]
   // Continues after an error: a part that does not stop must not keep the databases open and the
@@ -208,10 +217,32 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
     ...durability.parts,
     ...gateway.parts,
     ...data.background,
+    ...memoryParts(environment, storage),
     ...(metadataParts.automaticJoin === undefined ? [] : [metadataParts.automaticJoin]),
     gateway.ready,
   ]
   return { host, api, token, parts }
+}
+
+/** Empty unless the process may collect its garbage (`--expose-gc`), as `bin/dps-node.cjs` allows it. */
+function memoryParts({ log }: Environment, { hashes }: Storage): Part[] {
+  // Only a context that was created after the flag was set has the function.
+  const collect = runInNewContext('globalThis.gc') as (() => void) | undefined
+  if (collect === undefined) return []
+  const usage = () => {
+    const { user, system } = process.cpuUsage()
+    const { heapTotal, arrayBuffers } = process.memoryUsage()
+    return { cpuMs: (user + system) / 1000, bytes: heapTotal + arrayBuffers }
+  }
+  const release = async () => {
+    SlabPool.dropUnused()
+    await hashes.collectGarbage()
+    collect()
+    // V8 shrinks its young generation only when it has seen two collections with few allocations in between.
+    await sleep(COLLECT_AGAIN_MS)
+    collect()
+  }
+  return [memoryRelease({ usage, release, ...systemTime, log })]
 }
 
 function hostOf(environment: Environment, members: ClusterMembers): Host {

@@ -27,8 +27,8 @@ export interface NodeSettings {
   commandForm?: CommandForm
   /** The settings that no report may contain, as `section.property`. */
   secrets: readonly string[]
-  /** With `isHostName`, no name was chosen: see {@link nodeNameOf}. */
-  node: { name: string; isHostName?: boolean; zone: string; mode: Mode }
+  /** With `isHostName`, no name was chosen: see {@link nodeNameOf}. `memoryBytes` 0: automatic. */
+  node: { name: string; isHostName?: boolean; zone: string; mode: Mode; memoryBytes: number }
   network: {
     listen: string[]
     announce: string[]

@@ -27,8 +27,8 @@ export interface HistogramInit<Label extends string> extends MetricInit<Label> {
 }
 
 /**
- * Interval of the timer that measures event loop delay. prom-client's default of 10 ms would cause
- * most of an idle node's CPU use.
+ * Interval of the timer that measures event loop delay. prom-client's default of 10 ms would cost
+ * an idle node more CPU time than all of its work.
  */
 const LOOP_PRECISION_MS = 100
 
@@ -40,6 +40,8 @@ const SECONDS_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60]
  */
 export class Metrics {
   readonly #registry = new Registry()
+  /** Runs before the first scrape. */
+  #prepare: (() => void) | undefined
 
   get contentType(): string {
     return this.#registry.contentType
@@ -96,6 +98,8 @@ export class Metrics {
    * Adds metrics of the process: memory, event loop delay, garbage collection, file descriptors.
    * Resident memory includes pages of mapped files, which the system can reclaim. Anonymous memory
    * is what the process itself uses.
+   *
+   * Delays and garbage collections are measured from the first scrape on, because measuring wakes the process.
    */
   collectProcess(): void {
     if (anonymousBytes() !== undefined) {
@@ -105,10 +109,17 @@ export class Metrics {
         collect: (gauge) => gauge.set(anonymousBytes() ?? 0),
       })
     }
-    collectDefaultMetrics({
-      register: this.#registry,
-      eventLoopMonitoringPrecision: LOOP_PRECISION_MS,
-    })
+    this.#prepare = () => {
+      const register = this.#registry
+      const { user, system } = process.cpuUsage()
+      collectDefaultMetrics({ register, eventLoopMonitoringPrecision: LOOP_PRECISION_MS })
+      // prom-client counts only from now on.
+      const add = (name: string, microseconds: number) =>
+        (register.getSingleMetric(name) as Counter).inc(microseconds / 1e6)
+      add('process_cpu_user_seconds_total', user)
+      add('process_cpu_system_seconds_total', system)
+      add('process_cpu_seconds_total', user + system)
+    }
   }
 
   /** The current value of a counter. 0 if there is no such counter, or if it has not counted anything. */
@@ -123,11 +134,14 @@ export class Metrics {
 
   /** Returns all metrics in the format of {@link contentType}. */
   text(): Promise<string> {
+    this.#prepare?.()
+    this.#prepare = undefined
     return this.#registry.metrics()
   }
 
   /** Removes every metric. Counters that are still in use have no effect afterwards. */
   clear(): void {
+    this.#prepare = undefined
     this.#registry.clear()
   }
 }

@@ -3,18 +3,18 @@
  * what it used last. When the limit is reached, the share that was not used for the longest time
  * gives way first.
  */
-import { LRUCache } from 'lru-cache'
 
-const TOTAL_BYTES = 64 * 1024 * 1024
-const SHARE_BYTES = 32 * 1024 * 1024
+import { LRUCache } from 'lru-cache'
+import { memoryFor } from '../base/index.js'
+
 const IDLE_MS = 10_000
 /** Enough to keep the disk and several peers busy while one reader sends. */
 const AHEAD_BYTES_MAX = 8 * 1024 * 1024
 
 export interface HandleMemoryInit {
-  /** Limit for all handles. @default 64 MiB */
+  /** Limit for all handles. @default their share of `node.memory` */
   totalBytes?: number
-  /** Limit for each handle. @default 32 MiB */
+  /** Limit for each handle. @default half of that share */
   shareBytes?: number
   /** A share that was not used for this long is emptied. @default 10_000 */
   idleMs?: number
@@ -28,7 +28,8 @@ export class HandleMemory {
   #timer: NodeJS.Timeout | undefined
 
   constructor(init: HandleMemoryInit = {}) {
-    this.#init = { totalBytes: TOTAL_BYTES, shareBytes: SHARE_BYTES, idleMs: IDLE_MS, ...init }
+    const totalBytes = memoryFor('handles')
+    this.#init = { totalBytes, shareBytes: totalBytes / 2, idleMs: IDLE_MS, ...init }
   }
 
   get usedBytes(): number {

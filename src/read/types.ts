@@ -4,6 +4,7 @@ import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import type { DirectoryEntry } from '../content/index.js'
 import type { CopyResult, EntryKind, Notice, PublishSource } from '../ingest/index.js'
+import type { CallerOptions } from '../metadata/index.js'
 import type { RequestIds } from '../observability/index.js'
 
 export type FetchEvent =
@@ -48,7 +49,7 @@ export interface StatResult {
 }
 
 /** Passed on with a request, up to the last peer that it reaches. */
-export interface CallOptions extends AbortOptions, RequestIds {
+export interface CallOptions extends AbortOptions, RequestIds, CallerOptions {
   /** Set for calls that only read, if their caller accepts a stale answer. See `ReadOptions` of the metadata. */
   onStale?: (() => void) | undefined
 }

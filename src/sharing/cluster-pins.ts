@@ -8,6 +8,7 @@ import { cidOfBytes, formatCid } from '../content/index.js'
 import type { PlacementSync } from '../healing/index.js'
 import type { Notice } from '../ingest/index.js'
 import {
+  type CallerOptions,
   clusterPinOf,
   clusterPins,
   copiesCount,
@@ -75,7 +76,7 @@ export class ClusterPins {
     }
     if (summary === undefined) return
     try {
-      const pin = { policy, name: options.name ?? '' }
+      const pin = { policy, name: options.name ?? '', caller: call.caller }
       const copies = await repeatIfGone(() => this.#place(cid, summary, pin, wanted, signal))
       const full = wanted.code === undefined ? wanted.copies : wanted.code.parity + 1
       if (copies < full) yield fewCopies(copies, full)
@@ -91,7 +92,7 @@ export class ClusterPins {
   async #place(
     cid: CID,
     { kind, sizeBytes }: FetchSummary,
-    { policy, name }: { policy: string; name: string },
+    { policy, name, caller }: CallerOptions & { policy: string; name: string },
     wanted: WantedCopies,
     signal: AbortSignal,
   ): Promise<number> {
@@ -101,7 +102,7 @@ export class ClusterPins {
     if (isFolder && policyOf(before, policy).needed > 1) throw uncodedFolder(cid, policy)
     // A pin is public.
     const isWhole = wanted.code === undefined
-    const write = await writes.begin({ wanted: { ...wanted, isWhole }, signal })
+    const write = await writes.begin({ wanted: { ...wanted, isWhole }, caller, signal })
     const copiesOnline = (view: View) => {
       const online = writes.nodes().filter(({ isOnline }) => isOnline)
       return copiesCount(view, cid.bytes, (id) => online.some((node) => node.peerId === id))

@@ -6,6 +6,7 @@
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../base/index.js'
 import {
+  type Caller,
   type CommandOf,
   contentOf,
   type EntryChange,
@@ -19,6 +20,7 @@ import {
   type PutItem,
   pathAt,
   putItemBytesMax,
+  type ResultOf,
   refusal,
   type View,
   type WrittenContent,
@@ -27,6 +29,7 @@ import type { ChunkStore, Lease } from '../store/index.js'
 import type { EndedExtent } from './extent-writer.js'
 import type { HolderChoice } from './holder-choice.js'
 import type { LocalPlacements, TransactionName } from './local-placements.js'
+import type { WriteTransactions } from './transaction.js'
 import { checkCopies, type WantedCopies } from './wanted-copies.js'
 
 /** Longest wait for the path of a committed entry, because the rest of the put waits too. */
@@ -37,7 +40,7 @@ const WAITING_MAX = 4 * PUT_ITEMS_MAX
 export interface CommitsComponents {
   holderChoice: Pick<HolderChoice, 'onlineCounter'>
   metadata: Pick<MetadataClient, 'execute' | 'read'>
-  placementSync: Pick<LocalPlacements, 'place'>
+  placementSync: Pick<LocalPlacements, 'place' | 'placeSoon'>
   store: Pick<ChunkStore, 'barrier'>
   /** Peer id of this node, which makes the changes. */
   peerId: string
@@ -47,6 +50,7 @@ export interface CommitsInit {
   transaction: TransactionName
   lease: Lease
   wanted: WantedCopies
+  caller: Caller | undefined
   signal: AbortSignal
 }
 
@@ -84,8 +88,14 @@ interface PendingEntry {
   failed(error: unknown): void
 }
 
+interface Components extends CommitsComponents {
+  transactions: Pick<WriteTransactions, 'nextTtlMs' | 'addSpare' | 'forgetSpare'>
+}
+
 export class Commits {
-  readonly #components: CommitsComponents
+  /** The log index of the first commit. 0 until then. */
+  change = 0
+  readonly #components: Components
   readonly #init: CommitsInit
   #waiting: PendingEntry[] = []
   #running: Promise<void> | undefined
@@ -94,7 +104,7 @@ export class Commits {
   #isClosed = false
   #failure: { error: unknown } | undefined
 
-  constructor(components: CommitsComponents, init: CommitsInit) {
+  constructor(components: Components, init: CommitsInit) {
     this.#components = components
     this.#init = init
   }
@@ -176,31 +186,17 @@ export class Commits {
   }
 
   async #commit(batch: readonly PendingEntry[]): Promise<void> {
-    const { metadata, placementSync, peerId: by } = this.#components
-    const { transaction, lease, wanted, signal } = this.#init
-    const { transactionId, clusterId } = transaction
-    const closes = this.#isFinishing && this.#waiting.length === 0
     await this.#checkCopies(batch)
-    const put = { transactionId, ...withPlacements(batch), closes, copies: wanted.copies, by }
-    const result = await metadata.execute({ type: 'put', ...put }, { signal, clusterId })
-    this.#isClosed = closes
-    let index = 0
-    const own = batch.flatMap(({ file, ended }, i) => {
-      const change = result.items[i]
-      if (file === undefined || change === undefined || 'code' in change) return []
-      index = change.version
-      return ended?.isOwn ? [file] : []
-    })
-    const covering = own.some(({ isUnleased }) => isUnleased) ? undefined : lease
-    await placementSync.place(
-      own.map(({ cid }) => cid),
-      covering,
+    const { items, index } = await this.#put(batch)
+    const own = batch.filter(({ ended }, i) => ended?.isOwn && items[i] && !('code' in items[i]))
+    const view = await this.#viewAt(index)
+    await this.#place(
+      own.map(({ file }) => file!),
       index,
     )
-    const view = await this.#viewAt(index)
     const copiesOnline = this.#components.holderChoice.onlineCounter()
     for (const [i, { item, file, done, failed }] of batch.entries()) {
-      const change = result.items[i]
+      const change = items[i]
       if (change === undefined)
         failed(new DpsError('INTERNAL', 'the cluster returned no result for a put'))
       else if ('code' in change) failed(refusal(change))
@@ -209,6 +205,45 @@ export class Commits {
         done({ ...change, path: view && pathAt(view, item.place), copies })
       }
     }
+  }
+
+  async #put(batch: readonly PendingEntry[]): Promise<Required<ResultOf<'put'>>> {
+    const { metadata, transactions, peerId: by } = this.#components
+    const { transaction, wanted, caller, signal } = this.#init
+    const { transactionId, clusterId } = transaction
+    const closes = this.#isFinishing && this.#waiting.length === 0
+    const nextTtlMs = closes ? transactions.nextTtlMs : undefined
+    const next = nextTtlMs !== undefined && { nextTtlMs }
+    const put = {
+      transactionId,
+      ...withPlacements(batch),
+      closes,
+      ...next,
+      copies: wanted.copies,
+      by,
+    }
+    const sentAtMs = Date.now()
+    try {
+      const options = { signal, clusterId, caller, isReadBack: true }
+      const { items, index = 0 } = await metadata.execute({ type: 'put', ...put }, options)
+      this.#isClosed = closes
+      this.change ||= index
+      if (next) transactions.addSpare({ transactionId: index, clusterId }, sentAtMs)
+      return { items, index }
+    } catch (error) {
+      transactions.forgetSpare()
+      throw error
+    }
+  }
+
+  /** Waits only for files that the lease doesn't cover, or that peers of the swarm may ask for at once. */
+  async #place(own: readonly WrittenFile[], index: number): Promise<void> {
+    const { placementSync } = this.#components
+    const { lease, wanted } = this.#init
+    const cids = own.map(({ cid }) => cid)
+    if (own.some(({ isUnleased }) => isUnleased)) await placementSync.place(cids, undefined, index)
+    else if (wanted.isWhole) await placementSync.place(cids, lease, index)
+    else placementSync.placeSoon(cids, lease, index)
   }
 
   /** @throws UNAVAILABLE if a file has fewer copies than its policy demands */
@@ -236,10 +271,8 @@ export class Commits {
    * Returns this node's state once it includes the commit, or undefined when that takes too long.
    */
   async #viewAt(index: number): Promise<View | undefined> {
-    const { metadata } = this.#components
     try {
-      const view = await metadata.read({ stale: true })
-      return view.appliedIndex >= index ? view : await metadata.read({ timeoutMs: PATH_MS })
+      return await this.#components.metadata.read({ index, timeoutMs: PATH_MS })
     } catch {
       // The entry is committed, so a failure to find its path must not fail the put.
       return undefined

@@ -28,9 +28,12 @@ export interface LocalPlacements {
     index: number,
     options?: { isComplete?: boolean },
   ): Promise<void>
+  /** Like {@link place} for complete contents, but together with others within a moment. */
+  placeSoon(cids: readonly CID[], lease: Lease, index: number): void
   /**
-   * Ends a put that failed or whose outcome is unknown. Closes its transaction, keeps what it may have
-   * committed, then releases its lease.
+   * Releases the lease of a write that has ended, as soon as what the write has committed is kept without it.
+   *
+   * @param transaction is closed first. Needed unless it is closed, and all that it committed here was passed to `place` or `placeSoon`
    */
-  abandon(transaction: TransactionName | undefined, lease: Lease): void
+  release(lease: Lease, transaction?: TransactionName): void
 }

@@ -61,7 +61,7 @@ import { checkCopies } from './wanted-copies.js'
 import type { Write, WriteInit, Writes } from './write.js'
 
 const LOOK_MS = 2_000
-/** The segments of all files are read at this interval, or less often if that takes more than `SCAN_SHARE` of the time. */
+/** After changes, the segments of all files are read at this interval, or less often if that takes more than `SCAN_SHARE` of the time. */
 const SCAN_MS = 10_000
 const SCAN_SHARE = 0.02
 /** Extents per look, for each group of extents. */
@@ -77,7 +77,7 @@ type Extents = Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan'>
 
 export interface RewriterComponents {
   writes: Pick<Writes, 'begin' | 'nodes' | 'loader'>
-  metadata: Pick<Metadata, 'read'>
+  metadata: Pick<Metadata, 'read' | 'onApplied'>
   /** `index` is undefined until the state was read. */
   overview: { readonly index: Extents | undefined }
   clock: Pick<Clock, 'monotonicMs'>
@@ -106,9 +106,12 @@ export class Rewriter implements Part {
   #extents: Schedule = new Map()
   #contents: Schedule = new Map()
   #scanAtMs = 0
+  /** The applied index and the online nodes at the last scan. */
+  #scanned = ''
   #failure: DpsError | undefined
   /** The number of extents that a look passes over, because earlier looks found nothing to do with them. */
   #skipped = 0
+  #unhook = () => {}
 
   constructor(components: RewriterComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -116,16 +119,19 @@ export class Rewriter implements Part {
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
       name: 'rewriter',
+      slowsWhenIdle: true,
       retryMinMs: LOOK_MS,
       onError: (err) => this.#log.debug({ err }, 'could not rewrite; trying again'),
     })
   }
 
   async start(): Promise<void> {
+    this.#unhook = this.#components.metadata.onApplied(() => this.#worker.noteChange())
     this.#worker.start()
   }
 
   stop(): Promise<void> {
+    this.#unhook()
     return this.#worker.stop()
   }
 
@@ -146,10 +152,14 @@ export class Rewriter implements Part {
     this.#extents = await this.#runDue(this.#extentJobs(view, index), this.#extents, signal)
     const startMs = clock.monotonicMs()
     if (startMs < this.#scanAtMs) return
+    const facts = [view.appliedIndex, ...this.#online()].join()
+    const isDue = [...this.#contents.values()].some(({ dueMs }) => dueMs <= startMs)
+    if (facts === this.#scanned && !isDue) return
     const jobs = await this.#contentJobs(view, index, signal)
     const restMs = Math.max(SCAN_MS, (clock.monotonicMs() - startMs) / SCAN_SHARE)
     this.#contents = await this.#runDue(jobs, this.#contents, signal)
     this.#scanAtMs = clock.monotonicMs() + restMs
+    this.#scanned = facts
   }
 
   /** One job that fails must not hold up the others. */
@@ -333,11 +343,14 @@ export class Rewriter implements Part {
     })
   }
 
-  async #writing<T>(init: WriteInit, work: (write: Write) => Promise<T>): Promise<T> {
+  async #writing<T>(
+    init: Omit<WriteInit, 'caller'>,
+    work: (write: Write) => Promise<T>,
+  ): Promise<T> {
     if (this.#takers() < init.wanted.copiesMin) {
       throw new DpsError('UNAVAILABLE', 'too few nodes can take a copy now')
     }
-    const write = await this.#components.writes.begin(init)
+    const write = await this.#components.writes.begin({ ...init, caller: undefined })
     try {
       return await work(write)
     } finally {

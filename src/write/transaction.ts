@@ -10,12 +10,91 @@ import type { LocalPlacements, TransactionName } from './local-placements.js'
 const LEASE_TTL_MS = 24 * 3600 * 1000
 /** After this long without a renewal, the leader may close a transaction. */
 const TRANSACTION_TTL_MS = 10 * 60 * 1000
+/** A spare transaction is used within this time, so that two renewals can be tried before it expires. */
+const SPARE_MS = 3 * 60 * 1000
+/** So many writes at the same time need one command each. */
+const SPARE_MAX = 64
 
 export interface TransactionComponents {
-  metadata: Pick<MetadataClient, 'execute' | 'status'>
-  placementSync: Pick<LocalPlacements, 'ready' | 'abandon'>
+  metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
+  placementSync: Pick<LocalPlacements, 'ready' | 'release'>
   references: Pick<References, 'openLease'>
   peerId: string
+}
+
+/** Opens the transactions of one node. */
+export class WriteTransactions {
+  readonly #components: TransactionComponents
+  /** Transactions that commits have opened for later writes, the youngest last. The leader closes those that stay unused. */
+  #spare: (TransactionName & { openedAtMs: number })[] = []
+  #opened = 0
+
+  constructor(components: TransactionComponents) {
+    this.#components = components
+  }
+
+  /** Needs a command only if there is no spare transaction. */
+  async open(
+    purpose: typeof PUT_PURPOSE | typeof REWRITE_PURPOSE,
+    signal: AbortSignal,
+  ): Promise<WriteTransaction> {
+    const { placementSync, references } = this.#components
+    await placementSync.ready({ signal })
+    // After a crash, nothing is freed until the transactions of this process are closed and their contents are kept.
+    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose, isVolatile: true })
+    try {
+      const name = (await this.#takeSpare()) ?? (await this.#openNew(signal))
+      this.#opened++
+      return new WriteTransaction(this.#components, name, lease)
+    } catch (error) {
+      // If the cluster has opened the transaction after all, it expires by itself, because nothing
+      // uses it.
+      await lease.release()
+      throw error
+    }
+  }
+
+  /** For `PutCommand.nextTtlMs`. Undefined if no further spare transaction is useful, as after the only write of a process. */
+  get nextTtlMs(): number | undefined {
+    return this.#opened > 1 && this.#spare.length < SPARE_MAX ? TRANSACTION_TTL_MS : undefined
+  }
+
+  /** @param openedAtMs the time of this machine before the command was sent that has opened it */
+  addSpare(name: TransactionName, openedAtMs: number): void {
+    this.#spare.push({ ...name, openedAtMs })
+  }
+
+  /** Call it after a failed commit: if its transaction was closed, the spare ones may be closed too. */
+  forgetSpare(): void {
+    this.#spare = []
+  }
+
+  async #takeSpare(): Promise<TransactionName | undefined> {
+    const { metadata } = this.#components
+    const { clusterId, leader } = metadata.status()
+    // Without a quorum, a write fails before its bytes are sent.
+    if (leader === undefined) return undefined
+    const view = await metadata.read({ stale: true })
+    // The date goes on while the machine sleeps, unlike the monotonic clock.
+    const nowMs = Date.now()
+    this.#spare = this.#spare.filter(
+      (spare) => spare.clusterId === clusterId && Math.abs(nowMs - spare.openedAtMs) < SPARE_MS,
+    )
+    for (let spare = this.#spare.pop(); spare !== undefined; spare = this.#spare.pop()) {
+      const { transactionId } = spare
+      const isClosed = view.appliedIndex >= transactionId && !transactionOf(view, transactionId)
+      if (!isClosed) return { transactionId, clusterId }
+    }
+    return undefined
+  }
+
+  async #openNew(signal: AbortSignal): Promise<TransactionName> {
+    const { metadata, peerId: holder } = this.#components
+    const command = { type: 'openTransaction' as const, holder, ttlMs: TRANSACTION_TTL_MS }
+    const { clusterId } = metadata.status()
+    const { transactionId } = await metadata.execute(command, { signal, clusterId })
+    return { transactionId, clusterId }
+  }
 }
 
 export class WriteTransaction {
@@ -25,32 +104,7 @@ export class WriteTransaction {
   readonly #timer: NodeJS.Timeout
   #over = false
 
-  static async open(
-    components: TransactionComponents,
-    purpose: typeof PUT_PURPOSE | typeof REWRITE_PURPOSE,
-    signal: AbortSignal,
-  ): Promise<WriteTransaction> {
-    const { metadata, placementSync, references, peerId } = components
-    await placementSync.ready({ signal })
-    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose })
-    try {
-      const command = {
-        type: 'openTransaction' as const,
-        holder: peerId,
-        ttlMs: TRANSACTION_TTL_MS,
-      }
-      const { clusterId } = metadata.status()
-      const { transactionId } = await metadata.execute(command, { signal, clusterId })
-      return new WriteTransaction(components, { transactionId, clusterId }, lease)
-    } catch (error) {
-      // If the cluster has opened the transaction after all, it expires by itself, because nothing
-      // uses it.
-      placementSync.abandon(undefined, lease)
-      throw error
-    }
-  }
-
-  private constructor(components: TransactionComponents, name: TransactionName, lease: Lease) {
+  constructor(components: TransactionComponents, name: TransactionName, lease: Lease) {
     const { transactionId, clusterId } = name
     this.#components = components
     this.name = name
@@ -68,19 +122,21 @@ export class WriteTransaction {
     return this.#over
   }
 
-  /** Ends the transaction after a command has closed it. Everything that it committed is kept by now. */
-  async end(): Promise<void> {
-    this.#over = true
-    clearInterval(this.#timer)
-    await this.lease.release()
+  /** Ends the transaction after a command has closed it. */
+  end(): void {
+    this.#end(undefined)
   }
 
   /** Ends the transaction when it is not known what it committed. Has no effect after `end`. */
   abandon(): void {
+    this.#end(this.name)
+  }
+
+  #end(open: TransactionName | undefined): void {
     if (this.#over) return
     this.#over = true
     clearInterval(this.#timer)
-    this.#components.placementSync.abandon(this.name, this.lease)
+    this.#components.placementSync.release(this.lease, open)
   }
 }
 

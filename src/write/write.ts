@@ -3,7 +3,7 @@
  * copies are, and commits.
  *
  * @example
- * const write = await writes.begin({ wanted: copiesOfPut(view, policy), signal })
+ * const write = await writes.begin({ wanted: copiesOfPut(view, policy), caller, signal })
  * try {
  *   const file = await write.addStored(cid, sizeBytes) // or `beginFile` for a stream
  *   return await write.commit({ place, content, attributes }, file)
@@ -12,10 +12,11 @@
  * }
  */
 import type { CID } from 'multiformats/cid'
-import { DpsError, type Random, systemRandom, toDpsError } from '../base/index.js'
+import { DpsError, memoryFor, type Random, systemRandom, toDpsError } from '../base/index.js'
 import { type ErasureCode, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
 import { blocksOf, type SmallTree } from '../ingest/index.js'
 import {
+  type Caller,
   type CommandOf,
   contentOf,
   holdersOf,
@@ -40,12 +41,11 @@ import {
   PUT_PURPOSE,
   REWRITE_PURPOSE,
   type TransactionComponents,
-  WriteTransaction,
+  type WriteTransaction,
+  WriteTransactions,
 } from './transaction.js'
 import type { WantedCopies } from './wanted-copies.js'
 
-/** Memory for the chunks of all writes on their way to other nodes. */
-const COPIES_BYTES = 32 * 1024 * 1024
 /** Each attempt sees the current segments, so more than two are rarely needed. */
 const GONE_ATTEMPTS = 3
 
@@ -72,10 +72,13 @@ export interface WritesComponents {
 
 export interface WriteInit {
   wanted: WantedCopies
+  /** Each commit checks the rights that this caller has then. Undefined for the node itself and its owner. */
+  caller: Caller | undefined
   signal: AbortSignal
 }
 
 interface WriteComponents extends WritesComponents {
+  transactions: WriteTransactions
   holderChoice: HolderChoice
   window: ByteWindow
 }
@@ -100,7 +103,9 @@ export class Writes {
 
   constructor(components: WritesComponents) {
     const holderChoice = new HolderChoice({ nodes: () => components.nodes() }, components)
-    this.#components = { ...components, holderChoice, window: new ByteWindow(COPIES_BYTES) }
+    const transactions = new WriteTransactions(components)
+    const window = new ByteWindow(memoryFor('copies'))
+    this.#components = { ...components, transactions, holderChoice, window }
   }
 
   /** The nodes that may hold files, including this one. */
@@ -113,13 +118,13 @@ export class Writes {
     return blockLoader(this.#components, root, { signal })
   }
 
-  /** @throws UNAVAILABLE without a quorum; RESOURCE_EXHAUSTED if this disk is full */
+  /** @throws UNAVAILABLE without a leader */
   async begin(init: WriteInit): Promise<Write> {
     const purpose = init.wanted.isRewrite ? REWRITE_PURPOSE : PUT_PURPOSE
     return new Write(
       this.#components,
       init,
-      await WriteTransaction.open(this.#components, purpose, init.signal),
+      await this.#components.transactions.open(purpose, init.signal),
     )
   }
 }
@@ -127,6 +132,7 @@ export class Writes {
 /** Stores files under one policy, and commits them. All its commits are one change for `undo`. Call `close` at its end. */
 export class Write {
   readonly wanted: WantedCopies
+  readonly caller: Caller | undefined
   readonly #components: WriteComponents
   readonly #signal: AbortSignal
   readonly #transaction: WriteTransaction
@@ -138,21 +144,27 @@ export class Write {
 
   constructor(
     components: WriteComponents,
-    { wanted, signal }: WriteInit,
+    { wanted, caller, signal }: WriteInit,
     transaction: WriteTransaction,
   ) {
     const { name, lease } = transaction
     this.wanted = wanted
+    this.caller = caller
     this.#components = components
     this.#signal = signal
     this.#transaction = transaction
     this.#copies = new Copies(components, { name: leaseNameOf(name), lease, wanted, signal })
-    this.#commits = new Commits(components, { transaction: name, lease, wanted, signal })
+    this.#commits = new Commits(components, { transaction: name, lease, wanted, caller, signal })
   }
 
-  /** The number of this change. */
+  /** The number of its transaction. */
   get id(): number {
     return this.#transaction.name.transactionId
+  }
+
+  /** The number of this change for `undo`. 0 before its first commit. */
+  get change(): number {
+    return this.#commits.change
   }
 
   /** Protects what is stored on this disk until the write has ended. */
@@ -300,7 +312,7 @@ export class Write {
   ): Promise<Promise<Committed>[]> {
     const outcomes = await this.#commits.finish(last)
     if (this.#placesLater) this.#transaction.abandon()
-    else await this.#transaction.end()
+    else this.#transaction.end()
     return outcomes
   }
 
@@ -322,7 +334,11 @@ export class Write {
     if (this.#transaction.isOver) throw new DpsError('CANCELLED', 'the write was closed')
     const { clusterId } = this.#transaction.name
     try {
-      return (await metadata.execute(command, { signal, clusterId })) as ResultOf<T>
+      return (await metadata.execute(command, {
+        signal,
+        clusterId,
+        caller: this.caller,
+      })) as ResultOf<T>
     } catch (error) {
       this.#hasFailed = true
       throw error

@@ -1,6 +1,6 @@
 /** Buffers that are freed without the garbage collector. */
-import { expect, test } from 'vitest'
-import { freeMemory } from '../../src/base/index.js'
+import { expect, onTestFinished, test } from 'vitest'
+import { freeMemory, MEMORY_BYTES_MIN, memoryFor, setMemoryBudget } from '../../src/base/index.js'
 
 const MIB = 1024 * 1024
 
@@ -15,4 +15,17 @@ test('freeMemory: small buffers and shared memory stay', () => {
   const all = [Buffer.from('in a pool'), new Uint8Array(new SharedArrayBuffer(MIB))]
   for (const bytes of all) freeMemory(bytes)
   expect(all.map(({ length }) => length)).toEqual([9, MIB])
+})
+
+test('memory budget: shares grow with it, and beyond 1.5 GiB only that for calls', () => {
+  onTestFinished(() => setMemoryBudget(0))
+  const MIB = 2 ** 20
+  const sharesAt = (bytes: number) => {
+    setMemoryBudget(bytes)
+    return [memoryFor('calls') / MIB, memoryFor('chunkWrites') / MIB]
+  }
+  expect(sharesAt(MEMORY_BYTES_MIN)).toEqual([48, 4])
+  expect(sharesAt(1024 * MIB)).toEqual([482, 20])
+  expect(sharesAt(1536 * MIB)).toEqual([768, 32])
+  expect(sharesAt(4096 * MIB)).toEqual([2194, 32])
 })

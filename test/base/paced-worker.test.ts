@@ -77,6 +77,21 @@ test('paced worker: a wake replaces the look that was due', async () => {
   expect([looks, ...timers.waiting.values()]).toEqual([1, 100])
 })
 
+test('paced worker: a wake with a delay only ever brings the next look forward, also during a look', async () => {
+  let during = () => {}
+  const { timers, work } = recurring(async () => {
+    during()
+    return 1000
+  })
+  work.start(1000)
+  for (const delayMs of [2000, 100, 500]) work.wakeWithin(delayMs)
+  expect([...timers.waiting.values()]).toEqual([100])
+  during = () => work.wakeWithin(50)
+  timers.fire()
+  await work.settled()
+  expect([...timers.waiting.values()]).toEqual([50])
+})
+
 test('paced worker: a stop ends the look, waits for it, and can be followed by a start', async () => {
   let looks = 0
   let ended = 0

@@ -124,7 +124,7 @@ test('cluster invite: stdout has only the token, stderr explains it', async () =
     cluster: {
       invite: async (options) => {
         asked.push(options)
-        return { token: 'dpsjoin1abc', expiresAtMs: Date.UTC(2027, 0, 1), uses: 2 }
+        return { id: 'i1', token: 'dpsjoin1abc', expiresAtMs: Date.UTC(2027, 0, 1), uses: 2 }
       },
     },
   })
@@ -134,7 +134,7 @@ test('cluster invite: stdout has only the token, stderr explains it', async () =
   expect(asked).toEqual([{ ttlMs: 600_000, uses: 2 }])
   const { stdout } = await node.cli(['cluster', 'invite', '--json'])
   expect(jsonLines(stdout)).toEqual([
-    { token: 'dpsjoin1abc', expires: '2027-01-01T00:00:00.000Z', uses: 2 },
+    { id: 'i1', token: 'dpsjoin1abc', expires: '2027-01-01T00:00:00.000Z', uses: 2 },
   ])
 })
 
@@ -214,7 +214,7 @@ describe('cluster leave', () => {
   const examples = ['/a', '/b/c']
 
   test('cluster leave: reports the old and the new cluster', async () => {
-    const leave = async () => ({ ...left, left: true, examples })
+    const leave = async () => ({ ...left, left: true, examples, revoked: [] })
     const node = await fakeNode({ cluster: { leave } })
     const { stdout, stderr } = await node.cli(['cluster', 'leave'])
     expect(stderr).toContain('the only copies of 7 files are on that node')
@@ -230,7 +230,7 @@ describe('cluster leave', () => {
     const asked: boolean[] = []
     const leave = async ({ force }: { force: boolean }) => {
       asked.push(force)
-      return { ...left, left: force, examples }
+      return { ...left, left: force, examples, revoked: [] }
     }
     const node = await fakeNode({ cluster: { leave } })
     const refused = await node.cli(['cluster', 'leave'])

@@ -746,6 +746,30 @@ describe('publish', () => {
     })
   })
 
+  // Other systems allow only shorter targets.
+  test.runIf(process.platform === 'linux')(
+    'publish: a folder that is too large for one request is refused before any upload',
+    async () => {
+      const files: Partial<ContentFiles> = {
+        // biome-ignore lint/correctness/useYield: it fails before the first event
+        async *publishPaths() {
+          throw new DpsError('FAILED_PRECONDITION', 'the node sees another file')
+        },
+        publishStream: () => expect.unreachable(),
+      }
+      const { cli } = await fakeNode({ files })
+      const cwd = await tempDir()
+      await mkdir(join(cwd, 'd', 'sub'), { recursive: true })
+      await writeFile(join(cwd, 'd', 'first'), 'x')
+      const link = (n: number) => symlink('t'.repeat(4000), join(cwd, 'd', 'sub', `${n}`))
+      await Promise.all(Array.from({ length: 4200 }, (_, n) => link(n)))
+      expect(await cli(['publish', '-r', 'd'], { cwd })).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining("sub can't be uploaded: the list of its entries exceeds"),
+      })
+    },
+  )
+
   test('publish: other errors are reported, without an upload', async () => {
     const files: Partial<ContentFiles> = {
       // biome-ignore lint/correctness/useYield: it fails before the first event

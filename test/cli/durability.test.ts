@@ -102,6 +102,8 @@ test('node ls: nodes with their space, as far as they have reported', async () =
   })
 })
 
+const NO_CREDENTIALS = { revoked: [], kept: [], wasLost: false, hasHistoryKey: false }
+
 /** A drain that ends after two looks. */
 async function* drained() {
   yield { peerId: 'p2', leftBytes: 100, isEmpty: false }
@@ -114,7 +116,7 @@ test('node drain and remove: wait until nothing is left on the node', async () =
   const cluster = {
     remove: async (peerId: string, { dryRun = false } = {}) => {
       if (!dryRun) removed.push(peerId)
-      return { peerId, role: '' as const, onlyCopies: 0, names: [] }
+      return { peerId, role: '' as const, onlyCopies: 0, names: [], ...NO_CREDENTIALS }
     },
   }
   const id = { peerId: '12D3KooWself', name: 'desk', addrs: [], protocols: [] }
@@ -140,7 +142,7 @@ test('node remove: names the files that cannot be moved and exist nowhere else, 
   const cluster = {
     remove: async (peerId: string, { dryRun = false, force = false } = {}) => {
       if (!dryRun) forced.push(force)
-      return { peerId, role: '' as const, onlyCopies: names.length, names }
+      return { peerId, role: '' as const, onlyCopies: names.length, names, ...NO_CREDENTIALS }
     },
   }
   const drains: Partial<DrainControl> = {
@@ -161,4 +163,38 @@ test('node remove: names the files that cannot be moved and exist nowhere else, 
   expect(forced).toEqual([])
   await cli(['node', 'remove', 'nas'], { stdinTty: true, stdin: [Buffer.from('y\n')] })
   expect(forced).toEqual([true])
+})
+
+test('node remove --lost: moves no files, asks a person, and says what has ended and what is left to do', async () => {
+  const done: unknown[] = []
+  const revoked = [{ kind: 's3-key' as const, id: 'KEY', description: 'writer, /' }]
+  const { cli } = await fakeNode({
+    cluster: {
+      remove: async (_, { dryRun, revocation } = {}) => {
+        if (!dryRun) done.push(revocation)
+        return { peerId: 'p2', role: '', onlyCopies: 0, names: [], ...NO_CREDENTIALS, revoked }
+      },
+      status: async () =>
+        ({ members: [{ name: 'attic', state: 'offline', addrs: [] }], warnings: [] }) as never,
+    },
+    authorities: {
+      names: async () => ({
+        current: { name: 'new', fingerprint: 'bb' },
+        former: [{ name: 'old', fingerprint: 'aa' }],
+      }),
+    },
+  })
+  const argv = ['node', 'remove', '--lost', 'laptop']
+  expect(await cli(argv, { stdinTty: true, stdin: [Buffer.from('n\n')] })).toMatchObject({
+    code: 1,
+  })
+  expect(await cli([...argv, '--keep-access'])).toMatchObject({ code: 2 })
+  expect(done).toEqual([])
+  const { stdout } = await cli(argv)
+  expect(done).toEqual(['everything'])
+  expect(stdout).toMatch(/^revoke S3 key KEY \(writer, \/\)\nremoved p2\n/)
+  expect(stdout).toContain(
+    'current authority "new", SHA-256 bb\nformer authority "old", SHA-256 aa\n',
+  )
+  expect(stdout).toMatch(/A thief can still read.*start attic soon.*dps-node s3 key create/s)
 })

@@ -175,7 +175,7 @@ describe('hints that are followed', () => {
 
   test('config get: a section', async () => {
     const { cli: run } = await fakeNode()
-    expect((await run(['config', 'get', 'gc'])).stdout).toBe('interval = "1h"\n')
+    expect((await run(['config', 'get', 'gc'])).stdout).toBe('interval = "6h"\n')
     const json = JSON.parse((await run(['config', 'get', 'api', '--json'])).stdout)
     expect(json).toMatchObject({ allowed_hosts: [] })
     expect((await run(['config', 'get', `${CID}.x`])).code).toBe(2)

@@ -75,7 +75,9 @@ describe('service', () => {
 
   test('service: the unit of the machine runs as a user, with escaped arguments', () => {
     const text = unitText({ command: ['/usr/bin/node', '/my disk/100%/a"b$c'], user: 'ann' })
-    expect(text).toContain('User=ann\nExecStart=/usr/bin/node "/my disk/100%%/a\\"b$$c"\n')
+    expect(text).toContain(
+      'User=ann\nEnvironment=MALLOC_ARENA_MAX=2\nExecStart=/usr/bin/node "/my disk/100%%/a\\"b$$c"\n',
+    )
     expect(text).toContain('WantedBy=multi-user.target')
   })
 })

@@ -208,3 +208,19 @@ test('slab pool: an abort or closing the pool ends a wait', async () => {
   await codeOfAsync(slabs.acquire(), 'CANCELLED')
   mine.release()
 })
+
+test('slabs: a pool drops its memory only while no slab is in use', async () => {
+  const slabs = new SlabPool({ slabBytes: 16, slabs: 2 })
+  const [a, b] = [await slabs.acquire(), await slabs.acquire()]
+  a.buffer.fill(1)
+  expect(b.buffer).toEqual(new Uint8Array(16))
+  a.release()
+  SlabPool.dropUnused()
+  const kept = await slabs.acquire()
+  expect(kept.buffer).toBe(a.buffer)
+  kept.release()
+  b.release()
+  SlabPool.dropUnused()
+  expect((await slabs.acquire()).buffer.buffer).not.toBe(a.buffer.buffer)
+  slabs.close()
+})

@@ -89,6 +89,7 @@ describe('namespace: putting', () => {
   test('the chunks of a new file are not looked for on the disk', async () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
+    await node.placementSync.settled()
     const get = vi.spyOn(world.store, 'get')
     // As in a cluster, where a linearizable read takes longer than the answer to a commit.
     world.metadata.quorum = () => new Promise((resolve) => setTimeout(resolve, 5))
@@ -243,10 +244,27 @@ describe('namespace: putting', () => {
     await put(node, '/a/d', '9876543210')
     await expect(put(node, '/a/e', '1')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
     expect(await quotas.list()).toMatchObject([{ path: '/a', limitBytes: 10, usedBytes: 10 }])
+    await node.namespace.past.empty({ all: true })
+    await node.namespace.past.setWindow(0)
     await quotas.set('/a', 5)
     await put(node, '/a/d', '01234567')
     expect(await textAt(node, '/a/d')).toBe('01234567')
   })
+})
+
+test('puts that run at the same time share the room of a quota', async () => {
+  const metadata = new SoloMetadata()
+  const node = await (await NamespaceWorld.create(metadata)).start()
+  await node.namespace.mkdir('/a')
+  await new Quotas(metadata as never).set('/a', 10)
+  let refused: unknown
+  async function* stalling(): AsyncGenerator<Uint8Array> {
+    yield* bytesOf('123456')
+    refused = await put(node, '/a/f', '654321').catch((error) => error)
+  }
+  await collect(node.namespace.putStream(stalling(), '/a/f'))
+  expect(refused).toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+  await put(node, '/a/f', '654321')
 })
 
 describe('namespace: what is kept', () => {
@@ -302,6 +320,7 @@ describe('namespace: what is kept', () => {
     await node.namespace.past.setWindow(0)
     await put(node, '/published', 'one')
     await put(node, '/private', 'two')
+    await node.placementSync.settled()
     const { cid } = await node.namespace.stat('/published')
     const other = await node.namespace.stat('/private')
     await node.references.pin(cid!)
@@ -374,13 +393,47 @@ describe('namespace: what is kept', () => {
   })
 })
 
+describe('namespace: spare transactions', () => {
+  async function afterTwoPuts() {
+    const world = await NamespaceWorld.create()
+    const node = await world.start()
+    for (const path of ['/a', '/b']) await put(node, path, path)
+    const commandsOfPut = async (path: string) => {
+      world.metadata.commands.length = 0
+      await put(node, path, path)
+      return world.metadata.commands.map(({ type }) => type)
+    }
+    return { metadata: world.metadata, commandsOfPut }
+  }
+
+  test('from the third put on, each one is a single command', async () => {
+    const { metadata, commandsOfPut } = await afterTwoPuts()
+    for (const path of ['/c', '/d']) expect(await commandsOfPut(path)).toEqual(['put'])
+    expect(metadata.state.keys('u/')).toHaveLength(1)
+  })
+
+  test('one that the leader has closed is not used', async () => {
+    const { metadata, commandsOfPut } = await afterTwoPuts()
+    const transactionIds = [metadata.state.appliedIndex]
+    await metadata.execute({ type: 'closeTransactions', transactionIds, expiredOnly: false })
+    expect(await commandsOfPut('/c')).toEqual(['openTransaction', 'put'])
+  })
+
+  test('one from before the machine slept is not used', async () => {
+    const { commandsOfPut } = await afterTwoPuts()
+    const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 4 * 60_000)
+    const commands = await commandsOfPut('/c').finally(() => now.mockRestore())
+    expect(commands).toEqual(['openTransaction', 'put'])
+  })
+})
+
 describe('namespace: after a crash', () => {
   test('a committed file without a reference gets it at the next start, before anything is freed', async () => {
     const world = await NamespaceWorld.create()
     const before = await world.start()
     // Simulates a process that ends between the commit and the steps after it.
     before.references.place = () => Promise.reject(new DpsError('INTERNAL', 'it ends here'))
-    await expect(put(before, '/a', 'one')).rejects.toThrow('it ends here')
+    await put(before, '/a', 'one')
     await before.stop()
     const after = await world.start()
     expect(await collected(after)).toBe(0)
@@ -464,6 +517,7 @@ describe('namespace: after a crash', () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     await put(node, '/a', 'one')
+    await node.references.settle()
     const { rows } = world.metadata.state
     const before = [...rows]
     rows.clear()

@@ -1,6 +1,6 @@
 /** Files that clients read and change at any offset. */
-import { expect, test } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { DpsError, FairLimit } from '../../src/base/index.js'
 import { Quotas } from '../../src/drive/index.js'
 import { OWNER } from '../../src/gateway/access/principal.js'
 import { editService } from '../../src/gateway/api/edit-service.js'
@@ -152,6 +152,58 @@ test('open files: a write fails if a folder above has no room, and the file keep
   const one = { handle: c.handle, ranges: rangesOf('1') } as never
   await expect(service.writeFile(one, call)).rejects.toMatchObject(full)
   expect(() => editing.handle(again.handle, OWNER.name)).toThrow('no file is open')
+})
+
+test('open files: a removed file that is still open has no more room than others', async () => {
+  const world = await NamespaceWorld.create()
+  const { editing, namespace } = await world.start()
+  await namespace.mkdir('/q')
+  await new Quotas(world.metadata as never).set('/q', 5)
+  const { handle } = await editing.open('/q/a', {
+    client: 'a',
+    owner: 'a',
+    canWrite: true,
+    create: true,
+  })
+  await editing.unlink('/q/a')
+  const overwrite = async () => {
+    await editing.checkRoom(handle, 4)
+    await handle.named.file.write(0, [{ length: 4, bytes: Buffer.from('1234') }])
+    await handle.named.file.flush()
+  }
+  for (let left = 3; left > 0; left--) await overwrite()
+  await expect(overwrite()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+})
+
+test('open files: the locked ranges of a person are counted until they end', async () => {
+  const { editing } = await (await NamespaceWorld.create()).start()
+  const { handle } = await editing.open('/a', {
+    client: 'a',
+    owner: 'a',
+    canWrite: true,
+    create: true,
+  })
+  const fits = vi.spyOn(FairLimit.prototype, 'fits')
+  onTestFinished(() => fits.mockRestore())
+  const lock = () =>
+    editing.lock(
+      handle,
+      'range',
+      { owner: 'p', isExclusive: true, start: 0, end: 9 },
+      { waits: false },
+    )
+  const unlock = (start: number) =>
+    editing.unlock(handle, 'range', { owner: 'p', start, end: start + 1 })
+  await lock()
+  const limit = fits.mock.contexts[0] as FairLimit
+  await unlock(2)
+  expect(limit.usedBy({ name: 'a' })).toBe(2)
+  limit.add({ name: 'a' }, limit.total)
+  for (const refused of [lock, () => unlock(5)])
+    await expect(refused()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+  await unlock(0)
+  await editing.close(handle)
+  expect(limit.used).toBe(limit.total)
 })
 
 /** What the file must contain. */

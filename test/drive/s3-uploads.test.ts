@@ -49,10 +49,13 @@ async function startUpload(
       await metadata.execute({ type: 'prune', directoryId: directoryId!, names })
       await collected(node)
     }
-    let isOpen = false
+    let isWriting = false
+    vi.spyOn(world.store, 'barrier').mockImplementationOnce(async () => {
+      isWriting = true
+    })
     metadata.quorum = async () => {
-      if (!onCommit || isOpen || metadata.commands.at(-1)?.type !== 'openTransaction') return
-      isOpen = true
+      if (!onCommit || !isWriting) return
+      isWriting = false
       await onCommit(upload, buckets)
       await prune()
     }
@@ -144,7 +147,7 @@ test('the list of a large upload shows parts that another node has stored or rep
   expect(await sizes()).toEqual(['100: 1', '101: 4', '9999: 3'])
 })
 
-test('many small objects share an upload, which is closed when no more come', async () => {
+test('many small objects share their commands, and leave one spare transaction', async () => {
   const world = await NamespaceWorld.create()
   const { namespace, files } = await world.start()
   const { metadata } = world
@@ -158,8 +161,9 @@ test('many small objects share an upload, which is closed when no more come', as
   }
   await Promise.all(Array.from({ length: 20 }, (_, client) => putFive(client)))
   const count = (wanted: string) => metadata.commands.filter(({ type }) => type === wanted).length
-  expect(count('openTransaction')).toBeLessThan(count('put'))
-  await expect.poll(() => collect(transactions(metadata.state))).toEqual([])
+  expect(count('openTransaction')).toBe(2)
+  expect(count('put')).toBeLessThan(20)
+  expect(await collect(transactions(metadata.state))).toHaveLength(1)
   const all = { prefix: '', delimiter: '', after: '', limit: 1000 }
   expect((await buckets.keys('logs', all)).items).toHaveLength(100)
 })

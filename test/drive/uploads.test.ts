@@ -208,6 +208,23 @@ test('a file that could not be put is put when the client asks again', async () 
   expect(await uploads.state(id)).toMatchObject({ put: { path: '/x' } })
 })
 
+test('of too many uploads, the party with the most loses its oldest, also after a restart', async () => {
+  const world = await NamespaceWorld.create()
+  world.uploadLimits = { uploadsMax: 5 }
+  const before = await world.start()
+  const ids: string[] = []
+  for (const party of ['ann', 'bob', 'eve', 'eve', 'eve', 'eve', 'eve']) {
+    world.laterMs += 1000
+    ids.push((await before.uploads.create({ path: '/x', sizeBytes: 1, party })).id)
+  }
+  await before.stop()
+  const { uploads } = await world.start()
+  await uploads.tidy()
+  const found = await Promise.allSettled(ids.map((id) => uploads.pathOf(id)))
+  const kept = found.map(({ status }) => status === 'fulfilled')
+  expect(kept).toEqual([true, true, false, false, true, true, true])
+})
+
 test('an upload ends when it is removed, or was silent for a day', async () => {
   const world = await NamespaceWorld.create()
   let it = await world.start()

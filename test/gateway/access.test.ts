@@ -20,6 +20,8 @@ const MIRA: User = {
 function people() {
   const users = new Map([['mira', MIRA]])
   const tokens = new Map<string, AccessToken>()
+  /** The links whose folders were removed. */
+  const gone = new Set<string>()
   const listeners: (() => void)[] = []
   const ended: string[] = []
   let nowMs = 0
@@ -27,6 +29,7 @@ function people() {
     records: {
       user: (name) => users.get(name),
       token: (id) => tokens.get(id),
+      hasEnded: ({ id }) => gone.has(id),
       onChange: (listener) => {
         listeners.push(listener)
         return () => {}
@@ -54,7 +57,7 @@ function people() {
   const wait = (ms: number) => {
     nowMs += ms
   }
-  return { users, tokens, principals, ended, addToken, changed, wait }
+  return { users, tokens, principals, ended, addToken, changed, wait, gone }
 }
 
 const may = (principal: Principal, verb: 'read' | 'write' | 'manage', ...paths: string[]) => {
@@ -77,10 +80,8 @@ test('a user may use the own folders, and nothing beside them', () => {
   expect(may(mira, 'read', '/photos', '/secret')).toBe(false)
   expect(may(mira, 'manage')).toBe(false)
   // The answer to a filtered call contains only the way to the own folders.
-  expect(() =>
-    authorise(mira, { verb: 'read', paths: ['/family'], isFiltered: true }),
-  ).not.toThrow()
-  expect(() => authorise(mira, { verb: 'read', paths: ['/x'], isFiltered: true })).toThrow()
+  expect(() => authorise(mira, { verb: 'read', paths: ['/family'], isScoped: true })).not.toThrow()
+  expect(() => authorise(mira, { verb: 'read', paths: ['/x'], isScoped: true })).toThrow()
 })
 
 test('a token has at most the rights of its user', () => {
@@ -107,14 +108,27 @@ test('a token of the owner for one folder manages nothing, not even other tokens
   expect(may(all, 'manage', '/')).toBe(true)
 })
 
+test('tokens and links use the share of the person who has made them', () => {
+  const { principals, addToken } = people()
+  const mira = { name: 'user mira' }
+  expect(principals.ofToken(addToken({}))!.party).toEqual(mira)
+  const guests = principals.ofLink(addToken({ share: 'view' }), () => true)!
+  expect(guests.party).toEqual({
+    name: `guests of ${mira.name}`,
+    member: guests.name,
+    isVisitor: true,
+  })
+  const ofOwner = (parent: string) => principals.ofToken(addToken({ user: '', userId: 0, parent }))!
+  const first = ofOwner('')
+  expect(ofOwner(ofOwner(first.token!).token!).party).toEqual(first.party)
+  expect(ofOwner('').party).not.toEqual(first.party)
+})
+
 test('guests can add files only while the user of the link can', () => {
   const { principals, users, addToken } = people()
   const text = addToken({ role: 'writer', paths: ['/photos'], share: 'drop' })
-  const readers = principals.ofLink(addToken({ share: 'view' }), () => true)!
   const guests = principals.ofLink(text, () => true)!
   expect(guests.verbs.has('drop')).toBe(true)
-  // Uploads take memory.
-  expect(guests.callsMax).toBeLessThan(readers.callsMax)
   users.set('mira', { ...MIRA, role: 'reader' })
   expect(principals.ofLink(text, () => true)).toBeUndefined()
 })
@@ -210,4 +224,88 @@ test('1,000 failed logins don’t lock out a user, and each address can fail onl
   limits.attempt('noor', '192.168.1.6').succeeded()
   nowMs += 60_000
   limits.attempt('mira', '192.168.1.6').succeeded()
+})
+
+test('a link is no token, a token is no link, and neither works with other text around it', () => {
+  const { principals, addToken } = people()
+  const [token, link] = [addToken({}), addToken({ share: 'view' })]
+  expect(principals.ofToken(link)).toBeUndefined()
+  expect(principals.ofLink(token, () => true)).toBeUndefined()
+  for (const text of [`x${token}`, `${token}x`, ''])
+    expect(principals.ofToken(text)).toBeUndefined()
+  expect(principals.ofLink('', () => true)).toBeUndefined()
+})
+
+test('a guest gets nothing before the password, and nothing after the folder has gone', () => {
+  const { principals, addToken, changed, ended, gone } = people()
+  const text = addToken({ share: 'view', paths: ['/photos'] })
+  const rightsOf = (isOpen: boolean) => {
+    const guest = principals.ofLink(text, () => isOpen)
+    return guest && [...guest.verbs, ...guest.paths]
+  }
+  expect(rightsOf(false)).toEqual(['probe', 'guest'])
+  expect(rightsOf(true)).toEqual(['probe', 'guest', 'view', '/photos'])
+  changed()
+  expect(ended).toEqual([])
+  gone.add(text.split('_')[1]!)
+  changed()
+  expect([rightsOf(true), ended.length]).toEqual([undefined, 2])
+})
+
+test('the links of a reader can be viewed, and their tokens change nothing', () => {
+  const { principals, users, addToken } = people()
+  expect(principals.ofToken(addToken({}))!.verbs.has('self')).toBe(true)
+  users.set('mira', { ...MIRA, role: 'reader' })
+  expect(principals.ofLink(addToken({ share: 'view' }), () => true)).toBeDefined()
+  const reader = principals.ofToken(addToken({}))!
+  expect([...reader.verbs]).toEqual(['probe', 'read'])
+  expect(reader.expiresAtMs).toBeUndefined()
+})
+
+test('people can give away what they have, and no more', () => {
+  const mira = people().principals.ofUser('mira', 1)!
+  expect(() => checkMayGive(mira, { role: 'writer', paths: ['/photos/a'] })).not.toThrow()
+  expect(() => checkMayGive(mira, { role: 'reader', paths: ['/photos', '/secret'] })).toThrow()
+  expect(() => checkMayGive(mira, { role: 'admin', paths: ['/photos/a'] })).toThrow()
+})
+
+test('the calls of a session end with it, and with the rights of its user', () => {
+  const { principals, users, addToken, changed, ended } = people()
+  let isOpen = true
+  const session = { id: 's', user: 'mira', isOpen: () => isOpen }
+  const before = principals.ofSession(session)!
+  expect([before.user, may(before, 'read', '/secret')]).toEqual(['mira', false])
+  users.set('mira', { ...MIRA, passwordIndex: 7 })
+  changed()
+  expect(principals.ofSession(session)).toBe(before)
+  expect([before.credential?.version, ended]).toEqual([7, []])
+  users.set('mira', { ...MIRA, role: 'reader' })
+  expect(may(principals.ofSession(session)!, 'write', '/photos')).toBe(false)
+  expect(ended).toEqual(['mira'])
+  isOpen = false
+  changed()
+  changed()
+  expect(ended).toEqual(['mira', 'mira'])
+  expect(principals.ofSession({ ...session, user: 'nobody' })).toBeUndefined()
+  expect(principals.ofUser('nobody', 1)).toBeUndefined()
+
+  principals.ofSession({ id: 'o', user: undefined, isOpen: () => true })
+  principals.ofToken(addToken({}))
+  principals.endLogins()
+  expect(ended).toEqual(['mira', 'mira', 'browser'])
+})
+
+test('the tokens and links of a removed user end, and so does a removed token', () => {
+  const { principals, users, tokens, addToken, changed, ended } = people()
+  const [token, link, removed] = [addToken({}), addToken({ share: 'view' }), addToken({})]
+  const all = () => [
+    principals.ofToken(removed),
+    principals.ofToken(token),
+    principals.ofLink(link, () => true),
+  ]
+  expect(all()).not.toContain(undefined)
+  tokens.delete(removed.split('_')[1]!)
+  users.clear()
+  changed()
+  expect([all(), ended.length]).toEqual([[undefined, undefined, undefined], 3])
 })

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs'
 import { appendFile, readdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
+import { DpsError, type ErrorCode } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { newToken } from '../../src/gateway/access/principals.js'
 import { AuditLog } from '../../src/gateway/audit/audit-log.js'
@@ -125,6 +125,7 @@ test('changes and refused attempts are logged, whatever their protocol, and read
     onChange: () => () => {},
     change: async () => ({}) as never,
     users: async () => [],
+    auditRecords: async () => [],
   }
   const { url, client } = await startApi({ audit: log, namespace, people })
   await client.namespace.statPath({ path: '/a' }).catch(() => {})
@@ -152,12 +153,26 @@ test('changes and refused attempts are logged, whatever their protocol, and read
   )
   expect(shown).toEqual([
     'owner 127.0.0.1 NamespaceService/RemovePath /a  OK',
-    'owner 127.0.0.1 AccessService/SetUser mira: reader, new password OK',
+    'owner 127.0.0.1 AccessService/SetUser mira OK',
     'owner 127.0.0.1 Http/remove /b  OK',
     'stranger 127.0.0.1 Http/get  UNAUTHENTICATED',
     'stranger 127.0.0.1 connect  UNAUTHENTICATED',
     'unknown user 127.0.0.1 Http/login  UNAUTHENTICATED',
   ])
+})
+
+test('a full quota or a conflict is not logged, unless something may have changed', async () => {
+  const { log } = auditLog()
+  const fail = async (path: string): Promise<never> => {
+    throw new DpsError(path.slice(1) as ErrorCode, 'no')
+  }
+  const { client } = await startApi({ audit: log, namespace: { remove: fail, copy: fail } })
+  for (const code of ['RESOURCE_EXHAUSTED', 'ABORTED', 'PERMISSION_DENIED', 'UNAVAILABLE']) {
+    await client.namespace.removePath({ path: `/${code}` }).catch(() => {})
+  }
+  await client.namespace.copy({ from: '/ALREADY_EXISTS', to: '/b' }).catch(() => {})
+  const codes = (await log.list()).map(({ code }) => code)
+  expect(codes).toEqual(['ALREADY_EXISTS', 'UNAVAILABLE', 'PERMISSION_DENIED'])
 })
 
 test('the log says which files guests have added', async () => {

@@ -123,7 +123,7 @@ describe('a browser’s session', () => {
 test('browser sessions: an idle one ends', async () => {
   let now = 0
   const sessions = browserSessions({ now: () => now })
-  const secret = (await sessions.open(sessions.createLogin().code))!
+  const secret = (await sessions.open(sessions.createLogin().code, { from: '' }))!
   now += 31 * DAY_MS
   expect(sessions.use(secret)).toBeUndefined()
 })
@@ -133,29 +133,30 @@ test('browser sessions: a code ends after an hour', async () => {
   const sessions = browserSessions({ now: () => now })
   const { code } = sessions.createLogin()
   now += 3_600_000
-  expect(await sessions.open(code)).toBeUndefined()
+  expect(await sessions.open(code, { from: '' })).toBeUndefined()
 })
 
 test('browser sessions: there are at most 64, and the one that was used least ends', async () => {
   let now = 0
   const sessions = browserSessions({ now: () => now++ })
   const secrets: string[] = []
-  for (let i = 0; i < 64; i++) secrets.push((await sessions.open(sessions.createLogin().code))!)
-  expect(sessions.use(secrets[0]!)).toBe('owner')
-  await sessions.open(sessions.createLogin().code)
+  for (let i = 0; i < 64; i++)
+    secrets.push((await sessions.open(sessions.createLogin().code, { from: '' }))!)
+  expect(sessions.use(secrets[0]!)).toMatchObject({ user: undefined })
+  await sessions.open(sessions.createLogin().code, { from: '' })
   expect(secrets.map((secret) => sessions.use(secret)).indexOf(undefined)).toBe(1)
 })
 
 test('browser sessions: they survive a restart, and no secret is stored', async () => {
   const table = memoryTable()
   const before = browserSessions(undefined, table)
-  const secret = (await before.open(before.createLogin().code))!
+  const secret = (await before.open(before.createLogin().code, { from: '' }))!
   await before.stop()
   expect(Buffer.from((await table.get('sessions'))!).toString()).not.toContain(secret)
   const after = browserSessions(undefined, table)
   expect(after.use(secret)).toBeUndefined()
   await after.start()
-  expect(after.use(secret)).toBe('owner')
+  expect(after.use(secret)).toMatchObject({ user: undefined })
 })
 
 test('WebLogin tells the address, and then that a browser has used it', async () => {

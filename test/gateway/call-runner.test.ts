@@ -12,6 +12,7 @@ import {
 import { ApiCall, type ApiCallInit } from '../../src/gateway/api/api-call.js'
 import { CallRecorder } from '../../src/gateway/api/call-recorder.js'
 import { CallRunner } from '../../src/gateway/api/call-runner.js'
+import { MemoryBudget } from '../../src/gateway/limits/budget.js'
 import { createLog, Metrics, silentLog } from '../../src/observability/index.js'
 
 const NEVER = () => new Promise<never>(() => {})
@@ -31,7 +32,7 @@ function callOf(init: Partial<ApiCallInit> = {}): ApiCall {
 }
 
 const runnerOf = (log = silentLog) =>
-  new CallRunner(new CallRecorder(log, { metrics: new Metrics() }))
+  new CallRunner(new CallRecorder(log, { metrics: new Metrics() }), new MemoryBudget())
 
 describe('the way of each call', () => {
   test('nobody may do more than probe; nothing runs before that is decided', async () => {
@@ -74,10 +75,13 @@ describe('the way of each call', () => {
       code: 'RESOURCE_EXHAUSTED',
       message: `api: more than ${CALLS_MAX} calls at once on one connection`,
     })
-    const guest: Principal = { ...NOBODY, name: 'guest', callsMax: 2 }
-    const probe = () => callOf({ verb: 'probe', authenticate: () => guest })
-    waiting.push(run(probe()), run(probe()))
-    expect(await run(probe())).toMatchObject({ message: 'api: more than 2 calls at once by guest' })
+    // Each call has a token of its own.
+    const token = (): Principal => ({ ...BROWSER, party: { name: 'user mira' } })
+    const large = () => callOf({ authenticate: token, arrivingBytes: 20 * 1024 * 1024 })
+    waiting.push(run(large()), run(large()))
+    expect(await run(large())).toMatchObject({
+      message: 'api: too many calls at once by user mira',
+    })
     first.cancel(new DpsError('CANCELLED', 'enough'))
     expect(await runner.run(callOf({ connection }), async () => 'ran')).toBe('ran')
     runner.stop(new DpsError('UNAVAILABLE', 'stopping'))
@@ -91,10 +95,11 @@ describe('the way of each call', () => {
       runner
         .run(callOf({ verb: 'probe', authenticate: () => NOBODY, from }), NEVER)
         .catch(({ code }: DpsError) => code)
-    const waiting = Array.from({ length: 64 }, (_, i) => run(`2001:db8::${i}`))
+    const waiting = Array.from({ length: 320 }, (_, i) => run(`2001:db8::${i}`))
     expect(await run('2001:db8::ffff')).toBe('RESOURCE_EXHAUSTED')
-    for (let i = 0; i < 64; i++) waiting.push(run(`10.0.0.${i}`))
-    expect(await run('10.0.1.1')).toBe('RESOURCE_EXHAUSTED')
+    for (let i = 0; i < 320; i++) waiting.push(run(`10.0.${i >> 8}.${i & 255}`))
+    expect(await run('10.1.1.1')).toBe('RESOURCE_EXHAUSTED')
+    expect(await runner.run(callOf({ authenticate: () => BROWSER }), async () => 'ran')).toBe('ran')
     runner.stop(new DpsError('UNAVAILABLE', 'stopping'))
     expect(new Set(await Promise.all(waiting))).toEqual(new Set(['UNAVAILABLE']))
   })

@@ -18,7 +18,7 @@ async function start(nowMs: number) {
   const now = () => facts.nowMs
   const certificates = new Certificates(
     {
-      authorities: { open: async (create) => (authority ??= create()) },
+      authorities: { open: async (create) => (authority ??= create([])), onChange: () => () => {} },
       clock: { ...time.clock, now, confirmedNow: () => now() - facts.unconfirmedMs },
       machine: { now, hostname: () => facts.name, addresses: () => [facts.address] },
       timers: time.timers as never,

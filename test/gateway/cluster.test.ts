@@ -50,7 +50,7 @@ test('cluster API: the defaults of an invitation are the cluster’s, not the wi
     cluster: {
       invite: async (options) => {
         asked.push(options)
-        return { token: 'dpsjoin1x', expiresAtMs: 1_800_000_000_000, uses: 1 }
+        return { id: 'i1', token: 'dpsjoin1x', expiresAtMs: 1_800_000_000_000, uses: 1 }
       },
     },
   })

@@ -35,7 +35,7 @@ import {
   type ScrubControl,
 } from '../../src/gateway/index.js'
 import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'
-import type { IpfsControl } from '../../src/gateway/services.js'
+import type { AuthorityControl, IpfsControl } from '../../src/gateway/services.js'
 import { type Log, Metrics, silentLog } from '../../src/observability/index.js'
 import type { OpenContent } from '../../src/read/index.js'
 
@@ -47,6 +47,7 @@ export interface Fakes {
   verifier?: Partial<ContentVerifier>
   node?: Partial<NodeControl>
   cluster?: Partial<ClusterControl>
+  authorities?: Partial<AuthorityControl>
   namespace?: Partial<NamespaceFiles>
   uploads?: Partial<ResumableUploads>
   editing?: Partial<FileEditing>
@@ -80,7 +81,12 @@ export interface TestApi {
   url: string
 }
 
-const NO_PEOPLE = { user: () => undefined, token: () => undefined, onChange: () => () => {} }
+const NO_PEOPLE = {
+  auditRecords: async () => [],
+  user: () => undefined,
+  token: () => undefined,
+  onChange: () => () => {},
+}
 /** By default the cluster has no pins. */
 const NO_PINS: Partial<PinControl> = {
   remove: async () => false,
@@ -89,11 +95,12 @@ const NO_PINS: Partial<PinControl> = {
 }
 
 /** Methods that the test does not define throw UNIMPLEMENTED. */
-function scripted<T extends object>(part: Partial<T> | undefined): T {
+function scripted<T extends object>(part: Partial<T> | undefined, defaults: Partial<T> = {}): T {
   return new Proxy((part ?? {}) as T, {
     get(target, name) {
       return (
         Reflect.get(target, name) ??
+        Reflect.get(defaults, name) ??
         (() => {
           throw new DpsError('UNIMPLEMENTED', `${String(name)} is not scripted`)
         })
@@ -116,6 +123,7 @@ export async function startApi(
       verifier: scripted(fakes.verifier),
       node: scripted(fakes.node),
       cluster: scripted(fakes.cluster),
+      authorities: scripted<AuthorityControl>(fakes.authorities, { onChange: () => () => {} }),
       namespace: scripted(fakes.namespace),
       uploads: scripted(fakes.uploads),
       editing: scripted(fakes.editing),
@@ -139,8 +147,8 @@ export async function startApi(
         noteIfStale: async () => {},
         ...fakes.copies,
       }),
-      people: scripted(fakes.people ?? NO_PEOPLE),
-      sessions: fakes.sessions ?? browserSessions(),
+      people: scripted(fakes.people ?? NO_PEOPLE, { hasEnded: () => false }),
+      sessions: fakes.sessions ?? browserSessions(undefined, undefined, fakes.people),
       ...(fakes.audit && { audit: fakes.audit }),
       ipfs: scripted(fakes.ipfs),
       log: fakes.log ?? silentLog,
@@ -158,8 +166,13 @@ export async function startApi(
 }
 
 /** Sessions that are kept in memory. */
-export function browserSessions(clock = { now: () => Date.now() }, table = memoryTable()) {
-  return new BrowserSessions({ clock, table })
+export function browserSessions(
+  clock = { now: () => Date.now() },
+  table = memoryTable(),
+  known: Partial<PeopleControl> = NO_PEOPLE,
+) {
+  const people = scripted<PeopleControl>(known)
+  return new BrowserSessions({ clock, table, people, nodeName: () => 'test' })
 }
 
 export function memoryTable() {

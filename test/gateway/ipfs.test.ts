@@ -63,6 +63,11 @@ test('IPFS gateway: serves the paths below a published folder, until its pin is 
   )
   // The page has the origin of the web app, so it must not run scripts.
   expect(part.headers.get('content-security-policy')).toMatch(/^sandbox;/)
+  for (const format of ['raw', 'car']) {
+    const { headers } = await get(`/sub/a%20b.txt?format=${format}`)
+    expect(headers.get('content-security-policy')).toMatch(/^sandbox;/)
+    expect(headers.get('x-content-type-options')).toBe('nosniff')
+  }
   const statuses = {
     '/empty': 200,
     '/sub': 400,

@@ -2,7 +2,8 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import Provider from 'oidc-provider'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { OpenIdLogins } from '../../src/gateway/access/openid.js'
 import { cleanUp } from '../support/temp.js'
 import { startApi } from './fakes.js'
 
@@ -105,4 +106,39 @@ test.each([
   const back = await logIn(name)
   expect([back.status, await back.text()]).toEqual([401, expect.stringContaining(reason)])
   expect((await browser.open(`${url}/v1/session`)).status).toBe(401)
+})
+
+test('a login that has begun ends after ten minutes, and after one answer', async () => {
+  const { issuer } = await world()
+  let nowMs = 0
+  const settings = { issuer, clientId: 'drive', clientSecret: 'secret', claim: 'email' }
+  const logins = new OpenIdLogins(settings, { now: () => nowMs })
+  const back = new URL('http://localhost/back')
+  const [first, second] = [await logins.begin(back.href), await logins.begin(back.href)]
+  // Only the refusal of an answer that was looked at has a cause.
+  const isLookedAt = (state: string) =>
+    logins.finish(back, state).catch((error) => error.cause !== undefined)
+  nowMs = 10 * 60_000 - 1
+  expect([await isLookedAt(first.state), await isLookedAt(first.state)]).toEqual([true, false])
+  nowMs++
+  expect(await isLookedAt(second.state)).toBe(false)
+})
+
+test('only an address needs to be verified', async () => {
+  const { logIn } = await world({ isVerified: false, claim: 'sub' })
+  expect((await logIn(MIRA)).status).toBe(200)
+})
+
+test('a server that was away is asked again, and one with TLS must use it everywhere', async () => {
+  const issuer = 'https://id.example'
+  const about = { issuer, authorization_endpoint: `${issuer}/login` }
+  const asking = vi.spyOn(globalThis, 'fetch').mockImplementation(async () => Response.json(about))
+  onTestFinished(() => asking.mockRestore())
+  const settings = { issuer, clientId: 'drive', clientSecret: '', claim: 'email' }
+  const logins = new OpenIdLogins(settings, Date)
+  asking.mockRejectedValueOnce(new Error('away'))
+  await expect(logins.begin(issuer)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  expect((await logins.begin(issuer)).url.origin).toBe(issuer)
+  about.authorization_endpoint = 'http://id.example/login'
+  await expect(new OpenIdLogins(settings, Date).begin(issuer)).rejects.toThrow()
 })

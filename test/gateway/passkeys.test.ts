@@ -1,29 +1,40 @@
 /** Logins with passkeys: what the node accepts. */
-import { createHash, generateKeyPairSync, sign } from 'node:crypto'
+import { createHash, generateKeyPairSync, type KeyPairKeyObjectResult, sign } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { Passkeys, readPublicKey } from '../../src/gateway/access/passkeys.js'
 
 const HOST = 'nas.lan:4180'
 const sha256 = (data: string | Uint8Array) => createHash('sha256').update(data).digest()
 
+interface Change {
+  type?: string
+  challenge?: string
+  origin?: string
+  /** The site for which the device thinks that it signs. */
+  relyingParty?: string
+  /** 1: the person has touched the device. 4: it has seen their finger or PIN. */
+  flags?: number
+}
+
 /** A node, and a device with one passkey that the node knows. */
-function world() {
+function world(keys: KeyPairKeyObjectResult = generateKeyPairSync('ec', { namedCurve: 'P-256' })) {
   let nowMs = 1_000_000
   const node = new Passkeys({ now: () => nowMs })
-  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const { privateKey, publicKey } = keys
   const id = Buffer.from('my phone')
   const known = [{ id, publicKey: publicKey.export({ format: 'der', type: 'spki' }) }]
   /** What a browser would send. */
-  const prove = (
-    change: Partial<Record<'type' | 'challenge' | 'origin', string>> = {},
+  const prove = ({
+    type = 'webauthn.get',
+    challenge = node.createChallenge(),
+    origin = `https://${HOST}`,
+    relyingParty = 'nas.lan',
     flags = 5,
-  ) => {
-    const fields = { type: 'webauthn.get', origin: `https://${HOST}`, ...change }
-    const { challenge = node.createChallenge() } = change
-    const clientData = Buffer.from(JSON.stringify({ ...fields, challenge }))
-    const { hostname } = new URL(fields.origin)
-    const data = Buffer.concat([sha256(hostname), Buffer.from([flags, 0, 0, 0, 1])])
-    const signature = sign('sha256', Buffer.concat([data, sha256(clientData)]), privateKey)
+  }: Change = {}) => {
+    const clientData = Buffer.from(JSON.stringify({ type, origin, challenge }))
+    const data = Buffer.concat([sha256(relyingParty), Buffer.from([flags, 0, 0, 0, 0])])
+    const hash = privateKey.asymmetricKeyType === 'ed25519' ? null : 'sha256'
+    const signature = sign(hash, Buffer.concat([data, sha256(clientData)]), privateKey)
     return {
       id: id.toString('base64url'),
       clientData: clientData.toString('base64url'),
@@ -33,41 +44,74 @@ function world() {
   }
   const accepts = (proof: ReturnType<typeof prove>, passkeys = known) =>
     node.accepts(proof, passkeys, HOST)
-  return { node, prove, accepts, wait: (ms: number) => (nowMs += ms) }
+  return { node, known, prove, accepts, wait: (ms: number) => (nowMs += ms) }
 }
 
-test('a passkey works once with each challenge', () => {
+test('a passkey works once with each challenge', async () => {
   const { prove, accepts } = world()
   const proof = prove()
-  expect(accepts(proof, [])).toBe(false)
-  expect(accepts(proof)).toBe(true)
-  expect(accepts(proof)).toBe(false)
-  expect(accepts(prove())).toBe(true)
+  expect(await accepts(proof, [])).toBe(false)
+  expect(await Promise.all([accepts(proof), accepts(proof)])).toContain(false)
+  expect(await accepts(prove())).toBe(true)
+  expect(await accepts(proof)).toBe(false)
 })
 
-test('a challenge ends after five minutes, and must come from this node', () => {
-  const { node, prove, accepts, wait } = world()
+test('a used challenge does not work again in another spelling', async () => {
+  const { node, prove, accepts } = world()
   const challenge = node.createChallenge()
-  wait(5 * 60_000)
-  expect(accepts(prove({ challenge }))).toBe(false)
-  expect(accepts(prove({ challenge: world().node.createChallenge() }))).toBe(false)
-  expect(accepts(prove({ challenge: '' }))).toBe(false)
+  expect(await accepts(prove({ challenge }))).toBe(true)
+  expect(await accepts(prove({ challenge: `${challenge}=` }))).toBe(false)
 })
 
 test.each([
-  ['for another site', { origin: 'https://evil.example' }, 5],
-  ['for a new passkey', { type: 'webauthn.create' }, 5],
-  ['without a finger or PIN', {}, 1],
-])('a signature %s is refused', (_, change, flags) => {
-  const { prove, accepts } = world()
-  expect(accepts(prove(change, flags))).toBe(false)
+  ['Ed25519', () => generateKeyPairSync('ed25519')],
+  ['RSA', () => generateKeyPairSync('rsa', { modulusLength: 2048 })],
+])('a passkey with %s works', async (_, generate) => {
+  const { prove, accepts } = world(generate())
+  expect(await accepts({ ...prove(), signature: prove().signature })).toBe(false)
+  expect(await accepts(prove())).toBe(true)
 })
 
-test('a signature of another key, and nonsense, are refused', () => {
+test('the passkey is found among the others of its user, and works without TLS', async () => {
+  const { known, prove, accepts } = world()
+  const all = [{ ...world().known[0]!, id: Buffer.from('my key') }, ...known]
+  expect(await accepts(prove({ origin: `http://${HOST}` }), all)).toBe(true)
+})
+
+test('a challenge ends after five minutes, and must come from this node', async () => {
+  const { node, prove, accepts, wait } = world()
+  const [first, second] = [node.createChallenge(), node.createChallenge()]
+  wait(5 * 60_000 - 1)
+  expect(await accepts(prove({ challenge: first }))).toBe(true)
+  expect(await accepts(prove({ challenge: world().node.createChallenge() }))).toBe(false)
+  expect(await accepts(prove({ challenge: '' }))).toBe(false)
+  wait(1)
+  // The end of a new challenge, with the seal of the old one.
+  const forged = Buffer.from(node.createChallenge(), 'base64url')
+  Buffer.from(second, 'base64url').copy(forged, 8, 8)
+  expect(await accepts(prove({ challenge: forged.toString('base64url') }))).toBe(false)
+  expect(await accepts(prove({ challenge: second }))).toBe(false)
+})
+
+test.each<[string, Change]>([
+  ['on the page of another site', { origin: 'https://evil.example' }],
+  ['on a page at another port', { origin: 'https://nas.lan:8080' }],
+  ['for another relying party', { relyingParty: 'evil.example' }],
+  ['for a new passkey', { type: 'webauthn.create' }],
+  ['without a finger or PIN', { flags: 1 }],
+  ['without a touch', { flags: 4 }],
+])('a signature %s is refused, and uses up no challenge', async (_, change) => {
+  const { node, prove, accepts } = world()
+  const challenge = node.createChallenge()
+  expect(await accepts(prove({ ...change, challenge }))).toBe(false)
+  expect(await accepts(prove({ challenge }))).toBe(true)
+})
+
+test('a signature of another key, and nonsense, are refused', async () => {
   const { prove, accepts } = world()
-  expect(accepts({ ...prove(), signature: world().prove().signature })).toBe(false)
-  expect(accepts({ ...prove(), clientData: '' })).toBe(false)
-  expect(accepts({ ...prove(), authenticatorData: '' })).toBe(false)
+  expect(await accepts({ ...prove(), signature: world().prove().signature })).toBe(false)
+  expect(await accepts({ ...prove(), clientData: '' })).toBe(false)
+  expect(await accepts({ ...prove(), authenticatorData: '' })).toBe(false)
   expect(() => readPublicKey(new Uint8Array(9))).toThrow('this kind of passkey is not supported')
   const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'secp256k1' })
   const der = publicKey.export({ format: 'der', type: 'spki' })

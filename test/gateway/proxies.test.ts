@@ -94,7 +94,7 @@ test('a stranger behind the proxy locks out nobody, and the audit log has both a
     const headers = { ...from(address), authorization, depth: '0' }
     return (await ask(`${node.api.url}/dav/`, headers, 'PROPFIND')).status
   }
-  expect((await logIn(ANN, password)).cookie).toMatch(/; Secure$/)
+  expect((await logIn(ANN, password)).cookie).toMatch(/; Secure(;|$)/)
   await eventually('the stranger is refused', async () => {
     return (await logIn(`${ANN}, ${STRANGER}`, 'wrong')).status === 429
   })
@@ -116,7 +116,7 @@ test('links, logins and S3 have the public address', async () => {
   const body = JSON.stringify({ password: link.password })
   const json = { ...from(ANN), 'content-type': 'application/json' }
   const opened = await ask(`${node.api.url}/v1/share/${link.secret}`, json, 'POST', body)
-  expect(opened.cookie).toMatch(/; Secure$/)
+  expect(opened.cookie).toMatch(/; Secure(;|$)/)
   expect(node.createLogin()).toContain(`${PUBLIC}/#login=`)
 
   // The public name begins like a virtual-hosted address of this bucket.

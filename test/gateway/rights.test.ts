@@ -163,7 +163,7 @@ test('everybody may call what their role and folders allow, and nothing else', a
 test('an open file can be used only while its path can be', async () => {
   const { people, secrets } = everybody()
   const named = { path: '/a/b', file: { committed: { version: 1 }, attributes: {} } }
-  const handle = () => ({ named, openedPath: '/a/b' }) as unknown as Handle
+  const handle = () => ({ named }) as unknown as Handle
   const editing = { handle, writable: handle, close: async () => {} }
   const { url } = await startApi({ people, editing })
   const client = new ApiClient({ url, token: secrets.get('folder')! })
@@ -239,7 +239,7 @@ test('a token creates none that is valid for longer', async () => {
   }
 })
 
-test('a program with a token sees and changes only tokens and links for its folders', async () => {
+test('a program with a token sees and changes only the tokens and links that it has created', async () => {
   const { people, tokens } = everybody()
   const own = { ...[...tokens.values()].find(({ user }) => user === 'writer')!, paths: ['/a'] }
   const [all, program] = [newToken(), newToken()]
@@ -247,7 +247,7 @@ test('a program with a token sees and changes only tokens and links for its fold
   tokens.set(all.id, { ...own, ...all, paths: ['/'] })
   tokens.set(program.id, { ...own, ...program })
   const link = { ...own, share: 'view' as const, role: 'reader' as const }
-  tokens.set('inside00', { ...link, id: 'inside00', paths: ['/a/b'] })
+  tokens.set('inside00', { ...link, id: 'inside00', paths: ['/a/b'], parent: program.id })
   tokens.set('outside0', { ...link, id: 'outside0', paths: ['/secret'] })
   const drop = { ...own, id: 'adding00', share: 'drop' as const }
   tokens.set('adding00', drop)
@@ -263,18 +263,18 @@ test('a program with a token sees and changes only tokens and links for its fold
     return { seen, codes }
   }
   expect(await results(program.text)).toEqual({
-    seen: [program.id, 'inside00', 'adding00'],
-    codes: ['OK', 'NOT_FOUND', 'OK'],
+    seen: [program.id, 'inside00'],
+    codes: ['OK', 'NOT_FOUND', 'NOT_FOUND'],
   })
   tokens.set(program.id, { ...own, ...program, role: 'reader' })
-  expect((await results(program.text)).codes).toEqual(['OK', 'NOT_FOUND', 'PERMISSION_DENIED'])
+  expect((await results(program.text)).codes).toEqual(Array(3).fill('PERMISSION_DENIED'))
   expect((await results(all.text)).codes).toEqual(['OK', 'OK', 'OK'])
 })
 
 test('nobody can use up the tokens of the cluster', async () => {
   const { people, secrets, tokens } = everybody()
   const [some] = tokens.values()
-  for (let i = 0; i < 1000; i++) tokens.set(`${i}`, { ...some!, user: 'reader' })
+  for (let i = 0; i < 1000; i++) tokens.set(`${i}`, { ...some!, user: 'folder' })
   const change = async () => ({ createdAtMs: 0, expiresAtMs: 0 }) as never
   const { url, client: owner } = await startApi({ people: { ...people, change } })
   const create = async (token: string) => {
@@ -283,7 +283,7 @@ test('nobody can use up the tokens of the cluster', async () => {
     client.close()
     return code
   }
-  expect(await create(secrets.get('reader')!)).toBe('RESOURCE_EXHAUSTED')
+  expect(await create(secrets.get('folder')!)).toBe('RESOURCE_EXHAUSTED')
   expect(await create(secrets.get('writer')!)).toBe('OK')
   expect(await codeOf(() => owner.access.createToken({}))).toBe('OK')
 })

@@ -1,5 +1,6 @@
 /** Signature version 4, with the examples that AWS publishes (docs.aws.amazon.com/AmazonS3/latest/API). */
 import { createHash, randomBytes } from 'node:crypto'
+import { buffer } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { HashPool } from '../../src/content/index.js'
 import { type ChecksumName, checksumOf } from '../../src/gateway/s3/checksums.js'
@@ -7,7 +8,13 @@ import { ChunkedBody } from '../../src/gateway/s3/chunked-body.js'
 import { claimOf } from '../../src/gateway/s3/claim.js'
 import { type BodySigning, ObjectBody } from '../../src/gateway/s3/object-body.js'
 import { checksumOfParts } from '../../src/gateway/s3/part-checksums.js'
-import { type SignedRequest, signingKeyOf, verify } from '../../src/gateway/s3/signature.js'
+import {
+  canonicalRequest,
+  isSigned,
+  type SignedRequest,
+  signingKeyOf,
+  verify,
+} from '../../src/gateway/s3/signature.js'
 
 const SECRET = 'wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY'
 const NOW = Date.UTC(2013, 4, 24, 0, 1)
@@ -44,6 +51,14 @@ const GET = signed(
   'f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41',
 )
 
+const PRESIGNED: SignedRequest = {
+  method: 'GET',
+  path: '/test.txt',
+  search:
+    'X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=AKIAIOSFODNN7EXAMPLE%2F20130524%2Fus-east-1%2Fs3%2Faws4_request&X-Amz-Date=20130524T000000Z&X-Amz-Expires=86400&X-Amz-SignedHeaders=host&X-Amz-Signature=aeeed9bbccd4d02ee5c0109b86d86835f995330da4c265957d157751f604d404',
+  headers: { host: 'examplebucket.s3.amazonaws.com' },
+}
+
 describe("AWS's examples are valid", () => {
   const examples: [what: string, request: SignedRequest][] = [
     ['GET Object', GET],
@@ -79,16 +94,7 @@ describe("AWS's examples are valid", () => {
         '34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7',
       ),
     ],
-    [
-      'a presigned address',
-      {
-        method: 'GET',
-        path: '/test.txt',
-        search:
-          'X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=AKIAIOSFODNN7EXAMPLE%2F20130524%2Fus-east-1%2Fs3%2Faws4_request&X-Amz-Date=20130524T000000Z&X-Amz-Expires=86400&X-Amz-SignedHeaders=host&X-Amz-Signature=aeeed9bbccd4d02ee5c0109b86d86835f995330da4c265957d157751f604d404',
-        headers: { host: 'examplebucket.s3.amazonaws.com' },
-      },
-    ],
+    ['a presigned address', PRESIGNED],
   ]
   test.each(examples)('%s', (_, request) => check(request))
 })
@@ -104,6 +110,125 @@ test.each<[what: string, code: string, attempt: () => void]>([
   ],
 ])('%s is refused', (_, s3Code, attempt) => {
   expect(attempt).toThrow(expect.objectContaining({ s3Code }))
+})
+
+/** The code of the error, or `valid`. */
+function outcomeOf(request: SignedRequest, nowMs = NOW): string {
+  try {
+    check(request, nowMs)
+    return 'valid'
+  } catch (error) {
+    return (error as { s3Code: string }).s3Code
+  }
+}
+
+const SIGNED_MS = Date.UTC(2013, 4, 24)
+const SKEW_MS = 15 * 60_000
+const withHeaders = (headers: SignedRequest['headers'], request = GET) => ({
+  ...request,
+  headers: { ...request.headers, ...headers },
+})
+
+test('a request is valid for 15 minutes before and after its time', () => {
+  for (const sign of [1, -1]) {
+    expect(outcomeOf(GET, SIGNED_MS + sign * SKEW_MS)).toBe('valid')
+    expect(outcomeOf(GET, SIGNED_MS + sign * (SKEW_MS + 1))).toBe('RequestTimeTooSkewed')
+  }
+})
+
+test('a presigned address works from 15 minutes before its time until it expires', () => {
+  const at = (ms: number) => outcomeOf(PRESIGNED, SIGNED_MS + ms)
+  expect([at(-SKEW_MS - 1), at(-SKEW_MS)]).toEqual(['RequestTimeTooSkewed', 'valid'])
+  expect([at(86_400_000), at(86_400_001)]).toEqual(['valid', 'AccessDenied'])
+})
+
+test.each<[what: string, request: SignedRequest, outcome: string]>([
+  ['another method', { ...GET, method: 'DELETE' }, 'SignatureDoesNotMatch'],
+  ['another parameter', { ...GET, search: 'acl' }, 'SignatureDoesNotMatch'],
+  ['a wrong escape', { ...GET, path: '/%' }, 'InvalidURI'],
+  ['another range', withHeaders({ range: 'bytes=0-' }), 'SignatureDoesNotMatch'],
+  ['another host', withHeaders({ host: 'other' }), 'SignatureDoesNotMatch'],
+  ['no hash', withHeaders({ 'x-amz-content-sha256': undefined }), 'InvalidRequest'],
+  ['no time', withHeaders({ 'x-amz-date': undefined }), 'AccessDenied'],
+  ['text after its time', withHeaders({ 'x-amz-date': `${TIME}1` }), 'AccessDenied'],
+  ['other unsigned headers', withHeaders({ 'x-forwarded-host': 'a' }), 'valid'],
+  ['the host of HTTP/2', withHeaders({ host: undefined, ':authority': GET.headers.host }), 'valid'],
+  ['no signature', { ...GET, headers: {} }, 'AccessDenied'],
+])('a request with %s', (_, request, outcome) => {
+  expect(outcomeOf(request)).toBe(outcome)
+})
+
+test.each([
+  ['=host;range', '=HOST;Range', 'valid'],
+  [/,/g, ', ', 'valid'],
+  ['=host;', '=', 'AccessDenied'],
+  [/.$/, '', 'SignatureDoesNotMatch'],
+  ['us-east-1', 'eu-west-1', 'SignatureDoesNotMatch'],
+  ['SHA256 ', 'SHA512 ', 'InvalidArgument'],
+  [/ .*/, '', 'InvalidArgument'],
+  [/$/, ',More=1', 'AuthorizationHeaderMalformed'],
+  [/Signature=.*/, 'Signature', 'AuthorizationHeaderMalformed'],
+  [/Signature=.*/, 'Signature=', 'AuthorizationHeaderMalformed'],
+  ['AKIAIOSFODNN7EXAMPLE', '', 'AuthorizationHeaderMalformed'],
+  ['/20130524/', '/20130523/', 'AuthorizationHeaderMalformed'],
+  ['/20130524/us-east-1', '/20130523/20130524', 'AuthorizationHeaderMalformed'],
+  ['/20130524/', '/201305240/', 'AuthorizationHeaderMalformed'],
+  ['/s3/', '/sts/', 'AuthorizationHeaderMalformed'],
+  ['aws4_request', 'aws5_request', 'AuthorizationHeaderMalformed'],
+  ['aws4_request', 'aws4_request/more', 'AuthorizationHeaderMalformed'],
+])('the header authorization with %s as %j: %s', (old, changed, outcome) => {
+  const authorization = `${GET.headers.authorization}`.replace(old, changed)
+  expect(outcomeOf(withHeaders({ authorization }))).toBe(outcome)
+})
+
+test.each([
+  ['86400', '604800', 'SignatureDoesNotMatch'],
+  ['86400', '0', 'AccessDenied'],
+  ['86400', '604801', 'AuthorizationQueryParametersError'],
+  ['86400', '-1', 'AuthorizationQueryParametersError'],
+  ['86400', '1e3', 'AuthorizationQueryParametersError'],
+  ['&X-Amz-Expires=86400', '', 'AuthorizationQueryParametersError'],
+  ['&X-Amz-SignedHeaders=host', '', 'AuthorizationQueryParametersError'],
+  ['SHA256', 'SHA512', 'AuthorizationQueryParametersError'],
+  ['T000000Z', '', 'AuthorizationQueryParametersError'],
+  ['Date=20130524', 'Date=20130525', 'AuthorizationQueryParametersError'],
+  ['T000000Z', 'T000001Z', 'SignatureDoesNotMatch'],
+  [/$/, '&X-Amz-Security-Token=a', 'InvalidToken'],
+  [/$/, '&versionId=1', 'SignatureDoesNotMatch'],
+])('a presigned address with %s as %j: %s', (old, changed, outcome) => {
+  expect(outcomeOf({ ...PRESIGNED, search: PRESIGNED.search.replace(old, changed) })).toBe(outcome)
+})
+
+test('the time of a request may be in the header date', () => {
+  const request = withHeaders({ 'x-amz-date': undefined, date: 'Fri, 24 May 2013 00:00:00 GMT' })
+  expect(claimOf(request).time).toBe(TIME)
+})
+
+test('what is signed does not depend on how a client spells its request', () => {
+  const request = {
+    method: 'GET',
+    path: "/a%2fb/(%7E'",
+    search: 'b=2&&c=x+y=z&b=1&a&b=3',
+    headers: { list: ['1', '2'], spaced: ' a   b ', ':authority': 'h' },
+  }
+  const signedHeaders = ['list', 'missing', 'spaced']
+  expect(canonicalRequest(request, { signedHeaders, payload: 'P' }).split('\n')).toEqual([
+    'GET',
+    '/a%2Fb/%28~%27',
+    'a=&b=1&b=2&b=3&c=x%20y%3Dz',
+    'list:1,2',
+    'missing:',
+    'spaced:a b',
+    '',
+    'list;missing;spaced',
+    'P',
+  ])
+})
+
+test('only the signatures of AWS count as signed', () => {
+  const bearer = withHeaders({ authorization: 'Bearer AWS' }, PRESIGNED)
+  const requests = [GET, PRESIGNED, bearer, { search: 'a=1', headers: {} }]
+  expect(requests.map(isSigned)).toEqual([true, true, false, false])
 })
 
 describe('a body with signed chunks', () => {
@@ -142,6 +267,28 @@ describe('a body with signed chunks', () => {
     check(request)
     expect(body.length).toBe(66824)
     for (const pieceBytes of [7, 1000, 100_000]) expect(await read(body, pieceBytes)).toBe(66560)
+  })
+
+  test.each<[what: string, change: (text: string) => string, s3Code: string]>([
+    ['without signatures', (text) => text.replace(/;chunk-signature=\w+/g, ''), 'IncompleteBody'],
+    [
+      'without its first chunk',
+      (text) => text.slice(text.indexOf('400;')),
+      'SignatureDoesNotMatch',
+    ],
+    [
+      'without its second chunk',
+      (text) => text.replace(/400;.*\r\n.*\r\n/, ''),
+      'SignatureDoesNotMatch',
+    ],
+    ['without its last chunk', (text) => text.replace(/\n0;.*/s, '\n'), 'IncompleteBody'],
+    [
+      'with a chunk after a small one',
+      (text) => text.replace('\n0;', '\n1;'),
+      'InvalidChunkSizeError',
+    ],
+  ])('the body is refused %s', async (_, change, s3Code) => {
+    await expect(read(Buffer.from(change(`${body}`)), 9999)).rejects.toMatchObject({ s3Code })
   })
 
   test('a changed or missing byte is noticed', async () => {
@@ -197,6 +344,56 @@ test('unsigned chunks may be small, and are passed on in larger pieces', async (
   for await (const piece of new ChunkedBody(source(), undefined)) pieces.push(piece)
   expect(Buffer.concat(pieces).toString()).toBe(lines.join(''))
   expect(pieces).toHaveLength(2)
+})
+
+async function readUnsigned(...pieces: string[]) {
+  const source = async function* () {
+    for (const piece of pieces) yield Buffer.from(piece)
+  }
+  const body = new ChunkedBody(source(), undefined)
+  let text = ''
+  for await (const piece of body) text += piece
+  return { text, trailer: body.trailer }
+}
+
+test('a header may follow unsigned chunks', async () => {
+  expect(await readUnsigned('1\r\n', '', 'a\r\n0\r\nX-Sum : 1 \r\n\r\n')).toEqual({
+    text: 'a',
+    trailer: { name: 'x-sum', value: '1' },
+  })
+})
+
+test.each([
+  ['a chunk that is longer than it says', ['1\r\nab\r\n0\r\n\r\n'], 'IncompleteBody'],
+  ['no size', ['\r\n\r\n0\r\n\r\n'], 'IncompleteBody'],
+  ['a size that is no number', ['x0\r\n\r\n'], 'IncompleteBody'],
+  ['a signature', [`0;chunk-signature=${EMPTY}\r\n\r\n`], 'IncompleteBody'],
+  ['a header without a value', ['0\r\na\r\n\r\n'], 'IncompleteBody'],
+  ['text after its header', ['0\r\na:1\r\nb\r\n'], 'IncompleteBody'],
+  ['two headers', ['0\r\na:1\r\nb:2\r\n\r\n'], 'MalformedTrailerError'],
+  ['a long line', [`0\r\na:${'1'.repeat(4100)}\r\n\r\n`], 'IncompleteBody'],
+])('an unsigned body with %s is refused', async (_, pieces, s3Code) => {
+  await expect(readUnsigned(...pieces)).rejects.toMatchObject({ s3Code })
+})
+
+test('a line without an end is not kept in memory', async () => {
+  let pieces = 0
+  const source = async function* () {
+    while (++pieces < 100) yield Buffer.alloc(1000, '1')
+  }
+  const reading = new ChunkedBody(source(), undefined)[Symbol.asyncIterator]().next()
+  await expect(reading).rejects.toMatchObject({ s3Code: 'IncompleteBody' })
+  expect(pieces).toBe(5)
+})
+
+test('chunks must add up to the length that was signed', async () => {
+  const signing = { claim: { payload: 'STREAMING-UNSIGNED-PAYLOAD-TRAILER' } } as BodySigning
+  const source = async function* () {
+    yield Buffer.from('1\r\na\r\n0\r\n\r\n')
+  }
+  const headers = { 'x-amz-decoded-content-length': '2' }
+  const body = new ObjectBody(source(), headers, { signing, hashes: new HashPool() })
+  await expect(buffer(body)).rejects.toMatchObject({ s3Code: 'IncompleteBody' })
 })
 
 test('a request without a length has an empty body', async () => {

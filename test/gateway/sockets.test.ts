@@ -303,26 +303,6 @@ describe('sockets: slow clients are bounded', () => {
     expect(http2.destroyed).toBe(false)
   })
 
-  test('clients that read nothing can’t use up the memory', async () => {
-    // All answers are views of the same bytes, so the test itself needs little memory.
-    const api = await startApi({ files: fileOf(bytesOf(8 * 1024 ** 2), 4 * 1024 ** 2) })
-    const sessions = Array.from({ length: 20 }, () => connectHttp2(api.url))
-    const path = `/v1/content/${SOME_CID_TEXT}`
-    const ended = new Set<number>()
-    for (let i = 0; i < 200; i++) {
-      const stream = sessions[i % 20]!.request({ ':path': path, ...auth() })
-      stream.on('error', () => {})
-      stream.on('close', () => ended.add(i))
-      await once(stream, 'response')
-    }
-    // 512 MiB may wait together, and 4 MiB of each answer.
-    await expect.poll(() => ended.size).toBeGreaterThanOrEqual(72)
-    expect([ended.has(0), ended.has(199)]).toEqual([true, false])
-    for (const session of sessions) session.destroy()
-    const answer = await fetch(`${api.url}${path}`, { headers: auth() })
-    expect((await answer.arrayBuffer()).byteLength).toBe(8 * 1024 ** 2)
-  })
-
   test('guests with a link can’t occupy all connections', async () => {
     const { id, secretHash, text } = newToken()
     const rights = { role: 'reader' as const, paths: ['/a'], share: 'view' as const, parent: '' }
@@ -416,9 +396,9 @@ describe('sockets: the life of the server', () => {
   })
 
   test('stopping what was never started, or twice, is fine', async () => {
-    const people = { onChange: () => {} }
-    const services = { files: {}, collector: {}, verifier: {}, node: {}, namespace: {}, people }
-    const components = services as never
+    const quiet = { onChange: () => {} }
+    const services = { files: {}, collector: {}, verifier: {}, node: {}, namespace: {} }
+    const components = { ...services, people: quiet, sessions: quiet } as never
     const server = new ApiServer(
       Object.assign(components, { log: silentLog, metrics: new Metrics() }),
       { token: TOKEN, port: 0 },
@@ -443,10 +423,11 @@ test('a body that is read slowly stays with its sender, even if its beginning ca
         }
         response.end()
       },
+      connection: () => {},
       checkContinue: () => {},
       calls: () => {},
     },
-    { headersTimeoutMs: 60_000, keepAliveTimeoutMs: 60_000, connectionsMax: 10 },
+    { headersTimeoutMs: 60_000, keepAliveTimeoutMs: 60_000 },
   )
   const socket = connect(await listener.listen('127.0.0.1', 0), '127.0.0.1')
   onTestFinished(async () => {

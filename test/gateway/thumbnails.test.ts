@@ -32,7 +32,12 @@ function thumbnailsBy(code: string) {
     },
   }
   const disk = { hasRoom: true }
-  const thumbnails = new Thumbnails({ table, worker, hasRoom: async () => disk.hasRoom })
+  const thumbnails = new Thumbnails({
+    table,
+    worker,
+    hasRoom: async () => disk.hasRoom,
+    memoryBytes: 12_000_000,
+  })
   onTestFinished(() => thumbnails.stop())
   return { kept, thumbnails, disk }
 }
@@ -47,6 +52,21 @@ test('the size of a JPEG file is read only past segments that have a length', ()
   for (const marker of ['ff01', 'ffd0', 'ff00']) {
     expect(dimensionsOf(jpeg(hex(`${marker}0002`), frame(20, 10)))).toBeUndefined()
   }
+})
+
+test('a picture whose pixels need too much memory is not decoded, and large ones don’t add up', async () => {
+  const { thumbnails } = thumbnailsBy(
+    "let made = 0; parentPort.on('message', () => parentPort.postMessage(new Uint8Array([++made])))",
+  )
+  const madeByThread = async (name: string, side: number) => {
+    const picture = { begin: async () => {}, read: async () => jpeg(frame(side, side)) }
+    return (await thumbnails.get(name, picture))?.[0]
+  }
+  expect(await madeByThread('too large', 1001)).toBeUndefined()
+  expect([await madeByThread('a', 10), await madeByThread('b', 10)]).toEqual([1, 2])
+  expect([await madeByThread('large', 1000), await madeByThread('c', 10)]).toEqual([1, 1])
+  const busy = { begin: async () => {}, read: async () => jpeg(frame(9, 9)), hasRoom: () => false }
+  await expect(thumbnails.get('later', busy)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 })
 
 test('a picture is tried again if the node was stopped while it made the thumbnail', async () => {

@@ -248,6 +248,7 @@ function alike(behave: (call: Entered) => Promise<never>) {
       'archive',
       'sessions',
       'people',
+      'authorities',
       'quotas',
       'ipfs',
       'keptFolders',
@@ -332,7 +333,7 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
 
   test('is cancelled when its client leaves', async () => {
     const { fakes, entered } = alike(neverEnds)
-    const api = await startApi(fakes)
+    const api = await startApi(fakes, ROOM_FOR_ALL)
     const { signal, abort } = controllerOf()
     const left = failures(api, { token: TOKEN, signal }, waiting)
     await expect.poll(() => entered.length).toBe(waiting.length)
@@ -347,7 +348,7 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
   test('learns that the node stops', async () => {
     const { fakes, entered } = alike(neverEnds)
     // On a busy machine, the answers need their time.
-    const api = await startApi(fakes, { stopGraceMs: 60_000 })
+    const api = await startApi(fakes, { ...ROOM_FOR_ALL, stopGraceMs: 60_000 })
     const found = failures(api, { token: TOKEN }, waiting)
     await expect.poll(() => entered.length).toBe(waiting.length)
     await api.server.stop()
@@ -367,6 +368,9 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
     for (const call of entered) expect(call, call.name).toMatchObject({ requestId: 'r-1', traceId })
   })
 })
+
+/** All methods at once would otherwise wait for memory. */
+const ROOM_FOR_ALL = { memoryBytes: 24 * 1024 ** 3 }
 
 function controllerOf() {
   const controller = new AbortController()

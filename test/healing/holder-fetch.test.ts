@@ -184,6 +184,7 @@ describe('holders complete themselves', () => {
     expect(await it.store.has([digestOf(cid)])).toEqual([false])
     it.members.push(other)
     await node.references.incomplete.addAll(node.references.placed())
+    await node.placementSync.settled()
     await eventually('it is complete', () => isComplete(node))
     expect(await it.store.has([digestOf(cid)])).toEqual([true])
   })

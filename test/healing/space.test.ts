@@ -48,10 +48,8 @@ async function setUp(last: readonly { digest: Uint8Array }[] = []) {
   const isLast = (chunk: { digest: Uint8Array }) =>
     last.some(({ digest }) => Buffer.compare(digest, chunk.digest) === 0)
   const lastCopies = { find: async () => isLast }
-  const meter = new SpaceMeter(
-    { ...shared, folders, lastCopies, hasEnded: () => false, changes: () => 0 },
-    { peerId: SELF },
-  )
+  const ofMeter = { ...shared, folders, lastCopies, hasEnded: () => false, changes: () => 0 }
+  const meter = new SpaceMeter(ofMeter, { peerId: SELF })
   const put = async (path: string, bytes: Uint8Array) => {
     const events = namespace.putStream(pieces(bytes, CHUNK), path, { chunkSizeBytes: CHUNK })
     return (await collect(events)).flatMap((event) =>
@@ -67,10 +65,40 @@ async function setUp(last: readonly { digest: Uint8Array }[] = []) {
     return Object.fromEntries(chunks.filter(([, count]) => count > 0))
   }
   const pastPaths = async () => (await collect(pastVersions(state))).flat().map(({ path }) => path)
-  return { world, ...process, state, store, time, shared, cache, put, chunksUsed, pastPaths }
+  return {
+    world,
+    ...process,
+    state,
+    store,
+    time,
+    shared,
+    ofMeter,
+    cache,
+    put,
+    chunksUsed,
+    pastPaths,
+  }
 }
 
 const chunks = (count: number, seed: number) => randomBytes(count * CHUNK, seed)
+
+test('space: after a slow measurement, nobody waits for the next, and only a change starts it', async () => {
+  const { ofMeter, time } = await setUp()
+  let changes = 0
+  const meter = new SpaceMeter({ ...ofMeter, changes: () => changes }, { peerId: SELF })
+  const use = await meter.measure()
+  const measure = vi.spyOn(meter, 'measure').mockImplementation(async () => {
+    time.nowMs += 3_000
+    return { ...use, filesBytes: changes }
+  })
+  await meter.current()
+  time.nowMs += 20_000
+  await meter.current()
+  expect(measure).toHaveBeenCalledTimes(1)
+  changes++
+  expect(await meter.current()).toMatchObject({ filesBytes: 0 })
+  await eventually('it has measured again', () => meter.latest()?.filesBytes === 1)
+})
 
 test('space: each chunk counts once, for the reason that keeps it', async () => {
   const { namespace, references, store, put, chunksUsed } = await setUp()

@@ -186,7 +186,8 @@ for (const [proxy, configure] of Object.entries(PROXIES)) {
         `${PUBLIC}/v1/files/live`,
       )
       await row(page, 'live').waitFor()
-      expect(await page.context().cookies()).toMatchObject([{ secure: true }])
+      // One cookie is the session, and one tells the limiter that this browser is known.
+      expect(await page.context().cookies()).toMatchObject([{ secure: true }, { secure: true }])
     })
   })
 }

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Level } from 'level'
-import { beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test, vi } from 'vitest'
 import { readLevelLog } from '../../src/leveldb/log-format.js'
 import { damagedLevelFiles } from '../../src/leveldb/scan.js'
 import { isWholeTable } from '../../src/leveldb/table.js'
@@ -119,6 +119,20 @@ test('level scan: files that a crash left half-written or replayed are not damag
   expect((await damagedLevelFiles(path)).tables.length).toBeGreaterThan(0)
   for (const name of live.filter((each) => each.endsWith('.log'))) rmSync(join(path, name))
   expect((await damagedLevelFiles(path)).logs).toEqual([expect.stringContaining('missing')])
+})
+
+test('level scan: files of one size are read into one buffer', async () => {
+  const path = tempDir()
+  const db = new Level(path)
+  await db.open()
+  await db.close()
+  for (let n = 100; n < 120; n++) writeFileSync(join(path, `000${n}.log`), log)
+  const allocate = vi.spyOn(Buffer, 'allocUnsafe')
+  const allocateSlow = vi.spyOn(Buffer, 'allocUnsafeSlow')
+  expect(await damagedLevelFiles(path)).toEqual({ logs: [], tables: [] })
+  const sizes = [...allocate.mock.calls, ...allocateSlow.mock.calls].map(([size]) => size)
+  vi.restoreAllMocks()
+  expect(sizes.filter((size) => size >= log.length)).toHaveLength(1)
 })
 
 test('level scan: a directory without a database is not damaged', async () => {

@@ -77,6 +77,8 @@ test('an admin can’t be limited to a folder', () => {
 test.each([
   ['name', { name: 'Mira' }],
   ['reserved name', { name: 'owner' }],
+  ['name of callers without a key', { name: 'anonymous' }],
+  ['name that begins those of tokens', { name: 'token' }],
   ['relative path', { paths: ['photos'] }],
   ['path that is not normal', { paths: ['/photos/../secret'] }],
   ['cheap hash', { password: { ...password, log2N: 3 } }],

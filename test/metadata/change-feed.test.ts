@@ -35,6 +35,20 @@ function reader(feed: ChangeFeed, since?: { clusterId: string; index: number }) 
 }
 
 describe('feed', () => {
+  test('changes that a reader does not see neither end its page nor cause one', async () => {
+    const feed = new ChangeFeed()
+    feed.restart({ clusterId: C1, index: 0 })
+    const seenAs = (change: Change) => (change.path === '/mine' ? change : undefined)
+    const pages = feed.read({ since: { clusterId: C1, index: 0 }, seenAs })
+    const next = async () => ((await pages.next()).value as FeedPage).changes
+    for (let at = 1; at <= 600; at++) feed.add([changed(at, at % 500 === 1 ? '/mine' : '/other')])
+    expect(await next()).toEqual([changed(1, '/mine'), changed(501, '/mine')])
+    feed.add([changed(601)])
+    const waiting = next()
+    feed.add([changed(602, '/mine')])
+    expect(await waiting).toEqual([changed(602, '/mine')])
+  })
+
   test('a reader gets a reset first, then all changes; another one continues where it ended', async () => {
     const feed = new ChangeFeed()
     const first = reader(feed)

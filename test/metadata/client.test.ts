@@ -111,6 +111,7 @@ class Group {
           ended.catch(() => {})
           return this.propose(data, ended)
         },
+        announceCommit: () => {},
         readBarrier: async () => {
           if (this.leader === undefined) throw new DpsError('UNAVAILABLE', 'no majority')
           return this.machine.appliedIndex
@@ -379,7 +380,7 @@ describe('client: leaders', () => {
   test('client: a follower refuses forwarded commands', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1')
-    const there = { clusterId: 'test', to: 'm1:1' }
+    const there = { from: 'm2', clusterId: 'test', to: 'm1:1' }
     const proposal = (tag: number) => {
       const bytes = new Uint8Array(28)
       bytes[25] = tag
@@ -407,6 +408,17 @@ describe('client: leaders', () => {
     expect(group.proposals).toEqual([])
     await metadata.receiveProposal(there, proposal(1))
     expect(group.proposals.length).toBe(1)
+    // A follower can neither leave out its name nor use that of another node.
+    const removal = {
+      ...encodeCommand({ type: 'removeUser', name: 'a' }),
+      session: 0,
+      seq: 0,
+      lowest: 0,
+    }
+    const proposer = { peerId: 'm3', who: 'mira', account: 'mira', from: '', callId: '' }
+    await metadata.receiveProposal(there, encodeProposal(removal))
+    await metadata.receiveProposal(there, encodeProposal({ ...removal, proposer }))
+    expect(group.proposals.slice(1).map(({ proposer }) => proposer?.peerId)).toEqual(['m2', 'm2'])
   })
 
   test('client: stale reads work alone; linearizable ones wait for a majority', async () => {

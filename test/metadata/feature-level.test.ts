@@ -1,5 +1,5 @@
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { COMMANDS, encodeCommand } from '../../src/metadata/commands/table.js'
+import { COMMANDS, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import {
   RELEASES,
   readFeatureLevel,
@@ -14,6 +14,7 @@ const COMMAND = { type: 'setClusterMode', mode: 'hybrid' } as const
 
 /** The handler of {@link COMMAND}, which gets a version that no released program has. */
 const handler = COMMANDS.find(({ type }) => type === COMMAND.type) as {
+  tag: number
   version?: number
   leastVersion?: () => number
 }
@@ -21,9 +22,13 @@ const handler = COMMANDS.find(({ type }) => type === COMMAND.type) as {
 beforeEach(() => {
   RELEASES.push({ commands: COMMANDS.map(({ tag }) => tag), versions: {} })
   handler.version = 2
+  // The state machine has a copy of the handler, which also checks rights.
+  const applied: { version?: number } = handlerOf({ tag: handler.tag, version: 1 })
+  applied.version = 2
   onTestFinished(() => {
     RELEASES.pop()
     delete handler.version
+    delete applied.version
     delete handler.leastVersion
   })
 })

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest'
 import { DAY_MS } from '../../src/base/index.js'
 import {
   type Block,
+  cutRule,
   linkProblem,
   parseBlock,
   parseNote,
@@ -14,13 +15,18 @@ import {
 } from '../../src/chain/index.js'
 import { levelDb } from '../../src/leveldb/index.js'
 import { History } from '../../src/metadata/history/history.js'
+import type { StoredSnapshot } from '../../src/metadata/machine/index.js'
 import { bytesOfKey, PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { checkedValue, withChecksum } from '../../src/metadata/machine/values.js'
+import { entryKey } from '../../src/metadata/namespace/keys.js'
+import { ChangedKeys } from '../../src/metadata/replica/changed-keys.js'
+import { nextTree } from '../../src/metadata/replica/next-tree.js'
 import { PageStore } from '../../src/metadata/replica/page-store.js'
+import { type SealedState, withSkipped } from '../../src/metadata/replica/sealing-machine.js'
 import { readSeal } from '../../src/metadata/seals/seal.js'
 import { type Log, silentLog } from '../../src/observability/index.js'
-import { SIGNERS } from '../chain/support.js'
-import { eventually } from '../support/temp.js'
+import { buildTree, rowsOfState, SECRET, SIGNERS, type State } from '../chain/support.js'
+import { eventually, tempDir } from '../support/temp.js'
 import { type LocalNode, LocalNodes } from './local-nodes.js'
 import { ATTRIBUTES, place } from './namespace-support.js'
 
@@ -107,6 +113,79 @@ test('history: all members compute the same root, and sign one chain', async () 
   expect(names).toEqual([['one'], ['one', 'two', 'three'], ['two', 'three']])
 })
 
+/** A snapshot of a state that counts the rows that are read. */
+function countingSnapshot(index: number, state: State) {
+  const counts = { rows: 0 }
+  const snapshot: Pick<StoredSnapshot, 'get' | 'rows'> = {
+    get(key) {
+      counts.rows++
+      return state.has(key) ? bytesOfKey(state.get(key)!) : undefined
+    },
+    async *rows({ gte, lt }) {
+      for (const row of rowsOfState(state)) {
+        if (Buffer.compare(row[0], gte) < 0 || Buffer.compare(row[0], lt) >= 0) continue
+        counts.rows++
+        yield row
+      }
+    },
+  }
+  return { counts, snapshot: { ...snapshot, meta: { index } } as StoredSnapshot }
+}
+
+test.each([
+  ['the changed rows', 1000, 128],
+  ['the changed folders, after many changes', 20, 88],
+  ['groups of folders, after changes in many folders', 8, 1088],
+  ['everything, if the changes are not known', undefined, 1988],
+])('history: a seal reads only %s', async (_, keysMax, rows) => {
+  const state: State = new Map()
+  for (let folder = 236; folder < 276; folder++) {
+    const id = folder < 258 ? folder : folder + 1000
+    for (let file = 0; file < 50; file++) state.set(entryKey(id, `${file}`), 'old'.repeat(30))
+  }
+  const cut = cutRule(SECRET)
+  const before = buildTree(cut, rowsOfState(state))
+  const change = (since: number, changes: [string, string | undefined][]): SealedState => {
+    const keys = new ChangedKeys(keysMax)
+    for (const [key, value] of changes) {
+      if (value === undefined) state.delete(key)
+      else state.set(key, value)
+      keys.add(key)
+    }
+    const { snapshot } = countingSnapshot(since + 1, state)
+    return { snapshot, changes: keysMax === undefined ? undefined : { since, keys } }
+  }
+  const files = (folder: number, count: number, value?: string) =>
+    Array.from({ length: count }, (_, n): [string, typeof value] => [
+      entryKey(folder, `${n}`),
+      value,
+    ])
+  // The first key is the beginning of the second one.
+  const policies = ['a', 'ab'].map((name): [string, string] => [PREFIX.policies + name, name])
+  const skipped = change(1, [...files(255, 50), ...policies])
+  const added = [300, 301, 302, 303, 304, 305].flatMap((folder) => files(folder, 6, 'new'))
+  const later = change(2, [...files(256, 40, 'new'), ...added])
+  const { counts, snapshot } = countingSnapshot(3, state)
+
+  const store = await PageStore.open(tempDir())
+  await store.add(1, { root: before.root, added: before.pages, removed: new Set() })
+  const init = { pages: store, cut, pace: () => undefined, changesTogether: 20 }
+  const sealed = withSkipped({ ...later, snapshot }, skipped)
+  const next = await nextTree(store.versions[0]!, sealed, init)
+  // Only the pages of the last few changes are still in memory.
+  expect(next.staged?.size).toBeGreaterThan(0)
+  await store.add(3, next)
+  // Enough free pages that they are deleted.
+  await store.stage(new Map(Array.from({ length: 1001 }, (_, n) => [`${n}`, Uint8Array.of(n)])))
+  await store.remove(1)
+  const after = buildTree(cut, rowsOfState(state))
+  expect(next.root).toBe(after.root)
+  expect((await store.names()).sort()).toEqual([...after.pages.keys()].sort())
+  expect([...after.pages.keys()].filter((name) => !store.intact(name))).toEqual([])
+  await store.close()
+  expect(counts.rows).toBe(rows)
+})
+
 test.each([
   [
     'a file',
@@ -141,6 +220,14 @@ test.each([
   for await (const event of new History(node).verify()) events.push(event)
   expect(events).toEqual([{ type: 'summary', blocks: 2, damaged: 0, states: 1 }])
   expect(await readdir(join(node.root, 'raft'))).toContain('pages.damaged')
+})
+
+test('history: checking it before the first block creates no files', async () => {
+  const node = await new LocalNodes({ signerOf }).start(SIGNERS[0]!.peerId)
+  const events = []
+  for await (const event of new History(node).verify()) events.push(event)
+  expect(events).toEqual([{ type: 'summary', blocks: 0, damaged: 0, states: 0 }])
+  expect(await readdir(join(node.root, 'raft'))).not.toContain('pages')
 })
 
 test('history: a shorter rule needs force also while a clock that is ahead is doubted', async () => {

@@ -188,7 +188,7 @@ export class LocalCluster {
         if (there === undefined || !this.network.reaches(from, target.to)) {
           throw new DpsError('UNAVAILABLE', `${target.to} cannot be reached`)
         }
-        const outcome = await there.receiveProposal(target, proposal)
+        const outcome = await there.receiveProposal({ ...target, from }, proposal)
         if (!this.network.reaches(from, target.to)) {
           throw new DpsError('UNAVAILABLE', `${target.to} cannot be reached`)
         }

@@ -18,6 +18,7 @@ import {
   Cluster,
   ClusterMembers,
   CurrentReplica,
+  MemberKeys,
   MetadataClient,
   PageCalls,
   type Peers,
@@ -107,6 +108,7 @@ export class LocalNodes {
         current,
         metrics,
         network,
+        memberKeys: new MemberKeys({ path: join(root, 'history.keys'), members, network }),
         makeReplica: ({ clusterId, nodeId, boot, diverged = false }, path) =>
           new Replica(
             {
@@ -222,7 +224,7 @@ export class LocalNodes {
         await new Promise((resolve) => setImmediate(resolve))
         const { metadata, cluster } = this.#other(peerOf(target.to))
         cluster.server.admit({ peer: from, method: 'propose' })
-        return metadata.receiveProposal(target, proposal)
+        return metadata.receiveProposal({ ...target, from }, proposal)
       },
     }
   }

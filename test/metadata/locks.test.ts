@@ -1,7 +1,16 @@
 /** Locks of files: which ones exist at the same time, who waits, and what ends with a session. */
 import { describe, expect, test } from 'vitest'
 import { encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
-import { type Command, type FileLock, type LockAction, locksOf } from '../../src/metadata/index.js'
+import {
+  type Command,
+  type FileLock,
+  fileLocksKey,
+  type LockAction,
+  locksOf,
+} from '../../src/metadata/index.js'
+import { FILE_LOCKS } from '../../src/metadata/locks/codec.js'
+import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import { encodeRecord } from '../../src/metadata/machine/state-value.js'
 import { NamespaceState } from './namespace-support.js'
 import { generator } from './random.js'
 
@@ -131,4 +140,22 @@ test('locks: the locks of an expired session are free, and its files can no long
   expect(state.refusal({ type: 'setLock', action: 'lock', file: FILE, lock })).toBe(
     'FAILED_PRECONDITION',
   )
+})
+
+test('locks: a file has a limited number, also if they come from unlocking', () => {
+  const locks = new Locks()
+  const session = locks.open('x', 1e6)
+  const lock = { session, owner: 'p', isExclusive: true }
+  const held = Array.from({ length: 4096 }, (_, at) => ({
+    ...lock,
+    start: 4 * at,
+    end: 4 * at + 3,
+  }))
+  const key = fileLocksKey(FILE)
+  locks.state.rows.set(key, [bytesOfKey(key), encodeRecord(FILE_LOCKS, { held, waiting: [] })])
+  const full = expect.objectContaining({ code: 'RESOURCE_EXHAUSTED' })
+  expect(() => locks.set({ session, start: 1e6, end: 1e6 + 1 })).toThrow(full)
+  expect(() => locks.set({ session, start: 1, end: 2 }, 'unlock')).toThrow(full)
+  locks.set({ session, start: 0, end: 3 }, 'unlock')
+  expect(locks.held()).toHaveLength(4095)
 })

@@ -167,8 +167,18 @@ describe('namespace records: golden bytes', () => {
     ],
     [
       'a transaction',
-      encodeRecord(TRANSACTIONS, { holder: 'x', startedAtMs: 1, expiresAtMs: 2 }),
-      '01 0000000000000001 0000000000000002 00 78',
+      encodeRecord(TRANSACTIONS, { holder: 'x', startedAtMs: 1, expiresAtMs: 2, change: 3 }),
+      '01 00 0000000000000001 0000000000000002 0000000000000003 00 78',
+    ],
+    [
+      'a transaction that reserves room',
+      encodeRecord(TRANSACTIONS, {
+        holder: 'x',
+        startedAtMs: 1,
+        expiresAtMs: 2,
+        reserved: { directoryId: 3, sizeBytes: 4 },
+      }),
+      '01 01 0000000000000003 0000000000000004 0000000000000001 0000000000000002 0000000000000000 00 78',
     ],
     [
       'a transaction that holds a segment',
@@ -178,7 +188,7 @@ describe('namespace records: golden bytes', () => {
         expiresAtMs: 2,
         held: { policy: 'p', segments: [{ fileId, isIndex: true }] },
       }),
-      `01 0000000000000001 0000000000000002 01 0170 ${FILE_ID} 01 78`,
+      `01 00 0000000000000001 0000000000000002 0000000000000000 01 0170 ${FILE_ID} 01 78`,
     ],
     [
       'the totals',
@@ -308,7 +318,16 @@ describe('namespace commands: golden bytes', () => {
     [{ type: 'setFolderWindow', place, expected: 3 }, `00 ${PLACE} 01 0000000000000003`],
     [{ type: 'setUndoWindow', windowMs: 258 }, '0000000000000102 00'],
     [{ type: 'prune', directoryId: 258, names: ['a', 'ä'] }, PLACE],
-    [{ type: 'openTransaction', holder: 'x', ttlMs: 258 }, '0000000000000102 78'],
+    [{ type: 'openTransaction', holder: 'x', ttlMs: 258 }, '0000000000000102 00 78'],
+    [
+      {
+        type: 'openTransaction',
+        holder: 'x',
+        ttlMs: 258,
+        reserved: { directoryId: 3, sizeBytes: 4 },
+      },
+      '0000000000000102 01 0000000000000003 0000000000000004 78',
+    ],
     [
       { type: 'renewTransaction', transactionId: 3, ttlMs: 258 },
       '0000000000000003 0000000000000102',
@@ -555,7 +574,7 @@ describe('namespace results: golden bytes', () => {
     const bytes = put.encodeResult({ items })
     const failures =
       '80 0741424f52544544 00 016d 00 80 0741424f52544544 094449534b5f46554c4c 016d 00'
-    expect(hex(bytes)).toBe(plain(`03 00 0000000000000102 ${failures}`))
+    expect(hex(bytes)).toBe(plain(`0000000000000000 03 00 0000000000000102 ${failures}`))
     expect(put.decodeResult(bytes)).toEqual({ items })
   })
 

@@ -14,6 +14,7 @@ import {
 } from '../../src/metadata/index.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import { encodeRecord } from '../../src/metadata/machine/state-value.js'
+import { usageOf } from '../../src/metadata/namespace/usage.js'
 import { RETAINED, RETAINED_KEY, retainedBlocks } from '../../src/metadata/seals/retention.js'
 import { silentLog } from '../../src/observability/index.js'
 import { eventually } from '../support/temp.js'
@@ -283,6 +284,14 @@ describe('past versions', () => {
     await leaves(['locked', 'version', 'new', 'now'])
     state.timeMs += 10_000
     await leaves(['locked', 'version', 'now'])
+    // Under a quota, what only blocks need takes no room in the trash.
+    state.run({ type: 'setQuota', place: place('/'), limitBytes: 100 })
+    for (const run of due.splice(0)) run()
+    await eventually(
+      'only the bucket has a past version',
+      () => usageOf(state, 0).past.entries === 1,
+    )
+    expect(texts()).toEqual(['locked', 'version', 'now'])
     await worker.stop()
   })
 })

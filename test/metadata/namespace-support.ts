@@ -51,6 +51,7 @@ import {
 } from '../../src/metadata/namespace/codec.js'
 import { ADDED_SEGMENTS_MAX } from '../../src/metadata/namespace/commands/written.js'
 import type { Place } from '../../src/metadata/namespace/types.js'
+import { USAGE } from '../../src/metadata/namespace/usage.js'
 
 type AnyHandler = CommandHandler<{ type: string }, unknown>
 
@@ -196,6 +197,7 @@ const CODECS: Record<string, RecordCodec<unknown>> = {
   'm/undo-moves': FOLDER_NUMBERS as RecordCodec<unknown>,
   'm/policies': FOLDER_POLICIES as RecordCodec<unknown>,
   k: CHANGED_FOLDER as RecordCodec<unknown>,
+  B: USAGE as RecordCodec<unknown>,
   M: POSITIONS as RecordCodec<unknown>,
   N: NOTES as RecordCodec<unknown>,
   I: LOG_INDEX as RecordCodec<unknown>,

@@ -432,16 +432,16 @@ describe('the list of kept files', () => {
     expect(await pathsBelow(state, '/')).toEqual(['/a/b/g', '/a/f', '/c/h'])
   })
 
-  test('has the files of a tree that is deeper than the stack', async () => {
+  test('has the files of a tree that is nearly as deep as allowed', async () => {
     const state = new NamespaceState()
     const names = '/d'.repeat(20)
     put(state, '/0/f', 'deep')
-    for (let round = 1; round <= 400; round++) {
+    for (let round = 1; round <= 97; round++) {
       const above = place(`/${round}${names}`)
       state.run({ type: 'mkdir', place: above, parents: true, attributes: ATTRIBUTES })
       state.run({ type: 'rename', from: place(`/${round - 1}`), to: above, into: true, by: BY })
     }
     const paths = await pathsBelow(state, '/')
-    expect(paths.map((path) => path.split('/').length)).toEqual([400 * 21 + 3])
+    expect(paths.map((path) => path.split('/').length)).toEqual([97 * 21 + 3])
   })
 })

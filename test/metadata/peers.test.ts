@@ -40,18 +40,20 @@ async function pair(answer: () => Promise<Uint8Array>, allowed = () => true) {
     cleanUp(() => part.stop())
   }
   const target = { clusterId: 'test', to: nodeIdOf(there!.peerId, 1) }
-  return { client, target, seen, peerId: there!.peerId }
+  return { client, target, seen, peerId: there!.peerId, from: here!.peerId }
 }
 
 test('peers: proposals and results of any allowed size arrive unchanged', async () => {
   const outcome = new Uint8Array(300_000).fill(7)
-  const { client, target, seen } = await pair(async () => outcome)
+  const { client, target, seen, from } = await pair(async () => outcome)
   for (const bytes of [1, 100_000, 2 ** 20]) {
     const answered = await client.propose(target, new Uint8Array(bytes), { timeoutMs: PATIENCE_MS })
     expect(Buffer.from(answered).equals(outcome)).toBe(true)
     expect(answered.constructor).toBe(Uint8Array)
   }
-  expect(seen).toEqual([1, 100_000, 2 ** 20].map((bytes) => ({ target, bytes })))
+  expect(seen).toEqual(
+    [1, 100_000, 2 ** 20].map((bytes) => ({ target: { ...target, from }, bytes })),
+  )
 })
 
 test('peers: an error of the leader keeps its code', async () => {

@@ -18,6 +18,7 @@ import {
 } from '../../src/metadata/index.js'
 import { PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { TOTALS_KEY } from '../../src/metadata/namespace/keys.js'
+import { usageOf } from '../../src/metadata/namespace/usage.js'
 import { readUser } from '../../src/metadata/users/records.js'
 import { silentLog } from '../../src/observability/index.js'
 import { SIGNERS } from '../chain/support.js'
@@ -135,6 +136,7 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
     [{ policy: 'segment:default', references: 1 }],
   ])
   expect(namespaceTotals(rebuilt)).toEqual(namespaceTotals(before))
+  expect(usageOf(rebuilt, 0).files).toEqual(usageOf(before, 0).files)
   expect(policyUses(rebuilt, 'twice')).toBe(2)
   const user = readUser(rebuilt, 'anna')
   expect(user).toMatchObject(anna)

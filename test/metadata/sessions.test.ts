@@ -212,3 +212,22 @@ test("apply: a refused command's own writes are undone, its result stays", () =>
     spy.mockRestore()
   }
 })
+
+test('an error that names more than a record holds is an answer, and stops no replica', () => {
+  const state = new State()
+  state.apply(open)
+  const names = Array(2048).fill('n'.repeat(255))
+  const command = { type: 'remove', place: { directoryId: 0, names }, recursive: false } as const
+  const handler = {
+    ...handlerOf(encodeCommand(command)),
+    apply: () => {
+      throw new DpsError('NOT_FOUND', `/${names.join('/')} does not exist`, { hint: names.join() })
+    },
+  }
+  const proposal = { ...encodeCommand(command), session: 1, seq: 1, lowest: 1 }
+  const logged = { index: 2, term: 1, voters: [], timeMs: TIME_MS, proposal }
+  expect(decodeOutcome(apply(state, logged, () => handler).result)).toMatchObject({
+    status: 'refused',
+    message: expect.stringMatching(/^\/n.*….* does not exist$/),
+  })
+})

@@ -1,6 +1,7 @@
 /** Erasure coded extents: the holders of the slices, and the release of the whole copies. */
 import { expect, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
+import { cidOfBytes } from '../../src/content/index.js'
 import { Confirmations } from '../../src/healing/holder/confirmations.js'
 import { LastCopies } from '../../src/healing/space/last-copies.js'
 import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
@@ -26,6 +27,7 @@ import {
   fileId,
   NamespaceState,
   place,
+  putText,
   slicesAt,
 } from './namespace-support.js'
 
@@ -140,6 +142,49 @@ test('slices: a node confirms its slice when it has that, although it lacks the 
   expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
 })
 
+test.each([
+  ['arrives', false],
+  ['is removed', true],
+])(
+  'confirmations: a new holder checks an extent again only when its last file %s',
+  async (_, isRemoved) => {
+    const state = new NamespaceState()
+    const names = Array.from({ length: 20 }, (_, n) => `file ${n}`)
+    names.sort((a, b) => Buffer.compare(fileId(a), fileId(b)))
+    for (const name of names) putText(state, `/${name}`, name)
+    const extent = contentOf(state, fileId(names[0]!))!.extent!
+    const record = () => extentOf(state, extent)!
+    const extents = [{ extent, version: record().version, holders: ['me', 'new'] }]
+    state.run({ type: 'placeExtents', extents })
+    const lacking = names.map(fileId)
+    let checks = 0
+    const confirmations = new Confirmations(
+      {
+        metadata: { read: async () => state, execute: async (command) => state.run(command) },
+        store: undefined as never,
+        references: {
+          async areComplete(cids) {
+            checks++
+            return cids.map(({ bytes }) => !lacking.some((each) => isSameFile(each, bytes)))
+          },
+        },
+      },
+      'new',
+    )
+    await confirmations.send({})
+    while (lacking.length > 0) {
+      if (isRemoved && lacking.length === 2) {
+        lacking.pop()
+        state.run({ type: 'remove', place: place(`/${names.at(-1)}`), recursive: false })
+      }
+      confirmations.add(state, [cidOfBytes(lacking.shift()!)])
+      await confirmations.send({})
+    }
+    expect(record().holders.map(({ state }) => state)).toEqual(['confirmed', 'confirmed'])
+    expect(checks).toBe(2)
+  },
+)
+
 test('slices: a node with a released copy leaves them alone, also if their holders joined while it was cut off', async () => {
   const sliced = new Sliced()
   let members = ['a']
@@ -153,6 +198,7 @@ test('slices: a node with a released copy leaves them alone, also if their holde
           return sliced.state
         },
         execute: async (command) => sliced.state.run(command),
+        onApplied: () => () => {},
       },
       members: () => new Map(members.map((peerId) => [peerId, {} as never])),
       cache: undefined as never,

@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { varint } from '../../src/network/host/provider-limits.js'
 import { type HostStore, openHostStore } from '../../src/network/host/store.js'
-import { tempDir } from '../support/temp.js'
+import { eventually, tempDir } from '../support/temp.js'
 import { contentOf, key, names, openStore } from './host-store-support.js'
 
 test('host store: reads return the last write, before and after it reaches the disk', async () => {
@@ -85,6 +85,19 @@ test('host store: after closing it refuses writes, and its content is kept', asy
   })
   const again = await openStore(dir)
   expect(await contentOf(again, '/')).toEqual(new Map([['/k', 7]]))
+})
+
+test('host store: records of peers wait in memory until something else is written', async () => {
+  const store = await openStore()
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
+  await store.put(key('/peers/a'), Uint8Array.of(1))
+  expect(vi.getTimerCount()).toBe(0)
+  expect(await store.get(key('/peers/a'))).toEqual(Uint8Array.of(1))
+  await store.put(key('/other'), Uint8Array.of(2))
+  vi.runOnlyPendingTimers()
+  vi.useRealTimers()
+  await eventually('the peer is written', () => store.db.has('/peers/a'))
 })
 
 test('host store: a second process on the same directory gets a clear error', async () => {

@@ -52,6 +52,18 @@ test('relay: members talk through a third one, and strangers do not', async () =
   await expect(a.host.ping(b.host.peerId)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 })
 
+test('relay: an open connection ends when one of its members is removed', async () => {
+  const { a, b, ids, streams } = await apart()
+  const sender = await a.host.openStream(b.host.peerId, PROTOCOL)
+  const receiver = await eventually('a stream', () => streams[0])
+  let received = 0
+  receiver.addEventListener('message', () => received++)
+  ids.delete(a.host.peerId)
+  sender.send(new Uint8Array(1))
+  await eventually('its end', () => received > 0 || !b.host.isConnected(a.host.peerId))
+  expect(received).toBe(0)
+})
+
 test('relay: speaks circuit relay v2 with other programs', async () => {
   const { relay, b, ids } = await apart()
   const other = await createLibp2p({
@@ -109,7 +121,7 @@ test('relay: a slow receiver slows down the sender', async () => {
 
 test('relay: passes on the last bytes of a sender that has finished while it was paused', async () => {
   const [[sender, fromSender], [toReceiver, receiver]] = [await streamPair(), await streamPair()]
-  joinStreams(fromSender, toReceiver)
+  joinStreams(fromSender, toReceiver, () => true)
   fromSender.pause()
   sender.send(new Uint8Array(1000))
   await sender.close()

@@ -159,6 +159,14 @@ test('metrics: process metrics are optional', async () => {
   expect(await metrics.text()).not.toContain('process_cpu')
 })
 
+test('metrics: the CPU time counts from the start of the process, not from the first scrape', async () => {
+  const metrics = new Metrics()
+  metrics.collectProcess()
+  const { user } = process.cpuUsage()
+  const [, seconds] = /^process_cpu_seconds_total (\S+)$/m.exec(await metrics.text())!
+  expect(Number(seconds)).toBeGreaterThanOrEqual(user / 1e6)
+})
+
 test.runIf(process.platform === 'linux')(
   'metrics: anonymous memory is a part of resident memory',
   async () => {

@@ -213,6 +213,30 @@ test('transport: members exchange the time of their clocks', async () => {
   expect(Math.abs(clocks[0]! - Date.now())).toBeLessThan(60_000)
 })
 
+test('transport: a message brings a ping with it only if the member has been silent', async () => {
+  const pingEveryMs = 3_600_000
+  let [nowMs, pongs] = [0, 0]
+  const clock = { now: () => Date.now(), monotonicMs: () => nowMs }
+  const a = await startMember({ clock, transport: { pingEveryMs, onClock: () => pongs++ } })
+  const b = await startMember()
+  connect(a, b)
+  await connected(a, b)
+  const send = async (from: typeof a, to: typeof a) => {
+    const before = to.received.length
+    from.transport.send([heartbeat(from, to)])
+    await eventually('the message has arrived', () => to.received.length > before)
+  }
+  nowMs += pingEveryMs
+  for (let round = 0; round < 3; round++) {
+    await send(b, a)
+    await send(a, b)
+  }
+  expect(pongs).toBe(1)
+  nowMs += pingEveryMs
+  await send(a, b)
+  await eventually('the ping is answered', () => pongs === 2)
+})
+
 test('transport: a member that stops answering is dialled again', async () => {
   const a = await startMember({ transport: { pingTimeoutMs: 150 } })
   const deaf = await startHost()

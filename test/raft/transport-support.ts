@@ -1,5 +1,7 @@
 /** Transports over real libp2p hosts on loopback, with receivers that record what arrives. */
+
 import type { DpsError } from '../../src/base/index.js'
+import { type Clock, systemClock } from '../../src/base/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import {
   Libp2pTransport,
@@ -117,18 +119,25 @@ export interface MemberInit extends TestHostInit {
   incarnation?: number
   clusterId?: string
   transport?: Partial<Libp2pTransportInit>
+  clock?: Clock
 }
 
 const FAST = { pingEveryMs: 50, retryMinMs: 20, retryMaxMs: 200 }
 
 /** Starts a member. `connect` tells members each other's addresses. */
 export async function startMember(init: MemberInit = {}): Promise<Member> {
-  const { incarnation = 1, clusterId = CLUSTER, transport: settings, ...hostInit } = init
+  const {
+    incarnation = 1,
+    clusterId = CLUSTER,
+    transport: settings,
+    clock = systemClock,
+    ...hostInit
+  } = init
   const host = init.host ?? (await startHost(hostInit))
   const id = nodeIdOf(host.host.peerId, incarnation)
   const receiver = new RecordingReceiver()
   const transport = new Libp2pTransport(
-    { streams: host.host, log: init.log ?? silentLog },
+    { streams: host.host, log: init.log ?? silentLog, clock },
     {
       id,
       clusterId,

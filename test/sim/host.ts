@@ -203,7 +203,7 @@ export class Host implements TransportEndpoint {
           async () => {
             const { metadata } = network.get(peerOf(target.to)) as Host
             if (metadata === undefined) throw new DpsError('UNAVAILABLE', 'it is not ready')
-            return metadata.receiveProposal(target, proposal)
+            return metadata.receiveProposal({ ...target, from: peerOf(runner.id) }, proposal)
           },
           options,
         ),

@@ -51,7 +51,7 @@ export class Roots {
     const root = builder.finish()
     const last = this.#last
     if (last !== undefined && changes?.since === last.index) {
-      const rows = [...changes.keys].sort()
+      const rows = changes.keys.sorted()
       const updated = this.#updated(
         last.root,
         rows.map((key) => [bytesOfKey(key), snapshot.get(key)]),

@@ -805,9 +805,11 @@ test('lifecycle: SIGTERM during work ends the node cleanly, without losing data'
   const node = await spawnNode()
   const source = tempDir()
   await writeRandomFile(join(source, 'small'), MIB, 51)
-  await writeRandomFile(join(source, 'big'), 500 * MIB, 52)
+  await writeRandomFile(join(source, 'big'), 80 * MIB, 52)
   const { cid } = await publish(node, [join(source, 'small')])
-  const command = spawnCli(['publish', join(source, 'big'), '--data-dir', node.dataDir])
+  const command = spawnCli(['publish', '-', '--data-dir', node.dataDir])
+  // The input never ends. A fast machine would publish a file while the node waits for its running calls.
+  command.stdin!.on('error', () => {}).write(await readFile(join(source, 'big')))
   const ended = new Promise((resolve) => command.once('close', resolve))
   await eventually('bytes are stored', async () => (await status(node)).content.bytes > 30 * MIB)
   await node.stop()

@@ -1,7 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { Level } from 'level'
+import { expect, test, vi } from 'vitest'
+import { MEMORY_BYTES_MIN, setMemoryBudget } from '../../src/base/index.js'
 import { sha256 } from '../../src/content/index.js'
 import { ChunkLog, type NewRecord } from '../../src/store/chunks/chunk-log.js'
 import { sequenceOfKey } from '../../src/store/chunks/keys.js'
@@ -56,6 +58,17 @@ for (const sizeBytes of [0, 300, 700, 1000, 1100, 4096, 60_000, 300_000]) {
   })
 }
 
+test('chunk log: with the smallest budget, writes that a flush may overtake count for the next log', async () => {
+  setMemoryBudget(MEMORY_BYTES_MIN)
+  cleanUp(() => setMemoryBudget(0))
+  const { log, path } = await openLog()
+  await Promise.all([log.append([record(log, new Uint8Array(3 * MIB))]), log.flush()])
+  const before = await tables(path)
+  await log.append([record(log, randomBytes(100))])
+  await log.sync()
+  expect(await tables(path)).toBeGreaterThan(before)
+})
+
 test('chunk log: keys, including markers, are written in the order of their sequences', async () => {
   const { log, path } = await openLog()
   const writes: Promise<void>[] = []
@@ -91,6 +104,27 @@ test("chunk log: a stream of chunks creates tables that don't overlap", async ()
   const count = await tables(path)
   expect(count).toBeGreaterThanOrEqual(7)
   expect(count).toBeLessThanOrEqual(18)
+})
+
+test('chunk log: a record that a marker has overtaken is synced by the next barrier', async () => {
+  const { log } = await openLog()
+  const { put } = Level.prototype
+  const order: string[] = []
+  const spy = vi.spyOn(Level.prototype, 'put').mockImplementation(async function (
+    this: Level<unknown, unknown>,
+    key,
+    value,
+    options,
+  ) {
+    const isMarker = (value as Uint8Array).length === 0
+    if (!isMarker) await vi.waitUntil(() => order.length > 0)
+    await put.call(this, key, value, options)
+    order.push(isMarker ? 'marker' : 'record')
+  })
+  cleanUp(() => spy.mockRestore())
+  await Promise.all([log.append([record(log, randomBytes(MIB))]), log.sync()])
+  await log.sync()
+  expect(order).toEqual(['marker', 'record', 'marker'])
 })
 
 test('chunk log: writes and acknowledges nothing after a failure', async () => {

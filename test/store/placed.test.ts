@@ -67,6 +67,23 @@ test('placed: a content that is pinned and placed counts once', async () => {
   expect(await it.references.countKeptRoots()).toBe(2)
 })
 
+test('placed: the placements are counted once, and the count follows their changes', async () => {
+  const it = await world()
+  const [one, two, three] = [await it.file('one'), await it.file('two'), await it.file('three')]
+  await it.references.place([one])
+  await it.restart()
+  const { references } = it
+  const readAll = vi.spyOn(Roots.prototype, 'countPlaced')
+  await Promise.all([references.countKeptRoots(), references.place([one, two, two, three])])
+  expect(await references.countKeptRoots()).toBe(3)
+  await references.place([three], { isSegment: true })
+  expect(await references.countKeptRoots()).toBe(2)
+  await references.unplace([two, two, three])
+  await references.unplace([two])
+  expect(await references.countKeptRoots()).toBe(1)
+  expect(readAll).toHaveBeenCalledTimes(1)
+})
+
 test('placed: counting reads many pins at once', async () => {
   const { references } = await world()
   const digests = Array.from({ length: 25 }, (_, i) => newChunk(Buffer.from(`${i}`)).digest)

@@ -13,6 +13,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   content: 1,
   leveldb: 1,
   placement: 1,
+  parsing: 1,
   chain: 1,
   observability: 1,
   contract: 1,

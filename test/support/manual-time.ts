@@ -17,6 +17,11 @@ export class ManualTime {
     return this.#timers.length
   }
 
+  /** The time of the next timer. Infinite if there is none. */
+  get nextMs(): number {
+    return Math.min(...this.#timers.map(({ atMs }) => atMs))
+  }
+
   goTo(ms: number): void {
     for (;;) {
       const [next] = this.#timers.sort((a, b) => a.atMs - b.atMs)

@@ -2,11 +2,12 @@
 import path from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { onTestFinished } from 'vitest'
-import { type AbortOptions, DpsError, raceSignal, systemClock } from '../../src/base/index.js'
+import { DpsError, raceSignal, systemClock } from '../../src/base/index.js'
 import { digestOf, HashPool } from '../../src/content/index.js'
 import {
   ContentHasher,
   hashOf,
+  Intake,
   Namespace,
   OpenFiles,
   type PutOptions,
@@ -21,6 +22,7 @@ import {
   type Command,
   type ExecuteOptions,
   isPrivate,
+  type ReadOptions,
   type ResultOf,
   type View,
 } from '../../src/metadata/index.js'
@@ -44,7 +46,7 @@ export class SoloMetadata {
   readonly commands: Command[] = []
   readonly feed = new ChangeFeed()
   readonly #listeners = new Set<AppliedListener>()
-  /** Reads wait for this promise. By default there is a quorum at once. */
+  /** Commands and linearizable reads wait for this promise. By default there is a quorum at once. */
   quorum: () => Promise<unknown> = () => Promise.resolve()
   /** Returns an error to throw, and whether the command is applied before that. */
   failure: (command: Command) => { error: Error; applied: boolean } | undefined = () => undefined
@@ -71,11 +73,11 @@ export class SoloMetadata {
   }
 
   status() {
-    return { clusterId: this.clusterId }
+    return { clusterId: this.clusterId, leader: SELF }
   }
 
-  async read({ signal }: AbortOptions = {}): Promise<View> {
-    await raceSignal(this.quorum(), signal)
+  async read({ signal, stale, index }: ReadOptions = {}): Promise<View> {
+    if (!stale && index === undefined) await raceSignal(this.quorum(), signal)
     return this.state
   }
 
@@ -126,6 +128,7 @@ export class NamespaceWorld {
   importing = false
   /** Added to the time of uploads. */
   laterMs = 0
+  uploadLimits: { uploadsMax?: number } = {}
   /** The other nodes of the cluster, with their reaction to the chunks that a put sends them. */
   others: ClusterNode[] = []
   onStore: FilesNetwork['store'] = async () => {}
@@ -279,7 +282,7 @@ export class NamespaceWorld {
     const base = { placementSync, files, store, references, network, hashes, hasher }
     const common = { ...base, metadata: metadata as never, peerId: SELF, log: silentLog }
     const writes = new Writes({ ...common, nodes: () => [onlineNode(SELF), ...this.others] })
-    const shared = { ...common, writes }
+    const shared = { ...common, writes, intake: new Intake(references.uncollected) }
     const namespace = new Namespace({
       ...shared,
       known,
@@ -292,7 +295,7 @@ export class NamespaceWorld {
       valueEncoding: 'view',
     })
     const clock = { ...systemClock, now: () => Date.now() + this.laterMs }
-    const uploads = new Uploads({ ...shared, log: silentLog, table, clock })
+    const uploads = new Uploads({ ...shared, log: silentLog, table, clock }, this.uploadLimits)
     const editing = new OpenFiles({
       ...shared,
       namespace,

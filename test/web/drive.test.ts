@@ -143,5 +143,12 @@ test.skipIf(!hasBrowser)('copies get free names, and the trash shows icons', asy
   await page.getByRole('button', { name: 'Show the command' }).click()
   await page.getByRole('figure').waitFor()
   expect(await barriers(page)).toEqual([])
+  await page
+    .getByText('Don’t need this invitation?')
+    .getByRole('button', { name: 'End it' })
+    .click()
+  await page.getByRole('figure').waitFor({ state: 'detached' })
+  const open = await node.ok(['cluster', 'invitation', 'ls', '--json'])
+  expect(open.stdout.trim().split('\n'), 'that of the first page').toHaveLength(1)
   expect(errors).toEqual([])
 })

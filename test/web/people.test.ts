@@ -45,6 +45,7 @@ test.skipIf(!hasBrowser)('a person with a password sees only the own folder', as
     .getByText(/no room in .photos/)
     .first()
     .waitFor()
+  await page.getByText(/990 B of .* free in “photos”/).waitFor()
   await page.getByRole('button', { name: 'Log out' }).click()
   await page.getByRole('heading', { name: 'Log in to the drive' }).waitFor()
   await page.getByText('dps-node web --data-dir DIR').waitFor()
@@ -85,6 +86,7 @@ test.skipIf(!hasBrowser)(
     const file = { name: 'house.txt', mimeType: 'text/plain', buffer: Buffer.from('another') }
     await page.locator('input[type=file]').setInputFiles(file)
     await page.getByText('house.txt has arrived.').waitFor()
+    await page.getByText(/This link has room for .* in up to 999 files/).waitFor()
     expect(await barriers(page)).toEqual([])
     expect((await node.ok(['cat', '/plans/house (2).txt'])).stdout).toBe('another')
     expect((await node.ok(['cat', '/plans/house.txt'])).stdout).toBe('a house')
@@ -146,6 +148,8 @@ test.skipIf(!hasBrowser)('an upload that is too large for its folder says so', a
   const { page } = await openDrive({ node })
   await row(page, 'small').click()
   await page.getByLabel('How large this folder may become').waitFor()
+  await page.getByRole('button', { name: 'Delete trash and versions' }).click()
+  await page.getByRole('button', { name: 'Delete for good' }).click()
   expect(await barriers(page)).toEqual([])
   await row(page, 'small').dblclick()
   await page.getByText('Nothing in “small” yet').waitFor()
@@ -253,17 +257,62 @@ test.skipIf(!hasBrowser)(
     await page.getByLabel('Name').fill('mira')
     await page.getByLabel('Password').fill(password)
     await page.getByRole('button', { name: 'Log in' }).click()
+    await page.getByRole('link', { name: 'Account' }).click()
     await page.getByRole('button', { name: 'Add a passkey' }).click()
     await page.getByText('You can log in with this passkey now').waitFor()
     expect(await barriers(page)).toEqual([])
-    await page.getByRole('button', { name: 'Log out' }).click()
+    await page.getByRole('button', { name: 'Log out Chrome' }).click()
     await page.getByRole('button', { name: 'Use a passkey' }).click()
-    await page.getByRole('button', { name: 'Add a passkey' }).waitFor()
+    await page.getByRole('button', { name: 'Remove Chrome on Linux' }).waitFor()
 
     await node.ok(['user', 'set', 'mira', '--new-password'])
     await page.reload()
     await page.getByRole('button', { name: 'Use a passkey' }).click()
     await page.getByText('This passkey does not work here.').waitFor()
     expect(await barriers(page)).toEqual([])
+  },
+)
+
+test.skipIf(!hasBrowser)(
+  'people change their password, and end logins and tokens, also on a phone',
+  async () => {
+    const node = await spawnNode()
+    const { password } = JSON.parse(
+      (await node.ok(['user', 'add', 'mira', '--role', 'reader', '--json'])).stdout,
+    )
+    const logIn = async (size = {}) => {
+      const opened = await openPage(`${node.api}/#account`, size)
+      await opened.page.getByLabel('Name').fill('mira')
+      await opened.page.getByLabel('Password').fill(password)
+      await opened.page.getByRole('button', { name: 'Log in' }).click()
+      await opened.page.getByText('(this browser)').waitFor()
+      return opened
+    }
+    const laptop = (await logIn()).page
+    for (const data of [{ label: 'backup' }, { share: 'view', paths: ['/'] }]) {
+      await laptop.request.post(`${node.api}/dps.api.v1.AccessService/CreateToken`, {
+        data,
+        headers: { origin: node.api },
+      })
+    }
+    const { page, errors } = await logIn({ width: 390, height: 844 })
+    expect(await barriers(page)).toEqual([])
+    await page.getByRole('button', { name: 'End Chrome on Linux' }).click()
+    await page.getByText('The login has ended').waitFor()
+    await laptop.reload()
+    await laptop.getByRole('heading', { name: 'Log in to the drive' }).waitFor()
+    await page.getByRole('button', { name: 'End backup' }).click()
+    await page.getByText('backup').waitFor({ state: 'detached' })
+
+    await page.getByLabel('Old password', { exact: true }).fill('a wrong one')
+    await page.getByLabel('New password, at least').fill('a new password')
+    await page.getByLabel('New password again').fill('a new password')
+    await page.getByLabel('Also end my tokens').check()
+    await page.getByRole('button', { name: 'Change password' }).click()
+    await page.getByText('The old password is wrong.').waitFor()
+    await page.getByLabel('Old password', { exact: true }).fill(password)
+    await page.getByRole('button', { name: 'Change password' }).click()
+    await page.getByText('You have no tokens for programs').waitFor()
+    expect(errors.filter((error) => !/401|403/.test(error))).toEqual([])
   },
 )

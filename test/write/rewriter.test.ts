@@ -41,7 +41,8 @@ async function cluster(others = 2) {
     const clock = { monotonicMs: () => ms }
     const components = {
       writes: node.writes,
-      metadata,
+      // Only the test wakes the rewriter.
+      metadata: { read: metadata.read.bind(metadata), onApplied: () => () => {} },
       overview,
       clock,
       timers: { after },

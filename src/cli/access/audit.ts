@@ -32,18 +32,23 @@ export const audit: CliCommand = async (context, _, options) => {
   else context.note('nothing was changed or refused')
 }
 
-function jsonOf({ timeUs, who, from, method, paths, subject, code, requestId, count }: AuditEntry) {
+function jsonOf(entry: AuditEntry) {
+  const { timeUs, who, from, method, paths, subject, code, requestId, count, nodeName, peerId } =
+    entry
+  const node = peerId === '' ? null : { name: nodeName, peerId }
   const time = new Date(timeUs / 1000).toISOString()
-  return { time, who, from, method, paths, subject, code, requestId, repeated: count }
+  return { time, who, from, node, method, paths, subject, code, requestId, repeated: count }
 }
 
-function rowOf({ timeUs, who, from, method, paths, subject, code, count }: AuditEntry): string[] {
+function rowOf(entry: AuditEntry): string[] {
+  const { timeUs, who, from, method, paths, subject, code, count, nodeName, peerId } = entry
+  const node = nodeName || peerId
   const what = [...paths, subject].filter((text) => text !== '').map(shown)
   const times = count > 0 ? ` (${count} more)` : ''
   return [
     localTime(timeUs / 1000),
-    shown(who),
-    from,
+    shown(node === '' ? who : `${who} on ${node}`),
+    shown(from),
     actionOf(method),
     what.join(', '),
     code + times,

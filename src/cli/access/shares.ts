@@ -2,10 +2,16 @@
 
 import type { Token } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
-import { localTime, shown } from '../output/format.js'
+import { usageError } from '../output/errors.js'
+import { count, humanBytes, localTime, shown } from '../output/format.js'
 import { plain } from './users.js'
 
-interface ShareOptions {
+interface LimitOptions {
+  maxSize?: number
+  maxFiles?: number
+}
+
+interface ShareOptions extends LimitOptions {
   ttl?: number
   upload?: boolean
   newPassword?: boolean
@@ -13,11 +19,21 @@ interface ShareOptions {
 
 export const share: CliCommand = async (context, [path], options) => {
   const { ttl: ttlMs = 0, upload = false, newPassword = false } = options as ShareOptions
+  const limits = limitsOf(options)
+  if (!upload && Object.keys(limits).length > 0) {
+    throw usageError('only guests who add files have limits', 'add: --upload')
+  }
   const connection = await context.running()
   const { client } = connection
   const { signal } = context
   const { entry } = await client.namespace.statPath({ path: plain(String(path)) }, { signal })
-  const request = { paths: [entry!.path], share: upload ? 'drop' : 'view', ttlMs, newPassword }
+  const request = {
+    paths: [entry!.path],
+    share: upload ? 'drop' : 'view',
+    ttlMs,
+    newPassword,
+    ...limits,
+  }
   const { secret, token, url, ca, password } = await client.access.createToken(request, { signal })
   const link = `${url || connection.url}/#share=${secret}`
   if (context.json) {
@@ -26,6 +42,11 @@ export const share: CliCommand = async (context, [path], options) => {
   }
   context.line(link)
   if (password !== '') context.line(`password: ${password}`)
+  if (upload) {
+    context.note(
+      `${useOf(token!)}; change the limits with: dps-node share set ${token!.id} --max-size 10GB`,
+    )
+  }
   if (token!.expiresAtMs === 0) {
     context.note(`the link never expires; end it with: dps-node share rm ${token!.id}`)
   }
@@ -51,6 +72,32 @@ export const shareList: CliCommand = async (context) => {
   else context.note('nothing is shared; create a link with: dps-node share /photos')
 }
 
+export const shareSet: CliCommand = async (context, [id], options) => {
+  const limits = limitsOf(options)
+  if (Object.keys(limits).length === 0)
+    throw usageError('nothing to change', 'add: --max-size 10GB')
+  const { client } = await context.running()
+  const { token } = await client.access.setLink(
+    { id: String(id), ...limits },
+    { signal: context.signal },
+  )
+  if (context.json) context.value(jsonOf(token!))
+  else context.table([rowOf(token!)], 1)
+}
+
+function limitsOf({ maxSize, maxFiles }: LimitOptions) {
+  return {
+    ...(maxSize !== undefined && { limitBytes: maxSize }),
+    ...(maxFiles !== undefined && { limitFiles: maxFiles }),
+  }
+}
+
+/** For example `added 2.0 MiB of 953.7 MiB, 3 of 1000 files`. */
+function useOf({ usedBytes, limitBytes, usedFiles, limitFiles }: Token): string {
+  const bytes = humanBytes(usedBytes) + (limitBytes === 0 ? '' : ` of ${humanBytes(limitBytes)}`)
+  return `added ${bytes}, ${limitFiles === 0 ? count(usedFiles, 'file') : `${usedFiles} of ${count(limitFiles, 'file')}`}`
+}
+
 export const shareRemove: CliCommand = async (context, [id]) => {
   const { client } = await context.running()
   await client.access.removeToken({ id: String(id) }, { signal: context.signal })
@@ -58,19 +105,25 @@ export const shareRemove: CliCommand = async (context, [id]) => {
   else context.line(`removed the link ${shown(String(id))}`)
 }
 
-function jsonOf({ id, user, paths, share, createdAtMs, expiresAtMs, hasPassword }: Token) {
+function jsonOf(token: Token) {
+  const { id, user, paths, share, createdAtMs, expiresAtMs, hasPassword, isBroken } = token
+  const { limitBytes, limitFiles, usedBytes, usedFiles } = token
+  const quota = share === 'drop' ? { limitBytes, limitFiles, usedBytes, usedFiles } : null
   const created = new Date(createdAtMs).toISOString()
   const expires = expiresAtMs === 0 ? null : new Date(expiresAtMs).toISOString()
-  const kind = { upload: share === 'drop', hasPassword }
-  return { id, path: paths[0], ...kind, user: user || null, created, expires }
+  const kind = { upload: share === 'drop', hasPassword, ...(isBroken && { broken: true }) }
+  return { id, path: paths[0], ...kind, user: user || null, created, expires, quota }
 }
 
-function rowOf({ id, user, paths, share, expiresAtMs, hasPassword }: Token): string[] {
+function rowOf(token: Token): string[] {
+  const { id, user, paths, share, expiresAtMs, hasPassword, isBroken } = token
+  const end = expiresAtMs === 0 ? 'never expires' : `until ${localTime(expiresAtMs)}`
   return [
     id,
     shown(paths[0] ?? ''),
     `guests ${share === 'drop' ? 'add' : 'read'} files${hasPassword ? ', with a password' : ''}`,
     user === '' ? 'owner' : user,
-    expiresAtMs === 0 ? 'never expires' : `until ${localTime(expiresAtMs)}`,
+    isBroken ? 'broken: its folder or its creator is gone' : end,
+    share === 'drop' ? useOf(token) : '',
   ]
 }

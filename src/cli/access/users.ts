@@ -1,11 +1,13 @@
 /** The commands of `user`. */
 
+import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import type { User } from '../../contract/index.js'
+import type { Quota, User } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
+import { quotaCells, quotaJson } from '../namespace/quotas.js'
 import { usageError } from '../output/errors.js'
-import { humanBytes, shown } from '../output/format.js'
-import { firstLine } from '../questions.js'
+import { shown } from '../output/format.js'
+import { firstLine, isConfirmed } from '../questions.js'
 
 interface UserOptions {
   role?: string
@@ -13,6 +15,7 @@ interface UserOptions {
   quota?: number
   newPassword?: boolean
   passwordStdin?: boolean
+  endTokens?: boolean
 }
 
 export const userList: CliCommand = async (context) => {
@@ -55,29 +58,70 @@ async function change(
   name: string,
   options: UserOptions & { isNew: boolean },
 ) {
-  const { role = '', path = [], passwordStdin, newPassword = false, isNew, quota } = options
+  const {
+    role = '',
+    path = [],
+    passwordStdin,
+    newPassword = false,
+    isNew,
+    quota,
+    endTokens = false,
+  } = options
   const paths = path.map(plain)
   const password = passwordStdin ? await passwordFrom(context) : ''
   const { client } = await context.running()
   const { signal } = context
   // Checked first, so that nothing is changed when the quota isn't possible.
   if (quota !== undefined) await checkFolder(client, { name, isNew, paths }, { signal })
-  const request = { name, isNew, role, paths, password, newPassword }
+  const request = { name, isNew, role, paths, password, newPassword, endTokens }
   const answer = await client.access.setUser(request, { signal })
   const user = answer.user!
   if (quota !== undefined) {
-    await client.namespace.setQuota({ path: folderOf(user)!, limitBytes: quota }, { signal })
+    const path = folderOf(user)!
+    const { created } = await client.namespace.mkdir({ path, parents: true }, { signal })
+    if (created) context.note(`created the folder ${shown(path)}`)
+    await client.namespace.setQuota({ path, limitBytes: quota }, { signal })
   }
   const { quotas } = await client.namespace.listQuotas({}, { signal })
   if (context.json) {
     const chosen = answer.password === '' ? {} : { password: answer.password }
-    context.value({ ...jsonOf(user, quotas), ...chosen })
+    context.value({
+      ...jsonOf(user, quotas),
+      ...chosen,
+      ...(endTokens && { endedTokens: answer.endedTokens }),
+    })
     return
   }
   context.table([rowOf(user, quotas)], 2)
-  if (answer.password === '') return
-  context.line(`password: ${answer.password}`)
-  context.note('the password is shown only now')
+  if (answer.password !== '') {
+    context.line(`password: ${answer.password}`)
+    context.note('the password is shown only now')
+  }
+  if (endTokens) context.line(`ended ${tokensText(answer.endedTokens)}`)
+  else if (!isNew && (newPassword || passwordStdin))
+    await offerToEndTokens(context, name, { mayAsk: !passwordStdin })
+}
+
+/** Somebody who knew the old password may have created a token. */
+async function offerToEndTokens(
+  context: CommandContext,
+  name: string,
+  { mayAsk }: { mayAsk: boolean },
+) {
+  const { client } = await context.running()
+  const { signal } = context
+  const { tokens } = await client.access.listTokens({}, { signal })
+  const count = tokens.filter(({ user }) => user === name).length
+  if (count === 0) return
+  const fact = `${name} still has ${tokensText(count)}`
+  if (mayAsk && (await isConfirmed(context, `${fact}; end them?`))) {
+    const { endedTokens } = await client.access.setUser({ name, endTokens: true }, { signal })
+    context.line(`ended ${tokensText(endedTokens)}`)
+  } else context.note(`${fact}; end them with: dps-node user set ${name} --end-tokens`)
+}
+
+function tokensText(count: number): string {
+  return count === 1 ? '1 token or link' : `${count} tokens and links`
 }
 
 /** The quota of a user is that of the only folder that the user may use. Undefined if there is no such folder. */
@@ -101,7 +145,11 @@ async function checkFolder(
       `for example: dps-node user set ${name} --path /${name} --quota 50GB`,
     )
   }
-  await client.namespace.statPath({ path: folder }, options)
+  const found = await client.namespace.statPath({ path: folder }, options).catch((error) => {
+    if (toDpsError(error).code !== 'NOT_FOUND') throw error
+  })
+  if (found && found.entry?.kind !== 'directory')
+    throw usageError(`${shown(folder)} is not a folder`, 'name another one with: --path')
 }
 
 async function passwordFrom({ io }: CommandContext): Promise<string> {
@@ -125,31 +173,25 @@ export function plain(path: string): string {
   return path.length > 1 ? path.replace(/\/+$/, '') || '/' : path
 }
 
-interface FolderQuota {
-  path: string
-  limitBytes: number
-  usedBytes: number
-}
-
-function jsonOf(user: User, quotas: readonly FolderQuota[]) {
+function jsonOf(user: User, quotas: readonly Quota[]) {
   const { name, role, paths, hasPassword, createdAtMs } = user
-  const { limitBytes, usedBytes } = quotaOf(user, quotas) ?? {}
-  const quota = limitBytes === undefined ? null : { limitBytes, usedBytes }
+  const found = quotaOf(user, quotas)
+  const quota = found === undefined ? null : quotaJson(found)
   return { name, role, paths, hasPassword, created: new Date(createdAtMs).toISOString(), quota }
 }
 
-function rowOf(user: User, quotas: readonly FolderQuota[]): string[] {
+function rowOf(user: User, quotas: readonly Quota[]): string[] {
   const { name, role, paths } = user
   const quota = quotaOf(user, quotas)
   return [
     name,
     role,
     paths.includes('/') ? 'everything' : paths.map(shown).join(', '),
-    quota ? `${humanBytes(quota.usedBytes)} of ${humanBytes(quota.limitBytes)}` : '',
+    ...(quota ? quotaCells(quota) : ['', '']),
   ]
 }
 
-function quotaOf(user: User, quotas: readonly FolderQuota[]): FolderQuota | undefined {
+function quotaOf(user: User, quotas: readonly Quota[]): Quota | undefined {
   const folder = folderOf(user)
   return quotas.find(({ path }) => path === folder)
 }

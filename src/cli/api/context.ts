@@ -9,7 +9,7 @@ import {
 } from '../../base/index.js'
 import { ApiClient, type ApiClientInit, trustedBy, trustedWithKey } from '../../client/index.js'
 import type { Settings, Source } from '../../config/index.js'
-import { tilde } from '../output/errors.js'
+import { tilde, usageError } from '../output/errors.js'
 import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../output/format.js'
 import { completeHint, type HintContext } from '../output/hints.js'
 import type { Io, Output } from '../output/io.js'
@@ -177,6 +177,13 @@ export class CommandContext {
 
   bold(text: string): string {
     return this.colors.out ? `\x1b[1m${text}\x1b[0m` : text
+  }
+
+  /** For commands that use the data directory and its node. @throws a usage error if another node was named */
+  requireOwnNode(command: string, advice = 'run it there, without --node and DPS_NODE'): void {
+    if (this.remote === undefined) return
+    const what = `${command} works only on the machine of the node, not through ${this.remote.url}`
+    throw usageError(what, advice)
   }
 
   /** Finds the node that runs on this data directory. Waits for a node that is starting. */

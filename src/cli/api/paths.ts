@@ -27,6 +27,16 @@ export async function readStateOf(
   return { stale: true, at: block.height }
 }
 
+/** The folders to which the caller is limited. Undefined if it may use everything, as it must to ask for a CID. */
+export async function ownFolders(
+  { isRemote, signal }: CommandContext,
+  client: ApiClient,
+): Promise<string[] | undefined> {
+  if (!isRemote) return undefined
+  const { paths } = await client.access.whoAmI({}, { signal })
+  return paths.includes('/') ? undefined : paths
+}
+
 /** @throws NOT_FOUND */
 export async function entryAt(
   client: ApiClient,

@@ -17,7 +17,7 @@ import {
 import { firstLine, isAccepted, isConfirmed } from '../questions.js'
 import { availabilityOf } from './availability.js'
 import { nodeKindOf } from './durability.js'
-import { removeMember } from './remove-member.js'
+import { printCredentials, removalChoices, removeMember } from './remove-member.js'
 
 /** Without a running node, it shows what is on the disk of this node. */
 export const clusterStatus: CliCommand = async (context) => {
@@ -95,7 +95,12 @@ export const clusterInvite: CliCommand = async (context, _, options) => {
   const uses = (options.uses as number | undefined) ?? 0
   const answer = await client.cluster.invite({ ttlMs, uses }, { signal: context.signal })
   if (context.json) {
-    context.value({ token: answer.token, expires: answer.expires, uses: answer.uses })
+    context.value({
+      id: answer.id,
+      token: answer.token,
+      expires: answer.expires,
+      uses: answer.uses,
+    })
     return
   }
   context.line(answer.token)
@@ -105,6 +110,33 @@ export const clusterInvite: CliCommand = async (context, _, options) => {
   context.note(
     `on the other machine,${where} start a node and give it this token: dps-node cluster join TOKEN`,
   )
+}
+
+export const invitationList: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const { invitations } = await client.cluster.listInvitations({}, { signal: context.signal })
+  if (context.json) {
+    for (const { id, expires, usesLeft, createdBy, usedBy } of invitations) {
+      context.value({ id, expires, usesLeft, createdBy, usedBy })
+    }
+    return
+  }
+  const rows = invitations.map(({ id, expires, usesLeft, createdBy, usedBy }) => [
+    id,
+    `for ${count(usesLeft, 'node')}`,
+    `until ${localTime(expires)}`,
+    `created on ${shown(createdBy)}`,
+    usedBy.length === 0 ? '' : `used by ${usedBy.map(shown).join(', ')}`,
+  ])
+  if (rows.length > 0) context.table(rows, 4)
+  else context.note('there are no open invitations; create one with: dps-node cluster invite')
+}
+
+export const invitationRemove: CliCommand = async (context, [id]) => {
+  const { client } = await context.running()
+  await client.cluster.removeInvitation({ id: String(id) }, { signal: context.signal })
+  if (context.json) context.value({ event: 'removed', id })
+  else context.line(`removed the invitation ${shown(String(id))}`)
 }
 
 export const clusterJoin: CliCommand = async (context, [argument], options) => {
@@ -203,6 +235,7 @@ export const clusterLeave: CliCommand = async (context, _, options) => {
     answer = await leave(true)
   }
   const { clusterId, leftClusterId, keptAside, onlyCopies } = answer
+  printCredentials(context, 'revoke', answer.revoked)
   if (context.json) {
     context.value({ event: 'left', clusterId, leftClusterId, keptAside, onlyCopies })
     return
@@ -252,7 +285,7 @@ function change(
 }
 
 export const clusterRemove: CliCommand = (context, [peer], options) =>
-  removeMember(context, String(peer), options.force === true)
+  removeMember(context, String(peer), removalChoices(options))
 
 export const clusterRecover: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
@@ -272,6 +305,7 @@ export const clusterRecover: CliCommand = async (context, _, options) => {
   context.line(`recovered ${formerClusterId} as ${clusterId}, with this node alone`)
   for (const peerId of lost) context.line(`no longer a member: ${peerId}`)
   noteKept(context, keptAside)
+  context.note('if one of them is in other hands, lock it out: dps-node node remove --lost NAME')
   context.note(`invite the others again with: dps-node cluster invite`)
 }
 

@@ -6,7 +6,7 @@ import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { grouped, humanBytes, humanTime, shown } from '../output/format.js'
-import { filesOnlyOn, removeMember } from './remove-member.js'
+import { planRemoval, removalChoices, removeMember } from './remove-member.js'
 
 export const repairStatus: CliCommand = async (context) => {
   const { client } = await context.running()
@@ -149,6 +149,9 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
   const { client } = await context.running()
   const { signal } = context
   const node = String(given)
+  const choices = removalChoices(options)
+  // Every second counts, and a thief must not be asked for files. The cluster makes the missing copies afterwards.
+  if (choices.lost) return removeMember(context, node, choices)
   const { peerId: self, name } = await client.node.id({}, { signal })
   if (node === name || (node.length >= PREFIX_CHARS_MIN && self.startsWith(node))) {
     throw new DpsError('FAILED_PRECONDITION', 'a node cannot remove itself', {
@@ -158,11 +161,11 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
   const peer = await drain(context, node).catch(async (error) => {
     // Files that can't be moved are a reason to ask, if only this node has them.
     const isStuck = ['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)
-    if (!isStuck || (await filesOnlyOn(context, node)).onlyCopies === 0) throw error
+    if (!isStuck || (await planRemoval(context, node)).onlyCopies === 0) throw error
     context.note(toDpsError(error).message)
     return node
   })
-  await removeMember(context, peer, options.force === true)
+  await removeMember(context, peer, choices)
 }
 
 /** A shorter text is always a node name, never the beginning of a peer id. */

@@ -5,7 +5,7 @@ import { shellWord } from '../../base/index.js'
 import { type ChainFault, type ChainSummary, checkFile, HistoryKeys } from '../../chain/index.js'
 import type { Block, PurgedContent, SealedContents } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { readStateOf } from '../api/paths.js'
+import { ownFolders, readStateOf } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
 import { displayPath, refuseOverwrite } from '../local/get-place.js'
@@ -28,11 +28,12 @@ const HASH_CHARS = 12
 export const historyList: CliCommand = async (context, _, { count: limit = 0 }) => {
   const { client } = await context.node()
   const { signal } = context
+  const hasTotals = (await ownFolders(context, client)) === undefined
   let isEmpty = true
   for await (const { blocks } of client.history.listBlocks({ limit: Number(limit) }, { signal })) {
     isEmpty &&= blocks.length === 0
     if (context.json) for (const block of blocks) context.value(blockJson(block))
-    else context.table(blocks.map(blockRow), 5)
+    else context.table(blocks.map(hasTotals ? blockRow : shortRow), hasTotals ? 5 : 2)
     if (context.out.closed) return
   }
   if (isEmpty) context.note('there are no blocks yet; make one with: dps-node history seal')
@@ -54,6 +55,11 @@ function blockRow({ height, time, files, folders, sizeBytes, hash }: Block): str
   ]
 }
 
+/** For callers with only some folders, who don't get the totals. */
+function shortRow({ height, time, hash }: Block): string[] {
+  return [grouped(height), localTime(time), hash.slice(0, HASH_CHARS)]
+}
+
 export const historyShow: CliCommand = async (context, [name], { qr }) => {
   const { client } = await context.node()
   const { signal } = context
@@ -69,9 +75,11 @@ export const historyShow: CliCommand = async (context, [name], { qr }) => {
   row('Hash', block.hash)
   row('Time', localTime(block.time))
   row('Root', block.root)
-  row('Files', `${grouped(block.files)} (${humanBytes(block.sizeBytes)} with versions and trash)`)
-  row('Folders', grouped(block.folders))
-  row('Links', grouped(block.links))
+  if ((await ownFolders(context, client)) === undefined) {
+    row('Files', `${grouped(block.files)} (${humanBytes(block.sizeBytes)} with versions and trash)`)
+    row('Folders', grouped(block.folders))
+    row('Links', grouped(block.links))
+  }
   row('Signed', `by ${signers.length} of ${count(voters, 'voter')}`)
   for (const signer of signers) context.line(`  ${signer}`)
   if (qr !== true) return

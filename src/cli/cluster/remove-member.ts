@@ -1,44 +1,186 @@
 /** The last step of `cluster remove` and `node remove`. */
-import { shellWord } from '../../base/index.js'
-import type { CommandContext } from '../api/context.js'
+import { DpsError, shellWord } from '../../base/index.js'
+import type { Credential, MemberResponse } from '../../contract/index.js'
+import type { CommandContext, Options } from '../api/context.js'
+import { unfinished } from '../api/unfinished.js'
+import { usageError } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
-import { confirmLoss } from '../questions.js'
+import { confirmLoss, isAsked, isConfirmed } from '../questions.js'
+import { printAuthorities } from './authority.js'
 
 /** Elections and snapshots can delay the call, and so does reading all paths. */
 const TIMEOUT_MS = 10 * 60_000
 
-/** The files that can't be read without a member. Changes nothing. */
-export async function filesOnlyOn(context: CommandContext, peer: string) {
-  const { client } = await context.running()
-  const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
-  return client.cluster.remove({ peer, dryRun: true }, call)
+export interface RemovalChoices {
+  force: boolean
+  lost: boolean
+  keepAccess: boolean
 }
 
-/** Names the files that can't be read without the member, and asks unless `force` is set. */
+/** Reads the options `--force`, `--lost` and `--keep-access`. */
+export function removalChoices({ force, lost, keepAccess }: Options): RemovalChoices {
+  if (lost && keepAccess) throw usageError("--lost and --keep-access can't be used together")
+  return { force: force === true, lost: lost === true, keepAccess: keepAccess === true }
+}
+
+/** The files that can't be read without a member, and the credentials that end with it. Changes nothing. */
+export async function planRemoval(
+  context: CommandContext,
+  peer: string,
+  choices: Partial<RemovalChoices> = {},
+): Promise<MemberResponse> {
+  const { client } = await context.running()
+  const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
+  return client.cluster.remove({ peer, ...choices, dryRun: true }, call)
+}
+
+/** Names the files and the credentials that go with the member, and asks unless `force` is set. */
 export async function removeMember(
   context: CommandContext,
   peer: string,
-  force: boolean,
+  choices: RemovalChoices,
 ): Promise<undefined> {
-  const { names, onlyCopies: files } = await filesOnlyOn(context, peer)
+  const plan = await planRemoval(context, peer, choices)
+  printCredentials(context, 'revoke', plan.revoked)
+  await confirmRemoval(context, peer, plan, choices)
+  const { client } = await context.running()
+  const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
+  const force = choices.force || plan.onlyCopies > 0
+  // The removal may end the caller's own token, so it is the last call.
+  const status = choices.lost ? await client.cluster.clusterStatus({}, call) : undefined
+  const removal = await client.cluster.remove({ peer, ...choices, force }, call)
+  const { peerId, role, onlyCopies, revoked, kept } = removal
+  const planned = new Set(plan.revoked.map(({ id }) => id))
+  printCredentials(
+    context,
+    'revoke',
+    revoked.filter(({ id }) => !planned.has(id)),
+  )
+  if (context.json) context.value({ event: 'removed', peerId, role, onlyCopies })
+  else context.line(`removed ${peerId}`)
+  if (status !== undefined) {
+    const others = status.members.filter((member) => member.peerId !== peerId)
+    return reportLockOut(context, removal, others)
+  }
+  printCredentials(context, 'keep', kept)
+  context.note(
+    `its disk still has the keys of the cluster; if you can't erase it, run: dps-node node remove --lost ${peerId}`,
+  )
+}
+
+async function confirmRemoval(
+  context: CommandContext,
+  peer: string,
+  { names, onlyCopies: files, revoked, wasLost }: MemberResponse,
+  { force, lost }: RemovalChoices,
+): Promise<void> {
   if (files > 0) {
     for (const name of names) {
       if (context.json) context.value({ event: 'unreadable', name })
       else context.line(`unreadable without ${shown(peer)}: ${shown(name)}`)
     }
     if (files > names.length) context.note(`and ${grouped(files - names.length)} more`)
-    await confirmLoss(context, {
-      warning: `${count(files, 'file')} can't be read without ${shown(peer)}, until it joins again with its disks`,
+    const warning = `${count(files, 'file')} can't be read without ${shown(peer)}`
+    return confirmLoss(context, {
+      warning: lost ? warning : `${warning}, until it joins again with its disks`,
       force,
-      hint: `if the node still runs, move its files first: dps-node node drain ${shellWord(peer)}; to remove it anyway, add --force`,
+      hint: lost
+        ? 'to lock it out anyway, add --force'
+        : `if the node still runs, move its files first: dps-node node drain ${shellWord(peer)}; to remove it anyway, add --force`,
     })
   }
-  const { client } = await context.running()
-  const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
-  const { peerId, role, onlyCopies } = await client.cluster.remove(
-    { peer, force: force || files > 0 },
-    call,
+  // Scripts go on without a question: access that ends can be given again.
+  const endsAccess = lost ? !wasLost : revoked.some(({ kind }) => kind !== 'invitation')
+  if (force || !endsAccess || !isAsked(context)) return
+  const warning = lost
+    ? `this locks ${shown(peer)} out for good, logs everybody out, and replaces the certificate authority`
+    : `the tokens, links and S3 keys above stop working; --keep-access keeps them`
+  if (await isConfirmed(context, `${warning}\ngo on?`)) return
+  throw new DpsError('FAILED_PRECONDITION', 'nothing was changed')
+}
+
+const KIND_NAMES: Record<string, string> = {
+  's3-key': 'S3 key',
+  user: 'login of',
+  'public-bucket': 'public access to',
+}
+
+export function printCredentials(
+  context: CommandContext,
+  event: 'revoke' | 'keep',
+  credentials: readonly Credential[],
+): void {
+  for (const { kind, id, description } of credentials) {
+    if (context.json) context.value({ event, kind, id, description })
+    else context.line(`${event} ${KIND_NAMES[kind] ?? kind} ${shown(id)} (${shown(description)})`)
+  }
+}
+
+const READABLE = [
+  'the files and earlier versions that were stored or cached on it',
+  'the names, sizes and times of all files of the cluster, and their history, up to its removal',
+  'histories that were exported with the old key, and whatever was published',
+  'the hashes of all passwords, from which weak passwords can be guessed',
+  'the secrets in its own settings',
+]
+
+/** Says what the thief still has, and what people must do. */
+function reportLockOut(
+  context: CommandContext,
+  removal: MemberResponse,
+  members: readonly { name: string; peerId: string; state: string }[],
+): undefined {
+  const { authorities } = removal
+  if (authorities === undefined) throw unfinished()
+  const nameOf = ({ name, peerId }: { name: string; peerId: string }) => name || peerId
+  const away = members.filter(({ state }) => state !== 'online').map(nameOf)
+  const keptOf = (kind: string) =>
+    removal.kept.flatMap((each) => (each.kind === kind ? each.id : []))
+  const [admins, buckets] = [keptOf('user'), keptOf('public-bucket')]
+  const hasRevoked = (kind: string) => removal.revoked.some((each) => each.kind === kind)
+  const steps = [
+    away.length > 0 &&
+      `start ${away.join(', ')} soon: a member trusts the lost machine until it has caught up`,
+    authorities.former.length > 0 &&
+      'on each device, remove the former certificate authority and trust the new one; change DPS_CA',
+    hasRevoked('user') &&
+      'remove the users above whom you do not know, and give the others a new password: dps-node user set NAME --new-password',
+    'ask everybody else to change their password',
+    hasRevoked('s3-key') && 'give each S3 client a new key: dps-node s3 key create',
+    'remove other tokens that were stored on the machine: dps-node token ls',
+    removal.hasHistoryKey && 'write down the new key of the history: dps-node history key show',
+    'change the secrets that other nodes share with its settings: s3.secret_key, api.shared_key, api.key, openid.client_secret, and those of alerts',
+    `check that you know all members (${members.map(nameOf).join(', ')}) and all admins (${admins.join(', ') || 'none'})`,
+    hasRevoked('public-bucket') &&
+      'the buckets above are private now; set the policies and ACLs that you want again',
+    buckets.length > 0 &&
+      `check the buckets that are still public (${buckets.join(', ')}): dps-node s3 public ls`,
+    'look for changes by the thief: dps-node audit',
+  ].filter((step) => step !== false)
+  if (context.json) {
+    const { peerId, wasLost } = removal
+    const { current = null, former } = authorities
+    const nameOnly = ({ name, fingerprint }: (typeof former)[number]) => ({ name, fingerprint })
+    context.value({
+      event: 'locked-out',
+      peerId,
+      wasLost,
+      authority: current && nameOnly(current),
+      formerAuthorities: former.map(nameOnly),
+      readable: READABLE,
+      steps,
+    })
+    return
+  }
+  context.line(
+    removal.wasLost
+      ? 'it was locked out before, so nothing has changed'
+      : 'it can never join again, all browsers are logged out, and the cluster has new keys',
   )
-  if (context.json) context.value({ event: 'removed', peerId, role, onlyCopies })
-  else context.line(`removed ${peerId}`)
+  printAuthorities(context, authorities)
+  context.line('\nA thief can still read, unless its disk is encrypted:')
+  for (const what of READABLE) context.line(`  - ${what}`)
+  context.line('\nWhat to do now:')
+  for (const [at, step] of steps.entries())
+    context.line(`  ${at + 1}. ${context.hint(shown(step))}`)
 }

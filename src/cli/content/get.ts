@@ -5,7 +5,7 @@ import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { FetchEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
-import { checkKept, entryAt, isSymlink, readStateOf } from '../api/paths.js'
+import { checkKept, entryAt, isSymlink, ownFolders, readStateOf } from '../api/paths.js'
 import type { Target } from '../api/target.js'
 import {
   placeFor,
@@ -14,9 +14,14 @@ import {
   requireParentFolder,
 } from '../local/get-place.js'
 import { toStdout } from '../local/stdout.js'
-import { emptyFileBeside, type FileAttributes, writeFile } from '../local/write-file.js'
+import {
+  type Downloader,
+  emptyFileBeside,
+  type FileAttributes,
+  writeFile,
+} from '../local/write-file.js'
 import { contentFolder, isMissing, reportSaved, writeFolder } from '../local/write-folder.js'
-import { getFolder, type PathFolder } from '../namespace/get.js'
+import { byPath, getFolder, type PathFolder } from '../namespace/get.js'
 import { usageError } from '../output/errors.js'
 import { downloadOptions, ipfsTarget, targetOf } from './cat.js'
 import { type FetchResult, followFetch } from './content.js'
@@ -46,6 +51,17 @@ export const get: CliCommand = async (context, [given], options) => {
   if (source.kind === 'directory') {
     if (output === '-') throw usageError(`${source.path} is a folder`, 'give a folder: -o OUT')
     return getFolder(context, client, source, { wanted, force })
+  }
+  if (source.limited !== undefined) {
+    const { ref: cid, limited } = source
+    const { from, ...file } = limited
+    if (output === '-') return toStdout(context, from.download(cid, downloadOptions(context)))
+    const path = await placeFor(wanted, 'file', name)
+    await refuseOverwrite(path, force, 'file')
+    context.progress.start('writing')
+    await writeFile(context, from, { ...file, cid, path, force })
+    const summary = { cid, path, resumedBytes: 0, peers: [], kind: 'file' }
+    return reportSaved(context, { sizeBytes: file.sizeBytes, leftOut: [] }, summary)
   }
   const request = {
     cid: source.ref,
@@ -152,6 +168,8 @@ interface Source {
   name: string
   /** Only files of the namespace have attributes. */
   attributes?: FileAttributes
+  /** Set for a caller who may use only some folders, and so must download the file by its path. */
+  limited?: { from: Downloader; sizeBytes: number; attributes: FileAttributes }
 }
 
 /** Looks up a path of the namespace. A file is then fetched by its CID, a folder by its path. */
@@ -173,5 +191,8 @@ async function sourceOf(
   if (kind === 'directory') return { kind, path, name, state, attributes }
   if (kind === 'symlink') throw isSymlink({ path, target: entry.target })
   await checkKept(client, path, { ...state, signal })
-  return { ref: cid, name, attributes }
+  const source = { ref: cid, name, attributes }
+  if ((await ownFolders(context, client)) === undefined) return source
+  const from = byPath(client, path, state)
+  return { ...source, limited: { from, sizeBytes: entry.sizeBytes, attributes } }
 }

@@ -49,6 +49,8 @@ export interface FolderEntry {
   isUnavailable?(): Promise<boolean>
   /** Rejects if the node knows that the file is gone. */
   check?(): Promise<void>
+  /** The source of this file's bytes. @default that of the folder */
+  from?: Downloader | undefined
 }
 
 /** Returns the folder with this CID. */
@@ -301,7 +303,8 @@ class FolderWriter {
       const hasAttributes = attributes !== undefined
       const init = { cid, sizeBytes, path: place, hasAttributes, onBytes }
       const isSmall = sizeBytes > 0 && sizeBytes <= SMALL_FILE_BYTES_MAX
-      const bytes = isSmall && !this.#hasWaited ? await this.#small?.read(cid) : undefined
+      const isBatched = isSmall && !this.#hasWaited && entry.from === undefined
+      const bytes = isBatched ? await this.#small?.read(cid) : undefined
       if (bytes !== undefined) writeBytes(bytes, init)
       else await this.#downloads.run(() => this.#download(entry, init))
       if (attributes !== undefined) await restoreAttributes(place, attributes)
@@ -321,10 +324,12 @@ class FolderWriter {
   async #download(entry: FolderEntry, init: DownloadInit): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.error
     const timeoutMs = this.#hasWaited ? await this.#shorterTimeoutMs(entry) : undefined
-    await download(this.#context, this.#client, { ...init, timeoutMs }).catch((error) => {
-      this.#hasWaited ||= isMissing(error)
-      throw error
-    })
+    await download(this.#context, entry.from ?? this.#client, { ...init, timeoutMs }).catch(
+      (error) => {
+        this.#hasWaited ||= isMissing(error)
+        throw error
+      },
+    )
   }
 
   async #shorterTimeoutMs({ isUnavailable }: FolderEntry): Promise<number | undefined> {

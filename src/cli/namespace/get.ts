@@ -1,10 +1,10 @@
-/** `get` for a folder of the namespace. */
+/** `get` for paths of the namespace. */
 
 import type { ApiClient } from '../../client/index.js'
 import type { CommandContext } from '../api/context.js'
-import { checkKept, type ReadMoment } from '../api/paths.js'
+import { checkKept, ownFolders, type ReadMoment } from '../api/paths.js'
 import { refuseOverwrite } from '../local/get-place.js'
-import type { FileAttributes } from '../local/write-file.js'
+import type { Downloader, FileAttributes } from '../local/write-file.js'
 import { type Folder, reportSaved, writeFolder } from '../local/write-folder.js'
 
 export interface PathFolder {
@@ -15,6 +15,11 @@ export interface PathFolder {
   attributes: FileAttributes
 }
 
+/** For callers who may not ask for a CID. The download fails if the file has been replaced since it was listed. */
+export function byPath(client: ApiClient, path: string, state: ReadMoment): Downloader {
+  return { download: (cid, options) => client.downloadPath(path, { ...options, ...state, cid }) }
+}
+
 export async function getFolder(
   context: CommandContext,
   client: ApiClient,
@@ -23,7 +28,8 @@ export async function getFolder(
 ): Promise<number> {
   await refuseOverwrite(path, force, 'directory')
   context.progress.start('writing')
-  const folder = pathFolder(context, client, { path: from, state, attributes })
+  const isLimited = (await ownFolders(context, client)) !== undefined
+  const folder = pathFolder(context, client, { path: from, state, attributes, isLimited })
   const written = await writeFolder(context, client, { folder, sizeBytes: 0, path, force })
   return reportSaved(context, written, {
     cid: null,
@@ -38,10 +44,11 @@ interface PathFolderInit {
   path: string
   state: ReadMoment
   attributes?: FileAttributes
+  isLimited: boolean
 }
 
 function pathFolder(context: CommandContext, client: ApiClient, init: PathFolderInit): Folder {
-  const { path, state, attributes } = init
+  const { path, state, attributes, isLimited } = init
   const { signal } = context
   return {
     ...(attributes !== undefined && { attributes }),
@@ -57,14 +64,15 @@ function pathFolder(context: CommandContext, client: ApiClient, init: PathFolder
           }
           const check = () => checkKept(client, path, { ...state, signal })
           const attributes = { mode, mtimeNs }
-          yield { name, kind, cid, sizeBytes, target, attributes, isUnavailable, check }
+          const from = isLimited ? byPath(client, path, state) : undefined
+          yield { name, kind, cid, sizeBytes, target, attributes, isUnavailable, check, from }
         }
       }
     },
     folder: (entry) => {
       const below = path === '/' ? `/${entry.name}` : `${path}/${entry.name}`
       const kept = entry.attributes === undefined ? {} : { attributes: entry.attributes }
-      return pathFolder(context, client, { path: below, state, ...kept })
+      return pathFolder(context, client, { path: below, state, isLimited, ...kept })
     },
   }
 }

@@ -3,11 +3,12 @@
  * entries.
  */
 import { shellWord } from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { PastVersion, SealedFiles, UndoResponse_Restored } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
-import { entryAt, isoTime } from '../api/paths.js'
+import { entryAt, isoTime, ownFolders } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
 import { expectedOf, sinceOf } from '../options.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
@@ -30,11 +31,12 @@ export const undo: CliCommand = async (context, [given], options) => {
         : {}
   const { client } = await context.node()
   const { signal, json } = context
+  const request = { path: path || (await defaultFolder(context, client)), ...when }
   let undone = 0
   let hasRemoved = false
   const failures: string[] = []
   context.progress.waiting('undoing')
-  for await (const { entries } of client.versions.undo({ path, ...when }, { signal })) {
+  for await (const { entries } of client.versions.undo(request, { signal })) {
     for (const entry of entries) {
       const { path, error, hint, movedTo } = entry
       if (error !== '') {
@@ -57,6 +59,13 @@ export const undo: CliCommand = async (context, [given], options) => {
   if (undone === 0 && failures.length === 0) context.note('nothing was changed since')
   if (failures.length === 0) return 0
   return undone > 0 ? EXIT_PARTLY : 1
+}
+
+/** What a command without a path applies to: the caller's one folder, or '' for everything. */
+async function defaultFolder(context: CommandContext, client: ApiClient): Promise<string> {
+  const folders = (await ownFolders(context, client)) ?? ['']
+  if (folders.length === 1) return folders[0]!
+  throw usageError('the command needs a path', `add one of your folders: ${folders.join(', ')}`)
 }
 
 /** Maps a change to the word for its undoing. All other changes are undone by restoring an entry. */
@@ -159,11 +168,14 @@ const SCAN_TIMEOUT_MS = 3600_000
 
 export const trashEmpty: CliCommand = async (context, [given], options) => {
   const path = given === undefined ? '' : clusterPath(String(given))
-  const selection = { all: options.all === true, path }
   const [force, keepHistory] = [options.force === true, options.keepHistory === true]
   if (force && keepHistory) throw usageError('--force and --keep-history exclude each other')
   const { client } = await context.node()
   const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
+  const selection = {
+    all: options.all === true,
+    path: path || (await defaultFolder(context, client)),
+  }
   const preview = await client.versions.emptyTrash({ ...selection, force, dryRun: true }, call)
   const sealed = preview.sealed?.files ? preview.sealed : undefined
   const isTaken = sealed !== undefined && preview.mayForce && !keepHistory
@@ -182,6 +194,7 @@ export const trashEmpty: CliCommand = async (context, [given], options) => {
     const who = preview.mayForce ? '' : '; only an admin can destroy them'
     context.noteAsIs(`kept for the sealed states of the history: ${sealedFiles(sealed)}${who}`)
   }
+  if ((await ownFolders(context, client)) !== undefined) return
   const retention = await client.history.showRetention({}, call).catch(() => undefined)
   if (retention !== undefined && retention.lockMs > 0) {
     context.note('the locked history keeps its files; see: dps-node history retention show')

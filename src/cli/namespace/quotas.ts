@@ -1,31 +1,69 @@
 /** The commands of `quota`. */
 
+import type { Quota } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { expectedOf, sizeArgument } from '../options.js'
-import { humanBytes, shown } from '../output/format.js'
+import { count, humanBytes, shown } from '../output/format.js'
 
 export const quotaList: CliCommand = async (context) => {
   const { client } = await context.running()
   const { quotas } = await client.namespace.listQuotas({}, { signal: context.signal })
   if (context.json) {
-    for (const { path, limitBytes, usedBytes, isCounting } of quotas) {
-      context.value({ path, limitBytes, usedBytes, isCounting })
-    }
+    for (const quota of quotas) context.value({ path: quota.path, ...quotaJson(quota) })
     return
   }
   if (quotas.length === 0) {
     context.note('no folder has a quota; set one with: dps-node quota set /photos 100GB')
     return
   }
-  const rows = quotas.map(({ path, limitBytes, usedBytes, isCounting }) => {
-    return [
-      shown(path),
-      `${humanBytes(usedBytes)} of ${humanBytes(limitBytes)}`,
-      isCounting ? 'counting' : '',
-    ]
-  })
-  context.table(rows, 0)
+  context.table(
+    quotas.map((quota) => [shown(quota.path), ...quotaCells(quota)]),
+    0,
+  )
+}
+
+export function quotaJson(quota: Quota) {
+  const {
+    limitBytes,
+    usedBytes,
+    uploadBytes,
+    pastBytes,
+    pastLimitBytes,
+    historyBytes,
+    entries,
+    entriesLimit,
+  } = quota
+  return {
+    limitBytes,
+    usedBytes,
+    uploadBytes,
+    pastBytes,
+    pastLimitBytes,
+    historyBytes,
+    entries,
+    entriesLimit,
+  }
+}
+
+/** The use of a quota in two cells: the files, and all else that is kept for it. */
+export function quotaCells(quota: Quota): [string, string] {
+  const { usedBytes, limitBytes, pastBytes, pastLimitBytes, uploadBytes, historyBytes } = quota
+  const more = [
+    `${quota.entries} of ${quota.entriesLimit} entries`,
+    pastBytes > 0 && `trash and versions ${humanBytes(pastBytes)} of ${humanBytes(pastLimitBytes)}`,
+    uploadBytes > 0 && `unfinished uploads ${humanBytes(uploadBytes)}`,
+    historyBytes > 0 && `history ${humanBytes(historyBytes)}`,
+  ]
+  return [`${humanBytes(usedBytes)} of ${humanBytes(limitBytes)}`, more.filter(Boolean).join(', ')]
+}
+
+export const quotaCancelUploads: CliCommand = async (context, [given]) => {
+  const { client } = await context.running()
+  const path = clusterPath(String(given))
+  const { uploads } = await client.namespace.cancelUploads({ path }, { signal: context.signal })
+  if (context.json) context.value({ event: 'cancelled', path, uploads })
+  else context.line(`cancelled ${count(uploads, 'upload')} in ${shown(path)}`)
 }
 
 export const quotaSet: CliCommand = async (context, [path, size], options) => {

@@ -4,7 +4,15 @@ import { toDpsError } from '../../base/index.js'
 import type { StatPathResponse, StatResponse } from '../../contract/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
-import { entryJson, isoTime, label, longPrefix, modeText, readStateOf } from '../api/paths.js'
+import {
+  entryJson,
+  isoTime,
+  label,
+  longPrefix,
+  modeText,
+  ownFolders,
+  readStateOf,
+} from '../api/paths.js'
 import { unfinished } from '../api/unfinished.js'
 import { grouped, localTime, shown } from '../output/format.js'
 import { exact, fileRows, mayFail, row, statJson } from './stat.js'
@@ -43,7 +51,7 @@ export async function statPath(
   const { entry, policy, policyFrom = null, holders, failuresTolerated = null } = answer
   if (entry === undefined) throw unfinished()
   const content =
-    entry.kind === 'file'
+    entry.kind === 'file' && (await ownFolders(context, client)) === undefined
       ? await client.content
           .stat({ cid: entry.cid, timeoutMs: settings.get.timeoutMs }, { signal })
           .catch((error) => {

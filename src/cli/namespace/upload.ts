@@ -4,15 +4,25 @@
  */
 
 import { createReadStream } from 'node:fs'
-import { basename } from 'node:path'
+import { readdir } from 'node:fs/promises'
+import { basename, join } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import { bytesOfName, isText, localPath, readableName } from '../../content/index.js'
-import type { PublishEvent } from '../../contract/index.js'
+import { bytesOfName, isText, localPath, nameOfBytes, readableName } from '../../content/index.js'
+import {
+  DIRECTORY_BYTES_MAX,
+  DIRECTORY_ENTRIES_MAX,
+  type PublishEvent,
+} from '../../contract/index.js'
 import { type FoundEntry, listFolder, readTarget } from '../../ingest/index.js'
 import type { CommandContext } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import type { PathSource } from '../local/sources.js'
+import { grouped, humanBytes } from '../output/format.js'
+
+/** In a request, the most bytes of an entry without its name and target, and of the options. */
+const ENTRY_BYTES = 96
+const OPTIONS_BYTES = 8192
 
 export interface WireOptions {
   chunkSizeBytes: number
@@ -49,12 +59,49 @@ export async function* uploadPath(
     yield* upload.file(source.path, name, true)
     return
   }
+  await checkFolders(source.path, context.signal)
   const added: PublishEvent[] = []
   for await (const event of upload.folder(source.path, name, true)) {
     if (event.event.case === 'added') added.push(event)
     else if (event.event.case === 'summary') yield* [...added, event]
     else yield event
   }
+}
+
+/**
+ * The entries of a folder must fit into one request, which is sent after all its files. The upload reports what can't be read.
+ *
+ * @throws RESOURCE_EXHAUSTED
+ */
+async function checkFolders(folder: string, signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted()
+  const listing = readdir(localPath(folder), { encoding: 'buffer', withFileTypes: true })
+  const children = await listing.catch(() => [])
+  if (children.length > DIRECTORY_ENTRIES_MAX) {
+    throw tooLarge(folder, `it has more than ${grouped(DIRECTORY_ENTRIES_MAX)} entries`)
+  }
+  let bytes = OPTIONS_BYTES
+  for (const child of children) {
+    const name = nameOfBytes(child.name)
+    const path = join(folder, name)
+    const target = child.isSymbolicLink() ? await readTarget(path).catch(() => '') : ''
+    bytes += ENTRY_BYTES + wireBytes(name) + wireBytes(target)
+    if (bytes > DIRECTORY_BYTES_MAX) {
+      throw tooLarge(folder, `the list of its entries exceeds ${humanBytes(DIRECTORY_BYTES_MAX)}`)
+    }
+    if (child.isDirectory()) await checkFolders(path, signal)
+  }
+}
+
+/** See {@link entryToWire}. */
+function wireBytes(name: string): number {
+  return Buffer.byteLength(readableName(name)) + (isText(name) ? 0 : bytesOfName(name).byteLength)
+}
+
+function tooLarge(folder: string, why: string): DpsError {
+  return new DpsError('RESOURCE_EXHAUSTED', `${readableName(folder)} can't be uploaded: ${why}`, {
+    hint: "nothing of it was sent; divide it into subfolders, or publish it on the node's own machine",
+  })
 }
 
 class PathUpload {

@@ -19,6 +19,10 @@ export const mount: CliCommand = async (context, [given], options) => {
   }
   if (options.serve !== undefined) return await serve(context, options)
   if (given === undefined || given === 'ls') return await list(context)
+  context.requireOwnNode(
+    'mount',
+    'leave out --node and DPS_NODE to use the node of this machine, or mount the other one with WebDAV: dps-node connect davfs2',
+  )
   const mounts = await import('../../mount/index.js')
   const folder = resolve(String(given))
   await removeDeadMount(folder)

@@ -13,6 +13,7 @@ import { stopNode } from './status.js'
 const EXAMPLES = 5
 
 export const reset: CliCommand = async (context, _, options) => {
+  context.requireOwnNode('reset')
   const { dataDir } = context.settings
   if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
   const identity = options.identity === true

@@ -16,6 +16,8 @@ export function unitText({ command, user }: UnitInit): string {
     '',
     '[Service]',
     ...(isSystem ? [`User=${user}`] : []),
+    // Otherwise the C library keeps freed memory for each thread.
+    'Environment=MALLOC_ARENA_MAX=2',
     `ExecStart=${command.map(quoted).join(' ')}`,
     // No restart after `dps-node stop`. None after exit code 2 either, because invalid settings stay invalid.
     'Restart=on-failure',

@@ -193,6 +193,7 @@ function clusterLine({ peerId, online, cluster }: StatusResponse): string {
 }
 
 export const stop: CliCommand = async (context) => {
+  context.requireOwnNode('stop')
   const { dataDir } = context.settings
   if ((await context.findNode()) === undefined) throw noNodeError(dataDir)
   await stopNode(context)

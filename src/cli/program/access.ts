@@ -50,7 +50,8 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       .option('--path <path>', 'only this folder; may be repeated; / is everything', repeated)
       .addOption(userQuota())
       .option('--new-password', 'print a new password; the user must log in again everywhere')
-      .option('--password-stdin', 'read the new password from stdin'),
+      .option('--password-stdin', 'read the new password from stdin')
+      .option('--end-tokens', 'end all tokens and links of the user, which outlive a new password'),
     async () => (await users()).userSet,
   )
   act(
@@ -80,6 +81,16 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     async () => (await tokens()).tokenRemove,
   )
   const shares = async () => await import('../access/shares.js')
+  const maxSize = () =>
+    new Option(
+      '--max-size <size>',
+      'guests add at most this much in all; 0: no limit (default: 1GB)',
+    ).argParser(sizeArgument('--max-size'))
+  const maxFiles = () =>
+    new Option(
+      '--max-files <number>',
+      'guests add at most so many files; 0: no limit (default: 1000)',
+    ).argParser(wholeNumber('--max-files', 0, 1e9))
   const share = leaf(
     program,
     'share [path]',
@@ -87,10 +98,27 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     'share /photos --ttl 7d',
   )
     .option('--upload', 'guests add files, and see none')
+    .addOption(maxSize())
+    .addOption(maxFiles())
     .option('--new-password', 'guests need a password, which is printed')
     .option('--ttl <duration>', 'the link ends after this time', durationArgument('--ttl'))
   act(share, async () => (await shares()).share)
   act(leaf(share, 'ls', 'list the links', 'share ls'), async () => (await shares()).shareList)
+  act(
+    leaf(
+      share,
+      'set <id>',
+      'change how much guests may add with a link',
+      'share set 3f9c2ab1d0 --max-size 10GB',
+    )
+      .addOption(maxSize())
+      .addOption(maxFiles())
+      // `share` has options with the same names, and takes them first.
+      .hook('preAction', (set) => {
+        for (const [name, value] of Object.entries(share.opts())) set.setOptionValue(name, value)
+      }),
+    async () => (await shares()).shareSet,
+  )
   act(
     leaf(share, 'rm <id>', 'remove a link; it ends at once', 'share rm 3f9c2ab1d0'),
     async () => (await shares()).shareRemove,
@@ -118,9 +146,18 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
   )
   act(
     leaf(
+      quota,
+      'cancel-uploads <path>',
+      'end the unfinished uploads that count for a quota',
+      'quota cancel-uploads /photos',
+    ),
+    async () => (await quotas()).quotaCancelUploads,
+  )
+  act(
+    leaf(
       program,
       'audit',
-      'show who has changed what through this node, and what it has refused',
+      'show who has changed rights and members, and what else this node has done or refused',
       'audit --user mira --since 7d',
     )
       .option(

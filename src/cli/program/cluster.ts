@@ -1,6 +1,6 @@
 /** The commands of `cluster`. */
 
-import { durationArgument, nodeKindOptions, wholeNumber } from '../options.js'
+import { durationArgument, nodeKindOptions, removalOptions, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
 export function addClusterCommands({ program, act, leaf, group }: Build): void {
@@ -38,6 +38,25 @@ export function addClusterCommands({ program, act, leaf, group }: Build): void {
         wholeNumber('--uses', 1, 1000),
       ),
     async () => (await clusters()).clusterInvite,
+  )
+  const invitation = group(
+    'invitation',
+    'the invitations with which nodes can still join',
+    'cluster invitation ls',
+    cluster,
+  )
+  act(
+    leaf(invitation, 'ls', 'list the open invitations', 'cluster invitation ls'),
+    async () => (await clusters()).invitationList,
+  )
+  act(
+    leaf(
+      invitation,
+      'rm <id>',
+      'end an invitation; nodes that have joined with it stay',
+      'cluster invitation rm 3mJr7AoUXx2W',
+    ),
+    async () => (await clusters()).invitationRemove,
   )
   const join = leaf(
     cluster,
@@ -78,11 +97,13 @@ export function addClusterCommands({ program, act, leaf, group }: Build): void {
     async () => (await clusters()).clusterDemote,
   )
   act(
-    leaf(
-      cluster,
-      'remove <peer>',
-      'remove a member at once, without moving its files first; the usual way is "node remove"',
-      'cluster remove 12D3KooWJ7',
+    removalOptions(
+      leaf(
+        cluster,
+        'remove <peer>',
+        'remove a member at once, without moving its files first; the usual way is "node remove"',
+        'cluster remove 12D3KooWJ7',
+      ),
     ).option('--force', 'do not ask'),
     async () => (await clusters()).clusterRemove,
   )
@@ -98,5 +119,30 @@ export function addClusterCommands({ program, act, leaf, group }: Build): void {
       'cluster recover --force',
     ).option('--force', 'recover; without this option, only check and show what would happen'),
     async () => (await clusters()).clusterRecover,
+  )
+  const authority = group(
+    'authority',
+    'the certificate authority that signs the certificates of the members',
+    'cluster authority show',
+    cluster,
+  )
+  const authorities = async () => await import('../cluster/authority.js')
+  act(
+    leaf(
+      authority,
+      'show',
+      'print the name and the fingerprint of the authority, and of former ones',
+      'cluster authority show',
+    ),
+    async () => (await authorities()).authorityShow,
+  )
+  act(
+    leaf(
+      authority,
+      'replace',
+      'create a new authority; the nodes get new certificates while they run',
+      'cluster authority replace',
+    ).option('--force', 'do not ask'),
+    async () => (await authorities()).authorityReplace,
   )
 }

@@ -4,6 +4,7 @@ import {
   durationArgument,
   erasureArgument,
   nodeKindOptions,
+  removalOptions,
   sizeArgument,
   versionOption,
   wholeNumber,
@@ -85,12 +86,14 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     async () => (await durability()).nodeUndrain,
   )
   act(
-    leaf(
-      node,
-      'remove <node>',
-      'the way to remove a machine, running or dead: copies its files to the others first',
-      'node remove nas',
-    ).option('--force', 'do not ask if files that only this node has cannot be moved'),
+    removalOptions(
+      leaf(
+        node,
+        'remove <node>',
+        'the way to remove a machine, running or dead: copies its files to the others first',
+        'node remove nas',
+      ),
+    ).option('--force', 'do not ask, also if files that only this node has cannot be moved'),
     async () => (await durability()).nodeRemove,
   )
   act(

@@ -76,7 +76,7 @@ export class Buckets {
     this.multipart = new MultipartUploads(components)
     this.versions = new ObjectVersions(components)
     this.locks = new ObjectLocks(components)
-    this.public = new PublicBuckets({ metadata: components.metadata, multipart: this.multipart })
+    this.public = new PublicBuckets({ metadata: components.metadata })
   }
 
   async list(options: CallOptions = {}): Promise<Bucket[]> {
@@ -136,7 +136,9 @@ export class Buckets {
     const all = { prefix: '', delimiter: '', after: '', limit: 1 }
     const { items } = await this.keys(name, all, options)
     const any = { prefix: '', delimiter: '', after: { key: '', id: '' }, limit: 1 }
-    const versions = items.length > 0 ? items : (await this.versions.list(name, any, options)).items
+    // Versions that the caller can't see count too.
+    const asNode = { ...options, caller: undefined }
+    const versions = items.length > 0 ? items : (await this.versions.list(name, any, asNode)).items
     if (versions.length > 0) throw new DpsError('FAILED_PRECONDITION', `${name} is not empty`)
     const place = { directoryId: ROOT_DIRECTORY, names: found?.names ?? [name] }
     const recursive = found?.hasKeys === false
@@ -218,6 +220,7 @@ export class Buckets {
     const put = {
       parents: isFile,
       exactly: true,
+      hasRead: true,
       details: () => encodeDetails(details()),
       ...expected,
     }

@@ -9,15 +9,17 @@ import {
   listEntries,
   type Metadata,
   onlyChange,
+  placeOf,
   policyOf,
   policyOfNew,
+  quotasAbove,
   ROOT_DIRECTORY,
   S3_UPLOADS_FOLDER,
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
-import { checkRoom, type Room, roomAt, within } from '../namespace/quotas.js'
+import { checkRoom, folderOfPlace, type Room, roomAt, sizeAt, within } from '../namespace/quotas.js'
 import { decodeDetails, encodeDetails, type ObjectDetails } from './codec.js'
 import { lookUp, namesIn } from './entries.js'
 import { KEPT_PARTS_MIN, PartLists, type UploadedPart } from './part-lists.js'
@@ -62,9 +64,25 @@ export class MultipartUploads {
   ): Promise<string> {
     const id = randomBytes(16).toString('hex')
     const about = { ...details, upload: { bucket, key } }
-    const { namespace } = this.#components
+    const { metadata, namespace } = this.#components
+    const view = await metadata.read({ ...options, stale: true })
+    const object = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
+    const [quota] = quotasAbove(view, folderOfPlace(view, object))
     await namespace.mkdir(folderOf(id), { parents: true, ttlMs: TTL_MS }, options)
-    await this.#put(id, ABOUT, nothing(), () => about, options)
+    try {
+      if (quota !== undefined) {
+        const place = placeOf(folderOf(id))
+        await metadata.execute(
+          { type: 'countAsUpload', place, directoryId: quota.directoryId },
+          options,
+        )
+      }
+      await this.#put(id, ABOUT, nothing(), () => about, options)
+    } catch (error) {
+      // No quota counts the empty folder.
+      await this.abort({ id }).catch(() => {})
+      throw error
+    }
     return id
   }
 
@@ -90,7 +108,7 @@ export class MultipartUploads {
     { details, ...options }: CallOptions & { details: () => ObjectDetails },
   ): Promise<void> {
     const room = await this.#roomFor(upload, number, options)
-    const limited = within(source, () => room)
+    const limited = within(source, (sizeBytes) => checkRoom(room, sizeBytes))
     const policy = await this.#policyFor(upload, options)
     await this.#put(upload.id, nameOf(number), limited, details, options, { policy })
     this.#prepareEnd(upload, number)
@@ -104,20 +122,16 @@ export class MultipartUploads {
     return policyOf(view, policy).announce ? DEFAULT_POLICY : policy
   }
 
-  /** Parts are stored elsewhere, so the quota of the object's folder doesn't count them by itself. */
+  /** Refuses a part early if the unfinished uploads couldn't all become objects. */
   async #roomFor(upload: MultipartUpload, number: number, options: CallOptions): Promise<Room> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
     const { bucket, key } = upload
     const names = namesIn(view, bucket, key)
-    const room = roomAt(view, { directoryId: ROOT_DIRECTORY, names })
-    if (room.problem === undefined) return room
-    let partBytes = 0
-    for (const other of await this.list(bucket, options)) {
-      for (const part of await this.parts(other, {}, options)) {
-        if (other.id !== upload.id || part.number !== number) partBytes += part.sizeBytes
-      }
-    }
-    return { ...room, bytes: room.bytes - partBytes }
+    const room = roomAt(view, { directoryId: ROOT_DIRECTORY, names }, options)
+    const [quota] = room.quotas ?? []
+    if (quota === undefined) return room
+    const replacedBytes = sizeAt(view, placeOf(`${folderOf(upload.id)}/${nameOf(number)}`))
+    return { ...room, bytes: room.bytes - quota.usage.uploads.bytes + replacedBytes }
   }
 
   /** Uses a whole object as a part, without reading it. @param names its place */
@@ -233,7 +247,7 @@ export class MultipartUploads {
   }
 
   /** Removes an upload with its parts. They don't become past versions. */
-  async abort({ id }: MultipartUpload, options: CallOptions = {}): Promise<void> {
+  async abort({ id }: Pick<MultipartUpload, 'id'>, options: CallOptions = {}): Promise<void> {
     const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
     const { metadata } = this.#components
     const { directoryId } = lookUp(await metadata.read({ stale: true }), place.names) ?? {}

@@ -1,6 +1,6 @@
 /**
  * Lists the parts of unfinished uploads. Those of a few large uploads are kept in memory, because reading 10,000 parts
- * takes a fifth of a second. That would delay the end of the upload, and each of its parts if the bucket has a quota.
+ * takes a fifth of a second. That would delay the end of the upload.
  */
 import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes, type WholeFile } from '../../content/index.js'

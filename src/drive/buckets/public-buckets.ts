@@ -3,7 +3,8 @@ import { createHash } from 'node:crypto'
 import { DpsError, humanBytes, shellWord } from '../../base/index.js'
 import {
   isGranted,
-  leastRoom,
+  isInScope,
+  leadsToScope,
   listPublicAccess,
   type Metadata,
   NO_PUBLIC_ACCESS,
@@ -15,13 +16,16 @@ import {
   pathOfNames,
   patternsOf,
   publicAccessOf,
+  quotasAbove,
   ROOT_DIRECTORY,
   retentionOf,
+  type Scope,
+  type ScopeOptions,
   type SetPublicAccessCommand,
   s3BucketName,
   touchesPublicAccess,
-  uploadUseOf,
   type View,
+  withdrawalOf,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { Room } from '../namespace/quotas.js'
@@ -34,7 +38,6 @@ import {
   objectOf,
   type StoredObject,
 } from './entries.js'
-import type { MultipartUploads } from './multipart.js'
 
 /** For people. The lists have keys, or the beginnings of keys with a `*`. */
 export interface PublicBucket {
@@ -47,12 +50,6 @@ export interface PublicBucket {
   /** Whether single objects have been given the ACL `public-read`. */
   hasPublicObjects: boolean
 }
-
-/** A quota allows public uploads one file, folder or version for so many of its bytes, and at least {@link ENTRIES_MIN}. */
-const BYTES_PER_ENTRY = 4096
-const ENTRIES_MIN = 1000
-/** Each public upload reads all unfinished uploads of its bucket. */
-const UNFINISHED_MAX = 256
 
 /** The public rights of one bucket at one moment. */
 export class PublicRights {
@@ -92,7 +89,6 @@ export class PublicRights {
 
 export interface PublicBucketsComponents {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
-  multipart: Pick<MultipartUploads, 'list' | 'parts'>
 }
 
 export class PublicBuckets {
@@ -114,19 +110,28 @@ export class PublicBuckets {
     })
   }
 
-  /** The buckets in which anybody may do something. */
-  async list(options: BucketReadOptions = {}): Promise<PublicBucket[]> {
+  /** The buckets in which anybody may do something. With a scope, only the rights that reach into it. */
+  async list({
+    scope,
+    ...options
+  }: BucketReadOptions & ScopeOptions = {}): Promise<PublicBucket[]> {
     const all = await listPublicAccess(await this.#components.metadata.read(options), options)
     return [...all].flatMap(([name, { policy, hasPublicAcl, objectAclsSince }]) => {
-      if (policy.grants.length === 0 && !hasPublicAcl && objectAclsSince === 0) return []
-      return {
-        path: pathOfNames([name]),
-        read: patternsOf(policy.grants, 'GetObject'),
-        list: hasPublicAcl ? ['*'] : patternsOf(policy.grants, 'ListBucket'),
-        upload: patternsOf(policy.grants, 'PutObject'),
-        remove: patternsOf(policy.grants, 'DeleteObject'),
-        hasPublicObjects: objectAclsSince > 0,
+      const path = pathOfNames([name])
+      if (!leadsToScope(scope, path)) return []
+      const granted = (action: PublicAction) =>
+        patternsOf(policy.grants, action).filter((pattern) => reaches(scope, path, pattern))
+      const patterns = {
+        read: granted('GetObject'),
+        list: hasPublicAcl ? ['*'] : granted('ListBucket'),
+        upload: granted('PutObject'),
+        remove: granted('DeleteObject'),
       }
+      const isWhole = isInScope(scope, path)
+      const hasPublicObjects = isWhole && objectAclsSince > 0
+      const hasGrants = isWhole && policy.grants.length > 0
+      const isPublic = hasPublicObjects || hasGrants || Object.values(patterns).flat().length > 0
+      return isPublic ? { path, ...patterns, hasPublicObjects } : []
     })
   }
 
@@ -151,7 +156,7 @@ export class PublicBuckets {
     const view = await metadata.read(options)
     const directoryId = directoryOf(view, bucket)
     for (const pattern of patternsOf(changes.policy?.grants ?? [], 'PutObject')) {
-      quotaAt(view, bucket, pattern)
+      quotasAt(view, bucket, pattern)
     }
     await metadata.execute({ type: 'setPublicAccess', directoryId, ...changes }, options)
   }
@@ -182,15 +187,14 @@ export class PublicBuckets {
         hint: 'list them: dps-node s3 public ls',
       })
     }
-    const none = { policy: NO_PUBLIC_ACCESS.policy, hasPublicAcl: false, hasObjectAcls: false }
     for (const directoryId of names.map((name) => lookUp(view, [name])!.directoryId!)) {
-      await metadata.execute({ type: 'setPublicAccess', directoryId, ...none }, options)
+      await metadata.execute(withdrawalOf(directoryId), options)
     }
   }
 
   /**
-   * How many bytes anybody may still send for a key. Unlike for other writers, the quota also counts what was replaced or
-   * removed and is still kept. Reads this node's replica.
+   * How many bytes anybody may still send for a key. Unlike for other writers, files, uploads and all past versions must fit
+   * into the quota together. Reads this node's replica.
    *
    * @param options.beginsUpload the caller wants to begin an upload in parts
    * @throws FAILED_PRECONDITION without a quota, RESOURCE_EXHAUSTED
@@ -200,28 +204,29 @@ export class PublicBuckets {
     key: string,
     { beginsUpload, ...call }: CallOptions & { beginsUpload: boolean },
   ): Promise<Room> {
-    const { metadata, multipart } = this.#components
-    const options = { ...call, stale: true }
-    // Before the files are counted: a completed upload must not be missing from both.
-    const uploads = await multipart.list(bucket, options)
-    const parts = await Promise.all(uploads.map((upload) => multipart.parts(upload, {}, options)))
-    const partBytes = parts.flat().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    const view = await metadata.read(options)
-    const { limitBytes, usedBytes } = quotaAt(view, bucket, key)
-    const { pastBytes = 0, entries = 0 } = uploadUseOf(view, bucketIn(view, bucket)!.names[0]) ?? {}
-    const problem = new DpsError(
-      'RESOURCE_EXHAUSTED',
-      `no room for public uploads in ${bucket}: its quota of ${humanBytes(limitBytes)} also counts the trash, earlier versions and unfinished uploads`,
+    const view = await this.#components.metadata.read({ ...call, stale: true })
+    const rooms = quotasAt(view, bucket, key).map(
+      ({ limitBytes, usage: { files, uploads, past, history } }) => ({
+        bytes: Math.max(0, limitBytes - files.bytes - uploads.bytes - past.bytes - history.bytes),
+        problem: new DpsError(
+          'RESOURCE_EXHAUSTED',
+          `no room for public uploads in ${bucket}: its quota of ${humanBytes(limitBytes)} also counts the trash, earlier versions and unfinished uploads`,
+        ),
+      }),
     )
-    const entriesMax = Math.max(ENTRIES_MIN, limitBytes / BYTES_PER_ENTRY)
-    const isFull = entries + uploads.length + parts.flat().length >= entriesMax
-    if (isFull || (beginsUpload && uploads.length >= UNFINISHED_MAX)) throw problem
     if (beginsUpload && retentionOf(view).lockMs > 0) {
       const why = 'a locked history would keep the parts of aborted uploads'
       throw new DpsError('FAILED_PRECONDITION', `uploads in parts need an access key: ${why}`)
     }
-    return { bytes: Math.max(0, limitBytes - usedBytes - pastBytes - partBytes), problem }
+    return rooms.sort((a, b) => a.bytes - b.bytes)[0]!
   }
+}
+
+/** Whether a key, or the beginning of keys with a `*`, can name something in the scope. */
+function reaches(scope: Scope | undefined, bucketPath: string, pattern: string): boolean {
+  const start = `/${nameOfS3Bucket(bucketPath) ?? bucketPath.slice(1)}/${pattern.replace(/\*$/, '')}`
+  if (isInScope(scope, start)) return true
+  return pattern.endsWith('*') && scope!.some((own) => own.startsWith(start))
 }
 
 function rightsIn(view: View, bucket: string): PublicRights {
@@ -236,12 +241,12 @@ function directoryOf(view: View, bucket: string): number {
   throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
 }
 
-/** The quota with the least room for a key. @throws FAILED_PRECONDITION if there is none */
-function quotaAt(view: View, bucket: string, key: string) {
+/** The quotas for a key. @throws FAILED_PRECONDITION if there is none */
+function quotasAt(view: View, bucket: string, key: string) {
   const names = namesIn(view, bucket, key).slice(0, -1)
   const { directoryId } = nearestFolder(view, { directoryId: ROOT_DIRECTORY, names })
-  const quota = leastRoom(view, directoryId ?? directoryOf(view, bucket))
-  if (quota !== undefined) return quota
+  const quotas = quotasAbove(view, directoryId ?? directoryOf(view, bucket))
+  if (quotas.length > 0) return quotas
   const what = `uploads without an access key need a quota, and ${bucket} has none`
   throw new DpsError('FAILED_PRECONDITION', what, {
     hint: `set one: dps-node quota set ${shellWord(pathOfNames(names.slice(0, 1)))} 10GB`,

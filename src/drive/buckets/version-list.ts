@@ -1,12 +1,15 @@
 /** Reads the versions of objects from a view of the state. */
 import {
+  type CallerOptions,
   type EntryInfo,
   entryIn,
+  isInScope,
   isKeptVersion,
   isOnlyMarker,
   isVersioned,
   type NumberedVersion,
   pastNames,
+  scopeOfCaller,
   type View,
   versioningOf,
   versionsAt,
@@ -67,16 +70,20 @@ export async function* allKeys(
   }
 }
 
-/** All versions of a key, the newest first. With a limit by default, many new versions would hide a locked one. */
+/**
+ * All versions of a key, the newest first. With a limit by default, many new versions would hide a locked one.
+ *
+ * @param options.caller doesn't get the versions that ended while the bucket had a name that it may not use
+ */
 export async function versionsOf(
   view: View,
   directoryId: number,
   key: string,
-  limit = Number.POSITIVE_INFINITY,
+  { limit = Number.POSITIVE_INFINITY, caller }: CallerOptions & { limit?: number | undefined },
 ): Promise<ObjectVersion[]> {
   for (let attempt = 1; ; attempt++) {
     const info = entryIn(view, directoryId, key)
-    const versions = await versionsWith(view, directoryId, key, { info, limit })
+    const versions = await versionsWith(view, directoryId, key, { info, limit, caller })
     // The view changes meanwhile. A past version that has become the current one would be missing.
     const isSame = entryIn(view, directoryId, key)?.version === info?.version
     if (isSame || attempt === ATTEMPTS) return versions
@@ -87,7 +94,7 @@ async function versionsWith(
   view: View,
   directoryId: number,
   key: string,
-  { info, limit }: { info: EntryInfo | undefined; limit: number },
+  { info, limit, caller }: CallerOptions & { info: EntryInfo | undefined; limit: number },
 ): Promise<ObjectVersion[]> {
   const versioning = versioningOf(view, directoryId)
   const place = { directoryId, names: [key] }
@@ -110,7 +117,8 @@ async function versionsWith(
     add({ key, id, modifiedMs, object, ...past })
   }
   if (info !== undefined) addObject(info)
-  for (const each of past) {
+  const scope = scopeOfCaller(view, caller)
+  for (const each of past.filter(({ path }) => isInScope(scope, path))) {
     const { entry, number, isReplaced, untilIndex } = each
     if (untilIndex <= versioning![0]! || (entry.kind !== 'file' && !isOnlyMarker(each))) continue
     const isKept = isKeptVersion(versioning, each)

@@ -103,7 +103,7 @@ export class ObjectVersions {
   ): Promise<ObjectVersion[]> {
     const view = await this.#components.metadata.read(options)
     const { info, hasKeys } = found(bucketIn(view, bucket), bucket)
-    if (hasKeys) return versionsOf(view, info.directoryId!, key, limit)
+    if (hasKeys) return versionsOf(view, info.directoryId!, key, { ...options, limit })
     const file = key.endsWith('/') ? undefined : lookUp(view, namesIn(view, bucket, key))
     return file?.kind === 'file' ? [onlyVersion(key, file)] : []
   }
@@ -136,13 +136,16 @@ export class ObjectVersions {
       if (cut !== -1) {
         const common = key.slice(0, cut + delimiter.length)
         if (common === last || compareKeys(common, after.key) <= 0) continue
+        // The caller may not see all versions.
+        if (options.caller && (await versionsOf(view, directoryId!, key, options)).length === 0)
+          continue
         if (items.length === limit) return { items, isTruncated: true }
         items.push({ prefix: common })
         last = common
         continue
       }
       if (key === after.key && after.id === '') continue
-      const versions = await versionsOf(view, directoryId!, key)
+      const versions = await versionsOf(view, directoryId!, key, options)
       const seen = key === after.key ? versions.findIndex(({ id }) => id === after.id) + 1 : 0
       for (const version of versions.slice(seen)) {
         if (items.length === limit) return { items, isTruncated: true }

@@ -1,6 +1,7 @@
 /** Copies files and folders within the namespace. The contents are shared, so no bytes are copied. */
 import type { AbortOptions } from '../../base/index.js'
 import {
+  type CallerOptions,
   COPY_ITEMS_MAX,
   type CopyItem,
   type DirectoryId,
@@ -16,7 +17,7 @@ import {
 } from '../../metadata/index.js'
 import { destinationOf } from './paths.js'
 
-export interface CopyOptions extends AbortOptions {
+export interface CopyOptions extends AbortOptions, CallerOptions {
   /** True if `to` is the new name itself. Otherwise, an existing directory at `to` gets the copy. */
   exactly?: boolean
   /** The version of the file that is replaced; 0: nothing may be there. */

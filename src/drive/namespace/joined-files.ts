@@ -10,7 +10,7 @@ import {
 } from '../../metadata/index.js'
 import { composeStoreOf } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
-import { copiesOfPut, repeatIfGone, type Writes } from '../../write/index.js'
+import { copiesOfPut, repeatIfGone, type WriteInit, type Writes } from '../../write/index.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
 import { NEW_FILE_MODE } from './put-run.js'
 
@@ -39,13 +39,13 @@ export async function joinFiles(
   components: JoinFilesComponents,
   item: JoinedItem,
   files: readonly WholeFile[],
-  signal: AbortSignal,
+  call: Omit<WriteInit, 'wanted'>,
 ): Promise<number> {
   try {
-    return await repeatIfGone(() => join(components, item, files, signal))
+    return await repeatIfGone(() => join(components, item, files, call))
   } catch (cause) {
     if (toDpsError(cause).code !== 'NOT_FOUND') throw cause
-    const now = await components.metadata.read({ signal })
+    const now = await components.metadata.read(call)
     if (files.every(({ cid }) => contentOf(now, cid.bytes) !== undefined)) throw cause
     const message = 'a part of the file was removed meanwhile'
     throw new DpsError('UNAVAILABLE', message, { cause, reason: 'CONTENT_GONE' })
@@ -56,12 +56,12 @@ async function join(
   components: JoinFilesComponents,
   { details, ...item }: JoinedItem,
   files: readonly WholeFile[],
-  signal: AbortSignal,
+  { caller, signal }: Omit<WriteInit, 'wanted'>,
 ): Promise<number> {
   const { metadata, writes, hasher, clock } = components
   const view = await metadata.read({ signal })
   const wanted = copiesOfPut(view, policyOfNew(view, item.place))
-  const write = await writes.begin({ wanted, signal })
+  const write = await writes.begin({ wanted, caller, signal })
   try {
     // Only the roots of the files are loaded.
     const load = (root: WholeFile['cid']) => write.loader(root)(root)

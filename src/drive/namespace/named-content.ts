@@ -5,6 +5,7 @@ import { atOnce, type Clock, nowNs, toDpsError } from '../../base/index.js'
 import { directoryEntries, isText, type LoadManifest, openRoot } from '../../content/index.js'
 import {
   type Attributes,
+  type CallerOptions,
   DEFAULT_POLICY,
   type MetadataClient,
   type Place,
@@ -47,7 +48,7 @@ export interface NamedContent {
   leftOut: number
 }
 
-export interface NameContentOptions {
+export interface NameContentOptions extends CallerOptions {
   policy?: string
   /** The new entry expires after this time. */
   ttlMs?: number
@@ -69,7 +70,7 @@ export async function nameContent(
   components: NameContentComponents,
   cid: CID,
   path: string,
-  { policy = DEFAULT_POLICY, ttlMs, version, signal }: NameContentOptions,
+  { policy = DEFAULT_POLICY, ttlMs, version, caller, signal }: NameContentOptions,
 ): Promise<NamedContent> {
   const { metadata, files, hasher, writes } = components
   const view = await metadata.read({ signal })
@@ -139,7 +140,7 @@ export async function nameContent(
   await repeatIfGone(async () => {
     const left = gone?.files
     gone = undefined
-    write = await writes.begin({ wanted, signal })
+    write = await writes.begin({ wanted, caller, signal })
     load = write.loader(cid)
     try {
       if (!(await write.isKept(cid))) await files.complete(cid, { lease: write.lease, signal })

@@ -12,7 +12,9 @@ import { cidOfBytes, type HashPool, SlabPool, type WholeFile } from '../../conte
 import { type KnownFiles, type PublishSource, SLAB_BYTES } from '../../ingest/index.js'
 import {
   type Attributes,
+  type Change,
   type ChangeFeed,
+  changeInScope,
   contentOf,
   currentPathOf,
   type EntryInfo,
@@ -25,6 +27,8 @@ import {
   hasPublicFiles,
   historyUntilMs,
   isForS3Only,
+  isInScope,
+  isShown,
   joinPath,
   listEntries,
   type MetadataClient,
@@ -37,6 +41,7 @@ import {
   policyAt,
   purgeOf,
   ROOT_DIRECTORY,
+  type ScopeOptions,
   searchEntries,
   statEntry,
   undoWindows,
@@ -52,8 +57,9 @@ import { type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
 import { type NamedContent, nameContent } from './named-content.js'
 import { PastVersions } from './past-versions.js'
-import { copiesOf, pathInfo } from './paths.js'
+import { copiesOf, pathInfo, statInScope } from './paths.js'
 import { Putter } from './put.js'
+import type { Intake } from './quotas.js'
 import { SmallPuts } from './small-puts.js'
 import type {
   ExpectedVersion,
@@ -82,6 +88,7 @@ export interface NamespaceComponents {
   files: Pick<FilesService, 'open' | 'complete'>
   store: Pick<ChunkStore, 'put' | 'get'>
   known: KnownFiles
+  intake: Intake
   hasher: Pick<ContentHasher, 'add'>
   feed: Pick<ChangeFeed, 'read'>
   history: Pick<History, 'stateAt' | 'sealBefore'>
@@ -128,18 +135,18 @@ export class Namespace {
     source: PublishSource,
     path: string,
     options: PutOptions & { recursive?: boolean } = {},
-    { signal }: CallOptions = {},
+    call: CallOptions = {},
   ): AsyncIterable<PutEvent> {
-    return this.#putter.path(source, path, options, signal)
+    return this.#putter.path(source, path, options, call)
   }
 
   /** See {@link joinFiles}. */
   join(
     item: JoinedItem,
     files: readonly WholeFile[],
-    { signal }: CallOptions = {},
+    { signal, caller }: CallOptions = {},
   ): Promise<number> {
-    return joinFiles(this.#components, item, files, this.#signalWith(signal))
+    return joinFiles(this.#components, item, files, { caller, signal: this.#signalWith(signal) })
   }
 
   /** Also aborts when this part stops. */
@@ -152,10 +159,11 @@ export class Namespace {
     cid: CID,
     path: string,
     options: { policy?: string; ttlMs?: number } & ExpectedVersion = {},
-    { signal }: CallOptions = {},
+    { signal, caller }: CallOptions = {},
   ): Promise<NamedContent> {
     const putting = nameContent(this.#components, cid, path, {
       ...options,
+      caller,
       signal: this.#signalWith(signal),
     })
     const ended = () => {}
@@ -167,9 +175,9 @@ export class Namespace {
     source: AsyncIterable<Uint8Array>,
     path: string,
     options: PutOptions = {},
-    { signal }: CallOptions = {},
+    call: CallOptions = {},
   ): AsyncIterable<PutEvent> {
-    return this.#putter.stream(source, path, options, signal)
+    return this.#putter.stream(source, path, options, call)
   }
 
   /**
@@ -177,12 +185,15 @@ export class Namespace {
    *
    * @throws UNAVAILABLE at the start without a quorum, unless `onStale` is set. A sync client would take the silence for "no changes"
    */
-  async *follow(options: CallOptions & { since?: FeedPosition } = {}): AsyncIterable<FeedPage> {
-    const { since, signal, onStale } = options
+  async *follow(
+    options: CallOptions & ScopeOptions & { since?: FeedPosition } = {},
+  ): AsyncIterable<FeedPage> {
+    const { since, signal, onStale, scope } = options
     const view = onStale === undefined ? await this.#read(options) : undefined
     // A cluster that was set back to a backup uses log indexes again, so a later position tells nothing.
     const isKnown = since !== undefined && since.index <= (view?.appliedIndex ?? since.index)
-    yield* this.#components.feed.read({ ...(isKnown && { since }), ...abortOf(signal) })
+    const seen = scope && { seenAs: (change: Change) => changeInScope(scope, change) }
+    yield* this.#components.feed.read({ ...(isKnown && { since }), ...seen, ...abortOf(signal) })
   }
 
   /**
@@ -284,11 +295,11 @@ export class Namespace {
   copy(
     from: string,
     to: string,
-    options: Omit<CopyOptions, 'signal'> = {},
-    { signal }: CallOptions = {},
+    options: Omit<CopyOptions, 'signal' | 'caller'> = {},
+    { signal, caller }: CallOptions = {},
   ): Promise<CopiedPath> {
     const { metadata, peerId: by } = this.#components
-    return copyPath(metadata, from, to, { ...options, by, ...abortOf(signal) })
+    return copyPath(metadata, from, to, { ...options, by, caller, ...abortOf(signal) })
   }
 
   async #mustBeDirectory(path: string, call: CallOptions): Promise<void> {
@@ -378,10 +389,14 @@ export class Namespace {
     return this.#components.metadata.execute(command, call)
   }
 
-  async stat(path: string, options: ReadPathOptions = {}): Promise<PathStat> {
+  /** With a scope, no holders are named: equal contents share them, so they would tell what others have stored. */
+  async stat(
+    path: string,
+    { scope, ...options }: ReadPathOptions & ScopeOptions = {},
+  ): Promise<PathStat> {
     const then = await this.#read(options)
-    const entry = statEntry(then, placeOf(path))
-    const info = pathInfo(then, plainPath(path), entry)
+    const info = pathInfo(then, plainPath(path), statInScope(then, path, scope), scope)
+    if (!isInScope(scope, path)) return { ...info, policy: '', holders: [], pendingHolders: [] }
     // A sealed state doesn't contain placements, so the current state is read.
     const view = options.at ? await this.#read({ ...options, at: 0 }) : then
     const { policy, from } = policyAt(then, placeOf(path))
@@ -391,16 +406,18 @@ export class Namespace {
       ...info,
       policy,
       ...policyFrom,
-      ...copiesOf(view, info.cid),
+      ...copiesOf(view, scope ? undefined : info.cid),
       ...(notKept && { notKept }),
     }
   }
 
   /**
-   * Lists a directory in pages, in byte order of the names. A file or symlink lists itself.
+   * Lists a directory in pages, in byte order of the names. A file or symlink lists itself. With a scope, no
+   * holders are named, as in {@link stat}.
    */
   async *list(path: string, options: ListPathOptions = {}): AsyncGenerator<PathInfo[]> {
-    const { after, limit, changedSince = 0, folderSizes = false, copies = false, signal } = options
+    const { after, limit, changedSince = 0, folderSizes = false, signal, scope } = options
+    const copies = options.copies === true && scope === undefined
     const view = await this.#read(options)
     const now = options.at ? await this.#read({ ...options, at: 0, stale: true }) : undefined
     const above = plainPath(path)
@@ -409,13 +426,14 @@ export class Namespace {
     let left = limit ?? Number.POSITIVE_INFINITY
     for (let wasReplaced = true; wasReplaced; ) {
       wasReplaced = false
-      const info = statEntry(view, place)
+      const info = statInScope(view, path, scope)
       if (info.kind !== 'directory') {
-        yield [pathInfo(view, above, info)]
+        yield [pathInfo(view, above, info, scope)]
         return
       }
       const pages = listEntries(view, info.directoryId ?? ROOT_DIRECTORY, {
         ...abortOf(signal),
+        scope,
         ...(after !== undefined && { after }),
         // One entry of the root may be hidden. Clients take a short answer for the end of the folder.
         ...(limit !== undefined &&
@@ -428,14 +446,14 @@ export class Namespace {
       for await (const page of pages) {
         const infos = page
           .filter(({ version }) => version > changedSince)
-          .map((entry) => pathInfo(view, joinPath(above, entry.name), entry))
+          .map((entry) => pathInfo(view, joinPath(above, entry.name), entry, scope))
           .filter(({ path }) => !isForS3Only(path) || isForS3Only(above))
           .slice(0, left)
         left -= infos.length
         if (sizes !== undefined) {
           const limit = new Limit(FOLDERS_AT_ONCE)
           const addSize = async (info: PathInfo, { directoryId }: EntryInfo) => {
-            if (directoryId === undefined) return
+            if (directoryId === undefined || !isInScope(scope, info.path)) return
             const size = await limit.run(() => sizes.below(directoryId, abortOf(signal)))
             Object.assign(info, size)
           }
@@ -448,7 +466,10 @@ export class Namespace {
         if (now !== undefined) {
           for (const each of infos) {
             const currentPath = currentPathOf(now, each, info.id)
-            if (currentPath !== undefined) each.currentPath = currentPath
+            // An entry that has left the scope looks removed.
+            if (currentPath === undefined || !isShown(scope, { ...each, path: currentPath }))
+              continue
+            each.currentPath = currentPath
           }
         }
         if (infos.length > 0 || changedSince === 0) yield infos
@@ -471,13 +492,14 @@ export class Namespace {
       limit,
       newest = false,
       cid,
+      scope,
       ...options
-    }: ReadPathOptions & { limit: number; newest?: boolean; cid?: CID },
+    }: ReadPathOptions & ScopeOptions & { limit: number; newest?: boolean; cid?: CID },
   ): AsyncGenerator<PathInfo[]> {
     const view = await this.#read(options)
-    const { directoryId: below } = statEntry(view, placeOf(path))
+    const { directoryId: below } = statInScope(view, path, scope)
     if (below === undefined) throw this.#notDirectory(path)
-    const search = { below, limit, ...abortOf(options.signal) }
+    const search = { below, limit, scope, ...abortOf(options.signal) }
     const pages = newest
       ? [await newestFiles(view, search)]
       : cid === undefined
@@ -485,7 +507,9 @@ export class Namespace {
         : filesWith(view, cid.bytes, search)
     const isHidden = (info: { path: string }) => isForS3Only(info.path) && !isForS3Only(path)
     for await (const page of pages) {
-      yield page.filter((info) => !isHidden(info)).map((info) => pathInfo(view, info.path, info))
+      yield page
+        .filter((info) => !isHidden(info))
+        .map((info) => pathInfo(view, info.path, info, scope))
     }
   }
 

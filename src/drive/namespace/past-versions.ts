@@ -1,14 +1,16 @@
 /** Lists and restores the past versions of the namespace: entries that were replaced or removed. */
-import { type AbortOptions, DpsError, shellWord, toDpsError } from '../../base/index.js'
+import { type AbortOptions, batches, DpsError, shellWord, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   type DirectoryId,
   historyUntilMs,
+  isKeptVersion,
   listEntries,
   type MetadataClient,
   mayDropEarly,
   type NumberedVersion,
   namesInPath,
+  nearestFolder,
   onlyChange,
   PAST_VERSIONS_MAX,
   type PastSpace,
@@ -19,6 +21,7 @@ import {
   pathOfNames,
   placeOf,
   plainPath,
+  quotasAbove,
   type RestoreItem,
   ROOT_DIRECTORY,
   readNode,
@@ -40,8 +43,12 @@ import {
   placedVersions,
   versionsOfPath,
 } from './placed-versions.js'
+import { folderOfPlace } from './quotas.js'
 import type { ExpectedVersion, PastEntry, UndoneEntry } from './types.js'
 import { batchesOf, type MayChange, oneChange, stateAt, type UndoStep } from './undo.js'
+
+/** Entries in one page of the trash. */
+const TRASH_PAGE = 1000
 
 export interface PastVersionsComponents {
   metadata: Pick<MetadataClient, 'execute' | 'read'>
@@ -83,11 +90,14 @@ export class PastVersions {
     ...call
   }: CallOptions & PathRights & { all?: boolean } = {}): AsyncGenerator<PastEntry[]> {
     const view = await this.#components.metadata.read(call)
-    for await (const page of placedVersions(view, { ...call, mayUse })) {
-      const listed = page.filter(
-        ({ version }) => !version.isHistoryOnly && (all || !version.isReplaced),
-      )
-      if (listed.length > 0) yield listed.map((version) => pastEntry(view, version))
+    const listed = async function* () {
+      for await (const page of placedVersions(view, { ...call, mayUse })) {
+        yield* page.filter(({ version }) => !version.isHistoryOnly && (all || !version.isReplaced))
+      }
+    }
+    // The pages of the state would tell how many versions of other people lie between two of the caller.
+    for await (const page of batches(listed(), TRASH_PAGE)) {
+      yield page.map((version) => pastEntry(view, version))
     }
   }
 
@@ -236,6 +246,14 @@ export class PastVersions {
     return { path: pathAt(await metadata.read({ ...call, stale: true }), to) ?? path, ...moved }
   }
 
+  /** Whether a quota applies at this path. */
+  async hasQuota(path: string, call: CallOptions = {}): Promise<boolean> {
+    const view = await this.#components.metadata.read(call)
+    const place = placeOf(path)
+    const folder = nearestFolder(view, place).directoryId ?? folderOfPlace(view, place)
+    return quotasAbove(view, folder).length > 0
+  }
+
   /** The files that sealed states would lose if the trash were emptied. */
   async sealedInTrash(options: TrashSelection & CallOptions = {}): Promise<SealedFiles> {
     const view = await this.#components.metadata.read(options)
@@ -247,7 +265,8 @@ export class PastVersions {
    * that keep them.
    *
    * @param options.sealed what happens to files that sealed states contain: `drop` takes those out of these states that
-   * {@link sealedInTrash} reports, and `keep` leaves them in the trash. Without it, sealed states must not lose anything
+   * {@link sealedInTrash} reports, and `keep` leaves them in the trash. Under a quota it leaves them only in the
+   * history, so that the trash has room again. Without it, sealed states must not lose anything
    * @returns how many were dropped
    * @throws FAILED_PRECONDITION if sealed states would lose files. Then nothing is dropped
    */
@@ -267,7 +286,11 @@ export class PastVersions {
     await this.#drop(unsealed(false), false, options)
     const forced = choice === 'drop' ? [...losing] : []
     const dropped = await this.#drop([...unsealed(true), ...forced], false, options)
-    if (choice === 'keep') return dropped
+    if (choice === 'keep') {
+      const after = await this.#components.metadata.read(options)
+      const left = (await droppable(after, options, isQuotaTrash)).map(({ number }) => number)
+      return dropped + (await this.#drop(left, true, options))
+    }
     // Other files have these contents now, but may be removed before the sealed states end.
     const copied = [...sealed].filter((number) => !losing.has(number))
     return dropped + (await this.#drop(copied, true, options))
@@ -365,25 +388,37 @@ export interface TrashSelection {
   all?: boolean
   /** Only what the trash lists at this path, or below it. */
   path?: string
+  /** Given for a caller who may use only some folders. Such a caller can only make room under a quota. */
+  mayUse?: PathRights['mayUse']
 }
 
 /** The selected past versions, without those that no command may drop. */
 async function droppable(
   view: View,
-  { all = false, path = '/', signal }: TrashSelection & CallOptions,
+  { all = false, path = '/', mayUse, signal }: TrashSelection & CallOptions,
+  // The command checks the dates of locks, with the time of the cluster.
+  isWanted = (view: View, version: NumberedVersion) =>
+    mayDropEarly(view, version, Number.POSITIVE_INFINITY),
 ): Promise<NumberedVersion[]> {
   const { names } = placeOf(path)
   const found: NumberedVersion[] = []
-  for await (const page of placedVersions(view, { ...(signal && { signal }) })) {
+  for await (const page of placedVersions(view, { mayUse, ...(signal && { signal }) })) {
     for (const { version, path } of page) {
       if (version.isReplaced && !all) continue
       const own = namesInPath(path)
       if (!names.every((name, at) => own[at] === name)) continue
-      // The command checks the dates of locks, with the time of the cluster.
-      if (mayDropEarly(view, version, Number.POSITIVE_INFINITY)) found.push(version)
+      if (mayUse !== undefined && quotasAbove(view, version.directoryId).length === 0) continue
+      if (isWanted(view, version)) found.push(version)
     }
   }
   return found.reverse()
+}
+
+/** Whether a version takes room in the trash of a quota, and may leave it for the history. */
+function isQuotaTrash(view: View, version: NumberedVersion): boolean {
+  const { isHistoryOnly, directoryId } = version
+  if (isHistoryOnly || isKeptVersion(versioningOf(view, directoryId), version)) return false
+  return quotasAbove(view, directoryId).length > 0
 }
 
 function takesFromHistory({ files, examples }: SealedFiles): DpsError {
@@ -428,6 +463,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'INVALID_ARGUMENT',
   'NOT_FOUND',
   'PERMISSION_DENIED',
+  'RESOURCE_EXHAUSTED',
 ])
 
 /** Errors that a later change of the same path causes. */

@@ -5,23 +5,36 @@ import { cidOfBytes } from '../../content/index.js'
 import {
   type EntryInfo,
   holdersOf,
+  isInScope,
+  isShown,
   joinPath,
   namesOfPath,
   type Place,
   pendingHoldersOf,
+  placeOf,
   plainPath,
   ROOT_DIRECTORY,
+  type Scope,
   statEntry,
   type View,
 } from '../../metadata/index.js'
 import { hashOf } from './content-hasher.js'
 import type { FileHolders, PathInfo } from './types.js'
 
-export function pathInfo(view: View, path: string, info: EntryInfo): PathInfo {
+/** What a folder that only leads to a scope is shown with. Its own mode and owner concern other people. */
+const LEADING_FOLDER = { mode: 0o755, uid: 0, gid: 0 }
+
+/** @param scope of a folder that only leads to it, the name and the times are shown */
+export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scope): PathInfo {
   const { name, kind, attributes, ctimeNs, version, sizeBytes, fileId, target, entries } = info
   const { id, expiresAtMs, details } = info
+  if (!isInScope(scope, path)) {
+    const shown = { ...LEADING_FOLDER, mtimeNs: attributes.mtimeNs }
+    return { path, name, kind, id, attributes: shown, ctimeNs, version, sizeBytes: 0, entries: 0 }
+  }
   const cid = fileId && cidOfBytes(fileId)
-  const sha256 = info.sha256 ?? (cid && hashOf(view, cid))
+  // The hash of a content may be known only because somebody else has the same one.
+  const sha256 = info.sha256 ?? (scope ? undefined : cid && hashOf(view, cid))
   return {
     path,
     name,
@@ -38,6 +51,17 @@ export function pathInfo(view: View, path: string, info: EntryInfo): PathInfo {
     ...(expiresAtMs !== undefined && { expiresAtMs }),
     ...(details !== undefined && { details }),
   }
+}
+
+/**
+ * Finds the entry at a path that is in the scope or leads to it.
+ *
+ * @throws NOT_FOUND also for a file in the place of a folder that would lead to the scope
+ */
+export function statInScope(view: View, path: string, scope: Scope | undefined): EntryInfo {
+  const info = statEntry(view, placeOf(path))
+  if (isShown(scope, { path, kind: info.kind })) return info
+  throw new DpsError('NOT_FOUND', `${plainPath(path)} does not exist`)
 }
 
 /** Where a new entry is created: its directory and its name there. */

@@ -16,8 +16,8 @@ const LISTED_MAX = 1000
 
 export interface PathRights {
   /**
-   * Whether the caller may use a path. A file that is moved to the caller doesn't reveal its versions from elsewhere, and
-   * one that is moved away leaves the caller its versions. @default true
+   * Whether the caller may use a path. A file or folder that is moved to the caller doesn't reveal its versions from
+   * elsewhere. A file that is moved away leaves the caller its versions, a folder takes them along. @default true
    */
   mayUse?: ((path: string) => boolean) | undefined
 }
@@ -44,7 +44,7 @@ function placing(view: View, mayUse: PathRights['mayUse'] = () => true) {
   return (version: NumberedVersion): PlacedVersion[] => {
     const owner = trail.ownerOf(version)
     const ownPath = pathOf(version)
-    if (!mayUse(ownPath || '/')) return []
+    if (!mayUse(ownPath || '/') || !mayUse(version.path || '/')) return []
     const hasMoved = owner.directoryId !== version.directoryId || owner.name !== version.name
     const path = hasMoved ? pathOf(owner) : ownPath
     return [

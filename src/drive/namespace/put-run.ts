@@ -27,6 +27,7 @@ import {
 } from '../../ingest/index.js'
 import {
   type Attributes,
+  type Caller,
   DEFAULT_POLICY,
   joinPath,
   type MetadataClient,
@@ -62,6 +63,7 @@ export interface PutRunInit {
   chunking: Chunking
   /** The copies of each file, according to its policy. */
   wanted: WantedCopies
+  caller: Caller | undefined
   push: EventQueue<PutEvent>['push']
   signal: AbortSignal
   /** Cancels the put with `reason` by aborting `signal`. */
@@ -313,7 +315,7 @@ export class PutRun {
     await this.#init.push({
       type: 'summary',
       path: this.#path,
-      change: this.#write.id,
+      change: this.#write.change,
       files,
       directories,
       symlinks,

@@ -1,4 +1,5 @@
 /** Puts files and folders at paths: stores them, commits the entries, and keeps the contents. */
+
 import { basename, resolve as resolvePath } from 'node:path'
 import {
   childController,
@@ -9,15 +10,24 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import { checkSource, chunkingOf, type PublishSource, StreamReader } from '../../ingest/index.js'
-import { placeOf, plainPath, policyOfNew, type View } from '../../metadata/index.js'
-import { copiesOfPut, repeatIfGone } from '../../write/index.js'
+import {
+  checkVersion,
+  isUploadPath,
+  placeOf,
+  plainPath,
+  policyOfNew,
+  type View,
+} from '../../metadata/index.js'
+import type { CallOptions } from '../../read/index.js'
+import { copiesOfPut, repeatIfGone, type WriteInit } from '../../write/index.js'
 import { type Destination, destinationOf, folderDestinationOf } from './paths.js'
 import { PutRun, type PutRunComponents } from './put-run.js'
-import { checkRoom, type Room, roomAt, within } from './quotas.js'
+import { checkRoom, type Intake, type Room, RunningPuts, roomAt, within } from './quotas.js'
 import type { PutEvent, PutOptions } from './types.js'
 
 export interface PutterComponents extends PutRunComponents {
   running: RunningOperations
+  intake: Intake
 }
 
 /** The work of one put. It calls `begin` after it has found the destination, with the state that it read for this. */
@@ -28,6 +38,7 @@ type Work = (
 
 export class Putter {
   readonly #components: PutterComponents
+  readonly #puts = new RunningPuts()
 
   constructor(components: PutterComponents) {
     this.#components = components
@@ -38,7 +49,7 @@ export class Putter {
     source: PublishSource,
     path: string,
     options: PutOptions & { recursive?: boolean },
-    signal?: AbortSignal,
+    { signal, caller }: CallOptions,
   ): AsyncGenerator<PutEvent> {
     const work: Work = async (begin, signal) => {
       const file = await this.#checkSource(source, options.recursive)
@@ -53,7 +64,7 @@ export class Putter {
     }
     // An unchanged file is not read if the cluster has it, and the cluster may drop it before the commit.
     return this.#events(signal, (push, signal) =>
-      repeatIfGone(() => this.#run(options, push, signal, work)),
+      repeatIfGone(() => this.#run(options, push, { caller, signal }, work)),
     )
   }
 
@@ -81,24 +92,44 @@ export class Putter {
     source: AsyncIterable<Uint8Array>,
     path: string,
     options: PutOptions,
-    signal?: AbortSignal,
+    { signal, caller }: CallOptions,
   ): AsyncGenerator<PutEvent> {
     const work: Work = async (begin, signal) => {
       let room: Room | undefined
-      const reader = new StreamReader(within(source, () => room))
+      let isOver = false
+      const count = this.#puts.counter()
+      const { intake } = this.#components
+      const { link, version } = options
+      const check = (sizeBytes: number, moreBytes: number) => {
+        if (room === undefined || isOver) return
+        checkRoom(room, sizeBytes)
+        count(room, sizeBytes)
+        intake.take({ ...room, link }, moreBytes)
+      }
+      const reader = new StreamReader(within(source, check))
       try {
-        const view = await this.#components.metadata.read({ signal })
+        const view = await this.#components.metadata.read({
+          signal,
+          stale: options.hasRead ?? false,
+        })
         const at = options.exactly
           ? { place: placeOf(path), path: plainPath(path) }
           : destinationOf(view, path, options.name ?? '')
-        room = roomAt(view, at.place)
+        // The commit checks it again. A stale replica may not have the version yet.
+        if (version !== undefined && !options.hasRead) checkVersion(view, at.place, version)
+        room = roomAt(view, at.place, { isPart: isUploadPath(at.path), caller })
+        intake.takeWrite({ ...room, link })
         const run = await begin(view, at)
         await run.onlyStream(reader, at)
       } finally {
+        isOver = true
+        if (room !== undefined) count(room, 0)
         await reader.close()
       }
     }
-    return this.#events(signal, (push, signal) => this.#run(options, push, signal, work))
+    return this.#events(signal, (push, signal) =>
+      this.#run(options, push, { caller, signal }, work),
+    )
   }
 
   #events(
@@ -111,7 +142,7 @@ export class Putter {
   async #run(
     options: PutOptions,
     push: EventQueue<PutEvent>['push'],
-    signal: AbortSignal,
+    { caller, signal }: Omit<WriteInit, 'wanted'>,
     work: Work,
   ): Promise<void> {
     const chunking = chunkingOf(options)
@@ -121,7 +152,7 @@ export class Putter {
       await work(async (view, at) => {
         const policy = policyOfNew(view, at.place, options.policy)
         const stop = (reason: unknown) => controller.abort(reason)
-        const init = { options, chunking, push, wanted: copiesOfPut(view, policy) }
+        const init = { options, chunking, push, caller, wanted: copiesOfPut(view, policy) }
         run = await PutRun.begin(this.#components, { ...init, signal: controller.signal, stop })
         return run
       }, controller.signal)

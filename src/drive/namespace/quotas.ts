@@ -1,25 +1,55 @@
-/** Limits for the sizes of folders. */
-import type { DpsError } from '../../base/index.js'
+/** Quotas of folders. The commands of the state enforce them. The checks here refuse a file before its bytes are stored. */
+import { DpsError } from '../../base/index.js'
 import {
+  BUDGETS,
+  type CallerOptions,
+  CLOSE_TRANSACTIONS_MAX,
+  chargedFolders,
+  type DirectoryId,
+  FILES_BUDGET,
   folderFull,
-  leastRoom,
+  limitOf,
+  listEntries,
   type MetadataClient,
   nearestFolder,
+  PAST_BUDGET,
   type Place,
   placeOf,
+  type QuotaInfo,
   quotas,
+  quotasAbove,
+  ROOT_DIRECTORY,
+  readEntry,
+  S3_UPLOADS_FOLDER,
+  type ScopeOptions,
+  scopeOfCaller,
   statEntry,
+  transactions,
+  UPLOADS_BUDGET,
+  undoWindows,
+  usedOf,
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
-import type { ExpectedVersion } from './types.js'
+import type { Uncollected } from '../../store/index.js'
+import type { ExpectedVersion, LinkLimit } from './types.js'
 
+/** A quota and its use. Sizes are those of the files, before deduplication and without their copies. */
 export interface QuotaState {
   path: string
+  /** For the current files. Unfinished uploads may have as much again. */
   limitBytes: number
   usedBytes: number
-  /** Whether the cluster still counts the files. */
-  isCounting: boolean
+  uploadBytes: number
+  /** The trash and earlier versions. */
+  pastBytes: number
+  /** How large `pastBytes` may become beside the current files. */
+  pastLimitBytes: number
+  /** What stays only for sealed states. */
+  historyBytes: number
+  /** Current files, folders and symlinks. */
+  entries: number
+  entriesLimit: number
 }
 
 export class Quotas {
@@ -31,11 +61,7 @@ export class Quotas {
 
   async list(options: CallOptions = {}): Promise<QuotaState[]> {
     const found = quotas(await this.#metadata.read(options))
-    return found
-      .map(({ path, limitBytes, usedBytes, marked }) => {
-        return { path, limitBytes, usedBytes, isCounting: marked > 0 }
-      })
-      .sort((a, b) => (a.path < b.path ? -1 : 1))
+    return found.map(stateOf).sort((a, b) => (a.path < b.path ? -1 : 1))
   }
 
   /** @param limitBytes 0: no limit any more */
@@ -47,27 +73,112 @@ export class Quotas {
     const place = placeOf(path)
     await this.#metadata.execute({ type: 'setQuota', place, limitBytes, expected }, options)
   }
+
+  /**
+   * Ends the unfinished uploads that count for a quota in this folder or below it, on all nodes.
+   *
+   * @returns their number
+   * @throws NOT_FOUND, FAILED_PRECONDITION if the path is no folder
+   */
+  async cancelUploads(path: string, options: CallOptions = {}): Promise<number> {
+    const view = await this.#metadata.read(options)
+    const { directoryId: folder } = statEntry(view, placeOf(path))
+    if (folder === undefined) throw new DpsError('FAILED_PRECONDITION', `${path} is not a folder`)
+    const isBelow = (id: DirectoryId) =>
+      [...chargedFolders(view, id)].includes(folder) && quotasAbove(view, id).length > 0
+    const resumable: number[] = []
+    for await (const { transactionId, reserved } of transactions(view, options)) {
+      if (reserved !== undefined && isBelow(reserved.directoryId)) resumable.push(transactionId)
+    }
+    const inParts: string[] = []
+    const parts = readEntry(view, ROOT_DIRECTORY, S3_UPLOADS_FOLDER)
+    for await (const page of parts?.kind === 'directory'
+      ? listEntries(view, parts.directoryId, options)
+      : []) {
+      for (const { name, directoryId } of page)
+        if (directoryId !== undefined && isBelow(directoryId)) inParts.push(name)
+    }
+    for (let at = 0; at < resumable.length; at += CLOSE_TRANSACTIONS_MAX) {
+      const transactionIds = resumable.slice(at, at + CLOSE_TRANSACTIONS_MAX)
+      const close = { type: 'closeTransactions' as const, transactionIds, expiredOnly: false }
+      // The command may end early.
+      while ((await this.#metadata.execute(close, options)).closed > 0);
+    }
+    // The parts aren't in the caller's folders.
+    const asNode = { ...options, caller: undefined }
+    for (const name of inParts) {
+      const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, name] }
+      await this.#metadata
+        .execute({ type: 'remove', place, recursive: true }, asNode)
+        .catch((error) => {
+          // It has ended meanwhile.
+          if (!(error instanceof DpsError && error.code === 'NOT_FOUND')) throw error
+        })
+    }
+    return resumable.length + inParts.length
+  }
+}
+
+function stateOf({ path, limitBytes, usage }: QuotaInfo): QuotaState {
+  return {
+    path,
+    limitBytes,
+    usedBytes: usage.files.bytes,
+    uploadBytes: usage.uploads.bytes,
+    pastBytes: usage.past.bytes,
+    pastLimitBytes: Math.max(0, limitOf(PAST_BUDGET, limitBytes).bytes - usage.files.bytes),
+    historyBytes: usage.history.bytes,
+    entries: usage.files.entries,
+    entriesLimit: limitOf(FILES_BUDGET, limitBytes).entries,
+  }
 }
 
 /** How large a file may become. The command that adds it checks this again. */
-export interface Room {
+export interface Room extends ScopeOptions {
   bytes: number
   /** The error for a larger file. */
   problem: DpsError | undefined
+  /** The quotas that apply, the nearest first. */
+  quotas?: readonly QuotaInfo[]
 }
 
-export function roomAt(view: View, place: Place): Room {
-  const folder = nearestFolder(view, { ...place, names: place.names.slice(0, -1) })
-  const quota = leastRoom(view, folder.directoryId ?? place.directoryId)
-  if (quota === undefined) return { bytes: Number.POSITIVE_INFINITY, problem: undefined }
-  const { limitBytes, usedBytes } = quota
-  // The folder may be too large already. A smaller file can still replace a larger one.
-  const leftBytes = Math.max(0, limitBytes - usedBytes)
-  return { bytes: leftBytes + sizeAt(view, place), problem: folderFull(quota) }
+/** The existing folder in which a file at this place counts. */
+export function folderOfPlace(view: View, place: Place): DirectoryId {
+  const above = { ...place, names: place.names.slice(0, -1) }
+  return nearestFolder(view, above).directoryId ?? place.directoryId
+}
+
+/** @param options.isPart true for a part of an upload, which counts as an upload and not as a file */
+export function roomAt(
+  view: View,
+  place: Place,
+  { isPart = false, caller }: { isPart?: boolean } & CallerOptions = {},
+): Room {
+  const folder = folderOfPlace(view, place)
+  const above = quotasAbove(view, folder)
+  let room: Room = { bytes: Number.POSITIVE_INFINITY, problem: undefined }
+  if (above.length === 0) return room
+  const scope = scopeOfCaller(view, caller)
+  const replacedBytes = sizeAt(view, place)
+  const keepsPast = !isPart && undoWindows(view).windowMs(folder) > 0
+  for (const quota of above) {
+    for (const budget of BUDGETS) {
+      if (!budget.kinds.includes(isPart ? 'uploads' : 'files')) continue
+      // The folder may be too large already. A smaller file can still replace a larger one.
+      const leftBytes = Math.max(
+        0,
+        limitOf(budget, quota.limitBytes).bytes - usedOf(budget, quota.usage).bytes,
+      )
+      const bytes = leftBytes + (keepsPast && budget.kinds.includes('past') ? 0 : replacedBytes)
+      if (bytes < room.bytes)
+        room = { bytes, problem: folderFull(quota, budget, { scope }), quotas: above, scope }
+    }
+  }
+  return room
 }
 
 /** The size of the file that the new one replaces. */
-function sizeAt(view: View, place: Place): number {
+export function sizeAt(view: View, place: Place): number {
   try {
     return statEntry(view, place).sizeBytes
   } catch {
@@ -84,13 +195,100 @@ export function checkRoom({ bytes, problem }: Room, sizeBytes: number): void {
 /** Ends a stream of unknown length with an error as soon as it is too long. */
 export async function* within(
   source: AsyncIterable<Uint8Array>,
-  room: () => Room | undefined,
+  check: (sizeBytes: number, moreBytes: number) => void,
 ): AsyncGenerator<Uint8Array, void, void> {
   let sizeBytes = 0
   for await (const piece of source) {
     sizeBytes += piece.byteLength
-    const known = room()
-    if (known !== undefined) checkRoom(known, sizeBytes)
+    check(sizeBytes, piece.byteLength)
     yield piece
+  }
+}
+
+/** Far above ordinary use, because garbage collection runs every few minutes while files change. */
+const INTAKE_FACTOR = 10
+/** A smaller limit counts as this one. */
+const INTAKE_LIMIT_BYTES_MIN = 1024 * 1024
+/** For the manifest and the records of even the smallest write. */
+const WRITE_BYTES_MIN = 1024
+
+/**
+ * Bounds the garbage of a folder with a quota, and of a link. The state doesn't count refused and aborted writes, nor
+ * dropped versions, but their chunks stay until garbage collection. So each node accepts only a multiple of the limit until then.
+ */
+export class Intake {
+  readonly #uncollected: Pick<Uncollected, 'add' | 'bytesOf'>
+
+  constructor(uncollected: Pick<Uncollected, 'add' | 'bytesOf'>) {
+    this.#uncollected = uncollected
+  }
+
+  /**
+   * Call it before bytes are stored. They count also if the cluster has them, or the count would confirm a guess.
+   *
+   * @throws RESOURCE_EXHAUSTED, and counts nothing then
+   */
+  take({ quotas = [], link }: IntakeLimits, sizeBytes: number): void {
+    const accounts = quotas.map(({ directoryId, limitBytes }) => ({
+      name: `folder ${directoryId}`,
+      limitBytes,
+    }))
+    if (link?.limitBytes) accounts.push({ name: `link ${link.id}`, limitBytes: link.limitBytes })
+    for (const { name, limitBytes } of accounts) {
+      const bytesMax = INTAKE_FACTOR * Math.max(limitBytes, INTAKE_LIMIT_BYTES_MIN)
+      if (this.#uncollected.bytesOf(name) + sizeBytes <= bytesMax) continue
+      const message = 'too much was written here since the last garbage collection'
+      throw new DpsError('RESOURCE_EXHAUSTED', `${message}, including failed uploads`, {
+        hint: 'try again in a few minutes; if that fails too, ask an admin to run: dps-node gc',
+      })
+    }
+    for (const { name } of accounts) this.#uncollected.add(name, sizeBytes)
+  }
+
+  /** Like {@link take}, for a whole write. */
+  takeWrite(limits: IntakeLimits, sizeBytes = 0): void {
+    this.take(limits, Math.max(sizeBytes, WRITE_BYTES_MIN))
+  }
+
+  /** Ends a stream with an error as soon as {@link take} refuses its bytes. */
+  within(limits: IntakeLimits, source: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+    return within(source, (_, moreBytes) => this.take(limits, moreBytes))
+  }
+}
+
+interface IntakeLimits extends Pick<Room, 'quotas'> {
+  link?: LinkLimit | undefined
+}
+
+const sendFewer = () => 'send fewer files at a time'
+
+/** The bytes of the puts that run on this node. The state counts them only when they are committed. */
+export class RunningPuts {
+  /** By the folder with the quota. */
+  readonly #bytes = new Map<DirectoryId, number>()
+
+  /** Returns the counter of one put. Set it to 0 when the put has ended. It throws RESOURCE_EXHAUSTED. */
+  counter(): (room: Room, sizeBytes: number) => void {
+    let countedBytes = 0
+    return ({ quotas = [], scope }, sizeBytes) => {
+      const moreBytes = sizeBytes - countedBytes
+      const sumOf = ({ directoryId }: QuotaInfo) => (this.#bytes.get(directoryId) ?? 0) + moreBytes
+      // The files of a folder that is too large already can be replaced by smaller ones.
+      const full = quotas.find(
+        (quota) =>
+          moreBytes > 0 && sumOf(quota) > Math.max(quota.limitBytes, quota.usage.files.bytes),
+      )
+      if (full !== undefined)
+        throw folderFull(
+          full,
+          { ...UPLOADS_BUDGET, hint: sendFewer, hintBelow: sendFewer },
+          { scope },
+        )
+      countedBytes = sizeBytes
+      for (const quota of quotas) {
+        if (sumOf(quota) === 0) this.#bytes.delete(quota.directoryId)
+        else this.#bytes.set(quota.directoryId, sumOf(quota))
+      }
+    }
   }
 }

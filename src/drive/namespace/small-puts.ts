@@ -1,10 +1,9 @@
 /**
- * Puts small objects of S3 together: those that arrive while others are being put share an upload, a write, a
+ * Puts small objects of S3 together: those that arrive while others are being put share a write, a
  * message to each holder, and a command. For a single small file, these cost far more than its bytes.
  *
  * All objects of a transaction are one change for `undo`. So files that people put are not put in this way.
  */
-import { isDeepStrictEqual } from 'node:util'
 import {
   type Clock,
   Gathering,
@@ -15,6 +14,8 @@ import {
 import type { HashPool } from '../../content/index.js'
 import { smallTree } from '../../ingest/index.js'
 import {
+  type Caller,
+  callerKey,
   DEFAULT_POLICY,
   type MetadataClient,
   type PutFile,
@@ -23,23 +24,15 @@ import {
   policyOfNew,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
-import {
-  type Committed,
-  copiesOfPut,
-  type WantedCopies,
-  type Write,
-  type Writes,
-} from '../../write/index.js'
+import { type Committed, copiesOfPut, type WantedCopies, type Writes } from '../../write/index.js'
 import { NEW_FILE_MODE } from './put-run.js'
-import { checkRoom, roomAt } from './quotas.js'
+import { checkRoom, type Intake, roomAt } from './quotas.js'
 import type { ExpectedVersion } from './types.js'
 
 /** Larger files are put alone. */
 const SMALL_BYTES_MAX = 64 * 1024
 
 const OBJECTS_MAX = 256
-/** Under load, this many batches share a write, because beginning one costs a command and a write on each holder. */
-const BATCHES_PER_WRITE = 16
 
 export interface SmallPutsComponents {
   writes: Pick<Writes, 'begin'>
@@ -48,6 +41,7 @@ export interface SmallPutsComponents {
   clock?: Pick<Clock, 'now'>
   hashes: HashPool
   running: RunningOperations
+  intake: Intake
 }
 
 export interface SmallObjectOptions extends CallOptions, ExpectedVersion {
@@ -63,6 +57,7 @@ interface Waiting {
   /** Returns the entry of the object. */
   itemOf(content: Pick<PutFile, 'fileId' | 'sizeBytes' | 'sha256'>): PutItem
   wanted: WantedCopies
+  caller: Caller | undefined
   done(committed: Committed): void
   failed(error: unknown): void
 }
@@ -73,9 +68,6 @@ export class SmallPuts {
     choose: likeTheFirst,
     handle: (batch) => this.#putTogether(batch),
   })
-
-  /** The write that the last batch has left open for the objects that waited. */
-  #open: { write: Write; batches: number } | undefined
 
   constructor(components: SmallPutsComponents) {
     this.#components = components
@@ -90,12 +82,14 @@ export class SmallPuts {
   async put(
     bytes: Uint8Array,
     path: string,
-    { details, parents, version, signal }: SmallObjectOptions,
+    { details, parents, version, caller, signal }: SmallObjectOptions,
   ): Promise<number> {
-    const { metadata, running } = this.#components
+    const { metadata, running, intake } = this.#components
     const view = await metadata.read({ stale: true, ...(signal && { signal }) })
     const place = placeOf(path)
-    checkRoom(roomAt(view, place), bytes.length)
+    const room = roomAt(view, place, { caller })
+    checkRoom(room, bytes.length)
+    intake.takeWrite(room, bytes.length)
     const wanted = copiesOfPut(view, policyOfNew(view, place))
     const mtimeNs = nowNs(this.#components.clock)
     const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs }
@@ -107,7 +101,7 @@ export class SmallPuts {
       ...(version !== undefined && { expected: version }),
     })
     const committing = new Promise<Committed>((done, failed) => {
-      this.#gathering.add({ path, bytes, itemOf, wanted, done, failed })
+      this.#gathering.add({ path, bytes, itemOf, wanted, caller, done, failed })
     })
     const ended = () => {}
     running.add(committing.then(ended, ended))
@@ -115,47 +109,35 @@ export class SmallPuts {
   }
 
   async #putTogether(batch: readonly Waiting[]): Promise<void> {
-    const { write, batches } = await this.#takeWrite(batch[0]!.wanted)
+    const { writes, hashes, running } = this.#components
+    const { wanted, caller } = batch[0]!
+    const write = await writes.begin({ wanted, caller, signal: running.signal })
     try {
-      const { hashes } = this.#components
       const trees = await Promise.all(batch.map(({ bytes }) => smallTree(bytes, hashes)))
       const entries = (await write.addSmall(trees)).map((file, i) => {
         const { sizeBytes, digest: sha256 } = trees[i]!
         return { item: batch[i]!.itemOf({ fileId: file.cid.bytes, sizeBytes, sha256 }), file }
       })
-      const staysOpen = this.#gathering.hasWaiting && batches + 1 < BATCHES_PER_WRITE
-      const outcomes = await (staysOpen ? committed(write, entries) : write.finish(entries))
+      const outcomes = await write.finish(entries)
       for (const [i, { done, failed }] of batch.entries()) outcomes[i]!.then(done, failed)
-      if (staysOpen) this.#open = { write, batches: batches + 1 }
     } finally {
-      if (this.#open === undefined) write.close()
+      write.close()
     }
   }
-
-  async #takeWrite(wanted: WantedCopies): Promise<{ write: Write; batches: number }> {
-    const { writes, running } = this.#components
-    const open = this.#open
-    this.#open = undefined
-    if (open !== undefined && isDeepStrictEqual(open.write.wanted, wanted)) return open
-    open?.write.close()
-    return { write: await writes.begin({ wanted, signal: running.signal }), batches: 0 }
-  }
 }
 
-/** Like `Write.finish`, but the write stays open. */
-async function committed(write: Write, entries: Parameters<Write['finish']>[0] = []) {
-  const added = await Promise.all(entries.map(({ item, file }) => write.add(item, file)))
-  await write.drain()
-  return added.map(({ outcome }) => outcome)
+/** Objects of one kind can share a write. */
+function kindOf({ wanted, caller }: Pick<Waiting, 'wanted' | 'caller'>): string {
+  return JSON.stringify(wanted) + callerKey(caller)
 }
 
-/** Objects that get the same copies as the first one. */
+/** Objects that have the same caller and get the same copies as the first one. */
 function likeTheFirst(waiting: readonly Waiting[]): Waiting[] {
-  const first = JSON.stringify(waiting[0]!.wanted)
+  const first = kindOf(waiting[0]!)
   const batch = new Map<string, Waiting>()
   for (const each of waiting) {
     // Two objects with the same path would get the same version, which is the log index of their command.
-    if (batch.has(each.path) || JSON.stringify(each.wanted) !== first) continue
+    if (batch.has(each.path) || kindOf(each) !== first) continue
     if (batch.set(each.path, each).size === OBJECTS_MAX) break
   }
   return [...batch.values()]

@@ -5,7 +5,7 @@
 import type { CID } from 'multiformats/cid'
 import type { DpsError } from '../../base/index.js'
 import type { Notice, PublishOptions, PublishProgress } from '../../ingest/index.js'
-import type { Attributes } from '../../metadata/index.js'
+import type { Attributes, ScopeOptions } from '../../metadata/index.js'
 import type { CallOptions, ContentHandle } from '../../read/index.js'
 
 export type PathKind = 'file' | 'directory' | 'symlink'
@@ -66,7 +66,7 @@ export interface ReadPathOptions extends CallOptions {
   at?: number
 }
 
-export interface ListPathOptions extends ReadPathOptions {
+export interface ListPathOptions extends ReadPathOptions, ScopeOptions {
   /** Only entries after this name. */
   after?: string
   limit?: number
@@ -96,10 +96,20 @@ export interface PutOptions
   ttlMs?: number
   /** True if the path is that of the file itself, even if it ends with a slash or names a folder. */
   exactly?: boolean
+  /** True if the caller has just read the cluster's state, so that the copy of this node is new enough. */
+  hasRead?: boolean
   /** Creates missing folders of the path. Needs `exactly`. */
   parents?: boolean
   /** Returns the {@link PathInfo.details} of the file. Called after the last byte was read. */
   details?: () => Uint8Array
+  /** The link through which a guest sends the file. */
+  link?: LinkLimit
+}
+
+export interface LinkLimit {
+  id: string
+  /** 0: no limit. */
+  limitBytes: number
 }
 
 export type PutEvent = PublishProgress | PutAdded | PutSummary | Notice

@@ -74,6 +74,7 @@ export async function oneChange(
   let author = ''
   for await (const { index, note, past } of newestEvents(view, abort)) {
     if (index < oldest) break
+    plan.pass(note)
     const made = note ?? { by: past.endedBy, change: past.change }
     const isWanted = changes.size === 0 || changes.has(made.change) || changes.has(index)
     if (!isWanted || (by !== undefined && made.by !== by)) continue
@@ -116,8 +117,9 @@ export async function stateAt(
   const plan = new Plan(view, below, mayChange)
   for await (const { note, past } of newestEvents(view, abort)) {
     if ((note?.timeMs ?? past!.endedAtMs) < timeMs) break
+    plan.pass(note)
     if (note !== undefined) plan.rewindNote(note)
-    else if (beganAtMs(past.entry) <= timeMs) plan.rewindEnd(past)
+    else if (beganAtMs(past.entry) < timeMs) plan.rewindEnd(past)
   }
   return plan.steps(false)
 }
@@ -200,11 +202,29 @@ class Plan {
   readonly #folderPaths = new Map<DirectoryId, string | undefined>([[ROOT_DIRECTORY, '/']])
   /** The folders that are removed, each after the folders in it, with their steps. Some are gone already. */
   readonly #removed = new Map<DirectoryId, number>()
+  /** The folders that were moved to the caller. What happened in them before that is not the caller's. */
+  readonly #movedIn = new Set<DirectoryId>()
 
   constructor(view: View, below: string, mayChange: MayChange = () => true) {
     this.#view = view
     this.#below = [below]
     this.#mayChange = mayChange
+  }
+
+  /** Call it for each event, also for those that aren't undone. */
+  pass(note: ChangeNote | undefined): void {
+    if (note?.movedFrom === undefined || this.#wasOwn(note.movedFrom)) return
+    for (const { isDirectory, identity } of note.added) if (isDirectory) this.#movedIn.add(identity)
+  }
+
+  /** Whether the caller may change a name now, and could also at the time of the event. */
+  #wasOwn(slot: Slot): boolean {
+    let id: DirectoryId | undefined = slot.directoryId
+    while (this.#movedIn.size > 0 && id !== undefined && id !== ROOT_DIRECTORY) {
+      if (this.#movedIn.has(id)) return false
+      id = readDirectory(this.#view, id)?.parentId
+    }
+    return this.#mayChange(this.#pathOf(slot) ?? '/')
   }
 
   /** Undoes what one command has added or moved. @returns false if nothing of it is left */
@@ -394,10 +414,10 @@ class Plan {
   }
 
   #isWanted(slot: Slot, movedFrom: Slot | undefined): boolean {
-    const paths = [slot, ...(movedFrom ? [movedFrom] : [])].map((each) => this.#pathOf(each))
+    const slots = [slot, ...(movedFrom ? [movedFrom] : [])]
     return (
-      paths.some((path) => this.#isChosen(path)) &&
-      paths.every((path) => this.#mayChange(path ?? '/'))
+      slots.some((each) => this.#isChosen(this.#pathOf(each))) &&
+      slots.every((each) => this.#wasOwn(each))
     )
   }
 
@@ -408,7 +428,8 @@ class Plan {
   /** Its folder may have moved since. Then both the former path and that of today name it. */
   #isWantedEnd(past: NumberedVersion): boolean {
     const path = this.#endedAt(past)
-    return (this.#isChosen(path) || this.#isChosen(past.path)) && this.#mayChange(path)
+    const isOwn = this.#mayChange(path) && this.#mayChange(past.path || '/')
+    return isOwn && (this.#isChosen(path) || this.#isChosen(past.path))
   }
 
   /** The path at which a version would come back. */

@@ -1,17 +1,15 @@
 /** The handles of open files, and the clients that they belong to. */
 import { randomInt } from 'node:crypto'
-import { DpsError } from '../../base/index.js'
+import { DpsError, FairLimit, type Party } from '../../base/index.js'
 import type { NamedFile } from './named-file.js'
 
-/** Linux allows a process a similar number. */
+/** Of all people together. Linux allows a process a similar number. */
 const HANDLES_MAX = 65_536
 const CLIENTS_MAX = 1024
 
 export interface Handle {
   readonly id: number
   readonly named: NamedFile
-  /** Where the file was when it was opened. */
-  readonly openedPath: string
   readonly canWrite: boolean
   readonly appends: boolean
   readonly client: Client
@@ -23,32 +21,49 @@ export interface Client {
   readonly key: string
   /** The name of the principal that may use the handles. */
   readonly owner: string
+  readonly party: Party
   usedMs: number
   readonly handles: Set<Handle>
 }
 
+/** The principal that may use a handle, and the party for which it counts. */
+export interface HandleOwner {
+  owner: string
+  /** @default one with the name of the owner */
+  party?: Party
+}
+
 export class Handles {
+  readonly #clientsLimit = new FairLimit(CLIENTS_MAX)
+  readonly #handlesLimit = new FairLimit(HANDLES_MAX)
   readonly #clients = new Map<string, Client>()
   readonly #handles = new Map<number, Handle>()
   /** Begins at a random number, so that a handle of an earlier process is never one of this process. */
   #next = randomInt(2 ** 30) * 2 ** 22
 
   /** Also notes that the client still exists. */
-  clientOf(name: string, owner: string): Client {
+  clientOf(name: string, { owner, party = { name: owner } }: HandleOwner): Client {
     const key = `${owner} ${name}`
-    const client = this.#clients.get(key) ?? { key, owner, usedMs: 0, handles: new Set<Handle>() }
-    if (!this.#clients.has(key) && this.#clients.size >= CLIENTS_MAX) {
-      throw new DpsError('RESOURCE_EXHAUSTED', `more than ${CLIENTS_MAX} clients have open files`)
+    let client = this.#clients.get(key)
+    if (client === undefined) {
+      if (!this.#clientsLimit.fits(party, 1)) {
+        throw new DpsError(
+          'RESOURCE_EXHAUSTED',
+          `too many clients of ${party.name} have open files`,
+        )
+      }
+      this.#clientsLimit.add(party, 1)
+      client = { key, owner, party, usedMs: 0, handles: new Set() }
+      this.#clients.set(key, client)
     }
-    this.#clients.set(key, client)
     client.usedMs = performance.now()
     return client
   }
 
   /** @throws RESOURCE_EXHAUSTED if the client can't open another file */
-  checkRoom({ handles }: Client): void {
-    if (handles.size < HANDLES_MAX) return
-    throw new DpsError('RESOURCE_EXHAUSTED', `more than ${HANDLES_MAX} open files`, {
+  checkRoom({ party }: Client): void {
+    if (this.#handlesLimit.fits(party, 1)) return
+    throw new DpsError('RESOURCE_EXHAUSTED', `${party.name} has too many open files`, {
       hint: 'close some of them',
     })
   }
@@ -57,6 +72,7 @@ export class Handles {
     const handle = { id: this.#next++, ...init }
     this.#handles.set(handle.id, handle)
     handle.client.handles.add(handle)
+    this.#handlesLimit.add(handle.client.party, 1)
     return handle
   }
 
@@ -72,17 +88,26 @@ export class Handles {
     return handle
   }
 
+  find(id: number): Handle | undefined {
+    return this.#handles.get(id)
+  }
+
   /** Returns false if it was closed before. */
   remove(handle: Handle): boolean {
+    if (!this.#handles.delete(handle.id)) return false
     handle.client.handles.delete(handle)
-    return this.#handles.delete(handle.id)
+    this.#handlesLimit.add(handle.client.party, -1)
+    return true
   }
 
   /** Forgets the clients that were silent for this long. The caller closes their handles. */
   takeSilent(silentMs: number): Client[] {
     const nowMs = performance.now()
     const silent = [...this.#clients.values()].filter(({ usedMs }) => nowMs - usedMs >= silentMs)
-    for (const { key } of silent) this.#clients.delete(key)
+    for (const { key, party } of silent) {
+      this.#clients.delete(key)
+      this.#clientsLimit.add(party, -1)
+    }
     return silent
   }
 }

@@ -1,6 +1,6 @@
 /** An open file with its place in the namespace. */
-import { DpsError, type SerialQueue } from '../../base/index.js'
-import type { Attributes, DirectoryId, LockedFile, LockKind } from '../../metadata/index.js'
+import { DpsError, type Party, type SerialQueue } from '../../base/index.js'
+import type { Attributes, Caller, DirectoryId, LockedFile, LockKind } from '../../metadata/index.js'
 import type { OpenFile } from './open-file.js'
 
 /** The place of an entry. It stays the same when a folder above is moved. */
@@ -15,6 +15,11 @@ export interface HeldLock {
   readonly owner: string
   /** The handle with which it was made. It ends with this. */
   readonly handle: number
+  /** Who has made it. It ends when they may no longer write the file. */
+  readonly caller: Caller | undefined
+  /** The party for which its ranges count, and their number. */
+  readonly party: Party
+  readonly ranges: number
 }
 
 export interface NamedFile {
@@ -23,11 +28,15 @@ export interface NamedFile {
   /** Undefined after the file was removed or replaced. */
   place: EntryPlace | undefined
   path: string
+  /** The path that it had before it was removed or replaced. */
+  formerPath?: string
+  /** Who has changed it last. A commit checks their rights. */
+  caller?: Caller | undefined
   /** Runs everything that changes the entry of this file, one after another. */
   readonly commits: SerialQueue
   /** The locks that were made through this node, by kind and owner. */
   readonly locks: Map<string, HeldLock>
-  /** The folder above whose quota had the least room when the file was last opened. */
+  /** The nearest folder above that had a quota when the file was last opened. */
   quotaFolder: DirectoryId | undefined
   /** The `user.*` attributes of a new file. Its entry gets them after its first commit. */
   userAttributes?: Attributes['user'] | undefined

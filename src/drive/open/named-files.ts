@@ -7,6 +7,7 @@ import {
   joinPath,
   type MetadataClient,
   type Place,
+  pathAt,
   placeOf,
   ROOT_DIRECTORY,
   statEntry,
@@ -65,6 +66,7 @@ export class NamedFiles {
     if (this.#files.get(key) === named) this.#files.delete(key)
     this.#conditional.delete(named)
     named.place = undefined
+    named.formerPath = named.path
     named.path = ''
   }
 
@@ -77,11 +79,14 @@ export class NamedFiles {
       for (const { kind, from, path, version } of changes) {
         if (kind !== 'moved' || from === undefined) continue
         for (const named of this.all()) {
+          if (named.path.startsWith(`${from}/`)) {
+            updatePath(named, await metadata.read({ stale: true }))
+            continue
+          }
           const { version: known } = named.file.committed
           // Moved by this node, or created after that.
           if (known === 0 || known >= version) continue
-          if (named.path.startsWith(`${from}/`)) named.path = path + named.path.slice(from.length)
-          else if (named.path === from && !named.isConditional) {
+          if (named.path === from && !named.isConditional) {
             const view = await metadata.read({ stale: true })
             const place = placeAfterMove(view, named, path)
             // Without a place, the next commit finds out that the file is gone.
@@ -93,6 +98,13 @@ export class NamedFiles {
       }
     }
   }
+}
+
+/** Rights are checked by the path, so call this before the file gets a content from the view. */
+export function updatePath(named: NamedFile, view: View): void {
+  if (named.place === undefined) return
+  const { directoryId, name } = named.place
+  named.path = pathAt(view, { directoryId, names: [name] }) ?? named.path
 }
 
 /** @throws NOT_FOUND or FAILED_PRECONDITION if the folder doesn't exist */

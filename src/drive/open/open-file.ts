@@ -5,6 +5,7 @@ import {
   type Clock,
   DpsError,
   freeMemory,
+  memoryFor,
   nowNs,
   SerialQueue,
 } from '../../base/index.js'
@@ -33,8 +34,6 @@ import { LEASE_TTL_MS, type SmallFiles } from './small-files.js'
 const READ_BYTES_MAX = 8 * 1024 * 1024
 /** With this much in memory, a file is written to the store. With twice as much, its clients must wait for this. */
 const MEMORY_BYTES = 16 * 1024 * 1024
-/** With this much in the memory of all files, each write goes to the store at once. */
-const ALL_MEMORY_BYTES = 128 * 1024 * 1024
 /** With this many pieces, a file is written to the store, because each change would take longer and longer. */
 const PIECES_MAX = 8192
 
@@ -88,6 +87,8 @@ interface HeldLease {
   lease: SharedLease
   /** The change for which it was opened. */
   revision: number
+  /** The new bytes that were stored under it. */
+  storedBytes: number
 }
 
 export class OpenFile {
@@ -180,6 +181,11 @@ export class OpenFile {
     return this.#layout.memoryBytes
   }
 
+  /** The bytes that this node keeps for changes that are not committed. Overwritten ones count until the next commit. */
+  get uncommittedBytes(): number {
+    return this.#leases.reduce((sum, { storedBytes }) => sum + storedBytes, this.memoryBytes)
+  }
+
   async read(offset: number, length: number, options: AbortOptions = {}): Promise<Uint8Array> {
     if (length > READ_BYTES_MAX) {
       throw new DpsError('INVALID_ARGUMENT', `a read of ${length} bytes is too long`)
@@ -266,7 +272,12 @@ export class OpenFile {
     const pieces = source.#share(source.#layout.range(from, length))
     // Chunks that are not committed yet are kept only by leases.
     const revision = Number.POSITIVE_INFINITY
-    const leases = source.#leases.map(({ lease }) => ({ lease: lease.share(), revision }))
+    const own = new Set(this.#leases.map(({ lease }) => lease))
+    const leases = source.#leases.map(({ lease, storedBytes }) => ({
+      lease: lease.share(),
+      revision,
+      storedBytes: own.has(lease) ? 0 : storedBytes,
+    }))
     this.#leases.push(...leases)
     for (const { cid, base } of pieces) {
       if (cid !== undefined) await this.#contents.keep({ cid, ...(base && { base }) })
@@ -300,7 +311,7 @@ export class OpenFile {
   async #makeRoom(): Promise<void> {
     const isFull =
       this.memoryBytes > MEMORY_BYTES ||
-      this.#components.memory.usedBytes > ALL_MEMORY_BYTES ||
+      this.#components.memory.usedBytes > memoryFor('openFiles') ||
       this.#layout.pieces.length > PIECES_MAX
     if (!isFull) return
     this.#makingRoom ??= this.flush().finally(() => {
@@ -308,7 +319,7 @@ export class OpenFile {
     })
     const isTooFull =
       this.memoryBytes > 2 * MEMORY_BYTES ||
-      this.#components.memory.usedBytes > ALL_MEMORY_BYTES ||
+      this.#components.memory.usedBytes > memoryFor('openFiles') ||
       this.#layout.pieces.length > 2 * PIECES_MAX
     // Otherwise the next writes are accepted meanwhile.
     if (isTooFull) await this.#makingRoom
@@ -357,10 +368,13 @@ export class OpenFile {
     const isNew = pieces.every((piece) => piece.cid === undefined)
     if (isNew && sizeBytes <= chunkSizeAt(AUTO_CHUNKING, 0)) {
       const { cid, blocks, sha256, lease } = await small.store(joined(pieces, sizeBytes))
-      this.#leases.push({ lease, revision })
+      this.#leases.push({ lease, revision, storedBytes: sizeBytes })
       return { cid, blocks, sha256 }
     }
-    const lease = await this.#openLease(revision)
+    const lease = await this.#openLease(
+      revision,
+      pieces.reduce((sum, { bytes }) => sum + (bytes?.byteLength ?? 0), 0),
+    )
     const view = pieces.some(({ base }) => base !== undefined) ? await this.#view() : undefined
     const kept = pieces.map((piece) => {
       return view && piece.base ? { ...piece, base: this.#keptBase(view, piece.base) } : piece
@@ -378,10 +392,10 @@ export class OpenFile {
     return { ...composed, ...(base && { base }) }
   }
 
-  async #openLease(revision: number): Promise<Lease> {
-    const init = { ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE }
+  async #openLease(revision: number, storedBytes: number): Promise<Lease> {
+    const init = { ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE, isVolatile: true }
     const lease = await this.#components.references.openLease(init)
-    this.#leases.push({ lease: new SharedLease(lease), revision })
+    this.#leases.push({ lease: new SharedLease(lease), revision, storedBytes })
     return lease
   }
 

@@ -2,9 +2,11 @@
 import {
   type AbortOptions,
   DpsError,
+  FairLimit,
   nowNs,
   PacedWorker,
   type Part,
+  type Party,
   raceSignal,
   SerialQueue,
   systemTime,
@@ -20,13 +22,19 @@ import {
   type EntryInfo,
   entryIn,
   type FileLock,
+  folderFull,
   type LockKind,
   type LockRange,
-  leastRoom,
+  limitOf,
+  locksOf,
+  mayWrite,
   placeOf,
   plainPath,
+  quotasAbove,
   S3_LOCK_ATTRIBUTE,
   S3_VERSIONS_ATTRIBUTE,
+  scopeOfCaller,
+  UPLOADS_BUDGET,
   type View,
   withUserAttribute,
 } from '../../metadata/index.js'
@@ -34,11 +42,11 @@ import type { Log } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
 import { NEW_FILE_MODE } from '../namespace/put-run.js'
-import { checkRoom, roomAt } from '../namespace/quotas.js'
+import { checkRoom, type Intake, roomAt } from '../namespace/quotas.js'
 import type { ExpectedVersion } from '../namespace/types.js'
-import { type Client, type Handle, Handles } from './handles.js'
+import { type Client, type Handle, type HandleOwner, Handles } from './handles.js'
 import { checkWhole, type HeldLock, lockedFile, type NamedFile } from './named-file.js'
-import { NamedFiles, spotOf } from './named-files.js'
+import { NamedFiles, spotOf, updatePath } from './named-files.js'
 import {
   type LockOutcome,
   NodeLocks,
@@ -55,8 +63,20 @@ const LEASE_MS = 60_000
 const RETRY_MS = 5_000
 /** Without a majority, nothing can be committed, so the node doesn't wait longer when it stops. */
 const STOP_MS = 4_000
+/** Locked ranges of all people through this node. Every member keeps them. */
+const LOCKED_RANGES_MAX = 65_536
 /** The errors of a commit whose entry is no longer the expected one. */
 const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND'])
+/** The errors of a commit whose caller has lost the right to it. */
+const REFUSALS: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UNAUTHENTICATED'])
+/** On each node. Twice the quota, because programs write some ranges more than once before they close a file. */
+const OPEN_FILES_BUDGET = {
+  ...UPLOADS_BUDGET,
+  factor: 2,
+  what: 'the unsaved changes of its open files',
+  hint: () => 'close or sync open files',
+  hintBelow: () => 'close or sync open files',
+}
 
 export interface OpenFilesComponents
   extends Omit<OpenFileComponents, 'small' | 'memory'>,
@@ -66,14 +86,13 @@ export interface OpenFilesComponents
   peerId: string
   namespace: Pick<Namespace, 'move' | 'remove'>
   feed: Pick<ChangeFeed, 'read'>
+  intake: Intake
   log: Log
 }
 
-export interface OpenOptions {
+export interface OpenOptions extends HandleOwner {
   /** Identifies the client, so that its handles can be closed together. */
   client: string
-  /** The name of the principal that may use the handle. */
-  owner: string
   canWrite?: boolean
   create?: boolean
   exclusive?: boolean
@@ -100,10 +119,13 @@ export class OpenFiles implements Part {
   readonly #components: OpenFilesComponents & OpenFileComponents
   readonly #writeBack: WriteBack
   readonly #locks: NodeLocks
+  readonly #lockedRanges = new FairLimit(LOCKED_RANGES_MAX)
   readonly #handles = new Handles()
   readonly #files = new NamedFiles()
   /** Closed files whose changes could not be committed yet. */
   readonly #unsaved = new Set<NamedFile>()
+  /** The files under a quota that may have uncommitted changes, also those that have lost their path. */
+  readonly #changing = new Set<NamedFile>()
   readonly #worker: PacedWorker
   /** Commits of closed files that have not ended yet. */
   readonly #releases = new Set<Promise<void>>()
@@ -144,16 +166,16 @@ export class OpenFiles implements Part {
   /** @throws NOT_FOUND, ALREADY_EXISTS, or FAILED_PRECONDITION for a folder or symlink */
   async open(
     path: string,
-    { client: clientId, owner, canWrite = false, ...options }: OpenOptions,
+    { client: clientId, canWrite = false, ...options }: OpenOptions,
     call: CallOptions = {},
   ): Promise<{ handle: Handle; created: boolean }> {
-    const client = this.#handles.clientOf(clientId, owner)
+    const client = this.#handles.clientOf(clientId, options)
     this.#handles.checkRoom(client)
     const { named, created } = await this.#find(path, options, call)
     const { truncate = false, append: appends = false, wait = false } = options
-    const openedPath = named.path
     const isWriting = created || (truncate && canWrite)
-    const handle = this.#handles.add({ named, openedPath, canWrite, appends, client, isWriting })
+    const handle = this.#handles.add({ named, canWrite, appends, client, isWriting })
+    if (isWriting) named.caller = call.caller
     if (truncate && canWrite) named.file.resize(0)
     if (created && wait) {
       try {
@@ -176,38 +198,63 @@ export class OpenFiles implements Part {
    *
    * @throws FAILED_PRECONDITION if the file is open only for reading, or its lock was lost
    */
-  writable(id: number, owner: string): Handle {
+  writable(id: number, owner: string, { caller }: CallOptions = {}): Handle {
     const handle = this.handle(id, owner)
     checkWhole(handle.named)
     if (!handle.canWrite) {
       throw new DpsError('FAILED_PRECONDITION', 'the file is open only for reading')
     }
     handle.isWriting = true
+    handle.named.caller = caller
     return handle
   }
 
   /**
    * Call it before a change that makes the file this large.
    *
+   * @param writtenBytes the new bytes that the change brings
    * @throws RESOURCE_EXHAUSTED if a folder above has no room for it
    */
-  async checkRoom({ named }: Handle, sizeBytes: number): Promise<void> {
+  async checkRoom({ named }: Handle, sizeBytes: number, writtenBytes = 0): Promise<void> {
     const { quotaFolder, place, file } = named
-    const grows = sizeBytes > file.committed.sizeBytes
-    if (quotaFolder === undefined || place === undefined || !grows) return
-    const { directoryId, name } = place
+    if (quotaFolder === undefined) return
     const view = await this.#components.metadata.read({ stale: true })
-    const room = roomAt(view, { directoryId, names: [name] })
-    checkRoom(room, sizeBytes + this.#files.growthOf(quotaFolder, named))
+    if (sizeBytes > 0) this.#checkUncommitted(view, named, quotaFolder)
+    if (place !== undefined && sizeBytes > file.committed.sizeBytes) {
+      const room = roomAt(view, { directoryId: place.directoryId, names: [place.name] }, named)
+      checkRoom(room, sizeBytes + this.#files.growthOf(quotaFolder, named))
+    }
+    if (sizeBytes > 0)
+      this.#components.intake.takeWrite({ quotas: quotasAbove(view, quotaFolder) }, writtenBytes)
+  }
+
+  /** Without this, a client could fill the node by overwriting, or by writing to removed files. @throws RESOURCE_EXHAUSTED */
+  #checkUncommitted(view: View, named: NamedFile, quotaFolder: number): void {
+    const [quota] = quotasAbove(view, quotaFolder)
+    if (quota === undefined) return
+    let bytes = 0
+    for (const other of this.#changing) {
+      if (other.quotaFolder === quotaFolder) bytes += other.file.uncommittedBytes
+    }
+    if (!named.file.isClosed) this.#changing.add(named)
+    if (bytes > limitOf(OPEN_FILES_BUDGET, quota.limitBytes).bytes)
+      throw folderFull(quota, OPEN_FILES_BUDGET, { scope: scopeOfCaller(view, named.caller) })
   }
 
   async #commit(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {
     try {
       await this.#writeBack.commit(named, options)
     } catch (error) {
-      if (named.isConditional && CONFLICTS.has(toDpsError(error).code)) this.#lose(named, 'writes')
-      throw error
+      this.#failed(named, error)
     }
+  }
+
+  /** Drops changes that can never be committed. Otherwise the next commit of somebody else would take them along. */
+  #failed(named: NamedFile, error: unknown): never {
+    const { code } = toDpsError(error)
+    const isRefused = named.caller !== undefined && REFUSALS.has(code)
+    if (isRefused || (named.isConditional && CONFLICTS.has(code))) this.#lose(named, 'writes')
+    throw error
   }
 
   /** Resolves when all changes that were made before are committed. */
@@ -224,7 +271,7 @@ export class OpenFiles implements Part {
    * Resolves when the changes of the file are committed. If this fails, it is tried again until it succeeds, or until the
    * node stops.
    *
-   * @param options.discard drops the changes. Then all other handles of the file fail too, because they share them.
+   * @param options.discard drops the changes, if this handle has made some. Then all other handles of the file fail too, because they share them.
    */
   async close(handle: Handle, { discard = false } = {}): Promise<void> {
     if (!this.#handles.remove(handle)) return
@@ -238,7 +285,7 @@ export class OpenFiles implements Part {
   }
 
   async #closed({ named, isWriting }: Handle, discard: boolean): Promise<void> {
-    if (discard && named.file.isUnfinished) {
+    if (discard && isWriting && named.file.isUnfinished) {
       named.lost = 'writes'
       // Commits the changes of handles that were closed before. Only this handle's changes are lost.
       await named.commits.run(() => this.#writeBack.commitNow(named)).catch(() => {})
@@ -265,6 +312,7 @@ export class OpenFiles implements Part {
     const isPending = file.isChanged && named.place !== undefined
     if (file.handles > 0 || file.isClosed || isPending) return
     this.#files.forget(named)
+    this.#changing.delete(named)
     await file.close()
   }
 
@@ -273,19 +321,23 @@ export class OpenFiles implements Part {
    * committed.
    */
   async lock(
-    { id, named }: Handle,
+    { id, named, client: { party } }: Handle,
     kind: LockKind,
     wanted: WantedLock,
-    { waits, signal }: CallOptions & { waits: boolean },
+    { waits, signal, caller }: CallOptions & { waits: boolean },
   ): Promise<LockOutcome> {
     const file = lockedFile(named, kind)
     // Nobody else can open a file without a path.
     if (file === undefined) return { state: 'held' }
+    this.#checkLockRoom(party)
     const outcome = await this.#locks.lock(file, wanted, { waits, ...abortOf({ signal }) })
     if (outcome.state !== 'held') return outcome
     const { owner } = wanted
-    named.locks.set(`${kind} ${owner}`, { file, owner, handle: id })
+    const key = `${kind} ${owner}`
+    const ranges = (named.locks.get(key)?.ranges ?? 0) + 1
+    this.#setLock(named, key, { file, owner, handle: id, caller, party, ranges })
     const view = await this.#components.metadata.read()
+    this.#countRanges(named, key, view)
     this.#upToDate(named, entryIn(view, file.directoryId, file.name), view)
     return outcome
   }
@@ -299,11 +351,41 @@ export class OpenFiles implements Part {
     const key = `${kind} ${range.owner}`
     const held = named.locks.get(key)
     if (held === undefined) return
+    const { metadata } = this.#components
+    const splits = rangesOf(await metadata.read({ stale: true }), held).some(
+      ({ start, end }) => start < range.start && range.end < end,
+    )
+    if (splits) this.#checkLockRoom(held.party)
     try {
       await this.#commit(named, { isUrgent: true })
     } finally {
       await this.#locks.unlock(held.file, range)
-      if (range.start === 0 && range.end === END_OF_FILE) named.locks.delete(key)
+      if (range.start === 0 && range.end === END_OF_FILE) this.#setLock(named, key, undefined)
+      else this.#countRanges(named, key, await metadata.read({ stale: true }))
+    }
+  }
+
+  #checkLockRoom(party: Party): void {
+    if (this.#lockedRanges.fits(party, 1)) return
+    throw new DpsError('RESOURCE_EXHAUSTED', `${party.name} has too many locks`, {
+      hint: 'close some of the locked files',
+    })
+  }
+
+  /** Locking and unlocking join and split ranges, so only the state knows their number. */
+  #countRanges(named: NamedFile, key: string, view: View): void {
+    const held = named.locks.get(key)
+    if (held !== undefined)
+      this.#setLock(named, key, { ...held, ranges: Math.max(1, rangesOf(view, held).length) })
+  }
+
+  #setLock({ locks }: NamedFile, key: string, lock: HeldLock | undefined): void {
+    const before = locks.get(key)
+    if (before !== undefined) this.#lockedRanges.add(before.party, -before.ranges)
+    if (lock === undefined) locks.delete(key)
+    else {
+      locks.set(key, lock)
+      this.#lockedRanges.add(lock.party, lock.ranges)
     }
   }
 
@@ -311,7 +393,7 @@ export class OpenFiles implements Part {
   async #unlockAll({ id, named }: Handle): Promise<void> {
     for (const [key, { file, owner, handle }] of named.locks) {
       if (handle !== id) continue
-      named.locks.delete(key)
+      this.#setLock(named, key, undefined)
       await this.#locks.unlock(file, { owner, start: 0, end: END_OF_FILE })
     }
   }
@@ -332,7 +414,7 @@ export class OpenFiles implements Part {
       if (named.locks.size === 0) continue
       this.#components.log.warn({ path: named.path }, 'the lock of an open file is lost')
       this.#lose(named, 'lock')
-      named.locks.clear()
+      for (const key of named.locks.keys()) this.#setLock(named, key, undefined)
     }
   }
 
@@ -368,9 +450,14 @@ export class OpenFiles implements Part {
     const isChecked = versions.versionFrom !== undefined || versions.versionTo !== undefined
     if (moved?.file.committed.version === 0 && moved.place !== undefined && !isChecked) {
       this.#renameNew(moved, await metadata.read({ stale: true }), to, noReplace)
+      moved.caller = call.caller
       return { version: 0 }
     }
-    if (moved !== undefined) await this.#writeBack.commitNow(moved)
+    try {
+      if (moved !== undefined) await this.#writeBack.commitNow(moved)
+    } catch (error) {
+      this.#failed(moved!, error)
+    }
     const options = { exactly: true, ...versions, ...(noReplace && { versionTo: 0 }) }
     const { version, path } = await namespace.move(from, to, options, call)
     this.#files.place(moved, spotOf(await metadata.read({ stale: true }), to), path)
@@ -438,7 +525,7 @@ export class OpenFiles implements Part {
     })
   }
 
-  keepOpen(client: string, owner: string): { leaseMs: number; handles: number } {
+  keepOpen(client: string, owner: HandleOwner): { leaseMs: number; handles: number } {
     return { leaseMs: LEASE_MS, handles: this.#handles.clientOf(client, owner).handles.size }
   }
 
@@ -457,7 +544,7 @@ export class OpenFiles implements Part {
     if (create && exclusive && (known ?? entry) !== undefined) {
       throw new DpsError('ALREADY_EXISTS', `${path} exists`)
     }
-    const quotaFolder = leastRoom(view, place.directoryId)?.directoryId
+    const quotaFolder = quotasAbove(view, place.directoryId)[0]?.directoryId
     if (known !== undefined) {
       known.quotaFolder = quotaFolder
       // At once, so that the file isn't closed meanwhile.
@@ -496,6 +583,7 @@ export class OpenFiles implements Part {
     view: View,
   ): NamedFile | undefined {
     if (named === undefined) return undefined
+    updatePath(named, view)
     const { file } = named
     const { version } = file.committed
     if (version === 0 || named.isConditional || view.appliedIndex < version) return named
@@ -512,14 +600,33 @@ export class OpenFiles implements Part {
   async #tidy(): Promise<number> {
     for (const client of this.#handles.takeSilent(LEASE_MS)) await this.#abandon(client)
     for (const named of this.#unsaved) await this.#release(named).catch(() => {})
+    await this.#closeRevoked()
     return RETRY_MS
   }
 
+  /** Closes the handles with locks whose holders may no longer write. A reader could keep them open for ever. */
+  async #closeRevoked(): Promise<void> {
+    const locked = [...this.#files.all()].filter(({ locks }) => locks.size > 0)
+    if (locked.length === 0) return
+    const { metadata, clock } = this.#components
+    const view = await metadata.read({ stale: true })
+    const handles = locked.flatMap(({ locks, path, formerPath = '/' }) =>
+      [...locks.values()]
+        .filter(({ caller }) => !mayWrite(view, caller, path || formerPath, clock.now()))
+        .flatMap(({ handle }) => this.#handles.find(handle) ?? []),
+    )
+    await this.#abandon({ handles: new Set(handles) })
+  }
+
   /** A client that is gone may have written only a part of what it wanted. Others must not see that. */
-  async #abandon({ handles }: Client): Promise<void> {
+  async #abandon({ handles }: Pick<Client, 'handles'>): Promise<void> {
     const close = (handle: Handle) => this.close(handle, { discard: handle.isWriting })
     await Promise.allSettled([...handles].map(close))
   }
+}
+
+function rangesOf(view: View, { file, owner }: HeldLock): FileLock[] {
+  return locksOf(view, file).held.filter((lock) => lock.owner === owner)
 }
 
 function committedOf({ version, fileId, sizeBytes }: EntryInfo): CommittedFile {

@@ -1,11 +1,13 @@
 /**
  * Locks that programs take on a path by a request, and keep for a time: those of WebDAV. They are locks of the cluster like
  * those of open files, so they hold on all nodes, and exclude `flock` in a mount. The node that has made a lock keeps it.
- * If this node crashes, the lock ends soon after.
+ * If this node crashes, or the holder may no longer write there, the lock ends soon after.
  */
 import { randomUUID } from 'node:crypto'
 import { type AbortOptions, DpsError, SerialQueue } from '../../base/index.js'
 import {
+  type Caller,
+  type CallerOptions,
   END_OF_FILE,
   type FileLock,
   type LockedFile,
@@ -13,6 +15,7 @@ import {
   lockSessionOf,
   locksOf,
   type MetadataClient,
+  mayWrite,
   pathAt,
   placeOf,
   plainPath,
@@ -25,6 +28,8 @@ import { NodeLocks, type NodeLocksComponents } from './node-locks.js'
 /** The most locks that one node keeps, and that one user has there. */
 const LOCKS_MAX = 4096
 const LOCKS_OF_USER_MAX = 1024
+/** Time between two checks of the holders' rights, while there are locks. */
+const CHECK_MS = 1_000
 const OWNER = /^path ([\w-]+) (all|one)$/
 const WHOLE = { start: 0, end: END_OF_FILE }
 
@@ -48,6 +53,7 @@ export interface WantedPathLock extends Omit<PathLock, 'id'> {
 interface OwnLock {
   readonly lock: PathLock
   readonly user: string
+  readonly caller: Caller | undefined
   readonly file: LockedFile
   readonly timer: NodeJS.Timeout
 }
@@ -63,6 +69,7 @@ export class PathLocks {
   readonly #own = new Map<string, OwnLock>()
   /** Two overlapping locks have different records, so they are compared one after the other. */
   readonly #locking = new SerialQueue()
+  #checks: NodeJS.Timeout | undefined
 
   constructor(components: PathLocksComponents) {
     this.#components = components
@@ -80,7 +87,10 @@ export class PathLocks {
    * Returns undefined if another lock prevents it.
    * @throws RESOURCE_EXHAUSTED with too many locks
    */
-  lock(wanted: WantedPathLock, options: AbortOptions = {}): Promise<PathLock | undefined> {
+  lock(
+    wanted: WantedPathLock,
+    options: AbortOptions & CallerOptions = {},
+  ): Promise<PathLock | undefined> {
     return this.#locking.run(async () => {
       this.#checkCount(wanted.user)
       const { path, isExclusive, isDeep } = wanted
@@ -94,7 +104,9 @@ export class PathLocks {
       const { state } = await this.#locks.lock(file, { owner, isExclusive, ...WHOLE }, options)
       if (state !== 'held') return undefined
       const { user, ...lock } = { ...wanted, id, path: plainPath(path) }
-      this.#own.set(id, { lock, user, file, timer: this.#timerOf(id, lock.ttlMs) })
+      const { caller } = options
+      this.#own.set(id, { lock, user, caller, file, timer: this.#timerOf(id, lock.ttlMs) })
+      this.#checks ??= setInterval(() => this.#endRevoked().catch(() => {}), CHECK_MS).unref()
       return lock
     })
   }
@@ -152,8 +164,7 @@ export class PathLocks {
     for await (const { held, waiting: _, ...file } of lockedFiles(view, options)) {
       const locks = held.flatMap((record) => lockOf(view, record, nowMs) ?? [])
       if (locks.length === 0) continue
-      const place = { directoryId: file.directoryId, names: [file.name] }
-      const at = file.name === '' ? '/' : pathAt(view, place)
+      const at = pathOf(view, file)
       if (at === undefined || !at.startsWith(above) || at === '/') continue
       found.push(...locks.map((lock) => this.#described({ ...lock, path: at })))
     }
@@ -171,20 +182,33 @@ export class PathLocks {
   }
 
   #timerOf(id: string, ttlMs: number): NodeJS.Timeout {
-    const expire = () => {
-      const own = this.#own.get(id)
-      this.#forget(id)
-      if (own === undefined) return
-      const owner = `path ${id} ${own.lock.isDeep ? 'all' : 'one'}`
-      // If nobody answers, the session of this node ends too.
-      this.#locks.unlock(own.file, { owner, ...WHOLE }).catch(() => {})
+    return setTimeout(() => this.#end(id), ttlMs).unref()
+  }
+
+  async #endRevoked(): Promise<void> {
+    const { metadata, clock } = this.#components
+    const view = await metadata.read({ stale: true })
+    for (const [id, { caller, file, lock }] of this.#own) {
+      const path = pathOf(view, file) ?? lock.path
+      if (!mayWrite(view, caller, path, clock.now())) this.#end(id)
     }
-    return setTimeout(expire, ttlMs).unref()
+  }
+
+  #end(id: string): void {
+    const own = this.#own.get(id)
+    if (own === undefined) return
+    this.#forget(id)
+    const owner = `path ${id} ${own.lock.isDeep ? 'all' : 'one'}`
+    // If nobody answers, the session of this node ends too.
+    this.#locks.unlock(own.file, { owner, ...WHOLE }).catch(() => {})
   }
 
   #forget(id: string): void {
     clearTimeout(this.#own.get(id)?.timer)
     this.#own.delete(id)
+    if (this.#own.size > 0) return
+    clearInterval(this.#checks)
+    this.#checks = undefined
   }
 
   #forgetAll(): void {
@@ -203,6 +227,11 @@ function lockedFileAt(view: View, names: readonly string[]): LockedFile | undefi
   } catch {
     return undefined
   }
+}
+
+/** Where a lock is now. Undefined if its folder was removed. */
+function pathOf(view: View, { directoryId, name }: LockedFile): string | undefined {
+  return name === '' ? '/' : pathAt(view, { directoryId, names: [name] })
 }
 
 function heldOn(view: View, names: readonly string[], nowMs: number, isMember = false) {

@@ -1,10 +1,12 @@
 /** One write that several open files share. */
 
+import type { Caller } from '../../metadata/index.js'
 import type { WantedCopies, Write, Writes } from '../../write/index.js'
 import type { NodeLocks } from './node-locks.js'
 
 export interface SharedWriteInit {
   wanted: WantedCopies
+  caller: Caller | undefined
   /** If they are lost, the shared write can't commit anything more. */
   locks?: NodeLocks | undefined
   signal: AbortSignal
@@ -18,9 +20,9 @@ export class SharedWrite {
 
   static async open(
     writes: Pick<Writes, 'begin'>,
-    { wanted, locks, signal }: SharedWriteInit,
+    { wanted, caller, locks, signal }: SharedWriteInit,
   ): Promise<SharedWrite> {
-    const write = await writes.begin({ wanted, signal })
+    const write = await writes.begin({ wanted, caller, signal })
     try {
       await locks?.bind(write.id)
     } catch (error) {

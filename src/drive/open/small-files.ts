@@ -54,7 +54,11 @@ export class SmallFiles {
   async #storeTogether(batch: readonly Waiting[]): Promise<void> {
     const { store, references, hashes } = this.#components
     const trees = await Promise.all(batch.map(({ bytes }) => smallTree(bytes, hashes)))
-    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE })
+    const lease = await references.openLease({
+      ttlMs: LEASE_TTL_MS,
+      purpose: PUT_PURPOSE,
+      isVolatile: true,
+    })
     try {
       await store.put(blocksOf(trees), { lease })
     } catch (error) {

@@ -1,6 +1,7 @@
 /** Commits the changes of open files: soon after a file is closed, or when a client waits for it. */
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import {
+  callerKey,
   DEFAULT_POLICY,
   type EntryInfo,
   entryIn,
@@ -43,7 +44,7 @@ export class WriteBack {
   readonly #components: WriteBackComponents
   readonly #locks: NodeLocks
   readonly #onGone: (named: NamedFile) => void
-  /** By policy, and whether the files are locked. */
+  /** By policy, caller, and whether the files are locked. */
   readonly #shared = new Map<string, { opening: Promise<SharedWrite>; shared?: SharedWrite }>()
   readonly #stopping = new AbortController()
 
@@ -85,26 +86,26 @@ export class WriteBack {
   }
 
   async #setUserAttributes(named: NamedFile): Promise<void> {
-    const { file, place, userAttributes = [] } = named
+    const { file, place, caller, userAttributes = [] } = named
     if (place === undefined || file.committed.version === 0) return
     const at = { directoryId: place.directoryId, names: [place.name] }
     for (const [name, value] of userAttributes) {
       const command = { type: 'setUserAttribute' as const, place: at, name, value }
-      const { version } = await this.#components.metadata.execute(command)
+      const { version } = await this.#components.metadata.execute(command, { caller })
       file.committed = { ...file.committed, version }
     }
     named.userAttributes = undefined
   }
 
   async #setAttributes(
-    { file, place, isConditional }: NamedFile,
+    { file, place, caller, isConditional }: NamedFile,
     finished: FinishedState,
   ): Promise<void> {
     const { directoryId, name } = place!
     const at = { directoryId, names: [name] }
     const expected = isConditional ? file.committed.version : undefined
     const command = { type: 'setAttributes' as const, place: at, expected, ...finished.attributes }
-    const { version } = await this.#components.metadata.execute(command)
+    const { version } = await this.#components.metadata.execute(command, { caller })
     await file.committedAs({ ...file.committed, version }, finished)
   }
 
@@ -188,19 +189,20 @@ export class WriteBack {
 
   #sharedFor(
     view: View,
-    { place, locks }: Pick<NamedFile, 'locks'> & { place: EntryPlace },
+    { place, locks, caller }: Pick<NamedFile, 'locks' | 'caller'> & { place: EntryPlace },
     entry: EntryInfo | undefined,
   ): Promise<SharedWrite> {
     const { directoryId, name } = place
     const at = { directoryId, names: [name] }
     const policy = policyOfNew(view, at, ownPolicy(entry))
     const isLocked = locks.size > 0
-    const key = `${isLocked} ${policy}`
+    const key = `${isLocked} ${callerKey(caller)} ${policy}`
     const known = this.#shared.get(key)
     if (known !== undefined && !known.shared?.hasFailed) return known.opening
     const { signal } = this.#stopping
     const opening = SharedWrite.open(this.#components.writes, {
       wanted: copiesOfPut(view, policy),
+      caller,
       signal,
       ...(isLocked && { locks: this.#locks }),
     })

@@ -7,6 +7,8 @@ export interface SavedUpload {
   place: Place
   /** Path of the new file when the upload began. */
   path: string
+  /** The name of the party that began it. */
+  party: string
   policy: string
   attributes: Attributes
   /** Version that the existing entry must have when the upload ends. */
@@ -20,6 +22,8 @@ export interface SavedUpload {
   expiresMs: number
   /** Protects the stored bytes. */
   leaseId: string
+  /** Under a quota: the transaction that counts the upload for it. The upload ends with this transaction. */
+  reservation?: number
   /** The new entry, once the upload has ended. */
   put?: { path: string; version: number }
 }

@@ -12,7 +12,13 @@ import {
   type SlabPool,
 } from '../../content/index.js'
 import { type ChunkSink, Ingest, StreamReader } from '../../ingest/index.js'
-import { type MetadataClient, policyOfNew } from '../../metadata/index.js'
+import {
+  type Caller,
+  type CallerOptions,
+  callerKey,
+  type MetadataClient,
+  policyOfNew,
+} from '../../metadata/index.js'
 import { composeStoreOf } from '../../read/index.js'
 import type { ChunkStore, Lease } from '../../store/index.js'
 import { copiesOfPut, type FileWriter, type Write, type Writes } from '../../write/index.js'
@@ -23,7 +29,7 @@ import type { SavedUpload } from './record.js'
 /** After a crash, at most this much must be sent again. */
 const SAVE_BYTES = 64 * 1024 * 1024
 /** If the cluster doesn't answer within this time, the bytes are only stored here until the end. */
-const CLUSTER_WAIT_MS = 3000
+export const CLUSTER_WAIT_MS = 3000
 
 export interface UploadChecksum {
   algorithm: 'sha1' | 'sha256'
@@ -71,6 +77,8 @@ export class ResumableUpload {
   #ahead: Ahead | undefined
   /** True while bytes arrive whose checksum is not known yet. Their number is not written to disk. */
   #isTentative = false
+  /** Who has sent the request that runs now. */
+  #caller: Caller | undefined
 
   constructor(components: ResumableUploadComponents, init: ResumableUploadInit) {
     this.#components = components
@@ -91,11 +99,16 @@ export class ResumableUpload {
    * Runs one request at a time. A new request ends the one before: its client has lost that
    * connection, perhaps without this node having noticed it.
    */
-  async run<T>(work: () => Promise<T>): Promise<T> {
+  async run<T>(work: () => Promise<T>, { caller }: CallerOptions = {}): Promise<T> {
     this.#waiting++
     this.#interrupt?.abort(continuedElsewhere())
     try {
-      return await this.#requests.run(work)
+      return await this.#requests.run(() => {
+        // A write commits with the rights of the caller who has begun it.
+        if (callerKey(caller) !== callerKey(this.#caller)) this.abandon()
+        this.#caller = caller
+        return work()
+      })
     } finally {
       this.#waiting--
     }
@@ -184,7 +197,8 @@ export class ResumableUpload {
     const { signal } = this.#init
     const { place, policy } = this.record
     const view = await metadata.read({ stale: true, signal })
-    return writes.begin({ wanted: copiesOfPut(view, policyOfNew(view, place, policy)), signal })
+    const wanted = copiesOfPut(view, policyOfNew(view, place, policy))
+    return writes.begin({ wanted, caller: this.#caller, signal })
   }
 
   /** Call it before the upload is removed from memory. */

@@ -22,7 +22,7 @@ import {
 import type { HttpCall, HttpRequest, HttpResponse } from '../http/http.js'
 import { hasTls, hostOf } from '../http/senders.js'
 import type { BrowserSessions } from './browser-sessions.js'
-import { BROWSER, NOBODY, OWNER, type Principal, STRANGER } from './principal.js'
+import { NOBODY, OWNER, type Principal, STRANGER } from './principal.js'
 import type { Principals } from './principals.js'
 import { sessionSecretOf } from './session-cookie.js'
 
@@ -44,7 +44,7 @@ export interface AccessControlInit {
    */
   allowedOrigins?: readonly string[] | undefined
   sessions: Pick<BrowserSessions, 'use'>
-  principals: Pick<Principals, 'ofUser' | 'ofToken'>
+  principals: Pick<Principals, 'ofSession' | 'ofToken'>
 }
 
 export class AccessControl {
@@ -53,7 +53,7 @@ export class AccessControl {
   readonly #origins: Set<string>
   readonly #anyAddress: boolean
   readonly #sessions: Pick<BrowserSessions, 'use'>
-  readonly #principals: Pick<Principals, 'ofUser' | 'ofToken'>
+  readonly #principals: Pick<Principals, 'ofSession' | 'ofToken'>
 
   constructor(init: AccessControlInit) {
     // With an empty token, a client that sends an empty one would have access.
@@ -109,9 +109,8 @@ export class AccessControl {
     }
     const secret = sessionSecretOf(request)
     if (secret === undefined || !isSentByOwnPage(http)) return NOBODY
-    const user = this.#sessions.use(secret)
-    if (user === 'owner') return BROWSER
-    return (user && this.#principals.ofUser(user.name, user.passwordIndex)) ?? NOBODY
+    const session = this.#sessions.use(secret)
+    return (session && this.#principals.ofSession(session)) ?? NOBODY
   }
 
   /** Compares the token in constant time. */

@@ -8,7 +8,7 @@ import type { AccessToken } from '../../metadata/index.js'
 import type { HttpCall, HttpRequest } from '../http/http.js'
 import type { LoginLimits } from './login-limits.js'
 import { isPassword } from './passwords.js'
-import { cookieOf } from './session-cookie.js'
+import { cookieOf, setCookie } from './session-cookie.js'
 
 export class LinkPasswords {
   readonly #limits: LoginLimits
@@ -28,19 +28,19 @@ export class LinkPasswords {
 
   /** @throws UNAUTHENTICATED for a wrong password, RESOURCE_EXHAUSTED after too many attempts */
   async open(
-    { response, sender }: HttpCall,
+    http: HttpCall,
     { link, password }: { link: AccessToken; password: string },
   ): Promise<void> {
-    const attempt = this.#limits.attempt(`link ${link.id}`, sender.address)
-    if (!(await isPassword(password, link.password))) {
+    const attempt = this.#limits.attempt(`link ${link.id}`, http.sender.address)
+    if (!(await isPassword(password, link.password, attempt))) {
       throw new DpsError('UNAUTHENTICATED', 'the password is wrong')
     }
     attempt.succeeded()
-    const proof = this.#proofOf(link).toString('base64url')
-    const attributes = `Path=/v1; HttpOnly; SameSite=Strict${sender.isSecure ? '; Secure' : ''}`
-    response.setHeader('set-cookie', `${nameFor(link)}=${proof}; ${attributes}`)
+    const value = this.#proofOf(link).toString('base64url')
+    setCookie(http, { name: nameFor(link), value, path: '/v1', sameSite: 'strict' })
   }
 
+  /** HMAC-SHA-256 (RFC 2104) with a key of this run. */
   #proofOf({ id, password }: AccessToken): Buffer {
     return createHmac('sha256', this.#key)
       .update(id)

@@ -3,31 +3,22 @@
  * leaves the person's device. It only does so for the host name at which the passkey was added.
  */
 import {
-  createHash,
   createHmac,
   createPublicKey,
   type KeyObject,
   randomBytes,
   timingSafeEqual,
-  verify,
 } from 'node:crypto'
 import { type Clock, DpsError } from '../../base/index.js'
 import type { Passkey } from '../../metadata/index.js'
+import type { PasskeyProof } from './webauthn.js'
 
-/** The signed answer of a browser to a challenge. The fields are encoded as base64url. */
-export interface PasskeyProof {
-  id: string
-  clientData: string
-  authenticatorData: string
-  signature: string
-}
+type KnownKey = Pick<Passkey, 'id' | 'publicKey'>
 
 /** A person needs some time to find the phone or the key. */
 const CHALLENGE_MS = 5 * 60_000
 const NONCE_BYTES = 16
 const HASH_BYTES = 32
-/** The person has touched the device, and has proved to it who they are, with a finger or a PIN. */
-const FLAGS = 0b101
 
 export class Passkeys {
   readonly #clock: Pick<Clock, 'now'>
@@ -51,19 +42,16 @@ export class Passkeys {
    *
    * @param host as the browser has sent it, with the port
    */
-  accepts(proof: PasskeyProof, passkeys: readonly Passkey[], host: string): boolean {
+  async accepts(
+    proof: PasskeyProof,
+    passkeys: readonly KnownKey[],
+    host: string,
+  ): Promise<boolean> {
     const passkey = passkeys.find(({ id }) => Buffer.from(id).toString('base64url') === proof.id)
-    const clientData = Buffer.from(proof.clientData, 'base64url')
-    const { type, challenge, origin } = clientDataOf(clientData)
-    if (passkey === undefined || type !== 'webauthn.get') return false
-    if (!URL.canParse(origin) || new URL(origin).host !== host) return false
-    const data = Buffer.from(proof.authenticatorData, 'base64url')
-    const isForHost = data.subarray(0, HASH_BYTES).equals(sha256(new URL(origin).hostname))
-    if (!isForHost || ((data[HASH_BYTES] ?? 0) & FLAGS) !== FLAGS) return false
-    const signed = Buffer.concat([data, sha256(clientData)])
-    const signature = Buffer.from(proof.signature, 'base64url')
-    if (!isSigned(signed, readPublicKey(passkey.publicKey), signature)) return false
-    return this.#use(challenge)
+    if (passkey === undefined) return false
+    const { signedChallenge } = await import('./webauthn.js')
+    const challenge = await signedChallenge(proof, readPublicKey(passkey.publicKey), host)
+    return challenge !== undefined && this.#use(challenge)
   }
 
   #use(challenge: string): boolean {
@@ -81,6 +69,7 @@ export class Passkeys {
     return true
   }
 
+  /** HMAC-SHA-256 (RFC 2104) with a key of this run. */
   #seal(body: Uint8Array): Buffer {
     return createHmac('sha256', this.#key).update(body).digest()
   }
@@ -97,21 +86,4 @@ export function readPublicKey(der: Uint8Array): KeyObject {
     // The error below says it.
   }
   throw new DpsError('INVALID_ARGUMENT', 'this kind of passkey is not supported')
-}
-
-function isSigned(data: Uint8Array, key: KeyObject, signature: Uint8Array): boolean {
-  return verify(key.asymmetricKeyType === 'ed25519' ? null : 'sha256', data, key, signature)
-}
-
-function clientDataOf(bytes: Buffer): { type: string; challenge: string; origin: string } {
-  try {
-    const { type, challenge, origin } = JSON.parse(bytes.toString())
-    return { type: `${type}`, challenge: `${challenge}`, origin: `${origin}` }
-  } catch {
-    return { type: '', challenge: '', origin: '' }
-  }
-}
-
-function sha256(data: string | Uint8Array): Buffer {
-  return createHash('sha256').update(data).digest()
 }

@@ -1,4 +1,4 @@
-/** Hashes passwords with scrypt, in the thread pool. */
+/** Hashes passwords with scrypt (RFC 7914), in the thread pool. */
 import { randomBytes, randomInt, scrypt, timingSafeEqual } from 'node:crypto'
 import { wordlist } from '@scure/bip39/wordlists/english.js'
 import { DpsError, SerialQueue } from '../../base/index.js'
@@ -21,6 +21,8 @@ export function newPassword(): string {
 
 /** One after the other, so that many logins at once can't occupy the memory and all threads. */
 const queue = new SerialQueue()
+/** Strangers with many addresses can make a long queue. Known clients don't wait in it. */
+const queueOfStrangers = new SerialQueue()
 
 /** @throws INVALID_ARGUMENT for a password that is too short or too long */
 export function hashPassword(password: string): Promise<PasswordHash> {
@@ -32,7 +34,7 @@ export function hashPassword(password: string): Promise<PasswordHash> {
       { hint: 'several words are easy to remember, and hard to guess' },
     )
   }
-  return hashed(password, { ...COST, salt: randomBytes(SALT_BYTES) })
+  return hashed(password, { ...COST, salt: randomBytes(SALT_BYTES) }, queue)
 }
 
 /** Stands for the password of an unknown user, so that an attempt takes as long as for a known one. */
@@ -46,18 +48,23 @@ const NO_PASSWORD: PasswordHash = {
 export async function isPassword(
   password: string,
   expected: PasswordHash | undefined,
+  { isKnown }: { isKnown: boolean } = { isKnown: true },
 ): Promise<boolean> {
   const { hash, ...parameters } = expected ?? NO_PASSWORD
-  const found = await hashed(password, parameters)
+  const found = await hashed(password, parameters, isKnown ? queue : queueOfStrangers)
   return timingSafeEqual(found.hash, hash) && expected !== undefined
 }
 
-function hashed(password: string, parameters: Omit<PasswordHash, 'hash'>): Promise<PasswordHash> {
+function hashed(
+  password: string,
+  parameters: Omit<PasswordHash, 'hash'>,
+  turns: SerialQueue,
+): Promise<PasswordHash> {
   const { salt, log2N, r, p } = parameters
   const N = 2 ** log2N
   // The same text can have several forms in Unicode, which depend on the keyboard.
   const text = password.normalize('NFC')
-  return queue.run(
+  return turns.run(
     () =>
       new Promise((resolve, reject) => {
         scrypt(text, salt, HASH_BYTES, { N, r, p, maxmem: 256 * N * r }, (error, hash) =>

@@ -1,13 +1,20 @@
 /** Principals (the senders of calls) and their rights. */
-import { DpsError } from '../../base/index.js'
-import type { UserRole } from '../../metadata/index.js'
+import { DpsError, OWNER_PARTY, type Party } from '../../base/index.js'
+import {
+  type Caller,
+  type Credential,
+  isInScope,
+  leadsToScope,
+  type UserRole,
+} from '../../metadata/index.js'
+import { networkOf } from '../../parsing/index.js'
 
 /**
  * The kinds of calls:
  * - `probe`: shows whether the node works
  * - `read`: reads contents, paths or the node's state
  * - `write`: changes contents or paths
- * - `self`: changes only what belongs to the caller, for example its own session or tokens
+ * - `self`: changes only what belongs to the caller, for example its own session or tokens. Not for read-only tokens
  * - `local`: makes the node read or write files of its own machine, at paths that the caller names
  * - `manage`: changes the node, its cluster or the rights of people
  * - `login`: logs in another browser, or creates an S3 key
@@ -28,8 +35,8 @@ export type Verb =
 export interface Principal {
   /** For log lines and the audit log: `owner`, the name of a user, or of a token. */
   readonly name: string
-  /** Largest number of calls that run at the same time. */
-  readonly callsMax: number
+  /** Whose share of connections, calls and memory it uses. Undefined: that of strangers, see {@link partyOf}. */
+  readonly party?: Party | undefined
   /** The kinds of calls that it may make. */
   readonly verbs: ReadonlySet<Verb>
   /** The folders of the namespace that it may use, with everything below them. `/` means everything. */
@@ -38,8 +45,12 @@ export interface Principal {
   readonly user?: string | undefined
   /** The id of the token that it has shown. */
   readonly token?: string | undefined
+  /** The id of the browser's session that it has shown. */
+  readonly login?: string | undefined
   /** After this time the rights end, in milliseconds since the epoch. */
   readonly expiresAtMs?: number | undefined
+  /** The record from which it has its rights. Each commit checks it again. Undefined if they don't come from the cluster. */
+  readonly credential?: Credential | undefined
 }
 
 /** The paths of a call that concerns the whole node or cluster. */
@@ -56,7 +67,7 @@ export const ROLE_VERBS: Readonly<Record<UserRole, ReadonlySet<Verb>>> = {
 /** The owner of the node: has shown its token. */
 export const OWNER: Principal = {
   name: 'owner',
-  callsMax: 3072,
+  party: OWNER_PARTY,
   verbs: verbs('read', 'self', 'write', 'manage', 'local', 'login'),
   paths: EVERYTHING,
 }
@@ -66,35 +77,32 @@ export const OWNER: Principal = {
  */
 export const BROWSER: Principal = {
   name: 'browser',
-  callsMax: 1024,
+  party: { name: 'browser' },
   verbs: ROLE_VERBS.admin,
   paths: EVERYTHING,
 }
 /** Has shown no token. */
-export const NOBODY: Principal = { name: 'nobody', callsMax: 128, verbs: verbs(), paths: [] }
+export const NOBODY: Principal = { name: 'nobody', verbs: verbs(), paths: [] }
 /** Has shown a token that is not valid here. */
-export const STRANGER: Principal = { name: 'stranger', callsMax: 128, verbs: verbs(), paths: [] }
+export const STRANGER: Principal = { name: 'stranger', verbs: verbs(), paths: [] }
 
-/**
- * Anybody who reads from the IPFS gateway. They share a limit, so that logins and probes always have room. One address
- * gets half of it. Helia asks for all 174 blocks below a node at once, and gives up if one request is refused.
- */
-export const IPFS_READER: Principal = { ...NOBODY, name: 'IPFS programs', callsMax: 1024 }
+/** Anybody who reads from the IPFS gateway. */
+export const IPFS_READER: Principal = { ...NOBODY, name: 'IPFS programs' }
 
-/**
- * Anybody who sends an S3 request without a signature. They have no paths, and so only the rights of public buckets. One
- * address gets half of the calls. Uploads have a lower limit, because each takes memory.
- */
+/** Anybody who sends an S3 request without a signature. They have no paths, and so only the rights of public buckets. */
 export const ANONYMOUS_READER: Principal = {
   name: 'anonymous',
-  callsMax: 1024,
   verbs: verbs('guest', 'read'),
   paths: [],
 }
 export const ANONYMOUS_WRITER: Principal = {
   ...ANONYMOUS_READER,
-  callsMax: 128,
   verbs: verbs('guest', 'write'),
+}
+
+/** All who have proved nothing share one party, and each network has a part of it. */
+export function partyOf({ party }: Principal, address: string): Party {
+  return party ?? { name: 'strangers', member: `network ${networkOf(address)}`, isVisitor: true }
 }
 
 export function isAnonymous(principal: Principal): boolean {
@@ -106,16 +114,19 @@ export function principalWith({
   name,
   path,
   readOnly,
+  credential,
 }: {
   name: string
   path: string
   readOnly: boolean
+  credential?: Credential | undefined
 }): Principal {
   return {
     name,
-    callsMax: 1024,
+    party: { name },
     verbs: readOnly ? verbs('read') : verbs('read', 'write'),
     paths: [path],
+    credential,
   }
 }
 
@@ -140,10 +151,10 @@ export interface Action {
   /** Paths of the namespace that the call reads or changes. `/` for a call that concerns everything. */
   readonly paths: readonly string[]
   /**
-   * Whether the answer contains only what the principal {@link canSee}. Then it may also ask for folders above
-   * its own.
+   * Whether the call reads only within the principal's scope. Then the principal may also ask for the folders that lead
+   * to its own.
    */
-  readonly isFiltered?: boolean | undefined
+  readonly isScoped?: boolean | undefined
   /** Whether a bucket allows it to everybody. */
   readonly isPublic?: boolean | undefined
 }
@@ -155,15 +166,12 @@ export interface Action {
  * @throws UNAUTHENTICATED when the caller must first show who it is, PERMISSION_DENIED when this
  * principal may not do it
  */
-export function authorise(
-  principal: Principal,
-  { verb, paths, isFiltered, isPublic }: Action,
-): void {
+export function authorise(principal: Principal, { verb, paths, isScoped, isPublic }: Action): void {
   if (principal === OWNER || verb === 'probe') return
   if (!isKnown(principal)) throw unknownCaller(principal)
   if (!principal.verbs.has(verb)) throw forbidden(principal, verb)
   if (isPublic || seesEverything(principal)) return
-  const may = isFiltered ? canSee : mayUse
+  const may = isScoped ? canSee : mayUse
   const path = paths.find((path) => !may(principal, path))
   if (path === undefined) return
   if (isAnonymous(principal)) {
@@ -177,31 +185,23 @@ export function authorise(
   })
 }
 
+/** Who the commands of this action name as their caller. */
+export function callerOf(
+  { credential }: Principal,
+  { verb, isPublic = false }: Action,
+): Caller | undefined {
+  const needs = verb === 'manage' ? verb : verb === 'write' || verb === 'drop' ? 'write' : 'read'
+  return credential && { ...credential, needs, isPublic }
+}
+
 /** Whether a path is one of the principal's folders, or below it. */
 export function mayUse({ paths }: Pick<Principal, 'paths'>, path: string): boolean {
-  return paths.some((own) => isWithin(path, own))
+  return isInScope(paths, path)
 }
 
 /** Like {@link mayUse}, and true for the folders that lead to those of the principal. */
-export function canSee(principal: Pick<Principal, 'paths'>, path: string): boolean {
-  return mayUse(principal, path) || principal.paths.some((own) => isWithin(own, path))
-}
-
-function isWithin(path: string, folder: string): boolean {
-  const names = namesOf(path)
-  const above = namesOf(folder)
-  return above.every((name, at) => names[at] === name)
-}
-
-/**
- * Splits a path as the namespace does, so that `//a/` is `/a` here too. The bucket `s3://photos` has the same rights as
- * the folder `/photos`.
- */
-function namesOf(path: string): string[] {
-  return path
-    .replace(/^s3:\/\//, '')
-    .split('/')
-    .filter((name) => name !== '')
+export function canSee({ paths }: Pick<Principal, 'paths'>, path: string): boolean {
+  return leadsToScope(paths, path)
 }
 
 function unknownCaller(principal: Principal): DpsError {
@@ -217,13 +217,13 @@ function forbidden(principal: Principal, verb: Verb): DpsError {
     return new DpsError('PERMISSION_DENIED', 'this link is not for that')
   }
   if (verb === 'login') {
-    const who = principal === BROWSER ? 'a browser' : name
+    const who = name === BROWSER.name ? 'a browser' : name
     return new DpsError('PERMISSION_DENIED', `api: ${who} can’t create logins or S3 keys`, {
       hint: 'only the owner can: run the command on the machine of this node, without a token',
     })
   }
   if (verb === 'local') {
-    const who = principal === BROWSER ? 'a browser' : name
+    const who = name === BROWSER.name ? 'a browser' : name
     return new DpsError('PERMISSION_DENIED', `api: ${who} can’t name files of this machine`, {
       reason: 'NEEDS_UPLOAD',
       hint: 'upload its bytes instead',

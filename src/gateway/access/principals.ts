@@ -4,36 +4,48 @@
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { type Clock, DpsError } from '../../base/index.js'
-import type { AccessDirectory, AccessToken, User, UserRole } from '../../metadata/index.js'
-import { EVERYTHING, mayUse, type Principal, ROLE_VERBS, type Verb } from './principal.js'
+import {
+  type AccessDirectory,
+  type AccessToken,
+  commonPaths,
+  loginVersion,
+  type User,
+  type UserRole,
+} from '../../metadata/index.js'
+import type { ActiveSession } from './browser-sessions.js'
+import { BROWSER, EVERYTHING, mayUse, type Principal, ROLE_VERBS, type Verb } from './principal.js'
 
 /** Users and tokens, as the node knows them now. */
-export type AccessRecords = Pick<AccessDirectory, 'user' | 'token' | 'onChange'>
+export type AccessRecords = Pick<AccessDirectory, 'user' | 'token' | 'onChange' | 'hasEnded'>
 
 export interface PrincipalsComponents {
   records: AccessRecords
   clock: Pick<Clock, 'now'>
 }
 
-const CALLS_MAX = 1024
-/** Of all guests who add files by one link. Each upload takes memory, however slow the guest is. */
-const GUEST_UPLOADS_MAX = 128
 const TOKEN = /^dps_([a-z0-9]{8,32})_([\w-]{43})$/
 const ID_BYTES = 5
 
+interface Known {
+  principal: Principal
+  /** Its rights, for comparisons. */
+  text: string
+  session: ActiveSession | undefined
+}
+
 export class Principals {
   readonly #components: PrincipalsComponents
-  /** By `user <name>`, `token <id>` and `locked <id>`, with the records that they were made of. */
-  readonly #known = new Map<string, { principal: Principal; text: string }>()
+  /** By `user <name>`, `login <id>`, `token <id>` and `locked <id>`. */
+  readonly #known = new Map<string, Known>()
   readonly #endedListeners = new Set<(principals: ReadonlySet<Principal>) => void>()
 
   constructor(components: PrincipalsComponents) {
     this.#components = components
-    components.records.onChange(() => this.#check())
+    components.records.onChange(() => this.check())
   }
 
   /**
-   * The principal of a user who has logged in.
+   * The principal of a user who sends the password with each request.
    *
    * @param passwordIndex the user's `passwordIndex` at the login
    */
@@ -41,6 +53,18 @@ export class Principals {
     const user = this.#components.records.user(name)
     if (user === undefined || user.passwordIndex !== passwordIndex) return undefined
     return this.#remember(`user ${name}`, principalOf(user))
+  }
+
+  /** Each session has its own principal, so that its calls can end with it. */
+  ofSession(session: ActiveSession): Principal | undefined {
+    const principal = this.#inSession(session)
+    return principal && this.#remember(`login ${session.id}`, principal, session)
+  }
+
+  #inSession({ id: login, user: name }: ActiveSession): Principal | undefined {
+    if (name === undefined) return { ...BROWSER, login }
+    const user = this.#components.records.user(name)
+    return user && { ...principalOf(user), login }
   }
 
   /** @param text a token as {@link newToken} creates it */
@@ -78,52 +102,66 @@ export class Principals {
     this.#endedListeners.add(listener)
   }
 
+  /** Ends the running calls of everybody who has logged in. Tokens and links are not concerned. */
+  endLogins(): void {
+    const users = [...this.#known].filter(([key]) => /^(user|login) /.test(key))
+    this.#end(new Set(users.map(([, { principal }]) => principal)))
+  }
+
   #ofRecord({ share, ...token }: AccessToken): Principal | undefined {
     const principal = this.#holderOf(token)
     if (principal === undefined || share === undefined) return principal
+    if (this.#components.records.hasEnded(principal.credential!)) return undefined
     // The user may have become a reader since.
     if (!principal.verbs.has(share === 'drop' ? 'write' : 'read')) return undefined
     const verbs = new Set<Verb>(['probe', 'guest', share])
-    const callsMax = share === 'drop' ? GUEST_UPLOADS_MAX : principal.callsMax
-    return { ...principal, name: `link ${token.id}`, verbs, callsMax }
+    const name = `link ${token.id}`
+    // Not the share of the person who has made the link, which the guests could use up.
+    const party = { name: `guests of ${principal.party!.name}`, member: name, isVisitor: true }
+    return { ...principal, name, verbs, party }
   }
 
   #holderOf(token: AccessToken): Principal | undefined {
     const { user: name, userId, id, expiresAtMs } = token
     const { clock, records } = this.#components
     if (expiresAtMs !== 0 && expiresAtMs <= clock.now()) return undefined
-    if (this.#isOrphan(token)) return undefined
-    const rest = { token: id, ...(expiresAtMs !== 0 && { expiresAtMs }) }
-    if (name === '') return { ...narrowed(OF_OWNER, token), name: `token ${id}`, ...rest }
+    const firstToken = this.#firstOf(token)
+    if (firstToken === undefined) return undefined
+    const credential = { kind: 'token' as const, id, version: 0 }
+    const rest = { token: id, credential, ...(expiresAtMs !== 0 && { expiresAtMs }) }
+    if (name === '') {
+      const party = { name: `token ${firstToken}` }
+      return { ...narrowed(OF_OWNER, token), name: `token ${id}`, party, ...rest }
+    }
     const user = records.user(name)
     if (user === undefined || user.id !== userId) return undefined
     return { ...narrowed(principalOf(user), token), name: `${name} (token ${id})`, ...rest }
   }
 
-  /** Whether the token was created with one that was removed. */
-  #isOrphan({ parent }: Pick<AccessToken, 'parent'>): boolean {
-    for (let id = parent; id !== ''; ) {
-      const token = this.#components.records.token(id)
-      if (token === undefined) return true
-      id = token.parent
-    }
-    return false
+  /** The id of the token's oldest ancestor, or its own. Undefined if an ancestor was removed. */
+  #firstOf(token: AccessToken): string | undefined {
+    let at: AccessToken | undefined = token
+    while (at !== undefined && at.parent !== '') at = this.#components.records.token(at.parent)
+    return at?.id
   }
 
-  /** Keeps the former object while the rights are equal, because running calls are counted by it. */
-  #remember(key: string, principal: Principal): Principal {
+  /** Keeps the former object while the rights are equal, because running calls are ended by it. */
+  #remember(key: string, principal: Principal, session?: ActiveSession): Principal {
     const text = textOf(principal)
     const known = this.#known.get(key)
-    if (known?.text === text) return known.principal
-    this.#known.set(key, { principal, text })
+    // A session that has outlived a new password needs the new credential.
+    if (known?.text === text)
+      return session ? Object.assign(known.principal, principal) : known.principal
+    this.#known.set(key, { principal, text, session })
     if (known !== undefined) this.#end(new Set([known.principal]))
     return principal
   }
 
-  #check(): void {
+  /** Ends the principals whose rights have changed. Runs by itself after changes of the records. */
+  check(): void {
     const ended = new Set<Principal>()
-    for (const [key, { principal, text }] of this.#known) {
-      const now = this.#now(key)
+    for (const [key, { principal, text, session }] of this.#known) {
+      const now = this.#now(key, session)
       if (now !== undefined && textOf(now) === text) continue
       this.#known.delete(key)
       ended.add(principal)
@@ -131,7 +169,8 @@ export class Principals {
     if (ended.size > 0) this.#end(ended)
   }
 
-  #now(key: string): Principal | undefined {
+  #now(key: string, session: ActiveSession | undefined): Principal | undefined {
+    if (session !== undefined) return session.isOpen() ? this.#inSession(session) : undefined
     const { records } = this.#components
     const [kind, id = ''] = key.split(' ')
     if (kind === 'user') {
@@ -153,26 +192,33 @@ function locked(principal: Principal): Principal {
   return { ...principal, paths: [], verbs: new Set<Verb>(['probe', 'guest']) }
 }
 
-function principalOf({ name, id, passwordIndex, role, paths }: User): Principal & Version {
-  const version = `${id} ${passwordIndex}`
-  return { name, user: name, callsMax: CALLS_MAX, verbs: ROLE_VERBS[role], paths, version }
-}
-
-/** Changes when the sessions of a user end, although the rights are equal. */
-interface Version {
-  version?: string
+function principalOf({ name, id, passwordIndex, role, paths }: User): Principal {
+  const credential = {
+    kind: 'user' as const,
+    id: name,
+    version: loginVersion({ id, passwordIndex }),
+  }
+  return {
+    name,
+    user: name,
+    party: { name: `user ${name}` },
+    verbs: ROLE_VERBS[role],
+    paths,
+    credential,
+  }
 }
 
 /** The most that a token of the node's owner can do. */
 const OF_OWNER: Principal = {
   name: 'token',
-  callsMax: CALLS_MAX,
   verbs: ROLE_VERBS.admin,
   paths: EVERYTHING,
 }
 
-function textOf({ verbs, ...principal }: Principal & Version): string {
-  return JSON.stringify({ ...principal, verbs: [...verbs] })
+function textOf({ verbs, credential, ...principal }: Principal): string {
+  // The list of logins decides whether a new password ends a session.
+  const version = principal.login === undefined ? credential?.version : undefined
+  return JSON.stringify({ ...principal, version, verbs: [...verbs] })
 }
 
 /** The rights that both have. */
@@ -181,11 +227,11 @@ function narrowed(
   { role, paths }: { role: UserRole; paths: readonly string[] },
 ) {
   const verbs = new Set([...principal.verbs].filter((verb) => ROLE_VERBS[role].has(verb)))
-  const inner = paths.filter((path) => mayUse(principal, path))
-  const outer = principal.paths.filter((path) => mayUse({ paths }, path))
-  const both = [...new Set([...inner, ...outer])]
+  const both = commonPaths(paths, principal.paths)
   // Only a principal for everything can manage the cluster.
   if (!both.includes('/')) verbs.delete('manage')
+  // A read-only token changes nothing, not even what a reader may change in person.
+  if (!verbs.has('write')) verbs.delete('self')
   return { ...principal, verbs, paths: both }
 }
 

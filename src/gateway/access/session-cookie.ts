@@ -1,4 +1,5 @@
 /** The cookie that contains the secret of a browser's session. */
+import { parseCookie, type SetCookie, stringifySetCookie } from 'cookie'
 import type { HttpCall, HttpRequest } from '../http/http.js'
 import { hostOf } from '../http/senders.js'
 import { SESSION_MS } from './browser-sessions.js'
@@ -16,14 +17,25 @@ export function sessionSecretOf(request: HttpRequest): string | undefined {
 }
 
 export function cookieOf({ headers }: HttpRequest, name: string): string | undefined {
-  const start = `${name}=`
-  const found = headers.cookie?.split(/; */).find((one) => one.startsWith(start))
-  return found?.slice(start.length)
+  return parseCookie(headers.cookie ?? '')[name]
+}
+
+/** Sets a cookie that scripts can't read. If it was set over TLS, the browser only sends it over TLS. */
+export function setCookie(
+  { response, sender }: HttpCall,
+  cookie: Pick<SetCookie, 'name' | 'value' | 'path' | 'maxAge' | 'sameSite'>,
+): void {
+  const text = stringifySetCookie({ ...cookie, httpOnly: true, secure: sender.isSecure })
+  response.appendHeader('set-cookie', text)
 }
 
 /** Gives the browser its secret; without one, makes it forget the old one. */
-export function setSessionCookie({ request, response, sender }: HttpCall, secret?: string): void {
-  const seconds = secret === undefined ? 0 : SESSION_MS / 1000
-  const attributes = `Path=/; Max-Age=${seconds}; HttpOnly; SameSite=Strict${sender.isSecure ? '; Secure' : ''}`
-  response.setHeader('set-cookie', `${nameFor(request)}=${secret ?? ''}; ${attributes}`)
+export function setSessionCookie(http: HttpCall, secret?: string): void {
+  setCookie(http, {
+    name: nameFor(http.request),
+    value: secret ?? '',
+    path: '/',
+    maxAge: secret === undefined ? 0 : SESSION_MS / 1000,
+    sameSite: 'strict',
+  })
 }

@@ -36,7 +36,7 @@ export class StaleReads {
 
   /** Whether the rights of the principal are too old to be used without {@link confirm}. */
   isOverdue(principal: Principal): boolean {
-    if (principal === OWNER || principal === BROWSER || !isKnown(principal)) return false
+    if (principal === OWNER || principal.name === BROWSER.name || !isKnown(principal)) return false
     const { usersMs, guestsMs } = this.#limits
     const limitMs = principal.verbs.has('guest') ? Math.min(usersMs, guestsMs) : usersMs
     return this.#contact.ageMs >= limitMs

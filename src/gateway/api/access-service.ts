@@ -1,14 +1,10 @@
 /** The API methods that log browsers in, and manage people and tokens. */
 import type { MessageInitShape } from '@bufbuild/protobuf'
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
-import type {
-  AccessService,
-  SetUserRequest,
-  TokenSchema,
-  UserSchema,
-} from '../../contract/index.js'
+import type { AccessService, TokenSchema, UserSchema } from '../../contract/index.js'
 import {
   type AccessToken,
+  linkQuota,
   ROLES,
   SHARE_KINDS,
   type ShareKind,
@@ -17,20 +13,20 @@ import {
   type UserRole,
 } from '../../metadata/index.js'
 import { type BrowserSessions, loginUrl } from '../access/browser-sessions.js'
-import { readPublicKey } from '../access/passkeys.js'
 import { hashPassword, newPassword } from '../access/passwords.js'
-import { mayUse, type Principal, roleOf } from '../access/principal.js'
+import { type Principal, roleOf } from '../access/principal.js'
 import { checkMayGive, newToken } from '../access/principals.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import type { PeopleControl } from '../services.js'
+import { type AccountMethodsComponents, accountMethods } from './account-methods.js'
 import type { ServiceOptions } from './api-call.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { endTokensOf, ownTokens, withDescendants } from './own-tokens.js'
 
-export interface AccessServiceComponents {
+export interface AccessServiceComponents extends AccountMethodsComponents {
   clock?: Clock
-  sessions: Pick<BrowserSessions, 'login'>
-  people: PeopleControl
+  sessions: Pick<BrowserSessions, 'login' | 'list' | 'end'>
   audit?: Pick<AuditLog, 'list'>
 }
 
@@ -38,15 +34,18 @@ export interface AccessServiceComponents {
 export interface NodeAddresses {
   web(): string
   s3(): string
+  /** The names of this machine for which a new certificate authority should be able to sign. */
+  authorityHosts(): string[]
   /** For other machines, with the fingerprint of the cluster's authority if they need it. */
   remote(): { url: string; ca: string; isPublicUrl?: boolean } | undefined
 }
 
 export function accessService(
-  { sessions, people, audit, clock = systemClock }: AccessServiceComponents,
+  { sessions, people, limits, audit, clock = systemClock }: AccessServiceComponents,
   { web, remote }: NodeAddresses,
 ): ServiceMethods<typeof AccessService> {
   return {
+    ...accountMethods({ sessions, people, limits }),
     async *webLogin(_, { options }) {
       for await (const { code, expires } of sessions.login(options)) {
         yield { url: loginUrl(web(), code), expires: expires.toISOString() }
@@ -62,44 +61,43 @@ export function accessService(
     async setUser(request, call) {
       const { options } = call
       const { name, isNew, paths } = request
-      call.subject = describeChange(request)
+      call.subject = name
       const password = request.newPassword ? newPassword() : request.password
       const change = {
         ...({ type: 'setUser', name, isNew } as const),
         ...(request.role !== '' && { role: roleFromWire(request.role) }),
         ...(paths.length > 0 && { paths }),
-        ...(password !== '' && { password: await hashPassword(password) }),
+        ...(password !== '' && {
+          password: await hashPassword(password),
+          keptLogin: call.principal.login,
+        }),
       }
+      // Admins can change their own rights, and must get the password that the node has chosen.
+      call.outlivesRights = true
       await people.change(change, options)
+      const endedTokens = request.endTokens ? await endTokensOf(name, people, call) : 0
       const user = (await people.users(options)).find((user) => user.name === name)
       return {
         ...(user && { user: userToWire(user) }),
         ...(request.newPassword && { password }),
+        endedTokens,
         ...remote(),
       }
     },
-    async addPasskey({ id, publicKey }, call) {
-      const { principal, options } = call
-      const user = (await people.users(options)).find(({ name }) => name === principal.user)?.name
-      // A token could otherwise get all rights of its user.
-      if (user === undefined || principal.token !== undefined) {
-        throw new DpsError('FAILED_PRECONDITION', 'only people who have logged in have passkeys', {
-          hint: 'create a user: dps-node user add NAME',
-        })
-      }
-      readPublicKey(publicKey)
-      call.subject = user
-      const passkey = { id, publicKey }
-      await people.change({ type: 'setUser', name: user, isNew: false, passkey }, options)
+    async removeUser({ name }, call) {
+      call.outlivesRights = true
+      await people.change({ type: 'removeUser', name }, call.options)
+      // They no longer work, but a new user with this name would see them.
+      await endTokensOf(name, people, call)
       return {}
     },
-    async removeUser({ name }, { options }) {
-      await people.change({ type: 'removeUser', name }, options)
-      return {}
-    },
-    async listTokens(_, { principal, options }) {
-      const tokens = await people.tokens(options)
-      return { tokens: tokens.filter((token) => isOwn(principal, token)).map(tokenToWire) }
+    async listTokens(_, call) {
+      const listed = (token: AccessToken) => ({
+        ...tokenToWire(token),
+        isBroken:
+          token.share !== undefined && people.hasEnded({ kind: 'token', id: token.id, version: 0 }),
+      })
+      return { tokens: (await ownTokens(people, call)).map(listed) }
     },
     async createToken(request, call) {
       const { label, paths, ttlMs, share: kind } = request
@@ -115,12 +113,21 @@ export function accessService(
       checkMayGive(principal, rights)
       await checkCount(principal, people, options)
       const { id, secretHash, text } = newToken()
-      call.subject = `${id} (${[share ?? rights.role, ...rights.paths].join(', ')})`
       const user = principal.user ?? ''
       const parent = principal.token ?? ''
       const password = share !== undefined && request.newPassword ? newPassword() : ''
       const hash = password === '' ? undefined : await hashPassword(password)
-      const token = { id, secretHash, user, label, share, parent, password: hash, ...rights }
+      const token = {
+        ...(share && limitsFromWire(request)),
+        id,
+        secretHash,
+        user,
+        label,
+        share,
+        parent,
+        password: hash,
+        ...rights,
+      }
       const created = await people.change(
         {
           type: 'createToken',
@@ -131,10 +138,11 @@ export function accessService(
       )
       return { secret: text, token: tokenToWire({ ...token, ...created }), password, ...remote() }
     },
-    async setLink({ id, ttlMs, share: kind, password }, { principal, options }) {
-      const link = (await people.tokens(options)).find((token) => token.id === id)
+    async setLink({ id, ttlMs, share: kind, password, ...limits }, call) {
+      const { principal, options } = call
+      const link = (await ownTokens(people, call)).find((token) => token.id === id)
       const share = SHARE_KINDS.find((known) => known === kind)
-      if (link?.share === undefined || !isOwn(principal, link)) {
+      if (link?.share === undefined) {
         throw new DpsError('NOT_FOUND', `there is no link '${id}'`, {
           hint: 'list the links with: dps-node share ls',
         })
@@ -147,6 +155,7 @@ export function accessService(
       await people.change(
         {
           type: 'setLink',
+          ...limitsFromWire(limits),
           id,
           share,
           ...(ttlMs !== undefined && {
@@ -161,18 +170,20 @@ export function accessService(
       const changed = (await people.tokens(options)).find((token) => token.id === id)
       return { ...(changed && { token: tokenToWire(changed) }) }
     },
-    async removeToken({ id }, { principal, options }) {
-      const tokens = await people.tokens(options)
-      const token = tokens.find((token) => token.id === id)
-      if (token === undefined || !isOwn(principal, token)) {
+    async removeToken({ id }, call) {
+      const tokens = await ownTokens(people, call)
+      if (!tokens.some((token) => token.id === id)) {
         throw new DpsError('NOT_FOUND', `there is no token '${id}'`, {
           hint: 'list the tokens with: dps-node token ls',
         })
       }
-      await people.change({ type: 'removeTokens', ids: withDescendants(id, tokens) }, options)
+      // Those beyond the limit of a command don't work either without their ancestor.
+      const ids = withDescendants(id, tokens).slice(0, TOKENS_REMOVED_MAX)
+      call.outlivesRights = true
+      await people.change({ type: 'removeTokens', ids }, call.options)
       return {}
     },
-    async listAudit({ beforeUs, sinceMs, who, path, refusedOnly, limit }) {
+    async listAudit({ beforeUs, sinceMs, who, path, refusedOnly, limit }, { options }) {
       if (audit === undefined) throw new DpsError('UNIMPLEMENTED', 'this node has no audit log')
       const filter = {
         ...(beforeUs > 0 && { beforeUs }),
@@ -182,8 +193,18 @@ export function accessService(
         isRefused: refusedOnly,
         limit,
       }
-      const entries = await audit.list(filter)
-      return { entries: entries.map((entry) => ({ ...entry, paths: [...entry.paths] })) }
+      const entries = await audit.list(
+        filter,
+        refusedOnly ? [] : await people.auditRecords(options),
+      )
+      return {
+        entries: entries.map(({ node, ...entry }) => ({
+          ...entry,
+          paths: [...entry.paths],
+          nodeName: node?.name ?? '',
+          peerId: node?.peerId ?? '',
+        })),
+      }
     },
   }
 }
@@ -205,23 +226,6 @@ async function checkCount(
   })
 }
 
-/** The token, and those that were created with it. */
-function withDescendants(id: string, tokens: readonly AccessToken[]): string[] {
-  const ids = new Set([id])
-  // Parents are older than their children. More than a command can remove don't work either without their parent.
-  for (const token of [...tokens].sort((a, b) => a.createdAtMs - b.createdAtMs)) {
-    if (ids.has(token.parent) && ids.size < TOKENS_REMOVED_MAX) ids.add(token.id)
-  }
-  return [...ids]
-}
-
-/** For the audit log: `mira: admin, /photos, new password`. */
-function describeChange({ name, role, paths, password, newPassword }: SetUserRequest): string {
-  const hasPassword = newPassword || password !== ''
-  const changes = [role, ...paths, hasPassword && 'new password'].filter(Boolean)
-  return changes.length === 0 ? name : `${name}: ${changes.join(', ')}`
-}
-
 /** A token can't create one that is valid for longer. 0: for ever. */
 function lifetimeFor({ expiresAtMs }: Principal, wantedMs: number, clock: Clock): number {
   if (expiresAtMs === undefined) return wantedMs
@@ -240,11 +244,17 @@ function roleFor(
   return role === '' ? roleOf(principal) : roleFromWire(role)
 }
 
-/** Whether the principal may see and remove a token. A program with a token sees only those for its own folders. */
-function isOwn(principal: Principal, { user, paths }: Pick<AccessToken, 'user' | 'paths'>) {
-  if (principal.verbs.has('manage')) return true
-  const isSeen = principal.token === undefined || paths.every((path) => mayUse(principal, path))
-  return user !== '' && principal.user === user && isSeen
+function limitsFromWire({
+  limitBytes,
+  limitFiles,
+}: {
+  limitBytes?: number | undefined
+  limitFiles?: number | undefined
+}) {
+  return {
+    ...(limitBytes !== undefined && { limitBytes: sizeFromWire(limitBytes, 'limit_bytes') }),
+    ...(limitFiles !== undefined && { limitFiles: sizeFromWire(limitFiles, 'limit_files') }),
+  }
 }
 
 function roleFromWire(text: string): UserRole {
@@ -264,5 +274,11 @@ function tokenToWire(
   token: Omit<AccessToken, 'secretHash' | 'userId'>,
 ): MessageInitShape<typeof TokenSchema> {
   const { paths, share = '', password, ...rest } = token
-  return { ...rest, paths: [...paths], share, hasPassword: password !== undefined }
+  return {
+    ...rest,
+    ...(share !== '' && linkQuota(token)),
+    paths: [...paths],
+    share,
+    hasPassword: password !== undefined,
+  }
 }

@@ -1,5 +1,7 @@
 /** One call of a client, whatever its protocol. */
+
 import { DpsError, TIMER_MS_MAX } from '../../base/index.js'
+import type { Actor, CallerOptions, Scope } from '../../metadata/index.js'
 import {
   callersSpanOf,
   isRequestId,
@@ -10,11 +12,15 @@ import {
 import {
   type Action,
   authorise,
+  callerOf,
   EVERYTHING,
   NOBODY,
   type Principal,
+  partyOf,
+  seesEverything,
   type Verb,
 } from '../access/principal.js'
+import { type AwaitedClient, CallMemory, MemoryBudget } from '../limits/budget.js'
 
 export interface ApiCallInit {
   /** Name for metrics and log lines, for example `NodeService/Status` or `Http/get`. */
@@ -26,6 +32,16 @@ export interface ApiCallInit {
   authenticate(): Principal | Promise<Principal>
   /** The connection on which the call arrived. */
   connection: object
+  /** Without it, a client that stalls keeps its memory. */
+  client?: AwaitedClient | undefined
+  /** Bytes of the request that are in memory, or may arrive before the handler asks for them. @default 0 */
+  arrivingBytes?: number | undefined
+  /**
+   * `always`: the call is never refused, because it costs nothing or its protocol has waited for room.
+   * `twice`: also as a stranger's call while it is authenticated, because its client decides how long that takes.
+   * @default 'once'
+   */
+  admission?: 'once' | 'twice' | 'always' | undefined
   /** The network address of the sender. */
   from: string
   /** Whether the call certainly changes nothing, although its verb allows it. @default false */
@@ -44,28 +60,38 @@ export interface ApiCallInit {
 }
 
 /** Passed to the services behind the API. */
-export interface ServiceOptions {
+export interface ServiceOptions extends CallerOptions {
   /** Aborts when the client disconnects or cancels, the deadline passes, or the node stops. */
   readonly signal: AbortSignal
   readonly requestId: string
   readonly traceId: string
   /** Allows stale reads of the metadata. Set by the runner. */
   onStale?: () => void
+  /** The caller, for commands that the audit log of the cluster records. */
+  actor(): Actor
 }
 
 /** The verbs of calls that change no files. */
 const READING: ReadonlySet<Verb> = new Set(['read', 'guest', 'view'])
 
+/** Belongs to no budget of a server. */
+const UNCOUNTED = new CallMemory(new MemoryBudget(), { name: '' })
+
 export class ApiCall implements Action {
   readonly name: string
   readonly verb: Verb
   readonly connection: object
+  readonly client: AwaitedClient | undefined
+  readonly arrivingBytes: number
+  readonly admission: NonNullable<ApiCallInit['admission']>
   readonly from: string
   readonly isSafe: boolean
   /** Undefined if the call must not get a stale answer. */
   readonly reportStale: ApiCallInit['reportStale']
   /** For the audit log: the name of a changed user, node or other thing without a path. Must not contain secrets. */
   subject = ''
+  /** Set when the call has proposed a command for the audit log of the cluster. Its entries there have this id. */
+  auditId: string | undefined
   readonly options: ServiceOptions
   /** These two are on the clock of `performance.now()`. */
   readonly startedMs: number = performance.now()
@@ -73,10 +99,14 @@ export class ApiCall implements Action {
   deadlineMs: number
   /** `NOBODY` until the call runs. */
   principal: Principal = NOBODY
+  /** Set by the runner. The protocol calls `endAnswer`. */
+  memory = UNCOUNTED
   /** Called by {@link cancel}. Set by the runner. */
   onCancel: ((reason: DpsError) => void) | undefined
   /** The span of the client that contains this call, if it has said so. */
   readonly callersSpan: string | undefined
+  /** Set by a call that may end the rights of its own caller, and must still answer. */
+  outlivesRights = false
   /** Set by the runner. A call that is over can't be cancelled. */
   isOver = false
   /** Returns the error as the caller should get it. Set by the runner, for protocols that send errors themselves. */
@@ -84,7 +114,7 @@ export class ApiCall implements Action {
   readonly #controller = new AbortController()
   readonly #timeoutMs: number | undefined
   #paths: readonly string[]
-  #isFiltered = false
+  #isScoped = false
   #isPublic = false
   #hasExpiringRights = false
 
@@ -93,6 +123,9 @@ export class ApiCall implements Action {
     this.name = name
     this.verb = verb
     this.connection = connection
+    this.client = init.client
+    this.arrivingBytes = init.arrivingBytes ?? 0
+    this.admission = init.admission ?? 'once'
     this.from = init.from
     this.isSafe = init.isSafe ?? false
     this.reportStale = this.isSafe || READING.has(verb) ? init.reportStale : undefined
@@ -101,6 +134,7 @@ export class ApiCall implements Action {
       signal: this.#controller.signal,
       requestId: isRequestId(requestId) ? requestId : newRequestId(),
       traceId: traceIdOf(traceparent) ?? newTraceId(),
+      actor: () => this.#actor(),
     }
     this.callersSpan = callersSpanOf(traceparent)
     this.#paths = paths ?? EVERYTHING
@@ -111,36 +145,60 @@ export class ApiCall implements Action {
         : this.startedMs + Math.min(timeoutMs, TIMER_MS_MAX)
   }
 
+  #actor(): Actor {
+    const { principal, from } = this
+    // Not the id of the request, which the caller chooses.
+    this.auditId ??= newRequestId()
+    return {
+      who: principal.name,
+      account: partyOf(principal, from).name,
+      from,
+      callId: this.auditId,
+    }
+  }
+
   get paths(): readonly string[] {
     return this.#paths
+  }
+
+  /** The folders within which this call must read. Undefined if the caller may see everything. */
+  get scope(): Scope | undefined {
+    return seesEverything(this.principal) ? undefined : this.principal.paths
   }
 
   get isPublic(): boolean {
     return this.#isPublic
   }
 
-  get isFiltered(): boolean {
-    return this.#isFiltered
+  get isScoped(): boolean {
+    return this.#isScoped
   }
 
   /**
    * Adds the paths that the call reads or changes, when they are known only after the request was
    * decoded. @throws like {@link authorise}
    *
-   * @param isFiltered see {@link Action}
+   * @param isScoped see {@link Action}
    */
-  usePaths(paths: readonly string[], isFiltered = false): void {
+  usePaths(paths: readonly string[], isScoped = false): void {
     this.#paths = paths
-    this.#isFiltered = isFiltered
+    this.#isScoped = isScoped
     this.#isPublic = false
-    authorise(this.principal, this)
+    this.authorise()
   }
 
   /** Like {@link usePaths}, for paths at which a bucket allows this call to everybody. */
   usePublicPaths(paths: readonly string[]): void {
     this.#paths = paths
     this.#isPublic = true
+    this.authorise()
+  }
+
+  /** Checks the rights of the principal, and has each command of the call check them again. @throws like {@link authorise} */
+  authorise(): void {
     authorise(this.principal, this)
+    const caller = callerOf(this.principal, this)
+    if (caller !== undefined) this.options.caller = caller
   }
 
   /** Ends the call with `reason`. Its handler learns it from the signal. */

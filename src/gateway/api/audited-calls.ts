@@ -24,12 +24,43 @@ const CONTINUED = new Set([
   'EditService/CopyRange',
   'EditService/SetFileAttributes',
   'EditService/SyncFile',
+  'EditService/LockFile',
 ])
 
 const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNAUTHENTICATED',
   'PERMISSION_DENIED',
 ])
+
+/** Refusals that are part of ordinary work, such as a full quota or a conflict. After other errors, the change may have happened. */
+const ORDINARY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'RESOURCE_EXHAUSTED',
+  'ALREADY_EXISTS',
+  'ABORTED',
+  'NOT_FOUND',
+  'FAILED_PRECONDITION',
+  'INVALID_ARGUMENT',
+])
+
+/** Calls that change many entries one after another. Each of their errors may follow changes. */
+const STEPWISE = new Set([
+  'NamespaceService/PutPath',
+  'NamespaceService/PutContent',
+  'NamespaceService/Copy',
+  'NamespaceService/CancelUploads',
+  'EditService/SaveFiles',
+  'VersionsService/Undo',
+  'VersionsService/EmptyTrash',
+  'HistoryService/RestoreHistory',
+  'HistoryService/ImportHistory',
+  'HistoryService/Purge',
+  'S3/DeleteObjects',
+  'WebDav/copy',
+  'WebDav/move',
+])
+
+/** `put` and `get` try these first, and send the bytes themselves if the node refuses. */
+const TRIED_FIRST = new Set(['NamespaceService/PutPath', 'ContentService/FetchInto'])
 
 const LOGINS = ['Http/login', 'Http/openIdLogin']
 
@@ -40,6 +71,7 @@ export function audit(
   error?: DpsError,
 ): void {
   const isLogin = LOGINS.includes(call.name)
+  if (error !== undefined && !isLogin && isOrdinary(call, error)) return
   // Anybody can cause these failures, so they must not displace the changes.
   const isOfAnybody = isLogin || (isAnonymous(call.principal) && isChange(call))
   const isRefused = error !== undefined && (isOfAnybody || REFUSALS.has(error.code))
@@ -48,16 +80,30 @@ export function audit(
   else if (isLogin || isChange(call)) log.change(audited(call, error?.code ?? 'OK'))
 }
 
+function isOrdinary({ name }: ApiCall, { code, reason }: DpsError): boolean {
+  if (reason === 'NEEDS_UPLOAD' && TRIED_FIRST.has(name)) return true
+  return ORDINARY.has(code) && !STEPWISE.has(name)
+}
+
 function isChange({ verb, isSafe, name }: ApiCall): boolean {
   return CHANGING.has(verb) && !isSafe && !CONTINUED.has(name)
 }
 
 function audited(call: ApiCall, code: AuditedCall['code']): AuditedCall {
-  const { principal, from, name: method, subject, options } = call
+  const { principal, from, name: method, options } = call
+  // People paste a secret in place of its id. A name that names nothing is not worth that risk.
+  const subject = code === 'NOT_FOUND' || code === 'INVALID_ARGUMENT' ? '' : call.subject
   const paths = call.paths === EVERYTHING ? [] : call.paths
   // Before a login, the sender is nobody. The subject is the user who logs in.
   const who = LOGINS.includes(method)
-    ? { who: subject, subject: '' }
+    ? { who: call.subject, subject: '' }
     : { who: principal.name, subject }
-  return { ...who, from, method, paths, code, requestId: options.requestId }
+  const isShared = call.auditId !== undefined && code === 'OK' && !changesMore(method)
+  const entry = { ...who, from, method, paths, code, requestId: options.requestId }
+  return isShared ? { ...entry, callId: call.auditId } : entry
+}
+
+/** An S3 request with a public ACL also creates a bucket or changes an object. The cluster's log has only the ACL. */
+function changesMore(method: string): boolean {
+  return method.startsWith('S3/') && !/Bucket(Policy|Acl)$/.test(method)
 }

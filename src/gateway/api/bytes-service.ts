@@ -1,8 +1,10 @@
 /** The methods of the API that read and write the bytes of files as streams. */
+
 import { DpsError, raceSignal } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { BytesService, WriteBytesRequest } from '../../contract/index.js'
 import type { PutOptions } from '../../drive/index.js'
+import { withRoom } from '../http/body.js'
 import type { NamespaceFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
@@ -16,7 +18,8 @@ export function bytesService(
   namespace: Pick<NamespaceFiles, 'open' | 'putStream'>,
 ): ServiceMethods<typeof BytesService> {
   return {
-    async *readBytes({ path, ...request }, { options }) {
+    async *readBytes({ path, ...request }, call) {
+      const { options } = call
       const at = sizeFromWire(request.at, 'at')
       const content = await namespace.open(path, { ...options, at })
       try {
@@ -26,7 +29,8 @@ export function bytesService(
         const length = Math.min(sizeBytes - offset, wanted)
         yield { cid: formatCid(info.cid), sizeBytes, version: info.version }
         if (length === 0) return
-        for await (const data of content.stream({ ...options, offset, length })) yield { data }
+        const pieces = () => content.stream({ ...options, offset, length })
+        for await (const data of withRoom(pieces, content, call)) yield { data }
       } finally {
         content.close()
       }

@@ -2,6 +2,7 @@
  * The server side of a connection on which a client's unary calls run at the same time. It only
  * reads and writes frames. The calls themselves run like those of every other protocol.
  */
+
 import type { Socket } from 'node:net'
 import { errorToJsonBytes } from '@connectrpc/connect/protocol-connect'
 import { DpsError } from '../../base/index.js'
@@ -13,13 +14,15 @@ import {
   readCall,
   toConnectError,
 } from '../../contract/index.js'
-import { authorise, NOBODY, OWNER, type Principal } from '../access/principal.js'
+import { authorise, NOBODY, OWNER, type Principal, partyOf } from '../access/principal.js'
 import { unmapped } from '../http/addresses.js'
 import { clientGone } from '../http/body.js'
+import { CALL_BYTES, CallMemory, type MemoryBudget } from '../limits/budget.js'
 import { ApiCall } from './api-call.js'
 import type { CallRecorder } from './call-recorder.js'
 import type { CallRunner } from './call-runner.js'
 import type { ApiMethod } from './methods.js'
+import { tooLarge } from './sizes.js'
 
 // When a client doesn't read its answers, the server stops reading its calls.
 const UNSENT_BYTES_MAX = 1024 * 1024
@@ -32,6 +35,7 @@ export interface CallConnectionComponents {
   /** Unary methods by their full name, for example `dps.api.v1.NodeService/Status`. */
   methods: ReadonlyMap<string, ApiMethod>
   runner: CallRunner
+  budget: MemoryBudget
   recorder: Pick<CallRecorder, 'refuseConnection'>
   authenticate(token: string): Principal
 }
@@ -48,6 +52,7 @@ export interface CallConnectionInit {
    * long the server closes it.
    */
   keepAliveTimeoutMs: number
+  /** Lowers the size of each method. */
   requestBytesMax: number
 }
 
@@ -66,6 +71,13 @@ export class CallConnection {
   #principal = NOBODY
   /** Size of the messages of all running calls. */
   #runningBytes = 0
+  /** For the answers that the client has not read. Set with the principal. */
+  #memory: CallMemory | undefined
+  /** Answers since the last flush. */
+  #answeredBytes = 0
+  /** The room for a large frame that is arriving. 0 while the connection waits for it. */
+  #frameBytes: number | undefined
+  readonly #closed = new AbortController()
   #token = ''
   #acceptsStale = false
   #wasIdle = false
@@ -91,12 +103,17 @@ export class CallConnection {
     })
     this.#writer = new CallFrameWriter(socket, {
       onFlushed: () => {
+        this.#answeredBytes = 0
+        this.#countUnsent()
         if (socket.writableLength > UNSENT_BYTES_MAX) socket.pause()
       },
     })
     this.#idleTimer = setInterval(() => this.#checkIdle(), init.keepAliveTimeoutMs)
     this.#limitFrameTime(init.headersTimeoutMs)
-    socket.on('drain', () => this.#resume())
+    socket.on('drain', () => {
+      this.#countUnsent()
+      this.#resume()
+    })
     socket.on('data', (piece: Buffer) => this.#onData(piece))
     // The `close` event follows. Without an error listener, the error would end the process.
     socket.on('error', () => {})
@@ -123,6 +140,37 @@ export class CallConnection {
       return
     }
     if (this.#reader.isWithin) this.#limitFrameTime(this.#init.requestTimeoutMs)
+    this.#reserveFrame()
+  }
+
+  /** Reads a large frame only when there is room for it. */
+  #reserveFrame(): void {
+    const amount = this.#reader.heldFrameBytes
+    const party = this.#memory?.party
+    if (amount <= CALL_BYTES || party === undefined || this.#frameBytes !== undefined) return
+    const { calls } = this.#components.budget
+    const enter = () => {
+      this.#frameBytes = amount
+      calls.add(party, amount)
+    }
+    this.#frameBytes = 0
+    const waiting = calls.acquire({ party, amount, enter }, this.#closed)
+    if (waiting === undefined) return
+    this.#socket.pause()
+    waiting.then(
+      () => this.#resume(),
+      () => {},
+    )
+  }
+
+  #releaseFrame(): void {
+    const bytes = this.#frameBytes
+    this.#frameBytes = undefined
+    if (bytes) this.#components.budget.calls.add(this.#memory!.party, -bytes)
+  }
+
+  #countUnsent(): void {
+    this.#memory?.setUnsent(this.#socket.writableLength + this.#answeredBytes)
   }
 
   #limitFrameTime(timeoutMs: number): void {
@@ -134,17 +182,21 @@ export class CallConnection {
       const isHello = kind === KIND.hello
       this.#token = isHello ? body.toString() : ''
       const principal = isHello ? this.#components.authenticate(this.#token) : NOBODY
-      authorise(principal, { verb: 'self', paths: [] })
+      authorise(principal, { verb: 'read', paths: [] })
       this.#principal = principal
+      this.#memory = new CallMemory(this.#components.budget, partyOf(principal, this.#from), {
+        isAwaited: () => this.#socket.writableLength > 0,
+        disconnect: () => this.#socket.destroy(),
+      })
     } else if (kind === KIND.call) this.#begin(id, body)
     else if (kind === KIND.cancel) this.#cancel(id)
     else if (kind === KIND.acceptStale) this.#acceptsStale = true
     else throw new DpsError('INVALID_ARGUMENT', `api: unknown kind of frame: ${kind}`)
+    this.#releaseFrame()
   }
 
   #onTooLarge(kind: number, id: number): void {
-    const what = `message size is larger than ${this.#messageBytesMax}`
-    const error = new DpsError('RESOURCE_EXHAUSTED', what)
+    const error = tooLarge(this.#messageBytesMax)
     if (this.#principal === NOBODY || kind !== KIND.call) throw error
     this.#writeFailure(id, error)
   }
@@ -163,6 +215,8 @@ export class CallConnection {
       paths: method?.firstPaths ?? [],
       authenticate: () => this.#authenticate(),
       connection: this,
+      arrivingBytes: body.length,
+      admission: this.#frameBytes ? 'always' : 'once',
       from: this.#from,
       isSafe: method?.isSafe,
       reportStale: this.#acceptsStale ? (sinceMs) => this.#writeStale(id, sinceMs) : undefined,
@@ -171,28 +225,39 @@ export class CallConnection {
       timeoutMs: timeoutMs > 0 ? timeoutMs : this.#init.unaryTimeoutMs,
     })
     const work = () => {
-      if (method !== undefined) return method.answer(message, call)
-      throw new DpsError('UNIMPLEMENTED', `api: unknown method ${JSON.stringify(name)}`)
+      if (method === undefined) {
+        throw new DpsError('UNIMPLEMENTED', `api: unknown method ${JSON.stringify(name)}`)
+      }
+      const { requestBytesMax } = method.size
+      if (message.length > requestBytesMax) throw tooLarge(requestBytesMax)
+      return method.answer(message, call)
     }
     this.#running.set(id, call)
     const { length } = body
     this.#runningBytes += length
     if (this.#runningBytes > RUNNING_BYTES_MAX) this.#socket.pause()
     const over = () => {
+      call.memory.endAnswer()
       this.#runningBytes -= length
       this.#resume()
     }
     runner
       .run(call, work)
-      .finally(over)
       .then(
-        (answer) => this.#end(id, call) && this.#writer.write(KIND.answer, id, answer),
+        (answer) => this.#end(id, call) && this.#writeAnswer(id, answer),
         (error) => this.#end(id, call) && this.#writeFailure(id, error),
       )
+      .finally(over)
+  }
+
+  #writeAnswer(id: number, answer: Uint8Array): void {
+    this.#writer.write(KIND.answer, id, answer)
+    this.#answeredBytes += answer.length
+    this.#countUnsent()
   }
 
   #resume(): void {
-    const isFull = this.#runningBytes > RUNNING_BYTES_MAX
+    const isFull = this.#runningBytes > RUNNING_BYTES_MAX || this.#frameBytes === 0
     if (!isFull && this.#socket.writableLength <= UNSENT_BYTES_MAX) this.#socket.resume()
   }
 
@@ -252,6 +317,9 @@ export class CallConnection {
   }
 
   #onClose(): void {
+    this.#closed.abort()
+    this.#releaseFrame()
+    this.#memory?.endAnswer()
     clearInterval(this.#idleTimer)
     clearTimeout(this.#frameTimer)
     for (const id of [...this.#running.keys()]) this.#cancel(id)

@@ -2,22 +2,21 @@
  * The one way that every call takes, whatever its protocol: authenticate, authorise, limit, run,
  * audit, and map the error.
  */
-import { type Clock, DiskFullError, DpsError, systemClock, TIMER_MS_MAX } from '../../base/index.js'
-import { CALLS_MAX, fromConnectError } from '../../contract/index.js'
-import { networkOf } from '../access/login-limits.js'
 import {
-  authorise,
-  isAnonymous,
-  isKnown,
-  type Principal,
-  seesEverything,
-} from '../access/principal.js'
+  type Clock,
+  DiskFullError,
+  DpsError,
+  type Party,
+  systemClock,
+  TIMER_MS_MAX,
+} from '../../base/index.js'
+import { CALLS_MAX, fromConnectError } from '../../contract/index.js'
+import { NOBODY, type Principal, partyOf, seesEverything } from '../access/principal.js'
 import type { StaleReads } from '../access/stale-reads.js'
+import { CALL_BYTES, CallMemory, type MemoryBudget, TooManyError } from '../limits/budget.js'
 import type { ApiCall } from './api-call.js'
 import type { CallRecorder } from './call-recorder.js'
-
-/** Largest number of calls that run at the same time, of all clients together. */
-const ALL_CALLS_MAX = 4096
+import { visibleError } from './visible-errors.js'
 
 /** `isLimited`: the caller may not learn about the files of others. */
 export type ExplainFull = (
@@ -28,11 +27,12 @@ export type ExplainFull = (
 export class CallRunner {
   readonly #explainFull: ExplainFull | undefined
   readonly #recorder: CallRecorder
+  readonly #budget: MemoryBudget
   readonly #clock: Pick<Clock, 'now'>
   readonly #staleReads: StaleReads | undefined
   readonly #running = new Set<ApiCall>()
-  /** Number of running calls by principal, by connection, and for unknown callers by network. */
-  readonly #counts = new Map<object | string, number>()
+  /** Number of running calls by connection. */
+  readonly #counts = new Map<object, number>()
   /** One timer for all calls. It runs at the earliest deadline or before it. */
   #deadlineTimer: NodeJS.Timeout | undefined
   #deadlineMs = 0
@@ -44,10 +44,12 @@ export class CallRunner {
    */
   constructor(
     recorder: CallRecorder,
+    budget: MemoryBudget,
     clock: Pick<Clock, 'now'> = systemClock,
     explainFull?: ExplainFull,
     staleReads?: StaleReads,
   ) {
+    this.#budget = budget
     this.#clock = clock
     this.#explainFull = explainFull
     this.#staleReads = staleReads
@@ -62,12 +64,13 @@ export class CallRunner {
    * rejects at once and doesn't wait for `work`.
    */
   async run<T>(call: ApiCall, work: () => Promise<T>): Promise<T> {
-    call.explain = (error) => this.#explain(error, call.principal)
+    call.explain = (error) => this.#explain(error, call)
     try {
-      const principal = call.authenticate()
+      const principal =
+        call.admission === 'twice' ? this.#authenticateAsStranger(call) : call.authenticate()
       // Without `await` if possible, which most calls would notice.
       call.principal = principal instanceof Promise ? await principal : principal
-      authorise(call.principal, call)
+      call.authorise()
       const { expiresAtMs } = call.principal
       if (expiresAtMs !== undefined) call.limitTo(expiresAtMs - this.#clock.now())
       this.#admit(call)
@@ -77,17 +80,31 @@ export class CallRunner {
     } catch (thrown) {
       const error = fromConnectError(thrown)
       this.#recorder.record(call, error, thrown)
-      throw error instanceof DiskFullError ? await this.#explain(error, call.principal) : error
+      const explained = this.#explain(error, call)
+      throw explained instanceof Promise ? await explained : explained
     } finally {
       call.isOver = true
       this.#leave(call)
     }
   }
 
-  #explain<T>(error: T, principal: Principal): T | Promise<DpsError> {
-    if (!(error instanceof DiskFullError) || this.#explainFull === undefined) return error
+  async #authenticateAsStranger(call: ApiCall): Promise<Principal> {
+    const party = partyOf(NOBODY, call.from)
+    this.#take(party, CALL_BYTES)
+    try {
+      return await call.authenticate()
+    } finally {
+      this.#budget.calls.add(party, -CALL_BYTES)
+    }
+  }
+
+  #explain<T>(error: T, call: ApiCall): T | DpsError | Promise<DpsError> {
+    if (!(error instanceof DpsError)) return error
+    const { principal } = call
     const isLimited = !principal.verbs.has('read') || !seesEverything(principal)
-    return this.#explainFull(error, { isLimited })
+    if (error instanceof DiskFullError && this.#explainFull !== undefined)
+      return this.#explainFull(error, { isLimited })
+    return isLimited ? visibleError(error, call) : error
   }
 
   /** Starts the work, and applies the rules for a node without a quorum. */
@@ -114,12 +131,17 @@ export class CallRunner {
   }
 
   /** Ends the running calls of principals whose rights have ended or changed. */
-  endCallsOf(principals: ReadonlySet<Principal>): void {
+  endCallsOf(principals: Pick<ReadonlySet<Principal>, 'has'>): void {
     for (const call of [...this.#running]) {
-      if (!principals.has(call.principal)) continue
+      if (!principals.has(call.principal) || call.outlivesRights) continue
       const what = `the rights of ${call.principal.name} have changed`
       call.cancel(new DpsError('UNAUTHENTICATED', what, { hint: 'log in again' }))
     }
+  }
+
+  /** Whether a call of this principal runs that goes on after the end of its rights. */
+  isOutlived(principal: Principal): boolean {
+    return [...this.#running].some((call) => call.outlivesRights && call.principal === principal)
   }
 
   /** @throws RESOURCE_EXHAUSTED when too many calls are running. */
@@ -128,39 +150,33 @@ export class CallRunner {
     if (this.#stopReason !== undefined) throw this.#stopReason
     // The client may have disconnected already.
     options.signal.throwIfAborted()
-    const ofPrincipal = this.#counts.get(principal) ?? 0
     const ofConnection = this.#counts.get(connection) ?? 0
-    if (this.#running.size >= ALL_CALLS_MAX) throw tooMany(ALL_CALLS_MAX, 'at once')
-    if (ofPrincipal >= principal.callsMax) {
-      throw tooMany(principal.callsMax, `at once by ${principal.name}`)
-    }
-    if (ofConnection >= CALLS_MAX) throw tooMany(CALLS_MAX, 'at once on one connection')
-    const network = unknownNetworkOf(call)
-    if (network !== undefined) {
-      const ofNetwork = this.#counts.get(network) ?? 0
-      // Unknown callers share a limit. One of them must not keep the others from logging in.
-      const max = principal.callsMax / 2
-      if (ofNetwork >= max) throw tooMany(max, 'at once from your address without a login')
-      this.#counts.set(network, ofNetwork + 1)
-    }
+    if (ofConnection >= CALLS_MAX)
+      throw tooMany(`more than ${CALLS_MAX} calls at once on one connection`)
+    const party = partyOf(principal, call.from)
+    if (call.admission === 'always') this.#budget.calls.add(party, bytesOf(call))
+    else this.#take(party, bytesOf(call))
+    call.memory = new CallMemory(this.#budget, party, call.client)
     this.#running.add(call)
-    this.#counts.set(principal, ofPrincipal + 1)
     this.#counts.set(connection, ofConnection + 1)
     if (call.deadlineMs < Number.POSITIVE_INFINITY) this.#scheduleDeadline(call.deadlineMs)
   }
 
-  #leave(call: ApiCall): void {
-    if (!this.#running.delete(call)) return
-    this.#release(call.principal)
-    this.#release(call.connection)
-    const network = unknownNetworkOf(call)
-    if (network !== undefined) this.#release(network)
+  /** Calls are refused and don't wait, because a call that waits takes this memory too. */
+  #take(party: Party, bytes: number): void {
+    const { calls } = this.#budget
+    if (!calls.fits(party, bytes)) {
+      throw tooMany(`too many calls at once by ${party.member ?? party.name}`)
+    }
+    calls.add(party, bytes)
   }
 
-  #release(key: object | string): void {
-    const count = this.#counts.get(key)! - 1
-    if (count === 0) this.#counts.delete(key)
-    else this.#counts.set(key, count)
+  #leave(call: ApiCall): void {
+    if (!this.#running.delete(call)) return
+    const count = this.#counts.get(call.connection)! - 1
+    if (count === 0) this.#counts.delete(call.connection)
+    else this.#counts.set(call.connection, count)
+    this.#budget.calls.add(call.memory.party, -bytesOf(call))
   }
 
   #untilCancelled<T>(call: ApiCall, work: () => Promise<T>): Promise<T> {
@@ -170,7 +186,11 @@ export class CallRunner {
         this.#leave(call)
         reject(reason)
       }
-      work().then(resolve, reject)
+      const working = work()
+      // Not when the call is cancelled: a client could begin any amount of work by cancelling it at once.
+      const endWork = () => call.memory.endWork()
+      working.then(endWork, endWork)
+      working.then(resolve, reject)
     })
   }
 
@@ -196,13 +216,13 @@ export class CallRunner {
   }
 }
 
-function unknownNetworkOf({ principal, from }: ApiCall): string | undefined {
-  if (isKnown(principal) && !isAnonymous(principal)) return undefined
-  return `${principal.name} ${principal.callsMax} ${networkOf(from)}`
+function bytesOf({ arrivingBytes }: ApiCall): number {
+  return Math.max(CALL_BYTES, arrivingBytes)
 }
 
-function tooMany(max: number, where: string): DpsError {
-  return new DpsError('RESOURCE_EXHAUSTED', `api: more than ${max} calls ${where}`, {
+function tooMany(what: string): DpsError {
+  return new TooManyError(`api: ${what}`, {
     hint: 'wait until some of them have ended',
+    retryAfterS: 1,
   })
 }

@@ -1,18 +1,28 @@
 /** The methods of the API that are about the cluster and its members. */
 
+import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import type { ClusterService } from '../../contract/index.js'
 import { kindOf } from '../../metadata/index.js'
-import type { AddedSpace, ClusterControl } from '../services.js'
+import type { AddedSpace, AuthorityControl, ClusterControl } from '../services.js'
+import { newAuthority } from '../tls/certificates.js'
+import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 
-export function clusterService({
-  cluster,
-  addedSpace,
-}: {
+export interface ClusterServiceComponents {
   cluster: ClusterControl
   addedSpace: AddedSpace
-}): ServiceMethods<typeof ClusterService> {
+  authorities: AuthorityControl
+  clock?: Clock
+}
+
+/** @param ownHosts returns the names of this machine for which a new authority should be able to sign */
+export function clusterService(
+  { cluster, addedSpace, authorities, clock = systemClock }: ClusterServiceComponents,
+  ownHosts: () => string[],
+): ServiceMethods<typeof ClusterService> {
+  const createAuthority = (hosts: readonly string[]) =>
+    newAuthority([...hosts, ...ownHosts()], clock.now())
   return {
     async clusterStatus(_, { options }) {
       const status = await cluster.status(options)
@@ -28,7 +38,24 @@ export function clusterService({
       const invitation = await cluster.invite(options, call.options)
       return { ...invitation, expires: new Date(invitation.expiresAtMs).toISOString() }
     },
-    async join({ token, importUnder, kind, capacityBytes }, { options }) {
+    async listInvitations(_, { options }) {
+      const all = await cluster.invitations(options)
+      return {
+        invitations: all.map(({ id, expiresAtMs, usesMax, usedBy, createdBy }) => ({
+          id,
+          expires: new Date(expiresAtMs).toISOString(),
+          usesLeft: usesMax - usedBy.length,
+          createdBy,
+          usedBy: [...usedBy],
+        })),
+      }
+    },
+    async removeInvitation({ id }, { options }) {
+      await cluster.endInvitation(id, options)
+      return {}
+    },
+    async join({ token, importUnder, kind, capacityBytes }, call) {
+      const { options } = outliving(call)
       const outcome = await cluster.join(token, {
         ...options,
         kind: kindOf(kind),
@@ -39,19 +66,45 @@ export function clusterService({
       const usableBytes = await addedSpace(options).catch(() => undefined)
       return { ...outcome, ...(usableBytes !== undefined && { usableBytes }) }
     },
-    async leave({ force }, { options }) {
+    async leave({ force }, call) {
+      const { options } = outliving(call)
       const outcome = await cluster.leave({ force, ...options })
       return { ...outcome, examples: [...outcome.examples] }
     },
     onlyCopies: (_, { options }) => cluster.onlyCopies(options),
     promote: ({ peer }, { options }) => cluster.promote(peer, options),
     demote: ({ peer }, { options }) => cluster.demote(peer, options),
-    remove: ({ peer, force, dryRun }, { options }) =>
-      cluster.remove(peer, { force, dryRun, ...options }),
+    async remove({ peer, force, dryRun, lost, keepAccess }, call) {
+      const { options } = dryRun ? call : outliving(call)
+      if (lost && keepAccess) {
+        throw new DpsError('INVALID_ARGUMENT', "a lost node can't keep its access")
+      }
+      const revocation = lost ? 'everything' : keepAccess ? 'invitations' : 'owner'
+      const removal = await cluster.remove(peer, { force, dryRun, revocation, ...options })
+      if (!lost || dryRun) return removal
+      // Without the caller's credential, which the removal has checked, and may have ended.
+      const { caller: _, ...unchecked } = options
+      // The authority is retired. Its successor is created now, so that the caller can tell people of it.
+      const { current, former } = await authorities.names(unchecked)
+      if (!current && former.length > 0) await authorities.open(createAuthority, unchecked)
+      return { ...removal, authorities: await authorities.names(unchecked) }
+    },
+    showAuthority: (_, { options }) => authorities.names(options),
+    async replaceAuthority(_, { options }) {
+      await authorities.replace(createAuthority, options)
+      return authorities.names(options)
+    },
     transfer: ({ peer }, { options }) => cluster.transfer(peer, options),
-    async recover({ force }, { options }) {
+    async recover({ force }, call) {
+      const { options } = outliving(call)
       const outcome = await cluster.recover({ force, ...options })
       return { ...outcome, lost: [...outcome.lost], warnings: [...outcome.warnings] }
     },
   }
+}
+
+/** A change of the members can end the token or login of its caller. It must still run to its end, and answer. */
+function outliving(call: ApiCall): ApiCall {
+  call.outlivesRights = true
+  return call
 }

@@ -2,7 +2,6 @@
 import { DpsError } from '../../base/index.js'
 import type { DurabilityService } from '../../contract/index.js'
 import { kindOf } from '../../metadata/index.js'
-import { seesEverything } from '../access/principal.js'
 import type {
   BalanceControl,
   ClusterControl,
@@ -12,6 +11,7 @@ import type {
   PolicyControl,
   ScrubControl,
 } from '../services.js'
+import type { ApiCall } from './api-call.js'
 import { sizeFromWire, verifyEventToWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
@@ -43,7 +43,8 @@ export function durabilityService({
       if (health !== undefined) return health
       throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
     },
-    listEndangeredFiles: ({ path }, { options }) => copies.endangered(path || '/', options),
+    listEndangeredFiles: ({ path }, { options, scope }) =>
+      copies.endangered(path || '/', { ...options, scope }),
     async balanceStatus(_, { options }) {
       const status = await balancer.status(options)
       if (status !== undefined) return status
@@ -55,8 +56,10 @@ export function durabilityService({
       return { nodes: copies.nodes() }
     },
     drainNode: ({ node }, { options }) => drains.drain(node, options),
-    listPolicies: async (_, { options }) => ({ policies: await policies.list(options) }),
-    showPolicy: ({ name }, { options }) => policies.show(name, options),
+    listPolicies: async (_, call) => ({
+      policies: (await policies.list(call.options)).map((policy) => policyFor(call, policy)),
+    }),
+    showPolicy: async ({ name }, call) => policyFor(call, await policies.show(name, call.options)),
     estimateRoom: async ({ peerId, sizeBytes }, { options }) => ({
       usableBytes: await policies.additionalBytes(
         peerId,
@@ -65,13 +68,14 @@ export function durabilityService({
       ),
     }),
     setPolicy: ({ name, ...policy }, { options }) => policies.set(name, policy, options),
-    applyPolicy: async ({ path, policy, version }, { principal, options }) => {
+    applyPolicy: async ({ path, policy, version }, call) => {
+      const { options } = call
       const applied = await policies.apply(path, policy, {
         ...versionFromWire(version),
         ...options,
       })
       // It would tell that somebody else has the same bytes.
-      if (!seesEverything(principal)) return applied
+      if (call.scope !== undefined) return policyFor(call, applied)
       const heldBack = await policies.heldBack(path, options)
       return { ...applied, ...(heldBack && { heldBack }) }
     },
@@ -104,4 +108,20 @@ export function durabilityService({
       return cluster.setNode(node, changes, options)
     },
   }
+}
+
+/** The number of files with a policy counts everybody's. The exact free space would show whether a put was deduplicated. */
+function policyFor<P extends { files: number; usableBytes?: number }>(
+  { scope }: ApiCall,
+  policy: P,
+): P {
+  if (scope === undefined) return policy
+  const { usableBytes } = policy
+  return { ...policy, files: 0, ...(usableBytes && { usableBytes: roughly(usableBytes) }) }
+}
+
+/** Rounds down to three significant bits, so by less than a fifth. */
+function roughly(bytes: number): number {
+  const step = 2 ** Math.max(0, Math.floor(Math.log2(bytes)) - 2)
+  return Math.floor(bytes / step) * step
 }

@@ -11,8 +11,14 @@ import type {
   WrittenRangeSchema,
 } from '../../contract/index.js'
 import type { Handle } from '../../drive/index.js'
-import { END_OF_FILE, type FileLock, type LockKind } from '../../metadata/index.js'
-import { authorise } from '../access/principal.js'
+import {
+  type Caller,
+  END_OF_FILE,
+  type FileLock,
+  type LockKind,
+  movedAway,
+} from '../../metadata/index.js'
+import { authorise, mayUse, partyOf } from '../access/principal.js'
 import type { FileEditing } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
@@ -31,18 +37,21 @@ type LastChanges = WireAttributes & { ranges: readonly WrittenRange[] }
 type WrittenRange = Pick<MessageShape<typeof WrittenRangeSchema>, 'offset' | 'data'>
 
 export function editService(editing: FileEditing): ServiceMethods<typeof EditService> {
-  const opened = ({ handle, created }: { handle: Handle; created: boolean }): Opened => ({
+  const opened = (
+    { handle, created }: { handle: Handle; created: boolean },
+    call: ApiCall,
+  ): Opened => ({
     handle: handle.id,
-    file: stateOf(handle),
+    file: stateOf(handle, call),
     created,
   })
   const own = (id: number, { principal }: ApiCall) => editing.handle(id, principal.name)
   const reads = (id: number, call: ApiCall) => authorised(own(id, call), call)
   const writes = (id: number, call: ApiCall) => {
-    const handle = authorised(editing.writable(id, call.principal.name), call)
+    reads(id, call)
     // A reader may close a file, but no longer change one that was opened as a writer.
     authorise(call.principal, { verb: 'write', paths: call.paths })
-    return handle
+    return editing.writable(id, call.principal.name, { caller: writerOf(call) })
   }
   const setAttributes = (id: number, given: WireAttributes, call: ApiCall) => {
     const attributes = attributesFromWire(given)
@@ -60,16 +69,22 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       throw error
     }
     await editing.close(handle)
-    return stateOf(handle)
+    return stateOf(handle, call)
   }
   const save = async (
     client: string,
     { path, data, version, ...given }: SavedFile,
     call: ApiCall,
   ) => {
-    const owner = call.principal.name
     const attributes = attributesFromWire(given)
-    const options = { client, owner, canWrite: true, create: true, truncate: true, attributes }
+    const options = {
+      client,
+      ...ownerOf(call),
+      canWrite: true,
+      create: true,
+      truncate: true,
+      attributes,
+    }
     const { handle } = await editing.open(
       path,
       { ...options, ...versionFromWire(version) },
@@ -80,12 +95,17 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
   }
   return {
     openRead: async ({ client, path }, call) =>
-      opened(await editing.open(path, { client, owner: call.principal.name }, call.options)),
+      opened(await editing.open(path, { client, ...ownerOf(call) }, call.options), call),
     async openWrite({ path, mode, uid, gid, version, ...options }, call) {
       const attributes = attributesFromWire({ mode, uid, gid })
-      const owner = call.principal.name
-      const all = { ...options, ...versionFromWire(version), attributes, owner, canWrite: true }
-      return opened(await editing.open(path, all, call.options))
+      const all = {
+        ...options,
+        ...versionFromWire(version),
+        attributes,
+        ...ownerOf(call),
+        canWrite: true,
+      }
+      return opened(await editing.open(path, all, call.options), call)
     },
     async readFile({ handle, offset, length }, call) {
       const { file } = reads(handle, call).named
@@ -94,7 +114,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     async writeFile({ handle: id, ranges }, call) {
       const handle = writes(id, call)
       const offset = await write(handle, ranges, editing)
-      return { ...stateOf(handle), offset }
+      return { ...stateOf(handle, call), offset }
     },
     async resizeFile({ handle: id, sizeBytes, growOnly }, call) {
       const handle = writes(id, call)
@@ -102,7 +122,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       const size = sizeFromWire(sizeBytes, 'size_bytes')
       await editing.checkRoom(handle, size)
       if (!growOnly || size > file.sizeBytes) file.resize(size)
-      return stateOf(handle)
+      return stateOf(handle, call)
     },
     async zeroRange({ handle: id, keepSize, ...range }, call) {
       const handle = writes(id, call)
@@ -112,7 +132,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       const length = keepSize ? Math.min(wanted, file.sizeBytes - offset) : wanted
       await editing.checkRoom(handle, offset + length)
       if (length > 0) await file.write(offset, [{ length }])
-      return stateOf(handle)
+      return stateOf(handle, call)
     },
     async copyRange({ fromHandle, handle: id, ...range }, call) {
       const handle = writes(id, call)
@@ -122,25 +142,25 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       const length = sizeFromWire(range.length, 'length')
       await editing.checkRoom(handle, offset + length)
       await handle.named.file.copyFrom(source, from, offset, length)
-      return stateOf(handle)
+      return stateOf(handle, call)
     },
     setFileAttributes({ handle: id, ...given }, call) {
       const handle = writes(id, call)
       setAttributes(id, given, call)
-      return stateOf(handle)
+      return stateOf(handle, call)
     },
-    statFile: ({ handle }, call) => stateOf(reads(handle, call)),
+    statFile: ({ handle }, call) => stateOf(reads(handle, call), call),
     async syncFile({ handle: id, ...given }, call) {
       const handle = reads(id, call)
       setAttributes(id, given, call)
       await editing.sync(handle)
-      return stateOf(handle)
+      return stateOf(handle, call)
     },
     async closeFile({ handle: id, discard, ...changes }, call) {
       const handle = own(id, call)
       if (!discard) return await close(handle, changes, call)
       await editing.close(handle, { discard })
-      return stateOf(handle)
+      return stateOf(handle, call)
     },
     async saveFiles({ client, saved }, call) {
       // Each file listens while it is opened.
@@ -162,12 +182,16 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
         wantedLock(request, call),
         options,
       )
-      return { state, file: stateOf(handle), ...(conflict && { conflict: lockToWire(conflict) }) }
+      return {
+        state,
+        file: stateOf(handle, call),
+        ...(conflict && { conflict: lockToWire(conflict) }),
+      }
     },
     async unlockFile(request, call) {
       const handle = own(request.handle, call)
       await editing.unlock(handle, kindOf(request), wantedLock(request, call))
-      return stateOf(handle)
+      return stateOf(handle, call)
     },
     async testLock(request, call) {
       const handle = reads(request.handle, call)
@@ -190,8 +214,12 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       }
       return editing.setUserAttribute(path, attribute, call.options)
     },
-    keepOpen: ({ client }, call) => editing.keepOpen(client, call.principal.name),
+    keepOpen: ({ client }, call) => editing.keepOpen(client, ownerOf(call)),
   }
+}
+
+function ownerOf({ principal, from }: ApiCall) {
+  return { owner: principal.name, party: partyOf(principal, from) }
 }
 
 /** Returns the offset of the first range. */
@@ -204,7 +232,8 @@ async function write(
   const { file } = named
   const offsets = ranges.map(({ offset }) => sizeFromWire(offset, 'offset'))
   const ends = ranges.map(({ data }, i) => (appends ? file.sizeBytes : offsets[i]!) + data.length)
-  await editing.checkRoom(handle, Math.max(0, ...ends))
+  const writtenBytes = ranges.reduce((sum, { data }) => sum + data.length, 0)
+  await editing.checkRoom(handle, Math.max(0, ...ends), writtenBytes)
   const first = appends ? file.sizeBytes : (offsets[0] ?? 0)
   for (const [i, { data }] of ranges.entries()) {
     const at = appends ? file.sizeBytes : offsets[i]!
@@ -222,11 +251,21 @@ function compact(data: Uint8Array): Uint8Array {
 
 /**
  * Checks the rights for each use of an open file, because they may have changed since it was opened, and the file may
- * have moved. A removed file has no path, so the path at which it was opened counts.
+ * have moved. A removed file has no path, so its last path counts.
  */
 function authorised(handle: Handle, call: ApiCall): Handle {
-  call.usePaths([handle.named.path || handle.openedPath])
+  if (!mayUse(call.principal, lastPathOf(handle))) throw movedAway()
+  call.usePaths([lastPathOf(handle)])
   return handle
+}
+
+function lastPathOf({ named }: Handle): string {
+  return named.path || named.formerPath || '/'
+}
+
+/** Closing a file needs only the right to read, but its last changes need more. */
+function writerOf({ options: { caller } }: ApiCall): Caller | undefined {
+  return caller && { ...caller, needs: 'write' }
 }
 
 type LockRequest = MessageShape<typeof LockFileRequestSchema>
@@ -252,7 +291,10 @@ function lockToWire({ owner, isExclusive, start, end }: FileLock) {
   return { owner: owner.slice(owner.indexOf(' ') + 1), exclusive: isExclusive, start, end: wireEnd }
 }
 
-function stateOf({ named: { file, path, quotaFolder } }: Handle): State {
+/** Tells nothing about a file that has left the caller's folders. */
+function stateOf(handle: Handle, { principal }: ApiCall): State {
+  if (!mayUse(principal, lastPathOf(handle))) return {}
+  const { file, path, quotaFolder } = handle.named
   const { committed, sizeBytes, isChanged, attributes } = file
   const { version, cid } = committed
   return {

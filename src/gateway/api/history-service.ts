@@ -11,6 +11,8 @@ import { versionFromWire } from './namespace-codec.js'
 
 /** Keeps the answer to a purge below the limit of a message. */
 const LISTED_MAX = 10_000
+/** The totals of a block count everybody's files. */
+const NO_TOTALS = { files: 0, folders: 0, links: 0, sizeBytes: 0 }
 
 export function historyService(
   history: HistoryControl,
@@ -18,22 +20,23 @@ export function historyService(
   copies: Pick<CopiesControl, 'failuresToleratedBy'>,
 ): ServiceMethods<typeof HistoryService> {
   return {
-    async *listBlocks(request, { options }) {
+    async *listBlocks(request, { options, scope }) {
       const before = sizeFromWire(request.before, 'before')
       const limit = sizeFromWire(request.limit, 'limit')
       const range = { ...(before > 0 && { before }), ...(limit > 0 && { limit }) }
       for await (const page of history.list({ ...range, ...options })) {
-        yield { blocks: page.map(blockToWire) }
+        yield { blocks: page.map((block) => ({ ...blockToWire(block), ...(scope && NO_TOTALS) })) }
       }
     },
-    async showBlock(request, { options }) {
+    async showBlock(request, { options, scope }) {
       const block = await history.show(request.block, options)
+      if (scope !== undefined) return { block: { ...blockToWire(block), ...NO_TOTALS } }
       return { block: blockToWire(block), note: block.note }
     },
-    async *diffBlocks(request, { options }) {
+    async *diffBlocks(request, { options, scope }) {
       const before = sizeFromWire(request.before, 'before')
       const after = sizeFromWire(request.after, 'after')
-      for await (const changes of history.diff(before, after, options)) {
+      for await (const changes of history.diff(before, after, { ...options, scope })) {
         yield { changes: changes.map((change) => ({ from: '', ...change })) }
       }
     },

@@ -1,4 +1,5 @@
 /** The methods of the API's services, independent of the protocol of a call. */
+
 import {
   create,
   type DescMessage,
@@ -15,8 +16,9 @@ import {
 } from '@bufbuild/protobuf'
 import { MethodOptions_IdempotencyLevel } from '@bufbuild/protobuf/wkt'
 import { DpsError } from '../../base/index.js'
-import { canSee, EVERYTHING, mayUse, seesEverything, type Verb } from '../access/principal.js'
+import { EVERYTHING, type Verb } from '../access/principal.js'
 import type { ApiCall } from './api-call.js'
+import { checkItems, type MethodSize, sizeOf } from './sizes.js'
 
 /** The implementation of a service. Each method gets the decoded request and the call. */
 export type ServiceMethods<S extends DescService> = {
@@ -48,38 +50,38 @@ type MethodOf<M extends DescMethod> =
  * everything, so people who may use only some folders can't call it.
  */
 export type ServiceRights<S extends DescService> = {
-  readonly [M in keyof S['method']]:
-    | Verb
-    | MethodRights<S['method'][M]['input'], S['method'][M]['output']>
+  readonly [M in keyof S['method']]: Verb | MethodRights<S['method'][M]['input']>
 }
 
-interface MethodRights<I extends DescMessage, O extends DescMessage> {
+interface MethodRights<I extends DescMessage> {
   readonly verb: Verb
   paths(request: MessageShape<I>): readonly string[]
   /**
-   * Removes from an answer what a person who may use only some folders must not see. With it, such a person may
-   * also ask for the folders above.
+   * True if the method reads only within `call.scope`. Then people who may use only some folders may also ask for the
+   * folders that lead to theirs.
    */
-  visible?(answer: MessageShape<O>, canSee: CanSee, mayUse: CanSee): MessageInitShape<O>
+  readonly isScoped?: true
 }
-
-/** Whether the caller has a right for this path. */
-export type CanSee = (path: string) => boolean
 
 type AnyMessage = MessageShape<DescMessage>
 type Run = (request: AnyMessage, call: ApiCall) => unknown
+
+/** Unknown fields would take a hundred times their size. */
+export const BINARY_OPTIONS = { readUnknownFields: false }
 
 export class ApiMethod {
   /** Name for metrics and log lines: `NodeService/Status`. */
   readonly name: string
   readonly desc: DescMethod
   readonly verb: Verb
-  readonly #rights: MethodRights<DescMessage, DescMessage> | undefined
+  readonly size: MethodSize
+  readonly #rights: MethodRights<DescMessage> | undefined
   readonly #run: Run
 
-  constructor(desc: DescMethod, rights: Verb | MethodRights<DescMessage, DescMessage>, run: Run) {
+  constructor(desc: DescMethod, rights: Verb | MethodRights<DescMessage>, run: Run) {
     this.name = `${desc.parent.name}/${desc.name}`
     this.desc = desc
+    this.size = sizeOf(this.name)
     this.verb = typeof rights === 'string' ? rights : rights.verb
     this.#rights = typeof rights === 'string' ? undefined : rights
     this.#run = run
@@ -106,28 +108,39 @@ export class ApiMethod {
 
   /** Returns a message or a promise of it; for a stream an async iterable. */
   invoke(request: AnyMessage, call: ApiCall): unknown {
-    const { paths, visible } = this.#rights ?? {}
+    const { paths, isScoped } = this.#rights ?? {}
     if (!this.isSafe) call.subject = subjectOf(request)
-    if (paths !== undefined) call.usePaths(paths(request), visible !== undefined)
-    const answer = this.#run(request, call)
-    if (visible === undefined || seesEverything(call.principal)) return answer
-    const { principal } = call
-    const rights = [canSee, mayUse].map((has) => (path: string) => has(principal, path))
-    const limited = (message: unknown) =>
-      visible(create(this.desc.output, message as AnyMessage), rights[0]!, rights[1]!)
-    return this.isUnary ? limitedAnswer(answer, limited) : limitedStream(answer, limited)
+    if (paths !== undefined) call.usePaths(paths(request), isScoped)
+    return this.#runWithRoom(request, call)
   }
 
   /** Answers a unary call whose messages are binary. The bytes of `message` are decoded at once. */
   async answer(message: Uint8Array, call: ApiCall): Promise<Uint8Array> {
     const { output } = this.desc
-    const answer = await this.invoke(this.#decode(message), call)
+    checkItems(message, this.size)
+    const request = this.#decode(message)
+    const waiting = call.memory.reserveRequest(this.size.workBytes, call.options)
+    if (waiting !== undefined) await waiting
+    const answer = await this.invoke(request, call)
     return toBinary(output, create(output, answer as MessageInitShape<DescMessage>))
+  }
+
+  /** Runs the method as soon as there is memory for its answer. */
+  #runWithRoom(request: AnyMessage, call: ApiCall): unknown {
+    const { answerBytes } = this.size
+    const bytes = typeof answerBytes === 'number' ? answerBytes : answerBytes(request as never)
+    const waiting = call.memory.reserveAnswer(bytes, call.options)
+    if (waiting === undefined) return this.#run(request, call)
+    const answer = waiting.then(() => this.#run(request, call))
+    if (this.isUnary) return answer
+    // The stream may be closed before it is read.
+    answer.catch(() => {})
+    return laterStream(answer)
   }
 
   #decode(bytes: Uint8Array): AnyMessage {
     try {
-      return fromBinary(this.desc.input, bytes)
+      return fromBinary(this.desc.input, bytes, BINARY_OPTIONS)
     } catch (cause) {
       const what = `api: not a message of ${this.desc.name}`
       throw new DpsError('INVALID_ARGUMENT', what, { cause })
@@ -145,12 +158,8 @@ function subjectOf(request: AnyMessage): string {
   return found.find((value) => typeof value === 'string' && value !== '')?.toString() ?? ''
 }
 
-async function limitedAnswer(answer: unknown, limited: (message: unknown) => unknown) {
-  return limited(await answer)
-}
-
-async function* limitedStream(answers: unknown, limited: (message: unknown) => unknown) {
-  for await (const message of answers as AsyncIterable<unknown>) yield limited(message)
+async function* laterStream(answers: Promise<unknown>) {
+  yield* (await answers) as AsyncIterable<unknown>
 }
 
 export function methodsOf<S extends DescService>(

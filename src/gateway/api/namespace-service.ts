@@ -1,6 +1,7 @@
 /** The methods of the API that read and change files and folders by path. */
 import { parseCid } from '../../content/index.js'
 import type { NamespaceService } from '../../contract/index.js'
+import { isInScope } from '../../metadata/index.js'
 import type { CopiesControl, NamespaceFiles, QuotaControl } from '../services.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
@@ -58,7 +59,12 @@ export function namespaceService({
       await quotas.set(path, sizeFromWire(limitBytes, 'limit_bytes'), options)
       return {}
     },
-    listQuotas: async (_, { options }) => ({ quotas: await quotas.list(options) }),
+    cancelUploads: async ({ path }, { options }) => ({
+      uploads: await quotas.cancelUploads(path, options),
+    }),
+    listQuotas: async (_, { options, scope }) => ({
+      quotas: (await quotas.list(options)).filter(({ path }) => isInScope(scope, path)),
+    }),
     putContent({ cid, path, policy, ttlMs, version }, call) {
       const options = {
         ...versionFromWire(version),
@@ -84,9 +90,11 @@ export function namespaceService({
     },
     async statPath({ path, stale, ...request }, call) {
       const at = sizeFromWire(request.at, 'at')
-      const stat = await namespace.stat(path, { ...call.options, stale, at })
-      const failuresTolerated =
-        stat.cid && (await copies.failuresToleratedBy(stat.cid, call.options))
+      const { scope } = call
+      const stat = await namespace.stat(path, { ...call.options, stale, at, scope })
+      const tolerated = stat.cid && (await copies.failuresToleratedBy(stat.cid, call.options))
+      // Spare copies may be those of somebody else who has the same bytes.
+      const failuresTolerated = scope === undefined || tolerated === -1 ? tolerated : undefined
       const { policy, policyFrom, holders, pendingHolders, notKept } = stat
       return {
         entry: pathEntryToWire(stat),
@@ -105,6 +113,7 @@ export function namespaceService({
         changedSince: sizeFromWire(changedSince, 'changed_since'),
         folderSizes,
         copies,
+        scope: call.scope,
         ...(after !== '' && { after }),
         ...(sizeFromWire(limit, 'limit') > 0 && { limit }),
         ...call.options,
@@ -114,7 +123,10 @@ export function namespaceService({
     async *searchPaths({ text, path, limit, stale, newest, cid }, call) {
       const content = cid === '' ? {} : { cid: parseCid(cid) }
       const options = { stale, newest, ...content, limit: limit || SEARCH_RESULTS, ...call.options }
-      for await (const page of namespace.search(text, path || '/', options)) {
+      for await (const page of namespace.search(text, path || '/', {
+        ...options,
+        scope: call.scope,
+      })) {
         yield { entries: page.map(pathEntryToWire) }
       }
     },
@@ -123,7 +135,7 @@ export function namespaceService({
         clusterId: since.clusterId,
         index: sizeFromWire(since.index, 'since.index'),
       }
-      const options = { ...(position && { since: position }), ...call.options }
+      const options = { ...(position && { since: position }), scope: call.scope, ...call.options }
       for await (const { changes, ...page } of namespace.follow(options)) {
         yield { ...page, changes: changes.map((change) => ({ from: '', ...change })) }
       }

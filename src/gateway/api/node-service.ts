@@ -10,7 +10,7 @@ const STOP_DELAY_MS = 50
 export function nodeService(node: NodeControl): ServiceMethods<typeof NodeService> {
   return {
     id: (_, { options }) => node.id(options),
-    status: (_, { options }) => node.status(options),
+    status: (_, { options, scope }) => node.status({ ...options, scope }),
     stop() {
       setTimeout(() => node.stop(), STOP_DELAY_MS)
       return {}

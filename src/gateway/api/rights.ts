@@ -1,5 +1,5 @@
 /**
- * The verb of each API method, the paths that it uses, and what of its answer a person with a few folders may see.
+ * The verb of each API method, and the paths that it uses.
  * Each call is checked against this. A new method doesn't compile without its line here.
  */
 
@@ -20,23 +20,15 @@ import type {
 } from '../../contract/index.js'
 import type { Health, ServerReflection } from './grpc/codec.js'
 import type { ServiceRights } from './methods.js'
-import { visibleChanges, visibleEntries, visiblePage } from './visible.js'
 
 /** For methods that show nothing of the files. */
 const nothing = { paths: () => [] }
+/** For methods that answer with what is in the caller's scope, and take no path. */
+const ownFolders = { paths: () => ['/'], isScoped: true } as const
 
 export const NODE_RIGHTS: ServiceRights<typeof NodeService> = {
   id: { verb: 'read', ...nothing },
-  status: {
-    verb: 'read',
-    ...nothing,
-    // Problems can name files, and the sums count those of other people.
-    visible: ({ health, past: _past, space: _space, ...status }, canSee) => ({
-      ...status,
-      publicBuckets: status.publicBuckets.filter(({ path }) => canSee(path)),
-      ...(health && { health: { ...health, problems: [] } }),
-    }),
-  },
+  status: { verb: 'read', ...nothing },
   stop: 'manage',
   swarmPeers: 'read',
   swarmAddrs: 'read',
@@ -44,7 +36,8 @@ export const NODE_RIGHTS: ServiceRights<typeof NodeService> = {
   swarmDisconnect: 'manage',
   findProviders: 'read',
   provide: 'write',
-  ping: 'read',
+  // The node would dial any address for the caller.
+  ping: 'manage',
   diagnose: 'manage',
   // Errors can name any path.
   listWorkers: 'manage',
@@ -79,6 +72,8 @@ export const BYTES_RIGHTS: ServiceRights<typeof BytesService> = {
 export const CLUSTER_RIGHTS: ServiceRights<typeof ClusterService> = {
   clusterStatus: { verb: 'read', ...nothing },
   invite: 'manage',
+  listInvitations: 'manage',
+  removeInvitation: 'manage',
   join: 'manage',
   leave: 'manage',
   onlyCopies: 'read',
@@ -87,18 +82,13 @@ export const CLUSTER_RIGHTS: ServiceRights<typeof ClusterService> = {
   remove: 'manage',
   transfer: 'manage',
   recover: 'manage',
+  showAuthority: 'manage',
+  replaceAuthority: 'manage',
 }
 
 export const DURABILITY_RIGHTS: ServiceRights<typeof DurabilityService> = {
   repairStatus: 'read',
-  listEndangeredFiles: {
-    verb: 'read',
-    paths: ({ path }) => [path || '/'],
-    // `unlisted` counts files of the whole cluster.
-    visible: ({ files }, _, mayUse) => ({
-      files: files.filter(({ path }) => path !== '' && mayUse(path)),
-    }),
-  },
+  listEndangeredFiles: { verb: 'read', paths: ({ path }) => [path || '/'], isScoped: true },
   balanceStatus: 'read',
   balance: 'manage',
   listNodes: 'read',
@@ -138,9 +128,13 @@ export const ACCESS_RIGHTS: ServiceRights<typeof AccessService> = {
   setUser: 'manage',
   removeUser: 'manage',
   // Everybody has their own tokens. The methods limit them to those of the caller.
-  listTokens: { verb: 'self', ...nothing },
+  listTokens: { verb: 'read', ...nothing },
   createToken: { verb: 'self', ...nothing },
   addPasskey: { verb: 'self', ...nothing },
+  removePasskey: { verb: 'self', ...nothing },
+  showAccount: { verb: 'self', ...nothing },
+  changePassword: { verb: 'self', ...nothing },
+  endLogin: { verb: 'self', ...nothing },
   setLink: { verb: 'self', ...nothing },
   removeToken: { verb: 'self', ...nothing },
   listAudit: 'manage',
@@ -149,19 +143,9 @@ export const ACCESS_RIGHTS: ServiceRights<typeof AccessService> = {
 const everything = { paths: () => ['/'] }
 
 export const HISTORY_RIGHTS: ServiceRights<typeof HistoryService> = {
-  listBlocks: {
-    verb: 'read',
-    ...everything,
-    visible: ({ blocks }) => ({
-      blocks: blocks.map((block) => ({ ...block, files: 0, folders: 0, links: 0, sizeBytes: 0 })),
-    }),
-  },
-  showBlock: { verb: 'read', ...everything },
-  diffBlocks: {
-    verb: 'read',
-    ...everything,
-    visible: ({ changes }, canSee) => ({ changes: visibleChanges(changes, canSee) }),
-  },
+  listBlocks: { verb: 'read', ...ownFolders },
+  showBlock: { verb: 'read', ...ownFolders },
+  diffBlocks: { verb: 'read', ...ownFolders },
   restoreHistory: {
     verb: 'write',
     paths: ({ path, target }) => (target === '' ? [path] : [path, target]),
@@ -198,29 +182,12 @@ export const NAMESPACE_RIGHTS: ServiceRights<typeof NamespaceService> = {
   setAttributes: { verb: 'write', paths: path },
   setExpiry: { verb: 'write', paths: path },
   setQuota: { verb: 'manage', paths: path },
-  listQuotas: {
-    verb: 'read',
-    ...everything,
-    visible: ({ quotas }, _, mayUse) => ({ quotas: quotas.filter(({ path }) => mayUse(path)) }),
-  },
-  statPath: {
-    verb: 'read',
-    paths: path,
-    visible: ({ entry, ...rest }, canSee, mayUse) => {
-      const [shown] = visibleEntries(entry === undefined ? [] : [entry], canSee, mayUse)
-      return shown === entry ? { entry, ...rest } : { ...(shown && { entry: shown }) }
-    },
-  },
-  listPath: { verb: 'read', paths: path, visible: visiblePage },
-  searchPaths: { verb: 'read', paths: ({ path }) => [path || '/'], visible: visiblePage },
-  followChanges: {
-    verb: 'read',
-    ...everything,
-    visible: ({ changes, ...page }, canSee) => ({
-      ...page,
-      changes: visibleChanges(changes, canSee),
-    }),
-  },
+  cancelUploads: { verb: 'write', paths: path },
+  listQuotas: { verb: 'read', ...ownFolders },
+  statPath: { verb: 'read', paths: path, isScoped: true },
+  listPath: { verb: 'read', paths: path, isScoped: true },
+  searchPaths: { verb: 'read', paths: ({ path }) => [path || '/'], isScoped: true },
+  followChanges: { verb: 'read', ...ownFolders },
 }
 
 /**
@@ -240,7 +207,8 @@ export const EDIT_RIGHTS: ServiceRights<typeof EditService> = {
   syncFile: { verb: 'write', ...nothing },
   closeFile: { verb: 'read', ...nothing },
   saveFiles: { verb: 'write', paths: ({ saved }) => saved.map((file) => file.path) },
-  lockFile: { verb: 'read', ...nothing },
+  // Even a shared lock keeps others from writing.
+  lockFile: { verb: 'write', ...nothing },
   unlockFile: { verb: 'read', ...nothing },
   testLock: { verb: 'read', ...nothing },
   renamePath: { verb: 'write', paths: ({ from, to }) => [from, to] },
@@ -253,14 +221,7 @@ export const S3_RIGHTS: ServiceRights<typeof S3Service> = {
   createKey: 'login',
   listKeys: 'manage',
   removeKey: 'manage',
-  listPublic: {
-    verb: 'read',
-    paths: ({ path }) => [path || '/'],
-    visible: ({ buckets, isReadable }, canSee) => ({
-      buckets: buckets.filter(({ path }) => canSee(path)),
-      isReadable,
-    }),
-  },
+  listPublic: { verb: 'read', paths: ({ path }) => [path || '/'], isScoped: true },
   withdrawPublic: { verb: 'manage', paths: ({ bucket }) => [`/${bucket}`] },
 }
 
@@ -272,17 +233,11 @@ export const REFLECTION_RIGHTS: ServiceRights<typeof ServerReflection> = {
 
 export const VERSIONS_RIGHTS: ServiceRights<typeof VersionsService> = {
   listVersions: { verb: 'read', paths: path },
-  listTrash: {
-    verb: 'read',
-    ...everything,
-    visible: ({ versions }, _, mayUse) => ({
-      versions: versions.filter(({ path }) => mayUse(path)),
-    }),
-  },
+  listTrash: { verb: 'read', ...ownFolders },
   restore: { verb: 'write', paths: ({ path, to }) => (to === '' ? [path] : [path, to]) },
   undo: { verb: 'write', paths: ({ path }) => [path === '' ? '/' : path] },
-  // The method lets only admins take files out of sealed states.
-  emptyTrash: { verb: 'write', ...everything },
+  // The method lets only admins take files out of sealed states, and people with a few folders only make room under a quota.
+  emptyTrash: { verb: 'write', paths: ({ path }) => [path || '/'] },
   setUndoWindow: 'manage',
   listUndoWindows: { verb: 'read', ...everything },
 }

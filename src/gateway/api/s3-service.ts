@@ -2,6 +2,7 @@
 
 import type { S3Service } from '../../contract/index.js'
 import type { Buckets } from '../../drive/index.js'
+import { isInScope } from '../../metadata/index.js'
 import type { S3KeyControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 
@@ -33,9 +34,10 @@ export function s3Service(
       await keys.remove(id, options)
       return {}
     },
-    async listPublic({ path }, { options }) {
-      const isReadable = path !== '' && (await buckets.public.isReadable(path, options))
-      return { buckets: await buckets.public.list(options), isReadable }
+    async listPublic({ path }, { options, scope }) {
+      const isOwn = path !== '' && isInScope(scope, path)
+      const isReadable = isOwn && (await buckets.public.isReadable(path, options))
+      return { buckets: await buckets.public.list({ ...options, scope }), isReadable }
     },
     async withdrawPublic({ bucket }, { options }) {
       await buckets.public.withdraw(bucket, options)

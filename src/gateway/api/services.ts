@@ -17,10 +17,12 @@ import {
 } from '../../contract/index.js'
 import type { Buckets } from '../../drive/index.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
+import type { LoginLimits } from '../access/login-limits.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import type {
   AddedSpace,
   ArchiveControl,
+  AuthorityControl,
   BalanceControl,
   ClusterControl,
   ClusterMonitor,
@@ -81,6 +83,8 @@ export interface Services extends ContentServiceComponents {
   clock?: Clock
   node: NodeControl
   cluster: ClusterControl
+  /** Signs certificates for connections of other machines. */
+  authorities: AuthorityControl
   namespace: NamespaceFiles
   uploads: ResumableUploads
   editing: FileEditing
@@ -105,12 +109,19 @@ export interface Services extends ContentServiceComponents {
   audit?: AuditLog
 }
 
-export function apiMethods(services: Services, addresses: NodeAddresses): ApiMethod[] {
+export function apiMethods(
+  services: Services & { limits: LoginLimits },
+  addresses: NodeAddresses,
+): ApiMethod[] {
   const methods = [
     ...methodsOf(NodeService, NODE_RIGHTS, nodeService(services.node)),
     ...methodsOf(ContentService, CONTENT_RIGHTS, contentService(services)),
     ...methodsOf(BytesService, BYTES_RIGHTS, bytesService(services.namespace)),
-    ...methodsOf(ClusterService, CLUSTER_RIGHTS, clusterService(services)),
+    ...methodsOf(
+      ClusterService,
+      CLUSTER_RIGHTS,
+      clusterService(services, addresses.authorityHosts),
+    ),
     ...methodsOf(NamespaceService, NAMESPACE_RIGHTS, namespaceService(services)),
     ...methodsOf(DurabilityService, DURABILITY_RIGHTS, durabilityService(services)),
     ...methodsOf(EditService, EDIT_RIGHTS, editService(services.editing)),

@@ -5,7 +5,7 @@ import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { PastVersionSchema, VersionsService } from '../../contract/index.js'
 import type { PastEntry } from '../../drive/index.js'
-import { authorise, EVERYTHING, mayUse } from '../access/principal.js'
+import { authorise, EVERYTHING, mayUse, seesEverything } from '../access/principal.js'
 import type { VersionFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
@@ -51,13 +51,21 @@ export function versionsService(
         yield { entries }
       }
     },
-    async emptyTrash({ all, path, force, keepHistory, dryRun }, { principal, options }) {
+    async emptyTrash({ all, path, force, keepHistory, dryRun }, call) {
+      const { principal, options } = call
+      const isLimited = !seesEverything(principal)
+      // Otherwise the stolen token of one folder could empty its trash. Under a quota, people must be able to make room.
+      if (isLimited && !(await past.hasQuota(path, options))) {
+        authorise(principal, { verb: 'write', paths: EVERYTHING })
+      }
       if (force) authorise(principal, { verb: 'manage', paths: EVERYTHING })
       if (force && keepHistory) {
         throw new DpsError('INVALID_ARGUMENT', 'force and keep_history exclude each other')
       }
       const mayForce = principal.verbs.has('manage')
-      const selection = { all, path: path || '/', ...options }
+      const selection = { all, path: path || '/', ...(isLimited ? optionsOf(call) : options) }
+      // What sealed states would lose depends on whether other folders have the same contents.
+      if (dryRun && isLimited) return { mayForce }
       if (dryRun) return { mayForce, sealed: await past.sealedInTrash(selection) }
       const sealed = force ? 'drop' : keepHistory || !mayForce ? 'keep' : undefined
       return { mayForce, dropped: await past.empty({ ...selection, ...(sealed && { sealed }) }) }

@@ -1,6 +1,6 @@
 /**
  * Records the changes that were made through this node, and the attempts that it has refused, with the person and the
- * address.
+ * address. Lists them together with the changes of rights and members, which the cluster records (`metadata/audit`).
  *
  * Both are on the disk of this node, in files of limited size, so nobody can fill the disk by trying. Refused
  * attempts and anonymous changes have files of their own, so they can't displace the changes of people and programs.
@@ -12,7 +12,9 @@ import {
   DpsError,
   type ErrorCode,
   turnsOf,
+  withoutSecrets,
 } from '../../base/index.js'
+import type { AuditRecord } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { BoundedLog } from './bounded-log.js'
 
@@ -40,17 +42,21 @@ export interface AuditedCall {
   subject: string
   code: 'OK' | ErrorCode
   requestId: string
+  /** Set if the log of the cluster has the same change. It is listed only if that entry was displaced. */
+  callId?: string | undefined
 }
 
 export interface AuditEntry extends AuditedCall {
   /** Microseconds since the epoch. Unique on this node. */
   timeUs: number
-  /** How many equal attempts were refused. */
+  /** How many further equal attempts were refused, or further pieces a change had. */
   count?: number
+  /** Only for entries of the cluster: the node through which the change was made. */
+  node?: { name: string; peerId: string }
 }
 
 export interface AuditFilter {
-  beforeUs?: number
+  beforeUs?: number | undefined
   sinceMs?: number
   /** Only entries of this user, and of the user's tokens. */
   who?: string
@@ -143,18 +149,29 @@ export class AuditLog {
     this.#refused.append(this.#lineOf(call))
   }
 
-  /** The newest entries first. */
-  async list(filter: AuditFilter = {}): Promise<AuditEntry[]> {
+  /**
+   * The newest entries first.
+   *
+   * @param records all entries of the cluster, the newest first
+   */
+  async list(
+    filter: AuditFilter = {},
+    records: readonly AuditRecord[] = [],
+  ): Promise<AuditEntry[]> {
     const limit = Math.min(filter.limit || PAGE_MAX, PAGE_MAX)
     this.#writeCounts(this.#clock.now())
     const logs = filter.isRefused
       ? [this.#refused]
       : [this.#changes, this.#anonymous, this.#refused]
+    const shared = filter.isRefused
+      ? []
+      : entriesOf(records).filter((entry) => matches(entry, { ...filter, beforeUs: undefined }))
+    const sharedCalls = new Set(shared.map(({ callId }) => callId))
+    const isWanted = (entry: AuditEntry) => matches(entry, filter) && !sharedCalls.has(entry.callId)
     const found = await Promise.all(
-      logs.map((log) => newest(log, { ...filter, limit }, this.#nowUs() + 1)),
+      logs.map((log) => newest(log, { ...filter, limit, isWanted }, this.#nowUs() + 1)),
     )
-    return found
-      .flat()
+    return [...found.flat(), ...shared.filter((entry) => matches(entry, filter))]
       .sort((a, b) => b.timeUs - a.timeUs)
       .slice(0, limit)
   }
@@ -193,8 +210,8 @@ function keyOf({ who, from, method, subject, code }: AuditedCall): string {
 function limited({ paths, subject, ...call }: AuditedCall): AuditedCall {
   return {
     ...call,
-    subject: shortened(subject),
-    paths: paths.slice(0, PATHS_MAX).map(shortened),
+    subject: withoutSecrets(shortened(subject)),
+    paths: paths.slice(0, PATHS_MAX).map(shortened).map(withoutSecrets),
   }
 }
 
@@ -207,7 +224,7 @@ function shortened(text: string): string {
 /** @param endUs all entries were written before this time */
 async function newest(
   log: BoundedLog,
-  filter: AuditFilter & { limit: number },
+  filter: AuditFilter & { limit: number; isWanted(entry: AuditEntry): boolean },
   endUs: number,
 ): Promise<AuditEntry[]> {
   const found: AuditEntry[] = []
@@ -222,11 +239,33 @@ async function newest(
       entry.timeUs = Math.min(entry.timeUs, laterUs - 1)
       laterUs = entry.timeUs
       if (filter.sinceMs !== undefined && entry.timeUs < filter.sinceMs * 1000) return found
-      if (matches(entry, filter)) found.push(entry)
+      if (filter.isWanted(entry)) found.push(entry)
       if (found.length >= filter.limit) return found
     }
   }
   return found
+}
+
+/** Gives each record a time of its own, in the order of the log, so that pages can continue at any entry. */
+function entriesOf(records: readonly AuditRecord[]): AuditEntry[] {
+  let laterUs = Number.POSITIVE_INFINITY
+  return records.map(({ timeMs, who, from, action, subject, path, callId, more, ...record }) => {
+    // Local entries of the same millisecond count up from its beginning.
+    laterUs = Math.min(timeMs * 1000 + 999, laterUs - 1)
+    return {
+      timeUs: laterUs,
+      who: who || 'node',
+      from,
+      method: action,
+      paths: path === '' ? [] : [path],
+      subject,
+      code: 'OK',
+      requestId: '',
+      callId,
+      count: more,
+      node: { name: record.nodeName, peerId: record.peerId },
+    }
+  })
 }
 
 /** Returns undefined for a line that was written only in part. */
@@ -238,7 +277,8 @@ function entryOf(line: string): AuditEntry | undefined {
   }
 }
 
-function matches(entry: AuditEntry, { beforeUs, who, path }: AuditFilter): boolean {
+function matches(entry: AuditEntry, { beforeUs, sinceMs, who, path }: AuditFilter): boolean {
+  if (sinceMs !== undefined && entry.timeUs < sinceMs * 1000) return false
   if (beforeUs !== undefined && entry.timeUs >= beforeUs) return false
   const isWho = who === undefined || entry.who === who || entry.who.startsWith(`${who} (`)
   const below = path === '/' ? '/' : `${path}/`

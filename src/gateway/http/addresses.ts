@@ -1,5 +1,6 @@
 /** IP addresses of clients, and the networks that they belong to. */
 import { BlockList, isIPv6, type Socket } from 'node:net'
+import { parseIp } from '../../parsing/index.js'
 
 /** What the word `private` stands for in settings (RFC 1918, RFC 4193). */
 const PRIVATE = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7']
@@ -30,7 +31,8 @@ const LOOPBACK = new Networks(['127.0.0.0/8', '::1'])
 
 /** Removes the prefix that IPv6 sockets put before IPv4 addresses. */
 export function unmapped(address = ''): string {
-  return address.replace(/^::ffff:(?=\d+\.)/i, '')
+  const ip = address.includes(':') ? parseIp(address) : undefined
+  return ip?.kind() === 'ipv4' ? ip.toString() : address
 }
 
 /** Whether other machines can connect to an address on which a server listens. */

@@ -4,15 +4,16 @@
  */
 
 import { type AbortOptions, DpsError, StreamPieces } from '../../base/index.js'
-import { abortResponse, type HttpRequest, type HttpResponse, isClosed } from './http.js'
+import { MAX_CHUNK_BYTES } from '../../content/index.js'
+import type { CallMemory } from '../limits/budget.js'
+import { type HttpRequest, type HttpResponse, isClosed } from './http.js'
 
 // The same for writing: one write is in flight while the next piece is read from disk.
 const WRITE_BYTES_MAX = 4 * 1024 * 1024
 const WRITE_BYTES_RESUME = 2 * 1024 * 1024
-/** When so many bytes wait for all clients together, each answer keeps only one piece in memory. */
-const ALL_BYTES_MANY = 128 * 1024 * 1024
-/** Beyond this, the answer that has waited for the longest time is broken off. */
-const ALL_BYTES_MAX = 512 * 1024 * 1024
+const WRITE_BYTES_MIN = 16 * 1024
+/** Reserved for a download at least: a piece that is sent and one that is read. */
+const DOWNLOAD_BYTES_MIN = 512 * 1024
 
 /** Reads the body of a request. Throws CANCELLED when the client disconnects before its end. */
 export function requestBody(request: HttpRequest): StreamPieces {
@@ -26,26 +27,38 @@ export function requestBody(request: HttpRequest): StreamPieces {
   })
 }
 
-/** All answers together. */
-let allUnsentBytes = 0
-/** Answers that wait for their clients, the one that has waited for the longest time first. */
-const waiting = new Set<HttpResponse>()
-
 /**
- * Writes pieces to a response, with at most a few MiB waiting to be sent. Clients that read nothing can't use up the
- * memory, however many there are.
+ * Passes on the pieces of a content as soon as there is memory for them. The size of its chunks is known only when the
+ * first one is here.
  */
+export async function* withRoom(
+  pieces: () => AsyncIterable<Uint8Array>,
+  { sizeBytes }: { sizeBytes: number },
+  { memory, options }: { memory: CallMemory; options: AbortOptions },
+): AsyncGenerator<Uint8Array> {
+  let keptBytes = Math.max(memory.reservedBytes, Math.min(sizeBytes, DOWNLOAD_BYTES_MIN))
+  await memory.reserveAnswer(Math.min(sizeBytes, MAX_CHUNK_BYTES), options)
+  for await (const piece of pieces()) {
+    // A piece keeps its whole chunk in memory.
+    keptBytes = Math.max(keptBytes, Math.min(piece.buffer.byteLength, sizeBytes, MAX_CHUNK_BYTES))
+    memory.setReserved(keptBytes)
+    yield piece
+  }
+}
+
+/** Writes pieces to a response. A few MiB may wait to be sent while there is plenty of memory, otherwise one piece. */
 export class ResponseWriter {
   readonly #response: HttpResponse
+  readonly #memory: CallMemory
   #unsentBytes = 0
   #closed = false
   #wake: (() => void) | undefined
 
-  constructor(response: HttpResponse) {
+  constructor(response: HttpResponse, memory: CallMemory) {
+    this.#memory = memory
     this.#response = response
     this.#closed = isClosed(response)
     response.once('close', () => {
-      this.#count(-this.#unsentBytes)
       this.#closed = true
       this.#wake?.()
     })
@@ -72,16 +85,13 @@ export class ResponseWriter {
       // on, and no other event of this process would be handled meanwhile, not even `close`.
       if (this.#closed || isClosed(this.#response)) return
       this.#count(-byteLength)
-      if (this.#unsentBytes <= WRITE_BYTES_RESUME) this.#wake?.()
+      if (this.#unsentBytes <= (this.#memory.hasPlenty ? WRITE_BYTES_RESUME : 0)) this.#wake?.()
     })
-    const bytesMax = allUnsentBytes < ALL_BYTES_MANY ? WRITE_BYTES_MAX : 1
+    const bytesMax = this.#memory.hasPlenty ? WRITE_BYTES_MAX : WRITE_BYTES_MIN
     if (this.#unsentBytes < bytesMax) return undefined
-    waiting.add(this.#response)
-    if (allUnsentBytes > ALL_BYTES_MAX) endLongestWaiting()
     return new Promise((resolve, reject) => {
       const wake = () => {
         this.#wake = undefined
-        waiting.delete(this.#response)
         signal?.removeEventListener('abort', wake)
         if (signal?.aborted) reject(signal.reason)
         else if (this.#closed) reject(clientGone())
@@ -95,20 +105,37 @@ export class ResponseWriter {
 
   #count(bytes: number): void {
     this.#unsentBytes += bytes
-    allUnsentBytes += bytes
+    this.#memory.setUnsent(this.#unsentBytes)
   }
-}
-
-function endLongestWaiting(): void {
-  const [longest] = waiting
-  if (longest === undefined) return
-  waiting.delete(longest)
-  abortResponse(longest)
 }
 
 /** Why a call ends when its client doesn't want the answer any more. */
 export function clientGone(): DpsError {
   return new DpsError('CANCELLED', 'the client disconnected')
+}
+
+/** Reads a body into memory. @throws what `tooLong` returns, CANCELLED */
+export async function wholeBody(
+  request: HttpRequest,
+  bytesMax: number,
+  tooLong: () => DpsError,
+): Promise<Buffer> {
+  const pieces: Uint8Array[] = []
+  let bytes = 0
+  for await (const piece of requestBody(request)) {
+    bytes += piece.byteLength
+    if (bytes > bytesMax) throw tooLong()
+    pieces.push(piece)
+  }
+  return Buffer.concat(pieces)
+}
+
+/** The most bytes that the body can have. Infinite if the client doesn't say. */
+export function bodyBytesOf(request: HttpRequest): number {
+  const { 'content-length': length, 'transfer-encoding': encoding } = request.headers
+  if (length !== undefined) return Number(length)
+  const hasBody = 'stream' in request ? !request.stream.endAfterHeaders : encoding !== undefined
+  return hasBody ? Number.POSITIVE_INFINITY : 0
 }
 
 const SMALL_BYTES_MAX = 2048
@@ -120,15 +147,10 @@ const SMALL_BYTES_MAX = 2048
  * @throws INVALID_ARGUMENT if it is too long
  */
 export async function smallJson(request: HttpRequest): Promise<Record<string, unknown>> {
-  const pieces: Uint8Array[] = []
-  let bytes = 0
-  for await (const piece of requestBody(request)) {
-    bytes += piece.byteLength
-    if (bytes > SMALL_BYTES_MAX) throw new DpsError('INVALID_ARGUMENT', 'api: the body is too long')
-    pieces.push(piece)
-  }
+  const tooLong = () => new DpsError('INVALID_ARGUMENT', 'api: the body is too long')
+  const body = await wholeBody(request, SMALL_BYTES_MAX, tooLong)
   try {
-    const value: unknown = JSON.parse(Buffer.concat(pieces).toString())
+    const value: unknown = JSON.parse(body.toString())
     return typeof value === 'object' && value !== null ? { ...value } : {}
   } catch {
     return {}

@@ -71,12 +71,19 @@ export function sendError(
   sendBytes(http, status, 'application/json', Buffer.from(json))
 }
 
+/**
+ * The content security policy of each answer that sets no other: a browser that opens it runs no script, loads nothing,
+ * and gives it no origin. Listings and errors contain stored text too.
+ */
+export const SANDBOXED = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:"
+
 /** These headers describe a content, not an error. */
 const CONTENT_HEADERS = [
   'etag',
   'accept-ranges',
   'content-range',
   'content-disposition',
+  'content-encoding',
   BODY_BYTES_HEADER,
 ]
 
@@ -89,6 +96,7 @@ export function sendBytes(
   cacheControl = 'no-store',
 ): void {
   for (const name of CONTENT_HEADERS) response.removeHeader(name)
+  response.setHeader('content-security-policy', SANDBOXED)
   lingerAfter(request, response)
   response.statusCode = status
   response.setHeader('content-type', type)

@@ -24,8 +24,9 @@ const HTTP2_PREFACE = Buffer.from('PRI * HTTP/2.0\r\n')
 const TLS_PREFACE = Buffer.from([0x16, 0x03])
 const PREFACES = [HTTP2_PREFACE, CALLS_PREFACE, TLS_PREFACE]
 
-// With the default of 64 KiB, every 64 KiB take a round trip. Measured upload: 579 → 1034 MB/s.
-const H2_WINDOW_BYTES = 8 * 1024 * 1024
+/** Each stream can send this much that nobody reads. With the default of 64 KiB, every 64 KiB take a round trip. */
+export const H2_WINDOW_BYTES = 1024 * 1024
+const H2_SESSION_WINDOW_BYTES = 8 * H2_WINDOW_BYTES
 const H2_STREAMS_MAX = 128
 // For a whole connection, in MB. Many streams may each fill a window.
 const H2_SESSION_MEMORY_MB = 64
@@ -39,7 +40,6 @@ export interface ApiListenerInit {
    */
   headersTimeoutMs: number
   keepAliveTimeoutMs: number
-  connectionsMax: number
   /** Other machines that need no TLS: see {@link Networks}. @default none */
   plainHttpFrom?: readonly string[] | undefined
 }
@@ -47,6 +47,8 @@ export interface ApiListenerInit {
 type Handler = (request: HttpRequest, response: HttpResponse) => void
 
 export interface ApiListenerHandlers {
+  /** Gets each new connection before anything is read. May destroy it. */
+  connection: (socket: Socket) => void
   request: Handler
   /** Handles `Expect: 100-continue`: the client waits for permission before it sends the body. */
   checkContinue: Handler
@@ -67,8 +69,6 @@ export class ApiListener {
   readonly #sessions = new Set<ServerHttp2Session>()
   /** Connections whose protocol is not known yet. */
   readonly #undetected = new Set<Socket>()
-  /** Connections that have not sent a valid token, by remote address and port, oldest first. */
-  readonly #unauthenticated = new Map<string, Socket>()
 
   constructor(handlers: ApiListenerHandlers, init: ApiListenerInit) {
     this.#init = init
@@ -83,7 +83,7 @@ export class ApiListener {
         // Detects a client whose machine has disappeared, even while a call only waits.
         keepAlive: true,
         keepAliveInitialDelay: TCP_KEEPALIVE_MS,
-        connectionsCheckingInterval: Math.min(init.headersTimeoutMs, 1_000),
+        connectionsCheckingInterval: Math.min(init.headersTimeoutMs, 5_000),
       },
       handlers.request,
     )
@@ -118,14 +118,9 @@ export class ApiListener {
     const [toHttp1] = this.#http1.listeners('connection') as [(socket: Socket) => void]
     this.#http1.removeAllListeners('connection')
     this.#http1.on('connection', (socket) => {
-      const remote = remoteOf(socket)
       this.#sockets.add(socket)
-      this.#unauthenticated.set(remote, socket)
-      socket.once('close', () => {
-        this.#sockets.delete(socket)
-        if (this.#unauthenticated.get(remote) === socket) this.#unauthenticated.delete(remote)
-      })
-      if (this.#sockets.size > init.connectionsMax) this.#closeOldest()
+      socket.once('close', () => this.#sockets.delete(socket))
+      handlers.connection(socket)
       if (socket.destroyed) return
       const serve = (socket: Socket, preface: Buffer | undefined) => {
         if (preface === undefined) {
@@ -210,28 +205,6 @@ export class ApiListener {
   }
 
   /**
-   * Call it when a connection has sent a valid token: it is not closed any more to make space for
-   * others.
-   */
-  markAuthenticated(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): void {
-    this.#unauthenticated.delete(remoteOf(socket))
-  }
-
-  /**
-   * Closes the oldest connection without a valid token. If all others have sent one, that is the
-   * new connection.
-   */
-  #closeOldest(): void {
-    const [oldest] = this.#unauthenticated
-    if (oldest === undefined) return
-    const [remote, socket] = oldest
-    // The `close` event comes later. Until then this connection must not be chosen again.
-    this.#unauthenticated.delete(remote)
-    this.#sockets.delete(socket)
-    socket.destroy()
-  }
-
-  /**
    * Accepts no new connections, lets running requests continue for up to `graceMs`, then closes
    * their connections.
    */
@@ -294,7 +267,7 @@ export class ApiListener {
       })
     })
     this.#sessions.add(session)
-    session.setLocalWindowSize(H2_WINDOW_BYTES)
+    session.setLocalWindowSize(H2_SESSION_WINDOW_BYTES)
     // A dead connection would keep its streams open. So a silent client must answer a ping.
     const timer = setInterval(() => {
       if (session.closed || !hasAnswered) session.destroy()
@@ -319,7 +292,7 @@ export function urlOf(host: string, port: number): string {
   return `http://${name.includes(':') && !name.startsWith('[') ? `[${name}]` : name}:${port}`
 }
 
-/** Identifies a connection. HTTP/2 wraps the socket in an object that also has these two fields. */
+/** Identifies a connection. */
 function remoteOf(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): string {
   return `${socket.remoteAddress} ${socket.remotePort}`
 }

@@ -1,5 +1,6 @@
 /** Reads and writes XML. */
 import { DpsError } from '../../base/index.js'
+import { parseXmlTree, type XmlTag } from '../../parsing/index.js'
 
 export const XML_HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 
@@ -65,77 +66,36 @@ export interface XmlElement {
   readonly [name: string]: readonly (XmlElement | string)[]
 }
 
-/** A tag with its attributes, text, a CDATA section, a comment, or an instruction. A DOCTYPE is none of these. */
-const TOKEN =
-  /<(\/?)([^\s<>/!?]+)(?:\s+[^\s<>=]+\s*=\s*(?:"[^"<]*"|'[^'<]*'))*\s*(\/?)>|([^<]+)|<!\[CDATA\[(.*?)\]\]>|<!--.*?-->|<\?.*?\?>/sy
-const ENTITIES = new Map(Object.entries({ amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }))
-const DEPTH_MAX = 32
-
-interface OpenElement {
-  tag: string
-  text: string
-  fields: Record<string, (XmlElement | string)[]> | undefined
-}
-
 /**
- * Parses a document. Leaves out attributes, prefixes of names, and text between elements. `fast-xml-parser` takes ten
- * times as long, which is too much for the list of 10,000 parts.
+ * Parses a document. Leaves out attributes, prefixes of names, and text between elements.
  *
  * @param root the name of its only element
  * @throws INVALID_ARGUMENT
  */
-export function parseXml(source: string, root: string): XmlElement {
-  const text = source.replace(/\r\n?/g, '\n')
-  const above: OpenElement[] = []
-  let open: OpenElement = { tag: '', text: '', fields: undefined }
-  for (TOKEN.lastIndex = 0; TOKEN.lastIndex < text.length; ) {
-    const token = TOKEN.exec(text)
-    if (token === null) throw malformed()
-    const tag = token[2]
-    if (tag === undefined) {
-      open.text += token[4] === undefined ? (token[5] ?? '') : unescapeXml(token[4])
-      continue
-    }
-    if (token[1] === '') {
-      if (above.push(open) > DEPTH_MAX) throw malformed()
-      open = { tag, text: '', fields: undefined }
-      if (token[3] === '') continue
-    }
-    const parent = above.pop()
-    if (parent === undefined || open.tag !== tag) throw malformed()
-    addField(parent, open)
-    open = parent
-  }
-  if (above.length > 0 || open.text.trim() !== '') throw malformed()
-  const [found, second] = Object.values(open.fields ?? {}).flat()
-  if (second === undefined && open.fields?.[root] !== undefined) {
-    if (typeof found === 'object') return found
-    if (found?.trim() === '') return {}
+export async function parseXml(text: string, root: string): Promise<XmlElement> {
+  const tag = await parseXmlTree(text)
+  const content = contentOf(tag)
+  if (nameOf(tag) === root) {
+    if (typeof content === 'object') return content
+    if (content.trim() === '') return {}
   }
   throw new DpsError('INVALID_ARGUMENT', `the XML is not a ${root}`)
 }
 
-function addField(parent: OpenElement, { tag, text, fields }: OpenElement): void {
-  const name = tag.slice(tag.indexOf(':') + 1)
-  if (name in Object.prototype) throw malformed()
-  parent.fields ??= {}
-  const values = parent.fields[name]
-  if (values === undefined) parent.fields[name] = [fields ?? text]
-  else values.push(fields ?? text)
+function contentOf({ children }: XmlTag): XmlElement | string {
+  const tags = children.filter((child) => typeof child !== 'string')
+  if (tags.length === 0) return children.join('')
+  const fields: Record<string, (XmlElement | string)[]> = Object.create(null)
+  for (const tag of tags) {
+    const name = nameOf(tag)
+    fields[name] ??= []
+    fields[name].push(contentOf(tag))
+  }
+  return fields
 }
 
-function unescapeXml(text: string): string {
-  if (!text.includes('&')) return text
-  return text.replace(/&(?:(\w+);|#(\d{1,7}|x[\da-fA-F]{1,6});)?/g, (_, name, number) => {
-    const code = Number(`0${number}`)
-    const char = code <= 0x10ffff ? String.fromCodePoint(code) : ENTITIES.get(name)
-    if (char === undefined) throw malformed()
-    return char
-  })
-}
-
-function malformed(): DpsError {
-  return new DpsError('INVALID_ARGUMENT', 'the XML is not well-formed')
+function nameOf({ name }: XmlTag): string {
+  return name.slice(name.indexOf(':') + 1)
 }
 
 /** The text of an element that may be there once. */

@@ -13,8 +13,8 @@ import type { OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { CallRecorder } from '../api/call-recorder.js'
 import { throttleProgress } from '../api/progress.js'
-import { ResponseWriter, requestBody } from '../http/body.js'
-import { endEarly, type HttpCall, type HttpResponse, matchesEtag } from '../http/http.js'
+import { ResponseWriter, requestBody, withRoom } from '../http/body.js'
+import { endEarly, type HttpCall, type HttpResponse, matchesEtag, SANDBOXED } from '../http/http.js'
 import { storedType } from '../http/media-types.js'
 import {
   type BodyPart,
@@ -107,7 +107,7 @@ export class ByteTransfer {
         response.end()
       }
     }
-    const writer = new ResponseWriter(response)
+    const writer = new ResponseWriter(response, call.memory)
     for (const part of parts) {
       if (Buffer.isBuffer(part)) await writer.write(part, call.options)
       else await this.sendRange(content, part, writer, call)
@@ -120,12 +120,14 @@ export class ByteTransfer {
     content: ContentToSend,
     { offset, length }: ByteRange,
     writer: ResponseWriter,
-    { options }: ApiCall,
+    call: ApiCall,
   ): Promise<void> {
+    const { options } = call
     let sentBytes = 0
     try {
       if (length > 0) {
-        for await (const piece of content.stream({ offset, length, ...options })) {
+        const pieces = () => content.stream({ offset, length, ...options })
+        for await (const piece of withRoom(pieces, content, call)) {
           sentBytes += piece.byteLength
           if (sentBytes > length) break
           const ready = writer.write(piece, options)
@@ -158,13 +160,13 @@ export class ByteTransfer {
   /** Passes the body to `work`, and answers with one JSON line for each of its events. */
   async receive<T extends { type: string }>(
     http: HttpCall,
-    { options }: ApiCall,
+    { options, memory }: ApiCall,
     progressHz: number,
     work: (source: AsyncIterable<Uint8Array>) => AsyncIterable<T>,
     toJson: (event: T) => unknown,
   ): Promise<void> {
     const { request, response } = http
-    const writer = new ResponseWriter(response)
+    const writer = new ResponseWriter(response, memory)
     const lineOf = (value: unknown) => Buffer.from(`${JSON.stringify(value)}\n`)
     response.setHeader('content-type', 'application/x-ndjson')
     response.setHeader('cache-control', 'no-store')
@@ -223,7 +225,6 @@ export function segments(path: string, prefix: string): string[] {
   })
 }
 
-const SANDBOXED = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:"
 const SELF_ONLY = "default-src 'none'; style-src 'unsafe-inline'; img-src 'self'; media-src 'self'"
 /** Exactly one type, without parameters. A browser requests such a file again to play or show it, with its cookies. */
 const MEDIA_TYPE = /^(audio|video|image)\/[\w.-]+$/

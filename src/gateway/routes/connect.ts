@@ -1,4 +1,5 @@
 /** Serves the API's methods as ConnectRPC: gRPC, gRPC-Web, and Connect with JSON or protobuf. */
+
 import {
   createConnectRouter,
   createContextKey,
@@ -11,9 +12,11 @@ import { DpsError, raceSignal } from '../../base/index.js'
 import { toConnectError } from '../../contract/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { sendConnectError } from '../api/connect-error.js'
-import type { ApiMethod } from '../api/methods.js'
-import { ResponseWriter } from '../http/body.js'
+import { type ApiMethod, BINARY_OPTIONS } from '../api/methods.js'
+import { checkItems, checkJsonItems, tooLarge } from '../api/sizes.js'
+import { ResponseWriter, wholeBody } from '../http/body.js'
 import { abortResponse, type HttpCall } from '../http/http.js'
+import { CALL_BYTES } from '../limits/budget.js'
 import type { Route } from './routes.js'
 
 type NodeHandler = ReturnType<typeof connectNodeAdapter>
@@ -21,6 +24,7 @@ type NodeHandler = ReturnType<typeof connectNodeAdapter>
 export interface ConnectInit {
   /** Longest time that a client may take to send its request message. */
   requestTimeoutMs: number
+  /** Lowers the size of each method. */
   requestBytesMax: number
 }
 
@@ -37,16 +41,17 @@ interface ConnectCall {
 const REFLECTION = '/grpc.reflection.v1.'
 const OLD_REFLECTION = '/grpc.reflection.v1alpha.'
 
-/** Names of services and messages are short. */
-const PROBE_BYTES_MAX = 64 * 1024
+/** The head of a message in a stream: flags and length. */
+const ENVELOPE_BYTES = 5
+/** A request is in memory as pieces, as a whole, as text and decoded. */
+const COPIES = 4
 
 const CONNECT_CALL = createContextKey<ConnectCall | undefined>(undefined)
 
 export function connectRoutes(methods: readonly ApiMethod[], init: ConnectInit): Route[] {
   return methods.flatMap((method) => {
-    const { name, desc, verb, isUnary, isUpload, isSafe, firstPaths } = method
-    // The method itself notices when a client sends nothing more.
-    const limits = isUpload ? { requestTimeoutMs: undefined } : init
+    const { name, desc, verb, isUnary, isSafe, firstPaths, size } = method
+    const isSmall = size.requestBytesMax <= CALL_BYTES
     // Created for the first call, because creating all of them would delay each start of a node.
     let handler: UniversalHandler | undefined
     const route = {
@@ -55,11 +60,16 @@ export function connectRoutes(methods: readonly ApiMethod[], init: ConnectInit):
       isSafe,
       paths: () => firstPaths,
       hasDeadline: isUnary,
+      readsBodyAtOnce: isSmall && size.workBytes === 0 && hasOneRequest(method),
+      requestBytes: (bodyBytes: number) =>
+        isSmall || method.isUpload
+          ? size.workBytes
+          : size.workBytes + COPIES * Math.min(bodyBytes, size.requestBytesMax),
       // Programs that synchronise files must not take an old listing for the current one.
       staleReads: 'on-request' as const,
       handler: (http: HttpCall, call: ApiCall) => {
         handler ??= connectHandler(method, init)
-        return serve(handler, http, call, limits)
+        return serve({ handler, method, init }, http, call)
       },
       sendError: sendConnectError,
     }
@@ -70,18 +80,58 @@ export function connectRoutes(methods: readonly ApiMethod[], init: ConnectInit):
   })
 }
 
+function hasOneRequest({ desc }: ApiMethod): boolean {
+  return desc.methodKind === 'unary' || desc.methodKind === 'server_streaming'
+}
+
+/** JSON has bytes as base64. */
+function bytesMaxOf({ size }: ApiMethod, init: ConnectInit, isJson: boolean): number {
+  return Math.min(init.requestBytesMax, (isJson ? 1.5 : 1) * size.requestBytesMax)
+}
+
 function connectHandler(method: ApiMethod, init: ConnectInit): UniversalHandler {
+  const decoder = new TextDecoder()
+  const jsonOptions = {
+    // Includes default values, so that JSON clients see every field.
+    alwaysEmitImplicit: true,
+    ignoreUnknownFields: true,
+    textDecoder: {
+      decode(bytes: Uint8Array) {
+        checkJsonItems(bytes, method.size)
+        return decoder.decode(bytes)
+      },
+    },
+  }
   const router = createConnectRouter({
     // Content does not compress well, and the loopback interface is faster than any compressor.
     acceptCompression: [],
-    readMaxBytes: init.requestBytesMax,
-    // Includes default values, so that JSON clients see every field.
-    jsonOptions: { alwaysEmitImplicit: true, ignoreUnknownFields: true },
+    readMaxBytes: bytesMaxOf(method, init, method.verb !== 'probe'),
+    binaryOptions: BINARY_OPTIONS,
+    jsonOptions,
   })
-  // Everybody may call these, also without a token.
-  const options = method.verb === 'probe' ? { readMaxBytes: PROBE_BYTES_MAX } : undefined
-  router.rpc(method.desc, implementationOf(method) as never, options)
+  router.rpc(method.desc, implementationOf(method) as never)
   return router.handlers[0]!
+}
+
+/** Reads the only message of a request, and refuses it before it is decoded if it is too large. */
+async function readMessage(
+  { request }: HttpCall,
+  method: ApiMethod,
+  init: ConnectInit,
+): Promise<AsyncIterable<Uint8Array>> {
+  const type = request.headers['content-type'] ?? ''
+  const isJson = /^application\/([\w-]+\+)?json/i.test(type)
+  const headBytes = /^application\/(grpc|connect\+)/i.test(type) ? ENVELOPE_BYTES : 0
+  const bytesMax = bytesMaxOf(method, init, isJson)
+  const body = await wholeBody(request, headBytes + bytesMax, () => tooLarge(bytesMax))
+  // Connect would decode a second message before it refuses it.
+  if (headBytes > 0 && body.length > headBytes && body.readUInt32BE(1) < body.length - headBytes) {
+    throw new DpsError('UNIMPLEMENTED', `api: ${method.name} takes only one message`)
+  }
+  if (!isJson) checkItems(body.subarray(headBytes), method.size)
+  return (async function* () {
+    yield body
+  })()
 }
 
 function implementationOf(method: ApiMethod) {
@@ -140,17 +190,16 @@ async function* untilAborted<T>(
 }
 
 async function serve(
-  handler: UniversalHandler,
+  { handler, method, init }: { handler: UniversalHandler; method: ApiMethod; init: ConnectInit },
   http: HttpCall,
   call: ApiCall,
-  { requestTimeoutMs }: { requestTimeoutMs: number | undefined },
 ): Promise<void> {
   const { request, response } = http
-  // Deadlines limit the handler. This timer limits the time until the request is complete.
-  const timer =
-    requestTimeoutMs === undefined
-      ? undefined
-      : setTimeout(() => abortResponse(response), requestTimeoutMs)
+  // Deadlines limit the handler. This timer limits the time until the request is complete. An upload itself notices when
+  // its client sends nothing more.
+  const timer = method.isUpload
+    ? undefined
+    : setTimeout(() => abortResponse(response), init.requestTimeoutMs)
   request.once('end', () => clearTimeout(timer))
   response.once('close', () => clearTimeout(timer))
   const current: ConnectCall = { call }
@@ -160,22 +209,27 @@ async function serve(
     undefined,
     createContextValues().set(CONNECT_CALL, current),
   )
-  const answer = await handler({ ...asked, signal: call.options.signal })
+  const body = hasOneRequest(method) ? await readMessage(http, method, init) : asked.body
+  const answer = await handler({ ...asked, body, signal: call.options.signal })
   // Connect calls it an internal error.
   if (answer.status === 500 && !current.isDecoded) {
     throw new DpsError('INVALID_ARGUMENT', `api: not a message of ${call.name}`)
   }
-  await sendAnswer(answer, http)
+  await sendAnswer(answer, http, call)
   if (current.failure !== undefined) throw current.failure.thrown
   if (answer.status >= 400) {
     throw new DpsError('INVALID_ARGUMENT', `api: refused with HTTP status ${answer.status}`)
   }
 }
 
-async function sendAnswer(answer: UniversalServerResponse, http: HttpCall): Promise<void> {
+async function sendAnswer(
+  answer: UniversalServerResponse,
+  http: HttpCall,
+  { memory }: ApiCall,
+): Promise<void> {
   const { request, response } = http
   const body = answer.body?.[Symbol.asyncIterator]()
-  const writer = new ResponseWriter(response)
+  const writer = new ResponseWriter(response, memory)
   // Handlers may set headers until their first message, so nothing is sent before that.
   let piece = await body?.next()
   // The call was cancelled meanwhile, and its error has been sent.

@@ -1,9 +1,12 @@
 /** Sends a folder of the namespace as a zip file that is written while it is sent. */
+
 import { DpsError, toDpsError } from '../../base/index.js'
+import { MAX_CHUNK_BYTES } from '../../content/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { ResponseWriter } from '../http/body.js'
 import type { HttpCall } from '../http/http.js'
 import { type ZipEntry, ZipWriter } from '../http/zip.js'
+import { LISTING_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles, OpenPath, PathInfo } from '../services.js'
 import { describeFile } from './byte-transfer.js'
 
@@ -24,7 +27,7 @@ export async function sendFolderZip(
   namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'open'>,
   http: HttpCall,
   { path, names }: FolderZip,
-  { options }: ApiCall,
+  { options, memory }: ApiCall,
 ): Promise<void> {
   const { request, response } = http
   const folder = await namespace.stat(path, options)
@@ -42,7 +45,8 @@ export async function sendFolderZip(
     response.end()
     return
   }
-  const writer = new ResponseWriter(response)
+  await memory.reserveAnswer(LISTING_BYTES + MAX_CHUNK_BYTES, options)
+  const writer = new ResponseWriter(response, memory)
   const zip = new ZipWriter()
   const write = async (piece: Uint8Array) => await writer.write(piece, options)
 

@@ -3,12 +3,14 @@
  *
  * `GET /v1/share/<secret>?path=` lists the shared folder, or a folder below it. `GET /v1/shared/<secret>/<path>` sends a
  * file, with `?zip` a folder, and with `?thumbnail` a small picture. `PUT /v1/shared/<secret>/<name>` adds a file, if the link is for that. It never
- * replaces one.
+ * replaces one, and counts against the limits of the link.
  *
  * If the link has a password, the first answer is `{"needsPassword":true}`. `POST /v1/share/<secret>` with
  * `{"password":"…"}` exchanges it for a cookie.
  */
+
 import { DpsError, toDpsError } from '../../base/index.js'
+import { linkQuota } from '../../metadata/index.js'
 import type { LinkPasswords } from '../access/link-passwords.js'
 import { NOBODY } from '../access/principal.js'
 import type { Principals } from '../access/principals.js'
@@ -16,8 +18,10 @@ import type { StaleReads } from '../access/stale-reads.js'
 import type { ApiCall } from '../api/api-call.js'
 import { smallJson } from '../http/body.js'
 import { type HttpCall, sendJson, sendNothing } from '../http/http.js'
+import { LISTING_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles, PathInfo, PeopleControl } from '../services.js'
 import { allowOnly, type ByteTransfer, segments } from './byte-transfer.js'
+import { GuestFiles } from './guest-files.js'
 import type { Route } from './routes.js'
 
 const INFO = '/v1/share'
@@ -28,7 +32,7 @@ const SAME_NAMES_MAX = 1000
 
 export interface GuestRoutesComponents {
   principals: Pick<Principals, 'ofLink'>
-  people: Pick<PeopleControl, 'token'>
+  people: Pick<PeopleControl, 'token' | 'change'>
   passwords: LinkPasswords
   staleReads: Pick<StaleReads, 'confirmForStranger'> | undefined
   namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'putStream'>
@@ -40,6 +44,7 @@ export interface GuestRoutesComponents {
 
 export function guestRoutes(components: GuestRoutesComponents): Route[] {
   const { principals, people, passwords, namespace, transfer } = components
+  const files = new GuestFiles(components)
   const route = (prefix: string) => ({
     path: `${prefix}/*`,
     paths: () => [],
@@ -67,7 +72,7 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
           sendJson(
             http.response,
             200,
-            await describe(namespace, http.query.get('path') ?? '', call),
+            await describe(components, http.query.get('path') ?? '', call),
           )
       },
     },
@@ -75,6 +80,7 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
       ...route(INFO),
       method: 'POST',
       name: 'Http/guestLogin',
+      readsBodyAtOnce: true,
       verb: 'guest',
       hasDeadline: true,
       handler: async (http, { principal }) => {
@@ -119,9 +125,7 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
         const path = await freePath(namespace, sharedPath(call), name, call)
         // The audit log names it too.
         call.usePaths([path])
-        await transfer.withBody(http, async (source) => {
-          for await (const _ of namespace.putStream(source, path, { version: 0 }, call.options));
-        })
+        await transfer.withBody(http, (source) => files.add(source, path, call))
         http.response.statusCode = 204
         http.response.end()
       },
@@ -140,11 +144,7 @@ function sharedPath({ principal }: ApiCall): string {
   throw new DpsError('NOT_FOUND', 'this link has ended')
 }
 
-async function describe(
-  namespace: Pick<NamespaceFiles, 'stat' | 'list'>,
-  path: string,
-  call: ApiCall,
-) {
+async function describe({ namespace, people }: GuestRoutesComponents, path: string, call: ApiCall) {
   const { principal, options } = call
   const shared = sharedPath(call)
   const info = await namespace.stat(shared, options)
@@ -156,16 +156,27 @@ async function describe(
     isFile: info.kind !== 'directory',
   }
   // Guests who add files don't see those of others.
-  if (about.canAdd) return { ...about, entries: [] }
+  if (about.canAdd)
+    return { ...about, entries: [], room: roomOf(people.token(principal.token!) ?? {}) }
   if (about.isFile) return { ...about, entries: [entryOf(info)] }
   const below = path.split('/').filter((part) => part !== '')
   const folder = [shared === '/' ? '' : shared, ...below].join('/') || '/'
   const entries: ReturnType<typeof entryOf>[] = []
+  await call.memory.reserveAnswer(LISTING_BYTES, options)
   for await (const page of namespace.list(folder, { ...options, folderSizes: true })) {
     entries.push(...page.filter(({ kind }) => kind !== 'symlink').map(entryOf))
     if (entries.length >= ENTRIES_MAX) break
   }
   return { ...about, entries: entries.slice(0, ENTRIES_MAX) }
+}
+
+/** What guests may still add. A field is absent if the link has no such limit. The quota of the folder is not theirs to know. */
+function roomOf(link: Parameters<typeof linkQuota>[0]) {
+  const { limitBytes, limitFiles, usedBytes, usedFiles } = linkQuota(link)
+  return {
+    ...(limitBytes > 0 && { bytes: Math.max(0, limitBytes - usedBytes) }),
+    ...(limitFiles > 0 && { files: Math.max(0, limitFiles - usedFiles) }),
+  }
 }
 
 function entryOf({ name, kind, sizeBytes }: PathInfo) {

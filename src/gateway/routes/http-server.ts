@@ -1,20 +1,26 @@
 /** Takes HTTP requests from the listener, and runs each as a call of the API. */
+import type { Readable } from 'node:stream'
 import { DpsError } from '../../base/index.js'
 import { REQUEST_ID_HEADER, STALE_READS_HEADER, STALE_SINCE_HEADER } from '../../contract/index.js'
 import type { AccessControl } from '../access/access-control.js'
-import { isKnown, type Principal } from '../access/principal.js'
+import { assign, type Connections, type CountedConnection } from '../access/connections.js'
+import type { Principal } from '../access/principal.js'
 import { ApiCall } from '../api/api-call.js'
 import type { CallRunner } from '../api/call-runner.js'
-import { clientGone } from '../http/body.js'
+import { bodyBytesOf, clientGone } from '../http/body.js'
 import {
   abortResponse,
   type HttpCall,
   type HttpRequest,
   type HttpResponse,
   isClosed,
+  SANDBOXED,
   sendError,
 } from '../http/http.js'
+import { H2_WINDOW_BYTES } from '../http/listener.js'
 import type { Senders } from '../http/senders.js'
+import type { CallMemory } from '../limits/budget.js'
+import { type AwaitedClient, TooManyError, UPLOAD_BYTES } from '../limits/budget.js'
 import type { Route, Routes } from './routes.js'
 
 export interface HttpServerComponents {
@@ -22,8 +28,7 @@ export interface HttpServerComponents {
   runner: CallRunner
   senders: Senders
   routes: Pick<Routes, 'find'>
-  /** Called when a connection has shown a valid token. */
-  onAuthenticated(socket: HttpRequest['socket']): void
+  connections: Connections
 }
 
 export interface HttpServerInit {
@@ -50,15 +55,22 @@ export class HttpServer {
     const http: HttpCall = { request, response, sender, path, query: new URLSearchParams(search) }
     const route = this.#components.routes.find(http)
     const timeoutMs = timeoutOf(request)
+    const connection = this.#components.connections.addResponse(request.socket, response)
+    const bodyBytes = route.readsBodyAtOnce ? 0 : bodyBytesOf(request)
+    const identify = (principal: Principal) => usedBy(principal, connection, http)
     const call = new ApiCall({
       name: route.name,
       verb: route.verb,
       authenticate: () =>
         route.authenticate === undefined
-          ? this.#authenticate(http)
-          : this.#authenticateWith(route.authenticate, http),
+          ? identify(this.#authenticate(http))
+          : route.authenticate(http).then(identify),
       ...(route.paths && { paths: [] }),
       connection: connectionOf(request),
+      client: clientOf(http),
+      // With HTTP/1.1, the bytes that nobody reads stay with the operating system.
+      arrivingBytes: 'stream' in request ? Math.min(bodyBytes, H2_WINDOW_BYTES) : 0,
+      admission: route.admission,
       from: sender.address,
       isSafe: route.isSafe ?? ['GET', 'HEAD'].includes(request.method ?? ''),
       reportStale: acceptsStale(route, request)
@@ -69,6 +81,7 @@ export class HttpServer {
       timeoutMs: timeoutMs || (route.hasDeadline ? this.#init.unaryTimeoutMs : undefined),
     })
     response.setHeader(REQUEST_ID_HEADER, call.options.requestId)
+    response.setHeader('content-security-policy', SANDBOXED)
     response.setHeader('x-content-type-options', 'nosniff')
     response.setHeader('cross-origin-resource-policy', 'same-origin')
     // The `close` event reports a broken connection. Without an error listener, it would end the
@@ -77,40 +90,73 @@ export class HttpServer {
     response.once('close', () => {
       // An error takes time to create, because of its stack.
       if (!call.isOver) call.cancel(clientGone())
+      call.memory.endAnswer()
     })
     const work = async () => {
       if (Number.isNaN(timeoutMs)) {
         throw new DpsError('INVALID_ARGUMENT', 'api: the timeout is not a number of milliseconds')
       }
       if (route.paths !== undefined) call.usePaths(route.paths(http))
+      const { memory, options } = call
+      const requestBytes = route.requestBytes?.(bodyBytes) ?? Math.min(bodyBytes, UPLOAD_BYTES)
+      const forRequest = memory.reserveRequest(requestBytes, options)
+      if (forRequest !== undefined) await forRequest
+      const forAnswer = memory.reserveAnswer(route.answerBytes ?? 0, options)
+      if (forAnswer !== undefined) await forAnswer
+      if (bodyBytes > 0) noteArrivals(request, memory)
       if (route.asksForBody) http.askForBody = onAccepted
       else onAccepted?.()
       await route.handler(http, call)
     }
-    this.#components.runner.run(call, work).catch((error) => fail(route, http, error))
-  }
-
-  async #authenticateWith(
-    authenticate: NonNullable<Route['authenticate']>,
-    http: HttpCall,
-  ): Promise<Principal> {
-    const principal = await authenticate(http)
-    // Anybody may have a link. Connections of guests must not displace those of others.
-    if (isKnown(principal) && !principal.verbs.has('guest'))
-      this.#components.onAuthenticated(http.request.socket)
-    return principal
+    const answered = () => {
+      call.memory.setReserved(0)
+      call.memory.setUnsent(response.writableLength)
+      // The rest of the body is not counted any more, so it must not stay in memory.
+      if ('stream' in request) request.resume()
+    }
+    this.#components.runner.run(call, work).then(answered, (error) => {
+      fail(route, http, error)
+      answered()
+    })
   }
 
   /** @throws PERMISSION_DENIED for a foreign host or origin */
   #authenticate(http: HttpCall): Principal {
     const { request, response } = http
-    const { access, onAuthenticated } = this.#components
+    const { access } = this.#components
     access.checkHostAndOrigin(http)
     access.allowOrigin(request, response)
-    const principal = access.principalOf(http)
-    if (isKnown(principal)) onAuthenticated(request.socket)
-    return principal
+    return access.principalOf(http)
   }
+}
+
+/** Counts the connection for the principal. */
+function usedBy(
+  principal: Principal,
+  connection: CountedConnection | undefined,
+  { response, sender }: HttpCall,
+): Principal {
+  if (connection === undefined) return principal
+  if (connection.responses.has(response)) connection.responses.set(response, principal)
+  assign(connection, principal, sender.address)
+  return principal
+}
+
+function clientOf({ request, response }: HttpCall): AwaitedClient {
+  return {
+    isAwaited: () =>
+      response.writableLength > 0 || (request.readableFlowing === true && !request.readableEnded),
+    disconnect: () => abortResponse(response),
+  }
+}
+
+function noteArrivals(request: Readable, memory: CallMemory): void {
+  // An earlier listener would make the bytes flow before the handler wants them.
+  request.once('resume', () =>
+    request.on('data', () => {
+      memory.hasMoved = true
+    }),
+  )
 }
 
 function acceptsStale({ staleReads = 'default' }: Route, { headers }: HttpRequest): boolean {
@@ -130,6 +176,7 @@ function fail(route: Route, http: HttpCall, error: DpsError): void {
   try {
     if (!response.headersSent) {
       if (error.code === 'UNAUTHENTICATED') response.setHeader('www-authenticate', 'Bearer')
+      if (error instanceof TooManyError) response.setHeader('retry-after', error.retryAfterS)
       const send = route.sendError ?? sendError
       send(http, error)
     } else if (http.endWithError !== undefined) http.endWithError(error)

@@ -10,10 +10,8 @@ import type { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import { openUnixfs, readUnixfs, type UnixfsBlock } from '../../content/index.js'
 import { parseIpfsCid } from '../../sharing/index.js'
-import { networkOf } from '../access/login-limits.js'
 import { IPFS_READER } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
-import { AnswerSlots } from '../http/answer-slots.js'
 import { ResponseWriter } from '../http/body.js'
 import type { HttpCall, HttpResponse } from '../http/http.js'
 import type { IpfsControl } from '../services.js'
@@ -24,12 +22,11 @@ const PREFIX = '/ipfs'
 const FORMATS = { raw: 'application/vnd.ipld.raw', car: 'application/vnd.ipld.car' }
 /** The blocks of a CID never change. */
 const CACHE_CONTROL = 'public, max-age=29030400, immutable'
-/** Each answer has one block in memory. */
-const ANSWERS_MAX = { perClient: 32, total: 64 }
+/** Each answer has one block in memory. Few are larger than this. */
+const BLOCK_BYTES = 1024 * 1024
 
 export function ipfsRoutes(ipfs: IpfsControl | undefined, transfer: ByteTransfer): Route[] {
   if (ipfs?.hasGateway !== true) return []
-  const slots = new AnswerSlots(ANSWERS_MAX)
   return [
     {
       method: 'GET',
@@ -41,17 +38,15 @@ export function ipfsRoutes(ipfs: IpfsControl | undefined, transfer: ByteTransfer
         const [root, ...names] = segments(http.path, PREFIX)
         const rootCid = parseIpfsCid(root!)
         const format = formatOf(http)
-        const answer = async () => {
-          const { folders, cid } = await ipfs.resolve(rootCid, names, call.options)
-          if (format === 'raw') return sendBlock(ipfs, cid, http, call)
-          if (format === 'car') return sendTree(ipfs, { folders, cid }, http, call)
-          const content = await openFile(ipfs, cid, call)
-          const filename = http.query.get('filename') ?? names.at(-1) ?? root!
-          await transfer.send(http, { content, filename, cacheControl: CACHE_CONTROL }, call)
-        }
         // The same address has several forms, and caches keep them for long.
         http.response.appendHeader('vary', 'accept')
-        await slots.run(networkOf(call.from), answer, call.options)
+        await call.memory.reserveAnswer(BLOCK_BYTES, call.options)
+        const { folders, cid } = await ipfs.resolve(rootCid, names, call.options)
+        if (format === 'raw') return sendBlock(ipfs, cid, http, call)
+        if (format === 'car') return sendTree(ipfs, { folders, cid }, http, call)
+        const content = await openFile(ipfs, cid, call)
+        const filename = http.query.get('filename') ?? names.at(-1) ?? root!
+        await transfer.send(http, { content, filename, cacheControl: CACHE_CONTROL }, call)
       },
     },
   ]
@@ -91,19 +86,18 @@ function describe(response: HttpResponse, cid: CID, format: keyof typeof FORMATS
   response.setHeader('content-disposition', `attachment; filename="${name}.${format}"`)
   response.setHeader('etag', `"${name}.${format}"`)
   response.setHeader('cache-control', CACHE_CONTROL)
-  response.setHeader('x-content-type-options', 'nosniff')
 }
 
 async function sendBlock(
   ipfs: IpfsControl,
   cid: CID,
   { request, response }: HttpCall,
-  { options }: ApiCall,
+  { options, memory }: ApiCall,
 ): Promise<void> {
   const bytes = await ipfs.load(cid, options)
   describe(response, cid, 'raw', FORMATS.raw)
   response.setHeader('content-length', bytes.byteLength)
-  if (request.method !== 'HEAD') await new ResponseWriter(response).write(bytes, options)
+  if (request.method !== 'HEAD') await new ResponseWriter(response, memory).write(bytes, options)
   response.end()
 }
 
@@ -115,7 +109,7 @@ async function sendTree(
   ipfs: IpfsControl,
   { folders, cid }: { folders: readonly CID[]; cid: CID },
   { query, request, response }: HttpCall,
-  { options }: ApiCall,
+  { options, memory }: ApiCall,
 ): Promise<void> {
   const scope = query.get('dag-scope') ?? 'all'
   if (!['block', 'entity', 'all'].includes(scope)) {
@@ -127,7 +121,7 @@ async function sendTree(
   const isWhole = scope === 'all' || (scope === 'entity' && kind === 'file')
   describe(response, cid, 'car', `${FORMATS.car}; version=1; order=dfs; dups=y`)
   if (request.method !== 'HEAD') {
-    const writer = new ResponseWriter(response)
+    const writer = new ResponseWriter(response, memory)
     const write = (block: UnixfsBlock) =>
       writer.write(section(block.cid.bytes, block.bytes), options)
     await writer.write(carHeader(cid), options)

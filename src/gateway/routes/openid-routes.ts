@@ -7,7 +7,7 @@
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { OpenIdLogins } from '../access/openid.js'
-import { cookieOf, setSessionCookie } from '../access/session-cookie.js'
+import { cookieOf, setCookie, setSessionCookie } from '../access/session-cookie.js'
 import { type HttpCall, send, sendJson } from '../http/http.js'
 import { escapeXml } from '../http/xml.js'
 import type { PeopleControl } from '../services.js'
@@ -63,8 +63,8 @@ export function openIdRoutes({ openId, sessions, people }: OpenIdRoutesComponent
           })
         }
         call.subject = name
-        const { passwordIndex } = user
-        setSessionCookie(http, await sessions.openFor({ name, passwordIndex }))
+        const browser = { from: call.from, userAgent: request.headers['user-agent'] }
+        setSessionCookie(http, await sessions.openFor(user, browser))
         // A redirect would still count as coming from the other server, and the browser would send no session.
         sendPage(response, '<meta http-equiv="refresh" content="0;url=/"><title>Logged in</title>')
       },
@@ -73,11 +73,9 @@ export function openIdRoutes({ openId, sessions, people }: OpenIdRoutesComponent
   ]
 }
 
-function setStateCookie({ response, sender }: HttpCall, state: string): void {
-  const secure = sender.isSecure ? '; Secure' : ''
+function setStateCookie(http: HttpCall, state: string): void {
   // The browser must send it when it comes from the other server.
-  const attributes = `Path=${PATH}; Max-Age=600; HttpOnly; SameSite=Lax${secure}`
-  response.setHeader('set-cookie', `${COOKIE}=${state}; ${attributes}`)
+  setCookie(http, { name: COOKIE, value: state, path: PATH, maxAge: 600, sameSite: 'lax' })
 }
 
 /** People see these errors, not programs. */

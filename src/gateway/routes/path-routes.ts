@@ -16,7 +16,7 @@
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { putEventToJson } from '../../contract/index.js'
-import type { PutOptions } from '../../drive/index.js'
+import type { PutEvent, PutOptions } from '../../drive/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { chunkerFromWire } from '../api/codec.js'
 import { putEventToWire } from '../api/namespace-codec.js'
@@ -116,8 +116,15 @@ async function put(
     call,
     progressHz,
     (source) => namespace.putStream(source, target, options, call.options),
-    (event) => putEventToJson(putEventToWire(event)),
+    (event) => putEventToJson(putEventToWire(call.scope ? withoutDeduplication(event) : event)),
   )
+}
+
+/** Reports a put as if the cluster had none of its bytes before. Otherwise anybody could confirm a guess of other people's files. */
+function withoutDeduplication(event: PutEvent): PutEvent {
+  if (event.type === 'added') return { ...event, newBytes: event.sizeBytes }
+  if (event.type !== 'summary') return event
+  return { ...event, newBytes: event.sizeBytes, copies: Math.min(event.copies, event.copiesWanted) }
 }
 
 async function remove(

@@ -4,7 +4,7 @@
  */
 import { DpsError } from '../../base/index.js'
 import type { Metrics } from '../../observability/index.js'
-import { isKnown, seesEverything } from '../access/principal.js'
+import { authorise, EVERYTHING, isKnown, seesEverything } from '../access/principal.js'
 import { send, sendJson } from '../http/http.js'
 import type { NodeControl, NodeHealth } from '../services.js'
 import type { Route } from './routes.js'
@@ -23,15 +23,21 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     hasDeadline: true,
     handler,
   })
+  // These answer at once. A stranger at the same address must not make a node look dead.
+  const free = (route: Route): Route => ({ ...route, admission: 'always' })
   return [
     // A restart mends neither a disk nor another node, so nothing else counts here.
-    probe('/live', 'live', async ({ response }) => sendJson(response, 200, { ok: true })),
-    probe('/ready', 'ready', async ({ response }) => {
-      const ok = node.ready()
-      sendJson(response, ok ? 200 : 503, { ok })
-    }),
+    free(probe('/live', 'live', async ({ response }) => sendJson(response, 200, { ok: true }))),
+    free(
+      probe('/ready', 'ready', async ({ response }) => {
+        const ok = node.ready()
+        sendJson(response, ok ? 200 : 503, { ok })
+      }),
+    ),
     probe('/metrics', 'metrics', async ({ response, sender }, { principal }) => {
-      if (!isKnown(principal) && !sender.isLocal) {
+      // The metrics count everybody's files and calls.
+      if (isKnown(principal)) authorise(principal, { verb: 'read', paths: EVERYTHING })
+      else if (!sender.isLocal) {
         throw new DpsError(
           'UNAUTHENTICATED',
           'other machines, and those of proxies, need a token for the metrics',

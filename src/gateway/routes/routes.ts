@@ -1,7 +1,8 @@
 /** The list of HTTP routes, and the answers to requests that match none of them. */
+
 import { DpsError } from '../../base/index.js'
 import type { Principal, Verb } from '../access/principal.js'
-import type { ApiCall } from '../api/api-call.js'
+import type { ApiCall, ApiCallInit } from '../api/api-call.js'
 import { type HttpCall, sendError } from '../http/http.js'
 
 export interface Route {
@@ -13,6 +14,17 @@ export interface Route {
   readonly name: string
   /** True if the handler calls `askForBody`, because it may refuse the request first. */
   readonly asksForBody?: boolean
+  /** True if the handler reads a small body before it waits for anything. */
+  readonly readsBodyAtOnce?: boolean
+  /**
+   * Returns the memory for a body of at most this size, and for the work on it. The request waits until there is room.
+   * @default that for an upload
+   */
+  readonly requestBytes?: (bodyBytes: number) => number
+  /** Memory for the answer. Not needed for small ones, nor for those that `ByteTransfer` sends. @default 0 */
+  readonly answerBytes?: number
+  /** See {@link ApiCallInit}. */
+  readonly admission?: ApiCallInit['admission']
   readonly verb: Verb
   /**
    * Returns the paths of the namespace that the request reads or changes. Without it, the request concerns
@@ -45,6 +57,8 @@ export interface ProtocolRoutes {
 }
 
 export class Routes {
+  /** Without those of the web app and of the protocol. */
+  readonly all: readonly Route[]
   readonly #exact = new Map<string, Route[]>()
   /** Routes for everything below a path, the longest path first. */
   readonly #below: [prefix: string, routes: Route[]][]
@@ -57,6 +71,7 @@ export class Routes {
    * @param protocol answers requests that it accepts, whatever their path
    */
   constructor(routes: readonly Route[], webApp?: Route, protocol?: ProtocolRoutes) {
+    this.all = routes
     this.#webApp = webApp
     this.#protocol = protocol
     const below = new Map<string, Route[]>()

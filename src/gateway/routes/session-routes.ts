@@ -5,13 +5,16 @@
  * "password":"…"}` and a passkey. `GET /v1/passkeys` returns the challenge that a passkey signs. `DELETE /v1/session`
  * ends the session. `GET /v1/session` answers 204 with a session and 401 without.
  */
+
 import { DpsError } from '../../base/index.js'
-import type { BrowserSessions } from '../access/browser-sessions.js'
+import type { Browser, BrowserSessions } from '../access/browser-sessions.js'
+import { deviceOf, rememberDevice } from '../access/device-cookie.js'
 import type { LoginLimits } from '../access/login-limits.js'
-import type { PasskeyProof, Passkeys } from '../access/passkeys.js'
+import type { Passkeys } from '../access/passkeys.js'
 import { isPassword, PASSWORD_CHARACTERS_MAX } from '../access/passwords.js'
 import { BROWSER, isKnown } from '../access/principal.js'
-import { sessionSecretOf, setSessionCookie } from '../access/session-cookie.js'
+import { setSessionCookie } from '../access/session-cookie.js'
+import type { PasskeyProof } from '../access/webauthn.js'
 import { smallJson } from '../http/body.js'
 import { type HttpCall, sendError, sendJson, sendNothing } from '../http/http.js'
 import type { PeopleControl } from '../services.js'
@@ -34,35 +37,36 @@ export function sessionRoutes({
 }: SessionRoutesComponents): Route[] {
   const route = { path: PATH, hasDeadline: true, paths: () => [] }
 
-  const openForCode = async (code: string) => {
-    const secret = await sessions.open(code)
+  const openForCode = async (code: string, browser: Browser) => {
+    const secret = await sessions.open(code, browser)
     if (secret !== undefined) return secret
     throw new DpsError('UNAUTHENTICATED', 'this login was used already, or is too old', {
       hint: 'get another one with: dps-node web',
     })
   }
-  const openForPassword = async ({ user: name, password }: PasswordLogin, address: string) => {
-    const attempt = limits.attempt(name, address)
+  const openForPassword = async (
+    { user: name, password, device }: PasswordLogin & Device,
+    browser: Browser,
+  ) => {
+    const attempt = limits.attempt(name, browser.from, device)
     const user = people.user(name)
     // The same error for both, so that nobody can find out who is a user.
-    if (!(await isPassword(password, user?.password)) || user === undefined) {
+    if (!(await isPassword(password, user?.password, attempt)) || user === undefined) {
       throw new DpsError('UNAUTHENTICATED', 'the name or the password is wrong', {
         hint: 'an admin can set a new password: dps-node user set NAME --new-password',
       })
     }
     attempt.succeeded()
-    return sessions.openFor({ name, passwordIndex: user.passwordIndex })
+    return sessions.openFor(user, browser)
   }
   const openForPasskey = async ({ user: name, passkey }: PasskeyLogin, call: LoginCall) => {
-    const attempt = limits.attempt(name, call.from)
     const user = people.user(name)
-    if (user === undefined || !passkeys.accepts(passkey, user.passkeys, call.host)) {
+    if (user === undefined || !(await passkeys.accepts(passkey, user.passkeys, call.host))) {
       throw new DpsError('UNAUTHENTICATED', 'this passkey does not work here', {
         hint: 'log in with the password, then add the passkey again',
       })
     }
-    attempt.succeeded()
-    return sessions.openFor({ name, passwordIndex: user.passwordIndex })
+    return sessions.openFor(user, call)
   }
   return [
     {
@@ -80,6 +84,7 @@ export function sessionRoutes({
       ...route,
       method: 'POST',
       name: 'Http/login',
+      readsBodyAtOnce: true,
       // Needs no token, because the code or the password proves the identity of the sender.
       verb: 'probe',
       handler: async (http, call) => {
@@ -88,13 +93,17 @@ export function sessionRoutes({
         const isUser = 'user' in login && people.user(login.user) !== undefined
         call.subject = 'code' in login ? BROWSER.name : isUser ? login.user : 'unknown user'
         const host = URL.parse(http.sender.origin)?.host ?? ''
+        const password = 'user' in login ? people.user(login.user)?.password : undefined
+        const device = deviceOf(http.request, password)
+        const browser = { from: call.from, userAgent: http.request.headers['user-agent'] }
         const secret =
           'code' in login
-            ? await openForCode(login.code)
+            ? await openForCode(login.code, browser)
             : 'passkey' in login
-              ? await openForPasskey(login, { from: call.from, host })
-              : await openForPassword(login, call.from)
+              ? await openForPasskey(login, { ...browser, host })
+              : await openForPassword({ ...login, device }, browser)
         setSessionCookie(http, secret)
+        rememberDevice(http, password, PATH)
         sendNothing(http.response)
       },
     },
@@ -103,9 +112,11 @@ export function sessionRoutes({
       method: 'DELETE',
       name: 'Http/logout',
       verb: 'self',
-      handler: async (http) => {
-        const { request, response } = http
-        await sessions.close(sessionSecretOf(request) ?? '')
+      handler: async (http, call) => {
+        const { response } = http
+        const { user, login } = call.principal
+        call.outlivesRights = true
+        if (login !== undefined) await sessions.close(user, login, call.options)
         setSessionCookie(http)
         // The browser has kept thumbnails.
         response.setHeader('clear-site-data', '"cache"')
@@ -126,6 +137,10 @@ export function sessionRoutes({
   ]
 }
 
+interface Device {
+  device: string | undefined
+}
+
 interface PasswordLogin {
   user: string
   password: string
@@ -136,8 +151,7 @@ interface PasskeyLogin {
   passkey: PasskeyProof
 }
 
-interface LoginCall {
-  from: string
+interface LoginCall extends Browser {
   host: string
 }
 

@@ -2,7 +2,6 @@
  * `GET /v1/thumbnails/<path>?cid=` sends a small JPEG of a picture. The answer is 204 if the file is no
  * picture, or one that can't be read. With the `cid` of the file, browsers keep the JPEG.
  */
-import type { AbortOptions } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
@@ -35,14 +34,17 @@ export function thumbnailRoutes(components: ThumbnailRoutesComponents): Route[] 
   ]
 }
 
-function pictureOf(content: OpenContent, options: AbortOptions): Picture {
+function pictureOf(content: OpenContent, { memory, options }: ApiCall): Picture {
   const { sizeBytes } = content
   const isPossible = sizeBytes > 0 && sizeBytes <= PICTURE_BYTES_MAX
   return {
     begin: async () => {
       if (!isPossible) return
+      // As for the largest file. So a person has few pictures in the queue, and others get their turn.
+      await memory.reserveRequest(PICTURE_BYTES_MAX, options)
       for await (const _ of content.stream({ ...options, offset: 0, length: 1 })) return
     },
+    hasRoom: (bytes) => memory.hasRoomForPicture(bytes),
     read: async ({ signal }) => {
       if (!isPossible) return undefined
       const bytes = new Uint8Array(sizeBytes)
@@ -59,14 +61,15 @@ function pictureOf(content: OpenContent, options: AbortOptions): Picture {
 async function send(
   { namespace, thumbnails }: ThumbnailRoutesComponents,
   http: HttpCall,
-  { options }: ApiCall,
+  call: ApiCall,
 ): Promise<void> {
+  const { options } = call
   const { query, response } = http
   allowOnly(query, ['cid'])
   const content = await namespace.open(pathOf(http), options)
   try {
     const cid = formatCid(content.info.cid)
-    const thumbnail = await thumbnails?.get(cid, pictureOf(content, options), options)
+    const thumbnail = await thumbnails?.get(cid, pictureOf(content, call), options)
     const isExact = query.get('cid') === cid
     const caching = isExact ? 'private, max-age=31536000, immutable' : 'private, no-cache'
     if (thumbnail !== undefined) sendBytes(http, 200, 'image/jpeg', thumbnail, caching)

@@ -16,6 +16,7 @@ import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { VERSION_HEADER } from '../../contract/index.js'
 import type { NewUpload, UploadChecksum, UploadState } from '../../drive/index.js'
+import { partyOf } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import { endEarly, type HttpCall, type HttpResponse, sendError } from '../http/http.js'
 import type { ResumableUploads } from '../services.js'
@@ -49,7 +50,8 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
 
   const create = async (http: HttpCall, call: ApiCall) => {
     const { request, response } = http
-    const created = await uploads.create(newUpload(http), call.options)
+    const party = partyOf(call.principal, call.from).name
+    const created = await uploads.create({ ...newUpload(http), party }, call.options)
     response.setHeader('location', `${PREFIX}/${created.id}`)
     const hasBody = request.headers['content-type'] === BODY_TYPE
     // An empty file needs no further request.
@@ -104,7 +106,7 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
       name: 'Http/uploadState',
       ...begun,
       handler: async (http, call) =>
-        answer(http, 200, await uploads.state(await authorisedId(http, call))),
+        answer(http, 200, await uploads.state(await authorisedId(http, call), call.options)),
     }),
     route('PATCH', one, {
       name: 'Http/uploadAppend',

@@ -229,7 +229,9 @@ const OBJECT_HEADERS = /^(x-amz-(checksum|meta)-|content-(encoding|language)$|ex
 export function sendS3Error(http: HttpCall, error: DpsError): void {
   const { request, response, path } = http
   const code = s3CodeOf(error)
-  const status = error instanceof S3Error ? error.status : ERROR_CODES[error.code].http
+  // S3 has no status 401.
+  const general = error.code === 'UNAUTHENTICATED' ? 'PERMISSION_DENIED' : error.code
+  const status = error instanceof S3Error ? error.status : ERROR_CODES[general].http
   for (const name of response.getHeaderNames()) {
     if (OBJECT_HEADERS.test(name)) response.removeHeader(name)
   }

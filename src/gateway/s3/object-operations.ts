@@ -197,7 +197,7 @@ async function sendObject(
     const range = await begin(request, object)
     if (range === undefined) return
     http.response.setHeader('content-length', range.length)
-    await transfer.sendRange(content, range, new ResponseWriter(http.response), call)
+    await transfer.sendRange(content, range, new ResponseWriter(http.response, call.memory), call)
     http.response.end()
   } finally {
     content.close()

@@ -41,7 +41,7 @@ import {
   putBucketVersioning,
 } from './version-operations.js'
 
-const OPERATIONS: readonly S3Operation[] = [
+export const OPERATIONS: readonly S3Operation[] = [
   ...UNSET_OPERATIONS,
   ...POLICY_OPERATIONS,
   ...ACL_OPERATIONS,

@@ -8,7 +8,7 @@ import { headerValueOf } from './amz-headers.js'
 import { bucketOf } from './bucket-operations.js'
 import { parseCredential } from './claim.js'
 import { errorWith, invalidArgument, type S3Error } from './errors.js'
-import { FormBody, type FormStart } from './form-body.js'
+import { type FormStart, readFormStart } from './form-body.js'
 import { lockOfNew } from './lock-operations.js'
 import { ObjectBody } from './object-body.js'
 import { describedIn } from './object-headers.js'
@@ -44,7 +44,7 @@ export function isPostForm({ request, path }: HttpCall): boolean {
 export async function readForm({ request }: HttpCall): Promise<PostForm> {
   const source = requestBody(request)
   try {
-    const form = await new FormBody(source, `${request.headers['content-type']}`).start()
+    const form = await readFormStart(source, `${request.headers['content-type']}`)
     return { ...form, end: async () => void (await source.return()) }
   } catch (error) {
     await source.return()
@@ -122,7 +122,7 @@ export async function postObject(request: S3Request, form: PostForm): Promise<vo
   const action = tagging === undefined ? 'PutObject' : undefined
   await publicCalls.authorise(request, { action, keys: [key], paths: [pathOfObject(bucket, key)] })
   await bucketOf(request)
-  const tags = tagging !== undefined && { tags: tagsOfTagging(xmlOf(tagging, 'Tagging')) }
+  const tags = tagging !== undefined && { tags: tagsOfTagging(await xmlOf(tagging, 'Tagging')) }
   const described = { ...describedIn(request), ...tags, ...(await lockOfNew(request)) }
   const signing = { ...request.signing, claim: { ...request.signing.claim, payload: UNSIGNED } }
   const body = new ObjectBody(

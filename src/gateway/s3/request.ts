@@ -159,9 +159,9 @@ export async function readText(request: S3Request): Promise<string> {
 }
 
 /** @throws S3Error */
-export function xmlOf(text: string, root: string): XmlElement {
+export async function xmlOf(text: string, root: string): Promise<XmlElement> {
   try {
-    return parseXml(text, root)
+    return await parseXml(text, root)
   } catch (cause) {
     throw new S3Error('MalformedXML', undefined, { cause })
   }

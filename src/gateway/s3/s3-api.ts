@@ -1,7 +1,9 @@
 /** Finds the route of each S3 request, and who sends it. */
+
 import { raceSignal, withDeadline } from '../../base/index.js'
 import { BUCKET_NAME, pathOfObject } from '../../drive/index.js'
 import type { S3Keys, S3KeyWithSecret } from '../../metadata/index.js'
+import type { LoginLimits } from '../access/login-limits.js'
 import {
   ANONYMOUS_READER,
   ANONYMOUS_WRITER,
@@ -10,6 +12,7 @@ import {
   principalWith,
 } from '../access/principal.js'
 import type { HttpCall } from '../http/http.js'
+import { LISTING_BYTES, UPLOAD_BYTES, xmlBytes } from '../limits/budget.js'
 import type { Route } from '../routes/routes.js'
 import { addPresigned, joinRepeated } from './amz-headers.js'
 import { checkOwner } from './bucket-operations.js'
@@ -45,6 +48,7 @@ import { VirtualHosts, type VirtualHostsInit } from './virtual-hosts.js'
 
 export interface S3ApiComponents extends S3Components {
   s3Keys: Pick<S3Keys, 'find'>
+  limits: LoginLimits
   isPublicBucket(name: string): boolean
 }
 
@@ -53,10 +57,13 @@ export interface S3ApiInit extends VirtualHostsInit {
   allowsSignatureV2: boolean
 }
 
+/** The key in the settings may have a shorter secret, which a person has probably chosen. */
+const UNGUESSABLE_CHARACTERS = 24
+
 /** Time for the fields of a form, which anybody may send. */
 const FORM_MS = 30_000
 
-/** What is derived from a key. The object stays the same, so that limits count all calls with this key. */
+/** What is derived from a key. */
 interface KnownKey {
   principal: Principal
   scope: string
@@ -81,6 +88,7 @@ export class S3Api {
 
   /** Whether a request on the port of the node's API comes from an S3 program. */
   accepts(http: HttpCall): boolean {
+    if (isScriptOfOwnPage(http)) return false
     return isSigned(signedPartOf(http)) || isPostForm(http) || this.#hosts.namesBucket(http)
   }
 
@@ -88,12 +96,12 @@ export class S3Api {
    * Whether a request that no route of the API matches is for a public bucket. Programs that ask for an object or a
    * listing get the errors of S3 for other buckets too.
    */
-  acceptsUnknown({ request: { headers }, path, query }: HttpCall): boolean {
+  acceptsUnknown(http: HttpCall): boolean {
+    const { path, query } = http
+    const { headers } = http.request
     const [, bucket = '', key] = path.split('/')
     if (headers.authorization || !BUCKET_NAME.test(bucket)) return false
-    // The web app trusts the scripts of its own origin, and strangers may have uploaded this one.
-    const isScript = /script|work/.test(String(headers['sec-fetch-dest']))
-    if (isScript && headers['sec-fetch-site'] === 'same-origin') return false
+    if (isScriptOfOwnPage(http)) return false
     if (this.#components.isPublicBucket(bucket)) return true
     const mayBeForWebApp = headers.accept?.includes('text/html') || bucket === 'assets'
     return !mayBeForWebApp && (key !== undefined || query.size > 0)
@@ -133,6 +141,7 @@ export class S3Api {
       name: `S3/${name}`,
       verb,
       asksForBody: true,
+      ...memoryOf(name),
       staleReads: this.#allowsStaleReads ? 'default' : 'never',
       authenticate: async (http) => {
         if (verb === 'probe') return NOBODY
@@ -184,6 +193,7 @@ export class S3Api {
       method: 'POST',
       path: '*',
       name: 'S3/PostObject',
+      admission: 'twice',
       verb: 'write',
       authenticate: async (http) => {
         form = await withDeadline(FORM_MS, 'fields of a form', (signal) =>
@@ -195,7 +205,7 @@ export class S3Api {
         const key = await this.#findKey(claim.accessKeyId)
         const known = this.#keyFor(key, claim)
         accessKeyId = claim.accessKeyId
-        verifyForm(form, key, known.signingKey)
+        this.#limited(key, http, () => verifyForm(form, key, known.signingKey))
         return known.principal
       },
       // The key of the object is a field. The operation checks the rights for it.
@@ -226,18 +236,35 @@ export class S3Api {
     const v2 = claimOfV2(request)
     if (v2 === undefined) {
       const claim = claimOf(request)
-      const { principal, signingKey } = this.#keyFor(await this.#findKey(claim.accessKeyId), claim)
-      verify(request, claim, signingKey, clock.now())
+      const key = await this.#findKey(claim.accessKeyId)
+      const { principal, signingKey } = this.#keyFor(key, claim)
+      this.#limited(key, http, () => verify(request, claim, signingKey, clock.now()))
       return { principal, claim, signingKey }
     }
     this.#checkV2Allowed()
     const key = await this.#findKey(v2.accessKeyId)
     const { headers } = http.request
-    verifyV2({ ...request, path: this.#hosts.pathOf(http), headers }, v2, key.secret, clock.now())
+    const signed = { ...request, path: this.#hosts.pathOf(http), headers }
+    this.#limited(key, http, () => verifyV2(signed, v2, key.secret, clock.now()))
     const payload = `${headers['x-amz-content-sha256'] ?? UNSIGNED}`
     const claim = { ...v2, time: '', scope: '', payload }
     const { principal, signingKey } = this.#keyFor(key, claim)
     return { principal, claim, signingKey }
+  }
+
+  /** Checks a signature. A short secret has the limit of passwords. An expired address is no guess. */
+  #limited({ id, secret }: S3KeyWithSecret, { sender }: HttpCall, check: () => void): void {
+    const isShort = secret.length < UNGUESSABLE_CHARACTERS
+    const { limits } = this.#components
+    const admitted = isShort ? limits.admit(`s3 key ${id}`, sender.address) : undefined
+    try {
+      check()
+    } catch (error) {
+      const isGuess = error instanceof S3Error && error.s3Code === 'SignatureDoesNotMatch'
+      if (isShort && isGuess) limits.attempt(`s3 key ${id}`, sender.address)
+      throw error
+    }
+    admitted?.succeeded()
   }
 
   /** @throws S3Error */
@@ -260,12 +287,33 @@ export class S3Api {
   #keyFor(key: S3KeyWithSecret, { scope }: Pick<Claim, 'scope'>): KnownKey {
     const known = this.#known.get(key)
     if (known?.scope === scope) return known
-    const { id, path, readOnly, secret } = key
-    const principal = known?.principal ?? principalWith({ name: `s3 key ${id}`, path, readOnly })
+    const { id, path, readOnly, secret, createdAtMs } = key
+    // The key in the settings has no record.
+    const credential = createdAtMs === 0 ? undefined : { kind: 's3Key' as const, id, version: 0 }
+    const principal =
+      known?.principal ?? principalWith({ name: `s3 key ${id}`, path, readOnly, credential })
     const fresh = { principal, scope, signingKey: signingKeyOf(secret, scope) }
     this.#known.set(key, fresh)
     return fresh
   }
+}
+
+/** The web app trusts the scripts of its own origin, so no object may be one: neither a public nor a presigned one. */
+function isScriptOfOwnPage({ request: { headers } }: HttpCall): boolean {
+  const isScript = /script|work/.test(String(headers['sec-fetch-dest']))
+  return isScript && headers['sec-fetch-site'] === 'same-origin'
+}
+
+function memoryOf(operation: string): Pick<Route, 'requestBytes' | 'answerBytes'> {
+  if (operation === 'PutObject') return {}
+  if (operation.startsWith('List')) return { answerBytes: LISTING_BYTES }
+  // These may store bytes that are not in their body.
+  if (operation === 'CopyObject') return { requestBytes: () => UPLOAD_BYTES }
+  if (operation === 'UploadPart')
+    return { requestBytes: (bytes) => Math.min(bytes || UPLOAD_BYTES, UPLOAD_BYTES) }
+  if (operation === 'CompleteMultipartUpload')
+    return { requestBytes: (bytes) => UPLOAD_BYTES + xmlBytes(bytes) }
+  return { requestBytes: xmlBytes }
 }
 
 /** For a body that no signature covers. */

@@ -1,7 +1,9 @@
 /** A port for S3 programs only. It has the certificate of the API, and its own list of machines that need no TLS. */
+
 import type { ServerResponse } from 'node:http'
 import type { SecureContextOptions } from 'node:tls'
 import type { AccessControl } from '../access/access-control.js'
+import type { Connections } from '../access/connections.js'
 import type { CallRunner } from '../api/call-runner.js'
 import { ApiListener, type ApiListenerInit, urlOf } from '../http/listener.js'
 import type { Senders } from '../http/senders.js'
@@ -12,6 +14,7 @@ export interface S3ListenerComponents {
   access: AccessControl
   runner: CallRunner
   senders: Senders
+  connections: Connections
   s3: S3Api
 }
 
@@ -33,12 +36,12 @@ export class S3Listener {
       {
         ...components,
         routes: { find: (call) => s3.routeOf(call) },
-        onAuthenticated: (socket) => this.#listener.markAuthenticated(socket),
       },
       init,
     )
     this.#listener = new ApiListener(
       {
+        connection: (socket) => components.connections.add(socket),
         request: (request, response) => http.handle(request, response),
         checkContinue: (request, response) =>
           http.handle(request, response, () => (response as ServerResponse).writeContinue()),

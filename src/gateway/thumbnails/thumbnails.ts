@@ -10,9 +10,8 @@ import type { ThumbnailJob } from './thumbnail-worker.js'
 
 /** Larger files get none. */
 export const PICTURE_BYTES_MAX = 40_000_000
-const PIXELS_MAX = 50_000_000
-/** The memory for decoding, measured with progressive JPEG files, which need most. */
-const BYTES_PER_PIXEL = 12
+/** The memory for decoding. Measured for progressive JPEG and for PNG with 8 bits (10); PNG may have 16 bits. */
+const BYTES_PER_PIXEL = { jpeg: 12, png: 20, webp: 16 }
 const TIMEOUT_MS = 20_000
 /** A picture whose bytes arrive more slowly is tried again later, because others wait. */
 const READ_MS = 10_000
@@ -36,6 +35,8 @@ export interface ThumbnailTable {
 export interface Picture {
   /** Resolves when the first bytes are here. Until then, other pictures come first. */
   begin(): Promise<void>
+  /** Whether the person who asks may use this much memory now. @default true */
+  hasRoom?(bytes: number): boolean
   /** Returns all bytes, or undefined for a file that gets no thumbnail. */
   read(options: { signal: AbortSignal }): Promise<Uint8Array<ArrayBuffer> | undefined>
 }
@@ -46,6 +47,8 @@ export interface ThumbnailsInit {
   worker: string
   /** Whether the disk of the table has room. If not, thumbnails are made anew each time. */
   hasRoom(): Promise<boolean>
+  /** Pictures that need more than this get no thumbnail. */
+  memoryBytes: number
 }
 
 export class Thumbnails {
@@ -53,6 +56,8 @@ export class Thumbnails {
   readonly #making = new SerialQueue()
   readonly #stopping = new AbortController()
   #worker: Worker | undefined
+  /** The memory of the thread, by the kind of picture. */
+  readonly #keptBytes = new Map<string, number>()
   #idle: NodeJS.Timeout | undefined
   /** Begins so that the first one causes a check, because nobody knows how many were made before. */
   #made = CHECK_EVERY - 1
@@ -68,7 +73,7 @@ export class Thumbnails {
     )
     await closing
     clearTimeout(this.#idle)
-    this.#endWorker()
+    await this.#endWorker()
   }
 
   /**
@@ -101,13 +106,20 @@ export class Thumbnails {
     const signal = AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(READ_MS)])
     const bytes = await raceSignal(picture.read({ signal }), signal)
     const size = bytes && dimensionsOf(bytes)
-    const pixels = size === undefined ? 0 : size.width * size.height
-    const isPossible = size !== undefined && pixels <= PIXELS_MAX
+    const neededBytes =
+      size === undefined ? 0 : size.width * size.height * BYTES_PER_PIXEL[size.type]
+    const { memoryBytes } = this.#init
+    const isPossible = size !== undefined && neededBytes <= memoryBytes
     // The rest is for the node itself. Without memory, the system would end it.
-    if (isPossible && 2 * pixels * BYTES_PER_PIXEL > process.availableMemory()) {
+    if (isPossible && 2 * neededBytes > process.availableMemory()) {
       throw new DpsError('UNAVAILABLE', 'this machine has too little free memory for the picture')
     }
+    if (isPossible && picture.hasRoom?.(neededBytes) === false) {
+      throw new DpsError('UNAVAILABLE', 'your other transfers leave no memory for this picture')
+    }
+    if (isPossible) await this.#makeRoom(size.type, neededBytes)
     const thumbnail = isPossible ? await this.#run({ type: size.type, bytes: bytes! }) : NONE
+    if (isPossible && neededBytes > memoryBytes / 2) await this.#endWorker()
     if (!(await this.#init.hasRoom())) return thumbnail
     await this.#init.table.put(cid, thumbnail)
     this.#made++
@@ -115,18 +127,26 @@ export class Thumbnails {
     return thumbnail
   }
 
-  async #run(job: ThumbnailJob): Promise<Uint8Array> {
+  /** Each decoder keeps the most memory that it has ever needed, until the thread ends. */
+  async #makeRoom(type: string, neededBytes: number): Promise<void> {
     clearTimeout(this.#idle)
+    const others = [...this.#keptBytes].filter(([other]) => other !== type)
+    const othersBytes = others.reduce((sum, [, bytes]) => sum + bytes, 0)
+    if (othersBytes + neededBytes > this.#init.memoryBytes / 2) await this.#endWorker()
+    this.#keptBytes.set(type, Math.max(neededBytes, this.#keptBytes.get(type) ?? 0))
+  }
+
+  async #run(job: ThumbnailJob): Promise<Uint8Array> {
     this.#worker ??= this.#startWorker()
     const worker = this.#worker
     const signal = AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(TIMEOUT_MS)])
     try {
       worker.postMessage(job, [job.bytes.buffer])
       const [thumbnail] = await once(worker, 'message', { signal })
-      this.#idle = setTimeout(() => this.#endWorker(), IDLE_MS).unref()
+      this.#idle = setTimeout(() => void this.#endWorker(), IDLE_MS).unref()
       return thumbnail
     } catch {
-      this.#endWorker()
+      await this.#endWorker()
       this.#stopping.signal.throwIfAborted()
       // The picture is damaged, or takes too long.
       return NONE
@@ -140,9 +160,11 @@ export class Thumbnails {
     return worker
   }
 
-  #endWorker(): void {
-    void this.#worker?.terminate()
+  async #endWorker(): Promise<void> {
+    const worker = this.#worker
     this.#worker = undefined
+    this.#keptBytes.clear()
+    await worker?.terminate()
   }
 
   async #dropSome(): Promise<void> {

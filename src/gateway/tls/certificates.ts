@@ -2,7 +2,7 @@
  * The certificate with which the API answers other machines: one that the user has given, or one that this node signs
  * with the authority of its cluster and renews by itself.
  */
-import { createHash, generateKeyPairSync, type KeyObject } from 'node:crypto'
+import { createHash, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { isIPv4 } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
@@ -35,7 +35,7 @@ const LOOK_MS = 10_000
 const RETRY_MS = 5_000
 
 export interface CertificatesComponents {
-  authorities: Pick<AuthorityStore, 'open'>
+  authorities: Pick<AuthorityStore, 'open' | 'onChange'>
   /** The cluster's time. */
   clock: Clock
   /** @default those of the system */
@@ -67,6 +67,7 @@ export class Certificates {
   readonly #machine: NonNullable<CertificatesComponents['machine']>
   /** Describes the current certificate, to see whether a new one would differ. */
   #current = { text: '', hosts: [] as string[], fromMs: 0, untilMs: 0 }
+  #unhook = () => {}
 
   constructor(components: CertificatesComponents, init: CertificatesInit) {
     this.#components = components
@@ -87,10 +88,12 @@ export class Certificates {
   }
 
   start(): void {
+    this.#unhook = this.#components.authorities.onChange(() => this.#worker.wake())
     this.#worker.start()
   }
 
   async stop(): Promise<void> {
+    this.#unhook()
     await this.#worker.stop()
   }
 
@@ -130,7 +133,11 @@ export class Certificates {
   }
 
   async #sign(options: AbortOptions): Promise<void> {
-    const authority = await this.#components.authorities.open(() => this.#newAuthority(), options)
+    const { authorities, clock } = this.#components
+    const authority = await authorities.open(
+      (hosts) => newAuthority([...hosts, ...this.authorityHosts()], clock.now()),
+      options,
+    )
     this.#authority = authority
     const hosts = this.#hosts().filter((host) => isLocalHost(host, authority.hosts))
     const text = `${fingerprintOf(authority.certificate)} ${hosts.join(' ')}`
@@ -156,15 +163,9 @@ export class Certificates {
     return { fromMs, untilMs: nowMs + NODE_MS }
   }
 
-  #newAuthority(): CertificateAuthority {
-    const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
-    const nowMs = this.#components.clock.now()
-    const name = `dps-node ${new Date(nowMs).toISOString().slice(0, 10)}`
-    const hosts = [
-      ...new Set([...this.#names(), ...this.#init.hosts, ...(this.#init.domains ?? [])]),
-    ]
-    const certificate = createAuthority(name, privateKey, { names: hosts, ...AUTHORITY_VALIDITY })
-    return { name, certificate, hosts, key: privateKey.export({ type: 'pkcs8', format: 'der' }) }
+  /** The names of this machine for which a new authority should be able to sign. */
+  authorityHosts(): string[] {
+    return [...this.#names(), ...this.#init.hosts, ...(this.#init.domains ?? [])]
   }
 
   #names(): string[] {
@@ -185,6 +186,16 @@ export class Certificates {
     ]
     return [...new Set(known)]
   }
+}
+
+/** @param names for which it may sign, besides those that only exist in local networks */
+export function newAuthority(names: readonly string[], nowMs: number): CertificateAuthority {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
+  // Devices list authorities by name, and two of them may be from the same day.
+  const name = `dps-node ${new Date(nowMs).toISOString().slice(0, 10)} ${randomBytes(3).toString('hex')}`
+  const hosts = [...new Set(names)]
+  const certificate = createAuthority(name, privateKey, { names: hosts, ...AUTHORITY_VALIDITY })
+  return { name, certificate, hosts, key: privateKey.export({ type: 'pkcs8', format: 'der' }) }
 }
 
 function addresses(): string[] {

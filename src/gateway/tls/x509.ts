@@ -1,6 +1,7 @@
 /**
  * Creates X.509 certificates (RFC 5280) with ECDSA keys: one for the cluster's certificate authority, and one for each
- * node. Only what these two need. Libraries for this would add a dozen packages (docs/decisions).
+ * node. It only writes values of our own, and reads nothing. `node:crypto` signs them (docs/dependencies.md says why
+ * no library does this).
  */
 import {
   createHash,
@@ -10,7 +11,8 @@ import {
   randomBytes,
   sign,
 } from 'node:crypto'
-import { isIPv4 } from 'node:net'
+import { isIP } from 'node:net'
+import ipaddr from 'ipaddr.js'
 
 const OID = {
   ecdsaWithSha256: '2a8648ce3d040302',
@@ -166,40 +168,21 @@ function dnsName(name: string): Buffer {
 
 /** An address, or a network as its first address and its mask. */
 function ipAddress(text: string): Buffer {
-  const [address = '', bits] = text.split('/')
-  const bytes = bytesOfIp(address)
-  if (bits === undefined) return der(0x87, bytes)
-  return der(0x87, bytes, maskOf(Number(bits), bytes.length))
-}
-
-function maskOf(bits: number, length: number): Buffer {
-  return Buffer.from(
-    Array.from({ length }, (_, at) => 0xff & (0xff00 >> Math.min(8, Math.max(0, bits - 8 * at)))),
-  )
+  if (isIp(text)) return der(0x87, Buffer.from(ipaddr.parse(text).toByteArray()))
+  const [first, bits] = ipaddr.parseCIDR(text)
+  const mask = ipaddr[first.kind() === 'ipv4' ? 'IPv4' : 'IPv6'].subnetMaskFromPrefixLength(bits)
+  return der(0x87, Buffer.from([...first.toByteArray(), ...mask.toByteArray()]))
 }
 
 function isInNetwork(address: string, network: string): boolean {
-  const [first = '', bits = ''] = network.split('/')
-  const own = bytesOfIp(address)
-  const base = bytesOfIp(first)
-  if (own.length !== base.length) return false
-  const mask = maskOf(Number(bits), own.length)
-  return own.every((byte, at) => (byte & mask[at]!) === (base[at]! & mask[at]!))
+  const own = ipaddr.parse(address)
+  const [first, bits] = ipaddr.parseCIDR(network)
+  return own.kind() === first.kind() && own.match(first, bits)
 }
 
+/** Certificates have no place for the zone of an address. */
 function isIp(host: string): boolean {
-  return isIPv4(host) || host.includes(':')
-}
-
-function bytesOfIp(address: string): Buffer {
-  if (isIPv4(address)) return Buffer.from(address.split('.').map(Number))
-  const [head = '', tail = ''] = address.split('::')
-  const groups = (part: string) => part.split(':').filter((group) => group !== '')
-  const left = groups(head)
-  const right = groups(tail)
-  const zeros = Array.from({ length: 8 - left.length - right.length }, () => '0')
-  const all = [...left, ...zeros, ...right]
-  return Buffer.from(all.map((group) => group.padStart(4, '0')).join(''), 'hex')
+  return isIP(host) !== 0 && !host.includes('%')
 }
 
 function hex(text: string): Buffer {

@@ -43,7 +43,7 @@ export async function lock(request: DavRequest): Promise<void> {
   const owner = childOf(document, 'owner')
   const note = owner === undefined ? '' : contentOf(owner)
   if (note.length > NOTE_CHARACTERS_MAX) throw new DavError(413, 'the owner is too long')
-  const made = await locks.lock({ ...wanted, note, user: call.principal.name }, call.options)
+  const made = await locks.lock({ ...wanted, note, user: call.memory.party.name }, call.options)
   if (made === undefined) throw locked(path)
   http.response.setHeader('lock-token', `<${TOKEN}${made.id}>`)
   await sendLock(request, isNew ? 201 : 200)

@@ -1,7 +1,9 @@
 /** PROPFIND and PROPPATCH. */
+
 import { SerialQueue } from '../../base/index.js'
-import { canSee, mayUse } from '../access/principal.js'
+import { mayUse } from '../access/principal.js'
 import { ResponseWriter } from '../http/body.js'
+import { LISTING_BYTES } from '../limits/budget.js'
 import type { PathInfo } from '../services.js'
 import { DavError } from './errors.js'
 import { checkLocks } from './lock-operations.js'
@@ -42,27 +44,25 @@ export async function propfind(request: DavRequest): Promise<void> {
       condition: 'propfind-finite-depth',
     })
   }
+  const isListing = depth === '1' && info.kind === 'directory'
+  if (isListing) await call.memory.reserveAnswer(LISTING_BYTES, call.options)
   const describe = async (info: PathInfo) => {
-    // Of the folders above those of the caller, only the names are shown.
-    if (!mayUse(call.principal, info.path)) {
-      const { user: _, ...attributes } = info.attributes
-      return responseOf({ info: { ...info, attributes }, locks: [] }, wanted)
-    }
-    const found = wantsLocks(wanted)
-      ? await locks.on(info.path, { ...call.options, stale: true })
-      : []
+    // The locks of the folders that lead to those of the caller name other people.
+    const found =
+      wantsLocks(wanted) && mayUse(call.principal, info.path)
+        ? await locks.on(info.path, { ...call.options, stale: true })
+        : []
     return responseOf({ info, locks: found }, wanted)
   }
   const [start, end] = documentOf('multistatus')
   begin(request)
-  const writer = new ResponseWriter(http.response)
+  const writer = new ResponseWriter(http.response, call.memory)
   await writer.write(Buffer.from(start + (await describe(info))), call.options)
-  if (depth === '1' && info.kind === 'directory') {
+  if (isListing) {
     // One page after the other, so that large folders need no memory.
-    for await (const page of namespace.list(path, { ...call.options, stale: true })) {
-      const seen = page.filter(
-        ({ path, kind }) => kind !== 'symlink' && canSee(call.principal, path),
-      )
+    const options = { ...call.options, stale: true, scope: call.scope }
+    for await (const page of namespace.list(path, options)) {
+      const seen = page.filter(({ kind }) => kind !== 'symlink')
       let text = ''
       for (const entry of seen) {
         text += await describe(entry)
@@ -120,8 +120,9 @@ export async function proppatch(request: DavRequest): Promise<void> {
     ),
   )
   begin(request)
-  await new ResponseWriter(request.http.response).write(Buffer.from(text), request.call.options)
-  request.http.response.end()
+  const { http, call } = request
+  await new ResponseWriter(http.response, call.memory).write(Buffer.from(text), call.options)
+  http.response.end()
 }
 
 function nameOf({ namespace, name }: XmlNode): XmlName {

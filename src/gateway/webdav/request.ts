@@ -12,7 +12,7 @@ import { parseDocument, type XmlNode } from './xml.js'
 
 export const PREFIX = '/dav'
 /** Enough for the names of a thousand properties. */
-const XML_BYTES_MAX = 256 * 1024
+export const XML_BYTES_MAX = 256 * 1024
 
 export interface DavComponents {
   namespace: NamespaceFiles
@@ -93,7 +93,7 @@ export async function statOf(
   path: string,
 ): Promise<PathInfo | undefined> {
   try {
-    const info = await namespace.stat(path, call.options)
+    const info = await namespace.stat(path, { ...call.options, scope: call.scope })
     return info.kind === 'symlink' ? undefined : info
   } catch (error) {
     // Below a file there is nothing.

@@ -2,10 +2,12 @@
  * WebDAV (RFC 4918, classes 1, 2 and 3) below `/dav/`: programs use the files of the namespace as a network drive. Buckets
  * of S3 with keys of their own are not shown.
  */
+
 import { type DpsError, toDpsError } from '../../base/index.js'
 import type { Verb } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { HttpCall } from '../http/http.js'
+import { xmlBytes } from '../limits/budget.js'
 import type { Route } from '../routes/routes.js'
 import { DavError, sendDavError } from './errors.js'
 import { copy, get, mkcol, move, put, remove } from './file-operations.js'
@@ -13,7 +15,14 @@ import { lock, unlock } from './lock-operations.js'
 import type { BasicLogins } from './login.js'
 import { MacFiles } from './mac-files.js'
 import { propfind, proppatch } from './property-operations.js'
-import { type DavComponents, type DavRequest, PREFIX, pathIn, pathOfLink } from './request.js'
+import {
+  type DavComponents,
+  type DavRequest,
+  PREFIX,
+  pathIn,
+  pathOfLink,
+  XML_BYTES_MAX,
+} from './request.js'
 
 type Operation = (request: DavRequest) => Promise<void>
 
@@ -39,6 +48,9 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
       name: `WebDav/${method.toLowerCase()}`,
       verb,
       authenticate: (http) => logins.principalOf(http),
+      ...(method !== 'PUT' && {
+        requestBytes: (bytes) => xmlBytes(Math.min(bytes, XML_BYTES_MAX)),
+      }),
       paths: pathsOf,
       sendError: sendDavError,
       handler: async (http, call) => {
@@ -47,7 +59,7 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
           if (method === 'PROPFIND') call.usePaths([request.path], true)
           if (!(await macFiles.answer(request))) await run(request)
         } catch (error) {
-          throw explained(toDpsError(error))
+          throw explained(toDpsError(await call.explain(error)))
         }
       },
     }),

@@ -1,5 +1,5 @@
 /** Reads and writes the XML of WebDAV, in which names have namespaces. */
-import { XMLParser } from 'fast-xml-parser'
+import { parseXmlTree, type XmlTag } from '../../parsing/index.js'
 import { escapeXml, XML_HEAD } from '../http/xml.js'
 import { DavError } from './errors.js'
 
@@ -15,8 +15,6 @@ export interface XmlNode extends XmlName {
   readonly children: readonly (XmlNode | string)[]
 }
 
-/** An element as the parser returns it: its only other field is named like the element. */
-type Parsed = { readonly ':@'?: Record<string, string> } & Record<string, unknown>
 type Prefixes = ReadonlyMap<string, string>
 
 /** Enough for a thousand properties. Each element has one or two of these. */
@@ -25,52 +23,36 @@ const BRACKETS_MAX = 10_000
 const NAMESPACE_CHARACTERS_MAX = 256
 const PREFIXES_MAX = 64
 const XML_NAMESPACE = 'http://www.w3.org/XML/1998/namespace'
-const parser = new XMLParser({
-  preserveOrder: true,
-  ignoreAttributes: false,
-  attributeNamePrefix: '',
-  parseTagValue: false,
-  trimValues: false,
-  ignoreDeclaration: true,
-  // Without this, characters with a number stay as they are: `&#13;`.
-  htmlEntities: true,
-  ignorePiTags: true,
-})
 
 /** Returns the root element. @throws DavError unless the text is a document with this root */
-export function parseDocument(text: string, root: string): XmlNode {
+export async function parseDocument(text: string, root: string): Promise<XmlNode> {
   const invalid = (cause?: unknown) => new DavError(400, `the XML is not a ${root}`, { cause })
-  // WebDAV needs no document types, so the parser never gets one.
-  if (/<!DOCTYPE/i.test(text)) throw invalid()
   if (text.split('<').length > BRACKETS_MAX)
     throw new DavError(413, 'the XML has too many elements')
-  let found: XmlNode | undefined
+  let found: XmlNode
   try {
-    const nodes = nodesOf(parser.parse(text, true), new Map([['xml', XML_NAMESPACE]]))
-    found = nodes.find((node) => typeof node !== 'string')
+    found = nodeOf(await parseXmlTree(text), new Map([['xml', XML_NAMESPACE]]))
   } catch (cause) {
     throw invalid(cause)
   }
-  if (found?.namespace === DAV && found.name === root) return found
+  if (found.namespace === DAV && found.name === root) return found
   throw invalid()
 }
 
-function nodesOf(parsed: readonly Parsed[], outer: Prefixes): (XmlNode | string)[] {
-  return parsed.map((each) => {
-    const { ':@': attributes = {}, ...element } = each
-    const [[tag, content] = ['', '']] = Object.entries(element)
-    if (tag === '#text') return String(content)
-    const prefixes = withDeclared(outer, attributes)
-    const [, prefix = '', name = ''] = /^(?:([^:]+):)?([^:]+)$/.exec(tag) ?? []
-    const namespace = prefixes.get(prefix)
-    if (name === '' || (namespace === undefined && prefix !== '')) {
-      throw new DavError(400, `${tag} has no namespace`)
-    }
-    return { namespace: namespace ?? '', name, children: nodesOf(content as Parsed[], prefixes) }
-  })
+function nodeOf(tag: XmlTag, outer: Prefixes): XmlNode {
+  const prefixes = withDeclared(outer, tag.attributes)
+  const [, prefix = '', name = ''] = /^(?:([^:]+):)?([^:]+)$/.exec(tag.name) ?? []
+  const namespace = prefixes.get(prefix)
+  if (name === '' || (namespace === undefined && prefix !== '')) {
+    throw new DavError(400, `${tag.name} has no namespace`)
+  }
+  const children = tag.children.map((child) =>
+    typeof child === 'string' ? child : nodeOf(child, prefixes),
+  )
+  return { namespace: namespace ?? '', name, children }
 }
 
-function withDeclared(outer: Prefixes, attributes: Record<string, string>): Prefixes {
+function withDeclared(outer: Prefixes, attributes: XmlTag['attributes']): Prefixes {
   const declared = Object.entries(attributes).filter(([name]) => /^xmlns(:|$)/.test(name))
   if (declared.length === 0) return outer
   const prefixes = new Map(outer)

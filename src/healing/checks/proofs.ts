@@ -1,6 +1,7 @@
 /**
  * Proves that chunks can be read. The asking node has the same chunks and calculates the same hashes. The
- * nonce is new each time, so a node can't keep the answers in place of the chunks.
+ * nonce is new each time, so a node can't keep the answers in place of the chunks. A proof is HMAC-SHA-256
+ * (RFC 2104) of a range, with the nonce as key.
  */
 import { createHmac, randomBytes, randomInt, timingSafeEqual } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'

@@ -2,16 +2,18 @@
  * Reads every stored chunk once in each period, so that silent damage is found while other copies exist.
  *
  * Chunks are read in the order of their digests. Digests are random, so a pass that is at half of all possible
- * digests has read half of the chunks. At each moment this class reads as far as the time since the beginning of the
- * pass demands. After a restart it continues at the same digest, and a node that was off catches up slowly.
+ * digests has read half of the chunks. Every few hours this class reads as far as the time since the beginning of the
+ * pass demands, so disks can sleep in between. After a restart it continues at the same digest, and a node that was off catches up slowly.
  */
 
 import {
   type AbortOptions,
   type Clock,
+  DISK_REST_MS,
   PacedWorker,
   type Part,
   type Timers,
+  untilMultipleOf,
 } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
@@ -63,8 +65,9 @@ interface Progress {
 }
 
 const KEY = 'scrub'
-/** Chunks are read together after this time, so that disks can sleep in between. */
-const LOOK_MS = 10 * 60_000
+/** A short period is read in at least this many bursts. */
+const BURSTS_MIN = 4
+const RETRY_MS = 10 * 60_000
 /** The worker rests after this many bytes, so that users' requests stay fast. */
 const STEP_BYTES = 64 * 1024 * 1024
 const SHARE = 0.1
@@ -86,7 +89,7 @@ export class Scrubber implements Part {
     this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
       name: 'scrub',
       share: SHARE,
-      retryMinMs: LOOK_MS,
+      retryMinMs: RETRY_MS,
       onError: (err) => this.#log.warn({ err }, 'could not check the stored chunks'),
     })
   }
@@ -94,8 +97,9 @@ export class Scrubber implements Part {
   async start(): Promise<void> {
     const { table, clock } = this.#components
     const stored = await table.get(KEY)
-    if (stored === undefined) this.#progress.startedMs = clock.now()
-    else this.#progress = JSON.parse(Buffer.from(stored).toString())
+    if (stored !== undefined) this.#progress = JSON.parse(Buffer.from(stored).toString())
+    // A machine that never runs until the next burst must catch up at its next start. A full disk may refuse this.
+    else await this.#save({ startedMs: clock.now() }).catch(() => {})
     if (this.#periodMs > 0) this.#worker.start()
   }
 
@@ -162,7 +166,8 @@ export class Scrubber implements Part {
     if (bytes > 0) await this.#save({ after, checked, damaged })
     if (found > 0) await this.#repair(found, signal)
     if (isEnd && due >= 1) await this.#endPass()
-    return bytes >= STEP_BYTES ? 0 : LOOK_MS
+    if (bytes >= STEP_BYTES) return 0
+    return untilMultipleOf(Math.min(DISK_REST_MS, this.#periodMs / BURSTS_MIN), clock)
   }
 
   async #repair(found: number, signal: AbortSignal): Promise<void> {

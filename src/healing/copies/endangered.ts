@@ -5,9 +5,11 @@ import {
   clusterPins,
   contentOf,
   copiesCount,
+  entriesInScope,
   type FileId,
   failuresToleratedByPolicy,
   holdersOf,
+  isInScope,
   isSlice,
   KeptFiles,
   namesOfPath,
@@ -16,6 +18,7 @@ import {
   policiesOf,
   ROOT_DIRECTORY,
   readNode,
+  type ScopeOptions,
   statEntry,
   storedAs,
   type View,
@@ -54,13 +57,14 @@ export interface EndangeredInput {
 
 /**
  * Lists the files at or below a path, in pages. `/` includes the pins of the cluster. Reads every entry below the path.
+ * With a scope, it lists only files in there.
  *
  * @throws NOT_FOUND if the path doesn't exist; INVALID_ARGUMENT unless it begins with a slash
  */
 export async function* endangeredFiles(
   input: EndangeredInput,
   path: string,
-  options: AbortOptions = {},
+  { scope, ...options }: AbortOptions & ScopeOptions = {},
 ): AsyncGenerator<EndangeredFile[]> {
   const { view } = input
   const judge = judgeOf(input, policiesOf(view))
@@ -68,8 +72,18 @@ export async function* endangeredFiles(
   const top = statEntry(view, { directoryId: ROOT_DIRECTORY, names })
   if (top.directoryId === undefined) {
     const { fileId, sizeBytes, version } = top
-    const found = fileId && judge(fileId, top.policy!)
+    const found = fileId && isInScope(scope, path) ? judge(fileId, top.policy!) : undefined
     if (found !== undefined) yield [{ ...found, path: pathOfNames(names), sizeBytes, version }]
+    return
+  }
+  if (scope !== undefined) {
+    for await (const page of entriesInScope(view, { below: top.directoryId, scope, ...options })) {
+      const files = page.flatMap(({ fileId, policy, path, sizeBytes, version }) => {
+        const found = fileId && judge(fileId, policy!)
+        return found === undefined ? [] : { ...found, path, sizeBytes, version }
+      })
+      if (files.length > 0) yield files
+    }
     return
   }
   for await (const page of KeptFiles.current(view, top.directoryId, options)) {

@@ -10,6 +10,7 @@ import {
   type NodeKind,
   type NodeRecord,
   type NodeReport,
+  type ScopeOptions,
   storedAs,
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
@@ -100,11 +101,14 @@ export class CopiesService {
 
   /**
    * Lists the files at or below a path that are lost or at risk, according to this node's replica. The last page names
-   * the members that have lost more files than they could tell this node.
+   * the members that have lost more files than they could tell this node. These are files of anybody, so a scope has no such page.
    *
    * @throws NOT_FOUND, INVALID_ARGUMENT
    */
-  async *endangered(path: string, options: AbortOptions = {}): AsyncGenerator<EndangeredPage> {
+  async *endangered(
+    path: string,
+    options: AbortOptions & ScopeOptions = {},
+  ): AsyncGenerator<EndangeredPage> {
     await this.#components.recheckLosses(options)
     const input = await this.#endangeredInput(options)
     const losses = this.#losses()
@@ -112,7 +116,7 @@ export class CopiesService {
     const unlisted = losses
       .map(({ node, lost, lostCount }) => ({ node, files: lostCount - lost.length }))
       .filter(({ files }) => files > 0)
-    if (unlisted.length > 0) yield { files: [], unlisted }
+    if (unlisted.length > 0 && options.scope === undefined) yield { files: [], unlisted }
   }
 
   /** Why a content can't be read now. Undefined if it can, or if the cluster doesn't have it. */

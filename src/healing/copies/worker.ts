@@ -20,7 +20,7 @@ import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface CopiesWorkerComponents {
-  metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange'>
+  metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange' | 'onApplied'>
   overview: Pick<ExtentOverview, 'index'>
   members(): ReadonlyMap<string, CopyMember>
   clock: Pick<Clock, 'monotonicMs'>
@@ -43,13 +43,20 @@ export class CopiesWorker implements Part {
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
       name: 'extent-placement',
+      slowsWhenIdle: true,
       retryMinMs: LOOK_MS,
       onError: (err) => this.#log.debug({ err }, 'could not place extents; trying again'),
     })
   }
 
   async start(): Promise<void> {
-    this.#unhook = this.#components.metadata.onChange(() => this.#worker.wake())
+    const { metadata } = this.#components
+    const offChange = metadata.onChange(() => this.#worker.wake())
+    const offApplied = metadata.onApplied(() => this.#worker.noteChange())
+    this.#unhook = () => {
+      offChange()
+      offApplied()
+    }
     this.#worker.start()
   }
 

@@ -17,9 +17,11 @@ import {
   extentOf,
   extentsPlacedOn,
   extentWith,
+  type FileId,
   type Holder,
   hasBytes,
   holderOn,
+  isSameFile,
   lastToStay,
   type Metadata,
   sliceNumber,
@@ -39,8 +41,11 @@ export class Confirmations {
   readonly #peerId: string
   /** Extents that may be complete now. */
   readonly #extents = new Set<ExtentNumber>()
-  /** Extents that lacked a content at their last check. */
-  readonly #lacking = new Set<ExtentNumber>()
+  /**
+   * Extents that lacked a content at their last check, with the one that is fetched last. A check reads all contents of the
+   * extent, so the next one waits for this content.
+   */
+  readonly #lacking = new Map<ExtentNumber, FileId>()
   #isFirst = true
 
   constructor(components: ConfirmationsComponents, peerId: string) {
@@ -57,13 +62,21 @@ export class Confirmations {
   add(view: View, cids: readonly CID[]): void {
     for (const cid of cids) {
       const { extent } = contentOf(view, cid.bytes) ?? {}
-      if (extent !== undefined && this.#isOpen(extentOf(view, extent))) this.#extents.add(extent)
+      const record = extent === undefined ? undefined : extentOf(view, extent)
+      if (extent === undefined || !this.#isOpen(record)) continue
+      const awaited = this.#lacking.get(extent)
+      const lacksAnother =
+        awaited !== undefined &&
+        !isSameFile(awaited, cid.bytes) &&
+        contentOf(view, awaited)?.extent === extent &&
+        this.#mustKeep(record, awaited)
+      if (!lacksAnother) this.#extents.add(extent)
     }
   }
 
   /** Call it now and then. An extent also becomes complete when the content that it lacked is removed. */
   checkAgain(): void {
-    for (const extent of this.#lacking) this.#extents.add(extent)
+    for (const extent of this.#lacking.keys()) this.#extents.add(extent)
     this.#lacking.clear()
   }
 
@@ -110,13 +123,14 @@ export class Confirmations {
         const record = extentOf(view, extent)
         // Removed before the check, because a file that becomes complete meanwhile adds it again.
         this.#extents.delete(extent)
+        this.#lacking.delete(extent)
         if (!this.#isOpen(record)) continue
-        const hasAll = await this.#hasAll(view, extent, record, options).catch((error) => {
+        const lacking = await this.#lastLacking(view, extent, record, options).catch((error) => {
           this.#extents.add(extent)
           throw error
         })
-        if (!hasAll) {
-          this.#lacking.add(extent)
+        if (lacking !== undefined) {
+          this.#lacking.set(extent, lacking)
           continue
         }
         this.#extents.add(extent)
@@ -147,23 +161,25 @@ export class Confirmations {
     return own !== undefined && own.state !== 'leaving'
   }
 
-  async #hasAll(
+  /** Of the contents that are incomplete here, the last in the order of their ids. They are fetched in this order. */
+  async #lastLacking(
     view: View,
     extent: ExtentNumber,
     record: ExtentRecord,
     options: AbortOptions,
-  ): Promise<boolean> {
+  ): Promise<FileId | undefined> {
     const { references, store } = this.#components
+    const cids: CID[] = []
     for await (const fileIds of contentsOfExtents(view, [extent], options)) {
-      const own = fileIds.filter((fileId) => this.#mustKeep(record, fileId))
-      const cids = own.map((fileId) => cidOfBytes(fileId))
-      if ((await references.areComplete(cids)).includes(false)) return false
-      if (lastToStay(record.holders) === undefined) continue
-      for (const cid of cids) {
-        if ((await missingOf(cid, store, { ...options, reads: true })) !== undefined) return false
-      }
+      cids.push(...fileIds.filter((fileId) => this.#mustKeep(record, fileId)).map(cidOfBytes))
     }
-    return true
+    const last = (await references.areComplete(cids)).lastIndexOf(false)
+    if (last !== -1) return cids[last]!.bytes
+    for (const cid of lastToStay(record.holders) === undefined ? [] : cids) {
+      const missing = await missingOf(cid, store, { ...options, reads: true })
+      if (missing !== undefined) return cid.bytes
+    }
+    return undefined
   }
 }
 

@@ -91,6 +91,7 @@ export class FormerSlices implements Part {
   readonly #components: FormerSlicesComponents
   readonly #peerId: string
   readonly #log: Log
+  readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #fetcher: Fetcher
   readonly #running = new RunningOperations()
   readonly #worker: PacedWorker
@@ -106,14 +107,13 @@ export class FormerSlices implements Part {
     this.#components = components
     this.#peerId = peerId
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
-    const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
     const { store, references, network, hashes } = components
     this.#fetcher = new Fetcher({
       store,
       references,
       network,
       hashes,
-      slabs,
+      slabs: this.#slabs,
       running: this.#running,
     })
     const context = { ...systemTime, log: this.#log }
@@ -145,6 +145,7 @@ export class FormerSlices implements Part {
     for (const stop of this.#stopListening) stop()
     await this.#worker.stop()
     await this.#running.stop()
+    this.#slabs.close()
   }
 
   /** @throws RESOURCE_EXHAUSTED or UNAVAILABLE if something is left to do */

@@ -83,6 +83,7 @@ export class KeptFolders implements Part {
   readonly serviceId = 'kept-folders'
   readonly #components: KeptFoldersComponents
   readonly #log: Log
+  readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #fetcher: Fetcher
   readonly #running = new RunningOperations()
   readonly #worker: PacedWorker
@@ -96,14 +97,13 @@ export class KeptFolders implements Part {
   constructor(components: KeptFoldersComponents) {
     this.#components = components
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
-    const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
     const { store, references, network, hashes } = components
     this.#fetcher = new Fetcher({
       store,
       references,
       network,
       hashes,
-      slabs,
+      slabs: this.#slabs,
       running: this.#running,
     })
     const context = { ...systemTime, log: this.#log }
@@ -135,6 +135,7 @@ export class KeptFolders implements Part {
     await this.#following
     await this.#worker.stop()
     await this.#running.stop()
+    this.#slabs.close()
   }
 
   /**

@@ -89,7 +89,11 @@ export class PlacedContents {
 
   async #add(view: View, cids: readonly CID[], options: AbortOptions): Promise<void> {
     const { references, store } = this.#components
-    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'placement' })
+    const lease = await references.openLease({
+      ttlMs: LEASE_TTL_MS,
+      purpose: 'placement',
+      isVolatile: true,
+    })
     try {
       const complete: CID[] = []
       const partial: CID[] = []

@@ -21,7 +21,6 @@ import {
   type Part,
   raceSignal,
   systemTime,
-  toDpsError,
 } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
@@ -36,8 +35,7 @@ import {
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { Lease, References } from '../../store/index.js'
-import type { LocalPlacements } from '../../write/index.js'
-import { PUT_PURPOSE, REWRITE_PURPOSE, type TransactionName } from '../../write/index.js'
+import type { LocalPlacements, TransactionName } from '../../write/index.js'
 import { claimFormerContents } from './former-contents.js'
 import {
   type AddedListener,
@@ -47,6 +45,8 @@ import {
 
 /** Number of contents that are written together, in one synced write. */
 const BATCH = 512
+/** Changes wait this long for further ones, unless somebody waits for them. Leases protect their chunks meanwhile. */
+const GATHER_MS = 100
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 10_000
 /** Interval for checking whether a running import has ended. */
@@ -55,10 +55,7 @@ const IMPORT_POLL_MS = 500
 export interface PlacementSyncComponents extends PlacedContentsComponents {
   metadata: Pick<MetadataClient, 'read' | 'execute' | 'onApplied' | 'status'>
   references: PlacedContentsComponents['references'] &
-    Pick<
-      References,
-      'placed' | 'placedBy' | 'setPlacedBy' | 'releaseFormer' | 'keepEverything' | 'suspendedLeases'
-    >
+    Pick<References, 'placed' | 'placedBy' | 'setPlacedBy' | 'releaseFormer' | 'keepEverything'>
   /** True while contents are imported into another cluster, which doesn't list them yet. */
   importing?: () => boolean
 }
@@ -70,9 +67,10 @@ export interface PlacementSyncInit {
   lazy?: boolean
 }
 
-interface Abandoned {
-  transaction: TransactionName | undefined
+interface EndedWrite {
   lease: Lease
+  /** Set if it may still be open. */
+  transaction: TransactionName | undefined
 }
 
 export class PlacementSync implements Part, LocalPlacements {
@@ -89,7 +87,9 @@ export class PlacementSync implements Part, LocalPlacements {
   /** True when everything must be compared with the state. */
   #compare = true
   #allowFreeing: (() => void) | undefined
-  #abandoned: Abandoned[] = []
+  #ended: EndedWrite[] = []
+  /** What was passed to `placeSoon`. */
+  #committed: { cids: readonly CID[]; lease: Lease; index: number }[] = []
   /** Contents that puts have placed since the current comparison began. */
   readonly #placedMeanwhile = new Set<string>()
   /** Contents that a put is placing now. It also looks whether their placement has changed since. */
@@ -134,9 +134,13 @@ export class PlacementSync implements Part, LocalPlacements {
    */
   async start(): Promise<void> {
     this.#keepEverything()
-    this.#stopListening = this.#components.metadata.onApplied((keys, state) =>
-      this.#onApplied(keys, state),
-    )
+    const { metadata, references } = this.#components
+    const offApplied = metadata.onApplied((keys, state) => this.#onApplied(keys, state))
+    const offLoss = references.incomplete.onLoss(() => this.#doubtCommitted())
+    this.#stopListening = () => {
+      offApplied()
+      offLoss()
+    }
     if (!this.#lazy) this.#worker.start()
   }
 
@@ -144,6 +148,8 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#stopListening()
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
     await this.#worker.stop()
+    // After a failure, the next start does it.
+    await this.#placeCommitted().catch(() => {})
     this.#notifyWaiting()
   }
 
@@ -175,7 +181,7 @@ export class PlacementSync implements Part, LocalPlacements {
       for (const key of keys) this.#placing.delete(key)
     }
     if (this.#isIdle()) this.#notifyWaiting()
-    else this.#worker.wake()
+    else this.#wakeSoon()
   }
 
   async #place(
@@ -202,9 +208,33 @@ export class PlacementSync implements Part, LocalPlacements {
     if (isComplete) this.#placed.reportComplete(view, cids)
   }
 
-  abandon(transaction: TransactionName | undefined, lease: Lease): void {
-    this.#abandoned.push({ transaction, lease })
-    this.#worker.wake()
+  placeSoon(cids: readonly CID[], lease: Lease, index: number): void {
+    if (cids.length === 0) return
+    this.#committed.push({ cids, lease, index })
+    for (const cid of cids) this.#placing.add(keyOf(cid))
+    this.#wakeSoon()
+  }
+
+  release(lease: Lease, transaction?: TransactionName): void {
+    this.#ended.push({ lease, transaction })
+    this.#wakeSoon()
+  }
+
+  /** After the loss of a disk, the chunks of these contents must be looked for like those of any other. */
+  #doubtCommitted(): void {
+    for (const cid of this.#committed.splice(0).flatMap(({ cids }) => cids)) {
+      this.#placing.delete(keyOf(cid))
+      this.#changes.addContent(cid.bytes)
+    }
+  }
+
+  #wakeSoon(): void {
+    if (this.#isUrgent()) this.#worker.wake()
+    else this.#worker.wakeWithin(GATHER_MS)
+  }
+
+  #isUrgent(): boolean {
+    return this.#compare || this.#waiting.length > 0
   }
 
   /**
@@ -222,7 +252,7 @@ export class PlacementSync implements Part, LocalPlacements {
     } else {
       this.#changes.add(keys, state)
     }
-    if (!this.#isIdle()) this.#worker.wake()
+    if (!this.#isIdle()) this.#wakeSoon()
   }
 
   #keepEverything(): void {
@@ -230,13 +260,15 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   #isIdle(): boolean {
-    return !this.#busy && !this.#compare && this.#changes.isEmpty && this.#abandoned.length === 0
+    const hasWork = !this.#changes.isEmpty || this.#committed.length + this.#ended.length > 0
+    return !this.#busy && !this.#compare && !hasWork
   }
 
   async #until(condition: () => boolean, { signal }: AbortOptions): Promise<void> {
     while (!condition()) {
       this.#stopping.signal.throwIfAborted()
       this.#worker.start()
+      this.#worker.wake()
       const changed = new Promise<void>((resolve) => this.#waiting.push(resolve))
       await raceSignal(changed, signal)
     }
@@ -251,16 +283,20 @@ export class PlacementSync implements Part, LocalPlacements {
     await this.#step(options)
     this.#busy = false
     this.#notifyWaiting()
-    return this.#isIdle() ? undefined : 0
+    if (this.#isIdle()) return undefined
+    return this.#compare ? 0 : GATHER_MS
   }
 
   async #step(options: { signal: AbortSignal }): Promise<void> {
+    // Taken first, so that this step handles all that these writes have committed.
+    const ended = this.#ended.slice(0, BATCH)
+    // Also before a comparison, because this node may have left the cluster that placed them.
+    await this.#placeCommitted()
     if (this.#oldTransactions === undefined) await this.#findOldTransactions(options)
     else if (this.#oldTransactions.length > 0)
       await this.#endOldTransactions(this.#oldTransactions, options)
     else if (this.#compare) await this.#compareAll(options)
-    else if (!this.#changes.isEmpty) await this.#applyChanges(options)
-    else if (this.#abandoned.length > 0) await this.#endAbandoned(options)
+    else await this.#follow(ended, options)
   }
 
   async #findOldTransactions(options: { signal: AbortSignal }): Promise<void> {
@@ -310,7 +346,6 @@ export class PlacementSync implements Part, LocalPlacements {
       this.#compare = true
       throw error
     }
-    await this.#releaseLeases()
     // Skipped when the state was replaced meanwhile.
     if (this.#compare) return
     this.#allowFreeing?.()
@@ -341,21 +376,36 @@ export class PlacementSync implements Part, LocalPlacements {
     await references.setPlacedBy(clusterId)
   }
 
-  /**
-   * Releases leases of puts of an earlier process. Their transactions are closed, and committed
-   * contents are kept by now.
-   */
-  async #releaseLeases(): Promise<void> {
-    for (const lease of this.#components.references.suspendedLeases()) {
-      if ([PUT_PURPOSE, REWRITE_PURPOSE].includes(lease.purpose)) await lease.release()
+  async #follow(ended: readonly EndedWrite[], options: { signal: AbortSignal }): Promise<void> {
+    await this.#applyChanges(options)
+    const open = ended.flatMap(({ transaction }) => transaction ?? [])
+    if (open.length > 0) {
+      await this.#close(open, options)
+      await this.#applyChanges(options)
+      // A commit of theirs may have been reported meanwhile, and its contents were skipped above.
+      await this.#placeCommitted()
     }
+    await Promise.all(ended.map(({ lease }) => lease.release()))
+    this.#ended.splice(0, ended.length)
+  }
+
+  /** After a failure, the contents are among the changes. */
+  async #placeCommitted(): Promise<void> {
+    const committed = this.#committed.splice(0)
+    const last = committed.at(-1)
+    if (last === undefined) return
+    const index = committed.reduce((most, each) => Math.max(most, each.index), 0)
+    const cids = committed.flatMap(({ cids }) => cids)
+    await this.place(cids, last.lease, index)
   }
 
   async #applyChanges(options: { signal: AbortSignal }): Promise<void> {
+    if (this.#changes.isEmpty) return
     const { extents, contents, end } = this.#changes.take()
     this.#placedMeanwhile.clear()
     try {
-      const view = await this.#components.metadata.read(options)
+      // It has the changes. Before anything is dropped, the cluster is asked.
+      const view = await this.#components.metadata.read({ ...options, stale: true })
       const placed = new Batch((cids) => {
         const others = cids.filter((cid) => !this.#placing.has(keyOf(cid)))
         return this.#placed.place(view, others, options)
@@ -393,27 +443,16 @@ export class PlacementSync implements Part, LocalPlacements {
     await this.#placed.unplace(gone, hasLeft ? { former: placedBy } : {})
   }
 
-  async #endAbandoned(options: { signal: AbortSignal }): Promise<void> {
-    const [first] = this.#abandoned
-    if (first === undefined) return
-    const { transaction, lease } = first
-    if (transaction !== undefined) {
-      const { transactionId, clusterId } = transaction
-      const close = {
-        type: 'closeTransactions' as const,
-        transactionIds: [transactionId],
-        expiredOnly: false,
-      }
-      await this.#components.metadata.execute(close, { ...options, clusterId }).catch((error) => {
-        // This node has left that cluster, so the transaction can't commit anything more.
-        if (toDpsError(error).code !== 'ABORTED') throw error
-      })
-      // This read makes sure that all changes which the transaction committed are known here.
-      await this.#components.metadata.read(options)
-      if (!this.#changes.isEmpty) await this.#applyChanges(options)
-    }
-    await lease.release()
-    this.#abandoned.shift()
+  /** Afterwards, all changes that these transactions have committed are known here. */
+  async #close(open: readonly TransactionName[], options: { signal: AbortSignal }): Promise<void> {
+    const { metadata } = this.#components
+    const { clusterId } = metadata.status()
+    // Those of a cluster that this node has left can't commit anything more.
+    const own = open.filter((transaction) => transaction.clusterId === clusterId)
+    const transactionIds = own.map(({ transactionId }) => transactionId)
+    const close = { type: 'closeTransactions' as const, transactionIds, expiredOnly: false }
+    if (own.length > 0) await metadata.execute(close, { ...options, clusterId })
+    await metadata.read(options)
   }
 }
 

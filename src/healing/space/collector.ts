@@ -4,7 +4,9 @@ import {
   type AbortOptions,
   type Clock,
   childController,
+  DISK_REST_MS,
   DpsError,
+  hasPassedMultipleOf,
   PacedWorker,
   type Part,
   SerialQueue,
@@ -105,6 +107,8 @@ const FULL_INTERVAL_MS = 60_000
 const CHANGED_INTERVAL_MS = 5 * 60_000
 /** The same on a nearly full disk. The worker looks this often whether a run is due. */
 const LOOK_MS = 5_000
+/** Changes have ended when there was none for this long. */
+const QUIET_MS = 10_000
 /** Runs that come sooner take at most this share of the time. */
 const SHARE = 0.02
 const SHARE_IF_FULL = 0.2
@@ -132,6 +136,7 @@ export class Collector implements Part {
   readonly #collecting = new SerialQueue()
   readonly #clock: Pick<Clock, 'monotonicMs'>
   #wasRefused = false
+  #seen = { changes: 0, endsMs: Number.POSITIVE_INFINITY }
   /** The last background run. */
   #last = { endedMs: 0, tookMs: 0, changes: 0, wasFull: false }
 
@@ -177,10 +182,20 @@ export class Collector implements Part {
   }
 
   async #collectInBackground(signal: AbortSignal): Promise<number> {
-    const { settled, changes = () => 0 } = this.#components
-    if (this.#isDue(changes())) {
-      // Ends the leases of failed uploads. Without a quorum, the rest can be freed all the same.
+    const { references, settled, changes = () => 0 } = this.#components
+    const isDue = this.#isDue(changes())
+    const haveEnded = !isDue && this.#haveChangesEnded(changes())
+    if (isDue || haveEnded) {
+      // Ends the leases of finished and failed uploads. Without a quorum, the rest can be freed all the same.
       await settled?.({ signal }).catch(() => signal.throwIfAborted())
+    }
+    if (haveEnded) {
+      // If this fails, for example on a full disk, the next run tries again and reports it.
+      await this.#collecting
+        .run(() => references.settle({ signal }))
+        .catch(() => signal.throwIfAborted())
+    }
+    if (isDue) {
       const startedMs = this.#clock.monotonicMs()
       const before = { changes: changes(), wasFull: this.#isNearlyFull }
       const summary = await this.#collecting.run(() => this.#trim(signal))
@@ -192,6 +207,15 @@ export class Collector implements Part {
     return Math.min(LOOK_MS, this.#intervalMs)
   }
 
+  /** True once after changes. Leases and reference counts that are written then don't wake the disk later. */
+  #haveChangesEnded(changes: number): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    if (changes !== this.#seen.changes) this.#seen = { changes, endsMs: nowMs + QUIET_MS }
+    if (nowMs < this.#seen.endsMs) return false
+    this.#seen.endsMs = Number.POSITIVE_INFINITY
+    return true
+  }
+
   #isDue(changes: number): boolean {
     const { endedMs, tookMs, ...last } = this.#last
     const hasChanged = changes !== last.changes
@@ -200,6 +224,8 @@ export class Collector implements Part {
       const isUrgent = hasChanged || !last.wasFull
       waitMs = Math.max(isUrgent ? LOOK_MS : FULL_INTERVAL_MS, tookMs / SHARE_IF_FULL)
     } else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
+    // An idle node wakes its disks for all regular work at once.
+    else if (hasPassedMultipleOf(Math.max(DISK_REST_MS, waitMs), this.#clock, endedMs)) return true
     return this.#clock.monotonicMs() - endedMs >= Math.min(waitMs, this.#intervalMs)
   }
 
@@ -321,6 +347,7 @@ export class Collector implements Part {
         // A full disk is worth the space that earlier runs have left between the chunks.
         const reclaimed =
           isFull && !this.#last.wasFull ? await store.reclaim({ signal }) : undefined
+        sweep.collected()
         return { chunks: 0, bytes: 0, reclaimedBytes: reclaimed?.reclaimedBytes ?? 0 }
       }
       const goes = (chunk: ChunkInfo) => chunk.sequence < before || !isCached(chunk)
@@ -351,6 +378,7 @@ export class Collector implements Part {
     // Runs even when nothing was freed, because an earlier run may have been interrupted before
     // this step.
     const { reclaimedBytes } = await store.reclaim({ signal, erase })
+    sweep.collected()
     return { ...freed, reclaimedBytes }
   }
 
@@ -362,6 +390,7 @@ export class Collector implements Part {
       return await work({
         mayFree: (chunk) => !isLast?.(chunk) && sweep.mayFree(chunk),
         leaseOf: (chunk) => sweep.leaseOf(chunk),
+        collected: () => sweep.collected(),
         end: () => sweep.end(),
       })
     } finally {

@@ -31,7 +31,7 @@ import type { CopyMember } from '../copies/members.js'
 import type { CachedContents, IsCached } from './cached-contents.js'
 
 export interface LastCopiesComponents {
-  metadata: Pick<Metadata, 'read' | 'execute'>
+  metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   members(): ReadonlyMap<string, CopyMember>
   cache: Pick<CachedContents, 'chunksOf'>
   /** Whether all chunks of a content are on this disk, and durable. */
@@ -53,6 +53,7 @@ export class LastCopies implements Part {
   readonly #worker: PacedWorker
   /** The peer ids of the members at the last complete look. */
   #looked = ''
+  #unhook = () => {}
 
   constructor(components: LastCopiesComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -60,16 +61,19 @@ export class LastCopies implements Part {
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
       name: 'last-copies',
+      slowsWhenIdle: true,
       retryMinMs: LOOK_MS,
       onError: (err) => this.#log.debug({ err }, 'could not look for last copies; trying again'),
     })
   }
 
   async start(): Promise<void> {
+    this.#unhook = this.#components.metadata.onApplied(() => this.#worker.noteChange())
     this.#worker.start(LOOK_MS)
   }
 
   async stop(): Promise<void> {
+    this.#unhook()
     await this.#worker.stop()
   }
 

@@ -1,6 +1,14 @@
 /** Explains every byte that this node has on its disks. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, type Clock, DpsError, type Part, raceSignal } from '../../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  DISK_REST_MS,
+  DpsError,
+  hasPassedMultipleOf,
+  type Part,
+  raceSignal,
+} from '../../base/index.js'
 import { digestKey, digestOf } from '../../content/index.js'
 import {
   isOnlyForHistory,
@@ -53,9 +61,8 @@ export interface SpaceMeterComponents {
 const SHARE = 0.01
 /** The same for slow measurements that callers ask for. */
 const SHARE_ON_DEMAND = 0.2
-/** Time between two measurements for dashboards, while something changes and otherwise. */
+/** Time between two measurements for dashboards, while something changes. */
 const CHANGED_MS = 15_000
-const UNCHANGED_MS = 60 * 60_000
 /** A caller waits this long for a new measurement. */
 const WAIT_MS = 2_000
 /** The key and the framing of one chunk in its database, about. */
@@ -84,10 +91,15 @@ export class SpaceMeter implements Part {
 
   /** Returns the last result at once, and starts a new measurement if one is due. Undefined before the first. */
   latest(): SpaceUse | undefined {
-    const { tookMs, changes } = this.#last
-    const waitMs = changes === this.#components.changes() ? UNCHANGED_MS : CHANGED_MS
-    if (this.ageMs >= Math.max(waitMs, tookMs / SHARE)) void this.#refresh()
+    const isDue = this.ageMs >= Math.max(CHANGED_MS, this.#last.tookMs / SHARE)
+    if (isDue && this.#mayDiffer()) void this.#refresh()
     return this.#use
+  }
+
+  #mayDiffer(): boolean {
+    const { changes, clock } = this.#components
+    const last = this.#last
+    return last.changes !== changes() || hasPassedMultipleOf(DISK_REST_MS, clock, last.endedMs)
   }
 
   /** The time since the last result, in milliseconds. */
@@ -95,11 +107,15 @@ export class SpaceMeter implements Part {
     return this.#components.clock.monotonicMs() - this.#last.endedMs
   }
 
-  /** Measures now, and returns the last result if that takes long. */
+  /**
+   * Measures now, and returns the last result if that takes long. After a slow measurement, it returns the last result at
+   * once. The next one then runs in the background, if something has changed.
+   */
   async current(): Promise<SpaceUse | undefined> {
     const { tookMs } = this.#last
-    if (tookMs > WAIT_MS && this.ageMs < tookMs / SHARE_ON_DEMAND) return this.#use
-    await raceSignal(this.#refresh(), AbortSignal.timeout(WAIT_MS)).catch(() => {})
+    if (tookMs <= WAIT_MS) {
+      await raceSignal(this.#refresh(), AbortSignal.timeout(WAIT_MS)).catch(() => {})
+    } else if (this.ageMs >= tookMs / SHARE_ON_DEMAND && this.#mayDiffer()) void this.#refresh()
     return this.#use
   }
 

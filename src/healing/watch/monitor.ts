@@ -7,7 +7,9 @@ import {
   type Clock,
   PacedWorker,
   type Part,
+  SaveSchedule,
   type Timers,
+  untilMultipleOf,
 } from '../../base/index.js'
 import type { History } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -18,6 +20,8 @@ import { type ClusterSample, SAMPLE_EVERY_MS, Samples } from './samples.js'
 export interface MonitorComponents {
   watch(): Pick<ClusterWatch, 'nodes'>
   history: Pick<History, 'verify'>
+  /** Returns another number whenever this node has written something. */
+  changes(): number
   table: {
     get(key: string): Promise<Uint8Array | undefined>
     put(key: string, value: Uint8Array): Promise<void>
@@ -41,10 +45,11 @@ export class Monitor implements Part {
   readonly #components: MonitorComponents
   readonly #sampler: PacedWorker
   readonly #verifier: PacedWorker
-  #savedMs = 0
+  readonly #saves: SaveSchedule
 
   constructor(components: MonitorComponents) {
     this.#components = components
+    this.#saves = new SaveSchedule(components.clock, SAVE_EVERY_MS)
     const log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.#sampler = new PacedWorker(components, () => this.#sample(), {
       name: 'health-samples',
@@ -60,7 +65,6 @@ export class Monitor implements Part {
   async start(): Promise<void> {
     const saved = await this.#components.table.get(SAMPLES_KEY)
     if (saved !== undefined) this.samples.load(Buffer.from(saved).toString())
-    this.#savedMs = this.#components.clock.monotonicMs()
     this.#sampler.start(SAMPLE_EVERY_MS)
     this.#verifier.start(VERIFY_FIRST_MS)
   }
@@ -76,7 +80,7 @@ export class Monitor implements Part {
   }
 
   async #sample(): Promise<number> {
-    const { watch, clock } = this.#components
+    const { watch, clock, changes } = this.#components
     const nodes = watch().nodes()
     const timeMs = clock.now()
     const sum = (values: number[]) => values.reduce((total, value) => total + value, 0)
@@ -90,12 +94,12 @@ export class Monitor implements Part {
       writeMs: writes.length > 0 ? sum(writes) / writes.length : 0,
       usedBytes: sum(nodes.map(({ usedBytes = 0 }) => usedBytes)),
     })
-    if (clock.monotonicMs() - this.#savedMs > SAVE_EVERY_MS) await this.#save()
-    return SAMPLE_EVERY_MS
+    if (this.#saves.isDue(changes())) await this.#save()
+    return untilMultipleOf(SAMPLE_EVERY_MS, clock)
   }
 
   async #save(): Promise<void> {
-    this.#savedMs = this.#components.clock.monotonicMs()
+    this.#saves.noteSaved()
     await this.#components.table.put(SAMPLES_KEY, Buffer.from(this.samples.toJson()))
   }
 
@@ -103,6 +107,7 @@ export class Monitor implements Part {
     for await (const event of this.#components.history.verify(options)) {
       if (event.type === 'summary') this.damagedBlocks = event.damaged
     }
-    return VERIFY_EVERY_MS
+    // Together with the other work that wakes the disks.
+    return untilMultipleOf(VERIFY_EVERY_MS, this.#components.clock)
   }
 }

@@ -7,12 +7,22 @@ import { keyIdOf } from '../../chain/index.js'
 import type { Metadata } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
 import type { Getter } from '../machine/index.js'
-import { type CertificateAuthority, readAuthority } from '../users/index.js'
+import {
+  AUTHORITY_KEY,
+  type AuthorityName,
+  type CertificateAuthority,
+  isRetired,
+  nameOfAuthority,
+  readAuthority,
+} from '../users/index.js'
 
 export interface AuthorityStoreComponents {
-  metadata: Pick<Metadata, 'execute' | 'read'>
+  metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
 }
+
+/** @param hosts the names for which the former authority could sign */
+export type CreateAuthority = (hosts: readonly string[]) => CertificateAuthority
 
 export class AuthorityStore {
   readonly #components: AuthorityStoreComponents
@@ -22,24 +32,19 @@ export class AuthorityStore {
   }
 
   /**
-   * Returns the authority of the cluster. The first call in a cluster creates it.
+   * Returns the authority of the cluster. The first call in a cluster creates it, and so does the first one after it
+   * was retired.
    *
    * @throws UNAVAILABLE while the cluster has none and no majority answers, or no member can send its key
    */
-  async open(
-    create: () => CertificateAuthority,
-    options: AbortOptions = {},
-  ): Promise<CertificateAuthority> {
-    const { metadata, memberKeys } = this.#components
+  async open(create: CreateAuthority, options: AbortOptions = {}): Promise<CertificateAuthority> {
+    const { metadata } = this.#components
     const found =
       (await this.#read(await metadata.read({ ...options, stale: true }), options)) ??
       (await this.#read(await metadata.read(options), options))
     if (found !== undefined) return found
-    const { key, ...created } = create()
-    const sealedKey = (await memberKeys.createSecret()).encrypt(key)
     try {
-      await metadata.execute({ type: 'setAuthority', ...created, sealedKey }, options)
-      return { ...created, key }
+      return await this.#create('setAuthority', create, options)
     } catch (error) {
       // Another member was faster.
       if (toDpsError(error).code !== 'ALREADY_EXISTS') throw error
@@ -47,11 +52,47 @@ export class AuthorityStore {
     }
   }
 
+  /** Creates a new authority. It needs no key of the former one. */
+  async replace(create: CreateAuthority, options: AbortOptions = {}): Promise<void> {
+    await this.#create('replaceAuthority', create, options)
+  }
+
+  /** `current` is undefined if the cluster has no authority now. Of the `former` ones, the newest is last. */
+  async names(
+    options: AbortOptions = {},
+  ): Promise<{ current?: AuthorityName; former: AuthorityName[] }> {
+    const record = readAuthority(await this.#components.metadata.read(options))
+    if (record === undefined) return { former: [] }
+    const former = [...(record.former ?? [])]
+    const own = nameOfAuthority(record)
+    return isRetired(record) ? { former: [...former, own] } : { current: own, former }
+  }
+
+  /** The listener runs after the authority may have changed. @returns removes the listener */
+  onChange(listener: () => void): () => void {
+    return this.#components.metadata.onApplied((keys) => {
+      if (keys === 'all' || keys.includes(AUTHORITY_KEY)) listener()
+    })
+  }
+
+  async #create(
+    type: 'setAuthority' | 'replaceAuthority',
+    create: CreateAuthority,
+    options: AbortOptions,
+  ): Promise<CertificateAuthority> {
+    const { metadata, memberKeys } = this.#components
+    const { key, ...created } = create(readAuthority(await metadata.read(options))?.hosts ?? [])
+    // Always a new key for the encryption: a lost machine has the earlier ones.
+    const sealedKey = (await memberKeys.createSecret()).encrypt(key)
+    await metadata.execute({ type, ...created, sealedKey }, options)
+    return { ...created, key }
+  }
+
   async #read(state: Getter, options: AbortOptions): Promise<CertificateAuthority | undefined> {
     const record = readAuthority(state)
-    if (record === undefined) return undefined
-    const { sealedKey, ...rest } = record
+    if (record === undefined || isRetired(record)) return undefined
+    const { name, certificate, hosts, sealedKey } = record
     const key = await this.#components.memberKeys.find(keyIdOf(sealedKey) ?? '', options)
-    return { ...rest, key: key.decrypt(sealedKey) }
+    return { name, certificate, hosts, key: key.decrypt(sealedKey) }
   }
 }

@@ -1,15 +1,21 @@
 /** The users and tokens that this node knows. */
 import type { AbortOptions } from '../../base/index.js'
+import { type AuditRecord, listAuditRecords } from '../audit/index.js'
 import type { ExecuteOptions, Metadata } from '../client/index.js'
 import type { ResultOf } from '../commands/index.js'
-import { PREFIX } from '../machine/index.js'
+import { type Credential, PREFIX } from '../machine/index.js'
+import { CLUSTER_KEY, readCluster } from '../members/index.js'
 import { publicAccessKey, s3BucketName } from '../namespace/index.js'
 import type { CurrentReplica } from '../replica/index.js'
 import {
   type AccessCommand,
   type AccessToken,
+  hasEnded,
+  type LoginCommand,
+  type LoginRecord,
   listTokens,
   listUsers,
+  readLogins,
   readToken,
   readUser,
   type User,
@@ -20,7 +26,7 @@ export interface AccessDirectoryComponents {
   current: CurrentReplica
 }
 
-const SUBJECTS = [PREFIX.users, PREFIX.tokens]
+const SUBJECTS = [PREFIX.users, PREFIX.tokens, PREFIX.logins, PREFIX.s3Keys, CLUSTER_KEY]
 
 /**
  * Reads from this node's replica without waiting, because every call needs it. Changes that other nodes have
@@ -43,6 +49,24 @@ export class AccessDirectory {
     return replica && readToken(replica.machine, id)
   }
 
+  /** Whether a user, token or S3 key is gone, or the folder of a link is no longer at its path. */
+  hasEnded(credential: Credential): boolean {
+    const { replica } = this.#components.current
+    return replica === undefined || hasEnded(replica.machine, credential)
+  }
+
+  /** The number of nodes that were reported as lost. Undefined while that is not known. */
+  lostNodes(): number | undefined {
+    const { replica } = this.#components.current
+    const cluster = replica && readCluster(replica.machine)
+    return cluster && (cluster.lostNodes ?? 0)
+  }
+
+  logins(user: string): readonly LoginRecord[] {
+    const { replica } = this.#components.current
+    return replica === undefined ? [] : readLogins(replica.machine, user)
+  }
+
   /** Whether a bucket or folder with this name has a policy or a public ACL. */
   isPublicBucket(name: string): boolean {
     const { replica } = this.#components.current
@@ -54,19 +78,30 @@ export class AccessDirectory {
     return listUsers(await this.#components.metadata.read(options), options)
   }
 
+  /** Resolves when this node knows all changes that any member has acknowledged. */
+  async catchUp(options: AbortOptions = {}): Promise<void> {
+    await this.#components.metadata.read(options)
+  }
+
   async tokens(options: AbortOptions = {}): Promise<AccessToken[]> {
     return listTokens(await this.#components.metadata.read(options), options)
   }
 
-  /** Changes users or tokens. Rejects like {@link MetadataClient.execute}. */
-  change<C extends AccessCommand>(
+  /** The shared audit log, the newest entry first. Without a quorum, it is what this node has. */
+  async auditRecords(options: AbortOptions = {}): Promise<AuditRecord[]> {
+    const view = await this.#components.metadata.read({ ...options, onStale: () => {} })
+    return listAuditRecords(view, options)
+  }
+
+  /** Changes users, tokens or logins. Rejects like {@link MetadataClient.execute}. */
+  change<C extends AccessCommand | LoginCommand>(
     command: C,
     options?: ExecuteOptions,
   ): Promise<ResultOf<C['type']>> {
     return this.#components.metadata.execute(command, options)
   }
 
-  /** The listener runs after users or tokens may have changed. @returns removes the listener */
+  /** The listener runs after users, tokens, logins, S3 keys or `lostNodes` may have changed. @returns removes the listener */
   onChange(listener: () => void): () => void {
     return this.#components.metadata.onApplied((keys) => {
       const isChange = (key: string) => SUBJECTS.some((prefix) => key.startsWith(prefix))

@@ -17,8 +17,15 @@ import { keyIdOf } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
 import type { Metadata } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
-import { type KeyText, PREFIX, rangeOf, textOfKey, type View } from '../machine/index.js'
-import { decodeS3Key, type S3KeyRecord, s3KeyKey } from '../users/index.js'
+import { type KeyText, PREFIX, type View } from '../machine/index.js'
+import {
+  AUTHORITY_KEY,
+  decodeS3Key,
+  listS3Keys,
+  readAuthority,
+  type S3KeyRecord,
+  s3KeyKey,
+} from '../users/index.js'
 
 export interface S3KeysComponents {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
@@ -70,7 +77,8 @@ export class S3Keys {
     }
     if (id !== '') this.#configured = { id, secret, path: '/', readOnly: false, createdAtMs: 0 }
     this.#components = components
-    // The member that has created the encryption key may be lost, so all others get it soon.
+    // The member that has created the encryption key may be lost, so all others get it soon. The same goes for the
+    // key that encrypts the certificate authority.
     this.#worker = new PacedWorker(components, (signal) => this.#learn({ signal }), {
       name: 's3-keys',
       retryMinMs: RETRY_MS,
@@ -81,7 +89,7 @@ export class S3Keys {
 
   async start(): Promise<void> {
     this.#unhook = this.#components.metadata.onApplied((keys) => {
-      if (keys === 'all' || keys.some(isS3Key)) this.#worker.wake()
+      if (keys === 'all' || keys.some(hasSealedSecret)) this.#worker.wake()
     })
     this.#worker.start()
   }
@@ -98,7 +106,7 @@ export class S3Keys {
     const { metadata, memberKeys } = this.#components
     const id = Array.from(randomBytes(ID_CHARS), (byte) => ALPHABET[byte % 32]).join('')
     const secret = randomBytes(SECRET_BYTES).toString('base64url')
-    const [first] = await listRecords(await metadata.read(options), options)
+    const [first] = await listS3Keys(await metadata.read(options), options)
     const used = first && keyIdOf(first.sealed)
     const known = used && (await memberKeys.find(used, options).catch(() => undefined))
     const key = known || (await memberKeys.createSecret())
@@ -118,7 +126,7 @@ export class S3Keys {
   }
 
   async list(options: AbortOptions = {}): Promise<S3Key[]> {
-    const records = await listRecords(await this.#components.metadata.read(options), options)
+    const records = await listS3Keys(await this.#components.metadata.read(options), options)
     const keys = records.map(({ sealed: _, ...key }) => key)
     if (this.#configured === undefined) return keys
     const { secret: _, ...configured } = this.#configured
@@ -158,31 +166,18 @@ export class S3Keys {
 
   async #learn(options: AbortOptions): Promise<undefined> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
-    const records = await listRecords(view, options)
-    const ids = new Set(records.map(({ sealed }) => keyIdOf(sealed) ?? ''))
+    const records = await listS3Keys(view, options)
+    const secrets = [...records.map(({ sealed }) => sealed), readAuthority(view)?.sealedKey]
+    const ids = new Set(secrets.flatMap((sealed) => (sealed && keyIdOf(sealed)) ?? []))
     for (const id of ids) await this.#components.memberKeys.find(id, options)
   }
 }
 
-function isS3Key(key: KeyText): boolean {
-  return key.startsWith(PREFIX.s3Keys)
+function hasSealedSecret(key: KeyText): boolean {
+  return key.startsWith(PREFIX.s3Keys) || key === AUTHORITY_KEY
 }
 
 function recordOf(view: View, id: string): S3KeyRecord | undefined {
   const value = view.get(s3KeyKey(id))
   return value && decodeS3Key(value.bytes)
-}
-
-async function listRecords(
-  view: View,
-  options: AbortOptions,
-): Promise<(S3KeyRecord & { id: string })[]> {
-  const found: (S3KeyRecord & { id: string })[] = []
-  for await (const rows of view.range(rangeOf(PREFIX.s3Keys), options)) {
-    for (const [key, value] of rows) {
-      const id = textOfKey(key).slice(PREFIX.s3Keys.length)
-      found.push({ id, ...decodeS3Key(value) })
-    }
-  }
-  return found
 }

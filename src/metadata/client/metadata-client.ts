@@ -12,26 +12,31 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import { type Log, type RequestIds, requestIdsOf } from '../../observability/index.js'
-import { type NodeId, NotLeaderError, type RaftRunner } from '../../raft/index.js'
+import { type NodeId, NotLeaderError, peerOf, type RaftRunner } from '../../raft/index.js'
 import {
   type Command,
   decodeResult,
   encodeCommand,
   handlerOf,
+  isAudited,
   type ResultOf,
   type WireCommand,
 } from '../commands/index.js'
 import {
+  type Actor,
   type AppliedListener,
+  type CallerOptions,
   checkKnownLevel,
   decodeOutcome,
   decodeProposal,
+  encodeCaller,
   encodeEntry,
   encodeProposal,
   FIRST_LEVEL,
   type Getter,
   type KeyText,
   type MetadataMachine,
+  NO_ACTOR,
   type Proposal,
   type ProposeTarget,
   programLevel,
@@ -41,7 +46,7 @@ import {
 } from '../machine/index.js'
 import { type ClientSession, CurrentSession } from './client-session.js'
 import { type Deadline, Deadlines } from './deadline.js'
-import type { Peers, ProposalReceiver } from './peers.js'
+import type { Peers, ProposalReceiver, ProposeRoute } from './peers.js'
 import { failureOf, isSurelyNot, leftBehind, Sent, unknown } from './sent.js'
 
 /** The parts of a replica that the metadata client uses. */
@@ -49,7 +54,7 @@ export interface ClientReplica {
   readonly clusterId: string
   readonly runner: Pick<
     RaftRunner,
-    'id' | 'propose' | 'readBarrier' | 'status' | 'failure' | 'onChange'
+    'id' | 'propose' | 'announceCommit' | 'readBarrier' | 'status' | 'failure' | 'onChange'
   >
   readonly machine: Pick<
     MetadataMachine,
@@ -78,15 +83,21 @@ export interface MetadataClientInit {
   staleAfterMs?: number
 }
 
-export interface ExecuteOptions extends AbortOptions, RequestIds {
+export interface ExecuteOptions extends AbortOptions, RequestIds, CallerOptions {
   timeoutMs?: number
   /** The cluster for which the command is meant. @default the cluster of this node at the time of the call */
   clusterId?: string
+  /** For whom the command is executed. Called only for commands of the audit log. @default the node itself */
+  actor?(): Actor
+  /** True if the caller waits for the change to arrive on this node ({@link ReadOptions.index}). The leader then hurries. */
+  isReadBack?: boolean
 }
 
 export interface ReadOptions extends AbortOptions {
   /** Reads the local state, even if it is far behind. @default false */
   stale?: boolean
+  /** Reads the local state as soon as it includes this committed entry, without asking anybody. */
+  index?: number
   /**
    * Allows a stale read: without a quorum, the read returns the local state instead of failing, and calls this first. If this
    * throws, the read fails with that error. Never set it for a read on which a change, a lock or a deletion depends.
@@ -273,6 +284,11 @@ export class MetadataClient implements Part, ProposalReceiver {
           const sent = new Sent(encoded, session.id, seq)
           sent.clusterId = clusterId
           sent.ids = options
+          sent.caller = options.caller && encodeCaller(options.caller)
+          // The peer id is entered by the leader.
+          if (isAudited(command.type))
+            sent.proposer = { ...(options.actor?.() ?? NO_ACTOR), peerId: '' }
+          sent.isReadBack = options.isReadBack ?? false
           for (let attempt = 0; ; attempt++) {
             session.usedMs = this.#components.clock.monotonicMs()
             sent.lowest = session.lowest
@@ -388,10 +404,12 @@ export class MetadataClient implements Part, ProposalReceiver {
       const leader = this.#leader
       if (this.#leading) {
         sent.proposed = true
+        sent.proposer &&= { ...sent.proposer, peerId: peerOf(runner.id) }
         return runner.propose(this.#entryOf(sent), { deadline })
       }
       if (leader === undefined || leader === runner.id) throw new NotLeaderError(undefined)
-      return this.#forward({ clusterId, to: leader }, sent, deadline)
+      const target = { clusterId, to: leader, ...(sent.isReadBack && { waiting: runner.id }) }
+      return this.#forward(target, sent, deadline)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -473,7 +491,7 @@ export class MetadataClient implements Part, ProposalReceiver {
    * addressed; INVALID_ARGUMENT or UNIMPLEMENTED if the proposal must not enter the log
    */
   async receiveProposal(
-    { clusterId, to }: ProposeTarget,
+    { clusterId, to, from, waiting }: ProposeRoute,
     proposal: Uint8Array,
     { signal }: AbortOptions = {},
   ): Promise<Uint8Array> {
@@ -486,10 +504,17 @@ export class MetadataClient implements Part, ProposalReceiver {
     }
     const decoded = decodeProposal(proposal)
     // In the log, a command or a level that this program doesn't know would stop every replica.
-    handlerOf(decoded)
+    const { type } = handlerOf(decoded)
     if (decoded.tag === raiseLevel.tag) checkKnownLevel(raiseLevel.decode(decoded.body).level)
-    const data = this.#entryOf(proposal)
-    return (await runner.propose(data, signal === undefined ? {} : { signal })).result
+    const hasProposer = isAudited(type) || decoded.proposer !== undefined
+    const data = this.#entryOf(
+      hasProposer
+        ? { ...decoded, proposer: { ...(decoded.proposer ?? NO_ACTOR), peerId: from } }
+        : proposal,
+    )
+    const { result } = await runner.propose(data, signal === undefined ? {} : { signal })
+    if (waiting !== undefined) runner.announceCommit(waiting)
+    return result
   }
 
   /**
@@ -502,6 +527,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     const { onStale } = options
     if (onStale !== undefined && this.#isCutOff()) return this.#staleView(onStale)
     if (options.stale) return this.#here().machine
+    if (options.index !== undefined) return this.#applied(options.index, options)
     const deadline = this.#deadline(options)
     deadline.hint = SEE_STATUS
     const endWatch = onStale && this.#watchQuorum(deadline)
@@ -526,6 +552,24 @@ export class MetadataClient implements Part, ProposalReceiver {
       return this.#staleView(onStale)
     } finally {
       endWatch?.()
+      deadline.clear()
+    }
+  }
+
+  async #applied(index: number, options: ReadOptions): Promise<View> {
+    if (this.#here().machine.appliedIndex >= index) return this.#here().machine
+    const deadline = this.#deadline(options)
+    let stopListening = () => {}
+    const applied = new Promise<void>((resolve) => {
+      stopListening = this.onApplied(() => {
+        if ((this.#replica?.machine.appliedIndex ?? 0) >= index) resolve()
+      })
+    })
+    try {
+      await deadline.race(applied)
+      return this.#here().machine
+    } finally {
+      stopListening()
       deadline.clear()
     }
   }

@@ -37,10 +37,15 @@ export interface Peers {
   ): Promise<Uint8Array>
 }
 
+export interface ProposeRoute extends ProposeTarget {
+  /** The peer id that the connection has proved. */
+  from: string
+}
+
 /** Receives the proposals on the server side. Implemented by the metadata client. */
 export interface ProposalReceiver {
   receiveProposal(
-    target: ProposeTarget,
+    route: ProposeRoute,
     proposal: Uint8Array,
     options?: AbortOptions,
   ): Promise<Uint8Array>
@@ -142,10 +147,10 @@ export class ClusterServer implements Part {
     return this.#calls.stop()
   }
 
-  async #propose({ payload, body, signal }: Call): Promise<Reply> {
-    const target = decodeProposeRequest(payload)
+  async #propose({ peer, payload, body, signal }: Call): Promise<Reply> {
+    const route = { ...decodeProposeRequest(payload), from: peer }
     if (body.byteLength === 0) throw new DpsError('INVALID_ARGUMENT', 'propose: no proposal')
-    const outcome = await this.#receiver.receiveProposal(target, body.slice(), { signal })
+    const outcome = await this.#receiver.receiveProposal(route, body.slice(), { signal })
     return { payload: NOTHING, body: outcome }
   }
 }

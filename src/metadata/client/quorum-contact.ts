@@ -11,7 +11,9 @@ import {
   DpsError,
   PacedWorker,
   type Part,
+  SaveSchedule,
   type Timers,
+  untilMultipleOf,
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import type { MetadataClient } from './metadata-client.js'
@@ -43,7 +45,7 @@ interface Confirmation {
 const KEY = 'confirmation'
 /** Interval of the confirmations. The time that users see is at most this much too early. */
 const CONFIRM_MS = 15_000
-/** Interval at which the time is saved. After a crash, it is at most this much too early. */
+/** Interval at which the time is saved, unless the node is idle. After a crash, the saved time is too early. */
 const SAVE_MS = 5 * 60_000
 
 export class QuorumContact implements Part {
@@ -56,11 +58,15 @@ export class QuorumContact implements Part {
   /** The age of `#latest` at `#latestMs`. */
   #startAgeMs = 0
   #saved: Confirmation | undefined
+  readonly #saves: SaveSchedule
+  /** True if the saved time is from before the start, or from before a loss of the quorum. */
+  #isSavedOutdated = true
   #unhook = () => {}
 
   /** @param init.isPassive only reads the saved time, for a command without a running node */
   constructor(components: QuorumContactComponents, { isPassive = false } = {}) {
     this.#components = components
+    this.#saves = new SaveSchedule(components.clock, SAVE_MS)
     if (isPassive) return
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
       name: 'quorum-contact',
@@ -148,12 +154,11 @@ export class QuorumContact implements Part {
     // Also after a read that may be stale has given up on a slow leader: only a full read finds out that it answers again.
     if (!isConfirmed) void this.#components.metadata.read({ signal }).catch(() => {})
     if (!isConfirmed) this.#noteAge(SAVE_MS)
-    const [latest, saved] = [this.#latest, this.#saved]
-    const isRecent =
-      latest?.clusterId === saved?.clusterId &&
-      Math.abs((latest?.atMs ?? 0) - (saved?.atMs ?? 0)) < SAVE_MS
-    if (!isConfirmed || !isRecent) await this.#save()
-    return CONFIRM_MS
+    const isDue = this.#saves.isDue(this.#latest?.index ?? 0)
+    const hasMoved = this.#latest?.clusterId !== this.#saved?.clusterId
+    if (!isConfirmed || isDue || hasMoved || this.#isSavedOutdated) await this.#save()
+    this.#isSavedOutdated = !isConfirmed
+    return untilMultipleOf(CONFIRM_MS, this.#components.clock)
   }
 
   /** Keeps the age that was reached for the next save, if it has grown by more than `stepMs`. */
@@ -170,6 +175,7 @@ export class QuorumContact implements Part {
     try {
       await table.put(KEY, Buffer.from(JSON.stringify(latest)))
       this.#saved = latest
+      this.#saves.noteSaved()
     } catch (err) {
       log.debug({ err }, 'could not save the time of the last contact with a quorum')
     }

@@ -4,7 +4,7 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import type { RequestIds } from '../../observability/index.js'
 import { NotLeaderError } from '../../raft/index.js'
 import type { WireCommand } from '../commands/index.js'
-import { type Outcome, type Proposal, refusal } from '../machine/index.js'
+import { type Outcome, type Proposal, type Proposer, refusal } from '../machine/index.js'
 
 /** A command with its sequence number and what is known about its attempts. */
 export class Sent implements Proposal {
@@ -14,10 +14,14 @@ export class Sent implements Proposal {
   readonly tag: number
   readonly version: number
   readonly body: Uint8Array
+  caller: Uint8Array | undefined
+  proposer: Proposer | undefined
   /** Undefined means the current cluster of this node. */
   clusterId: string | undefined
   /** The request for which the command is sent. */
   ids: RequestIds = {}
+  /** See `ExecuteOptions.isReadBack`. */
+  isReadBack = false
   /** Whether the latest attempt reached a replica, either this node's or the leader's. */
   proposed = false
   /** Whether an earlier attempt may have been applied. */

@@ -20,24 +20,29 @@ import {
   type MetadataClient,
   MetadataOnDemand,
 } from '../client/index.js'
+import type { MemberKeys } from '../history/index.js'
 import {
   type ClusterStatus,
   type ClusterWarning,
   encodeToken,
   type Invitation,
+  type InvitationRecord,
   type JoinOutcome,
   type LeaveOutcome,
+  type ListedCredential,
+  listInvitations,
   type MemberOutcome,
   type NodeChanges,
   type NodeRecord,
   type RebuildOutcome,
   type RecoverOutcome,
+  type Revocation,
   readCluster,
   SECRET_BYTES,
   TOKEN_ADDRS_MAX,
   type WantedRole,
 } from '../members/index.js'
-import { newSeal } from '../seals/index.js'
+import { historyKeyId, newSeal } from '../seals/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import { checkMajorityWithout } from './majority.js'
 import { MemberServer } from './member-server.js'
@@ -46,6 +51,8 @@ import { type MembershipInit, MembershipWorker } from './membership-worker.js'
 import { measureCluster } from './metrics.js'
 import { ClusterMoves, type JoinOptions } from './moves.js'
 import { EXAMPLES, type OnlyCopies, onlyCopiesOf } from './only-copies.js'
+import { planRevocation, type RevocationPlan } from './revocation-plan.js'
+import { RevocationWorker } from './revocation-worker.js'
 import {
   clockWarnings,
   clusterStatus,
@@ -63,6 +70,7 @@ export interface ClusterComponents {
   current: ClusterMembershipComponents['current']
   makeReplica: ClusterMembershipComponents['makeReplica']
   makeRoom?: ClusterMembershipComponents['makeRoom']
+  memberKeys: Pick<MemberKeys, 'createSecret'>
   /** Undefined without a network. Then no node can join, and this node can't join another cluster. */
   network: ClusterNetwork | undefined
   clock: Clock
@@ -89,6 +97,22 @@ export interface ClusterInit extends MembershipInit {
   lazy: boolean
 }
 
+export interface RemovalOptions extends AbortOptions {
+  /** Also if files can't be read without the member. */
+  force?: boolean
+  /** Changes nothing. */
+  dryRun?: boolean
+  /** With `everything`, the node may have been removed before. @default 'owner' */
+  revocation?: Revocation
+}
+
+export interface Removal extends MemberOutcome, OnlyCopies, RevocationPlan {
+  /** True if the node had been reported as lost before. */
+  wasLost: boolean
+  /** True if the history is encrypted. It gets a new key when a node is lost. */
+  hasHistoryKey: boolean
+}
+
 const INVITATION_TTL_MS = 3_600_000
 /** Long enough for a learner to catch up before it becomes a voter. */
 const CHANGE_TIMEOUT_MS = 60_000
@@ -107,6 +131,7 @@ export class Cluster implements Part {
   readonly #membership: ClusterMembership
   readonly #client: MemberClient | undefined
   readonly #worker: MembershipWorker
+  readonly #revocations: RevocationWorker
   readonly #upkeep: ClusterUpkeep
   readonly #moves: ClusterMoves
   /** Handles requests on `/dps/cluster/1.0.0`; see `calls.ts`. */
@@ -143,6 +168,15 @@ export class Cluster implements Part {
       { metadata, runner: () => this.#membership.runner, clock, timers, log },
       init,
     )
+    const { memberKeys } = components
+    this.#revocations = new RevocationWorker({
+      membership,
+      metadata,
+      memberKeys,
+      clock,
+      timers,
+      log,
+    })
     const shared = { membership, metadata, network, client: this.#client, clock, timers, log }
     this.#moves = new ClusterMoves(shared, init)
     const moves = this.#moves
@@ -150,6 +184,7 @@ export class Cluster implements Part {
     this.#upkeep = new ClusterUpkeep({ ...shared, resume, isMoving: () => moves.isMoving }, init)
     this.#membership.onChange(() => {
       this.#worker.wake()
+      this.#revocations.wake()
       this.#upkeep.wake()
     })
   }
@@ -169,6 +204,7 @@ export class Cluster implements Part {
   async #open(): Promise<void> {
     await this.#membership.open()
     await this.#worker.start()
+    await this.#revocations.start()
     await this.#upkeep.start()
   }
 
@@ -179,6 +215,7 @@ export class Cluster implements Part {
 
   async stop(): Promise<void> {
     await this.#upkeep.stop()
+    await this.#revocations.stop()
     await this.#worker.stop()
     await this.#membership.close()
   }
@@ -312,7 +349,35 @@ export class Cluster implements Part {
       )
     const addrs = [...own.slice(0, TOKEN_ADDRS_MAX / 2), ...others].slice(0, TOKEN_ADDRS_MAX)
     const token = encodeToken({ clusterId, invitationId: id, secret, addrs, expiresAtMs })
-    return { token, expiresAtMs, uses }
+    return { id, token, expiresAtMs, uses }
+  }
+
+  /** The invitations with which a node can still join, the first to expire first. Nodes are given by name if they have one. */
+  async invitations(options: AbortOptions = {}): Promise<Omit<InvitationRecord, 'secretHash'>[]> {
+    const all = await listInvitations(await this.metadata.read(options), options)
+    await this.#membership.refreshed()
+    const { records } = this.#membership.members
+    const nameOf = (id: string) => records.find(({ peerId }) => peerId === id)?.name || id
+    const nowMs = this.#components.clock.now()
+    return all
+      .filter(({ expiresAtMs, usedBy, usesMax }) => expiresAtMs > nowMs && usedBy.length < usesMax)
+      .sort((a, b) => a.expiresAtMs - b.expiresAtMs)
+      .map(({ secretHash: _, createdBy, usedBy, ...rest }) => ({
+        ...rest,
+        createdBy: nameOf(createdBy),
+        usedBy: usedBy.map(nameOf),
+      }))
+  }
+
+  /** Nodes that have joined with the invitation stay members. @throws NOT_FOUND */
+  async endInvitation(id: string, options: AbortOptions = {}): Promise<void> {
+    const all = await listInvitations(await this.metadata.read(options), options)
+    if (!all.some((invitation) => invitation.id === id)) {
+      throw new DpsError('NOT_FOUND', `there is no invitation '${id.slice(0, 20)}'`, {
+        hint: 'list the invitations with: dps-node cluster invitation ls',
+      })
+    }
+    await this.metadata.execute({ type: 'endInvitations', ids: [id] }, options)
   }
 
   join(token: string, options: AbortOptions & JoinOptions = {}): Promise<JoinOutcome> {
@@ -320,9 +385,16 @@ export class Cluster implements Part {
     return this.#moves.join(token, options)
   }
 
-  /** See `ClusterMoves.leave`. */
-  leave(options: AbortOptions & { force?: boolean } = {}): Promise<LeaveOutcome> {
-    return this.#moves.leave(options)
+  /** See `ClusterMoves.leave`. Also returns what the cluster revokes because of it. */
+  async leave(
+    options: AbortOptions & { force?: boolean } = {},
+  ): Promise<LeaveOutcome & { revoked: ListedCredential[] }> {
+    const { replica, leader } = this.#membership
+    const own = { peerId: this.#init.peerId, revocation: 'owner' } as const
+    // Without a leader the cluster doesn't learn of it.
+    const plan = replica && leader ? await planRevocation(replica.machine, own, options) : undefined
+    const outcome = await this.#moves.leave(options)
+    return { ...outcome, revoked: (outcome.left && plan?.revoked) || [] }
   }
 
   /** Counts the files of which no other node has a copy, as far as this node's replica knows. */
@@ -426,23 +498,21 @@ export class Cluster implements Part {
   }
 
   /**
-   * Removes a member, which may be unreachable. For this node itself use `leave`.
+   * Removes a member, which may be unreachable, and revokes its credentials. For this node itself use `leave`. Once the
+   * request is committed, the leader finishes it, also if this node fails.
    *
-   * @param options.force also if files can't be read without the member
-   * @param options.dryRun changes nothing
-   * @returns these files
-   * @throws FAILED_PRECONDITION if there are such files
+   * @returns the files that can't be read without the member, and the credentials
+   * @throws FAILED_PRECONDITION if there are such files, unless `force` is set
    */
   async remove(
     peer: string,
-    {
-      force = false,
-      dryRun = false,
-      ...options
-    }: AbortOptions & { force?: boolean; dryRun?: boolean } = {},
-  ): Promise<MemberOutcome & OnlyCopies> {
+    { force = false, dryRun = false, revocation = 'owner', ...options }: RemovalOptions = {},
+  ): Promise<Removal> {
     this.#memberNeeded()
-    const { peerId, incarnation } = await this.#find(peer, options)
+    const record = await (revocation === 'everything'
+      ? this.#findLost(peer, options)
+      : this.#find(peer, options))
+    const { peerId, incarnation, isLost: wasLost = false } = record
     if (peerId === this.#init.peerId) {
       throw new DpsError('FAILED_PRECONDITION', 'a node cannot remove itself', {
         hint: 'use: dps-node cluster leave',
@@ -455,10 +525,26 @@ export class Cluster implements Part {
       'removing',
       options,
     )
-    const lost = await onlyCopiesOf(await this.metadata.read(options), peerId, options)
-    if (dryRun) return { peerId, role: roleOf(this.#membership, id), ...lost }
-    if (lost.onlyCopies > 0 && !force) {
-      const some = lost.names.slice(0, EXAMPLES).join(', ')
+    const view = await this.metadata.read(options)
+    const isMember = record.state !== 'removed'
+    const files = isMember
+      ? await onlyCopiesOf(view, peerId, options)
+      : { onlyCopies: 0, names: [] }
+    const { revoked, kept } = await planRevocation(view, { peerId, revocation }, options)
+    // What was issued after the node was locked out stays.
+    const isDone = wasLost && record.revocation === undefined
+    const hasHistoryKey = historyKeyId(view) !== undefined
+    const removal = {
+      peerId,
+      ...files,
+      revoked: isDone ? [] : revoked,
+      kept,
+      wasLost,
+      hasHistoryKey,
+    }
+    if (dryRun) return { ...removal, role: isMember ? roleOf(this.#membership, id) : '' }
+    if (files.onlyCopies > 0 && !force) {
+      const some = files.names.slice(0, EXAMPLES).join(', ')
       throw new DpsError('FAILED_PRECONDITION', `files can't be read without ${peer}: ${some}`, {
         hint: `move them to other nodes first: dps-node node remove ${peerId}`,
       })
@@ -468,10 +554,30 @@ export class Cluster implements Part {
       options.signal?.throwIfAborted()
       this.#components.log.warn({ err }, 'could not seal the metadata before removing a node')
     })
-    await this.metadata.execute({ type: 'retireNode', peerId, incarnation }, options)
+    await this.metadata.execute({ type: 'retireNode', peerId, incarnation, revocation }, options)
+    // The record of a former member must show the request, or it would look finished.
+    await this.metadata.read(options)
+    await this.#membership.refreshed()
     const { members } = this.#membership
-    await this.#until(() => members.isGone(id), `${peerId} has not been removed yet`, options)
-    return { peerId, role: '', ...lost }
+    const isOut = () =>
+      members.isGone(id) &&
+      !members.records.some((each) => each.peerId === peerId && each.revocation)
+    await this.#until(isOut, `${peerId} has not been removed yet`, options)
+    return { ...removal, role: '' }
+  }
+
+  /** Also finds former members. The lost machine may have been needed for the quorum. */
+  async #findLost(peer: string, options: AbortOptions): Promise<NodeRecord> {
+    try {
+      return await this.#find(peer, options, { withRemoved: true })
+    } catch (cause) {
+      const { code, message } = toDpsError(cause)
+      if (options.signal?.aborted || this.#membership.leader !== undefined) throw cause
+      throw new DpsError(code, message, {
+        cause,
+        hint: 'start the other members; if they are no majority without the lost one, first run: dps-node cluster recover',
+      })
+    }
   }
 
   async transfer(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {
@@ -492,10 +598,14 @@ export class Cluster implements Part {
   }
 
   /** Finds a member in the newest records, so that one that has just joined is found too. */
-  async #find(peer: string, options: AbortOptions): Promise<NodeRecord> {
+  async #find(
+    peer: string,
+    options: AbortOptions,
+    { withRemoved = false } = {},
+  ): Promise<NodeRecord> {
     await this.metadata.read(options)
     await this.#membership.refreshed()
-    return this.#membership.members.resolve(peer)
+    return this.#membership.members.resolve(peer, { withRemoved })
   }
 
   /** Waits until this node sees that the change is in effect. */

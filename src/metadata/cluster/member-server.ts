@@ -1,7 +1,7 @@
 /** Answers the requests of other members, and of nodes that want to join. */
 
 import { createHash } from 'node:crypto'
-import { type Clock, DpsError } from '../../base/index.js'
+import { type Clock, DpsError, delay } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { nodeIdOf, peerOf } from '../../raft/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type MetadataClient } from '../client/index.js'
@@ -16,6 +16,7 @@ import {
   type JoinApplication,
   type Probe,
   readCluster,
+  readNode,
 } from '../members/index.js'
 import { JoinGate } from './gate.js'
 import type { ClusterMembership } from './membership.js'
@@ -26,6 +27,9 @@ export interface MemberServerComponents {
   clock: Pick<Clock, 'monotonicMs'>
   log: Log
 }
+
+const POLL_MS = 50
+const POLLS_MAX = 200
 
 /** Answers the requests. */
 export class MemberServer {
@@ -52,12 +56,17 @@ export class MemberServer {
 
   /** Checks the sender before the request is read. @throws PERMISSION_DENIED, RESOURCE_EXHAUSTED */
   admit({ peer, method }: { peer: string; method: string }): void {
-    const { members } = this.#components.membership
+    const { members, replica } = this.#components.membership
     if (method === CLUSTER_METHOD.join) {
       this.#gate.pass(peer)
       return
     }
-    if (members.isMember(peer)) return
+    // The members in memory follow the state a moment later, and this node may have the new keys by then.
+    const isLockedOut =
+      method === CLUSTER_METHOD.historyKey &&
+      replica !== undefined &&
+      readNode(replica.machine, peer)?.isLost
+    if (members.isMember(peer) && !isLockedOut) return
     if (members.wasMember(peer)) {
       if (method === CLUSTER_METHOD.standing) return
       throw new DpsError('PERMISSION_DENIED', `peer ${peer} was removed from this cluster`, {
@@ -105,6 +114,10 @@ export class MemberServer {
           hint: 'import its files with: --import-under /imported',
         },
       )
+    }
+    // A node that has just left would be refused until the leader has revoked its credentials.
+    for (let polls = 0; polls < POLLS_MAX && readNode(view, peer)?.revocation; polls++) {
+      await delay(POLL_MS, { signal })
     }
     const { incarnation } = await metadata.execute(
       {

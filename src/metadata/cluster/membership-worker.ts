@@ -37,7 +37,7 @@ export interface MembershipComponents {
 }
 
 export interface MembershipInit {
-  /** Milliseconds between two regular checks. @default 1_000 */
+  /** Milliseconds between two checks while not all members are online. @default 1_000 */
   checkMs?: number
   /** A member is suspect after this many milliseconds of silence. @default 5_000 */
   suspectAfterMs?: number
@@ -170,7 +170,14 @@ export class MembershipWorker implements Part {
       // A new leader hears from the others within milliseconds, so check again soon.
       return online ? !caughtUp && learners.includes(id) : knownMs(id) < ALIVE_MS
     })
-    return isComing ? Math.min(CATCHING_UP_MS, this.#init.checkMs) : this.#init.checkMs
+    const { checkMs, suspectAfterMs } = this.#init
+    if (isComing) return Math.min(CATCHING_UP_MS, checkMs)
+    const isCalm = records.every(
+      ({ state, leaving }) => state === 'removed' || (state === 'online' && !leaving),
+    )
+    if (!isCalm || [...facts.values()].some(({ online }) => !online)) return checkMs
+    // Nothing is to be done before a member can have become suspect.
+    return Math.max(checkMs, suspectAfterMs - Math.max(...[...members].map(silenceMs)))
   }
 
   #keepSince(members: ReadonlySet<NodeId>, begunMs: (id: NodeId) => number): void {
@@ -202,9 +209,10 @@ export class MembershipWorker implements Part {
           if (record.state === 'joining') continue
           // Its request to leave was cancelled after it had been removed from the configuration. The node may
           // have deleted its votes, so it can't return with this id and must join again.
-          const type = isUnseen(record) ? 'awaitNode' : 'retireNode'
-          if (type === 'awaitNode' || facts.isCurrent) {
-            await this.#execute({ type, peerId, incarnation }, signal)
+          const member = { peerId, incarnation }
+          if (isUnseen(record)) await this.#execute({ type: 'awaitNode', ...member }, signal)
+          else if (facts.isCurrent) {
+            await this.#execute({ type: 'retireNode', ...member, revocation: 'owner' }, signal)
           }
           changed = true
           continue

@@ -118,7 +118,9 @@ export class ClusterMoves {
     if (under !== undefined) namesOfPath(under)
     const outcome = await this.#alone('join', () => this.#join(token, under, options))
     if (under === undefined || !outcome.caughtUp) return outcome
-    return { ...outcome, imported: await this.resume(options) }
+    // The new cluster doesn't know the admin who has asked for the move.
+    const asNode = { ...options, caller: undefined }
+    return { ...outcome, imported: await this.resume(asNode) }
   }
 
   async #join(
@@ -378,7 +380,10 @@ export class ClusterMoves {
     const record = membership.members.recordOf(nodeId)
     if (record !== undefined && !record.leaving) {
       const { peerId, incarnation } = record
-      await metadata.execute({ type: 'retireNode', peerId, incarnation }, options)
+      await metadata.execute(
+        { type: 'retireNode', peerId, incarnation, revocation: 'owner' },
+        options,
+      )
     }
     await this.#untilOut(others, options)
   }

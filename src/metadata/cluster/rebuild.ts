@@ -66,10 +66,12 @@ import {
   numberOfKey,
   POSITIONS,
   positionKey,
+  readDirectory,
   readTotals,
   TOTALS,
   TOTALS_KEY,
   trashKey,
+  UsageDraft,
 } from '../namespace/index.js'
 import { HISTORY_KEY_KEY, SEAL_KEY, SEALS, SECRET_BYTES } from '../seals/index.js'
 import { ACCESS_TOTALS_KEY, encodeTotals as encodeAccessTotals } from '../users/index.js'
@@ -201,6 +203,7 @@ async function copyRows(
   const copy = (draft: Draft, batch: readonly TreeRow[]) => {
     const records = new RecordDraft(draft)
     const ledger = new LedgerDraft(records, { view: draft, index })
+    const usage = new UsageDraft(records, { directory: (id) => readDirectory(draft, id) })
     const add = (file: SizedContent, policy: string, segments?: readonly Segment[]) => {
       const written = segments === undefined ? { holders: [] } : { segments }
       refer(ledger, file.fileId, { ...file, policy, written, putter: peerId, copies: 0 })
@@ -235,6 +238,12 @@ async function copyRows(
           draft.putRecord(positionKey(entry.id), position, POSITIONS)
         }
         if (entry.kind === 'file') addFile(entry)
+        // All directories were copied before the first entry.
+        usage.entryChanged(entryDirectoryOf(bytes), undefined, entry)
+        if (entry.kind === 'directory') {
+          const id = entry.directoryId
+          usage.attributesChanged(id, undefined, readDirectory(draft, id))
+        }
       } else if (key.startsWith(PREFIX.directories) && key !== TOTALS_KEY) {
         // The trash is lost, so removed folders are no longer needed.
         const isRemoved = DIRECTORIES.decode(value).parentId === DETACHED

@@ -20,7 +20,13 @@ import {
 } from '../../raft/index.js'
 import type { MemberClient } from '../client/index.js'
 import { type Command, encodeCommand, handlerOf } from '../commands/index.js'
-import { encodeEntry, encodeProposal, LevelStateStore, MetadataMachine } from '../machine/index.js'
+import {
+  encodeEntry,
+  encodeProposal,
+  LevelStateStore,
+  MetadataMachine,
+  NO_ACTOR,
+} from '../machine/index.js'
 import { type Probe, readCluster } from '../members/index.js'
 import { PAGES_DIRECTORY } from '../replica/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
@@ -255,7 +261,14 @@ function entriesTo(
       (id): Entry => ({ kind: 'config', index: 0, term, change: { kind: 'remove', id, context } }),
     ),
   ]
-  const proposal = encodeProposal({ ...encodeCommand(command), session: 0, seq: 0, lowest: 0 })
+  const proposer = { ...NO_ACTOR, peerId: peerOf(nodeId) }
+  const proposal = encodeProposal({
+    ...encodeCommand(command),
+    session: 0,
+    seq: 0,
+    lowest: 0,
+    proposer,
+  })
   entries.push({ kind: 'command', index: 0, term, data: encodeEntry(timeMs, proposal) })
   return entries.map((entry, at) => ({ ...entry, index: index + 1 + at }))
 }

@@ -62,6 +62,14 @@ export function nearlyFullBytes({ capacityBytes }: OwnReport): number {
   return Math.min(NEARLY_FULL_BYTES, capacityBytes * NEARLY_FULL_SHARE)
 }
 
+/** Whether the member has neither traffic nor a problem that the others should follow closely. */
+function isCalm(report: OwnReport): boolean {
+  const { clientInRate = 0, clientOutRate = 0, peerRate = 0 } = report.machine ?? {}
+  return report.complete && !isNearlyFull(report) && clientInRate + clientOutRate + peerRate === 0
+}
+
+/** The last report of a member that is away says nothing about the present. */
+const CURRENT_MS = 20_000
 const REPORT_EVERY_MS = 5_000
 /** Interval while there is no leader, or while the leader doesn't answer. */
 const RETRY_MS = 1_000
@@ -105,6 +113,7 @@ export class NodeReports implements Part {
     const log = components.log.child({ component: 'cluster', service_id: this.serviceId })
     this.#worker = new PacedWorker(components, (signal) => this.#report(signal), {
       name: 'member-reports',
+      slowsWhenIdle: true,
       retryMinMs: RETRY_MS,
       retryMaxMs: REPORT_EVERY_MS,
       onError: (err) => log.debug({ err }, 'could not tell the leader how much space is left'),
@@ -122,6 +131,11 @@ export class NodeReports implements Part {
 
   stop(): Promise<void> {
     return this.#worker.stop()
+  }
+
+  /** Call it when the leader or the state has changed. Without changes, reports become rarer. */
+  noteChange(): void {
+    this.#worker.noteChange()
   }
 
   /** The latest report of a member. Undefined if it hasn't reported since this node started. */
@@ -187,8 +201,9 @@ export class NodeReports implements Part {
   async #report(signal: AbortSignal): Promise<number> {
     const { cluster, members } = this.#components
     const report = await this.#renewOwn()
-    if (report === undefined) return RETRY_MS
     const { id, leader } = cluster.brief()
+    if (report === undefined || leader === undefined) this.noteChange()
+    if (report === undefined) return RETRY_MS
     if (leader !== undefined) {
       await this.#exchange(leader, id, report, signal)
       return REPORT_EVERY_MS
@@ -258,6 +273,7 @@ export class NodeReports implements Part {
     if (report.complete && atMs >= this.#startedMs) this.#complete.add(report.peerId)
     const known = this.#latest.get(report.peerId)
     if (known !== undefined && known.atMs > atMs) return
+    if (report.ageMs < CURRENT_MS && !isCalm(report)) this.noteChange()
     if (this.#isKnown(report.peerId)) this.#latest.set(report.peerId, { report, atMs })
   }
 

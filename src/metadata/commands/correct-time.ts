@@ -3,6 +3,7 @@
  * that the clock has written into records. Pure.
  */
 
+import { AUDIT_RECORDS } from '../audit/index.js'
 import { LOCK_SESSION_TTL_MS_MAX, LOCK_SESSIONS } from '../locks/index.js'
 import {
   bytesOfKey,
@@ -48,7 +49,7 @@ import {
   TRANSACTIONS,
 } from '../namespace/index.js'
 import { RETAINED, RETAINED_KEY, RETENTION, RETENTION_KEY } from '../seals/index.js'
-import { decodeToken, encodeToken } from '../users/index.js'
+import { decodeToken, encodeToken, LOGINS } from '../users/index.js'
 
 /** A correction whose dates are not all corrected yet. */
 export interface TimeCorrection extends TimeShift {
@@ -179,6 +180,9 @@ export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
     const expiresAtMs = dates.deadline(token.expiresAtMs, token.createdAtMs)
     return encodeToken({ ...token, createdAtMs: dates.past(token.createdAtMs), expiresAtMs })
   },
+  [PREFIX.logins]: withCodec(LOGINS, (dates, logins) =>
+    logins.map((login) => ({ ...login, createdAtMs: dates.past(login.createdAtMs) })),
+  ),
   [PREFIX.invitations]: (dates, bytes) => {
     const invitation = decodeInvitation('', bytes)
     return encodeInvitation({
@@ -222,6 +226,10 @@ export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
     endedAtMs: dates.past(version.endedAtMs),
   })),
   [PREFIX.notes]: withCodec(NOTES, (dates, note) => ({ ...note, timeMs: dates.past(note.timeMs) })),
+  [PREFIX.audit]: withCodec(AUDIT_RECORDS, (dates, entry) => ({
+    ...entry,
+    timeMs: dates.past(entry.timeMs),
+  })),
   [CLUSTER_KEY]: (dates, bytes) => {
     const cluster = decodeCluster(bytes)
     return encodeCluster({ ...cluster, createdAtMs: dates.past(cluster.createdAtMs) })

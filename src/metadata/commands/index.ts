@@ -1,4 +1,5 @@
 /** The table of all commands, and the commands that concern the records of several folders. */
+export { isAudited } from './audited.js'
 export {
   CORRECTED_MAX,
   correctedRecord,

@@ -1,55 +1,52 @@
-/** The table of all commands that can change the replicated state. */
+/** Looks commands up by their type or number. */
 import { DpsError } from '../../base/index.js'
-import { CONTENT_COMMANDS } from '../contents/index.js'
-import { LOCK_COMMANDS } from '../locks/index.js'
-import {
-  type AnyHandler,
-  type CommandHandler,
-  programLevel,
-  raiseLevel,
-  requiredLevel,
-} from '../machine/index.js'
-import { CLUSTER_COMMANDS } from '../members/index.js'
-import { NAMESPACE_COMMANDS } from '../namespace/index.js'
-import { HISTORY_COMMANDS } from '../seals/index.js'
-import { ACCESS_COMMANDS, S3_COMMANDS } from '../users/index.js'
-import { TIME_COMMANDS } from './correct-time.js'
-import { seal } from './seal.js'
-import { SESSION_COMMANDS } from './sessions.js'
+import { recordDeed } from '../audit/index.js'
+import { type AnyHandler, programLevel, requiredLevel } from '../machine/index.js'
+import { checkedRights } from '../users/index.js'
+import { DEEDS } from './audited.js'
+import { COMMANDS, type Command, type CommandType, type ResultOf } from './handlers.js'
 
-/** Each folder defines its own commands. */
-export const COMMANDS = [
-  raiseLevel,
-  ...SESSION_COMMANDS,
-  ...CLUSTER_COMMANDS,
-  ...NAMESPACE_COMMANDS,
-  ...CONTENT_COMMANDS,
-  seal,
-  ...HISTORY_COMMANDS,
-  ...LOCK_COMMANDS,
-  ...S3_COMMANDS,
-  ...ACCESS_COMMANDS,
-  ...TIME_COMMANDS,
-] as const
-
-type Handlers = (typeof COMMANDS)[number]
-type HandlerOf<T extends CommandType> = Extract<Handlers, { readonly type: T }>
-
-export type Command = Handlers extends infer H
-  ? H extends CommandHandler<infer C, infer _R>
-    ? C
-    : never
-  : never
-export type CommandType = Handlers['type']
-export type CommandOf<T extends CommandType> = Extract<Command, { type: T }>
-/** The answer of a command that succeeded. */
-export type ResultOf<T extends CommandType> = ReturnType<HandlerOf<T>['apply']>
+export { COMMANDS, type Command, type CommandOf, type ResultOf } from './handlers.js'
 
 const byType = new Map<string, AnyHandler>()
 const byTag = new Map<number, AnyHandler>()
 for (const handler of COMMANDS as readonly AnyHandler[]) {
   byType.set(handler.type, handler)
-  byTag.set(handler.tag, handler)
+  byTag.set(handler.tag, withRightsCheck(withAudit(handler)))
+}
+
+/** Every command is refused if its caller has lost the right to it, also through a node that didn't know this yet. */
+function withRightsCheck(handler: AnyHandler): AnyHandler {
+  return {
+    ...handler,
+    apply: (context, command) => {
+      const { caller, view, timeMs, confirmedMs = timeMs } = context
+      if (caller === undefined) return handler.apply(context, command)
+      return handler.apply(
+        { ...context, rights: checkedRights(view, caller, confirmedMs) },
+        command,
+      )
+    },
+  }
+}
+
+/** Lets a handler record its command in the audit log, in the same step as the change. */
+function withAudit(handler: AnyHandler): AnyHandler {
+  const describe = DEEDS[handler.type as CommandType]
+  if (describe === null) return handler
+  return {
+    ...handler,
+    apply: (context, command) => {
+      const { writes } = context.view
+      const deed = describe(command as never, context.view)
+      const writesBefore = writes.size
+      const result = handler.apply(context, command)
+      if (deed !== undefined && writes.size > writesBefore) {
+        recordDeed(context, { action: handler.type, ...deed })
+      }
+      return result
+    },
+  }
 }
 
 /** An encoded command. */

@@ -8,9 +8,14 @@ import {
   entryDirectoryOf,
   entryNameOf,
   idOf,
+  isShown,
+  leadsToScope,
   type NamespaceEntry,
   type NamespaceId,
   pathAt,
+  ROOT_DIRECTORY,
+  readDirectory,
+  type Scope,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
 import { PastView } from './past-view.js'
@@ -19,14 +24,17 @@ import { PastView } from './past-view.js'
  * A moved or removed folder is one change, without its contents. A file that has moved and got another content is
  * reported as moved, and then as changed. Yields undefined after rows without a change, so that the caller can let other
  * work run.
+ *
+ * @param scope nothing exists outside of it. So a folder that has moved in is added, without its contents
  */
 export function* diffStates(
   pages: PageSource,
   before: SealedVersion,
   after: SealedVersion,
+  scope?: Scope,
 ): Generator<Change | undefined, void, undefined> {
-  const old = new Folders(new PastView(pages, before))
-  const now = new Folders(new PastView(pages, after))
+  const old = new Folders(new PastView(pages, before), scope)
+  const now = new Folders(new PastView(pages, after), scope)
   const rows = function* () {
     for (const row of diffTrees(pages, before.root, after.root)) yield entryRowOf(row, old, now)
   }
@@ -73,10 +81,11 @@ function entryRowOf(
     const path = folders.pathOf(folder, entryNameOf(key))
     if (bytes === undefined || path === undefined) return undefined
     const entry = ENTRIES.decode(bytes)
-    return { id: idOf(entry), entry, path }
+    return folders.shows(path, entry) ? { id: idOf(entry), entry, path } : undefined
   }
-  const hasFolder = now.pathOf(folder) !== undefined
-  return { before: placed(row.before, old), after: placed(row.after, now), hasFolder }
+  // The rows of a folder that has moved in would tell what has changed in it before.
+  const after = now.isBelowHidden(folder, old) ? undefined : placed(row.after, now)
+  return { before: placed(row.before, old), after, hasFolder: now.has(folder) }
 }
 
 function mayHaveMoved(entry: NamespaceEntry): boolean {
@@ -111,10 +120,32 @@ function versionOf(entry: NamespaceEntry): number {
 /** Remembers the paths of folders, because many changes are in the same one. */
 class Folders {
   readonly #state: PastView
+  readonly #scope: Scope | undefined
   readonly #paths = new Map<DirectoryId, string | undefined>()
 
-  constructor(state: PastView) {
+  constructor(state: PastView, scope: Scope | undefined) {
     this.#state = state
+    this.#scope = scope
+  }
+
+  shows(path: string, { kind }: NamespaceEntry): boolean {
+    return isShown(this.#scope, { path, kind })
+  }
+
+  /** Whether the folder exists in this state, and the caller may know of it. */
+  has(directoryId: DirectoryId): boolean {
+    const path = this.pathOf(directoryId)
+    return path !== undefined && leadsToScope(this.#scope, path)
+  }
+
+  /** Whether the folder, or one above it, was outside of the scope in an earlier state. */
+  isBelowHidden(directoryId: DirectoryId, earlier: Folders): boolean {
+    if (this.#scope === undefined || !this.has(directoryId)) return false
+    for (let at = directoryId; at !== ROOT_DIRECTORY; ) {
+      if (earlier.pathOf(at) !== undefined && !earlier.has(at)) return true
+      at = readDirectory(this.#state, at)!.parentId
+    }
+    return false
   }
 
   /** Undefined if the folder doesn't exist in this state. */

@@ -13,7 +13,7 @@ import { type ChainFault, type ChainSummary, checkChain } from '../../chain/inde
 import type { Metadata, ReadOptions } from '../client/index.js'
 import { isSameFile, purges } from '../contents/index.js'
 import type { Change, View } from '../machine/index.js'
-import { namesOfPath, ROOT_DIRECTORY, statEntry } from '../namespace/index.js'
+import { namesOfPath, ROOT_DIRECTORY, type ScopeOptions, statEntry } from '../namespace/index.js'
 import type { CurrentReplica, PageStore, SealedVersion } from '../replica/index.js'
 import {
   agreedRoot,
@@ -131,7 +131,7 @@ export class History {
   async *diff(
     from: number,
     to: number,
-    options: AbortOptions = {},
+    { scope, ...options }: AbortOptions & ScopeOptions = {},
   ): AsyncGenerator<Change[], void, undefined> {
     const opened = await this.#open(options)
     try {
@@ -140,7 +140,7 @@ export class History {
       const after = await this.#versionAt(to === 0 ? newest : to, opened, options)
       const turn = turnsOf(TURN_ROWS)
       const page: Change[] = []
-      for (const change of diffStates(opened.store, before, after)) {
+      for (const change of diffStates(opened.store, before, after, scope)) {
         if (change !== undefined) page.push(change)
         if (page.length === TURN_ROWS) yield page.splice(0)
         options.signal?.throwIfAborted()
@@ -296,11 +296,13 @@ export class History {
 
   /** Checks all blocks, and the sealed states that this node has. */
   async *verify(options: AbortOptions = {}): AsyncGenerator<HistoryVerifyEvent, void, undefined> {
-    const { view, store, done } = await this.#open(options)
+    const view = await this.#read(options)
+    // Opening creates the store's files, which would wake the disk of an idle node for nothing.
+    const opened = lastHeight(view) === 0 ? undefined : await this.#open(options)
     try {
       const steps = checkChain(notesOf(view), ({ index }) => {
-        const version = store.versions.find((stored) => stored.index === index)
-        return version && { pages: store, root: version.root }
+        const version = opened?.store.versions.find((stored) => stored.index === index)
+        return opened && version && { pages: opened.store, root: version.root }
       })
       const turn = turnsOf(TURN_PAGES)
       let step = steps.next()
@@ -312,7 +314,7 @@ export class History {
       for (const purge of await purges(view)) if (!purge.isPart) yield { type: 'purged', ...purge }
       yield { type: 'summary', ...step.value }
     } finally {
-      done()
+      opened?.done()
     }
   }
 

@@ -1,6 +1,8 @@
 /** Applies one log entry to the state: computes the writes and the answer. */
+
 import { DpsError } from '../../base/index.js'
-import { encodeOutcome, type Outcome, type Proposal } from './codec.js'
+import { decodeCaller } from './caller.js'
+import { encodeOutcome, type Outcome, type Proposal, type Refused } from './codec.js'
 import type { HandlerLookup } from './command.js'
 import { Draft, type RowWrite } from './draft.js'
 import type { Change } from './feed.js'
@@ -45,8 +47,15 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
   if (earlier !== undefined) return { writes: draft.writes, changes: [], result: earlier }
   try {
     const command = handler.decode(proposal.body)
+    const caller = proposal.caller && decodeCaller(proposal.caller)
     const result = handler.apply(
-      { view: draft, ...position, commandVersion: proposal.version },
+      {
+        view: draft,
+        ...position,
+        commandVersion: proposal.version,
+        caller,
+        proposer: proposal.proposer,
+      },
       command,
     )
     return answer(draft, proposal, { status: 'done', result: handler.encodeResult(result) })
@@ -55,14 +64,7 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
     // Discards the writes of the refused command and records only that the session was used.
     const unchanged = new Draft(view)
     claim(unchanged, proposal, timeMs)
-    const { code, reason, message, hint = '' } = error
-    return answer(unchanged, proposal, {
-      status: 'refused',
-      code,
-      ...(reason && { reason }),
-      message,
-      hint,
-    })
+    return answer(unchanged, proposal, { status: 'refused', ...refusedBy(error) })
   }
 }
 
@@ -70,6 +72,19 @@ function answer(draft: Draft, proposal: Proposal, outcome: Outcome): Applied {
   const result = encodeOutcome(outcome)
   if (proposal.session !== 0) remember(draft, proposal, result)
   return { writes: draft.writes, changes: draft.changes, result }
+}
+
+/** Enough for two paths that Linux allows. */
+const TEXT_CHARS_MAX = 10_000
+
+/** The answer for an error. It must fit into a record, but the paths in its texts may be larger than that. */
+export function refusedBy({ code, reason, message, hint = '' }: DpsError): Refused {
+  return { code, ...(reason && { reason }), message: shortened(message), hint: shortened(hint) }
+}
+
+function shortened(text: string): string {
+  if (text.length <= TEXT_CHARS_MAX) return text
+  return `${text.slice(0, TEXT_CHARS_MAX / 2)}…${text.slice(-TEXT_CHARS_MAX / 2)}`
 }
 
 /** Errors that concern only this replica. They must stop it: other replicas would compute another answer. */

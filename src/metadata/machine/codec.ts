@@ -20,8 +20,9 @@ import {
   SnapshotTail,
   StateMark as WireMark,
 } from '../../wire/metadata/metadata.js'
+import type { Proposer } from './command.js'
 import { readU64, writeU64 } from './keys.js'
-import { briefBytes, PackedReader } from './packed.js'
+import { briefBytes, PackedReader, packed } from './packed.js'
 import type { ExpireSessions as ExpireSessionsCommand, SessionRecord } from './session-types.js'
 import type { RecordCodec } from './state-value.js'
 
@@ -32,6 +33,11 @@ const DOUBTED_ENTRY_FORMAT = 2
 const ESTIMATED_ENTRY_FORMAT = 3
 const ENTRY_HEAD_BYTES = 9
 const PROPOSAL_HEAD_BYTES = 28
+/** Set in the version of a proposal that names its caller. */
+const HAS_CALLER = 0x8000
+/** Set in the version of a proposal whose body follows a proposer. */
+const HAS_PROPOSER = 0x4000
+const PROPOSER_TEXT_BYTES_MAX = 256
 const SESSION_BYTES = 24
 const EXPIRE_SESSIONS_MAX = 1024
 const MEMBERS_MAX = 10_000
@@ -44,7 +50,10 @@ export interface Proposal {
   lowest: number
   tag: number
   version: number
+  /** An encoded `Caller`. Undefined if the node makes the change by itself, or for its owner. */
+  caller?: Uint8Array | undefined
   body: Uint8Array
+  proposer?: Proposer | undefined
 }
 
 export type Outcome =
@@ -67,20 +76,51 @@ export interface StateMark extends SnapshotMeta {
   unconfirmedMs?: number
 }
 
-export function encodeProposal(proposal: Proposal): Uint8Array {
-  const bytes = briefBytes(PROPOSAL_HEAD_BYTES + proposal.body.byteLength)
+export function encodeProposal(given: Proposal): Uint8Array {
+  const proposal = withProposerInBody(given)
+  const bytes = briefBytes(proposalBytes(proposal))
   writeProposal(bytes, 0, proposal)
   return bytes
 }
 
+function proposalBytes({ caller, body }: Proposal): number {
+  return PROPOSAL_HEAD_BYTES + (caller === undefined ? 0 : 2 + caller.byteLength) + body.byteLength
+}
+
+function withProposerInBody(proposal: Proposal): Proposal {
+  const { proposer, version } = proposal
+  if (proposer === undefined) return proposal
+  const { peerId, who, account, from, callId } = proposer
+  const body = packed((into) => {
+    for (const text of [peerId, who, account, from, callId]) into.text(text)
+    into.bytes(proposal.body)
+  })
+  return { ...proposal, version: version | HAS_PROPOSER, body, proposer: undefined }
+}
+
+function splitProposer(bytes: Uint8Array): { proposer: Proposer; body: Uint8Array } {
+  const reader = new PackedReader(bytes)
+  const text = () => {
+    const found = reader.text()
+    if (Buffer.byteLength(found) <= PROPOSER_TEXT_BYTES_MAX) return found
+    throw bad('proposal: a name of the proposer is too long')
+  }
+  const proposer = { peerId: text(), who: text(), account: text(), from: text(), callId: text() }
+  return { proposer, body: bytes.subarray(bytes.byteLength - reader.left) }
+}
+
 function writeProposal(into: Uint8Array, at: number, proposal: Proposal): void {
-  const { session, seq, lowest, tag, version, body } = proposal
+  const { session, seq, lowest, tag, version, caller, body } = proposal
   writeU64(into, at, session)
   writeU64(into, at + 8, seq)
   writeU64(into, at + 16, lowest)
   writeU16(into, at + 24, tag)
-  writeU16(into, at + 26, version)
-  into.set(body, at + PROPOSAL_HEAD_BYTES)
+  writeU16(into, at + 26, caller === undefined ? version : version | HAS_CALLER)
+  if (caller !== undefined) {
+    writeU16(into, at + PROPOSAL_HEAD_BYTES, caller.byteLength)
+    into.set(caller, at + PROPOSAL_HEAD_BYTES + 2)
+  }
+  into.set(body, at + proposalBytes(proposal) - body.byteLength)
 }
 
 /** The body is a view of `bytes`. @throws INVALID_ARGUMENT */
@@ -93,9 +133,24 @@ export function decodeProposal(bytes: Uint8Array): Proposal {
     throw bad(`proposal: ${seq} in session ${session}, unanswered from ${lowest}`)
   }
   const tag = readU16(bytes, 24)
-  const version = readU16(bytes, 26)
+  const marked = readU16(bytes, 26)
+  const version = marked & ~(HAS_CALLER | HAS_PROPOSER)
   if (tag === 0 || version === 0) throw bad('proposal: no command')
-  return { session, seq, lowest, tag, version, body: bytes.subarray(PROPOSAL_HEAD_BYTES) }
+  const proposal: Proposal = {
+    session,
+    seq,
+    lowest,
+    tag,
+    version,
+    body: bytes.subarray(PROPOSAL_HEAD_BYTES),
+  }
+  if (marked & HAS_CALLER) {
+    const end = 2 + readU16(proposal.body, 0)
+    if (proposal.body.byteLength < end) throw bad('proposal: too short for its caller')
+    proposal.caller = proposal.body.subarray(2, end)
+    proposal.body = proposal.body.subarray(end)
+  }
+  return marked & HAS_PROPOSER ? { ...proposal, ...splitProposer(proposal.body) } : proposal
 }
 
 /** What the leader adds to the time of an entry if it doubts this time. */
@@ -109,15 +164,16 @@ export interface DoubtedTime {
 /**
  * Encodes the data of a log entry.
  *
- * @param proposal a proposal, or its encoded bytes
+ * @param given a proposal, or its encoded bytes
  */
 export function encodeEntry(
   timeMs: number,
-  proposal: Proposal | Uint8Array,
+  given: Proposal | Uint8Array,
   doubt?: DoubtedTime,
 ): Uint8Array {
+  const proposal = given instanceof Uint8Array ? given : withProposerInBody(given)
   const encoded = proposal instanceof Uint8Array
-  const sizeBytes = encoded ? proposal.byteLength : PROPOSAL_HEAD_BYTES + proposal.body.byteLength
+  const sizeBytes = encoded ? proposal.byteLength : proposalBytes(proposal)
   const end = ENTRY_HEAD_BYTES + sizeBytes
   const data = briefBytes(doubt === undefined ? end : end + 8)
   data[0] = ENTRY_FORMAT
@@ -306,6 +362,8 @@ export interface ProposeTarget {
   clusterId: string
   /** The member's Raft id. */
   to: string
+  /** The sender's Raft id, if it waits until it has applied the command itself. */
+  waiting?: string
 }
 
 export function encodeProposeRequest(target: ProposeTarget): Uint8Array {
@@ -313,11 +371,11 @@ export function encodeProposeRequest(target: ProposeTarget): Uint8Array {
 }
 
 export function decodeProposeRequest(bytes: Uint8Array): ProposeTarget {
-  const { clusterId, to } = decodeMessage('propose', () => ProposeRequest.decode(bytes))
-  if (clusterId.length > PROPOSE_ID_CHARS_MAX || to.length > PROPOSE_ID_CHARS_MAX) {
+  const { clusterId, to, waiting } = decodeMessage('propose', () => ProposeRequest.decode(bytes))
+  if ([clusterId, to, waiting].some(({ length }) => length > PROPOSE_ID_CHARS_MAX)) {
     throw bad('propose: an id that is too long')
   }
-  return { clusterId, to }
+  return { clusterId, to, ...(waiting !== '' && { waiting }) }
 }
 
 function exactU64(what: string, bytes: Uint8Array, at: number): number {

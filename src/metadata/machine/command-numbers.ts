@@ -88,5 +88,13 @@ export const COMMAND_NUMBERS = {
   setAuthority: 144,
   setLink: 145,
   setQuota: 146,
-  countFolder: 147,
+  countAsUpload: 180,
+  countGuestFile: 181,
+
+  endInvitations: 200,
+  resetUser: 201,
+  finishRevocation: 202,
+  replaceAuthority: 203,
+  addLogin: 210,
+  endLogins: 211,
 } as const

@@ -1,5 +1,25 @@
 /** The parts of a command of the replicated state machine. */
+import type { Caller, CallerRights } from './caller.js'
 import type { Draft } from './draft.js'
+
+/** The caller of the API for whom a node proposes a command. The other members must take the node's word for it. */
+export interface Actor {
+  /** As logs show it, for example `mira (token 3f9c2ab1d0)`. Empty if the node acts by itself. */
+  readonly who: string
+  /** Equal for all tokens and logins of one person or program. */
+  readonly account: string
+  /** The network address of the caller. */
+  readonly from: string
+  /** Equal for all commands of one call. The node chooses it, never the caller. */
+  readonly callId: string
+}
+
+export interface Proposer extends Actor {
+  /** The node that has proposed the command. The leader takes it from the connection, so a follower can't choose it. */
+  readonly peerId: string
+}
+
+export const NO_ACTOR: Actor = { who: '', account: '', from: '', callId: '' }
 
 /** The input of a handler besides its command. It is the same on every replica. */
 export interface ApplyContext {
@@ -21,6 +41,12 @@ export interface ApplyContext {
   readonly isTimeEstimated?: boolean | undefined
   /** The version with which the command was proposed. The behaviour of a released version never changes. */
   readonly commandVersion: number
+  /** Who has asked for the command. Undefined for the node itself and its owner. */
+  readonly caller?: Caller | undefined
+  /** The rights that the caller has now. The table of commands sets it whenever there is a caller. */
+  readonly rights?: CallerRights | undefined
+  /** Known for the commands that the audit log records. */
+  readonly proposer?: Proposer | undefined
 }
 
 /**

@@ -36,6 +36,9 @@ export interface ChangeFeedInit {
   bytesMax?: number
 }
 
+/** Returns a change as one reader sees it. Undefined: not at all. */
+type SeenAs = (change: Change) => Change | undefined
+
 const BYTES_MAX = 4 * 2 ** 20
 /** Estimated memory of a change without its paths. */
 const CHANGE_BYTES = 128
@@ -90,21 +93,24 @@ export class ChangeFeed {
    * Follows the changes until the signal aborts.
    *
    * @param options.since continues after this position. Without it the first page is a reset
+   * @param options.seenAs changes that the reader doesn't see neither fill a page nor cause one
    */
-  async *read(options: AbortOptions & { since?: FeedPosition } = {}): AsyncGenerator<FeedPage> {
-    const { signal } = options
+  async *read(
+    options: AbortOptions & { since?: FeedPosition; seenAs?: SeenAs } = {},
+  ): AsyncGenerator<FeedPage> {
+    const { signal, seenAs = (change) => change } = options
     for (let position = options.since; ; ) {
       signal?.throwIfAborted()
-      const page = this.#next(position)
+      const page = this.#next(position, seenAs)
       if (page === undefined) await this.#changed(signal)
       else {
         position = page.position
-        yield page
+        if (page.isReset || page.changes.length > 0) yield page
       }
     }
   }
 
-  #next(since: FeedPosition | undefined): FeedPage | undefined {
+  #next(since: FeedPosition | undefined, seenAs: SeenAs): FeedPage | undefined {
     const start = this.#start
     if (start === undefined) return undefined
     const { clusterId } = start
@@ -112,16 +118,17 @@ export class ChangeFeed {
       const index = this.#changes.at(-1)?.version ?? start.index
       return { position: { clusterId, index }, isReset: true, changes: [] }
     }
-    const from = this.#after(since.index)
-    let to = Math.min(from + PAGE_CHANGES, this.#changes.length)
-    if (from === to) return undefined
-    const { version: index } = this.#changes[to - 1]!
-    while (this.#changes[to]?.version === index) to++
-    return {
-      position: { clusterId, index },
-      isReset: false,
-      changes: this.#changes.slice(from, to),
+    const changes: Change[] = []
+    let { index } = since
+    for (let at = this.#after(index); at < this.#changes.length; at++) {
+      const change = this.#changes[at]!
+      if (changes.length >= PAGE_CHANGES && change.version !== index) break
+      index = change.version
+      const seen = seenAs(change)
+      if (seen !== undefined) changes.push(seen)
     }
+    if (index === since.index) return undefined
+    return { position: { clusterId, index }, isReset: false, changes }
   }
 
   /** The place of the first change with a higher version. */

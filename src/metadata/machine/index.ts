@@ -1,5 +1,13 @@
 /** The replicated state machine: keys, drafts, sessions, stores and snapshots. It knows no command, the table is passed in. */
-export { isRefusal } from './apply.js'
+export { isRefusal, refusedBy } from './apply.js'
+export {
+  type Caller,
+  type CallerOptions,
+  type CallerRights,
+  type Credential,
+  callerKey,
+  encodeCaller,
+} from './caller.js'
 export {
   commandNumberOf,
   decodeExpired,
@@ -23,10 +31,13 @@ export {
   SESSIONS,
 } from './codec.js'
 export {
+  type Actor,
   type AnyHandler,
   type ApplyContext,
   type CommandHandler,
   defineCommand,
+  NO_ACTOR,
+  type Proposer,
 } from './command.js'
 export { COMMAND_NUMBERS } from './command-numbers.js'
 export { Draft } from './draft.js'

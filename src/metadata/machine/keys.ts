@@ -66,12 +66,18 @@ export const PREFIX = {
   s3Keys: 'K/',
   /** What anybody may do in a bucket, by its name. */
   publicAccess: 'A/',
-  /** What uploads without a key have added to a bucket, by its name. */
-  uploadUses: 'B/',
+  /** What the cluster keeps below each folder, by directory. */
+  usage: 'B/',
   /** Users by name. */
   users: 'U/',
+  /** The logins of each user, by the user's name. */
+  logins: 'G/',
   /** Tokens of users and programs, by id. */
   tokens: 'T/',
+  /** Entries of the audit log, by journal and number. */
+  audit: 'J/',
+  /** The number of entries that each journal of the audit log has got. */
+  auditCounts: 'j/',
   /** Quotas of folders, by directory. */
   quotas: 'Q/',
   /** Pins of the cluster, by file id. */

@@ -1,7 +1,7 @@
 /** Stores states in LevelDB. Each generation is a database of its own in `<directory>/state-<n>/`. */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { DpsError, memoryFor } from '../../base/index.js'
 import {
   damagedLevelFiles,
   type LevelDb,
@@ -21,12 +21,12 @@ import type {
 const NAME = /^state-(\d{1,15})$/
 const ASIDE = 'state.damaged'
 
-const LEVEL = {
-  // Large enough to merge the batches of a second or two in memory. Session records profit most.
-  writeBufferSize: 8 * 2 ** 20,
+const levelInit = () => ({
+  // Merges the batches of a second or two in memory. Session records profit most.
+  writeBufferSize: memoryFor('metadataWrites'),
   maxFileSize: 8 * 2 ** 20,
-  cacheSize: 32 * 2 ** 20,
-}
+  cacheSize: memoryFor('stateBlocks'),
+})
 
 /** Memory limit of one page. The last row may exceed it. */
 const PAGE_BYTES = 2 ** 20
@@ -68,7 +68,7 @@ export class LevelStateStore implements StateStore {
     }
     let made: LevelDb | undefined
     await openLevel(() => {
-      made = levelDb(path, LEVEL)
+      made = levelDb(path, levelInit())
       return made
     }, path)
     return new LevelGeneration(generation, path, made!)

@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache'
+import { memoryFor } from '../../base/index.js'
 import type { RowWrite } from './draft.js'
 import { bytesOfKey, type KeyText, textOfKey } from './keys.js'
 import type { StateValue } from './state-value.js'
@@ -6,9 +7,6 @@ import type { KeyRange, Row } from './view.js'
 
 /** Estimated memory of a write besides its bytes. */
 const WRITE_OVERHEAD_BYTES = 160
-
-/** Limit for the estimated memory of cached values. */
-const KNOWN_BYTES_MAX = 8 * 2 ** 20
 
 /**
  * Changes that are applied but not durable, in two layers. The lower layer is being written to disk. The
@@ -22,7 +20,7 @@ export class Overlay {
   #lowerBytes = 0
   /** Invariant: a cached value equals the value in the store, or a layer above hides it. */
   readonly #known = new LRUCache<KeyText, StateValue>({
-    maxSize: KNOWN_BYTES_MAX,
+    maxSize: memoryFor('stateRecords'),
     sizeCalculation: (value, key) => bytesOf({ key, value }),
   })
 

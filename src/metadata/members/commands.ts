@@ -26,7 +26,7 @@ import {
   type MemberId,
   withFormer,
 } from './records-codec.js'
-import type { ClusterRecord, NodeRecord } from './types.js'
+import { type ClusterRecord, type NodeRecord, REVOCATIONS, type Revocation } from './types.js'
 
 const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
 const ASK_AGAIN = 'ask a member for a new one: dps-node cluster invite'
@@ -96,6 +96,16 @@ const admitNode = defineCommand<ClusterCommandOf<'admitNode'>, { incarnation: nu
     const { peerId } = described
     const { usedBy } = invitation
     const earlier = readNode(view, peerId)
+    if (earlier?.isLost) {
+      throw new DpsError('PERMISSION_DENIED', 'this node was reported as lost', {
+        hint: 'if you have the machine back, save its files, and join with a new data directory',
+      })
+    }
+    // The leader is about to end the invitations of these nodes. A join would also overwrite the note of that.
+    if (earlier?.revocation !== undefined) throw refused('this node is still being removed')
+    if (readNode(view, invitation.createdBy)?.revocation !== undefined) {
+      throw refused('the node that has created this invitation was removed')
+    }
     const isStillIn = earlier !== undefined && earlier.state !== 'removed' && !earlier.leaving
     // A member may repeat its join without using the invitation up further, because the first answer may have
     // been lost. For a node that was removed since, it counts as a new use.
@@ -147,19 +157,34 @@ const setWantedRole = defineCommand<ClusterCommandOf<'setWantedRole'>, object>({
   tag: COMMAND_NUMBERS.setWantedRole,
   ...CLUSTER_CODECS.setWantedRole,
   apply: ({ view }, { wantedRole, ...member }) => {
+    const node = memberOf(view, member)
+    if (node.isLost) {
+      throw new DpsError('FAILED_PRECONDITION', `node ${node.peerId} was reported as lost`)
+    }
     // Asking for a role cancels an earlier request to leave.
-    putNode(view, { ...memberOf(view, member), wantedRole, leaving: false })
+    putNode(view, { ...node, wantedRole, leaving: false, revocation: undefined })
     return {}
   },
   ...NOTHING,
 })
 
+/** Only a report as lost is accepted for a node that was removed already. A second one changes nothing. */
 const retireNode = defineCommand<ClusterCommandOf<'retireNode'>, object>({
   type: 'retireNode',
   tag: COMMAND_NUMBERS.retireNode,
   ...CLUSTER_CODECS.retireNode,
-  apply: ({ view }, member) => {
-    putNode(view, { ...memberOf(view, member), leaving: true })
+  apply: ({ view }, { revocation, ...member }) => {
+    if (revocation !== 'everything') {
+      const node = memberOf(view, member)
+      putNode(view, { ...node, leaving: true, revocation: widest(node.revocation, revocation) })
+      return {}
+    }
+    // Any incarnation: a node must not escape by joining again meanwhile.
+    const node = readNode(view, member.peerId) ?? memberOf(view, member)
+    if (node.isLost) return {}
+    putNode(view, { ...node, leaving: true, revocation, isLost: true })
+    const cluster = clusterOf(view)
+    put(view, { ...cluster, lostNodes: (cluster.lostNodes ?? 0) + 1 })
     return {}
   },
   ...NOTHING,
@@ -214,6 +239,8 @@ const refoundCluster = defineCommand<ClusterCommandOf<'refoundCluster'>, object>
       wantedRole: 'auto',
       leaving: false,
       draining: false,
+      revocation: undefined,
+      isLost: false,
     })
     return {}
   },
@@ -232,6 +259,18 @@ const pruneInvitations = defineCommand<ClusterCommandOf<'pruneInvitations'>, obj
         view.delete(invitationKey(id))
       }
     }
+    return {}
+  },
+  ...NOTHING,
+})
+
+/** Unknown ids are ignored, so that it can be repeated. */
+const endInvitations = defineCommand<ClusterCommandOf<'endInvitations'>, object>({
+  type: 'endInvitations',
+  tag: COMMAND_NUMBERS.endInvitations,
+  ...CLUSTER_CODECS.endInvitations,
+  apply: ({ view }, { ids }) => {
+    for (const id of ids) if (readInvitation(view, id) !== undefined) view.delete(invitationKey(id))
     return {}
   },
   ...NOTHING,
@@ -322,6 +361,7 @@ export const CLUSTER_COMMANDS = [
   forgetNode,
   refoundCluster,
   pruneInvitations,
+  endInvitations,
   setClusterMode,
   awaitNode,
   giveUpNode,
@@ -343,6 +383,10 @@ function memberOf(view: Getter, { peerId, incarnation }: MemberId): NodeRecord {
     throw new DpsError('NOT_FOUND', `node ${peerId} (join ${incarnation}) is no member`)
   }
   return node
+}
+
+function widest(...revocations: (Revocation | undefined)[]): Revocation | undefined {
+  return REVOCATIONS.findLast((each) => revocations.includes(each))
 }
 
 function put(view: ApplyContext['view'], cluster: ClusterRecord): void {

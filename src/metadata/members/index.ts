@@ -55,6 +55,8 @@ export {
   touchesCluster,
 } from './records.js'
 export {
+  CLUSTER_CODECS,
+  type ClusterCommandOf,
   decodeCluster,
   decodeInvitation,
   decodeNode,

@@ -144,10 +144,11 @@ export class ClusterMembers {
   /**
    * Finds a member by its peer id, by an unambiguous prefix of at least 6 characters, or by its name.
    *
+   * @param options.withRemoved also finds former members
    * @throws NOT_FOUND if there is none, INVALID_ARGUMENT if several match
    */
-  resolve(text: string): NodeRecord {
-    const candidates = this.records.filter(({ state }) => state !== 'removed')
+  resolve(text: string, { withRemoved = false } = {}): NodeRecord {
+    const candidates = this.records.filter(({ state }) => withRemoved || state !== 'removed')
     const exact = candidates.find(({ peerId }) => peerId === text)
     if (exact !== undefined) return exact
     const long = text.length >= PREFIX_CHARS_MIN
@@ -156,7 +157,10 @@ export class ClusterMembers {
     )
     if (matches.length === 1) return matches[0]!
     if (matches.length > 1) {
-      const list = matches.map(({ peerId, name }) => (name === '' ? peerId : `${peerId} (${name})`))
+      const list = matches.map(({ peerId, name, state }) => {
+        const notes = [name, state === 'removed' ? state : ''].filter(Boolean).join(', ')
+        return notes === '' ? peerId : `${peerId} (${notes})`
+      })
       throw new DpsError(
         'INVALID_ARGUMENT',
         `${text} matches several members: ${list.sort().join(', ')}`,

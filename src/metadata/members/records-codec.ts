@@ -12,6 +12,8 @@ import {
   CreateInvitationResult,
   DescribeNode,
   DrainNode,
+  EndInvitations,
+  FinishRevocation,
   ForgetNode,
   FoundCluster,
   GiveUpNode,
@@ -26,14 +28,16 @@ import {
   SetNodeState,
   SetWantedRole,
 } from '../../wire/metadata/cluster.js'
-import type {
-  ClusterRecord,
-  InvitationRecord,
-  NodeChanges,
-  NodeKind,
-  NodeRecord,
-  NodeState,
-  WantedRole,
+import {
+  type ClusterRecord,
+  type InvitationRecord,
+  type NodeChanges,
+  type NodeKind,
+  type NodeRecord,
+  type NodeState,
+  REVOCATIONS,
+  type Revocation,
+  type WantedRole,
 } from './types.js'
 
 const STATES: Record<NodeState, number> = {
@@ -88,7 +92,7 @@ export type ClusterCommand =
   | ({ type: 'describeNode' } & Description & MemberId)
   | ({ type: 'observeNode'; state: Exclude<NodeState, 'joining' | 'removed'> } & MemberId)
   | ({ type: 'setWantedRole'; wantedRole: WantedRole } & MemberId)
-  | ({ type: 'retireNode' } & MemberId)
+  | ({ type: 'retireNode'; revocation?: Revocation } & MemberId)
   | ({ type: 'forgetNode' } & MemberId)
   | ({
       type: 'refoundCluster'
@@ -97,6 +101,8 @@ export type ClusterCommand =
       lost: readonly string[]
     } & MemberId)
   | { type: 'pruneInvitations'; ids: readonly string[] }
+  | { type: 'endInvitations'; ids: readonly string[] }
+  | { type: 'finishRevocation'; peerId: string; revocation: Revocation; historyKeyId?: string }
   | { type: 'setClusterMode'; mode: string }
   | ({ type: 'awaitNode' } & MemberId)
   | ({ type: 'giveUpNode' } & MemberId)
@@ -118,18 +124,21 @@ export function encodeNode(node: NodeRecord): Uint8Array {
     state: STATES[state],
     wantedRole: WANTED_ROLES[wantedRole],
     kind: KINDS[kind],
+    revocation: revocationToWire(node.revocation),
   })
 }
 
 export function decodeNode(peerId: string, bytes: Uint8Array): NodeRecord {
   return decodeStored(`node ${peerId}`, () => {
-    const { wantedRole, kind, state, ...wire } = NodeRecordWire.decode(bytes)
+    const { wantedRole, kind, state, revocation, isLost, ...wire } = NodeRecordWire.decode(bytes)
     return {
       ...wire,
       peerId,
       state: stateFrom(state),
       wantedRole: wantedRoleFrom(wantedRole),
       kind: kindFrom(kind),
+      ...(revocation !== 0 && { revocation: revocationFrom(revocation) }),
+      ...(isLost && { isLost }),
     }
   })
 }
@@ -152,7 +161,8 @@ export function encodeCluster(cluster: ClusterRecord): Uint8Array {
 }
 
 export function decodeCluster(bytes: Uint8Array): ClusterRecord {
-  return decodeStored('cluster', () => ClusterRecordWire.decode(bytes))
+  const { lostNodes, ...cluster } = decodeStored('cluster', () => ClusterRecordWire.decode(bytes))
+  return { ...cluster, ...(lostNodes > 0 && { lostNodes }) }
 }
 
 type Codec<T extends ClusterCommand['type']> = {
@@ -253,11 +263,16 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
     },
   },
   retireNode: {
-    encode: (command) => RetireNode.encode(command),
-    decode: (bytes) => ({
-      type: 'retireNode',
-      ...memberIdFrom(decodeMessage('cluster command', () => RetireNode.decode(bytes))),
-    }),
+    encode: (command) =>
+      RetireNode.encode({ ...command, revocation: revocationToWire(command.revocation) }),
+    decode: (bytes) => {
+      const wire = decodeMessage('cluster command', () => RetireNode.decode(bytes))
+      return {
+        type: 'retireNode',
+        ...memberIdFrom(wire),
+        ...(wire.revocation !== 0 && { revocation: revocationFrom(wire.revocation) }),
+      }
+    },
   },
   forgetNode: {
     encode: (command) => ForgetNode.encode(command),
@@ -288,6 +303,34 @@ export const CLUSTER_CODECS: { [T in ClusterCommand['type']]: Codec<T> } = {
         PruneInvitations.decode(bytes, { limits: { ids: PRUNE_IDS_MAX } }),
       )
       return { type: 'pruneInvitations', ids: wire.ids.map(idFrom) }
+    },
+  },
+  endInvitations: {
+    encode: (command) => EndInvitations.encode({ ids: [...command.ids] }),
+    decode: (bytes) => {
+      const wire = decodeMessage('cluster command', () =>
+        EndInvitations.decode(bytes, { limits: { ids: PRUNE_IDS_MAX } }),
+      )
+      return { type: 'endInvitations', ids: wire.ids.map(idFrom) }
+    },
+  },
+  finishRevocation: {
+    encode: ({ peerId, revocation, historyKeyId = '' }) =>
+      FinishRevocation.encode({
+        peerId,
+        revocation: revocationToWire(revocation),
+        historyKeyId: wireBytes(Buffer.from(historyKeyId, 'hex')),
+      }),
+    decode: (bytes) => {
+      const wire = decodeMessage('cluster command', () => FinishRevocation.decode(bytes))
+      const historyKeyId = Buffer.from(wire.historyKeyId).toString('hex')
+      if (!/^(.{8})?$/.test(historyKeyId)) throw bad('invalid id of a key')
+      return {
+        type: 'finishRevocation',
+        peerId: idFrom(wire.peerId),
+        revocation: revocationFrom(wire.revocation),
+        ...(historyKeyId !== '' && { historyKeyId }),
+      }
     },
   },
   setClusterMode: {
@@ -416,6 +459,16 @@ function kindFrom(wire: number): NodeKind {
   const found = Object.entries(KINDS).find(([, value]) => value === wire)
   if (found === undefined) throw bad(`unknown kind of node ${wire}`)
   return found[0] as NodeKind
+}
+
+function revocationToWire(revocation: Revocation | undefined): number {
+  return revocation === undefined ? 0 : REVOCATIONS.indexOf(revocation) + 1
+}
+
+function revocationFrom(wire: number): Revocation {
+  const found = REVOCATIONS[wire - 1]
+  if (found === undefined) throw bad(`unknown revocation ${wire}`)
+  return found
 }
 
 function bad(message: string): DpsError {

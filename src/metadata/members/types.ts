@@ -30,6 +30,26 @@ export interface ClusterRecord {
   formerIds: readonly string[]
   /** The incarnation of the next node that joins. It only increases, so each join has its own. */
   nextIncarnation: number
+  /** The number of nodes that were reported as lost. Each change ends all logins of browsers. @default 0 */
+  lostNodes?: number
+}
+
+/**
+ * What is revoked when a node is removed. `invitations`: those that it has created or used. `owner`: also the tokens,
+ * links and S3 keys that its owner has created. `everything`: all that it has issued or knows, because it is lost.
+ */
+export type Revocation = (typeof REVOCATIONS)[number]
+
+/** Each contains the ones before it. */
+export const REVOCATIONS = ['invitations', 'owner', 'everything'] as const
+
+/** Something that gives access to the cluster. `user` stands for the password and the passkeys of a user. */
+export interface ListedCredential {
+  kind: 'invitation' | 'token' | 'link' | 's3-key' | 'user' | 'public-bucket'
+  /** Of a user, the name. Of a bucket, the path. */
+  id: string
+  /** For people: whose it is, and what it allows. */
+  description: string
 }
 
 /** A peer that is or was a member. */
@@ -62,6 +82,10 @@ export interface NodeRecord {
   isZoneSet: boolean
   /** The MAC addresses of its network cards, by which other nodes can wake it. */
   macs: readonly string[]
+  /** What the leader must still revoke, once the node is `removed`. */
+  revocation?: Revocation | undefined
+  /** True if the machine was reported as lost. Somebody else has its identity, so it is never admitted again. */
+  isLost?: boolean
 }
 
 /** The new values for the record of a node. Fields that are missing stay unchanged. */
@@ -129,6 +153,7 @@ export interface ClusterWarning {
 }
 
 export interface Invitation {
+  id: string
   token: string
   expiresAtMs: number
   uses: number

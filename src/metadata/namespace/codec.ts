@@ -24,6 +24,7 @@ import type {
   NamespaceEntry,
   NamespaceTotals,
   PastVersion,
+  Reservation,
   TransactionRecord,
   UserAttributes,
 } from './types.js'
@@ -190,10 +191,12 @@ export const POSITIONS: RecordCodec<EntryName> = {
 }
 
 export const TRANSACTIONS: RecordCodec<TransactionRecord> = {
-  encode: ({ holder, startedAtMs, expiresAtMs, held }, into) => {
+  encode: ({ holder, startedAtMs, expiresAtMs, change = 0, held, reserved }, into) => {
     into.u8(LAYOUT)
+    writeReservation(into, reserved)
     into.u64(startedAtMs)
     into.u64(expiresAtMs)
+    into.u64(change)
     into.length(held?.segments.length ?? 0)
     if (held?.segments.length) {
       into.text(held.policy)
@@ -206,20 +209,35 @@ export const TRANSACTIONS: RecordCodec<TransactionRecord> = {
   },
   decode: (bytes) => readRecord('transaction', bytes, readTransaction),
   bytesMax: ({ holder, held: { policy = '', segments = [] } = {} }) =>
-    25 + CHAR_BYTES_MAX * (holder.length + policy.length) + segments.length * (CID_BYTES + 1),
+    50 + CHAR_BYTES_MAX * (holder.length + policy.length) + segments.length * (CID_BYTES + 1),
 }
 
 function readTransaction(from: PackedReader): TransactionRecord {
   checkLayout(from, LAYOUT)
+  const reserved = readReservation(from)
   const startedAtMs = from.u64()
   const expiresAtMs = from.u64()
+  const change = from.u64()
   const length = from.length()
   const policy = length > 0 ? from.text() : ''
   const segments = Array.from({ length }, () => {
     return { fileId: from.bytes(CID_BYTES), isIndex: from.u8() === 1 }
   })
   const held = length > 0 && { held: { policy, segments } }
-  return { holder: from.lastText(), startedAtMs, expiresAtMs, ...held }
+  const optional = { ...(change > 0 && { change }), ...held, ...reserved }
+  return { holder: from.lastText(), startedAtMs, expiresAtMs, ...optional }
+}
+
+export function writeReservation(into: PackedWriter, reserved: Reservation | undefined): void {
+  into.u8(flags(reserved !== undefined))
+  if (reserved === undefined) return
+  into.u64(reserved.directoryId)
+  into.u64(reserved.sizeBytes)
+}
+
+export function readReservation(from: PackedReader): { reserved?: Reservation } {
+  if (flagsOf(from, 1) === 0) return {}
+  return { reserved: { directoryId: from.u64(), sizeBytes: from.u64() } }
 }
 
 export const PAST_VERSIONS: RecordCodec<PastVersion> = {
@@ -343,16 +361,16 @@ export const QUOTA_FOLDERS: RecordCodec<ReadonlySet<DirectoryId>> = {
 }
 
 export const QUOTA: RecordCodec<FolderQuota> = {
-  encode: ({ limitBytes, usedBytes, marked }, into) => {
+  encode: ({ limitBytes }, into) => {
     into.u8(LAYOUT)
-    for (const each of [limitBytes, usedBytes, marked]) into.u64(each)
+    into.u64(limitBytes)
   },
   decode: (bytes) =>
     readRecord('quota', bytes, (from) => {
       checkLayout(from, LAYOUT)
-      return { limitBytes: from.u64(), usedBytes: from.u64(), marked: from.u64() }
+      return { limitBytes: from.u64() }
     }),
-  bytesMax: () => 25,
+  bytesMax: () => 9,
 }
 
 /** Milliseconds for which past versions are kept. */

@@ -1,4 +1,5 @@
 /** The tree of names that refer to contents, with past versions, quotas and pins. */
+
 export {
   isBucketName,
   isForS3Only,
@@ -22,12 +23,15 @@ export {
 } from './change-notes.js'
 export { DIRECTORIES, ENTRIES, PAST_VERSIONS, POSITIONS, TOTALS, TRANSACTIONS } from './codec.js'
 export type { CopyItem } from './commands/copy.js'
+export { keepDirectory } from './commands/implicit-directories.js'
 export { spanOf } from './commands/past.js'
 export type { SetPublicAccessCommand } from './commands/public-access.js'
+export { withdrawalOf } from './commands/public-access.js'
 export { lockedContent, PURGE_ITEMS_MAX } from './commands/purge.js'
 export { onlyChange, putItemBytesMax } from './commands/put-codec.js'
 export type { RestoreItem } from './commands/restore.js'
 export { NAMESPACE_COMMANDS } from './commands/table.js'
+export { UsageDraft } from './commands/usage-draft.js'
 export { withUserAttribute } from './commands/user-attributes.js'
 export { ADDED_SEGMENTS_MAX, type NewSegment } from './commands/written.js'
 export { FileTrail } from './file-trail.js'
@@ -52,7 +56,6 @@ export {
   readExpiryKey,
   TOTALS_KEY,
   touchesFolderPolicies,
-  touchesQuotas,
   touchesTrash,
   transactionKey,
   trashKey,
@@ -108,10 +111,20 @@ export {
   publicAccessKey,
   publicAccessOf,
   touchesPublicAccess,
-  uploadUseOf,
 } from './public-access.js'
 export { PutBatch } from './put-batch.js'
-export { folderFull, leastRoom, quotas } from './quotas.js'
+export {
+  BUDGETS,
+  FILES_BUDGET,
+  folderFull,
+  limitOf,
+  PAST_BUDGET,
+  type QuotaInfo,
+  quotas,
+  quotasAbove,
+  UPLOADS_BUDGET,
+  usedOf,
+} from './quotas.js'
 export {
   changedFolders,
   checkVersion,
@@ -134,7 +147,16 @@ export {
   walkEntries,
 } from './reads.js'
 export { DETACHED, idOf, lastChangeOf, readDirectory, readEntry, readTotals } from './records.js'
-export { filesWith, newestFiles, searchEntries } from './search.js'
+export {
+  changeInScope,
+  isInScope,
+  isShown,
+  leadsToScope,
+  movedAway,
+  type Scope,
+  type ScopeOptions,
+} from './scope.js'
+export { entriesInScope, filesWith, newestFiles, searchEntries } from './search.js'
 export {
   type Attributes,
   type DirectoryId,
@@ -152,5 +174,6 @@ export {
   ROOT_DIRECTORY,
 } from './types.js'
 export { UndoWindows, undoWindows } from './undo-windows.js'
+export { chargedFolders } from './usage.js'
 export { isKeptVersion, isOnlyMarker, isVersioned, versioningOf } from './versioning.js'
 export { spotAt } from './walk.js'

@@ -115,9 +115,11 @@ export function quotaKey(id: DirectoryId): KeyText {
   return keyOf(PREFIX.quotas, id)
 }
 
-/** Whether a command that wrote these keys changed a quota, or what is in its folder. */
-export function touchesQuotas(keys: readonly KeyText[]): boolean {
-  return keys.some((key) => key.startsWith(PREFIX.quotas))
+/** The folders that have a quota, and all above them. They can't be moved or removed. */
+export const FIXED_FOLDERS_KEY = keyOf(PREFIX.meta, 'quotas-above')
+
+export function usageKey(id: DirectoryId): KeyText {
+  return keyOf(PREFIX.usage, id)
 }
 
 export function changedFolderKey(id: DirectoryId): KeyText {

@@ -4,6 +4,8 @@
 export const NAME_BYTES_MAX = 255
 /** The most names that fit into Linux's PATH_MAX, with one character each. */
 export const NAMES_MAX = 2048
+/** The most levels of folders. Commands walk from their entries to the root, so this limits the work for one entry. */
+export const DEPTH_MAX = NAMES_MAX
 /** Linux's PATH_MAX. */
 export const TARGET_BYTES_MAX = 4096
 export const POLICY_BYTES_MAX = 64
@@ -12,6 +14,10 @@ export const DETAILS_BYTES_MAX = 16 * 1024
 /** Reserved top-level names: `/ipfs/<cid>` is the path of a content. */
 export const RESERVED_NAMES: readonly string[] = ['ipfs']
 
+/** A command begins no further item after so many lookups of folders and entries. */
+export const COMMAND_LOOKUPS_MAX = 1_500_000
+/** Walks build paths, so a name counts as one more lookup for so many characters. */
+export const NAME_CHARS_PER_LOOKUP = 32
 /** The most items of one command. Limits the time to apply it and the size of its log entry. */
 export const PUT_ITEMS_MAX = 1024
 /** The limit for all items of one command: a quarter of the limit for a log entry. */
@@ -19,9 +25,12 @@ export const PUT_BYTES_MAX = 256 * 1024
 /** The most different sets of holders in one command. */
 export const PLACEMENTS_MAX = 1024
 export const COPY_ITEMS_MAX = 512
-/** The most folders with a policy of their own: all of them are in one record. */
 /** Folders with a quota. */
 export const QUOTAS_MAX = 10_000
+/** Each entry takes room on every member, also an empty one. So a quota allows one entry for so many of its bytes. */
+export const QUOTA_BYTES_PER_ENTRY = 4096
+export const QUOTA_ENTRIES_MIN = 1000
+/** The most folders with a policy of their own: all of them are in one record. */
 export const FOLDER_POLICIES_MAX = 4096
 export const PRUNE_NAMES_MAX = 512
 /** The most past versions that one command restores or drops. */

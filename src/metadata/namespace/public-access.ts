@@ -52,21 +52,15 @@ export interface PublicAccess {
   hasPublicAcl: boolean
   /** The log index since which objects can have the ACL `public-read`. 0: none has it. */
   objectAclsSince: number
-}
-
-/** What has been added at the keys that anybody may write, and what a quota doesn't count. */
-export interface UploadUse {
-  /** Past versions with lower numbers are older than the grant, and not counted. */
-  firstNumber: number
-  pastBytes: number
-  /** Files, folders and past versions. Each takes room in the state, even if it is empty. */
-  entries: number
+  /** The peer ids of the nodes through which rights were granted since the bucket was last private. */
+  issuers: readonly string[]
 }
 
 export const NO_PUBLIC_ACCESS: PublicAccess = {
   policy: { text: '', grants: [] },
   hasPublicAcl: false,
   objectAclsSince: 0,
+  issuers: [],
 }
 
 /** A policy of 20 KiB, which is the limit of AWS, can name about 1,000 resources. */
@@ -98,10 +92,6 @@ export function publicAccessKey(name: string): KeyText {
   return keyOf(PREFIX.publicAccess, name)
 }
 
-export function uploadUseKey(name: string): KeyText {
-  return keyOf(PREFIX.uploadUses, name)
-}
-
 /** Whether a command that wrote these keys changed what is public. */
 export function touchesPublicAccess(keys: readonly KeyText[]): boolean {
   return keys.some((key) => key.startsWith(PREFIX.publicAccess))
@@ -109,11 +99,6 @@ export function touchesPublicAccess(keys: readonly KeyText[]): boolean {
 
 export function publicAccessOf(state: Getter, name: string): PublicAccess {
   return state.get(publicAccessKey(name))?.record(PUBLIC_ACCESS) ?? NO_PUBLIC_ACCESS
-}
-
-/** Undefined unless anybody may upload to the bucket. */
-export function uploadUseOf(state: Getter, name: string): UploadUse | undefined {
-  return state.get(uploadUseKey(name))?.record(UPLOAD_USE)
 }
 
 /** All buckets with a policy or a public ACL, by the names of their entries. */
@@ -150,31 +135,26 @@ export function readBucketPolicy(from: PackedReader): BucketPolicy {
 }
 
 export const PUBLIC_ACCESS: RecordCodec<PublicAccess> = {
-  encode: ({ policy, hasPublicAcl, objectAclsSince }, into) => {
+  encode: ({ policy, hasPublicAcl, objectAclsSince, issuers }, into) => {
     into.u8(LAYOUT)
     into.u8(Number(hasPublicAcl))
     into.u64(objectAclsSince)
     writeBucketPolicy(into, policy)
+    into.texts(issuers)
   },
   decode: (bytes) =>
     readRecord('public access', bytes, (from) => {
       checkLayout(from, LAYOUT)
       const hasPublicAcl = from.u8() === 1
-      return { hasPublicAcl, objectAclsSince: from.u64(), policy: readBucketPolicy(from) }
+      const objectAclsSince = from.u64()
+      return {
+        hasPublicAcl,
+        objectAclsSince,
+        policy: readBucketPolicy(from),
+        issuers: from.texts(),
+      }
     }),
-  bytesMax: ({ policy: { text, grants } }) =>
-    grants.reduce((sum, { pattern }) => sum + 1 + textBytesMax(pattern), 14 + textBytesMax(text)),
-}
-
-export const UPLOAD_USE: RecordCodec<UploadUse> = {
-  encode: ({ firstNumber, pastBytes, entries }, into) => {
-    into.u8(LAYOUT)
-    for (const each of [firstNumber, pastBytes, entries]) into.u64(each)
-  },
-  decode: (bytes) =>
-    readRecord('use by public uploads', bytes, (from) => {
-      checkLayout(from, LAYOUT)
-      return { firstNumber: from.u64(), pastBytes: from.u64(), entries: from.u64() }
-    }),
-  bytesMax: () => 25,
+  bytesMax: ({ policy: { text, grants }, issuers }) =>
+    grants.reduce((sum, { pattern }) => sum + 1 + textBytesMax(pattern), 14 + textBytesMax(text)) +
+    issuers.reduce((sum, issuer) => sum + textBytesMax(issuer), 4),
 }

@@ -1,11 +1,75 @@
-/** The largest sizes that folders may have, with everything below them. */
-import { DpsError } from '../../base/index.js'
+/** Quotas: how much the cluster keeps for a folder, with everything below it. Pure. */
+import { DpsError, posixWord } from '../../base/index.js'
 import type { Getter } from '../machine/index.js'
 import { pathOfNames } from './bucket-names.js'
 import { QUOTA, QUOTA_FOLDERS } from './codec.js'
 import { QUOTA_FOLDERS_KEY, quotaKey } from './keys.js'
+import { QUOTA_BYTES_PER_ENTRY, QUOTA_ENTRIES_MIN } from './limits.js'
 import { DETACHED, type NamespaceTree, readDirectory } from './records.js'
+import { isInScope, type ScopeOptions } from './scope.js'
 import { type DirectoryId, type FolderQuota, ROOT_DIRECTORY } from './types.js'
+import { type Amount, chargedFolders, type Usage, type UsageKind, usageOf } from './usage.js'
+
+/** A sum that a quota limits. */
+export interface Budget {
+  readonly kinds: readonly UsageKind[]
+  /** The limit of the sum, as a multiple of the quota. */
+  readonly factor: number
+  /** For messages: what is counted, and how to get room again. */
+  readonly what: string
+  hint(path: string): string
+  /** The same for a person who may use only a folder below the full one. Absent if this person can do nothing. */
+  hintBelow?(path: string): string
+}
+
+export const FILES_BUDGET: Budget = {
+  kinds: ['files'],
+  factor: 1,
+  what: 'its files',
+  hint: () => 'remove files there; see what takes the room: dps-node quota ls',
+  hintBelow: (path) => `remove files in ${path}`,
+}
+
+/** Apart from the files, because an upload counts until its file exists, and may replace another file. */
+export const UPLOADS_BUDGET: Budget = {
+  kinds: ['uploads'],
+  factor: 1,
+  what: 'its unfinished uploads',
+  hint: (path) => `wait until they end, or cancel them: dps-node quota cancel-uploads ${path}`,
+  hintBelow: (path) => `cancel your own uploads: dps-node quota cancel-uploads ${path}`,
+}
+
+/** Twice the quota, so that every file of a full folder can be replaced. */
+export const PAST_BUDGET: Budget = {
+  kinds: ['files', 'past'],
+  factor: 2,
+  what: 'its files, earlier versions and trash',
+  hint: (path) => `empty the trash, with the earlier versions: dps-node trash empty --all ${path}`,
+  hintBelow: (path) =>
+    `empty your trash, with the earlier versions (ask an admin for those that came with a moved folder): dps-node trash empty --all ${path}`,
+}
+
+/** Only admins can shorten the history, so this limit is far above what ordinary use needs. */
+const HISTORY_BUDGET: Budget = {
+  kinds: ['files', 'uploads', 'past', 'history'],
+  factor: 10,
+  what: 'its files and all that the history keeps of it',
+  hint: (path) =>
+    `wait until older sealed states end, or ask an admin to raise the quota: dps-node quota set ${path} SIZE`,
+}
+
+/** All that a quota limits. A change is refused if it makes one of these sums grow beyond its limit. */
+export const BUDGETS = [FILES_BUDGET, UPLOADS_BUDGET, PAST_BUDGET, HISTORY_BUDGET] as const
+
+export function limitOf({ factor }: Budget, limitBytes: number): Amount {
+  const entries = Math.max(QUOTA_ENTRIES_MIN, Math.floor(limitBytes / QUOTA_BYTES_PER_ENTRY))
+  return { bytes: factor * limitBytes, entries: factor * entries }
+}
+
+export function usedOf({ kinds }: Budget, usage: Usage): Amount {
+  const sum = (unit: keyof Amount) => kinds.reduce((sum, kind) => sum + usage[kind][unit], 0)
+  return { bytes: sum('bytes'), entries: sum('entries') }
+}
 
 export const NO_FOLDERS: ReadonlySet<DirectoryId> = new Set()
 
@@ -28,40 +92,53 @@ export function folderPath(tree: Pick<NamespaceTree, 'directory'>, id: Directory
 export interface QuotaInfo extends FolderQuota {
   directoryId: DirectoryId
   path: string
+  usage: Usage
 }
 
 const treeOf = (state: Getter) => ({
   directory: (id: DirectoryId) => readDirectory(state, id),
 })
 
-function quotaOf(state: Getter, directoryId: DirectoryId): QuotaInfo | undefined {
+function quotaOf(state: Getter, directoryId: DirectoryId): QuotaInfo[] {
   const quota = state.get(quotaKey(directoryId))?.record(QUOTA)
+  if (quota === undefined) return []
   const path = folderPath(treeOf(state), directoryId)
-  return quota && { ...quota, directoryId, path }
+  return [{ ...quota, directoryId, path, usage: usageOf(state, directoryId) }]
 }
 
-/** All quotas of folders that were not removed. */
 export function quotas(state: Getter): QuotaInfo[] {
   const folders = state.get(QUOTA_FOLDERS_KEY)?.record(QUOTA_FOLDERS) ?? NO_FOLDERS
-  const there = [...folders].filter((id) =>
-    [...foldersFrom(treeOf(state), id)].includes(ROOT_DIRECTORY),
+  return [...folders].flatMap((id) => quotaOf(state, id))
+}
+
+/** The quotas for which a folder counts, also a removed one. The nearest is first. */
+export function quotasAbove(state: Getter, folder: DirectoryId): QuotaInfo[] {
+  if (state.get(QUOTA_FOLDERS_KEY) === undefined) return []
+  return [...chargedFolders(state, folder)].flatMap((id) => quotaOf(state, id))
+}
+
+/** @param options.scope the caller's folders. The figures of a quota above them are not the caller's to know */
+export function folderFull(
+  { path, limitBytes }: Pick<QuotaInfo, 'path' | 'limitBytes'>,
+  budget: Budget,
+  { unit = 'bytes', scope }: { unit?: keyof Amount } & ScopeOptions = {},
+): DpsError {
+  const full = (message: string, hint: string) =>
+    new DpsError('RESOURCE_EXHAUSTED', message, { reason: 'QUOTA_EXCEEDED', hint })
+  if (isInScope(scope, path)) {
+    const { bytes, entries } = limitOf(budget, limitBytes)
+    const limit = unit === 'bytes' ? sizeText(bytes) : `${entries} entries`
+    const message = `no room in ${path}: ${budget.what} may have ${limit} together`
+    return full(message, budget.hint(posixWord(path)))
+  }
+  const own = scope?.find((each) => isInScope([path], each))
+  if (own === undefined) return full('no room: a quota is used up', 'ask an admin for more room')
+  const ask = `ask an admin for more room in ${posixWord(path)}`
+  const remedy = budget.hintBelow?.(posixWord(own))
+  return full(
+    `no room in ${own}: it shares the quota of ${path}, which is used up`,
+    remedy === undefined ? ask : `${ask}, or ${remedy}`,
   )
-  return there.flatMap((id) => quotaOf(state, id) ?? [])
-}
-
-/** The quota with the least room, among those of a folder and the folders above it. */
-export function leastRoom(state: Getter, folder: DirectoryId): QuotaInfo | undefined {
-  if (state.get(QUOTA_FOLDERS_KEY) === undefined) return undefined
-  const found = [...foldersFrom(treeOf(state), folder)].flatMap((id) => quotaOf(state, id) ?? [])
-  const room = ({ limitBytes, usedBytes }: FolderQuota) => limitBytes - usedBytes
-  return found.sort((a, b) => room(a) - room(b))[0]
-}
-
-export function folderFull({ path, limitBytes }: Pick<QuotaInfo, 'path' | 'limitBytes'>): DpsError {
-  const message = `no room in ${path}: its files may have ${sizeText(limitBytes)} together`
-  return new DpsError('RESOURCE_EXHAUSTED', message, {
-    hint: 'remove files there; see all limits with: dps-node quota ls',
-  })
 }
 
 /** 1610612736 → 1.5 GiB */

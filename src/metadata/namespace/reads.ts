@@ -31,6 +31,7 @@ import {
   readTotals,
   readTransaction,
 } from './records.js'
+import { isInScope, isShown, rangesInScope, type ScopeOptions } from './scope.js'
 import type {
   Attributes,
   DirectoryId,
@@ -205,39 +206,51 @@ export function infoOf(state: Getter, name: string, entry: NamespaceEntry): Entr
  *
  * @param options.isThere called with the state of the first page; if it returns false, nothing is listed
  * @param options.isRemoved also lists a removed directory
+ * @param options.scope only the entries in it, and the folders that lead to it
  * @throws NOT_FOUND if the directory is removed while it is being listed
  */
 export async function* listEntries(
   view: View,
   directoryId: DirectoryId,
-  options: AbortOptions & {
-    after?: string
-    limit?: number
-    isThere?: () => boolean
-    isRemoved?: boolean
-  } = {},
+  options: AbortOptions &
+    ScopeOptions & {
+      after?: string
+      limit?: number
+      isThere?: () => boolean
+      isRemoved?: boolean
+    } = {},
 ): AsyncGenerator<EntryInfo[]> {
-  const { after, limit = Number.POSITIVE_INFINITY, signal, isThere = () => true } = options
-  const { gte, lt } = entryRange(directoryId, after)
-  let from: Uint8Array | undefined = gte
+  const { after, limit = Number.POSITIVE_INFINITY, signal, isThere = () => true, scope } = options
+  const tree = namespaceTree(view)
+  const all = entryRange(directoryId, after)
+  const pathTo = (...names: string[]) => pathOf(tree, { directoryId, names })
+  const isListed = ({ name, kind }: EntryInfo) => isShown(scope, { path: pathTo(name), kind })
   let listed = 0
-  while (from !== undefined && listed < limit) {
-    const range: PageRange = { gte: from, lt, limit: Math.min(PAGE_ROWS, limit - listed) }
-    const [page, next]: [EntryInfo[], Uint8Array | undefined] = await view.page(
-      range,
-      (rows, next): [EntryInfo[], Uint8Array | undefined] => {
-        if (from === gte && !isThere()) return [[], undefined]
-        if (!options.isRemoved) checkAttached(namespaceTree(view), directoryId)
-        const infos = rows.map(([key, value]) =>
-          infoOf(view, entryNameOf(key), ENTRIES.decode(value)),
-        )
-        return [infos, next]
-      },
-      signal === undefined ? {} : { signal },
-    )
-    listed += page.length
-    from = next
-    if (page.length > 0) yield page
+  let isFirst = true
+  for (const { gte, lt } of scope ? rangesInScope(scope, directoryId, pathTo()) : [all]) {
+    let from: Uint8Array | undefined = Buffer.compare(gte, all.gte) > 0 ? gte : all.gte
+    while (from !== undefined && listed < limit && Buffer.compare(from, lt) < 0) {
+      const range: PageRange = { gte: from, lt, limit: Math.min(PAGE_ROWS, limit - listed) }
+      const read: [EntryInfo[], Uint8Array | undefined] | undefined = await view.page(
+        range,
+        (rows, next): [EntryInfo[], Uint8Array | undefined] | undefined => {
+          if (isFirst && !isThere()) return undefined
+          if (!options.isRemoved) checkAttached(tree, directoryId)
+          const infos = rows.map(([key, value]) =>
+            infoOf(view, entryNameOf(key), ENTRIES.decode(value)),
+          )
+          // The folder may have left the scope meanwhile, and a name that leads to the scope may be that of a file.
+          return [scope && !isInScope(scope, pathTo()) ? infos.filter(isListed) : infos, next]
+        },
+        signal === undefined ? {} : { signal },
+      )
+      if (read === undefined) return
+      isFirst = false
+      const [page] = read
+      listed += page.length
+      from = read[1]
+      if (page.length > 0) yield page
+    }
   }
 }
 

@@ -10,6 +10,7 @@ import {
   type NamespaceEntry,
   type NamespaceId,
   type NamespaceTotals,
+  type Place,
   ROOT_DIRECTORY,
   type TransactionRecord,
 } from './types.js'
@@ -21,6 +22,8 @@ export const DETACHED: DirectoryId = Number.MAX_SAFE_INTEGER
 export interface NamespaceTree {
   directory(id: DirectoryId): DirectoryRecord | undefined
   entry(directory: DirectoryId, name: string): NamespaceEntry | undefined
+  /** Set in a command whose caller may use only some folders. */
+  readonly scope?: { checkPlace(place: Place): void } | undefined
 }
 
 export const FRESH_TOTALS: NamespaceTotals = {

@@ -124,11 +124,14 @@ export interface FolderHold {
 }
 
 export interface FolderQuota {
-  /** The largest size of all files below the folder together. */
+  /** The largest size of all files below the folder together. The other limits follow from it: see `BUDGETS`. */
   limitBytes: number
-  usedBytes: number
-  /** Log index of a command that makes `usedBytes` wrong. The leader counts the files again. 0: it is right. */
-  marked: number
+}
+
+/** Room for a file whose bytes one node keeps until all have arrived. */
+export interface Reservation {
+  readonly directoryId: DirectoryId
+  readonly sizeBytes: number
 }
 
 /** A lease for the chunks of a put that isn't committed yet. */
@@ -138,8 +141,12 @@ export interface TransactionRecord {
   startedAtMs: number
   /** After this time the leader may close the transaction. Commits under a closed transaction are refused. */
   expiresAtMs: number
+  /** The log index of its first put. For `undo`, all its puts are one change with this number. */
+  change?: number
   /** The segments that it has added for files that are not committed yet. */
   held?: { policy: string; segments: readonly { fileId: FileId; isIndex: boolean }[] }
+  /** Counts as an unfinished upload in this folder while the transaction is open. */
+  reserved?: Reservation
 }
 
 /**
@@ -270,6 +277,8 @@ export interface PutCommand {
   items: readonly PutItem[]
   /** Closes the transaction together with this command. */
   closes: boolean
+  /** Opens the holder's next transaction, for this number of milliseconds. Its next write then needs only one command. */
+  nextTtlMs?: number
   /**
    * Sets of holders for the whole copies of new contents. At least one of each set is
    * confirmed. @default only the holder of the transaction
@@ -302,4 +311,6 @@ export interface EntryChange {
 /** One result for each item, in the same order. */
 export interface PutResult {
   items: readonly (EntryChange | Refused)[]
+  /** The log index of a put under a transaction. It is also the number of the next transaction, if the put has opened one. */
+  index?: number
 }

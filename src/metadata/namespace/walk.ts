@@ -21,11 +21,12 @@ export interface Spot {
   entry: NamespaceEntry | undefined
 }
 
-/** @throws INVALID_ARGUMENT for a name that no entry can have */
+/** @throws INVALID_ARGUMENT for a name that no entry can have, PERMISSION_DENIED outside of the caller's folders */
 export function checkNames(tree: NamespaceTree, place: Place): void {
   if (place.names.length > NAMES_MAX) {
     throw new DpsError('INVALID_ARGUMENT', `a path of ${place.names.length} names is too long`)
   }
+  tree.scope?.checkPlace(place)
   const keys = keysIn(tree, place)
   if (keys !== undefined) {
     checkKeys(keys)
@@ -116,6 +117,7 @@ export function directoryAt(tree: NamespaceTree, place: Place): DirectoryId {
  * @throws INVALID_ARGUMENT for the root, NOT_FOUND or FAILED_PRECONDITION for a parent directory
  */
 export function spotAt(tree: NamespaceTree, place: Place): Spot {
+  tree.scope?.checkPlace(place)
   const name = place.names.at(-1)
   if (name === undefined) throw new DpsError('INVALID_ARGUMENT', rootProblem(tree, place))
   const parent = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
@@ -190,6 +192,7 @@ export function expectedDirectory(
   place: Place,
   expected: Expected,
 ): DirectoryId {
+  tree.scope?.checkPlace(place)
   const directoryId = directoryAt(tree, place)
   checkExpected(tree, place, { kind: 'directory', directoryId }, expected)
   return directoryId
@@ -217,14 +220,14 @@ export function isDirectory(tree: NamespaceTree, place: Place): DpsError {
 
 /** The path as users write it, with the first `depth` names. */
 export function pathOf(tree: NamespaceTree, place: Place, depth = place.names.length): string {
-  const names: string[] = place.names.slice(0, depth)
+  const above: string[] = []
   for (let at = place.directoryId; at !== ROOT_DIRECTORY && at !== DETACHED; ) {
     const record = tree.directory(at)
     if (record === undefined) break
-    names.unshift(record.name)
+    above.push(record.name)
     at = record.parentId
   }
-  return pathOfNames(names)
+  return pathOfNames(above.reverse().concat(place.names.slice(0, depth)))
 }
 
 function quoted(text: string): string {

@@ -14,7 +14,7 @@
  * | index | others | those of the page store |
  */
 import { join } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { DpsError, memoryFor } from '../../base/index.js'
 import {
   damagedLevelFiles,
   type LevelDb,
@@ -36,7 +36,7 @@ const FREE_MIN = 1000
 const MIB = 2 ** 20
 const PAGES_INIT = { writeBufferSize: 4 * MIB, maxFileSize: 8 * MIB, cacheSize: 4 * MIB }
 /** Each time the buffer is full, LevelDB writes most of the index again. */
-const INDEX_INIT = { writeBufferSize: 12 * MIB, maxFileSize: 8 * MIB, cacheSize: 4 * MIB }
+const indexInit = () => ({ ...PAGES_INIT, writeBufferSize: memoryFor('historyWrites') })
 /** Records that are deleted in one write. */
 const WRITTEN_TOGETHER = 10_000
 const SYNC = { sync: true } as object
@@ -58,6 +58,8 @@ export interface PageBatch {
   addPage(bytes: Uint8Array): number
   replacePage(number: number, bytes: Uint8Array): void
   freePage(number: number): void
+  /** Uses a free page again. It must not have been deleted. */
+  keepPage(number: number): void
 }
 
 export class PageFiles {
@@ -76,7 +78,7 @@ export class PageFiles {
   static async open(path: string): Promise<PageFiles> {
     const pages = await openWhole(path, PAGES_INIT)
     try {
-      const index = await openWhole(join(path, INDEX_DIRECTORY), INDEX_INIT)
+      const index = await openWhole(join(path, INDEX_DIRECTORY), indexInit())
       const files = new PageFiles(path, pages, index)
       await files.#prepare().catch(async (error) => {
         await index.close()
@@ -150,6 +152,11 @@ export class PageFiles {
           index.put(keyOfFree(number), new Uint8Array(0))
           counts.used--
           counts.free++
+        },
+        keepPage(number) {
+          index.del(keyOfFree(number))
+          counts.used++
+          counts.free--
         },
       })
       index.put(COUNTS, packedCounts(counts))

@@ -46,6 +46,12 @@ export interface SealedVersion {
   readonly root: PageName
 }
 
+/** The differences of a version from the one before. */
+export interface NextVersion extends TreeUpdate {
+  /** Further pages that only the new version has. They were passed to `stage`. */
+  readonly staged?: ReadonlySet<PageName>
+}
+
 interface Use {
   /** The number under which the page is stored. */
   number: number
@@ -85,6 +91,8 @@ export class PageStore implements PageSource {
   #versions: SealedVersion[]
   #readers = 0
   readonly #damaged = new Set<PageName>()
+  /** The numbers of the pages that {@link stage} has written. */
+  readonly #staged = new Map<PageName, number>()
   /** Called when a reader has found a damaged page. */
   onDamage: () => void = () => {}
 
@@ -139,8 +147,8 @@ export class PageStore implements PageSource {
 
   get(name: PageName): Uint8Array | undefined {
     try {
-      const use = this.#useOf(name)
-      const stored = use && this.#files.page(use.number)
+      const number = this.#useOf(name)?.number ?? this.#staged.get(name)
+      const stored = number === undefined ? undefined : this.#files.page(number)
       return stored && this.#unpack(stored)
     } catch (cause) {
       if (cause instanceof DpsError && cause.code !== 'DATA_LOSS') throw cause
@@ -254,15 +262,44 @@ export class PageStore implements PageSource {
   }
 
   /**
+   * Writes pages that the next version may need, so they don't have to fit into the memory. They can be read until the next
+   * `add` or `remove`. They count as free until `add` names them, so an interruption leaves nothing behind for good.
+   */
+  async stage(pages: ReadonlyMap<PageName, Uint8Array>): Promise<void> {
+    const numbers = new Map<PageName, number>()
+    await this.#files.write(async (batch) => {
+      const turn = turnsOf(TURN_PAGES)
+      for (const [name, bytes] of pages) {
+        const number = batch.addPage(this.#pack(bytes))
+        batch.freePage(number)
+        numbers.set(name, number)
+        await turn()
+      }
+    })
+    for (const [name, number] of numbers) this.#staged.set(name, number)
+  }
+
+  /**
    * Stores the next version, all or nothing. It survives power loss once this resolves.
    *
    * @param update the differences from the version before
    */
-  async add(index: number, { root, added, removed }: TreeUpdate): Promise<void> {
+  async add(
+    index: number,
+    { root, added, removed, staged = new Set() }: NextVersion,
+  ): Promise<void> {
     const pages = [...added].map(([name, bytes]) => ({ name, bytes }))
     await this.#files.write(async (batch) => {
       await this.#putPages(batch, index, pages)
       const turn = turnsOf(TURN_PAGES)
+      for (const name of staged) {
+        const known = this.#useOf(name)
+        const number = known?.number ?? this.#staged.get(name)
+        assert(number !== undefined, 'the page is staged')
+        if (known === undefined) batch.keepPage(number)
+        putUse(batch, name, { number, since: index, uses: (known?.uses ?? 0) + 1 })
+        await turn()
+      }
       for (const name of removed) {
         put(batch, [KEY.ended, index, bytesOfHex(name)], u64(this.#useOf(name)?.since ?? 0))
         await turn()
@@ -270,6 +307,7 @@ export class PageStore implements PageSource {
       put(batch, [KEY.versions, index], bytesOfHex(root))
     })
     this.#versions = [...this.#versions, { index, root }]
+    this.#staged.clear()
   }
 
   /**
@@ -361,6 +399,7 @@ export class PageStore implements PageSource {
       }
       batch.del(bytesOfKey(keyOf(KEY.versions, index)))
     })
+    this.#staged.clear()
     await this.#files.deleteFree()
     // Nobody needs the damaged pages that only this version had.
     for (const name of this.#damaged)

@@ -1,6 +1,7 @@
 /** Selects the part of the state that blocks seal: all records that users may want to restore. */
 import type { TreeRow } from '../../chain/index.js'
 import {
+  bytesOfKey,
   type Getter,
   type KeyText,
   PREFIX,
@@ -18,7 +19,7 @@ import { withoutSecrets } from '../users/index.js'
  *
  * Each of these records must fit into a row of a page (`ROW_BYTES_MAX`). A larger one would stop all seals.
  */
-const SEALED = [
+export const SEALED = [
   PREFIX.segments,
   PREFIX.users,
   PREFIX.directories,
@@ -32,11 +33,13 @@ export function isSealed(key: KeyText): boolean {
   return SEALED.some((prefix) => key.startsWith(prefix))
 }
 
+/** @param prefixes only the rows whose keys begin with one of these. They must be sealed and sorted */
 export async function* sealedRows(
   snapshot: StoredSnapshot,
+  prefixes: readonly KeyText[] = SEALED,
 ): AsyncGenerator<TreeRow, void, undefined> {
-  for (const prefix of SEALED) {
-    for await (const [key, value] of snapshot.rows(rangeOf(prefix))) {
+  for (const prefix of prefixes) {
+    for await (const [key, value] of snapshot.rows(rangeOf(bytesOfKey(prefix)))) {
       yield [key, sealedValue(prefix, value)]
     }
   }
@@ -44,15 +47,13 @@ export async function* sealedRows(
 
 /** The value that a block has for a sealed key, or undefined if the state doesn't have it. */
 export function sealedValueOf(snapshot: StoredSnapshot, key: KeyText): Uint8Array | undefined {
-  const prefix = SEALED.find((each) => key.startsWith(each))
-  if (prefix === undefined) return undefined
-  const value = snapshot.get(key)
-  return value && sealedValue(prefix, value)
+  const value = isSealed(key) ? snapshot.get(key) : undefined
+  return value && sealedValue(key, value)
 }
 
 /** Passwords are never part of the history. */
-function sealedValue(prefix: string, value: Uint8Array): Uint8Array {
-  return prefix === PREFIX.users ? withoutSecrets(value) : value
+function sealedValue(key: KeyText, value: Uint8Array): Uint8Array {
+  return key.startsWith(PREFIX.users) ? withoutSecrets(value) : value
 }
 
 /** For messages: the path of an entry, if its folder exists. */

@@ -3,29 +3,33 @@ import type { Entry } from '../../raft/index.js'
 import {
   COMMAND_NUMBERS,
   commandNumberOf,
-  type KeyText,
   type MachineComponents,
   type MachineInit,
   MetadataMachine,
   type StoredSnapshot,
 } from '../machine/index.js'
 import { readSeal } from '../seals/index.js'
+import { ChangedKeys } from './changed-keys.js'
 import { isSealed } from './sealed-rows.js'
 
 export interface SealedState {
   /** The state after the command `seal`. The receiver closes it. */
   readonly snapshot: StoredSnapshot
   /** The sealed keys that were written since the seal before. Undefined if they are not known. */
-  readonly changes: { readonly since: number; readonly keys: ReadonlySet<KeyText> } | undefined
+  readonly changes: { readonly since: number; readonly keys: ChangedKeys } | undefined
 }
 
-/** Limits the number of remembered keys. With more changes, comparing the whole state is as fast. */
-const CHANGES_MAX = 100_000
+/** Returns the later state, with the changes of an earlier one that is skipped. */
+export function withSkipped(later: SealedState, { snapshot, changes }: SealedState): SealedState {
+  if (changes === undefined || later.changes?.since !== snapshot.meta.index) return later
+  changes.keys.addAll(later.changes.keys)
+  return { ...later, changes }
+}
 
 export class SealingMachine extends MetadataMachine {
   readonly #onSeal: (sealed: SealedState) => void
   #since: number | undefined
-  #changed = new Set<KeyText>()
+  #changed = new ChangedKeys()
 
   constructor(
     components: MachineComponents,
@@ -36,8 +40,8 @@ export class SealingMachine extends MetadataMachine {
     this.#onSeal = onSeal
     this.onApplied((keys) => {
       if (this.#since === undefined) return
-      if (keys !== 'all') for (const key of keys) if (isSealed(key)) this.#changed.add(key)
-      if (keys === 'all' || this.#changed.size > CHANGES_MAX) this.#follow(undefined)
+      if (keys === 'all') this.#follow(undefined)
+      else for (const key of keys) if (isSealed(key)) this.#changed.add(key)
     })
   }
 
@@ -72,7 +76,7 @@ export class SealingMachine extends MetadataMachine {
 
   #follow(since: number | undefined): void {
     this.#since = since
-    this.#changed = new Set()
+    this.#changed = new ChangedKeys()
   }
 }
 

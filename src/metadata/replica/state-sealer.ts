@@ -19,15 +19,11 @@ import {
   type HistoryKeys,
   type NewPage,
   type PageName,
-  type RowChange,
-  rowsOf,
   TreeBuilder,
-  TreeCursor,
-  updateTree,
 } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
 import type { MetadataClient } from '../client/index.js'
-import { bytesOfKey, compareKeys, type Getter, type MetadataMachine } from '../machine/index.js'
+import type { Getter, MetadataMachine } from '../machine/index.js'
 import {
   blockAt,
   blockText,
@@ -39,9 +35,10 @@ import {
   SEALS,
   type SignedBlock,
 } from '../seals/index.js'
+import { nextTree, type Pace } from './next-tree.js'
 import type { PageStore } from './page-store.js'
-import { nameOfKey, sealedRows, sealedValueOf } from './sealed-rows.js'
-import type { SealedState } from './sealing-machine.js'
+import { nameOfKey, sealedRows } from './sealed-rows.js'
+import { type SealedState, withSkipped } from './sealing-machine.js'
 import { type OtherMembers, StateFetcher } from './state-fetcher.js'
 import type { StoredPages } from './stored-pages.js'
 
@@ -117,7 +114,7 @@ export class StateSealer implements Part {
 
   seal(sealed: SealedState): void {
     void this.#waiting?.snapshot.close()
-    this.#waiting = sealed
+    this.#waiting = this.#waiting === undefined ? sealed : withSkipped(sealed, this.#waiting)
     this.#interrupt.abort()
     this.#worker.wake()
   }
@@ -270,17 +267,9 @@ export class StateSealer implements Part {
     if (last === undefined) return this.#build(store, sealed, cut, signal)
     // After a crash, the log may repeat a seal.
     if (last.index >= index) return store.versions.find((version) => version.index === index)?.root
-    const pace = this.#pace(signal)
-    const changes = await changesSince(last, store, sealed, pace)
-    const steps = updateTree(store, cut, last.root, changes)
-    for (;;) {
-      const { done, value } = steps.next()
-      if (done) {
-        await store.add(index, value)
-        return value.root
-      }
-      await pace()
-    }
+    const update = await nextTree(last, sealed, { pages: store, cut, pace: this.#pace(signal) })
+    await store.add(index, update)
+    return update.root
   }
 
   /** Opens the pages again, because LevelDB refuses all writes after one has failed. Damaged ones are replaced. */
@@ -332,7 +321,7 @@ export class StateSealer implements Part {
   }
 
   /** Returns a function to be called after each small piece of work. It rests when enough was done. */
-  #pace(signal: AbortSignal): () => Promise<void> | undefined {
+  #pace(signal: AbortSignal): Pace {
     const { clock } = this.#components
     let startedMs = clock.monotonicMs()
     const rest = async (tookMs: number) => {
@@ -344,41 +333,4 @@ export class StateSealer implements Part {
       return tookMs < SLICE_MS ? undefined : rest(tookMs)
     }
   }
-}
-
-type Pace = () => Promise<void> | undefined
-
-/** The rows that differ from the last stored version. */
-async function changesSince(
-  last: { index: number; root: PageName },
-  store: PageStore,
-  { snapshot, changes: known }: SealedState,
-  pace: Pace,
-): Promise<RowChange[]> {
-  const changes: RowChange[] = []
-  if (known?.since === last.index) {
-    for (const key of [...known.keys].sort()) {
-      changes.push([bytesOfKey(key), sealedValueOf(snapshot, key)])
-      await pace()
-    }
-    return changes
-  }
-  // Both lists are sorted by key.
-  const before = rowsOf(new TreeCursor(store, last.root))
-  let old = before.next().value
-  for await (const [key, value] of sealedRows(snapshot)) {
-    for (; old && compareKeys(old[0], key) < 0; old = before.next().value) {
-      changes.push([old[0], undefined])
-      await pace()
-    }
-    const isSame = old && compareKeys(old[0], key) === 0
-    if (!isSame || compareKeys(old![1], value) !== 0) changes.push([key, value])
-    if (isSame) old = before.next().value
-    await pace()
-  }
-  for (; old; old = before.next().value) {
-    changes.push([old[0], undefined])
-    await pace()
-  }
-  return changes
 }

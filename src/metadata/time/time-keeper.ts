@@ -7,6 +7,7 @@ import {
   MINUTE_MS,
   PacedWorker,
   type Part,
+  SaveSchedule,
   type Timers,
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
@@ -29,7 +30,7 @@ interface ClockTable {
 }
 
 export interface TimeKeeperComponents {
-  metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange'>
+  metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange' | 'onApplied'>
   clock: ClusterClock
   timers: Pick<Timers, 'after'>
   table: ClockTable
@@ -56,26 +57,39 @@ export class TimeKeeper implements Part {
   readonly #components: TimeKeeperComponents
   readonly #saving: PacedWorker
   readonly #correcting: PacedWorker
-  #saved = { atMs: Number.NEGATIVE_INFINITY, doubts: '' }
+  readonly #saves: SaveSchedule
+  #savedDoubts = ''
   #unhook = () => {}
 
   constructor(components: TimeKeeperComponents) {
     this.#components = components
+    this.#saves = new SaveSchedule(components.clock, SAVE_MS)
     const report = (what: string) => (err: unknown) =>
       components.log.debug({ component: 'metadata', err }, `could not ${what}; trying again`)
     this.#saving = new PacedWorker(components, () => this.#saveIfChanged(), {
       name: 'clock-saving',
+      slowsWhenIdle: true,
       retryMinMs: MINUTE_MS,
       onError: report('save the time'),
     })
     this.#correcting = new PacedWorker(components, (signal) => this.#correct({ signal }), {
       name: 'date-correction',
+      slowsWhenIdle: true,
       onError: report('correct the dates of a wrong clock'),
     })
   }
 
   async start(): Promise<void> {
-    this.#unhook = this.#components.metadata.onChange(() => this.#correcting.wake())
+    const { metadata } = this.#components
+    const offChange = metadata.onChange(() => this.#correcting.wake())
+    const offApplied = metadata.onApplied(() => {
+      this.#saving.noteChange()
+      this.#correcting.noteChange()
+    })
+    this.#unhook = () => {
+      offChange()
+      offApplied()
+    }
     this.#saving.start()
     this.#correcting.start()
   }
@@ -93,13 +107,14 @@ export class TimeKeeper implements Part {
     const saved = clock.save()
     const { jumps, behindSinceMs, setBackMs, dissent } = saved.timeline
     const doubts = JSON.stringify([doubt?.kind, jumps, behindSinceMs, setBackMs, dissent])
-    const isChanged = doubts !== this.#saved.doubts
-    if (!isChanged && clock.monotonicMs() - this.#saved.atMs < SAVE_MS) return LOOK_MS
+    const isChanged = doubts !== this.#savedDoubts
+    if (!this.#saves.isDue(saved.stateMs ?? 0) && !isChanged) return LOOK_MS
     if (isChanged && doubt !== undefined && !(doubt.kind === 'ahead' && doubt.isAtStart)) {
       log.warn({ component: 'metadata', doubt }, 'the clock may be wrong')
     }
     await this.#save(saved)
-    this.#saved = { atMs: clock.monotonicMs(), doubts }
+    this.#saves.noteSaved()
+    this.#savedDoubts = doubts
     return LOOK_MS
   }
 

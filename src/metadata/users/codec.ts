@@ -6,10 +6,12 @@ import { DpsError, decodeMessage, decodeStored, wireBytes } from '../../base/ind
 import {
   AccessTotals,
   CertificateAuthority,
+  CountGuestFile,
   CreateToken,
   CreateTokenResult,
   RemoveTokens,
   RemoveUser,
+  ResetUser,
   SetLink,
   SetUser,
   TokenRecord,
@@ -30,6 +32,7 @@ import {
 import {
   type AccessToken,
   type AuthorityRecord,
+  type LinkLimits,
   type Passkey,
   type PasswordHash,
   ROLES,
@@ -50,12 +53,19 @@ export type AccessCommand =
       paths?: readonly string[] | undefined
       password?: PasswordHash | undefined
       /** Added to those of the user. */
-      passkey?: Passkey | undefined
+      passkey?: Omit<Passkey, 'createdAtMs'> | undefined
+      /** The id of a passkey that is removed. */
+      removedPasskey?: Uint8Array | undefined
+      /** The id of a login that the new password doesn't end. */
+      keptLogin?: string | undefined
     }
   | { type: 'removeUser'; name: string }
+  | { type: 'resetUser'; name: string }
   | {
       type: 'createToken'
       id: string
+      limitBytes?: number | undefined
+      limitFiles?: number | undefined
       secretHash: Uint8Array
       user: string
       label: string
@@ -75,9 +85,13 @@ export type AccessCommand =
       share?: ShareKind | undefined
       /** `none` removes it. */
       password?: PasswordHash | 'none' | undefined
+      limitBytes?: number | undefined
+      limitFiles?: number | undefined
     }
+  | { type: 'countGuestFile'; id: string; sizeBytes: number; isTakenBack: boolean }
   | { type: 'removeTokens'; ids: readonly string[] }
-  | ({ type: 'setAuthority' } & AuthorityRecord)
+  | ({ type: 'setAuthority' } & Omit<AuthorityRecord, 'former'>)
+  | ({ type: 'replaceAuthority' } & Omit<AuthorityRecord, 'former'>)
 
 export type AccessCommandOf<T extends AccessCommand['type']> = Extract<AccessCommand, { type: T }>
 
@@ -104,6 +118,7 @@ export function encodeUser({ role, paths, password, passkeys, ...user }: User): 
     role: roleToWire(role),
     paths: [...paths],
     passkeys: passkeys.map(passkeyToWire),
+    issuers: [...(user.issuers ?? [])],
     ...(password && { password: passwordToWire(password) }),
   })
 }
@@ -134,10 +149,17 @@ export function decodeToken(id: string, bytes: Uint8Array): AccessToken {
   })
 }
 
-export function encodeAuthority({ certificate, sealedKey, name, hosts }: AuthorityRecord) {
+export function encodeAuthority({
+  certificate,
+  sealedKey,
+  name,
+  hosts,
+  former = [],
+}: AuthorityRecord) {
   return CertificateAuthority.encode({
     name,
     hosts: [...hosts],
+    former: [...former],
     certificate: wireBytes(certificate),
     sealedKey: wireBytes(sealedKey),
   })
@@ -155,20 +177,31 @@ type Codec<T extends AccessCommand['type']> = {
 /** Decoding checks every field, because the bytes may come from any member. */
 export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
   setUser: {
-    encode: ({ name, isNew, role, paths = [], password, passkey }) =>
+    encode: ({
+      name,
+      isNew,
+      role,
+      paths = [],
+      password,
+      passkey,
+      removedPasskey,
+      keptLogin = '',
+    }) =>
       SetUser.encode({
+        keptLogin,
+        ...(removedPasskey && { removedPasskey: wireBytes(removedPasskey) }),
         name,
         isNew,
         role: role === undefined ? 0 : roleToWire(role),
         paths: [...paths],
         ...(password && { password: passwordToWire(password) }),
-        ...(passkey && { passkey: passkeyToWire(passkey) }),
+        ...(passkey && { passkey: passkeyToWire({ ...passkey, createdAtMs: 0 }) }),
       }),
     decode: (bytes) => {
       const wire = decodeMessage('access command', () =>
         SetUser.decode(bytes, { limits: { paths: PATHS_MAX } }),
       )
-      const { name, isNew, role, paths, password, passkey } = wire
+      const { name, isNew, role, paths, password, passkey, removedPasskey, keptLogin } = wire
       checkName(name)
       if (paths.length > 0) checkPaths(paths)
       if (password !== undefined) checkPassword(password)
@@ -181,6 +214,8 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
         ...(paths.length > 0 && { paths }),
         ...(password && { password }),
         ...(passkey && { passkey }),
+        ...(removedPasskey.byteLength > 0 && { removedPasskey }),
+        ...(keptLogin !== '' && { keptLogin }),
       }
     },
   },
@@ -189,6 +224,13 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
     decode: (bytes) => ({
       type: 'removeUser',
       name: decodeMessage('access command', () => RemoveUser.decode(bytes)).name,
+    }),
+  },
+  resetUser: {
+    encode: (command) => ResetUser.encode(command),
+    decode: (bytes) => ({
+      type: 'resetUser',
+      name: decodeMessage('access command', () => ResetUser.decode(bytes)).name,
     }),
   },
   createToken: {
@@ -226,13 +268,16 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
         role: roleFrom(role),
         share: shareFrom(wire.share),
         ...(password && { password }),
+        ...limitsFrom(wire),
       }
     },
   },
   setLink: {
-    encode: ({ id, ttlMs, share, password }) =>
+    encode: ({ id, ttlMs, share, password, limitBytes, limitFiles }) =>
       SetLink.encode({
         id,
+        limitBytes,
+        limitFiles,
         ttlMs,
         share: shareToWire(share),
         withoutPassword: password === 'none',
@@ -251,7 +296,16 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
         ttlMs,
         share: shareFrom(wire.share),
         password: wire.withoutPassword ? 'none' : password,
+        ...limitsFrom(wire),
       }
+    },
+  },
+  countGuestFile: {
+    encode: (command) => CountGuestFile.encode(command),
+    decode: (bytes) => {
+      const wire = decodeMessage('access command', () => CountGuestFile.decode(bytes))
+      checkTokenId(wire.id)
+      return { type: 'countGuestFile', ...wire }
     },
   },
   removeTokens: {
@@ -265,14 +319,20 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
   },
   setAuthority: {
     encode: encodeAuthority,
-    decode: (bytes) => {
-      if (bytes.byteLength > AUTHORITY_BYTES_MAX) throw bad('a certificate authority is too large')
-      return {
-        type: 'setAuthority',
-        ...decodeMessage('access command', () => CertificateAuthority.decode(bytes)),
-      }
-    },
+    decode: (bytes) => ({ type: 'setAuthority', ...newAuthorityFrom(bytes) }),
   },
+  replaceAuthority: {
+    encode: encodeAuthority,
+    decode: (bytes) => ({ type: 'replaceAuthority', ...newAuthorityFrom(bytes) }),
+  },
+}
+
+function newAuthorityFrom(bytes: Uint8Array): Omit<AuthorityRecord, 'former'> {
+  if (bytes.byteLength > AUTHORITY_BYTES_MAX) throw bad('a certificate authority is too large')
+  const { former: _, ...authority } = decodeMessage('access command', () =>
+    CertificateAuthority.decode(bytes),
+  )
+  return authority
 }
 
 export type TokenTimes = Pick<AccessToken, 'createdAtMs' | 'expiresAtMs'>
@@ -285,6 +345,13 @@ export function decodeTokenResult(bytes: Uint8Array): TokenTimes {
   return decodeMessage('access command', () => CreateTokenResult.decode(bytes))
 }
 
+function limitsFrom({ limitBytes, limitFiles }: LinkLimits): LinkLimits {
+  return {
+    ...(limitBytes !== undefined && { limitBytes }),
+    ...(limitFiles !== undefined && { limitFiles }),
+  }
+}
+
 function checkLifetime(ttlMs: number): void {
   if (ttlMs > TOKEN_TTL_MS_MAX) throw bad('a token is valid for at most 100 years')
 }
@@ -293,8 +360,8 @@ function passwordToWire({ salt, hash, ...rest }: PasswordHash) {
   return { ...rest, salt: wireBytes(salt), hash: wireBytes(hash) }
 }
 
-function passkeyToWire({ id, publicKey }: Passkey) {
-  return { id: wireBytes(id), publicKey: wireBytes(publicKey) }
+function passkeyToWire({ id, publicKey, ...rest }: Passkey) {
+  return { ...rest, id: wireBytes(id), publicKey: wireBytes(publicKey) }
 }
 
 function shareToWire(share: ShareKind | undefined): number {

@@ -1,6 +1,7 @@
 /** The commands that change users and tokens. Pure. */
+
 import { DpsError } from '../../base/index.js'
-import { COMMAND_NUMBERS, type Draft, defineCommand } from '../machine/index.js'
+import { type Caller, COMMAND_NUMBERS, type Draft, defineCommand } from '../machine/index.js'
 import {
   ACCESS_CODECS,
   type AccessCommandOf,
@@ -13,17 +14,29 @@ import {
   type TokenTimes,
   type Totals,
 } from './codec.js'
-import { PASSKEYS_MAX, TOKENS_MAX, USERS_MAX } from './limits.js'
+import {
+  FORMER_AUTHORITIES_MAX,
+  ISSUERS_MAX,
+  PASSKEYS_MAX,
+  TOKENS_MAX,
+  USERS_MAX,
+} from './limits.js'
+import { checkLinkRoom, linkQuota } from './link-quota.js'
+import { bindLink } from './links.js'
+import { keepLogins } from './logins.js'
 import {
   ACCESS_TOTALS_KEY,
   AUTHORITY_KEY,
+  isRetired,
+  nameOfAuthority,
+  readAuthority,
   readToken,
   readTotals,
   readUser,
   tokenKey,
   userKey,
 } from './records.js'
-import type { AccessToken, Passkey, User } from './types.js'
+import type { AccessToken, AuthorityRecord, Passkey, User } from './types.js'
 
 const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
 
@@ -31,7 +44,8 @@ const setUser = defineCommand<AccessCommandOf<'setUser'>, Record<never, never>>(
   type: 'setUser',
   tag: COMMAND_NUMBERS.setUser,
   ...ACCESS_CODECS.setUser,
-  apply: ({ view, index, timeMs }, { name, isNew, role, paths, password, passkey }) => {
+  apply: ({ view, index, timeMs, caller, proposer }, command) => {
+    const { name, isNew, role, paths, password, passkey, keptLogin } = command
     const before = readUser(view, name)
     if (isNew && before !== undefined) {
       throw new DpsError('ALREADY_EXISTS', `there is already a user '${name}'`, {
@@ -40,6 +54,8 @@ const setUser = defineCommand<AccessCommandOf<'setUser'>, Record<never, never>>(
     }
     if (!isNew && before === undefined) throw noUser(name)
     if (before === undefined) count(view, 'users', 1, USERS_MAX)
+    const issuers =
+      isNew || password || passkey ? [...issuersBehind(view, caller), proposer?.peerId] : []
     const user: User = {
       name,
       id: before?.id ?? index,
@@ -47,7 +63,10 @@ const setUser = defineCommand<AccessCommandOf<'setUser'>, Record<never, never>>(
       paths: paths ?? before?.paths ?? ['/'],
       password: password ?? before?.password,
       passwordIndex: password === undefined ? (before?.passwordIndex ?? 0) : index,
-      passkeys: passkeysOf(before, { password, passkey }),
+      passkeys: passkeysOf(before, command, timeMs),
+      issuers: [...new Set([...(before?.issuers ?? []), ...issuers])]
+        .filter((each) => each !== undefined)
+        .slice(-ISSUERS_MAX),
       createdAtMs: before?.createdAtMs ?? timeMs,
     }
     if (user.role === 'admin' && !user.paths.includes('/')) {
@@ -56,6 +75,7 @@ const setUser = defineCommand<AccessCommandOf<'setUser'>, Record<never, never>>(
       })
     }
     view.put(userKey(name), encodeUser(user))
+    if (password !== undefined) keepLogins(view, name, ({ id }) => id === keptLogin)
     return {}
   },
   ...NOTHING,
@@ -69,6 +89,23 @@ const removeUser = defineCommand<AccessCommandOf<'removeUser'>, Record<never, ne
     if (readUser(view, name) === undefined) throw noUser(name)
     count(view, 'users', -1, USERS_MAX)
     view.delete(userKey(name))
+    keepLogins(view, name, () => false)
+    return {}
+  },
+  ...NOTHING,
+})
+
+/** The user can't log in until an admin sets a new password. An unknown name is ignored. */
+const resetUser = defineCommand<AccessCommandOf<'resetUser'>, Record<never, never>>({
+  type: 'resetUser',
+  tag: COMMAND_NUMBERS.resetUser,
+  ...ACCESS_CODECS.resetUser,
+  apply: ({ view, index }, { name }) => {
+    const user = readUser(view, name)
+    if (user === undefined) return {}
+    const reset = { ...user, password: undefined, passwordIndex: index, passkeys: [] }
+    view.put(userKey(name), encodeUser(reset))
+    keepLogins(view, name, () => false)
     return {}
   },
   ...NOTHING,
@@ -78,7 +115,8 @@ const createToken = defineCommand<AccessCommandOf<'createToken'>, TokenTimes>({
   type: 'createToken',
   tag: COMMAND_NUMBERS.createToken,
   ...ACCESS_CODECS.createToken,
-  apply: ({ view, timeMs }, { type: _, ttlMs, ...token }) => {
+  apply: (context, { type: _, ttlMs, ...token }) => {
+    const { view, timeMs, proposer } = context
     const user = token.user === '' ? undefined : readUser(view, token.user)
     if (token.user !== '' && user === undefined) throw noUser(token.user)
     if (readToken(view, token.id) !== undefined) {
@@ -89,8 +127,15 @@ const createToken = defineCommand<AccessCommandOf<'createToken'>, TokenTimes>({
     }
     count(view, 'tokens', 1, TOKENS_MAX)
     const expiresAtMs = ttlMs === 0 ? 0 : timeMs + ttlMs
-    const record = { ...token, userId: user?.id ?? 0, createdAtMs: timeMs, expiresAtMs }
-    view.put(tokenKey(token.id), encodeToken(record))
+    const record = {
+      ...token,
+      userId: user?.id ?? 0,
+      issuer: proposer?.peerId ?? '',
+      createdAtMs: timeMs,
+      expiresAtMs,
+    }
+    const folderId = token.share && bindLink(context, token.paths[0] ?? '/')
+    view.put(tokenKey(token.id), encodeToken({ ...record, folderId }))
     return { createdAtMs: timeMs, expiresAtMs }
   },
   encodeResult: encodeTokenResult,
@@ -101,7 +146,7 @@ const setLink = defineCommand<AccessCommandOf<'setLink'>, Record<never, never>>(
   type: 'setLink',
   tag: COMMAND_NUMBERS.setLink,
   ...ACCESS_CODECS.setLink,
-  apply: ({ view, timeMs }, { id, ttlMs, share, password }) => {
+  apply: ({ view, timeMs }, { id, ttlMs, share, password, limitBytes, limitFiles }) => {
     const before = readToken(view, id)
     if (before?.share === undefined) {
       throw new DpsError('NOT_FOUND', `there is no link '${id}'`, {
@@ -110,12 +155,35 @@ const setLink = defineCommand<AccessCommandOf<'setLink'>, Record<never, never>>(
     }
     const link: AccessToken = {
       ...before,
+      ...(limitBytes !== undefined && { limitBytes }),
+      ...(limitFiles !== undefined && { limitFiles }),
       ...(ttlMs !== undefined && { expiresAtMs: ttlMs === 0 ? 0 : timeMs + ttlMs }),
       // Guests who add files need the rights of a writer.
       ...(share && { share, role: share === 'drop' ? 'writer' : 'reader' }),
       ...(password && { password: password === 'none' ? undefined : password }),
     }
     view.put(tokenKey(id), encodeToken(link))
+    return {}
+  },
+  ...NOTHING,
+})
+
+/** Comes before the commit of the file, so that guests on several nodes can't exceed the limits together. */
+const countGuestFile = defineCommand<AccessCommandOf<'countGuestFile'>, Record<never, never>>({
+  type: 'countGuestFile',
+  tag: COMMAND_NUMBERS.countGuestFile,
+  ...ACCESS_CODECS.countGuestFile,
+  apply: ({ view }, { id, sizeBytes, isTakenBack }) => {
+    const link = readToken(view, id)
+    if (link === undefined) throw new DpsError('NOT_FOUND', 'this link has ended')
+    if (!isTakenBack) checkLinkRoom(link, sizeBytes)
+    const { usedBytes, usedFiles } = linkQuota(link)
+    const by = isTakenBack ? -1 : 1
+    const used = {
+      usedBytes: Math.max(0, usedBytes + by * sizeBytes),
+      usedFiles: Math.max(0, usedFiles + by),
+    }
+    view.put(tokenKey(id), encodeToken({ ...link, ...used }))
     return {}
   },
   ...NOTHING,
@@ -143,10 +211,22 @@ const setAuthority = defineCommand<AccessCommandOf<'setAuthority'>, Record<never
   tag: COMMAND_NUMBERS.setAuthority,
   ...ACCESS_CODECS.setAuthority,
   apply: ({ view }, authority) => {
-    if (view.get(AUTHORITY_KEY) !== undefined) {
+    const before = readAuthority(view)
+    if (before !== undefined && !isRetired(before)) {
       throw new DpsError('ALREADY_EXISTS', 'the cluster has a certificate authority already')
     }
-    view.put(AUTHORITY_KEY, encodeAuthority(authority))
+    putAuthority(view, authority)
+    return {}
+  },
+  ...NOTHING,
+})
+
+const replaceAuthority = defineCommand<AccessCommandOf<'replaceAuthority'>, Record<never, never>>({
+  type: 'replaceAuthority',
+  tag: COMMAND_NUMBERS.replaceAuthority,
+  ...ACCESS_CODECS.replaceAuthority,
+  apply: ({ view }, authority) => {
+    putAuthority(view, authority)
     return {}
   },
   ...NOTHING,
@@ -157,16 +237,49 @@ export const ACCESS_COMMANDS = [
   removeUser,
   createToken,
   setLink,
+  countGuestFile,
   removeTokens,
   setAuthority,
+  replaceAuthority,
+  resetUser,
 ] as const
+
+function putAuthority(view: Draft, authority: AuthorityRecord): void {
+  const before = readAuthority(view)
+  const all = before === undefined ? [] : [...(before.former ?? []), nameOfAuthority(before)]
+  view.put(
+    AUTHORITY_KEY,
+    encodeAuthority({ ...authority, former: all.slice(-FORMER_AUTHORITIES_MAX) }),
+  )
+}
+
+/** Removes the key of the authority, so that no member signs with it. The next member that needs one creates it. */
+export function retireAuthority(view: Draft): void {
+  const authority = readAuthority(view)
+  if (authority === undefined) return
+  view.put(AUTHORITY_KEY, encodeAuthority({ ...authority, sealedKey: new Uint8Array(0) }))
+}
+
+/** The nodes that have issued the login or the token of the caller. A thief can use these through any node. */
+function issuersBehind(view: Draft, caller: Caller | undefined): readonly string[] {
+  if (caller?.kind === 'user') return readUser(view, caller.id)?.issuers ?? []
+  const own = caller?.kind === 'token' ? readToken(view, caller.id) : undefined
+  const issuers = [...((own && readUser(view, own.user)?.issuers) ?? [])]
+  for (let token = own; token !== undefined; token = readToken(view, token.parent)) {
+    if (token.issuer) issuers.push(token.issuer)
+  }
+  return issuers
+}
 
 function passkeysOf(
   before: User | undefined,
-  { password, passkey }: Pick<AccessCommandOf<'setUser'>, 'password' | 'passkey'>,
+  { password, passkey, removedPasskey }: AccessCommandOf<'setUser'>,
+  createdAtMs: number,
 ): Passkey[] {
   const kept = password === undefined ? (before?.passkeys ?? []) : []
-  return [...kept, ...(passkey ? [passkey] : [])].slice(-PASSKEYS_MAX)
+  const gone = removedPasskey ?? passkey?.id
+  const others = kept.filter(({ id }) => gone === undefined || Buffer.compare(id, gone) !== 0)
+  return [...others, ...(passkey ? [{ ...passkey, createdAtMs }] : [])].slice(-PASSKEYS_MAX)
 }
 
 function noUser(name: string): DpsError {

@@ -1,20 +1,42 @@
 /** The records of users, tokens and S3 keys, with their commands. */
 export { type AccessCommand, decodeToken, encodeToken, encodeTotals } from './codec.js'
-export { ACCESS_COMMANDS } from './commands.js'
+export { ACCESS_COMMANDS, retireAuthority } from './commands.js'
 export { TOKENS_REMOVED_MAX } from './limits.js'
+export { checkLinkRoom, linkQuota } from './link-quota.js'
+export {
+  LOGIN_COMMANDS,
+  LOGINS,
+  LOGINS_MAX,
+  type LoginCommand,
+  type LoginRecord,
+  readLogins,
+} from './logins.js'
 export {
   ACCESS_TOTALS_KEY,
+  AUTHORITY_KEY,
+  isRetired,
+  listS3Keys,
   listTokens,
   listUsers,
+  nameOfAuthority,
   readAuthority,
   readToken,
   readUser,
   withoutSecrets,
 } from './records.js'
+export {
+  checkedRights,
+  commonPaths,
+  hasEnded,
+  loginVersion,
+  mayWrite,
+  scopeOfCaller,
+} from './rights.js'
 export { decodeS3Key, type S3KeyRecord } from './s3-codec.js'
 export { S3_COMMANDS, s3KeyKey } from './s3-commands.js'
 export {
   type AccessToken,
+  type AuthorityName,
   type CertificateAuthority,
   type Passkey,
   type PasswordHash,

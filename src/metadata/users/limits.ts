@@ -16,13 +16,26 @@ export const TOKEN_TTL_MS_MAX = 100 * 365 * 24 * 3600_000
 const LABEL_BYTES_MAX = 128
 /** Of one user. When there are more, the oldest is removed. */
 export const PASSKEYS_MAX = 16
+/** Of one user. When there are more, the oldest is forgotten. */
+export const ISSUERS_MAX = 32
+export const FORMER_AUTHORITIES_MAX = 16
 const PASSKEY_ID_BYTES_MAX = 1023
 /** An RSA key of 4096 bits has 550 bytes. */
 const PUBLIC_KEY_BYTES_MAX = 1024
 
 const NAME = /^[a-z0-9][a-z0-9._@+-]{0,63}$/
-/** Log lines and lists use these names for others than people. */
-const RESERVED = ['owner', 'browser', 'nobody', 'stranger', 'guest']
+/** The names of others than people are these words, or begin with them: in the audit log, and as the owners of locks and open files. */
+const RESERVED = [
+  'owner',
+  'browser',
+  'nobody',
+  'stranger',
+  'guest',
+  'anonymous',
+  'token',
+  'link',
+  's3',
+]
 const TOKEN_ID = /^[a-z0-9]{8,32}$/
 
 /** @throws INVALID_ARGUMENT */
@@ -80,7 +93,8 @@ export function checkPassword({ salt, hash, log2N, r, p }: PasswordHash): void {
   if (!isValid) throw new DpsError('INVALID_ARGUMENT', 'invalid hash of a password')
 }
 
-export function checkPasskey({ id, publicKey }: Passkey): void {
+export function checkPasskey({ id, publicKey, name }: Passkey): void {
+  checkLabel(name)
   const isValid =
     id.byteLength > 0 &&
     id.byteLength <= PASSKEY_ID_BYTES_MAX &&

@@ -1,4 +1,5 @@
 /** Keys of the records about people and tokens, and functions that read them. */
+import { createHash } from 'node:crypto'
 import type { AbortOptions } from '../../base/index.js'
 import {
   type Getter,
@@ -17,7 +18,8 @@ import {
   encodeUser,
   type Totals,
 } from './codec.js'
-import type { AccessToken, AuthorityRecord, User } from './types.js'
+import { decodeS3Key, type S3KeyRecord } from './s3-codec.js'
+import type { AccessToken, AuthorityName, AuthorityRecord, User } from './types.js'
 
 export const ACCESS_TOTALS_KEY = keyOf(PREFIX.meta, 'access')
 
@@ -26,6 +28,17 @@ export const AUTHORITY_KEY = keyOf(PREFIX.meta, 'ca')
 export function readAuthority(state: Getter): AuthorityRecord | undefined {
   const value = state.get(AUTHORITY_KEY)
   return value && decodeAuthority(value.bytes)
+}
+
+export function isRetired({ sealedKey }: AuthorityRecord): boolean {
+  return sealedKey.byteLength === 0
+}
+
+export function nameOfAuthority({
+  name,
+  certificate,
+}: Pick<AuthorityRecord, 'name' | 'certificate'>): AuthorityName {
+  return { name, fingerprint: createHash('sha256').update(certificate).digest('hex') }
 }
 
 export function userKey(name: string): KeyText {
@@ -44,7 +57,7 @@ export function readUser(state: Getter, name: string): User | undefined {
 /** The record of a user without password and passkeys. For the history. */
 export function withoutSecrets(record: Uint8Array): Uint8Array {
   const { password: _, ...user } = decodeUser('', record)
-  return encodeUser({ ...user, passwordIndex: 0, passkeys: [] })
+  return encodeUser({ ...user, passwordIndex: 0, passkeys: [], issuers: [] })
 }
 
 export function readToken(state: Getter, id: string): AccessToken | undefined {
@@ -65,6 +78,14 @@ export function listUsers(view: View, options?: AbortOptions): Promise<User[]> {
 /** All tokens, in the order of their ids. */
 export function listTokens(view: View, options?: AbortOptions): Promise<AccessToken[]> {
   return list(view, PREFIX.tokens, decodeToken, options)
+}
+
+/** All S3 keys, in the order of their ids. */
+export function listS3Keys(
+  view: View,
+  options?: AbortOptions,
+): Promise<(S3KeyRecord & { id: string })[]> {
+  return list(view, PREFIX.s3Keys, (id, bytes) => ({ id, ...decodeS3Key(bytes) }), options)
 }
 
 async function list<T>(

@@ -13,9 +13,11 @@ export interface S3KeyRecord {
   path: string
   readOnly: boolean
   createdAtMs: number
+  /** The peer id of the node through which it was created. */
+  issuer?: string
 }
 
-export interface CreateS3KeyCommand extends Omit<S3KeyRecord, 'createdAtMs'> {
+export interface CreateS3KeyCommand extends Omit<S3KeyRecord, 'createdAtMs' | 'issuer'> {
   type: 'createS3Key'
   id: string
 }

@@ -22,10 +22,10 @@ const createS3Key = defineCommand<CreateS3KeyCommand, Record<never, never>>({
   tag: COMMAND_NUMBERS.createS3Key,
   encode: encodeCreate,
   decode: decodeCreate,
-  apply: ({ view, timeMs }, { id, sealed, path, readOnly }) => {
+  apply: ({ view, timeMs, proposer }, { type: _, id, ...record }) => {
     const key = s3KeyKey(id)
     if (view.get(key) !== undefined) throw new DpsError('ALREADY_EXISTS', `the key ${id} exists`)
-    view.put(key, encodeS3Key({ sealed, path, readOnly, createdAtMs: timeMs }))
+    view.put(key, encodeS3Key({ ...record, createdAtMs: timeMs, issuer: proposer?.peerId ?? '' }))
     return {}
   },
   ...NOTHING,

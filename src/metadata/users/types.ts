@@ -20,6 +20,9 @@ export interface Passkey {
   readonly id: Uint8Array
   /** SubjectPublicKeyInfo in DER. */
   readonly publicKey: Uint8Array
+  /** The browser that has added it, for example `Firefox on Linux`. */
+  readonly name: string
+  readonly createdAtMs: number
 }
 
 export interface User {
@@ -35,6 +38,11 @@ export interface User {
   readonly passwordIndex: number
   /** A new password removes them, because somebody else may have added one. */
   readonly passkeys: readonly Passkey[]
+  /**
+   * The peer ids of the nodes through which the user was created, or got a password or a passkey, and of those that
+   * had issued the caller's own login or token. A later password removes none of them, because a thief with the earlier one may have chosen it.
+   */
+  readonly issuers?: readonly string[]
   readonly createdAtMs: number
 }
 
@@ -43,7 +51,16 @@ export type ShareKind = (typeof SHARE_KINDS)[number]
 
 export const SHARE_KINDS = ['view', 'drop'] as const
 
-export interface AccessToken {
+/** How much guests may add with a link, in all. 0: no limit. Undefined: the default. */
+export interface LinkLimits {
+  readonly limitBytes?: number | undefined
+  readonly limitFiles?: number | undefined
+}
+
+export interface AccessToken extends LinkLimits {
+  /** What guests have added with this link. Removing the files doesn't lower it. */
+  readonly usedBytes?: number | undefined
+  readonly usedFiles?: number | undefined
   readonly id: string
   /** SHA-256 of its secret. The secret itself is not part of the state. */
   readonly secretHash: Uint8Array
@@ -61,8 +78,15 @@ export interface AccessToken {
   readonly share?: ShareKind | undefined
   /** The id of the token that has created this one, and with which it ends. Empty: a person has created it. */
   readonly parent: string
+  /** The peer id of the node through which it was created. */
+  readonly issuer?: string
   /** Only for links: guests must know it. */
   readonly password?: PasswordHash | undefined
+  /**
+   * Only for links: the id of the shared folder, or of the folder of the shared file. The link works only while this
+   * folder is at its path. Creating the link makes an implicit folder explicit. Undefined if there was no such folder.
+   */
+  readonly folderId?: number | undefined
 }
 
 export interface CertificateAuthority {
@@ -77,6 +101,15 @@ export interface CertificateAuthority {
 
 /** As the state has it. */
 export interface AuthorityRecord extends Omit<CertificateAuthority, 'key'> {
-  /** Encrypted with a key that is in no record. */
+  /** Encrypted with a key that is in no record. Empty: the authority is retired, and waits for its successor. */
   sealedKey: Uint8Array
+  /** The authorities that it has replaced, the newest last. */
+  former?: readonly AuthorityName[]
+}
+
+/** By these, people find an authority among those that a device trusts. */
+export interface AuthorityName {
+  name: string
+  /** SHA-256 of its certificate, in hexadecimal digits. */
+  fingerprint: string
 }

@@ -25,6 +25,7 @@ import {
   namesOf,
   PRUNE_NAMES_MAX,
   pastVersions,
+  quotasAbove,
   readExpiryKey,
   spanOf,
   touchesTrash,
@@ -144,35 +145,43 @@ export class NamespaceJanitor implements Part {
     return done ? 0 : undefined
   }
 
-  /** Drops expired past versions, the oldest first. Versions whose content a kept block needs stay longer. */
+  /**
+   * Drops expired past versions, the oldest first. Versions whose content a kept block needs stay longer. Under a quota they
+   * leave the trash all the same, so that they take none of its room.
+   */
   async #drop(options: { signal: AbortSignal }): Promise<number> {
     const { metadata, clock } = this.#components
     if (!isLeading(metadata)) return INTERVAL_MS
     const view = await metadata.read({ stale: true })
     const nowMs = clock.now()
     const windows = undoWindows(view)
-    let versions: number[] = []
+    const [unneeded, onlySealed]: [number[], number[]] = [[], []]
     let isLeft = false
-    const drop = async () => {
-      const sent = versions
-      versions = []
-      const command = { type: 'dropVersions' as const, versions: sent, expiredOnly: true }
+    const drop = async (waiting: number[]) => {
+      const versions = waiting.splice(0)
+      const keepsHistory = waiting === onlySealed
+      const command = { type: 'dropVersions' as const, versions, expiredOnly: true, keepsHistory }
       const { dropped } = await metadata.execute(command, options)
       // A command with large files ends early.
-      isLeft ||= dropped > 0 && dropped < sent.length
+      isLeft ||= dropped > 0 && dropped < versions.length
     }
     const blocks = retainedBlocks(view)
     for await (const page of pastVersions(view, options)) {
       for (const version of page) {
-        const isRecent = windows.keptUntilMs(version) > confirmedNow(clock, version.endedAtMs)
-        if (isRecent || isRetained(blocks, spanOf(version))) continue
+        if (windows.keptUntilMs(version) > confirmedNow(clock, version.endedAtMs)) continue
         if (isKeptVersion(versioningOf(view, version.directoryId), version)) continue
-        versions.push(version.number)
-        if (versions.length === DROPPED_AT_ONCE) await drop()
+        const isSealed = isRetained(blocks, spanOf(version))
+        if (
+          isSealed &&
+          (version.isHistoryOnly || quotasAbove(view, version.directoryId).length === 0)
+        )
+          continue
+        const waiting = isSealed ? onlySealed : unneeded
+        if (waiting.push(version.number) === DROPPED_AT_ONCE) await drop(waiting)
       }
       if (page.at(-1)!.endedAtMs > nowMs - windows.shortestMs) break
     }
-    if (versions.length > 0) await drop()
+    for (const waiting of [unneeded, onlySealed]) if (waiting.length > 0) await drop(waiting)
     return isLeft ? 0 : INTERVAL_MS
   }
 

@@ -8,7 +8,8 @@
 import type { Connection, ConnectionGater, MultiaddrConnection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
-import { addressKey, type InboundLimiter } from './limits.js'
+import { networkOf } from '../../parsing/index.js'
+import type { InboundLimiter } from './limits.js'
 import { hangUp, isDataStream } from './reserved.js'
 
 export interface AdmissionComponents {
@@ -94,7 +95,7 @@ export class ConnectionAdmission {
       const most = largestGroup([...this.#pending], ([, key]) => key)
       most[0]?.[0].abort(new DpsError('RESOURCE_EXHAUSTED', 'too many handshakes at once'))
     }
-    this.#pending.set(connection, addressKey(hostOf(connection.remoteAddr)))
+    this.#pending.set(connection, networkOf(hostOf(connection.remoteAddr)))
     connection.addEventListener('close', () => this.#pending.delete(connection), { once: true })
   }
 }
@@ -149,7 +150,7 @@ function largestGroup<T>(items: readonly T[], keyOf: (item: T) => string): T[] {
 }
 
 function keyOf({ remoteAddr }: Connection): string {
-  return addressKey(hostOf(remoteAddr))
+  return networkOf(hostOf(remoteAddr))
 }
 
 function hostOf(addr: Multiaddr): string {

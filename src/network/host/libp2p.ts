@@ -142,8 +142,9 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
       reconnectRetries: 0,
     },
     // A single lost ping doesn't mean that the connection is dead: pings are late during bulk
-    // transfers.
-    connectionMonitor: { abortConnectionOnPingFailure: false },
+    // transfers. These pings only measure the latency, and each opens a stream. The cheap ones of yamux keep
+    // connections open.
+    connectionMonitor: { abortConnectionOnPingFailure: false, pingInterval: 5 * 60_000 },
     connectionGater: settings.gater,
     peerStore: { maxAddressAge: settings.addressAgeMs, maxPeerAge: settings.addressAgeMs },
     ...(settings.mdns ? { peerDiscovery: [lanDiscovery(settings)] } : {}),

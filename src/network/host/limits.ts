@@ -1,6 +1,7 @@
 /** Limits how often one IP address may connect, with a token bucket for each address. */
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../../base/index.js'
+import { isLoopback, networkOf } from '../../parsing/index.js'
 
 export interface InboundLimiterInit {
   /** Connections per second that one address may open on average. @default 10 */
@@ -41,7 +42,7 @@ export class InboundLimiter {
     const loopback = isLoopback(address)
     const rate = loopback ? this.#loopbackPerSecond : this.#perSecond
     const burst = loopback ? this.#loopbackPerSecond : this.#burst
-    const key = addressKey(address)
+    const key = networkOf(address)
     const now = this.#clock.monotonicMs()
     const bucket = this.#buckets.get(key) ?? { tokens: burst, atMs: now }
     bucket.tokens = Math.min(burst, bucket.tokens + ((now - bucket.atMs) / 1000) * rate)
@@ -51,32 +52,4 @@ export class InboundLimiter {
     this.#buckets.set(key, bucket)
     return admitted
   }
-}
-
-const MAPPED_IP4 = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i
-
-function isLoopback(address: string): boolean {
-  return address === '::1' || plainIp4(address).startsWith('127.')
-}
-
-function plainIp4(address: string): string {
-  return MAPPED_IP4.exec(address)?.[1] ?? address
-}
-
-/**
- * Returns the key under which an address is counted. One IPv6 customer usually has a whole /64, so
- * all its addresses share a key.
- */
-export function addressKey(address: string): string {
-  const plain = plainIp4(address)
-  if (!plain.includes(':')) return plain
-  const [head = '', tail] = (plain.split('%')[0] ?? plain).split('::')
-  const before = head === '' ? [] : head.split(':')
-  const after = tail === undefined || tail === '' ? [] : tail.split(':')
-  const zeros = tail === undefined ? 0 : Math.max(0, 8 - before.length - after.length)
-  const groups = [...before, ...Array<string>(zeros).fill('0'), ...after]
-  return groups
-    .slice(0, 4)
-    .map((group) => group.replace(/^0+(?=.)/, '').toLowerCase())
-    .join(':')
 }

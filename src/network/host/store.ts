@@ -1,7 +1,8 @@
 /**
  * The database in which libp2p stores peers and provider records: LevelDB with some changes. The
  * swarm can restore all of its content. So writes may be delayed for some milliseconds and written
- * in batches. While the disk is full, peers are kept in memory. Provider records are limited, and a
+ * in batches. libp2p rewrites the record of a peer for each stream, so these records wait for another
+ * write or a query, and don't wake the disk. While the disk is full, peers are kept in memory. Provider records are limited, and a
  * record is hidden when the addresses of its peer are no longer known.
  */
 import { rename } from 'node:fs/promises'
@@ -29,6 +30,9 @@ interface Pair {
 
 /** Lifetime of a record (kad-dht's PROVIDERS_VALIDITY). */
 export const PROVIDER_VALIDITY_MS = 48 * 3_600_000
+
+/** The keys of libp2p's peer store. */
+const PEER_PREFIX = '/peers/'
 
 /** Waiting writes are flushed after this time, or when there are this many. */
 const FLUSH_AFTER_MS = 20
@@ -180,7 +184,7 @@ export class HostStore extends LevelDatastore {
     if (this.#pending.size >= PENDING_MAX) {
       return this.#isForeignRecord(key) ? this.flush() : this.#tryFlush()
     }
-    this.#flushLater(FLUSH_AFTER_MS)
+    if (!key.startsWith(PEER_PREFIX)) this.#flushLater(FLUSH_AFTER_MS)
     this.#nextTurn ??= new Promise((resolve) => {
       setImmediate(() => {
         this.#writesThisTurn = 0

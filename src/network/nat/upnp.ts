@@ -5,8 +5,9 @@
 import { createSocket } from 'node:dgram'
 import { on, once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
-import { XMLParser } from 'fast-xml-parser'
+import { isIPv4 } from 'node:net'
 import { childController, DpsError } from '../../base/index.js'
+import { parseXmlTree, type XmlTag } from '../../parsing/index.js'
 import { boundedSignal } from '../host/signal.js'
 
 const SSDP = { address: '239.255.255.250', port: 1900 }
@@ -55,7 +56,7 @@ export class UpnpRouter {
   static async #findFrom(localIp: string, signal: AbortSignal): Promise<UpnpRouter> {
     for await (const location of searchGateways(localIp, signal)) {
       const description = await fetchXml(location, localIp, signal).catch(() => undefined)
-      const routers = valuesOf('service', description).flatMap((service) => {
+      const routers = elementsOf('service', description).flatMap((service) => {
         const type = textOf('serviceType', service)
         const path = textOf('controlURL', service)
         if (!FORWARDING_SERVICE.test(type) || !URL.canParse(path, location.href)) return []
@@ -75,7 +76,7 @@ export class UpnpRouter {
   /** The router's address on its outer side. Empty if it has none. */
   async publicIp(signal: AbortSignal): Promise<string> {
     const ip = textOf('NewExternalIPAddress', await this.#call('GetExternalIPAddress', {}, signal))
-    return /^[\d.]{7,15}$/.test(ip) ? ip : ''
+    return isIPv4(ip) ? ip : ''
   }
 
   /**
@@ -93,7 +94,7 @@ export class UpnpRouter {
       NewLeaseDuration: leaseSeconds,
     }
     const answer = await this.#call('AddPortMapping', values, signal)
-    if (valuesOf('AddPortMappingResponse', answer).length > 0) return true
+    if (elementsOf('AddPortMappingResponse', answer).length > 0) return true
     const code = textOf('errorCode', answer)
     if (code === PORT_IS_TAKEN) return false
     if (code === ONLY_PERMANENT_LEASES && leaseSeconds > 0) return this.add(mapping, 0, signal)
@@ -109,7 +110,7 @@ export class UpnpRouter {
     action: string,
     values: Record<string, string | number>,
     signal: AbortSignal,
-  ): Promise<unknown> {
+  ): Promise<XmlTag> {
     const elements = Object.entries(values).map(([name, value]) => `<${name}>${value}</${name}>`)
     const body =
       '<?xml version="1.0"?><s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/" ' +
@@ -167,7 +168,7 @@ async function fetchXml(
   localAddress: string,
   stop: AbortSignal,
   soap?: { action: string; body: string },
-): Promise<unknown> {
+): Promise<XmlTag> {
   const { signal, done } = boundedSignal(REQUEST_TIMEOUT_MS, stop)
   const post = soap && {
     method: 'POST',
@@ -184,22 +185,21 @@ async function fetchXml(
       if (text.length > ANSWER_BYTES_MAX)
         throw new DpsError('UNAVAILABLE', 'the answer is too long')
     }
-    const options = { removeNSPrefix: true, parseTagValue: false, processEntities: false }
-    return new XMLParser(options).parse(text)
+    // Many routers don't escape their names.
+    return await parseXmlTree(text, { isLenient: true })
   } finally {
     done()
   }
 }
 
-/** Returns the contents of all elements with this name, at any depth. */
-function valuesOf(name: string, xml: unknown): unknown[] {
-  if (typeof xml !== 'object' || xml === null) return []
-  return Object.entries(xml).flatMap(([key, value]) =>
-    key === name ? value : valuesOf(name, value),
-  )
+/** Returns all elements with this name, at any depth and with any prefix. */
+function elementsOf(name: string, xml: XmlTag | string | undefined): XmlTag[] {
+  if (typeof xml !== 'object') return []
+  if (xml.name.split(':').at(-1) === name) return [xml]
+  return xml.children.flatMap((child) => elementsOf(name, child))
 }
 
-function textOf(name: string, xml: unknown): string {
-  const [value] = valuesOf(name, xml)
-  return typeof value === 'string' ? value : ''
+function textOf(name: string, xml: XmlTag): string {
+  const [text] = elementsOf(name, xml)[0]?.children ?? []
+  return typeof text === 'string' ? text.trim() : ''
 }

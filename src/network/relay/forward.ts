@@ -1,4 +1,5 @@
 import type { Stream } from '@libp2p/interface'
+import { DpsError } from '../../base/index.js'
 
 /** Bytes that may wait for a slow receiver. If more wait, the sender is paused. */
 const WAITING_BYTES_MAX = 256 * 1024
@@ -6,13 +7,15 @@ const WAITING_BYTES_MAX = 256 * 1024
 /**
  * Sends everything that arrives on one of the streams to the other one, in both directions, until
  * one of them ends.
+ *
+ * @param isAllowed asked for each message. If it returns false, both streams are aborted
  */
-export function joinStreams(a: Stream, b: Stream): void {
-  forward(a, b)
-  forward(b, a)
+export function joinStreams(a: Stream, b: Stream, isAllowed: () => boolean): void {
+  forward(a, b, isAllowed)
+  forward(b, a, isAllowed)
 }
 
-function forward(from: Stream, to: Stream): void {
+function forward(from: Stream, to: Stream, isAllowed: () => boolean): void {
   const resume = () => {
     if (from.readStatus === 'paused' && to.writeBufferLength < WAITING_BYTES_MAX) from.resume()
   }
@@ -23,6 +26,7 @@ function forward(from: Stream, to: Stream): void {
   to.addEventListener('idle', onDrained)
   from.addEventListener('message', ({ data }) => {
     if (to.writeStatus !== 'writable') return
+    if (!isAllowed()) return to.abort(new DpsError('PERMISSION_DENIED', 'no longer a member'))
     to.send(data)
     if (to.writeBufferLength >= WAITING_BYTES_MAX && from.readStatus === 'readable') from.pause()
   })

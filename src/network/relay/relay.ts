@@ -117,7 +117,7 @@ export class MemberRelay {
       const accepted = await this.#askTarget(onward, source, signal)
       if (accepted === undefined) return await refuse(RELAY_STATUS.connectionFailed)
       await messages.write(encodeHopStatus(RELAY_STATUS.ok), { signal })
-      joinStreams(messages.unwrap(), accepted)
+      joinStreams(messages.unwrap(), accepted, () => isMember(source) && isMember(target))
       this.#parts.log.debug({ peer: source, target }, 'passes on a connection between members')
     } catch (error) {
       onward?.abort(errorOf(error))

@@ -107,6 +107,12 @@ export class Raft {
     return this.#state.log.committed
   }
 
+  /** Ticks since a leader's last regular heartbeat. At other nodes: since their election timer began. */
+  get elapsedTicks(): number {
+    const { role, heartbeatElapsed, electionElapsed } = this.#state
+    return role === 'leader' ? heartbeatElapsed : electionElapsed
+  }
+
   /** See `RaftStatus`. */
   get setBacks(): number {
     return this.#state.setBacks
@@ -304,6 +310,12 @@ export class Raft {
     } else if (!readAtLeader(state, context, this.id)) {
       throw new DpsError('RESOURCE_EXHAUSTED', 'too many reads are waiting for a majority')
     }
+  }
+
+  /** At the leader: tells this member the commit index now, instead of with the next append or tick. */
+  announceCommit(id: NodeId): void {
+    const progress = this.#state.tracker.progress.get(id)
+    if (progress && progress.sentCommit < this.#state.log.announceable) progress.appendDue = true
   }
 
   /** Handles a lost connection: messages that were in flight may be lost. */

@@ -3,7 +3,7 @@
  * written.
  */
 import { mkdir, rename, rm } from 'node:fs/promises'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, memoryFor } from '../../base/index.js'
 import {
   damagedLevelFiles,
   isUnreadable,
@@ -28,8 +28,6 @@ export type LogOperation =
   | { type: 'put'; key: Uint8Array; value: Uint8Array }
   | { type: 'del'; key: Uint8Array }
 
-/** LevelDB reads its own log file twice when it opens, and needs up to twice this much memory. */
-const WRITE_BUFFER_BYTES = 8 * 1024 * 1024
 const READ_BATCH = 256
 
 export type FoundOnDisk = Omit<Found, 'promises'> & {
@@ -86,8 +84,8 @@ export class LogDatabase {
     this.#opened = await openLevel(
       () =>
         levelDb(this.#path, {
-          writeBufferSize: WRITE_BUFFER_BYTES,
-          maxFileSize: WRITE_BUFFER_BYTES,
+          writeBufferSize: memoryFor('metadataWrites'),
+          maxFileSize: 8 * 1024 * 1024,
           // Everything is read only once, at open.
           cacheSize: 256 * 1024,
         }),

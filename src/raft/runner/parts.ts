@@ -7,6 +7,7 @@ import { CoreDriver, type CoreDriverInit } from './core-driver.js'
 import { SnapshotReceiver } from './install.js'
 import type { RunnerMetrics } from './metrics.js'
 import { ReadBarriers } from './reads.js'
+import { deferrableTicks } from './rest.js'
 import { SnapshotSender } from './snapshots.js'
 import { Ticker } from './ticker.js'
 import type { RunnerComponents, RunnerInit } from './types.js'
@@ -78,7 +79,13 @@ export function partsOf(
   const { tickMs, heartbeatTicks: catchUpTicks } = init
   const ticker = new Ticker(
     { clock, timers },
-    { tickMs, catchUpTicks, tick, needed: () => !leadsAlone(raft) || reads.pending },
+    {
+      tickMs,
+      catchUpTicks,
+      tick,
+      needed: () => !leadsAlone(raft) || reads.pending,
+      deferrable: deferrableTicks({ raft, reads, clock }, init),
+    },
   )
   return { raft, driver, reads, sender, receiver, ticker }
 }

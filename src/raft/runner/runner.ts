@@ -205,7 +205,8 @@ export class RaftRunner implements Part {
   }
 
   async #handOver(): Promise<void> {
-    const { raft, driver } = this.#running()
+    const { raft, driver, ticker } = this.#running()
+    ticker.catchUp()
     const target = this.#successor()
     if (target === undefined) return
     const { electionTicks, tickMs } = this.#init
@@ -289,6 +290,7 @@ export class RaftRunner implements Part {
   async readBarrier(options: AbortOptions = {}): Promise<number> {
     options.signal?.throwIfAborted()
     const { reads, driver, ticker } = this.#running()
+    ticker.catchUp()
     const waiting = reads.wait(options.signal)
     driver.wake()
     ticker.wake()
@@ -318,6 +320,11 @@ export class RaftRunner implements Part {
       options.signal,
     )
     if (!moved) throw new DpsError('UNAVAILABLE', `${target} did not become the leader in time`)
+  }
+
+  /** At the leader: tells a member that waits for it how far the log is committed. */
+  announceCommit(id: NodeId): void {
+    this.#passToCore(() => this.#running().raft.announceCommit(id))
   }
 
   /** Starts an election at once, as if the election timeout had passed. */
@@ -429,6 +436,7 @@ export class RaftRunner implements Part {
   #passToCore(event: () => void): void {
     if (!this.#isLive) return
     try {
+      this.#parts?.ticker.catchUp()
       event()
       this.#running().driver.wake()
     } catch (error) {
@@ -439,6 +447,7 @@ export class RaftRunner implements Part {
   /** Calls the core for a caller, who receives its DpsErrors. Any other error stops the replica. */
   #callCore<T>(call: () => T): T {
     try {
+      this.#parts?.ticker.catchUp()
       return call()
     } catch (error) {
       if (!(error instanceof DpsError)) this.#fail(error)

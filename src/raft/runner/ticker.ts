@@ -11,6 +11,11 @@ export interface TickerInit {
   tick: () => void
   /** Checked after each tick. If it returns false, the ticker sleeps until `wake` is called. */
   needed: () => boolean
+  /**
+   * The number of coming ticks that needn't be on time. They are made up for before the tick after
+   * them, or by `catchUp`. @default 0
+   */
+  deferrable?: () => number
 }
 
 export interface TickerComponents {
@@ -30,6 +35,10 @@ export class Ticker {
   #running = false
   #asleep = false
   #lagMs = 0
+  /** Ticks from `#nextMs` on for which the timer doesn't fire. */
+  #deferred = 0
+  /** Counts the timers, so that one which was replaced has no effect. */
+  #timerNumber = 0
 
   constructor(components: TickerComponents, init: TickerInit) {
     this.#components = components
@@ -51,6 +60,21 @@ export class Ticker {
     if (this.#running && this.#asleep) this.#begin()
   }
 
+  /**
+   * Call it before the core gets anything but a tick. Makes up for the deferred ticks that are due,
+   * and decides at the end of this turn which ticks can wait.
+   */
+  catchUp(): void {
+    if (this.#deferred === 0 || !this.#running) return
+    this.#cancel?.()
+    const number = ++this.#timerNumber
+    this.#makeUp()
+    this.#skipPause()
+    this.#components.timers.turn(() => {
+      if (this.#running && number === this.#timerNumber) this.#arm()
+    })
+  }
+
   #begin(): void {
     this.#asleep = false
     this.#nextMs = this.#components.clock.monotonicMs() + this.#init.tickMs
@@ -64,22 +88,42 @@ export class Ticker {
 
   #arm(): void {
     const { clock, timers } = this.#components
-    const delayMs = Math.max(0, this.#nextMs - clock.monotonicMs())
-    this.#cancel = timers.after(delayMs, () => void this.#fire())
+    const number = ++this.#timerNumber
+    this.#deferred = Math.max(0, this.#init.deferrable?.() ?? 0)
+    const dueMs = this.#nextMs + this.#deferred * this.#init.tickMs
+    const delayMs = Math.max(0, dueMs - clock.monotonicMs())
+    this.#cancel = timers.after(delayMs, () => void this.#fire(number, dueMs))
   }
 
-  async #fire(): Promise<void> {
+  async #fire(number: number, dueMs: number): Promise<void> {
     const { clock, timers } = this.#components
-    const lateMs = clock.monotonicMs() - this.#nextMs
+    const lateMs = clock.monotonicMs() - dueMs
     await timers.settle()
-    if (!this.#running) return
+    if (!this.#running || number !== this.#timerNumber) return
     this.#lagMs = Math.max(lateMs, this.#lagMs / 2)
-    const { tickMs, catchUpTicks, tick } = this.#init
-    const oldestMs = clock.monotonicMs() - (catchUpTicks - 1) * tickMs
-    this.#nextMs = Math.max(this.#nextMs + tickMs, oldestMs)
-    tick()
+    this.#makeUp()
+    this.#nextMs += this.#init.tickMs
+    this.#skipPause()
+    this.#init.tick()
     if (!this.#running) return
     this.#asleep = !this.#init.needed()
     if (!this.#asleep) this.#arm()
+  }
+
+  #makeUp(): void {
+    const { tickMs, tick } = this.#init
+    const passed = Math.floor((this.#components.clock.monotonicMs() - this.#nextMs) / tickMs)
+    const due = Math.min(this.#deferred, Math.max(0, passed + 1))
+    // A timer that is late shows a pause, which may have begun before the deferred ticks.
+    const paused = Math.max(0, passed - this.#deferred)
+    this.#deferred = 0
+    this.#nextMs += due * tickMs
+    for (let left = due - paused; left > 0; left--) tick()
+  }
+
+  #skipPause(): void {
+    const { tickMs, catchUpTicks } = this.#init
+    const oldestMs = this.#components.clock.monotonicMs() - (catchUpTicks - 1) * tickMs
+    this.#nextMs = Math.max(this.#nextMs, oldestMs)
   }
 }

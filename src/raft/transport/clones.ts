@@ -8,8 +8,8 @@
 import type { Clock } from '../../base/index.js'
 import type { NodeId } from '../core/configuration.js'
 
-/** A running node sends a ping, or tries to connect, every second. */
-const ALIVE_MS = 5_000
+/** A running node sends a ping, or tries to connect, at least every 15 seconds. */
+const ALIVE_MS = 19_000
 /** Most instances that are remembered for one member. */
 const INSTANCES_MAX = 8
 

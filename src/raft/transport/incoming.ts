@@ -52,13 +52,13 @@ export class Incoming {
   readonly #withoutHello = new Set<MemberStream>()
   /** One for each member. A new stream replaces the old one. */
   readonly #byMember = new Map<NodeId, MemberStream>()
-  #receiver: Receiver | undefined
+  #receiver: Pick<Receiver, 'receive'> | undefined
 
   constructor(components: IncomingComponents) {
     this.#components = components
   }
 
-  start(receiver: Receiver): void {
+  start(receiver: Pick<Receiver, 'receive'>): void {
     this.#receiver = receiver
   }
 

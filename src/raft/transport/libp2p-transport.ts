@@ -121,7 +121,12 @@ export class Libp2pTransport implements Transport {
   async start(receiver: Receiver): Promise<void> {
     const { streams } = this.#components
     this.#receiver = receiver
-    this.#incoming.start(receiver)
+    this.#incoming.start({
+      receive: (message) => {
+        this.#links.get(message.from)?.noteHeard()
+        receiver.receive(message)
+      },
+    })
     await this.#snapshots.start(receiver)
     await streams.handle(
       RAFT_PROTOCOL,

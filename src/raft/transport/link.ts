@@ -7,6 +7,7 @@ import {
   type Random,
   type Timers,
   toDpsError,
+  untilMultipleOf,
   withDeadline,
 } from '../../base/index.js'
 import { FrameReader, FrameWriter, type ReservedStream } from '../../network/index.js'
@@ -25,15 +26,20 @@ const FRAME_OVERHEAD_BYTES = 64
 /** A dial that takes longer has probably lost its first packet. */
 const LOST_DIAL_MS = 500
 /**
- * If a member hasn't answered for this long, the network was interrupted or the member was
- * suspended.
+ * If an answer is overdue for this long, the network was interrupted or the member was suspended.
  */
-const SILENCE_MS = 4_000
+const SILENCE_MS = 3_000
+/** Without a sign of trouble, pings are this many times rarer. They then mostly compare the clocks. */
+const CALM_PING_FACTOR = 5
+/** The same for a stream that is older than {@link IDLE_AFTER_MS}, and has carried no entries in that time. */
+const IDLE_PING_FACTOR = 15
+const IDLE_AFTER_MS = 60_000
 
 export interface LinkSettings {
   /** Most bytes that the connection hasn't accepted yet. Further messages are dropped. */
   queueBytesMax: number
   openTimeoutMs: number
+  /** Time between pings while messages are sent to the member, and none comes from it. */
   pingEveryMs: number
   /** The connection is closed when a ping isn't answered within this time. */
   pingTimeoutMs: number
@@ -90,9 +96,12 @@ export class MemberLink {
   #refusal = ''
   /** Monotonic time of the last `send`. */
   lastSendMs: number
-  /** When the member last answered: monotonic time here, wall-clock time below. */
-  #answeredMs: number | undefined
-  #answeredAtMs = 0
+  /** Monotonic time of the member's last message or pong. */
+  #heardMs = 0
+  /** Monotonic time at which the stream was opened, or last carried entries or their acknowledgement. */
+  #usedMs = 0
+  /** When the first ping after the last pong was sent, or is due. By the monotonic clock and the wall clock. */
+  #asked: { ms: number; atMs: number } | undefined
   /** Cancels the current attempt to connect. */
   #cancelAttempt: (() => void) | undefined
   #attemptedMs = 0
@@ -112,14 +121,23 @@ export class MemberLink {
 
   send(message: Message): void {
     this.lastSendMs = this.#components.clock.monotonicMs()
-    if (this.#open !== undefined) {
-      this.#write(this.#open, message)
+    if (message.type === 'append' || message.type === 'appendReply') this.#usedMs = this.lastSendMs
+    const open = this.#open
+    if (open !== undefined) {
+      this.#write(open, message)
+      const isSilent = this.lastSendMs - this.#heardMs >= this.#settings.pingEveryMs
+      if (isSilent && !open.waitsForPong) this.#ping(open)
     } else if (this.#attempting) {
       if (this.#waiting.length >= WAITING_MAX) this.#waiting.shift()
       this.#waiting.push(message)
     } else {
       this.#components.onDropped()
     }
+  }
+
+  /** Call it for each message from the member. */
+  noteHeard(): void {
+    this.#heardMs = this.#components.clock.monotonicMs()
   }
 
   #write({ writer }: Open, message: Message): void {
@@ -199,6 +217,7 @@ export class MemberLink {
       waitsForPong: false,
     }
     this.#open = open
+    this.#usedMs = this.#components.clock.monotonicMs()
     this.#attempting = false
     new FrameReader(stream, {
       headerBytesMax: RAFT_HEADER_BYTES_MAX,
@@ -219,8 +238,13 @@ export class MemberLink {
   }
 
   #ping(open: Open): void {
+    const { clock } = this.#components
+    this.#cancelPing()
     open.pingNumber++
-    open.pingSentMs = this.#components.clock.monotonicMs()
+    open.pingSentMs = clock.monotonicMs()
+    if (this.#asked !== undefined && open.pingSentMs < this.#asked.ms) {
+      this.#asked = { ms: open.pingSentMs, atMs: clock.now() }
+    }
     open.waitsForPong = true
     open.writer.write({ header: encodePing(open.pingNumber) })
     this.#cancelPing = this.#components.timers.after(this.#settings.pingTimeoutMs, () => {
@@ -234,14 +258,18 @@ export class MemberLink {
     if (!open.answered) this.#endOlderConnections(open)
     open.answered = true
     open.waitsForPong = false
-    this.#answeredMs = clock.monotonicMs()
-    this.#answeredAtMs = clock.now()
+    this.noteHeard()
+    const isIdle = clock.monotonicMs() - this.#usedMs >= IDLE_AFTER_MS
+    const factor = isIdle ? IDLE_PING_FACTOR : CALM_PING_FACTOR
+    // The pings to all members are sent together.
+    const waitMs = untilMultipleOf(factor * this.#settings.pingEveryMs, clock)
+    this.#asked = { ms: clock.monotonicMs() + waitMs, atMs: clock.now() + waitMs }
     this.#failures = 0
     this.#refusal = ''
     this.#rttMs = clock.monotonicMs() - open.pingSentMs
     if (clockMs !== undefined) onClock(clockMs + this.#rttMs / 2)
     this.#cancelPing()
-    this.#cancelPing = timers.after(this.#settings.pingEveryMs, () => {
+    this.#cancelPing = timers.after(waitMs, () => {
       if (open === this.#open) this.#ping(open)
     })
   }
@@ -251,9 +279,9 @@ export class MemberLink {
    * pauses.
    */
   #endOlderConnections({ own }: Open): void {
-    const since = this.#answeredMs
-    if (since === undefined || this.#components.clock.monotonicMs() - since < SILENCE_MS) return
-    own.abortOlder(this.#answeredAtMs, new DpsError('UNAVAILABLE', 'the network was interrupted'))
+    const asked = this.#asked
+    if (asked === undefined || this.#components.clock.monotonicMs() - asked.ms < SILENCE_MS) return
+    own.abortOlder(asked.atMs, new DpsError('UNAVAILABLE', 'the network was interrupted'))
   }
 
   /**

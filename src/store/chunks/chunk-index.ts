@@ -9,7 +9,7 @@
 import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import type { AbortOptions } from '../../base/index.js'
-import { DpsError, SerialQueue } from '../../base/index.js'
+import { DpsError, memoryFor, SerialQueue } from '../../base/index.js'
 import { DIGEST_BYTES, type Digest, digestKey } from '../../content/index.js'
 import { type LevelDb, levelDb, levelError, openLevel, writeBatch } from '../../leveldb/index.js'
 import type { Damage } from './chunk-store.js'
@@ -26,7 +26,6 @@ import {
 
 /** The index of a million chunks takes 60 MB, so a larger buffer would bring nothing. */
 const WRITE_BUFFER_BYTES = 4 * 1024 * 1024
-const CACHE_BYTES = 8 * 1024 * 1024
 const LIST_BATCH = 1000
 const AFTER_ALL = new Uint8Array(DIGEST_BYTES + 2).fill(0xff)
 
@@ -88,7 +87,7 @@ export class ChunkIndex {
       levelDb(this.#path, {
         writeBufferSize: WRITE_BUFFER_BYTES,
         maxFileSize: 2 * 1024 * 1024,
-        cacheSize: CACHE_BYTES,
+        cacheSize: memoryFor('indexBlocks'),
       })
     this.#opened = await openLevel(make, this.#path)
     const value = await this.#guard(this.#db.get(STATE_KEY))
@@ -127,6 +126,12 @@ export class ChunkIndex {
     const state: IndexState = { format: 1, chunks: this.#chunks, bytes: this.#bytes, ...part }
     const value = Buffer.from(JSON.stringify(state))
     await this.#guard(this.#db.put(STATE_KEY, value, { sync: true }))
+  }
+
+  /** Like {@link find}, but blocks the event loop. @throws LevelDB's own errors */
+  findSync(digest: Digest): Location | undefined {
+    const value = this.#db.getSync(digest)
+    return value && decodeLocation(value)
   }
 
   async find(digests: readonly Digest[]): Promise<(Location | undefined)[]> {

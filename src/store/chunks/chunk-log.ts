@@ -4,7 +4,7 @@
  * Because keys only grow, LevelDB's tables never overlap, and its compactions are renames. So
  * this class only appends. The exception is a reclaim, which pauses all writes meanwhile.
  */
-import { DpsError, SerialQueue } from '../../base/index.js'
+import { DpsError, memoryFor, SerialQueue } from '../../base/index.js'
 import { type Digest, decodeRecordHeader, MAX_CHUNK_BYTES } from '../../content/index.js'
 import { type LevelDb, levelDb, levelError, openLevel, PartReader } from '../../leveldb/index.js'
 import {
@@ -20,19 +20,8 @@ import {
 import { SharedReads } from './shared-reads.js'
 
 /**
- * The memory of the store is mostly two memtables and their logs. 32 MiB writes as fast as 64 MiB
- * and saves 60 MB in a publishing node. With smaller buffers there are so many tables that
- * LevelDB's bookkeeping takes noticeable time.
- */
-const WRITE_BUFFER_BYTES = 32 * 1024 * 1024
-/**
- * Up to this many bytes since the last flush, all appends are certainly in one log file: LevelDB
- * starts the next file when the memtable (bytes and a skip list) is larger than the write buffer.
- */
-const ONE_LOG_BYTES = 24 * 1024 * 1024
-/**
  * Memory that one record costs in the memtable beside its bytes. Estimated high; see
- * ONE_LOG_BYTES.
+ * `#oneLogBytes`.
  */
 const RECORD_OVERHEAD_BYTES = 512
 /**
@@ -76,21 +65,36 @@ interface Queued {
 /** Tracks the records of one append. */
 interface Group {
   left: number
+  isLast: boolean
   resolve(): void
   reject(error: unknown): void
 }
 
 export class ChunkLog {
   readonly #path: string
+  /**
+   * Also the size of a table. Below 32 MiB, a large disk has so many tables that LevelDB's bookkeeping takes
+   * noticeable time.
+   */
+  readonly #writeBufferBytes = memoryFor('chunkWrites')
+  /**
+   * Up to this many bytes since the last flush, all appends are certainly in one log file: LevelDB
+   * starts the next file when the memtable (bytes and a skip list) is larger than the write buffer.
+   */
+  readonly #oneLogBytes = 0.75 * this.#writeBufferBytes
   #opened: LevelDb | undefined
   #queue: Queued[] = []
   #head = 0
   #inFlight = 0
   #pauses = 0
   #idleWaiters: (() => void)[] = []
-  /** Bytes since the last flush, including the overhead of each record; see ONE_LOG_BYTES. */
+  /** Bytes since the last flush, including the overhead of each record; see `#oneLogBytes`. */
   #appendedBytes = 0
+  /** The part of them that LevelDB is still writing. */
+  #inFlightBytes = 0
   readonly #syncing = new SerialQueue()
+  /** True during a sync or a flush. */
+  #isSyncing = false
   #unsynced = false
   /** Sequence of the last record passed to LevelDB. */
   #lastWritten = 0
@@ -126,9 +130,9 @@ export class ChunkLog {
   async open(): Promise<void> {
     const make = () =>
       levelDb(this.#path, {
-        writeBufferSize: WRITE_BUFFER_BYTES,
-        maxFileSize: WRITE_BUFFER_BYTES,
-        // Chunks are read without the cache, so it holds nothing worth keeping.
+        writeBufferSize: this.#writeBufferBytes,
+        maxFileSize: this.#writeBufferBytes,
+        // Large chunks are read without the cache, so it holds little worth keeping.
         cacheSize: 1024 * 1024,
       })
     this.#opened = await openLevel(make, this.#path, {
@@ -159,12 +163,14 @@ export class ChunkLog {
   /**
    * Writes records at positions that were reserved in the same turn. Resolves when all are
    * written (not durable); then the buffers may be reused.
+   *
+   * @param isLast true if {@link sync} follows at once. The last write may then do its work
    */
-  append(records: readonly NewRecord[]): Promise<void> {
+  append(records: readonly NewRecord[], isLast = false): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     if (records.length === 0) return Promise.resolve()
     return new Promise((resolve, reject) => {
-      const group: Group = { left: records.length, resolve, reject }
+      const group: Group = { left: records.length, isLast, resolve, reject }
       for (const { digest, at, bytes } of records) {
         this.#queue.push({ sequence: at.sequence, key: chunkKey(digest, at), bytes, group })
       }
@@ -179,6 +185,9 @@ export class ChunkLog {
       this.#head < this.#queue.length
     ) {
       const items = this.#next()
+      const bytes = items.reduce((sum, item) => sum + item.bytes.length + RECORD_OVERHEAD_BYTES, 0)
+      this.#appendedBytes += bytes
+      this.#inFlightBytes += bytes
       this.#inFlight++
       this.#write(items)
         .then(
@@ -191,6 +200,7 @@ export class ChunkLog {
           },
         )
         .finally(() => {
+          this.#inFlightBytes -= bytes
           this.#inFlight--
           if (this.#inFlight === 0) for (const wake of this.#idleWaiters.splice(0)) wake()
           this.#pump()
@@ -216,17 +226,25 @@ export class ChunkLog {
       this.#queue = this.#queue.slice(this.#head)
       this.#head = 0
     }
-    this.#appendedBytes += bytes + items.length * RECORD_OVERHEAD_BYTES
     this.#unsynced = true
     return items
   }
 
-  #write(items: readonly Queued[]): Promise<void> {
+  async #write(items: readonly Queued[]): Promise<void> {
+    // Under the same conditions as a marker, a synced write makes all earlier ones durable too.
+    const isAlone = this.#inFlight === 1 && this.#head === this.#queue.length && !this.#isSyncing
+    const sync = items.at(-1)!.group.isLast && isAlone && this.#appendedBytes <= this.#oneLogBytes
+    const options = sync ? { sync } : {}
     const [first] = items
-    if (items.length === 1) return this.#db.put(first!.key, first!.bytes)
-    return this.#db.batch(
-      items.map(({ key, bytes }) => ({ type: 'put' as const, key, value: bytes })),
-    )
+    const last = this.#lastWritten
+    if (items.length === 1) await this.#db.put(first!.key, first!.bytes, options)
+    else {
+      const puts = items.map(({ key, bytes }) => ({ type: 'put' as const, key, value: bytes }))
+      await this.#db.batch(puts, options)
+    }
+    // A marker that was sent later may have overtaken these records on another thread.
+    if (!sync) this.#unsynced = true
+    else if (this.#lastWritten === last) this.#unsynced = false
   }
 
   /**
@@ -242,11 +260,11 @@ export class ChunkLog {
     return this.#exclusive(async () => {
       if (!this.#unsynced) return
       this.#unsynced = false
-      if (this.#appendedBytes <= ONE_LOG_BYTES) {
+      if (this.#appendedBytes <= this.#oneLogBytes) {
         await this.#writeMarker()
         // Records that were appended while the marker was written are counted too: still one log
         // file.
-        if (this.#appendedBytes <= ONE_LOG_BYTES) return
+        if (this.#appendedBytes <= this.#oneLogBytes) return
       }
       await this.#flush()
       await this.#writeMarker()
@@ -281,9 +299,9 @@ export class ChunkLog {
    * reveals them.
    */
   async #flush(): Promise<void> {
-    // Reset before the flush, because records that are appended meanwhile may already be in the
-    // new log file.
-    this.#appendedBytes = 0
+    // Reset before the flush, because records that are being written or appended meanwhile may
+    // already be in the new log file.
+    this.#appendedBytes = this.#inFlightBytes
     await this.#db.compactRange(AFTER_ALL_CHUNKS, AFTER_ALL_CHUNKS)
   }
 
@@ -294,11 +312,13 @@ export class ChunkLog {
   #exclusive(work: () => Promise<void>): Promise<void> {
     return this.#syncing.run(async () => {
       if (this.#failure !== undefined) throw this.#failure
+      this.#isSyncing = true
       try {
         await work()
       } catch (error) {
         this.#fail(levelError(error, this.#path))
       }
+      this.#isSyncing = false
       // Also fails when another write failed meanwhile: this handle must not confirm anything any
       // more.
       if (this.#failure !== undefined) throw this.#failure
@@ -308,6 +328,11 @@ export class ChunkLog {
   /** Returns the bytes without checking them. The buffer belongs to the caller. */
   read(digest: Digest, at: Location): Promise<Uint8Array | undefined> {
     return this.#reads.read(chunkKey(digest, at), at.sizeBytes)
+  }
+
+  /** Like {@link read}, but blocks the event loop. */
+  readSync(digest: Digest, at: Location): Uint8Array | undefined {
+    return this.#db.getSync(chunkKey(digest, at))
   }
 
   /**

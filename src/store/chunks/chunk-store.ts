@@ -61,6 +61,8 @@ export interface ChunkPutOptions extends AbortOptions {
    * lookup.
    */
   lease?: Lease
+  /** True if a barrier follows at once. The store may then sync its disk with the same write. */
+  isLast?: boolean
 }
 
 export interface ReclaimOptions extends AbortOptions {

@@ -74,6 +74,11 @@ export class Databases {
     return this.#log.nextSequence
   }
 
+  /** True if {@link writable} would resolve at once. */
+  get isHealthy(): boolean {
+    return this.#opened && this.#failure === undefined
+  }
+
   async open(): Promise<void> {
     await this.#checkMarker()
     if (this.#repair) await this.#repairChunks()

@@ -37,6 +37,7 @@ import { GroupBarrier } from './group-barrier.js'
 import type { Location } from './keys.js'
 import { LostChunks } from './lost-chunks.js'
 import { OwnWrites } from './own-writes.js'
+import { QuickReads } from './quick-reads.js'
 import { type RecentChunk, RecentChunks } from './recent-chunks.js'
 import { reclaim } from './reclaim.js'
 import { RecordReader } from './record-reader.js'
@@ -69,6 +70,8 @@ export interface LevelChunkStoreInit {
   trustMs?: number
   /** Rebuild a damaged chunk database from its tables before opening it. @default false */
   repair?: boolean
+  /** True for the disk of the node's state. The node waits for that one anyway, so small reads may block it. @default false */
+  isOwn?: boolean
   /** Shared by all disks of a node. @default one of its own */
   sequence?: SharedSequence
 }
@@ -77,6 +80,9 @@ const TRUST_MS = 3600 * 1000
 /** With this much data waiting for a barrier, the store makes one, which frees that memory. */
 const UNINDEXED_BYTES_MAX = 256 * 1024 * 1024
 const UNINDEXED_CHUNKS_MAX = 8192
+/** Durable chunks wait for others before they are indexed: for this time, or until they are so many. */
+const INDEX_AFTER_MS = 250
+const INDEXED_TOGETHER = 512
 /** Chunks between two checkpoints. It bounds the number of keys that are read after a crash. */
 const CHECKPOINT_CHUNKS = 8192
 /** Number of candidates that are looked up, checked and freed together. */
@@ -91,12 +97,16 @@ export class LevelChunkStore implements ChunkStore, Part {
   readonly #databases: Databases
   readonly #barrier: GroupBarrier
   readonly #lookups = new Lookups((digests) => this.#stalls.track(this.#locateAll(digests)))
+  readonly #quick: QuickReads
   readonly #stalls: StallWatch
   readonly #reads: RecordReader
   readonly #ownWrites: OwnWrites
   readonly #recent = new RecentChunks()
   /** Writes to the index, one after another. Each one follows a barrier. */
   readonly #indexing = new SerialQueue()
+  /** Recent chunks that a barrier has covered. */
+  #durable: RecentChunk[] = []
+  #indexTimer: NodeJS.Timeout | undefined
   #sinceCheckpoint = 0
   /** Chunks marked for deletion whose index entries are not removed yet. */
   readonly #deleting = new Set<string>()
@@ -123,7 +133,10 @@ export class LevelChunkStore implements ChunkStore, Part {
       {
         log: this.#log,
         space: this.#space,
-        reopened: () => this.#lost.afterOpen(this.#databases.index, this.#recent.clear()),
+        reopened: () => {
+          this.#durable = []
+          return this.#lost.afterOpen(this.#databases.index, this.#recent.clear())
+        },
       },
       { path: init.path, repair: init.repair ?? false, sequence: init.sequence },
     )
@@ -133,7 +146,10 @@ export class LevelChunkStore implements ChunkStore, Part {
       waitingBytes: () => this.#recent.writtenBytes,
     })
     this.#ownWrites = new OwnWrites(components.clock ?? systemClock, init.trustMs ?? TRUST_MS)
-    this.#reads = new RecordReader(this.#databases, (digest) => this.#lookups.find(digest))
+    this.#quick = new QuickReads(init.isOwn ?? false)
+    this.#reads = new RecordReader(this.#databases, this.#quick, (digest) =>
+      this.#lookups.find(digest),
+    )
     if (components.metrics !== undefined) storeMetrics(components.metrics, this)
   }
 
@@ -157,7 +173,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     await this.#freeing.settled()
     // Chunks that were put without a barrier are worth keeping, but nobody relies on them.
     await this.barrier().catch(() => {})
-    await this.#indexing.settled()
+    await this.#indexDurable()
     await this.#space.stop()
     await this.#databases.close({ checkpoint: this.#firstUnindexed() })
   }
@@ -175,7 +191,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async #put(
     chunks: readonly NewChunk[],
-    { lease, signal }: ChunkPutOptions,
+    { lease, signal, isLast }: ChunkPutOptions,
   ): Promise<{ stored: boolean }[]> {
     signal?.throwIfAborted()
     const digests = chunks.map(({ digest }) => digest)
@@ -184,7 +200,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     lease?.protect(digests)
     const isDeleting = keys.map((key) => this.#deleting.has(key))
     await this.#databases.writable()
-    const found = await this.#lookups.findAll(digests)
+    const found = this.#locateNow(digests) ?? (await this.#lookups.findAll(digests))
     const hits = await Promise.all(
       chunks.map(async ({ digest }, i) => {
         const at = found[i]
@@ -225,7 +241,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       // The start sequence of the lease covers them, so a long publish doesn't hold every digest
       // in memory.
       lease?.unprotect(added.map(({ digest }) => digest))
-      waits.push(this.#write(records, added))
+      waits.push(this.#write(records, added, isLast && this.#puts.size === 1))
     }
     if (waits.length > 0) await Promise.all(waits)
     return stored
@@ -242,8 +258,12 @@ export class LevelChunkStore implements ChunkStore, Part {
     await this.#space.checkSpace(bytes, async () => (await this.#totals()).bytes)
   }
 
-  #write(records: readonly NewRecord[], chunks: readonly RecentChunk[]): Promise<void> {
-    const written = this.#stalls.track(this.#databases.log.append(records)).then(
+  #write(
+    records: readonly NewRecord[],
+    chunks: readonly RecentChunk[],
+    isLast?: boolean,
+  ): Promise<void> {
+    const written = this.#stalls.track(this.#databases.log.append(records, isLast)).then(
       () => {
         this.#recent.markWritten(chunks)
         const { writtenBytes, writtenChunks } = this.#recent
@@ -275,13 +295,25 @@ export class LevelChunkStore implements ChunkStore, Part {
       this.#databases.reportFailure()
       throw error
     }
-    if (chunks.length > 0) void this.#indexing.run(() => this.#addToIndex(chunks))
+    for (const chunk of chunks) this.#durable.push(chunk)
+    if (this.#durable.length >= INDEXED_TOGETHER) void this.#indexDurable()
+    else if (chunks.length > 0) {
+      this.#indexTimer ??= setTimeout(() => this.#indexDurable(), INDEX_AFTER_MS).unref()
+    }
     this.#lost.found(chunks)
     const loss = this.#lost.problem()
     if (loss !== undefined) throw loss
   }
 
-  /** Adds records that are durable to the index. */
+  /** Resolves when all chunks that a barrier has covered are in the index. Never rejects. */
+  #indexDurable(): Promise<void> {
+    clearTimeout(this.#indexTimer)
+    this.#indexTimer = undefined
+    const chunks = this.#durable.splice(0)
+    if (chunks.length > 0) void this.#indexing.run(() => this.#addToIndex(chunks))
+    return this.#indexing.settled()
+  }
+
   async #addToIndex(chunks: readonly RecentChunk[]): Promise<void> {
     try {
       await this.#databases.index.add(chunks, () => this.#recent.remove(chunks))
@@ -308,7 +340,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     signal?.throwIfAborted()
     lease?.protect(digests)
     const isDeleting = digests.map((digest) => this.#deleting.has(digestKey(digest)))
-    const found = await this.#lookups.findAll(digests)
+    const found = this.#locateNow(digests) ?? (await this.#lookups.findAll(digests))
     const present = found.map((at, i) => at !== undefined && !isDeleting[i])
     if (lease !== undefined) lease.unprotect(digests.filter((_, i) => !present[i]))
     return present
@@ -325,11 +357,12 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async get(digest: Digest, options: AbortOptions = {}): Promise<StoredChunk | undefined> {
     options.signal?.throwIfAborted()
-    const at = await this.#lookups.find(digest)
+    const [at] = this.#locateNow([digest]) ?? (await this.#lookups.findAll([digest]))
     if (at === undefined) return undefined
     const read = await this.#stalls.track(this.#reads.read(digest, at))
     if (read === undefined) return undefined
     if ('bytes' in read) return { kind: read.at.kind, bytes: read.bytes }
+    await this.#indexDurable()
     await this.#databases.index.quarantine(digest, read.at, read.reason)
     this.#reportDamage(digest, read.at, read.reason)
     throw new DpsError('DATA_LOSS', `chunk ${digestHex(digest)} is damaged: ${read.reason}`, {
@@ -367,9 +400,9 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   /** Waits until everything put before is durable and indexed. */
   async #settle(options: AbortOptions = {}): Promise<void> {
-    if (this.#recent.size > 0) await this.barrier(options)
+    if (this.#recent.size > this.#durable.length) await this.barrier(options)
     else await this.#databases.readable()
-    await this.#indexing.settled()
+    await this.#indexDurable()
   }
 
   collect(
@@ -446,6 +479,7 @@ export class LevelChunkStore implements ChunkStore, Part {
         },
         options,
       )
+      this.#space.noteWrite()
       await this.#space.refillBallast()
       return reclaimed
     })
@@ -465,6 +499,26 @@ export class LevelChunkStore implements ChunkStore, Part {
     const totals = await this.#databases.index.totals()
     const { chunks, bytes } = this.#recent.totals
     return { chunks: totals.chunks + chunks, bytes: totals.bytes + bytes }
+  }
+
+  /** Like `#locateAll`, without waiting. Undefined if that isn't possible now. */
+  #locateNow(digests: readonly Digest[]): (Location | undefined)[] | undefined {
+    if (!this.#databases.isHealthy) return undefined
+    const { index } = this.#databases
+    const located: (Location | undefined)[] = []
+    for (const digest of digests) {
+      const recent = this.#recent.get(digestKey(digest))
+      if (recent?.written !== undefined) return undefined
+      if (recent === undefined && !this.#quick.allows(digests.length - located.length))
+        return undefined
+      try {
+        located.push(recent?.at ?? this.#quick.run(() => index.findSync(digest)))
+      } catch {
+        // The other way reports the error.
+        return undefined
+      }
+    }
+    return located
   }
 
   /** Finds each chunk, first among the recent ones: their location is newer than the index's. */

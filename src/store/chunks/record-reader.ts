@@ -6,6 +6,7 @@ import { arePartsIntact, PART_BYTES } from './checksums.js'
 import type { PartOfChunk } from './chunk-store.js'
 import type { Databases } from './databases.js'
 import type { Location } from './keys.js'
+import type { QuickReads } from './quick-reads.js'
 
 /**
  * Enough to keep the disk and two cores busy, and few enough to bound memory: 8 x 4 MiB at most.
@@ -13,6 +14,8 @@ import type { Location } from './keys.js'
 const READS_MAX = 8
 /** Small records are read together, in few calls of LevelDB: 128 x 64 KiB at most. */
 const SMALL_READS_MAX = 128
+/** Larger records are always read in the thread pool. */
+const QUICK_BYTES_MAX = 16 * 1024
 
 export interface Damaged {
   at: Location
@@ -24,6 +27,7 @@ export type ReadResult = { at: Location; bytes: Uint8Array } | Damaged
 export class RecordReader {
   readonly #databases: Databases
   readonly #locate: (digest: Digest) => Promise<Location | undefined>
+  readonly #quick: QuickReads
   readonly #reads = new Limit(READS_MAX)
   readonly #smallReads = new Limit(SMALL_READS_MAX)
 
@@ -31,8 +35,13 @@ export class RecordReader {
    * @param locate finds the record again when it is not where it was: a reclaim may have moved
    * it.
    */
-  constructor(databases: Databases, locate: (digest: Digest) => Promise<Location | undefined>) {
+  constructor(
+    databases: Databases,
+    quick: QuickReads,
+    locate: (digest: Digest) => Promise<Location | undefined>,
+  ) {
     this.#databases = databases
+    this.#quick = quick
     this.#locate = locate
   }
 
@@ -85,7 +94,11 @@ export class RecordReader {
       const whole = { offset: 0, length: at.sizeBytes }
       const direct = at.sizeBytes < PART_BYTES ? undefined : await this.readPart(digest, at, whole)
       if (direct !== undefined) return { at, bytes: direct }
-      const bytes = await this.#databases.log.read(digest, at)
+      const { log } = this.#databases
+      const isQuick = at.sizeBytes <= QUICK_BYTES_MAX && this.#quick.allows(1)
+      const bytes = isQuick
+        ? this.#quick.run(() => log.readSync(digest, at))
+        : await log.read(digest, at)
       if (bytes === undefined) return { at, reason: 'its record is missing' }
       if (bytes.length !== at.sizeBytes) {
         return { at, reason: `its record has ${bytes.length} bytes instead of ${at.sizeBytes}` }

@@ -33,6 +33,8 @@ export const TIGHT_BYTES = 16 * 1024 * 1024
 const CHECK_EVERY_BYTES = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 500
 const USED_EVERY_MS = 2000
+/** Databases that were not written for this long have ended their compactions, so their size is measured only this often. */
+const USED_IDLE_MS = 60_000
 
 export interface DiskSpaceInit {
   path: string
@@ -48,6 +50,7 @@ export class DiskSpace {
   #checkedAtMs = Number.NEGATIVE_INFINITY
   #sinceCheckBytes = 0
   #used: { atMs: number; bytes: Promise<number> } | undefined
+  #writtenAtMs = performance.now()
   #ballast: NodeJS.Timeout | undefined
   #writing: Promise<void> = Promise.resolve()
   #stopped = false
@@ -68,6 +71,7 @@ export class DiskSpace {
    */
   async checkSpace(bytes: number, storedBytes: () => Promise<number>): Promise<void> {
     const { capacityBytes } = this.#init
+    this.noteWrite()
     const used = capacityBytes === 0 ? 0 : await storedBytes()
     if (capacityBytes > 0 && used + bytes > capacityBytes) {
       throw new DiskFullError(`the store is full: ${used} of ${capacityBytes} bytes are used`, {
@@ -108,10 +112,16 @@ export class DiskSpace {
     return this.#freeBytes
   }
 
-  /** Size of the files in these directories. The value may be two seconds old. */
+  /** Call it when the files may have changed their size. `checkSpace` does it too. */
+  noteWrite(): void {
+    this.#writtenAtMs = performance.now()
+  }
+
+  /** Size of the files in these directories. The value may be two seconds old, or a minute if nothing is written. */
   async usedBytes(directories: readonly string[]): Promise<number> {
     const now = performance.now()
-    if (this.#used === undefined || now - this.#used.atMs > USED_EVERY_MS) {
+    const everyMs = now - this.#writtenAtMs > USED_IDLE_MS ? USED_IDLE_MS : USED_EVERY_MS
+    if (this.#used === undefined || now - this.#used.atMs > everyMs) {
       const sizes = directories.map((name) => directoryBytes(join(this.#init.path, name)))
       const bytes = Promise.all(sizes).then((all) => all.reduce((sum, each) => sum + each, 0))
       this.#used = { atMs: now, bytes }

@@ -119,12 +119,16 @@ export class Disks implements Part {
     this.#rootStalls = new StallWatch({ path: root, hangAfterMs: init.hangAfterMs })
     this.chunks = new JoinedChunkStore(this.#sequence, systemRandom, init.runBytes)
     if (components.metrics !== undefined) storeMetrics(components.metrics, this.chunks)
+    let sequence = 0
     const check = async () => {
       await this.#changing.run(() => this.#check())
+      const hasTrouble = this.#disks.some(({ opened, looking }) => !opened || looking !== undefined)
+      if (hasTrouble || sequence !== this.#sequence.next) this.#watcher.noteChange()
+      sequence = this.#sequence.next
       return init.checkMs ?? CHECK_MS
     }
     const context = { ...systemTime, log: components.log }
-    this.#watcher = new PacedWorker(context, check, { name: 'disk-check' })
+    this.#watcher = new PacedWorker(context, check, { name: 'disk-check', slowsWhenIdle: true })
   }
 
   /** @throws the error of the first disk if none can be opened */
@@ -379,6 +383,7 @@ export class Disks implements Part {
           reserveBytes,
           repair,
           capacityBytes: isOwn(listed) ? capacityBytes : (listed.capacityBytes ?? 0),
+          isOwn: isOwn(listed),
           sequence: this.#sequence,
         },
       )

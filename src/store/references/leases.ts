@@ -8,6 +8,7 @@ import { type Digest, digestHex, digestKey } from '../../content/index.js'
 import type { ChunkInfo } from '../chunks/chunk-store.js'
 import type { Lease } from '../lease.js'
 import type { MetaDb } from './meta.js'
+import type { SequenceRange } from './uncollected.js'
 
 interface Row {
   purpose: string
@@ -57,14 +58,16 @@ export class Leases {
         digests.push(new Uint8Array(Buffer.from(key.slice(id.length + 1), 'hex')))
       }
       lease.restore(digests)
+      lease.hasRow = true
       if (row.endSequence === undefined) await this.#save(lease)
     }
   }
 
-  async open({ ttlMs, purpose, subject = '', isOptional = false }: LeaseInit): Promise<Lease> {
+  async open({ ttlMs, purpose, subject = '', isOptional, isVolatile }: LeaseInit): Promise<Lease> {
     const startSequence = this.#nextSequence()
     const expiresAt = this.#clock.now() + ttlMs
     const lease = this.#hold(randomUUID(), { purpose, subject, startSequence, expiresAt, ttlMs })
+    if (isVolatile) return lease
     await this.#save(lease).catch((error) => {
       if (isOptional && error instanceof DiskFullError) return
       this.#held.delete(lease.id)
@@ -92,11 +95,13 @@ export class Leases {
   // Not synced: the row matters only after a crash of the process. A power cut that loses it also
   // loses the unsynced chunks that it protects.
   #save(lease: HeldLease): Promise<void> {
+    lease.hasRow = true
     return this.#rows.put(lease.id, JSON.stringify(lease.row))
   }
 
   async #flush(lease: HeldLease): Promise<void> {
     const digests = lease.takeUnsaved()
+    lease.hasRow = true
     await this.#meta.batch(
       [
         {
@@ -119,7 +124,7 @@ export class Leases {
   async #release(lease: HeldLease): Promise<void> {
     if (!this.#held.delete(lease.id)) return
     if (this.#sweeps > 0) this.#endedDuringSweep.push(lease)
-    await this.#rows.del(lease.id)
+    if (lease.hasRow) await this.#rows.del(lease.id)
     if (lease.saved) await this.#digests.clear({ gte: `${lease.id}:`, lt: `${lease.id};` })
   }
 
@@ -137,7 +142,7 @@ export class Leases {
       const usedAt = row.expiresAt - row.ttlMs
       if (isWrongDate(usedAt, now)) {
         row.expiresAt = now + row.ttlMs
-        await this.#save(lease)
+        if (lease.hasRow) await this.#save(lease)
       } else if (row.expiresAt <= confirmedNow(this.#clock, usedAt)) await this.#release(lease)
     }
   }
@@ -150,6 +155,14 @@ export class Leases {
   endSweep(): void {
     this.#sweeps--
     if (this.#sweeps === 0) this.#endedDuringSweep = []
+  }
+
+  /** Whether a lease protects chunks of this range because of the time at which they were stored. */
+  overlap({ from, to }: SequenceRange): boolean {
+    return [...this.#held.values(), ...this.#endedDuringSweep].some(
+      ({ row: { startSequence, endSequence = Number.POSITIVE_INFINITY } }) =>
+        startSequence < to && endSequence > from,
+    )
   }
 
   /** Returns a lease that protects the chunk, if there is one. */
@@ -165,6 +178,8 @@ export interface LeaseInit {
   subject?: string
   /** True if the lease need not outlive the process, so that a full disk is no error. */
   isOptional?: boolean
+  /** True if the lease ends with the process. It is then not written to the disk. */
+  isVolatile?: boolean
 }
 
 interface LeaseOwner {
@@ -180,6 +195,8 @@ class HeldLease implements Lease {
   readonly #owner: LeaseOwner
   readonly #protected = new Set<string>()
   readonly #unsaved = new Map<string, Digest>()
+  /** False while the lease is only in memory. */
+  hasRow = false
   /** True when the database has digests of this lease. */
   saved = false
 

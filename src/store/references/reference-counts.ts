@@ -183,17 +183,24 @@ export class ReferenceCounts {
     const unreadable: DpsError[] = []
     const done: string[] = []
     const deltas = new Map<string, { delta: number; manifestDelta: number }>()
-    let looked = 0
     let bytes = 0
-    for (const [i, [digest]] of rows.entries()) {
+    const looked = rows.filter((_, i) => {
       bytes += infos[i]?.sizeBytes ?? 0
-      if (looked > 0 && bytes > ROUND_MANIFEST_BYTES_MAX) break
-      looked++
+      return i === 0 || bytes <= ROUND_MANIFEST_BYTES_MAX
+    })
+    // All at once, so that they share calls of the database.
+    const manifests = await Promise.all(
+      looked.map(([digest]) => {
+        const entry = entries.get(digestKey(digest))!
+        return isWanted(entry) === entry.expanded ? undefined : this.#children(digest)
+      }),
+    )
+    for (const [i, [digest]] of looked.entries()) {
       const key = digestKey(digest)
       const entry = entries.get(key)!
       const wanted = isWanted(entry)
-      if (wanted !== entry.expanded) {
-        const children = await this.#children(digest)
+      const children = manifests[i]
+      if (children !== undefined) {
         if (children instanceof DpsError) {
           if (wanted) {
             unreadable.push(children)
@@ -227,7 +234,7 @@ export class ReferenceCounts {
     }
     const newWork = await this.#write(entries, touched, done)
     const released = [...deltas.values()].some(({ delta }) => delta < 0)
-    return { last: rows[looked - 1]![0], newWork, released, unreadable }
+    return { last: looked.at(-1)![0], newWork, released, unreadable }
   }
 
   async #write(

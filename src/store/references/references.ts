@@ -12,6 +12,7 @@ import {
   EARLIEST_MS,
   isWrongDate,
   type Part,
+  raceSignal,
   SerialQueue,
   systemClock,
 } from '../../base/index.js'
@@ -28,8 +29,18 @@ import type { PinOptions, PlaceOptions, ReleaseOptions, UnplaceOptions } from '.
 import { PublicContents } from './public-contents.js'
 import { Readers } from './readers.js'
 import { type MetaBatch, ReferenceCounts } from './reference-counts.js'
-import { type KeptRoot, type Pin, type PinRow, type Placement, Roots, rootDigest } from './roots.js'
+import {
+  isFile,
+  type KeptRoot,
+  type Pin,
+  type PinRow,
+  type Placement,
+  Roots,
+  rootDigest,
+} from './roots.js'
+import { RunningCount } from './running-count.js'
 import type { Sweep } from './sweep.js'
+import { Uncollected } from './uncollected.js'
 
 export interface ReferencesComponents {
   meta: MetaDb
@@ -60,6 +71,7 @@ export class References implements Part {
   readonly #roots: Roots
   readonly #public: PublicContents
   readonly #flags: ReturnType<typeof flagsOf>
+  readonly uncollected: Uncollected
   readonly #leases: Leases
   readonly #counts: ReferenceCounts
   /** Number of root changes so far. The next field is the last change that the counts include. */
@@ -77,6 +89,7 @@ export class References implements Part {
   // When a reader ends, its content must be counted again.
   readonly #readers = new Readers(() => this.#changes++)
   readonly #newReferences = new Set<string>()
+  readonly #placedFiles = new RunningCount(this.#changing, () => this.#roots.countPlaced())
   #sweeps = 0
 
   constructor(
@@ -92,6 +105,7 @@ export class References implements Part {
     this.#flags = flagsOf(meta)
     this.incomplete = new IncompleteContents(meta)
     this.#leases = new Leases(meta, clock, () => store.nextSequence)
+    this.uncollected = new Uncollected(() => store.nextSequence)
     this.#public = new PublicContents(meta, store, {
       areRoots: (digests) => roots.arePublic(digests),
       roots: () => roots.allPublic(),
@@ -269,7 +283,9 @@ export class References implements Part {
         if (isComplete === true) this.incomplete.delete(batch, cid)
         if (isComplete === false) this.incomplete.put(batch, cid)
       }
-      await this.#write(cids, put, { changesPublic })
+      const added = countDistinct(cids, (i) => !isSegment && !isFile(before[i]))
+      const removed = countDistinct(cids, (i) => isSegment && isFile(before[i]))
+      await this.#placedFiles.change(added - removed, this.#write(cids, put, { changesPublic }))
       return { werePublic }
     })
   }
@@ -289,7 +305,8 @@ export class References implements Part {
         this.incomplete.delete(batch, cid)
         if (former !== undefined && wasPlaced.has(cid)) this.#roots.former.put(batch, cid, former)
       }
-      await this.#write(cids, remove, { changesPublic })
+      const removed = countDistinct(cids, (i) => isFile(before[i]))
+      await this.#placedFiles.change(-removed, this.#write(cids, remove, { changesPublic }))
     })
   }
 
@@ -384,9 +401,13 @@ export class References implements Part {
     )
   }
 
-  /** Counts the contents that are pinned or placed here. A content that is both counts once. */
-  countKeptRoots(options: AbortOptions = {}): Promise<number> {
-    return this.#roots.countKept(options)
+  /**
+   * Counts the files that are pinned or placed here, without segments. A file that is both counts once. Only the first call
+   * reads all placements.
+   */
+  async countKeptRoots(options: AbortOptions = {}): Promise<number> {
+    const placed = await raceSignal(this.#placedFiles.get(), options.signal)
+    return placed + (await this.#roots.countOnlyPinned(options))
   }
 
   /** Forbids freeing any chunk until the returned function is called. */
@@ -518,6 +539,7 @@ export class References implements Part {
     // pin is counted.
     const firstNewSequence = this.#store.nextSequence
     const changes = this.#changes
+    const forget = this.uncollected.beginSweep((range) => this.#leases.overlap(range))
     return {
       mayFree: (chunk) =>
         chunk.sequence < firstNewSequence &&
@@ -532,6 +554,9 @@ export class References implements Part {
         !this.#newReferences.has(digestKey(chunk.digest)) &&
         this.#leases.leaseOf(chunk) === undefined,
       leaseOf: (chunk) => this.#leases.leaseOf(chunk),
+      collected: () => {
+        if (this.#keepers.areNone) forget()
+      },
       end: () => {
         this.#sweeps--
         this.#leases.endSweep()
@@ -552,4 +577,9 @@ const PLACED_BY = 'placed-by'
 
 function flagsOf(meta: MetaDb) {
   return meta.sublevel<string, string>('refs-flags', { keyEncoding: 'utf8', valueEncoding: 'utf8' })
+}
+
+function countDistinct(cids: readonly CID[], isCounted: (at: number) => boolean): number {
+  const counted = cids.filter((_, i) => isCounted(i))
+  return new Set(counted.map(({ bytes }) => Buffer.from(bytes).toString('latin1'))).size
 }

@@ -142,14 +142,13 @@ export class Roots {
     }
   }
 
-  /** Counts the files that are pinned or placed here, without segments. A file that is both counts once. */
-  async countKept(options: AbortOptions): Promise<number> {
+  /** Counts the pinned contents that {@link countPlaced} leaves out. */
+  async countOnlyPinned(options: AbortOptions): Promise<number> {
     let kept = 0
-    for await (const placed of this.#countPlaced(options)) kept += placed
     let pinned: CID[] = []
     const countPinned = async () => {
       const placed = await this.placements(pinned)
-      kept += placed.filter((placement) => placement?.isSegment ?? true).length
+      kept += placed.filter((placement) => !isFile(placement)).length
       pinned = []
     }
     for await (const { cid } of this.pins(options)) {
@@ -160,14 +159,14 @@ export class Roots {
     return kept
   }
 
-  /** Counts the placed contents page by page, because there may be a million. */
-  async *#countPlaced({ signal }: AbortOptions): AsyncGenerator<number> {
+  /** Counts the files that are placed here at the time of the call, without segments. Reads all placements. */
+  async countPlaced(): Promise<number> {
     const rows = this.#placed.values()
     try {
-      for (let page = await rows.nextv(COUNTED_TOGETHER); page.length > 0; ) {
-        signal?.throwIfAborted()
-        yield page.filter((row) => !placementOf(row).isSegment).length
-        page = await rows.nextv(COUNTED_TOGETHER)
+      for (let count = 0; ; ) {
+        const page = await rows.nextv(COUNTED_TOGETHER)
+        if (page.length === 0) return count
+        count += page.filter((row) => isFile(placementOf(row))).length
       }
     } finally {
       await rows.close()
@@ -266,6 +265,10 @@ export class Roots {
     for await (const { cid, isPublic } of this.placed()) if (isPublic) yield rootDigest(cid)
     for await (const cids of this.shared()) yield* cids.map(rootDigest)
   }
+}
+
+export function isFile(placement: Placement | undefined): boolean {
+  return placement?.isSegment === false
 }
 
 export function rootDigest(cid: CID): RootDigest {

@@ -18,5 +18,7 @@ export interface Sweep {
   mayFree(chunk: ChunkInfo): boolean
   /** Returns the lease that protects the chunk, if there is one. */
   leaseOf(chunk: ChunkInfo): Lease | undefined
+  /** Call it when all garbage that this sweep may free has been freed. */
+  collected(): void
   end(): void
 }

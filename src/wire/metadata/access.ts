@@ -11,6 +11,7 @@ export interface UserRecord {
   id: number
   passwordIndex: number
   passkeys: Passkey[]
+  issuers: string[]
 }
 
 export namespace UserRecord {
@@ -62,6 +63,13 @@ export namespace UserRecord {
           }
         }
 
+        if (obj.issuers != null && obj.issuers.length > 0) {
+          for (const value of obj.issuers) {
+            w.uint32(98)
+            w.string(value)
+          }
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -72,7 +80,8 @@ export namespace UserRecord {
           createdAtMs: 0,
           id: 0,
           passwordIndex: 0,
-          passkeys: []
+          passkeys: [],
+          issuers: []
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -121,6 +130,14 @@ export namespace UserRecord {
               }))
               break
             }
+            case 12: {
+              if (opts.limits?.issuers != null && obj.issuers.length === opts.limits.issuers) {
+                throw new MaxLengthError('Decode error - repeated field "issuers" had too many elements')
+              }
+
+              obj.issuers.push(reader.string())
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -132,7 +149,8 @@ export namespace UserRecord {
       }, function * (reader, length, prefix, opts = {}) {
         const obj = {
           paths: 0,
-          passkeys: 0
+          passkeys: 0,
+          issuers: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -206,6 +224,21 @@ export namespace UserRecord {
               }
 
               obj.passkeys++
+
+              break
+            }
+            case 12: {
+              if (opts.limits?.issuers != null && obj.issuers === opts.limits.issuers) {
+                throw new MaxLengthError('Streaming decode error - repeated field "issuers" had too many elements')
+              }
+
+              yield {
+                field: `${prefix}.issuers[]`,
+                index: obj.issuers,
+                value: reader.string()
+              }
+
+              obj.issuers++
 
               break
             }
@@ -284,6 +317,24 @@ export namespace UserRecord {
     index: number
   }
 
+  export interface UserRecordPasskeysNameFieldEvent {
+    field: '$.passkeys[].name'
+    value: string
+    index: number
+  }
+
+  export interface UserRecordPasskeysCreatedAtMsFieldEvent {
+    field: '$.passkeys[].createdAtMs'
+    value: number
+    index: number
+  }
+
+  export interface UserRecordIssuersFieldEvent {
+    field: '$.issuers[]'
+    index: number
+    value: string
+  }
+
   export function encode (obj: Partial<UserRecord>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, UserRecord.codec())
   }
@@ -292,7 +343,7 @@ export namespace UserRecord {
     return decodeMessage(buf, UserRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<UserRecord>): Generator<UserRecordRoleFieldEvent | UserRecordPathsFieldEvent | UserRecordPasswordSaltFieldEvent | UserRecordPasswordHashFieldEvent | UserRecordPasswordLog2NFieldEvent | UserRecordPasswordRFieldEvent | UserRecordPasswordPFieldEvent | UserRecordCreatedAtMsFieldEvent | UserRecordIdFieldEvent | UserRecordPasswordIndexFieldEvent | UserRecordPasskeysIdFieldEvent | UserRecordPasskeysPublicKeyFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<UserRecord>): Generator<UserRecordRoleFieldEvent | UserRecordPathsFieldEvent | UserRecordPasswordSaltFieldEvent | UserRecordPasswordHashFieldEvent | UserRecordPasswordLog2NFieldEvent | UserRecordPasswordRFieldEvent | UserRecordPasswordPFieldEvent | UserRecordCreatedAtMsFieldEvent | UserRecordIdFieldEvent | UserRecordPasswordIndexFieldEvent | UserRecordPasskeysIdFieldEvent | UserRecordPasskeysPublicKeyFieldEvent | UserRecordPasskeysNameFieldEvent | UserRecordPasskeysCreatedAtMsFieldEvent | UserRecordIssuersFieldEvent> {
     return streamMessage(buf, UserRecord.codec(), opts)
   }
 }
@@ -300,6 +351,8 @@ export namespace UserRecord {
 export interface Passkey {
   id: Uint8Array<ArrayBuffer>
   publicKey: Uint8Array<ArrayBuffer>
+  name: string
+  createdAtMs: number
 }
 
 export namespace Passkey {
@@ -322,13 +375,25 @@ export namespace Passkey {
           w.bytes(obj.publicKey)
         }
 
+        if ((obj.name != null && obj.name !== '')) {
+          w.uint32(26)
+          w.string(obj.name)
+        }
+
+        if ((obj.createdAtMs != null && obj.createdAtMs !== 0)) {
+          w.uint32(32)
+          w.uint64Number(obj.createdAtMs)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
           id: uint8ArrayAlloc(0),
-          publicKey: uint8ArrayAlloc(0)
+          publicKey: uint8ArrayAlloc(0),
+          name: '',
+          createdAtMs: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -343,6 +408,14 @@ export namespace Passkey {
             }
             case 2: {
               obj.publicKey = reader.bytes()
+              break
+            }
+            case 3: {
+              obj.name = reader.string()
+              break
+            }
+            case 4: {
+              obj.createdAtMs = reader.uint64Number()
               break
             }
             default: {
@@ -374,6 +447,20 @@ export namespace Passkey {
               }
               break
             }
+            case 3: {
+              yield {
+                field: `${prefix}.name`,
+                value: reader.string()
+              }
+              break
+            }
+            case 4: {
+              yield {
+                field: `${prefix}.createdAtMs`,
+                value: reader.uint64Number()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -396,6 +483,16 @@ export namespace Passkey {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface PasskeyNameFieldEvent {
+    field: '$.name'
+    value: string
+  }
+
+  export interface PasskeyCreatedAtMsFieldEvent {
+    field: '$.createdAtMs'
+    value: number
+  }
+
   export function encode (obj: Partial<Passkey>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, Passkey.codec())
   }
@@ -404,7 +501,7 @@ export namespace Passkey {
     return decodeMessage(buf, Passkey.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Passkey>): Generator<PasskeyIdFieldEvent | PasskeyPublicKeyFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<Passkey>): Generator<PasskeyIdFieldEvent | PasskeyPublicKeyFieldEvent | PasskeyNameFieldEvent | PasskeyCreatedAtMsFieldEvent> {
     return streamMessage(buf, Passkey.codec(), opts)
   }
 }
@@ -602,6 +699,12 @@ export interface TokenRecord {
   share: number
   parent: string
   password?: PasswordHash
+  issuer: string
+  folderId?: number
+  limitBytes?: number
+  limitFiles?: number
+  usedBytes?: number
+  usedFiles?: number
 }
 
 export namespace TokenRecord {
@@ -671,6 +774,36 @@ export namespace TokenRecord {
           PasswordHash.codec().encode(obj.password, w)
         }
 
+        if ((obj.issuer != null && obj.issuer !== '')) {
+          w.uint32(122)
+          w.string(obj.issuer)
+        }
+
+        if (obj.folderId != null) {
+          w.uint32(152)
+          w.uint64Number(obj.folderId)
+        }
+
+        if (obj.limitBytes != null) {
+          w.uint32(192)
+          w.uint64Number(obj.limitBytes)
+        }
+
+        if (obj.limitFiles != null) {
+          w.uint32(200)
+          w.uint64Number(obj.limitFiles)
+        }
+
+        if (obj.usedBytes != null) {
+          w.uint32(208)
+          w.uint64Number(obj.usedBytes)
+        }
+
+        if (obj.usedFiles != null) {
+          w.uint32(216)
+          w.uint64Number(obj.usedFiles)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -685,7 +818,8 @@ export namespace TokenRecord {
           createdAtMs: 0,
           expiresAtMs: 0,
           share: 0,
-          parent: ''
+          parent: '',
+          issuer: ''
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -742,6 +876,30 @@ export namespace TokenRecord {
               obj.password = PasswordHash.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.password
               })
+              break
+            }
+            case 15: {
+              obj.issuer = reader.string()
+              break
+            }
+            case 19: {
+              obj.folderId = reader.uint64Number()
+              break
+            }
+            case 24: {
+              obj.limitBytes = reader.uint64Number()
+              break
+            }
+            case 25: {
+              obj.limitFiles = reader.uint64Number()
+              break
+            }
+            case 26: {
+              obj.usedBytes = reader.uint64Number()
+              break
+            }
+            case 27: {
+              obj.usedFiles = reader.uint64Number()
               break
             }
             default: {
@@ -848,6 +1006,48 @@ export namespace TokenRecord {
 
               break
             }
+            case 15: {
+              yield {
+                field: `${prefix}.issuer`,
+                value: reader.string()
+              }
+              break
+            }
+            case 19: {
+              yield {
+                field: `${prefix}.folderId`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 24: {
+              yield {
+                field: `${prefix}.limitBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 25: {
+              yield {
+                field: `${prefix}.limitFiles`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 26: {
+              yield {
+                field: `${prefix}.usedBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 27: {
+              yield {
+                field: `${prefix}.usedFiles`,
+                value: reader.uint64Number()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -936,6 +1136,36 @@ export namespace TokenRecord {
     value: number
   }
 
+  export interface TokenRecordIssuerFieldEvent {
+    field: '$.issuer'
+    value: string
+  }
+
+  export interface TokenRecordFolderIdFieldEvent {
+    field: '$.folderId'
+    value: number
+  }
+
+  export interface TokenRecordLimitBytesFieldEvent {
+    field: '$.limitBytes'
+    value: number
+  }
+
+  export interface TokenRecordLimitFilesFieldEvent {
+    field: '$.limitFiles'
+    value: number
+  }
+
+  export interface TokenRecordUsedBytesFieldEvent {
+    field: '$.usedBytes'
+    value: number
+  }
+
+  export interface TokenRecordUsedFilesFieldEvent {
+    field: '$.usedFiles'
+    value: number
+  }
+
   export function encode (obj: Partial<TokenRecord>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, TokenRecord.codec())
   }
@@ -944,7 +1174,7 @@ export namespace TokenRecord {
     return decodeMessage(buf, TokenRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<TokenRecord>): Generator<TokenRecordSecretHashFieldEvent | TokenRecordUserFieldEvent | TokenRecordUserIdFieldEvent | TokenRecordLabelFieldEvent | TokenRecordRoleFieldEvent | TokenRecordPathsFieldEvent | TokenRecordCreatedAtMsFieldEvent | TokenRecordExpiresAtMsFieldEvent | TokenRecordShareFieldEvent | TokenRecordParentFieldEvent | TokenRecordPasswordSaltFieldEvent | TokenRecordPasswordHashFieldEvent | TokenRecordPasswordLog2NFieldEvent | TokenRecordPasswordRFieldEvent | TokenRecordPasswordPFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<TokenRecord>): Generator<TokenRecordSecretHashFieldEvent | TokenRecordUserFieldEvent | TokenRecordUserIdFieldEvent | TokenRecordLabelFieldEvent | TokenRecordRoleFieldEvent | TokenRecordPathsFieldEvent | TokenRecordCreatedAtMsFieldEvent | TokenRecordExpiresAtMsFieldEvent | TokenRecordShareFieldEvent | TokenRecordParentFieldEvent | TokenRecordPasswordSaltFieldEvent | TokenRecordPasswordHashFieldEvent | TokenRecordPasswordLog2NFieldEvent | TokenRecordPasswordRFieldEvent | TokenRecordPasswordPFieldEvent | TokenRecordIssuerFieldEvent | TokenRecordFolderIdFieldEvent | TokenRecordLimitBytesFieldEvent | TokenRecordLimitFilesFieldEvent | TokenRecordUsedBytesFieldEvent | TokenRecordUsedFilesFieldEvent> {
     return streamMessage(buf, TokenRecord.codec(), opts)
   }
 }
@@ -1091,6 +1321,8 @@ export interface SetUser {
   paths: string[]
   password?: PasswordHash
   passkey?: Passkey
+  keptLogin: string
+  removedPasskey: Uint8Array<ArrayBuffer>
 }
 
 export namespace SetUser {
@@ -1135,6 +1367,16 @@ export namespace SetUser {
           Passkey.codec().encode(obj.passkey, w)
         }
 
+        if ((obj.keptLogin != null && obj.keptLogin !== '')) {
+          w.uint32(58)
+          w.string(obj.keptLogin)
+        }
+
+        if ((obj.removedPasskey != null && obj.removedPasskey.byteLength > 0)) {
+          w.uint32(66)
+          w.bytes(obj.removedPasskey)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -1143,7 +1385,9 @@ export namespace SetUser {
           name: '',
           isNew: false,
           role: 0,
-          paths: []
+          paths: [],
+          keptLogin: '',
+          removedPasskey: uint8ArrayAlloc(0)
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -1182,6 +1426,14 @@ export namespace SetUser {
               obj.passkey = Passkey.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.passkey
               })
+              break
+            }
+            case 7: {
+              obj.keptLogin = reader.string()
+              break
+            }
+            case 8: {
+              obj.removedPasskey = reader.bytes()
               break
             }
             default: {
@@ -1253,6 +1505,20 @@ export namespace SetUser {
 
               break
             }
+            case 7: {
+              yield {
+                field: `${prefix}.keptLogin`,
+                value: reader.string()
+              }
+              break
+            }
+            case 8: {
+              yield {
+                field: `${prefix}.removedPasskey`,
+                value: reader.bytes()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1321,6 +1587,26 @@ export namespace SetUser {
     value: Uint8Array<ArrayBuffer>
   }
 
+  export interface SetUserPasskeyNameFieldEvent {
+    field: '$.passkey.name'
+    value: string
+  }
+
+  export interface SetUserPasskeyCreatedAtMsFieldEvent {
+    field: '$.passkey.createdAtMs'
+    value: number
+  }
+
+  export interface SetUserKeptLoginFieldEvent {
+    field: '$.keptLogin'
+    value: string
+  }
+
+  export interface SetUserRemovedPasskeyFieldEvent {
+    field: '$.removedPasskey'
+    value: Uint8Array<ArrayBuffer>
+  }
+
   export function encode (obj: Partial<SetUser>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, SetUser.codec())
   }
@@ -1329,7 +1615,7 @@ export namespace SetUser {
     return decodeMessage(buf, SetUser.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SetUser>): Generator<SetUserNameFieldEvent | SetUserIsNewFieldEvent | SetUserRoleFieldEvent | SetUserPathsFieldEvent | SetUserPasswordSaltFieldEvent | SetUserPasswordHashFieldEvent | SetUserPasswordLog2NFieldEvent | SetUserPasswordRFieldEvent | SetUserPasswordPFieldEvent | SetUserPasskeyIdFieldEvent | SetUserPasskeyPublicKeyFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SetUser>): Generator<SetUserNameFieldEvent | SetUserIsNewFieldEvent | SetUserRoleFieldEvent | SetUserPathsFieldEvent | SetUserPasswordSaltFieldEvent | SetUserPasswordHashFieldEvent | SetUserPasswordLog2NFieldEvent | SetUserPasswordRFieldEvent | SetUserPasswordPFieldEvent | SetUserPasskeyIdFieldEvent | SetUserPasskeyPublicKeyFieldEvent | SetUserPasskeyNameFieldEvent | SetUserPasskeyCreatedAtMsFieldEvent | SetUserKeptLoginFieldEvent | SetUserRemovedPasskeyFieldEvent> {
     return streamMessage(buf, SetUser.codec(), opts)
   }
 }
@@ -1434,6 +1720,8 @@ export interface CreateToken {
   share: number
   parent: string
   password?: PasswordHash
+  limitBytes?: number
+  limitFiles?: number
 }
 
 export namespace CreateToken {
@@ -1496,6 +1784,16 @@ export namespace CreateToken {
         if (obj.password != null) {
           w.uint32(82)
           PasswordHash.codec().encode(obj.password, w)
+        }
+
+        if (obj.limitBytes != null) {
+          w.uint32(192)
+          w.uint64Number(obj.limitBytes)
+        }
+
+        if (obj.limitFiles != null) {
+          w.uint32(200)
+          w.uint64Number(obj.limitFiles)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -1564,6 +1862,14 @@ export namespace CreateToken {
               obj.password = PasswordHash.codec().decode(reader, reader.uint32(), {
                 limits: opts.limits?.password
               })
+              break
+            }
+            case 24: {
+              obj.limitBytes = reader.uint64Number()
+              break
+            }
+            case 25: {
+              obj.limitFiles = reader.uint64Number()
               break
             }
             default: {
@@ -1663,6 +1969,20 @@ export namespace CreateToken {
 
               break
             }
+            case 24: {
+              yield {
+                field: `${prefix}.limitBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 25: {
+              yield {
+                field: `${prefix}.limitFiles`,
+                value: reader.uint64Number()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1746,6 +2066,16 @@ export namespace CreateToken {
     value: number
   }
 
+  export interface CreateTokenLimitBytesFieldEvent {
+    field: '$.limitBytes'
+    value: number
+  }
+
+  export interface CreateTokenLimitFilesFieldEvent {
+    field: '$.limitFiles'
+    value: number
+  }
+
   export function encode (obj: Partial<CreateToken>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, CreateToken.codec())
   }
@@ -1754,7 +2084,7 @@ export namespace CreateToken {
     return decodeMessage(buf, CreateToken.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CreateToken>): Generator<CreateTokenIdFieldEvent | CreateTokenSecretHashFieldEvent | CreateTokenUserFieldEvent | CreateTokenLabelFieldEvent | CreateTokenRoleFieldEvent | CreateTokenPathsFieldEvent | CreateTokenTtlMsFieldEvent | CreateTokenShareFieldEvent | CreateTokenParentFieldEvent | CreateTokenPasswordSaltFieldEvent | CreateTokenPasswordHashFieldEvent | CreateTokenPasswordLog2NFieldEvent | CreateTokenPasswordRFieldEvent | CreateTokenPasswordPFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CreateToken>): Generator<CreateTokenIdFieldEvent | CreateTokenSecretHashFieldEvent | CreateTokenUserFieldEvent | CreateTokenLabelFieldEvent | CreateTokenRoleFieldEvent | CreateTokenPathsFieldEvent | CreateTokenTtlMsFieldEvent | CreateTokenShareFieldEvent | CreateTokenParentFieldEvent | CreateTokenPasswordSaltFieldEvent | CreateTokenPasswordHashFieldEvent | CreateTokenPasswordLog2NFieldEvent | CreateTokenPasswordRFieldEvent | CreateTokenPasswordPFieldEvent | CreateTokenLimitBytesFieldEvent | CreateTokenLimitFilesFieldEvent> {
     return streamMessage(buf, CreateToken.codec(), opts)
   }
 }
@@ -1984,6 +2314,7 @@ export interface CertificateAuthority {
   certificate: Uint8Array<ArrayBuffer>
   sealedKey: Uint8Array<ArrayBuffer>
   hosts: string[]
+  former: FormerAuthority[]
 }
 
 export namespace CertificateAuthority {
@@ -2018,6 +2349,13 @@ export namespace CertificateAuthority {
           }
         }
 
+        if (obj.former != null && obj.former.length > 0) {
+          for (const value of obj.former) {
+            w.uint32(42)
+            FormerAuthority.codec().encode(value, w)
+          }
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -2026,7 +2364,8 @@ export namespace CertificateAuthority {
           name: '',
           certificate: uint8ArrayAlloc(0),
           sealedKey: uint8ArrayAlloc(0),
-          hosts: []
+          hosts: [],
+          former: []
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -2055,6 +2394,16 @@ export namespace CertificateAuthority {
               obj.hosts.push(reader.string())
               break
             }
+            case 5: {
+              if (opts.limits?.former != null && obj.former.length === opts.limits.former) {
+                throw new MaxLengthError('Decode error - repeated field "former" had too many elements')
+              }
+
+              obj.former.push(FormerAuthority.codec().decode(reader, reader.uint32(), {
+                limits: opts.limits?.former$
+              }))
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -2065,7 +2414,8 @@ export namespace CertificateAuthority {
         return obj
       }, function * (reader, length, prefix, opts = {}) {
         const obj = {
-          hosts: 0
+          hosts: 0,
+          former: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -2110,6 +2460,24 @@ export namespace CertificateAuthority {
 
               break
             }
+            case 5: {
+              if (opts.limits?.former != null && obj.former === opts.limits.former) {
+                throw new MaxLengthError('Streaming decode error - repeated field "former" had too many elements')
+              }
+
+              for (const evt of FormerAuthority.codec().stream(reader, reader.uint32(), `${prefix}.former[]`, {
+                limits: opts.limits?.former$
+              })) {
+                yield {
+                  ...evt,
+                  index: obj.former
+                }
+              }
+
+              obj.former++
+
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -2143,6 +2511,18 @@ export namespace CertificateAuthority {
     value: string
   }
 
+  export interface CertificateAuthorityFormerNameFieldEvent {
+    field: '$.former[].name'
+    value: string
+    index: number
+  }
+
+  export interface CertificateAuthorityFormerFingerprintFieldEvent {
+    field: '$.former[].fingerprint'
+    value: string
+    index: number
+  }
+
   export function encode (obj: Partial<CertificateAuthority>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, CertificateAuthority.codec())
   }
@@ -2151,8 +2531,209 @@ export namespace CertificateAuthority {
     return decodeMessage(buf, CertificateAuthority.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CertificateAuthority>): Generator<CertificateAuthorityNameFieldEvent | CertificateAuthorityCertificateFieldEvent | CertificateAuthoritySealedKeyFieldEvent | CertificateAuthorityHostsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CertificateAuthority>): Generator<CertificateAuthorityNameFieldEvent | CertificateAuthorityCertificateFieldEvent | CertificateAuthoritySealedKeyFieldEvent | CertificateAuthorityHostsFieldEvent | CertificateAuthorityFormerNameFieldEvent | CertificateAuthorityFormerFingerprintFieldEvent> {
     return streamMessage(buf, CertificateAuthority.codec(), opts)
+  }
+}
+
+export interface FormerAuthority {
+  name: string
+  fingerprint: string
+}
+
+export namespace FormerAuthority {
+  let _codec: Codec<FormerAuthority>
+
+  export const codec = (): Codec<FormerAuthority> => {
+    if (_codec == null) {
+      _codec = message<FormerAuthority>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.name != null && obj.name !== '')) {
+          w.uint32(10)
+          w.string(obj.name)
+        }
+
+        if ((obj.fingerprint != null && obj.fingerprint !== '')) {
+          w.uint32(18)
+          w.string(obj.fingerprint)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          name: '',
+          fingerprint: ''
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.name = reader.string()
+              break
+            }
+            case 2: {
+              obj.fingerprint = reader.string()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.name`,
+                value: reader.string()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.fingerprint`,
+                value: reader.string()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface FormerAuthorityNameFieldEvent {
+    field: '$.name'
+    value: string
+  }
+
+  export interface FormerAuthorityFingerprintFieldEvent {
+    field: '$.fingerprint'
+    value: string
+  }
+
+  export function encode (obj: Partial<FormerAuthority>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, FormerAuthority.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<FormerAuthority>): FormerAuthority {
+    return decodeMessage(buf, FormerAuthority.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<FormerAuthority>): Generator<FormerAuthorityNameFieldEvent | FormerAuthorityFingerprintFieldEvent> {
+    return streamMessage(buf, FormerAuthority.codec(), opts)
+  }
+}
+
+export interface ResetUser {
+  name: string
+}
+
+export namespace ResetUser {
+  let _codec: Codec<ResetUser>
+
+  export const codec = (): Codec<ResetUser> => {
+    if (_codec == null) {
+      _codec = message<ResetUser>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.name != null && obj.name !== '')) {
+          w.uint32(10)
+          w.string(obj.name)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          name: ''
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.name = reader.string()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.name`,
+                value: reader.string()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface ResetUserNameFieldEvent {
+    field: '$.name'
+    value: string
+  }
+
+  export function encode (obj: Partial<ResetUser>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, ResetUser.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ResetUser>): ResetUser {
+    return decodeMessage(buf, ResetUser.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ResetUser>): Generator<ResetUserNameFieldEvent> {
+    return streamMessage(buf, ResetUser.codec(), opts)
   }
 }
 
@@ -2162,6 +2743,8 @@ export interface SetLink {
   share: number
   password?: PasswordHash
   withoutPassword: boolean
+  limitBytes?: number
+  limitFiles?: number
 }
 
 export namespace SetLink {
@@ -2197,6 +2780,16 @@ export namespace SetLink {
         if ((obj.withoutPassword != null && obj.withoutPassword !== false)) {
           w.uint32(40)
           w.bool(obj.withoutPassword)
+        }
+
+        if (obj.limitBytes != null) {
+          w.uint32(192)
+          w.uint64Number(obj.limitBytes)
+        }
+
+        if (obj.limitFiles != null) {
+          w.uint32(200)
+          w.uint64Number(obj.limitFiles)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -2235,6 +2828,14 @@ export namespace SetLink {
             }
             case 5: {
               obj.withoutPassword = reader.bool()
+              break
+            }
+            case 24: {
+              obj.limitBytes = reader.uint64Number()
+              break
+            }
+            case 25: {
+              obj.limitFiles = reader.uint64Number()
               break
             }
             default: {
@@ -2284,6 +2885,20 @@ export namespace SetLink {
               yield {
                 field: `${prefix}.withoutPassword`,
                 value: reader.bool()
+              }
+              break
+            }
+            case 24: {
+              yield {
+                field: `${prefix}.limitBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 25: {
+              yield {
+                field: `${prefix}.limitFiles`,
+                value: reader.uint64Number()
               }
               break
             }
@@ -2344,6 +2959,16 @@ export namespace SetLink {
     value: boolean
   }
 
+  export interface SetLinkLimitBytesFieldEvent {
+    field: '$.limitBytes'
+    value: number
+  }
+
+  export interface SetLinkLimitFilesFieldEvent {
+    field: '$.limitFiles'
+    value: number
+  }
+
   export function encode (obj: Partial<SetLink>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, SetLink.codec())
   }
@@ -2352,7 +2977,142 @@ export namespace SetLink {
     return decodeMessage(buf, SetLink.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SetLink>): Generator<SetLinkIdFieldEvent | SetLinkTtlMsFieldEvent | SetLinkShareFieldEvent | SetLinkPasswordSaltFieldEvent | SetLinkPasswordHashFieldEvent | SetLinkPasswordLog2NFieldEvent | SetLinkPasswordRFieldEvent | SetLinkPasswordPFieldEvent | SetLinkWithoutPasswordFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SetLink>): Generator<SetLinkIdFieldEvent | SetLinkTtlMsFieldEvent | SetLinkShareFieldEvent | SetLinkPasswordSaltFieldEvent | SetLinkPasswordHashFieldEvent | SetLinkPasswordLog2NFieldEvent | SetLinkPasswordRFieldEvent | SetLinkPasswordPFieldEvent | SetLinkWithoutPasswordFieldEvent | SetLinkLimitBytesFieldEvent | SetLinkLimitFilesFieldEvent> {
     return streamMessage(buf, SetLink.codec(), opts)
+  }
+}
+
+export interface CountGuestFile {
+  id: string
+  sizeBytes: number
+  isTakenBack: boolean
+}
+
+export namespace CountGuestFile {
+  let _codec: Codec<CountGuestFile>
+
+  export const codec = (): Codec<CountGuestFile> => {
+    if (_codec == null) {
+      _codec = message<CountGuestFile>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.id != null && obj.id !== '')) {
+          w.uint32(10)
+          w.string(obj.id)
+        }
+
+        if ((obj.sizeBytes != null && obj.sizeBytes !== 0)) {
+          w.uint32(16)
+          w.uint64Number(obj.sizeBytes)
+        }
+
+        if ((obj.isTakenBack != null && obj.isTakenBack !== false)) {
+          w.uint32(24)
+          w.bool(obj.isTakenBack)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          id: '',
+          sizeBytes: 0,
+          isTakenBack: false
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.id = reader.string()
+              break
+            }
+            case 2: {
+              obj.sizeBytes = reader.uint64Number()
+              break
+            }
+            case 3: {
+              obj.isTakenBack = reader.bool()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.id`,
+                value: reader.string()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.sizeBytes`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.isTakenBack`,
+                value: reader.bool()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface CountGuestFileIdFieldEvent {
+    field: '$.id'
+    value: string
+  }
+
+  export interface CountGuestFileSizeBytesFieldEvent {
+    field: '$.sizeBytes'
+    value: number
+  }
+
+  export interface CountGuestFileIsTakenBackFieldEvent {
+    field: '$.isTakenBack'
+    value: boolean
+  }
+
+  export function encode (obj: Partial<CountGuestFile>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, CountGuestFile.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CountGuestFile>): CountGuestFile {
+    return decodeMessage(buf, CountGuestFile.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CountGuestFile>): Generator<CountGuestFileIdFieldEvent | CountGuestFileSizeBytesFieldEvent | CountGuestFileIsTakenBackFieldEvent> {
+    return streamMessage(buf, CountGuestFile.codec(), opts)
   }
 }

@@ -8,6 +8,7 @@ export interface S3KeyRecord {
   path: string
   readOnly: boolean
   createdAtMs: number
+  issuer: string
 }
 
 export namespace S3KeyRecord {
@@ -40,6 +41,11 @@ export namespace S3KeyRecord {
           w.uint64Number(obj.createdAtMs)
         }
 
+        if ((obj.issuer != null && obj.issuer !== '')) {
+          w.uint32(42)
+          w.string(obj.issuer)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -48,7 +54,8 @@ export namespace S3KeyRecord {
           sealed: uint8ArrayAlloc(0),
           path: '',
           readOnly: false,
-          createdAtMs: 0
+          createdAtMs: 0,
+          issuer: ''
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -71,6 +78,10 @@ export namespace S3KeyRecord {
             }
             case 4: {
               obj.createdAtMs = reader.uint64Number()
+              break
+            }
+            case 5: {
+              obj.issuer = reader.string()
               break
             }
             default: {
@@ -116,6 +127,13 @@ export namespace S3KeyRecord {
               }
               break
             }
+            case 5: {
+              yield {
+                field: `${prefix}.issuer`,
+                value: reader.string()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -148,6 +166,11 @@ export namespace S3KeyRecord {
     value: number
   }
 
+  export interface S3KeyRecordIssuerFieldEvent {
+    field: '$.issuer'
+    value: string
+  }
+
   export function encode (obj: Partial<S3KeyRecord>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, S3KeyRecord.codec())
   }
@@ -156,7 +179,7 @@ export namespace S3KeyRecord {
     return decodeMessage(buf, S3KeyRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<S3KeyRecord>): Generator<S3KeyRecordSealedFieldEvent | S3KeyRecordPathFieldEvent | S3KeyRecordReadOnlyFieldEvent | S3KeyRecordCreatedAtMsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<S3KeyRecord>): Generator<S3KeyRecordSealedFieldEvent | S3KeyRecordPathFieldEvent | S3KeyRecordReadOnlyFieldEvent | S3KeyRecordCreatedAtMsFieldEvent | S3KeyRecordIssuerFieldEvent> {
     return streamMessage(buf, S3KeyRecord.codec(), opts)
   }
 }

@@ -19,6 +19,8 @@ export interface NodeRecord {
   isNameSet: boolean
   isZoneSet: boolean
   macs: string[]
+  revocation: number
+  isLost: boolean
 }
 
 export namespace NodeRecord {
@@ -110,6 +112,16 @@ export namespace NodeRecord {
           }
         }
 
+        if ((obj.revocation != null && obj.revocation !== 0)) {
+          w.uint32(128)
+          w.uint32(obj.revocation)
+        }
+
+        if ((obj.isLost != null && obj.isLost !== false)) {
+          w.uint32(136)
+          w.bool(obj.isLost)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -129,7 +141,9 @@ export namespace NodeRecord {
           capacityBytes: 0,
           isNameSet: false,
           isZoneSet: false,
-          macs: []
+          macs: [],
+          revocation: 0,
+          isLost: false
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -204,6 +218,14 @@ export namespace NodeRecord {
               }
 
               obj.macs.push(reader.string())
+              break
+            }
+            case 16: {
+              obj.revocation = reader.uint32()
+              break
+            }
+            case 17: {
+              obj.isLost = reader.bool()
               break
             }
             default: {
@@ -347,6 +369,20 @@ export namespace NodeRecord {
 
               break
             }
+            case 16: {
+              yield {
+                field: `${prefix}.revocation`,
+                value: reader.uint32()
+              }
+              break
+            }
+            case 17: {
+              yield {
+                field: `${prefix}.isLost`,
+                value: reader.bool()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -436,6 +472,16 @@ export namespace NodeRecord {
     value: string
   }
 
+  export interface NodeRecordRevocationFieldEvent {
+    field: '$.revocation'
+    value: number
+  }
+
+  export interface NodeRecordIsLostFieldEvent {
+    field: '$.isLost'
+    value: boolean
+  }
+
   export function encode (obj: Partial<NodeRecord>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, NodeRecord.codec())
   }
@@ -444,7 +490,7 @@ export namespace NodeRecord {
     return decodeMessage(buf, NodeRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeRecord>): Generator<NodeRecordIncarnationFieldEvent | NodeRecordNameFieldEvent | NodeRecordZoneFieldEvent | NodeRecordAddrsFieldEvent | NodeRecordStateFieldEvent | NodeRecordStateSinceMsFieldEvent | NodeRecordJoinedAtMsFieldEvent | NodeRecordWantedRoleFieldEvent | NodeRecordLeavingFieldEvent | NodeRecordDrainingFieldEvent | NodeRecordKindFieldEvent | NodeRecordCapacityBytesFieldEvent | NodeRecordIsNameSetFieldEvent | NodeRecordIsZoneSetFieldEvent | NodeRecordMacsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NodeRecord>): Generator<NodeRecordIncarnationFieldEvent | NodeRecordNameFieldEvent | NodeRecordZoneFieldEvent | NodeRecordAddrsFieldEvent | NodeRecordStateFieldEvent | NodeRecordStateSinceMsFieldEvent | NodeRecordJoinedAtMsFieldEvent | NodeRecordWantedRoleFieldEvent | NodeRecordLeavingFieldEvent | NodeRecordDrainingFieldEvent | NodeRecordKindFieldEvent | NodeRecordCapacityBytesFieldEvent | NodeRecordIsNameSetFieldEvent | NodeRecordIsZoneSetFieldEvent | NodeRecordMacsFieldEvent | NodeRecordRevocationFieldEvent | NodeRecordIsLostFieldEvent> {
     return streamMessage(buf, NodeRecord.codec(), opts)
   }
 }
@@ -655,6 +701,7 @@ export interface ClusterRecord {
   createdAtMs: number
   formerIds: string[]
   nextIncarnation: number
+  lostNodes: number
 }
 
 export namespace ClusterRecord {
@@ -694,6 +741,11 @@ export namespace ClusterRecord {
           w.uint64Number(obj.nextIncarnation)
         }
 
+        if ((obj.lostNodes != null && obj.lostNodes !== 0)) {
+          w.uint32(48)
+          w.uint32(obj.lostNodes)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -703,7 +755,8 @@ export namespace ClusterRecord {
           mode: '',
           createdAtMs: 0,
           formerIds: [],
-          nextIncarnation: 0
+          nextIncarnation: 0,
+          lostNodes: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -734,6 +787,10 @@ export namespace ClusterRecord {
             }
             case 5: {
               obj.nextIncarnation = reader.uint64Number()
+              break
+            }
+            case 6: {
+              obj.lostNodes = reader.uint32()
               break
             }
             default: {
@@ -798,6 +855,13 @@ export namespace ClusterRecord {
               }
               break
             }
+            case 6: {
+              yield {
+                field: `${prefix}.lostNodes`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -836,6 +900,11 @@ export namespace ClusterRecord {
     value: number
   }
 
+  export interface ClusterRecordLostNodesFieldEvent {
+    field: '$.lostNodes'
+    value: number
+  }
+
   export function encode (obj: Partial<ClusterRecord>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ClusterRecord.codec())
   }
@@ -844,7 +913,7 @@ export namespace ClusterRecord {
     return decodeMessage(buf, ClusterRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ClusterRecord>): Generator<ClusterRecordClusterIdFieldEvent | ClusterRecordModeFieldEvent | ClusterRecordCreatedAtMsFieldEvent | ClusterRecordFormerIdsFieldEvent | ClusterRecordNextIncarnationFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ClusterRecord>): Generator<ClusterRecordClusterIdFieldEvent | ClusterRecordModeFieldEvent | ClusterRecordCreatedAtMsFieldEvent | ClusterRecordFormerIdsFieldEvent | ClusterRecordNextIncarnationFieldEvent | ClusterRecordLostNodesFieldEvent> {
     return streamMessage(buf, ClusterRecord.codec(), opts)
   }
 }
@@ -2150,6 +2219,7 @@ export namespace SetWantedRole {
 export interface RetireNode {
   peerId: string
   incarnation: number
+  revocation: number
 }
 
 export namespace RetireNode {
@@ -2172,13 +2242,19 @@ export namespace RetireNode {
           w.uint64Number(obj.incarnation)
         }
 
+        if ((obj.revocation != null && obj.revocation !== 0)) {
+          w.uint32(24)
+          w.uint32(obj.revocation)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
           peerId: '',
-          incarnation: 0
+          incarnation: 0,
+          revocation: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -2193,6 +2269,10 @@ export namespace RetireNode {
             }
             case 2: {
               obj.incarnation = reader.uint64Number()
+              break
+            }
+            case 3: {
+              obj.revocation = reader.uint32()
               break
             }
             default: {
@@ -2224,6 +2304,13 @@ export namespace RetireNode {
               }
               break
             }
+            case 3: {
+              yield {
+                field: `${prefix}.revocation`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -2246,6 +2333,11 @@ export namespace RetireNode {
     value: number
   }
 
+  export interface RetireNodeRevocationFieldEvent {
+    field: '$.revocation'
+    value: number
+  }
+
   export function encode (obj: Partial<RetireNode>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, RetireNode.codec())
   }
@@ -2254,7 +2346,7 @@ export namespace RetireNode {
     return decodeMessage(buf, RetireNode.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RetireNode>): Generator<RetireNodePeerIdFieldEvent | RetireNodeIncarnationFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<RetireNode>): Generator<RetireNodePeerIdFieldEvent | RetireNodeIncarnationFieldEvent | RetireNodeRevocationFieldEvent> {
     return streamMessage(buf, RetireNode.codec(), opts)
   }
 }
@@ -3478,5 +3570,248 @@ export namespace SetNodeMacs {
 
   export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<SetNodeMacs>): Generator<SetNodeMacsPeerIdFieldEvent | SetNodeMacsIncarnationFieldEvent | SetNodeMacsMacsFieldEvent> {
     return streamMessage(buf, SetNodeMacs.codec(), opts)
+  }
+}
+
+export interface EndInvitations {
+  ids: string[]
+}
+
+export namespace EndInvitations {
+  let _codec: Codec<EndInvitations>
+
+  export const codec = (): Codec<EndInvitations> => {
+    if (_codec == null) {
+      _codec = message<EndInvitations>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if (obj.ids != null && obj.ids.length > 0) {
+          for (const value of obj.ids) {
+            w.uint32(10)
+            w.string(value)
+          }
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          ids: []
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.ids != null && obj.ids.length === opts.limits.ids) {
+                throw new MaxLengthError('Decode error - repeated field "ids" had too many elements')
+              }
+
+              obj.ids.push(reader.string())
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          ids: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              if (opts.limits?.ids != null && obj.ids === opts.limits.ids) {
+                throw new MaxLengthError('Streaming decode error - repeated field "ids" had too many elements')
+              }
+
+              yield {
+                field: `${prefix}.ids[]`,
+                index: obj.ids,
+                value: reader.string()
+              }
+
+              obj.ids++
+
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface EndInvitationsIdsFieldEvent {
+    field: '$.ids[]'
+    index: number
+    value: string
+  }
+
+  export function encode (obj: Partial<EndInvitations>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, EndInvitations.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<EndInvitations>): EndInvitations {
+    return decodeMessage(buf, EndInvitations.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<EndInvitations>): Generator<EndInvitationsIdsFieldEvent> {
+    return streamMessage(buf, EndInvitations.codec(), opts)
+  }
+}
+
+export interface FinishRevocation {
+  peerId: string
+  revocation: number
+  historyKeyId: Uint8Array<ArrayBuffer>
+}
+
+export namespace FinishRevocation {
+  let _codec: Codec<FinishRevocation>
+
+  export const codec = (): Codec<FinishRevocation> => {
+    if (_codec == null) {
+      _codec = message<FinishRevocation>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.peerId != null && obj.peerId !== '')) {
+          w.uint32(10)
+          w.string(obj.peerId)
+        }
+
+        if ((obj.revocation != null && obj.revocation !== 0)) {
+          w.uint32(16)
+          w.uint32(obj.revocation)
+        }
+
+        if ((obj.historyKeyId != null && obj.historyKeyId.byteLength > 0)) {
+          w.uint32(26)
+          w.bytes(obj.historyKeyId)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          peerId: '',
+          revocation: 0,
+          historyKeyId: uint8ArrayAlloc(0)
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.peerId = reader.string()
+              break
+            }
+            case 2: {
+              obj.revocation = reader.uint32()
+              break
+            }
+            case 3: {
+              obj.historyKeyId = reader.bytes()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.peerId`,
+                value: reader.string()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.revocation`,
+                value: reader.uint32()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.historyKeyId`,
+                value: reader.bytes()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface FinishRevocationPeerIdFieldEvent {
+    field: '$.peerId'
+    value: string
+  }
+
+  export interface FinishRevocationRevocationFieldEvent {
+    field: '$.revocation'
+    value: number
+  }
+
+  export interface FinishRevocationHistoryKeyIdFieldEvent {
+    field: '$.historyKeyId'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export function encode (obj: Partial<FinishRevocation>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, FinishRevocation.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<FinishRevocation>): FinishRevocation {
+    return decodeMessage(buf, FinishRevocation.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<FinishRevocation>): Generator<FinishRevocationPeerIdFieldEvent | FinishRevocationRevocationFieldEvent | FinishRevocationHistoryKeyIdFieldEvent> {
+    return streamMessage(buf, FinishRevocation.codec(), opts)
   }
 }

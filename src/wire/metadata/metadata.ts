@@ -1100,6 +1100,7 @@ export namespace SnapshotTail {
 export interface ProposeRequest {
   clusterId: string
   to: string
+  waiting: string
 }
 
 export namespace ProposeRequest {
@@ -1122,13 +1123,19 @@ export namespace ProposeRequest {
           w.string(obj.to)
         }
 
+        if ((obj.waiting != null && obj.waiting !== '')) {
+          w.uint32(26)
+          w.string(obj.waiting)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
       }, (reader, length, opts = {}) => {
         const obj: any = {
           clusterId: '',
-          to: ''
+          to: '',
+          waiting: ''
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -1143,6 +1150,10 @@ export namespace ProposeRequest {
             }
             case 2: {
               obj.to = reader.string()
+              break
+            }
+            case 3: {
+              obj.waiting = reader.string()
               break
             }
             default: {
@@ -1174,6 +1185,13 @@ export namespace ProposeRequest {
               }
               break
             }
+            case 3: {
+              yield {
+                field: `${prefix}.waiting`,
+                value: reader.string()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1196,6 +1214,11 @@ export namespace ProposeRequest {
     value: string
   }
 
+  export interface ProposeRequestWaitingFieldEvent {
+    field: '$.waiting'
+    value: string
+  }
+
   export function encode (obj: Partial<ProposeRequest>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, ProposeRequest.codec())
   }
@@ -1204,7 +1227,7 @@ export namespace ProposeRequest {
     return decodeMessage(buf, ProposeRequest.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ProposeRequest>): Generator<ProposeRequestClusterIdFieldEvent | ProposeRequestToFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<ProposeRequest>): Generator<ProposeRequestClusterIdFieldEvent | ProposeRequestToFieldEvent | ProposeRequestWaitingFieldEvent> {
     return streamMessage(buf, ProposeRequest.codec(), opts)
   }
 }

@@ -247,11 +247,7 @@ export const ELECTION_BUGS: readonly Bug[] = [
   {
     name: 'missed ticks are repeated at once',
     story: 'After a stall, many ticks follow each other, without time for an answer in between.',
-    patches: patch(
-      'raft/runner/ticker.ts',
-      'this.#nextMs = Math.max(this.#nextMs + tickMs, oldestMs)',
-      'this.#nextMs += tickMs',
-    ),
+    patches: patch('raft/runner/ticker.ts', 'this.#nextMs = Math.max(this.#nextMs, oldestMs)', ''),
     by: 'calm',
     seeds: 5,
     scenario: 'busy event loops',

@@ -17,7 +17,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (record?.version !== version) continue',
       'if (record === undefined) continue',
     ),
-    from: 65,
+    from: 24,
   },
   {
     name: 'a former holder is released before its successor has the bytes',
@@ -130,7 +130,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'draft.ledger.findExtent(extent)?.version !== version',
       'draft.ledger.findExtent(extent) === undefined',
     ),
-    from: 26,
+    from: 15,
   },
   {
     name: 'a put is acknowledged with too few shards',

@@ -171,6 +171,15 @@ export function createInvitation(): Promise<Invitation> {
   return call('ClusterService/Invite', {})
 }
 
+/** The invitations with which a machine can still join. */
+export async function listInvitations(options: Options) {
+  return (await call('ClusterService/ListInvitations', {}, options)).invitations
+}
+
+export async function removeInvitation(id: string): Promise<void> {
+  await call('ClusterService/RemoveInvitation', { id })
+}
+
 /** When the file was changed on this machine, in nanoseconds since the epoch. */
 export function mtimeNsOf(file: File): string {
   return `${BigInt(file.lastModified) * 1_000_000n}`

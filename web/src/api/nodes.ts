@@ -18,7 +18,7 @@ export async function undrainNode(node: string): Promise<void> {
   await call('DurabilityService/UndrainNode', { node })
 }
 
-/** The files that can't be read without a node: their number, and the names of some. */
+/** The files that can't be read without a node: their number, and the names of some. Also what its removal revokes. */
 export function onlyCopiesOn(peer: string, options: Options) {
   return call('ClusterService/Remove', { peer, dryRun: true }, options)
 }

@@ -74,12 +74,17 @@ export interface Link {
   /** 0: never. */
   expiresAtMs: number
   hasPassword: boolean
+  /** How much guests may add (0: no limit), and have added. */
+  limitBytes: number
+  limitFiles: number
+  usedBytes: number
+  usedFiles: number
 }
 
 type Token = Answer<'AccessService/ListTokens'>['tokens'][number]
 
-function linkOf({ id, user, paths, share, expiresAtMs, hasPassword }: Token): Link {
-  return { id, user, path: paths[0] ?? '/', canAdd: share === 'drop', expiresAtMs, hasPassword }
+function linkOf({ paths, share, ...token }: Token): Link {
+  return { ...token, path: paths[0] ?? '/', canAdd: share === 'drop' }
 }
 
 /** An admin gets the links of everybody, others their own. */
@@ -106,6 +111,9 @@ export interface LinkChange {
   /** From now on. 0: never. */
   ttlMs?: number
   canAdd?: boolean
+  /** 0: no limit. */
+  limitBytes?: number
+  limitFiles?: number
   /** Empty: none. */
   password?: string
 }

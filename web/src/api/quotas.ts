@@ -12,3 +12,12 @@ export async function listQuotas(options: { signal?: AbortSignal }): Promise<Quo
 export async function setQuota(path: string, limitBytes: number): Promise<void> {
   await call('NamespaceService/SetQuota', { path, limitBytes })
 }
+
+/** Drops the trash and the earlier versions below a folder. Sealed states keep their files. */
+export async function emptyTrashBelow(path: string): Promise<void> {
+  await call('VersionsService/EmptyTrash', { path, all: true, keepHistory: true })
+}
+
+export async function cancelUploads(path: string): Promise<void> {
+  await call('NamespaceService/CancelUploads', { path })
+}

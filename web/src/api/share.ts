@@ -18,6 +18,8 @@ export interface Share {
   /** True if a single file is shared. */
   isFile?: boolean
   entries: SharedEntry[]
+  /** What guests may still add. A field is absent if the link has no such limit. */
+  room?: { bytes?: number; files?: number }
   /** True if the guest must enter the password first. Then everything else is missing. */
   needsPassword?: boolean
 }

@@ -119,7 +119,7 @@ function Line({ transfer }: { transfer: Transfer }) {
         ? `${doneFiles} of ${plural(files, 'file')}`
         : `${formatBytes(leftOf(transfer))} left`
   return (
-    <li>
+    <li className={state === 'failed' ? 'failed' : undefined}>
       <Icon name={isFolder ? 'tree' : kindOfFile(name)} small />
       <Name name={name} />
       <Progress transfer={transfer} />
@@ -159,13 +159,7 @@ function Progress({ transfer }: { transfer: Transfer }) {
     const text = conflicts === 1 ? 'Its name is taken' : `${conflicts} names are taken`
     return <span className="state warn">{text}</span>
   }
-  if (state === 'failed') {
-    return (
-      <span className="state bad cut" title={message}>
-        {message}
-      </span>
-    )
-  }
+  if (state === 'failed') return <span className="reason bad">{message}</span>
   const share = state === 'done' || bytes === 0 ? 1 : sentBytes / bytes
   return <Bar value={share} kind="live thin" label={`${Math.floor(share * 100)} %`} />
 }

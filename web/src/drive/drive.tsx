@@ -10,6 +10,7 @@ import {
   useState,
 } from 'react'
 import { type Entry, joinPath, parentOf } from '../api/drive'
+import { Account } from '../pages/account'
 import { Links } from '../pages/links'
 import { Trash } from '../pages/trash'
 import { Viewer } from '../preview/viewer'
@@ -39,6 +40,7 @@ import { FileList, focusEntry } from './file-list'
 import { InterruptedNote } from './interrupted-note'
 import { KeyHelp } from './key-help'
 import { LinkBox } from './link-box'
+import { QuotaLine } from './quota-line'
 import { RenamingContext } from './row'
 import { Search } from './search'
 import { SelectionBar } from './selection-bar'
@@ -53,7 +55,7 @@ const History = lazy(() => import('../pages/history'))
 
 const NOTHING: ReadonlySet<string> = new Set()
 const NEWEST_FIRST: Sorting = { by: 'changedAt', isDescending: true }
-const WITHOUT_FILES: readonly Page[] = ['trash', 'history', 'links']
+const WITHOUT_FILES: readonly Page[] = ['trash', 'history', 'links', 'account']
 const TITLES = { recent: 'Recent', starred: 'Starred' } as const
 
 /** Whether a wide window shows the details beside the list. */
@@ -183,6 +185,7 @@ export function Drive() {
           <ConnectionNote />
           {shown === 'trash' && <Trash />}
           {shown === 'links' && <Links />}
+          {shown === 'account' && <Account />}
           {shown === 'history' && (
             <Suspense fallback={null}>
               <History key={folder} folder={folder} onOpen={setViewed} />
@@ -224,6 +227,7 @@ export function Drive() {
           </header>
           <ConnectionNote />
           <InterruptedNote />
+          <QuotaLine folder={folder} entries={entries} />
           <SelectionBar
             folder={folder}
             entries={entries}

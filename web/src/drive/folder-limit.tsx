@@ -3,8 +3,7 @@ import type { Entry } from '../api/drive'
 import { listQuotas } from '../api/quotas'
 import { useIsAdmin } from '../state/person'
 import { useAnswer } from '../state/use-answer'
-import { Bar } from '../ui/blocks'
-import { formatBytes } from '../ui/format'
+import { QuotaUse } from '../ui/quota-use'
 import { SizeLimit } from '../ui/size-limit'
 
 export function FolderLimit({ folder }: { folder: Entry }) {
@@ -14,21 +13,10 @@ export function FolderLimit({ folder }: { folder: Entry }) {
   const { value: quotas, read } = useAnswer((signal) => listQuotas({ signal }), key)
   const quota = quotas?.find((each) => each.path === path)
   if (quotas === undefined || (quota === undefined && !isAdmin)) return null
-  const { limitBytes = 0, usedBytes = 0 } = quota ?? {}
   return (
     <section>
       <h2>Limit</h2>
-      {quota && (
-        <div>
-          <Bar
-            value={Math.min(1, usedBytes / limitBytes)}
-            label={`${formatBytes(usedBytes)} used`}
-          />
-          <p className="caption">
-            {formatBytes(usedBytes)} of {formatBytes(limitBytes)} used
-          </p>
-        </div>
-      )}
+      {quota && <QuotaUse quota={quota} onChanged={read} />}
       {isAdmin && (
         <div className="fields">
           <SizeLimit

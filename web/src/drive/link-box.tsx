@@ -7,7 +7,7 @@ import { mayChange, person } from '../state/person'
 import { useStore } from '../state/store'
 import { CopiedText } from '../ui/copied-text'
 import { AddressNote, ForOthers } from '../ui/for-others'
-import { formatTimeInSentence } from '../ui/format'
+import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
 
 export function LinkBox() {
@@ -54,6 +54,53 @@ function Content({ link }: { link: Link | NewLink }) {
         />
       </Settings>
     </ForOthers>
+  )
+}
+
+const LIMITS = [
+  {
+    field: 'limitBytes',
+    label: 'Size limit',
+    choices: [1e8, 1e9, 1e10, 1e11],
+    format: formatBytes,
+  },
+  {
+    field: 'limitFiles',
+    label: 'File limit',
+    choices: [10, 100, 1000, 10_000],
+    format: (files: number) => plural(files, 'file'),
+  },
+] as const
+
+/** How much guests may add in all, and have added. */
+function Limits({ link }: { link: Link }) {
+  return (
+    <>
+      <div className="fields">
+        {LIMITS.map(({ field, label, choices, format }) => (
+          <label key={field}>
+            <span className="caption">{label}</span>
+            <select
+              value={link[field]}
+              onChange={({ target }) =>
+                void changeShownLink(link, { [field]: Number(target.value) })
+              }
+            >
+              {[...new Set([0, ...choices, link[field]])]
+                .sort((a, b) => a - b)
+                .map((limit) => (
+                  <option key={limit} value={limit}>
+                    {limit === 0 ? 'No limit' : format(limit)}
+                  </option>
+                ))}
+            </select>
+          </label>
+        ))}
+      </div>
+      <p className="muted small">
+        Added so far: {plural(link.usedFiles, 'file')}, {formatBytes(link.usedBytes)}.
+      </p>
+    </>
   )
 }
 
@@ -104,6 +151,7 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
           </select>
         </label>
       </div>
+      {link.canAdd && <Limits link={link} />}
       <form className="fields" onSubmit={savePassword}>
         <label>
           <span className="caption">

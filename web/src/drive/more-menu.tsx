@@ -2,13 +2,12 @@
 import { Button } from 'react-aria-components/Button'
 import { Menu, MenuItem, MenuTrigger } from 'react-aria-components/Menu'
 import { Popover } from 'react-aria-components/Popover'
-import { canUsePasskeys } from '../api/passkeys'
 import { person, seesEverything } from '../state/person'
 import { historyOf } from '../state/place'
 import { useStore } from '../state/store'
 import { changeTheme } from '../state/theme'
 import { Icon } from '../ui/icons'
-import { logOut, savePasskey } from './log-out'
+import { logOut } from './log-out'
 
 export function MoreMenu() {
   const who = useStore(person)
@@ -38,12 +37,10 @@ export function MoreMenu() {
             <Icon name="theme" small />
             Light or dark
           </MenuItem>
-          {who.user !== '' && canUsePasskeys && (
-            <MenuItem onAction={() => void savePasskey()}>
-              <Icon name="key" small />
-              Add a passkey
-            </MenuItem>
-          )}
+          <MenuItem href="#account">
+            <Icon name="key" small />
+            Account
+          </MenuItem>
           {who.user !== '' && (
             <MenuItem onAction={() => void logOut()}>
               <Icon name="leave" small />

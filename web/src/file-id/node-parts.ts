@@ -19,3 +19,6 @@ export function setMaxListeners(): void {}
 export function createRequire(): never {
   throw new TypeError('native packages cannot be loaded in a browser')
 }
+
+/** Only imported, for the memory budget of a node. */
+export const totalmem = () => 0

@@ -2,13 +2,14 @@
 
 import { lazy, Suspense, useState } from 'react'
 import { isInstalled } from '../../../src/base/command-form'
-import { createInvitation, type Invitation } from '../api/drive'
+import { createInvitation, type Invitation, listInvitations, removeInvitation } from '../api/drive'
 import { sentenceOf } from '../state/actions'
 import { useCommandForm } from '../state/commands'
 import { showToast } from '../state/toasts'
+import { useAnswer } from '../state/use-answer'
 import { Command } from '../ui/command'
 import { copyText } from '../ui/copy-text'
-import { formatTime } from '../ui/format'
+import { formatTime, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 
 const QrCode = lazy(() => import('../ui/qr-code'))
@@ -62,6 +63,10 @@ export function SecondMachine() {
             </button>
           </p>
         )}
+        <OpenInvitations
+          shownId={invitation?.id}
+          onEnded={(id) => id === invitation?.id && setInvitation(undefined)}
+        />
       </div>
       {command && (
         <Suspense fallback={<div className="qr" />}>
@@ -74,6 +79,39 @@ export function SecondMachine() {
         </Suspense>
       )}
     </div>
+  )
+}
+
+interface OpenInvitationsProps {
+  /** The invitation whose command is shown above. */
+  shownId: string | undefined
+  onEnded(id: string): void
+}
+
+/** Whoever has an invitation can become a member, so each one can be ended. */
+function OpenInvitations({ shownId, onEnded }: OpenInvitationsProps) {
+  const { value = [], read } = useAnswer((signal) => listInvitations({ signal }), shownId ?? '')
+  const end = (id: string) =>
+    removeInvitation(id)
+      .then(
+        () => onEnded(id),
+        (error) => showToast(sentenceOf(error)),
+      )
+      .then(read)
+  if (value.length === 0) return null
+  return (
+    <section aria-label="Open invitations">
+      {value.map(({ id, usesLeft, expires, createdBy }) => (
+        <p key={id} className="small muted">
+          {id === shownId
+            ? 'Don’t need this invitation?'
+            : `An invitation from ${createdBy} is open for ${plural(usesLeft, 'machine')}, until ${formatTime(Date.parse(expires)).replace('Today, ', '')}.`}{' '}
+          <button type="button" className="link" onClick={() => end(id)}>
+            End it
+          </button>
+        </p>
+      ))}
+    </section>
   )
 }
 

@@ -14,7 +14,7 @@ import { previewOf } from '../preview/kinds'
 import { useStaleSince } from '../state/stale'
 import { changeTheme } from '../state/theme'
 import { useAnswer } from '../state/use-answer'
-import { formatBytes, formatTime, formatTimeInSentence } from '../ui/format'
+import { formatBytes, formatTime, formatTimeInSentence, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
 import { Mark } from '../ui/mark'
 import { loginError } from './login'
@@ -42,7 +42,7 @@ export function Share({ link }: { link: string }) {
   const [error, setError] = useState<Refusal>()
   const sinceMs = useStaleSince()
   const [opened, setOpened] = useState(0)
-  // biome-ignore lint/correctness/useExhaustiveDependencies: read again after the password was entered
+  // biome-ignore lint/correctness/useExhaustiveDependencies: read again after the password was entered, and after uploads
   useEffect(() => {
     readShare(link, folder).then(setShare, (thrown) => setError(refusalOf(thrown)))
   }, [link, folder, opened])
@@ -117,7 +117,7 @@ export function Share({ link }: { link: string }) {
           </button>
         )}
         {canAdd ? (
-          <Drop link={link} />
+          <Drop link={link} room={share.room} onEnded={() => setOpened((before) => before + 1)} />
         ) : (
           <ul className="tiles">
             {entries.map((entry) => (
@@ -228,23 +228,49 @@ function Password({ link, onOpen }: { link: string; onOpen(): void }) {
   )
 }
 
-function Drop({ link }: { link: string }) {
+interface DropProps {
+  link: string
+  room: Shared['room']
+  onEnded(): void
+}
+
+function roomText({ bytes, files }: Shared['room'] = {}): string {
+  if (bytes === 0 || files === 0) return 'This link is full.'
+  if (bytes === undefined)
+    return files ? `This link has room for ${plural(files, 'more file')}.` : ''
+  const count = files === undefined ? '' : `, in up to ${plural(files, 'file')}`
+  return `This link has room for ${formatBytes(bytes)} more${count}.`
+}
+
+function reasonOf(thrown: unknown): string {
+  if (!(thrown instanceof ApiError) || thrown.code === 'offline')
+    return 'the connection was lost. Try again.'
+  if (thrown.code === 'unauthenticated') return 'this link has ended.'
+  const isFull = thrown.code === 'resource_exhausted'
+  return `${thrown.message}.${isFull ? ' Tell the person who gave you the link.' : ''}`
+}
+
+function Drop({ link, room, onEnded }: DropProps) {
   const [added, setAdded] = useState<string[]>([])
-  const [error, setError] = useState<string>()
+  const [errors, setErrors] = useState<string[]>([])
   const [isBusy, setBusy] = useState(false)
   const input = useRef<HTMLInputElement>(null)
   const add = async (files: Iterable<File>) => {
     setBusy(true)
-    setError(undefined)
-    try {
-      for (const file of files) {
+    setErrors([])
+    for (const file of files) {
+      try {
+        // A browser that is still sending may not show the node's refusal.
+        if (file.size > (room?.bytes ?? file.size))
+          throw new ApiError('resource_exhausted', 'this link has no room for a file of this size')
         await addSharedFile(link, file)
         setAdded((before) => [...before, file.name])
+      } catch (thrown) {
+        setErrors((before) => [...before, `${file.name} has not arrived: ${reasonOf(thrown)}`])
       }
-    } catch {
-      setError('Not all files have arrived. Try again.')
     }
     setBusy(false)
+    onEnded()
   }
   return (
     <section
@@ -264,6 +290,7 @@ function Drop({ link }: { link: string }) {
         </button>
         .
       </p>
+      <p className="muted small">{roomText(room)}</p>
       <input
         ref={input}
         type="file"
@@ -274,7 +301,11 @@ function Drop({ link }: { link: string }) {
       />
       <div aria-live="polite">
         {isBusy && <p className="muted">Adding files…</p>}
-        {error !== undefined && <p className="bad">{error}</p>}
+        {[...new Set(errors)].map((error) => (
+          <p key={error} className="bad">
+            {error}
+          </p>
+        ))}
         {added.map((name, at) => (
           // biome-ignore lint/suspicious/noArrayIndexKey: the list only grows
           <p key={at}>{name} has arrived.</p>

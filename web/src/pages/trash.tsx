@@ -1,6 +1,7 @@
 /** The trash: deleted files and folders that can still be restored. */
 import { useCallback, useEffect, useState } from 'react'
 import { parentOf } from '../api/drive'
+import { listQuotas } from '../api/quotas'
 import {
   emptyTrash,
   listTrash,
@@ -11,10 +12,13 @@ import {
 import { KindGlyph } from '../drive/row'
 import { bringBack, nameOf, readErrorOf, report } from '../state/actions'
 import { folderStore } from '../state/folders'
+import { mayChange, person } from '../state/person'
 import { useStore } from '../state/store'
+import { useAnswer } from '../state/use-answer'
 import { ForWriters } from '../ui/allowed'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
+import { QuotaUse } from '../ui/quota-use'
 
 const SHOWN_MAX = 500
 
@@ -68,6 +72,7 @@ export function Trash() {
           onEmpty={empty}
         />
       )}
+      <OwnQuotas onChanged={read} />
       <div className="scroll">
         {error !== undefined && (
           <p className="note warn" role="alert">
@@ -89,6 +94,21 @@ export function Trash() {
       </div>
     </>
   )
+}
+
+/** People who may use only some folders can empty their trash where it takes the room of a quota. */
+function OwnQuotas({ onChanged }: { onChanged(): void }) {
+  const mayEmptyAll = mayChange(useStore(person), '/')
+  const { value: quotas = [], read } = useAnswer((signal) => listQuotas({ signal }), '')
+  const changed = () => {
+    read()
+    onChanged()
+  }
+  return (mayEmptyAll ? [] : quotas).map((quota) => (
+    <section key={quota.path} className="own-quota" aria-label={`Room in ${quota.path}`}>
+      <QuotaUse quota={quota} onChanged={changed} />
+    </section>
+  ))
 }
 
 interface QuestionProps {

@@ -1,4 +1,4 @@
-/** The page with the audit log of this node. Only for admins. */
+/** The page with the audit log of the cluster and of this node. Only for admins. */
 import { useState } from 'react'
 import { type AuditEntry, listAudit } from '../api/people'
 import { nameOf, report } from '../state/actions'
@@ -35,8 +35,8 @@ export function Audit({ watched: { cluster, nodes } }: PageProps) {
       </header>
       <div className="page">
         <p className="muted">
-          What was changed through {own ? titleOf(own) : 'this node'}, and what it has refused.
-          Other nodes have logs of their own.
+          Changes of rights and members through any node, and what else was changed or refused at{' '}
+          {own ? titleOf(own) : 'this node'}.
         </p>
         <form className="fields" onSubmit={(event) => event.preventDefault()}>
           <label>
@@ -97,7 +97,7 @@ const RESULTS: Record<string, string> = {
 }
 
 function Row({ entry }: { entry: AuditEntry }) {
-  const { timeUs, who, from, method, paths, subject, code, count } = entry
+  const { timeUs, who, from, method, paths, subject, code, count, nodeName, peerId } = entry
   const about = [...paths.map(nameOf), subject].filter((text) => text !== '').join(', ')
   const result = RESULTS[code] ?? 'failed'
   return (
@@ -105,9 +105,15 @@ function Row({ entry }: { entry: AuditEntry }) {
       <td title={formatExactTime(timeUs / 1000)}>{formatTime(timeUs / 1000)}</td>
       <td>
         <b>{who}</b>
+        {peerId !== '' && (
+          <span className="muted" title={peerId}>
+            {' '}
+            on {nodeName || peerId}
+          </span>
+        )}
       </td>
       <td title={paths.join(', ')}>
-        {actionOf(method)} {about}{' '}
+        {actionOf(method)} {about} {code === 'OK' && count > 0 && `and ${count} more`}
         {code !== 'OK' && (
           <span className={code === 'CANCELLED' ? 'tag' : 'tag warn'} title={code}>
             {result}

@@ -168,7 +168,7 @@ const NAMED_MAX = 10
 function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose'>) {
   const name = titleOf(node)
   const { value, error } = useAnswer((signal) => onlyCopiesOn(node.peerId, { signal }), node.peerId)
-  const { onlyCopies = 0, names = [] } = value ?? {}
+  const { onlyCopies = 0, names = [], revoked = [] } = value ?? {}
   const remove = () => {
     onClose()
     location.hash = '#system/nodes'
@@ -189,6 +189,20 @@ function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose
           : onlyCopies > 0
             ? harm
             : harmless}
+      </p>
+      {revoked.length > 0 && (
+        <p className="muted">
+          These stop working:{' '}
+          {revoked
+            .slice(0, NAMED_MAX)
+            .map(({ kind, id, description }) => `${kind} ${id} (${description})`)
+            .join('; ')}
+          {revoked.length > NAMED_MAX && `; and ${revoked.length - NAMED_MAX} more`}.
+        </p>
+      )}
+      <p className="small muted">
+        Was it lost or stolen? Then lock it out instead:{' '}
+        <Command words={`node remove --lost ${node.peerId}`} />
       </p>
       <button
         type="button"

@@ -1,5 +1,6 @@
 /** The people who may use the drive, with their roles and folders. Only for admins. */
 import { type FormEvent, type ReactNode, useState } from 'react'
+import { endTokensOf, listTokensOf } from '../api/account'
 import {
   type Address,
   listUsers,
@@ -108,10 +109,16 @@ function Space({ user: { name, paths }, quotas, onChanged }: SpaceProps) {
   const [folder = '/', ...others] = paths
   if (folder === '/' || others.length > 0) return <span className="muted">Needs one folder</span>
   const quota = quotas.find(({ path }) => path === folder)
+  const moreBytes = quota ? quota.pastBytes + quota.historyBytes + quota.uploadBytes : 0
   return (
     <>
       <SizeLimit label={`Limit of ${name}`} path={folder} quota={quota} onChanged={onChanged} />
-      {quota && <span className="caption">{formatBytes(quota.usedBytes)} used</span>}
+      {quota && (
+        <span className="caption">
+          {formatBytes(quota.usedBytes)} used
+          {moreBytes > 0 && `, and ${formatBytes(moreBytes)} for versions, trash and uploads`}
+        </span>
+      )}
     </>
   )
 }
@@ -251,6 +258,25 @@ function Invite({ onChange }: Pick<RowProps, 'onChange'>) {
   )
 }
 
+/** Somebody who knew the old password may have created a token. */
+function OldTokens({ name }: { name: string }) {
+  const { value: tokens = [], read } = useAnswer((signal) => listTokensOf(name, { signal }), name)
+  if (tokens.length === 0) return null
+  const end = () =>
+    endTokensOf(name).then(() => {
+      showToast(`The tokens and links of ${name} have ended`)
+      read()
+    }, report)
+  return (
+    <p className="small">
+      The tokens and links of {name} still work ({tokens.length}).{' '}
+      <button type="button" className="link" onClick={end}>
+        End them
+      </button>
+    </p>
+  )
+}
+
 function NewPassword({ name, password, address }: Chosen) {
   const { origin } = address
   return (
@@ -272,6 +298,7 @@ function NewPassword({ name, password, address }: Chosen) {
           </dd>
         </dl>
         <p className="muted small">The password is shown only now.</p>
+        <OldTokens name={name} />
         <AddressNote
           address={address}
           lastStep="Choose “New password” for an invitation with the new address."

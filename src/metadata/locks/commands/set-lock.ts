@@ -100,18 +100,17 @@ function apply(draft: LocksDraft, command: SetLockCommand): SetLockResult {
       if (isGone) draft.endWait(file, each)
       return !isGone
     })
-    draft.setLocks(file, { held: action === 'unlock' ? unlocked(held, lock) : held, waiting: left })
+    const kept = action === 'unlock' ? withinLimit(unlocked(held, lock), held) : held
+    draft.setLocks(file, { held: kept, waiting: left })
     return { state: left.length < waiting.length ? 'refused' : 'held', id }
   }
   const conflict = conflictOf(held, lock)
   if (conflict === undefined) {
-    draft.setLocks(file, { held: locked(held, lock), waiting })
+    draft.setLocks(file, { held: withinLimit(locked(held, lock), held), waiting })
     return { state: 'held', id }
   }
   if (action === 'lock') return { state: 'refused', id, conflict }
-  if (held.length + waiting.length >= LOCKS_MAX) {
-    throw new DpsError('RESOURCE_EXHAUSTED', `more than ${LOCKS_MAX} locks on one file`)
-  }
+  if (held.length + waiting.length >= LOCKS_MAX) throw tooManyLocks()
   const wanted = { ...lock, id }
   if (file.kind === 'range' && draft.isDeadlock(file, wanted)) {
     return { state: 'deadlock', id, conflict }
@@ -119,6 +118,16 @@ function apply(draft: LocksDraft, command: SetLockCommand): SetLockResult {
   draft.setLocks(file, { held, waiting: [...waiting, wanted] })
   draft.beginWait(file, lock)
   return { state: 'waiting', id, conflict }
+}
+
+/** Unlocking the middle of a range also adds a lock. @throws RESOURCE_EXHAUSTED */
+function withinLimit<T>(held: readonly T[], before: readonly T[]): readonly T[] {
+  if (held.length > Math.max(LOCKS_MAX, before.length)) throw tooManyLocks()
+  return held
+}
+
+function tooManyLocks(): DpsError {
+  return new DpsError('RESOURCE_EXHAUSTED', `more than ${LOCKS_MAX} locks on one file`)
 }
 
 /** Removes the locks of sessions that have ended, and gives them to those that wait. */

@@ -9,7 +9,7 @@ import { NamespaceDraft } from './draft.js'
 
 interface NamespaceHandler<C extends { type: string }, R>
   extends Omit<CommandHandler<C, R>, 'tag' | 'apply'> {
-  apply(draft: NamespaceDraft, command: C): R
+  apply(draft: NamespaceDraft, command: C, context: Pick<ApplyContext, 'proposer'>): R
 }
 
 /** Defines a command that works on a `NamespaceDraft`. It is written to the state unless `apply` throws. */
@@ -21,7 +21,8 @@ export function namespaceCommand<C extends { type: keyof typeof COMMAND_NUMBERS 
     tag: COMMAND_NUMBERS[handler.type],
     apply: (context: ApplyContext, command) => {
       const draft = new NamespaceDraft(context)
-      const result = handler.apply(draft, command)
+      const result = handler.apply(draft, command, context)
+      draft.quotas.check()
       draft.note()
       draft.save()
       for (const change of changesOf(draft)) context.view.changes.push(change)

@@ -2,8 +2,10 @@
  * The namespace as one command sees it: the state, with the changes of the command on top. Pure. A command
  * that fails discards its draft.
  */
+
 import { assert, DpsError } from '../../../base/index.js'
 import {
+  COMMAND_EXTENTS_MAX,
   changeReference,
   type FileId,
   isNamed,
@@ -62,8 +64,15 @@ import {
   trashKey,
   UNDO_WINDOW_KEY,
 } from '../keys.js'
-import { FOLDER_WINDOWS_MAX, UNDO_WINDOW_MS } from '../limits.js'
+import {
+  COMMAND_LOOKUPS_MAX,
+  FOLDER_POLICIES_MAX,
+  FOLDER_WINDOWS_MAX,
+  NAME_CHARS_PER_LOOKUP,
+  UNDO_WINDOW_MS,
+} from '../limits.js'
 import { DETACHED, FRESH_ROOT, FRESH_TOTALS, idOf, type NamespaceTree } from '../records.js'
+import { FolderScope } from '../scope.js'
 import {
   type DirectoryId,
   type DirectoryRecord,
@@ -83,6 +92,7 @@ import { FolderPolicyDraft } from './folder-policy-draft.js'
 import { NotesDraft } from './notes-draft.js'
 import { PublicAccessDraft } from './public-access-draft.js'
 import { QuotaDraft } from './quota-draft.js'
+import { UsageDraft } from './usage-draft.js'
 
 export class NamespaceDraft implements NamespaceTree {
   readonly nowNs: bigint
@@ -94,10 +104,15 @@ export class NamespaceDraft implements NamespaceTree {
   readonly confirmedMs: number
   /** True if the true time may be later than `nowMs`. */
   readonly isTimeEstimated: boolean
+  /** Set if the caller may use only some folders. The draft checks each place, entry and past version that a command uses. */
+  readonly scope: FolderScope | undefined
+  /** Also true without a caller. Only admins may take something out of the sealed states. */
+  readonly isAdmin: boolean
   readonly #records: RecordDraft
   readonly ledger: LedgerDraft
   /** The policies of folders. */
   readonly policies: FolderPolicyDraft
+  readonly usage: UsageDraft
   readonly quotas: QuotaDraft
   readonly publicAccess: PublicAccessDraft
   /**
@@ -108,13 +123,18 @@ export class NamespaceDraft implements NamespaceTree {
   #lastEntry: { directory: DirectoryId; name: string; slot: Slot<NamespaceEntry> } | undefined
   /** The entries that this command has set or removed. */
   readonly #written = new Map<Slot<NamespaceEntry>, EntryName>()
+  /** Counts the calls, and not the reads of the state, so it is the same on every member. */
+  #lookups = 0
   /** Set by commands that can be undone: who makes the change, and its number. */
   author: { readonly by: string; readonly change: number } | undefined
   /** Set by a command that moves an entry. */
   move: { readonly from: EntryName; readonly to: EntryName } | undefined
 
   constructor(context: ApplyContext) {
-    const { view, timeMs, index } = context
+    const { view, timeMs, index, rights } = context
+    const isLimited = rights !== undefined && !rights.paths.includes('/')
+    this.scope = isLimited ? new FolderScope(this, rights.paths) : undefined
+    this.isAdmin = rights?.isAdmin ?? true
     this.#records = new RecordDraft(view)
     this.ledger = new LedgerDraft(this.#records, context)
     this.version = index
@@ -124,12 +144,14 @@ export class NamespaceDraft implements NamespaceTree {
       tree: this,
       version: index,
     })
-    this.quotas = new QuotaDraft({ records: this.#records, tree: this, version: index })
-    this.publicAccess = new PublicAccessDraft({
+    this.usage = new UsageDraft(this.#records, this)
+    this.quotas = new QuotaDraft({
       records: this.#records,
       tree: this,
-      quotas: this.quotas,
+      usage: this.usage,
+      scope: rights?.paths,
     })
+    this.publicAccess = new PublicAccessDraft(this.#records)
     this.nowMs = timeMs
     this.confirmedMs = context.confirmedMs ?? timeMs
     this.isTimeEstimated = context.isTimeEstimated ?? false
@@ -177,14 +199,21 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   directory(id: DirectoryId): DirectoryRecord | undefined {
-    return this.#directory(id).now
+    const record = this.#directory(id).now
+    this.#lookups += 1 + Math.floor((record?.name.length ?? 0) / NAME_CHARS_PER_LOOKUP)
+    return record
   }
 
   setDirectory(id: DirectoryId, record: DirectoryRecord): void {
     const slot = this.#directory(id)
-    const isChanged =
-      record.isImplicit && slot.now !== undefined && slot.now.version !== record.version
+    const before = slot.now
+    const isChanged = record.isImplicit && before !== undefined && before.version !== record.version
+    const { parentId } = record
+    if (before !== undefined && before.parentId !== parentId && parentId !== DETACHED) {
+      this.usage.move(id, { parentId, countedAs: 'files' })
+    }
     this.#set(slot, isChanged ? { ...record, isImplicit: false } : record)
+    this.usage.attributesChanged(id, before, record)
   }
 
   /** Creates the record of a directory. The caller adds the entry that refers to it. */
@@ -201,10 +230,13 @@ export class NamespaceDraft implements NamespaceTree {
   /** Removes the record of a directory, which must be empty. */
   dropDirectory(id: DirectoryId): void {
     assert(this.directory(id)?.entries === 0, `directory ${id} goes with entries in it`)
+    this.usage.attributesChanged(id, this.directory(id), undefined)
+    this.usage.move(id, { countedAs: 'nothing' })
     this.#set(this.#directory(id), undefined)
+    // All policies of folders are in one record, which is built anew.
+    if (this.policies.hasOwn(id)) this.#lookups += FOLDER_POLICIES_MAX
     this.policies.release(id)
     this.setFolderWindow(id, undefined)
-    if (this.quotas.get(id) !== undefined) this.quotas.set(id, undefined)
     this.#count({ directories: -1 })
   }
 
@@ -212,6 +244,7 @@ export class NamespaceDraft implements NamespaceTree {
   detach(id: DirectoryId): void {
     const record = this.directory(id)
     assert(record !== undefined, `directory ${id} is detached and does not exist`)
+    this.usage.move(id, { countedAs: 'nothing' })
     this.setDirectory(id, { ...record, parentId: DETACHED })
     this.#records.flag(trashKey(id), true)
   }
@@ -251,6 +284,7 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   entry(directory: DirectoryId, name: string): NamespaceEntry | undefined {
+    this.#lookups++
     return this.#entry(directory, name).now
   }
 
@@ -261,13 +295,20 @@ export class NamespaceDraft implements NamespaceTree {
   setEntry(directory: DirectoryId, name: string, entry: NamespaceEntry | undefined): void {
     const slot = this.#entry(directory, name)
     const before = slot.now
+    const isOnTheWay =
+      before === undefined
+        ? entry?.kind === 'directory'
+        : before.kind === 'directory' && this.directory(before.directoryId)?.entries === 0
+    this.scope?.checkEntry({ directoryId: directory, name }, isOnTheWay)
     const by = (entry === undefined ? 0 : 1) - (before === undefined ? 0 : 1)
     const parent = this.directory(directory)
     assert(parent !== undefined, `directory ${directory} of an entry does not exist`)
     if (entry !== undefined && entry.kind !== 'file' && isBucketName(parent.name)) {
       throw new DpsError('FAILED_PRECONDITION', `a bucket can only contain files, no ${entry.kind}`)
     }
-    this.quotas.changed(directory, before, entry)
+    if (before?.kind === 'directory') this.quotas.checkMovable(before.directoryId)
+    this.usage.entryChanged(directory, before, entry)
+    if (entry?.kind === 'directory') this.usage.folderPlaced(entry.directoryId, directory)
     this.publicAccess.entryChanged(directory, name, before, entry)
     this.setDirectory(directory, {
       ...parent,
@@ -288,8 +329,10 @@ export class NamespaceDraft implements NamespaceTree {
 
   /** Changes an entry without changing its directory's times. */
   changeEntry(directory: DirectoryId, name: string, entry: NamespaceEntry): void {
+    this.scope?.checkEntry({ directoryId: directory, name })
     const slot = this.#entry(directory, name)
     this.#indexExpiry(directory, name, slot.now, entry)
+    this.usage.entryChanged(directory, slot.now, entry)
     this.#set(slot, entry)
     this.#written.set(slot, { directoryId: directory, name })
   }
@@ -369,8 +412,21 @@ export class NamespaceDraft implements NamespaceTree {
     return file
   }
 
-  get extentChanges(): number {
-    return this.ledger.extentChanges
+  /** True when a command that can end early must do so. Large files have many extents, and deep folders need many lookups. */
+  get isSpent(): boolean {
+    return this.ledger.extentChanges >= COMMAND_EXTENTS_MAX || !this.hasLookupsLeft
+  }
+
+  get hasLookupsLeft(): boolean {
+    return this.#lookups + this.usage.lookups < COMMAND_LOOKUPS_MAX
+  }
+
+  /** Call it before each item of a command, and each folder that it creates. @throws RESOURCE_EXHAUSTED */
+  checkLookupsLeft(): void {
+    if (this.hasLookupsLeft) return
+    throw new DpsError('RESOURCE_EXHAUSTED', 'too many changes at once in such deep folders', {
+      hint: 'change fewer files and folders at a time, or move their folder nearer to the top',
+    })
   }
 
   /** Removes the reference of a deleted entry or pin. */
@@ -399,13 +455,15 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   pastVersion(number: number): PastVersion | undefined {
-    return this.#slot(pastVersionKey(number), PAST_VERSIONS).now
+    const version = this.#slot(pastVersionKey(number), PAST_VERSIONS).now
+    if (version !== undefined) this.scope?.checkPast(version)
+    return version
   }
 
   addPastVersion(version: PastVersion): void {
     const number = this.#next('nextNumber')
     this.#set(this.#records.newSlot(pastVersionKey(number), PAST_VERSIONS), version)
-    this.publicAccess.pastChanged(number, version, 1)
+    this.usage.pastChanged(undefined, version)
     this.#indexPast(number, version, true)
     if (version.isHistoryOnly && !isOnlyMarker(version)) return
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), true)
@@ -418,7 +476,9 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   changePastVersion(number: number, version: PastVersion): void {
-    this.#set(this.#slot(pastVersionKey(number), PAST_VERSIONS), version)
+    const slot = this.#slot(pastVersionKey(number), PAST_VERSIONS)
+    this.usage.pastChanged(slot.now, version)
+    this.#set(slot, version)
   }
 
   /** Removes the record. The caller must use or release the content or directory of the entry. */
@@ -427,7 +487,7 @@ export class NamespaceDraft implements NamespaceTree {
     const version = slot.now
     if (version === undefined) return undefined
     this.#set(slot, undefined)
-    this.publicAccess.pastChanged(number, version, -1)
+    this.usage.pastChanged(version, undefined)
     this.#indexPast(number, version, false)
     this.#records.flag(pastNameKey(version.directoryId, version.name, number), false)
     return version
@@ -532,6 +592,9 @@ export class NamespaceDraft implements NamespaceTree {
 
   setTransaction(id: number, record: TransactionRecord | undefined): void {
     if (record === undefined) this.releaseSegments(id)
+    const before = this.transaction(id)?.reserved
+    if (record?.reserved) this.usage.reservationChanged(record.reserved, 1)
+    if (before) this.usage.reservationChanged(before, -1)
     this.#set(this.#transaction(id), record)
   }
 
@@ -607,9 +670,14 @@ export class NamespaceDraft implements NamespaceTree {
     }
   }
 
-  /** Runs one of several steps. If it throws, its changes are undone. */
+  /** Runs one of several steps. If it throws or exceeds a quota, its changes are undone. */
   step<T>(work: () => T): T {
-    return this.#records.step(work)
+    return this.#records.step(() => {
+      this.checkLookupsLeft()
+      const result = work()
+      this.quotas.check()
+      return result
+    })
   }
 
   #slot<T>(key: KeyText, codec: RecordCodec<T>, absent?: T): Slot<T> {

@@ -1,12 +1,12 @@
 /** `setExpiry` sets when an entry expires, and `expire` removes entries that have expired. Pure. */
 import { DpsError } from '../../../base/index.js'
-import { COMMAND_EXTENTS_MAX } from '../../contents/index.js'
 import { packed, packedBriefly, readMessage } from '../../machine/index.js'
+import { isUploadPath } from '../bucket-names.js'
 import { readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
 import { EXPIRED_MAX, EXPIRY_AUTHOR, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedBucket } from '../object-lock.js'
 import type { DirectoryId, Expected, Place } from '../types.js'
-import { checkExpected, checkNames, isAttached, notFound, spotAt } from '../walk.js'
+import { checkExpected, checkNames, isAttached, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { endEntry, withoutExpiry } from './past.js'
@@ -58,6 +58,7 @@ export function expireAfter(
   const { directoryId, name, entry } = spotAt(draft, place)
   if (entry === undefined) throw notFound(draft, place)
   checkExpected(draft, place, entry, expected)
+  if (ttlMs > 0 && entry.kind === 'directory') draft.quotas.checkMovable(entry.directoryId)
   const expiresAtMs = ttlMs === 0 ? 0 : draft.nowMs + ttlMs
   const plain = withoutExpiry(
     entry.kind === 'directory' ? entry : { ...entry, version: draft.version },
@@ -95,17 +96,21 @@ export const expire = namespaceCommand<ExpireCommand, { expired: number }>({
   apply: (draft, { entries }) => {
     let expired = 0
     for (const { directoryId, name } of entries) {
-      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
+      if (draft.isSpent) break
       const entry = draft.entry(directoryId, name)
       if (entry?.expiresAtMs === undefined || entry.expiresAtMs > draft.nowMs) continue
       expired++
+      const hasQuota = entry.kind === 'directory' && draft.quotas.isFixed(entry.directoryId)
       // In a removed folder the entry stays, so that it comes back with the folder.
-      if (!isAttached(draft, directoryId) || isLockedBucket(draft, entry)) {
+      if (!isAttached(draft, directoryId) || isLockedBucket(draft, entry) || hasQuota) {
         draft.changeEntry(directoryId, name, withoutExpiry(entry))
         continue
       }
       draft.setEntry(directoryId, name, undefined)
-      endEntry(draft, { directoryId, name, entry }, { by: EXPIRY_AUTHOR, isReplaced: false })
+      // An abandoned upload in parts doesn't go to the trash, where its sender couldn't find it.
+      const isUpload = isUploadPath(pathOf(draft, { directoryId, names: [name] }))
+      const by = isUpload ? undefined : EXPIRY_AUTHOR
+      endEntry(draft, { directoryId, name, entry }, { by, isReplaced: false })
     }
     return { expired }
   },

@@ -1,8 +1,9 @@
 /** Directories that only came about through a key of S3. They end with their last key, as Hadoop and fsspec expect. Pure. */
 
+import type { ApplyContext } from '../../machine/index.js'
 import { type Attributes, type DirectoryId, type Place, ROOT_DIRECTORY } from '../types.js'
 import { checkAttached, notDirectory } from '../walk.js'
-import type { NamespaceDraft } from './draft.js'
+import { NamespaceDraft } from './draft.js'
 
 /** Somebody has asked for this directory, so it stays when it becomes empty. */
 export function makeExplicit(draft: NamespaceDraft, id: DirectoryId): void {
@@ -10,12 +11,19 @@ export function makeExplicit(draft: NamespaceDraft, id: DirectoryId): void {
   if (record?.isImplicit) draft.setDirectory(id, { ...record, isImplicit: false })
 }
 
+/** Like {@link makeExplicit}, for commands outside of the namespace. */
+export function keepDirectory(context: ApplyContext, id: DirectoryId): void {
+  const draft = new NamespaceDraft(context)
+  makeExplicit(draft, id)
+  draft.save()
+}
+
 /**
  * Removes this directory and those above it, as long as they are implicit and empty. They don't become past versions:
- * restoring a file creates its parents again.
+ * restoring a file creates its parents again. Of a very long chain, the upper ones stay.
  */
 export function removeImplicit(draft: NamespaceDraft, directoryId: DirectoryId): void {
-  for (let id = directoryId; isUnused(draft, id); ) {
+  for (let id = directoryId; draft.hasLookupsLeft && isUnused(draft, id); ) {
     const { parentId, name } = draft.directory(id)!
     draft.setEntry(parentId, name, undefined)
     draft.dropDirectory(id)
@@ -29,7 +37,7 @@ function isUnused(draft: NamespaceDraft, id: DirectoryId): boolean {
   return (
     record?.isImplicit === true &&
     record.entries === 0 &&
-    draft.quotas.get(id) === undefined &&
+    !draft.quotas.isFixed(id) &&
     !draft.policies.hasOwn(id) &&
     !draft.windows.folders.has(id) &&
     draft.windows.heldUntilMs(id, draft.confirmedMs) === 0 &&
@@ -69,6 +77,7 @@ export function makeDirectory(
   attributes: Attributes,
   isImplicit = false,
 ): DirectoryId {
+  draft.checkLookupsLeft()
   const directoryId = draft.addDirectory({
     parentId,
     name,

@@ -1,6 +1,5 @@
 /** The commands `dropVersions`, `setUndoWindow` and `setFolderWindow`. Pure. */
 import { CLOCK_TOLERANCE_MS, DpsError } from '../../../base/index.js'
-import { COMMAND_EXTENTS_MAX } from '../../contents/index.js'
 import { packed, packedBriefly, readMessage } from '../../machine/index.js'
 import { flags, flagsOf, readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
 import { PAST_VERSIONS_MAX, UNDO_WINDOW_MS_MAX } from '../limits.js'
@@ -60,8 +59,8 @@ export const dropVersions = namespaceCommand<DropVersionsCommand, { dropped: num
     checkAuthor(by)
     let dropped = 0
     for (const number of versions) {
-      // Large files have many extents. The others are dropped by the next command.
-      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
+      // The others are dropped by the next command.
+      if (draft.isSpent) break
       const past = draft.pastVersion(number)
       if (past === undefined || (keepsHistory && past.isHistoryOnly)) continue
       if (expiredOnly && draft.windows.keptUntilMs(past) > draft.nowMs) continue
@@ -69,7 +68,10 @@ export const dropVersions = namespaceCommand<DropVersionsCommand, { dropped: num
         draft.changePastVersion(number, withSecondWindow(draft, past))
         continue
       }
-      if (draft.isLocked(spanOf(past)) || isLockedEntry(past.entry, draft.confirmedMs)) continue
+      const isLocked = !keepsHistory && draft.isLocked(spanOf(past))
+      if (isLocked || isLockedEntry(past.entry, draft.confirmedMs)) continue
+      // A state may have been sealed since the caller looked.
+      if (!keepsHistory && !draft.isAdmin && draft.isSealed(spanOf(past))) continue
       if (keepsHistory) deletePast(draft, number, past)
       else dropPast(draft, number, past)
       dropped++

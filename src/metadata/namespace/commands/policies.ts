@@ -1,12 +1,21 @@
 /** `applyPolicy` and `inheritPolicy` change how files are stored that exist already. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import { COMMAND_EXTENTS_MAX } from '../../contents/index.js'
+import { policiesOf } from '../../contents/index.js'
 import { packed, packedBriefly, readMessage } from '../../machine/index.js'
 import { readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
 import { PRUNE_NAMES_MAX } from '../limits.js'
-import type { DirectoryId, Expected, Place } from '../types.js'
+import { hasObjectLock } from '../object-lock.js'
+import {
+  type DirectoryId,
+  type Expected,
+  type FileEntry,
+  type Place,
+  ROOT_DIRECTORY,
+} from '../types.js'
 import { checkExpected, checkNames, expectedDirectory, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
+import type { NamespaceDraft } from './draft.js'
 
 /**
  * Sets the policy of a file or folder. With `default` it has the policy of the folder above it. Files below a folder
@@ -38,7 +47,7 @@ export const applyPolicy = namespaceCommand<ApplyPolicyCommand, Record<never, ne
     checkNames(draft, place)
     draft.policies.check(policy)
     if (place.names.length === 0) {
-      draft.policies.set(expectedDirectory(draft, place, expected), policy)
+      setFolderPolicy(draft, expectedDirectory(draft, place, expected), policy)
       return {}
     }
     const { directoryId, name, entry } = spotAt(draft, place)
@@ -47,11 +56,39 @@ export const applyPolicy = namespaceCommand<ApplyPolicyCommand, Record<never, ne
     if (entry.kind === 'symlink') {
       throw new DpsError('FAILED_PRECONDITION', `${pathOf(draft, place)} is a symlink`)
     }
-    if (entry.kind === 'directory') draft.policies.set(entry.directoryId, policy)
-    else draft.setFilePolicy(directoryId, name, entry, policy)
+    if (entry.kind === 'directory') {
+      setFolderPolicy(draft, entry.directoryId, policy)
+      return {}
+    }
+    draft.setFilePolicy(directoryId, name, entry, policy)
+    if (hasObjectLock(draft, directoryId)) {
+      checkNotWeaker(draft, entry.policy, (draft.entry(directoryId, name) as FileEntry).policy)
+    }
     return {}
   },
 })
+
+function setFolderPolicy(draft: NamespaceDraft, id: DirectoryId, policy: string): void {
+  const before = draft.policies.nearest(id).policy
+  draft.policies.set(id, policy)
+  // Buckets inherit the policy of the top folder.
+  if (id === ROOT_DIRECTORY || hasObjectLock(draft, id)) {
+    checkNotWeaker(draft, before, draft.policies.nearest(id).policy)
+  }
+}
+
+/** With fewer copies, the next failure of a disk could destroy locked objects. @throws PERMISSION_DENIED */
+function checkNotWeaker(draft: NamespaceDraft, before: string, after: string): void {
+  const failuresTolerated = (name: string) => {
+    const { shards, needed } = policiesOf(draft.ledger.view)(name)
+    return shards - needed
+  }
+  if (draft.isAdmin || failuresTolerated(after) >= failuresTolerated(before)) return
+  throw new DpsError(
+    'PERMISSION_DENIED',
+    'only an admin can give the top folder or a bucket with object lock fewer copies',
+  )
+}
 
 /** Gives files of a folder the policy of the folder, unless they have one of their own. Marks the folders below it. */
 export interface InheritPolicyCommand {
@@ -81,8 +118,8 @@ export const inheritPolicy = namespaceCommand<InheritPolicyCommand, { done: numb
   apply: (draft, { directoryId, names, marked }) => {
     let done = 0
     for (const name of names) {
-      // Large files have many extents. The leader continues with the other names.
-      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) return { done }
+      // The leader continues with the other names.
+      if (draft.isSpent) return { done }
       const entry = draft.entry(directoryId, name)
       if (entry?.kind === 'directory') draft.policies.markBelow(entry.directoryId)
       if (entry?.kind === 'file') draft.inheritPolicy(directoryId, name, entry)

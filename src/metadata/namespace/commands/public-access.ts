@@ -22,6 +22,12 @@ export interface SetPublicAccessCommand {
   hasObjectAcls?: boolean
 }
 
+/** The command that ends the policy and all public ACLs of a bucket. */
+export function withdrawalOf(directoryId: DirectoryId): SetPublicAccessCommand {
+  const { policy } = NO_PUBLIC_ACCESS
+  return { type: 'setPublicAccess', directoryId, policy, hasPublicAcl: false, hasObjectAcls: false }
+}
+
 /** Returns the new `objectAclsSince` of the bucket. */
 export const setPublicAccess = namespaceCommand<SetPublicAccessCommand, { since: number }>({
   type: 'setPublicAccess',
@@ -43,18 +49,23 @@ export const setPublicAccess = namespaceCommand<SetPublicAccessCommand, { since:
     }),
   encodeResult: ({ since }) => packed((into) => into.u64(since)),
   decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ since: from.u64() })),
-  apply: (draft, command) => {
+  apply: (draft, command, { proposer }) => {
     const { directoryId } = command
     const bucket = draft.directory(directoryId)
     if (bucket?.parentId !== ROOT_DIRECTORY || directoryId === ROOT_DIRECTORY) {
       throw new DpsError('NOT_FOUND', 'the bucket was moved or removed')
     }
+    draft.scope?.checkPlace({ directoryId, names: [] })
     const before = draft.publicAccess.get(bucket.name) ?? NO_PUBLIC_ACCESS
     const { policy = before.policy, hasPublicAcl = before.hasPublicAcl } = command
     const { hasObjectAcls = before.objectAclsSince > 0 } = command
     const objectAclsSince = hasObjectAcls ? before.objectAclsSince || draft.version : 0
     const isSet = policy.text !== '' || hasPublicAcl || hasObjectAcls
-    const access = { policy, hasPublicAcl, objectAclsSince }
+    const grants = command.policy?.grants.length || command.hasPublicAcl || command.hasObjectAcls
+    const issuers = [
+      ...new Set([...before.issuers, ...(grants && proposer ? [proposer.peerId] : [])]),
+    ]
+    const access = { policy, hasPublicAcl, objectAclsSince, issuers }
     draft.publicAccess.set(bucket.name, isSet ? access : undefined)
     return { since: objectAclsSince }
   },

@@ -1,7 +1,6 @@
 /** `purge` removes a content from some paths and past versions. If these were the last ones, it records that. Pure. */
 import { DpsError } from '../../../base/index.js'
 import {
-  COMMAND_EXTENTS_MAX,
   FILE_ID_BYTES_MAX,
   isSameFile,
   markPurged,
@@ -65,7 +64,7 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
     const stored = ledger.segments(fileId)?.map((each) => each.fileId) ?? [fileId]
     const extents = stored.map((id) => ledger.content(id)?.extent)
     for (const { directoryId, name } of entries) {
-      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
+      if (draft.isSpent) break
       const entry = draft.entry(directoryId, name)
       if (entry?.kind !== 'file' || !isSameFile(entry.fileId, fileId)) continue
       checkLock(draft, entry, spanOfEntry(entry))
@@ -73,7 +72,7 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
       draft.unrefer(entry)
     }
     for (const number of versions) {
-      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
+      if (draft.isSpent) break
       const past = draft.pastVersion(number)
       if (past?.entry.kind !== 'file' || !isSameFile(past.entry.fileId, fileId)) continue
       checkLock(draft, past.entry, spanOf(past))

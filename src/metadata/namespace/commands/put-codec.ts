@@ -19,6 +19,7 @@ import {
   type Refused,
   readMessage,
   refusal,
+  refusedBy,
   unreadable,
 } from '../../machine/index.js'
 import { readAttributes, readDetails, writeAttributes, writeDetails } from '../codec.js'
@@ -31,32 +32,44 @@ export const PUT_CODEC: Pick<
   CommandHandler<PutCommand, PutResult>,
   'encode' | 'decode' | 'encodeResult' | 'decodeResult'
 > = {
-  encode: ({ transactionId, items, closes, placements, copies, by }) =>
+  encode: ({ transactionId, items, closes, nextTtlMs, placements, copies, by }) =>
     packedBriefly((into) => {
       const given = [placements !== undefined, copies !== undefined, by !== undefined]
-      into.u8(flags(transactionId !== undefined, closes, ...given))
+      into.u8(flags(transactionId !== undefined, closes, ...given, nextTtlMs !== undefined))
       if (transactionId !== undefined) into.u64(transactionId)
       if (placements !== undefined) into.length(placements.length)
       for (const holders of placements ?? []) writeHolders(into, holders)
       if (copies !== undefined) into.u8(copies)
       if (by !== undefined) into.text(by)
+      if (nextTtlMs !== undefined) into.u64(nextTtlMs)
       into.length(items.length)
       for (const item of items) writeItem(into, item)
     }),
   decode: (bytes) =>
     readMessage('put', bytes, (from) => {
-      const bits = flagsOf(from, 5)
+      const bits = flagsOf(from, 6)
       const transaction = bits & 1 ? { transactionId: from.u64() } : {}
       const placements = bits & 4 ? { placements: readPlacements(from) } : {}
       const copies = bits & 8 ? { copies: from.u8() } : {}
       const by = bits & 16 ? { by: from.text() } : {}
+      const next = bits & 32 ? { nextTtlMs: from.u64() } : {}
       const items: PutItem[] = []
       for (let left = from.length(PUT_ITEMS_MAX); left > 0; left--) items.push(readItem(from))
       const closes = (bits & 2) !== 0
-      return { type: 'put', ...transaction, items, closes, ...placements, ...copies, ...by }
+      return {
+        type: 'put',
+        ...transaction,
+        items,
+        closes,
+        ...next,
+        ...placements,
+        ...copies,
+        ...by,
+      }
     }),
-  encodeResult: ({ items }) =>
+  encodeResult: ({ items, index = 0 }) =>
     packed((into) => {
+      into.u64(index)
       into.length(items.length)
       for (const item of items) {
         if ('code' in item) writeFailure(into, item)
@@ -65,12 +78,13 @@ export const PUT_CODEC: Pick<
     }),
   decodeResult: (bytes) =>
     readMessage('result', bytes, (from) => {
+      const index = from.u64()
       const items: (EntryChange | Refused)[] = []
       for (let left = from.length(PUT_ITEMS_MAX); left > 0; left--) {
         const bits = from.u8()
         items.push(bits === FAILED ? readFailure(from) : readChange(from, bits))
       }
-      return { items }
+      return index === 0 ? { items } : { items, index }
     }),
 }
 
@@ -85,8 +99,7 @@ export function applyItems<T>(
       return draft.step(() => apply(item))
     } catch (error) {
       if (!isRefusal(error)) throw error
-      const { code, reason, message, hint = '' } = error
-      return { code, ...(reason && { reason }), message, hint }
+      return refusedBy(error)
     }
   })
   return { items: changes }

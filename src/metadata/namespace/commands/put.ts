@@ -37,6 +37,7 @@ import { expireAfter } from './expiry.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
 import { checkAuthor, endEntry, originOf } from './past.js'
 import { applyItems, PUT_CODEC } from './put-codec.js'
+import { open } from './transactions.js'
 
 const ACCESS = ['mode', 'uid', 'gid'] as const
 const ATTRIBUTES = [...ACCESS, 'mtimeNs'] as const
@@ -50,19 +51,25 @@ export const put = namespaceCommand<PutCommand, PutResult>({
 })
 
 function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
-  const { transactionId, items, closes, by } = command
+  const { transactionId, items, closes, nextTtlMs, by } = command
   checkAuthor(by)
-  draft.author = { by: by ?? '', change: transactionId ?? draft.version }
   const transaction = transactionId === undefined ? undefined : draft.openTransaction(transactionId)
+  const change = transaction?.change ?? draft.version
+  draft.author = { by: by ?? '', change }
   const target = transaction && targetOf(draft, command, transaction.holder)
   const result = applyItems(draft, items, (item) => {
-    const change = putItem(draft, item, target, command)
-    const isOldFolder = item.content.kind === 'directory' && change.replaced
+    const made = putItem(draft, item, target, { ...command, change })
+    const isOldFolder = item.content.kind === 'directory' && made.replaced
     if (item.ttlMs !== undefined && !isOldFolder) expireAfter(draft, item.place, item.ttlMs)
-    return change
+    return made
   })
-  if (closes && transactionId !== undefined) draft.setTransaction(transactionId, undefined)
-  return result
+  if (transactionId === undefined) return result
+  const { holder, ...rest } = draft.openTransaction(transactionId)
+  if (closes) draft.setTransaction(transactionId, undefined)
+  else if (rest.change === undefined)
+    draft.setTransaction(transactionId, { holder, ...rest, change })
+  if (nextTtlMs !== undefined) open(draft, { holder, ttlMs: nextTtlMs })
+  return { ...result, index: draft.version }
 }
 
 /** Where the contents of a put go. */
@@ -86,7 +93,7 @@ function putItem(
   draft: NamespaceDraft,
   item: PutItem,
   target: Target | undefined,
-  { by, transactionId: change }: PutOptions,
+  { by, transactionId, change }: PutOptions & { change: number },
 ): EntryChange {
   const { place, content, expected, parents = false } = item
   let attributes: Attributes = { ...item.attributes, mode: item.attributes.mode & 0o7777 }
@@ -137,7 +144,7 @@ function putItem(
     const reference = { sizeBytes, policy: inherited, ...target, written }
     draft.keep(fileId, reference)
     if (written !== undefined && 'segments' in written) {
-      draft.releaseSegments(change!, written.segments)
+      draft.releaseSegments(transactionId!, written.segments)
     }
     const carried = {
       policy: inherited,
@@ -175,9 +182,9 @@ function putItem(
     if (isSame) return { version: entry.version, replaced, unchanged: true }
     draft.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
   }
-  // A replaced part of an S3 upload doesn't go to the trash, where no quota would count it.
+  // A replaced part of an S3 upload doesn't go to the trash, where its sender couldn't find it.
   const endedBy = replaced && isUploadPath(pathOf(draft, place)) ? undefined : by
-  endEntry(draft, spot, { by: endedBy, isReplaced: true, ...(change !== undefined && { change }) })
+  endEntry(draft, spot, { by: endedBy, isReplaced: true, change })
   return { version: common.version, replaced }
 }
 

@@ -1,24 +1,31 @@
 /** The quotas of folders, as one command reads and changes them. Pure. */
-import { DpsError } from '../../../base/index.js'
+import { DpsError, posixWord } from '../../../base/index.js'
 import type { RecordDraft } from '../../machine/index.js'
 import { QUOTA, QUOTA_FOLDERS } from '../codec.js'
-import { QUOTA_FOLDERS_KEY, quotaKey } from '../keys.js'
+import { FIXED_FOLDERS_KEY, QUOTA_FOLDERS_KEY, quotaKey } from '../keys.js'
 import { QUOTAS_MAX } from '../limits.js'
-import { folderFull, folderPath, foldersFrom, NO_FOLDERS } from '../quotas.js'
+import {
+  BUDGETS,
+  folderFull,
+  folderPath,
+  foldersFrom,
+  limitOf,
+  NO_FOLDERS,
+  usedOf,
+} from '../quotas.js'
 import type { NamespaceTree } from '../records.js'
-import type { DirectoryId, FolderQuota, NamespaceEntry } from '../types.js'
+import type { ScopeOptions } from '../scope.js'
+import type { DirectoryId } from '../types.js'
+import type { UsageDraft } from './usage-draft.js'
 
-export interface QuotaDraftInit {
+export interface QuotaDraftInit extends ScopeOptions {
   records: RecordDraft
   tree: Pick<NamespaceTree, 'directory'>
-  /** The log index of the command. */
-  version: number
+  usage: UsageDraft
 }
 
 export class QuotaDraft {
   readonly #init: QuotaDraftInit
-  /** What the folders used before the command. */
-  readonly #before = new Map<DirectoryId, number>()
 
   constructor(init: QuotaDraftInit) {
     this.#init = init
@@ -29,77 +36,69 @@ export class QuotaDraft {
     return this.#init.records.slot(QUOTA_FOLDERS_KEY, QUOTA_FOLDERS).now ?? NO_FOLDERS
   }
 
-  /** Whether any folder has a quota. */
-  get isUsed(): boolean {
-    return this.#folders.size > 0
-  }
-
-  #slot(id: DirectoryId) {
-    return this.#init.records.slot(quotaKey(id), QUOTA)
-  }
-
-  get(id: DirectoryId): FolderQuota | undefined {
-    return this.#folders.has(id) ? this.#slot(id).now : undefined
-  }
-
-  /** @param quota undefined removes it */
-  set(id: DirectoryId, quota: FolderQuota | undefined): void {
-    const { records } = this.#init
-    const others = [...this.#folders].filter((each) => each !== id)
-    if (quota !== undefined && others.length >= QUOTAS_MAX) {
-      throw new DpsError('RESOURCE_EXHAUSTED', `${QUOTAS_MAX} folders have a quota already`)
-    }
-    const next = quota === undefined ? others : [...others, id].sort((a, b) => a - b)
-    const folders = records.slot(QUOTA_FOLDERS_KEY, QUOTA_FOLDERS)
-    if (next.length !== this.#folders.size) {
-      records.set(folders, next.length === 0 ? undefined : new Set(next))
-    }
-    records.set(this.#slot(id), quota)
-  }
-
-  /** Sets a limit. The leader then counts what is in the folder. */
-  limit(id: DirectoryId, limitBytes: number): void {
-    const { usedBytes = 0, marked = this.#init.version } = this.get(id) ?? {}
-    this.set(id, { limitBytes, usedBytes, marked })
+  /** Whether the folder, or one below it, has a quota. */
+  isFixed(id: DirectoryId): boolean {
+    return this.#init.records.slot(FIXED_FOLDERS_KEY, QUOTA_FOLDERS).now?.has(id) === true
   }
 
   /**
-   * Called for each entry that changes.
+   * The rights of people belong to paths. If a folder with a quota left its path, they could make a new one without it.
    *
-   * @throws RESOURCE_EXHAUSTED if the command makes a folder larger that has no room for it. A file that moves within the
-   * folder first leaves it, and then comes back
+   * @throws FAILED_PRECONDITION if the folder can't be moved or removed
    */
-  changed(
-    folder: DirectoryId,
-    before: NamespaceEntry | undefined,
-    now: NamespaceEntry | undefined,
-  ): void {
-    if (this.#folders.size === 0) return
-    const bytes = sizeOf(now) - sizeOf(before)
-    const isMoved = this.#hasEntries(before) || this.#hasEntries(now)
-    if (bytes === 0 && !isMoved) return
-    const { records, tree, version } = this.#init
-    for (const id of foldersFrom(tree, folder)) {
-      const quota = this.get(id)
-      if (quota === undefined) continue
-      const before = this.#before.get(id) ?? quota.usedBytes
-      this.#before.set(id, before)
-      const usedBytes = Math.max(0, quota.usedBytes + bytes)
-      if (bytes > 0 && usedBytes > Math.max(quota.limitBytes, before)) {
-        throw folderFull({ ...quota, path: folderPath(tree, id) })
+  checkMovable(id: DirectoryId): void {
+    if (!this.isFixed(id)) return
+    const { tree } = this.#init
+    const limited = [...this.#folders].find((each) => [...foldersFrom(tree, each)].includes(id))!
+    const path = folderPath(tree, limited)
+    const why = limited === id ? 'it has a quota' : `${path} has a quota`
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `${folderPath(tree, id)} can't be moved or removed, because ${why}`,
+      {
+        hint: `an admin can remove the quota: dps-node quota rm ${posixWord(path)}`,
+      },
+    )
+  }
+
+  /** @param limitBytes 0 removes the quota */
+  set(id: DirectoryId, limitBytes: number): void {
+    const { records, tree } = this.#init
+    const others = [...this.#folders].filter((each) => each !== id)
+    if (limitBytes > 0 && others.length >= QUOTAS_MAX) {
+      throw new DpsError('RESOURCE_EXHAUSTED', `${QUOTAS_MAX} folders have a quota already`)
+    }
+    const folders = limitBytes === 0 ? others : [...others, id]
+    const fixed = folders.flatMap((each) => [...foldersFrom(tree, each)])
+    const sorted = (ids: DirectoryId[]) =>
+      ids.length === 0 ? undefined : new Set(ids.sort((a, b) => a - b))
+    records.set(records.slot(QUOTA_FOLDERS_KEY, QUOTA_FOLDERS), sorted(folders))
+    records.set(records.slot(FIXED_FOLDERS_KEY, QUOTA_FOLDERS), sorted(fixed))
+    records.set(records.slot(quotaKey(id), QUOTA), limitBytes === 0 ? undefined : { limitBytes })
+  }
+
+  /**
+   * Checks the changes since the last call. Only a sum that has grown can be too large, so nothing that frees room is refused.
+   *
+   * @throws RESOURCE_EXHAUSTED
+   */
+  check(): void {
+    const { records, tree, usage, scope } = this.#init
+    for (const [id, before] of usage.takeChanged()) {
+      if (!this.#folders.has(id)) continue
+      const { limitBytes } = records.slot(quotaKey(id), QUOTA).now!
+      const now = usage.get(id)
+      for (const budget of BUDGETS) {
+        const [limit, was, used] = [
+          limitOf(budget, limitBytes),
+          usedOf(budget, before),
+          usedOf(budget, now),
+        ]
+        for (const unit of ['bytes', 'entries'] as const) {
+          if (used[unit] <= Math.max(limit[unit], was[unit])) continue
+          throw folderFull({ path: folderPath(tree, id), limitBytes }, budget, { unit, scope })
+        }
       }
-      // A moved folder can contain millions of files. The leader counts them afterwards.
-      const marked = isMoved ? version : quota.marked
-      records.set(this.#slot(id), { ...quota, usedBytes, marked })
     }
   }
-
-  #hasEntries(entry: NamespaceEntry | undefined): boolean {
-    if (entry?.kind !== 'directory') return false
-    return (this.#init.tree.directory(entry.directoryId)?.entries ?? 0) > 0
-  }
-}
-
-function sizeOf(entry: NamespaceEntry | undefined): number {
-  return entry?.kind === 'file' ? entry.sizeBytes : 0
 }

@@ -1,9 +1,9 @@
-/** `setQuota` limits the size of a folder, and `countFolder` tells what its files have together. Pure. */
+/** `setQuota` limits the size of a folder, and `countAsUpload` counts the parts of an upload for it. Pure. */
 
 import { packed, readMessage } from '../../machine/index.js'
 import { readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
 import type { DirectoryId, Expected, Place } from '../types.js'
-import { checkNames, expectedDirectory } from '../walk.js'
+import { checkAttached, checkNames, expectedDirectory } from '../walk.js'
 import { namespaceCommand } from './define.js'
 
 const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
@@ -33,39 +33,38 @@ export const setQuota = namespaceCommand<SetQuotaCommand, Record<never, never>>(
   apply: (draft, { place, limitBytes, expected }) => {
     checkNames(draft, place)
     const id = expectedDirectory(draft, place, expected)
-    if (limitBytes === 0) draft.quotas.set(id, undefined)
-    else draft.quotas.limit(id, limitBytes)
+    draft.quotas.set(id, limitBytes)
     return {}
   },
 })
 
-export interface CountFolderCommand {
-  type: 'countFolder'
+/** From now on, the entries of a folder count as an unfinished upload in another folder, and not where they are. */
+export interface CountAsUploadCommand {
+  type: 'countAsUpload'
+  place: Place
+  /** The folder with the quota. */
   directoryId: DirectoryId
-  usedBytes: number
-  /** What the quota said before the files were counted. If it has changed since, they are counted again. */
-  before: { usedBytes: number; marked: number }
 }
 
-export const countFolder = namespaceCommand<CountFolderCommand, Record<never, never>>({
-  type: 'countFolder',
+export const countAsUpload = namespaceCommand<CountAsUploadCommand, Record<never, never>>({
+  type: 'countAsUpload',
   ...NOTHING,
-  encode: ({ directoryId, usedBytes, before }) =>
+  encode: ({ place, directoryId }) =>
     packed((into) => {
-      for (const each of [directoryId, usedBytes, before.usedBytes, before.marked]) into.u64(each)
+      writePlace(into, place)
+      into.u64(directoryId)
     }),
   decode: (bytes) =>
-    readMessage('count folder', bytes, (from) => ({
-      type: 'countFolder',
+    readMessage('count as upload', bytes, (from) => ({
+      type: 'countAsUpload',
+      place: readPlace(from),
       directoryId: from.u64(),
-      usedBytes: from.u64(),
-      before: { usedBytes: from.u64(), marked: from.u64() },
     })),
-  apply: (draft, { directoryId, usedBytes, before }) => {
-    const quota = draft.quotas.get(directoryId)
-    if (quota === undefined) return {}
-    const isSame = quota.usedBytes === before.usedBytes && quota.marked === before.marked
-    draft.quotas.set(directoryId, { ...quota, usedBytes, marked: isSame ? 0 : quota.marked })
+  apply: (draft, { place, directoryId }) => {
+    checkNames(draft, place)
+    checkAttached(draft, directoryId)
+    const id = expectedDirectory(draft, place, undefined)
+    draft.usage.countAsUpload(id, directoryId)
     return {}
   },
 })

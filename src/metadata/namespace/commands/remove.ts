@@ -3,7 +3,6 @@
  * reach them any longer. Later commands of limited size delete the entries.
  */
 import { DpsError, posixWord } from '../../../base/index.js'
-import { COMMAND_EXTENTS_MAX } from '../../contents/index.js'
 import { packed, packedBriefly, readMessage } from '../../machine/index.js'
 import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { PRUNE_NAMES_MAX } from '../limits.js'
@@ -111,8 +110,8 @@ function applyPrune(draft: NamespaceDraft, { directoryId, names }: PruneCommand)
   // A previous leader may have finished pruning this directory.
   if (!draft.isDetached(directoryId)) return { left: 0 }
   for (const name of names) {
-    // Large files have many extents. The leader prunes the other names with its next command.
-    if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
+    // The leader prunes the other names with its next command.
+    if (draft.isSpent) break
     const entry = draft.entry(directoryId, name)
     if (entry === undefined) continue
     draft.setEntry(directoryId, name, undefined)

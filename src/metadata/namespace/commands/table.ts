@@ -12,7 +12,7 @@ import { applyPolicy, inheritPolicy } from './policies.js'
 import { setPublicAccess } from './public-access.js'
 import { purge } from './purge.js'
 import { put } from './put.js'
-import { countFolder, setQuota } from './quotas.js'
+import { countAsUpload, setQuota } from './quotas.js'
 import { prune, remove } from './remove.js'
 import { removeVersion } from './remove-version.js'
 import { rename } from './rename.js'
@@ -48,7 +48,7 @@ export const NAMESPACE_COMMANDS = [
   pinContent,
   unpinContent,
   setQuota,
-  countFolder,
+  countAsUpload,
   setPublicAccess,
   addSegments,
   rewriteExtent,

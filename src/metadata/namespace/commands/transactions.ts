@@ -4,9 +4,13 @@
  */
 import { DpsError } from '../../../base/index.js'
 import { packed, packedBriefly, readMessage } from '../../machine/index.js'
+import { readReservation, writeReservation } from '../codec.js'
 import { flags, flagsOf } from '../fields.js'
 import { CLOSE_TRANSACTIONS_MAX, TRANSACTION_TTL_MS_MAX } from '../limits.js'
+import type { Reservation } from '../types.js'
+import { checkAttached } from '../walk.js'
 import { namespaceCommand } from './define.js'
+import type { NamespaceDraft } from './draft.js'
 
 const HOLDER_CHARS_MAX = 128
 
@@ -14,6 +18,8 @@ export interface OpenTransactionCommand {
   type: 'openTransaction'
   holder: string
   ttlMs: number
+  /** Fails with RESOURCE_EXHAUSTED if a quota has no room for it. */
+  reserved?: Reservation
 }
 
 export const openTransaction = namespaceCommand<
@@ -21,15 +27,17 @@ export const openTransaction = namespaceCommand<
   { transactionId: number; expiresAtMs: number }
 >({
   type: 'openTransaction',
-  encode: ({ holder, ttlMs }) =>
+  encode: ({ holder, ttlMs, reserved }) =>
     packedBriefly((into) => {
       into.u64(ttlMs)
+      writeReservation(into, reserved)
       into.lastText(holder)
     }),
   decode: (bytes) =>
     readMessage('open transaction', bytes, (from) => {
       const ttlMs = from.u64()
-      return { type: 'openTransaction', holder: from.lastText(), ttlMs }
+      const reserved = readReservation(from)
+      return { type: 'openTransaction', holder: from.lastText(), ttlMs, ...reserved }
     }),
   encodeResult: ({ transactionId, expiresAtMs }) =>
     packed((into) => {
@@ -41,17 +49,25 @@ export const openTransaction = namespaceCommand<
       transactionId: from.u64(),
       expiresAtMs: from.u64(),
     })),
-  apply: (draft, { holder, ttlMs }) => {
-    if (holder === '' || holder.length > HOLDER_CHARS_MAX || holder.includes('/')) {
-      throw new DpsError('INVALID_ARGUMENT', 'a transaction needs the peer id of its holder')
-    }
-    const transactionId = draft.version
-    const { nowMs } = draft
-    const expiresAtMs = nowMs + checkTtl(ttlMs)
-    draft.setTransaction(transactionId, { holder, startedAtMs: nowMs, expiresAtMs })
-    return { transactionId, expiresAtMs }
-  },
+  apply: open,
 })
+
+/** Opens the transaction that has the index of the current command as its number. */
+export function open(
+  draft: NamespaceDraft,
+  { holder, ttlMs, reserved }: Omit<OpenTransactionCommand, 'type'>,
+): { transactionId: number; expiresAtMs: number } {
+  if (holder === '' || holder.length > HOLDER_CHARS_MAX || holder.includes('/')) {
+    throw new DpsError('INVALID_ARGUMENT', 'a transaction needs the peer id of its holder')
+  }
+  const transactionId = draft.version
+  const { nowMs } = draft
+  const expiresAtMs = nowMs + checkTtl(ttlMs)
+  if (reserved !== undefined) checkAttached(draft, reserved.directoryId)
+  const transaction = { holder, startedAtMs: nowMs, expiresAtMs, ...(reserved && { reserved }) }
+  draft.setTransaction(transactionId, transaction)
+  return { transactionId, expiresAtMs }
+}
 
 /** Fails with NOT_FOUND if the transaction is closed. */
 export interface RenewTransactionCommand {
@@ -85,7 +101,7 @@ export const renewTransaction = namespaceCommand<RenewTransactionCommand, { expi
   },
 })
 
-/** Closes transactions. Those that are closed already are skipped. */
+/** Closes transactions. Those that are closed already are skipped. With reservations in very deep folders, it ends early. */
 export interface CloseTransactionsCommand {
   type: 'closeTransactions'
   transactionIds: readonly number[]
@@ -114,6 +130,7 @@ export const closeTransactions = namespaceCommand<CloseTransactionsCommand, { cl
   apply: (draft, { transactionIds, expiredOnly }) => {
     let closed = 0
     for (const id of transactionIds) {
+      if (!draft.hasLookupsLeft) break
       const transaction = draft.transaction(id)
       if (transaction === undefined || (expiredOnly && transaction.expiresAtMs > draft.nowMs))
         continue

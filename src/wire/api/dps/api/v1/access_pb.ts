@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/access.proto.
  */
 export const file_dps_api_v1_access: GenFile = /*@__PURE__*/
-  fileDesc("ChdkcHMvYXBpL3YxL2FjY2Vzcy5wcm90bxIKZHBzLmFwaS52MSIRCg9XZWJMb2dpblJlcXVlc3QiPgoNV2ViTG9naW5FdmVudBILCgN1cmwYASABKAkSDwoHZXhwaXJlcxgCIAEoCRIPCgdpc191c2VkGAMgASgIIg8KDVdob0FtSVJlcXVlc3QiOwoOV2hvQW1JUmVzcG9uc2USDAoEdXNlchgBIAEoCRIMCgRyb2xlGAIgASgJEg0KBXBhdGhzGAMgAygJIl4KBFVzZXISDAoEbmFtZRgBIAEoCRIMCgRyb2xlGAIgASgJEg0KBXBhdGhzGAMgAygJEhQKDGhhc19wYXNzd29yZBgEIAEoCBIVCg1jcmVhdGVkX2F0X21zGAUgASgBIhIKEExpc3RVc2Vyc1JlcXVlc3QiNAoRTGlzdFVzZXJzUmVzcG9uc2USHwoFdXNlcnMYASADKAsyEC5kcHMuYXBpLnYxLlVzZXIicwoOU2V0VXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIOCgZpc19uZXcYAiABKAgSDAoEcm9sZRgDIAEoCRINCgVwYXRocxgEIAMoCRIQCghwYXNzd29yZBgFIAEoCRIUCgxuZXdfcGFzc3dvcmQYBiABKAgicwoPU2V0VXNlclJlc3BvbnNlEh4KBHVzZXIYASABKAsyEC5kcHMuYXBpLnYxLlVzZXISEAoIcGFzc3dvcmQYAiABKAkSCwoDdXJsGAMgASgJEgoKAmNhGAQgASgJEhUKDWlzX3B1YmxpY191cmwYBSABKAgiIQoRUmVtb3ZlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCSIUChJSZW1vdmVVc2VyUmVzcG9uc2UioAEKBVRva2VuEgoKAmlkGAEgASgJEgwKBHVzZXIYAiABKAkSDQoFbGFiZWwYAyABKAkSDAoEcm9sZRgEIAEoCRINCgVwYXRocxgFIAMoCRIVCg1jcmVhdGVkX2F0X21zGAYgASgBEhUKDWV4cGlyZXNfYXRfbXMYByABKAESDQoFc2hhcmUYCCABKAkSFAoMaGFzX3Bhc3N3b3JkGAkgASgIIhMKEUxpc3RUb2tlbnNSZXF1ZXN0IjcKEkxpc3RUb2tlbnNSZXNwb25zZRIhCgZ0b2tlbnMYASADKAsyES5kcHMuYXBpLnYxLlRva2VuIogBChJDcmVhdGVUb2tlblJlcXVlc3QSDQoFbGFiZWwYASABKAkSEQoJcmVhZF9vbmx5GAIgASgIEg0KBXBhdGhzGAMgAygJEg4KBnR0bF9tcxgEIAEoARINCgVzaGFyZRgFIAEoCRIUCgxuZXdfcGFzc3dvcmQYBiABKAgSDAoEcm9sZRgHIAEoCSKJAQoTQ3JlYXRlVG9rZW5SZXNwb25zZRIOCgZzZWNyZXQYASABKAkSIAoFdG9rZW4YAiABKAsyES5kcHMuYXBpLnYxLlRva2VuEgsKA3VybBgDIAEoCRIKCgJjYRgEIAEoCRIQCghwYXNzd29yZBgFIAEoCRIVCg1pc19wdWJsaWNfdXJsGAYgASgIIjMKEUFkZFBhc3NrZXlSZXF1ZXN0EgoKAmlkGAEgASgMEhIKCnB1YmxpY19rZXkYAiABKAwiFAoSQWRkUGFzc2tleVJlc3BvbnNlIm8KDlNldExpbmtSZXF1ZXN0EgoKAmlkGAEgASgJEhMKBnR0bF9tcxgCIAEoAUgAiAEBEg0KBXNoYXJlGAMgASgJEhUKCHBhc3N3b3JkGAQgASgJSAGIAQFCCQoHX3R0bF9tc0ILCglfcGFzc3dvcmQiMwoPU2V0TGlua1Jlc3BvbnNlEiAKBXRva2VuGAEgASgLMhEuZHBzLmFwaS52MS5Ub2tlbiIgChJSZW1vdmVUb2tlblJlcXVlc3QSCgoCaWQYASABKAkiFQoTUmVtb3ZlVG9rZW5SZXNwb25zZSKZAQoKQXVkaXRFbnRyeRIPCgd0aW1lX3VzGAEgASgBEgsKA3dobxgCIAEoCRIMCgRmcm9tGAMgASgJEg4KBm1ldGhvZBgEIAEoCRINCgVwYXRocxgFIAMoCRIPCgdzdWJqZWN0GAYgASgJEgwKBGNvZGUYByABKAkSEgoKcmVxdWVzdF9pZBgIIAEoCRINCgVjb3VudBgJIAEoDSJ3ChBMaXN0QXVkaXRSZXF1ZXN0EhEKCWJlZm9yZV91cxgBIAEoARIQCghzaW5jZV9tcxgCIAEoARILCgN3aG8YAyABKAkSDAoEcGF0aBgEIAEoCRIUCgxyZWZ1c2VkX29ubHkYBSABKAgSDQoFbGltaXQYBiABKA0iPAoRTGlzdEF1ZGl0UmVzcG9uc2USJwoHZW50cmllcxgBIAMoCzIWLmRwcy5hcGkudjEuQXVkaXRFbnRyeTLNBgoNQWNjZXNzU2VydmljZRJECghXZWJMb2dpbhIbLmRwcy5hcGkudjEuV2ViTG9naW5SZXF1ZXN0GhkuZHBzLmFwaS52MS5XZWJMb2dpbkV2ZW50MAESRAoGV2hvQW1JEhkuZHBzLmFwaS52MS5XaG9BbUlSZXF1ZXN0GhouZHBzLmFwaS52MS5XaG9BbUlSZXNwb25zZSIDkAIBEk0KCUxpc3RVc2VycxIcLmRwcy5hcGkudjEuTGlzdFVzZXJzUmVxdWVzdBodLmRwcy5hcGkudjEuTGlzdFVzZXJzUmVzcG9uc2UiA5ACARJCCgdTZXRVc2VyEhouZHBzLmFwaS52MS5TZXRVc2VyUmVxdWVzdBobLmRwcy5hcGkudjEuU2V0VXNlclJlc3BvbnNlEksKCkFkZFBhc3NrZXkSHS5kcHMuYXBpLnYxLkFkZFBhc3NrZXlSZXF1ZXN0Gh4uZHBzLmFwaS52MS5BZGRQYXNza2V5UmVzcG9uc2USSwoKUmVtb3ZlVXNlchIdLmRwcy5hcGkudjEuUmVtb3ZlVXNlclJlcXVlc3QaHi5kcHMuYXBpLnYxLlJlbW92ZVVzZXJSZXNwb25zZRJQCgpMaXN0VG9rZW5zEh0uZHBzLmFwaS52MS5MaXN0VG9rZW5zUmVxdWVzdBoeLmRwcy5hcGkudjEuTGlzdFRva2Vuc1Jlc3BvbnNlIgOQAgESTgoLQ3JlYXRlVG9rZW4SHi5kcHMuYXBpLnYxLkNyZWF0ZVRva2VuUmVxdWVzdBofLmRwcy5hcGkudjEuQ3JlYXRlVG9rZW5SZXNwb25zZRJCCgdTZXRMaW5rEhouZHBzLmFwaS52MS5TZXRMaW5rUmVxdWVzdBobLmRwcy5hcGkudjEuU2V0TGlua1Jlc3BvbnNlEk4KC1JlbW92ZVRva2VuEh4uZHBzLmFwaS52MS5SZW1vdmVUb2tlblJlcXVlc3QaHy5kcHMuYXBpLnYxLlJlbW92ZVRva2VuUmVzcG9uc2USTQoJTGlzdEF1ZGl0EhwuZHBzLmFwaS52MS5MaXN0QXVkaXRSZXF1ZXN0Gh0uZHBzLmFwaS52MS5MaXN0QXVkaXRSZXNwb25zZSIDkAIBYgZwcm90bzM");
+  fileDesc("ChdkcHMvYXBpL3YxL2FjY2Vzcy5wcm90bxIKZHBzLmFwaS52MSIRCg9XZWJMb2dpblJlcXVlc3QiPgoNV2ViTG9naW5FdmVudBILCgN1cmwYASABKAkSDwoHZXhwaXJlcxgCIAEoCRIPCgdpc191c2VkGAMgASgIIg8KDVdob0FtSVJlcXVlc3QiOwoOV2hvQW1JUmVzcG9uc2USDAoEdXNlchgBIAEoCRIMCgRyb2xlGAIgASgJEg0KBXBhdGhzGAMgAygJIl4KBFVzZXISDAoEbmFtZRgBIAEoCRIMCgRyb2xlGAIgASgJEg0KBXBhdGhzGAMgAygJEhQKDGhhc19wYXNzd29yZBgEIAEoCBIVCg1jcmVhdGVkX2F0X21zGAUgASgBIhIKEExpc3RVc2Vyc1JlcXVlc3QiNAoRTGlzdFVzZXJzUmVzcG9uc2USHwoFdXNlcnMYASADKAsyEC5kcHMuYXBpLnYxLlVzZXIihwEKDlNldFVzZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSDgoGaXNfbmV3GAIgASgIEgwKBHJvbGUYAyABKAkSDQoFcGF0aHMYBCADKAkSEAoIcGFzc3dvcmQYBSABKAkSFAoMbmV3X3Bhc3N3b3JkGAYgASgIEhIKCmVuZF90b2tlbnMYByABKAgiiQEKD1NldFVzZXJSZXNwb25zZRIeCgR1c2VyGAEgASgLMhAuZHBzLmFwaS52MS5Vc2VyEhAKCHBhc3N3b3JkGAIgASgJEgsKA3VybBgDIAEoCRIKCgJjYRgEIAEoCRIVCg1pc19wdWJsaWNfdXJsGAUgASgIEhQKDGVuZGVkX3Rva2VucxgGIAEoDSIhChFSZW1vdmVVc2VyUmVxdWVzdBIMCgRuYW1lGAEgASgJIhQKElJlbW92ZVVzZXJSZXNwb25zZSKFAgoFVG9rZW4SCgoCaWQYASABKAkSDAoEdXNlchgCIAEoCRINCgVsYWJlbBgDIAEoCRIMCgRyb2xlGAQgASgJEg0KBXBhdGhzGAUgAygJEhUKDWNyZWF0ZWRfYXRfbXMYBiABKAESFQoNZXhwaXJlc19hdF9tcxgHIAEoARINCgVzaGFyZRgIIAEoCRIUCgxoYXNfcGFzc3dvcmQYCSABKAgSEQoJaXNfYnJva2VuGBMgASgIEhMKC2xpbWl0X2J5dGVzGBggASgBEhMKC2xpbWl0X2ZpbGVzGBkgASgBEhIKCnVzZWRfYnl0ZXMYGiABKAESEgoKdXNlZF9maWxlcxgbIAEoASITChFMaXN0VG9rZW5zUmVxdWVzdCI3ChJMaXN0VG9rZW5zUmVzcG9uc2USIQoGdG9rZW5zGAEgAygLMhEuZHBzLmFwaS52MS5Ub2tlbiLcAQoSQ3JlYXRlVG9rZW5SZXF1ZXN0Eg0KBWxhYmVsGAEgASgJEhEKCXJlYWRfb25seRgCIAEoCBINCgVwYXRocxgDIAMoCRIOCgZ0dGxfbXMYBCABKAESDQoFc2hhcmUYBSABKAkSFAoMbmV3X3Bhc3N3b3JkGAYgASgIEgwKBHJvbGUYByABKAkSGAoLbGltaXRfYnl0ZXMYGCABKAFIAIgBARIYCgtsaW1pdF9maWxlcxgZIAEoAUgBiAEBQg4KDF9saW1pdF9ieXRlc0IOCgxfbGltaXRfZmlsZXMiiQEKE0NyZWF0ZVRva2VuUmVzcG9uc2USDgoGc2VjcmV0GAEgASgJEiAKBXRva2VuGAIgASgLMhEuZHBzLmFwaS52MS5Ub2tlbhILCgN1cmwYAyABKAkSCgoCY2EYBCABKAkSEAoIcGFzc3dvcmQYBSABKAkSFQoNaXNfcHVibGljX3VybBgGIAEoCCIzChFBZGRQYXNza2V5UmVxdWVzdBIKCgJpZBgBIAEoDBISCgpwdWJsaWNfa2V5GAIgASgMIhQKEkFkZFBhc3NrZXlSZXNwb25zZSIiChRSZW1vdmVQYXNza2V5UmVxdWVzdBIKCgJpZBgBIAEoDCIXChVSZW1vdmVQYXNza2V5UmVzcG9uc2UidAoMQWNjb3VudExvZ2luEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEZnJvbRgDIAEoCRIRCglub2RlX25hbWUYBCABKAkSFQoNY3JlYXRlZF9hdF9tcxgFIAEoARISCgppc19jdXJyZW50GAYgASgIIkEKDkFjY291bnRQYXNza2V5EgoKAmlkGAEgASgMEgwKBG5hbWUYAiABKAkSFQoNY3JlYXRlZF9hdF9tcxgDIAEoASIUChJTaG93QWNjb3VudFJlcXVlc3QigwEKE1Nob3dBY2NvdW50UmVzcG9uc2USKAoGbG9naW5zGAEgAygLMhguZHBzLmFwaS52MS5BY2NvdW50TG9naW4SLAoIcGFzc2tleXMYAiADKAsyGi5kcHMuYXBpLnYxLkFjY291bnRQYXNza2V5EhQKDGhhc19wYXNzd29yZBgDIAEoCCJXChVDaGFuZ2VQYXNzd29yZFJlcXVlc3QSFAoMb2xkX3Bhc3N3b3JkGAEgASgJEhQKDG5ld19wYXNzd29yZBgCIAEoCRISCgplbmRfdG9rZW5zGAMgASgIIi4KFkNoYW5nZVBhc3N3b3JkUmVzcG9uc2USFAoMZW5kZWRfdG9rZW5zGAEgASgNIh0KD0VuZExvZ2luUmVxdWVzdBIKCgJpZBgBIAEoCSISChBFbmRMb2dpblJlc3BvbnNlIsMBCg5TZXRMaW5rUmVxdWVzdBIKCgJpZBgBIAEoCRITCgZ0dGxfbXMYAiABKAFIAIgBARINCgVzaGFyZRgDIAEoCRIVCghwYXNzd29yZBgEIAEoCUgBiAEBEhgKC2xpbWl0X2J5dGVzGBggASgBSAKIAQESGAoLbGltaXRfZmlsZXMYGSABKAFIA4gBAUIJCgdfdHRsX21zQgsKCV9wYXNzd29yZEIOCgxfbGltaXRfYnl0ZXNCDgoMX2xpbWl0X2ZpbGVzIjMKD1NldExpbmtSZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLmRwcy5hcGkudjEuVG9rZW4iIAoSUmVtb3ZlVG9rZW5SZXF1ZXN0EgoKAmlkGAEgASgJIhUKE1JlbW92ZVRva2VuUmVzcG9uc2UivQEKCkF1ZGl0RW50cnkSDwoHdGltZV91cxgBIAEoARILCgN3aG8YAiABKAkSDAoEZnJvbRgDIAEoCRIOCgZtZXRob2QYBCABKAkSDQoFcGF0aHMYBSADKAkSDwoHc3ViamVjdBgGIAEoCRIMCgRjb2RlGAcgASgJEhIKCnJlcXVlc3RfaWQYCCABKAkSDQoFY291bnQYCSABKA0SEQoJbm9kZV9uYW1lGAogASgJEg8KB3BlZXJfaWQYCyABKAkidwoQTGlzdEF1ZGl0UmVxdWVzdBIRCgliZWZvcmVfdXMYASABKAESEAoIc2luY2VfbXMYAiABKAESCwoDd2hvGAMgASgJEgwKBHBhdGgYBCABKAkSFAoMcmVmdXNlZF9vbmx5GAUgASgIEg0KBWxpbWl0GAYgASgNIjwKEUxpc3RBdWRpdFJlc3BvbnNlEicKB2VudHJpZXMYASADKAsyFi5kcHMuYXBpLnYxLkF1ZGl0RW50cnkymAkKDUFjY2Vzc1NlcnZpY2USRAoIV2ViTG9naW4SGy5kcHMuYXBpLnYxLldlYkxvZ2luUmVxdWVzdBoZLmRwcy5hcGkudjEuV2ViTG9naW5FdmVudDABEkQKBldob0FtSRIZLmRwcy5hcGkudjEuV2hvQW1JUmVxdWVzdBoaLmRwcy5hcGkudjEuV2hvQW1JUmVzcG9uc2UiA5ACARJNCglMaXN0VXNlcnMSHC5kcHMuYXBpLnYxLkxpc3RVc2Vyc1JlcXVlc3QaHS5kcHMuYXBpLnYxLkxpc3RVc2Vyc1Jlc3BvbnNlIgOQAgESQgoHU2V0VXNlchIaLmRwcy5hcGkudjEuU2V0VXNlclJlcXVlc3QaGy5kcHMuYXBpLnYxLlNldFVzZXJSZXNwb25zZRJLCgpBZGRQYXNza2V5Eh0uZHBzLmFwaS52MS5BZGRQYXNza2V5UmVxdWVzdBoeLmRwcy5hcGkudjEuQWRkUGFzc2tleVJlc3BvbnNlElQKDVJlbW92ZVBhc3NrZXkSIC5kcHMuYXBpLnYxLlJlbW92ZVBhc3NrZXlSZXF1ZXN0GiEuZHBzLmFwaS52MS5SZW1vdmVQYXNza2V5UmVzcG9uc2USUwoLU2hvd0FjY291bnQSHi5kcHMuYXBpLnYxLlNob3dBY2NvdW50UmVxdWVzdBofLmRwcy5hcGkudjEuU2hvd0FjY291bnRSZXNwb25zZSIDkAIBElcKDkNoYW5nZVBhc3N3b3JkEiEuZHBzLmFwaS52MS5DaGFuZ2VQYXNzd29yZFJlcXVlc3QaIi5kcHMuYXBpLnYxLkNoYW5nZVBhc3N3b3JkUmVzcG9uc2USRQoIRW5kTG9naW4SGy5kcHMuYXBpLnYxLkVuZExvZ2luUmVxdWVzdBocLmRwcy5hcGkudjEuRW5kTG9naW5SZXNwb25zZRJLCgpSZW1vdmVVc2VyEh0uZHBzLmFwaS52MS5SZW1vdmVVc2VyUmVxdWVzdBoeLmRwcy5hcGkudjEuUmVtb3ZlVXNlclJlc3BvbnNlElAKCkxpc3RUb2tlbnMSHS5kcHMuYXBpLnYxLkxpc3RUb2tlbnNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5MaXN0VG9rZW5zUmVzcG9uc2UiA5ACARJOCgtDcmVhdGVUb2tlbhIeLmRwcy5hcGkudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh8uZHBzLmFwaS52MS5DcmVhdGVUb2tlblJlc3BvbnNlEkIKB1NldExpbmsSGi5kcHMuYXBpLnYxLlNldExpbmtSZXF1ZXN0GhsuZHBzLmFwaS52MS5TZXRMaW5rUmVzcG9uc2USTgoLUmVtb3ZlVG9rZW4SHi5kcHMuYXBpLnYxLlJlbW92ZVRva2VuUmVxdWVzdBofLmRwcy5hcGkudjEuUmVtb3ZlVG9rZW5SZXNwb25zZRJNCglMaXN0QXVkaXQSHC5kcHMuYXBpLnYxLkxpc3RBdWRpdFJlcXVlc3QaHS5kcHMuYXBpLnYxLkxpc3RBdWRpdFJlc3BvbnNlIgOQAgFiBnByb3RvMw");
 
 /**
  * @generated from message dps.api.v1.WebLoginRequest
@@ -212,6 +212,13 @@ export type SetUserRequest = Message<"dps.api.v1.SetUserRequest"> & {
    * @generated from field: bool new_password = 6;
    */
   newPassword: boolean;
+
+  /**
+   * Also ends all tokens and links of the user, except the token of this call.
+   *
+   * @generated from field: bool end_tokens = 7;
+   */
+  endTokens: boolean;
 };
 
 /**
@@ -253,6 +260,13 @@ export type SetUserResponse = Message<"dps.api.v1.SetUserResponse"> & {
    * @generated from field: bool is_public_url = 5;
    */
   isPublicUrl: boolean;
+
+  /**
+   * The number of tokens and links that `end_tokens` has ended.
+   *
+   * @generated from field: uint32 ended_tokens = 6;
+   */
+  endedTokens: number;
 };
 
 /**
@@ -350,6 +364,35 @@ export type Token = Message<"dps.api.v1.Token"> & {
    * @generated from field: bool has_password = 9;
    */
   hasPassword: boolean;
+
+  /**
+   * Only for links in a list: it doesn't work now, for example because its folder was moved or replaced.
+   *
+   * @generated from field: bool is_broken = 19;
+   */
+  isBroken: boolean;
+
+  /**
+   * Only for links with which guests add files: how much they may add (0: no limit), and have added.
+   *
+   * @generated from field: double limit_bytes = 24;
+   */
+  limitBytes: number;
+
+  /**
+   * @generated from field: double limit_files = 25;
+   */
+  limitFiles: number;
+
+  /**
+   * @generated from field: double used_bytes = 26;
+   */
+  usedBytes: number;
+
+  /**
+   * @generated from field: double used_files = 27;
+   */
+  usedFiles: number;
 };
 
 /**
@@ -437,6 +480,18 @@ export type CreateTokenRequest = Message<"dps.api.v1.CreateTokenRequest"> & {
    * @generated from field: string role = 7;
    */
   role: string;
+
+  /**
+   * As in Token. Missing: 1 GB and 1,000 files.
+   *
+   * @generated from field: optional double limit_bytes = 24;
+   */
+  limitBytes?: number | undefined;
+
+  /**
+   * @generated from field: optional double limit_files = 25;
+   */
+  limitFiles?: number | undefined;
 };
 
 /**
@@ -538,6 +593,237 @@ export const AddPasskeyResponseSchema: GenMessage<AddPasskeyResponse> = /*@__PUR
   messageDesc(file_dps_api_v1_access, 17);
 
 /**
+ * @generated from message dps.api.v1.RemovePasskeyRequest
+ */
+export type RemovePasskeyRequest = Message<"dps.api.v1.RemovePasskeyRequest"> & {
+  /**
+   * @generated from field: bytes id = 1;
+   */
+  id: Uint8Array;
+};
+
+/**
+ * Describes the message dps.api.v1.RemovePasskeyRequest.
+ * Use `create(RemovePasskeyRequestSchema)` to create a new message.
+ */
+export const RemovePasskeyRequestSchema: GenMessage<RemovePasskeyRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 18);
+
+/**
+ * @generated from message dps.api.v1.RemovePasskeyResponse
+ */
+export type RemovePasskeyResponse = Message<"dps.api.v1.RemovePasskeyResponse"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.RemovePasskeyResponse.
+ * Use `create(RemovePasskeyResponseSchema)` to create a new message.
+ */
+export const RemovePasskeyResponseSchema: GenMessage<RemovePasskeyResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 19);
+
+/**
+ * @generated from message dps.api.v1.AccountLogin
+ */
+export type AccountLogin = Message<"dps.api.v1.AccountLogin"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * For example "Firefox on Linux".
+   *
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * The network address at the time of the login.
+   *
+   * @generated from field: string from = 3;
+   */
+  from: string;
+
+  /**
+   * The node that has opened it. It works only there.
+   *
+   * @generated from field: string node_name = 4;
+   */
+  nodeName: string;
+
+  /**
+   * Milliseconds since the epoch.
+   *
+   * @generated from field: double created_at_ms = 5;
+   */
+  createdAtMs: number;
+
+  /**
+   * True for the login of this call.
+   *
+   * @generated from field: bool is_current = 6;
+   */
+  isCurrent: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.AccountLogin.
+ * Use `create(AccountLoginSchema)` to create a new message.
+ */
+export const AccountLoginSchema: GenMessage<AccountLogin> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 20);
+
+/**
+ * @generated from message dps.api.v1.AccountPasskey
+ */
+export type AccountPasskey = Message<"dps.api.v1.AccountPasskey"> & {
+  /**
+   * @generated from field: bytes id = 1;
+   */
+  id: Uint8Array;
+
+  /**
+   * The browser that has added it.
+   *
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * Milliseconds since the epoch.
+   *
+   * @generated from field: double created_at_ms = 3;
+   */
+  createdAtMs: number;
+};
+
+/**
+ * Describes the message dps.api.v1.AccountPasskey.
+ * Use `create(AccountPasskeySchema)` to create a new message.
+ */
+export const AccountPasskeySchema: GenMessage<AccountPasskey> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 21);
+
+/**
+ * @generated from message dps.api.v1.ShowAccountRequest
+ */
+export type ShowAccountRequest = Message<"dps.api.v1.ShowAccountRequest"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.ShowAccountRequest.
+ * Use `create(ShowAccountRequestSchema)` to create a new message.
+ */
+export const ShowAccountRequestSchema: GenMessage<ShowAccountRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 22);
+
+/**
+ * @generated from message dps.api.v1.ShowAccountResponse
+ */
+export type ShowAccountResponse = Message<"dps.api.v1.ShowAccountResponse"> & {
+  /**
+   * The newest first. The owner gets those of this node.
+   *
+   * @generated from field: repeated dps.api.v1.AccountLogin logins = 1;
+   */
+  logins: AccountLogin[];
+
+  /**
+   * @generated from field: repeated dps.api.v1.AccountPasskey passkeys = 2;
+   */
+  passkeys: AccountPasskey[];
+
+  /**
+   * @generated from field: bool has_password = 3;
+   */
+  hasPassword: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.ShowAccountResponse.
+ * Use `create(ShowAccountResponseSchema)` to create a new message.
+ */
+export const ShowAccountResponseSchema: GenMessage<ShowAccountResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 23);
+
+/**
+ * @generated from message dps.api.v1.ChangePasswordRequest
+ */
+export type ChangePasswordRequest = Message<"dps.api.v1.ChangePasswordRequest"> & {
+  /**
+   * @generated from field: string old_password = 1;
+   */
+  oldPassword: string;
+
+  /**
+   * @generated from field: string new_password = 2;
+   */
+  newPassword: string;
+
+  /**
+   * Also ends all tokens and links of the caller.
+   *
+   * @generated from field: bool end_tokens = 3;
+   */
+  endTokens: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.ChangePasswordRequest.
+ * Use `create(ChangePasswordRequestSchema)` to create a new message.
+ */
+export const ChangePasswordRequestSchema: GenMessage<ChangePasswordRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 24);
+
+/**
+ * @generated from message dps.api.v1.ChangePasswordResponse
+ */
+export type ChangePasswordResponse = Message<"dps.api.v1.ChangePasswordResponse"> & {
+  /**
+   * @generated from field: uint32 ended_tokens = 1;
+   */
+  endedTokens: number;
+};
+
+/**
+ * Describes the message dps.api.v1.ChangePasswordResponse.
+ * Use `create(ChangePasswordResponseSchema)` to create a new message.
+ */
+export const ChangePasswordResponseSchema: GenMessage<ChangePasswordResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 25);
+
+/**
+ * @generated from message dps.api.v1.EndLoginRequest
+ */
+export type EndLoginRequest = Message<"dps.api.v1.EndLoginRequest"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+};
+
+/**
+ * Describes the message dps.api.v1.EndLoginRequest.
+ * Use `create(EndLoginRequestSchema)` to create a new message.
+ */
+export const EndLoginRequestSchema: GenMessage<EndLoginRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 26);
+
+/**
+ * @generated from message dps.api.v1.EndLoginResponse
+ */
+export type EndLoginResponse = Message<"dps.api.v1.EndLoginResponse"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.EndLoginResponse.
+ * Use `create(EndLoginResponseSchema)` to create a new message.
+ */
+export const EndLoginResponseSchema: GenMessage<EndLoginResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_access, 27);
+
+/**
  * @generated from message dps.api.v1.SetLinkRequest
  */
 export type SetLinkRequest = Message<"dps.api.v1.SetLinkRequest"> & {
@@ -566,6 +852,18 @@ export type SetLinkRequest = Message<"dps.api.v1.SetLinkRequest"> & {
    * @generated from field: optional string password = 4;
    */
   password?: string | undefined;
+
+  /**
+   * As in Token. Missing: unchanged.
+   *
+   * @generated from field: optional double limit_bytes = 24;
+   */
+  limitBytes?: number | undefined;
+
+  /**
+   * @generated from field: optional double limit_files = 25;
+   */
+  limitFiles?: number | undefined;
 };
 
 /**
@@ -573,7 +871,7 @@ export type SetLinkRequest = Message<"dps.api.v1.SetLinkRequest"> & {
  * Use `create(SetLinkRequestSchema)` to create a new message.
  */
 export const SetLinkRequestSchema: GenMessage<SetLinkRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_access, 18);
+  messageDesc(file_dps_api_v1_access, 28);
 
 /**
  * @generated from message dps.api.v1.SetLinkResponse
@@ -590,7 +888,7 @@ export type SetLinkResponse = Message<"dps.api.v1.SetLinkResponse"> & {
  * Use `create(SetLinkResponseSchema)` to create a new message.
  */
 export const SetLinkResponseSchema: GenMessage<SetLinkResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_access, 19);
+  messageDesc(file_dps_api_v1_access, 29);
 
 /**
  * @generated from message dps.api.v1.RemoveTokenRequest
@@ -607,7 +905,7 @@ export type RemoveTokenRequest = Message<"dps.api.v1.RemoveTokenRequest"> & {
  * Use `create(RemoveTokenRequestSchema)` to create a new message.
  */
 export const RemoveTokenRequestSchema: GenMessage<RemoveTokenRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_access, 20);
+  messageDesc(file_dps_api_v1_access, 30);
 
 /**
  * @generated from message dps.api.v1.RemoveTokenResponse
@@ -620,7 +918,7 @@ export type RemoveTokenResponse = Message<"dps.api.v1.RemoveTokenResponse"> & {
  * Use `create(RemoveTokenResponseSchema)` to create a new message.
  */
 export const RemoveTokenResponseSchema: GenMessage<RemoveTokenResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_access, 21);
+  messageDesc(file_dps_api_v1_access, 31);
 
 /**
  * @generated from message dps.api.v1.AuditEntry
@@ -635,6 +933,7 @@ export type AuditEntry = Message<"dps.api.v1.AuditEntry"> & {
 
   /**
    * The name of a user, with the token in brackets if one was used; or "owner", "browser", a link or an S3 key.
+   * "node" if the node acted by itself.
    *
    * @generated from field: string who = 2;
    */
@@ -648,7 +947,7 @@ export type AuditEntry = Message<"dps.api.v1.AuditEntry"> & {
   from: string;
 
   /**
-   * For example "NamespaceService/RemovePath".
+   * For example "NamespaceService/RemovePath", or "addUser" in an entry that all members have.
    *
    * @generated from field: string method = 4;
    */
@@ -674,18 +973,30 @@ export type AuditEntry = Message<"dps.api.v1.AuditEntry"> & {
   code: string;
 
   /**
-   * Also in the log of the node.
+   * Also in the log of the node. Empty in an entry that all members have.
    *
    * @generated from field: string request_id = 8;
    */
   requestId: string;
 
   /**
-   * How many equal attempts were refused, if there were more than one within a minute.
+   * How many further equal attempts were refused within a minute, or further steps a purge had.
    *
    * @generated from field: uint32 count = 9;
    */
   count: number;
+
+  /**
+   * The node through which the change was made. Both are empty in an entry that only this node has.
+   *
+   * @generated from field: string node_name = 10;
+   */
+  nodeName: string;
+
+  /**
+   * @generated from field: string peer_id = 11;
+   */
+  peerId: string;
 };
 
 /**
@@ -693,7 +1004,7 @@ export type AuditEntry = Message<"dps.api.v1.AuditEntry"> & {
  * Use `create(AuditEntrySchema)` to create a new message.
  */
 export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_access, 22);
+  messageDesc(file_dps_api_v1_access, 32);
 
 /**
  * Empty fields don't limit the answer.
@@ -745,7 +1056,7 @@ export type ListAuditRequest = Message<"dps.api.v1.ListAuditRequest"> & {
  * Use `create(ListAuditRequestSchema)` to create a new message.
  */
 export const ListAuditRequestSchema: GenMessage<ListAuditRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_access, 23);
+  messageDesc(file_dps_api_v1_access, 33);
 
 /**
  * @generated from message dps.api.v1.ListAuditResponse
@@ -762,7 +1073,7 @@ export type ListAuditResponse = Message<"dps.api.v1.ListAuditResponse"> & {
  * Use `create(ListAuditResponseSchema)` to create a new message.
  */
 export const ListAuditResponseSchema: GenMessage<ListAuditResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_access, 24);
+  messageDesc(file_dps_api_v1_access, 34);
 
 /**
  * @generated from service dps.api.v1.AccessService
@@ -799,7 +1110,8 @@ export const AccessService: GenService<{
     output: typeof ListUsersResponseSchema;
   },
   /**
-   * Creates or changes a user. Running calls of the user end.
+   * Creates or changes a user. Running calls end if their rights change. A new password ends the
+   * user's passkeys and logins, except the login of the caller.
    *
    * @generated from rpc dps.api.v1.AccessService.SetUser
    */
@@ -819,6 +1131,47 @@ export const AccessService: GenService<{
     output: typeof AddPasskeyResponseSchema;
   },
   /**
+   * Removes a passkey of the caller. Only for people who have logged in to the web app.
+   *
+   * @generated from rpc dps.api.v1.AccessService.RemovePasskey
+   */
+  removePasskey: {
+    methodKind: "unary";
+    input: typeof RemovePasskeyRequestSchema;
+    output: typeof RemovePasskeyResponseSchema;
+  },
+  /**
+   * The logins and passkeys of the caller. Not for tokens.
+   *
+   * @generated from rpc dps.api.v1.AccessService.ShowAccount
+   */
+  showAccount: {
+    methodKind: "unary";
+    input: typeof ShowAccountRequestSchema;
+    output: typeof ShowAccountResponseSchema;
+  },
+  /**
+   * Changes the password of the caller, and ends the caller's passkeys and other logins. A wrong old
+   * password counts as a failed login. Only for people who have logged in to the web app.
+   *
+   * @generated from rpc dps.api.v1.AccessService.ChangePassword
+   */
+  changePassword: {
+    methodKind: "unary";
+    input: typeof ChangePasswordRequestSchema;
+    output: typeof ChangePasswordResponseSchema;
+  },
+  /**
+   * Ends a login of the caller and its running calls, whichever node has opened it. Not for tokens.
+   *
+   * @generated from rpc dps.api.v1.AccessService.EndLogin
+   */
+  endLogin: {
+    methodKind: "unary";
+    input: typeof EndLoginRequestSchema;
+    output: typeof EndLoginResponseSchema;
+  },
+  /**
    * Ends the sessions, tokens and running calls of the user.
    *
    * @generated from rpc dps.api.v1.AccessService.RemoveUser
@@ -829,7 +1182,9 @@ export const AccessService: GenService<{
     output: typeof RemoveUserResponseSchema;
   },
   /**
-   * An admin gets the tokens of all users, others their own.
+   * An admin gets the tokens of all users, others their own. A token that is read-only, expires or
+   * has fewer folders than its user gets only itself and what was created with it. It can change
+   * and remove no others either.
    *
    * @generated from rpc dps.api.v1.AccessService.ListTokens
    */
@@ -867,7 +1222,8 @@ export const AccessService: GenService<{
     output: typeof RemoveTokenResponseSchema;
   },
   /**
-   * Changes that were made through this node, and attempts that it refused, the newest first.
+   * Changes of rights and members through any node, other changes through this node, and attempts
+   * that it refused. The newest first. Without a quorum, the latest changes of others may be missing.
    *
    * @generated from rpc dps.api.v1.AccessService.ListAudit
    */

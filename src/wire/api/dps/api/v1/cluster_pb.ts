@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/cluster.proto.
  */
 export const file_dps_api_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChhkcHMvYXBpL3YxL2NsdXN0ZXIucHJvdG8SCmRwcy5hcGkudjEiFgoUQ2x1c3RlclN0YXR1c1JlcXVlc3QiqgQKFUNsdXN0ZXJTdGF0dXNSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEhMKBmxlYWRlchgCIAEoCUgAiAEBEgwKBHRlcm0YAyABKAESFAoMY29tbWl0X2luZGV4GAQgASgBEhUKDWFwcGxpZWRfaW5kZXgYBSABKAESOQoHbWVtYmVycxgGIAMoCzIoLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1Jlc3BvbnNlLk1lbWJlchI7Cgh3YXJuaW5ncxgHIAMoCzIpLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1Jlc3BvbnNlLldhcm5pbmcSDAoEcm9sZRgIIAEoCRIPCgdwZWVyX2lkGAkgASgJEgwKBG1vZGUYCiABKAka0gEKBk1lbWJlchIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEcm9sZRgDIAEoCRINCgVzdGF0ZRgEIAEoCRIaCg1hcHBsaWVkX2luZGV4GAUgASgBSACIAQESDAoEem9uZRgGIAEoCRINCgVhZGRycxgHIAMoCRIaCg1sYXN0X2hlYXJkX21zGAggASgBSAGIAQESEwoLd2FudGVkX3JvbGUYCSABKAlCEAoOX2FwcGxpZWRfaW5kZXhCEAoOX2xhc3RfaGVhcmRfbXMaKAoHV2FybmluZxIPCgdtZXNzYWdlGAEgASgJEgwKBGhpbnQYAiABKAlCCQoHX2xlYWRlciItCg1JbnZpdGVSZXF1ZXN0Eg4KBnR0bF9tcxgBIAEoARIMCgR1c2VzGAIgASgNIj4KDkludml0ZVJlc3BvbnNlEg0KBXRva2VuGAEgASgJEg8KB2V4cGlyZXMYAiABKAkSDAoEdXNlcxgDIAEoDSJYCgtKb2luUmVxdWVzdBINCgV0b2tlbhgBIAEoCRIUCgxpbXBvcnRfdW5kZXIYAiABKAkSDAoEa2luZBgDIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgEIAEoASKHAQoMSm9pblJlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJY2F1Z2h0X3VwGAIgASgIEhAKCGltcG9ydGVkGAMgASgBEhIKCmtlcHRfYXNpZGUYBCABKAkSGQoMdXNhYmxlX2J5dGVzGAUgASgBSACIAQFCDwoNX3VzYWJsZV9ieXRlcyIdCgxMZWF2ZVJlcXVlc3QSDQoFZm9yY2UYASABKAgihQEKDUxlYXZlUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIXCg9sZWZ0X2NsdXN0ZXJfaWQYAiABKAkSEgoKa2VwdF9hc2lkZRgDIAEoCRITCgtvbmx5X2NvcGllcxgEIAEoARIQCghleGFtcGxlcxgFIAMoCRIMCgRsZWZ0GAYgASgIIhMKEU9ubHlDb3BpZXNSZXF1ZXN0IjsKEk9ubHlDb3BpZXNSZXNwb25zZRITCgtvbmx5X2NvcGllcxgBIAEoARIQCghleGFtcGxlcxgCIAMoCSIdCg1NZW1iZXJSZXF1ZXN0EgwKBHBlZXIYASABKAkiQwoTUmVtb3ZlTWVtYmVyUmVxdWVzdBIMCgRwZWVyGAEgASgJEg0KBWZvcmNlGAIgASgIEg8KB2RyeV9ydW4YAyABKAgiUwoOTWVtYmVyUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRyb2xlGAIgASgJEhMKC29ubHlfY29waWVzGAMgASgBEg0KBW5hbWVzGAQgAygJIh8KDlJlY292ZXJSZXF1ZXN0Eg0KBWZvcmNlGAEgASgIInQKD1JlY292ZXJSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEhkKEWZvcm1lcl9jbHVzdGVyX2lkGAIgASgJEhIKCmtlcHRfYXNpZGUYAyABKAkSDAoEbG9zdBgEIAMoCRIQCgh3YXJuaW5ncxgFIAMoCTLIBQoOQ2x1c3RlclNlcnZpY2USWQoNQ2x1c3RlclN0YXR1cxIgLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1JlcXVlc3QaIS5kcHMuYXBpLnYxLkNsdXN0ZXJTdGF0dXNSZXNwb25zZSIDkAIBEj8KBkludml0ZRIZLmRwcy5hcGkudjEuSW52aXRlUmVxdWVzdBoaLmRwcy5hcGkudjEuSW52aXRlUmVzcG9uc2USOQoESm9pbhIXLmRwcy5hcGkudjEuSm9pblJlcXVlc3QaGC5kcHMuYXBpLnYxLkpvaW5SZXNwb25zZRI8CgVMZWF2ZRIYLmRwcy5hcGkudjEuTGVhdmVSZXF1ZXN0GhkuZHBzLmFwaS52MS5MZWF2ZVJlc3BvbnNlElAKCk9ubHlDb3BpZXMSHS5kcHMuYXBpLnYxLk9ubHlDb3BpZXNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5Pbmx5Q29waWVzUmVzcG9uc2UiA5ACARJACgdQcm9tb3RlEhkuZHBzLmFwaS52MS5NZW1iZXJSZXF1ZXN0GhouZHBzLmFwaS52MS5NZW1iZXJSZXNwb25zZRI/CgZEZW1vdGUSGS5kcHMuYXBpLnYxLk1lbWJlclJlcXVlc3QaGi5kcHMuYXBpLnYxLk1lbWJlclJlc3BvbnNlEkUKBlJlbW92ZRIfLmRwcy5hcGkudjEuUmVtb3ZlTWVtYmVyUmVxdWVzdBoaLmRwcy5hcGkudjEuTWVtYmVyUmVzcG9uc2USQQoIVHJhbnNmZXISGS5kcHMuYXBpLnYxLk1lbWJlclJlcXVlc3QaGi5kcHMuYXBpLnYxLk1lbWJlclJlc3BvbnNlEkIKB1JlY292ZXISGi5kcHMuYXBpLnYxLlJlY292ZXJSZXF1ZXN0GhsuZHBzLmFwaS52MS5SZWNvdmVyUmVzcG9uc2ViBnByb3RvMw");
+  fileDesc("ChhkcHMvYXBpL3YxL2NsdXN0ZXIucHJvdG8SCmRwcy5hcGkudjEiFgoUQ2x1c3RlclN0YXR1c1JlcXVlc3QiqgQKFUNsdXN0ZXJTdGF0dXNSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEhMKBmxlYWRlchgCIAEoCUgAiAEBEgwKBHRlcm0YAyABKAESFAoMY29tbWl0X2luZGV4GAQgASgBEhUKDWFwcGxpZWRfaW5kZXgYBSABKAESOQoHbWVtYmVycxgGIAMoCzIoLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1Jlc3BvbnNlLk1lbWJlchI7Cgh3YXJuaW5ncxgHIAMoCzIpLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1Jlc3BvbnNlLldhcm5pbmcSDAoEcm9sZRgIIAEoCRIPCgdwZWVyX2lkGAkgASgJEgwKBG1vZGUYCiABKAka0gEKBk1lbWJlchIPCgdwZWVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEcm9sZRgDIAEoCRINCgVzdGF0ZRgEIAEoCRIaCg1hcHBsaWVkX2luZGV4GAUgASgBSACIAQESDAoEem9uZRgGIAEoCRINCgVhZGRycxgHIAMoCRIaCg1sYXN0X2hlYXJkX21zGAggASgBSAGIAQESEwoLd2FudGVkX3JvbGUYCSABKAlCEAoOX2FwcGxpZWRfaW5kZXhCEAoOX2xhc3RfaGVhcmRfbXMaKAoHV2FybmluZxIPCgdtZXNzYWdlGAEgASgJEgwKBGhpbnQYAiABKAlCCQoHX2xlYWRlciItCg1JbnZpdGVSZXF1ZXN0Eg4KBnR0bF9tcxgBIAEoARIMCgR1c2VzGAIgASgNIkoKDkludml0ZVJlc3BvbnNlEg0KBXRva2VuGAEgASgJEg8KB2V4cGlyZXMYAiABKAkSDAoEdXNlcxgDIAEoDRIKCgJpZBgEIAEoCSIYChZMaXN0SW52aXRhdGlvbnNSZXF1ZXN0IsEBChdMaXN0SW52aXRhdGlvbnNSZXNwb25zZRJDCgtpbnZpdGF0aW9ucxgBIAMoCzIuLmRwcy5hcGkudjEuTGlzdEludml0YXRpb25zUmVzcG9uc2UuSW52aXRhdGlvbhphCgpJbnZpdGF0aW9uEgoKAmlkGAEgASgJEg8KB2V4cGlyZXMYAiABKAkSEQoJdXNlc19sZWZ0GAMgASgNEhIKCmNyZWF0ZWRfYnkYBCABKAkSDwoHdXNlZF9ieRgFIAMoCSIlChdSZW1vdmVJbnZpdGF0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCSIaChhSZW1vdmVJbnZpdGF0aW9uUmVzcG9uc2UiOwoKQ3JlZGVudGlhbBIMCgRraW5kGAEgASgJEgoKAmlkGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJIhIKEEF1dGhvcml0eVJlcXVlc3QitgEKEUF1dGhvcml0eVJlc3BvbnNlEjgKB2N1cnJlbnQYASABKAsyJy5kcHMuYXBpLnYxLkF1dGhvcml0eVJlc3BvbnNlLkF1dGhvcml0eRI3CgZmb3JtZXIYAiADKAsyJy5kcHMuYXBpLnYxLkF1dGhvcml0eVJlc3BvbnNlLkF1dGhvcml0eRouCglBdXRob3JpdHkSDAoEbmFtZRgBIAEoCRITCgtmaW5nZXJwcmludBgCIAEoCSJYCgtKb2luUmVxdWVzdBINCgV0b2tlbhgBIAEoCRIUCgxpbXBvcnRfdW5kZXIYAiABKAkSDAoEa2luZBgDIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgEIAEoASKHAQoMSm9pblJlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJY2F1Z2h0X3VwGAIgASgIEhAKCGltcG9ydGVkGAMgASgBEhIKCmtlcHRfYXNpZGUYBCABKAkSGQoMdXNhYmxlX2J5dGVzGAUgASgBSACIAQFCDwoNX3VzYWJsZV9ieXRlcyIdCgxMZWF2ZVJlcXVlc3QSDQoFZm9yY2UYASABKAgirgEKDUxlYXZlUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIXCg9sZWZ0X2NsdXN0ZXJfaWQYAiABKAkSEgoKa2VwdF9hc2lkZRgDIAEoCRITCgtvbmx5X2NvcGllcxgEIAEoARIQCghleGFtcGxlcxgFIAMoCRIMCgRsZWZ0GAYgASgIEicKB3Jldm9rZWQYByADKAsyFi5kcHMuYXBpLnYxLkNyZWRlbnRpYWwiEwoRT25seUNvcGllc1JlcXVlc3QiOwoST25seUNvcGllc1Jlc3BvbnNlEhMKC29ubHlfY29waWVzGAEgASgBEhAKCGV4YW1wbGVzGAIgAygJIh0KDU1lbWJlclJlcXVlc3QSDAoEcGVlchgBIAEoCSJmChNSZW1vdmVNZW1iZXJSZXF1ZXN0EgwKBHBlZXIYASABKAkSDQoFZm9yY2UYAiABKAgSDwoHZHJ5X3J1bhgDIAEoCBIMCgRsb3N0GAQgASgIEhMKC2tlZXBfYWNjZXNzGAUgASgIIoECCg5NZW1iZXJSZXNwb25zZRIPCgdwZWVyX2lkGAEgASgJEgwKBHJvbGUYAiABKAkSEwoLb25seV9jb3BpZXMYAyABKAESDQoFbmFtZXMYBCADKAkSJwoHcmV2b2tlZBgFIAMoCzIWLmRwcy5hcGkudjEuQ3JlZGVudGlhbBIkCgRrZXB0GAYgAygLMhYuZHBzLmFwaS52MS5DcmVkZW50aWFsEhAKCHdhc19sb3N0GAcgASgIEhcKD2hhc19oaXN0b3J5X2tleRgIIAEoCBIyCgthdXRob3JpdGllcxgJIAEoCzIdLmRwcy5hcGkudjEuQXV0aG9yaXR5UmVzcG9uc2UiHwoOUmVjb3ZlclJlcXVlc3QSDQoFZm9yY2UYASABKAgidAoPUmVjb3ZlclJlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSGQoRZm9ybWVyX2NsdXN0ZXJfaWQYAiABKAkSEgoKa2VwdF9hc2lkZRgDIAEoCRIMCgRsb3N0GAQgAygJEhAKCHdhcm5pbmdzGAUgAygJMqwICg5DbHVzdGVyU2VydmljZRJZCg1DbHVzdGVyU3RhdHVzEiAuZHBzLmFwaS52MS5DbHVzdGVyU3RhdHVzUmVxdWVzdBohLmRwcy5hcGkudjEuQ2x1c3RlclN0YXR1c1Jlc3BvbnNlIgOQAgESPwoGSW52aXRlEhkuZHBzLmFwaS52MS5JbnZpdGVSZXF1ZXN0GhouZHBzLmFwaS52MS5JbnZpdGVSZXNwb25zZRJfCg9MaXN0SW52aXRhdGlvbnMSIi5kcHMuYXBpLnYxLkxpc3RJbnZpdGF0aW9uc1JlcXVlc3QaIy5kcHMuYXBpLnYxLkxpc3RJbnZpdGF0aW9uc1Jlc3BvbnNlIgOQAgESXQoQUmVtb3ZlSW52aXRhdGlvbhIjLmRwcy5hcGkudjEuUmVtb3ZlSW52aXRhdGlvblJlcXVlc3QaJC5kcHMuYXBpLnYxLlJlbW92ZUludml0YXRpb25SZXNwb25zZRI5CgRKb2luEhcuZHBzLmFwaS52MS5Kb2luUmVxdWVzdBoYLmRwcy5hcGkudjEuSm9pblJlc3BvbnNlEjwKBUxlYXZlEhguZHBzLmFwaS52MS5MZWF2ZVJlcXVlc3QaGS5kcHMuYXBpLnYxLkxlYXZlUmVzcG9uc2USUAoKT25seUNvcGllcxIdLmRwcy5hcGkudjEuT25seUNvcGllc1JlcXVlc3QaHi5kcHMuYXBpLnYxLk9ubHlDb3BpZXNSZXNwb25zZSIDkAIBEkAKB1Byb21vdGUSGS5kcHMuYXBpLnYxLk1lbWJlclJlcXVlc3QaGi5kcHMuYXBpLnYxLk1lbWJlclJlc3BvbnNlEj8KBkRlbW90ZRIZLmRwcy5hcGkudjEuTWVtYmVyUmVxdWVzdBoaLmRwcy5hcGkudjEuTWVtYmVyUmVzcG9uc2USRQoGUmVtb3ZlEh8uZHBzLmFwaS52MS5SZW1vdmVNZW1iZXJSZXF1ZXN0GhouZHBzLmFwaS52MS5NZW1iZXJSZXNwb25zZRJBCghUcmFuc2ZlchIZLmRwcy5hcGkudjEuTWVtYmVyUmVxdWVzdBoaLmRwcy5hcGkudjEuTWVtYmVyUmVzcG9uc2USQgoHUmVjb3ZlchIaLmRwcy5hcGkudjEuUmVjb3ZlclJlcXVlc3QaGy5kcHMuYXBpLnYxLlJlY292ZXJSZXNwb25zZRJRCg1TaG93QXV0aG9yaXR5EhwuZHBzLmFwaS52MS5BdXRob3JpdHlSZXF1ZXN0Gh0uZHBzLmFwaS52MS5BdXRob3JpdHlSZXNwb25zZSIDkAIBEk8KEFJlcGxhY2VBdXRob3JpdHkSHC5kcHMuYXBpLnYxLkF1dGhvcml0eVJlcXVlc3QaHS5kcHMuYXBpLnYxLkF1dGhvcml0eVJlc3BvbnNlYgZwcm90bzM");
 
 /**
  * @generated from message dps.api.v1.ClusterStatusRequest
@@ -224,6 +224,13 @@ export type InviteResponse = Message<"dps.api.v1.InviteResponse"> & {
    * @generated from field: uint32 uses = 3;
    */
   uses: number;
+
+  /**
+   * Names the invitation in lists. It is no secret.
+   *
+   * @generated from field: string id = 4;
+   */
+  id: string;
 };
 
 /**
@@ -232,6 +239,207 @@ export type InviteResponse = Message<"dps.api.v1.InviteResponse"> & {
  */
 export const InviteResponseSchema: GenMessage<InviteResponse> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_cluster, 3);
+
+/**
+ * @generated from message dps.api.v1.ListInvitationsRequest
+ */
+export type ListInvitationsRequest = Message<"dps.api.v1.ListInvitationsRequest"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.ListInvitationsRequest.
+ * Use `create(ListInvitationsRequestSchema)` to create a new message.
+ */
+export const ListInvitationsRequestSchema: GenMessage<ListInvitationsRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 4);
+
+/**
+ * @generated from message dps.api.v1.ListInvitationsResponse
+ */
+export type ListInvitationsResponse = Message<"dps.api.v1.ListInvitationsResponse"> & {
+  /**
+   * @generated from field: repeated dps.api.v1.ListInvitationsResponse.Invitation invitations = 1;
+   */
+  invitations: ListInvitationsResponse_Invitation[];
+};
+
+/**
+ * Describes the message dps.api.v1.ListInvitationsResponse.
+ * Use `create(ListInvitationsResponseSchema)` to create a new message.
+ */
+export const ListInvitationsResponseSchema: GenMessage<ListInvitationsResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 5);
+
+/**
+ * @generated from message dps.api.v1.ListInvitationsResponse.Invitation
+ */
+export type ListInvitationsResponse_Invitation = Message<"dps.api.v1.ListInvitationsResponse.Invitation"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * ISO 8601.
+   *
+   * @generated from field: string expires = 2;
+   */
+  expires: string;
+
+  /**
+   * @generated from field: uint32 uses_left = 3;
+   */
+  usesLeft: number;
+
+  /**
+   * The name of the node that has created it, or its peer id if it has no name.
+   *
+   * @generated from field: string created_by = 4;
+   */
+  createdBy: string;
+
+  /**
+   * The nodes that have joined with it, named in the same way.
+   *
+   * @generated from field: repeated string used_by = 5;
+   */
+  usedBy: string[];
+};
+
+/**
+ * Describes the message dps.api.v1.ListInvitationsResponse.Invitation.
+ * Use `create(ListInvitationsResponse_InvitationSchema)` to create a new message.
+ */
+export const ListInvitationsResponse_InvitationSchema: GenMessage<ListInvitationsResponse_Invitation> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 5, 0);
+
+/**
+ * @generated from message dps.api.v1.RemoveInvitationRequest
+ */
+export type RemoveInvitationRequest = Message<"dps.api.v1.RemoveInvitationRequest"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+};
+
+/**
+ * Describes the message dps.api.v1.RemoveInvitationRequest.
+ * Use `create(RemoveInvitationRequestSchema)` to create a new message.
+ */
+export const RemoveInvitationRequestSchema: GenMessage<RemoveInvitationRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 6);
+
+/**
+ * @generated from message dps.api.v1.RemoveInvitationResponse
+ */
+export type RemoveInvitationResponse = Message<"dps.api.v1.RemoveInvitationResponse"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.RemoveInvitationResponse.
+ * Use `create(RemoveInvitationResponseSchema)` to create a new message.
+ */
+export const RemoveInvitationResponseSchema: GenMessage<RemoveInvitationResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 7);
+
+/**
+ * Something that gives access to the cluster.
+ *
+ * @generated from message dps.api.v1.Credential
+ */
+export type Credential = Message<"dps.api.v1.Credential"> & {
+  /**
+   * "invitation", "token", "link", "s3-key", "public-bucket", or "user" for the password and the passkeys of a user.
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * Of a user, the name. Of a bucket, the path.
+   *
+   * @generated from field: string id = 2;
+   */
+  id: string;
+
+  /**
+   * For people: whose it is, and what it allows.
+   *
+   * @generated from field: string description = 3;
+   */
+  description: string;
+};
+
+/**
+ * Describes the message dps.api.v1.Credential.
+ * Use `create(CredentialSchema)` to create a new message.
+ */
+export const CredentialSchema: GenMessage<Credential> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 8);
+
+/**
+ * @generated from message dps.api.v1.AuthorityRequest
+ */
+export type AuthorityRequest = Message<"dps.api.v1.AuthorityRequest"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.AuthorityRequest.
+ * Use `create(AuthorityRequestSchema)` to create a new message.
+ */
+export const AuthorityRequestSchema: GenMessage<AuthorityRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 9);
+
+/**
+ * @generated from message dps.api.v1.AuthorityResponse
+ */
+export type AuthorityResponse = Message<"dps.api.v1.AuthorityResponse"> & {
+  /**
+   * Missing if the cluster has none. The first node that answers other machines creates it.
+   *
+   * @generated from field: dps.api.v1.AuthorityResponse.Authority current = 1;
+   */
+  current?: AuthorityResponse_Authority | undefined;
+
+  /**
+   * Devices should no longer trust these. The newest is last.
+   *
+   * @generated from field: repeated dps.api.v1.AuthorityResponse.Authority former = 2;
+   */
+  former: AuthorityResponse_Authority[];
+};
+
+/**
+ * Describes the message dps.api.v1.AuthorityResponse.
+ * Use `create(AuthorityResponseSchema)` to create a new message.
+ */
+export const AuthorityResponseSchema: GenMessage<AuthorityResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 10);
+
+/**
+ * @generated from message dps.api.v1.AuthorityResponse.Authority
+ */
+export type AuthorityResponse_Authority = Message<"dps.api.v1.AuthorityResponse.Authority"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * SHA-256 of its certificate, in hexadecimal digits.
+   *
+   * @generated from field: string fingerprint = 2;
+   */
+  fingerprint: string;
+};
+
+/**
+ * Describes the message dps.api.v1.AuthorityResponse.Authority.
+ * Use `create(AuthorityResponse_AuthoritySchema)` to create a new message.
+ */
+export const AuthorityResponse_AuthoritySchema: GenMessage<AuthorityResponse_Authority> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_cluster, 10, 0);
 
 /**
  * @generated from message dps.api.v1.JoinRequest
@@ -269,7 +477,7 @@ export type JoinRequest = Message<"dps.api.v1.JoinRequest"> & {
  * Use `create(JoinRequestSchema)` to create a new message.
  */
 export const JoinRequestSchema: GenMessage<JoinRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 4);
+  messageDesc(file_dps_api_v1_cluster, 11);
 
 /**
  * @generated from message dps.api.v1.JoinResponse
@@ -312,7 +520,7 @@ export type JoinResponse = Message<"dps.api.v1.JoinResponse"> & {
  * Use `create(JoinResponseSchema)` to create a new message.
  */
 export const JoinResponseSchema: GenMessage<JoinResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 5);
+  messageDesc(file_dps_api_v1_cluster, 12);
 
 /**
  * @generated from message dps.api.v1.LeaveRequest
@@ -331,7 +539,7 @@ export type LeaveRequest = Message<"dps.api.v1.LeaveRequest"> & {
  * Use `create(LeaveRequestSchema)` to create a new message.
  */
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 6);
+  messageDesc(file_dps_api_v1_cluster, 13);
 
 /**
  * @generated from message dps.api.v1.LeaveResponse
@@ -372,6 +580,13 @@ export type LeaveResponse = Message<"dps.api.v1.LeaveResponse"> & {
    * @generated from field: bool left = 6;
    */
   left: boolean;
+
+  /**
+   * What the cluster revokes because this node has left.
+   *
+   * @generated from field: repeated dps.api.v1.Credential revoked = 7;
+   */
+  revoked: Credential[];
 };
 
 /**
@@ -379,7 +594,7 @@ export type LeaveResponse = Message<"dps.api.v1.LeaveResponse"> & {
  * Use `create(LeaveResponseSchema)` to create a new message.
  */
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 7);
+  messageDesc(file_dps_api_v1_cluster, 14);
 
 /**
  * @generated from message dps.api.v1.OnlyCopiesRequest
@@ -392,7 +607,7 @@ export type OnlyCopiesRequest = Message<"dps.api.v1.OnlyCopiesRequest"> & {
  * Use `create(OnlyCopiesRequestSchema)` to create a new message.
  */
 export const OnlyCopiesRequestSchema: GenMessage<OnlyCopiesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 8);
+  messageDesc(file_dps_api_v1_cluster, 15);
 
 /**
  * @generated from message dps.api.v1.OnlyCopiesResponse
@@ -418,7 +633,7 @@ export type OnlyCopiesResponse = Message<"dps.api.v1.OnlyCopiesResponse"> & {
  * Use `create(OnlyCopiesResponseSchema)` to create a new message.
  */
 export const OnlyCopiesResponseSchema: GenMessage<OnlyCopiesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 9);
+  messageDesc(file_dps_api_v1_cluster, 16);
 
 /**
  * @generated from message dps.api.v1.MemberRequest
@@ -435,7 +650,7 @@ export type MemberRequest = Message<"dps.api.v1.MemberRequest"> & {
  * Use `create(MemberRequestSchema)` to create a new message.
  */
 export const MemberRequestSchema: GenMessage<MemberRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 10);
+  messageDesc(file_dps_api_v1_cluster, 17);
 
 /**
  * @generated from message dps.api.v1.RemoveMemberRequest
@@ -454,11 +669,26 @@ export type RemoveMemberRequest = Message<"dps.api.v1.RemoveMemberRequest"> & {
   force: boolean;
 
   /**
-   * Changes nothing, and names these files.
+   * Changes nothing, and names these files and the credentials.
    *
    * @generated from field: bool dry_run = 3;
    */
   dryRun: boolean;
+
+  /**
+   * The machine is in other hands: revokes everything that it issued or knows, and replaces the cluster's keys. The node
+   * may have been removed before. A second call for the same node changes nothing.
+   *
+   * @generated from field: bool lost = 4;
+   */
+  lost: boolean;
+
+  /**
+   * The tokens, links and S3 keys that its owner has created go on working. Not with `lost`.
+   *
+   * @generated from field: bool keep_access = 5;
+   */
+  keepAccess: boolean;
 };
 
 /**
@@ -466,7 +696,7 @@ export type RemoveMemberRequest = Message<"dps.api.v1.RemoveMemberRequest"> & {
  * Use `create(RemoveMemberRequestSchema)` to create a new message.
  */
 export const RemoveMemberRequestSchema: GenMessage<RemoveMemberRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 11);
+  messageDesc(file_dps_api_v1_cluster, 18);
 
 /**
  * @generated from message dps.api.v1.MemberResponse
@@ -497,6 +727,41 @@ export type MemberResponse = Message<"dps.api.v1.MemberResponse"> & {
    * @generated from field: repeated string names = 4;
    */
   names: string[];
+
+  /**
+   * What no longer works because of the removal.
+   *
+   * @generated from field: repeated dps.api.v1.Credential revoked = 5;
+   */
+  revoked: Credential[];
+
+  /**
+   * What goes on working and should be checked: what else was issued through the node, or with `lost` all admins and public buckets.
+   *
+   * @generated from field: repeated dps.api.v1.Credential kept = 6;
+   */
+  kept: Credential[];
+
+  /**
+   * True if the node had been reported as lost before this call.
+   *
+   * @generated from field: bool was_lost = 7;
+   */
+  wasLost: boolean;
+
+  /**
+   * With `lost`: true if the history is encrypted, and so gets a new key.
+   *
+   * @generated from field: bool has_history_key = 8;
+   */
+  hasHistoryKey: boolean;
+
+  /**
+   * With `lost`: the certificate authorities afterwards. The caller may no longer have the right to ask for them.
+   *
+   * @generated from field: dps.api.v1.AuthorityResponse authorities = 9;
+   */
+  authorities?: AuthorityResponse | undefined;
 };
 
 /**
@@ -504,7 +769,7 @@ export type MemberResponse = Message<"dps.api.v1.MemberResponse"> & {
  * Use `create(MemberResponseSchema)` to create a new message.
  */
 export const MemberResponseSchema: GenMessage<MemberResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 12);
+  messageDesc(file_dps_api_v1_cluster, 19);
 
 /**
  * @generated from message dps.api.v1.RecoverRequest
@@ -521,7 +786,7 @@ export type RecoverRequest = Message<"dps.api.v1.RecoverRequest"> & {
  * Use `create(RecoverRequestSchema)` to create a new message.
  */
 export const RecoverRequestSchema: GenMessage<RecoverRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 13);
+  messageDesc(file_dps_api_v1_cluster, 20);
 
 /**
  * @generated from message dps.api.v1.RecoverResponse
@@ -560,7 +825,7 @@ export type RecoverResponse = Message<"dps.api.v1.RecoverResponse"> & {
  * Use `create(RecoverResponseSchema)` to create a new message.
  */
 export const RecoverResponseSchema: GenMessage<RecoverResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_cluster, 14);
+  messageDesc(file_dps_api_v1_cluster, 21);
 
 /**
  * A member is given by any unambiguous prefix (6 characters or more) of its peer id, or by its
@@ -586,6 +851,26 @@ export const ClusterService: GenService<{
     methodKind: "unary";
     input: typeof InviteRequestSchema;
     output: typeof InviteResponseSchema;
+  },
+  /**
+   * The invitations with which a node can still join.
+   *
+   * @generated from rpc dps.api.v1.ClusterService.ListInvitations
+   */
+  listInvitations: {
+    methodKind: "unary";
+    input: typeof ListInvitationsRequestSchema;
+    output: typeof ListInvitationsResponseSchema;
+  },
+  /**
+   * Nodes that have joined with it stay members.
+   *
+   * @generated from rpc dps.api.v1.ClusterService.RemoveInvitation
+   */
+  removeInvitation: {
+    methodKind: "unary";
+    input: typeof RemoveInvitationRequestSchema;
+    output: typeof RemoveInvitationResponseSchema;
   },
   /**
    * Answers when this node has caught up with the cluster it joined, or sooner with
@@ -635,6 +920,8 @@ export const ClusterService: GenService<{
     output: typeof MemberResponseSchema;
   },
   /**
+   * Answers when the node is no member any more, and its credentials are revoked.
+   *
    * @generated from rpc dps.api.v1.ClusterService.Remove
    */
   remove: {
@@ -659,6 +946,26 @@ export const ClusterService: GenService<{
     methodKind: "unary";
     input: typeof RecoverRequestSchema;
     output: typeof RecoverResponseSchema;
+  },
+  /**
+   * The certificate authority of the cluster, and those that it has replaced.
+   *
+   * @generated from rpc dps.api.v1.ClusterService.ShowAuthority
+   */
+  showAuthority: {
+    methodKind: "unary";
+    input: typeof AuthorityRequestSchema;
+    output: typeof AuthorityResponseSchema;
+  },
+  /**
+   * Creates a new certificate authority. Each member then signs itself a new certificate.
+   *
+   * @generated from rpc dps.api.v1.ClusterService.ReplaceAuthority
+   */
+  replaceAuthority: {
+    methodKind: "unary";
+    input: typeof AuthorityRequestSchema;
+    output: typeof AuthorityResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_dps_api_v1_cluster, 0);

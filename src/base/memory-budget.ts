@@ -1,0 +1,57 @@
+/**
+ * Divides the memory of a node among its caches and buffers. The budget belongs to the process, as the limits of the
+ * system do. See docs/decisions/0110-memory-budget.md.
+ */
+import { totalmem } from 'node:os'
+
+const MIB = 2 ** 20
+
+export const MEMORY_BYTES_MIN = 256_000_000
+/** From this budget on, caches and buffers have their full size. Only the share for calls grows further. */
+const AMPLE_BYTES = 1536 * MIB
+
+/** MiB with the smallest budget, and with an ample one. The rest is for the program, its objects and their garbage. */
+const SHARES = {
+  /** All calls of the API: see `MemoryBudget` of the gateway. */
+  calls: [48, 768],
+  /** New bytes of all open files. */
+  openFiles: [16, 128],
+  /** Chunks that all handles have read ahead, or read last. */
+  handles: [8, 64],
+  /** Chunks of all writes on their way to other nodes. */
+  copies: [16, 32],
+  /** One pool of slabs. Each kind of transfer has its own. */
+  slabPool: [8, 32],
+  /** LevelDB's write buffer for the chunks of one disk. While it is written to a table, a second one fills. */
+  chunkWrites: [4, 32],
+  /** The write buffer of the replicated state, and that of the Raft log. */
+  metadataWrites: [2, 8],
+  /** LevelDB's cache for the replicated state. */
+  stateBlocks: [2, 32],
+  /** Decoded records of the replicated state. */
+  stateRecords: [2, 8],
+  /** LevelDB's cache for the chunk index of one disk. */
+  indexBlocks: [1, 8],
+  /** The write buffer for the index of the history's pages. */
+  historyWrites: [2, 12],
+} as const
+
+let budgetBytes = AMPLE_BYTES
+
+/**
+ * Sets the budget for the caches and buffers that are created from now on.
+ *
+ * @param bytes 0: half of the machine's memory, but at most 1.5 GiB and the limit of the container or service
+ */
+export function setMemoryBudget(bytes: number): void {
+  const automatic = Math.min(AMPLE_BYTES, totalmem() / 2, process.constrainedMemory() || Infinity)
+  budgetBytes = Math.max(MEMORY_BYTES_MIN, bytes || automatic)
+}
+
+/** The bytes that one cache or buffer may use. Always whole MiB. */
+export function memoryFor(share: keyof typeof SHARES): number {
+  const [least, ample] = SHARES[share]
+  const part = (budgetBytes - MEMORY_BYTES_MIN) / (AMPLE_BYTES - MEMORY_BYTES_MIN)
+  const mib = least + (ample - least) * (share === 'calls' ? part : Math.min(1, part))
+  return Math.floor(mib) * MIB
+}

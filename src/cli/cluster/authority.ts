@@ -1,0 +1,42 @@
+/** The commands of `cluster authority`. */
+import { DpsError } from '../../base/index.js'
+import type { AuthorityResponse } from '../../contract/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
+import { shown } from '../output/format.js'
+import { isAsked, isConfirmed } from '../questions.js'
+
+export const authorityShow: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const answer = await client.cluster.showAuthority({}, { signal: context.signal })
+  printAuthorities(context, answer)
+  if (answer.current === undefined) {
+    context.note(
+      'the cluster has no certificate authority; the first node that answers other machines creates it',
+    )
+  }
+}
+
+export const authorityReplace: CliCommand = async (context, _, options) => {
+  const { client } = await context.running()
+  const question = 'each device must then trust the new authority\ngo on?'
+  if (options.force !== true && isAsked(context) && !(await isConfirmed(context, question))) {
+    throw new DpsError('FAILED_PRECONDITION', 'nothing was changed')
+  }
+  printAuthorities(context, await client.cluster.replaceAuthority({}, { signal: context.signal }))
+  context.note(
+    'on each device, remove the former authority and trust the new one, which each node has at /ca.crt; change DPS_CA',
+  )
+}
+
+/** The newest first. */
+export function printAuthorities(
+  context: CommandContext,
+  { current, former }: AuthorityResponse,
+): void {
+  for (const authority of [...(current ? [current] : []), ...former.toReversed()]) {
+    const { name, fingerprint } = authority
+    const state = authority === current ? 'current' : 'former'
+    if (context.json) context.value({ state, name, fingerprint })
+    else context.line(`${state} authority "${shown(name)}", SHA-256 ${shown(fingerprint)}`)
+  }
+}

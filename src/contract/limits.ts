@@ -1,0 +1,6 @@
+/** Limits of requests that a client checks before it begins a long job. */
+
+/** The most entries of one `PublishDirectory`. */
+export const DIRECTORY_ENTRIES_MAX = 100_000
+/** Largest size of its request. */
+export const DIRECTORY_BYTES_MAX = 16 * 1024 * 1024

@@ -1,0 +1,107 @@
+/** The API methods with which people manage their own password, passkeys and logins. */
+import { DpsError } from '../../base/index.js'
+import type { AccessService } from '../../contract/index.js'
+import type { User } from '../../metadata/index.js'
+import type { BrowserSessions } from '../access/browser-sessions.js'
+import type { LoginLimits } from '../access/login-limits.js'
+import { readPublicKey } from '../access/passkeys.js'
+import { hashPassword, isPassword } from '../access/passwords.js'
+import type { PeopleControl } from '../services.js'
+import type { ApiCall } from './api-call.js'
+import type { ServiceMethods } from './methods.js'
+import { endTokensOf } from './own-tokens.js'
+
+export interface AccountMethodsComponents {
+  sessions: Pick<BrowserSessions, 'list' | 'end'>
+  people: PeopleControl
+  limits: LoginLimits
+}
+
+type AccountMethod = 'showAccount' | 'changePassword' | 'addPasskey' | 'removePasskey' | 'endLogin'
+
+export function accountMethods({
+  sessions,
+  people,
+  limits,
+}: AccountMethodsComponents): Pick<ServiceMethods<typeof AccessService>, AccountMethod> {
+  /** Undefined for the owner. @throws PERMISSION_DENIED for a token, which could get all rights of its user here */
+  const personOf = async ({ principal, options }: ApiCall): Promise<User | undefined> => {
+    if (principal.token !== undefined) {
+      throw new DpsError('PERMISSION_DENIED', 'a token has no password, passkeys or logins', {
+        hint: 'log in to the web app, and open "Account"',
+      })
+    }
+    await people.catchUp(options)
+    if (principal.user === undefined) return undefined
+    const user = people.user(principal.user)
+    if (user !== undefined) return user
+    throw new DpsError('UNAUTHENTICATED', `the user ${principal.user} was removed`)
+  }
+  const userOf = async (call: ApiCall): Promise<User> => {
+    const user = await personOf(call)
+    if (user !== undefined) return user
+    throw new DpsError('FAILED_PRECONDITION', 'the owner of a node has no password or passkeys', {
+      hint: 'create a user: dps-node user add NAME',
+    })
+  }
+  return {
+    async showAccount(_, call) {
+      const user = await personOf(call)
+      return {
+        logins: sessions
+          .list(user?.name)
+          .map((login) => ({ ...login, isCurrent: login.id === call.principal.login })),
+        passkeys: (user?.passkeys ?? []).map(({ id, name, createdAtMs }) => ({
+          id,
+          name,
+          createdAtMs,
+        })),
+        hasPassword: user?.password !== undefined,
+      }
+    },
+    async changePassword({ oldPassword, newPassword, endTokens }, call) {
+      const { name, password: old } = await userOf(call)
+      // All logins of the user share one limit, which the guesses of strangers don't use up.
+      const attempt = limits.attempt(name, call.from, 'logged-in')
+      if (!(await isPassword(oldPassword, old, attempt))) {
+        throw new DpsError('PERMISSION_DENIED', 'the old password is wrong', {
+          hint: 'an admin can set a new password: dps-node user set NAME --new-password',
+        })
+      }
+      attempt.succeeded()
+      const password = await hashPassword(newPassword)
+      const keptLogin = call.principal.login
+      call.outlivesRights = true
+      await people.change(
+        { type: 'setUser', name, isNew: false, password, keptLogin },
+        call.options,
+      )
+      return { endedTokens: endTokens ? await endTokensOf(name, people, call) : 0 }
+    },
+    async addPasskey({ id, publicKey }, call) {
+      const { name } = await userOf(call)
+      readPublicKey(publicKey)
+      const browser = sessions.list(name).find((login) => login.id === call.principal.login)
+      const passkey = { id, publicKey, name: browser?.name ?? '' }
+      await people.change({ type: 'setUser', name, isNew: false, passkey }, call.options)
+      return {}
+    },
+    async removePasskey({ id: removedPasskey }, call) {
+      const { name, passkeys } = await userOf(call)
+      if (!passkeys.some(({ id }) => Buffer.compare(id, removedPasskey) === 0)) {
+        throw new DpsError('NOT_FOUND', 'you have no such passkey')
+      }
+      await people.change({ type: 'setUser', name, isNew: false, removedPasskey }, call.options)
+      return {}
+    },
+    async endLogin({ id }, call) {
+      const name = (await personOf(call))?.name
+      if (!sessions.list(name).some((login) => login.id === id)) {
+        throw new DpsError('NOT_FOUND', 'you have no such login')
+      }
+      call.outlivesRights = true
+      await sessions.end(name, id, call.options)
+      return {}
+    },
+  }
+}

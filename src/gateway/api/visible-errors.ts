@@ -1,0 +1,35 @@
+/** Errors as callers with few rights get them: without paths and figures that they may not see. */
+import { DpsError, type ErrorCode } from '../../base/index.js'
+import { isAnonymous } from '../access/principal.js'
+import type { ApiCall } from './api-call.js'
+
+/** What guests get in place of messages that may name the shared folder, or one above it. */
+const FOR_GUESTS: Partial<Record<ErrorCode, string>> = {
+  ABORTED: 'the file was changed meanwhile',
+  ALREADY_EXISTS: 'there is a file with this name already',
+  DATA_LOSS: 'this file can’t be read',
+  FAILED_PRECONDITION: 'this is not possible with this file or folder',
+  INTERNAL: 'the drive has failed',
+  INVALID_ARGUMENT: 'this name or request is not valid',
+  NOT_FOUND: 'this file or folder is not here',
+  PERMISSION_DENIED: 'this link is not for that',
+  UNAVAILABLE: 'the drive can’t do this now',
+}
+
+/** For callers who may not read everything. */
+export function visibleError(
+  error: DpsError,
+  { principal, isPublic }: Pick<ApiCall, 'principal' | 'isPublic'>,
+): DpsError {
+  const { code, reason } = error
+  const instead = (message: string, hint?: string) =>
+    new DpsError(code, message, { reason, ...(hint && { hint }) })
+  // That of another node says how many bytes are free.
+  if (reason === 'DISK_FULL') return instead('a disk is full', 'ask an admin to free space')
+  const isFull = reason === 'QUOTA_EXCEEDED'
+  if (isFull && isPublic) return instead('the bucket is full')
+  if (!principal.verbs.has('guest') || isAnonymous(principal)) return error
+  if (isFull) return instead('the shared folder is full', 'tell the person who gave you the link')
+  const message = FOR_GUESTS[code]
+  return message === undefined ? error : instead(message)
+}

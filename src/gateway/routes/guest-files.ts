@@ -1,0 +1,69 @@
+/** Adds the files of guests, within the limits of their links. */
+import { toDpsError } from '../../base/index.js'
+import { checkLinkRoom, linkQuota } from '../../metadata/index.js'
+import type { ApiCall } from '../api/api-call.js'
+import type { NamespaceFiles, PeopleControl } from '../services.js'
+
+/** After these errors of a put, the file is certainly not there. */
+const REFUSALS: ReadonlySet<string> = new Set([
+  'ALREADY_EXISTS',
+  'NOT_FOUND',
+  'PERMISSION_DENIED',
+  'RESOURCE_EXHAUSTED',
+])
+
+export interface GuestFilesComponents {
+  people: Pick<PeopleControl, 'token' | 'change'>
+  namespace: Pick<NamespaceFiles, 'putStream'>
+}
+
+export class GuestFiles {
+  readonly #components: GuestFilesComponents
+  /** The uploads whose bytes arrive on this node, and which the state doesn't count yet. */
+  readonly #arriving = new Set<{ id: string; sizeBytes: number }>()
+
+  constructor(components: GuestFilesComponents) {
+    this.#components = components
+  }
+
+  /** @throws RESOURCE_EXHAUSTED as soon as the link has no room for this file and those beside it, ALREADY_EXISTS */
+  async add(
+    source: AsyncIterable<Uint8Array>,
+    path: string,
+    { principal, options }: ApiCall,
+  ): Promise<void> {
+    const { people, namespace } = this.#components
+    const arriving = this.#arriving
+    const own = { id: principal.token!, sizeBytes: 0 }
+    const check = () => {
+      const all = [...arriving].filter(({ id }) => id === own.id)
+      checkLinkRoom(
+        people.token(own.id) ?? {},
+        all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+      )
+    }
+    let isCounted = false
+    async function* counted(): AsyncGenerator<Uint8Array> {
+      for await (const piece of source) {
+        own.sizeBytes += piece.byteLength
+        check()
+        yield piece
+      }
+      arriving.delete(own)
+      await people.change({ type: 'countGuestFile', ...own, isTakenBack: false }, options)
+      isCounted = true
+    }
+    const link = { id: own.id, limitBytes: linkQuota(people.token(own.id) ?? {}).limitBytes }
+    arriving.add(own)
+    try {
+      for await (const _ of namespace.putStream(counted(), path, { version: 0, link }, options));
+    } catch (error) {
+      if (isCounted && REFUSALS.has(toDpsError(error).code)) {
+        await people.change({ type: 'countGuestFile', ...own, isTakenBack: true }).catch(() => {})
+      }
+      throw error
+    } finally {
+      arriving.delete(own)
+    }
+  }
+}

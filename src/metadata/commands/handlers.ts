@@ -1,0 +1,42 @@
+/** All commands that can change the replicated state, and their types. */
+import { CONTENT_COMMANDS } from '../contents/index.js'
+import { LOCK_COMMANDS } from '../locks/index.js'
+import { type CommandHandler, raiseLevel } from '../machine/index.js'
+import { CLUSTER_COMMANDS } from '../members/index.js'
+import { NAMESPACE_COMMANDS } from '../namespace/index.js'
+import { HISTORY_COMMANDS } from '../seals/index.js'
+import { ACCESS_COMMANDS, LOGIN_COMMANDS, S3_COMMANDS } from '../users/index.js'
+import { TIME_COMMANDS } from './correct-time.js'
+import { finishRevocation } from './finish-revocation.js'
+import { seal } from './seal.js'
+import { SESSION_COMMANDS } from './sessions.js'
+
+/** Each folder defines its own commands. */
+export const COMMANDS = [
+  raiseLevel,
+  ...SESSION_COMMANDS,
+  ...CLUSTER_COMMANDS,
+  ...NAMESPACE_COMMANDS,
+  ...CONTENT_COMMANDS,
+  seal,
+  ...HISTORY_COMMANDS,
+  ...LOCK_COMMANDS,
+  ...S3_COMMANDS,
+  ...ACCESS_COMMANDS,
+  ...LOGIN_COMMANDS,
+  finishRevocation,
+  ...TIME_COMMANDS,
+] as const
+
+type Handlers = (typeof COMMANDS)[number]
+type HandlerOf<T extends CommandType> = Extract<Handlers, { readonly type: T }>
+
+export type Command = Handlers extends infer H
+  ? H extends CommandHandler<infer C, infer _R>
+    ? C
+    : never
+  : never
+export type CommandType = Handlers['type']
+export type CommandOf<T extends CommandType> = Extract<Command, { type: T }>
+/** The answer of a command that succeeded. */
+export type ResultOf<T extends CommandType> = ReturnType<HandlerOf<T>['apply']>

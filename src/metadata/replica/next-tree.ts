@@ -1,0 +1,97 @@
+/** Computes the tree of a sealed state from the tree of the state before. */
+import { batches } from '../../base/index.js'
+import {
+  type CutRule,
+  type PageName,
+  type PageSource,
+  type RowChange,
+  rowsOf,
+  TreeCursor,
+  updateTree,
+} from '../../chain/index.js'
+import { bytesOfKey, compareKeys, rangeOf, type StoredSnapshot } from '../machine/index.js'
+import type { NextVersion, PageStore, SealedVersion } from './page-store.js'
+import { SEALED, sealedRows, sealedValueOf } from './sealed-rows.js'
+import type { SealedState } from './sealing-machine.js'
+
+/** Changed rows that are in memory together. Their pages are written before the next ones are changed. */
+const CHANGES_TOGETHER = 10_000
+
+/** Called after each small piece of work. It may rest. */
+export type Pace = () => Promise<void> | undefined
+
+export interface NextTreeInit {
+  pages: PageSource & Pick<PageStore, 'stage'>
+  cut: CutRule
+  pace: Pace
+  changesTogether?: number
+}
+
+/**
+ * Reads only the places that have changed since `last`, or the whole state if they are not known.
+ *
+ * @throws DATA_LOSS if a page or a record is damaged
+ */
+export async function nextTree(
+  last: SealedVersion,
+  sealed: SealedState,
+  { pages, cut, pace, changesTogether = CHANGES_TOGETHER }: NextTreeInit,
+): Promise<NextVersion> {
+  let { root } = last
+  let added: NextVersion['added'] = new Map()
+  const staged = new Set<PageName>()
+  const removed = new Set<PageName>()
+  for await (const changes of batches(changesSince(last, pages, sealed, pace), changesTogether)) {
+    if (added.size > 0) await pages.stage(added)
+    for (const name of added.keys()) staged.add(name)
+    const steps = updateTree(pages, cut, root, changes)
+    let step = steps.next()
+    for (; !step.done; step = steps.next()) await pace()
+    root = step.value.root
+    for (const name of step.value.removed) if (!staged.delete(name)) removed.add(name)
+    added = new Map([...step.value.added].filter(([name]) => !removed.delete(name)))
+  }
+  return { root, added, staged, removed }
+}
+
+/** The rows that differ from the last stored version, in the order of their keys. */
+async function* changesSince(
+  last: SealedVersion,
+  pages: PageSource,
+  { snapshot, changes }: SealedState,
+  pace: Pace,
+): AsyncGenerator<RowChange> {
+  const known = changes?.since === last.index ? changes.keys : undefined
+  const cursor = new TreeCursor(pages, last.root)
+  for (const key of known?.sorted() ?? SEALED) {
+    if (known?.areWhole) yield [bytesOfKey(key), sealedValueOf(snapshot, key)]
+    else yield* differences(cursor, snapshot, key, pace)
+    await pace()
+  }
+}
+
+/** Compares the rows whose keys have a prefix. */
+async function* differences(
+  cursor: TreeCursor,
+  snapshot: StoredSnapshot,
+  prefix: string,
+  pace: Pace,
+): AsyncGenerator<RowChange> {
+  // Both lists are sorted by key.
+  const before = rowsOf(cursor, rangeOf(bytesOfKey(prefix)))
+  let old = before.next().value
+  for await (const [key, value] of sealedRows(snapshot, [prefix])) {
+    for (; old && compareKeys(old[0], key) < 0; old = before.next().value) {
+      yield [old[0], undefined]
+      await pace()
+    }
+    const isSame = old && compareKeys(old[0], key) === 0
+    if (!isSame || compareKeys(old![1], value) !== 0) yield [key, value]
+    if (isSame) old = before.next().value
+    await pace()
+  }
+  for (; old; old = before.next().value) {
+    yield [old[0], undefined]
+    await pace()
+  }
+}

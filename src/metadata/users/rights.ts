@@ -1,0 +1,114 @@
+/** The rights that a user, token or S3 key has in a state. Pure. */
+
+import { DpsError } from '../../base/index.js'
+import type { Caller, CallerRights, Credential, Getter } from '../machine/index.js'
+import { isInScope, S3_UPLOADS_FOLDER, type Scope } from '../namespace/index.js'
+import { isDisplaced } from './links.js'
+import { readToken, readUser } from './records.js'
+import { decodeS3Key } from './s3-codec.js'
+import { s3KeyKey } from './s3-commands.js'
+import { ROLES, type User, type UserRole } from './types.js'
+
+type Rights = Pick<User, 'role' | 'paths'>
+
+const NEEDED_ROLES: Readonly<Record<Caller['needs'], UserRole>> = {
+  read: 'reader',
+  write: 'writer',
+  manage: 'admin',
+}
+
+const NAMES: Readonly<Record<Credential['kind'], string>> = {
+  user: 'login',
+  token: 'token or link',
+  s3Key: 'access key',
+}
+
+/**
+ * @param nowMs the time by which tokens expire
+ * @throws UNAUTHENTICATED if the credential has ended, PERMISSION_DENIED if its role is too low
+ */
+export function checkedRights(state: Getter, caller: Caller, nowMs: number): CallerRights {
+  const rights = rightsOf(state, caller, nowMs)
+  if (rights === undefined) {
+    throw new DpsError('UNAUTHENTICATED', `not saved: your ${NAMES[caller.kind]} has ended`)
+  }
+  const { role, paths } = rights
+  if (lower(role, NEEDED_ROLES[caller.needs]) !== NEEDED_ROLES[caller.needs]) {
+    throw new DpsError('PERMISSION_DENIED', `not saved: you may no longer ${caller.needs}`)
+  }
+  return { paths: caller.isPublic ? ['/'] : paths, isAdmin: role === 'admin' }
+}
+
+/** Whether a caller may write at a path in this state. Without a caller, the rights don't come from the cluster, and never end. */
+export function mayWrite(
+  state: Getter,
+  caller: Caller | undefined,
+  path: string,
+  nowMs: number,
+): boolean {
+  if (caller === undefined) return true
+  const rights = rightsOf(state, caller, nowMs)
+  return rights !== undefined && rights.role !== 'reader' && isInScope(rights.paths, path)
+}
+
+/** Changes with the password, and differs from that of a removed user with the same name. Both numbers are log indexes. */
+export function loginVersion({ id, passwordIndex }: Pick<User, 'id' | 'passwordIndex'>): number {
+  return Math.max(id, passwordIndex)
+}
+
+/** The folders that a caller may use in this state. Undefined: all. */
+export function scopeOfCaller(state: Getter, caller: Caller | undefined): Scope | undefined {
+  if (caller === undefined || caller.isPublic) return undefined
+  return rightsOf(state, caller, 0)?.paths ?? []
+}
+
+/** Whether a credential has ended in another way than by its date. */
+export function hasEnded(state: Getter, credential: Credential): boolean {
+  return rightsOf(state, credential, 0) === undefined
+}
+
+function rightsOf(
+  state: Getter,
+  { kind, id, version }: Credential,
+  nowMs: number,
+): Rights | undefined {
+  if (kind === 'token') return rightsOfToken(state, id, nowMs)
+  if (kind === 'user') {
+    const user = readUser(state, id)
+    return user !== undefined && loginVersion(user) === version ? user : undefined
+  }
+  const value = state.get(s3KeyKey(id))
+  if (value === undefined) return undefined
+  const { path, readOnly } = decodeS3Key(value.bytes)
+  // The parts of all uploads are in one folder, which no key of an object can name.
+  return { role: readOnly ? 'reader' : 'writer', paths: [path, `/${S3_UPLOADS_FOLDER}`] }
+}
+
+function rightsOfToken(state: Getter, id: string, nowMs: number): Rights | undefined {
+  const token = readToken(state, id)
+  if (token === undefined || (token.expiresAtMs !== 0 && token.expiresAtMs <= nowMs))
+    return undefined
+  if (isDisplaced(state, token)) return undefined
+  for (let above = token; above.parent !== ''; ) {
+    const parent = readToken(state, above.parent)
+    if (parent === undefined) return undefined
+    above = parent
+  }
+  const user = token.user === '' ? undefined : readUser(state, token.user)
+  if (token.user !== '' && user?.id !== token.userId) return undefined
+  const paths = commonPaths(token.paths, user?.paths ?? ['/'])
+  // Only a token for everything can manage the cluster.
+  const most = lower(user?.role ?? 'admin', paths.includes('/') ? 'admin' : 'writer')
+  return { role: lower(token.role, most), paths }
+}
+
+function lower(a: UserRole, b: UserRole): UserRole {
+  return ROLES.indexOf(a) < ROLES.indexOf(b) ? a : b
+}
+
+/** The folders that both lists allow. */
+export function commonPaths(a: readonly string[], b: readonly string[]): string[] {
+  const inside = (paths: readonly string[], folders: readonly string[]) =>
+    paths.filter((path) => isInScope(folders, path))
+  return [...new Set([...inside(a, b), ...inside(b, a)])]
+}

@@ -1,0 +1,40 @@
+/** Frees the memory that a load has left, once the node is idle. See docs/decisions/0110-memory-budget.md. */
+import { type Clock, PacedWorker, type Part, type Timers } from '../base/index.js'
+import type { Log } from '../observability/index.js'
+
+export interface MemoryReleaseComponents {
+  /** The CPU time of the process so far, and the size of its heap and buffers. */
+  usage(): { cpuMs: number; bytes: number }
+  release(): Promise<void>
+  clock: Pick<Clock, 'monotonicMs'>
+  timers: Pick<Timers, 'after'>
+  log: Log
+}
+
+const STEP_MS = 5_000
+/** The node is idle while it uses less than this part of one core. */
+const IDLE_CPU_MAX = 0.05
+/** Less growth is not worth a full garbage collection, which stops the node for some 50 ms. */
+const GROWTH_BYTES_MIN = 32 * 2 ** 20
+
+export function memoryRelease(components: MemoryReleaseComponents): Required<Part> {
+  const { usage, release, clock } = components
+  let last = { cpuMs: 0, atMs: clock.monotonicMs() }
+  let leastBytes = 0
+  const step = async () => {
+    const { cpuMs, bytes } = usage()
+    const atMs = clock.monotonicMs()
+    const isIdle = cpuMs - last.cpuMs < IDLE_CPU_MAX * (atMs - last.atMs)
+    last = { cpuMs, atMs }
+    leastBytes = Math.min(leastBytes, bytes)
+    if (!isIdle) worker.noteChange()
+    else if (bytes - leastBytes >= GROWTH_BYTES_MIN) {
+      await release()
+      leastBytes = usage().bytes
+    }
+    return STEP_MS
+  }
+  const serviceId = 'memory-release'
+  const worker = new PacedWorker(components, step, { name: serviceId, slowsWhenIdle: true })
+  return { serviceId, start: async () => worker.start(STEP_MS), stop: () => worker.stop() }
+}

@@ -1,0 +1,129 @@
+/** Passwords, the limits on guessing them, and the cookies that stand for them. */
+import { scryptSync } from 'node:crypto'
+import { expect, test } from 'vitest'
+import { deviceOf, rememberDevice } from '../../../src/gateway/access/device-cookie.js'
+import { LinkPasswords } from '../../../src/gateway/access/link-passwords.js'
+import { LoginLimits } from '../../../src/gateway/access/login-limits.js'
+import { hashPassword, isPassword } from '../../../src/gateway/access/passwords.js'
+import type { AccessToken, PasswordHash } from '../../../src/metadata/index.js'
+import { callWith, outcomeOf, requestAfter } from './http-calls.js'
+
+/** With a low cost, which takes no time. */
+function hashOf(password: string): PasswordHash {
+  const salt = Buffer.alloc(16)
+  return { salt, log2N: 4, r: 8, p: 1, hash: scryptSync(password, salt, 32, { N: 16 }) }
+}
+
+function world() {
+  const time = { ms: 1_000_000 }
+  const limits = new LoginLimits({ monotonicMs: () => time.ms })
+  /** Fails until it is refused. Returns how often it could. */
+  const guesses = (who: (at: number) => Parameters<LoginLimits['attempt']>) => {
+    let count = 0
+    while (count < 200 && outcomeOf(() => limits.attempt(...who(count))) === 'allowed') count++
+    return count
+  }
+  return { time, limits, guesses }
+}
+
+test('a network has 100 guesses and one more every second, so guesses at a few names lock out no others', () => {
+  const { time, limits, guesses } = world()
+  for (const name of ['admin', 'root', 'mira']) expect(guesses(() => [name, '192.0.2.1'])).toBe(10)
+  limits.attempt('noor', '192.0.2.1').succeeded()
+  const atManyNames = () => guesses((at) => [`user ${at}`, '192.0.2.1'])
+  expect(atManyNames()).toBe(70)
+  time.ms += 3_000
+  expect(atManyNames()).toBe(3)
+})
+
+test('a user has ten guesses, and one more every 30 seconds', () => {
+  const { time, guesses } = world()
+  const fromAnywhere = () => guesses((at) => ['mira', `192.0.2.${at}`])
+  expect(fromAnywhere()).toBe(10)
+  for (const [ms, count] of [
+    [29_999, 0],
+    [1, 1],
+    [90_000, 3],
+    [86_400_000, 10],
+  ] as const) {
+    time.ms += ms
+    expect(fromAnywhere()).toBe(count)
+  }
+})
+
+test('right passwords use up no guesses, and give none back', () => {
+  const { limits, guesses } = world()
+  for (let at = 0; at < 4; at++) limits.attempt('mira', '192.0.2.1')
+  for (let at = 0; at < 20; at++) limits.attempt('mira', `198.51.100.${at}`).succeeded()
+  expect(guesses(() => ['mira', '192.0.2.2'])).toBe(6)
+})
+
+test('a known address or device has ten guesses of its own', () => {
+  const { limits, guesses } = world()
+  const first = limits.attempt('mira', '192.0.2.1')
+  first.succeeded()
+  const known = [limits.admit('mira', '192.0.2.1'), limits.admit('mira', '192.0.2.2', 'phone')]
+  expect([first, ...known].map(({ isKnown }) => isKnown)).toEqual([false, true, true])
+  expect(guesses(() => ['mira', '192.0.2.2'])).toBe(10)
+  expect(guesses(() => ['mira', '192.0.2.1'])).toBe(10)
+  expect(guesses(() => ['mira', '192.0.2.2', 'phone'])).toBe(10)
+})
+
+test('a known client does not wait for the guesses of strangers', async () => {
+  const order: string[] = []
+  const check = (name: string, isKnown: boolean) =>
+    isPassword('guess', hashOf('password'), { isKnown }).then(() => order.push(name))
+  const slow = { ...hashOf('password'), log2N: 10 }
+  const strangers = Array.from({ length: 30 }, () => isPassword('guess', slow, { isKnown: false }))
+  await Promise.all([...strangers, check('stranger', false), check('known', true)])
+  expect(order).toEqual(['known', 'stranger'])
+})
+
+test('a password is compared in one form of Unicode', async () => {
+  expect(await isPassword('Zoe\u0308', hashOf('Zoë'))).toBe(true)
+  expect(await isPassword('Zoe', hashOf('Zoë'))).toBe(false)
+})
+
+test('a device cookie is valid until the password changes', () => {
+  const login = callWith()
+  rememberDevice(login.http, hashOf('old'), '/')
+  expect(login.sent['set-cookie']).toContain('Max-Age=34560000;')
+  const request = requestAfter(login)
+  const id = deviceOf(request, hashOf('old'))
+  expect(id).toBeDefined()
+  for (const password of [hashOf('new'), undefined])
+    expect(deviceOf(request, password)).toBeUndefined()
+  const cookie = request.headers.cookie!
+  for (const forged of [cookie.replace('=', '=x'), `dps-device=${id}`, '']) {
+    expect(deviceOf(callWith({ cookie: forged }).http.request, hashOf('old'))).toBeUndefined()
+  }
+  // A new id would bring new guesses.
+  const again = callWith({ cookie })
+  for (const password of [hashOf('old'), undefined]) rememberDevice(again.http, password, '/')
+  expect(again.sent).toEqual({})
+})
+
+test('the password of a link opens this link, until it changes', async () => {
+  const links = new LinkPasswords(world().limits)
+  const link = { id: 'a', password: hashOf('right') } as AccessToken
+  const guest = callWith()
+  expect(links.isOpen(guest.http.request, { id: 'free' } as AccessToken)).toBe(true)
+  const open = (password: string) => links.open(guest.http, { link, password })
+  await expect(open('wrong')).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+  expect(links.isOpen(requestAfter(guest), link)).toBe(false)
+  for (let at = 0; at < 11; at++) await open('right')
+  const request = requestAfter(guest)
+  expect(links.isOpen(request, link)).toBe(true)
+  expect(links.isOpen(request, { ...link, password: hashOf('new') })).toBe(false)
+  const renamed = callWith({ cookie: request.headers.cookie!.replace('link-a', 'link-b') })
+  expect(links.isOpen(renamed.http.request, { ...link, id: 'b' })).toBe(false)
+  for (let at = 0; at < 10; at++) await open('wrong').catch(() => {})
+  await expect(open('right')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+})
+
+test('a password has 8 to 256 characters', async () => {
+  for (const length of [7, 257]) {
+    expect(outcomeOf(() => hashPassword('x'.repeat(length)))).toBe('INVALID_ARGUMENT')
+  }
+  for (const length of [8, 256]) await hashPassword('x'.repeat(length))
+})

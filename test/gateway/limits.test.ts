@@ -1,0 +1,286 @@
+/** What one person, link or address can hold of a node, and what happens beyond it. */
+
+import { once } from 'node:events'
+import { type ClientHttp2Stream, connect as connectHttp2 } from 'node:http2'
+import { connect } from 'node:net'
+import type { DescService } from '@bufbuild/protobuf'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { MEMORY_BYTES_MIN, setMemoryBudget } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
+import * as contract from '../../src/contract/index.js'
+import { Handles } from '../../src/drive/open/handles.js'
+import { newToken } from '../../src/gateway/access/principals.js'
+import { METHOD_SIZES } from '../../src/gateway/api/sizes.js'
+import {
+  CallMemory,
+  LISTING_BYTES,
+  MemoryBudget,
+  STALL_MS,
+} from '../../src/gateway/limits/budget.js'
+import { MIB } from '../support/data.js'
+import { cleanUp } from '../support/temp.js'
+import {
+  aborted,
+  auth,
+  bytesOf,
+  type Fakes,
+  fileOf,
+  SOME_CID_TEXT,
+  startApi,
+  type TestApi,
+} from './fakes.js'
+
+const CONTENT = `/v1/content/${SOME_CID_TEXT}`
+
+/** A node with one writer, who has two tokens. */
+async function withWriter(fakes: Fakes, init: Parameters<typeof startApi>[1] = {}) {
+  const user = { name: 'mira', id: 1, role: 'writer', paths: ['/'], passwordIndex: 0 }
+  const made = [newToken(), newToken()]
+  const rest = { user: 'mira', userId: 1, role: 'writer', paths: ['/'], parent: '', expiresAtMs: 0 }
+  const tokens = new Map(made.map(({ id, secretHash }) => [id, { id, secretHash, ...rest }]))
+  const listeners: (() => void)[] = []
+  const people = {
+    user: () => user,
+    token: (id: string) => tokens.get(id),
+    onChange: (listener: () => void) => listeners.push(listener),
+  } as never
+  const api = await startApi({ ...fakes, people, node: { ready: () => true, ...fakes.node } }, init)
+  const removeTokens = () => {
+    tokens.clear()
+    for (const listener of listeners) listener()
+  }
+  const tokenOf = (i: number) => made[i % 2]!.text
+  return {
+    api,
+    removeTokens,
+    tokenOf,
+    as: (i: number) => ({ authorization: `Bearer ${tokenOf(i)}` }),
+  }
+}
+
+function socketTo(api: TestApi, text: string) {
+  const socket = connect(api.server.port, '127.0.0.1').on('error', () => {})
+  cleanUp(() => void socket.destroy())
+  socket.write(text)
+  return socket
+}
+
+function sessionTo(api: TestApi) {
+  const session = connectHttp2(api.url).on('error', () => {})
+  cleanUp(() => session.destroy())
+  return session
+}
+
+const head = (line: string, headers: Record<string, string> = {}) =>
+  `${line} HTTP/1.1\r\nhost: localhost\r\n${Object.entries(headers)
+    .map(([name, value]) => `${name}: ${value}\r\n`)
+    .join('')}\r\n`
+
+async function running(api: TestApi, method: string): Promise<number> {
+  const line = new RegExp(`dps_api_calls_running{.*method="${method}".*} (\\d+)`)
+  return Number(line.exec(await api.metrics.text())?.[1] ?? 0)
+}
+
+describe('connections', () => {
+  test('the person with the most loses one, so the owner gets in and keeps hers', async () => {
+    const { api, as } = await withWriter({}, { connectionsMax: 8 })
+    const owners = socketTo(api, head('GET /v1/session', auth()))
+    await once(owners, 'data')
+    for (let i = 0; i < 20; i++) await once(socketTo(api, head('GET /v1/session', as(i))), 'data')
+    await expect(api.client.node.id({})).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
+    owners.write(head('GET /v1/session', auth()))
+    await once(owners, 'data')
+  })
+
+  test('those of a removed token are closed', async () => {
+    const { api, as, removeTokens } = await withWriter({})
+    const socket = socketTo(api, head('GET /v1/session', as(0)))
+    await once(socket, 'data')
+    vi.useFakeTimers({ toFake: ['setTimeout'] })
+    onTestFinished(() => void vi.useRealTimers())
+    removeTokens()
+    vi.runOnlyPendingTimers()
+    vi.useRealTimers()
+    await once(socket, 'end')
+  })
+
+  test('pipelined calls end with their connection', async () => {
+    const open = async (_: unknown, options?: { signal?: AbortSignal }) => {
+      throw await aborted(options?.signal)
+    }
+    const api = await startApi({ files: { open } })
+    const socket = socketTo(api, head(`GET ${CONTENT}`, auth()).repeat(3))
+    await expect.poll(() => running(api, 'Http/download')).toBe(3)
+    socket.destroy()
+    await expect.poll(() => running(api, 'Http/download')).toBe(0)
+  })
+})
+
+describe('calls', () => {
+  test('a stranger who holds all that they can is told to retry, and probes from that address work', async () => {
+    // An address gets 10 calls.
+    const { api, as } = await withWriter({}, { memoryBytes: 24 * MIB })
+    for (let i = 0; i < 10; i++) socketTo(api, head('POST /v1/session', { 'content-length': '9' }))
+    await expect.poll(() => running(api, 'Http/login')).toBe(10)
+    const type = { 'content-type': 'multipart/form-data; boundary=b', 'content-length': '9' }
+    const [form] = await once(socketTo(api, head('POST /bucket', type)), 'data')
+    expect(`${form}`).toMatch(/^HTTP\/1.1 429 .*retry-after: 1\r/s)
+    expect((await fetch(`${api.url}/v1/session`)).status).toBe(429)
+    expect((await fetch(`${api.url}/ready`)).status).toBe(200)
+    expect((await fetch(`${api.url}/v1/session`, { headers: as(0) })).status).toBe(204)
+  })
+
+  test('the clients and open files of a person leave room for others', () => {
+    const handles = new Handles()
+    const party = { name: 'user mira' }
+    const clients = () => {
+      for (let i = 0; i < 1024; i++) handles.clientOf('a', { owner: `token ${i}`, party })
+    }
+    expect(clients).toThrow('too many clients of user mira')
+    const files = () => {
+      for (let i = 0; i < 32_768; i++) {
+        const client = handles.clientOf('a', { owner: `token ${i % 2}`, party })
+        handles.checkRoom(client)
+        handles.add({ client } as never)
+      }
+    }
+    expect(files).toThrow('user mira has too many open files')
+    handles.checkRoom(handles.clientOf('a', { owner: 'noor' }))
+  })
+})
+
+describe('memory', () => {
+  test('downloads beyond the share of a person wait, those of others don’t, and none is lost', async () => {
+    const { api, as } = await withWriter({ files: fileOf(bytesOf(8 * MIB), 4 * MIB) })
+    const session = sessionTo(api)
+    const begun: ClientHttp2Stream[] = []
+    const streams = Array.from({ length: 20 }, (_, i) => {
+      const stream = session.request({ ':path': CONTENT, ...as(i) })
+      return stream.on('response', () => begun.push(stream))
+    })
+    await expect.poll(() => running(api, 'Http/download')).toBe(20)
+    const owners = await fetch(`${api.url}${CONTENT}`, { headers: auth() })
+    expect((await owners.arrayBuffer()).byteLength).toBe(8 * MIB)
+    await new Promise((resolve) => session.ping(resolve))
+    expect(begun.length).toBeLessThanOrEqual(14)
+    const sizes = streams.map((stream) => stream.reduce((sum, { length }) => sum + length, 0))
+    expect(new Set(await Promise.all(sizes))).toEqual(new Set([8 * MIB]))
+  })
+
+  test('uploads beyond the share of a person are not read until others have ended', async () => {
+    let begun = 0
+    const files = {
+      // biome-ignore lint/correctness/useYield: it never ends
+      async *publishStream(source: AsyncIterable<Uint8Array>) {
+        begun++
+        for await (const _ of source);
+      },
+    }
+    const { api, as } = await withWriter({ files })
+    const upload = (i: number) =>
+      socketTo(api, head('POST /v1/content', { ...as(i), 'content-length': `${64 * MIB}` }))
+    const first = upload(0)
+    await expect.poll(() => begun).toBe(1)
+    for (let i = 1; i < 30; i++) upload(i)
+    await expect.poll(() => running(api, 'Http/upload')).toBe(30)
+    expect(begun).toBe(28)
+    first.destroy()
+    await expect.poll(() => begun).toBe(29)
+  })
+
+  test('large frames beyond the share wait, and are all answered', async () => {
+    const { api, tokenOf } = await withWriter({}, { memoryBytes: 24 * MIB })
+    const calls = Array.from({ length: 8 }, (_, i) => {
+      const client = new ApiClient({ url: api.url, token: tokenOf(i) })
+      cleanUp(() => client.close())
+      const ranges = [{ offset: 0, data: new Uint8Array(MIB) }]
+      return client.edit.writeFile({ handle: 1, ranges }).catch(({ code }) => code)
+    })
+    expect(new Set(await Promise.all(calls))).toEqual(new Set(['UNIMPLEMENTED']))
+  })
+
+  test('with the smallest budget, a user lists a folder beside a download', () => {
+    setMemoryBudget(MEMORY_BYTES_MIN)
+    onTestFinished(() => setMemoryBudget(0))
+    const budget = new MemoryBudget()
+    const client = { isAwaited: () => true, disconnect: vi.fn() }
+    for (const bytes of [4 * MIB, LISTING_BYTES]) {
+      const memory = new CallMemory(budget, { name: 'mira' }, client)
+      expect(memory.reserveAnswer(bytes, {})).toBeUndefined()
+      memory.setUnsent(MIB)
+    }
+    expect(client.disconnect).not.toHaveBeenCalled()
+  })
+
+  test('a client that stalls is disconnected only while others of its party wait', async () => {
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
+    const budget = new MemoryBudget()
+    const gone: string[] = []
+    const holder = (label: string, name: string, isAwaited: boolean) => {
+      const disconnect = () => {
+        gone.push(label)
+        memory.endAnswer()
+      }
+      const memory = new CallMemory(budget, { name }, { isAwaited: () => isAwaited, disconnect })
+      return { memory, waiting: memory.reserveAnswer(15 * MIB, {}) }
+    }
+    holder('of another', 'b', true)
+    holder('stalled', 'a', true)
+    const slow = holder('slow', 'a', true)
+    holder('waits for a peer', 'a', false)
+    vi.advanceTimersByTime(10 * STALL_MS)
+    const { waiting } = holder('next', 'a', true)
+    vi.advanceTimersByTime(STALL_MS)
+    slow.memory.setUnsent(1)
+    expect(gone).toEqual([])
+    vi.advanceTimersByTime(STALL_MS)
+    expect(gone).toEqual(['stalled'])
+    await waiting
+  })
+
+  test('answers that nothing has reserved can’t pile up either', async () => {
+    const summary = 'x'.repeat(MIB)
+    const node = { health: async () => ({ ok: true, summary, problems: [] }) as never }
+    const { api, as } = await withWriter({ node }, { memoryBytes: 24 * MIB })
+    const session = sessionTo(api)
+    let closed = 0
+    for (let i = 0; i < 10; i++) {
+      session
+        .request({ ':path': '/health', ...as(i) })
+        .on('error', () => closed++)
+        .pause()
+    }
+    await expect.poll(() => closed).toBeGreaterThanOrEqual(7)
+  })
+})
+
+describe('the size of messages', () => {
+  test('each listed method exists', () => {
+    const names = Object.values(contract).flatMap((one) => {
+      const { kind, name, methods } = one as DescService
+      return kind === 'service' ? methods.map((method) => `${name}/${method.name}`) : []
+    })
+    expect(names).toEqual(expect.arrayContaining(Object.keys(METHOD_SIZES)))
+  })
+
+  test('a method takes only small messages, and few items, unless it is listed', async () => {
+    const { url, client } = await startApi()
+    const refused = { code: 'RESOURCE_EXHAUSTED' }
+    await expect(client.namespace.mkdir({ path: 'x'.repeat(70_000) })).rejects.toMatchObject(
+      refused,
+    )
+    const saved = Array.from({ length: 1100 }, () => ({}))
+    await expect(client.edit.saveFiles({ saved })).rejects.toMatchObject(refused)
+    const post = async (method: string, type: string, body: string | Uint8Array) => {
+      const init = { method: 'POST', headers: auth({ 'content-type': type }), body }
+      return (await fetch(`${url}/dps.api.v1.${method}`, init)).text()
+    }
+    const path = JSON.stringify({ path: 'x'.repeat(100_000) })
+    expect(await post('NamespaceService/Mkdir', 'application/json', path)).toContain('larger than')
+    const json = JSON.stringify({ saved: [...saved, ...saved] })
+    expect(await post('EditService/SaveFiles', 'application/json', json)).toContain('1024 items')
+    const binary = Buffer.from('1200'.repeat(1100), 'hex')
+    expect(await post('EditService/SaveFiles', 'application/proto', binary)).toContain('1024 items')
+  })
+})

@@ -1,0 +1,481 @@
+/**
+ * Random calls of every method, route and operation of S3. The lists come from the node itself, so a new one is called
+ * without a change here. It only needs a line if it can't succeed with the arguments that its names suggest.
+ */
+import { createHash, generateKeyPairSync } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import {
+  type DescField,
+  type DescMessage,
+  type DescMethod,
+  type DescService,
+  ScalarType,
+} from '@bufbuild/protobuf'
+import { createClient } from '@connectrpc/connect'
+import { createConnectTransport } from '@connectrpc/connect-node'
+import { cidOf, sha256 } from '../../src/content/index.js'
+import * as contract from '../../src/contract/codec.js'
+import { ACCESS_RIGHTS } from '../../src/gateway/api/rights.js'
+import type { Route } from '../../src/gateway/routes/routes.js'
+import { OPERATIONS } from '../../src/gateway/s3/operations.js'
+import type { S3Operation } from '../../src/gateway/s3/request.js'
+import { type S3Answer, sendAsIs } from '../support/s3-client.js'
+import { comparable, comparableHttp } from './answers.js'
+import type { Draw } from './draw.js'
+import { DAV_LOCK, PART, PASSWORD, S3_SETTINGS } from './world.js'
+
+export interface Outcome {
+  request: unknown
+  /** What must be equal in both clusters. */
+  answer: unknown
+  /** `OK`, the code of an error, or an HTTP status that is no success. */
+  result: string
+}
+
+export interface Target {
+  name: string
+  /** The result that shows that a call has got as far as a limited user can get. */
+  wanted: string
+  /** Calls in each round. With 0, it is only called in the first one. */
+  calls: number
+  call(draw: Draw): Promise<Outcome>
+}
+
+const RIGHTS = readFileSync(new URL('../gateway/golden/rights.txt', import.meta.url), 'utf8')
+const PASSKEY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({
+  type: 'spki',
+  format: 'der',
+})
+const DAY_MS = 86_400_000
+
+/** Leaks are most likely where an answer is made of many entries. */
+const LISTINGS =
+  /(listPath|searchPaths|statPath|diffBlocks|followChanges|propfind|ListObjectsV2|ListBuckets|Http\/put)$/
+
+/** These return what other calls need. */
+export const OPENING = /(openWrite|createToken|addPasskey|showAccount|uploadCreate|WebDav\/lock)$/
+
+export function methodTargets(): Target[] {
+  const services = Object.values<unknown>(contract).filter(
+    (value): value is DescService => (value as DescService).kind === 'service',
+  )
+  return services.flatMap(({ methods }) =>
+    methods.map((method) => {
+      const name = `${method.parent.name}/${method.localName}`
+      // That file has no line for methods with a stream of requests.
+      const isClosed = new RegExp(`^${name}: (?!.*folder)`, 'm').test(RIGHTS)
+      const wanted = isClosed && !isForOneself(method) ? 'PERMISSION_DENIED' : 'OK'
+      return {
+        name,
+        wanted,
+        calls: callsOf(name, wanted),
+        call: (draw) => callMethod(method, draw),
+      }
+    }),
+  )
+}
+
+/** These may need a session. The file of rights only says what tokens may call. */
+function isForOneself({ parent, localName }: DescMethod): boolean {
+  const rights = ACCESS_RIGHTS[localName as keyof typeof ACCESS_RIGHTS]
+  return parent === contract.AccessService && typeof rights === 'object' && rights.verb === 'self'
+}
+
+function callsOf(name: string, wanted: string): number {
+  // A password takes long to check.
+  if (wanted !== 'OK' || /(Http\/login|changePassword|endLogin)$/.test(name)) return 0
+  return LISTINGS.test(name) ? 20 : OPENING.test(name) ? 3 : 1
+}
+
+/** The values of fields, by their names. Undefined leaves a field out. */
+const FIELDS: [name: RegExp, value: (draw: Draw, message: string, field: string) => unknown][] = [
+  [
+    /^path$/,
+    (draw, message) =>
+      /^(ListPath|StatPath|Search|ListEndangered|ListPublic)/.test(message) && draw.chance(0.8)
+        ? draw.listedFolder()
+        : draw.path(),
+  ],
+  [
+    /^(from|to|target)$/,
+    (draw, message) => (message.startsWith('Restore') && draw.chance(0.5) ? '' : draw.path()),
+  ],
+  [/^paths$/, (draw) => draw.urlPath(draw.folder())],
+  [/^text$/, (draw) => draw.word()],
+  [
+    /^(after|before)$/,
+    (draw, message, field) => {
+      if (message.startsWith('Diff'))
+        return field === 'after' && draw.chance(0.6) ? 0 : draw.height()
+      return draw.option(0.5)
+        ? message.startsWith('ListPath')
+          ? draw.word()
+          : draw.height()
+        : undefined
+    },
+  ],
+  [
+    /^cid$/,
+    (draw, message) =>
+      message.startsWith('Search') && draw.chance(0.7) ? '' : draw.one(draw.cids),
+  ],
+  [
+    /^(data|value)$/,
+    (draw, message) => (message.includes('Attribute') ? Buffer.from('v') : draw.content()),
+  ],
+  [
+    /^(version(From|To)?|changedSince)$/,
+    (draw) => (draw.option(0.15) ? draw.one([0, draw.told('version')]) : undefined),
+  ],
+  [
+    /^(number|change)$/,
+    (draw, message) =>
+      draw.option(0.5) ? draw.id(message.startsWith('Undo') ? 'change' : 'number') : 0,
+  ],
+  [/^(handle|fromHandle)$/, (draw) => draw.id('handle')],
+  [/^height$/, (draw) => draw.height()],
+  [/^block$/, (draw) => `${draw.height()}`],
+  [/^at$/, (draw) => (draw.option() ? draw.height() : 0)],
+  [/^index$/, (draw) => draw.told('version')],
+  [/^clusterId$/, ({ world }) => world.clusterId],
+  [/^sinceMs$/, (draw) => (draw.option() ? draw.told('time') : 0)],
+  [/^ttlMs$/, (draw) => (draw.option() ? 100 * DAY_MS : undefined)],
+  // These would make an answer depend on how fast the test runs.
+  [/^(agoMs|wait|progressHz)$/, () => undefined],
+  [
+    /^id$/,
+    (draw, message) => {
+      if (message.includes('Passkey')) return Buffer.from(draw.one(['first', 'second']))
+      return message.includes('Login') ? draw.told('login') : draw.id('id')
+    },
+  ],
+  [/^publicKey$/, () => PASSKEY],
+  [/[pP]assword$/, (_, message) => (message.startsWith('ChangePassword') ? PASSWORD : undefined)],
+  [/^label$/, (draw) => Array.from({ length: 12 }, () => draw.one([...'abcdefgh'])).join('')],
+  [/^share$/, (draw) => draw.one(['', 'view', 'drop'])],
+  [/^role$/, (draw) => (draw.option() ? draw.one(['reader', 'writer', 'admin']) : '')],
+  [
+    /^policy$/,
+    (draw, message) =>
+      message.startsWith('Apply') || draw.option()
+        ? draw.one(['single', 'default', '9-copies'])
+        : '',
+  ],
+  [
+    /^name$/,
+    (draw, message) =>
+      message.includes('Attribute') ? 'user.note' : draw.one(['single', 'default', 'reader']),
+  ],
+  [/^(client|owner)$/, () => 'c'],
+  [/^mode$/, (draw) => (draw.option() ? 0o750 : undefined)],
+]
+
+function requestFor(message: DescMessage, draw: Draw): Record<string, unknown> {
+  const values = message.fields.map((field) => {
+    const value = valueFor(field, draw)
+    return [field.localName, field.fieldKind === 'list' && value !== undefined ? [value] : value]
+  })
+  return Object.fromEntries(values.filter(([, value]) => value !== undefined))
+}
+
+function valueFor(field: DescField, draw: Draw): unknown {
+  const known = FIELDS.find(([name]) => name.test(field.localName))
+  if (known !== undefined) return known[1](draw, field.parent.name, field.localName)
+  if (field.message !== undefined)
+    return draw.chance(0.85) ? requestFor(field.message, draw) : undefined
+  if (field.scalar === ScalarType.BOOL) return draw.chance(0.3) || undefined
+  if (!draw.option(0.4)) return undefined
+  if (field.scalar === ScalarType.STRING) return draw.word()
+  if (field.scalar === ScalarType.BYTES) return draw.content()
+  const number = draw.one([1, 1, 2, 5])
+  return field.scalar === ScalarType.INT64 ? BigInt(number) : number
+}
+
+async function callMethod(method: DescMethod, draw: Draw): Promise<Outcome> {
+  const { world } = draw
+  const request = requestFor(method.input, draw)
+  const transport = createConnectTransport({ baseUrl: world.url, httpVersion: '1.1' })
+  const client = createClient(method.parent, transport) as Record<
+    string,
+    (request: unknown, options: unknown) => unknown
+  >
+  const isAboutAccess = method.parent.name === 'AccessService'
+  const stop = new AbortController()
+  const options = {
+    headers: draw.credentials(isAboutAccess ? 0.7 : undefined),
+    signal: stop.signal,
+  }
+  // The feed never ends. It is read up to a change that is made for this purpose.
+  const lastIndex = method.name === 'FollowChanges' ? await world.mark() : undefined
+  const messages: unknown[] = []
+  let result = 'OK'
+  try {
+    const sent = method.methodKind === 'client_streaming' ? only(request) : request
+    const answer = await client[method.localName]!(sent, options)
+    for await (const message of method.methodKind === 'server_streaming'
+      ? (answer as AsyncIterable<unknown>)
+      : [answer]) {
+      messages.push(message)
+      const { position, isReset } = message as contract.FollowChangesResponse
+      if (lastIndex !== undefined && (isReset || position!.index >= lastIndex)) break
+    }
+    // When the node commits an open file by itself is a matter of time.
+    const { handle = request.handle } = (messages[0] as { handle?: number }) ?? {}
+    if (handle !== undefined && method.name !== 'CloseFile') {
+      messages.push(await client.syncFile!({ handle }, options))
+    }
+  } catch (thrown) {
+    const { code, message, hint, reason } = contract.fromConnectError(thrown)
+    messages.push({ code, message, hint, reason })
+    result = code
+  } finally {
+    stop.abort()
+  }
+  // The call may have ended the caller's own session or token.
+  if (isAboutAccess && result === 'OK' && !/^(List|Who|Show)/.test(method.name)) await world.logIn()
+  return { request, answer: comparable(draw, messages), result }
+}
+
+async function* only<T>(message: T) {
+  yield message
+}
+
+interface HttpRequest {
+  target: string
+  headers?: Record<string, string>
+  body?: string | Buffer
+}
+
+const base64 = (text: string) => Buffer.from(text).toString('base64')
+const query = (draw: Draw, parameters: Record<string, string | number>) =>
+  `?${Object.entries(parameters)
+    .filter(() => draw.option())
+    .map((pair) => pair.join('='))
+    .join('&')}`
+const some = (draw: Draw, headers: Record<string, string>) =>
+  Object.fromEntries(Object.entries(headers).filter(() => draw.option(0.2)))
+const conditions = (draw: Draw) =>
+  some(draw, { 'if-match': `"${draw.one(draw.cids)}"`, 'if-none-match': '*' })
+const link = (draw: Draw) => draw.one([draw.world.links.view, draw.world.links.drop])
+const BYTES_OF_UPLOAD = { 'content-type': 'application/offset+octet-stream', 'upload-offset': '0' }
+
+/** By the names of the routes. The others get a random path, and no parameters. */
+const ROUTES: Record<string, (draw: Draw) => HttpRequest> = {
+  'Http/get': (draw) => ({
+    target: draw.chance(0.4)
+      ? `/v1/files${draw.urlPath(draw.folder())}${query(draw, { only: draw.one([draw.name(), '..', '../away']) })}&zip`
+      : `/v1/files${draw.urlPath()}${query(draw, { at: draw.height() })}`,
+    headers: conditions(draw),
+  }),
+  'Http/put': (draw) => ({
+    target: `/v1/files${draw.urlPath()}${query(draw, { policy: 'single', name: draw.one(['pin', '..', '../anna']) })}`,
+    headers: conditions(draw),
+    body: draw.content(),
+  }),
+  'Http/download': (draw) => ({ target: `/v1/content/${draw.one(draw.cids)}` }),
+  'Http/ipfs': (draw) => ({
+    target: `/ipfs/${cidOf('chunk', sha256(draw.content()))}${query(draw, { format: 'raw' })}`,
+  }),
+  // Programs on the node's own machine need no token for them.
+  'Http/metrics': () => ({ target: '/metrics', headers: { 'x-forwarded-for': '192.0.2.1' } }),
+  'Http/login': () => ({
+    target: '/v1/session',
+    body: JSON.stringify({ user: 'reader', password: PASSWORD }),
+  }),
+  'Http/logout': (draw) => ({
+    target: '/v1/session',
+    headers: { cookie: '', authorization: `Bearer ${draw.token()}` },
+  }),
+  'Http/guest': (draw) => ({
+    target: `/v1/share/${link(draw)}${query(draw, { path: draw.one(['sub', '..', '../away', '/zoo']) })}`,
+  }),
+  'Http/guestLogin': (draw) => ({ target: `/v1/share/${link(draw)}`, body: '{}' }),
+  'Http/guestDownload': (draw) => ({
+    target: `/v1/shared/${link(draw)}/${draw.one([draw.name(), 'sub/a.txt', '..%2Faway%2Fa.txt', '?zip', `${draw.name()}?thumbnail`])}`,
+  }),
+  'Http/guestUpload': (draw) => ({
+    target: `/v1/shared/${link(draw)}/${draw.one(['guest.txt', '..%2Fzoo'])}`,
+    body: draw.content(),
+  }),
+  'Http/uploadCreate': (draw) => ({
+    target: '/v1/uploads',
+    headers: {
+      'upload-length': '8',
+      'upload-metadata': `path ${base64(draw.path())},filename ${base64(draw.name())}`,
+    },
+  }),
+  'Http/uploadState': (draw) => ({ target: `${draw.told('upload')}` }),
+  'Http/uploadRemove': (draw) => ({ target: `${draw.told('upload')}` }),
+  'Http/uploadAppend': (draw) => ({
+    target: `${draw.told('upload')}`,
+    headers: BYTES_OF_UPLOAD,
+    body: draw.one(['PIN 0417', 'PIN 0418']),
+  }),
+}
+
+function davRequest(method: string, draw: Draw): HttpRequest {
+  const [lockedPath, lock] = method === 'UNLOCK' ? `${draw.told('ownLock')}`.split(' ') : []
+  const anyPath = () =>
+    draw.isPlain
+      ? `${draw.one(['/home', '/home/sub', '/team/ann'])}/${draw.name()}`
+      : draw.urlPath()
+  let path = anyPath()
+  if (method === 'PROPFIND' && draw.chance(0.7)) path = draw.urlPath(draw.listedFolder())
+  // Locks stay. Many of them would keep the other methods from succeeding.
+  if (method === 'LOCK' && draw.isPlain) path = '/team/ann/locked'
+  const condition = `</dav${draw.urlPath()}> (${draw.one([`["${draw.one(draw.cids)}"]`, draw.id('lock')])})`
+  const bodies: Record<string, string | Buffer> = {
+    PUT: draw.content(),
+    LOCK: DAV_LOCK,
+    PROPPATCH:
+      '<propertyupdate xmlns="DAV:"><set><prop><colour xmlns="x:">red</colour></prop></set></propertyupdate>',
+  }
+  return {
+    target: lock === undefined ? `/dav${path}` : lockedPath!,
+    headers: {
+      authorization: `Basic ${base64(`dps:${draw.token()}`)}`,
+      cookie: '',
+      ...(method === 'PROPFIND' && { depth: draw.one(['0', '1', '1']) }),
+      ...(method === 'LOCK' && { depth: '0', timeout: 'Second-80000' }),
+      ...(method === 'UNLOCK' && { 'lock-token': lock ?? `${draw.id('lock')}` }),
+      ...((method === 'COPY' || method === 'MOVE') && { destination: `/dav${anyPath()}` }),
+      ...some(draw, { if: condition, overwrite: 'F' }),
+    },
+    body: bodies[method] ?? '',
+  }
+}
+
+/** Routes and operations of S3 that never succeed for these users, with the status that they should reach. */
+const FAILING: Record<string, number> = {
+  'Http/metrics': 403,
+  'Http/upload': 403,
+  'Http/download': 403,
+  'Http/admin-nodes': 403,
+  'Http/admin-rebalances': 403,
+  'Http/admin-summary': 403,
+  // Nothing is published, the links have no password, and the node has neither TLS nor OpenID.
+  'Http/ipfs': 404,
+  'Http/guestLogin': 400,
+  'Http/authority': 404,
+  'Http/openIdStart': 404,
+  'Http/openIdLogin': 404,
+  'S3/GetBucketEncryption': 404,
+  'S3/GetPublicAccessBlock': 404,
+}
+
+function httpTarget(name: string, send: (draw: Draw) => Promise<[unknown, S3Answer]>): Target {
+  const wanted = `${FAILING[name] ?? 'OK'}`
+  return {
+    name,
+    wanted,
+    calls: name === 'Http/ipfs' ? 3 : callsOf(name, wanted),
+    async call(draw) {
+      const [request, answer] = await send(draw)
+      const result = answer.status < 300 ? 'OK' : `${answer.status}`
+      return { request, answer: comparableHttp(draw, answer), result }
+    },
+  }
+}
+
+export function routeTargets(routes: readonly Route[]): Target[] {
+  const byName = new Map(
+    routes.filter(({ path }) => !/^\/(dps|grpc)\./.test(path)).map((route) => [route.name, route]),
+  )
+  return [...byName.values()].map(({ name, method, path }) =>
+    httpTarget(name, async (draw) => {
+      const { told, url } = draw.world
+      const request: HttpRequest = name.startsWith('WebDav/')
+        ? davRequest(method, draw)
+        : (ROUTES[name]?.(draw) ?? { target: path.replace('/*', draw.urlPath()) })
+      const { target, headers, body } = request
+      const answer = await sendAsIs(
+        url + target,
+        method,
+        { ...draw.credentials(), ...headers },
+        body,
+      )
+      const [location, lock] = ['location', 'lock-token'].map((name) => answer.headers.get(name))
+      if (name === 'Http/uploadCreate' && location) told.add('upload', location)
+      if (lock) told.add('ownLock', `${target} ${lock}`)
+      if (lock) told.add('lock', lock)
+      return [{ method, ...request }, answer]
+    }),
+  )
+}
+
+export function s3Targets(): Target[] {
+  return OPERATIONS.map((operation) =>
+    httpTarget(`S3/${operation.name}`, (draw) => callS3(operation, draw)),
+  )
+}
+
+async function callS3(
+  { name, method, on, selector = '' }: S3Operation,
+  draw: Draw,
+): Promise<[unknown, S3Answer]> {
+  const { keys, told, url } = draw.world
+  const parameters = new URLSearchParams(
+    selector === '' || selector.startsWith('x-amz-') ? '' : selector,
+  )
+  const headers: Record<string, string> = {}
+  let path = draw.urlPath(`${draw.folder()}/${draw.name()}`).replace(/^\/+/, '/')
+  if (draw.isPlain && on === 'bucket')
+    path = /^(Create|Delete)Bucket$/.test(name) ? '/fresh/' : draw.one([path, '/keys/'])
+  if (draw.isPlain && /Retention|LegalHold/.test(name)) path = '/keys/a.txt'
+  if (selector === 'uploadId') {
+    // Also the id of an upload outside, with a key inside.
+    const isOwn = draw.isPlain || draw.chance(0.5)
+    const [key, id] = `${isOwn ? draw.told('parts') : draw.id('parts')}`.split(' ')
+    if (isOwn) path = key!
+    parameters.set('uploadId', id!)
+    if (method === 'PUT') parameters.set('partNumber', '1')
+  } else if (on === 'object' && method !== 'PUT' && method !== 'POST' && draw.option()) {
+    const [key, id] = `${draw.told('versionId')}`.split(' ')
+    path = key!
+    parameters.set('versionId', id!)
+  }
+  const [, bucket, key = ''] = /^\/([^/]*)\/?(.*)$/.exec(path)!
+  if (name.startsWith('List') && on !== 'object') {
+    if (name === 'ListObjectsV2') parameters.set('list-type', '2')
+    if (on !== 'service' || draw.option())
+      parameters.set(
+        'prefix',
+        draw.one([key.replace(/[^/]*$/, ''), key.slice(0, -3), key.replace(/\/[^/]*$/, '')]),
+      )
+    const cursor =
+      { ListObjectsV2: 'start-after', ListObjects: 'marker', ListBuckets: 'continuation-token' }[
+        name
+      ] ?? 'key-marker'
+    const options = {
+      delimiter: draw.one(['/', 'n']),
+      [cursor]: draw.word(),
+      [on === 'service' ? 'max-buckets' : 'max-keys']: '1',
+    }
+    for (const [option, value] of Object.entries(options))
+      if (draw.option(0.4)) parameters.set(option, value)
+  }
+  if (name === 'CopyObject' || (name === 'UploadPart' && draw.option())) {
+    headers['x-amz-copy-source'] = draw.isPlain ? path.replace(/[^/]*$/, 'a.txt') : draw.urlPath()
+  }
+  if (name === 'GetObjectAttributes') headers['x-amz-object-attributes'] = 'ETag,ObjectSize'
+  if (selector === 'acl' && method === 'PUT')
+    headers['x-amz-acl'] = draw.option() ? 'public-read' : 'private'
+  const etag = createHash('md5').update(PART).digest('hex')
+  const bodies: Record<string, string | Buffer> = {
+    PutObject: draw.content(),
+    UploadPart: 'x-amz-copy-source' in headers ? '' : PART,
+    CompleteMultipartUpload: `<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>${etag}</ETag></Part></CompleteMultipartUpload>`,
+    DeleteObjects: `<Delete>${[key || 'new', `anna/${draw.name()}`].map((each) => `<Object><Key>${each}</Key></Object>`).join('')}</Delete>`,
+  }
+  const body = bodies[name] ?? (method === 'PUT' ? S3_SETTINGS[selector] : '') ?? ''
+  const target = `${{ service: '/', bucket: `/${bucket}`, object: path }[on]}?${parameters}`
+  const ofRole = keys.filter(({ role }) => role === draw.who)
+  const fitting = ofRole.find((each) => each.path.split('/')[1] === bucket)
+  const client = (fitting && (draw.isPlain || draw.chance(0.8)) ? fitting : draw.one(ofRole))
+    ?.client
+  const answer = await (client?.send(method, target, { body, headers, host: new URL(url).host }) ??
+    sendAsIs(url + target, method, headers, body))
+  const versionId = answer.headers.get('x-amz-version-id')
+  if (versionId !== null) told.add('versionId', `${path} ${versionId}`)
+  return [{ method, target, headers }, answer]
+}

@@ -1,0 +1,30 @@
+/** The quota that limits the open folder. It may be that of a folder above. */
+import type { Entry } from '../api/drive'
+import { listQuotas } from '../api/quotas'
+import { nameOf } from '../state/actions'
+import { useAnswer } from '../state/use-answer'
+import { formatBytes } from '../ui/format'
+import { QuotaUse } from '../ui/quota-use'
+
+/** Changes in other folders count too. */
+const EVERY_MS = 15_000
+
+export function QuotaLine({ folder, entries }: { folder: string; entries: readonly Entry[] }) {
+  const bytes = entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  const key = `${folder} ${bytes}`
+  const { value = [], read } = useAnswer((signal) => listQuotas({ signal }), key, EVERY_MS)
+  const [quota] = value
+    .filter(({ path }) => path === '/' || `${folder}/`.startsWith(`${path}/`))
+    .sort((a, b) => a.limitBytes - a.usedBytes - (b.limitBytes - b.usedBytes))
+  if (quota === undefined) return null
+  const { path, limitBytes, usedBytes } = quota
+  return (
+    <details className="quota-line">
+      <summary>
+        {formatBytes(Math.max(0, limitBytes - usedBytes))} of {formatBytes(limitBytes)} free in “
+        {nameOf(path)}”
+      </summary>
+      <QuotaUse quota={quota} onChanged={read} />
+    </details>
+  )
+}

@@ -1,0 +1,281 @@
+/** The password, passkeys, logins and tokens of the person who has logged in. */
+import { type ComponentProps, type FormEvent, type ReactNode, useState } from 'react'
+import {
+  type AccountFacts,
+  changePassword,
+  endLogin,
+  listTokensOf,
+  removePasskey,
+  removeToken,
+  showAccount,
+  type Token,
+} from '../api/account'
+import { addPasskey, canUsePasskeys, PasskeyError } from '../api/passkeys'
+import { ApiError } from '../api/rpc'
+import { logOut } from '../drive/log-out'
+import { report } from '../state/actions'
+import { person } from '../state/person'
+import { useStore } from '../state/store'
+import { showToast } from '../state/toasts'
+import { useAnswer } from '../state/use-answer'
+import { formatExactTime, formatTime } from '../ui/format'
+import { Icon } from '../ui/icons'
+
+export function Account() {
+  const { user } = useStore(person)
+  const { value, error, read } = useAnswer(
+    (signal) => Promise.all([showAccount({ signal }), listTokensOf(user, { signal })]),
+    user,
+  )
+  const after = (change: Promise<unknown>, toast: string) =>
+    void change.then(
+      () => {
+        showToast(toast)
+        read()
+      },
+      (thrown) => (thrown instanceof PasskeyError ? showToast(thrown.message) : report(thrown)),
+    )
+  const [account, tokens = []] = value ?? []
+  return (
+    <>
+      <header className="top">
+        <div className="crumbs">
+          <h1>Account</h1>
+        </div>
+      </header>
+      <div className="scroll">
+        <div className="account">
+          <p className="muted">
+            You are logged in as <b>{user || 'the owner of this node'}</b>.
+          </p>
+          {error && <p className="warn">{error}</p>}
+          {account?.hasPassword && <Password user={user} tokens={tokens.length} onChanged={read} />}
+          {account && user !== '' && <Passkeys user={user} account={account} after={after} />}
+          {account && <Logins account={account} after={after} />}
+          {account && <Tokens tokens={tokens} after={after} />}
+        </div>
+      </div>
+    </>
+  )
+}
+
+/** Shows the toast and reads the page again when the change is done. */
+type After = (change: Promise<unknown>, toast: string) => void
+
+function Password({
+  user,
+  tokens,
+  onChanged,
+}: {
+  user: string
+  tokens: number
+  onChanged(): void
+}) {
+  const [problem, setProblem] = useState('')
+  const [isBusy, setBusy] = useState(false)
+  const submit = async (event: FormEvent<HTMLFormElement>) => {
+    event.preventDefault()
+    const form = event.currentTarget
+    const fields = new FormData(form)
+    const newPassword = `${fields.get('new')}`
+    if (newPassword !== fields.get('again')) return setProblem('The new passwords differ.')
+    setProblem('')
+    setBusy(true)
+    try {
+      await changePassword({
+        oldPassword: `${fields.get('old')}`,
+        newPassword,
+        endTokens: fields.has('end'),
+      })
+      form.reset()
+      showToast('Your password is changed')
+      onChanged()
+    } catch (thrown) {
+      const known = thrown instanceof ApiError ? PROBLEMS[thrown.code] : undefined
+      if (known === undefined) report(thrown)
+      else setProblem(known)
+    } finally {
+      setBusy(false)
+    }
+  }
+  return (
+    <section aria-label="Password">
+      <h2>Password</h2>
+      <p className="muted">A new password ends your other logins and removes your passkeys.</p>
+      <form onSubmit={submit}>
+        {/* Password managers need the name. */}
+        <input hidden readOnly autoComplete="username" value={user} />
+        <label>
+          <span className="caption">Old password</span>
+          <input name="old" type="password" autoComplete="current-password" required />
+        </label>
+        <label>
+          <span className="caption">New password, at least 8 characters</span>
+          <input
+            name="new"
+            type="password"
+            autoComplete="new-password"
+            minLength={8}
+            maxLength={256}
+            required
+          />
+        </label>
+        <label>
+          <span className="caption">New password again</span>
+          <input name="again" type="password" autoComplete="new-password" required />
+        </label>
+        {tokens > 0 && (
+          <label className="choice">
+            <input name="end" type="checkbox" />
+            Also end my tokens and links. Do this if somebody else knew the old password.
+          </label>
+        )}
+        {problem && (
+          <p className="warn" role="alert">
+            {problem}
+          </p>
+        )}
+        <button type="submit" className="btn main" disabled={isBusy}>
+          Change password
+        </button>
+      </form>
+    </section>
+  )
+}
+
+const PROBLEMS: Record<string, string> = {
+  permission_denied: 'The old password is wrong.',
+  resource_exhausted: 'There were too many attempts. Wait a minute.',
+}
+
+function Passkeys({ user, account, after }: { user: string; account: AccountFacts; after: After }) {
+  return (
+    <section aria-label="Passkeys">
+      <h2>Passkeys</h2>
+      <p className="muted">
+        A passkey logs you in with a finger, a face or a PIN.
+        {!canUsePasskeys && ' To add one, open the drive by its name and with https.'}
+      </p>
+      <ul className="two-lines">
+        {account.passkeys.map(({ id, name, createdAtMs }) => (
+          <Line
+            key={id}
+            icon="key"
+            name={name}
+            timeMs={createdAtMs}
+            action="Remove"
+            onAction={() => after(removePasskey(id), 'The passkey is removed')}
+          >
+            Added: {formatTime(createdAtMs)}
+          </Line>
+        ))}
+      </ul>
+      {canUsePasskeys && (
+        <button
+          type="button"
+          className="btn line"
+          onClick={() => after(addPasskey(user), 'You can log in with this passkey now')}
+        >
+          Add a passkey
+        </button>
+      )}
+    </section>
+  )
+}
+
+function Logins({ account, after }: { account: AccountFacts; after: After }) {
+  return (
+    <section aria-label="Logins">
+      <h2>Logins</h2>
+      <ul className="two-lines">
+        {account.logins.map(({ id, name, from, nodeName, createdAtMs, isCurrent }) => (
+          <Line
+            key={id}
+            icon="laptop"
+            name={isCurrent ? `${name} (this browser)` : name}
+            timeMs={createdAtMs}
+            action={isCurrent ? 'Log out' : 'End'}
+            onAction={() =>
+              isCurrent ? void logOut() : after(endLogin(id), 'The login has ended')
+            }
+          >
+            {formatTime(createdAtMs)}, from {from}, at {nodeName}
+          </Line>
+        ))}
+      </ul>
+    </section>
+  )
+}
+
+function Tokens({ tokens, after }: { tokens: readonly Token[]; after: After }) {
+  const [nowMs] = useState(Date.now)
+  return (
+    <section aria-label="Tokens and links">
+      <h2>Tokens and links</h2>
+      {tokens.length === 0 && (
+        <p className="muted">You have no tokens for programs, and no links for guests.</p>
+      )}
+      <ul className="two-lines">
+        {tokens.map((token) => {
+          const { id, label, share, paths, createdAtMs } = token
+          const kind = share === '' ? 'token' : 'link'
+          return (
+            <Line
+              key={id}
+              icon={share === '' ? 'code' : 'share'}
+              name={label || (share === '' ? `Token ${id}` : `Link to ${paths[0]}`)}
+              timeMs={createdAtMs}
+              action="End"
+              onAction={() => after(removeToken(id), `The ${kind} has ended`)}
+            >
+              {rightsOf(token)}. Created: {formatTime(createdAtMs)}. {endOf(token, nowMs)}
+            </Line>
+          )
+        })}
+      </ul>
+    </section>
+  )
+}
+
+function rightsOf({ share, role, paths }: Token): string {
+  if (share !== '') return share === 'drop' ? 'Guests add files' : 'Guests read'
+  if (role === 'admin') return 'Manages everything'
+  return `${role === 'reader' ? 'Reads' : 'Changes'} ${paths.includes('/') ? 'everything' : paths.join(', ')}`
+}
+
+function endOf({ expiresAtMs }: Token, nowMs: number): string {
+  if (expiresAtMs === 0) return 'Never expires.'
+  return expiresAtMs <= nowMs ? 'Has expired.' : `Expires ${formatExactTime(expiresAtMs)}.`
+}
+
+interface LineProps {
+  icon: ComponentProps<typeof Icon>['name']
+  name: string
+  timeMs: number
+  /** The text of the button. */
+  action: string
+  onAction(): void
+  children: ReactNode
+}
+
+function Line({ icon, name, timeMs, action, onAction, children }: LineProps) {
+  return (
+    <li>
+      <Icon name={icon} />
+      <span className="grow">
+        <span className="cut what">{name}</span>
+        <span className="caption" title={formatExactTime(timeMs)}>
+          {children}
+        </span>
+      </span>
+      <button
+        type="button"
+        className="btn tiny line"
+        aria-label={`${action} ${name}`}
+        onClick={onAction}
+      >
+        {action}
+      </button>
+    </li>
+  )
+}
