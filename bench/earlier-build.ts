@@ -27,9 +27,23 @@ export function buildEarlier(): string | undefined {
   fs.mkdirSync(folder, { recursive: true })
   const input = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 30 })
   execFileSync('tar', ['-x', '-C', folder], { input })
+  installDropped(folder)
   execFileSync(process.execPath, ['scripts/build.mjs', '--if-stale'], {
     cwd: folder,
     stdio: 'pipe',
   })
   return path.join(folder, 'bin/dps-node.cjs')
+}
+
+/** Installs the dependencies of the commit in `folder` that this clone no longer has, one folder above it. */
+function installDropped(folder: string): void {
+  const prefix = path.dirname(folder)
+  const read = (name: string) => JSON.parse(fs.readFileSync(path.join(folder, name), 'utf8'))
+  const { packages } = read('package-lock.json')
+  const dropped = Object.keys(read('package.json').dependencies)
+    .filter((name) => ![ROOT, prefix].some((at) => fs.existsSync(`${at}/node_modules/${name}`)))
+    .map((name) => `${name}@${packages[`node_modules/${name}`].version}`)
+  if (dropped.length === 0) return
+  note(`installing for the baseline: ${dropped.join(' ')}`)
+  execFileSync('npm', ['install', '--prefix', prefix, '--no-save', '--ignore-scripts', ...dropped])
 }

@@ -5,6 +5,7 @@
  * `BENCH_RIVALS=seaweedfs,minio` selects the others, and `BENCH_ROUNDS` sets the rounds. A round takes about four minutes.
  */
 import { COPIES, startCluster } from './cluster.js'
+import { until } from './cluster-meter.js'
 import { buildEarlier, EARLIER_COMMIT } from './earlier-build.js'
 import { median, note, report } from './harness.js'
 import { type LoadResult, load, PHASES, type PhaseName, type PhaseResult } from './s3-load.js'
@@ -66,7 +67,8 @@ function ownServers(): Server[] {
   const coded = async () => {
     const nodes = await startCluster(COPIES)
     const server = await serverOf(nodes)
-    await nodes[0]!.client.durability.applyPolicy({ path: '/bench', policy: '2+1' })
+    const apply = () => nodes[0]!.client.durability.applyPolicy({ path: '/bench', policy: '2+1' })
+    await until('all nodes have reported their space', () => apply().then(Boolean, () => false))
     return server
   }
   const copied = (bin?: string) => () => startCluster(COPIES, { bin }).then(serverOf)

@@ -87,6 +87,8 @@ function beforeCommand(isIt: (command: Command) => boolean, meanwhile: () => Pro
   })
 }
 const isA = (type: string) => (command: Command) => command.type === type
+/** A put without items only closes a transaction, perhaps that of an earlier test. */
+const isCommit = (command: Command) => command.type === 'put' && command.items.length > 0
 
 describe('a folder that is moved away', () => {
   test('gets nothing of an upload that began before, and the upload keeps its bytes', async () => {
@@ -253,7 +255,7 @@ describe('a link', () => {
   test('adds no file if its folder is replaced during the upload', async () => {
     const { own, theirs, moveOut } = await writer()
     const { secret } = await owner.access.createToken({ share: 'drop', paths: [`${own}/in`] })
-    beforeCommand(isA('put'), () => moveOut().then(() => mkdir(`${own}/in`)))
+    beforeCommand(isCommit, () => moveOut().then(() => mkdir(`${own}/in`)))
     expect(await guest(secret, 'PUT', 'late', 'x')).toBe(401)
     expect([await names(`${own}/in`), await names(`${theirs}/in`)]).toEqual([[], ['file']])
   })
@@ -266,11 +268,11 @@ test('a removed S3 key ends its running calls, and their commits are refused', a
   const held = new Promise<void>((resolve) => {
     release = resolve
   })
-  beforeCommand(isA('put'), () => owner.s3.removeKey({ id: key.id }).then(() => held))
+  beforeCommand(isCommit, () => owner.s3.removeKey({ id: key.id }).then(() => held))
   expect((await new S3Client(key).send('PUT', `${own}/held`, { body: 'x' })).status).toBe(403)
   release()
   const { calls, results } = vi.mocked(metadata.execute).mock
-  const commit = results[calls.findIndex(([{ type }]) => type === 'put')]!.value
+  const commit = results[calls.findIndex(([command]) => isCommit(command))]!.value
   await expect(commit).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
 })
 
@@ -383,7 +385,7 @@ describe('the state machine', () => {
     const executed = vi.spyOn(MetadataClient.prototype, 'execute').mock.calls
     const headers = { authorization: `Basic ${btoa(`${name}:${password}`)}` }
     expect((await send('', 'MKCOL', `/dav${own}/b`, { headers })).status).toBe(201)
-    const login = { caller: executed.findLast(([{ type }]) => type === 'put')![1]!.caller }
+    const login = { caller: executed.findLast(([command]) => isCommit(command))![1]!.caller }
     await metadata.execute(making(`${own}/c`), login)
     await owner.access.setUser({ name, password: `another ${password}` })
     await expect(metadata.execute(making(`${own}/d`), login)).rejects.toMatchObject(ended)

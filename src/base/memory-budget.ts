@@ -7,13 +7,20 @@ import { totalmem } from 'node:os'
 const MIB = 2 ** 20
 
 export const MEMORY_BYTES_MIN = 256_000_000
-/** From this budget on, caches and buffers have their full size. Only the share for calls grows further. */
+/** From this budget on, caches and buffers have their full size. Only the shares of the API grow further. */
 const AMPLE_BYTES = 1536 * MIB
+
+/** The parts of the gateway's `MemoryBudget`. The smallest leave one person room for a listing beside a download. */
+const API_SHARES = {
+  calls: [10, 160],
+  requests: [32, 192],
+  answers: [32, 128],
+  picture: [18, 288],
+} as const
 
 /** MiB with the smallest budget, and with an ample one. The rest is for the program, its objects and their garbage. */
 const SHARES = {
-  /** All calls of the API: see `MemoryBudget` of the gateway. */
-  calls: [48, 768],
+  ...API_SHARES,
   /** New bytes of all open files. */
   openFiles: [16, 128],
   /** Chunks that all handles have read ahead, or read last. */
@@ -52,6 +59,6 @@ export function setMemoryBudget(bytes: number): void {
 export function memoryFor(share: keyof typeof SHARES): number {
   const [least, ample] = SHARES[share]
   const part = (budgetBytes - MEMORY_BYTES_MIN) / (AMPLE_BYTES - MEMORY_BYTES_MIN)
-  const mib = least + (ample - least) * (share === 'calls' ? part : Math.min(1, part))
+  const mib = least + (ample - least) * (share in API_SHARES ? part : Math.min(1, part))
   return Math.floor(mib) * MIB
 }

@@ -29,7 +29,7 @@ import { apiMethods, type Services } from './api/services.js'
 import { isForOthers, unmapped } from './http/addresses.js'
 import { ApiListener, type ApiListenerHandlers, urlOf } from './http/listener.js'
 import { Senders, type SendersInit } from './http/senders.js'
-import { MemoryBudget } from './limits/budget.js'
+import { MemoryBudget, type PartSizes } from './limits/budget.js'
 import { adminRoutes } from './routes/admin-routes.js'
 import { authorityRoutes } from './routes/authority-routes.js'
 import { ByteTransfer } from './routes/byte-transfer.js'
@@ -127,8 +127,8 @@ export interface ApiServerInit extends SendersInit {
   keepAliveTimeoutMs?: number
   /** Largest number of connections of all ports: see {@link Connections}. @default 512 */
   connectionsMax?: number
-  /** The memory for all calls: see {@link MemoryBudget}. @default its share of `node.memory` */
-  memoryBytes?: number
+  /** The memory for all calls: see {@link MemoryBudget}. @default its shares of `node.memory` */
+  memory?: PartSizes
   /** Lowers the largest size of a message. @default each method has its own */
   requestBytesMax?: number
   /** Milliseconds for which running calls may continue when the node stops. @default 2_000 */
@@ -179,7 +179,7 @@ export class ApiServer implements Part {
     const { quorumContact } = components
     const staleReads =
       quorumContact && init.staleReads && new StaleReads(quorumContact, init.staleReads)
-    this.#budget = new MemoryBudget(init.memoryBytes)
+    this.#budget = new MemoryBudget(init.memory)
     const connections = new Connections(init.connectionsMax)
     this.#allConnections = connections
     this.#runner = new CallRunner(

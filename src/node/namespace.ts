@@ -272,7 +272,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     endedTransactions: async (leases, options) => {
       const view = await metadata.read(options)
       const { clusterId } = metadata.status()
-      await placementSync.settled(options)
+      await placementSync.caughtUp(options)
       return leases.filter((lease) => isEnded(view, clusterId, lease))
     },
     pathsOf: async (cids, options) =>

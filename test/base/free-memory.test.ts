@@ -17,15 +17,15 @@ test('freeMemory: small buffers and shared memory stay', () => {
   expect(all.map(({ length }) => length)).toEqual([9, MIB])
 })
 
-test('memory budget: shares grow with it, and beyond 1.5 GiB only that for calls', () => {
+test('memory budget: shares grow with it, and beyond 1.5 GiB only those of the API', () => {
   onTestFinished(() => setMemoryBudget(0))
   const MIB = 2 ** 20
   const sharesAt = (bytes: number) => {
     setMemoryBudget(bytes)
     return [memoryFor('calls') / MIB, memoryFor('chunkWrites') / MIB]
   }
-  expect(sharesAt(MEMORY_BYTES_MIN)).toEqual([48, 4])
-  expect(sharesAt(1024 * MIB)).toEqual([482, 20])
-  expect(sharesAt(1536 * MIB)).toEqual([768, 32])
-  expect(sharesAt(4096 * MIB)).toEqual([2194, 32])
+  expect(sharesAt(MEMORY_BYTES_MIN)).toEqual([10, 4])
+  expect(sharesAt(1024 * MIB)).toEqual([100, 20])
+  expect(sharesAt(1536 * MIB)).toEqual([160, 32])
+  expect(sharesAt(4096 * MIB)).toEqual([457, 32])
 })

@@ -1,10 +1,12 @@
 import { chmod, lstat, mkdir, symlink, utimes, writeFile } from 'node:fs/promises'
 import path from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { cidOfBytes, formatCid } from '../../src/content/index.js'
 import { type PutEvent, Quotas } from '../../src/drive/index.js'
-import { contentsPlacedOn } from '../../src/metadata/index.js'
+import { type CommandOf, closeTransactions, contentsPlacedOn } from '../../src/metadata/index.js'
+import type { Lease } from '../../src/store/index.js'
 import { NamespaceState } from '../metadata/namespace-support.js'
 import { collect, pieces, tempFolder } from '../support/files.js'
 import { collected, NamespaceWorld, type Process, SoloMetadata } from '../support/namespace.js'
@@ -328,6 +330,37 @@ describe('namespace: what is kept', () => {
     await node.namespace.remove('/private')
     await node.placementSync.settled()
     expect(node.forgotten).toEqual([String(other.cid)])
+  })
+
+  test('the node catches up with a removal although writes never stop', async () => {
+    const node = await (await NamespaceWorld.create()).start()
+    await node.namespace.past.setWindow(0)
+    await put(node, '/a', 'one')
+    await node.placementSync.settled()
+    // Each write that ends is followed by another one.
+    const endless = {
+      release: () => setImmediate().then(() => node.placementSync.release(endless)),
+    } as Lease
+    node.placementSync.release(endless)
+    await node.namespace.remove('/a')
+    await node.placementSync.caughtUp()
+    expect(await collect(node.references.placed())).toEqual([])
+  })
+
+  test('transactions are closed in as many commands as that takes', async () => {
+    const metadata = new SoloMetadata()
+    const open = { type: 'openTransaction', holder: 'me', ttlMs: 60_000 } as const
+    const ids = Array.from({ length: 1030 }, () => metadata.state.run(open).transactionId)
+    const execute = metadata.execute.bind(metadata)
+    // As with reservations in very deep folders, a command ends early.
+    const endingEarly = (command: CommandOf<'closeTransactions'>) => {
+      const left = command.transactionIds.filter((id) => ids.indexOf(id) >= closed).slice(0, 300)
+      closed += left.length
+      return execute({ ...command, transactionIds: left })
+    }
+    let closed = 0
+    await closeTransactions({ execute: endingEarly as never }, [...ids, 999_999], {})
+    expect(metadata.state.keys('u/')).toEqual([])
   })
 
   test('a file that is removed before its put has returned leaves no chunks', async () => {

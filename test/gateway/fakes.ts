@@ -34,6 +34,7 @@ import {
   type S3KeyControl,
   type ScrubControl,
 } from '../../src/gateway/index.js'
+import type { PartSizes } from '../../src/gateway/limits/budget.js'
 import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'
 import type { AuthorityControl, IpfsControl } from '../../src/gateway/services.js'
 import { type Log, Metrics, silentLog } from '../../src/observability/index.js'
@@ -258,4 +259,9 @@ export async function collectAll<T>(items: AsyncIterable<T>): Promise<T[]> {
 
 export function auth(more: Record<string, string> = {}): Record<string, string> {
   return { authorization: `Bearer ${TOKEN}`, ...more }
+}
+
+/** Divides the memory for all calls as a node with an ample budget does. */
+export function partsOf(totalBytes: number): PartSizes {
+  return (part) => (totalBytes / 24) * { calls: 5, requests: 6, answers: 4, picture: 9 }[part]
 }

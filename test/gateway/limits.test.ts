@@ -25,6 +25,7 @@ import {
   bytesOf,
   type Fakes,
   fileOf,
+  partsOf,
   SOME_CID_TEXT,
   startApi,
   type TestApi,
@@ -119,7 +120,7 @@ describe('connections', () => {
 describe('calls', () => {
   test('a stranger who holds all that they can is told to retry, and probes from that address work', async () => {
     // An address gets 10 calls.
-    const { api, as } = await withWriter({}, { memoryBytes: 24 * MIB })
+    const { api, as } = await withWriter({}, { memory: partsOf(24 * MIB) })
     for (let i = 0; i < 10; i++) socketTo(api, head('POST /v1/session', { 'content-length': '9' }))
     await expect.poll(() => running(api, 'Http/login')).toBe(10)
     const type = { 'content-type': 'multipart/form-data; boundary=b', 'content-length': '9' }
@@ -189,7 +190,7 @@ describe('memory', () => {
   })
 
   test('large frames beyond the share wait, and are all answered', async () => {
-    const { api, tokenOf } = await withWriter({}, { memoryBytes: 24 * MIB })
+    const { api, tokenOf } = await withWriter({}, { memory: partsOf(24 * MIB) })
     const calls = Array.from({ length: 8 }, (_, i) => {
       const client = new ApiClient({ url: api.url, token: tokenOf(i) })
       cleanUp(() => client.close())
@@ -242,7 +243,7 @@ describe('memory', () => {
   test('answers that nothing has reserved can’t pile up either', async () => {
     const summary = 'x'.repeat(MIB)
     const node = { health: async () => ({ ok: true, summary, problems: [] }) as never }
-    const { api, as } = await withWriter({ node }, { memoryBytes: 24 * MIB })
+    const { api, as } = await withWriter({ node }, { memory: partsOf(24 * MIB) })
     const session = sessionTo(api)
     let closed = 0
     for (let i = 0; i < 10; i++) {

@@ -22,7 +22,7 @@ import {
   NamespaceService,
   NodeService,
 } from '../../src/contract/index.js'
-import { type Fakes, SOME_CID_TEXT, startApi, type TestApi, TOKEN } from './fakes.js'
+import { type Fakes, partsOf, SOME_CID_TEXT, startApi, type TestApi, TOKEN } from './fakes.js'
 import { http2Sessions } from './http2.js'
 
 const SERVICES = [
@@ -370,7 +370,7 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
 })
 
 /** All methods at once would otherwise wait for memory. */
-const ROOM_FOR_ALL = { memoryBytes: 24 * 1024 ** 3 }
+const ROOM_FOR_ALL = { memory: partsOf(24 * 1024 ** 3) }
 
 function controllerOf() {
   const controller = new AbortController()

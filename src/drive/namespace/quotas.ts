@@ -3,8 +3,8 @@ import { DpsError } from '../../base/index.js'
 import {
   BUDGETS,
   type CallerOptions,
-  CLOSE_TRANSACTIONS_MAX,
   chargedFolders,
+  closeTransactions,
   type DirectoryId,
   FILES_BUDGET,
   folderFull,
@@ -98,12 +98,7 @@ export class Quotas {
       for (const { name, directoryId } of page)
         if (directoryId !== undefined && isBelow(directoryId)) inParts.push(name)
     }
-    for (let at = 0; at < resumable.length; at += CLOSE_TRANSACTIONS_MAX) {
-      const transactionIds = resumable.slice(at, at + CLOSE_TRANSACTIONS_MAX)
-      const close = { type: 'closeTransactions' as const, transactionIds, expiredOnly: false }
-      // The command may end early.
-      while ((await this.#metadata.execute(close, options)).closed > 0);
-    }
+    await closeTransactions(this.#metadata, resumable, options)
     // The parts aren't in the caller's folders.
     const asNode = { ...options, caller: undefined }
     for (const name of inParts) {

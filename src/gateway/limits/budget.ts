@@ -18,9 +18,6 @@ export const UPLOAD_BYTES = 3 * MIB
 /** For a listing: one page as objects and as text. Listings also take much CPU time, so few should run at once. */
 export const LISTING_BYTES = 8 * MIB
 
-/** Also with the smallest budget, one person has room for a listing beside a download, or for several uploads. */
-const WAITING_PART_BYTES_MIN = 32 * MIB
-
 /** For a body of XML and its elements. Parsers refuse more elements than fit into the largest result. */
 export function xmlBytes(bodyBytes: number): number {
   return Math.min(32 * bodyBytes, 32 * MIB)
@@ -41,6 +38,8 @@ export class TooManyError extends DpsError {
   }
 }
 
+export type PartSizes = (part: 'calls' | 'requests' | 'answers' | 'picture') => number
+
 /**
  * The parts are separate because a client may need all of them to go on: one that copies files feeds its uploads from
  * its downloads. A call takes them in this order, so no two calls wait for each other.
@@ -59,15 +58,14 @@ export class MemoryBudget {
   readonly holders = new Set<CallMemory>()
   #stallTimer: NodeJS.Timeout | undefined
 
-  /** @param givenBytes for all calls of all people. One person gets less than half. By default from `node.memory` */
-  constructor(givenBytes?: number) {
-    this.totalBytes = givenBytes ?? memoryFor('calls')
-    const part = this.totalBytes / 24
-    const leastBytes = givenBytes === undefined ? WAITING_PART_BYTES_MIN : 0
-    this.calls = new FairLimit(5 * part)
-    this.requests = new FairLimit(Math.max(leastBytes, 6 * part))
-    this.answers = new FairLimit(Math.max(leastBytes, 4 * part))
-    this.pictureBytes = 9 * part
+  /** @param bytesOf the size of each part, for all people together. One person gets less than half */
+  constructor(bytesOf: PartSizes = memoryFor) {
+    this.calls = new FairLimit(bytesOf('calls'))
+    this.requests = new FairLimit(bytesOf('requests'))
+    this.answers = new FairLimit(bytesOf('answers'))
+    this.pictureBytes = bytesOf('picture')
+    this.totalBytes =
+      this.calls.total + this.requests.total + this.answers.total + this.pictureBytes
   }
 
   /** Call it when a call begins to wait. Guests and strangers share a party, so one must not block it for ever. */

@@ -24,6 +24,7 @@ import {
 } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
+  closeTransactions,
   contentsOfExtents,
   contentsPlacedOn,
   type Getter,
@@ -98,6 +99,9 @@ export class PlacementSync implements Part, LocalPlacements {
   #oldTransactions: number[] | undefined
   /** True while a step runs on work that was already taken from the fields above. */
   #busy = true
+  /** The number of steps that have begun, and that of the last one that followed all changes. */
+  #steps = 0
+  #followedStep = 0
   readonly #worker: PacedWorker
   #waiting: (() => void)[] = []
 
@@ -160,6 +164,12 @@ export class PlacementSync implements Part, LocalPlacements {
   /** Resolves when this node keeps exactly the contents that the state places on it. */
   settled(options: AbortOptions = {}): Promise<void> {
     return this.#until(() => this.#isIdle(), options)
+  }
+
+  /** Resolves when this node has followed the changes that were applied before the call. Later ones don't delay it. */
+  caughtUp(options: AbortOptions = {}): Promise<void> {
+    const begun = this.#steps
+    return this.#until(() => this.#isIdle() || this.#followedStep > begun, options)
   }
 
   async place(
@@ -280,6 +290,7 @@ export class PlacementSync implements Part, LocalPlacements {
 
   async #work(options: { signal: AbortSignal }): Promise<number | undefined> {
     this.#busy = true
+    this.#steps++
     await this.#step(options)
     this.#busy = false
     this.#notifyWaiting()
@@ -313,10 +324,8 @@ export class PlacementSync implements Part, LocalPlacements {
     own: readonly number[],
     options: { signal: AbortSignal },
   ): Promise<void> {
-    const transactionIds = own.slice(0, BATCH)
-    const close = { type: 'closeTransactions' as const, transactionIds, expiredOnly: false }
-    await this.#components.metadata.execute(close, options)
-    this.#oldTransactions = own.slice(BATCH)
+    await closeTransactions(this.#components.metadata, own, options)
+    this.#oldTransactions = []
   }
 
   /** Compares what the state lists with what is kept on disk, in both directions. */
@@ -387,6 +396,7 @@ export class PlacementSync implements Part, LocalPlacements {
     }
     await Promise.all(ended.map(({ lease }) => lease.release()))
     this.#ended.splice(0, ended.length)
+    this.#followedStep = this.#steps
   }
 
   /** After a failure, the contents are among the changes. */
@@ -449,9 +459,8 @@ export class PlacementSync implements Part, LocalPlacements {
     const { clusterId } = metadata.status()
     // Those of a cluster that this node has left can't commit anything more.
     const own = open.filter((transaction) => transaction.clusterId === clusterId)
-    const transactionIds = own.map(({ transactionId }) => transactionId)
-    const close = { type: 'closeTransactions' as const, transactionIds, expiredOnly: false }
-    if (own.length > 0) await metadata.execute(close, { ...options, clusterId })
+    const ids = own.map(({ transactionId }) => transactionId)
+    await closeTransactions(metadata, ids, { ...options, clusterId })
     await metadata.read(options)
   }
 }

@@ -1,4 +1,5 @@
 /** Executes commands and reads the state, on any member. */
+export { closeTransactions } from './close-transactions.js'
 export {
   CLUSTER_METHOD,
   type ClusterCall,
