@@ -66,10 +66,9 @@ export async function run(): Promise<void> {
 function ownServers(): Server[] {
   const coded = async () => {
     const nodes = await startCluster(COPIES)
-    const server = await serverOf(nodes)
-    const apply = () => nodes[0]!.client.durability.applyPolicy({ path: '/bench', policy: '2+1' })
+    const apply = () => nodes[0]!.client.durability.applyPolicy({ path: '/', policy: '2+1' })
     await until('all nodes have reported their space', () => apply().then(Boolean, () => false))
-    return server
+    return serverOf(nodes)
   }
   const copied = (bin?: string) => () => startCluster(COPIES, { bin }).then(serverOf)
   const earlier = buildEarlier()
