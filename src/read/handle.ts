@@ -38,6 +38,8 @@ const PART_BYTES_MIN = 64 * 1024
 const PARTS_FACTOR = 2
 /** Memory for remembering that parts of a chunk were read. */
 const PARTS_ENTRY_BYTES = 128
+/** Shared by all handles, because a stack trace costs as much as a small read. */
+const CLOSED = new DpsError('CANCELLED', 'the file was closed')
 
 export interface HandleComponents {
   store: Pick<ChunkStore, 'getPart'>
@@ -191,7 +193,7 @@ export class ContentHandle {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#closing.abort(new DpsError('CANCELLED', `${formatCid(this.cid)} was closed`))
+    this.#closing.abort(CLOSED)
     this.#closing.dispose()
     this.#endReading()
     this.#session?.close()

@@ -191,7 +191,7 @@ export function callerOf(
   { verb, isPublic = false }: Action,
 ): Caller | undefined {
   const needs = verb === 'manage' ? verb : verb === 'write' || verb === 'drop' ? 'write' : 'read'
-  return credential && { ...credential, needs, isPublic }
+  return credential && { needs, isPublic, ...credential }
 }
 
 /** Whether a path is one of the principal's folders, or below it. */

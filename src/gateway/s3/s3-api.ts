@@ -158,12 +158,13 @@ export class S3Api {
       handler: async (http, call) => {
         const publicCalls = this.#publicCalls
         const request = {
-          ...this.#components,
-          ...target,
           http,
           call,
           signing: signing!,
           publicCalls,
+          // Last, because Node.js 20 is slow with objects that begin with a copy.
+          ...this.#components,
+          ...target,
         }
         if (verb === 'probe') return run(request)
         try {
