@@ -71,8 +71,12 @@ export async function untilQuiet(nodes: readonly BenchNode[]): Promise<void> {
   })
 }
 
-export async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + WAIT_MS
+export async function until(
+  what: string,
+  isSo: () => Promise<boolean>,
+  waitMs = WAIT_MS,
+): Promise<void> {
+  const endMs = performance.now() + waitMs
   while (!(await isSo())) {
     if (performance.now() > endMs) throw new Error(`waited in vain until ${what}`)
     await sleep(SAMPLE_MS)

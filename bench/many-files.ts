@@ -31,6 +31,7 @@ const FOLDER_FILES = 1000
 const WRITERS = 2
 const REST_MS = 15_000
 const LONG_CALL = { timeoutMs: 3_600_000 }
+const JOIN_MS = 4 * 3_600_000
 const TOP = '/many'
 const TEMPLATE = '/template'
 
@@ -129,13 +130,16 @@ async function join(first: BenchNode, second: BenchNode): Promise<void> {
   const { token } = await first.client.cluster.invite({ uses: 1 })
   await second.client.cluster.join({ token }, LONG_CALL)
   note('the second node is a member')
-  await until('the second node has all files', async () => {
-    const { holders } = await second.client.namespace.statPath({
-      path: `${folderPath(0)}/photo-0000.jpg`,
-    })
+  const hasAll = async () => {
+    const path = `${folderPath(0)}/photo-0000.jpg`
+    const { holders } = await second.client.namespace.statPath({ path })
     const { underReplicated } = await first.client.durability.repairStatus({})
     return holders.length === 2 && underReplicated === 0
-  })
+  }
+  // Reads time out until the snapshot has arrived.
+  const isLate = (error: unknown) =>
+    toDpsError(error).code === 'DEADLINE_EXCEEDED' ? false : Promise.reject(error)
+  await until('the second node has all files', () => hasAll().catch(isLate), JOIN_MS)
 }
 
 async function measure(dataDir: string, files: number): Promise<void> {

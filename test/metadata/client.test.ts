@@ -421,6 +421,18 @@ describe('client: leaders', () => {
     expect(group.proposals.slice(1).map(({ proposer }) => proposer?.peerId)).toEqual(['m2', 'm2'])
   })
 
+  test('client: a member that waits for its snapshot says so, and blames no majority', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m2:1')
+    const replica = group.replica('m2:1')
+    replica.runner.readBarrier = () => new Promise(() => {})
+    metadata.replaceReplica(replica)
+    await expect(metadata.read({ timeoutMs: 50 })).rejects.toMatchObject({
+      code: 'DEADLINE_EXCEEDED',
+      message: "this node has not received the cluster's state yet",
+    })
+  })
+
   test('client: stale reads work alone; linearizable ones wait for a majority', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m2:1')

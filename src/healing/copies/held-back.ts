@@ -39,6 +39,11 @@ interface File {
   wanted: string
 }
 
+/** The first of some files that differ only in their paths. */
+interface EqualFiles extends File {
+  count: number
+}
+
 /**
  * Counts the files at or below a path whose bytes also belong to a past version, another path or a pin with a stricter
  * policy. Reads every entry below the path.
@@ -51,21 +56,29 @@ export async function heldBackFiles(
   options: AbortOptions,
 ): Promise<HeldBack | undefined> {
   const policyOf = policiesOf(view)
-  // Only files that share something are kept in memory.
-  const sharing = new Map<string, File[]>()
+  // Only contents that share something are kept in memory.
+  const sharing = new Map<string, EqualFiles[]>()
   for await (const file of filesAt(view, path, options)) {
     const content = contentOf(view, file.fileId)
     if (content === undefined || (referencesOf(content) === 1 && content.extent !== undefined))
       continue
     const key = Buffer.from(file.fileId).toString('latin1')
-    if (sharing.get(key)?.push(file) === undefined) sharing.set(key, [file])
+    const known = sharing.get(key) ?? []
+    sharing.set(key, known)
+    const equal = known.find((each) => each.policy === file.policy && each.wanted === file.wanted)
+    if (equal === undefined) known.push({ count: 1, ...file })
+    else equal.count++
   }
   const held = [...sharing.values()].flatMap((equal) => {
     const others = otherPolicies(view, equal)
     return equal.filter(({ wanted }) => !isStoredAs(wanted, others, policyOf))
   })
-  const sizeBytes = held.reduce((sum, file) => sum + file.sizeBytes, 0)
-  return held[0] && { files: held.length, sizeBytes, example: held[0].path }
+  const sizeBytes = held.reduce((sum, file) => sum + file.count * file.sizeBytes, 0)
+  return held[0] && { files: countOf(held), sizeBytes, example: held[0].path }
+}
+
+function countOf(files: readonly EqualFiles[]): number {
+  return files.reduce((sum, { count }) => sum + count, 0)
 }
 
 async function* filesAt(view: View, path: string, options: AbortOptions): AsyncGenerator<File> {
@@ -86,11 +99,12 @@ async function* filesAt(view: View, path: string, options: AbortOptions): AsyncG
 }
 
 /** The policies under which something else keeps the bytes of these files, which all have one content. */
-function otherPolicies(view: View, files: readonly File[]): string[] {
+function otherPolicies(view: View, files: readonly EqualFiles[]): string[] {
   const { fileId } = files[0]!
   const ofContent = (contentOf(view, fileId)?.policies ?? []).filter(
     ({ policy, references }) =>
-      !isSegmentPolicy(policy) && references > files.filter((own) => own.policy === policy).length,
+      !isSegmentPolicy(policy) &&
+      references > countOf(files.filter((own) => own.policy === policy)),
   )
   // A file that was changed in place shares most segments with its past versions.
   const ofSegments = (segmentsOf(view, fileId) ?? [])

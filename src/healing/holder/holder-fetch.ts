@@ -429,13 +429,13 @@ export class HolderFetch implements Part {
     this.#failures.set(key, { ...before, cid, missing, attempts, againAtMs })
   }
 
-  /** Looks up the paths of the reported files. This reads the whole namespace. */
+  /** Looks up a path of each reported file. This may read the whole namespace. */
   async #findPaths(signal: AbortSignal): Promise<void> {
     const failures = [...this.#failures.values()].slice(0, NAMED_MAX)
     if (failures.every(({ paths }) => paths !== undefined)) return
     const view = await this.#components.metadata.read({ stale: true, signal })
     const cids = failures.map(({ cid }) => cid)
-    const paths = await pathsOf(view, cids, { signal })
+    const paths = await pathsOf(view, cids, { signal, limit: 1 })
     for (const failure of failures) failure.paths = paths.get(formatCid(failure.cid)) ?? []
   }
 

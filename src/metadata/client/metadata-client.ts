@@ -548,7 +548,9 @@ export class MetadataClient implements Part, ProposalReceiver {
       }
     } catch (error) {
       options.signal?.throwIfAborted()
-      if (onStale === undefined || !this.#isRetried(error) || !this.#hasState()) throw error
+      if (!this.#isRetried(error)) throw error
+      if (!this.#hasState()) throw this.#leader === undefined ? error : stillReceiving(error)
+      if (onStale === undefined) throw error
       return this.#staleView(onStale)
     } finally {
       endWatch?.()
@@ -622,4 +624,16 @@ export function isLeading(metadata: Pick<MetadataClient, 'status'>): boolean {
   } catch {
     return false
   }
+}
+
+/** With millions of files, a new member waits minutes for its snapshot. */
+function stillReceiving(cause: unknown): DpsError {
+  return new DpsError(
+    toDpsError(cause).code,
+    "this node has not received the cluster's state yet",
+    {
+      hint: 'use another node meanwhile; see: dps-node cluster status',
+      cause,
+    },
+  )
 }

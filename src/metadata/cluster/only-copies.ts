@@ -25,17 +25,23 @@ export async function onlyCopiesOf(
   peerId: string,
   options: AbortOptions = {},
 ): Promise<OnlyCopies> {
-  const names: string[] = []
-  if (await hasOnlyCopy(view, peerId, options)) {
-    const kept = await KeptFiles.read(view, options)
-    const files = await kept.where(({ fileId }) => isOnlyCopy(view, peerId, fileId))
-    files.sort((a, b) => Number(a.kind !== 'file') - Number(b.kind !== 'file'))
-    for (const file of files) if (file.names.length > 0) names.push(file.path + SUFFIXES[file.kind])
-    for await (const { fileId } of clusterPins(view, options)) {
-      if (isOnlyCopy(view, peerId, fileId)) names.push(formatCid(cidOfBytes(fileId)))
+  if (!(await hasOnlyCopy(view, peerId, options))) return { onlyCopies: 0, names: [] }
+  const [current, others]: [string[], string[]] = [[], []]
+  let onlyCopies = 0
+  const add = (names: string[], name: string) => {
+    onlyCopies++
+    if (names.length < NAMED_MAX) names.push(name)
+  }
+  for await (const page of (await KeptFiles.read(view, options)).all()) {
+    for (const { fileId, kind, names, path } of page) {
+      if (names.length > 0 && isOnlyCopy(view, peerId, fileId))
+        add(kind === 'file' ? current : others, path + SUFFIXES[kind])
     }
   }
-  return { onlyCopies: names.length, names: names.slice(0, NAMED_MAX) }
+  for await (const { fileId } of clusterPins(view, options)) {
+    if (isOnlyCopy(view, peerId, fileId)) add(others, formatCid(cidOfBytes(fileId)))
+  }
+  return { onlyCopies, names: [...current, ...others].slice(0, NAMED_MAX) }
 }
 
 async function hasOnlyCopy(view: View, peerId: string, options: AbortOptions): Promise<boolean> {

@@ -89,11 +89,19 @@ export class KeptFiles {
     }
   }
 
-  /** Entries first, then past versions, the oldest first. */
+  /** In pages. Entries first, then past versions, the oldest first. */
+  async *all(): AsyncGenerator<KeptFile[]> {
+    yield* this.#entries(ALL_ENTRIES)
+    yield this.pastFiles()
+  }
+
+  /** In the order of {@link all}. */
   async where(isWanted: (file: KeptFile) => boolean): Promise<KeptFile[]> {
     const found: KeptFile[] = []
-    for await (const page of this.#entries(ALL_ENTRIES)) found.push(...page.filter(isWanted))
-    return [...found, ...this.pastFiles().filter(isWanted)]
+    for await (const page of this.all()) {
+      for (const file of page) if (isWanted(file)) found.push(file)
+    }
+    return found
   }
 
   async *#entries(

@@ -42,6 +42,8 @@ const SOONER = 60
  * proposes no new seal before this time has passed, because it would replace the unsigned one.
  */
 export const SIGNING_MS = 5 * 60_000
+/** The time doubles for each further unsigned seal, so that a very large state gets a block too. This is the most. */
+const SIGNING_MS_MAX = 32 * SIGNING_MS
 
 export class SealSchedule implements Part {
   readonly serviceId = 'seal-schedule'
@@ -55,6 +57,7 @@ export class SealSchedule implements Part {
   #changedMs = 0
   /** When the seal was applied. */
   #sealedMs = 0
+  #signingMs = SIGNING_MS
   /** When the running time was last reported. */
   #countedMs = 0
   #unfollow = () => {}
@@ -116,10 +119,13 @@ export class SealSchedule implements Part {
     if (this.#intervalMs === 0) return soonMs
     const seal = readSeal(state)
     const isUnfinished = seal !== undefined && agreedRoot(seal) === undefined
+    if (!isUnfinished) this.#signingMs = SIGNING_MS
     if (this.#changes === 0 && !isUnfinished) return soonMs
     const waitMs = this.#changes >= CHANGES_MANY ? soonMs : this.#intervalMs
-    const dueMs = isUnfinished ? this.#sealedMs + SIGNING_MS : this.#changedMs + waitMs
-    if (clock.monotonicMs() >= dueMs) await metadata.execute(newSeal(), { signal })
+    const dueMs = isUnfinished ? this.#sealedMs + this.#signingMs : this.#changedMs + waitMs
+    if (clock.monotonicMs() < dueMs) return soonMs
+    await metadata.execute(newSeal(), { signal })
+    if (isUnfinished) this.#signingMs = Math.min(SIGNING_MS_MAX, 2 * this.#signingMs)
     return soonMs
   }
 }

@@ -26,11 +26,13 @@ export function plainPath(path: string): string {
 /**
  * Returns the paths of the cluster's files that have these contents, by the text of their CIDs. A segment has
  * the paths of its files.
+ *
+ * @param options.limit the most paths for each content. The search ends when all have so many. @default all
  */
 export async function pathsOf(
   view: View,
   cids: readonly CID[],
-  options: AbortOptions = {},
+  { limit = Number.POSITIVE_INFINITY, ...options }: AbortOptions & { limit?: number } = {},
 ): Promise<Map<string, string[]>> {
   const hexOf = (fileId: Uint8Array) => Buffer.from(fileId).toString('hex')
   const asked = new Set(cids.map(({ bytes }) => hexOf(bytes)))
@@ -39,12 +41,16 @@ export async function pathsOf(
     if (segments.some((segment) => asked.has(hexOf(segment.fileId)))) wanted.add(hexOf(fileId))
   }
   const paths = new Map<string, string[]>()
+  let unfinished = asked.size
   for await (const { path, fileId } of pathsNaming(view, wanted, options)) {
     const contents = new Set([fileId, ...storedAs(view, fileId)])
     for (const each of [...contents].filter((each) => asked.has(hexOf(each)))) {
       const cid = formatCid(cidOfBytes(each))
-      paths.set(cid, [...(paths.get(cid) ?? []), path])
+      const found = paths.get(cid) ?? []
+      paths.set(cid, found)
+      if (found.length < limit && found.push(path) === limit) unfinished--
     }
+    if (unfinished === 0) break
   }
   return paths
 }
