@@ -47,6 +47,9 @@ test('the voters get twice the time for each further seal that they have not sig
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const state = new NamespaceState()
+  state.voters = ['me:1']
+  const self = { peerId: 'me', incarnation: 1, name: '', zone: '', addrs: [] }
+  state.run({ type: 'foundCluster', clusterId: 'c1', mode: 'hybrid', ...self })
   putText(state, '/a', 'a')
   const minutes: number[] = []
   let onApplied = (_keys: unknown, _state: unknown) => {}
@@ -68,7 +71,7 @@ test('the voters get twice the time for each further seal that they have not sig
   const schedule = new SealSchedule(parts, { intervalMs: 3_600_000 })
   await schedule.start()
   onApplied('all', state)
-  await vi.advanceTimersByTimeAsync(100 * 60_000)
+  await vi.advanceTimersByTimeAsync(120 * 60_000)
   await schedule.stop()
   expect(minutes.slice(1).map((minute, i) => minute - minutes[i]!)).toEqual([5, 10, 20])
 })
