@@ -15,6 +15,7 @@ import {
 import { levelDb } from '../../src/leveldb/index.js'
 import { rangeOf } from '../../src/metadata/machine/keys.js'
 import { PageStore } from '../../src/metadata/replica/page-store.js'
+import { StateFetcher } from '../../src/metadata/replica/state-fetcher.js'
 import {
   buildTree,
   rowsOfState,
@@ -115,6 +116,34 @@ test('page store: an interrupted first version leaves nothing', async () => {
   expect(opened.get(root)).toBeUndefined()
   expect(await opened.names()).toEqual([])
   await opened.close()
+})
+
+test('page store: a new member that is interrupted again and again gets an older state, and no page stays for good', async () => {
+  const stateOf = (value: string): State =>
+    new Map(Array.from({ length: 600 }, (_, n) => [`key ${n}`, value.repeat(100)]))
+  const [older, current] = ['a', 'b'].map((value) => buildTree(cut, rowsOfState(stateOf(value))))
+  const store = await PageStore.open(await tempDir())
+  const pages = [...current!.pages].map(([name, bytes]) => ({ name, bytes }))
+  await store.addPages(4, pages.slice(0, 50))
+  await store.addPages(5, pages)
+  await store.add(5, { root: current!.root, added: new Map(), removed: new Set() })
+
+  const fetcher = new StateFetcher({
+    canAsk: true,
+    fetch: async (names) => names.map((name) => ({ name, bytes: older!.pages.get(name)! })),
+  })
+  const pace = () => Promise.reject(new Error('a new block'))
+  for (let left = older!.pages.size; left > 0 && store.versions.length === 1; left--) {
+    await fetcher.fetch(store, { index: 1, root: older!.root }, { pace }).catch(() => {})
+  }
+  expect(store.versions.map(({ index }) => index)).toEqual([1, 5])
+  expect(contentOf(store, older!.root)).toEqual(expected(stateOf('a')))
+
+  await store.add(6, update(store, cut, current!.root, sortedChanges(new Map(stateOf('c')))))
+  for (const index of [1, 5]) await store.remove(index)
+  const last = buildTree(cut, rowsOfState(stateOf('c')))
+  expect((await store.names()).sort()).toEqual([...last.pages.keys()].sort())
+  await store.close()
 })
 
 test('page store: pages that no version needs are deleted', async () => {

@@ -363,7 +363,9 @@ export class PageStore implements PageSource {
     for (const { name, bytes } of pages) {
       const known = this.#useOf(name)
       const number = known?.number ?? batch.addPage(this.#pack(bytes))
-      putUse(batch, name, { number, since, uses: (known?.uses ?? 0) + 1 })
+      // Before the first version, a known page is from an attempt that was interrupted.
+      const earlier = this.#versions.length === 0 ? 0 : (known?.uses ?? 0)
+      putUse(batch, name, { number, since, uses: earlier + 1 })
       await turn()
     }
   }

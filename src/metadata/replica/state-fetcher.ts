@@ -21,6 +21,8 @@ export interface PacedOptions extends AbortOptions {
 
 export class StateFetcher {
   readonly #others: OtherMembers
+  /** A walk whose pages so far are all stored. It is valid while the stored versions up to the next one stay. */
+  #interrupted: { store: PageStore; versions: string; walk: TreeWalk } | undefined
 
   constructor(others: OtherMembers) {
     this.#others = others
@@ -28,7 +30,7 @@ export class StateFetcher {
 
   /**
    * Stores a state that is older than the newest stored one. Only pages that no stored state has are requested.
-   * After a failure, the next attempt continues with the pages that have arrived.
+   * After a failure, the next attempt continues where this one has ended, or at least with the pages that have arrived.
    *
    * @throws UNAVAILABLE if no member has all pages
    */
@@ -40,9 +42,13 @@ export class StateFetcher {
     const before = store.versions.findLast((version) => version.index < index)
     const after = store.versions.find((version) => version.index > index)
     assert(after !== undefined, 'a newer state is stored')
-    const inBefore = before && pagesOfTree(store, before.root)
-    const inAfter = pagesOfTree(store, after.root)
-    const walk = new TreeWalk(root, (page) => inBefore?.(page) === true && inAfter(page))
+    const older = store.versions.filter((version) => version.index <= after.index)
+    const versions = [index, ...older.map((version) => version.index)].join()
+    const last = this.#interrupted
+    const walk =
+      last?.store === store && last.versions === versions
+        ? last.walk
+        : walkBetween(store, root, before, after)
     for (;;) {
       const names = walk.next(PAGES_AT_ONCE)
       if (names.length === 0) break
@@ -52,10 +58,13 @@ export class StateFetcher {
       })
       const missing = names.filter((name) => stored.every((page) => page.name !== name))
       const pages = [...stored, ...(await this.#fetchAll(missing, { ...(signal && { signal }) }))]
+      this.#interrupted = undefined
       for (const { name, bytes } of pages) walk.add(name, bytes)
       await store.addOlderPages(index, pages)
+      this.#interrupted = { store, versions, walk }
       await pace()
     }
+    this.#interrupted = undefined
     await store.insert({ index, root })
   }
 
@@ -104,4 +113,16 @@ export class StateFetcher {
       }
     }
   }
+}
+
+/** Skips the pages that the versions before and after it both have. */
+function walkBetween(
+  store: PageStore,
+  root: PageName,
+  before: SealedVersion | undefined,
+  after: SealedVersion,
+): TreeWalk {
+  const inBefore = before && pagesOfTree(store, before.root)
+  const inAfter = pagesOfTree(store, after.root)
+  return new TreeWalk(root, (page) => inBefore?.(page) === true && inAfter(page))
 }

@@ -86,6 +86,7 @@ export class StateSealer implements Part {
   readonly serviceId = 'state-sealer'
   readonly #components: StateSealerComponents
   readonly #worker: PacedWorker
+  readonly #fetcher: StateFetcher | undefined
   #waiting: SealedState | undefined
   /** Why the stored states can't be encrypted. Logged once. */
   #keyProblem = ''
@@ -94,6 +95,7 @@ export class StateSealer implements Part {
 
   constructor(components: StateSealerComponents) {
     this.#components = components
+    this.#fetcher = components.others && new StateFetcher(components.others)
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
       name: 'sealed-states',
       retryMaxMs: RETRY_MAX_MS,
@@ -179,8 +181,8 @@ export class StateSealer implements Part {
       await this.#diverge(wrong, stored.get(wrong.index)!, signal)
       return undefined
     }
-    if (others?.canAsk !== true) return undefined
-    const fetcher = new StateFetcher(others)
+    const fetcher = this.#fetcher
+    if (fetcher === undefined || !others?.canAsk) return undefined
     await fetcher.mend(store, { signal })
     const missing = blocks.filter(({ index }) => !stored.has(index))
     const newest = store.versions.at(-1)?.index ?? 0
@@ -212,10 +214,9 @@ export class StateSealer implements Part {
 
   /** The state of this node is wrong. It is replaced by the state of another member. */
   async #diverge(block: SignedBlock, own: PageName, signal: AbortSignal): Promise<void> {
-    const { log, onDiverged, others, pages, state } = this.#components
+    const { log, onDiverged, pages, state } = this.#components
     const store = await pages.open()
-    const key =
-      others && (await new StateFetcher(others).firstDifference(store, own, block.root, { signal }))
+    const key = await this.#fetcher?.firstDifference(store, own, block.root, { signal })
     const where = key === undefined ? '' : `; the first difference is ${nameOfKey(state(), key)}`
     const message = `this node computed another state for block ${block.height} than a majority${where}`
     log.error({ component: 'history', height: block.height }, message)
@@ -280,7 +281,7 @@ export class StateSealer implements Part {
     const { others, pages } = this.#components
     const store = await pages.open()
     if (others?.canAsk === true && store.damaged.size > 0) {
-      const isMended = await new StateFetcher(others).mend(store, { signal }).then(
+      const isMended = await this.#fetcher?.mend(store, { signal }).then(
         () => true,
         () => false,
       )
