@@ -55,6 +55,11 @@ export function setMemoryBudget(bytes: number): void {
   budgetBytes = Math.max(MEMORY_BYTES_MIN, bytes || automatic)
 }
 
+/** The budget that is in effect, in bytes. */
+export function memoryBudget(): number {
+  return budgetBytes
+}
+
 /** The bytes that one cache or buffer may use. Always whole MiB. */
 export function memoryFor(share: keyof typeof SHARES): number {
   const [least, ample] = SHARES[share]

@@ -103,8 +103,9 @@ export function size(limits: {
   const fromText = (text: string) => (text === limits.word ? 0 : check(parseSize(text)))
   const upTo = limits.maxBytes === undefined ? '' : ` to ${formatSize(limits.maxBytes)}`
   const from = limits.minBytes === 0 ? '' : ` from ${formatSize(limits.minBytes)}${upTo}`
+  const examples = ['256KiB', '512MiB', '10GB'].filter(fromText).slice(0, 2)
   return {
-    accepts: `a size${from} (256KiB, 10GB)${limits.word === undefined ? '' : ` or "${limits.word}"`}`,
+    accepts: `a size${from} (${examples.join(', ')})${limits.word === undefined ? '' : ` or "${limits.word}"`}`,
     fromText,
     fromToml: (value) => (typeof value === 'number' ? check(value) : ifText(value, fromText)),
     toToml: (value) =>
@@ -163,6 +164,7 @@ export const text = {
     ),
   ),
   password: secret(textShape('any text, or nothing', () => true)),
+  any: textShape('any text, or nothing', () => true),
   path: textShape('the path of a file, or nothing', () => true),
   host: textShape('host names without port, like node1.lan', isHost),
   network: textShape('IP addresses, ranges like 172.18.0.0/16, or "private"', isNetwork),

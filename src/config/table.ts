@@ -217,7 +217,7 @@ const TABLE: Table = {
       key: 'openid.client_id',
       doc: 'Name that this server has given to the drive.',
       fallback: '',
-      shape: text.path,
+      shape: text.any,
     },
     clientSecret: {
       key: 'openid.client_secret',

@@ -1,7 +1,7 @@
 /** Counters, gauges and histograms of one node, in the text format of Prometheus. */
 import { readFileSync } from 'node:fs'
 import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client'
-import { assert } from '../base/index.js'
+import { assert, memoryBudget } from '../base/index.js'
 import { Histogram } from './histogram.js'
 
 export interface MetricInit<Label extends string> {
@@ -109,6 +109,11 @@ export class Metrics {
         collect: (gauge) => gauge.set(anonymousBytes() ?? 0),
       })
     }
+    this.gauge({
+      name: 'dps_process_memory_budget_bytes',
+      help: 'The setting node.memory, or the value that was chosen for "auto".',
+      collect: (gauge) => gauge.set(memoryBudget()),
+    })
     this.#prepare = () => {
       const register = this.#registry
       const { user, system } = process.cpuUsage()

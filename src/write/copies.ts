@@ -3,7 +3,7 @@
  *
  * A holder that fails, or that is much slower than the others, is left behind. It gets no more blocks of the current
  * extents, and these are committed with this holder as pending. The holder then fetches or calculates the rest by itself.
- * So only holders that are needed for `copiesMin` can slow a write. If an extent has fewer whole copies than that at its
+ * So only holders that are needed for `copiesMin` can slow a write, and a small one only for seconds. If an extent has fewer whole copies than that at its
  * end, other nodes get it before the commit.
  */
 import type { CID } from 'multiformats/cid'
@@ -41,6 +41,8 @@ const LARGE_PATIENCE_MS = 1000
  * fewer nodes could fail when the put returns, and the holder would read all other slices to calculate its own.
  */
 const CODED_PATIENCE_MS = 5000
+/** A small extent waits this long for a holder that it needs. Then a spare node gets it, if there is one. */
+const NEEDED_PATIENCE_MS = 5000
 /** Interval at which the put checks whether a slow holder delays it. */
 const TICK_MS = 50
 /** Beyond this part of a file, holders sync their disks once at its end instead of after each message. */
@@ -93,6 +95,8 @@ export class Copies {
   readonly #ending = new Set<ExtentCopies>()
   /** Unfinished extents of which this node has no copy, so that they depend on their other holders. */
   readonly #elsewhere = new Set<ExtentCopies>()
+  /** Extents with a copy on this node that may be waiting for another holder. */
+  readonly #watched = new Set<ExtentCopies>()
   readonly #repeated = new Limit(REPEATED_AT_ONCE)
   /** One element for each message that waits for room in the window. */
   readonly #waitingForRoom = new Set<{ extent: ExtentCopies }>()
@@ -191,9 +195,7 @@ export class Copies {
   ): Promise<SpareCopy | undefined> {
     return this.#repeated.run(async () => {
       const { signal } = this.init
-      const failed = [...this.#links.values()].filter(({ failure }) => failure !== undefined)
-      const except = [...holders, ...tried, ...failed.map((link) => link.peerId)]
-      const peerId = this.components.holderChoice.spare(except)
+      const peerId = this.components.holderChoice.spare(this.#unfit([...holders, ...tried]))
       if (peerId === undefined) return undefined
       const link = this.#linkTo({ peerId, isUsed: true })
       const copy = new ExtentCopies(this, [link], { isOwn: false })
@@ -234,6 +236,11 @@ export class Copies {
     this.#elsewhere.delete(extent)
   }
 
+  /** Call it when an extent with a copy on this node begins to wait for a holder. */
+  watch(extent: ExtentCopies): void {
+    this.#watched.add(extent)
+  }
+
   close(): void {
     this.#isClosed = true
     clearInterval(this.#timer)
@@ -253,17 +260,44 @@ export class Copies {
     const patienceMs = leastMs + PATIENCE_SHARE * (nowMs - this.#startedMs)
     const isLate = !isCoded && nowMs - (this.#hurriedAtMs ?? nowMs) > PATIENCE_MS
     for (const link of this.#delaying()) {
-      if ([...this.#elsewhere].some((extent) => extent.needs(link))) continue
+      if (this.#isNeededElsewhere(link)) continue
       link.delayMs += TICK_MS
       if (link.delayMs <= patienceMs) {
         if (isLate) link.leaveBehind()
         continue
       }
-      const { peerId, delayMs } = link
-      this.components.log.info({ peer: peerId, delay_ms: delayMs }, 'a holder is too slow')
-      link.leaveBehind()
-      this.components.holderChoice.avoid(peerId)
+      this.#leaveSlow(link, link.delayMs)
     }
+    for (const extent of this.#watched) this.#replaceSilent(extent)
+  }
+
+  #leaveSlow(link: HolderLink, delayMs: number): void {
+    this.components.log.info({ peer: link.peerId, delay_ms: delayMs }, 'a holder is too slow')
+    link.leaveBehind()
+    this.components.holderChoice.avoid(link.peerId)
+  }
+
+  /** While other nodes are avoided, only as many holders are used as are needed. One of them may then fall silent. */
+  #replaceSilent(extent: ExtentCopies): void {
+    const needed = [...extent.waiting()].filter((link) => extent.needs(link))
+    if (!extent.isWaiting) this.#watched.delete(extent)
+    if (needed.length === 0 || !extent.isSmall) return
+    extent.silentMs += TICK_MS
+    if (extent.silentMs <= NEEDED_PATIENCE_MS) return
+    if (this.components.holderChoice.spare(this.#unfit(extent.holders)) === undefined) return
+    for (const link of needed) {
+      if (!this.#isNeededElsewhere(link)) this.#leaveSlow(link, extent.silentMs)
+    }
+  }
+
+  #isNeededElsewhere(link: HolderLink): boolean {
+    return [...this.#elsewhere].some((extent) => extent.needs(link))
+  }
+
+  /** The peer ids of these nodes, and of those that have failed in this write. */
+  #unfit(peerIds: readonly string[]): string[] {
+    const failed = [...this.#links.values()].filter(({ failure }) => failure !== undefined)
+    return [...peerIds, ...failed.map((link) => link.peerId)]
   }
 
   /** Returns the holders that delay an extent, although it could continue without them. */
@@ -293,6 +327,8 @@ export class ExtentCopies {
   readonly linksNeeded: number
   /** The bytes that this node didn't have before, if it gets a whole copy. */
   newBytes = 0
+  /** Milliseconds for which it has waited for holders that it needs, since their last answer. */
+  silentMs = 0
   readonly #write: Copies
   /** Under an erasure code, one for each slice. */
   #links: readonly HolderLink[]
@@ -345,6 +381,16 @@ export class ExtentCopies {
     return this.#links.filter((link) => !this.#lacking.has(link))
   }
 
+  /** The peer ids of the other nodes that have all blocks so far, or are receiving them. */
+  get holders(): string[] {
+    return this.#live().map(({ peerId }) => peerId)
+  }
+
+  /** Whether sending it again costs little. */
+  get isSmall(): boolean {
+    return this.#addedBytes <= SYNCED_BYTES_MAX
+  }
+
   /** Whether the extent would have fewer copies than `copiesMin` without this holder. */
   needs(link: HolderLink): boolean {
     const left = this.#live().filter(({ isBehind }) => !isBehind)
@@ -360,6 +406,10 @@ export class ExtentCopies {
 
   get #failed(): HolderLink | undefined {
     return this.#links.find((link) => link.failure !== undefined)
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.size > 0
   }
 
   /** The holders that are not done yet. */
@@ -470,7 +520,9 @@ export class ExtentCopies {
 
   async #waitFor(link: HolderLink, answer: Promise<boolean>): Promise<boolean> {
     this.#waiting.set(link, (this.#waiting.get(link) ?? 0) + 1)
+    if (this.isOwn) this.#write.watch(this)
     const isStored = await answer
+    this.silentMs = 0
     if (!isStored) this.#lacking.add(link)
     const left = this.#waiting.get(link)! - 1
     if (left > 0) this.#waiting.set(link, left)
@@ -508,8 +560,7 @@ export class ExtentCopies {
   async #replaceFailed(cids: readonly CID[]): Promise<void> {
     const tried: string[] = []
     while (this.#live().length < Math.min(this.linksNeeded, this.#links.length)) {
-      const holders = this.#live().map(({ peerId }) => peerId)
-      const spare = await this.#write.sendToSpare(cids, holders, tried)
+      const spare = await this.#write.sendToSpare(cids, this.holders, tried)
       if (spare === undefined) return
       const { link, isComplete } = spare
       tried.push(link.peerId)

@@ -158,7 +158,7 @@ describe('usage errors', () => {
     [
       'publish x --chunk-size 5MiB',
       'bad value for --chunk-size: "5MiB"',
-      'accepted: a size from 64KiB to 4MiB (256KiB, 10GB) or "auto"',
+      'accepted: a size from 64KiB to 4MiB (256KiB) or "auto"',
     ],
     [
       'publish x --ttl 5',

@@ -95,6 +95,18 @@ describe('put: copies on other nodes', () => {
     expect(await missingOf(cid, stores.get('n1')!, {})).toBeUndefined()
   })
 
+  test('a node that was avoided gets a small file if the other holder falls silent', async () => {
+    let isFirst = true
+    const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {
+      if (isFirst && peerId === 'n1') throw new DpsError('UNAVAILABLE', 'it is starting')
+      if (!isFirst && peerId === 'n2') await never(options)
+    })
+    await put(node, '/a', randomBytes(10, 1), { policy: '3-copies' })
+    isFirst = false
+    const { cid } = await put(node, '/b', randomBytes(4096, 2))
+    expect(holdersOf(it, cid)).toEqual({ [SELF]: 'confirmed', n1: 'confirmed', n2: 'pending' })
+  })
+
   test('other nodes are tried, each once, until the file has two copies', async () => {
     const tried: string[] = []
     const { it, node } = await worldOf(['n1', 'n2', 'n3', 'n4'], async (peerId) => {
