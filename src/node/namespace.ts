@@ -272,8 +272,10 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     endedTransactions: async (leases, options) => {
       const view = await metadata.read(options)
       const { clusterId } = metadata.status()
+      // Before waiting, because the view goes on: what a transaction commits meanwhile may not be placed yet.
+      const ended = leases.filter((lease) => isEnded(view, clusterId, lease))
       await placementSync.caughtUp(options)
-      return leases.filter((lease) => isEnded(view, clusterId, lease))
+      return ended
     },
     pathsOf: async (cids, options) =>
       pathsOf(await metadata.read({ ...options, stale: true }), cids, options),

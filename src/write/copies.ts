@@ -41,7 +41,7 @@ const LARGE_PATIENCE_MS = 1000
  * fewer nodes could fail when the put returns, and the holder would read all other slices to calculate its own.
  */
 const CODED_PATIENCE_MS = 5000
-/** A small extent waits this long for a holder that it needs. Then a spare node gets it, if there is one. */
+/** A small extent waits this long for a holder that it needs, and that answers nothing. Then a spare node gets it, if there is one. */
 const NEEDED_PATIENCE_MS = 5000
 /** Interval at which the put checks whether a slow holder delays it. */
 const TICK_MS = 50
@@ -207,10 +207,16 @@ export class Copies {
           }
         }
       }
-      for await (const run of loadedRuns(blocks())) {
-        if (copy.isReadable) await copy.add(run)
+      // Other extents must not leave this holder behind.
+      this.#elsewhere.add(copy)
+      try {
+        for await (const run of loadedRuns(blocks())) {
+          if (copy.isReadable) await copy.add(run)
+        }
+        await copy.sync()
+      } finally {
+        this.#elsewhere.delete(copy)
       }
-      await copy.sync()
       return { link, isComplete: copy.copies === 1 }
     })
   }
@@ -268,6 +274,7 @@ export class Copies {
       }
       this.#leaveSlow(link, link.delayMs)
     }
+    for (const link of this.#links.values()) if (link.waitingBytes > 0) link.silentMs += TICK_MS
     for (const extent of this.#watched) this.#replaceSilent(extent)
   }
 
@@ -279,14 +286,12 @@ export class Copies {
 
   /** While other nodes are avoided, only as many holders are used as are needed. One of them may then fall silent. */
   #replaceSilent(extent: ExtentCopies): void {
-    const needed = [...extent.waiting()].filter((link) => extent.needs(link))
     if (!extent.isWaiting) this.#watched.delete(extent)
-    if (needed.length === 0 || !extent.isSmall) return
-    extent.silentMs += TICK_MS
-    if (extent.silentMs <= NEEDED_PATIENCE_MS) return
-    if (this.components.holderChoice.spare(this.#unfit(extent.holders)) === undefined) return
-    for (const link of needed) {
-      if (!this.#isNeededElsewhere(link)) this.#leaveSlow(link, extent.silentMs)
+    for (const link of extent.waiting()) {
+      if (link.silentMs <= NEEDED_PATIENCE_MS || !extent.isSmall || !extent.needs(link)) continue
+      const spare = this.components.holderChoice.spare(this.#unfit(extent.holders))
+      if (spare !== undefined && !this.#isNeededElsewhere(link))
+        this.#leaveSlow(link, link.silentMs)
     }
   }
 
@@ -327,8 +332,6 @@ export class ExtentCopies {
   readonly linksNeeded: number
   /** The bytes that this node didn't have before, if it gets a whole copy. */
   newBytes = 0
-  /** Milliseconds for which it has waited for holders that it needs, since their last answer. */
-  silentMs = 0
   readonly #write: Copies
   /** Under an erasure code, one for each slice. */
   #links: readonly HolderLink[]
@@ -522,7 +525,6 @@ export class ExtentCopies {
     this.#waiting.set(link, (this.#waiting.get(link) ?? 0) + 1)
     if (this.isOwn) this.#write.watch(this)
     const isStored = await answer
-    this.silentMs = 0
     if (!isStored) this.#lacking.add(link)
     const left = this.#waiting.get(link)! - 1
     if (left > 0) this.#waiting.set(link, left)

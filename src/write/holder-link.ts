@@ -21,6 +21,8 @@ export class HolderLink {
   failure: DpsError | undefined
   /** Milliseconds for which the put has waited only for this holder. */
   delayMs = 0
+  /** Milliseconds for which chunks have waited for it since its last answer. */
+  silentMs = 0
   readonly #components: HolderLinkComponents
   readonly #lease: string
   readonly #leaving = childController()
@@ -67,6 +69,7 @@ export class HolderLink {
     const { network, log, holderChoice } = this.#components
     try {
       await call(network, this.#leaving.signal)
+      this.silentMs = 0
       return true
     } catch (error) {
       if (!this.isBehind) {
