@@ -24,6 +24,7 @@ const EXAMPLES = {
   NamespaceService: ['StatPath', { path: '/photo.jpg' }],
   NodeService: ['Id', {}, 'peerId'],
   S3Service: ['ListKeys', {}],
+  SyncService: ['CheckFolder', { path: '/' }, 'position'],
   VersionsService: ['ListVersions', { path: '/photo.jpg' }],
 }
 

@@ -59,7 +59,7 @@ function fieldOf(field) {
   const { message, scalar, oneof, localName, jsonName, number, fieldKind, presence } = field
   const isList = fieldKind === 'list'
   const type = message === undefined ? ScalarType[scalar] : nameOf(message)
-  const scalars = isList ? ['STRING'] : SCALARS
+  const scalars = isList ? ['STRING', 'UINT32'] : SCALARS
   const isKnown = ['scalar', 'message', 'list'].includes(fieldKind) && localName === jsonName
   if (!isKnown || (message === undefined && !scalars.includes(type))) {
     throw new Error(`${field}: the client can't read a field of this type`)

@@ -112,6 +112,12 @@ describe('a folder that is moved away', () => {
   })
 
   type Writer = Awaited<ReturnType<typeof writer>>
+  async function sync({ client, own }: Writer, change: { kind: string; to?: string }) {
+    const stat = async (path: string) => (await client.namespace.statPath({ path })).entry!
+    const [{ id }, { path, version }] = [await stat(`${own}/in`), await stat(`${own}/in/file`)]
+    const changes = [{ ...change, path, version, parentId: id, toParentId: id }]
+    throw (await client.sync.applyChanges({ changes })).outcomes[0]!.failure
+  }
   test.each<[string, string, (ann: Writer) => Promise<unknown>]>([
     ['a put', 'put', ({ client, own }) => put(client, `${own}/in/file`, 'late')],
     [
@@ -137,6 +143,9 @@ describe('a folder that is moved away', () => {
           saved: [{ path: `${own}/in/file`, data: Buffer.from('late') }],
         }),
     ],
+    ['a synced file', 'put', (ann) => sync(ann, { kind: 'file' })],
+    ['a synced removal', 'remove', (ann) => sync(ann, { kind: 'remove' })],
+    ['a synced move', 'rename', (ann) => sync(ann, { kind: 'move', to: `${ann.own}/in/other` })],
   ])('gets nothing of %s that was about to commit', async (_, type, change) => {
     const ann = await writer()
     await put(ann.client, `${ann.own}/in/file`, 'second')
@@ -447,6 +456,12 @@ test('every protocol names its caller in the commands that change entries', asyn
   await client.edit.renamePath({ from: path, to: `${own}/b` })
   await client.edit.unlinkPath({ path: `${own}/b` })
   await client.history.restoreHistory({ height, path: `${own}/in`, target: `${own}/back` })
+  const parentId = (await client.namespace.statPath({ path: own })).entry!.id
+  const change = { kind: 'file', path: `${own}/synced`, parentId, version: 0 }
+  const [synced] = (await client.uploadChange({ change }, Readable.from([Buffer.from('s')])))
+    .outcomes
+  const chmod = { ...change, kind: 'attributes', version: synced!.version, mode: 0o600 }
+  await client.sync.applyChanges({ changes: [chmod, { ...change, path: `${own}/small` }] })
   const dav = (method: string, at: string, init: RequestInit = {}) =>
     send('', method, `/dav${own}/${at}`, {
       ...init,

@@ -15,6 +15,7 @@ import {
 import {
   ACCEPT_ERROR_HEADER,
   type AccessService,
+  type ApplyChangesResponse,
   BODY_BYTES_HEADER,
   type ClusterService,
   type ContentService,
@@ -22,6 +23,7 @@ import {
   type DurabilityService,
   type EditService,
   ERROR_TRAILER,
+  encodeParts,
   errorFromJson,
   errorFromTrailer,
   type HistoryService,
@@ -34,6 +36,8 @@ import {
   type S3Service,
   STALE_READS_HEADER,
   STALE_SINCE_HEADER,
+  type SyncService,
+  type UploadPart,
   type VersionsService,
 } from '../contract/index.js'
 import { answersOf, brokenOff, connectionClosed, connectRequest } from './answer-stream.js'
@@ -117,6 +121,20 @@ export interface PutUploadOptions extends AbortOptions {
   progressHz?: number
 }
 
+/** Like `ApplyChangesRequest`, for one file. */
+export interface UploadChangeRequest {
+  pass?: string | undefined
+  seen?: { clusterId: string; index: number; epoch: string } | undefined
+  change: {
+    kind?: string
+    path: string
+    parentId: number
+    version: number
+    mode?: number | undefined
+    mtimeNs?: bigint | undefined
+  }
+}
+
 export class ApiClient {
   readonly url: string
   readonly node: Client<typeof NodeService>
@@ -131,6 +149,7 @@ export class ApiClient {
   readonly versions: Client<typeof VersionsService>
   readonly edit: Client<typeof EditService>
   readonly s3: Client<typeof S3Service>
+  readonly sync: Client<typeof SyncService>
   readonly #headers: Record<string, string>
   readonly #unary: UnaryClient
   readonly #tls: ConnectionOptions | undefined
@@ -170,6 +189,7 @@ export class ApiClient {
     this.versions = this.#clientOf('VersionsService')
     this.edit = this.#clientOf('EditService')
     this.s3 = this.#clientOf('S3Service')
+    this.sync = this.#clientOf('SyncService')
   }
 
   /**
@@ -318,6 +338,43 @@ export class ApiClient {
     return this.#upload<PutEvent>(request, source, 'PutEvent')
   }
 
+  /**
+   * Like `sync.applyChanges`, for one file of any size. If `parts` throws, nothing is changed, and the call rejects with
+   * that error.
+   *
+   * @param parts new bytes, which must not change afterwards, and ranges of the version that is replaced. Ranges cost
+   * nothing where they consist of whole chunks. The change fails with FAILED_PRECONDITION if that version can't be read
+   * now: then send only bytes
+   */
+  async uploadChange(
+    { pass, seen, change }: UploadChangeRequest,
+    parts: AsyncIterable<UploadPart>,
+    { signal }: { signal?: AbortSignal | undefined } = {},
+  ): Promise<ApplyChangesResponse> {
+    const { parentId, version, mode, mtimeNs } = change
+    const { clusterId, index, epoch } = seen ?? {}
+    const query = queryOf({ pass, clusterId, index, epoch, parentId, version, mode, mtimeNs })
+    const request = { path: `${pathUrl(change.path, '/v1/sync')}?${query}`, method: 'PUT', signal }
+    let failure: { error: unknown } | undefined
+    async function* body() {
+      try {
+        yield* encodeParts(parts)
+      } catch (error) {
+        failure = { error }
+        throw error
+      }
+    }
+    const answers = this.#upload<ApplyChangesResponse>(request, body(), 'ApplyChangesResponse')
+    let answer: ApplyChangesResponse | undefined
+    try {
+      for await (const each of answers) answer = each
+    } catch (thrown) {
+      throw failure === undefined ? thrown : failure.error
+    }
+    if (answer === undefined) throw brokenOff()
+    return answer
+  }
+
   async *#upload<T>(
     request: RequestOptions,
     source: AsyncIterable<Uint8Array>,
@@ -421,10 +478,10 @@ function queryOf(parameters: object): URLSearchParams {
 }
 
 /** Keeps a slash at the end. */
-function pathUrl(path: string): string {
+function pathUrl(path: string, prefix = '/v1/files'): string {
   const names = path.split('/').filter((name) => name !== '')
   const end = path.endsWith('/') && names.length > 0 ? '/' : ''
-  return `/v1/files/${names.map(encodeURIComponent).join('/')}${end}`
+  return `${prefix}/${names.map(encodeURIComponent).join('/')}${end}`
 }
 
 async function failureOf(response: IncomingMessage): Promise<DpsError> {

@@ -184,7 +184,11 @@ class Reader {
       const tag = this.#varint()
       const field = fields.find(({ number }) => number === tag >>> 3)
       if (field === undefined) this.#skip(tag & 7)
-      else put(message, field, this.#value(field.type))
+      else if (field.type === 'uint32' && (tag & 7) === BYTES) {
+        // A packed list.
+        const listEnd = this.#varint() + this.#at
+        while (this.#at < listEnd) put(message, field, this.#varint())
+      } else put(message, field, this.#value(field.type))
     }
     if (this.#at !== end) throw malformed()
     return message

@@ -6,7 +6,7 @@
 import type { ConnectionOptions } from 'node:tls'
 import type { CallOptions as ConnectOptions } from '@connectrpc/connect'
 import { DpsError } from '../base/index.js'
-import { CALLS_MAX, REQUEST_ID_HEADER } from '../contract/index.js'
+import { CALL_BYTES_MAX, CALLS_MAX, REQUEST_ID_HEADER } from '../contract/index.js'
 import { CallLink, type PendingCall } from './call-link.js'
 import { type ApiMessage, decode, encode, type Method } from './codec.js'
 
@@ -50,6 +50,8 @@ export class UnaryClient {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason)
       const body = encode(method.input, message)
+      if (body.length > CALL_BYTES_MAX - HEAD_BYTES_MAX)
+        return resolve(this.#init.callByHttp(method, message, options))
       const settle = () => {
         clearTimeout(timer)
         signal?.removeEventListener('abort', onAbort)
@@ -136,3 +138,5 @@ export class UnaryClient {
 }
 
 const GRACE_MS = 250
+/** Room in a frame for the method and the ids of a call. A message that leaves less is sent by HTTP. */
+const HEAD_BYTES_MAX = 1024

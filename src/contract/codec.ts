@@ -2,7 +2,7 @@
  * The part of the API's protocol that client and server share: service definitions, and the
  * encoding of errors.
  */
-import { type JsonValue, toJson } from '@bufbuild/protobuf'
+import { create, type JsonValue, type MessageInitShape, toJson } from '@bufbuild/protobuf'
 import { Code, ConnectError } from '@connectrpc/connect'
 import { DpsError, ERROR_CODES, errorCodeOfGrpc, errorReasonOf, toDpsError } from '../base/index.js'
 import {
@@ -11,6 +11,7 @@ import {
   PublishEventSchema,
 } from '../wire/api/dps/api/v1/api_pb.js'
 import { type PutEvent, PutEventSchema } from '../wire/api/dps/api/v1/namespace_pb.js'
+import { ApplyChangesResponseSchema } from '../wire/api/dps/api/v1/sync_pb.js'
 
 export * from '../wire/api/dps/api/v1/access_pb.js'
 export * from '../wire/api/dps/api/v1/api_pb.js'
@@ -23,6 +24,7 @@ export * from '../wire/api/dps/api/v1/history_pb.js'
 export * from '../wire/api/dps/api/v1/monitor_pb.js'
 export * from '../wire/api/dps/api/v1/namespace_pb.js'
 export * from '../wire/api/dps/api/v1/s3_pb.js'
+export * from '../wire/api/dps/api/v1/sync_pb.js'
 export * from '../wire/api/dps/api/v1/versions_pb.js'
 
 /**
@@ -59,6 +61,14 @@ export function fromConnectError(thrown: unknown): DpsError {
 /** Encodes one line of the answer to an upload. */
 export function publishEventToJson(event: PublishEvent): JsonValue {
   return toJson(PublishEventSchema, event, { alwaysEmitImplicit: true })
+}
+
+/** Encodes the answer to the upload of a sync client. */
+export function appliedChangesToJson(
+  applied: MessageInitShape<typeof ApplyChangesResponseSchema>,
+): JsonValue {
+  const message = create(ApplyChangesResponseSchema, applied)
+  return toJson(ApplyChangesResponseSchema, message, { alwaysEmitImplicit: true })
 }
 
 /** Encodes one line of the answer to an upload to a path. */

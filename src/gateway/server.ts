@@ -43,6 +43,7 @@ import { pathRoutes } from './routes/path-routes.js'
 import { probeRoutes } from './routes/probe-routes.js'
 import { Routes } from './routes/routes.js'
 import { sessionRoutes } from './routes/session-routes.js'
+import { syncRoute } from './routes/sync-routes.js'
 import { thumbnailRoutes } from './routes/thumbnail-routes.js'
 import { uploadRoutes } from './routes/upload-routes.js'
 import { commandFormRoute, webAppRoute } from './routes/web-app.js'
@@ -255,7 +256,7 @@ export class ApiServer implements Part {
     }
     const transfer = new ByteTransfer(this.#recorder)
     const passwords = new LinkPasswords(limits)
-    const paths = pathRoutes({ namespace, transfer })
+    const paths = [...pathRoutes({ namespace, transfer }), syncRoute({ namespace, transfer })]
     const logins = new BasicLogins({ access: this.#access, principals, people, limits })
     const { editing, pathLocks: locks } = components
     const thumbnails = thumbnailRoutes({ namespace, thumbnails: this.#thumbnails })

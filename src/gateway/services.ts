@@ -89,7 +89,10 @@ export type NamespaceFiles = Pick<
   | 'search'
   | 'open'
   | 'follow'
-> & { past: VersionFiles }
+> & {
+  past: VersionFiles
+  sync: Pick<Namespace['sync'], 'checkFolder' | 'apply' | 'upload' | 'readFiles' | 'chunks'>
+}
 
 export type VersionFiles = Pick<
   Namespace['past'],

@@ -29,6 +29,7 @@ import type { ChunkStore, Lease } from '../store/index.js'
 import type { EndedExtent } from './extent-writer.js'
 import type { HolderChoice } from './holder-choice.js'
 import type { LocalPlacements, TransactionName } from './local-placements.js'
+import type { SharedChange } from './shared-change.js'
 import type { WriteTransactions } from './transaction.js'
 import { checkCopies, type WantedCopies } from './wanted-copies.js'
 
@@ -51,6 +52,7 @@ export interface CommitsInit {
   lease: Lease
   wanted: WantedCopies
   caller: Caller | undefined
+  change?: SharedChange | undefined
   signal: AbortSignal
 }
 
@@ -209,7 +211,7 @@ export class Commits {
 
   async #put(batch: readonly PendingEntry[]): Promise<Required<ResultOf<'put'>>> {
     const { metadata, transactions, peerId: by } = this.#components
-    const { transaction, wanted, caller, signal } = this.#init
+    const { transaction, wanted, caller, change, signal } = this.#init
     const { transactionId, clusterId } = transaction
     const closes = this.#isFinishing && this.#waiting.length === 0
     const nextTtlMs = closes ? transactions.nextTtlMs : undefined
@@ -225,7 +227,11 @@ export class Commits {
     const sentAtMs = Date.now()
     try {
       const options = { signal, clusterId, caller, isReadBack: true }
-      const { items, index = 0 } = await metadata.execute({ type: 'put', ...put }, options)
+      const execute = (more = {}) => metadata.execute({ type: 'put', ...put, ...more }, options)
+      const { items, index = 0 } = await (change?.run(
+        (shared) => execute({ ...shared, reportsIds: true }),
+        (result) => result.index ?? 0,
+      ) ?? execute())
       this.#isClosed = closes
       this.change ||= index
       if (next) transactions.addSpare({ transactionId: index, clusterId }, sentAtMs)

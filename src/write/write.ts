@@ -36,6 +36,7 @@ import { Copies, type ExtentCopies } from './copies.js'
 import { ExtentWriter, endedOf, SMALL_BYTES } from './extent-writer.js'
 import { FileWriter, type SharingOptions } from './file-writer.js'
 import { type ClusterNode, HolderChoice } from './holder-choice.js'
+import type { SharedChange } from './shared-change.js'
 import {
   leaseNameOf,
   PUT_PURPOSE,
@@ -74,6 +75,8 @@ export interface WriteInit {
   wanted: WantedCopies
   /** Each commit checks the rights that this caller has then. Undefined for the node itself and its owner. */
   caller: Caller | undefined
+  /** Its commits belong to this change, which has other commands too. Their results then name the ids of the entries. */
+  change?: SharedChange | undefined
   signal: AbortSignal
 }
 
@@ -144,7 +147,7 @@ export class Write {
 
   constructor(
     components: WriteComponents,
-    { wanted, caller, signal }: WriteInit,
+    { wanted, caller, change, signal }: WriteInit,
     transaction: WriteTransaction,
   ) {
     const { name, lease } = transaction
@@ -154,7 +157,14 @@ export class Write {
     this.#signal = signal
     this.#transaction = transaction
     this.#copies = new Copies(components, { name: leaseNameOf(name), lease, wanted, signal })
-    this.#commits = new Commits(components, { transaction: name, lease, wanted, caller, signal })
+    this.#commits = new Commits(components, {
+      transaction: name,
+      lease,
+      wanted,
+      caller,
+      change,
+      signal,
+    })
   }
 
   /** The number of its transaction. */

@@ -113,7 +113,7 @@ describe('machine: durability', () => {
     ])
     await eventually('a flush', () => store.held.length === 1)
     const { writes } = store.held[0]!
-    expect(writes.map(({ key }) => textOfKey(key).slice(0, 2))).toEqual(['s/', 'm/'])
+    expect(writes.map(({ key }) => textOfKey(key).slice(0, 2))).toEqual(['m/', 's/', 'm/'])
     store.hold = false
     store.held[0]!.let()
     await machine.close()

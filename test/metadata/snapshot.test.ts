@@ -169,7 +169,7 @@ test.each([
     await again.close()
     await snapshot.close()
     await machine.close()
-    expect(await rowsOf(store, 1)).toHaveLength(30_002 + 2)
+    expect(await rowsOf(store, 1)).toHaveLength(30_002 + 3)
   },
 )
 

@@ -5,7 +5,7 @@ import type { Draw } from './draw.js'
 
 /** Fields with numbers that later calls send back. */
 const NUMBERS = new Set(['version', 'number', 'change', 'handle', 'height'])
-const IDS = /^(\w*Id|\w*[iI]ndex|hash|root|secret|password|challenge|addrs|term)$/
+const IDS = /^(\w*Id|\w*[iI]ndex|hash|root|secret|password|challenge|addrs|term|epoch)$/
 const TIMES = /(AtMs|UntilMs|[tT]imeMs|timeNs|HeardMs|^time|^expires)$/
 /** Only that of policies. What a quota has used is compared. */
 const FREE_SPACE = /^\w*\.usableBytes$/

@@ -4,6 +4,7 @@
  */
 import { createHash, generateKeyPairSync } from 'node:crypto'
 import { readFileSync } from 'node:fs'
+import { Readable } from 'node:stream'
 import {
   type DescField,
   type DescMessage,
@@ -15,10 +16,13 @@ import { createClient } from '@connectrpc/connect'
 import { createConnectTransport } from '@connectrpc/connect-node'
 import { cidOf, sha256 } from '../../src/content/index.js'
 import * as contract from '../../src/contract/codec.js'
+import { encodeParts } from '../../src/contract/index.js'
+import { SYNC_KINDS } from '../../src/drive/index.js'
 import { ACCESS_RIGHTS } from '../../src/gateway/api/rights.js'
 import type { Route } from '../../src/gateway/routes/routes.js'
 import { OPERATIONS } from '../../src/gateway/s3/operations.js'
 import type { S3Operation } from '../../src/gateway/s3/request.js'
+import { collect } from '../support/files.js'
 import { type S3Answer, sendAsIs } from '../support/s3-client.js'
 import { comparable, comparableHttp } from './answers.js'
 import type { Draw } from './draw.js'
@@ -50,7 +54,7 @@ const DAY_MS = 86_400_000
 
 /** Leaks are most likely where an answer is made of many entries. */
 const LISTINGS =
-  /(listPath|searchPaths|statPath|diffBlocks|followChanges|propfind|ListObjectsV2|ListBuckets|Http\/put)$/
+  /(listPath|searchPaths|statPath|diffBlocks|followChanges|propfind|ListObjectsV2|ListBuckets|Http\/put|applyChanges|syncUpload)$/
 
 /** These return what other calls need. */
 export const OPENING = /(openWrite|createToken|addPasskey|showAccount|uploadCreate|WebDav\/lock)$/
@@ -145,6 +149,7 @@ const FIELDS: [name: RegExp, value: (draw: Draw, message: string, field: string)
   [
     /^id$/,
     (draw, message) => {
+      if (message === 'ListPathRequest') return draw.option(0.1) ? 0 : undefined
       if (message.includes('Passkey')) return Buffer.from(draw.one(['first', 'second']))
       return message.includes('Login') ? draw.told('login') : draw.id('id')
     },
@@ -191,9 +196,34 @@ function valueFor(field: DescField, draw: Draw): unknown {
   return field.scalar === ScalarType.INT64 ? BigInt(number) : number
 }
 
+/** A change with the true ids and version, also of entries outside. */
+async function syncChange(draw: Draw) {
+  const [path, to] = [draw.path(), draw.path()]
+  const idAbove = async (path: string) =>
+    (await draw.world.entryAt(path.replace(/\/[^/]*$/, '') || '/')).id
+  const { version } = await draw.world.entryAt(path)
+  const [parentId, toParentId] = [await idAbove(path), await idAbove(to)]
+  // The user's folders themselves must stay for the other calls.
+  const kind = draw.one(SYNC_KINDS.filter((kind) => /\.\w+$/.test(path) || !/move/.test(kind)))
+  return { kind, path, parentId, version, to, toParentId, data: draw.content(), target: 'a.txt' }
+}
+
+async function fileVersion(draw: Draw) {
+  const path = draw.path()
+  return { path, ...(await draw.world.entryAt(path)) }
+}
+
+/** By the names of their messages. Random ids and versions would never be the right ones. */
+const REQUESTS: Record<string, (draw: Draw) => Promise<Record<string, unknown>>> = {
+  ApplyChangesRequest: async (draw) => ({ pass: 'p', changes: [await syncChange(draw)] }),
+  CheckFolderRequest: async (draw) => ({ path: draw.path() }),
+  FileVersion: fileVersion,
+  ReadFilesRequest: async (draw) => ({ files: [await fileVersion(draw), await fileVersion(draw)] }),
+}
+
 async function callMethod(method: DescMethod, draw: Draw): Promise<Outcome> {
   const { world } = draw
-  const request = requestFor(method.input, draw)
+  const request = (await REQUESTS[method.input.name]?.(draw)) ?? requestFor(method.input, draw)
   const transport = createConnectTransport({ baseUrl: world.url, httpVersion: '1.1' })
   const client = createClient(method.parent, transport) as Record<
     string,
@@ -260,7 +290,7 @@ const link = (draw: Draw) => draw.one([draw.world.links.view, draw.world.links.d
 const BYTES_OF_UPLOAD = { 'content-type': 'application/offset+octet-stream', 'upload-offset': '0' }
 
 /** By the names of the routes. The others get a random path, and no parameters. */
-const ROUTES: Record<string, (draw: Draw) => HttpRequest> = {
+const ROUTES: Record<string, (draw: Draw) => HttpRequest | Promise<HttpRequest>> = {
   'Http/get': (draw) => ({
     target: draw.chance(0.4)
       ? `/v1/files${draw.urlPath(draw.folder())}${query(draw, { only: draw.one([draw.name(), '..', '../away']) })}&zip`
@@ -272,6 +302,14 @@ const ROUTES: Record<string, (draw: Draw) => HttpRequest> = {
     headers: conditions(draw),
     body: draw.content(),
   }),
+  'Http/syncUpload': async (draw) => {
+    const { path, parentId, version, data } = await syncChange(draw)
+    const parts = Readable.from(draw.option() ? [{ offset: 0, length: 2 }, data] : [data])
+    return {
+      target: `/v1/sync${draw.urlPath(path)}?parentId=${parentId}&version=${version}`,
+      body: Buffer.concat(await collect(encodeParts(parts))),
+    }
+  },
   'Http/download': (draw) => ({ target: `/v1/content/${draw.one(draw.cids)}` }),
   'Http/ipfs': (draw) => ({
     target: `/ipfs/${cidOf('chunk', sha256(draw.content()))}${query(draw, { format: 'raw' })}`,
@@ -386,7 +424,7 @@ export function routeTargets(routes: readonly Route[]): Target[] {
       const { told, url } = draw.world
       const request: HttpRequest = name.startsWith('WebDav/')
         ? davRequest(method, draw)
-        : (ROUTES[name]?.(draw) ?? { target: path.replace('/*', draw.urlPath()) })
+        : ((await ROUTES[name]?.(draw)) ?? { target: path.replace('/*', draw.urlPath()) })
       const { target, headers, body } = request
       const answer = await sendAsIs(
         url + target,

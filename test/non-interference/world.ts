@@ -177,6 +177,12 @@ export class World {
     }
   }
 
+  /** The id and version of an entry, as the owner sees them. Zeros if there is none. */
+  async entryAt(path: string): Promise<{ id: number; version: number }> {
+    const found = await this.#owner.namespace.statPath({ path }).catch(() => undefined)
+    return { id: found?.entry?.id ?? 0, version: found?.entry?.version ?? 0 }
+  }
+
   /** What the owner does between two rounds of the user's calls. */
   async change(): Promise<void> {
     const round = ++this.#round

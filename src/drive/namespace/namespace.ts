@@ -59,8 +59,10 @@ import { type NamedContent, nameContent } from './named-content.js'
 import { PastVersions } from './past-versions.js'
 import { copiesOf, pathInfo, statInScope } from './paths.js'
 import { Putter } from './put.js'
-import type { Intake } from './quotas.js'
+import { type Intake, RunningPuts } from './quotas.js'
 import { SmallPuts } from './small-puts.js'
+import { Sync } from './sync.js'
+import { entryAt } from './sync-plan.js'
 import type {
   ExpectedVersion,
   ListPathOptions,
@@ -113,13 +115,16 @@ export class Namespace {
   readonly past: PastVersions
   /** Puts the small objects of S3. */
   readonly smallPuts: SmallPuts
+  /** Serves clients that keep a local folder equal to one of the cluster. */
+  readonly sync: Sync
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #running = new RunningOperations()
 
   constructor(components: NamespaceComponents) {
     this.#components = components
     const [slabs, running] = [this.#slabs, this.#running]
-    const shared = { ...components, slabs, running }
+    const shared = { ...components, slabs, running, puts: new RunningPuts() }
+    this.sync = new Sync(shared)
     this.#putter = new Putter(shared)
     this.smallPuts = new SmallPuts(shared)
     this.past = new PastVersions(components)
@@ -424,9 +429,14 @@ export class Namespace {
     const place = placeOf(path)
     const sizes = folderSizes ? new FolderSizes(view) : undefined
     let left = limit ?? Number.POSITIVE_INFINITY
+    const checkId = () => {
+      if (options.id === undefined || entryAt(view, place.names)?.id === options.id) return
+      throw new DpsError('ABORTED', `${above} was moved, removed or replaced`)
+    }
     for (let wasReplaced = true; wasReplaced; ) {
       wasReplaced = false
       const info = statInScope(view, path, scope)
+      checkId()
       if (info.kind !== 'directory') {
         yield [pathInfo(view, above, info, scope)]
         return
@@ -439,11 +449,13 @@ export class Namespace {
         ...(limit !== undefined &&
           changedSince === 0 && { limit: above === '/' ? limit + 1 : limit }),
         isThere: () => {
+          checkId()
           wasReplaced = statEntry(view, place).directoryId !== info.directoryId
           return !wasReplaced
         },
       })
       for await (const page of pages) {
+        checkId()
         const infos = page
           .filter(({ version }) => version > changedSince)
           .map((entry) => pathInfo(view, joinPath(above, entry.name), entry, scope))

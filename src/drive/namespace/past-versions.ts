@@ -45,7 +45,14 @@ import {
 } from './placed-versions.js'
 import { folderOfPlace } from './quotas.js'
 import type { ExpectedVersion, PastEntry, UndoneEntry } from './types.js'
-import { batchesOf, type MayChange, oneChange, stateAt, type UndoStep } from './undo.js'
+import {
+  batchesOf,
+  type MayChange,
+  oneChange,
+  stateAt,
+  UndoProgress,
+  type UndoStep,
+} from './undo.js'
 
 /** Entries in one page of the trash. */
 const TRASH_PAGE = 1000
@@ -163,12 +170,14 @@ export class PastVersions {
         : undefined
     const steps = planned?.steps ?? (await stateAt(view, { ...call, timeMs: sinceMs!, below }))
     let explained = 0
-    for (const batch of batchesOf(steps)) {
+    const progress = new UndoProgress(view)
+    for (const next of batchesOf(steps)) {
+      const batch = next.map((step) => progress.resolve(step))
       const moves = batch.filter((step) => step.kind === 'moveBack')
       const entries =
         moves.length > 0
-          ? await Promise.all(moves.map((move) => this.#moveBack(move, call)))
-          : await this.#restoreAll(batch, call)
+          ? await Promise.all(moves.map((move) => this.#moveBack(move, progress, call)))
+          : await this.#restoreAll(batch, progress, call)
       for (const [at, entry] of entries.entries()) {
         const { error } = entry
         if (planned === undefined || error === undefined || !CONFLICTS.has(error.code)) continue
@@ -202,7 +211,11 @@ export class PastVersions {
     })
   }
 
-  async #restoreAll(steps: readonly UndoStep[], call: AbortOptions): Promise<UndoneEntry[]> {
+  async #restoreAll(
+    steps: readonly UndoStep[],
+    progress: UndoProgress,
+    call: AbortOptions,
+  ): Promise<UndoneEntry[]> {
     const { metadata, peerId: by } = this.#components
     const items = steps.flatMap((step): RestoreItem[] => {
       if (step.kind === 'restore') return [{ past: step.past.number, expected: step.expected }]
@@ -214,6 +227,7 @@ export class PastVersions {
     return steps.map((step): UndoneEntry => {
       if (step.kind === 'keep') return keptEntry(step)
       const change = changes[next++] ?? NO_RESULT
+      progress.note(step, 'code' in change ? undefined : change.version)
       const error = 'code' in change ? { error: refusal(change) } : {}
       if (step.kind !== 'restore') {
         return { path: step.path, change: 'added', changedAtMs: step.timeMs, ...error }
@@ -230,17 +244,21 @@ export class PastVersions {
   }
 
   async #moveBack(
-    { from, to, path, timeMs, expected }: UndoStep & { kind: 'moveBack' },
+    step: UndoStep & { kind: 'moveBack' },
+    progress: UndoProgress,
     call: AbortOptions,
   ): Promise<UndoneEntry> {
+    const { from, to, path, timeMs, expected } = step
     const { metadata } = this.#components
     const moved = { change: 'moved' as const, changedAtMs: timeMs, movedTo: path }
     try {
       const expectedFrom = expected === undefined ? {} : { expectedFrom: expected }
       const places = { from, to, into: false, expectedTo: 0, ...expectedFrom }
-      await metadata.execute({ type: 'rename', ...places, by: UNDO_AUTHOR }, call)
+      const done = await metadata.execute({ type: 'rename', ...places, by: UNDO_AUTHOR }, call)
+      progress.note(step, done.version)
     } catch (error) {
       if (!(error instanceof DpsError) || !REFUSALS.has(error.code)) throw error
+      progress.note(step, undefined)
       return { path, ...moved, error }
     }
     return { path: pathAt(await metadata.read({ ...call, stale: true }), to) ?? path, ...moved }

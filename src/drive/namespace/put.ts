@@ -22,12 +22,13 @@ import type { CallOptions } from '../../read/index.js'
 import { copiesOfPut, repeatIfGone, type WriteInit } from '../../write/index.js'
 import { type Destination, destinationOf, folderDestinationOf } from './paths.js'
 import { PutRun, type PutRunComponents } from './put-run.js'
-import { checkRoom, type Intake, type Room, RunningPuts, roomAt, within } from './quotas.js'
+import { checkRoom, type Intake, type Room, type RunningPuts, roomAt, within } from './quotas.js'
 import type { PutEvent, PutOptions } from './types.js'
 
 export interface PutterComponents extends PutRunComponents {
   running: RunningOperations
   intake: Intake
+  puts: RunningPuts
 }
 
 /** The work of one put. It calls `begin` after it has found the destination, with the state that it read for this. */
@@ -38,7 +39,6 @@ type Work = (
 
 export class Putter {
   readonly #components: PutterComponents
-  readonly #puts = new RunningPuts()
 
   constructor(components: PutterComponents) {
     this.#components = components
@@ -97,7 +97,7 @@ export class Putter {
     const work: Work = async (begin, signal) => {
       let room: Room | undefined
       let isOver = false
-      const count = this.#puts.counter()
+      const count = this.#components.puts.counter()
       const { intake } = this.#components
       const { link, version } = options
       const check = (sizeBytes: number, moreBytes: number) => {

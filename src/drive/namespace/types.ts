@@ -5,7 +5,7 @@
 import type { CID } from 'multiformats/cid'
 import type { DpsError } from '../../base/index.js'
 import type { Notice, PublishOptions, PublishProgress } from '../../ingest/index.js'
-import type { Attributes, ScopeOptions } from '../../metadata/index.js'
+import type { Attributes, EpochPosition, ScopeOptions } from '../../metadata/index.js'
 import type { CallOptions, ContentHandle } from '../../read/index.js'
 
 export type PathKind = 'file' | 'directory' | 'symlink'
@@ -67,6 +67,8 @@ export interface ReadPathOptions extends CallOptions {
 }
 
 export interface ListPathOptions extends ReadPathOptions, ScopeOptions {
+  /** The id that the entry at the path must have during the whole listing. ABORTED otherwise. */
+  id?: number
   /** Only entries after this name. */
   after?: string
   limit?: number
@@ -202,3 +204,53 @@ export interface UndoneEntry {
 
 /** A handle on the content that the path had when it was opened. */
 export type OpenPath = ContentHandle & { info: PathInfo & { cid: CID } }
+
+/** A point in the past of a cluster. */
+export interface LogPosition extends EpochPosition {
+  clusterId: string
+}
+
+export interface SyncPass {
+  /** The changes of one caller with the same text are one change for `undo`. Empty: only those of one call. */
+  pass: string
+  /** Must be in the past of the cluster. */
+  seen?: LogPosition | undefined
+}
+
+export const SYNC_KINDS = ['mkdir', 'file', 'symlink', 'attributes', 'move', 'remove'] as const
+
+/** `protos/dps/api/v1/sync.proto` describes the fields. */
+export interface SyncChange {
+  kind: (typeof SYNC_KINDS)[number]
+  path: string
+  parentId: number
+  version: number
+  data?: Uint8Array
+  target?: string
+  mode?: number | undefined
+  mtimeNs?: bigint | undefined
+  to?: string
+  toParentId?: number
+}
+
+/** An entry as a change has left it. A removed one has the version 0. */
+export interface SyncOutcome {
+  id: number
+  version: number
+  cid?: CID
+}
+
+export interface AppliedChanges {
+  /** In the order of the changes. */
+  outcomes: (SyncOutcome | DpsError)[]
+  /** Includes these changes. */
+  position: LogPosition
+  /** The number by which the pass can be undone. 0 while it has none. */
+  change: number
+}
+
+export interface FileVersion {
+  path: string
+  id: number
+  version: number
+}

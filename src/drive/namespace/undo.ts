@@ -8,6 +8,7 @@ import {
   type Expected,
   entryIn,
   identityOf,
+  infoOf,
   joinPath,
   lastIrreversible,
   type NotedEntry,
@@ -15,6 +16,7 @@ import {
   PAST_VERSIONS_MAX,
   type Place,
   pastVersions,
+  pathAt,
   placeOf,
   ROOT_DIRECTORY,
   readDirectory,
@@ -29,11 +31,24 @@ const STEPS_MAX = 1_000_000
 /** Versions of one path in which a replaced entry is searched. */
 const VERSIONS_MAX = 100
 
-/** `expected` is the version that must still be at the place. If a later change replaced it, the step fails. */
+interface Condition {
+  /** The version that must still be at the place. If a later change replaced it, the step fails. */
+  expected: Expected
+  /** Set if an earlier step puts the entry there. Its version counts then, and `expected` only if that step has failed. */
+  follows?: boolean
+}
+
 export type UndoStep =
-  | { kind: 'restore'; past: NumberedVersion; path: string; expected: Expected }
-  | { kind: 'remove'; place: Place; path: string; timeMs: number; expected: Expected }
-  | { kind: 'moveBack'; from: Place; to: Place; path: string; timeMs: number; expected: Expected }
+  | ({ kind: 'restore'; past: NumberedVersion; path: string } & Condition)
+  /** `folderId` is set for a folder that must stay unless the entries that were moved into it go back. */
+  | ({
+      kind: 'remove'
+      place: Place
+      path: string
+      timeMs: number
+      folderId?: DirectoryId
+    } & Condition)
+  | ({ kind: 'moveBack'; from: Place; to: Place; path: string; timeMs: number } & Condition)
   /** An entry that stays: a folder that contains entries of other changes, or an entry whose folder has no trash. */
   | { kind: 'keep'; path: string; timeMs: number; reason: 'shared' | 'noTrash' }
 
@@ -183,6 +198,8 @@ type Slot = Pick<NotedEntry, 'directoryId' | 'name'>
 
 /** Not the number of a step. */
 const NO_STEP = -1
+/** Stands for the version that a symlink had before it was moved, which is not known. */
+const MOVED_LINK = -1
 
 const keyOf = ({ directoryId, name }: Slot) => `${directoryId}/${name}`
 const placeAt = ({ directoryId, name }: Slot): Place => ({ directoryId, names: [name] })
@@ -199,6 +216,8 @@ class Plan {
   readonly #latest = new Map<string, number>()
   /** Whether an entry has this name after the steps that no later step can replace. Else it is as in the view. */
   readonly #settled = new Map<string, boolean>()
+  /** For one change: what the steps so far leave at a name. A change may use a name several times. */
+  readonly #planned = new Map<string, { slot: Slot; entry: EntryInfo | undefined }>()
   readonly #folderPaths = new Map<DirectoryId, string | undefined>([[ROOT_DIRECTORY, '/']])
   /** The folders that are removed, each after the folders in it, with their steps. Some are gone already. */
   readonly #removed = new Map<DirectoryId, number>()
@@ -233,25 +252,48 @@ class Plan {
     let isDone = false
     // A folder was added before its entries, so it is removed after them.
     for (const noted of [...note.added].reverse()) {
-      const now = this.#now(noted)
+      const now = this.#afterSteps(noted)
       const path = this.#pathOf(noted)
       if (now === undefined || path === undefined || !this.#isWanted(noted, movedFrom)) continue
-      // The same change may have added an entry and replaced it.
-      const latest = this.#latestStep(noted)
-      let expected = latest?.kind === 'restore' ? latest.expected : now.version
-      if (latest === undefined && !isSame(now, noted)) {
-        if (!(await this.#wasReplaced(noted, abort))) continue
-        expected = note.index
-      }
+      const isNoted = now.version === MOVED_LINK || isSame(now, noted)
+      if (!isNoted && !(await this.#wasReplaced(noted, abort))) continue
       isDone = true
-      if (movedFrom) this.#moveBack(noted, movedFrom, { path, timeMs, expected })
-      else this.#remove(noted, { path, timeMs, expected })
+      const step = { path, timeMs, ...this.#condition(noted, isNoted, note.index) }
+      this.#latest.delete(keyOf(noted))
+      if (movedFrom) {
+        this.#moveBack(noted, movedFrom, step)
+        const isLink = isNoted && now.kind === 'symlink'
+        this.#leave(movedFrom, isLink ? { ...now, version: MOVED_LINK } : now)
+      } else
+        this.#remove(noted, { ...step, ...(noted.isDirectory && { folderId: noted.identity }) })
+      if (this.#latestStep(noted)?.kind !== 'keep') this.#leave(noted, undefined)
     }
     return isDone
   }
 
+  #afterSteps(slot: Slot): EntryInfo | undefined {
+    const planned = this.#planned.get(keyOf(slot))
+    return planned === undefined ? this.#now(slot) : planned.entry
+  }
+
+  #leave(slot: Slot, entry: EntryInfo | undefined): void {
+    this.#planned.set(keyOf(slot), { slot, entry })
+  }
+
+  /**
+   * @param isSame whether the name has what the command left there. Otherwise the step must fail
+   * @param index of that command. The entry has another version then
+   */
+  #condition(slot: Slot, isSame: boolean, index: number): Condition {
+    const version = this.#afterSteps(slot)?.version
+    if (!isSame) return { expected: index }
+    if (version === undefined || !this.#planned.has(keyOf(slot))) return { expected: version ?? 0 }
+    return { expected: index, follows: true }
+  }
+
   /** Whether another change replaced this entry. Otherwise it was removed before the current one was added. */
   async #wasReplaced(noted: NotedEntry, abort: AbortOptions): Promise<boolean> {
+    if (pathAt(this.#view, placeAt(noted)) === undefined) return false
     const options = { ...abort, limit: VERSIONS_MAX }
     const versions = await versionsAt(this.#view, placeAt(noted), options)
     const version = versions.find(({ entry }) => identityOf(entry) === noted.identity)
@@ -264,18 +306,23 @@ class Plan {
     const { untilIndex, isReplaced } = past
     // An implicit directory ends with its last key. A version of it is restored by its path.
     const hasEnded = readDirectory(this.#view, past.directoryId) === undefined
-    const now = hasEnded ? this.#nowAt(past.path) : this.#now(past)
-    const isSameNow = isReplaced
-      ? now?.version === untilIndex || now?.origin?.index === untilIndex
-      : now === undefined
-    const expected = isSameNow ? (now?.version ?? 0) : untilIndex
-    const isEmptied = this.#settled.get(keyOf(past)) === false
-    this.#set(past, {
-      kind: 'restore',
-      past,
-      path: this.#endedAt(past),
-      expected: isEmptied ? 0 : expected,
-    })
+    const isPlanned = this.#planned.has(keyOf(past))
+    const isByPath = hasEnded && !isPlanned
+    const now = isByPath ? this.#nowAt(past.path) : this.#afterSteps(past)
+    const isSame =
+      now === undefined
+        ? !isReplaced || isPlanned
+        : isReplaced &&
+          (now.version === MOVED_LINK || [now.version, now.origin?.index].includes(untilIndex))
+    const condition =
+      isByPath && isSame
+        ? { expected: now?.version ?? 0 }
+        : this.#condition(past, isSame, untilIndex)
+    const path = this.#endedAt(past)
+    this.#latest.delete(keyOf(past))
+    this.#set(past, { kind: 'restore', past, path, ...condition })
+    this.#leave(past, infoOf(this.#view, past.name, past.entry))
+    if (past.entry.kind === 'directory') this.#folderPaths.set(past.entry.directoryId, path)
     return true
   }
 
@@ -368,15 +415,24 @@ class Plan {
     const inside = new Map<DirectoryId, number[]>()
     for (const [number, { step, slot }] of this.#steps) {
       if (step.kind === 'moveBack' || !this.#removed.has(slot.directoryId)) continue
+      // Later steps, and the next undo, count on the others.
+      const isLast = step.kind !== 'restore' && this.#latest.get(keyOf(slot)) === number
+      if (isCareful && !isLast) continue
       const numbers = inside.get(slot.directoryId)
       if (numbers === undefined) inside.set(slot.directoryId, [number])
       else numbers.push(number)
+    }
+    const gained = new Map<DirectoryId, number>()
+    for (const { slot, entry } of this.#planned.values()) {
+      const more = (entry ? 1 : 0) - (this.#now(slot) ? 1 : 0)
+      gained.set(slot.directoryId, (gained.get(slot.directoryId) ?? 0) + more)
     }
     for (const [id, number] of this.#removed) {
       const { step, slot } = this.#steps.get(number) ?? {}
       const numbers = inside.get(id) ?? []
       const isKept = numbers.some((each) => this.#steps.get(each)?.step.kind === 'keep')
-      const isWhole = !isKept && slot && this.#now(slot)?.entries === numbers.length
+      const left = (readDirectory(this.#view, id)?.entries ?? 0) + (gained.get(id) ?? 0)
+      const isWhole = !isKept && left === 0
       if (isCareful && !isWhole && step?.kind === 'remove') {
         const { path, timeMs } = step
         this.#steps.set(number, {
@@ -461,22 +517,65 @@ function isSame(now: EntryInfo, { isDirectory, identity }: NotedEntry): boolean 
 /** The most entries that are moved back at the same time. */
 const MOVES_MAX = 64
 
+/** The name that a step changes. For a move also the name to which it goes. */
+function namesOf(step: UndoStep): string[] {
+  if (step.kind === 'keep') return []
+  if (step.kind === 'restore') return [keyOf(step.past)]
+  const places = step.kind === 'remove' ? [step.place] : [step.from, step.to]
+  return places.map(({ directoryId, names }) => keyOf({ directoryId, name: names[0]! }))
+}
+
+/** What the steps so far have done, as far as later steps depend on it. */
+export class UndoProgress {
+  readonly #view: View
+  /** The versions that steps have left, by name. */
+  readonly #versions = new Map<string, number>()
+  /** The folders with an entry that couldn't be moved out, and those above them. */
+  readonly #occupied = new Set<DirectoryId>()
+
+  constructor(view: View) {
+    this.#view = view
+  }
+
+  /** The step as it must be carried out now. */
+  resolve(step: UndoStep): UndoStep {
+    if (step.kind === 'keep') return step
+    if (step.kind === 'remove' && this.#occupied.has(step.folderId ?? ROOT_DIRECTORY)) {
+      return { kind: 'keep', path: step.path, timeMs: step.timeMs, reason: 'shared' }
+    }
+    const version = step.follows ? this.#versions.get(namesOf(step)[0]!) : undefined
+    return version === undefined ? step : { ...step, expected: version }
+  }
+
+  /** @param version that the step has given its entry. Undefined if it has failed */
+  note(step: UndoStep, version: number | undefined): void {
+    const names = namesOf(step)
+    for (const name of names) this.#versions.delete(name)
+    if (version) this.#versions.set(names.at(-1)!, version)
+    if (version !== undefined || step.kind !== 'moveBack') return
+    let id: DirectoryId | undefined = step.from.directoryId
+    for (; id !== undefined && id !== ROOT_DIRECTORY; id = readDirectory(this.#view, id)?.parentId)
+      this.#occupied.add(id)
+  }
+}
+
 /** Divides steps into batches whose order doesn't matter. Moves are in batches of their own. */
 export function* batchesOf(steps: readonly UndoStep[]): Generator<UndoStep[]> {
   let batch: UndoStep[] = []
   let places = new Set<string>()
   for (const step of steps) {
     const isMove = step.kind === 'moveBack'
-    const moved = isMove ? [step.from, step.to].map((at) => `${at.directoryId}/${at.names}`) : []
+    const used = namesOf(step)
+    const dependsOn = isMove || (step.kind !== 'keep' && step.follows) ? used : []
     const isFull = batch.length === (isMove ? MOVES_MAX : PAST_VERSIONS_MAX)
     const isOther = batch.length > 0 && isMove !== (batch[0]!.kind === 'moveBack')
-    if (isFull || isOther || moved.some((place) => places.has(place))) {
+    if (isFull || isOther || dependsOn.some((place) => places.has(place))) {
       yield batch
       batch = []
       places = new Set()
     }
     batch.push(step)
-    for (const place of moved) places.add(place)
+    for (const place of used) places.add(place)
   }
   if (batch.length > 0) yield batch
 }

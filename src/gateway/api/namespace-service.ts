@@ -106,7 +106,10 @@ export function namespaceService({
         ...(notKept !== undefined && { notKept }),
       }
     },
-    async *listPath({ path, stale, after, limit, folderSizes, copies, at, changedSince }, call) {
+    async *listPath(
+      { path, stale, after, limit, folderSizes, copies, at, changedSince, id },
+      call,
+    ) {
       const options = {
         stale,
         at: sizeFromWire(at, 'at'),
@@ -114,6 +117,7 @@ export function namespaceService({
         folderSizes,
         copies,
         scope: call.scope,
+        ...(id !== undefined && { id: sizeFromWire(id, 'id') }),
         ...(after !== '' && { after }),
         ...(sizeFromWire(limit, 'limit') > 0 && { limit }),
         ...call.options,

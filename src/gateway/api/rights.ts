@@ -16,6 +16,7 @@ import type {
   NamespaceService,
   NodeService,
   S3Service,
+  SyncService,
   VersionsService,
 } from '../../contract/index.js'
 import type { Health, ServerReflection } from './grpc/codec.js'
@@ -215,6 +216,14 @@ export const EDIT_RIGHTS: ServiceRights<typeof EditService> = {
   unlinkPath: { verb: 'write', paths: path },
   setUserAttribute: { verb: 'write', paths: path },
   keepOpen: { verb: 'read', ...nothing },
+}
+
+export const SYNC_RIGHTS: ServiceRights<typeof SyncService> = {
+  checkFolder: { verb: 'read', paths: path },
+  // These two check the paths of each change or file, so that one that is refused fails alone.
+  applyChanges: { verb: 'write', paths: () => [] },
+  readFiles: { verb: 'read', paths: () => [] },
+  listChunks: { verb: 'read', paths: path },
 }
 
 export const S3_RIGHTS: ServiceRights<typeof S3Service> = {

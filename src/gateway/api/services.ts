@@ -13,6 +13,7 @@ import {
   NamespaceService,
   NodeService,
   S3Service,
+  SyncService,
   VersionsService,
 } from '../../contract/index.js'
 import type { Buckets } from '../../drive/index.js'
@@ -73,9 +74,11 @@ import {
   NODE_RIGHTS,
   REFLECTION_RIGHTS,
   S3_RIGHTS,
+  SYNC_RIGHTS,
   VERSIONS_RIGHTS,
 } from './rights.js'
 import { s3Service } from './s3-service.js'
+import { syncService } from './sync-service.js'
 import { versionsService } from './versions-service.js'
 
 export interface Services extends ContentServiceComponents {
@@ -137,6 +140,7 @@ export function apiMethods(
       VERSIONS_RIGHTS,
       versionsService(services.namespace.past, services.clock),
     ),
+    ...methodsOf(SyncService, SYNC_RIGHTS, syncService(services)),
     ...methodsOf(S3Service, S3_RIGHTS, s3Service(services, addresses.s3)),
     ...methodsOf(AccessService, ACCESS_RIGHTS, accessService(services, addresses)),
   ]

@@ -65,6 +65,11 @@ export const METHOD_SIZES: Readonly<Record<string, Partial<MethodSize>>> = {
   'MonitorService/ReadSamples': LISTING,
   'NamespaceService/ListPath': LISTING,
   'NamespaceService/SearchPaths': LISTING,
+  // 4 MiB of data, and the paths of 1,000 changes.
+  'SyncService/ApplyChanges': { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
+  'SyncService/ListChunks': LISTING,
+  // The bytes, and the message that contains them.
+  'SyncService/ReadFiles': { requestBytesMax: 2 * MIB, answerBytes: 8 * MIB },
   'VersionsService/ListTrash': LISTING,
   'VersionsService/ListVersions': LISTING,
   'VersionsService/Undo': LISTING,

@@ -41,6 +41,7 @@ export {
 } from './command.js'
 export { COMMAND_NUMBERS } from './command-numbers.js'
 export { Draft } from './draft.js'
+export { type EpochPosition, epochPosition, hasPassed } from './epochs.js'
 export {
   checkKnownLevel,
   FIRST_LEVEL,

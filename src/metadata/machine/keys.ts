@@ -15,6 +15,8 @@ export const PREFIX = {
   sessions: 's/',
   /** Outcomes of a session's commands. */
   outcomes: 'r/',
+  /** Epochs of the log that have ended, by their first index. */
+  epochs: 'E/',
   /** Signed blocks by height. */
   blocks: 'b/',
   /** Members and former members, by peer id. */

@@ -28,6 +28,7 @@ import {
 } from './codec.js'
 import type { HandlerLookup } from './command.js'
 import { COMMAND_NUMBERS } from './command-numbers.js'
+import { epochWrites } from './epochs.js'
 import { requiredLevel } from './feature-level.js'
 import type { Change } from './feed.js'
 import { GenerationInstall } from './install.js'
@@ -326,6 +327,7 @@ export class MetadataMachine implements StateMachine, View {
     const { index, term } = entry
     const mark = this.#mark
     assert(index === mark.index + 1, `entry ${index} after ${mark.index}`)
+    if (entry.kind !== 'command') this.#noteEpoch(entry)
     if (entry.kind === 'config') {
       const configuration = changeConfiguration(mark.configuration, entry.change)
       this.#mark = markAt(mark, index, term, mark.timeMs, configuration)
@@ -336,6 +338,7 @@ export class MetadataMachine implements StateMachine, View {
       return undefined
     }
     const decoded = unlessMalformed(entry.data)
+    this.#noteEpoch(entry, 'status' in decoded ? undefined : decoded.timeMs)
     if ('status' in decoded) {
       this.#mark = markAt(mark, index, term, mark.timeMs)
       return encodeOutcome(decoded)
@@ -355,6 +358,11 @@ export class MetadataMachine implements StateMachine, View {
       for (const key of writes.keys()) keys.push(key)
     }
     return result
+  }
+
+  #noteEpoch(entry: Entry, leaderMs?: number): void {
+    const writes = epochWrites(this, entry, leaderMs)
+    if (writes !== undefined) this.#overlay.add(writes)
   }
 
   #announce(keys: readonly KeyText[] | 'all'): void {

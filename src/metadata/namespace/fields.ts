@@ -35,20 +35,23 @@ export const ENTRY_CHANGE = {
 }
 
 export function writeChange(into: PackedWriter, result: EntryChange): void {
-  const { version, directoryId, replaced, names, unchanged = false, updated = false } = result
-  into.u8(flags(replaced, directoryId !== undefined, names !== undefined, unchanged, updated))
+  const { version, directoryId, replaced, names, unchanged = false, updated = false, id } = result
+  const given = [directoryId !== undefined, names !== undefined]
+  into.u8(flags(replaced, ...given, unchanged, updated, id !== undefined))
   into.u64(version)
   if (directoryId !== undefined) into.u64(directoryId)
   if (names !== undefined) into.texts(names)
+  if (id !== undefined) into.u64(id)
 }
 
 export function readChange(from: PackedReader, bits: number): EntryChange {
-  if (bits > 31) throw unreadable(`unknown flags ${bits}`)
+  if (bits > 63) throw unreadable(`unknown flags ${bits}`)
   const result: EntryChange = { version: from.u64(), replaced: (bits & 1) !== 0 }
   if (bits & 2) result.directoryId = from.u64()
   if (bits & 4) result.names = from.texts(NAMES_MAX)
   if (bits & 8) result.unchanged = true
   if (bits & 16) result.updated = true
+  if (bits & 32) result.id = from.u64()
   return result
 }
 

@@ -134,6 +134,7 @@ export {
   entryIn,
   expiredEntries,
   fileAt,
+  infoOf,
   listEntries,
   namesOf,
   namespaceTotals,

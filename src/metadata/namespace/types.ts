@@ -167,8 +167,8 @@ export interface PastVersion {
   /** Whether a `restore` ended it. Going back step by step skips such versions. */
   isUndone: boolean
   /**
-   * The number of the change that ended the entry. All commands of one put have the number of their transaction, every
-   * other command has its own log index.
+   * The number of the change that ended the entry. All commands of one put, or of one pass of a sync client, have
+   * the log index of the first one. Every other command has its own.
    */
   change: number
   /** The log index of the command that ended the entry. */
@@ -200,6 +200,9 @@ export interface DeleteMarker {
  * If it is undefined, they are dropped at once.
  */
 export type Author = string | undefined
+
+/** The number of an earlier change, which `undo` takes back together with this command. */
+export type EarlierChange = number
 
 /** Counters for the whole namespace. */
 export interface NamespaceTotals {
@@ -290,12 +293,17 @@ export interface PutCommand {
    */
   copies?: number
   by?: Author
+  change?: EarlierChange
+  /** The results name the ids of the entries. */
+  reportsIds?: boolean
 }
 
 /** The result of changing one entry. */
 export interface EntryChange {
   /** The version of the entry after the change, or 0 if there is none. */
   version: number
+  /** Only for a put with `reportsIds`. */
+  id?: NamespaceId
   /** Set if the entry is a directory. */
   directoryId?: DirectoryId
   /** Whether an entry existed at this place before. */

@@ -32,27 +32,40 @@ export const PUT_CODEC: Pick<
   CommandHandler<PutCommand, PutResult>,
   'encode' | 'decode' | 'encodeResult' | 'decodeResult'
 > = {
-  encode: ({ transactionId, items, closes, nextTtlMs, placements, copies, by }) =>
+  encode: ({
+    transactionId,
+    items,
+    closes,
+    nextTtlMs,
+    placements,
+    copies,
+    by,
+    change,
+    reportsIds,
+  }) =>
     packedBriefly((into) => {
       const given = [placements !== undefined, copies !== undefined, by !== undefined]
-      into.u8(flags(transactionId !== undefined, closes, ...given, nextTtlMs !== undefined))
+      const more = [nextTtlMs !== undefined, change !== undefined, reportsIds === true]
+      into.u8(flags(transactionId !== undefined, closes, ...given, ...more))
       if (transactionId !== undefined) into.u64(transactionId)
       if (placements !== undefined) into.length(placements.length)
       for (const holders of placements ?? []) writeHolders(into, holders)
       if (copies !== undefined) into.u8(copies)
       if (by !== undefined) into.text(by)
       if (nextTtlMs !== undefined) into.u64(nextTtlMs)
+      if (change !== undefined) into.u64(change)
       into.length(items.length)
       for (const item of items) writeItem(into, item)
     }),
   decode: (bytes) =>
     readMessage('put', bytes, (from) => {
-      const bits = flagsOf(from, 6)
+      const bits = flagsOf(from, 8)
       const transaction = bits & 1 ? { transactionId: from.u64() } : {}
       const placements = bits & 4 ? { placements: readPlacements(from) } : {}
       const copies = bits & 8 ? { copies: from.u8() } : {}
       const by = bits & 16 ? { by: from.text() } : {}
       const next = bits & 32 ? { nextTtlMs: from.u64() } : {}
+      const change = bits & 64 ? { change: from.u64() } : {}
       const items: PutItem[] = []
       for (let left = from.length(PUT_ITEMS_MAX); left > 0; left--) items.push(readItem(from))
       const closes = (bits & 2) !== 0
@@ -65,6 +78,8 @@ export const PUT_CODEC: Pick<
         ...placements,
         ...copies,
         ...by,
+        ...change,
+        ...(bits & 128 ? { reportsIds: true } : {}),
       }
     }),
   encodeResult: ({ items, index = 0 }) =>

@@ -11,6 +11,7 @@ import { isUploadPath } from '../bucket-names.js'
 import { DEFAULT_POLICY, ownPolicy, SAME_POLICY } from '../folder-policies.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
+import { idOf } from '../records.js'
 import type {
   Attributes,
   DirectoryId,
@@ -54,14 +55,15 @@ function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
   const { transactionId, items, closes, nextTtlMs, by } = command
   checkAuthor(by)
   const transaction = transactionId === undefined ? undefined : draft.openTransaction(transactionId)
-  const change = transaction?.change ?? draft.version
+  const change = command.change ?? transaction?.change ?? draft.version
   draft.author = { by: by ?? '', change }
   const target = transaction && targetOf(draft, command, transaction.holder)
   const result = applyItems(draft, items, (item) => {
     const made = putItem(draft, item, target, { ...command, change })
     const isOldFolder = item.content.kind === 'directory' && made.replaced
     if (item.ttlMs !== undefined && !isOldFolder) expireAfter(draft, item.place, item.ttlMs)
-    return made
+    if (!command.reportsIds) return made
+    return { ...made, id: made.directoryId ?? idOf(spotAt(draft, item.place).entry!) }
   })
   if (transactionId === undefined) return result
   const { holder, ...rest } = draft.openTransaction(transactionId)

@@ -6,7 +6,7 @@ import { DpsError, posixWord } from '../../../base/index.js'
 import { packed, packedBriefly, readMessage } from '../../machine/index.js'
 import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { PRUNE_NAMES_MAX } from '../limits.js'
-import type { Author, DirectoryId, Expected, Place } from '../types.js'
+import type { Author, DirectoryId, EarlierChange, Expected, Place } from '../types.js'
 import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
@@ -30,6 +30,7 @@ export interface RemoveCommand {
   emptySinceNs?: bigint
   /** Also removes the implicit directories above the entry that become empty. */
   parents?: boolean
+  change?: EarlierChange
 }
 
 export interface RemoveResult {
@@ -39,25 +40,36 @@ export interface RemoveResult {
 
 export const remove = namespaceCommand<RemoveCommand, RemoveResult>({
   type: 'remove',
-  encode: ({ place, recursive, expected, by, emptySinceNs, parents = false }) =>
+  encode: ({ place, recursive, expected, by, emptySinceNs, parents = false, change }) =>
     packedBriefly((into) => {
       const given = [expected, by, emptySinceNs].map((value) => value !== undefined)
-      into.u8(flags(recursive, ...given, parents))
+      into.u8(flags(recursive, ...given, parents, change !== undefined))
       writePlace(into, place)
       if (expected !== undefined) into.u64(expected)
       if (by !== undefined) into.text(by)
       if (emptySinceNs !== undefined) into.i64(emptySinceNs)
+      if (change !== undefined) into.u64(change)
     }),
   decode: (bytes) =>
     readMessage('remove', bytes, (from) => {
-      const bits = flagsOf(from, 5)
+      const bits = flagsOf(from, 6)
       const place = readPlace(from)
       const expected = bits & 2 ? { expected: from.u64() } : {}
       const by = bits & 4 ? { by: from.text() } : {}
       const empty = bits & 8 ? { emptySinceNs: from.i64() } : {}
       const parents = bits & 16 ? { parents: true } : {}
+      const change = bits & 32 ? { change: from.u64() } : {}
       const recursive = (bits & 1) !== 0
-      return { type: 'remove', place, recursive, ...expected, ...by, ...empty, ...parents }
+      return {
+        type: 'remove',
+        place,
+        recursive,
+        ...expected,
+        ...by,
+        ...empty,
+        ...parents,
+        ...change,
+      }
     }),
   encodeResult: ({ change }) => packed((into) => into.u64(change)),
   decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ change: from.u64() })),
@@ -66,7 +78,7 @@ export const remove = namespaceCommand<RemoveCommand, RemoveResult>({
 
 function applyRemove(
   draft: NamespaceDraft,
-  { place, recursive, expected, by, emptySinceNs, parents }: RemoveCommand,
+  { place, recursive, expected, by, emptySinceNs, parents, change = draft.version }: RemoveCommand,
 ): RemoveResult {
   checkNames(draft, place)
   checkAuthor(by)
@@ -83,9 +95,9 @@ function applyRemove(
   }
   const isEmptyBucket = folder?.entries === 0 && folder.ctimeNs === emptySinceNs
   draft.setEntry(directoryId, name, undefined)
-  endEntry(draft, spot, { by, isReplaced: false, isEmptyBucket })
+  endEntry(draft, spot, { by, isReplaced: false, isEmptyBucket, change })
   if (parents) removeImplicit(draft, directoryId)
-  return { change: draft.version }
+  return { change }
 }
 
 /** Deletes entries of a detached directory. Names that no longer exist are skipped. */

@@ -6,6 +6,7 @@ import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from '../fields.j
 import { isLockedBucket, isLockedEntry, lockedBucket, lockedObject } from '../object-lock.js'
 import type {
   Author,
+  EarlierChange,
   EntryChange,
   Expected,
   FileEntry,
@@ -52,39 +53,42 @@ export interface RenameCommand {
    */
   expectedTo?: Expected
   by?: Author
+  change?: EarlierChange
 }
 
 export const rename = namespaceCommand<RenameCommand, EntryChange>({
   type: 'rename',
-  encode: ({ from, to, into: inside, expectedFrom, expectedTo, by }) =>
+  encode: ({ from, to, into: inside, expectedFrom, expectedTo, by, change }) =>
     packedBriefly((into) => {
-      const given = [expectedFrom, expectedTo, by].map((value) => value !== undefined)
+      const given = [expectedFrom, expectedTo, by, change].map((value) => value !== undefined)
       into.u8(flags(inside, ...given))
       writePlace(into, from)
       writePlace(into, to)
       if (expectedFrom !== undefined) into.u64(expectedFrom)
       if (expectedTo !== undefined) into.u64(expectedTo)
       if (by !== undefined) into.text(by)
+      if (change !== undefined) into.u64(change)
     }),
   decode: (bytes) =>
     readMessage('rename', bytes, (from) => {
-      const bits = flagsOf(from, 4)
+      const bits = flagsOf(from, 5)
       const places = { from: readPlace(from), to: readPlace(from) }
       const expectedFrom = bits & 2 ? { expectedFrom: from.u64() } : {}
       const expectedTo = bits & 4 ? { expectedTo: from.u64() } : {}
       const by = bits & 8 ? { by: from.text() } : {}
+      const change = bits & 16 ? { change: from.u64() } : {}
       const into = (bits & 1) !== 0
-      return { type: 'rename', ...places, into, ...expectedFrom, ...expectedTo, ...by }
+      return { type: 'rename', ...places, into, ...expectedFrom, ...expectedTo, ...by, ...change }
     }),
   ...ENTRY_CHANGE,
   apply: applyRename,
 })
 
 function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange {
-  const { from, expectedFrom, expectedTo, by } = command
+  const { from, expectedFrom, expectedTo, by, change = draft.version } = command
   checkNames(draft, from)
   checkAuthor(by)
-  draft.author = { by: by ?? '', change: draft.version }
+  draft.author = { by: by ?? '', change }
   const source = spotAt(draft, from)
   if (source.entry === undefined) throw notFound(draft, from)
   checkExpected(draft, from, source.entry, expectedFrom)
@@ -115,7 +119,7 @@ function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange
   } else if (target.entry?.kind === 'directory') {
     throw isDirectory(draft, to)
   }
-  const version = move(draft, source, target, by)
+  const version = move(draft, source, target, { by, change })
   const replaced = target.entry !== undefined
   return { ...directoryOf(source.entry), version, replaced, names }
 }
@@ -143,7 +147,12 @@ function checkEmpty(
   throw new DpsError('FAILED_PRECONDITION', `${pathOf(draft, place)} is not empty`)
 }
 
-function move(draft: NamespaceDraft, source: Spot, target: Spot, by: Author): number {
+function move(
+  draft: NamespaceDraft,
+  source: Spot,
+  target: Spot,
+  { by, change }: { by: Author; change: number },
+): number {
   const { entry } = source
   assert(entry !== undefined, 'what is moved exists')
   const { version } = draft
@@ -178,7 +187,7 @@ function move(draft: NamespaceDraft, source: Spot, target: Spot, by: Author): nu
   }
   // A directory can replace only an empty directory, so there is nothing to keep.
   if (target.entry?.kind === 'directory') draft.dropDirectory(target.entry.directoryId)
-  else endEntry(draft, target, { by, isReplaced: true })
+  else endEntry(draft, target, { by, isReplaced: true, change })
   return version
 }
 

@@ -1,0 +1,151 @@
+/** The methods of the API for clients that keep a local folder and a folder of the cluster equal. */
+import type { MessageInitShape } from '@bufbuild/protobuf'
+import { DpsError, toDpsError } from '../../base/index.js'
+import { formatCid } from '../../content/index.js'
+import type {
+  ApplyChangesResponseSchema,
+  SyncFailure,
+  SyncService,
+  SyncChange as WireChange,
+} from '../../contract/index.js'
+import {
+  type AppliedChanges,
+  type FileVersion,
+  type LogPosition,
+  SYNC_KINDS,
+  type SyncChange,
+} from '../../drive/index.js'
+import type { AuditLog } from '../audit/audit-log.js'
+import type { NamespaceFiles } from '../services.js'
+import type { ApiCall } from './api-call.js'
+import { audit } from './audited-calls.js'
+import { sizeFromWire } from './codec.js'
+import type { ServiceMethods } from './methods.js'
+import { pathEntryToWire } from './namespace-codec.js'
+
+export interface SyncServiceComponents {
+  namespace: Pick<NamespaceFiles, 'sync'>
+  audit?: AuditLog
+}
+
+export function syncService({
+  namespace,
+  audit: log,
+}: SyncServiceComponents): ServiceMethods<typeof SyncService> {
+  return {
+    async checkFolder({ path, seen }, { options, scope }) {
+      const checking = { ...options, scope, seen: positionFromWire(seen) }
+      const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
+      return { ...rest, ...(folder && { folder: pathEntryToWire(folder) }) }
+    },
+    async applyChanges({ pass, seen, changes }, call) {
+      const { allowed, merge } = checkEach(changes, changeFromWire, call, log)
+      const options = { ...call.options, pass, seen: positionFromWire(seen) }
+      const applied = await namespace.sync.apply(allowed, options)
+      return appliedToWire({ ...applied, outcomes: merge(applied.outcomes) }, call)
+    },
+    async readFiles({ files }, call) {
+      const { allowed, merge } = checkEach(files, fileFromWire, call, log)
+      const results = merge(await namespace.sync.readFiles(allowed, call.options))
+      const failureOf = failuresToWire(call)
+      const outcomes = results.map(async (data) =>
+        data instanceof DpsError ? { failure: await failureOf(data) } : { data },
+      )
+      return { outcomes: await Promise.all(outcomes) }
+    },
+    async *listChunks(file, { options }) {
+      let isFirst = true
+      for await (const { cid, chunks } of namespace.sync.chunks(fileFromWire(file), options)) {
+        yield {
+          cid: isFirst ? formatCid(cid) : '',
+          digests: Buffer.concat(chunks.map(({ digest }) => digest)),
+          sizes: chunks.map(({ sizeBytes }) => sizeBytes),
+        }
+        isFirst = false
+      }
+    },
+  }
+}
+
+/**
+ * Checks the fields and rights of each item by itself. The audit log gets the first refusal.
+ *
+ * @returns `merge`: puts the errors of the other items between the results of the allowed ones
+ */
+function checkEach<W, T extends { path: string; to?: string }>(
+  items: readonly W[],
+  fromWire: (item: W) => T,
+  call: ApiCall,
+  log: AuditLog | undefined,
+) {
+  const pathsOf = ({ path, to }: T) => (to === undefined ? [path] : [path, to])
+  const allowed: T[] = []
+  let isAudited = false
+  const errors = items.map((wire) => {
+    try {
+      const item = fromWire(wire)
+      call.usePaths(pathsOf(item))
+      allowed.push(item)
+      return undefined
+    } catch (thrown) {
+      const error = toDpsError(thrown)
+      if (log !== undefined && !isAudited && error.code === 'PERMISSION_DENIED') {
+        audit(log, call, error)
+        isAudited = true
+      }
+      return error
+    }
+  })
+  call.usePaths(allowed.flatMap(pathsOf))
+  const merge = <R>(results: readonly R[]) => {
+    let next = 0
+    return errors.map((error) => error ?? results[next++]!)
+  }
+  return { allowed, merge }
+}
+
+function changeFromWire({ to, toParentId, ...change }: WireChange): SyncChange {
+  const kind = SYNC_KINDS.find((each) => each === change.kind)
+  if (kind === undefined) {
+    const what = `unknown kind of change ${JSON.stringify(change.kind.slice(0, 40))}`
+    throw new DpsError('INVALID_ARGUMENT', what, { hint: `use one of: ${SYNC_KINDS.join(', ')}` })
+  }
+  return {
+    ...change,
+    kind,
+    parentId: sizeFromWire(change.parentId, 'parent_id'),
+    version: sizeFromWire(change.version, 'version'),
+    ...(kind === 'move' && { to, toParentId: sizeFromWire(toParentId, 'to_parent_id') }),
+  }
+}
+
+function fileFromWire({ path, id, version }: FileVersion): FileVersion {
+  return { path, id: sizeFromWire(id, 'id'), version: sizeFromWire(version, 'version') }
+}
+
+function positionFromWire(seen: LogPosition | undefined): LogPosition | undefined {
+  return seen && { ...seen, index: sizeFromWire(seen.index, 'seen.index') }
+}
+
+export async function appliedToWire(
+  applied: AppliedChanges,
+  call: ApiCall,
+): Promise<MessageInitShape<typeof ApplyChangesResponseSchema>> {
+  const failureOf = failuresToWire(call)
+  const outcomes = applied.outcomes.map(async (outcome) =>
+    outcome instanceof DpsError
+      ? { failure: await failureOf(outcome) }
+      : { ...outcome, cid: outcome.cid === undefined ? '' : formatCid(outcome.cid) },
+  )
+  return { ...applied, outcomes: await Promise.all(outcomes) }
+}
+
+/** Explains errors as those of whole calls are explained. Each one only once, because all files of a write may share it. */
+function failuresToWire(call: ApiCall) {
+  const explained = new Map<DpsError, unknown>()
+  return async (error: DpsError): Promise<Omit<SyncFailure, '$typeName' | '$unknown'>> => {
+    if (!explained.has(error)) explained.set(error, call.explain(error))
+    const { code, message, reason = '', hint = '' } = toDpsError(await explained.get(error))
+    return { code, message, reason, hint }
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * `PUT /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&version=&mode=&mtimeNs=` is `SyncService.ApplyChanges` for
+ * one file of any size. Its bytes travel as plain HTTP, as those of a put do.
+ */
+import { DpsError } from '../../base/index.js'
+import { appliedChangesToJson, decodeParts } from '../../contract/index.js'
+import type { ApiCall } from '../api/api-call.js'
+import { appliedToWire } from '../api/sync-service.js'
+import { endEarly, type HttpCall } from '../http/http.js'
+import { allowOnly, parseCount, segments } from './byte-transfer.js'
+import { type PathRoutesComponents, parseMtime } from './path-routes.js'
+import type { Route } from './routes.js'
+
+const PREFIX = '/v1/sync'
+const PARAMETERS = ['pass', 'clusterId', 'index', 'epoch', 'parentId', 'version', 'mode', 'mtimeNs']
+const MODE_MAX = 0xffff_ffff
+
+export function syncRoute(components: PathRoutesComponents): Route {
+  return {
+    method: 'PUT',
+    path: `${PREFIX}/*`,
+    name: 'Http/syncUpload',
+    verb: 'write',
+    paths: (http) => [pathOf(http)],
+    handler: (http, call) => upload(components, http, call),
+  }
+}
+
+async function upload(
+  { namespace, transfer }: PathRoutesComponents,
+  http: HttpCall,
+  call: ApiCall,
+): Promise<void> {
+  const { query, request, response } = http
+  allowOnly(query, PARAMETERS)
+  const count = (name: string) => parseCount(query.get(name), name)
+  const mode = count('mode')
+  if (mode !== undefined && mode > MODE_MAX) {
+    throw new DpsError('INVALID_ARGUMENT', `api: mode=${mode} is too large`)
+  }
+  const change = {
+    path: pathOf(http),
+    parentId: count('parentId') ?? 0,
+    version: count('version') ?? 0,
+    mode,
+    ...parseMtime(query.get('mtimeNs')),
+  }
+  const clusterId = query.get('clusterId')
+  const position = { index: count('index') ?? 0, epoch: query.get('epoch') ?? '' }
+  const seen = clusterId === null ? undefined : { clusterId, ...position }
+  const options = { ...call.options, pass: query.get('pass') ?? '', seen }
+  const applied = await transfer.withBody(http, (body) =>
+    namespace.sync.upload(change, decodeParts(body), options),
+  )
+  const json = appliedChangesToJson(await appliedToWire(applied, call))
+  // The call may have been answered with an error meanwhile.
+  call.options.signal.throwIfAborted()
+  response.setHeader('content-type', 'application/json')
+  response.setHeader('cache-control', 'no-store')
+  ;(response as NodeJS.WritableStream).write(`${JSON.stringify(json)}\n`)
+  endEarly(request, response)
+}
+
+function pathOf({ path }: HttpCall): string {
+  return `/${segments(path, PREFIX).join('/')}`
+}
