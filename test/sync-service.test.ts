@@ -9,7 +9,7 @@ import { FastCdc, fastCdcChunking } from '../src/content/index.js'
 import type { LogPosition, PathEntry, UploadPart } from '../src/contract/index.js'
 import { MetadataClient, MetadataMachine } from '../src/metadata/index.js'
 import { FileWriter, Write } from '../src/write/index.js'
-import { MIB, randomBytes } from './support/data.js'
+import { MIB, randomBytes, seededRandom } from './support/data.js'
 import { collect } from './support/files.js'
 import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
 import { cleanUp, eventually, tempDir } from './support/temp.js'
@@ -396,6 +396,44 @@ describe('one undo takes back a pass', () => {
     await device.make(within(top, edits), 'second')
     expect((await device.undo(top)).filter(({ error }) => error !== '')).toEqual([])
     expect(await device.tree(top)).toEqual(before)
+  })
+
+  test.each(
+    Array.from({ length: Number(process.env.DPS_TEST_UNDO_SEEDS ?? 10) }, (_, at) => at + 1),
+  )('of random changes (seed %i)', async (seed) => {
+    const { top, device } = await start()
+    await device.make(within(top, FIRST), 'first')
+    const before = await device.tree(top)
+    const random = seededRandom(seed)
+    const one = <T>(items: T[]) => items[Math.floor(random() * items.length)]!
+    const path = () => `${one(['', '', '/d', '/a', '/d/d'])}/${one([...'abdlx'])}`
+    const made: string[] = []
+    while (made.length < 8) {
+      const at = path()
+      const moved = move(at, path())
+      const edit = one([
+        mkdir(at),
+        file(at, `${random()}`),
+        link(at, `${random()}`),
+        remove(at),
+        moved,
+        moved,
+      ])
+      const answer = await device.apply(within(top, [edit]), 'second')
+      if (codes(answer)[0] === 'OK') made.push(`${edit.kind} ${at} ${edit.to ?? ''}`)
+    }
+    expect(
+      (await device.undo(top)).filter(({ error }) => error !== ''),
+      `${made}`,
+    ).toEqual([])
+    expect(await device.tree(top), `${made}`).toEqual(before)
+    // Nothing of it is left for the next undo, which takes back the pass before.
+    // A symlink that has come back has a new version, so that undo no longer knows it.
+    await device.undo(top)
+    expect(
+      (await device.tree(top)).filter((line) => !line.includes(' symlink ')),
+      `${made}`,
+    ).toEqual([])
   })
 
   test('whose calls and uploads run at the same time', async () => {

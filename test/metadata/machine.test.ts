@@ -314,7 +314,7 @@ describe('machine: reading', () => {
     await machine.apply([entryOf(1, open), { kind: 'noop', index: 2, term: 1 }])
     off()
     await machine.apply([entryOf(3, open)])
-    expect(heard).toEqual([sessionKey(1)])
+    expect(heard).toEqual([`m/epoch,${sessionKey(1)}`])
     await machine.close()
   })
 })

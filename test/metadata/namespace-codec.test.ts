@@ -306,6 +306,12 @@ describe('namespace commands: golden bytes', () => {
     [{ type: 'remove', place, recursive: false, by: 'x' }, `04 ${PLACE} 0178`],
     [{ type: 'rename', from: place, to: place, into: false, by: 'x' }, `08 ${PLACE} ${PLACE} 0178`],
     [{ type: 'put', items: [], closes: false, by: 'x' }, '10 0178 00'],
+    [{ type: 'put', items: [], closes: false, change: 7, reportsIds: true }, `c0 ${EXPECTED} 00`],
+    [{ type: 'remove', place, recursive: false, change: 7 }, `20 ${PLACE} ${EXPECTED}`],
+    [
+      { type: 'rename', from: place, to: place, into: false, change: 7 },
+      `10 ${PLACE} ${PLACE} ${EXPECTED}`,
+    ],
     [
       { type: 'restore', items: [{ past: 3 }, { place, expected: 7 }], by: 'x' },
       `01 0178 02 01 0000000000000003 06 ${PLACE} ${EXPECTED}`,

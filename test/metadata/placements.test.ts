@@ -128,7 +128,8 @@ test.each(seeds(5))('replicas stay equal, whether they restart or not (%i)', asy
     for await (const page of machine.range(STATE_RANGE)) {
       for (const row of page) rows.push(row.map(hex).join(' '))
     }
-    return rows
+    // Commands don't write it.
+    return rows.filter((row) => !row.startsWith(hex(Buffer.from('m/epoch'))))
   }
   const rows = [...state.rows.values()].map((row) => row.map(hex).join(' ')).sort()
   expect(await rowsOf(false)).toEqual(rows)

@@ -26,7 +26,8 @@ async function stateOf(view: View): Promise<string[]> {
   const rows: string[] = []
   for await (const page of view.range(STATE_RANGE)) {
     for (const [key, value] of page) {
-      if (textOfKey(key) === 'm/state') continue
+      // Both change with each election.
+      if (['m/state', 'm/epoch'].includes(textOfKey(key))) continue
       rows.push(`${textOfKey(key)}=${Buffer.from(value).toString('hex')}`)
     }
   }

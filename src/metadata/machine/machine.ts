@@ -327,7 +327,7 @@ export class MetadataMachine implements StateMachine, View {
     const { index, term } = entry
     const mark = this.#mark
     assert(index === mark.index + 1, `entry ${index} after ${mark.index}`)
-    if (entry.kind !== 'command') this.#noteEpoch(entry)
+    if (entry.kind !== 'command') this.#noteEpoch(entry, keys)
     if (entry.kind === 'config') {
       const configuration = changeConfiguration(mark.configuration, entry.change)
       this.#mark = markAt(mark, index, term, mark.timeMs, configuration)
@@ -338,7 +338,7 @@ export class MetadataMachine implements StateMachine, View {
       return undefined
     }
     const decoded = unlessMalformed(entry.data)
-    this.#noteEpoch(entry, 'status' in decoded ? undefined : decoded.timeMs)
+    this.#noteEpoch(entry, keys, 'status' in decoded ? undefined : decoded.timeMs)
     if ('status' in decoded) {
       this.#mark = markAt(mark, index, term, mark.timeMs)
       return encodeOutcome(decoded)
@@ -360,9 +360,11 @@ export class MetadataMachine implements StateMachine, View {
     return result
   }
 
-  #noteEpoch(entry: Entry, leaderMs?: number): void {
+  #noteEpoch(entry: Entry, keys: KeyText[], leaderMs?: number): void {
     const writes = epochWrites(this, entry, leaderMs)
-    if (writes !== undefined) this.#overlay.add(writes)
+    if (writes === undefined) return
+    this.#overlay.add(writes)
+    keys.push(...writes.keys())
   }
 
   #announce(keys: readonly KeyText[] | 'all'): void {

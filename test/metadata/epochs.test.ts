@@ -1,0 +1,55 @@
+import { expect, test } from 'vitest'
+import { epochPosition, hasPassed, type MetadataMachine } from '../../src/metadata/index.js'
+import type { Entry } from '../../src/raft/index.js'
+import { MemoryStateStore } from '../support/memory-state-store.js'
+import { cleanUp } from '../support/temp.js'
+import { entryOf, machineOn, open, TIME_MS } from './machine-support.js'
+
+/** The term of an entry, and for a command its time in seconds. */
+type Step = readonly [term: number, seconds?: number]
+
+async function stateAfter(steps: readonly Step[]): Promise<MetadataMachine> {
+  const machine = machineOn(new MemoryStateStore())
+  await machine.open(0)
+  cleanUp(() => machine.close())
+  await machine.apply(
+    steps.map(([term, seconds], at): Entry => {
+      if (seconds === undefined) return { kind: 'noop', index: at + 1, term }
+      return entryOf(at + 1, open, undefined, { term, timeMs: TIME_MS + 1000 * seconds })
+    }),
+  )
+  return machine
+}
+
+const BACKUP: Step[] = [[1], [1, 0], [1, 1]]
+
+test('each position stays in the past of its own log', async () => {
+  const log: Step[] = [...BACKUP, [2], [3], [3, 2], [3, 3], [3, 700], [3, 0], [4, 1], [5]]
+  const last = await stateAfter(log)
+  for (let length = 0; length <= log.length; length++) {
+    const state = await stateAfter(log.slice(0, length))
+    const position = epochPosition(state)
+    expect([hasPassed(state, position), hasPassed(last, position)], `${length}`).toEqual([
+      true,
+      true,
+    ])
+  }
+})
+
+test.each<[string, Step[], Step[]]>([
+  ['an election has its index', [[1, 2]], [[2], [2, 3], [2, 4]]],
+  ['its term is used again', [[2], [2, 2]], [[2], [2, 3], [2, 4]]],
+  [
+    'a resumed machine continues its term',
+    [[1, 2]],
+    [
+      [1, 600],
+      [1, 601],
+    ],
+  ],
+  ['the log is shorter', [[1, 2]], []],
+])('a position after a backup is not in the restored past if %s', async (_, lost, other) => {
+  const restored = await stateAfter([...BACKUP, ...other])
+  expect(hasPassed(restored, epochPosition(await stateAfter(BACKUP)))).toBe(true)
+  expect(hasPassed(restored, epochPosition(await stateAfter([...BACKUP, ...lost])))).toBe(false)
+})
