@@ -16,6 +16,7 @@ const EXAMPLES = {
   BytesService: ['ReadBytes', { path: '/photo.jpg' }],
   ClusterService: ['ClusterStatus', {}, 'members'],
   ContentService: ['Stat', { cid: 'z…' }, 'sizeBytes'],
+  DeviceService: ['ListDevices', {}],
   DiskService: ['ListDisks', {}, 'disks'],
   DurabilityService: ['RepairStatus', {}],
   EditService: ['OpenRead', { path: '/photo.jpg' }],

@@ -9,7 +9,7 @@
  * Bundled because start-up pays for every module that is looked up on disk: the libp2p stack takes
  * 139 ms bundled and 501 ms as separate files. See docs/decisions/0030-short-list-of-dependencies.md.
  *
- * There are two main bundles. `cli.cjs` has the commands and nothing of a node. `node.cjs` has
+ * There are three main bundles. `device.cjs` has what a device needs to reach its cluster. `cli.cjs` has the commands and nothing of a node. `node.cjs` has
  * the node and the library, and commands load it when they start a node. See
  * docs/decisions/0039-commands-have-their-own-bundle.md.
  */
@@ -169,6 +169,30 @@ async function buildWebAuthn(build) {
   })
 }
 
+/** A device starts faster and needs less memory without the code of a node. */
+async function buildDevice(build) {
+  return await build({
+    ...COMMON,
+    entryPoints: { device: 'src/device/index.ts' },
+    outExtension: { '.js': '.cjs' },
+    ...COMMON_JS,
+    plugins: [
+      { name: 'no-cluster', setup: replaceCluster },
+      { name: 'used-files', setup: keepUsedFiles },
+      { name: 'node-modules', setup: resolveNodeModules },
+    ],
+    sourcemap: false,
+  })
+}
+
+/** Of an `index.ts`, only the files run whose exports are used. */
+function keepUsedFiles({ onResolve }) {
+  onResolve({ filter: /^\.\.?\/.*\.js$/ }, ({ path, importer, resolveDir }) => {
+    if (!importer.startsWith(join(ROOT, 'src')) || path.endsWith('/polyfill.js')) return undefined
+    return { path: join(resolveDir, path.replace(/\.js$/, '.ts')), sideEffects: false }
+  })
+}
+
 /** The thread that makes thumbnails, with its WebAssembly code in one file. */
 async function buildThumbnailWorker(build) {
   return await build({
@@ -209,6 +233,7 @@ function resolveOwnModules({ onResolve }) {
     if (kind === 'dynamic-import' && LOADED_BY_COMMANDS.includes(module)) {
       return { path: module, namespace: 'of-node' }
     }
+    if (kind === 'dynamic-import' && module === 'device') return { path, namespace: 'of-device' }
     // Of an `index.ts`, only the files run whose exports are used.
     return { path: join(resolveDir, path.replace(/\.js$/, '.ts')), sideEffects: false }
   })
@@ -224,6 +249,9 @@ function resolveNodeModules({ onResolve, onLoad }) {
   onLoad({ filter: /^/, namespace: 'unused' }, () => ({ contents: '' }))
   onLoad({ filter: /^/, namespace: 'of-node' }, ({ path }) => ({
     contents: `module.exports = require('../bin/load.cjs').loadBundle('node').${path}()`,
+  }))
+  onLoad({ filter: /^/, namespace: 'of-device' }, () => ({
+    contents: `module.exports = require('../bin/load.cjs').loadBundle('device')`,
   }))
   // `import()` would load Node's loader for ES modules.
   onLoad({ filter: /^/, namespace: 'required' }, ({ path }) => ({
@@ -242,6 +270,7 @@ async function bundle() {
   const results = await Promise.all([
     buildNode(build),
     buildCommands(build),
+    buildDevice(build),
     buildThumbnailWorker(build),
     buildWebAuthn(build),
   ])

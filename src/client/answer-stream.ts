@@ -71,6 +71,8 @@ export function brokenOff(cause?: unknown): DpsError {
 
 /** @param when ends the sentence, or is empty */
 export function connectionClosed(when = '', cause?: unknown): DpsError {
+  // The link of a device knows why.
+  if (cause instanceof DpsError) return cause
   const message = `the node closed the connection ${when}`.trimEnd()
   return new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE', cause })
 }

@@ -1,5 +1,6 @@
 /** The client side of a connection on which unary calls run at the same time. */
 import { connect, type Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import { DpsError, freeMemory } from '../base/index.js'
 import {
@@ -41,6 +42,8 @@ export interface CallLinkInit {
   token: string
   /** Undefined: without TLS. */
   tls?: ConnectionOptions | undefined
+  /** A new connection to use in place of one to `host`. */
+  socket?: Duplex | undefined
   /** See `ApiClientInit`. */
   onStale?: ((since: string) => void) | undefined
 }
@@ -54,7 +57,7 @@ const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 const ID_MAX = 0xffff_ffff
 
 export class CallLink {
-  readonly #socket: Socket
+  readonly #socket: Duplex & Partial<Pick<Socket, 'ref' | 'unref'>>
   readonly #writer: CallFrameWriter
   readonly #calls = new Map<number, PendingCall>()
   readonly #onStale: CallLinkInit['onStale']
@@ -64,7 +67,7 @@ export class CallLink {
   /** Why the server closed the connection, if it said so. */
   #reason: unknown
 
-  constructor({ host, port, token, tls, onStale }: CallLinkInit) {
+  constructor({ host, port, token, tls, onStale, socket }: CallLinkInit) {
     this.#onStale = onStale
     readBuffer ??= Buffer.allocUnsafeSlow(READ_BYTES)
     const reader = new CallFrameReader({
@@ -84,9 +87,10 @@ export class CallLink {
     const options = { host, port, noDelay: true, onread }
     // Most commands don't need TLS, and loading it makes their start slower.
     this.#socket =
-      tls === undefined
+      socket?.on('data', (piece: Buffer) => this.#read(reader, piece, piece.byteLength)) ??
+      (tls === undefined
         ? connect(options)
-        : process.getBuiltinModule('node:tls').connect({ ...tls, ...options })
+        : process.getBuiltinModule('node:tls').connect({ ...tls, ...options }))
     this.#writer = new CallFrameWriter(this.#socket, { onWritten: freeMemory })
     this.#socket.on('error', (error) => this.#end(error))
     this.#socket.on('close', () => this.#end(connectionClosed()))
@@ -95,7 +99,7 @@ export class CallLink {
     this.#writer.write(KIND.hello, 0, Buffer.from(token))
     if (onStale !== undefined) this.#writer.write(KIND.acceptStale, 0)
     // An idle connection must not keep the process alive.
-    this.#socket.unref()
+    this.#socket.unref?.()
   }
 
   /** Whether new calls can be sent. */
@@ -112,7 +116,7 @@ export class CallLink {
     const id = this.#takeId()
     call.link = this
     call.id = id
-    if (this.#calls.size === 0) this.#socket.ref()
+    if (this.#calls.size === 0) this.#socket.ref?.()
     this.#calls.set(id, call)
     this.#writer.write(KIND.call, id, callHead(call), call.message)
   }
@@ -140,7 +144,7 @@ export class CallLink {
     if (call === undefined) return undefined
     this.#calls.delete(id)
     if (this.#calls.size === 0) {
-      this.#socket.unref()
+      this.#socket.unref?.()
       // `end` first sends what is queued, such as the cancellation of this call.
       if (!this.#open) this.#socket.end()
     }

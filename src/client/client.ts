@@ -3,6 +3,7 @@
  * HTTP.
  */
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
+import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import type { Client, CallOptions as ConnectOptions } from '@connectrpc/connect'
 import {
@@ -19,6 +20,7 @@ import {
   BODY_BYTES_HEADER,
   type ClusterService,
   type ContentService,
+  type DeviceService,
   type DiskService,
   type DurabilityService,
   type EditService,
@@ -58,6 +60,8 @@ export interface ApiClientInit {
   token: string
   /** How to check the certificate of the node, if its URL begins with `https`. */
   tls?: ConnectionOptions | undefined
+  /** Opens a connection to the node in place of TCP. Errors of the socket that are `DpsError`s reach the caller. */
+  connect?: (() => Duplex) | undefined
   /** Sent with each call, so that the call can be found in the logs. */
   requestId?: string
   /**
@@ -135,6 +139,9 @@ export interface UploadChangeRequest {
   }
 }
 
+/** A node allows 128 connections for all devices of a person. */
+const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
+
 export class ApiClient {
   readonly url: string
   readonly node: Client<typeof NodeService>
@@ -143,6 +150,7 @@ export class ApiClient {
   readonly namespace: Client<typeof NamespaceService>
   readonly history: Client<typeof HistoryService>
   readonly access: Client<typeof AccessService>
+  readonly devices: Client<typeof DeviceService>
   readonly disks: Client<typeof DiskService>
   readonly durability: Client<typeof DurabilityService>
   readonly monitor: Client<typeof MonitorService>
@@ -154,9 +162,11 @@ export class ApiClient {
   readonly #unary: UnaryClient
   readonly #tls: ConnectionOptions | undefined
   readonly #onStale: ApiClientInit['onStale']
+  readonly #connect: ApiClientInit['connect']
   #agent: Agent | undefined
 
-  constructor({ url, token, requestId, tls = {}, onStale }: ApiClientInit) {
+  constructor({ url, token, requestId, tls = {}, onStale, connect }: ApiClientInit) {
+    this.#connect = connect
     this.#onStale = onStale
     this.url = url.replace(/\/$/, '')
     const { hostname, protocol } = new URL(this.url)
@@ -175,6 +185,7 @@ export class ApiClient {
       explain,
       tls: this.#tls,
       onStale,
+      connect,
       callByHttp: (method, message, options) => this.#callByHttp(method, message, options),
     })
     this.node = this.#clientOf('NodeService')
@@ -183,6 +194,7 @@ export class ApiClient {
     this.namespace = this.#clientOf('NamespaceService')
     this.history = this.#clientOf('HistoryService')
     this.access = this.#clientOf('AccessService')
+    this.devices = this.#clientOf('DeviceService')
     this.disks = this.#clientOf('DiskService')
     this.durability = this.#clientOf('DurabilityService')
     this.monitor = this.#clientOf('MonitorService')
@@ -408,8 +420,12 @@ export class ApiClient {
   async #request(options: RequestOptions): Promise<ClientRequest> {
     // Loaded at the first request, because most commands make none.
     const { Agent, request } = await (this.#tls ? import('node:https') : import('node:http'))
+    const connect = this.#connect
     // Further calls wait, because a node closes connections when there are too many.
-    this.#agent ??= new Agent({ keepAlive: true, maxSockets: 128 })
+    this.#agent ??=
+      connect === undefined
+        ? new Agent({ keepAlive: true, maxSockets: 128 })
+        : Object.assign(new Agent(CARRIED_SOCKETS), { createConnection: () => connect() })
     const { hostname, port } = new URL(this.url)
     return request({
       ...this.#tls,
@@ -426,7 +442,11 @@ export class ApiClient {
     try {
       const message = await this.#request(options)
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
-        message.once('response', resolve)
+        message.once('response', (response) => {
+          // Node.js would end the response only with "aborted".
+          message.once('error', (error) => error instanceof DpsError && response.destroy(error))
+          resolve(response)
+        })
         // Stays registered: a later error without a listener would end the process.
         message.on('error', reject)
         message.end(body)

@@ -3,6 +3,7 @@
  * them (docs/decisions/0027). The first call opens the connection; a later call reopens it when
  * it was closed. A reverse proxy refuses such a connection, and then all calls use HTTP.
  */
+import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import type { CallOptions as ConnectOptions } from '@connectrpc/connect'
 import { DpsError } from '../base/index.js'
@@ -15,6 +16,8 @@ export interface UnaryClientInit {
   tls?: ConnectionOptions | undefined
   /** See `ApiClientInit`. */
   onStale?: ((since: string) => void) | undefined
+  /** See `ApiClientInit`. */
+  connect?: (() => Duplex) | undefined
   /** Request id for calls that have none of their own. */
   requestId?: string | undefined
   /** Converts a failure into the error that the call rejects with. */
@@ -120,8 +123,9 @@ export class UnaryClient {
 
   #openLink(): CallLink {
     if (this.#link === undefined || !this.#link.open) {
-      const { token, tls, onStale } = this.#init
-      this.#link = new CallLink({ host: this.#host, port: this.#port, token, tls, onStale })
+      const { token, tls, onStale, connect } = this.#init
+      const address = { host: this.#host, port: this.#port }
+      this.#link = new CallLink({ ...address, token, tls, onStale, socket: connect?.() })
     }
     return this.#link
   }

@@ -14,6 +14,7 @@ export {
   readCall,
 } from './call-frames.js'
 export * from './codec.js'
+export * from './device-codec.js'
 export { decodeParts, encodeParts, type UploadPart } from './file-parts.js'
 export {
   ACCEPT_ERROR_HEADER,

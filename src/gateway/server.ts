@@ -7,6 +7,7 @@ import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
+import type { Duplex } from 'node:stream'
 import { type CommandForm, DpsError, type Part, systemClock, systemTimers } from '../base/index.js'
 import type { Buckets, PathLocks } from '../drive/index.js'
 import type { Log, Metrics, SpanRecorder, UserDelays } from '../observability/index.js'
@@ -387,6 +388,11 @@ export class ApiServer implements Part {
   /** Returns an address that opens the web app, logged in. It works once and must not be logged. */
   createLogin(): string {
     return loginUrl(this.#publicUrl ?? this.url, this.#sessions.createLogin().code)
+  }
+
+  /** Serves the connection of a device. See {@link ApiListener.accept}. */
+  accept(socket: Duplex, from: string): void {
+    this.#listener.accept(socket, from)
   }
 
   /** Serves a connection of our own client until one side closes it. */

@@ -2,8 +2,10 @@
  * The services behind the API. Only the node's own part is defined here, because the module that
  * implements it is above the gateway.
  */
+
 import type { CID } from 'multiformats/cid'
 import type { WorkerStatus } from '../base/index.js'
+import type { KnownNode } from '../contract/index.js'
 import type {
   Namespace,
   OpenFiles,
@@ -33,6 +35,7 @@ import type {
   AccessDirectory,
   AuthorityStore,
   Cluster,
+  DeviceContacts,
   History,
   PastSpace,
   S3Keys,
@@ -141,6 +144,14 @@ export type PeopleControl = Pick<
   | 'onChange'
   | 'hasEnded'
 >
+
+export interface DeviceControl {
+  clusterId(): string
+  /** The members as devices should know them, this node first. */
+  nodes(): KnownNode[]
+  contacts: DeviceContacts['list']
+  reported: DeviceContacts['reported']
+}
 
 export type ClusterControl = Pick<
   Cluster,

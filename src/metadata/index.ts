@@ -33,6 +33,7 @@ export {
 export {
   AutomaticJoin,
   Cluster,
+  DeviceContacts,
   Drills,
   isNearlyFull,
   MembershipWorker,
@@ -195,12 +196,16 @@ export {
 } from './machine/index.js'
 export {
   ClusterMembers,
+  decodeDeviceCode,
+  encodeDeviceCode,
   kindOf,
+  type LastContact,
   listNodes,
   type MachineReport,
   type NodeKind,
   type NodeRecord,
   type NodeReport,
+  type PairStatus,
   REPORTED_DISKS_MAX,
   REPORTED_LINKS_MAX,
   REPORTED_PATH_CHARS_MAX,
@@ -208,6 +213,7 @@ export {
   readCluster,
   readNode,
   type SpaceUse,
+  TOKEN_ADDRS_MAX,
 } from './members/index.js'
 export {
   type Attributes,
@@ -352,6 +358,7 @@ export {
 export {
   type AccessToken,
   type CertificateAuthority,
+  checkDeviceName,
   checkLinkRoom,
   commonPaths,
   LOGINS_MAX,
@@ -365,7 +372,9 @@ export {
   SHARE_KINDS,
   type ShareKind,
   scopeOfCaller,
+  secretHashOf,
   TOKENS_REMOVED_MAX,
+  tokenFrom,
   type User,
   type UserRole,
 } from './users/index.js'

@@ -74,6 +74,8 @@ export class Host implements Part, StreamOpener {
   readonly #background: BackgroundWork
   readonly #stopping = new AbortController()
   readonly #members: HostMembers
+  /** How often each peer has been admitted as a device. */
+  readonly #devices = new Map<string, number>()
   #node: DpsLibp2p | undefined
   #store: HostStore | undefined
   #reachability: Reachability | undefined
@@ -113,6 +115,7 @@ export class Host implements Part, StreamOpener {
     this.#streams = new PeerStreams({
       connections: () => this.#node?.getConnections() ?? [],
       isMember: (peerId) => this.#members.isMember(peerId),
+      isDevice: (peerId) => this.#devices.has(peerId),
       libp2p: () => this.libp2p,
       timeoutMs: this.#dialTimeoutMs,
       log: this.#log,
@@ -367,6 +370,17 @@ export class Host implements Part, StreamOpener {
   async unhandle(protocol: string): Promise<void> {
     this.#handlers.delete(protocol)
     if (!this.#stopping.signal.aborted) await this.#node?.unhandle(protocol)
+  }
+
+  /** Lets a peer that has shown the token of a device use this node as a relay. @returns ends that */
+  admitDevice(peerId: string): () => void {
+    const count = (by: number) => {
+      const now = (this.#devices.get(peerId) ?? 0) + by
+      if (now > 0) this.#devices.set(peerId, now)
+      else this.#devices.delete(peerId)
+    }
+    count(1)
+    return () => count(-1)
   }
 
   /** Closes every connection to a peer that keeps breaking a protocol. */

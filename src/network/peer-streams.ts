@@ -13,6 +13,7 @@ import { MemberRelay } from './relay/relay.js'
 export interface PeerStreamsInit {
   connections(): Connection[]
   isMember(peerId: string): boolean
+  isDevice(peerId: string): boolean
   libp2p(): DpsLibp2p
   /** Time to connect to a peer and open the stream. */
   timeoutMs: number
@@ -26,13 +27,14 @@ export class PeerStreams {
   readonly #relay: MemberRelay
   readonly #timeoutMs: number
 
-  constructor({ connections, isMember, libp2p, timeoutMs, log }: PeerStreamsInit) {
+  constructor({ connections, isMember, isDevice, libp2p, timeoutMs, log }: PeerStreamsInit) {
     this.#timeoutMs = timeoutMs
     // Compares the text form, because creating a PeerId needs a parse.
     this.connectionsOf = (peerId) =>
       connections().filter(({ remotePeer }) => remotePeer.toString() === peerId)
     this.#relay = new MemberRelay({
       isMember,
+      isDevice,
       connections,
       isReserved: (connection) => this.reserved.has(connection),
       upgrader: () => libp2p().services.connector.upgrader,

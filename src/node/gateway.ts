@@ -3,9 +3,16 @@ import { randomBytes } from 'node:crypto'
 import { rename, rm, writeFile } from 'node:fs/promises'
 import { type Clock, type Part, systemTimers } from '../base/index.js'
 import { ConfiguredBuckets } from '../drive/index.js'
-import { BrowserSessions, type CallOptions, LoginRevoker, loadApiServer } from '../gateway/index.js'
+import {
+  BrowserSessions,
+  type CallOptions,
+  ClusterFacts,
+  DeviceGate,
+  LoginRevoker,
+  loadApiServer,
+} from '../gateway/index.js'
 import type { ImaginedFailure } from '../healing/index.js'
-import { namespaceTotals } from '../metadata/index.js'
+import { namespaceTotals, type PairStatus } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { Control } from './control.js'
 import type { DataPlane } from './data.js'
@@ -71,6 +78,9 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     nodeName: () => nodeNameOf(settings),
   })
   const logins = new LoginRevoker({ people, sessions, table, log })
+  const { members, deviceContacts: contacts } = metadataParts
+  const self = { peerId, name: () => nodeNameOf(settings), addrs: () => host?.addrs() ?? [] }
+  const facts = new ClusterFacts({ cluster, members, self })
   const services = {
     clock,
     audit,
@@ -84,6 +94,12 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     node: control,
     cluster,
     people,
+    devices: {
+      clusterId: () => facts.clusterId,
+      nodes: () => facts.nodes(),
+      contacts: (ids: string[], call?: CallOptions) => contacts.list(ids, call),
+      reported: (id: string, pairs: PairStatus[]) => contacts.reported(id, pairs),
+    },
     history,
     archive,
     buckets,
@@ -199,6 +215,10 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     settings.offline ? [] : settings.s3.buckets,
   )
   const parts: Part[] = [...(spans ? [spans] : []), configuredBuckets, sessions, logins, audit, api]
+  if (host !== undefined) {
+    const serve = api.accept.bind(api)
+    parts.push(new DeviceGate({ host, people, facts, contacts, serve, clock, log }))
+  }
   if (!settings.offline) {
     parts.push(apiFile(dir.paths.api, () => ({ url: api.url, token, instanceId })))
   }

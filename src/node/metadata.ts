@@ -12,6 +12,7 @@ import {
   ClusterServer,
   Cosigner,
   type CurrentReplica,
+  DeviceContacts,
   Drills,
   History,
   MemberKeys,
@@ -186,6 +187,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     table: tableOf(environment, 'cosigner'),
   })
   const people = new AccessDirectory({ metadata, current })
+  const deviceContacts = new DeviceContacts({ members, network, clock })
   const authorities = new AuthorityStore({ metadata, memberKeys })
   const reportedLost = () => members.records.flatMap((each) => reports.of(each.peerId)?.lost ?? [])
   const history = new History({ metadata, current, clock, peerId, memberKeys, reportedLost })
@@ -211,6 +213,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
           ...cluster.server.handlers(),
           [CLUSTER_METHOD.report]: (call) => reports.receive(call),
           [CLUSTER_METHOD.drill]: (call) => drills.receive(call),
+          [CLUSTER_METHOD.devices]: (call) => deviceContacts.receive(call),
           [CLUSTER_METHOD.pages]: (call) => pageCalls.receive(call),
           [CLUSTER_METHOD.historyKey]: (call) => memberKeys.receive(call),
         },
@@ -233,6 +236,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     people,
     history,
     cosigner,
+    deviceContacts,
     memberKeys,
     members,
     quorumContact,

@@ -112,16 +112,28 @@ describe('usage errors', () => {
       "unknown command 'join'",
       'did you mean: dps-node cluster join t --witness',
     ],
-    ['jion', "unknown command 'jion'", 'did you mean: dps-node cluster join TOKEN'],
+    [
+      'jion',
+      "unknown command 'jion'",
+      'did you mean: dps-node cluster join TOKEN or dps-node device join CODE',
+    ],
     ['drain nas', "unknown command 'drain'", 'did you mean: dps-node node drain nas'],
     ['upload a', "unknown command 'upload'", 'did you mean: dps-node put a'],
-    ['node invite', "unknown command 'node invite'", 'did you mean: dps-node cluster invite'],
+    [
+      'node invite',
+      "unknown command 'node invite'",
+      'did you mean: dps-node cluster invite or dps-node device invite',
+    ],
     [
       'node rm a --force',
       "unknown command 'node rm'",
       'did you mean: dps-node node remove a --force',
     ],
-    ['help join', "unknown command 'join'", 'did you mean: dps-node help cluster join'],
+    [
+      'help join',
+      "unknown command 'join'",
+      'did you mean: dps-node help cluster join or dps-node help device join',
+    ],
     ['start now', 'start takes no arguments', 'see: dps-node start --help'],
     ['--frob', "unknown option '--frob'", 'see: dps-node --help'],
     ['publish --only-hsh x', "unknown option '--only-hsh'", 'did you mean --only-hash?'],
@@ -200,7 +212,7 @@ describe('usage errors', () => {
     const dataDir = await tempDir()
     const words = argv.split(' ')
     const command = /: dps-node (?!.*help)/.test(hint)
-    const said = command ? `${hint} --data-dir ${dataDir}` : hint
+    const said = command ? hint.replace(/ or dps-node|$/g, ` --data-dir ${dataDir}$&`) : hint
     const plain = await cli([...words, '--data-dir', dataDir])
     expect(plain).toMatchObject({
       code: 2,

@@ -18,6 +18,7 @@ import {
   type ContentVerifier,
   type CopiesCheckControl,
   type CopiesControl,
+  type DeviceControl,
   type DiskControl,
   type DrainControl,
   type FileEditing,
@@ -70,6 +71,7 @@ export interface Fakes {
   buckets?: Partial<Buckets>
   s3Keys?: Partial<S3KeyControl>
   people?: Partial<PeopleControl>
+  devices?: Partial<DeviceControl>
   audit?: AuditLog
   ipfs?: Partial<IpfsControl>
   log?: Log
@@ -137,6 +139,7 @@ export async function startApi(
       quotas: scripted(fakes.quotas),
       scrubber: scripted(fakes.scrubber),
       disks: scripted(fakes.disks),
+      devices: scripted(fakes.devices),
       copiesCheck: scripted(fakes.copiesCheck),
       monitor: scripted(fakes.monitor),
       buckets: scripted(fakes.buckets) as Buckets,

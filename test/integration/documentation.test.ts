@@ -26,6 +26,7 @@ const ONE_NODE_PAGES = [
   'docs/commands.md',
   'docs/settings.md',
   'docs/webdav.md',
+  'docs/devices.md',
   'docs/recovery.md',
   'deploy/README.md',
 ]

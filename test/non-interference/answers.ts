@@ -24,6 +24,7 @@ const IN_TEXTS = [
 /** For decoded messages and JSON. Also remembers the ids and versions that the user is told. */
 export function comparable(draw: Draw, value: unknown, field = '', parent = ''): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
+  if (typeof value === 'string' && value.startsWith('dpsdevice1')) return '*'
   if (IDS.test(field) || FREE_SPACE.test(`${parent}.${field}`)) return '*'
   if (Array.isArray(value)) {
     // Tokens are listed in the order of their random ids.

@@ -31,6 +31,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   recovery: 10,
   drive: 10,
   gateway: 11,
+  device: 12,
   mount: 12,
   node: 12,
   config: 13,

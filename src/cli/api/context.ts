@@ -9,12 +9,13 @@ import {
 } from '../../base/index.js'
 import { ApiClient, type ApiClientInit, trustedBy, trustedWithKey } from '../../client/index.js'
 import type { Settings, Source } from '../../config/index.js'
+import type { DeviceLink } from '../../device/index.js'
 import { tilde, usageError } from '../output/errors.js'
 import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../output/format.js'
 import { completeHint, type HintContext } from '../output/hints.js'
 import type { Io, Output } from '../output/io.js'
 import { ProgressBar } from '../output/progress.js'
-import { awaitNode, hasDataDir, processUsing, type RunningNode } from './node-process.js'
+import { awaitNode, hasDataDir, isDevice, processUsing, type RunningNode } from './node-process.js'
 
 export type Operand = string | string[] | undefined
 export type Options = Readonly<Record<string, unknown>>
@@ -97,9 +98,14 @@ export class CommandContext {
     })
   }
 
-  /** Whether the node was named by its address, and may run on another machine. */
+  /** Whether the node may run on another machine, and the command has only the rights of a token. */
   get isRemote(): boolean {
-    return this.remote !== undefined
+    return this.remote !== undefined || this.isDevice
+  }
+
+  /** Whether the command uses the cluster as a device. */
+  get isDevice(): boolean {
+    return this.remote === undefined && isDevice(this.settings.dataDir)
   }
 
   /** How the user has to type a command for the same node. */
@@ -179,14 +185,32 @@ export class CommandContext {
     return this.colors.out ? `\x1b[1m${text}\x1b[0m` : text
   }
 
-  /** For commands that use the data directory and its node. @throws a usage error if another node was named */
+  /** For commands that use the data directory and its node. @throws a usage error if another node was named, or on a device */
   requireOwnNode(command: string, advice = 'run it there, without --node and DPS_NODE'): void {
+    this.refuseDevice(command)
     if (this.remote === undefined) return
     const what = `${command} works only on the machine of the node, not through ${this.remote.url}`
     throw usageError(what, advice)
   }
 
-  /** Finds the node that runs on this data directory. Waits for a node that is starting. */
+  /** @throws a usage error on a device */
+  refuseDevice(command: string): void {
+    if (!this.isDevice) return
+    throw usageError(
+      `${command} needs a node, and this computer is a device`,
+      'run it on a node; to have a node here, first run: dps-node device leave',
+    )
+  }
+
+  /** Opens the link of this device to its cluster, until the command ends. */
+  async deviceLink(): Promise<DeviceLink> {
+    const { DeviceLink } = await import('../../device/index.js')
+    const link = DeviceLink.open(this.settings.dataDir, { addrs: this.settings.network.bootstrap })
+    this.#closers.push(() => link.close())
+    return link
+  }
+
+  /** Finds the node or device that runs on this data directory. Waits for a node that is starting. */
   findNode(): Promise<RunningNode | undefined> {
     const { dataDir } = this.settings
     return awaitNode(dataDir, {
@@ -202,6 +226,7 @@ export class CommandContext {
   async running(): Promise<Connection> {
     if (this.#connection !== undefined) return this.#connection
     if (this.remote !== undefined) return await this.#connectTo(this.remote)
+    if (this.isDevice) return await this.#connectAsDevice()
     const found = await this.findNode()
     if (found === undefined) throw noNodeError(this.settings.dataDir)
     return await this.#connect(found, false)
@@ -215,6 +240,7 @@ export class CommandContext {
   async node({ repair = false, reportsDamage = false } = {}): Promise<Connection> {
     if (this.#connection !== undefined) return this.#connection
     if (this.remote !== undefined) return await this.#connectTo(this.remote)
+    if (this.isDevice) return await this.#connectAsDevice()
     const { dataDir } = this.settings
     const found = await this.findNode()
     if (found !== undefined) return await this.#connect(found, false)
@@ -261,13 +287,23 @@ export class CommandContext {
         `warning: DPS_TOKEN is ignored, and this command has the owner's rights${advice}`,
       )
     }
-    const onStale = this.#acceptsStale
-      ? (since: string) => this.#sayStale(since, offline)
-      : undefined
-    const client = new ApiClient({ url, token, tls, onStale })
+    return this.#use(new ApiClient({ url, token, tls, onStale: this.#onStale(offline) }), offline)
+  }
+
+  /** Each command has its own connection, so it works the same with and without a running device. */
+  async #connectAsDevice(): Promise<Connection> {
+    const link = await this.deviceLink()
+    return this.#use(link.client({ onStale: this.#onStale(false) }), false)
+  }
+
+  #use(client: ApiClient, offline: boolean): Connection {
     this.#closers.push(async () => client.close())
-    this.#connection = { client, offline, url }
+    this.#connection = { client, offline, url: client.url }
     return this.#connection
+  }
+
+  #onStale(offline: boolean): ApiClientInit['onStale'] {
+    return this.#acceptsStale ? (since) => this.#sayStale(since, offline) : undefined
   }
 
   #sayStale(since: string, offline: boolean): void {

@@ -10,6 +10,8 @@ export interface RunningNode {
   token: string
   pid: number
   instanceId: string
+  /** True if it is no node, but a running device. Then `url` answers only what `device/control.ts` asks. */
+  isDevice?: true
 }
 
 // Loopback answers in microseconds, but a machine that swaps may take longer.
@@ -78,10 +80,11 @@ export function readApiFile(dataDir: string): RunningNode | undefined {
   try {
     const parsed: unknown = JSON.parse(readFileSync(join(dataDir, 'api.json'), 'utf8'))
     if (typeof parsed !== 'object' || parsed === null) return undefined
-    const { url, token, pid, instanceId } = parsed as Record<string, unknown>
+    const { url, token, pid, instanceId, isDevice } = parsed as Record<string, unknown>
     if (typeof url !== 'string' || typeof token !== 'string') return undefined
     if (typeof pid !== 'number' || !Number.isInteger(pid) || pid <= 0) return undefined
-    return { url, token, pid, instanceId: String(instanceId ?? '') }
+    const kind = isDevice === true && ({ isDevice } as const)
+    return { url, token, pid, instanceId: String(instanceId ?? ''), ...kind }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     // The node belongs to another user. The answer "no node is running" would be wrong.
@@ -122,4 +125,19 @@ function answers(url: string): Promise<boolean> {
 
 export function hasDataDir(dataDir: string): boolean {
   return existsSync(join(dataDir, 'version.json'))
+}
+
+/** Whether the data directory is that of a device, which runs no node. */
+export function isDevice(dataDir: string): boolean {
+  return existsSync(join(dataDir, 'device.json'))
+}
+
+/** Returns the name of the device. Undefined if the data directory is that of a node, or its file is damaged. */
+export function deviceNameOf(dataDir: string): string | undefined {
+  try {
+    const { name } = JSON.parse(readFileSync(join(dataDir, 'device.json'), 'utf8'))
+    return typeof name === 'string' ? name : undefined
+  } catch {
+    return undefined
+  }
 }

@@ -140,6 +140,7 @@ export const invitationRemove: CliCommand = async (context, [id]) => {
 }
 
 export const clusterJoin: CliCommand = async (context, [argument], options) => {
+  context.refuseDevice('cluster join')
   const { client } = await context.running()
   const importUnder = (options.importUnder as string | undefined) ?? ''
   const token = argument === '-' ? await firstLine(context.io.stdin) : String(argument)

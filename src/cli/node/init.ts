@@ -9,6 +9,7 @@ import { tilde } from '../output/errors.js'
 export const init: CliCommand = async (context) => {
   const { settings } = context
   const { dataDir } = settings
+  context.refuseDevice('init')
   if ((await findRunningNode(dataDir)) !== undefined) {
     throw new DpsError('FAILED_PRECONDITION', `a node is running on ${tilde(dataDir)}`, {
       exitCode: 11,

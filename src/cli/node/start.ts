@@ -2,7 +2,8 @@
 import { commandIn, DpsError, isInstalled, raceSignal } from '../../base/index.js'
 import { packageVersion, type Settings } from '../../config/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { findRunningNode } from '../api/node-process.js'
+import { findRunningNode, isDevice } from '../api/node-process.js'
+import { startDevice } from '../device/start.js'
 import { needsFolder } from '../output/called-as.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
@@ -12,14 +13,16 @@ export const start: CliCommand = async (context) => {
   const { settings, signal } = context
   // The output may go to a file on a full disk, and the node is needed to make room there.
   context.out.isEssential = false
-  checkMode(settings)
+  const asDevice = isDevice(settings.dataDir)
+  if (!asDevice) checkMode(settings)
   if ((await findRunningNode(settings.dataDir)) !== undefined) {
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `a node is running on ${tilde(settings.dataDir)} already`,
+      `a ${asDevice ? 'device' : 'node'} is running on ${tilde(settings.dataDir)} already`,
       { exitCode: 11, hint: 'stop it with: dps-node stop, or choose another with: --data-dir DIR' },
     )
   }
+  if (asDevice) return await startDevice(context, logOf(context))
   await ensureDataDir(settings)
   const { createNode } = await import('../../node/index.js')
   const node = await createNode({

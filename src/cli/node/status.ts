@@ -2,10 +2,13 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { DpsError, delay } from '../../base/index.js'
+import { ApiClient } from '../../client/index.js'
 import type { StatusResponse, StatusResponse_Past } from '../../contract/index.js'
 import { type CliCommand, type CommandContext, noNodeError } from '../api/context.js'
 import { isAlive, readApiFile } from '../api/node-process.js'
 import { pastLine } from '../content/du.js'
+import { askDevice } from '../device/control.js'
+import { deviceStatus } from '../device/status.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
@@ -15,6 +18,7 @@ const STOP_POLL_MS = 25
 const STOP_WAIT_MS = 120_000
 
 export const id: CliCommand = async (context) => {
+  context.refuseDevice('id')
   const { client } = await context.node()
   const { signal } = context
   const { peerId, name, addrs, version, protocols, instanceId, nodeVersion } = await client.node.id(
@@ -34,6 +38,7 @@ export const id: CliCommand = async (context) => {
 
 /** The exit code is 3 if files can't be read. */
 export const status: CliCommand = async (context) => {
+  if (context.isDevice) return await deviceStatus(context)
   const { client } = await context.node()
   const answer = await client.node.status({}, { signal: context.signal })
   if (context.json) context.value(statusJson(answer))
@@ -193,22 +198,27 @@ function clusterLine({ peerId, online, cluster }: StatusResponse): string {
 }
 
 export const stop: CliCommand = async (context) => {
-  context.requireOwnNode('stop')
-  const { dataDir } = context.settings
-  if ((await context.findNode()) === undefined) throw noNodeError(dataDir)
-  await stopNode(context)
+  if (!context.isDevice) context.requireOwnNode('stop')
+  if (!(await stopNode(context))) {
+    if (!context.isDevice) throw noNodeError(context.settings.dataDir)
+    throw new DpsError('UNAVAILABLE', 'the device is not running', { reason: 'NODE_NOT_RUNNING' })
+  }
   if (context.json) context.value({ event: 'stopped' })
   else context.line('stopped')
 }
 
-/** Stops the node on the data directory and waits until it has ended. Does nothing if none is running. */
-export async function stopNode(context: CommandContext): Promise<void> {
+/** Stops the node or device on the data directory and waits until it has ended. Returns false if none is running. */
+export async function stopNode(context: CommandContext): Promise<boolean> {
   const { dataDir } = context.settings
   const { signal } = context
   const found = await context.findNode()
-  if (found === undefined) return
-  const { client } = await context.running()
-  await client.node.stop({}, { signal })
+  if (found === undefined) return false
+  if (found.isDevice) await askDevice(found, 'POST /stop', { signal })
+  else {
+    // Not the connection of the context, which leads to another machine if this one has become a device.
+    const client = new ApiClient(found)
+    await client.node.stop({}, { signal }).finally(() => client.close())
+  }
   const deadline = performance.now() + STOP_WAIT_MS
   while (!isDown(dataDir, found)) {
     if (performance.now() > deadline) {
@@ -218,6 +228,7 @@ export async function stopNode(context: CommandContext): Promise<void> {
     }
     await delay(STOP_POLL_MS, { signal })
   }
+  return true
 }
 
 /** Whether the process of the node has ended, or no longer uses the data directory. */

@@ -11,6 +11,7 @@ import type { CliCommand, CommandContext } from '../api/context.js'
 const OPEN_MS = 20_000
 
 export const web: CliCommand = async (context, _args, options) => {
+  context.refuseDevice('web')
   const { client } = await context.running()
   const call = childController(context.signal)
   try {

@@ -6,7 +6,7 @@ import type { Build } from './build.js'
 const ROLES = ['reader', 'writer', 'admin']
 
 /** Collects the values of an option that may be repeated. */
-const repeated = (value: string, previous: string[] = []) => [...previous, value]
+export const repeated = (value: string, previous: string[] = []) => [...previous, value]
 
 export function addAccessCommands({ program, act, leaf, group }: Build): void {
   program.commandsGroup('People:')

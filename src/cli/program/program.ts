@@ -9,6 +9,7 @@ import { addAccessCommands } from './access.js'
 import type { Build, HandlerSpec } from './build.js'
 import { addClusterCommands } from './cluster.js'
 import { addContentCommands } from './content.js'
+import { addDeviceCommands } from './devices.js'
 import { addDurabilityCommands } from './durability.js'
 import { firstHelp } from './first-help.js'
 import { addHistoryCommands } from './history.js'
@@ -120,6 +121,7 @@ export function buildProgram(init: ProgramInit): Command {
     addNamespaceCommands(build)
     addVersionCommands(build)
     addClusterCommands(build)
+    addDeviceCommands(build)
     addDurabilityCommands(build)
     addHistoryCommands(build)
     addProgramCommands(build)

@@ -31,6 +31,7 @@ export const READING_COMMANDS: ReadonlySet<string> = new Set([
   'quota ls',
   'user ls',
   'token ls',
+  'device ls',
   'share ls',
   's3 key ls',
 ])

@@ -31,7 +31,11 @@ export function unknownCommand(
   [word = '', ...rest]: readonly string[],
   { isHelp = false } = {},
 ): DpsError {
-  const lines = meantBy(program, known, word).map((command) => {
+  const all = meantBy(program, known, word)
+  const flags = rest.filter((each) => each.startsWith('--')).map((flag) => flag.split('=')[0])
+  // If the options are those of some of these commands, the others were not meant.
+  const fitting = all.filter(({ options }) => options.some(({ long }) => flags.includes(long)))
+  const lines = (fitting.length > 0 ? fitting : all).map((command) => {
     const path = pathOf(command)
     if (isHelp) return ['help', ...path]
     return [...path, ...rest.map(shellWord), ...(rest.length === 0 ? placeholders(command) : [])]
@@ -68,7 +72,7 @@ function meantBy(program: Command, known: readonly string[], given: string): Com
   const choices =
     known.length === 0
       ? [[...renamed, ...anywhere], near(here), near(all)]
-      : [renamed, near(here), anywhere.length === 1 ? anywhere : []]
+      : [renamed, near(here), anywhere.length <= 2 ? anywhere : []]
   return choices.find((commands) => commands.length > 0) ?? []
 }
 

@@ -2,13 +2,15 @@
  * The principals of users and tokens. When the rights of one change, its principal is replaced, and calls that run
  * with the old one are ended.
  */
-import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
+import { randomBytes, timingSafeEqual } from 'node:crypto'
 import { type Clock, DpsError } from '../../base/index.js'
 import {
   type AccessDirectory,
   type AccessToken,
   commonPaths,
   loginVersion,
+  secretHashOf,
+  tokenFrom,
   type User,
   type UserRole,
 } from '../../metadata/index.js'
@@ -69,9 +71,11 @@ export class Principals {
 
   /** @param text a token as {@link newToken} creates it */
   ofToken(text: string): Principal | undefined {
-    const token = this.#withSecret(text)
-    const principal = token?.share === undefined ? token && this.#ofRecord(token) : undefined
-    return principal && this.#remember(`token ${token!.id}`, principal)
+    const token = tokenWithSecret(this.#components.records, text)
+    if (token === undefined || token.share !== undefined || token.device === 'invited')
+      return undefined
+    const principal = this.#ofRecord(token)
+    return principal && this.#remember(`token ${token.id}`, principal)
   }
 
   /**
@@ -82,19 +86,11 @@ export class Principals {
    * learns that it needs one
    */
   ofLink(text: string, isOpen: (link: AccessToken) => boolean): Principal | undefined {
-    const link = this.#withSecret(text)
+    const link = tokenWithSecret(this.#components.records, text)
     const principal = link?.share === undefined ? undefined : this.#ofRecord(link)
     if (principal === undefined) return undefined
     if (isOpen(link!)) return this.#remember(`token ${link!.id}`, principal)
     return this.#remember(`locked ${link!.id}`, locked(principal))
-  }
-
-  #withSecret(text: string): AccessToken | undefined {
-    const [, id, secret] = TOKEN.exec(text) ?? []
-    if (id === undefined || secret === undefined) return undefined
-    const token = this.#components.records.token(id)
-    const isRight = token !== undefined && timingSafeEqual(token.secretHash, sha256(secret))
-    return isRight ? token : undefined
   }
 
   /** The listener gets principals whose rights have ended or changed. */
@@ -187,6 +183,18 @@ export class Principals {
   }
 }
 
+/** The record that a secret belongs to. It may have expired, or be a link or an invitation. */
+export function tokenWithSecret(
+  records: Pick<AccessRecords, 'token'>,
+  text: string,
+): AccessToken | undefined {
+  const [, id, secret] = TOKEN.exec(text) ?? []
+  if (id === undefined || secret === undefined) return undefined
+  const token = records.token(id)
+  const isRight = token !== undefined && timingSafeEqual(token.secretHash, secretHashOf(secret))
+  return isRight ? token : undefined
+}
+
 /** A guest who has not entered the password of the link. */
 function locked(principal: Principal): Principal {
   return { ...principal, paths: [], verbs: new Set<Verb>(['probe', 'guest']) }
@@ -237,6 +245,7 @@ function narrowed(
 
 export interface NewToken {
   id: string
+  secret: Uint8Array
   secretHash: Uint8Array
   /** What clients send. It is not stored anywhere. */
   text: string
@@ -244,12 +253,8 @@ export interface NewToken {
 
 export function newToken(): NewToken {
   const id = randomBytes(ID_BYTES).toString('hex')
-  const secret = randomBytes(32).toString('base64url')
-  return { id, secretHash: sha256(secret), text: `dps_${id}_${secret}` }
-}
-
-function sha256(secret: string): Buffer {
-  return createHash('sha256').update(secret).digest()
+  const secret = randomBytes(32)
+  return { id, secret, ...tokenFrom(id, secret) }
 }
 
 /** @throws PERMISSION_DENIED unless the principal has all these rights itself */

@@ -97,7 +97,8 @@ export function accessService(
         isBroken:
           token.share !== undefined && people.hasEnded({ kind: 'token', id: token.id, version: 0 }),
       })
-      return { tokens: (await ownTokens(people, call)).map(listed) }
+      const tokens = await ownTokens(people, call)
+      return { tokens: tokens.filter(({ device }) => device === undefined).map(listed) }
     },
     async createToken(request, call) {
       const { label, paths, ttlMs, share: kind } = request
@@ -213,7 +214,7 @@ export function accessService(
 const TOKENS_OF_USER_MAX = 1000
 
 /** @throws RESOURCE_EXHAUSTED if the user has too many tokens. The owner of the node has no limit */
-async function checkCount(
+export async function checkCount(
   { user = '', token }: Principal,
   people: Pick<PeopleControl, 'tokens'>,
   options: ServiceOptions,
@@ -227,7 +228,7 @@ async function checkCount(
 }
 
 /** A token can't create one that is valid for longer. 0: for ever. */
-function lifetimeFor({ expiresAtMs }: Principal, wantedMs: number, clock: Clock): number {
+export function lifetimeFor({ expiresAtMs }: Principal, wantedMs: number, clock: Clock): number {
   if (expiresAtMs === undefined) return wantedMs
   const leftMs = Math.max(1, expiresAtMs - clock.now())
   return wantedMs === 0 ? leftMs : Math.min(wantedMs, leftMs)

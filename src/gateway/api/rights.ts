@@ -8,6 +8,7 @@ import type {
   BytesService,
   ClusterService,
   ContentService,
+  DeviceService,
   DiskService,
   DurabilityService,
   EditService,
@@ -139,6 +140,13 @@ export const ACCESS_RIGHTS: ServiceRights<typeof AccessService> = {
   setLink: { verb: 'self', ...nothing },
   removeToken: { verb: 'self', ...nothing },
   listAudit: 'manage',
+}
+
+export const DEVICE_RIGHTS: ServiceRights<typeof DeviceService> = {
+  inviteDevice: { verb: 'self', ...nothing },
+  listDevices: { verb: 'read', ...nothing },
+  // Also for read-only devices. It changes nothing but what the lists say about the caller.
+  reportDevice: { verb: 'read', ...nothing },
 }
 
 const everything = { paths: () => ['/'] }

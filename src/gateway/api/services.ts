@@ -5,6 +5,7 @@ import {
   BytesService,
   ClusterService,
   ContentService,
+  DeviceService,
   DiskService,
   DurabilityService,
   EditService,
@@ -29,6 +30,7 @@ import type {
   ClusterMonitor,
   CopiesCheckControl,
   CopiesControl,
+  DeviceControl,
   DiskControl,
   DrainControl,
   FileEditing,
@@ -48,6 +50,7 @@ import { accessService, type NodeAddresses } from './access-service.js'
 import { bytesService } from './bytes-service.js'
 import { clusterService } from './cluster-service.js'
 import { type ContentServiceComponents, contentService } from './content-service.js'
+import { deviceService } from './device-service.js'
 import { diskService } from './disk-service.js'
 import { durabilityService } from './durability-service.js'
 import { editService } from './edit-service.js'
@@ -64,6 +67,7 @@ import {
   BYTES_RIGHTS,
   CLUSTER_RIGHTS,
   CONTENT_RIGHTS,
+  DEVICE_RIGHTS,
   DISK_RIGHTS,
   DURABILITY_RIGHTS,
   EDIT_RIGHTS,
@@ -109,6 +113,7 @@ export interface Services extends ContentServiceComponents {
   s3Keys: S3KeyControl
   buckets: Pick<Buckets, 'public'>
   people: PeopleControl
+  devices: DeviceControl
   audit?: AuditLog
 }
 
@@ -129,6 +134,7 @@ export function apiMethods(
     ...methodsOf(DurabilityService, DURABILITY_RIGHTS, durabilityService(services)),
     ...methodsOf(EditService, EDIT_RIGHTS, editService(services.editing)),
     ...methodsOf(MonitorService, MONITOR_RIGHTS, monitorService(services.monitor)),
+    ...methodsOf(DeviceService, DEVICE_RIGHTS, deviceService(services)),
     ...methodsOf(DiskService, DISK_RIGHTS, diskService(services.disks)),
     ...methodsOf(
       HistoryService,

@@ -1,7 +1,12 @@
 /** The size of each method's request, and the memory that it needs. Methods that aren't listed get small ones. */
 import { BinaryReader } from '@bufbuild/protobuf/wire'
 import { DpsError } from '../../base/index.js'
-import { CALL_BYTES_MAX, DIRECTORY_BYTES_MAX, DIRECTORY_ENTRIES_MAX } from '../../contract/index.js'
+import {
+  CALL_BYTES_MAX,
+  DIRECTORY_BYTES_MAX,
+  DIRECTORY_ENTRIES_MAX,
+  REPORT_BYTES_MAX,
+} from '../../contract/index.js'
 import { CALL_BYTES, LISTING_BYTES, UPLOAD_BYTES } from '../limits/budget.js'
 
 const KIB = 1024
@@ -48,6 +53,8 @@ export const METHOD_SIZES: Readonly<Record<string, Partial<MethodSize>>> = {
   // Only the owner can call it.
   'ContentService/PublishPaths': { requestBytesMax: 16 * MIB, itemsMax: 1_000_000 },
   'ContentService/ReadSmallFiles': { answerBytes: 4 * MIB },
+  'DeviceService/ListDevices': LISTING,
+  'DeviceService/ReportDevice': { requestBytesMax: REPORT_BYTES_MAX },
   'DurabilityService/ListEndangeredFiles': LISTING,
   'EditService/CloseFile': WRITTEN,
   // The bytes, and the message that contains them.

@@ -8,6 +8,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { createServer as createHttp2Server, type ServerHttp2Session } from 'node:http2'
 import type { AddressInfo, Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import {
   createServer as createTlsServer,
   type SecureContextOptions,
@@ -69,6 +70,9 @@ export class ApiListener {
   readonly #sessions = new Set<ServerHttp2Session>()
   /** Connections whose protocol is not known yet. */
   readonly #undetected = new Set<Socket>()
+  /** Connections that another protocol carries. */
+  readonly #carried = new WeakSet<Duplex>()
+  #carriedCount = 0
 
   constructor(handlers: ApiListenerHandlers, init: ApiListenerInit) {
     this.#init = init
@@ -136,6 +140,12 @@ export class ApiListener {
       }
       const needsTls = !isFromHere(socket) && !plainHttpFrom.has(unmapped(socket.remoteAddress))
       this.#detectProtocol(socket, (preface) => {
+        if (this.#carried.has(socket)) {
+          // TLS and HTTP/2 would wrap the socket, and lose the name by which it is counted.
+          if (preface === undefined || preface === CALLS_PREFACE) serve(socket, preface)
+          else socket.destroy()
+          return
+        }
         // Without a certificate, the HTTP/1.1 server answers that it doesn't understand.
         if (preface === TLS_PREFACE && this.#tls !== undefined) {
           this.#serveTls(this.#tls, socket, serve)
@@ -145,6 +155,17 @@ export class ApiListener {
         else socket.destroy()
       })
     })
+  }
+
+  /**
+   * Serves a connection that is encrypted already, and counts like any other.
+   *
+   * @param from stands in place of the sender's IP address, and must not be one
+   */
+  accept(socket: Duplex, from: string): void {
+    this.#carried.add(socket)
+    const ends = { remoteAddress: from, remotePort: ++this.#carriedCount, allowHalfOpen: true }
+    this.#http1.emit('connection', Object.assign(socket, ends))
   }
 
   /** The certificate for connections with TLS. Until the first one, they are refused. */

@@ -24,6 +24,8 @@ export const CLUSTER_METHOD = {
   pages: 'pages',
   /** Answered by `Drills`. */
   drill: 'drill',
+  /** Answered by `DeviceContacts`. */
+  devices: 'devices',
   /** Answered by `MemberKeys`. */
   historyKey: 'historyKey',
 } as const

@@ -1,6 +1,7 @@
 /** The life of a cluster: founding, joining, leaving, recovery. */
 export { AutomaticJoin } from './automatic-join.js'
 export { Cluster } from './cluster.js'
+export { DeviceContacts } from './device-contacts.js'
 export { Drills } from './drills.js'
 export { MembershipWorker } from './membership-worker.js'
 export { NoTransport } from './no-transport.js'

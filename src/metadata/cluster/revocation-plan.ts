@@ -99,8 +99,9 @@ function ofUser({ name, role, paths }: User): ListedCredential {
   return { kind: 'user', id: name, description: [role, ...paths].join(', ') }
 }
 
-function ofToken({ id, share, user, role, paths, label }: AccessToken): ListedCredential {
-  const description = [user || 'owner', share ?? role, ...paths, label].filter(Boolean).join(', ')
+function ofToken({ id, share, user, role, paths, label, device }: AccessToken): ListedCredential {
+  const name = device ? `device ${label}`.trim() : label
+  const description = [user || 'owner', share ?? role, ...paths, name].filter(Boolean).join(', ')
   return { kind: share === undefined ? 'token' : 'link', id, description }
 }
 

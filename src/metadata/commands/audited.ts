@@ -43,7 +43,7 @@ export const DEEDS: { readonly [T in CommandType]: Describe<T> | null } = {
     return { action: 'endLogin', subject: withValues(user, names), isRoutine: true }
   },
   createToken: (token) => ({
-    action: token.share === undefined ? 'createToken' : 'createLink',
+    action: token.device ? 'inviteDevice' : token.share ? 'createLink' : 'createToken',
     subject: withValues(tokenName(token), [
       token.share ?? token.role,
       lifetime(token.ttlMs),
@@ -53,6 +53,10 @@ export const DEEDS: { readonly [T in CommandType]: Describe<T> | null } = {
     path: token.paths[0],
     isRoutine: token.role !== 'admin',
   }),
+  joinDevice: ({ id, name }, before) => {
+    const invitation = readToken(before, id)
+    return { subject: withValues(invitation ? tokenName(invitation) : id, [name]), isRoutine: true }
+  },
   setLink: ({ id, share, ttlMs, password, limitBytes, limitFiles }, before) => {
     const link = readToken(before, id)
     const changes = [
@@ -67,7 +71,8 @@ export const DEEDS: { readonly [T in CommandType]: Describe<T> | null } = {
   },
   removeTokens: ({ ids }, before) => {
     const tokens = ids.flatMap((id) => readToken(before, id) ?? [])
-    const kind = tokens.every(({ share }) => share !== undefined) ? 'Link' : 'Token'
+    const areAll = (field: 'share' | 'device') => tokens.every((token) => token[field])
+    const kind = areAll('share') ? 'Link' : areAll('device') ? 'Device' : 'Token'
     const names = tokens.map(tokenName).join(', ')
     if (tokens.length === 1) {
       return { action: `remove${kind}`, subject: names, path: tokens[0]!.paths[0], isRoutine: true }

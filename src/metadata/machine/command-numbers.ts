@@ -97,4 +97,5 @@ export const COMMAND_NUMBERS = {
   replaceAuthority: 203,
   addLogin: 210,
   endLogins: 211,
+  joinDevice: 212,
 } as const

@@ -33,6 +33,20 @@ const ID_CHARS_MAX = 192
 export const TOKEN_ADDRS_MAX = 8
 /** Identifies a text as a token, and the version of its format. */
 const TOKEN_PREFIX = 'dpsjoin1'
+const FOR_NODE = {
+  prefix: TOKEN_PREFIX,
+  name: 'invitation token',
+  other: 'this is not an invitation token',
+  hint: 'ask a member for a token, and copy the whole line: dps-node cluster invite',
+  use: 'this invitation is for a node: dps-node cluster join TOKEN',
+}
+const FOR_DEVICE: typeof FOR_NODE = {
+  prefix: 'dpsdevice1',
+  name: 'code',
+  other: 'this is not a code for a device',
+  hint: 'on a node, create one and copy the whole line: dps-node device invite',
+  use: 'this code is for a device: dps-node device join CODE',
+}
 const TOKEN_CHARS_MAX = 8192
 const CHECK_BYTES = 4
 
@@ -46,6 +60,15 @@ export interface Token {
 }
 
 export function encodeToken(token: Token): string {
+  return encodeInvitation(token, FOR_NODE)
+}
+
+/** Like {@link encodeToken}, for a device. `invitationId` is the id of its token. */
+export function encodeDeviceCode(token: Token): string {
+  return encodeInvitation(token, FOR_DEVICE)
+}
+
+function encodeInvitation(token: Token, { prefix }: typeof FOR_NODE): string {
   const { clusterId, invitationId, secret, addrs, expiresAtMs } = token
   const body = JoinToken.encode({
     clusterId,
@@ -55,7 +78,7 @@ export function encodeToken(token: Token): string {
     expiresAtMs,
   })
   const bytes = Buffer.concat([body, checkOf(body)])
-  return TOKEN_PREFIX + base58btc.encode(bytes).slice(1)
+  return prefix + base58btc.encode(bytes).slice(1)
 }
 
 /**
@@ -63,13 +86,24 @@ export function encodeToken(token: Token): string {
  * token
  */
 export function decodeToken(text: string): Token {
-  const hint = 'ask a member for a token, and copy the whole line: dps-node cluster invite'
+  return decodeInvitation(text, FOR_NODE)
+}
+
+/** Like {@link decodeToken}, for a device. */
+export function decodeDeviceCode(text: string): Token {
+  return decodeInvitation(text, FOR_DEVICE)
+}
+
+function decodeInvitation(text: string, { prefix, name, other, hint }: typeof FOR_NODE): Token {
   const trimmed = text.trim()
-  if (!trimmed.startsWith(TOKEN_PREFIX) || trimmed.length > TOKEN_CHARS_MAX) {
-    throw new DpsError('INVALID_ARGUMENT', 'this is not an invitation token', { hint })
+  if (!trimmed.startsWith(prefix) || trimmed.length > TOKEN_CHARS_MAX) {
+    const meant = [FOR_NODE, FOR_DEVICE].find(
+      (kind) => kind.prefix !== prefix && trimmed.startsWith(kind.prefix),
+    )
+    throw new DpsError('INVALID_ARGUMENT', other, { hint: meant?.use ?? hint })
   }
   try {
-    const bytes = base58btc.decode(`z${trimmed.slice(TOKEN_PREFIX.length)}`)
+    const bytes = base58btc.decode(`z${trimmed.slice(prefix.length)}`)
     const body = bytes.subarray(0, -CHECK_BYTES)
     if (!checkOf(body).equals(bytes.subarray(-CHECK_BYTES))) throw bad('its checksum is wrong')
     const wire = JoinToken.decode(body, { limits: { addrs: TOKEN_ADDRS_MAX } })
@@ -82,7 +116,7 @@ export function decodeToken(text: string): Token {
     }
   } catch {
     // Without the cause, because its message may contain the secret.
-    throw new DpsError('INVALID_ARGUMENT', 'this invitation token is damaged or incomplete', {
+    throw new DpsError('INVALID_ARGUMENT', `this ${name} is damaged or incomplete`, {
       hint,
     })
   }

@@ -2,6 +2,7 @@
 export {
   type Admission,
   decodeAdmission,
+  decodeDeviceCode,
   decodeDrillRequest,
   decodeJoinRequest,
   decodePages,
@@ -14,6 +15,7 @@ export {
   decodeStandingRequest,
   decodeToken,
   encodeAdmission,
+  encodeDeviceCode,
   encodeDrillRequest,
   encodeJoinRequest,
   encodePages,
@@ -42,6 +44,15 @@ export {
   type Token,
 } from './calls-codec.js'
 export { CLUSTER_COMMANDS } from './commands.js'
+export {
+  CONTACT_IDS_MAX,
+  decodeContacts,
+  decodeContactsRequest,
+  encodeContacts,
+  encodeContactsRequest,
+  type LastContact,
+  type PairStatus,
+} from './device-codec.js'
 export { ClusterMembers } from './members.js'
 export {
   CLUSTER_KEY,

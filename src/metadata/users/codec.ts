@@ -9,6 +9,7 @@ import {
   CountGuestFile,
   CreateToken,
   CreateTokenResult,
+  JoinDevice,
   RemoveTokens,
   RemoveUser,
   ResetUser,
@@ -18,6 +19,7 @@ import {
   UserRecord,
 } from '../../wire/metadata/access.js'
 import {
+  checkDeviceName,
   checkLabel,
   checkName,
   checkPasskey,
@@ -32,6 +34,8 @@ import {
 import {
   type AccessToken,
   type AuthorityRecord,
+  DEVICE_STAGES,
+  type DeviceStage,
   type LinkLimits,
   type Passkey,
   type PasswordHash,
@@ -76,7 +80,9 @@ export type AccessCommand =
       share?: ShareKind | undefined
       parent: string
       password?: PasswordHash | undefined
+      device?: DeviceStage | undefined
     }
+  | { type: 'joinDevice'; id: string; codeHash: Uint8Array; secretHash: Uint8Array; name: string }
   | {
       type: 'setLink'
       id: string
@@ -131,9 +137,10 @@ export function decodeUser(name: string, bytes: Uint8Array): User {
 }
 
 export function encodeToken(given: AccessToken): Uint8Array {
-  const { role, paths, secretHash, share, password, ...token } = given
+  const { role, paths, secretHash, share, password, device, ...token } = given
   return TokenRecord.encode({
     ...token,
+    ...deviceToWire(device),
     ...(password && { password: passwordToWire(password) }),
     role: roleToWire(role),
     paths: [...paths],
@@ -144,8 +151,8 @@ export function encodeToken(given: AccessToken): Uint8Array {
 
 export function decodeToken(id: string, bytes: Uint8Array): AccessToken {
   return decodeStored(`token ${id}`, () => {
-    const { role, share, ...wire } = TokenRecord.decode(bytes)
-    return { ...wire, id, role: roleFrom(role), share: shareFrom(share) }
+    const { role, share, device, ...wire } = TokenRecord.decode(bytes)
+    return { ...wire, ...deviceFrom(device), id, role: roleFrom(role), share: shareFrom(share) }
   })
 }
 
@@ -234,9 +241,10 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
     }),
   },
   createToken: {
-    encode: ({ role, paths, secretHash, share, password, ...command }) =>
+    encode: ({ role, paths, secretHash, share, password, device, ...command }) =>
       CreateToken.encode({
         ...command,
+        ...deviceToWire(device),
         ...(password && { password: passwordToWire(password) }),
         share: shareToWire(share),
         role: roleToWire(role),
@@ -269,7 +277,23 @@ export const ACCESS_CODECS: { [T in AccessCommand['type']]: Codec<T> } = {
         share: shareFrom(wire.share),
         ...(password && { password }),
         ...limitsFrom(wire),
+        ...deviceFrom(wire.device),
       }
+    },
+  },
+  joinDevice: {
+    encode: ({ codeHash, secretHash, ...command }) =>
+      JoinDevice.encode({
+        ...command,
+        codeHash: wireBytes(codeHash),
+        secretHash: wireBytes(secretHash),
+      }),
+    decode: (bytes) => {
+      const wire = decodeMessage('access command', () => JoinDevice.decode(bytes))
+      checkTokenId(wire.id)
+      checkDeviceName(wire.name)
+      if (wire.secretHash.byteLength !== HASH_BYTES) throw bad('the hash of a token has 32 bytes')
+      return { type: 'joinDevice', ...wire }
     },
   },
   setLink: {
@@ -372,6 +396,17 @@ function shareFrom(wire: number): ShareKind | undefined {
   const share = SHARE_KINDS[wire - 1]
   if (share === undefined && wire !== 0) throw bad(`unknown kind of link ${wire}`)
   return share
+}
+
+function deviceToWire(device: DeviceStage | undefined): { device?: number } {
+  return device === undefined ? {} : { device: DEVICE_STAGES.indexOf(device) + 1 }
+}
+
+function deviceFrom(wire: number | undefined): { device?: DeviceStage } {
+  if (wire === undefined) return {}
+  const device = DEVICE_STAGES[wire - 1]
+  if (device === undefined) throw bad(`unknown stage of a device ${wire}`)
+  return { device }
 }
 
 function roleToWire(role: UserRole): number {

@@ -142,6 +142,26 @@ const createToken = defineCommand<AccessCommandOf<'createToken'>, TokenTimes>({
   decodeResult: decodeTokenResult,
 })
 
+/** Only the first of several devices with the same code gets the token. */
+const joinDevice = defineCommand<AccessCommandOf<'joinDevice'>, Record<never, never>>({
+  type: 'joinDevice',
+  tag: COMMAND_NUMBERS.joinDevice,
+  ...ACCESS_CODECS.joinDevice,
+  apply: ({ view, timeMs }, { id, codeHash, secretHash, name }) => {
+    const invitation = readToken(view, id)
+    const isOpen =
+      invitation?.device === 'invited' &&
+      invitation.expiresAtMs > timeMs &&
+      Buffer.compare(invitation.secretHash, codeHash) === 0
+    if (!isOpen) throw new DpsError('NOT_FOUND', 'the code was used, has expired or was removed')
+    const expiresAtMs = readToken(view, invitation.parent)?.expiresAtMs ?? 0
+    const token = { ...invitation, secretHash, label: name, expiresAtMs, device: 'joined' } as const
+    view.put(tokenKey(id), encodeToken(token))
+    return {}
+  },
+  ...NOTHING,
+})
+
 const setLink = defineCommand<AccessCommandOf<'setLink'>, Record<never, never>>({
   type: 'setLink',
   tag: COMMAND_NUMBERS.setLink,
@@ -236,6 +256,7 @@ export const ACCESS_COMMANDS = [
   setUser,
   removeUser,
   createToken,
+  joinDevice,
   setLink,
   countGuestFile,
   removeTokens,

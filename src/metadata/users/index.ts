@@ -1,7 +1,7 @@
 /** The records of users, tokens and S3 keys, with their commands. */
 export { type AccessCommand, decodeToken, encodeToken, encodeTotals } from './codec.js'
 export { ACCESS_COMMANDS, retireAuthority } from './commands.js'
-export { TOKENS_REMOVED_MAX } from './limits.js'
+export { checkDeviceName, TOKENS_REMOVED_MAX } from './limits.js'
 export { checkLinkRoom, linkQuota } from './link-quota.js'
 export {
   LOGIN_COMMANDS,
@@ -34,6 +34,7 @@ export {
 } from './rights.js'
 export { decodeS3Key, type S3KeyRecord } from './s3-codec.js'
 export { S3_COMMANDS, s3KeyKey } from './s3-commands.js'
+export { secretHashOf, tokenFrom } from './secrets.js'
 export {
   type AccessToken,
   type AuthorityName,

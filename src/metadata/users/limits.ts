@@ -76,6 +76,14 @@ export function checkLabel(label: string): void {
   throw new DpsError('INVALID_ARGUMENT', `a name has at most ${LABEL_BYTES_MAX} bytes`)
 }
 
+/** The name becomes a part of the names of files, on every system. @throws INVALID_ARGUMENT */
+export function checkDeviceName(name: string): void {
+  if (/^[A-Za-z0-9][\w.-]{0,62}$/.test(name)) return
+  throw new DpsError('INVALID_ARGUMENT', `'${name.slice(0, 80)}' can't be the name of a device`, {
+    hint: 'use up to 63 letters, digits and . _ -, for example: miras-laptop',
+  })
+}
+
 export function checkTokenId(id: string): void {
   if (!TOKEN_ID.test(id)) throw new DpsError('INVALID_ARGUMENT', 'invalid id of a token')
 }

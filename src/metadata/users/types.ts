@@ -51,6 +51,11 @@ export type ShareKind = (typeof SHARE_KINDS)[number]
 
 export const SHARE_KINDS = ['view', 'drop'] as const
 
+/** `invited`: the secret is that of a one-time code, and opens no API. `joined`: the device has replaced it. */
+export type DeviceStage = (typeof DEVICE_STAGES)[number]
+
+export const DEVICE_STAGES = ['invited', 'joined'] as const
+
 /** How much guests may add with a link, in all. 0: no limit. Undefined: the default. */
 export interface LinkLimits {
   readonly limitBytes?: number | undefined
@@ -76,6 +81,8 @@ export interface AccessToken extends LinkLimits {
   readonly expiresAtMs: number
   /** Set for a link for guests. Undefined for a token of the API. */
   readonly share?: ShareKind | undefined
+  /** Set for a device, whose name is the label. */
+  readonly device?: DeviceStage | undefined
   /** The id of the token that has created this one, and with which it ends. Empty: a person has created it. */
   readonly parent: string
   /** The peer id of the node through which it was created. */

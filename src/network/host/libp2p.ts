@@ -30,7 +30,7 @@ import { limitPeerStore } from './peer-store.js'
 import { withMembers } from './proxy.js'
 import type { Transports } from './quic.js'
 import type { HostStore } from './store.js'
-import { FIRST_WINDOW_BYTES, limitedYamux } from './yamux.js'
+import { nodeYamux } from './yamux.js'
 
 /** A DHT of our own. Peers of other systems never enter its routing tables. */
 const KAD_PROTOCOL = '/dps/kad/1.0.0'
@@ -51,9 +51,6 @@ export function kadProtocolOf({
 export const PING_PROTOCOL = '/ipfs/ping/1.0.0'
 /** The mDNS service name, which only nodes of this program use. */
 const MDNS_SERVICE = '_dps._udp.local'
-
-const MIB = 1024 * 1024
-const WINDOW_BYTES_MAX = 2 * MIB
 
 export interface DpsServices extends Record<string, unknown> {
   dht: KadDHT
@@ -113,24 +110,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
     addresses: { listen: [...settings.listen], announce: [...settings.announce], announceFilter },
     transports: [tcp({ backlog: 511 }), ...(settings.quic ? [settings.quic] : [])],
     connectionEncrypters: [unsplitNoise()],
-    streamMuxers: [
-      limitedYamux(
-        {
-          // The window must be smaller than the read buffer.
-          streamOptions: {
-            initialStreamWindowSize: FIRST_WINDOW_BYTES,
-            maxStreamWindowSize: WINDOW_BYTES_MAX,
-            maxReadBufferLength: 4 * MIB,
-            // Long-lived streams are often idle. If this timeout closes one, the next call opens a
-            // new stream.
-            inactivityTimeout: 10 * 60_000,
-          },
-          maxInboundStreams: 1024,
-          maxOutboundStreams: 1024,
-        },
-        WINDOW_BYTES_MAX,
-      ),
-    ],
+    streamMuxers: [nodeYamux()],
     connectionManager: {
       // `Admission` enforces the limits, and chooses which connection makes room for a new one.
       maxConnections: Number.POSITIVE_INFINITY,

@@ -17,11 +17,26 @@ export interface YamuxLimits {
 const LIMITS: YamuxLimits = { framesUnreadMax: 50_000, framesPerTurn: 100, idleFramesMax: 10_000 }
 
 /** The first window of each stream between nodes of this program. */
-export const FIRST_WINDOW_BYTES = 1024 * 1024
+const FIRST_WINDOW_BYTES = 1024 * 1024
+const WINDOW_BYTES_MAX = 2 * FIRST_WINDOW_BYTES
 
 type YamuxInit = NonNullable<Parameters<typeof yamux>[0]>
 type YamuxFactory = ReturnType<ReturnType<typeof yamux>>
 type YamuxMuxer = ReturnType<YamuxFactory['createStreamMuxer']>
+
+/** The muxer of this program. Both ends need the same first window. */
+export function nodeYamux(): () => YamuxFactory {
+  const streamOptions = {
+    initialStreamWindowSize: FIRST_WINDOW_BYTES,
+    maxStreamWindowSize: WINDOW_BYTES_MAX,
+    // The window must be smaller than the read buffer.
+    maxReadBufferLength: 2 * WINDOW_BYTES_MAX,
+    // Long-lived streams are often idle. If this timeout closes one, the next call opens a new stream.
+    inactivityTimeout: 10 * 60_000,
+  }
+  const init = { streamOptions, maxInboundStreams: 1024, maxOutboundStreams: 1024 }
+  return limitedYamux(init, WINDOW_BYTES_MAX)
+}
 
 /** @param frameBytesMax the largest window of a stream, which is also the largest valid frame */
 export function limitedYamux(

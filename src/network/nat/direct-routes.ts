@@ -22,6 +22,7 @@ export interface DirectRoutesComponents {
   libp2p: DpsLibp2p
   reserved: Pick<ReservedConnections, 'has' | 'claim'>
   puncher: HolePuncher
+  members: { isMember(peerId: string): boolean }
   background: BackgroundWork
   stopping: AbortSignal
   dialTimeoutMs: number
@@ -39,10 +40,12 @@ export class DirectRoutes {
 
   /** Registers the protocol, and watches new connections from now on. */
   async serve(): Promise<void> {
-    const { libp2p, background, stopping } = this.#parts
+    const { libp2p, background, stopping, members } = this.#parts
     libp2p.addEventListener('peer:identify', ({ detail }) => this.#puncher.identified(detail))
     libp2p.addEventListener('connection:open', ({ detail }) => {
-      if (!detail.direct) background.run(this.#replace(detail))
+      // A device listens nowhere, and looks for a better route by itself.
+      const isMember = members.isMember(detail.remotePeer.toString())
+      if (!detail.direct && isMember) background.run(this.#replace(detail))
     })
     await libp2p.handle(
       PUNCH_PROTOCOL,

@@ -1,7 +1,7 @@
 /**
  * Members of a cluster pass on connections for each other, because two nodes behind home routers
  * can't connect directly. Speaks circuit relay v2 of libp2p, without reservations: whoever is
- * connected to this node can be reached through it, and only members may use it.
+ * connected to this node can be reached through it, and only members and their devices may use it.
  *
  * What passes is encrypted between the two ends. The relay can't read it.
  */
@@ -36,11 +36,17 @@ const HANDSHAKE_TIMEOUT_MS = 10_000
 const MESSAGE = { maxDataLength: 4096 }
 /** Connections that one member may have through this node at the same time. */
 const PER_MEMBER_MAX = 64
+/** The same for all devices together, so that they can't take the places of members. */
+const OF_DEVICES_MAX = 128
+const PER_DEVICE_MAX = 8
+const DEVICES = 'devices'
 /** Relays that are tried for one connection. */
 const RELAYS_MAX = 4
 
 export interface RelayComponents {
   isMember(peerId: string): boolean
+  /** Whether the peer has shown the token of a device to this node. */
+  isDevice(peerId: string): boolean
   connections(): Connection[]
   /** Whether the connection carries nothing but Raft's messages. */
   isReserved(connection: Connection): boolean
@@ -50,7 +56,7 @@ export interface RelayComponents {
 
 export class MemberRelay {
   readonly #parts: RelayComponents
-  /** Number of connections that pass through this node, by the member that opened them. */
+  /** Number of connections that pass through this node, by the peer that opened them, and for all devices. */
   readonly #passing = new Map<string, number>()
 
   constructor(parts: RelayComponents) {
@@ -59,9 +65,10 @@ export class MemberRelay {
 
   /** Registers the protocols. */
   async serve(node: Pick<Libp2p, 'handle'>): Promise<void> {
-    const limits = { maxInboundStreams: PER_MEMBER_MAX, maxOutboundStreams: PER_MEMBER_MAX }
-    await node.handle(HOP_PROTOCOL, (...args) => this.#onHop(...args), limits)
-    await node.handle(STOP_PROTOCOL, (...args) => this.#onStop(...args), limits)
+    const limit = (max: number) => ({ maxInboundStreams: max, maxOutboundStreams: max })
+    await node.handle(HOP_PROTOCOL, (...args) => this.#onHop(...args), limit(PER_MEMBER_MAX))
+    const stops = limit(PER_MEMBER_MAX + OF_DEVICES_MAX)
+    await node.handle(STOP_PROTOCOL, (...args) => this.#onStop(...args), stops)
   }
 
   /** Whether a member is connected that could pass on a connection to this peer. */
@@ -79,7 +86,7 @@ export class MemberRelay {
     const errors: unknown[] = []
     for (const relay of this.#relaysFor(peerId, isReserved).slice(0, RELAYS_MAX)) {
       try {
-        return await this.#dialThrough(relay, peerId, signal)
+        return await dialThrough(relay, peerId, this.#parts.upgrader(), signal)
       } catch (error) {
         signal.throwIfAborted()
         errors.push(error)
@@ -102,23 +109,30 @@ export class MemberRelay {
         await messages.write(encodeHopStatus(status), { signal })
         await stream.close({ signal })
       }
-      const { isMember } = this.#parts
-      if (!connection.direct || !isMember(source) || !isMember(target)) {
-        return await refuse(RELAY_STATUS.permissionDenied)
+      const { isMember, isDevice } = this.#parts
+      const isAllowed = () => (isMember(source) || isDevice(source)) && isMember(target)
+      if (!connection.direct || !isAllowed()) return await refuse(RELAY_STATUS.permissionDenied)
+      const limits = Object.entries(
+        isMember(source)
+          ? { [source]: PER_MEMBER_MAX }
+          : { [source]: PER_DEVICE_MAX, [DEVICES]: OF_DEVICES_MAX },
+      )
+      if (limits.some(([key, max]) => (this.#passing.get(key) ?? 0) >= max)) {
+        return await refuse(RELAY_STATUS.resourceLimitExceeded)
       }
-      const passing = this.#passing.get(source) ?? 0
-      if (passing >= PER_MEMBER_MAX) return await refuse(RELAY_STATUS.resourceLimitExceeded)
       const next = this.#connectionTo(target, this.#parts.isReserved(connection))
       if (next === undefined) return await refuse(RELAY_STATUS.noReservation)
       if (stream.status !== 'open') return
-      this.#passing.set(source, passing + 1)
-      stream.addEventListener('close', () => this.#ended(source), { once: true })
+      for (const [key] of limits) {
+        this.#passing.set(key, (this.#passing.get(key) ?? 0) + 1)
+        stream.addEventListener('close', () => this.#ended(key), { once: true })
+      }
       onward = await next.newStream(STOP_PROTOCOL, { signal })
       const accepted = await this.#askTarget(onward, source, signal)
       if (accepted === undefined) return await refuse(RELAY_STATUS.connectionFailed)
       await messages.write(encodeHopStatus(RELAY_STATUS.ok), { signal })
-      joinStreams(messages.unwrap(), accepted, () => isMember(source) && isMember(target))
-      this.#parts.log.debug({ peer: source, target }, 'passes on a connection between members')
+      joinStreams(messages.unwrap(), accepted, isAllowed)
+      this.#parts.log.debug({ peer: source, target }, 'passes on a connection to a member')
     } catch (error) {
       onward?.abort(errorOf(error))
       stream.abort(errorOf(error))
@@ -133,8 +147,8 @@ export class MemberRelay {
     try {
       const messages = lpStream(stream, MESSAGE)
       const source = decodeStopConnect(await messages.read({ signal }))
-      const { isMember } = this.#parts
-      if (!isMember(connection.remotePeer.toString()) || !isMember(source)) {
+      // The relay has checked the source. One that is no member has the rights of a stranger until it shows a token.
+      if (!this.#parts.isMember(connection.remotePeer.toString())) {
         await messages.write(encodeStopStatus(RELAY_STATUS.permissionDenied), { signal })
         return await stream.close({ signal })
       }
@@ -145,23 +159,6 @@ export class MemberRelay {
       stream.abort(errorOf(error))
     } finally {
       done()
-    }
-  }
-
-  async #dialThrough(relay: Connection, peerId: string, signal: AbortSignal): Promise<Connection> {
-    const stream = await relay.newStream(HOP_PROTOCOL, { signal })
-    try {
-      const messages = lpStream(stream, MESSAGE)
-      await messages.write(encodeHopConnect(peerId), { signal })
-      const status = decodeHopStatus(await messages.read({ signal }))
-      if (status !== RELAY_STATUS.ok) {
-        throw new DpsError('UNAVAILABLE', `the relay refuses with status ${status}`)
-      }
-      const relayed = relayedOver(messages.unwrap(), relay, peerId)
-      return await this.#parts.upgrader().upgradeOutbound(relayed, { signal })
-    } catch (error) {
-      stream.abort(errorOf(error))
-      throw error
     }
   }
 
@@ -204,6 +201,29 @@ export class MemberRelay {
       return direct && status === 'open' && remotePeer.toString() === peerId
     })
     return open.find((one) => this.#parts.isReserved(one) === isReserved) ?? open[0]
+  }
+}
+
+/** Connects to a member through this relay. @throws UNAVAILABLE if the relay refuses */
+export async function dialThrough(
+  relay: Connection,
+  peerId: string,
+  upgrader: Upgrader,
+  signal: AbortSignal,
+): Promise<Connection> {
+  const stream = await relay.newStream(HOP_PROTOCOL, { signal })
+  try {
+    const messages = lpStream(stream, MESSAGE)
+    await messages.write(encodeHopConnect(peerId), { signal })
+    const status = decodeHopStatus(await messages.read({ signal }))
+    if (status !== RELAY_STATUS.ok) {
+      throw new DpsError('UNAVAILABLE', `the relay refuses with status ${status}`)
+    }
+    const relayed = relayedOver(messages.unwrap(), relay, peerId)
+    return await upgrader.upgradeOutbound(relayed, { signal })
+  } catch (error) {
+    stream.abort(errorOf(error))
+    throw error
   }
 }
 

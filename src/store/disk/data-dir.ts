@@ -19,6 +19,8 @@ export interface DataDirPaths {
   identity: string
   /** Exists while a node runs: the address and the token of its API. Only the owner can read it. */
   api: string
+  /** Exists if the directory is that of a device: its token, and the addresses of the nodes. */
+  device: string
   disk: string
   /** Lists the disks of the node if it has others than `disk`. */
   disks: string
@@ -52,6 +54,7 @@ export class DataDir {
       lock: join(root, 'lock'),
       identity: join(root, 'identity.key'),
       api: join(root, 'api.json'),
+      device: join(root, 'device.json'),
       disk: join(root, 'disk'),
       disks: join(root, 'disks.json'),
       meta: join(root, 'meta'),
@@ -186,9 +189,9 @@ export class DataDir {
 
 /**
  * Names that a folder may contain and still become a data directory: a prepared `config.toml` or
- * identity, leftovers of an interrupted first start, and what a freshly formatted disk has.
+ * identity, folders to sync, leftovers of an interrupted first start, and what a freshly formatted disk has.
  */
-const EXPECTED = /^(config\.toml|identity\.key|lock|version\.json|lost\+found)(\.|$)/
+const EXPECTED = /^(config\.toml|identity\.key|lock|sync|version\.json|lost\+found)(\.|$)/
 
 /** A disk that isn't mounted keeps its files. */
 async function eraseOtherDisks({ root }: DataDirPaths): Promise<void> {

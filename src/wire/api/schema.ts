@@ -71,6 +71,11 @@ export const METHODS = {
     "showAuthority": "ShowAuthority AuthorityRequest AuthorityResponse",
     "replaceAuthority": "ReplaceAuthority AuthorityRequest AuthorityResponse"
   },
+  "DeviceService": {
+    "inviteDevice": "InviteDevice InviteDeviceRequest InviteDeviceResponse",
+    "listDevices": "ListDevices ListDevicesRequest ListDevicesResponse",
+    "reportDevice": "ReportDevice ReportDeviceRequest ReportDeviceResponse"
+  },
   "DiskService": {
     "listDisks": "ListDisks ListDisksRequest ListDisksResponse",
     "addDisk": "AddDisk AddDiskRequest AddDiskResponse",
@@ -343,6 +348,14 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "MemberResponse": "peerId string 1, role string 2, onlyCopies double 3, names string[] 4, revoked Credential[] 5, kept Credential[] 6, wasLost bool 7, hasHistoryKey bool 8, authorities AuthorityResponse? 9",
   "RecoverRequest": "force bool 1",
   "RecoverResponse": "clusterId string 1, formerClusterId string 2, keptAside string 3, lost string[] 4, warnings string[] 5",
+  "InviteDeviceRequest": "name string 1, paths string[] 2, readOnly bool 3, user string 4, ttlMs double 5",
+  "InviteDeviceResponse": "code string 1, device Device? 2, isLocalOnly bool 3",
+  "Device": "id string 1, name string 2, user string 3, readOnly bool 4, paths string[] 5, state string 6, createdAtMs double 7, expiresAtMs double 8, lastContactMs double 9, pairs PairReport[] 10",
+  "PairReport": "path string 1, state string 2, files double 3, pending double 4, conflicts double 5, problems double 6, message string 7",
+  "ListDevicesRequest": "",
+  "ListDevicesResponse": "devices Device[] 1",
+  "ReportDeviceRequest": "pairs PairReport[] 1",
+  "ReportDeviceResponse": "",
   "ListDisksRequest": "",
   "ListDisksResponse": "disks NodeDisk[] 1",
   "NodeDisk": "id string 1, path string 2, state string 3, usedBytes double 4, freeBytes double 5, leftBytes double 6, capacityBytes double 7, celsius uint32 8, hoursOn uint32 9",

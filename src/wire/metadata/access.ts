@@ -705,6 +705,7 @@ export interface TokenRecord {
   limitFiles?: number
   usedBytes?: number
   usedFiles?: number
+  device?: number
 }
 
 export namespace TokenRecord {
@@ -804,6 +805,11 @@ export namespace TokenRecord {
           w.uint64Number(obj.usedFiles)
         }
 
+        if (obj.device != null) {
+          w.uint32(224)
+          w.uint32(obj.device)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -900,6 +906,10 @@ export namespace TokenRecord {
             }
             case 27: {
               obj.usedFiles = reader.uint64Number()
+              break
+            }
+            case 28: {
+              obj.device = reader.uint32()
               break
             }
             default: {
@@ -1048,6 +1058,13 @@ export namespace TokenRecord {
               }
               break
             }
+            case 28: {
+              yield {
+                field: `${prefix}.device`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1166,6 +1183,11 @@ export namespace TokenRecord {
     value: number
   }
 
+  export interface TokenRecordDeviceFieldEvent {
+    field: '$.device'
+    value: number
+  }
+
   export function encode (obj: Partial<TokenRecord>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, TokenRecord.codec())
   }
@@ -1174,7 +1196,7 @@ export namespace TokenRecord {
     return decodeMessage(buf, TokenRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<TokenRecord>): Generator<TokenRecordSecretHashFieldEvent | TokenRecordUserFieldEvent | TokenRecordUserIdFieldEvent | TokenRecordLabelFieldEvent | TokenRecordRoleFieldEvent | TokenRecordPathsFieldEvent | TokenRecordCreatedAtMsFieldEvent | TokenRecordExpiresAtMsFieldEvent | TokenRecordShareFieldEvent | TokenRecordParentFieldEvent | TokenRecordPasswordSaltFieldEvent | TokenRecordPasswordHashFieldEvent | TokenRecordPasswordLog2NFieldEvent | TokenRecordPasswordRFieldEvent | TokenRecordPasswordPFieldEvent | TokenRecordIssuerFieldEvent | TokenRecordFolderIdFieldEvent | TokenRecordLimitBytesFieldEvent | TokenRecordLimitFilesFieldEvent | TokenRecordUsedBytesFieldEvent | TokenRecordUsedFilesFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<TokenRecord>): Generator<TokenRecordSecretHashFieldEvent | TokenRecordUserFieldEvent | TokenRecordUserIdFieldEvent | TokenRecordLabelFieldEvent | TokenRecordRoleFieldEvent | TokenRecordPathsFieldEvent | TokenRecordCreatedAtMsFieldEvent | TokenRecordExpiresAtMsFieldEvent | TokenRecordShareFieldEvent | TokenRecordParentFieldEvent | TokenRecordPasswordSaltFieldEvent | TokenRecordPasswordHashFieldEvent | TokenRecordPasswordLog2NFieldEvent | TokenRecordPasswordRFieldEvent | TokenRecordPasswordPFieldEvent | TokenRecordIssuerFieldEvent | TokenRecordFolderIdFieldEvent | TokenRecordLimitBytesFieldEvent | TokenRecordLimitFilesFieldEvent | TokenRecordUsedBytesFieldEvent | TokenRecordUsedFilesFieldEvent | TokenRecordDeviceFieldEvent> {
     return streamMessage(buf, TokenRecord.codec(), opts)
   }
 }
@@ -1722,6 +1744,7 @@ export interface CreateToken {
   password?: PasswordHash
   limitBytes?: number
   limitFiles?: number
+  device?: number
 }
 
 export namespace CreateToken {
@@ -1794,6 +1817,11 @@ export namespace CreateToken {
         if (obj.limitFiles != null) {
           w.uint32(200)
           w.uint64Number(obj.limitFiles)
+        }
+
+        if (obj.device != null) {
+          w.uint32(224)
+          w.uint32(obj.device)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -1870,6 +1898,10 @@ export namespace CreateToken {
             }
             case 25: {
               obj.limitFiles = reader.uint64Number()
+              break
+            }
+            case 28: {
+              obj.device = reader.uint32()
               break
             }
             default: {
@@ -1983,6 +2015,13 @@ export namespace CreateToken {
               }
               break
             }
+            case 28: {
+              yield {
+                field: `${prefix}.device`,
+                value: reader.uint32()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -2076,6 +2115,11 @@ export namespace CreateToken {
     value: number
   }
 
+  export interface CreateTokenDeviceFieldEvent {
+    field: '$.device'
+    value: number
+  }
+
   export function encode (obj: Partial<CreateToken>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, CreateToken.codec())
   }
@@ -2084,7 +2128,7 @@ export namespace CreateToken {
     return decodeMessage(buf, CreateToken.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CreateToken>): Generator<CreateTokenIdFieldEvent | CreateTokenSecretHashFieldEvent | CreateTokenUserFieldEvent | CreateTokenLabelFieldEvent | CreateTokenRoleFieldEvent | CreateTokenPathsFieldEvent | CreateTokenTtlMsFieldEvent | CreateTokenShareFieldEvent | CreateTokenParentFieldEvent | CreateTokenPasswordSaltFieldEvent | CreateTokenPasswordHashFieldEvent | CreateTokenPasswordLog2NFieldEvent | CreateTokenPasswordRFieldEvent | CreateTokenPasswordPFieldEvent | CreateTokenLimitBytesFieldEvent | CreateTokenLimitFilesFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CreateToken>): Generator<CreateTokenIdFieldEvent | CreateTokenSecretHashFieldEvent | CreateTokenUserFieldEvent | CreateTokenLabelFieldEvent | CreateTokenRoleFieldEvent | CreateTokenPathsFieldEvent | CreateTokenTtlMsFieldEvent | CreateTokenShareFieldEvent | CreateTokenParentFieldEvent | CreateTokenPasswordSaltFieldEvent | CreateTokenPasswordHashFieldEvent | CreateTokenPasswordLog2NFieldEvent | CreateTokenPasswordRFieldEvent | CreateTokenPasswordPFieldEvent | CreateTokenLimitBytesFieldEvent | CreateTokenLimitFilesFieldEvent | CreateTokenDeviceFieldEvent> {
     return streamMessage(buf, CreateToken.codec(), opts)
   }
 }
@@ -2198,6 +2242,164 @@ export namespace CreateTokenResult {
 
   export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<CreateTokenResult>): Generator<CreateTokenResultCreatedAtMsFieldEvent | CreateTokenResultExpiresAtMsFieldEvent> {
     return streamMessage(buf, CreateTokenResult.codec(), opts)
+  }
+}
+
+export interface JoinDevice {
+  id: string
+  codeHash: Uint8Array<ArrayBuffer>
+  secretHash: Uint8Array<ArrayBuffer>
+  name: string
+}
+
+export namespace JoinDevice {
+  let _codec: Codec<JoinDevice>
+
+  export const codec = (): Codec<JoinDevice> => {
+    if (_codec == null) {
+      _codec = message<JoinDevice>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.id != null && obj.id !== '')) {
+          w.uint32(10)
+          w.string(obj.id)
+        }
+
+        if ((obj.codeHash != null && obj.codeHash.byteLength > 0)) {
+          w.uint32(18)
+          w.bytes(obj.codeHash)
+        }
+
+        if ((obj.secretHash != null && obj.secretHash.byteLength > 0)) {
+          w.uint32(26)
+          w.bytes(obj.secretHash)
+        }
+
+        if ((obj.name != null && obj.name !== '')) {
+          w.uint32(34)
+          w.string(obj.name)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          id: '',
+          codeHash: uint8ArrayAlloc(0),
+          secretHash: uint8ArrayAlloc(0),
+          name: ''
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.id = reader.string()
+              break
+            }
+            case 2: {
+              obj.codeHash = reader.bytes()
+              break
+            }
+            case 3: {
+              obj.secretHash = reader.bytes()
+              break
+            }
+            case 4: {
+              obj.name = reader.string()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.id`,
+                value: reader.string()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.codeHash`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 3: {
+              yield {
+                field: `${prefix}.secretHash`,
+                value: reader.bytes()
+              }
+              break
+            }
+            case 4: {
+              yield {
+                field: `${prefix}.name`,
+                value: reader.string()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface JoinDeviceIdFieldEvent {
+    field: '$.id'
+    value: string
+  }
+
+  export interface JoinDeviceCodeHashFieldEvent {
+    field: '$.codeHash'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface JoinDeviceSecretHashFieldEvent {
+    field: '$.secretHash'
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface JoinDeviceNameFieldEvent {
+    field: '$.name'
+    value: string
+  }
+
+  export function encode (obj: Partial<JoinDevice>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, JoinDevice.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<JoinDevice>): JoinDevice {
+    return decodeMessage(buf, JoinDevice.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<JoinDevice>): Generator<JoinDeviceIdFieldEvent | JoinDeviceCodeHashFieldEvent | JoinDeviceSecretHashFieldEvent | JoinDeviceNameFieldEvent> {
+    return streamMessage(buf, JoinDevice.codec(), opts)
   }
 }
 

@@ -1,0 +1,25 @@
+/** Talks to the device that runs on a data directory. */
+import { type AbortOptions, DpsError } from '../../base/index.js'
+import type { RunningNode } from '../api/node-process.js'
+
+/** @throws UNAVAILABLE */
+export async function askDevice(
+  { url, token }: RunningNode,
+  route: 'GET /status' | 'POST /stop',
+  options: AbortOptions,
+): Promise<unknown> {
+  const { request } = await import('node:http')
+  const [method, path] = route.split(' ')
+  const init = { method, headers: { authorization: `Bearer ${token}` }, agent: false, ...options }
+  try {
+    const pieces = await new Promise<Buffer[]>((resolve, reject) => {
+      request(`${url}${path}`, init, (response) => resolve(response.toArray()))
+        .on('error', reject)
+        .end()
+    })
+    return JSON.parse(Buffer.concat(pieces).toString())
+  } catch (cause) {
+    options.signal?.throwIfAborted()
+    throw new DpsError('UNAVAILABLE', 'the running device does not answer', { cause })
+  }
+}

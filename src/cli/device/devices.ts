@@ -1,0 +1,107 @@
+/** `device invite`, `device ls` and `device rm`. */
+import { DpsError, isInstalled } from '../../base/index.js'
+import type { Device } from '../../contract/index.js'
+import { plain } from '../access/users.js'
+import type { CliCommand } from '../api/context.js'
+import { localMinute, localTime, shown } from '../output/format.js'
+import { pairJson, pairLine } from './format.js'
+
+interface InviteOptions {
+  name?: string
+  path?: string[]
+  readOnly?: boolean
+  user?: string
+  ttl?: number
+}
+
+export const deviceInvite: CliCommand = async (context, _, options) => {
+  const { name = '', path = [], readOnly = false, user = '', ttl = 0 } = options as InviteOptions
+  const { client } = await context.running()
+  const { code, device, isLocalOnly } = await client.devices.inviteDevice(
+    { name, paths: path.map(plain), readOnly, user, ttlMs: ttl },
+    { signal: context.signal },
+  )
+  if (context.json) context.value({ ...jsonOf(device!), code })
+  else {
+    context.line(code)
+    const until = localTime(device!.expiresAtMs)
+    context.noteAsIs(`lets one device ${rightsOf(device!)}; use it by ${until}, and keep it secret`)
+    const where = isInstalled(context.commandForm) ? '' : ' in a clone of dps-node,'
+    context.note(`on the other computer,${where} run: dps-node device join CODE`)
+  }
+  if (isLocalOnly) {
+    context.note('warning: the nodes listen only on loopback, so other computers cannot connect')
+  }
+}
+
+export const deviceList: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const { devices } = await client.devices.listDevices({}, { signal: context.signal })
+  if (context.json) for (const device of devices) context.value(jsonOf(device))
+  else if (devices.length === 0) {
+    context.note('there are no devices; invite one with: dps-node device invite')
+  } else {
+    const head = ['NAME', 'ID', 'USER', 'STATE', 'LAST CONTACT', 'FOLDERS']
+    context.table([head, ...devices.flatMap(rowsOf)], 5)
+  }
+}
+
+export const deviceRemove: CliCommand = async (context, [argument]) => {
+  const given = String(argument)
+  const { signal } = context
+  const { client } = await context.running()
+  const { devices } = await client.devices.listDevices({}, { signal })
+  const byId = devices.filter(({ id }) => id === given)
+  const found = byId.length > 0 ? byId : devices.filter(({ name }) => name !== '' && name === given)
+  const hint = 'list them with: dps-node device ls'
+  if (found.length === 0) {
+    throw new DpsError('NOT_FOUND', `there is no device '${shown(given)}'`, { hint })
+  }
+  if (found.length > 1) {
+    const ids = found.map(({ id }) => id).join(', ')
+    throw new DpsError('INVALID_ARGUMENT', `several devices have the name ${given}: ${ids}`, {
+      hint: `name one by its id; ${hint}`,
+    })
+  }
+  const { id, name, state } = found[0]!
+  await client.access.removeToken({ id }, { signal })
+  if (context.json) context.value({ event: 'removed', id, name: name || null })
+  else if (state === 'invited') context.line(`removed the invitation ${id}`)
+  else context.line(`removed the device ${name}; the files that it has stay on it`)
+}
+
+function rightsOf({ readOnly, paths }: Device): string {
+  return `${readOnly ? 'read' : 'read and change'} ${foldersOf(paths)}`
+}
+
+function foldersOf(paths: readonly string[]): string {
+  return paths.includes('/') ? 'everything' : paths.map(shown).join(', ')
+}
+
+function jsonOf(device: Device) {
+  const { id, name, user, readOnly, paths, state, pairs } = device
+  const date = (ms: number) => (ms === 0 ? null : new Date(ms).toISOString())
+  return {
+    ...{ id, name: name || null, user: user || null, readOnly, paths, state },
+    created: date(device.createdAtMs),
+    expires: date(device.expiresAtMs),
+    lastContact: date(device.lastContactMs),
+    pairs: pairs.map(pairJson),
+  }
+}
+
+function rowsOf(device: Device): string[][] {
+  const { id, name, user, readOnly, paths, state, pairs, lastContactMs, expiresAtMs } = device
+  const contact = lastContactMs === 0 ? 'none since the nodes started' : localMinute(lastContactMs)
+  return [
+    [
+      name || '-',
+      id,
+      user || 'owner',
+      state,
+      state === 'invited' ? `code ends ${localMinute(expiresAtMs)}` : contact,
+      `${foldersOf(paths)}${readOnly ? ' (read-only)' : ''}`,
+    ],
+    ...pairs.map((pair) => ['', '', '', '', '', pairLine(pair)]),
+  ]
+}

@@ -1,0 +1,56 @@
+/** `start` on a device: it runs no node, only what needs the cluster. */
+import { commandIn, type Part, raceSignal } from '../../base/index.js'
+import { packageVersion, type Settings } from '../../config/index.js'
+import type { DevicePartInit } from '../../device/index.js'
+import type { CommandContext } from '../api/context.js'
+import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
+import { columns, shown } from '../output/format.js'
+
+/** The parts that run in a device. */
+async function partsOf(_: DevicePartInit): Promise<Part[]> {
+  return []
+}
+
+export async function startDevice(context: CommandContext, log: Settings['log']): Promise<number> {
+  const { settings, signal } = context
+  const { dataDir, network } = settings
+  const { DeviceDaemon } = await import('../../device/index.js')
+  const { level, format } = log
+  const init = { dataDir, log: { level, format }, addrs: network.bootstrap, parts: partsOf }
+  const device = await DeviceDaemon.start(init)
+  try {
+    if (signal.aborted) return EXIT_INTERRUPTED
+    announceReady(context, device.name)
+    // `bin/load.cjs` then keeps the compiled code for the next start.
+    process.emit('dps-node-ready' as 'exit', 0)
+    // A signal is the normal end.
+    await raceSignal(device.stopped, signal).catch(() => {})
+    return 0
+  } finally {
+    await device.stop().catch((error) => {
+      throw new StopError(error)
+    })
+  }
+}
+
+function announceReady(context: CommandContext, name: string): void {
+  if (context.json) {
+    context.value({ event: 'ready', device: name })
+    return
+  }
+  const next = [
+    ['status', 'see whether it reaches the drive'],
+    ['service install', 'start it at every login, after you have stopped it here'],
+  ].map(([words, what]) => [`  ${commandIn(context.commandForm, words!)}`, `# ${what}`])
+  const lines = [
+    `This computer is the device ${context.bold(shown(name))}`,
+    '',
+    'In another terminal:',
+    ...columns(next),
+    '',
+    `Version    dps-node ${packageVersion()}`,
+    `Data       ${shown(tilde(context.settings.dataDir))}`,
+    'Daemon is ready',
+  ]
+  for (const line of lines) context.line(line)
+}

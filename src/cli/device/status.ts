@@ -1,0 +1,48 @@
+/** `status` on a device. */
+import type { DeviceStatus } from '../../device/index.js'
+import type { CommandContext } from '../api/context.js'
+import { humanTime, shown } from '../output/format.js'
+import { askDevice } from './control.js'
+import { pairLine } from './format.js'
+
+/** The exit code is 0 also if the device is offline, and 12 if it was removed. */
+export async function deviceStatus(context: CommandContext): Promise<number> {
+  const { signal } = context
+  const found = await context.findNode()
+  const running =
+    found?.isDevice === true
+      ? ((await askDevice(found, 'GET /status', { signal })) as DeviceStatus)
+      : undefined
+  // A device that is offline tries again only now and then, so this command tries for itself.
+  const link = running?.node ? running : await linkStatus(context)
+  const { name, id, clusterId, node, relay, hasQuorum, error } = link
+  const { uptimeMs = null, pairs = [] } = running ?? {}
+  const isRemoved = error?.code === 'UNAUTHENTICATED'
+  const state = node !== null ? 'connected' : isRemoved ? 'removed' : 'offline'
+  if (context.json) {
+    const connection = { state, node, relay, hasQuorum, error }
+    const run = { running: running !== undefined, uptimeMs, pairs }
+    context.value({ device: name, id, clusterId, ...connection, ...run })
+  } else {
+    const row = (label: string, text: string) => context.line(`${label.padEnd(11)}${text}`)
+    const stopped = context.hint('not running; start it with: dps-node')
+    row('Device', `${shown(name)}, ${uptimeMs === null ? stopped : `up ${humanTime(uptimeMs)}`}`)
+    row('Cluster', shown(clusterId))
+    if (node === null) {
+      row('Node', `${state}: ${shown(error?.message ?? '')}; ${context.hint(error?.hint ?? '')}`)
+    } else {
+      const through = relay === null ? '' : `, through ${shown(relay)}`
+      const quorum = hasQuorum ? '' : '; it has no quorum, so nothing can be changed'
+      row('Node', `connected to ${shown(node)}${through}${quorum}`)
+    }
+    for (const pair of pairs) row('Folder', pairLine(pair))
+  }
+  return isRemoved ? 12 : 0
+}
+
+async function linkStatus(context: CommandContext) {
+  const link = await context.deviceLink()
+  await link.connect().catch(() => {})
+  context.signal.throwIfAborted()
+  return link.status()
+}

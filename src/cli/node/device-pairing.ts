@@ -1,0 +1,108 @@
+/** `device join` and `device leave`, which run on the device itself. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { DpsError, toDpsError } from '../../base/index.js'
+import { hostNameAsName } from '../../node/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
+import { deviceNameOf, isDevice } from '../api/node-process.js'
+import { tilde, usageError } from '../output/errors.js'
+import { count, shown } from '../output/format.js'
+import { confirmLoss, firstLine } from '../questions.js'
+import { ensureDataDir } from './init.js'
+import { stopNode } from './status.js'
+
+export const deviceJoin: CliCommand = async (context, [argument], options) => {
+  const { settings, signal } = context
+  const { dataDir } = settings
+  if (isDevice(dataDir)) {
+    throw new DpsError('FAILED_PRECONDITION', `${tilde(dataDir)} belongs to a device already`, {
+      hint: 'to join with this code, first run: dps-node device leave',
+    })
+  }
+  context.requireOwnNode('device join', 'run it without --node and DPS_NODE')
+  const code = argument === '-' ? await firstLine(context.io.stdin) : String(argument)
+  if (code === '') throw usageError('no code came from stdin')
+  const { checkCode, joinCluster } = await import('../../device/index.js')
+  const name = options.name as string | undefined
+  checkCode(code, name)
+  if (hasNodeData(dataDir)) await checkOwnNode(context, options.force === true)
+  await ensureDataDir(settings)
+  const how = { name, defaultName: hostNameAsName(), addrs: settings.network.bootstrap, signal }
+  const device = await joinCluster(dataDir, code, how)
+  // Only now, so that a wrong code stops nothing.
+  const wasRunning = await stopNode(context)
+  if (context.json) {
+    context.value({ event: 'joined', ...device, stoppedNode: wasRunning })
+    return
+  }
+  context.line(`joined ${device.clusterId} as the device ${device.name}`)
+  if (wasRunning)
+    context.note('the node that ran on this computer was stopped; a device needs none')
+  context.note('commands here now use that drive, for example: dps-node ls')
+  context.note('to keep the device running, start it with: dps-node')
+}
+
+export const deviceLeave: CliCommand = async (context, _, options) => {
+  const { settings, signal } = context
+  const { dataDir } = settings
+  if (!context.isDevice) {
+    throw new DpsError('FAILED_PRECONDITION', `${tilde(dataDir)} belongs to no device`, {
+      hint: 'remove another device with: dps-node device rm NAME',
+    })
+  }
+  const name = deviceNameOf(dataDir) ?? ''
+  const { forgetCluster, leaveCluster } = await import('../../device/index.js')
+  let isRevoked = true
+  try {
+    await leaveCluster(dataDir, { addrs: settings.network.bootstrap, signal })
+  } catch (thrown) {
+    signal.throwIfAborted()
+    const { code, message, reason } = toDpsError(thrown)
+    if (options.force !== true) {
+      const hint = 'to leave without telling the drive: dps-node device leave --force'
+      throw new DpsError(code, message, { reason, hint, cause: thrown })
+    }
+    isRevoked = false
+  }
+  await stopNode(context)
+  await forgetCluster(dataDir)
+  if (context.json) context.value({ event: 'left', name, revoked: isRevoked })
+  else context.line('left the drive; the files on this computer stay')
+  if (isRevoked) return
+  context.note(
+    `warning: the drive still lists this device; on a node, remove it with: dps-node device rm ${shown(name || 'NAME')}`,
+  )
+}
+
+/** Whether a node has ever run on the data directory. */
+function hasNodeData(dataDir: string): boolean {
+  return existsSync(join(dataDir, 'raft'))
+}
+
+/**
+ * A device runs no node. The data of this one is never deleted, but it is out of reach until the device leaves.
+ * @throws FAILED_PRECONDITION if other members need the node, or if it has files and the user doesn't agree
+ */
+async function checkOwnNode(context: CommandContext, force: boolean): Promise<void> {
+  const call = { signal: context.signal }
+  const { client } = await context.node()
+  const { members, clusterId } = await client.cluster.clusterStatus({}, call)
+  if (members.length > 1) {
+    const what = `this computer is a member of ${clusterId}, so it needs no code for a device`
+    throw new DpsError('FAILED_PRECONDITION', what, {
+      hint: 'to make it a device, first run: dps-node cluster leave',
+    })
+  }
+  const { onlyCopies } = await client.cluster.onlyCopies({}, call)
+  let pins = 0
+  for await (const _ of client.content.pinList({}, call)) pins++
+  // A node inside this process uses the data directory.
+  await context.close()
+  if (onlyCopies + pins === 0) return
+  const files = count(onlyCopies + pins, 'file')
+  await confirmLoss(context, {
+    warning: `the node of this computer has ${files} of its own. Its data stays in ${tilde(context.settings.dataDir)}, but can't be read until the device leaves`,
+    force,
+    hint: 'save the files with: dps-node get / -o FOLDER; then join with: dps-node device join CODE --force',
+  })
+}

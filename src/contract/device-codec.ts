@@ -1,0 +1,72 @@
+/** The protocols between a device and a node, see `protos/dps/device/v1/device.proto`. */
+import { decodeMessage, wireBytes } from '../base/index.js'
+import { DeviceNotice, DeviceRequest } from '../wire/device/device.js'
+
+/** The device shows its token, and the node sends notices. */
+export const DEVICE_PROTOCOL = '/dps/device/1.0.0'
+/** Each stream carries one connection of the API. */
+export const DEVICE_API_PROTOCOL = '/dps/device-api/1.0.0'
+/** Time between two notices. By them, a device tells a node that is silent from one that has nothing to say. */
+export const NOTICE_EVERY_MS = 3_000
+/** Time between two reports of a running device. Less than the API keeps an idle connection open. */
+export const REPORT_EVERY_MS = 30_000
+export const REPORT_BYTES_MAX = 16 * 1024
+/** The nodes that a device knows. More don't help to find one that answers. */
+export const DEVICE_NODES_MAX = 64
+export const DEVICE_ADDRS_MAX = 16
+
+/** The most urgent first. */
+export const PAIR_STATES = ['asking', 'stopped', 'offline', 'syncing', 'paused', 'synced'] as const
+
+export interface DeviceHello {
+  token: string
+  clusterId: string
+  join?: { secretHash: Uint8Array; name: string } | undefined
+  leave?: boolean
+}
+
+/** A member of the cluster, as a device knows it. */
+export interface KnownNode {
+  peerId: string
+  name: string
+  /** Multiaddrs without the peer id. */
+  addrs: string[]
+}
+
+const VERDICTS = ['accepted', 'unknown', 'otherCluster', 'failed'] as const
+
+export interface NodeNotice {
+  /** `unknown`: the cluster has no such device or invitation. */
+  verdict: (typeof VERDICTS)[number]
+  message: string
+  clusterId: string
+  hasQuorum: boolean
+  isWitness: boolean
+  /** Of the device. */
+  name: string
+  /** Empty if they have not changed. */
+  nodes: KnownNode[]
+}
+
+export function encodeHello({ join, ...hello }: DeviceHello): Uint8Array {
+  return DeviceRequest.encode({
+    ...hello,
+    ...(join && { join: { name: join.name, secretHash: wireBytes(join.secretHash) } }),
+  })
+}
+
+/** @throws INVALID_ARGUMENT */
+export function decodeHello(bytes: Uint8Array): DeviceHello {
+  return decodeMessage('request of a device', () => DeviceRequest.decode(bytes))
+}
+
+export function encodeNotice(notice: Partial<NodeNotice> & Pick<NodeNotice, 'verdict'>) {
+  return DeviceNotice.encode({ ...notice, verdict: VERDICTS.indexOf(notice.verdict) + 1 })
+}
+
+/** The verdict of a newer node counts as `failed`. @throws INVALID_ARGUMENT */
+export function decodeNotice(bytes: Uint8Array): NodeNotice {
+  const limits = { nodes: DEVICE_NODES_MAX, nodes$: { addrs: DEVICE_ADDRS_MAX } }
+  const notice = decodeMessage('notice of a node', () => DeviceNotice.decode(bytes, { limits }))
+  return { ...notice, verdict: VERDICTS[notice.verdict - 1] ?? 'failed' }
+}

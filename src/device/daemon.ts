@@ -1,0 +1,131 @@
+/** A running device: its link, its reports, the parts that use them, and a port on loopback for `status` and `stop`. */
+import { createHash, randomBytes, randomUUID, timingSafeEqual } from 'node:crypto'
+import { once } from 'node:events'
+import { rm } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { Lifecycle, type Part } from '../base/index.js'
+import type { ApiClient } from '../client/index.js'
+import type { PairStatus } from '../metadata/index.js'
+import { createLog, type Log, type LogInit } from '../observability/index.js'
+import { DataDir, writeFileDurably } from '../store/index.js'
+import { DeviceLink, type DeviceLinkStatus } from './link.js'
+import { DeviceReporter } from './reporter.js'
+
+/** What a part of a running device gets. */
+export interface DevicePartInit {
+  /** See {@link DeviceLink.client} for its errors. Its reads are linearizable. */
+  client: ApiClient
+  log: Log
+  dataDir: string
+  /** The name of the device. */
+  name: string
+  /** Sets what `device ls` and the web app show. Call it as often as you like: it is sent only if it has changed. */
+  report(pairs: readonly PairStatus[]): void
+}
+
+export interface DeviceDaemonInit {
+  dataDir: string
+  log: Pick<LogInit, 'level' | 'format'>
+  /** See `DeviceLinkInit`. */
+  addrs: readonly string[]
+  /** Creates the parts that start after the link, and stop before it. They must also start without a network. */
+  parts(init: DevicePartInit): Part[] | Promise<Part[]>
+}
+
+export interface DeviceStatus extends DeviceLinkStatus {
+  uptimeMs: number
+  pairs: readonly PairStatus[]
+}
+
+export class DeviceDaemon {
+  readonly name: string
+  /** Resolves when a command has asked it to stop. */
+  readonly stopped: Promise<void>
+  readonly #lifecycle: Lifecycle
+
+  private constructor(name: string, stopped: Promise<void>, lifecycle: Lifecycle) {
+    this.name = name
+    this.stopped = stopped
+    this.#lifecycle = lifecycle
+  }
+
+  /** Needs no network. @throws FAILED_PRECONDITION, exit 11, if another process uses the data directory */
+  static async start(init: DeviceDaemonInit): Promise<DeviceDaemon> {
+    const { dataDir, addrs } = init
+    const instanceId = randomUUID()
+    const log = await createLog({ ...init.log, bindings: { instance_id: instanceId } })
+    const link = DeviceLink.open(dataDir, { addrs, log })
+    let dir: DataDir | undefined
+    const client = link.client()
+    const close = async () => {
+      client.close()
+      await link.close().finally(() => dir?.close())
+    }
+    try {
+      dir = await DataDir.open(dataDir, { create: false })
+      const reporter = new DeviceReporter(client, log)
+      link.onChange = () => reporter.repeat()
+      const { name } = link.status()
+      const report = (pairs: readonly PairStatus[]) => reporter.report(pairs)
+      const parts = await init.parts({ client, log, dataDir, name, report })
+      let askToStop!: () => void
+      const stopped = new Promise<void>((resolve) => {
+        askToStop = resolve
+      })
+      const status = (): DeviceStatus => {
+        return { ...link.status(), uptimeMs: Math.round(performance.now()), pairs: reporter.pairs }
+      }
+      const control = controlPort(dir.paths.api, instanceId, { status, askToStop })
+      const lifecycle = new Lifecycle([
+        { serviceId: 'device-link', stop: close },
+        reporter,
+        ...parts,
+        control,
+      ])
+      await lifecycle.start()
+      return new DeviceDaemon(name, stopped, lifecycle)
+    } catch (error) {
+      await close().catch(() => {})
+      throw error
+    }
+  }
+
+  stop(): Promise<void> {
+    return this.#lifecycle.stop()
+  }
+}
+
+/** Answers `GET /status` and `POST /stop`. Commands find it in `api.json`, as they find a node. */
+function controlPort(
+  path: string,
+  instanceId: string,
+  { status, askToStop }: { status(): DeviceStatus; askToStop(): void },
+): Part {
+  const token = randomBytes(32).toString('base64url')
+  const hash = (text: string) => createHash('sha256').update(text).digest()
+  const server = createServer(({ method, url, headers }, response) => {
+    const isOwner = timingSafeEqual(hash(headers.authorization ?? ''), hash(`Bearer ${token}`))
+    const route = isOwner ? `${method} ${url}` : ''
+    if (route === 'GET /status') response.end(JSON.stringify(status()))
+    else if (route === 'POST /stop') response.end('{}', askToStop)
+    else response.writeHead(isOwner ? 404 : 401).end()
+  })
+  const close = () => server.close().closeAllConnections()
+  return {
+    serviceId: 'device-control',
+    start: async () => {
+      await once(server.listen(0, '127.0.0.1'), 'listening')
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+      const text = JSON.stringify({ url, token, instanceId, pid: process.pid, isDevice: true })
+      await writeFileDurably(path, `${text}\n`).catch((error) => {
+        close()
+        throw error
+      })
+    },
+    stop: async () => {
+      close()
+      await rm(path, { force: true })
+    },
+  }
+}

@@ -1,0 +1,78 @@
+/** Tells the cluster the state of a device: when it changes, and regularly. That also keeps the device connected. */
+import { PacedWorker, type Part, systemTime, toDpsError } from '../base/index.js'
+import type { ApiClient } from '../client/index.js'
+import { REPORT_BYTES_MAX, REPORT_EVERY_MS } from '../contract/index.js'
+import type { PairStatus } from '../metadata/index.js'
+import type { Log } from '../observability/index.js'
+
+/** Changes within this time share a report. */
+const GATHER_MS = 1_000
+/** A drive that is restored may know the device again. */
+const REMOVED_RETRY_MS = 10 * 60_000
+const MESSAGE_CHARS_MAX = 200
+/** More than the numbers and the heads of the fields of a pair. */
+const PAIR_BYTES = 80
+
+export class DeviceReporter implements Part {
+  readonly serviceId = 'device-report'
+  readonly #client: Pick<ApiClient, 'devices'>
+  readonly #worker: PacedWorker
+  #pairs: PairStatus[] = []
+
+  constructor(client: Pick<ApiClient, 'devices'>, log: Log) {
+    this.#client = client
+    this.#worker = new PacedWorker({ ...systemTime, log }, (signal) => this.#send(signal), {
+      name: 'device-report',
+      retryMaxMs: REPORT_EVERY_MS,
+      onError: (err) => log.debug({ err }, 'could not report the state of this device'),
+    })
+  }
+
+  get pairs(): readonly PairStatus[] {
+    return this.#pairs
+  }
+
+  async start(): Promise<void> {
+    this.#worker.start()
+  }
+
+  stop(): Promise<void> {
+    return this.#worker.stop()
+  }
+
+  /** Cheap, and never throws. Pairs for which a report has no room are left out. */
+  report(pairs: readonly PairStatus[]): void {
+    const fitting = shortened(pairs)
+    if (JSON.stringify(fitting) === JSON.stringify(this.#pairs)) return
+    this.#pairs = fitting
+    this.repeat()
+  }
+
+  /** Sends the report again soon. A new node has not heard it yet. */
+  repeat(): void {
+    this.#worker.wakeWithin(GATHER_MS)
+  }
+
+  async #send(signal: AbortSignal): Promise<number> {
+    try {
+      await this.#client.devices.reportDevice({ pairs: this.#pairs }, { signal })
+      return REPORT_EVERY_MS
+    } catch (error) {
+      if (toDpsError(error).code === 'UNAUTHENTICATED') return REMOVED_RETRY_MS
+      throw error
+    }
+  }
+}
+
+function shortened(pairs: readonly PairStatus[]): PairStatus[] {
+  let bytes = 0
+  return pairs
+    .map(({ path, state, files, pending, conflicts, problems, message }) => ({
+      ...{ path, state, files, pending, conflicts, problems },
+      message: message.slice(0, MESSAGE_CHARS_MAX),
+    }))
+    .filter(({ path, message }) => {
+      bytes += PAIR_BYTES + Buffer.byteLength(path + message)
+      return bytes <= REPORT_BYTES_MAX
+    })
+}

@@ -1,0 +1,160 @@
+/** Finds the node that a device should use. */
+import { childController, DpsError, delay, toDpsError } from '../base/index.js'
+import type { DeviceHello, KnownNode } from '../contract/index.js'
+import type { Dialer } from '../network/index.js'
+import { ask, NodeSession, nameOf, removedError } from './session.js'
+
+/** The first node gets this long before the others are tried, and so does each further group of them. */
+const HEAD_START_MS = 300
+const GROUP_SIZE = 4
+/** A router drops packets for a node that can't be reached, so only time tells. */
+const SEARCH_MS = 6_000
+/** How long a better answer is awaited after a poor one. */
+const BETTER_MS = 2_000
+/** The nodes that an error names. */
+const NAMED_MAX = 4
+
+/**
+ * Lower is better. A witness would have to fetch and pass on every byte, and it would see them. So a relayed
+ * connection to another node is better than a direct one to a witness.
+ */
+export function rankOf({ notice, relay, node }: NodeSession, nodes: readonly KnownNode[]): number {
+  if (!notice.hasQuorum) return 4
+  if (notice.isWitness) return 3
+  if (relay !== undefined) return 2
+  return node.peerId === nodes[0]?.peerId ? 0 : 1
+}
+
+/**
+ * Returns the first node that has a quorum and is no witness, or else the best one that answers. Through a node that is
+ * not good enough itself, it tries to reach the others.
+ *
+ * @throws UNAUTHENTICATED if the cluster doesn't know the token, UNAVAILABLE (NODE_UNREACHABLE) if no node answers
+ */
+export async function findNode(
+  dialer: Dialer,
+  nodes: readonly KnownNode[],
+  hello: DeviceHello,
+  signal: AbortSignal | undefined,
+): Promise<NodeSession> {
+  const search = new Search(dialer, hello, signal)
+  const sessions = await search.run(nodes)
+  const open = signal?.aborted ? [] : sessions.filter(({ isOpen }) => isOpen)
+  const [best] = open.sort((a, b) => rankOf(a, nodes) - rankOf(b, nodes))
+  // A node without a quorum may not have heard of the removal.
+  const chosen = search.isUnknown && !best?.notice.hasQuorum ? undefined : best
+  for (const session of sessions) {
+    if (session !== chosen && session !== chosen?.relay) void session.close()
+  }
+  if (chosen !== undefined) return Object.assign(chosen, { ownsRelay: true })
+  signal?.throwIfAborted()
+  if (search.isUnknown) throw removedError()
+  const named = nodes.slice(0, NAMED_MAX)
+  const why = named.map((node) => `${nameOf(node)}: ${search.whyNot(node)}`).join(', ')
+  throw new DpsError('UNAVAILABLE', `no node of the drive can be reached (${why})`, {
+    reason: 'NODE_UNREACHABLE',
+    hint: 'check the network, and that a node is running; away from home, one node needs a public address',
+  })
+}
+
+class Search {
+  /** Whether a node with a quorum has said that the token is not valid. */
+  isUnknown = false
+  readonly #dialer: Dialer
+  readonly #hello: DeviceHello
+  readonly #controller: ReturnType<typeof childController>
+  readonly #sessions: NodeSession[] = []
+  readonly #failures = new Map<string, string>()
+  /** The nodes that have answered, and so need no relay. */
+  readonly #answered = new Set<string>()
+  readonly #timers: NodeJS.Timeout[] = []
+
+  constructor(dialer: Dialer, hello: DeviceHello, signal: AbortSignal | undefined) {
+    this.#dialer = dialer
+    this.#hello = hello
+    this.#controller = childController(signal)
+  }
+
+  /** Returns all sessions that were opened. */
+  async run(nodes: readonly KnownNode[]): Promise<NodeSession[]> {
+    const { signal } = this.#controller
+    this.#endAfter(SEARCH_MS)
+    const ended = new Promise((resolve) => signal.addEventListener('abort', resolve))
+    if (!signal.aborted) await Promise.race([this.#tryAll(nodes), ended])
+    this.#controller.abort()
+    this.#controller.dispose()
+    for (const timer of this.#timers) clearTimeout(timer)
+    return this.#sessions
+  }
+
+  whyNot({ peerId }: KnownNode): string {
+    return this.#failures.get(peerId) ?? 'no answer'
+  }
+
+  async #tryAll(nodes: readonly KnownNode[], relay?: NodeSession): Promise<void> {
+    const { signal } = this.#controller
+    const groups: Promise<unknown>[] = []
+    for (let at = 0; at < nodes.length && !signal.aborted; ) {
+      const size = at === 0 ? 1 : GROUP_SIZE
+      const group = Promise.all(nodes.slice(at, at + size).map((node) => this.#try(node, relay)))
+      groups.push(group)
+      at += size
+      await Promise.race([group, delay(HEAD_START_MS, { signal }).catch(() => {})])
+    }
+    await Promise.all(groups)
+  }
+
+  async #try(node: KnownNode, relay: NodeSession | undefined): Promise<void> {
+    const { signal } = this.#controller
+    if (relay !== undefined && this.#answered.has(node.peerId)) return
+    const session = await this.#open(node, relay).catch((error) => {
+      if (relay === undefined && !signal.aborted) this.#failures.set(node.peerId, whyOf(error))
+    })
+    if (session === undefined) return
+    if (signal.aborted) return await session.close()
+    this.#sessions.push(session)
+    const { hasQuorum, isWitness, nodes } = session.notice
+    if (hasQuorum && !isWitness) return this.#controller.abort()
+    this.#endAfter(BETTER_MS)
+    if (relay !== undefined) return
+    // Direct connections are better, so they get their time first.
+    await delay(HEAD_START_MS, { signal }).catch(() => {})
+    await this.#tryAll(nodes, session)
+  }
+
+  async #open(node: KnownNode, relay: NodeSession | undefined): Promise<NodeSession> {
+    const { signal } = this.#controller
+    const line = await (relay === undefined
+      ? this.#dialer.dial(node.peerId, node.addrs, signal)
+      : this.#dialer.dialThrough(relay.line, node.peerId, signal))
+    try {
+      const { notice, messages } = await ask(line, this.#hello, signal)
+      this.#answered.add(node.peerId)
+      const { verdict, message } = notice
+      if (verdict === 'accepted') return new NodeSession({ node, line, relay }, notice, messages)
+      if (verdict === 'unknown') {
+        this.isUnknown = true
+        this.#endAfter(BETTER_MS)
+      }
+      const why = verdict === 'otherCluster' ? 'it is in another cluster now' : message
+      throw new DpsError('UNAVAILABLE', why)
+    } catch (error) {
+      void line.close()
+      throw error
+    }
+  }
+
+  #endAfter(ms: number): void {
+    if (this.#controller.signal.aborted) return
+    this.#timers.push(setTimeout(() => this.#controller.abort(), ms))
+  }
+}
+
+function whyOf(error: unknown): string {
+  const { code, name } = Object(error) as NodeJS.ErrnoException
+  if (code === 'ECONNREFUSED') return 'connection refused'
+  if (code === 'ENETUNREACH' || code === 'EHOSTUNREACH') return 'no route to it'
+  if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return 'its name is not found'
+  if (name === 'UnsupportedProtocolError') return 'it is starting, or too old for devices'
+  return toDpsError(error).message.slice(0, 200)
+}

@@ -1,0 +1,163 @@
+/** The API methods that invite and list devices, and take their reports. */
+import type { MessageInitShape } from '@bufbuild/protobuf'
+import { type Clock, DpsError, systemClock } from '../../base/index.js'
+import {
+  type DeviceSchema,
+  type DeviceService,
+  type KnownNode,
+  PAIR_STATES,
+  type PairReport,
+} from '../../contract/index.js'
+import {
+  type AccessToken,
+  checkDeviceName,
+  encodeDeviceCode,
+  type LastContact,
+  type PairStatus,
+  TOKEN_ADDRS_MAX,
+} from '../../metadata/index.js'
+import { mayUse, type Principal, roleOf } from '../access/principal.js'
+import { checkMayGive, newToken } from '../access/principals.js'
+import { isLoopbackAddr } from '../devices/cluster-facts.js'
+import type { DeviceControl, PeopleControl } from '../services.js'
+import { checkCount, lifetimeFor } from './access-service.js'
+import { sizeFromWire } from './codec.js'
+import type { ServiceMethods } from './methods.js'
+import { ownTokens } from './own-tokens.js'
+
+export interface DeviceServiceComponents {
+  people: PeopleControl
+  devices: DeviceControl
+  clock?: Clock
+}
+
+const CODE_TTL_MS = 3_600_000
+const CODE_TTL_MS_MAX = 30 * 24 * 3_600_000
+
+export function deviceService({
+  people,
+  devices,
+  clock = systemClock,
+}: DeviceServiceComponents): ServiceMethods<typeof DeviceService> {
+  return {
+    async inviteDevice(request, { principal, options }) {
+      const { name } = request
+      if (name !== '') checkDeviceName(name)
+      const ttlMs = sizeFromWire(request.ttlMs, 'ttl_ms') || CODE_TTL_MS
+      if (ttlMs > CODE_TTL_MS_MAX) {
+        throw new DpsError('INVALID_ARGUMENT', 'the code for a device works for at most 30 days')
+      }
+      const user = request.user || (principal.user ?? '')
+      const holder = await holderOf(user, principal, people, options)
+      const paths = request.paths.length > 0 ? request.paths : holder.paths
+      const role = request.readOnly || holder.role === 'reader' ? 'reader' : 'writer'
+      checkMayGive(principal, { role, paths })
+      const foreign = paths.find((path) => !mayUse(holder, path))
+      if (foreign !== undefined) {
+        throw new DpsError('INVALID_ARGUMENT', `${user} has no access to ${foreign}`)
+      }
+      const addrs = addrsForCode(devices.nodes())
+      await checkCount(principal, people, options)
+      const { id, secretHash, secret } = newToken()
+      const parent = principal.token ?? ''
+      const token = { id, user, label: name, role, paths, parent, device: 'invited' } as const
+      const times = await people.change(
+        { type: 'createToken', ...token, secretHash, ttlMs: lifetimeFor(principal, ttlMs, clock) },
+        options,
+      )
+      const { expiresAtMs } = times
+      const invitation = { clusterId: devices.clusterId(), invitationId: id, secret, expiresAtMs }
+      return {
+        code: encodeDeviceCode({ ...invitation, addrs }),
+        device: deviceToWire({ ...token, ...times }, undefined),
+        isLocalOnly: addrs.every(isLoopbackAddr),
+      }
+    },
+    async listDevices(_, call) {
+      const nowMs = clock.now()
+      const tokens = (await ownTokens(people, call))
+        .filter(({ device }) => device !== undefined)
+        .filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs)
+        .filter(({ id }) => !people.hasEnded({ kind: 'token', id, version: 0 }))
+        .sort((a, b) => a.createdAtMs - b.createdAtMs)
+      const ids = tokens.filter(({ device }) => device === 'joined').map(({ id }) => id)
+      const contacts = ids.length > 0 ? await devices.contacts(ids, call.options) : undefined
+      return { devices: tokens.map((token) => deviceToWire(token, contacts?.get(token.id))) }
+    },
+    reportDevice({ pairs }, { principal: { token = '', name } }) {
+      if (people.token(token)?.device !== 'joined') {
+        throw new DpsError('PERMISSION_DENIED', `${name} is no device`)
+      }
+      devices.reported(token, pairs.map(pairFromWire))
+      return {}
+    },
+  }
+}
+
+/** The rights of the person to whom the device will belong. */
+async function holderOf(
+  name: string,
+  principal: Principal,
+  people: PeopleControl,
+  options: { signal: AbortSignal },
+) {
+  if (name === (principal.user ?? '')) return { role: roleOf(principal), paths: principal.paths }
+  if (!principal.verbs.has('manage')) {
+    throw new DpsError('PERMISSION_DENIED', 'only an admin can invite a device for another person')
+  }
+  await people.catchUp(options)
+  const user = people.user(name)
+  if (user !== undefined) return user
+  throw new DpsError('NOT_FOUND', `there is no user '${name.slice(0, 80)}'`, {
+    hint: 'list the users with: dps-node user ls',
+  })
+}
+
+/**
+ * Chooses the best address of each node, then the second best, and so on. Those of the first node come first.
+ * @throws FAILED_PRECONDITION if there is none
+ */
+function addrsForCode(nodes: readonly KnownNode[]): string[] {
+  const all = nodes.flatMap(({ peerId, addrs }, node) =>
+    // The first node is the inviting one. It gets two addresses before the others get one.
+    addrs.map((addr, at) => ({ addr: `${addr}/p2p/${peerId}`, turn: node === 0 ? at - 1 : at })),
+  )
+  if (all.length > 0) {
+    const chosen = all.sort((a, b) => a.turn - b.turn).slice(0, TOKEN_ADDRS_MAX)
+    return chosen.map(({ addr }) => addr)
+  }
+  throw new DpsError('FAILED_PRECONDITION', 'devices connect by TCP, and no node listens there', {
+    hint: 'start the node in another mode than local_only, with a TCP address in network.listen',
+  })
+}
+
+function pairFromWire({ path, state, message, ...counts }: PairReport): PairStatus {
+  if (!PAIR_STATES.some((known) => known === state)) {
+    throw new DpsError('INVALID_ARGUMENT', `unknown state of a pair: '${state.slice(0, 40)}'`)
+  }
+  return {
+    path,
+    state,
+    message,
+    files: sizeFromWire(counts.files, 'files'),
+    pending: sizeFromWire(counts.pending, 'pending'),
+    conflicts: sizeFromWire(counts.conflicts, 'conflicts'),
+    problems: sizeFromWire(counts.problems, 'problems'),
+  }
+}
+
+function deviceToWire(
+  token: Omit<AccessToken, 'secretHash' | 'userId'>,
+  contact: LastContact | undefined,
+): MessageInitShape<typeof DeviceSchema> {
+  const { id, label: name, user, role, paths, createdAtMs, expiresAtMs } = token
+  const { pairs = [], contactAtMs: lastContactMs = 0, isOnline = false } = contact ?? {}
+  const urgent = PAIR_STATES.find((known) => pairs.some(({ state }) => state === known))
+  const joinedState = isOnline ? (urgent ?? 'online') : 'offline'
+  return {
+    ...{ id, name, user, createdAtMs, expiresAtMs, lastContactMs, pairs },
+    readOnly: role === 'reader',
+    paths: [...paths],
+    state: token.device === 'invited' ? 'invited' : joinedState,
+  }
+}
