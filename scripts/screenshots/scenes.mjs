@@ -240,6 +240,16 @@ export const SCENES = [
     },
   },
   {
+    name: 'devices',
+    show: async (page) => {
+      await page.evaluate(() => {
+        location.hash = '#devices'
+      })
+      await page.getByRole('button', { name: 'Add a device' }).click()
+      await page.getByRole('button', { name: 'Show the command' }).waitFor()
+    },
+  },
+  {
     name: 'account',
     show: async (page) => {
       await page.evaluate(() => {

@@ -8,6 +8,7 @@ import type { DescService, Message, MessageShape } from '@bufbuild/protobuf'
 import type { AccessService } from '../../../src/wire/api/dps/api/v1/access_pb'
 import type { NodeService } from '../../../src/wire/api/dps/api/v1/api_pb'
 import type { ClusterService } from '../../../src/wire/api/dps/api/v1/cluster_pb'
+import type { DeviceService } from '../../../src/wire/api/dps/api/v1/devices_pb'
 import type { DurabilityService } from '../../../src/wire/api/dps/api/v1/durability_pb'
 import type { HistoryService } from '../../../src/wire/api/dps/api/v1/history_pb'
 import type { MonitorService } from '../../../src/wire/api/dps/api/v1/monitor_pb'
@@ -17,6 +18,7 @@ import type { VersionsService } from '../../../src/wire/api/dps/api/v1/versions_
 
 type Methods = MethodsOf<'AccessService', typeof AccessService> &
   MethodsOf<'ClusterService', typeof ClusterService> &
+  MethodsOf<'DeviceService', typeof DeviceService> &
   MethodsOf<'DurabilityService', typeof DurabilityService> &
   MethodsOf<'HistoryService', typeof HistoryService> &
   MethodsOf<'MonitorService', typeof MonitorService> &

@@ -11,6 +11,7 @@ import {
 } from 'react'
 import { type Entry, joinPath, parentOf } from '../api/drive'
 import { Account } from '../pages/account'
+import { Devices } from '../pages/devices'
 import { Links } from '../pages/links'
 import { Trash } from '../pages/trash'
 import { Viewer } from '../preview/viewer'
@@ -55,8 +56,12 @@ const History = lazy(() => import('../pages/history'))
 
 const NOTHING: ReadonlySet<string> = new Set()
 const NEWEST_FIRST: Sorting = { by: 'changedAt', isDescending: true }
-const WITHOUT_FILES: readonly Page[] = ['trash', 'history', 'links', 'account']
-const TITLES = { recent: 'Recent', starred: 'Starred' } as const
+const WITHOUT_FILES: readonly Page[] = ['trash', 'history', 'links', 'account', 'devices']
+const TITLES: Partial<Record<Page, string>> = {
+  recent: 'Recent',
+  starred: 'Starred',
+  conflicts: 'Conflicts',
+}
 
 /** Whether a wide window shows the details beside the list. */
 const wideDetails = new KeptStore('details', true)
@@ -143,7 +148,7 @@ export function Drive() {
     else if (!selected.has(path)) setSelected(new Set([path]))
     setMenu({ x: event.clientX, y: event.clientY })
   }
-  const title = shown === 'recent' || shown === 'starred' ? TITLES[shown] : nameOf(folder)
+  const title = TITLES[shown] ?? nameOf(folder)
   const commands = commandsOf(who, folder, {
     open,
     download,
@@ -185,6 +190,7 @@ export function Drive() {
           <ConnectionNote />
           {shown === 'trash' && <Trash />}
           {shown === 'links' && <Links />}
+          {shown === 'devices' && <Devices />}
           {shown === 'account' && <Account />}
           {shown === 'history' && (
             <Suspense fallback={null}>
@@ -227,6 +233,12 @@ export function Drive() {
           </header>
           <ConnectionNote />
           <InterruptedNote />
+          {shown === 'conflicts' && entries.length > 0 && (
+            <p className="note conflicts-note">
+              Each of these was changed on the named device while the one in the drive changed too.
+              Compare it with the original in its folder, and delete the one that you don’t need.
+            </p>
+          )}
           <QuotaLine folder={folder} entries={entries} />
           <SelectionBar
             folder={folder}

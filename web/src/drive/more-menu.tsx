@@ -27,6 +27,14 @@ export function MoreMenu() {
             <Icon name="share" small />
             Links
           </MenuItem>
+          <MenuItem href="#devices">
+            <Icon name="laptop" small />
+            Devices
+          </MenuItem>
+          <MenuItem href="#conflicts">
+            <Icon name="copy" small />
+            Conflicts
+          </MenuItem>
           {seesEverything(who) && (
             <MenuItem href="#system">
               <Icon name="topology" small />

@@ -34,6 +34,8 @@ const PLACES = [
   ['starred', 'Starred', 'star'],
   ['history', 'History', 'history'],
   ['links', 'Links', 'share'],
+  ['devices', 'Devices', 'laptop'],
+  ['conflicts', 'Conflicts', 'copy'],
   ['trash', 'Trash', 'trash'],
 ] as const
 

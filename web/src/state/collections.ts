@@ -1,6 +1,6 @@
-/** The lists with entries of many folders: recently changed ones, and those with a star. */
+/** The lists with entries of many folders: recently changed ones, those with a star, and the conflicts of sync. */
 import { useEffect } from 'react'
-import { type Entry, newestFiles, statPath } from '../api/drive'
+import { type Entry, newestFiles, searchPaths, statPath } from '../api/drive'
 import { ApiError } from '../api/rpc'
 import { type Folder, folderStore } from './folders'
 import type { Page } from './place'
@@ -9,7 +9,19 @@ import { Store, useStore } from './store'
 
 const NOTHING: Folder = { entries: [], isComplete: false }
 
-const lists = { recent: new Store(NOTHING), starred: new Store(NOTHING) }
+const lists = {
+  recent: new Store(NOTHING),
+  starred: new Store(NOTHING),
+  conflicts: new Store(NOTHING),
+}
+
+/** As in `plan (conflict, laptop, 2026-12-26).txt` and `plan (conflict, laptop, 2026-12-26, 2).txt`. */
+const CONFLICT = /\(conflict, [^,]+, \d{4}-\d\d-\d\d(, \d+)?\)/
+
+async function readConflicts(signal: AbortSignal): Promise<Entry[]> {
+  const found = await searchPaths('/', '(conflict,', { signal })
+  return found.filter(({ name }) => CONFLICT.test(name))
+}
 
 async function readStarred(signal: AbortSignal): Promise<Entry[]> {
   const found = await Promise.all(
@@ -28,7 +40,7 @@ async function readStarred(signal: AbortSignal): Promise<Entry[]> {
 
 /** @returns the entries of a page; undefined if it shows a folder */
 export function useCollection(page: Page): Folder | undefined {
-  const name = page === 'recent' || page === 'starred' ? page : undefined
+  const name = page === 'recent' || page === 'starred' || page === 'conflicts' ? page : undefined
   const shown = useStore(lists[name ?? 'recent'])
   // The listing of `/` is read again after every change.
   const top = useStore(folderStore('/'))
@@ -37,7 +49,7 @@ export function useCollection(page: Page): Folder | undefined {
   useEffect(() => {
     if (name === undefined) return
     const reading = new AbortController()
-    const read = name === 'recent' ? newestFiles : readStarred
+    const read = { recent: newestFiles, starred: readStarred, conflicts: readConflicts }[name]
     read(reading.signal).then(
       (entries) => lists[name].set({ entries, isComplete: true }),
       (error) => reading.signal.aborted || lists[name].set({ ...NOTHING, isComplete: true, error }),

@@ -5,11 +5,21 @@
 import { joinPath, namesOf } from '../api/drive'
 import { Store } from './store'
 
-/** `files` shows a folder, `history` a folder as it was, `account` the person, and the others entries of the whole drive. */
-export type Page = 'files' | 'recent' | 'starred' | 'history' | 'links' | 'trash' | 'account'
+/** `files` shows a folder, `history` a folder as it was, `account` the person, `devices` the computers, and the others entries of the whole drive. */
+export type Page =
+  | 'files'
+  | 'recent'
+  | 'starred'
+  | 'history'
+  | 'links'
+  | 'trash'
+  | 'account'
+  | 'devices'
+  | 'conflicts'
 
 function pageInAddress(): Page {
-  const [, name] = /^#(recent|starred|history|links|trash|account)\b/.exec(location.hash) ?? []
+  const [, name] =
+    /^#(recent|starred|history|links|trash|account|devices|conflicts)\b/.exec(location.hash) ?? []
   return (name as Page | undefined) ?? 'files'
 }
 

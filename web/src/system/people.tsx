@@ -16,6 +16,7 @@ import { report } from '../state/actions'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { CopiedText } from '../ui/copied-text'
+import { foldersIn } from '../ui/folder-list'
 import { AddressNote, ForOthers } from '../ui/for-others'
 import { formatBytes } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -203,16 +204,6 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
     </tr>
   )
 }
-
-/** `/photos, /plans/` → `/photos` and `/plans`. Nothing means everything. */
-function foldersIn(text: string): string[] {
-  const folders = text
-    .split(',')
-    .map((one) => `/${one.split('/').map(trimmed).filter(Boolean).join('/')}`)
-  return [...new Set(folders)]
-}
-
-const trimmed = (name: string) => name.trim()
 
 function Invite({ onChange }: Pick<RowProps, 'onChange'>) {
   const invite = async (event: FormEvent<HTMLFormElement>) => {

@@ -1,0 +1,259 @@
+/** The computers that use the drive without being members: their state, and how another one joins. */
+import { type FormEvent, useState } from 'react'
+import { isInstalled } from '../../../src/base/command-form'
+import { removeToken } from '../api/account'
+import { type Device, type DeviceInvitation, inviteDevice, listDevices } from '../api/devices'
+import { listUsers } from '../api/people'
+import { report } from '../state/actions'
+import { useCommandForm } from '../state/commands'
+import { person, useIsAdmin } from '../state/person'
+import { addressOf } from '../state/place'
+import { useStore } from '../state/store'
+import { showToast } from '../state/toasts'
+import { useAnswer } from '../state/use-answer'
+import { Command } from '../ui/command'
+import { CopiedText } from '../ui/copied-text'
+import { foldersIn } from '../ui/folder-list'
+import { formatTimeInSentence, plural } from '../ui/format'
+import { Icon } from '../ui/icons'
+import { MessageBox } from '../ui/message-box'
+
+const READ_EVERY_MS = 3_000
+
+/** The words and the icon for the state of a device or of one of its folders. */
+const STATES: Record<string, readonly [text: string, icon: string]> = {
+  invited: ['Invited', 'clock'],
+  offline: ['Offline', 'power'],
+  online: ['Online', 'check'],
+  synced: ['Up to date', 'check'],
+  syncing: ['Syncing', 'retry'],
+  paused: ['Paused', 'pause'],
+  stopped: ['Stopped', 'alert'],
+  asking: ['Needs your answer', 'alert'],
+}
+
+export function Devices() {
+  const ask = (signal: AbortSignal) => listDevices({ signal })
+  const { value: devices, error, read } = useAnswer(ask, '', READ_EVERY_MS)
+  const [isAdding, setAdding] = useState(false)
+  return (
+    <>
+      <header className="top">
+        <div className="crumbs">
+          <h1>Devices</h1>
+        </div>
+        <button type="button" className="btn line" onClick={() => setAdding(true)}>
+          <Icon name="plus" small />
+          Add a device
+        </button>
+      </header>
+      <div className="scroll">
+        {error && <p className="note warn">{error}</p>}
+        {devices?.length === 0 && (
+          <div className="empty">
+            <Icon name="laptop" />
+            <b>No device uses the drive yet</b>
+            <p>A laptop can keep folders in sync, and may be off at any time.</p>
+          </div>
+        )}
+        <ul className="two-lines device-list">
+          {devices?.map((device) => (
+            <Line key={device.id} device={device} onRemoved={read} />
+          ))}
+        </ul>
+      </div>
+      <MessageBox title="Add a device" isOpen={isAdding} onClose={() => setAdding(false)}>
+        <Invite devices={devices ?? []} onInvited={read} />
+      </MessageBox>
+    </>
+  )
+}
+
+function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
+  const { id, user, state, pairs, paths, readOnly } = device
+  const [isRemoving, setRemoving] = useState(false)
+  const isInvited = state === 'invited'
+  const name = device.name || 'New device'
+  const [text, icon] = STATES[state] ?? [state, 'info']
+  const remove = () =>
+    removeToken(id).then(() => {
+      showToast(isInvited ? 'The code has ended' : `${name} can’t use the drive any more`)
+      onRemoved()
+    }, report)
+  const folders = paths.includes('/') ? 'everything' : paths.join(', ')
+  const facts = [
+    user !== useStore(person).user && `Belongs to ${user || 'the owner'}`,
+    `${readOnly ? 'Reads' : 'Reads and changes'} ${folders}`,
+    contactOf(device),
+  ]
+  return (
+    <li>
+      <Icon name="laptop" />
+      <div className="grow">
+        <span className="cut what">{name}</span>
+        <span className="caption">{facts.filter(Boolean).join(' · ')}</span>
+        {pairs.map((pair, at) => (
+          // biome-ignore lint/suspicious/noArrayIndexKey: two folders of a device can have the same path in the drive
+          <PairLine key={at} pair={pair} isPast={state === 'offline'} />
+        ))}
+      </div>
+      <span className={`device-state small ${icon === 'alert' ? 'warn' : 'muted'}`}>
+        <Icon name={icon} small />
+        {text}
+      </span>
+      <button
+        type="button"
+        className="btn icon tiny"
+        aria-label={`Remove ${name}`}
+        onClick={isInvited ? remove : () => setRemoving(true)}
+      >
+        <Icon name="trash" small />
+      </button>
+      <MessageBox title={`Remove ${name}`} isOpen={isRemoving} onClose={() => setRemoving(false)}>
+        <div className="ask-first">
+          <h2>Remove {name}?</h2>
+          <p className="muted">
+            It can’t use the drive any more. The files in the drive stay, and so do those on {name}.
+          </p>
+          <button type="button" className="btn line danger" onClick={remove}>
+            Remove {name}
+          </button>
+        </div>
+      </MessageBox>
+    </li>
+  )
+}
+
+function contactOf({ state, lastContactMs, expiresAtMs }: Device): string {
+  if (state === 'invited') return `The code works until ${formatTimeInSentence(expiresAtMs)}`
+  if (lastContactMs === 0) return 'No contact since the nodes started'
+  return `Last contact: ${formatTimeInSentence(lastContactMs)}`
+}
+
+/** @param isPast true if the device is offline, so that its report may be out of date */
+function PairLine({ pair, isPast }: { pair: Device['pairs'][number]; isPast: boolean }) {
+  const { path, state, files, pending, conflicts, problems, message } = pair
+  const [text = state] = STATES[state] ?? []
+  const facts = [
+    isPast ? `Last report: ${text.toLowerCase()}` : text,
+    plural(files, 'file'),
+    pending > 0 && `${plural(pending, 'change')} to go`,
+    problems > 0 && `${plural(problems, 'file')} can’t be synced`,
+    message,
+  ]
+  return (
+    <span className="pair small">
+      <a className="link" href={addressOf(path)}>
+        {path}
+      </a>{' '}
+      <span className="muted">
+        · {facts.filter(Boolean).join(' · ')}
+        {conflicts > 0 && ' · '}
+      </span>
+      {conflicts > 0 && (
+        <a className="link" href="#conflicts">
+          {plural(conflicts, 'conflict')}
+        </a>
+      )}
+    </span>
+  )
+}
+
+function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(): void }) {
+  const [invitation, setInvitation] = useState<DeviceInvitation>()
+  const own = useStore(person)
+  const isAdmin = useIsAdmin()
+  const users = useAnswer(async (signal) => (isAdmin ? listUsers({ signal }) : []), '').value ?? []
+  const others = users.filter(({ name }) => name !== own.user)
+  if (invitation !== undefined) {
+    const joined = devices.find(
+      ({ id, state }) => id === invitation.device?.id && state !== 'invited',
+    )
+    return <Steps invitation={invitation} joinedName={joined?.name} />
+  }
+  const invite = (event: FormEvent<HTMLFormElement>) => {
+    event.preventDefault()
+    const fields = new FormData(event.currentTarget)
+    const text = (name: string) => `${fields.get(name) ?? ''}`.trim()
+    const paths = text('folders') === '' ? [] : foldersIn(text('folders'))
+    const wanted = { name: text('name'), user: text('user'), readOnly: fields.has('readOnly') }
+    inviteDevice({ ...wanted, paths }).then((made) => {
+      setInvitation(made)
+      onInvited()
+    }, report)
+  }
+  return (
+    <form className="fields add-device" onSubmit={invite}>
+      <h2>Add a device</h2>
+      <label>
+        <span className="caption">Name: letters, digits and . _ -</span>
+        <input
+          name="name"
+          placeholder="Its host name"
+          autoCapitalize="none"
+          pattern="[A-Za-z0-9][\w.\-]{0,62}"
+        />
+      </label>
+      {others.length > 0 && (
+        <label>
+          <span className="caption">Belongs to</span>
+          <select name="user" defaultValue="">
+            <option value="">me</option>
+            {others.map(({ name }) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </label>
+      )}
+      <label>
+        <span className="caption">Only these folders, with commas between them</span>
+        <input name="folders" placeholder="All that the person may use" />
+      </label>
+      {own.role !== 'reader' && (
+        <label className="choice">
+          <input type="checkbox" name="readOnly" />
+          It may only read
+        </label>
+      )}
+      <button type="submit" className="btn main">
+        Show the command
+      </button>
+    </form>
+  )
+}
+
+interface StepsProps {
+  invitation: DeviceInvitation
+  /** Set when the code has been used. */
+  joinedName: string | undefined
+}
+
+function Steps({ invitation: { code, device, isLocalOnly }, joinedName }: StepsProps) {
+  const form = useCommandForm()
+  if (joinedName !== undefined) {
+    return (
+      <div className="link-box add-device" role="status">
+        <h2>{joinedName} has joined</h2>
+        <p>
+          To keep it running, also after a restart, run there:{' '}
+          <Command words="service install" isElsewhere />
+        </p>
+      </div>
+    )
+  }
+  return (
+    <div className="link-box add-device">
+      <h2>Run this on the other computer{isInstalled(form) ? '' : ', in a clone of dps-node'}</h2>
+      <CopiedText name="command" text={`${form.program} device join ${code}`} />
+      <p className="muted small">
+        It works once, until {formatTimeInSentence(device?.expiresAtMs ?? 0)}, and is shown only
+        now. Keep it secret.
+      </p>
+      {isLocalOnly && (
+        <p className="note warn">
+          The nodes listen only on their own machine, so other computers can’t connect.
+        </p>
+      )}
+    </div>
+  )
+}
