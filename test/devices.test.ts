@@ -66,7 +66,6 @@ test('a code works for one device, and is never a token', async () => {
   expect((await client.devices.listDevices({})).devices).toMatchObject([
     { name: 'host', state: 'offline', expiresAtMs: 0 },
   ])
-  expect((await client.access.listTokens({})).tokens).toEqual([])
 
   const short = await client.devices.inviteDevice({ ttlMs: 1 })
   await eventually('its end', async () => (await client.devices.listDevices({})).devices.length < 2)

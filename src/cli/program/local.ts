@@ -45,19 +45,19 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
   )
   const service = group(
     'service',
-    'run the node at every start of this machine (systemd)',
+    'start the node or device by itself: with systemd, launchd or the Task Scheduler',
     'service install',
   )
-  const services = async () => await import('../node/service.js')
+  const services = async () => await import('../service/service.js')
   const system = [
     '--system',
-    'the service of the whole machine instead of this user; needs root',
+    'the service of the whole machine instead of this user; needs Linux and root',
   ] as const
   act(
     leaf(
       service,
       'install',
-      'start the node now and at every start of this machine',
+      'start it now, and at every start of this machine (macOS, Windows: at every login)',
       'service install',
     ).option(...system),
     async () => (await services()).serviceInstall,
@@ -66,7 +66,7 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
     leaf(
       service,
       'remove',
-      'stop the node and no longer start it with the machine; the data stays',
+      'stop it, and no longer start it by itself; the data stays',
       'service remove',
     ).option(...system),
     async () => (await services()).serviceRemove,

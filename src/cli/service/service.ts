@@ -1,171 +1,94 @@
-/** `service install`, `service remove`: a systemd unit that runs the node at every start of the machine. */
-import { spawn } from 'node:child_process'
-import { mkdir, realpath, rm, writeFile } from 'node:fs/promises'
-import { homedir, userInfo } from 'node:os'
-import { dirname, join } from 'node:path'
-import { DpsError, delay } from '../../base/index.js'
+/** `service install`, `service remove`: the system's service manager runs the node or the device. */
+import { realpath } from 'node:fs/promises'
+import { userInfo } from 'node:os'
+import { type AbortOptions, DpsError, delay } from '../../base/index.js'
 import { type CliCommand, type CommandContext, dataDirFlag } from '../api/context.js'
-import { findRunningNode, type RunningNode } from '../api/node-process.js'
-import { tilde } from '../output/errors.js'
-import { type UnitInit, unitText } from './service-unit.js'
+import { findRunningNode, isDevice, processUsing, type RunningNode } from '../api/node-process.js'
+import { stopNode } from '../node/status.js'
+import { tilde, usageError } from '../output/errors.js'
+import { Launchd } from './launchd.js'
+import type { ServiceManager } from './manager.js'
+import { Systemd } from './systemd.js'
+import { TaskScheduler } from './task-scheduler.js'
 
-const UNIT = 'dps-node.service'
-const READY_TIMEOUT_MS = 30_000
 const POLL_MS = 100
+/** Looks after which a service that has not even opened its data directory is given up: about 30 seconds. */
+const UNSEEN_POLLS_MAX = 300
+const NOTICED_POLLS = 30
 
 export const serviceInstall: CliCommand = async (context, _args, options) => {
-  const service = await Service.open(context, options.system === true)
+  const user = systemUserOf(context, options.system === true)
+  const service = await managerOf(context, user)
   const { dataDir } = context.settings
+  const kind = isDevice(dataDir) ? 'device' : 'node'
   const program = await installedProgram()
   // For the node of another user, only the service manager knows the state.
-  const isOwn = !service.system || service.user === userInfo().username
-  if (isOwn && !(await service.isActive()) && (await findRunningNode(dataDir)) !== undefined) {
-    throw new DpsError('FAILED_PRECONDITION', `a node is running on ${tilde(dataDir)} already`, {
+  const isOwn = user === undefined || user === userInfo().username
+  if (isOwn && !(await service.isRunning()) && (await findRunningNode(dataDir)) !== undefined) {
+    throw new DpsError('FAILED_PRECONDITION', `a ${kind} is running on ${tilde(dataDir)} already`, {
       exitCode: 11,
       hint: 'stop it, then install the service: dps-node stop',
     })
   }
-  await service.install({
-    command: [process.execPath, program, 'start', ...dataDirArguments(dataDir)],
-    ...(service.system && { user: service.user }),
-  })
-  const found = isOwn ? await untilReady(context) : undefined
+  const command = [process.execPath, program, 'start', ...dataDirArguments(dataDir)]
+  const notes = await service.install(command)
+  const onWait = () => context.note(`note: the ${kind} is starting; Ctrl-C ends only this wait`)
+  const found = isOwn ? await untilReady(dataDir, { signal: context.signal, onWait }) : undefined
+  const api = found?.isDevice ? undefined : found?.url
   if (context.json) {
-    context.value({ event: 'installed', unit: service.path, api: found?.url ?? null })
+    const ready = isOwn ? found !== undefined : null
+    context.value({ event: 'installed', unit: service.path, api: api ?? null, ready })
     return
   }
   context.line(`installed ${tilde(service.path)}`)
-  if (found !== undefined) context.line(`API        ${found.url}`)
-  else if (isOwn) context.note(`warning: the node is not ready yet; see: ${service.logCommand}`)
-  if (service.system && service.user === 'root') {
-    context.note(
-      'warning: the node runs as root; run this command with sudo as another user instead',
-    )
-  }
-  if (!service.system && !(await service.startsWithoutLogin())) {
-    context.note(
-      'note: it starts when you log in; to start it with the machine: sudo loginctl enable-linger $USER',
-    )
-  }
+  if (api !== undefined) context.line(`API        ${api}`)
+  else if (found !== undefined) context.line('the device is running')
+  else if (isOwn) context.note(`warning: the ${kind} has not started; see: ${service.logCommand}`)
+  for (const note of notes) context.note(note)
   context.note(`note: its log shows with: ${service.logCommand}`)
 }
 
 export const serviceRemove: CliCommand = async (context, _args, options) => {
-  const service = await Service.open(context, options.system === true)
+  const user = systemUserOf(context, options.system === true)
+  const service = await managerOf(context, user)
+  if (!(await service.isInstalled())) {
+    const hint =
+      user === undefined
+        ? 'services of the whole machine are removed with: sudo dps-node service remove --system'
+        : 'services of a user are removed with: dps-node service remove'
+    const what = `no service is installed at ${tilde(service.path)}`
+    throw new DpsError('NOT_FOUND', what, service instanceof Systemd ? { hint } : {})
+  }
   await service.remove()
   if (context.json) context.value({ event: 'removed', unit: service.path })
   else context.line(`removed ${tilde(service.path)}; the data stays`)
 }
 
-/** The unit of one user, or of the whole machine. */
-class Service {
-  readonly system: boolean
-  readonly path: string
-  /** The user that the node runs as. */
-  readonly user: string
-  readonly logCommand: string
-  readonly #context: CommandContext
+/** The user that a service of the whole machine runs as. With sudo, that is the user who called it, not root. */
+function systemUserOf({ io }: CommandContext, isSystem: boolean): string | undefined {
+  return isSystem ? io.env.SUDO_USER || userInfo().username : undefined
+}
 
-  private constructor(context: CommandContext, system: boolean) {
-    const { env } = context.io
-    const home = env.XDG_CONFIG_HOME || join(env.HOME || homedir(), '.config')
-    this.#context = context
-    this.system = system
-    this.path = join(system ? '/etc/systemd/system' : join(home, 'systemd', 'user'), UNIT)
-    // With sudo, the node runs as the user who called it, not as root.
-    this.user = env.SUDO_USER || userInfo().username
-    this.logCommand = `journalctl ${system ? '' : '--user '}-u dps-node`
+/** @throws UNIMPLEMENTED if the manager doesn't answer */
+async function managerOf(
+  context: CommandContext,
+  systemUser: string | undefined,
+): Promise<ServiceManager> {
+  const init = { env: context.io.env, signal: context.signal, stop: () => stopNode(context) }
+  const managers: Partial<Record<NodeJS.Platform, typeof Launchd | typeof TaskScheduler>> = {
+    darwin: Launchd,
+    win32: TaskScheduler,
   }
-
-  /** @throws UNIMPLEMENTED if systemd doesn't answer */
-  static async open(context: CommandContext, system: boolean): Promise<Service> {
-    const service = new Service(context, system)
-    const { code, output } = await service.#systemctl('show', '--property=Version')
-    if (code === 0) return service
-    const why = output.trim().split('\n')[0] ?? ''
-    const what = 'services need systemd, which does not answer here'
-    throw new DpsError('UNIMPLEMENTED', why === '' ? what : `${what}: ${why}`, {
-      hint: `run this at the start of the machine: dps-node start${dataDirFlag(context.settings.dataDir)}`,
-    })
+  const Other = managers[process.platform]
+  if (Other !== undefined && systemUser !== undefined) {
+    throw usageError('--system needs Linux', 'leave it out: the service then starts at your login')
   }
-
-  async install(init: UnitInit): Promise<void> {
-    try {
-      await mkdir(dirname(this.path), { recursive: true })
-      await writeFile(this.path, unitText(init))
-    } catch (error) {
-      throw this.#explain(error)
-    }
-    await this.#must('daemon-reload')
-    await this.#must('enable', UNIT)
-    // A restart also applies the new unit to a node that is already running.
-    await this.#must('restart', UNIT)
-  }
-
-  async remove(): Promise<void> {
-    const { code } = await this.#systemctl('cat', UNIT)
-    if (code !== 0) {
-      throw new DpsError('NOT_FOUND', `no service is installed at ${tilde(this.path)}`, {
-        hint: this.system
-          ? 'services of a user are removed with: dps-node service remove'
-          : 'services of the whole machine are removed with: sudo dps-node service remove --system',
-      })
-    }
-    await this.#must('disable', '--now', UNIT)
-    await rm(this.path, { force: true }).catch((error) => {
-      throw this.#explain(error)
-    })
-    await this.#must('daemon-reload')
-  }
-
-  async isActive(): Promise<boolean> {
-    return (await this.#systemctl('is-active', UNIT)).code === 0
-  }
-
-  /** Lets the user's services run without a login. Returns false if that is not allowed. */
-  async startsWithoutLogin(): Promise<boolean> {
-    return (await this.#run('loginctl', ['enable-linger'])).code === 0
-  }
-
-  async #must(...args: string[]): Promise<void> {
-    const { code, output } = await this.#systemctl(...args)
-    if (code === 0) return
-    throw new DpsError('INTERNAL', `systemctl ${args.join(' ')} failed: ${output.trim()}`, {
-      exitCode: 1,
-      hint: `see: ${this.logCommand}`,
-    })
-  }
-
-  #systemctl(...args: string[]) {
-    return this.#run('systemctl', this.system ? args : ['--user', ...args])
-  }
-
-  #run(command: string, args: readonly string[]): Promise<{ code: number; output: string }> {
-    return new Promise((resolve, reject) => {
-      const { env } = this.#context.io
-      const child = spawn(command, args, { env, stdio: ['ignore', 'pipe', 'pipe'] })
-      let output = ''
-      for (const stream of [child.stdout, child.stderr]) {
-        stream.on('data', (text) => {
-          output += text
-        })
-      }
-      child.once('error', (error: NodeJS.ErrnoException) => {
-        if (error.code === 'ENOENT') resolve({ code: 127, output: '' })
-        else reject(error)
-      })
-      child.once('close', (code) => resolve({ code: code ?? 1, output }))
-    })
-  }
-
-  #explain(error: unknown): unknown {
-    const { code } = error as NodeJS.ErrnoException
-    if (code !== 'EACCES' && code !== 'EPERM') return error
-    return new DpsError('PERMISSION_DENIED', `${this.path} can't be written`, {
-      cause: error,
-      hint: 'a service of the whole machine needs root: run the same command with sudo',
-    })
-  }
+  const manager = Other === undefined ? new Systemd(init, systemUser) : new Other(init)
+  const problem = await manager.problem()
+  if (problem === undefined) return manager
+  throw new DpsError('UNIMPLEMENTED', `services need ${problem}`, {
+    hint: `run this at the start of the machine: dps-node start${dataDirFlag(context.settings.dataDir)}`,
+  })
 }
 
 /** @throws FAILED_PRECONDITION when this program lies in npx's cache, which npm may empty */
@@ -182,11 +105,29 @@ function dataDirArguments(dataDir: string): string[] {
   return dataDirFlag(dataDir) === '' ? [] : ['--data-dir', dataDir]
 }
 
-async function untilReady({ settings, signal }: CommandContext): Promise<RunningNode | undefined> {
-  const deadline = performance.now() + READY_TIMEOUT_MS
-  for (;;) {
-    const found = await findRunningNode(settings.dataDir)
-    if (found !== undefined || performance.now() > deadline) return found
-    await delay(POLL_MS, { signal })
+export interface ReadyOptions extends AbortOptions {
+  /** Called once, when a process has been starting for some seconds. */
+  onWait(): void
+  /** Time between two looks. @default 100 */
+  pollMs?: number
+}
+
+/**
+ * Waits for as long as a process uses the data directory, because a node with millions of files needs minutes to start.
+ * Returns undefined if none comes, or if it ends. The manager would restart a failing one for ever.
+ */
+export async function untilReady(
+  dataDir: string,
+  { onWait, pollMs = POLL_MS, ...options }: ReadyOptions,
+): Promise<RunningNode | undefined> {
+  let first: number | undefined
+  for (let polls = 0, unseen = 0; ; await delay(pollMs, options)) {
+    const found = await findRunningNode(dataDir)
+    if (found !== undefined) return found
+    const pid = await processUsing(dataDir)
+    first ??= pid
+    // A first start takes the lock twice, so it is free for a moment.
+    if (pid === undefined ? ++unseen > UNSEEN_POLLS_MAX : pid !== first) return undefined
+    if (pid !== undefined && ++polls === NOTICED_POLLS) onWait()
   }
 }

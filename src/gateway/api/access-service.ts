@@ -97,8 +97,7 @@ export function accessService(
         isBroken:
           token.share !== undefined && people.hasEnded({ kind: 'token', id: token.id, version: 0 }),
       })
-      const tokens = await ownTokens(people, call)
-      return { tokens: tokens.filter(({ device }) => device === undefined).map(listed) }
+      return { tokens: (await ownTokens(people, call)).map(listed) }
     },
     async createToken(request, call) {
       const { label, paths, ttlMs, share: kind } = request

@@ -1,0 +1,101 @@
+/** The service on macOS: an agent of launchd, which runs while its user is logged in. See `man launchd.plist`. */
+import { existsSync } from 'node:fs'
+import { mkdir } from 'node:fs/promises'
+import { homedir, userInfo } from 'node:os'
+import { dirname, join } from 'node:path'
+import { delay, posixWord, withDeadline } from '../../base/index.js'
+import {
+  type ManagerInit,
+  ManagerProgram,
+  type ServiceManager,
+  setFile,
+  xmlText,
+} from './manager.js'
+
+const LABEL = 'dps-node'
+/** Time between SIGTERM and SIGKILL. */
+const STOP_S = 120
+const POLL_MS = 100
+
+export class Launchd implements ServiceManager {
+  readonly path: string
+  readonly logCommand: string
+  readonly #logPath: string
+  readonly #launchctl: ManagerProgram
+  readonly #domain = `gui/${userInfo().uid}`
+  readonly #target = `${this.#domain}/${LABEL}`
+  readonly #signal: AbortSignal
+
+  constructor({ env, signal }: ManagerInit) {
+    const library = join(env.HOME || homedir(), 'Library')
+    this.path = join(library, 'LaunchAgents', `${LABEL}.plist`)
+    this.#logPath = join(library, 'Logs', 'dps-node.log')
+    this.logCommand = `tail -f ${posixWord(this.#logPath)}`
+    this.#launchctl = new ManagerProgram(['launchctl'], env)
+    this.#signal = signal
+  }
+
+  problem(): Promise<string | undefined> {
+    return this.#launchctl.problem('the launchd of a login at the screen', 'print', this.#domain)
+  }
+
+  async isInstalled(): Promise<boolean> {
+    return existsSync(this.path)
+  }
+
+  async isRunning(): Promise<boolean> {
+    const { code, output } = await this.#launchctl.run('print', this.#target)
+    return code === 0 && /^\s*pid = \d/m.test(output)
+  }
+
+  async install(command: readonly string[]): Promise<string[]> {
+    await mkdir(dirname(this.#logPath), { recursive: true })
+    await setFile(this.path, plistText(command, this.#logPath))
+    await this.#unload()
+    await this.#launchctl.must(['enable', this.#target])
+    await this.#launchctl.must(['bootstrap', this.#domain, this.path])
+    return [
+      'note: it starts when you log in; macOS may ask whether "node" may use your folders and network',
+    ]
+  }
+
+  async remove(): Promise<void> {
+    await this.#unload()
+    await setFile(this.path, undefined)
+  }
+
+  /** `bootout` can return before the process has ended, and `bootstrap` fails until then. */
+  async #unload(): Promise<void> {
+    const isLoaded = () => this.#launchctl.succeeds('print', this.#target)
+    if (!(await isLoaded())) return
+    await this.#launchctl.run('bootout', this.#target)
+    const untilGone = async (signal: AbortSignal) => {
+      while (await isLoaded()) await delay(POLL_MS, { signal })
+    }
+    const what = `launchctl bootout ${this.#target}`
+    await withDeadline((STOP_S + 10) * 1000, what, untilGone, { signal: this.#signal })
+  }
+}
+
+/** Restarts the program after a failure, but not after `dps-node stop`. Without a limit, it could open only 256 files. */
+function plistText(command: readonly string[], logPath: string): string {
+  const string = (text: string) => `<string>${xmlText(text)}</string>`
+  return `<?xml version="1.0" encoding="UTF-8"?>
+<plist version="1.0">
+<dict>
+  <key>Label</key>${string(LABEL)}
+  <key>ProgramArguments</key>
+  <array>
+    ${command.map(string).join('\n    ')}
+  </array>
+  <key>RunAtLoad</key><true/>
+  <key>KeepAlive</key><dict><key>SuccessfulExit</key><false/></dict>
+  <key>ThrottleInterval</key><integer>30</integer>
+  <key>ExitTimeOut</key><integer>${STOP_S}</integer>
+  <key>SoftResourceLimits</key><dict><key>NumberOfFiles</key><integer>10240</integer></dict>
+  <key>StandardOutPath</key>${string(logPath)}
+  <key>StandardErrorPath</key>${string(logPath)}
+</dict>
+</plist>
+`
+}
