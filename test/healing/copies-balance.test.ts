@@ -1,6 +1,7 @@
 /** Files move from fuller nodes to emptier ones, with little movement and never at the cost of safety. */
 import { expect, test } from 'vitest'
 import { movesAwayFrom, nextMoves } from '../../src/healing/copies/balance.js'
+import { Balancer, type BalancerComponents } from '../../src/healing/copies/balancer.js'
 import { TestCopies } from './copies-support.js'
 
 const MIB = 2 ** 20
@@ -95,4 +96,25 @@ test('balance: a node can give away files to fuller ones, but never its copy alo
   copies.members.delete('c')
   copies.members.delete('d')
   expect(await movesAwayFrom('a', GIB, { members, index, state })).toEqual([])
+})
+
+test('balance: a node is relieved although its last report still names a disk that has gone', async () => {
+  const copies = new TestCopies('ab')
+  copies.put('file', 16 * MIB, 'a', '1-copies')
+  copies.set('a', { answers: false, takes: false, absence: 'disk' })
+  const balancer = new Balancer({
+    metadata: {
+      read: async () => copies.state,
+      execute: async (command: never) => copies.run(command),
+    },
+    overview: { index: copies.index },
+    members: () => copies.members,
+    clock: { monotonicMs: () => 0 },
+  } as unknown as BalancerComponents)
+  let looks = 0
+  for await (const _ of balancer.relieve('a', MIB)) {
+    if (++looks === 2) copies.set('a')
+    copies.confirm()
+  }
+  expect(placed(copies)).toEqual({ b: 1 })
 })

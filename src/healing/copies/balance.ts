@@ -183,7 +183,10 @@ export function movingNow(
 }
 
 /** Whether all holders have everything and answer. */
-function isSettled({ holders }: ExtentGroup, members: ReadonlyMap<string, CopyMember>): boolean {
+export function isSettled(
+  { holders }: ExtentGroup,
+  members: ReadonlyMap<string, CopyMember>,
+): boolean {
   if (hasRepeatedNode(holders.map(({ peerId }) => peerId))) return false
   return holders.every(({ peerId, state, isComplete }) => {
     const { answers, keeps, kind } = members.get(peerId) ?? {}

@@ -1,7 +1,7 @@
 /** Says how evenly the files are spread over the nodes, and spreads them more evenly at the request of a user. */
 import { type AbortOptions, type Clock, delay } from '../../base/index.js'
 import type { GroupHolder, Metadata } from '../../metadata/index.js'
-import { Loads, movesAwayFrom, movingNow, nextMoves, TOLERANCE } from './balance.js'
+import { isSettled, Loads, movesAwayFrom, movingNow, nextMoves, TOLERANCE } from './balance.js'
 import { type CopyMember, countedMembers } from './members.js'
 import type { ExtentOverview } from './overview.js'
 
@@ -27,6 +27,8 @@ export interface BalanceStatus {
 /** The difference between nodes that `run` leaves. */
 const FINE_TOLERANCE = 0.02
 const LOOK_MS = 1_000
+/** How long `relieve` waits for holders that lack files or don't answer. Reports about a disk can be 15 seconds old. */
+const UNSETTLED_MS = 30_000
 
 export class Balancer {
   readonly #components: BalancerComponents
@@ -69,8 +71,9 @@ export class Balancer {
     sizeBytes: number,
     options: AbortOptions = {},
   ): AsyncGenerator<number> {
-    const { metadata, overview, members } = this.#components
+    const { metadata, overview, members, clock } = this.#components
     const { index } = overview
+    const patientUntilMs = clock.monotonicMs() + UNSETTLED_MS
     if (index === undefined) return
     const bytesOn = (test: (holder: GroupHolder) => boolean) =>
       index
@@ -87,7 +90,10 @@ export class Balancer {
       const extents =
         leftBytes > 0 ? movesAwayFrom(peerId, leftBytes, { members: members(), index, state }) : []
       if (extents.length > 0) await metadata.execute({ type: 'placeExtents', extents }, options)
-      else if (leavingBytes === 0) return
+      else if (leavingBytes === 0) {
+        const mayMoveLater = index.groups().some((group) => !isSettled(group, members()))
+        if (leftBytes <= 0 || !mayMoveLater || clock.monotonicMs() > patientUntilMs) return
+      }
       await delay(LOOK_MS, options)
     }
   }
