@@ -84,6 +84,25 @@ const TINY_CHUNKS: Patch[] = [
   { file: 'write/rewriter.ts', find: 'REST_MS = 10 * 60_000', replace: 'REST_MS = 10_000' },
 ]
 
+/** Lets some tiny files travel as large ones do, and a few removals be a mass change. */
+const TINY_SYNC: Patch[] = [
+  {
+    file: 'sync/engine/round.ts',
+    find: 'SMALL_FILE_BYTES = 512 * 1024',
+    replace: 'SMALL_FILE_BYTES = 12',
+  },
+  {
+    file: 'sync/engine/local-folder.ts',
+    find: 'PIECE_BYTES = 1024 * 1024',
+    replace: 'PIECE_BYTES = 8',
+  },
+  {
+    file: 'sync/engine/mass-change.ts',
+    find: 'MASS_FILES_MIN = 20',
+    replace: 'MASS_FILES_MIN = 5',
+  },
+]
+
 /** Modules of Node.js and of tests whose functions would make runs differ, or don't work in a run. */
 const REPLACED: Record<string, string> = {
   'node:timers/promises':
@@ -154,6 +173,14 @@ export function bundleFilesWorker(
   name = 'files-worker',
 ): Promise<string> {
   return bundle('files/worker.ts', name, [replacements, patching([...TINY_CHUNKS, ...patches])])
+}
+
+/** Bundles the simulator of two-way sync. Returns the path of the bundle. */
+export function bundleSyncWorker(
+  patches: readonly Patch[] = [],
+  name = 'sync-worker',
+): Promise<string> {
+  return bundle('sync/worker.ts', name, [patching([...TINY_SYNC, ...patches])])
 }
 
 async function bundle(entry: string, name: string, plugins: Plugin[]): Promise<string> {

@@ -5,7 +5,7 @@
  * See docs/simulator.md.
  */
 import { parseArgs } from 'node:util'
-import { bundleFilesWorker, bundleWorker } from './bundle.js'
+import { bundleFilesWorker, bundleSyncWorker, bundleWorker } from './bundle.js'
 import type { CheckName } from './check-names.js'
 import { runSeeds, type Totals } from './launcher.js'
 
@@ -20,6 +20,7 @@ const { values } = parseArgs({
     scenario: { type: 'string' },
     core: { type: 'boolean', default: false },
     files: { type: 'boolean', default: false },
+    sync: { type: 'boolean', default: false },
     keep: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
@@ -33,6 +34,7 @@ if (values.help) {
   --scenario NAME a directed run instead of random ones
   --core          the consensus core alone: many more runs a second
   --files         files and their copies, with an agreement that never fails
+  --sync          three devices that sync a folder
   --keep          goes on after failures, to count them
   --log           tells what happens, step by step, on stdout
   --trace FILE    writes the cores' transitions as NDJSON (the vocabulary of etcd's TLA+ trace validation)
@@ -70,7 +72,7 @@ let failuresPrinted = 0
 
 /** Prints failures as they are found, so that nobody has to wait for the end of a long run. */
 function printFailures({ failures }: Totals): void {
-  const mode = values.core ? '--core ' : values.files ? '--files ' : ''
+  const mode = values.core ? '--core ' : values.files ? '--files ' : values.sync ? '--sync ' : ''
   for (const { seed, failure } of failures.slice(failuresPrinted)) {
     console.error(`seed ${seed}, after ${failure!.atMs} virtual ms: ${failure!.message}`)
     console.error(`  again: npm run sim -- ${mode}--seed ${seed} --log`)
@@ -79,7 +81,11 @@ function printFailures({ failures }: Totals): void {
 }
 
 const totals = await runSeeds({
-  worker: await (values.files ? bundleFilesWorker() : bundleWorker()),
+  worker: await (values.files
+    ? bundleFilesWorker
+    : values.sync
+      ? bundleSyncWorker
+      : bundleWorker)(),
   from,
   count,
   off: (values.off?.split(',') ?? []) as CheckName[],

@@ -46,11 +46,13 @@ export function setCurrentWorld(world: World): void {
 /** The simulated code may get another `setImmediate`. */
 const nextTurn = setImmediate
 
-export function serveOrders(runSeed: (seed: number, order: Order) => RunResult): void {
+type RunSeed = (seed: number, order: Order) => RunResult | Promise<RunResult>
+
+export function serveOrders(runSeed: RunSeed): void {
   process.on('message', (order: Order) => run(order, runSeed))
 }
 
-function run(order: Order, runSeed: (seed: number, order: Order) => RunResult): void {
+function run(order: Order, runSeed: RunSeed): void {
   const report: Report = {
     seeds: 0,
     events: 0,
@@ -75,6 +77,10 @@ function run(order: Order, runSeed: (seed: number, order: Order) => RunResult): 
     // Most errors here are expected, and their stack traces would take a tenth of the time.
     Error.stackTraceLimit = order.log ? 20 : 0
     const result = runSeed(order.from + report.seeds, order)
+    if (result instanceof Promise) void result.then(add)
+    else add(result)
+  }
+  const add = (result: RunResult) => {
     report.seeds++
     report.events += result.events
     report.virtualMs += result.virtualMs

@@ -33,6 +33,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   gateway: 11,
   device: 12,
   mount: 12,
+  sync: 12,
   node: 12,
   config: 13,
   'index.ts': 13,
@@ -45,6 +46,7 @@ const ALLOWED_SIDEWAYS = new Set(['index.ts > config'])
 /** Code that decides without clock, chance, I/O or waiting. */
 const PURE = [
   /^raft\/core\//,
+  /^sync\/plan\//,
   /^metadata\/machine\/(apply|draft|keys|command|session-rules)\.ts$/,
   /^metadata\/namespace\/(records|walk|fields)\.ts$/,
   /^metadata\/(commands\/|\w+\/(s3-)?commands\b)/,

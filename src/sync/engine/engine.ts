@@ -1,0 +1,548 @@
+/** Keeps one local folder and one folder of the cluster equal: looks at both, plans, acts, and saves what it has seen. */
+import { type AbortOptions, atOnce, type Clock } from '../../base/index.js'
+import { readableName } from '../../content/index.js'
+import {
+  correct,
+  interimPrefix,
+  type PlanRules,
+  planSync,
+  recordAction,
+  SIDES,
+  type Side,
+  type SyncAction,
+  type SyncItem,
+  type SyncPlan,
+} from '../plan/index.js'
+import { type FolderSelection, IGNORE_FILE, isLitter, PathFilter } from './filter.js'
+import { LocalActions } from './local-actions.js'
+import { isOutdated, LocalFolder } from './local-folder.js'
+import { LocalScan, type StaleFolders, stampOf } from './local-scan.js'
+import { isMassChange, stillRecent } from './mass-change.js'
+import type { RecordStore, RemoteEntry, SyncDisk, SyncRemote } from './ports.js'
+import { RemoteActions } from './remote-actions.js'
+import { RemoteScan } from './remote-scan.js'
+import {
+  type Halt,
+  type PassProgress,
+  type PassReport,
+  type PlannedStep,
+  type SyncAnswer,
+  type SyncProblem,
+  stepOf,
+} from './report.js'
+import { Round } from './round.js'
+import { PairState } from './state.js'
+import { FailedItems, MissingItems } from './waiting.js'
+
+/** A local item counts as removed only after this time, because the other half of a move may come late. */
+const REMOVAL_WAIT_MS = 2_000
+const FOLDER_SYNCS_AT_ONCE = 8
+const EXAMPLES = 5
+
+export interface SyncEngineComponents {
+  disk: SyncDisk
+  remote: SyncRemote
+  clock: Pick<Clock, 'now' | 'monotonicMs'>
+  /** A text that no other call returns, in any process. */
+  newId(): string
+}
+
+export interface SyncEngineInit extends FolderSelection {
+  /** Also the beginning of the marker in the local folder. */
+  pairId: string
+  /** For the names of conflict copies. */
+  device: string
+  direction: 'two-way' | 'upload-only' | 'download-only'
+  /** True: what is removed on one side stays on the other. */
+  keepsRemoved: boolean
+  /** False: mass changes are synced like others. */
+  asks: boolean
+}
+
+export interface PassOptions extends AbortOptions {
+  /** Lists all local folders, not only those of the hints. The first pass always does. */
+  isFull?: boolean
+  /** Changes nothing, and doesn't wait for missing items to turn up. */
+  isDryRun?: boolean
+  /** The user's latest answer to a halt. */
+  answer?: SyncAnswer | undefined
+  /** Called after each change, or in place of it in a dry run. */
+  onStep?(step: PlannedStep): void
+  onProgress?(progress: PassProgress): void
+}
+
+/** Everything that belongs to one loaded state. */
+interface Memory {
+  state: PairState
+  stale: StaleFolders
+  /** Local folders from which names were taken since the state was saved. */
+  touched: Set<SyncItem>
+  failed: FailedItems
+  missing: Record<Side, MissingItems>
+}
+
+interface Pass extends Memory {
+  store: RecordStore
+  options: PassOptions
+  /** Undefined if there is none that wasn't carried out yet. */
+  answer: SyncAnswer | undefined
+  progress: PassProgress
+  /** Milliseconds until the first file may be read that the last plan had to leave out. */
+  untilQuietMs?: number | undefined
+}
+
+export class SyncEngine {
+  readonly #components: SyncEngineComponents
+  readonly #init: SyncEngineInit
+  readonly #local: LocalFolder
+  readonly #hints = new Set<string>()
+  #filter: PathFilter
+  #memory: Memory | undefined
+  /** Names the `undo` that the next changes belong to. */
+  #undoId: string
+
+  constructor(components: SyncEngineComponents, init: SyncEngineInit) {
+    this.#components = components
+    this.#init = init
+    this.#local = new LocalFolder(components.disk, components.clock)
+    this.#filter = new PathFilter('', init)
+    this.#undoId = components.newId()
+  }
+
+  /** Says that something in this local folder may have changed. '' is the folder of the pair. */
+  hint(path: string): void {
+    this.#hints.add(path)
+  }
+
+  /**
+   * Syncs until nothing more is possible now. Passes must not overlap. The process may end at any moment of one.
+   *
+   * @throws if the cluster can't be reached, or the database can't be written. The work up to then is kept
+   */
+  async pass(store: RecordStore, options: PassOptions = {}): Promise<PassReport> {
+    const { pairId } = this.#init
+    const { answer, isDryRun } = options
+    const marker = await this.#local.marker()
+    const memory = marker.startsWith(pairId) ? await this.#open(store, marker, options) : undefined
+    if (memory?.state.facts.marker !== marker) {
+      const { answered } = (memory?.state ?? (await PairState.load(store)))?.facts ?? {}
+      const mayMerge = answer?.choice === 'merge' && answer.id !== answered && !isDryRun
+      if (!mayMerge || !this.#components.disk.stat(''))
+        return this.#halted({ cause: 'marker-missing' })
+      await PairState.erase(store)
+      // If the former folder comes back, it must not be taken for this one.
+      await this.#local.setMarker(`${pairId} ${this.#components.newId()}`)
+      return await this.pass(store, options)
+    }
+    const progress = { doneItems: 0, doneBytes: 0, totalItems: 0, totalBytes: 0 }
+    const isNew = answer?.id !== memory.state.facts.answered
+    const pass: Pass = { ...memory, store, options, progress, answer: isNew ? answer : undefined }
+    if (options.isFull) pass.stale.set(pass.state.tree.root, true)
+    let report: PassReport
+    try {
+      report = await this.#run(pass)
+    } finally {
+      // A dry run has changed the tree as if it had acted.
+      if (isDryRun) this.#memory = undefined
+      else await this.#save(pass)
+    }
+    const { halt } = report
+    if (!halt || halt.cause === 'mass-change' || pass.answer?.choice !== 'merge' || isDryRun)
+      return report
+    await PairState.erase(store)
+    return await this.pass(store, options)
+  }
+
+  async #open(store: RecordStore, marker: string, { isDryRun }: PassOptions): Promise<Memory> {
+    if (await this.#memory?.state.isCurrent(store)) return this.#memory!
+    this.#memory = undefined
+    const { clock, newId } = this.#components
+    this.#local.clearIncoming()
+    let state = await PairState.load(store)
+    if (state === undefined) {
+      // Without bases, both sides are merged and nothing is removed.
+      state = new PairState({ marker, traits: await this.#local.probe(), recentLosses: [] })
+      if (!isDryRun) {
+        await PairState.erase(store)
+        await state.save(store, newId())
+      }
+    }
+    this.#memory = {
+      state,
+      stale: new Map([[state.tree.root, true]]),
+      touched: new Set(),
+      failed: new FailedItems(clock),
+      missing: {
+        local: new MissingItems('local', REMOVAL_WAIT_MS, clock),
+        remote: new MissingItems('remote', 0, clock),
+      },
+    }
+    return this.#memory
+  }
+
+  async #run(pass: Pass): Promise<PassReport> {
+    const { state, failed, missing, options } = pass
+    for (let isFirst = true; ; isFirst = false) {
+      const halt = (await this.#scanLocal(pass, isFirst)) ?? (await this.#scanRemote(pass))
+      if (halt) return this.#halted(halt)
+      if (isFirst) failed.beginPass(state.tree)
+      const plan = await this.#plan(pass)
+      const question = this.#question(pass, plan)
+      if (question && !options.isDryRun) {
+        if (pass.answer?.choice !== 'merge') return this.#report(pass, plan, question)
+        for (const item of plan.losses[question.side]) correct(state.tree, { type: 'forget', item })
+      } else if (options.isDryRun) return this.#pretend(pass, plan, question)
+      else if (plan.actions.length > 0) await this.#act(pass, plan)
+      else if (missing.remote.dueInMs() === undefined) return this.#report(pass, plan, undefined)
+    }
+  }
+
+  async #scanLocal(
+    { state, stale, missing, options }: Pass,
+    isFirst: boolean,
+  ): Promise<Halt | undefined> {
+    const { tree, facts } = state
+    const patterns = await this.#local.ignorePatterns()
+    if (patterns !== this.#filter.patterns) {
+      this.#filter = new PathFilter(patterns, this.#init)
+      stale.set(tree.root, true)
+    }
+    for (const path of this.#hints) {
+      let folder = tree.root
+      for (const name of path.split('/')) {
+        const child = tree.child(folder, 'local', name)
+        if (!child?.folder) break
+        folder = child
+      }
+      stale.set(folder, stale.get(folder) ?? false)
+    }
+    this.#hints.clear()
+    const scan = new LocalScan(
+      { tree, local: this.#local, filter: this.#filter, traits: facts.traits },
+      options,
+    )
+    if (stale.size > 0) {
+      await scan.look(stale)
+      // A disk that was unplugged meanwhile looks like one on which everything was removed.
+      if ((await this.#local.marker()) !== facts.marker) return { cause: 'marker-missing' }
+      scan.apply()
+      stale.clear()
+      for (const [folder, isDeep] of scan.again) stale.set(folder, isDeep)
+    }
+    // Only the first scan of a pass has all hints, or lists everything.
+    missing.local.update(tree, isFirst && scan.again.size === 0)
+    return undefined
+  }
+
+  async #scanRemote(pass: Pass): Promise<Halt | undefined> {
+    const { state, missing, options } = pass
+    const { remote } = this.#components
+    const before = await this.#checkRemote(pass)
+    if ('cause' in before) return before
+    const scan = new RemoteScan({ tree: state.tree, remote, filter: this.#filter }, options)
+    const { epoch } = state.facts.seen!
+    await scan.look(before)
+    if (!scan.isEmpty) {
+      // The listings are then from the same cluster, and not later than the position that is saved with them.
+      const after = await this.#checkRemote(pass, before.id)
+      if ('cause' in after) return after
+      // A restore begins a new epoch, and may have taken back what was listed.
+      if (state.facts.seen!.epoch !== epoch) return await this.#scanRemote(pass)
+    }
+    scan.apply(before)
+    missing.remote.update(state.tree, scan.isComplete)
+    return undefined
+  }
+
+  async #checkRemote(
+    { state, options }: Pass,
+    id = state.tree.root.id,
+  ): Promise<RemoteEntry | Halt> {
+    const { remote } = this.#components
+    const { facts } = state
+    let answer = await remote.check(facts.seen, options)
+    if (!answer.folder && id < 0 && this.#init.direction !== 'download-only' && !options.isDryRun) {
+      await remote.createFolder(options)
+      answer = await remote.check(facts.seen, options)
+    }
+    const { position, isInPast, folder } = answer
+    if (!isInPast)
+      return { cause: position.clusterId === facts.seen?.clusterId ? 'set-back' : 'other-cluster' }
+    if (folder?.kind !== 'folder' || (id >= 0 && folder.id !== id))
+      return { cause: 'folder-missing' }
+    facts.seen = position
+    return folder
+  }
+
+  /** Plans, after reading the files that the planner asks for. */
+  async #plan(pass: Pass): Promise<SyncPlan> {
+    const tried = new Set<SyncItem>()
+    for (;;) {
+      const plan = this.#correctedPlan(pass)
+      // A file that is still unread has changed meanwhile, and needs a scan first.
+      const unread = plan.unread.filter((item) => !tried.has(item))
+      if (unread.length === 0) return plan
+      for (const item of unread) tried.add(item)
+      await this.#round(pass).read(unread)
+    }
+  }
+
+  #correctedPlan(pass: Pass): SyncPlan {
+    const { tree } = pass.state
+    for (;;) {
+      const plan = planSync(tree, this.#rules(pass))
+      if (plan.corrections.length === 0) return plan
+      for (const correction of plan.corrections) correct(tree, correction)
+    }
+  }
+
+  #rules(pass: Pass): PlanRules {
+    const { failed, missing, options } = pass
+    pass.untilQuietMs = undefined
+    const { direction, keepsRemoved, device, pairId } = this.#init
+    const { clock, disk } = this.#components
+    const now = new Date(clock.now())
+    const day = new Date(now.getTime() - now.getTimezoneOffset() * 60_000)
+      .toISOString()
+      .slice(0, 10)
+    return {
+      writable: { local: direction !== 'upload-only', remote: direction !== 'download-only' },
+      keepsRemoved,
+      label: { device, day },
+      interimPrefix: interimPrefix(pairId),
+      isExcluded: (path, isFolder) => this.#filter.isExcluded(path, isFolder),
+      isLitter,
+      nameProblem: (name) => disk.nameProblem(name),
+      isHeld: (item) =>
+        failed.isHeld(item) ||
+        (item.local !== undefined && item.folder?.unreadable !== undefined) ||
+        (!options.isDryRun && this.#isBeingWritten(pass, item)),
+      isSurelyGone: (item, side) => options.isDryRun === true || missing[side].isSure(item),
+    }
+  }
+
+  #isBeingWritten(pass: Pass, item: SyncItem): boolean {
+    if (!item.local || item.local.content !== undefined) return false
+    const leftMs = this.#local.untilQuietMs(stampOf(item))
+    if (leftMs > 0) pass.untilQuietMs = Math.min(leftMs, pass.untilQuietMs ?? leftMs)
+    return leftMs > 0
+  }
+
+  #question(
+    { state, answer }: Pass,
+    { losses }: SyncPlan,
+  ): (Halt & { cause: 'mass-change' }) | undefined {
+    const { tree, facts } = state
+    facts.recentLosses = stillRecent(facts.recentLosses, this.#components.clock.now())
+    if (!this.#init.asks) return undefined
+    const side = SIDES.find((each) => {
+      if (answer?.choice === 'apply' && answer.side === each && losses[each].length <= answer.files)
+        return false
+      return isMassChange(each, losses[each], { recent: facts.recentLosses, files: tree.files })
+    })
+    if (side === undefined) return undefined
+    const removed = losses[side].filter((item) => !item.local || !item.remote).length
+    const examples = losses[side].slice(0, EXAMPLES).map((item) => tree.pathOf(item, side))
+    return {
+      cause: 'mass-change',
+      side,
+      removed,
+      replaced: losses[side].length - removed,
+      examples,
+    }
+  }
+
+  async #act(pass: Pass, plan: SyncPlan): Promise<void> {
+    const { state, progress } = pass
+    const { tree } = state
+    progress.totalItems = progress.doneItems + plan.pending.items
+    progress.totalBytes = progress.doneBytes + plan.pending.sizeBytes
+    pass.options.onProgress?.(progress)
+    // New patterns come first, so that nothing is uploaded that they ignore.
+    const patterns = tree.child(tree.root, 'remote', IGNORE_FILE)
+    const first = plan.actions.filter(({ item, side }) => item === patterns && side === 'local')
+    const actions = first.length > 0 ? first : plan.actions
+    if (actions.some(({ type }) => type === 'conflict')) await this.#save(pass)
+    await this.#round(pass, plan).run(actions)
+    await this.#save(pass)
+  }
+
+  #round(pass: Pass, plan?: SyncPlan): Round {
+    const { state, stale, touched, failed, progress, options, answer } = pass
+    const { tree, facts } = state
+    const { remote, clock } = this.#components
+    const onBytes = (bytes: number) => {
+      progress.doneBytes += bytes
+      options.onProgress?.(progress)
+    }
+    const shared = {
+      tree,
+      facts,
+      local: this.#local,
+      remote,
+      traits: facts.traits,
+      stale,
+      touched,
+      onBytes,
+    }
+    const signal = options.signal && { signal: options.signal }
+    const steps = new Map(
+      options.onStep && plan?.actions.map((action) => [action, stepOf(tree, action)]),
+    )
+    const losses = this.#lossesByAction(pass, plan)
+    const onEnd = (item: SyncItem, action: SyncAction | undefined, error?: unknown) => {
+      if (error !== undefined) {
+        failed.add(item, error)
+        if (isOutdated(error)) markStale(pass, item, action)
+        return
+      }
+      if (action === undefined) return
+      failed.delete(item)
+      progress.doneItems++
+      options.onProgress?.(progress)
+      options.onStep?.(steps.get(action)!)
+      if (!this.#init.asks || (answer?.choice === 'apply' && answer.side === action.side)) return
+      for (const { key } of losses.get(action) ?? []) {
+        facts.recentLosses.push([action.side, key, clock.now(), action.type === 'remove'])
+      }
+    }
+    const localActions = new LocalActions(shared, options)
+    const remoteActions = new RemoteActions(shared, { pass: this.#undoId, ...signal })
+    return new Round({ tree, localActions, remoteActions, remote, clock, onEnd }, options)
+  }
+
+  /** The files that each action removes or replaces. */
+  #lossesByAction({ state }: Pass, plan: SyncPlan | undefined): Map<SyncAction, SyncItem[]> {
+    const losses = new Map<SyncAction, SyncItem[]>()
+    for (const action of plan?.actions ?? []) {
+      const { type, item, side } = action
+      if (type !== 'remove' && type !== 'update') continue
+      const items = side === 'remote' ? state.tree.subtree(item, side) : [item]
+      losses.set(
+        action,
+        items.filter(({ folder, base }) => base && !folder),
+      )
+    }
+    return losses
+  }
+
+  /** Reports the steps of all rounds as if each succeeded. */
+  async #pretend(pass: Pass, first: SyncPlan, question: Halt | undefined): Promise<PassReport> {
+    const { tree } = pass.state
+    let plan = first
+    while (plan.actions.length > 0) {
+      for (const action of plan.actions) {
+        if ('to' in action && tree.isInside(action.to.parent, action.item, action.side)) continue
+        // It went with its folder.
+        if (action.type !== 'create' && !action.item[action.side]) continue
+        pass.options.onStep?.(stepOf(tree, action))
+        recordAction(tree, action)
+        // A new local file has no hash yet.
+        if (action.type === 'create') tree.unsettled.delete(action.item)
+        if (action.item.folder) tree.setListed(action.item, action.item.version)
+      }
+      plan = this.#correctedPlan(pass)
+    }
+    return this.#report(pass, plan, question)
+  }
+
+  /** A base is saved only when the local names that it stands for are durable. Otherwise a power cut would look like a change. */
+  async #save({ state, touched, store }: Pass): Promise<void> {
+    const { tree } = state
+    if (tree.unsaved.size === 0) return
+    for (const { base, local } of tree.unsaved) if (base && local) touched.add(local.parent)
+    const paths = [...touched]
+      .filter((each) => tree.has(each, 'local'))
+      .map((each) => tree.pathOf(each, 'local'))
+    await atOnce(FOLDER_SYNCS_AT_ONCE, paths, async (path) => {
+      await this.#components.disk.syncFolder(path).catch((error) => {
+        if (!isOutdated(error) && error.code !== 'EACCES') throw error
+      })
+    })
+    await state.save(store, this.#components.newId())
+    touched.clear()
+  }
+
+  #halted(halt: Halt): PassReport {
+    const files = this.#memory?.state.tree.files ?? 0
+    return {
+      halt,
+      files,
+      pending: 0,
+      problems: [],
+      conflicts: [],
+      changes: 0,
+      isSettling: false,
+      retryInMs: undefined,
+    }
+  }
+
+  #report(pass: Pass, plan: SyncPlan, halt: Halt | undefined): PassReport {
+    const { state, failed, missing, stale, answer } = pass
+    const { tree, facts } = state
+    const pathOf = (item: SyncItem) => tree.pathOf(item, item.local ? 'local' : 'remote')
+    const failures = failed.list().filter(({ item }) => tree.unsettled.has(item))
+    const problems = [...failures, ...plan.obstacles].map(({ item, reason }) => ({
+      path: pathOf(item),
+      reason,
+    }))
+    const waits = [
+      missing.local.dueInMs(),
+      pass.untilQuietMs,
+      stale.size > 0 || plan.unread.length > 0 ? 0 : undefined,
+    ]
+    const isSettling = !halt && waits.some((ms) => ms !== undefined)
+    if (!isSettling && !halt) {
+      this.#undoId = this.#components.newId()
+      if (answer) {
+        facts.answered = answer.id
+        facts.recentLosses = []
+        tree.unsaved.add(tree.root)
+      }
+    }
+    const due = [...(halt ? [] : waits), ...failures.map(({ retryInMs }) => retryInMs)]
+    return {
+      halt,
+      files: tree.files,
+      pending: plan.pending.items,
+      problems: [...problems, ...skippedIn(pass)],
+      conflicts: [...tree.conflicts].map(pathOf).sort(),
+      changes: pass.progress.doneItems,
+      isSettling,
+      retryInMs: due.reduce(
+        (least, ms) => (ms === undefined ? least : Math.min(ms, least ?? ms)),
+        undefined,
+      ),
+    }
+  }
+}
+
+/** Makes the next scans look at the places of a failed action. */
+function markStale(
+  { state: { tree }, stale }: Pass,
+  item: SyncItem,
+  action: SyncAction | undefined,
+): void {
+  const to = action && 'to' in action ? action.to : undefined
+  for (const folder of [item.local?.parent, item.remote?.parent, to?.parent, item.folder && item]) {
+    if (folder && tree.has(folder, 'local')) stale.set(folder, stale.get(folder) ?? false)
+  }
+}
+
+/** What the scans could not take in. */
+function skippedIn({ state: { tree } }: Pass): SyncProblem[] {
+  const problems: SyncProblem[] = []
+  for (const item of tree.incomplete) {
+    if (!tree.has(item, 'local')) {
+      tree.incomplete.delete(item)
+      continue
+    }
+    const { skipped, unreadable } = item.folder!
+    if (unreadable) problems.push({ path: tree.pathOf(item, 'local'), reason: unreadable })
+    for (const [name, reason] of skipped ?? []) {
+      if (reason !== '')
+        problems.push({ path: tree.pathAt(item, readableName(name), 'local'), reason })
+    }
+  }
+  return problems
+}

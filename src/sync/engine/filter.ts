@@ -1,0 +1,63 @@
+/** Says which paths of a pair are synced. */
+import ignore, { type Ignore } from 'ignore'
+
+export const IGNORE_FILE = '.dpsignore'
+/** In the local folder of a pair. It has the marker, unfinished downloads and the local trash. */
+export const STATE_FOLDER = '.dps-sync'
+
+/** Files that file managers and editors leave behind, and that mean nothing on another machine. */
+const LITTER = /^(?:\.DS_Store|Thumbs\.db|desktop\.ini|~\$.*|\.~lock\..*#|\..+\.sw[px])$/is
+/** The library remembers each path that it was asked about. */
+const REMEMBERED_MAX = 10_000
+
+export function isLitter(name: string): boolean {
+  return LITTER.test(name)
+}
+
+/** Subfolders, relative to the folder of the pair. */
+export interface FolderSelection {
+  /** If there are any, other folders are not synced. Files in the folders above them are. */
+  only: readonly string[]
+  except: readonly string[]
+}
+
+export class PathFilter {
+  /** The text of `.dpsignore`. */
+  readonly patterns: string
+  readonly #selection: FolderSelection
+  #matcher: Ignore | undefined
+  #asked = 0
+
+  constructor(patterns: string, selection: FolderSelection) {
+    this.patterns = patterns
+    this.#selection = selection
+  }
+
+  isExcluded(path: string, isFolder: boolean): boolean {
+    return this.isIgnored(path, isFolder) || (isFolder && !this.isSelected(path))
+  }
+
+  isIgnored(path: string, isFolder: boolean): boolean {
+    const name = path.slice(path.lastIndexOf('/') + 1)
+    if (name.toLowerCase() === STATE_FOLDER || (!isFolder && isLitter(name))) return true
+    if (this.patterns === '' || path === IGNORE_FILE) return false
+    if (this.#asked++ % REMEMBERED_MAX === 0) {
+      // With case, so that a path is ignored on all devices or on none.
+      this.#matcher = ignore({ ignoreCase: false, allowRelativePaths: true }).add(this.patterns)
+    }
+    return this.#matcher!.ignores(isFolder ? `${path}/` : path)
+  }
+
+  isSelected(folder: string): boolean {
+    const { only, except } = this.#selection
+    if (except.some((each) => isAtOrBelow(folder, each))) return false
+    return (
+      only.length === 0 ||
+      only.some((each) => isAtOrBelow(folder, each) || isAtOrBelow(each, folder))
+    )
+  }
+}
+
+function isAtOrBelow(path: string, folder: string): boolean {
+  return path === folder || path.startsWith(`${folder}/`)
+}

@@ -1,0 +1,259 @@
+/** Carries out the actions that change the local folder. Each checks the disk again just before it changes it. */
+import { createHash } from 'node:crypto'
+import { type AbortOptions, DpsError } from '../../base/index.js'
+import {
+  changed,
+  recordAction,
+  type SyncAction,
+  type SyncItem,
+  type SyncTree,
+  wantedEntry,
+  withExecutable,
+} from '../plan/index.js'
+import { isLitter } from './filter.js'
+import {
+  changedMeanwhile,
+  type DiskTraits,
+  isSameStamp,
+  type LocalFolder,
+  type Stamp,
+} from './local-folder.js'
+import { type StaleFolders, setStamp, stampOf } from './local-scan.js'
+import type { Pieces, RemoteVersion, SyncRemote } from './ports.js'
+
+/** A download leaves this much free, so that the database of the pair and other programs can still write. */
+const RESERVE_BYTES = 16 * 1024 * 1024
+
+export interface LocalActionsComponents {
+  tree: SyncTree
+  local: LocalFolder
+  remote: Pick<SyncRemote, 'download' | 'isEqual'>
+  traits: DiskTraits
+  stale: StaleFolders
+  /** Gets the folders from which names were taken. */
+  touched: Set<SyncItem>
+  onBytes(bytes: number): void
+}
+
+export function remoteVersionOf(tree: SyncTree, item: SyncItem): RemoteVersion {
+  return { path: tree.pathOf(item, 'remote'), id: item.id, version: item.version }
+}
+
+/** Each method rejects with an error for which `isOutdated` is true if the item isn't as the tree says. */
+export class LocalActions {
+  readonly #components: LocalActionsComponents
+  readonly #options: AbortOptions
+
+  constructor(components: LocalActionsComponents, options: AbortOptions) {
+    this.#components = components
+    this.#options = options
+  }
+
+  async hash(item: SyncItem): Promise<void> {
+    const { tree, local } = this.#components
+    const content = await local.hash(tree.pathOf(item, 'local'), stampOf(item), this.#options)
+    tree.set(item, 'local', changed(item.local!, { content }))
+  }
+
+  /** For two files in conflict. True if the cluster lacks the hash of its file, and the bytes are equal after all. */
+  async proveEqual(item: SyncItem): Promise<boolean> {
+    const { tree, local, remote } = this.#components
+    const [here, there] = [item.local!, item.remote!]
+    if (there.content !== there.cid || here.kind !== 'file' || here.sizeBytes !== there.sizeBytes)
+      return false
+    const isEqual = await local.reading(tree.pathOf(item, 'local'), stampOf(item), (file) =>
+      remote.isEqual(remoteVersionOf(tree, item), file, this.#options),
+    )
+    if (isEqual) tree.set(item, 'remote', changed(there, { content: here.content }))
+    return isEqual
+  }
+
+  /** @param bytes the content of a small file that is created or updated. Without it, the file is downloaded */
+  async run(action: SyncAction, bytes?: Uint8Array): Promise<void> {
+    const { item } = action
+    if ('to' in action) this.#move(action)
+    else if (action.type === 'attributes') this.#setAttributes(action)
+    else if (action.type === 'remove' || action.type === 'evict') this.#remove(action)
+    else if (item.folder) this.#mkdir(action)
+    else if (item.remote!.kind === 'symlink') {
+      const source = { target: item.remote!.content! }
+      await this.#components.local.withIncoming(source, (path) => this.#install(action, path))
+    } else if (bytes) await this.#write(action, [bytes])
+    else await this.#download(action)
+  }
+
+  /** The path of a name in a folder, after checking that the folder is still there. */
+  #checkedPath({ parent, name }: { parent: SyncItem; name: string }): string {
+    const { tree, local } = this.#components
+    local.expectFolder(tree.pathOf(parent, 'local'), parent.inode)
+    return tree.pathAt(parent, name, 'local')
+  }
+
+  /** The path of an item, after checking that it hasn't changed. */
+  #unchangedPath(item: SyncItem): string {
+    const { local } = this.#components
+    const path = this.#checkedPath(item.local!)
+    if (item.folder) local.expectFolder(path, item.inode)
+    else local.expect(path, stampOf(item))
+    return path
+  }
+
+  #mkdir(action: SyncAction): void {
+    const { tree, local, stale } = this.#components
+    const entry = wantedEntry(action)
+    const path = this.#checkedPath(entry)
+    local.disk.mkdir(path, (entry.mode & 0o777) | 0o700)
+    this.#restamp(action.item, path)
+    recordAction(tree, action)
+    tree.setGaps(action.item, {})
+    // Listing it also begins to watch it.
+    stale.set(action.item, false)
+  }
+
+  #move(action: SyncAction & { to: { parent: SyncItem; name: string } }): void {
+    const { tree, local, stale, touched } = this.#components
+    const { item, to: place } = action
+    // Another move of this plan may have put the target there.
+    if (tree.isInside(place.parent, item, 'local')) return
+    const [from, to] = [this.#unchangedPath(item), this.#checkedPath(place)]
+    // Only the spelling changes if the name leads to the item itself.
+    if (tree.child(place.parent, 'local', place.name) !== item) local.expect(to, undefined)
+    local.disk.rename(from, to)
+    touched.add(item.local!.parent)
+    const before = stampOf(item)
+    const moved = recordAction(tree, action)
+    this.#restamp(moved, to, before)
+    if (moved.folder) stale.set(moved, true)
+  }
+
+  #setAttributes(action: SyncAction): void {
+    const { tree, local, traits } = this.#components
+    const { item } = action
+    const path = this.#unchangedPath(item)
+    const { mode, mtimeMs } = wantedEntry(action)
+    const own = local.disk.stat(path)!.mode
+    local.disk.setAttributes(path, {
+      ...(traits.hasModes && { mode: withModeOf(own, mode) }),
+      ...(mtimeMs !== item.local!.mtimeMs && { mtimeMs }),
+    })
+    recordAction(tree, action)
+    this.#restamp(item, path)
+  }
+
+  #remove(action: SyncAction): void {
+    const { tree, local, touched } = this.#components
+    const { item, type } = action
+    // The removal of a child has failed, and was reported.
+    if (item.folder?.local.size) throw changedMeanwhile()
+    const path = this.#unchangedPath(item)
+    if (item.folder) {
+      const names = local.disk.names(path)
+      if (!names.every(isLitter)) throw changedMeanwhile()
+      for (const name of names) local.moveToTrash(`${path}/${name}`)
+      local.disk.rmdir(path)
+    } else if (type === 'evict') local.disk.unlink(path)
+    else local.moveToTrash(path)
+    touched.add(item.local!.parent)
+    recordAction(tree, action)
+  }
+
+  async #download(action: SyncAction): Promise<void> {
+    const { tree, local, remote } = this.#components
+    const { item } = action
+    if (local.disk.freeBytes() < item.remote!.sizeBytes + RESERVE_BYTES) {
+      throw new DpsError('RESOURCE_EXHAUSTED', 'the disk of this machine has no room for it')
+    }
+    const file = remoteVersionOf(tree, item)
+    if (item.local?.kind !== 'file')
+      return await this.#write(action, remote.download(file, undefined, this.#options))
+    const { disk } = local
+    const old = disk.open(this.#unchangedPath(item))
+    let isOpen = true
+    // Windows can't replace a file while it is open.
+    const close = () => {
+      if (isOpen) old.close()
+      isOpen = false
+    }
+    try {
+      await this.#write(action, remote.download(file, old, this.#options), close)
+    } finally {
+      close()
+    }
+  }
+
+  async #write(action: SyncAction, source: Pieces, onWritten = () => {}): Promise<void> {
+    const { tree, local, onBytes } = this.#components
+    const { item } = action
+    const hash = createHash('sha256')
+    let sizeBytes = 0
+    async function* pieces() {
+      for await (const piece of source) {
+        hash.update(piece)
+        sizeBytes += piece.byteLength
+        onBytes(piece.byteLength)
+        yield piece
+      }
+    }
+    const { mode, mtimeMs } = wantedEntry(action)
+    const there = item.remote!
+    await local.withIncoming(
+      { pieces: pieces(), mode: (mode & 0o777) | 0o400, mtimeMs },
+      (path) => {
+        onWritten()
+        const content = hash.digest('base64')
+        const isRight =
+          sizeBytes === there.sizeBytes &&
+          (there.content === there.cid || content === there.content)
+        if (!isRight)
+          throw new DpsError('DATA_LOSS', 'the bytes that arrived have another hash than the file')
+        if (content !== there.content) tree.set(item, 'remote', changed(there, { content }))
+        this.#install(action, path)
+      },
+    )
+  }
+
+  /** Gives a complete file or symlink its name. */
+  #install(action: SyncAction, incoming: string): void {
+    const { tree, local, traits } = this.#components
+    const { item } = action
+    const entry = wantedEntry(action)
+    const path = item.local ? this.#unchangedPath(item) : this.#checkedPath(entry)
+    if (item.local === undefined) local.expect(path, undefined)
+    else {
+      if (traits.hasModes && item.local.kind === 'file' && entry.kind === 'file') {
+        local.disk.setAttributes(incoming, {
+          mode: withModeOf(local.disk.stat(path)!.mode, entry.mode),
+        })
+      }
+      local.copyToTrash(path)
+    }
+    const written = local.disk.stat(incoming)
+    local.disk.rename(incoming, path)
+    recordAction(tree, action)
+    this.#restamp(item, path, written)
+  }
+
+  /** Notes the stamp that the action has left. @param before the stamp before a rename, which changes neither size nor time */
+  #restamp(item: SyncItem, path: string, before?: Stamp): void {
+    const { tree, local, stale } = this.#components
+    const stat = local.disk.stat(path)
+    if (stat !== undefined) setStamp(item, stat)
+    if (item.folder) return
+    const isKept =
+      stat &&
+      (!before || isSameStamp(stat, { ...before, inode: stat.inode, ctimeMs: stat.ctimeMs }))
+    if (!isKept) {
+      // Somebody has just written to it. No file has this stamp, so the next scan looks at it.
+      item.ctimeMs = -1
+      stale.set(item.local!.parent, stale.get(item.local!.parent) ?? false)
+    } else if (stat.kind === 'file' && local.untilQuietMs(stat, [stat.mtimeMs]) > 0) {
+      // Its time is so recent that a change now may not alter it.
+      tree.set(item, 'local', changed(item.local!, { content: undefined }))
+    }
+  }
+}
+
+/** The local permissions, with the executable bit of `wanted`. */
+function withModeOf(own: number, wanted: number): number {
+  return withExecutable(own, (wanted & 0o100) !== 0)
+}

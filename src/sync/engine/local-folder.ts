@@ -1,0 +1,260 @@
+/** Reads and changes the local folder of a pair without losing what a user does meanwhile. */
+import { createHash } from 'node:crypto'
+import { type AbortOptions, type Clock, DpsError, toDpsError } from '../../base/index.js'
+import { IGNORE_FILE, STATE_FOLDER } from './filter.js'
+import type { DiskFile, DiskStat, Pieces, SyncDisk } from './ports.js'
+
+const MARKER = `${STATE_FOLDER}/marker`
+const INCOMING = `${STATE_FOLDER}/incoming`
+const TRASH = `${STATE_FOLDER}/trash`
+
+const PIECE_BYTES = 1024 * 1024
+const IGNORE_BYTES_MAX = 1024 * 1024
+/** A file is read only when it hasn't changed for this long. So a later change always gives it another time. */
+const QUIET_MS = 250
+/** The same for file systems that round times to seconds. FAT rounds to two. */
+const COARSE_QUIET_MS = 2_500
+
+/** What a file system does with names and modes. */
+export interface DiskTraits {
+  foldsCase: boolean
+  /** It takes the two Unicode forms of a letter (NFC and NFD) for the same. */
+  foldsUnicode: boolean
+  hasModes: boolean
+}
+
+export type Stamp = Pick<DiskStat, 'inode' | 'sizeBytes' | 'mtimeMs' | 'ctimeMs'>
+
+export function isSameStamp(a: Stamp, b: Stamp): boolean {
+  return (
+    a.inode === b.inode &&
+    a.sizeBytes === b.sizeBytes &&
+    a.mtimeMs === b.mtimeMs &&
+    a.ctimeMs === b.ctimeMs
+  )
+}
+
+export function localKeyOf({ foldsCase, foldsUnicode }: DiskTraits): (name: string) => string {
+  return (name) => {
+    const normal = foldsUnicode ? name.normalize('NFC') : name
+    // Letter by letter, because no file system takes "ß" for "SS".
+    return foldsCase ? normal.replace(/[^\0-@[-\x7f]/gu, foldedLetter) : normal
+  }
+}
+
+function foldedLetter(letter: string): string {
+  const upper = letter.toUpperCase()
+  return (upper.length === letter.length ? upper : letter).toLowerCase()
+}
+
+export function changedMeanwhile(): DpsError {
+  return new DpsError('ABORTED', 'it keeps changing while it is synced')
+}
+
+const CHANGE_ERRNOS = ['ENOENT', 'ENOTDIR', 'EISDIR', 'EEXIST', 'ENOTEMPTY', 'ELOOP']
+
+/** Whether the error says that the disk or the cluster is not as it was last seen. */
+export function isOutdated(error: unknown): boolean {
+  const { code = '' } = error as { code?: string }
+  return ['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND', ...CHANGE_ERRNOS].includes(code)
+}
+
+/** The message without the system call and the path that Node.js adds. */
+export function reasonOf(error: unknown): string {
+  const text = toDpsError(error).message
+  return /^E[A-Z]+: ([^,]+),/.exec(text)?.[1] ?? text
+}
+
+export class LocalFolder {
+  readonly disk: SyncDisk
+  readonly #clock: Pick<Clock, 'now'>
+  #incoming = 0
+
+  constructor(disk: SyncDisk, clock: Pick<Clock, 'now'>) {
+    this.disk = disk
+    this.#clock = clock
+  }
+
+  /** The id of the pair that the folder belongs to. Empty if it has none, like the place of a disk that is not mounted. */
+  marker(): Promise<string> {
+    return this.#text(MARKER)
+  }
+
+  async setMarker(pairId: string): Promise<void> {
+    this.clearIncoming()
+    const source = { pieces: [Buffer.from(pairId)], mode: 0o644, mtimeMs: this.#clock.now() }
+    await this.withIncoming(source, (path) => this.disk.rename(path, MARKER))
+    await this.disk.syncFolder(STATE_FOLDER)
+    await this.disk.syncFolder('')
+  }
+
+  /** Empty if there is no such file. Other errors are thrown, or ignored files would be uploaded. */
+  ignorePatterns(): Promise<string> {
+    return this.#text(IGNORE_FILE)
+  }
+
+  async #text(path: string): Promise<string> {
+    const stat = this.disk.stat(path)
+    if (stat === undefined) return ''
+    if (stat.kind !== 'file' || stat.sizeBytes > IGNORE_BYTES_MAX) {
+      throw new DpsError('FAILED_PRECONDITION', `${path} must be an ordinary file of at most 1 MiB`)
+    }
+    const file = this.disk.open(path)
+    try {
+      return new TextDecoder().decode(await file.read(0, stat.sizeBytes))
+    } finally {
+      file.close()
+    }
+  }
+
+  /** Deletes what a crash has left. */
+  clearIncoming(): void {
+    this.#mkdirs(INCOMING)
+    for (const name of this.disk.names(INCOMING)) this.disk.unlink(`${INCOMING}/${name}`)
+  }
+
+  /** Tries out what the file system does. */
+  async probe(): Promise<DiskTraits> {
+    const { disk } = this
+    const path = `${INCOMING}/probe-\u00e9`
+    this.clearIncoming()
+    await disk.write(path, [], { mode: 0o600, mtimeMs: this.#clock.now() })
+    const keepsMode = (mode: number) => {
+      try {
+        disk.setAttributes(path, { mode })
+      } catch {
+        return false
+      }
+      return disk.stat(path)?.mode === mode
+    }
+    const traits = {
+      foldsCase: disk.stat(path.replace('probe', 'PROBE')) !== undefined,
+      foldsUnicode: disk.stat(path.normalize('NFD')) !== undefined,
+      hasModes: keepsMode(0o700) && keepsMode(0o600),
+    }
+    disk.unlink(path)
+    return traits
+  }
+
+  /** Milliseconds until a file with these times may be read. A time that is far ahead is from a wrong clock. */
+  untilQuietMs({ mtimeMs, ctimeMs }: Stamp, times = [mtimeMs, ctimeMs]): number {
+    const quietMs = ctimeMs % 1000 === 0 ? COARSE_QUIET_MS : QUIET_MS
+    const ages = times.map((timeMs) => this.#clock.now() - timeMs)
+    return Math.max(...ages.map((ageMs) => (Math.abs(ageMs) < quietMs ? quietMs - ageMs : 0)))
+  }
+
+  /** @throws ABORTED unless the path has this stamp; undefined: unless nothing is there */
+  expect(path: string, stamp: Stamp | undefined): void {
+    const stat = this.disk.stat(path)
+    const isAsExpected = stat && stamp ? isSameStamp(stat, stamp) : !stat && !stamp
+    if (!isAsExpected) throw changedMeanwhile()
+  }
+
+  /** @throws ABORTED unless the path leads to this folder, so that nothing is written through a new symlink */
+  expectFolder(path: string, inode: number): void {
+    const stat = this.disk.stat(path)
+    if (stat?.kind !== 'folder' || stat.inode !== inode) throw changedMeanwhile()
+  }
+
+  /**
+   * Calls `use` with the open file. Each read fails with ABORTED if the file doesn't have the stamp afterwards, so all
+   * bytes that were read belong to one version of it.
+   */
+  async reading<T>(path: string, stamp: Stamp, use: (file: DiskFile) => Promise<T>): Promise<T> {
+    const file = this.disk.open(path)
+    const check = () => {
+      if (!isSameStamp(file.stat(), stamp)) throw changedMeanwhile()
+    }
+    const read = async (offset: number, length: number) => {
+      const bytes = await file.read(offset, Math.min(length, stamp.sizeBytes - offset))
+      check()
+      return bytes
+    }
+    try {
+      check()
+      return await use({ read, stat: () => file.stat(), close: () => {} })
+    } finally {
+      file.close()
+    }
+  }
+
+  /** The SHA-256 of a file, in base64. */
+  hash(path: string, stamp: Stamp, { signal }: AbortOptions): Promise<string> {
+    return this.reading(path, stamp, async (file) => {
+      const hash = createHash('sha256')
+      for await (const piece of piecesOf(file)) {
+        signal?.throwIfAborted()
+        hash.update(piece)
+      }
+      return hash.digest('base64')
+    })
+  }
+
+  /**
+   * Writes a new file or symlink under a short name, and calls `use` with its path. Deletes it if it is still there
+   * afterwards.
+   */
+  async withIncoming(
+    source: { target: string } | { pieces: Pieces; mode: number; mtimeMs: number },
+    use: (path: string) => void,
+  ): Promise<void> {
+    const path = `${INCOMING}/${this.#incoming++}`
+    try {
+      if ('target' in source) this.disk.symlink(source.target, path)
+      else await this.disk.write(path, source.pieces, source)
+      use(path)
+    } catch (error) {
+      if (this.disk.stat(path)) this.disk.unlink(path)
+      throw error
+    }
+  }
+
+  /** Gives a file or symlink a second name in the local trash if possible, and otherwise moves it there. */
+  copyToTrash(path: string): void {
+    const to = this.#trashPath(path)
+    try {
+      // On macOS, a hard link follows a symlink.
+      if (this.disk.stat(path)?.kind === 'file') {
+        this.disk.link(path, to)
+        return
+      }
+    } catch {
+      // FAT and many network drives have no hard links.
+    }
+    this.disk.rename(path, to)
+  }
+
+  moveToTrash(path: string): void {
+    this.disk.rename(path, this.#trashPath(path))
+  }
+
+  /** A free path like `.dps-sync/trash/2026-12-26T1405Z/notes/plan.txt`. Its folder exists. */
+  #trashPath(path: string): string {
+    const minute = `${new Date(this.#clock.now()).toISOString().slice(0, 16).replace(':', '')}Z`
+    for (let number = 1; ; number++) {
+      const to = `${TRASH}/${minute}${number > 1 ? `-${number}` : ''}/${path}`
+      if (this.#mkdirs(to.slice(0, to.lastIndexOf('/'))) && !this.disk.stat(to)) return to
+    }
+  }
+
+  /** @returns false if a file or symlink in the trash is in the way */
+  #mkdirs(path: string): boolean {
+    let at = ''
+    for (const name of path.split('/')) {
+      at = at === '' ? name : `${at}/${name}`
+      const stat = this.disk.stat(at)
+      if (stat === undefined) this.disk.mkdir(at, 0o700)
+      else if (stat.kind === 'folder') continue
+      else if (at.startsWith(`${TRASH}/`)) return false
+      else throw new DpsError('FAILED_PRECONDITION', `${at} is not a folder`)
+    }
+    return true
+  }
+}
+
+export async function* piecesOf(file: DiskFile): AsyncGenerator<Uint8Array> {
+  const { sizeBytes } = file.stat()
+  for (let offset = 0; offset < sizeBytes; offset += PIECE_BYTES) {
+    yield await file.read(offset, PIECE_BYTES)
+  }
+}

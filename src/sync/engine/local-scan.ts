@@ -1,0 +1,391 @@
+/** Finds out what has changed in the local folder, and which of the items there have moved. */
+import { type AbortOptions, turnsOf } from '../../base/index.js'
+import { isText } from '../../content/index.js'
+import type { SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
+import { isLitter, type PathFilter, STATE_FOLDER } from './filter.js'
+import {
+  changedMeanwhile,
+  type DiskTraits,
+  isOutdated,
+  isSameStamp,
+  type LocalFolder,
+  reasonOf,
+  type Stamp,
+} from './local-folder.js'
+import type { DiskStat } from './ports.js'
+
+/** The folders that must be listed again. True: with all folders below. */
+export type StaleFolders = Map<SyncItem, boolean>
+
+export interface LocalScanComponents {
+  tree: SyncTree
+  local: LocalFolder
+  filter: PathFilter
+  traits: DiskTraits
+}
+
+interface Found {
+  name: string
+  path: string
+  stat: DiskStat
+  /** As in `SyncEntry`. */
+  content: string | undefined
+}
+
+interface Listing {
+  found: Found[]
+  skipped: Map<string, string> | undefined
+  unreadable: string | undefined
+}
+
+/** An entry that isn't the item that had its place at the last scan. */
+interface Arrival extends Found {
+  /** Its folder, which is known or has arrived too. */
+  above: { item: SyncItem | undefined }
+  listing: Listing | undefined
+  item: SyncItem | undefined
+}
+
+export function stampOf({ inode, diskMtimeMs, ctimeMs, local }: SyncItem): Stamp {
+  return { inode, sizeBytes: local?.sizeBytes ?? 0, mtimeMs: diskMtimeMs, ctimeMs }
+}
+
+export function setStamp(item: SyncItem, stat: DiskStat): void {
+  item.inode = stat.inode
+  item.diskMtimeMs = item.folder ? stat.birthtimeMs : stat.mtimeMs
+  item.ctimeMs = item.folder ? 0 : stat.ctimeMs
+}
+
+/** One scan. `look` changes no places in the tree, so that the caller can check the folder before `apply` does. */
+export class LocalScan {
+  /** Folders that changed while they were listed. Without any, an item that is missing now was in none of the listed ones. */
+  readonly again: StaleFolders = new Map()
+  readonly #components: LocalScanComponents
+  readonly #options: AbortOptions
+  readonly #turn = turnsOf(20)
+  readonly #listed = new Set<SyncItem>()
+  /** Parents first. */
+  readonly #arrivals: Arrival[] = []
+  /** Items that are no longer at their place, with everything below them. */
+  readonly #departed = new Set<SyncItem>()
+  /** Departed items that have got an arrival. */
+  readonly #matched = new Set<SyncItem>()
+  /** Files that were read so soon after a change that the next one may not change their times. */
+  readonly #unquiet = new Set<Found>()
+  /** For arrived folders: the former folder of a child that has kept its name and inode. */
+  #withKnownChild: Map<Arrival['above'], SyncItem> | undefined
+  #device = 0
+
+  constructor(components: LocalScanComponents, options: AbortOptions) {
+    this.#components = components
+    this.#options = options
+  }
+
+  async look(stale: StaleFolders): Promise<void> {
+    const { tree, local } = this.#components
+    const root = local.disk.stat('')
+    if (root === undefined) throw changedMeanwhile()
+    this.#device = root.device
+    const starts: StaleFolders = new Map()
+    if (root.inode !== tree.root.inode) starts.set(tree.root, true)
+    tree.root.inode = root.inode
+    for (const [folder, isDeep] of stale) {
+      if (!tree.has(folder, 'local')) continue
+      starts.set(folder, isDeep || starts.get(folder) === true)
+      // If it has moved, its parent shows that.
+      for (let at = folder; at !== tree.root && !this.#isInPlace(at); ) {
+        at = at.local!.parent
+        starts.set(at, starts.get(at) === true)
+      }
+    }
+    const lengths = new Map(
+      [...starts.keys()].map((each) => [each, tree.pathOf(each, 'local').length]),
+    )
+    for (const [folder, isDeep] of [...starts].sort(
+      ([a], [b]) => lengths.get(a)! - lengths.get(b)!,
+    )) {
+      if (!this.#departed.has(folder))
+        await this.#visit(folder, tree.pathOf(folder, 'local'), isDeep)
+    }
+    await this.#match()
+  }
+
+  #isInPlace(folder: SyncItem): boolean {
+    const { tree, local } = this.#components
+    try {
+      local.expectFolder(tree.pathOf(folder, 'local'), folder.inode)
+      return true
+    } catch {
+      return false
+    }
+  }
+
+  async #visit(folder: SyncItem, path: string, isDeep: boolean): Promise<void> {
+    const { tree, filter, traits } = this.#components
+    if (this.#listed.has(folder)) return
+    this.#listed.add(folder)
+    const listing = await this.#list(path, folder.inode)
+    if (listing === undefined) {
+      this.again.set(folder, isDeep)
+      return
+    }
+    tree.setGaps(folder, listing)
+    if (listing.unreadable !== undefined) return
+    const missing = new Set(folder.folder!.local.values())
+    const above = { item: folder }
+    const subfolders: [SyncItem, string][] = []
+    for (const found of listing.found) {
+      const item = tree.child(folder, 'local', found.name)
+      const { name = '', kind } = item?.local ?? {}
+      // HFS+ lists each name in its own Unicode form.
+      const hasName =
+        name === found.name || (traits.foldsUnicode && name.normalize() === found.name.normalize())
+      if (!item || !hasName || kind !== found.stat.kind || item.inode !== found.stat.inode) {
+        await this.#arrive(found, above, folder)
+        continue
+      }
+      missing.delete(item)
+      if (item.folder) subfolders.push([item, found.path])
+      else if (!isSameStamp(found.stat, stampOf(item)))
+        this.#observe(item, item.local, found, item.local!)
+    }
+    for (const item of missing)
+      for (const each of tree.subtree(item, 'local')) this.#departed.add(each)
+    for (const [item, below] of subfolders) {
+      if (isDeep || item.folder!.unreadable) await this.#visit(item, below, true)
+      if (filter.isSelected(below)) continue
+      for (const each of tree.subtree(item, 'local')) tree.unsettled.add(each)
+    }
+  }
+
+  /** @param known the nearest folder above it that is in its place */
+  async #arrive(found: Found, above: Arrival['above'], known: SyncItem): Promise<void> {
+    const { name, path, stat, content } = found
+    const arrival: Arrival = {
+      name,
+      path,
+      stat,
+      content,
+      above,
+      listing: undefined,
+      item: undefined,
+    }
+    if (stat.kind === 'folder') {
+      arrival.listing = await this.#list(path, stat.inode)
+      if (arrival.listing === undefined) {
+        this.again.set(known, true)
+        return
+      }
+    }
+    this.#arrivals.push(arrival)
+    for (const child of arrival.listing?.found.splice(0) ?? [])
+      await this.#arrive(child, arrival, known)
+  }
+
+  /** Undefined if the folder is no longer at this path. */
+  async #list(path: string, inode: number): Promise<Listing | undefined> {
+    const { local, tree } = this.#components
+    await this.#turn()
+    this.#options.signal?.throwIfAborted()
+    const listing: Listing = { found: [], skipped: undefined, unreadable: undefined }
+    try {
+      local.expectFolder(path, inode)
+      local.disk.watch(path)
+      const keys = new Set<string>()
+      for (const name of local.disk.names(path)) {
+        const found = this.#inspect(path === '' ? name : `${path}/${name}`, name)
+        if (found === undefined) continue
+        const key = tree.localKey(name)
+        if (typeof found !== 'string' && !keys.has(key)) {
+          keys.add(key)
+          listing.found.push(found)
+          continue
+        }
+        listing.skipped ??= new Map()
+        listing.skipped.set(
+          name,
+          typeof found === 'string'
+            ? found
+            : 'another name here differs only in case or Unicode form',
+        )
+      }
+      local.expectFolder(path, inode)
+      return listing
+    } catch (error) {
+      return isOutdated(error)
+        ? undefined
+        : { found: [], skipped: undefined, unreadable: reasonOf(error) }
+    }
+  }
+
+  /** @returns a text if the entry is skipped: the reason, or '' if it is ignored. Undefined if it counts as not there */
+  #inspect(path: string, name: string): Found | string | undefined {
+    const { local, filter } = this.#components
+    if (path === STATE_FOLDER) return undefined
+    const stat = local.disk.stat(path)
+    if (stat === undefined || (stat.kind === 'file' && isLitter(name))) return undefined
+    if (filter.isIgnored(path, stat.kind === 'folder')) return ''
+    if (!isText(name)) return 'its name is not UTF-8'
+    if (stat.kind === 'other') return 'it is neither a file, a folder nor a symlink'
+    if (stat.kind === 'folder' && stat.device !== this.#device) {
+      return 'it is on another file system, which needs a pair of its own'
+    }
+    if (stat.kind === 'file') return { name, path, stat, content: undefined }
+    const content = stat.kind === 'folder' ? '' : local.disk.readLink(path)
+    return isText(content) ? { name, path, stat, content } : 'its target is not UTF-8'
+  }
+
+  /** Finds the item of each arrival. A missed move costs time, never data. */
+  async #match(): Promise<void> {
+    const { tree } = this.#components
+    if (this.#arrivals.length === 0) return
+    const absent = [...tree.unsettled].filter(({ base, local }) => base && !local)
+    const candidates = [...absent, ...this.#departed]
+    const placeKey = (parent: SyncItem, name: string) => `${parent.key}/${tree.localKey(name)}`
+    const byInode = new Map(candidates.map((item) => [item.inode, item]))
+    const byPlace = new Map(
+      candidates.map((item) => [placeKey(lastOf(item).parent, lastOf(item).name), item]),
+    )
+    const atPlace = ({ above, name }: Arrival) => byPlace.get(placeKey(above.item!, name))
+
+    const folders = this.#arrivals.filter(({ listing }) => listing !== undefined)
+    for (const each of folders) {
+      const item = byInode.get(each.stat.inode)
+      if (item?.folder && this.#isSameFolder(item, each, byInode)) this.#give(each, item)
+    }
+    for (const each of folders) {
+      this.#give(each, atPlace(each))
+      each.item ??= tree.newItem(true)
+    }
+
+    const leaves = this.#arrivals.filter(({ listing }) => listing === undefined)
+    await this.#hash(leaves, candidates, byInode)
+    const movedTo = ({ stat, content }: Arrival) => {
+      const item = byInode.get(stat.inode)
+      return item && content !== undefined && content === contentOf(item) ? item : undefined
+    }
+    // A new inode under a known name is an edit, also if the editor has kept the old file under another name.
+    for (const each of leaves) if (!movedTo(each)) this.#give(each, atPlace(each))
+    for (const each of leaves) this.#give(each, movedTo(each))
+    for (const each of leaves) this.#give(each, atPlace(each))
+    const byContent = new Map<string | undefined, SyncItem[]>()
+    for (const item of candidates) {
+      if (this.#matched.has(item) || lastOf(item).sizeBytes === 0 || !contentOf(item)) continue
+      const equal = byContent.get(contentOf(item)) ?? []
+      byContent.set(contentOf(item), equal)
+      equal.push(item)
+    }
+    for (const each of leaves) if (!each.item) this.#give(each, byContent.get(each.content)?.pop())
+  }
+
+  /** Inode numbers are used again, so the time of creation or a child must be the same too. */
+  #isSameFolder(item: SyncItem, arrival: Arrival, byInode: ReadonlyMap<number, SyncItem>): boolean {
+    const { birthtimeMs } = arrival.stat
+    if (birthtimeMs !== 0 && birthtimeMs === item.diskMtimeMs) return true
+    this.#withKnownChild ??= new Map(
+      this.#arrivals.flatMap(({ above, name, stat }) => {
+        const known = byInode.get(stat.inode)?.local
+        return known?.name === name ? [[above, known.parent] as const] : []
+      }),
+    )
+    return this.#withKnownChild.get(arrival) === item
+  }
+
+  /** Reads the arrived files that may be departed ones. */
+  async #hash(
+    leaves: readonly Arrival[],
+    candidates: readonly SyncItem[],
+    byInode: ReadonlyMap<number, SyncItem>,
+  ): Promise<void> {
+    const sizes = new Set(
+      candidates.flatMap((item) =>
+        !item.folder && contentOf(item) ? [lastOf(item).sizeBytes] : [],
+      ),
+    )
+    for (const each of leaves) {
+      if (each.content !== undefined || !sizes.has(each.stat.sizeBytes)) continue
+      const item = byInode.get(each.stat.inode)
+      if (item?.local?.kind === 'file' && isSameStamp(each.stat, stampOf(item)))
+        each.content = item.local.content
+      else {
+        const { local } = this.#components
+        const isQuiet = local.untilQuietMs(each.stat) === 0
+        each.content = await local.hash(each.path, each.stat, this.#options).catch(() => undefined)
+        if (!isQuiet) this.#unquiet.add(each)
+        this.#options.signal?.throwIfAborted()
+      }
+    }
+  }
+
+  #give(arrival: Arrival, item: SyncItem | undefined): void {
+    if (arrival.item || !item || this.#matched.has(item) || !item.folder !== !arrival.listing)
+      return
+    arrival.item = item
+    this.#matched.add(item)
+  }
+
+  /** Moves, adds and drops the items in the tree. */
+  apply(): void {
+    const { tree } = this.#components
+    const before = new Map([...this.#matched].map((item) => [item, lastOf(item)]))
+    const opened = new Set(this.#listed)
+    for (const { item, listing } of this.#arrivals) {
+      if (!item || !listing) continue
+      tree.setGaps(item, listing)
+      if (listing.unreadable === undefined) opened.add(item)
+    }
+    const gone: SyncItem[] = []
+    const ignored: SyncItem[] = []
+    for (const item of this.#departed) {
+      const { parent, name } = item.local!
+      if (!opened.has(parent) && !this.#matched.has(item)) continue
+      if (parent.folder!.skipped?.has(name))
+        for (const each of tree.subtree(item, 'local')) ignored.push(each)
+      gone.push(item)
+    }
+    for (const item of gone) tree.set(item, 'local', undefined)
+    for (const each of this.#arrivals) {
+      each.item ??= tree.newItem(false)
+      this.#observe(each.item, before.get(each.item), each, {
+        parent: each.above.item!,
+        name: each.name,
+      })
+    }
+    for (const item of gone) if (!item.local) tree.drop(item, 'local')
+    // What is ignored now was not removed. Without a base, it stays in the cluster.
+    for (const item of ignored) if (!item.local) tree.setBase(item, undefined)
+  }
+
+  #observe(
+    item: SyncItem,
+    before: SyncEntry | undefined,
+    found: Found,
+    { parent, name }: Pick<SyncEntry, 'parent' | 'name'>,
+  ): void {
+    const { tree, traits } = this.#components
+    const { stat } = found
+    const kind = stat.kind as SyncEntry['kind']
+    const keepsTime = before?.kind === 'file' && stat.mtimeMs === item.diskMtimeMs
+    const assumedMode = before?.kind === kind ? before.mode : kind === 'file' ? 0o644 : 0o755
+    setStamp(item, stat)
+    tree.set(item, 'local', {
+      parent,
+      name,
+      kind,
+      content: this.#unquiet.has(found) ? undefined : found.content,
+      cid: undefined,
+      sizeBytes: kind === 'file' ? stat.sizeBytes : 0,
+      mode: traits.hasModes ? stat.mode : assumedMode,
+      mtimeMs: kind !== 'file' ? 0 : keepsTime ? before.mtimeMs : Math.floor(stat.mtimeMs),
+    })
+  }
+}
+
+/** The last that is known of an item that has left its local place. */
+function lastOf({ local, base }: SyncItem): SyncEntry {
+  return (local ?? base)!
+}
+
+function contentOf({ local, base }: SyncItem): string | undefined {
+  return local?.content ?? base?.content
+}

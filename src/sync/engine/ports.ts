@@ -1,0 +1,153 @@
+/** What the engine needs from the outside. The simulator replaces all of it. */
+import type { AbortOptions, DpsError } from '../../base/index.js'
+
+export interface DiskStat {
+  kind: 'file' | 'symlink' | 'folder' | 'other'
+  device: number
+  inode: number
+  /** 0 unless it is a file. */
+  sizeBytes: number
+  /** Permission bits. */
+  mode: number
+  mtimeMs: number
+  ctimeMs: number
+  /** 0 if the file system doesn't know it. */
+  birthtimeMs: number
+}
+
+export interface DiskFile {
+  stat(): DiskStat
+  /** Returns fewer bytes only at the end of the file. */
+  read(offset: number, length: number): Promise<Uint8Array>
+  close(): void
+}
+
+export type Pieces = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+
+/**
+ * The local folder of a pair. Paths are relative to it, with `/` between their names. No method follows a symlink at
+ * the end of a path. Errors have the `code` of the system.
+ *
+ * Most methods are synchronous, so that hardly any time passes between checking a file and changing it.
+ */
+export interface SyncDisk {
+  /** Undefined if nothing is there. */
+  stat(path: string): DiskStat | undefined
+  names(path: string): string[]
+  readLink(path: string): string
+  open(path: string): DiskFile
+  /** Creates a file. Its bytes and attributes are durable afterwards, its name isn't. */
+  write(path: string, pieces: Pieces, attributes: { mode: number; mtimeMs: number }): Promise<void>
+  setAttributes(path: string, attributes: { mode?: number; mtimeMs?: number }): void
+  mkdir(path: string, mode: number): void
+  symlink(target: string, path: string): void
+  link(from: string, to: string): void
+  rename(from: string, to: string): void
+  unlink(path: string): void
+  rmdir(path: string): void
+  /** Makes the names in a folder durable. */
+  syncFolder(path: string): Promise<void>
+  freeBytes(): number
+  /** Why this system can't have the name. */
+  nameProblem(name: string): string | undefined
+  /** Announces that the folder is listed now, so that its later changes can be reported. */
+  watch(path: string): void
+}
+
+/** A moment in the history of one cluster. */
+export interface ClusterPosition {
+  clusterId: string
+  index: number
+  epoch: string
+}
+
+export interface RemoteEntry {
+  id: number
+  version: number
+  name: string
+  kind: 'file' | 'symlink' | 'folder'
+  /** The SHA-256 of a file in base64, the target of a symlink, or '' for a folder. Undefined if the cluster doesn't know it. */
+  content: string | undefined
+  cid: string
+  sizeBytes: number
+  mode: number
+  mtimeMs: number
+  /** The number of a folder's children. */
+  entries: number
+}
+
+/** An entry as it was last seen. A call fails with ABORTED if the path has another one now. */
+export interface RemoteVersion {
+  path: string
+  id: number
+  version: number
+}
+
+export interface RemoteChange {
+  kind: 'mkdir' | 'file' | 'symlink' | 'attributes' | 'move' | 'remove'
+  path: string
+  parentId: number
+  /**
+   * The entry that must be at the path, unless `version` is 0. The version alone doesn't tell: a folder has that of the
+   * file that last changed in it. `SyncChange` of the API has no such field yet.
+   */
+  id: number
+  /** 0: nothing may be there. */
+  version: number
+  data?: Uint8Array
+  target?: string
+  mode?: number
+  mtimeMs?: number
+  to?: string
+  toParentId?: number
+}
+
+export type ChangeOutcome = { id: number; version: number; cid: string } | DpsError
+
+export interface ChangeOptions extends AbortOptions {
+  /** All changes with the same text are one `undo`. */
+  pass: string
+  /** Nothing changes unless this is in the cluster's past. */
+  seen: ClusterPosition
+}
+
+export interface RemoteOutcomes {
+  outcomes: ChangeOutcome[]
+  position: ClusterPosition
+}
+
+/** The remote folder of a pair. Paths are relative to it. See protos/dps/api/v1/sync.proto. */
+export interface SyncRemote {
+  /** The most bytes of small files for one call. */
+  readonly batchBytes: number
+  check(
+    seen: ClusterPosition | undefined,
+    options: AbortOptions,
+  ): Promise<{ position: ClusterPosition; isInPast: boolean; folder: RemoteEntry | undefined }>
+  /** Creates the folder of the pair with its parents. */
+  createFolder(options: AbortOptions): Promise<void>
+  /** @param changedSince leaves out entries with this or a lower version */
+  list(folder: RemoteVersion, changedSince: number, options: AbortOptions): Promise<RemoteEntry[]>
+  apply(changes: readonly RemoteChange[], options: ChangeOptions): Promise<RemoteOutcomes>
+  /** Stores a large file, or nothing if `pieces` throws. Sends only chunks that `replaced` lacks. */
+  upload(
+    change: RemoteChange,
+    source: { pieces: Pieces; replaced: RemoteVersion | undefined },
+    options: ChangeOptions,
+  ): Promise<RemoteOutcomes>
+  read(files: readonly RemoteVersion[], options: AbortOptions): Promise<(Uint8Array | DpsError)[]>
+  /** The bytes of a large file. Fetches only chunks that `old` lacks. */
+  download(file: RemoteVersion, old: DiskFile | undefined, options: AbortOptions): Pieces
+  /** Compares without a download. */
+  isEqual(file: RemoteVersion, local: DiskFile, options: AbortOptions): Promise<boolean>
+}
+
+/** The database of a pair: texts by key. */
+export interface RecordStore {
+  get(key: string): Promise<string | undefined>
+  /** All records, in pages. */
+  records(): AsyncIterable<[key: string, value: string][]>
+  /** Writes all records or none, durably. An undefined value deletes its key. */
+  write(records: Iterable<[key: string, value: string | undefined]>): Promise<void>
+  clear(): Promise<void>
+}

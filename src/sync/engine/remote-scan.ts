@@ -1,0 +1,178 @@
+/** Finds out what has changed in the remote folder. It lists only folders that have another version than before. */
+import { type AbortOptions, atOnce } from '../../base/index.js'
+import type { SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
+import type { PathFilter } from './filter.js'
+import { isOutdated } from './local-folder.js'
+import type { RemoteEntry, RemoteVersion, SyncRemote } from './ports.js'
+
+const LISTINGS_AT_ONCE = 8
+
+export interface RemoteScanComponents {
+  tree: SyncTree
+  remote: Pick<SyncRemote, 'list'>
+  filter: PathFilter
+}
+
+interface WantedFolder extends RemoteVersion {
+  /** The number of its children, if its parent was just listed. */
+  entries?: number
+}
+
+interface Listing {
+  folder: RemoteVersion
+  entries: RemoteEntry[]
+  /** False if it has only the changed entries, and nothing was removed. */
+  isWhole: boolean
+}
+
+/**
+ * One scan. `look` doesn't change the tree, so that the caller can check the cluster before `apply` does.
+ *
+ * The listings are from different moments. A folder gets the version that it had before it was listed, so the next scan
+ * finds whatever this one has missed.
+ */
+export class RemoteScan {
+  /** False if a folder moved meanwhile. An item that is missing may then be in that folder. */
+  isComplete = true
+  readonly #components: RemoteScanComponents
+  readonly #options: AbortOptions
+  /** Parents first. */
+  readonly #listings: Listing[] = []
+  readonly #asked = new Set<number>()
+
+  constructor(components: RemoteScanComponents, options: AbortOptions) {
+    this.#components = components
+    this.#options = options
+  }
+
+  get isEmpty(): boolean {
+    return this.#listings.length === 0
+  }
+
+  async look(root: RemoteEntry): Promise<void> {
+    const { tree } = this.#components
+    const { id, version, entries } = root
+    if (version !== tree.root.folder!.listedVersion)
+      await this.#descend([{ path: '', id, version, entries }])
+    const left = [...tree.unlisted].filter((item) => item !== tree.root)
+    const folders = left.map((item) => ({
+      path: tree.pathOf(item, 'remote'),
+      id: item.id,
+      version: item.version,
+    }))
+    await this.#descend(folders.filter((each) => this.#isWanted(each)))
+  }
+
+  #isWanted({ path, id, version }: RemoteVersion): boolean {
+    const { tree, filter } = this.#components
+    const item = tree.withId(id)
+    if (this.#asked.has(id) || item?.folder?.listedVersion === version) return false
+    return item?.local !== undefined || !filter.isExcluded(path, true)
+  }
+
+  async #descend(first: WantedFolder[]): Promise<void> {
+    for (let level = first; level.length > 0; ) {
+      for (const { id } of level) this.#asked.add(id)
+      const next: WantedFolder[] = []
+      await atOnce(LISTINGS_AT_ONCE, level, async (folder) => {
+        for (const { kind, name, id, version, entries } of await this.#list(folder)) {
+          if (kind !== 'folder') continue
+          const child = {
+            path: folder.path === '' ? name : `${folder.path}/${name}`,
+            id,
+            version,
+            entries,
+          }
+          if (this.#isWanted(child)) next.push(child)
+        }
+      })
+      level = next
+    }
+  }
+
+  async #list(folder: WantedFolder): Promise<RemoteEntry[]> {
+    const { tree, remote } = this.#components
+    const known = (folder.path === '' ? tree.root : tree.withId(folder.id))?.folder
+    const since = folder.entries === undefined ? 0 : (known?.listedVersion ?? 0)
+    try {
+      let entries = await remote.list(folder, since, this.#options)
+      let isWhole = since === 0
+      if (!isWhole) {
+        const added = entries.filter(({ id }) => tree.withId(id)?.remote?.parent.folder !== known)
+        isWhole = known!.remote.size + added.length !== folder.entries
+        if (isWhole) entries = await remote.list(folder, 0, this.#options)
+      }
+      this.#listings.push({ folder, entries, isWhole })
+      return entries
+    } catch (error) {
+      if (!isOutdated(error)) throw error
+      this.isComplete = false
+      return []
+    }
+  }
+
+  /** Moves, adds and drops the items in the tree. */
+  apply(root: RemoteEntry): void {
+    const { tree } = this.#components
+    tree.setVersion(tree.root, root.id, root.version)
+    const known = this.#unlink()
+    const placed = new Set<SyncItem>()
+    for (const { folder, entries } of this.#listings) {
+      const parent = known.get(folder.id)?.item ?? tree.withId(folder.id)
+      if (parent === undefined || !tree.isInside(parent, tree.root, 'remote')) {
+        this.isComplete = false
+        continue
+      }
+      let hasAll = true
+      for (const entry of entries) {
+        const {
+          item = tree.withId(entry.id) ?? tree.newItem(entry.kind === 'folder'),
+          before = item.remote,
+        } = known.get(entry.id) ?? {}
+        // It has moved between two listings. This folder stays unlisted, and the next scan tells where it is.
+        if (placed.has(item)) hasAll = false
+        if (placed.has(item) || (item.remote && item.version === entry.version)) continue
+        placed.add(item)
+        tree.set(item, 'remote', entryOf(entry, parent, before ?? item.base))
+        tree.setVersion(item, entry.id, entry.version)
+      }
+      tree.setListed(parent, hasAll ? folder.version : 0)
+    }
+    for (const { item } of known.values()) if (!item.remote) tree.drop(item, 'remote')
+  }
+
+  /** Takes the items that are no longer at their place out of their folders. @returns them by their ids */
+  #unlink(): Map<number, { item: SyncItem; before: SyncEntry }> {
+    const { tree } = this.#components
+    const items = new Set<SyncItem>()
+    for (const { folder, entries, isWhole } of this.#listings) {
+      const parent = tree.withId(folder.id)
+      const missing = new Set(parent && isWhole ? parent.folder!.remote.values() : [])
+      for (const { id, name } of entries) {
+        const [item, holder] = [tree.withId(id), parent && tree.child(parent, 'remote', name)]
+        if (item && item === holder) missing.delete(item)
+        else for (const each of [item, holder]) if (each?.remote) items.add(each)
+      }
+      for (const item of missing) items.add(item)
+    }
+    const known = new Map([...items].map((item) => [item.id, { item, before: item.remote! }]))
+    for (const item of items) tree.set(item, 'remote', undefined)
+    return known
+  }
+}
+
+function entryOf(entry: RemoteEntry, parent: SyncItem, before: SyncEntry | undefined): SyncEntry {
+  const { name, kind, cid, sizeBytes, mode, mtimeMs } = entry
+  const isFile = kind === 'file'
+  return {
+    parent,
+    name,
+    kind,
+    // This device may have found out the hash that the cluster lacks.
+    content: entry.content ?? (before?.cid === cid ? before.content : cid),
+    cid: entry.content === undefined ? cid : undefined,
+    sizeBytes: isFile ? sizeBytes : 0,
+    mode,
+    mtimeMs: isFile ? mtimeMs : 0,
+  }
+}

@@ -1,0 +1,73 @@
+/** What the engine tells about a pass, and what a user can answer. Paths are relative to the folder of the pair. */
+import type { Side, SyncAction, SyncTree } from '../plan/index.js'
+
+/** Why a pair does nothing until the cause is gone or the user has answered. */
+export type Halt =
+  | {
+      /**
+       * - `marker-missing`: the local folder is gone, or is another one
+       * - `folder-missing`: the same in the cluster
+       * - `set-back`: the cluster has lost changes that this pair has seen
+       */
+      cause: 'marker-missing' | 'folder-missing' | 'other-cluster' | 'set-back'
+    }
+  | { cause: 'mass-change'; side: Side; removed: number; replaced: number; examples: string[] }
+
+/** `merge` keeps the files of both sides. `apply` allows a mass change of up to this many files on this side. */
+export type SyncAnswer = { id: string } & (
+  | { choice: 'merge' }
+  | { choice: 'apply'; side: Side; files: number }
+)
+
+export interface SyncProblem {
+  path: string
+  reason: string
+}
+
+export interface PassProgress {
+  doneItems: number
+  totalItems: number
+  doneBytes: number
+  totalBytes: number
+}
+
+export interface PassReport {
+  halt: Halt | undefined
+  /** Number of files and symlinks that have been synced. */
+  files: number
+  /** Number of items that still differ, and are not among the obstacles. */
+  pending: number
+  problems: SyncProblem[]
+  /** The paths of conflict copies. */
+  conflicts: string[]
+  /** Number of changes that this pass has made. */
+  changes: number
+  /** True if files were still being written or moved. The next pass finishes the work, and belongs to the same `undo`. */
+  isSettling: boolean
+  /** Milliseconds until another pass is needed even if nothing changes. */
+  retryInMs: number | undefined
+}
+
+export interface PlannedStep {
+  action: SyncAction['type']
+  /** The side that changes. */
+  side: Side
+  path: string
+  /** Only for `move` and `conflict`. */
+  to?: string
+  isFolder: boolean
+}
+
+export function stepOf(tree: SyncTree, action: SyncAction): PlannedStep {
+  const { type, item, side } = action
+  const { parent, name } = (item[side] ?? item.local ?? item.remote)!
+  const step = {
+    action: type,
+    side,
+    path: tree.pathAt(parent, name, side),
+    isFolder: !!item.folder,
+  }
+  return 'to' in action
+    ? { ...step, to: tree.pathAt(action.to.parent, action.to.name, side) }
+    : step
+}

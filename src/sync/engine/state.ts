@@ -1,0 +1,193 @@
+/** What a pair keeps in its database: the tree, with one record for each item, and a few facts about the whole. */
+import { AssertionError } from '../../base/index.js'
+import { isKnown, SIDES, type SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
+import { type DiskTraits, localKeyOf } from './local-folder.js'
+import type { RecentLoss } from './mass-change.js'
+import type { ClusterPosition, RecordStore } from './ports.js'
+
+const FORMAT = 1
+const FACTS_KEY = 'facts'
+
+export interface PairFacts {
+  /** The marker of the local folder that the tree describes. */
+  marker: string
+  traits: DiskTraits
+  /** The latest position that the tree may depend on. */
+  seen?: ClusterPosition
+  recentLosses: RecentLoss[]
+  /** The id of the last answer of the user that was carried out. */
+  answered?: string
+}
+
+interface FactsRecord extends PairFacts {
+  format: number
+  /** Differs after each write. */
+  generation: string
+  items: number
+  nextKey: number
+}
+
+/** An entry: parent's key, name, kind, content, size, mode, time and CID. 0: none. 1: the one before it in the record. */
+type EntryRecord = 0 | 1 | [number, string, number, string | null, number, number, number, string?]
+type ItemRecord = [
+  id: number,
+  version: number,
+  inode: number,
+  diskMtimeMs: number,
+  ctimeMs: number,
+  /** -1 unless it is a folder. */
+  listedVersion: number,
+  base: EntryRecord,
+  local: EntryRecord,
+  remote: EntryRecord,
+]
+const KINDS = ['file', 'symlink', 'folder'] as const
+
+export class PairState {
+  readonly tree: SyncTree
+  readonly facts: PairFacts
+  #generation = ''
+
+  constructor(facts: PairFacts) {
+    this.facts = facts
+    const { foldsCase, foldsUnicode } = facts.traits
+    this.tree = foldsCase || foldsUnicode ? new SyncTree(localKeyOf(facts.traits)) : new SyncTree()
+  }
+
+  /** Undefined if the database is empty, or can't be trusted. */
+  static async load(store: RecordStore): Promise<PairState | undefined> {
+    try {
+      const record = await factsIn(store)
+      if (record?.format !== FORMAT) return undefined
+      const { format: _, generation, items, nextKey, ...facts } = record
+      const state = new PairState(facts)
+      const { tree } = state
+      await readItems(tree, store)
+      tree.nextKey = nextKey
+      tree.unsaved.clear()
+      state.#generation = generation
+      return tree.size === items && isConnected(tree) ? state : undefined
+    } catch (error) {
+      const isDamage = [SyntaxError, TypeError, AssertionError].some(
+        (type) => error instanceof type,
+      )
+      if (isDamage) return undefined
+      throw error
+    }
+  }
+
+  /** Makes the next `load` return nothing. A crash can't leave a part that looks whole. */
+  static async erase(store: RecordStore): Promise<void> {
+    await store.write([[FACTS_KEY, undefined]])
+    await store.clear()
+  }
+
+  /** False if another process has written to the database since this state was loaded or saved. */
+  async isCurrent(store: RecordStore): Promise<boolean> {
+    const text = await store.get(FACTS_KEY)
+    return this.#generation !== '' && text?.includes(JSON.stringify(this.#generation)) === true
+  }
+
+  async save(store: RecordStore, generation: string): Promise<void> {
+    const { tree } = this
+    const facts: FactsRecord = {
+      ...this.facts,
+      format: FORMAT,
+      generation,
+      items: tree.size,
+      nextKey: tree.nextKey,
+    }
+    function* records(): Generator<[string, string | undefined]> {
+      yield [FACTS_KEY, JSON.stringify(facts)]
+      for (const item of tree.unsaved) {
+        const isKept = item === tree.root || isKnown(item)
+        yield [String(item.key), isKept ? JSON.stringify(recordOf(item)) : undefined]
+      }
+    }
+    await store.write(records())
+    tree.unsaved.clear()
+    this.#generation = generation
+  }
+}
+
+async function factsIn(store: RecordStore): Promise<FactsRecord | undefined> {
+  const text = await store.get(FACTS_KEY)
+  return text === undefined ? undefined : JSON.parse(text)
+}
+
+function recordOf(item: SyncItem): ItemRecord {
+  const { base, local, remote } = item
+  const listedVersion = item.folder?.listedVersion ?? -1
+  const entries = [entryRecord(base), entryRecord(local, base), entryRecord(remote, local)] as const
+  return [
+    item.id,
+    item.version,
+    item.inode,
+    item.diskMtimeMs,
+    item.ctimeMs,
+    listedVersion,
+    ...entries,
+  ]
+}
+
+function entryRecord(entry: SyncEntry | undefined, before?: SyncEntry): EntryRecord {
+  if (entry === undefined) return 0
+  if (entry === before) return 1
+  const { parent, name, kind, content = null, sizeBytes, mode, mtimeMs, cid } = entry
+  const record: EntryRecord = [
+    parent.key,
+    name,
+    KINDS.indexOf(kind),
+    content,
+    sizeBytes,
+    mode,
+    mtimeMs,
+  ]
+  if (cid !== undefined) record[7] = cid
+  return record
+}
+
+async function readItems(tree: SyncTree, store: RecordStore): Promise<void> {
+  const folders = new Map([[0, tree.root]])
+  const folderAt = (key: number) => {
+    if (!folders.has(key)) folders.set(key, new SyncItem(key, true))
+    return folders.get(key)!
+  }
+  const entryOf = (record: EntryRecord, before?: SyncEntry): SyncEntry | undefined => {
+    if (typeof record === 'number') return record === 0 ? undefined : before
+    return {
+      parent: folderAt(record[0]),
+      name: record[1],
+      kind: KINDS[record[2]]!,
+      content: record[3] ?? undefined,
+      cid: record[7],
+      sizeBytes: record[4],
+      mode: record[5],
+      mtimeMs: record[6],
+    }
+  }
+  for await (const page of store.records()) {
+    for (const [key, text] of page) {
+      if (key === FACTS_KEY) continue
+      const record: ItemRecord = JSON.parse(text)
+      const item = record[5] < 0 ? new SyncItem(Number(key), false) : folderAt(Number(key))
+      item.inode = record[2]
+      item.diskMtimeMs = record[3]
+      item.ctimeMs = record[4]
+      if (item.folder) item.folder.listedVersion = record[5]
+      const base = entryOf(record[6])
+      const local = entryOf(record[7], base)
+      if (item !== tree.root) tree.restore(item, base, local, entryOf(record[8], local))
+      if (record[0] >= 0) tree.setVersion(item, record[0], record[1])
+    }
+    tree.unsaved.clear()
+  }
+}
+
+/** LevelDB drops damaged parts of its log without an error. Items may then be in folders that are missing. */
+function isConnected(tree: SyncTree): boolean {
+  return SIDES.every((side) => {
+    const absent = [...tree.unsettled].filter((item) => item[side] === undefined).length
+    return tree.subtree(tree.root, side).length - 1 === tree.size - absent
+  })
+}

@@ -1,0 +1,117 @@
+/** What the engine knows about items beside their states. It is kept in memory only: a restart tries everything again. */
+import { type Clock, MINUTE_MS } from '../../base/index.js'
+import type { Side, SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
+import { isOutdated, reasonOf } from './local-folder.js'
+
+/** An item that wasn't as expected is looked at and tried again at once, this often. */
+const ATTEMPTS_MAX = 3
+/** The time until a failed item is tried again doubles from the first value to the second. */
+const RETRY_MIN_MS = 5_000
+const RETRY_MAX_MS = 10 * MINUTE_MS
+
+interface Failure {
+  reason: string
+  failures: number
+  untilMs: number
+  local: SyncEntry | undefined
+  remote: SyncEntry | undefined
+}
+
+/** Items that have failed. They are left alone for a while, so that they don't hold up the others. */
+export class FailedItems {
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #failures = new Map<SyncItem, Failure>()
+  /** In this pass. */
+  readonly #attempts = new Map<SyncItem, number>()
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock
+  }
+
+  /** Makes the failed items that have changed, or whose time has come, due again. */
+  beginPass({ unsettled }: SyncTree): void {
+    this.#attempts.clear()
+    for (const [item, failure] of this.#failures) {
+      const isChanged = item.local !== failure.local || item.remote !== failure.remote
+      if (!unsettled.has(item)) this.#failures.delete(item)
+      else if (isChanged || failure.untilMs <= this.#clock.monotonicMs()) failure.untilMs = 0
+    }
+  }
+
+  add(item: SyncItem, error: unknown): void {
+    const attempts = (this.#attempts.get(item) ?? 0) + 1
+    this.#attempts.set(item, attempts)
+    if (isOutdated(error) && attempts < ATTEMPTS_MAX) return
+    const failures = this.#failures.get(item)?.failures ?? 0
+    const untilMs = this.#clock.monotonicMs() + Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** failures)
+    const { local, remote } = item
+    this.#failures.set(item, {
+      reason: reasonOf(error),
+      failures: failures + 1,
+      untilMs,
+      local,
+      remote,
+    })
+  }
+
+  delete(item: SyncItem): void {
+    this.#failures.delete(item)
+  }
+
+  isHeld(item: SyncItem): boolean {
+    return Boolean(this.#failures.get(item)?.untilMs)
+  }
+
+  /** The items that are held, and the milliseconds until each is tried again. */
+  list(): { item: SyncItem; reason: string; retryInMs: number }[] {
+    const nowMs = this.#clock.monotonicMs()
+    return [...this.#failures].flatMap(([item, { reason, untilMs }]) =>
+      untilMs === 0 ? [] : [{ item, reason, retryInMs: Math.max(0, untilMs - nowMs) }],
+    )
+  }
+}
+
+/** Items that are missing on one side. A scan can miss an item that moves, so only a later one shows that it is gone. */
+export class MissingItems {
+  readonly #side: Side
+  readonly #waitMs: number
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  /** Since when each is missing. Undefined if it is surely gone. */
+  #since = new Map<SyncItem, number | undefined>()
+
+  /** @param waitMs the least time between the two scans */
+  constructor(side: Side, waitMs: number, clock: Pick<Clock, 'monotonicMs'>) {
+    this.#side = side
+    this.#waitMs = waitMs
+    this.#clock = clock
+  }
+
+  /** Call it after each scan. @param isProof whether the scan would have found an item that had moved before it began */
+  update({ unsettled }: SyncTree, isProof: boolean): void {
+    const nowMs = this.#clock.monotonicMs()
+    const before = this.#since
+    this.#since = new Map()
+    for (const item of unsettled) {
+      if (!item.base || item[this.#side]) continue
+      const sinceMs = before.has(item) ? before.get(item) : nowMs
+      const isSure =
+        sinceMs === undefined || (before.has(item) && isProof && nowMs - sinceMs >= this.#waitMs)
+      this.#since.set(item, isSure ? undefined : sinceMs)
+    }
+  }
+
+  isSure(item: SyncItem): boolean {
+    return this.#since.has(item) && this.#since.get(item) === undefined
+  }
+
+  /** Milliseconds until a scan can decide about the next item. Undefined if there is nothing to decide. */
+  dueInMs(): number | undefined {
+    let firstMs: number | undefined
+    for (const [item, sinceMs] of this.#since) {
+      if (sinceMs !== undefined && item.base) firstMs = Math.min(sinceMs, firstMs ?? sinceMs)
+    }
+    return firstMs === undefined
+      ? undefined
+      : Math.max(0, firstMs + this.#waitMs - this.#clock.monotonicMs())
+  }
+}

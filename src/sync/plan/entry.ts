@@ -1,0 +1,111 @@
+/** The items of a pair, and what is known about each. */
+
+export type Side = 'local' | 'remote'
+export const SIDES: readonly Side[] = ['local', 'remote']
+
+export function otherSide(side: Side): Side {
+  return side === 'local' ? 'remote' : 'local'
+}
+
+export interface ItemPlace {
+  readonly parent: SyncItem
+  readonly name: string
+}
+
+/** One state of an item. Equal states share one object. */
+export interface SyncEntry extends ItemPlace {
+  readonly kind: 'file' | 'symlink' | 'folder'
+  /**
+   * The SHA-256 of a file in base64, the target of a symlink, or '' for a folder. Undefined for a local file that wasn't
+   * read since it changed. Equal to `cid` while the hash of a remote file is unknown.
+   */
+  readonly content: string | undefined
+  /** Only for a remote file of which the cluster doesn't know the SHA-256. */
+  readonly cid: string | undefined
+  readonly sizeBytes: number
+  /** Permission bits. New entries get all of them; afterwards only the executable bit of files is compared. */
+  readonly mode: number
+  /** Whole milliseconds since the epoch, also if the local disk stores less. 0 unless it is a file. */
+  readonly mtimeMs: number
+}
+
+export class FolderContents {
+  /** By name, as the local file system compares names. */
+  readonly local = new Map<string, SyncItem>()
+  readonly remote = new Map<string, SyncItem>()
+  /** The version of the remote folder for which `remote` is complete. 0: it was never listed. */
+  listedVersion = 0
+  /** Names on the disk that are no items, each with the reason. The reason is empty if the name is ignored. */
+  skipped: ReadonlyMap<string, string> | undefined
+  /** Why the local folder couldn't be listed. `local` is then what it was before. */
+  unreadable: string | undefined
+}
+
+/** A file, symlink or folder. It stays the same item through moves and new contents on both sides. */
+export class SyncItem {
+  /** Identifies the item in the database of the pair. */
+  readonly key: number
+  /** Undefined for a file or symlink. */
+  readonly folder: FolderContents | undefined
+  /** The state on which both sides last agreed. */
+  base: SyncEntry | undefined
+  /** The last observations. Undefined: it wasn't there. */
+  local: SyncEntry | undefined
+  remote: SyncEntry | undefined
+  /** The id and version in the cluster. -1 if it has no id. */
+  id = -1
+  version = 0
+  /** From the last `stat`. For a folder, `diskMtimeMs` is the time of its creation. */
+  inode = 0
+  diskMtimeMs = 0
+  ctimeMs = 0
+
+  constructor(key: number, isFolder: boolean) {
+    this.key = key
+    this.folder = isFolder ? new FolderContents() : undefined
+  }
+}
+
+/** A copy with other values. Object spread would give it another shape, which takes more memory and time. */
+export function changed(entry: SyncEntry, to: Partial<SyncEntry>): SyncEntry {
+  return {
+    parent: to.parent ?? entry.parent,
+    name: to.name ?? entry.name,
+    kind: to.kind ?? entry.kind,
+    content: 'content' in to ? to.content : entry.content,
+    cid: 'cid' in to ? to.cid : entry.cid,
+    sizeBytes: to.sizeBytes ?? entry.sizeBytes,
+    mode: to.mode ?? entry.mode,
+    mtimeMs: to.mtimeMs ?? entry.mtimeMs,
+  }
+}
+
+export function placedAt(entry: SyncEntry, { parent, name }: ItemPlace): SyncEntry {
+  return changed(entry, { parent, name })
+}
+
+export function isSamePlace(a: ItemPlace, b: ItemPlace): boolean {
+  return a.parent === b.parent && a.name === b.name
+}
+
+export function isSameContent(a: SyncEntry, b: SyncEntry): boolean {
+  return a.kind === b.kind && a.content !== undefined && a.content === b.content
+}
+
+export function isExecutable({ kind, mode }: SyncEntry): boolean {
+  return kind === 'file' && (mode & 0o100) !== 0
+}
+
+/** Whoever may read an executable file may execute it. */
+export function withExecutable(mode: number, executable: boolean): number {
+  if (((mode & 0o100) !== 0) === executable) return mode
+  return executable ? mode | 0o100 | ((mode & 0o444) >> 2) : mode & ~0o111
+}
+
+export function isSameAttributes(a: SyncEntry, b: SyncEntry): boolean {
+  return isExecutable(a) === isExecutable(b) && a.mtimeMs === b.mtimeMs
+}
+
+export function isSameEntry(a: SyncEntry, b: SyncEntry): boolean {
+  return a === b || (isSamePlace(a, b) && isSameContent(a, b) && isSameAttributes(a, b))
+}

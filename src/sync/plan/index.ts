@@ -1,0 +1,13 @@
+/** The three trees of a pair, and the planner that compares them. Pure. */
+export { correct, recordAction, type SyncAction, wantedEntry } from './actions.js'
+export {
+  changed,
+  SIDES,
+  type Side,
+  type SyncEntry,
+  SyncItem,
+  withExecutable,
+} from './entry.js'
+export { interimPrefix } from './names.js'
+export { type PlanRules, planSync, type SyncPlan } from './planner.js'
+export { isKnown, SyncTree } from './tree.js'

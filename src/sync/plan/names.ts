@@ -1,0 +1,46 @@
+/** The names that sync gives to items. */
+
+const NAME_BYTES_MAX = 255
+const CONFLICT = / \(conflict, [^()]*, \d{4}-\d\d-\d\d(?:, \d+)?\)(?=(?:\.[^.]*)?$)/
+/** A longer ending is taken for a part of the name. */
+const EXTENSION = /(?<=.)\.[^. ]{1,16}$/s
+
+/** Whether it is a name like `plan (conflict, laptop, 2026-12-26).txt`. */
+export function isConflictName(name: string): boolean {
+  return name.includes(' (conflict, ') && CONFLICT.test(name)
+}
+
+/** The name of which this one is a conflict copy, or the name itself. */
+export function originalName(name: string): string {
+  return name.replace(CONFLICT, '')
+}
+
+/**
+ * The name for a conflict copy. It has at most 255 bytes, and the copy of a copy gets no longer name.
+ *
+ * @param label.day like `2026-12-26`
+ * @param number 1 for the first copy of this device and day
+ */
+export function conflictName(
+  { name, isFolder }: { name: string; isFolder: boolean },
+  label: { device: string; day: string },
+  number: number,
+): string {
+  const original = originalName(name)
+  const extension = isFolder ? '' : (EXTENSION.exec(original)?.[0] ?? '')
+  const device = shortened(label.device.replace(/[^\p{L}\p{N}_-]+/gu, '-'), 40)
+  const tail = ` (conflict, ${device}, ${label.day}${number > 1 ? `, ${number}` : ''})${extension}`
+  const stem = original.slice(0, original.length - extension.length)
+  return shortened(stem, NAME_BYTES_MAX - Buffer.byteLength(tail)) + tail
+}
+
+function shortened(text: string, bytesMax: number): string {
+  const characters = [...text]
+  while (Buffer.byteLength(characters.join('')) > bytesMax) characters.pop()
+  return characters.join('')
+}
+
+/** An item has such a name for a moment if two items want each other's names. */
+export function interimPrefix(pairId: string): string {
+  return `.dps-moving-${pairId.slice(0, 8)}-`
+}

@@ -1,0 +1,421 @@
+/**
+ * Decides what makes the two sides of a pair equal. Pure.
+ *
+ * A plan has only actions that are possible now and don't depend on each other. The caller carries them out and plans
+ * again, until nothing is left.
+ */
+import { agreedEntry, type Correction, type SyncAction, wantedEntry } from './actions.js'
+import {
+  type ItemPlace,
+  isExecutable,
+  isSameAttributes,
+  isSameContent,
+  isSameEntry,
+  isSamePlace,
+  otherSide,
+  SIDES,
+  type Side,
+  type SyncEntry,
+  type SyncItem,
+} from './entry.js'
+import { conflictName, isConflictName, originalName } from './names.js'
+import type { SyncTree } from './tree.js'
+
+export interface PlanRules {
+  /** The sides that may be changed. */
+  writable: Readonly<Record<Side, boolean>>
+  /** True: what is removed on one side stays on the other. */
+  keepsRemoved: boolean
+  /** For the names of conflict copies. */
+  label: { device: string; day: string }
+  /** The beginning of this pair's interim names. */
+  interimPrefix: string
+  /** Whether the path is ignored or not selected. The folders above it are not. */
+  isExcluded(path: string, isFolder: boolean): boolean
+  /** Whether a file with this name may vanish with its folder. */
+  isLitter(name: string): boolean
+  /** Why the local file system can't have this name. */
+  nameProblem(name: string): string | undefined
+  /** Whether the item must be left alone for now, because it is being written or has just failed. */
+  isHeld(item: SyncItem): boolean
+  /** False while an item that is missing on this side may still turn up at another place. */
+  isSurelyGone(item: SyncItem, side: Side): boolean
+}
+
+export interface SyncPlan {
+  /** If there are any, apply them and plan again: the rest of this plan is void. */
+  corrections: Correction[]
+  /** Local files that must be read before anything can be decided about them. */
+  unread: SyncItem[]
+  actions: SyncAction[]
+  /** The files that are to be removed or replaced on each side, also those that must wait. */
+  losses: Record<Side, SyncItem[]>
+  /** Items that can't be synced until somebody changes something. */
+  obstacles: { item: SyncItem; reason: string }[]
+  /** Items that have an action or wait for one, and the bytes that they may have to transfer. */
+  pending: { items: number; sizeBytes: number }
+}
+
+export function planSync(tree: SyncTree, rules: PlanRules): SyncPlan {
+  return new Planner(tree, rules).plan()
+}
+
+/**
+ * What becomes of an item that was removed on one side. `kept`: it or something below it has changed, and a change wins.
+ * `pinned`: a local folder has nothing left but ignored files.
+ */
+type Fate = 'removed' | 'kept' | 'pinned' | 'undecided'
+
+/** An item wants a name that another one has. */
+interface Blockage {
+  item: SyncItem
+  side: Side
+  name: string
+  holder: SyncItem
+}
+
+class Planner {
+  readonly #tree: SyncTree
+  readonly #rules: PlanRules
+  /** The side on which conflict copies are made. */
+  readonly #conflictSide: Side
+  readonly #plan: SyncPlan = {
+    corrections: [],
+    unread: [],
+    actions: [],
+    losses: { local: [], remote: [] },
+    obstacles: [],
+    pending: { items: 0, sizeBytes: 0 },
+  }
+  readonly #fates = new Map<SyncItem, Fate>()
+  readonly #excluded = { local: new Map<SyncItem, boolean>(), remote: new Map<SyncItem, boolean>() }
+  /** The names that the actions of this plan take. */
+  readonly #claimed = new Set<string>()
+  readonly #blockages: Blockage[] = []
+  /** Items that have an action in this plan. */
+  readonly #busy = new Set<SyncItem>()
+  /** True if something will be decided later without any action. */
+  #isWaiting = false
+
+  constructor(tree: SyncTree, rules: PlanRules) {
+    this.#tree = tree
+    this.#rules = rules
+    this.#conflictSide = rules.writable.local ? 'local' : 'remote'
+  }
+
+  plan(): SyncPlan {
+    const plan = this.#plan
+    // Of names that collide on the disk, the item with the lowest id is the oldest, and gets the name.
+    const items = [...this.#tree.unsettled].sort((a, b) => a.id - b.id)
+    for (const item of items) this.#findJoin(item)
+    if (plan.corrections.length > 0) return plan
+    for (const item of items) this.#decide(item)
+    this.#unblock()
+    return plan
+  }
+
+  #findJoin(local: SyncItem): void {
+    if (local.local === undefined || local.remote !== undefined) return
+    const remote = this.#tree.child(local.local.parent, 'remote', local.local.name)
+    if (remote === undefined || remote.local !== undefined || (local.base && remote.base)) return
+    if (!local.folder !== !remote.folder || this.#isExcluded(remote, 'remote')) return
+    this.#plan.corrections.push({ type: 'join', local, remote })
+  }
+
+  #decide(item: SyncItem): void {
+    const { base, local, remote } = item
+    if (!local && !remote) this.#correct('forget', item)
+    else if (this.#rules.isHeld(item)) this.#wait(item)
+    else if (isUnread(item)) {
+      this.#plan.unread.push(item)
+      this.#wait(item)
+    } else if (remote && this.#isExcluded(item, 'remote')) this.#decideExcluded(item)
+    else if (local && remote) this.#decideShared(item)
+    else if (base) this.#decideRemoved(item, local ? 'local' : 'remote')
+    else this.#create(item, local ? 'remote' : 'local')
+  }
+
+  #create(item: SyncItem, side: Side): void {
+    if (!this.#rules.writable[side]) return
+    if (side === 'remote' && this.#isExcluded(item, 'local')) return
+    if (this.#claim(item, side, item[otherSide(side)]!)) this.#act({ type: 'create', item, side })
+  }
+
+  /** The item was synced, and is now only on `side`. */
+  #decideRemoved(item: SyncItem, side: Side): void {
+    const fate = this.#fate(item, side)
+    const { parent, name } = item[side]!
+    if (fate === 'kept') {
+      if (this.#isInterim(name)) this.#renameForConflict('move', item, side)
+      else this.#correct('forget', item)
+    } else if (!this.#rules.writable[side]) return
+    else if (fate === 'undecided') this.#wait(item)
+    else if (fate === 'pinned') {
+      const reason = 'it was removed in the cluster, and stays here because it has ignored files'
+      if (item.folder?.skipped) this.#plan.obstacles.push({ item, reason })
+    } else {
+      if (!item.folder) this.#plan.losses[side].push(item)
+      const goesWithParent =
+        side === 'remote' && parent.base && !parent.local && this.#fate(parent, side) === 'removed'
+      if (!goesWithParent) this.#act({ type: 'remove', item, side })
+    }
+  }
+
+  /** For an item that has a base, and is only on `side`. */
+  #fate(item: SyncItem, side: Side): Fate {
+    let fate = this.#fates.get(item)
+    if (fate === undefined) {
+      fate = this.#findFate(item, side)
+      this.#fates.set(item, fate)
+    }
+    return fate
+  }
+
+  #findFate(item: SyncItem, side: Side): Fate {
+    const [base, entry] = [item.base!, item[side]!]
+    const isSure = this.#rules.isSurelyGone(item, otherSide(side))
+    if (!isSure || this.#rules.isHeld(item) || isUnread(item) || this.#tree.unlisted.has(item)) {
+      this.#isWaiting ||= !isSure
+      return 'undecided'
+    }
+    const isChanged = !isSameContent(entry, base) || isExecutable(entry) !== isExecutable(base)
+    const isMoved = !isSamePlace(this.#placeOf(item, side), base)
+    if (isChanged || isMoved || this.#rules.keepsRemoved) return 'kept'
+    const fates = new Set(
+      this.#tree.children(item, side).map((each) => this.#fateInRemoved(each, side)),
+    )
+    if (side === 'local' && item.folder?.skipped) fates.add('pinned')
+    return (['kept', 'undecided', 'pinned'] as const).find((each) => fates.has(each)) ?? 'removed'
+  }
+
+  /** What a child means for its folder, which was removed on the other side. */
+  #fateInRemoved(child: SyncItem, side: Side): Fate {
+    const { parent, name } = child[side]!
+    if (side === 'remote' && this.#isExcluded(child, side) && !child.local) {
+      return !child.folder && this.#rules.isLitter(name) ? 'removed' : 'kept'
+    }
+    if (child.local && child.remote)
+      return this.#targetOf(child).parent === parent ? 'kept' : 'undecided'
+    return child.base ? this.#fate(child, side) : 'kept'
+  }
+
+  /** The item is on both sides. */
+  #decideShared(item: SyncItem): void {
+    const agreed = agreedEntry(item)
+    if (agreed && !(item.base && isSameEntry(agreed, item.base))) this.#correct('agree', item)
+    else if (!SIDES.some((side) => this.#move(item, side)) && !item.folder)
+      this.#decideContent(item)
+  }
+
+  /** @returns whether the item needs nothing else in this plan */
+  #move(item: SyncItem, side: Side): boolean {
+    const to = this.#targetOf(item)
+    if (isSamePlace(item[side]!, to) || !this.#rules.writable[side]) return false
+    if (side === 'remote' && this.#closesCycle(item)) {
+      this.#correct('yield', item)
+      return true
+    }
+    if (this.#tree.isInside(to.parent, item, side)) this.#wait(item)
+    else if (this.#claim(item, side, to)) this.#act({ type: 'move', item, side, to })
+    return this.#busy.has(item)
+  }
+
+  /** Where an item belongs. If both sides have moved it, the cluster's move wins. */
+  #targetOf(item: SyncItem): ItemPlace {
+    if (!item.local || !item.remote) return (item.local ?? item.remote)!
+    const remote = this.#placeOf(item, 'remote')
+    return item.base && isSamePlace(remote, item.base) ? this.#placeOf(item, 'local') : remote
+  }
+
+  /** An interim name is no move. */
+  #placeOf(item: SyncItem, side: Side): ItemPlace {
+    const entry = item[side]!
+    return item.base && this.#isInterim(entry.name) ? item.base : entry
+  }
+
+  #isInterim(name: string): boolean {
+    return name.startsWith(this.#rules.interimPrefix)
+  }
+
+  /** Whether the local move of a folder, together with moves in the cluster, would put it inside itself. */
+  #closesCycle(item: SyncItem): boolean {
+    if (!item.folder || isSamePlace(item.local!, item.base!)) return false
+    const seen = new Set<SyncItem>()
+    let at = item
+    while ((at.local || at.remote) && !seen.has(at)) {
+      seen.add(at)
+      at = this.#targetOf(at).parent
+    }
+    return at === item
+  }
+
+  #decideContent(item: SyncItem): void {
+    const { base, local, remote } = item as SyncItem & Record<Side, SyncEntry>
+    const { writable } = this.#rules
+    if (isSameContent(local, remote)) {
+      const actions = SIDES.map((side) => ({ type: 'attributes' as const, item, side }))
+      const action = actions.find((each) => {
+        return writable[each.side] && !isSameAttributes(wantedEntry(each), item[each.side]!)
+      })
+      if (action) this.#act(action)
+    } else if (base === undefined) {
+      if (this.#hasConflictCopy(item)) this.#update(item, this.#conflictSide)
+      else this.#renameForConflict('conflict', item, this.#conflictSide)
+    } else if (isSameContent(remote, base)) this.#update(item, 'remote')
+    else if (isSameContent(local, base)) this.#update(item, 'local')
+    // The base goes first. With it, a crash after the rename would look like a move by the user.
+    else this.#correct('forget', item)
+  }
+
+  #update(item: SyncItem, side: Side): void {
+    if (!this.#rules.writable[side]) return
+    if (item.base) this.#plan.losses[side].push(item)
+    this.#act({ type: 'update', item, side })
+  }
+
+  /** Whether a copy from an earlier conflict has the bytes that a new copy would have. */
+  #hasConflictCopy(item: SyncItem): boolean {
+    const entry = item[this.#conflictSide]!
+    const original = originalName(entry.name)
+    // In a two-way pair, only a copy that has reached the cluster counts.
+    const side = this.#rules.writable.remote ? 'remote' : 'local'
+    for (const other of this.#tree.conflicts) {
+      const copy = other[side]
+      if (other === item || copy?.parent !== entry.parent || !isSameContent(copy, entry)) continue
+      if (isConflictName(copy.name) && originalName(copy.name) === original) return true
+    }
+    return false
+  }
+
+  #renameForConflict(type: 'move' | 'conflict', item: SyncItem, side: Side): void {
+    const { parent } = item[side]!
+    const given = { name: this.#placeOf(item, side).name, isFolder: item.folder !== undefined }
+    for (let number = 1; ; number++) {
+      const name = conflictName(given, this.#rules.label, number)
+      const isTaken = SIDES.some((each) => this.#tree.child(parent, each, name))
+      if (isTaken || parent.folder?.skipped?.has(name) || !this.#take(side, { parent, name }))
+        continue
+      this.#act({ type, item, side, to: { parent, name } })
+      return
+    }
+  }
+
+  /** The remote item is ignored or not selected. A local copy goes away once it has nothing new. */
+  #decideExcluded(item: SyncItem): void {
+    const { base, local, remote, folder } = item
+    if (local === undefined) {
+      if (base) this.#correct('forget', item)
+      else if (folder?.remote.size) this.#correct('unlist', item)
+      return
+    }
+    if (base && this.#move(item, 'remote')) return
+    const isClean = folder
+      ? folder.local.size === 0 && !folder.skipped
+      : isSameContent(local, remote!) || (base !== undefined && isSameContent(local, base))
+    if (isClean) {
+      if (this.#rules.writable.local) this.#act({ type: 'evict', item, side: 'local' })
+    } else if (folder) return
+    else if (base && isSameContent(remote!, base)) this.#update(item, 'remote')
+    else {
+      const reason = 'it is not selected, and has changed both here and in the cluster'
+      this.#plan.obstacles.push({ item, reason })
+    }
+  }
+
+  #isExcluded(item: SyncItem, side: Side): boolean {
+    const entry = item[side]
+    if (entry === undefined) return false
+    let isExcluded = this.#excluded[side].get(item)
+    if (isExcluded === undefined) {
+      isExcluded =
+        this.#isExcluded(entry.parent, side) ||
+        this.#rules.isExcluded(this.#tree.pathOf(item, side), item.folder !== undefined)
+      if (item.folder) this.#excluded[side].set(item, isExcluded)
+    }
+    return isExcluded
+  }
+
+  /** Reserves a name for the item. Otherwise notes why it can't have the name now. */
+  #claim(item: SyncItem, side: Side, place: ItemPlace): boolean {
+    const { parent, name } = place
+    const reason = side === 'local' ? this.#whyNotHere(place) : undefined
+    if (reason !== undefined) {
+      this.#plan.obstacles.push({ item, reason })
+      return false
+    }
+    const holder = this.#tree.child(parent, side, name) ?? item
+    if (holder !== item) {
+      this.#blockages.push({ item, side, name, holder })
+      return false
+    }
+    const isReady = this.#tree.has(parent, side) && !this.#tree.unlisted.has(parent)
+    if (isReady && this.#take(side, place)) return true
+    this.#wait(item)
+    return false
+  }
+
+  #whyNotHere({ parent, name }: ItemPlace): string | undefined {
+    if (parent.folder?.skipped?.has(name)) return 'something that is not synced has its name here'
+    const problem = this.#rules.nameProblem(name)
+    return problem && `this system forbids the name: ${problem}`
+  }
+
+  #take(side: Side, { parent, name }: ItemPlace): boolean {
+    const key = `${side} ${parent.key} ${side === 'local' ? this.#tree.localKey(name) : name}`
+    return !this.#claimed.has(key) && Boolean(this.#claimed.add(key))
+  }
+
+  /** Frees the names that items wait for, where waiting alone wouldn't. */
+  #unblock(): void {
+    const { actions, unread, obstacles } = this.#plan
+    const isStuck = actions.length === 0 && unread.length === 0 && !this.#isWaiting
+    const blocked = new Set(this.#blockages.map(({ item }) => item))
+    for (const { item, side, name, holder } of this.#blockages) {
+      const held = holder[side]!
+      if (this.#busy.has(holder) || this.#rules.isHeld(holder) || isUnread(holder)) this.#wait(item)
+      else if (this.#isLeaving(holder, side)) {
+        this.#wait(item)
+        if (!holder.base || !(isStuck || blocked.has(holder))) continue
+        const to = { parent: held.parent, name: `${this.#rules.interimPrefix}${holder.key}` }
+        if (this.#tree.child(to.parent, side, to.name)) continue
+        this.#act({ type: 'move', item: holder, side, to })
+      } else if (held.name !== name) {
+        const reason = `this file system doesn't tell its name from "${held.name}"`
+        obstacles.push({ item, reason })
+      } else if (side === this.#conflictSide) {
+        this.#wait(item)
+        this.#renameForConflict('move', holder, side)
+      } else
+        obstacles.push({ item, reason: 'something that is not synced has its name in the cluster' })
+    }
+  }
+
+  /** Whether the item will be moved or removed on this side. */
+  #isLeaving(item: SyncItem, side: Side): boolean {
+    if (this.#isExcluded(item, 'remote') && (side === 'local' || !item.local)) return false
+    if (item.local && item.remote) return !isSamePlace(item[side]!, this.#targetOf(item))
+    return item.base !== undefined && ['removed', 'undecided'].includes(this.#fate(item, side))
+  }
+
+  #correct(type: Exclude<Correction['type'], 'join'>, item: SyncItem): void {
+    this.#plan.corrections.push({ type, item })
+  }
+
+  #act(action: SyncAction): void {
+    this.#plan.actions.push(action)
+    this.#busy.add(action.item)
+    this.#plan.pending.items++
+    if (action.type !== 'create' && action.type !== 'update') return
+    this.#plan.pending.sizeBytes += action.item[otherSide(action.side)]!.sizeBytes
+  }
+
+  #wait({ base, local, remote }: SyncItem): void {
+    this.#plan.pending.items++
+    if (!base) this.#plan.pending.sizeBytes += (local ?? remote)!.sizeBytes
+  }
+}
+
+/** A new local file needs no hash before its upload. */
+function isUnread({ base, local, remote }: SyncItem): boolean {
+  return local !== undefined && local.content === undefined && (base ?? remote) !== undefined
+}

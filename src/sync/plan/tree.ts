@@ -1,0 +1,185 @@
+import { assert } from '../../base/index.js'
+import { type FolderContents, isSameEntry, type Side, type SyncEntry, SyncItem } from './entry.js'
+import { isConflictName } from './names.js'
+
+/**
+ * The three trees of a pair: base, local and remote. It stores observations, never pending work, so any state of it
+ * that was saved is a correct one to start from.
+ */
+export class SyncTree {
+  /** The folder of the pair. It has no entries, and exists on both sides. */
+  readonly root = new SyncItem(0, true)
+  /** Items whose three states are not equal. Only they need a plan. */
+  readonly unsettled = new Set<SyncItem>()
+  /** Items that have changed since the owner of the tree emptied this set. */
+  readonly unsaved = new Set<SyncItem>()
+  /** Remote folders whose version is not the listed one. */
+  readonly unlisted = new Set<SyncItem>()
+  /** Items with the name of a conflict copy. */
+  readonly conflicts = new Set<SyncItem>()
+  /** Local folders that are unreadable or have skipped names. Some may be gone by now. */
+  readonly incomplete = new Set<SyncItem>()
+  /** Number of files and symlinks that have a base. */
+  files = 0
+  /** Number of items that have any state. */
+  size = 0
+  nextKey = 1
+  /** Equal for names that the local file system doesn't tell apart. */
+  readonly localKey: (name: string) => string
+  readonly #byId = new Map<number, SyncItem>()
+
+  constructor(localKey: (name: string) => string = (name) => name) {
+    this.localKey = localKey
+  }
+
+  newItem(isFolder: boolean): SyncItem {
+    return new SyncItem(this.nextKey++, isFolder)
+  }
+
+  has(item: SyncItem, side: Side): boolean {
+    return item === this.root || item[side] !== undefined
+  }
+
+  withId(id: number): SyncItem | undefined {
+    return this.#byId.get(id)
+  }
+
+  child(folder: SyncItem, side: Side, name: string): SyncItem | undefined {
+    return folder.folder?.[side].get(this.#key(side, name))
+  }
+
+  /** A copy, so the tree may change meanwhile. */
+  children(folder: SyncItem, side: Side): SyncItem[] {
+    return folder.folder === undefined ? [] : [...folder.folder[side].values()]
+  }
+
+  /** The item and everything below it, parents first. */
+  subtree(item: SyncItem, side: Side): SyncItem[] {
+    const items = [item]
+    for (const { folder } of items)
+      for (const each of folder?.[side].values() ?? []) items.push(each)
+    return items
+  }
+
+  /** Names with `/` between them, from the folder of the pair on; '' for the root. */
+  pathOf(item: SyncItem, side: Side): string {
+    if (item === this.root) return ''
+    const entry = item[side]
+    assert(entry !== undefined, 'the item is on this side')
+    return this.pathAt(entry.parent, entry.name, side)
+  }
+
+  pathAt(parent: SyncItem, name: string, side: Side): string {
+    return parent === this.root ? name : `${this.pathOf(parent, side)}/${name}`
+  }
+
+  /** Whether `item` is `folder` or below it. */
+  isInside(item: SyncItem, folder: SyncItem, side: Side): boolean {
+    let at: SyncItem | undefined = item
+    while (at !== undefined && at !== folder) at = at[side]?.parent
+    return at !== undefined
+  }
+
+  /** The name must be free. The children of a folder stay with it: see {@link drop}. */
+  set(item: SyncItem, side: Side, entry: SyncEntry | undefined): void {
+    const wasKnown = isKnown(item)
+    const before = item[side]
+    const isMoved = before?.parent !== entry?.parent || before?.name !== entry?.name
+    if (before && isMoved) before.parent.folder![side].delete(this.#key(side, before.name))
+    if (entry && isMoved) this.#link(item, side, entry)
+    item[side] = entry
+    this.#update(item, wasKnown)
+  }
+
+  setBase(item: SyncItem, entry: SyncEntry | undefined): void {
+    const wasKnown = isKnown(item)
+    if (item.folder === undefined) this.files += Number(!!entry) - Number(!!item.base)
+    item.base = entry
+    this.#update(item, wasKnown)
+  }
+
+  /** Adds an item from the database. Its folders may come later. */
+  restore(item: SyncItem, ...[base, local, remote]: (SyncEntry | undefined)[]): void {
+    if (local) this.#link(item, 'local', local)
+    if (remote) this.#link(item, 'remote', remote)
+    if (base && !item.folder) this.files++
+    item.base = base
+    item.local = local
+    item.remote = remote
+    this.#update(item, false)
+  }
+
+  #link(item: SyncItem, side: Side, { parent, name }: SyncEntry): void {
+    const [siblings, key] = [parent.folder![side], this.#key(side, name)]
+    assert(!siblings.has(key), 'the name is free')
+    siblings.set(key, item)
+  }
+
+  /** Notes that the item and everything below it are gone from one side. */
+  drop(item: SyncItem, side: Side): void {
+    for (const each of this.subtree(item, side)) {
+      if (side === 'remote' && each.folder) each.folder.listedVersion = 0
+      this.set(each, side, undefined)
+    }
+  }
+
+  /** Call it after `set` has given the item its remote entry. */
+  setVersion(item: SyncItem, id: number, version: number): void {
+    if (this.#byId.get(id) === item && item.version === version) return
+    if (this.#byId.get(item.id) === item && item.id !== id) this.#byId.delete(item.id)
+    this.#byId.set(id, item)
+    item.id = id
+    item.version = version
+    this.#noteListing(item)
+  }
+
+  /** Notes what the listing of a local folder has left out. */
+  setGaps(
+    item: SyncItem,
+    { skipped, unreadable }: Partial<Pick<FolderContents, 'skipped' | 'unreadable'>>,
+  ): void {
+    Object.assign(item.folder!, { skipped, unreadable })
+    toggle(this.incomplete, item, skipped !== undefined || unreadable !== undefined)
+  }
+
+  setListed(item: SyncItem, version: number): void {
+    item.folder!.listedVersion = version
+    this.#noteListing(item)
+  }
+
+  #noteListing(item: SyncItem): void {
+    this.unsaved.add(item)
+    if (item.folder === undefined) return
+    toggle(
+      this.unlisted,
+      item,
+      this.has(item, 'remote') && item.version !== item.folder.listedVersion,
+    )
+  }
+
+  #key(side: Side, name: string): string {
+    return side === 'local' ? this.localKey(name) : name
+  }
+
+  #update(item: SyncItem, wasKnown: boolean): void {
+    const { base, local, remote } = item
+    const isSettled =
+      base && local && remote && isSameEntry(base, remote) && isSameEntry(local, remote)
+    if (isSettled) item.base = item.local = remote
+    const known = isKnown(item)
+    this.size += Number(known) - Number(wasKnown)
+    toggle(this.unsettled, item, known && !isSettled)
+    toggle(this.conflicts, item, isConflictName((local ?? remote)?.name ?? ''))
+    if (!known && this.#byId.get(item.id) === item) this.#byId.delete(item.id)
+    this.#noteListing(item)
+  }
+}
+
+export function isKnown({ base, local, remote }: SyncItem): boolean {
+  return base !== undefined || local !== undefined || remote !== undefined
+}
+
+function toggle(items: Set<SyncItem>, item: SyncItem, isMember: boolean): void {
+  if (isMember) items.add(item)
+  else items.delete(item)
+}

@@ -1,0 +1,290 @@
+/**
+ * One run: three devices and a web user change a folder while it is synced, with crashes and other faults. Then the faults
+ * end, and everything must come together. See docs/simulator.md.
+ */
+import { createHash } from 'node:crypto'
+import { Rng } from '../random.js'
+import type { RunResult } from '../simulation.js'
+import { MemoryCluster } from './cluster.js'
+import { Device, type DeviceWorld } from './device.js'
+import { Users } from './user.js'
+
+/** All devices sync this often at the end before a run counts as stuck. */
+const FINAL_ROUNDS_MAX = 30
+const FINAL_TURNS_MAX = 20_000
+const START_MS = Date.UTC(2027, 0, 1)
+
+export function runSyncSeed(
+  seed: number,
+  options: { log?: (text: string) => void } = {},
+): Promise<RunResult> {
+  return new SyncRun(seed, options.log).run()
+}
+
+class SyncRun implements DeviceWorld {
+  readonly cluster = new MemoryCluster()
+  readonly log: DeviceWorld['log']
+  readonly #seed: number
+  readonly #rng: Rng
+  readonly #users: Users
+  readonly #devices: Device[]
+  /** One user on one device, without faults. Sync must then change nothing there. */
+  readonly #isSolo: boolean
+  readonly #paused: (() => void)[] = []
+  readonly #counts: Record<string, number> = {}
+  #pauseShare: number
+  #backup = this.cluster.backup()
+  /** The real folders of unplugged disks. */
+  readonly #unplugged = new Map<Device, Device['disk']['root']>()
+  #failure: RunResult['failure']
+  #nowMs = START_MS
+  #events = 0
+  #ids = 0
+
+  constructor(seed: number, log: DeviceWorld['log']) {
+    this.#seed = seed
+    this.log = log
+    const rng = new Rng(seed, 'sync')
+    this.#rng = rng
+    this.#users = new Users(new Rng(seed, 'users'))
+    this.#isSolo = rng.chance(0.15)
+    this.#pauseShare = rng.pick([0.02, 0.1, 0.4])
+    this.#devices = ['one', 'two', 'three'].map((name) => {
+      const isFat = rng.chance(0.15)
+      const kind = { isFat, foldsCase: isFat || rng.chance(0.15) }
+      log?.(`${name}: ${JSON.stringify(kind)}`)
+      return new Device(this, name, kind)
+    })
+  }
+
+  readonly now = () => this.#nowMs
+  readonly newId = () => `id ${++this.#ids}`
+
+  pause(): Promise<void> | undefined {
+    this.#events++
+    this.#nowMs += this.#rng.below(3)
+    if (this.#events > 100 * FINAL_TURNS_MAX) this.fail('liveness', 'a pass never ends')
+    if (!this.#failure && !this.#rng.chance(this.#pauseShare)) return undefined
+    return new Promise((resolve) => this.#paused.push(resolve))
+  }
+
+  count(what: string): void {
+    this.#counts[what] = (this.#counts[what] ?? 0) + 1
+  }
+
+  fail(check: string, message: string): void {
+    this.#failure ??= { check, message: `${check}: ${message}`, atMs: this.#nowMs - START_MS }
+  }
+
+  async run(): Promise<RunResult> {
+    const rng = this.#rng
+    const faultShare = this.#isSolo ? 0 : rng.pick([0, 1, 3])
+    for (let steps = rng.between(20, 160); steps > 0 && !this.#failure; steps--) {
+      const device = rng.pick(this.#devices)
+      rng.weighted<() => void>([
+        [10, () => this.#act(this.#isSolo ? this.#devices[0]! : device)],
+        [this.#isSolo ? 0 : 1.5, () => this.#actInCluster()],
+        [10, () => this.#sync(device)],
+        [this.#paused.length > 0 ? 40 * this.#pauseShare + 10 : 0, () => this.#resume()],
+        [6, () => (this.#nowMs += rng.pick([300, 3_000, 3_000, 20_000]))],
+        [faultShare, () => this.#fault(device)],
+      ])()
+      await new Promise(setImmediate)
+    }
+    const alone = this.#treeOf(this.#devices[0]!)
+    await this.#settle()
+    this.#check(alone)
+    const hash = createHash('sha256')
+      .update(`${this.#events} ${this.#treeOf(this.#devices[0]!)}`)
+      .digest('hex')
+    const [events, counts] = [this.#events, this.#counts]
+    return {
+      seed: this.#seed,
+      hash,
+      failure: this.#failure,
+      virtualMs: this.#nowMs - START_MS,
+      events,
+      counts,
+    }
+  }
+
+  #act(device: Device): void {
+    if (this.#unplugged.has(device)) return
+    const deed = this.#users.actOnDisk(device.disk)
+    this.log?.(`user of ${device.name} ${deed}`)
+  }
+
+  #actInCluster(): void {
+    const deed = this.#users.actInCluster(this.cluster, this.#nowMs)
+    this.log?.(`web user ${deed}`)
+  }
+
+  #sync(device: Device, isFull = this.#rng.chance(0.1)): void {
+    if (device.running) return
+    const { halt } = device.report ?? {}
+    // A user whose disk is unplugged plugs it in again.
+    if (halt && !this.#unplugged.has(device)) {
+      const isApplied = halt.cause === 'mass-change' && (this.#isSolo || this.#rng.chance(0.7))
+      device.answer = isApplied
+        ? {
+            id: this.newId(),
+            choice: 'apply',
+            side: halt.side,
+            files: halt.removed + halt.replaced,
+          }
+        : { id: this.newId(), choice: 'merge' }
+      this.log?.(`user of ${device.name} answers ${device.answer.choice}`)
+      this.count(`halts: ${halt.cause}`)
+    }
+    device.sync(isFull)
+  }
+
+  #resume(): void {
+    this.#paused.splice(this.#rng.below(this.#paused.length), 1)[0]?.()
+  }
+
+  #fault(device: Device): void {
+    const rng = this.#rng
+    const { disk } = device
+    const faults: [number, string, () => void][] = [
+      [
+        8,
+        'will crash',
+        () =>
+          (device.crash = {
+            calls: rng.below(rng.pick([20, 100])),
+            isPowerCut: rng.chance(0.5) && !this.#unplugged.has(device),
+          }),
+      ],
+      [device.isOnline ? 2 : 6, 'changes its network', () => (device.isOnline = !device.isOnline)],
+      [
+        device.getsHints ? 1 : 3,
+        'loses or gets hints',
+        () => (device.getsHints = !device.getsHints),
+      ],
+      [disk.isFull ? 4 : 0.7, 'fills or frees its disk', () => (disk.isFull = !disk.isFull)],
+      [
+        0.7,
+        'has an unreadable folder',
+        () => {
+          const folders = disk.entries().filter(([, { kind }]) => kind === 'folder')
+          if (folders.length > 0) disk.unreadable.add(rng.pick(folders)[1])
+        },
+      ],
+      [
+        this.#unplugged.has(device) ? 6 : 0.7,
+        'unplugs or plugs its disk',
+        () => this.#togglePlug(device),
+      ],
+      [
+        0.5,
+        'loses its database',
+        () => {
+          device.restart(false)
+          device.records.clear()
+        },
+      ],
+      [1, 'sees the cluster backed up', () => (this.#backup = this.cluster.backup())],
+      [
+        0.5,
+        'sees the cluster restored',
+        () => {
+          this.cluster.restore(this.#backup)
+          for (const content of this.#users.fromWeb) this.#users.wanted.delete(content)
+        },
+      ],
+    ]
+    const [, name, run] = rng.weighted(faults.map((fault) => [fault[0], fault] as const))
+    this.log?.(`${device.name} ${name}`)
+    run()
+  }
+
+  #togglePlug(device: Device): void {
+    const { disk } = device
+    const real = this.#unplugged.get(device)
+    if (device.crash) device.crash.isPowerCut = false
+    disk.commit()
+    if (real) this.#unplugged.delete(device)
+    else this.#unplugged.set(device, disk.root)
+    disk.root = real ?? disk.newNode('folder', '', 0o755)
+  }
+
+  async #settle(): Promise<void> {
+    this.log?.('--- the faults end')
+    for (const device of this.#devices) {
+      if (this.#unplugged.has(device)) this.#togglePlug(device)
+      Object.assign(device, { isOnline: true, getsHints: true, crash: undefined })
+      device.disk.isFull = false
+      device.disk.unreadable.clear()
+    }
+    this.#pauseShare = 0
+    await this.#finishPasses()
+    for (let round = 0; !this.#failure; round++) {
+      if (round === FINAL_ROUNDS_MAX) this.fail('liveness', 'the devices never come to rest')
+      let isAtRest = true
+      for (const device of this.#devices) {
+        this.#nowMs += 15 * 60_000
+        this.#sync(device, true)
+        await this.#finishPasses()
+        const { report } = device
+        isAtRest &&=
+          report !== undefined && !report.halt && !report.isSettling && report.changes === 0
+      }
+      if (isAtRest && !this.#renameTwin()) return
+    }
+  }
+
+  async #finishPasses(): Promise<void> {
+    for (let turns = 0; this.#devices.some(({ running }) => running) && !this.#failure; turns++) {
+      if (turns === FINAL_TURNS_MAX) this.fail('liveness', 'a pass never ends')
+      this.#resume()
+      await new Promise(setImmediate)
+    }
+  }
+
+  /** Names that differ only in case are reported on a disk that can't have both. A user then renames one. */
+  #renameTwin(): boolean {
+    if (!this.#devices.some(({ disk }) => disk.kind.foldsCase)) return false
+    const paths = this.cluster.entries().map(([path]) => path)
+    const twin = paths.find((path) =>
+      paths.some((other) => other < path && other.toLowerCase() === path.toLowerCase()),
+    )
+    if (twin === undefined) return false
+    this.log?.(`web user renames ${twin}`)
+    this.cluster.change({ kind: 'move', path: twin, to: `${twin} ${this.newId()}` })
+    this.count('twins')
+    return true
+  }
+
+  #treeOf(device: Device | undefined, hasAttributes = false): string {
+    const entries = device?.disk.entries() ?? this.cluster.entries()
+    const lines = entries.map(([path, { kind, data, mode, mtimeMs }]) => {
+      const attributes =
+        hasAttributes && kind === 'file' ? ` ${mode & 0o100} ${Math.floor(mtimeMs)}` : ''
+      return `${path} ${kind} ${data}${attributes}`
+    })
+    return lines.sort().join('\n')
+  }
+
+  #check(alone: string): void {
+    const live = new Set(this.cluster.entries().map(([, { data }]) => data))
+    for (const device of this.#devices) {
+      const [own, shared] = [device, undefined].map((each) =>
+        this.#treeOf(each, !device.disk.kind.isFat),
+      )
+      if (own !== shared)
+        this.fail('equal', `${device.name} has\n${own}\nand the cluster has\n${shared}`)
+      const { pending, problems } = device.report ?? {}
+      if (pending || problems?.length)
+        this.fail('equal', `${device.name} is not done: ${JSON.stringify(device.report)}`)
+    }
+    const lost = [...this.#users.wanted].filter((content) => !live.has(content))
+    if (lost.length > 0) this.fail('nothing-lost', `no file has ${lost.join(' ')}`)
+    if (this.#isSolo && !this.#counts.twins && alone !== this.#treeOf(this.#devices[0])) {
+      this.fail(
+        'only-writer',
+        `the only writer had\n${alone}\nand now has\n${this.#treeOf(this.#devices[0])}`,
+      )
+    }
+  }
+}
