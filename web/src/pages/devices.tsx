@@ -53,7 +53,7 @@ export function Devices() {
           <div className="empty">
             <Icon name="laptop" />
             <b>No device uses the drive yet</b>
-            <p>A laptop can keep folders in sync, and may be off at any time.</p>
+            <p>A laptop can use the drive with commands, and may be off at any time.</p>
           </div>
         )}
         <ul className="two-lines device-list">
