@@ -84,7 +84,9 @@ export class DeviceLink {
     const { name, id, clusterId } = this.#file
     const [session, error] = [this.#session, this.#error]
     return {
-      ...{ name, id, clusterId },
+      name,
+      id,
+      clusterId,
       node: session?.name ?? null,
       relay: session?.relay?.name ?? null,
       hasQuorum: session?.notice.hasQuorum ?? false,

@@ -68,7 +68,12 @@ function shortened(pairs: readonly PairStatus[]): PairStatus[] {
   let bytes = 0
   return pairs
     .map(({ path, state, files, pending, conflicts, problems, message }) => ({
-      ...{ path, state, files, pending, conflicts, problems },
+      path,
+      state,
+      files,
+      pending,
+      conflicts,
+      problems,
       message: message.slice(0, MESSAGE_CHARS_MAX),
     }))
     .filter(({ path, message }) => {

@@ -82,7 +82,12 @@ function jsonOf(device: Device) {
   const { id, name, user, readOnly, paths, state, pairs } = device
   const date = (ms: number) => (ms === 0 ? null : new Date(ms).toISOString())
   return {
-    ...{ id, name: name || null, user: user || null, readOnly, paths, state },
+    id,
+    name: name || null,
+    user: user || null,
+    readOnly,
+    paths,
+    state,
     created: date(device.createdAtMs),
     expires: date(device.expiresAtMs),
     lastContact: date(device.lastContactMs),

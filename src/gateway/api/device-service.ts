@@ -155,7 +155,13 @@ function deviceToWire(
   const urgent = PAIR_STATES.find((known) => pairs.some(({ state }) => state === known))
   const joinedState = isOnline ? (urgent ?? 'online') : 'offline'
   return {
-    ...{ id, name, user, createdAtMs, expiresAtMs, lastContactMs, pairs },
+    id,
+    name,
+    user,
+    createdAtMs,
+    expiresAtMs,
+    lastContactMs,
+    pairs,
     readOnly: role === 'reader',
     paths: [...paths],
     state: token.device === 'invited' ? 'invited' : joinedState,
