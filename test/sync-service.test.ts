@@ -27,6 +27,7 @@ interface Edit {
   mtimeNs?: bigint
   version?: number
   parentId?: number
+  id?: number
 }
 const file = (path: string, text: string | Uint8Array): Edit => {
   return { kind: 'file', path, data: Buffer.from(text) }

@@ -133,6 +133,7 @@ export interface UploadChangeRequest {
     kind?: string
     path: string
     parentId: number
+    id?: number | undefined
     version: number
     mode?: number | undefined
     mtimeNs?: bigint | undefined
@@ -363,9 +364,9 @@ export class ApiClient {
     parts: AsyncIterable<UploadPart>,
     { signal }: { signal?: AbortSignal | undefined } = {},
   ): Promise<ApplyChangesResponse> {
-    const { parentId, version, mode, mtimeNs } = change
+    const { parentId, id, version, mode, mtimeNs } = change
     const { clusterId, index, epoch } = seen ?? {}
-    const query = queryOf({ pass, clusterId, index, epoch, parentId, version, mode, mtimeNs })
+    const query = queryOf({ pass, clusterId, index, epoch, parentId, id, version, mode, mtimeNs })
     const request = { path: `${pathUrl(change.path, '/v1/sync')}?${query}`, method: 'PUT', signal }
     let failure: { error: unknown } | undefined
     async function* body() {

@@ -46,7 +46,15 @@ export function placeIn(view: View, path: string, parentId: number): Place {
 /** The place of a new entry, and the entry that it replaces. @throws ABORTED, ALREADY_EXISTS, INVALID_ARGUMENT */
 export function planPut(
   view: View,
-  { kind, path, parentId, version, mode, mtimeNs }: SyncChange & { kind: keyof typeof NEW_MODES },
+  {
+    kind,
+    path,
+    parentId,
+    id,
+    version,
+    mode,
+    mtimeNs,
+  }: SyncChange & { kind: keyof typeof NEW_MODES },
   clock: Pick<Clock, 'now'> | undefined,
 ): { place: Place; expected: number; attributes: Attributes; replaced: EntryInfo | undefined } {
   if (kind === 'mkdir' && version !== 0) {
@@ -55,6 +63,7 @@ export function planPut(
   const place = placeIn(view, path, parentId)
   checkVersion(view, place, version)
   const replaced = version === 0 ? undefined : entryIn(view, parentId, place.names[0]!)
+  if (replaced !== undefined) checkId(path, replaced, id)
   const { uid = 0, gid = 0 } = replaced?.attributes ?? {}
   const modeBefore = replaced?.kind === kind ? replaced.attributes.mode : NEW_MODES[kind]
   const attributes = { uid, gid, mode: mode ?? modeBefore, mtimeNs: mtimeNs ?? nowNs(clock) }
@@ -64,14 +73,20 @@ export function planPut(
 /** The place and id of an entry that is moved, removed or gets other attributes. @throws ABORTED, NOT_FOUND, INVALID_ARGUMENT */
 export function planEdit(
   view: View,
-  { kind, path, parentId, version }: SyncChange,
+  { kind, path, parentId, id, version }: SyncChange,
 ): { place: Place; id: number } {
   const isRoot = kind === 'attributes' && plainPath(path) === '/'
   const place = isRoot ? placeOf(path) : placeIn(view, path, parentId)
   const entry = statEntry(view, place)
+  checkId(path, entry, id)
   // Otherwise a later entry with a guessed version could be changed, and the answer would have the wrong id.
   if (entry.kind !== 'directory' || version > entry.version) checkVersion(view, place, version)
   return { place, id: entry.id }
+}
+
+function checkId(path: string, entry: EntryInfo, id: number | undefined): void {
+  if (id === undefined || id === entry.id) return
+  throw new DpsError('ABORTED', `${plainPath(path)} was replaced`)
 }
 
 /** @throws ABORTED if the path has another id or version, NOT_FOUND, FAILED_PRECONDITION if it is no file */

@@ -224,6 +224,7 @@ export interface SyncChange {
   kind: (typeof SYNC_KINDS)[number]
   path: string
   parentId: number
+  id?: number | undefined
   version: number
   data?: Uint8Array
   target?: string

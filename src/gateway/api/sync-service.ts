@@ -104,7 +104,7 @@ function checkEach<W, T extends { path: string; to?: string }>(
   return { allowed, merge }
 }
 
-function changeFromWire({ to, toParentId, ...change }: WireChange): SyncChange {
+function changeFromWire({ id, to, toParentId, ...change }: WireChange): SyncChange {
   const kind = SYNC_KINDS.find((each) => each === change.kind)
   if (kind === undefined) {
     const what = `unknown kind of change ${JSON.stringify(change.kind.slice(0, 40))}`
@@ -115,6 +115,7 @@ function changeFromWire({ to, toParentId, ...change }: WireChange): SyncChange {
     kind,
     parentId: sizeFromWire(change.parentId, 'parent_id'),
     version: sizeFromWire(change.version, 'version'),
+    id: id === undefined ? undefined : sizeFromWire(id, 'id'),
     ...(kind === 'move' && { to, toParentId: sizeFromWire(toParentId, 'to_parent_id') }),
   }
 }

@@ -1,5 +1,5 @@
 /**
- * `PUT /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&version=&mode=&mtimeNs=` is `SyncService.ApplyChanges` for
+ * `PUT /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&id=&version=&mode=&mtimeNs=` is `SyncService.ApplyChanges` for
  * one file of any size. Its bytes travel as plain HTTP, as those of a put do.
  */
 import { DpsError } from '../../base/index.js'
@@ -12,7 +12,17 @@ import { type PathRoutesComponents, parseMtime } from './path-routes.js'
 import type { Route } from './routes.js'
 
 const PREFIX = '/v1/sync'
-const PARAMETERS = ['pass', 'clusterId', 'index', 'epoch', 'parentId', 'version', 'mode', 'mtimeNs']
+const PARAMETERS = [
+  'pass',
+  'clusterId',
+  'index',
+  'epoch',
+  'parentId',
+  'id',
+  'version',
+  'mode',
+  'mtimeNs',
+]
 const MODE_MAX = 0xffff_ffff
 
 export function syncRoute(components: PathRoutesComponents): Route {
@@ -41,6 +51,7 @@ async function upload(
   const change = {
     path: pathOf(http),
     parentId: count('parentId') ?? 0,
+    id: count('id'),
     version: count('version') ?? 0,
     mode,
     ...parseMtime(query.get('mtimeNs')),

@@ -125,10 +125,12 @@ export class SyncEngine {
     const marker = await this.#local.marker()
     const memory = marker.startsWith(pairId) ? await this.#open(store, marker, options) : undefined
     if (memory?.state.facts.marker !== marker) {
-      const { answered } = (memory?.state ?? (await PairState.load(store)))?.facts ?? {}
-      const mayMerge = answer?.choice === 'merge' && answer.id !== answered && !isDryRun
-      if (!mayMerge || !this.#components.disk.stat(''))
-        return this.#halted({ cause: 'marker-missing' })
+      const mayMerge =
+        merges(answer, 'marker-missing') &&
+        !isDryRun &&
+        this.#components.disk.stat('')?.kind === 'folder' &&
+        answer?.id !== (memory?.state ?? (await PairState.load(store)))?.facts.answered
+      if (!mayMerge) return this.#halted({ cause: 'marker-missing' })
       await PairState.erase(store)
       // If the former folder comes back, it must not be taken for this one.
       await this.#local.setMarker(`${pairId} ${this.#components.newId()}`)
@@ -147,8 +149,9 @@ export class SyncEngine {
       else await this.#save(pass)
     }
     const { halt } = report
-    if (!halt || halt.cause === 'mass-change' || pass.answer?.choice !== 'merge' || isDryRun)
-      return report
+    if (!halt || halt.cause === 'mass-change' || isDryRun) return report
+    // A pair that has never seen its remote folder has nothing to forget.
+    if (!merges(pass.answer, halt.cause) || pass.state.facts.seen === undefined) return report
     await PairState.erase(store)
     return await this.pass(store, options)
   }
@@ -189,7 +192,7 @@ export class SyncEngine {
       const plan = await this.#plan(pass)
       const question = this.#question(pass, plan)
       if (question && !options.isDryRun) {
-        if (pass.answer?.choice !== 'merge') return this.#report(pass, plan, question)
+        if (!merges(pass.answer, 'mass-change')) return this.#report(pass, plan, question)
         for (const item of plan.losses[question.side]) correct(state.tree, { type: 'forget', item })
       } else if (options.isDryRun) return this.#pretend(pass, plan, question)
       else if (plan.actions.length > 0) await this.#act(pass, plan)
@@ -515,6 +518,10 @@ export class SyncEngine {
       ),
     }
   }
+}
+
+function merges(answer: SyncAnswer | undefined, cause: Halt['cause']): boolean {
+  return answer?.choice === 'merge' && answer.cause === cause
 }
 
 /** Makes the next scans look at the places of a failed action. */

@@ -89,7 +89,7 @@ export interface RemoteChange {
   parentId: number
   /**
    * The entry that must be at the path, unless `version` is 0. The version alone doesn't tell: a folder has that of the
-   * file that last changed in it. `SyncChange` of the API has no such field yet.
+   * file that last changed in it.
    */
   id: number
   /** 0: nothing may be there. */

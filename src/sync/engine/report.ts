@@ -13,9 +13,12 @@ export type Halt =
     }
   | { cause: 'mass-change'; side: Side; removed: number; replaced: number; examples: string[] }
 
-/** `merge` keeps the files of both sides. `apply` allows a mass change of up to this many files on this side. */
+/**
+ * `merge` keeps the files of both sides, and ends only a halt with this cause. `apply` allows a mass change of up to this
+ * many files on this side.
+ */
 export type SyncAnswer = { id: string } & (
-  | { choice: 'merge' }
+  | { choice: 'merge'; cause: Halt['cause'] }
   | { choice: 'apply'; side: Side; files: number }
 )
 

@@ -542,7 +542,7 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "CheckFolderRequest": "path string 1, seen LogPosition? 2",
   "CheckFolderResponse": "position LogPosition? 1, isInPast bool 2, folder PathEntry? 3",
   "ApplyChangesRequest": "pass string 1, seen LogPosition? 2, changes SyncChange[] 3",
-  "SyncChange": "kind string 1, path string 2, parentId double 3, version double 4, data bytes 5, target string 6, mode uint32? 7, mtimeNs int64? 8, to string 9, toParentId double 10",
+  "SyncChange": "kind string 1, path string 2, parentId double 3, version double 4, data bytes 5, target string 6, mode uint32? 7, mtimeNs int64? 8, to string 9, toParentId double 10, id double? 11",
   "ApplyChangesResponse": "outcomes SyncOutcome[] 1, position LogPosition? 2, change double 3",
   "SyncOutcome": "failure SyncFailure? 1, id double 2, version double 3, cid string 4",
   "SyncFailure": "code string 1, message string 2, reason string 3, hint string 4",

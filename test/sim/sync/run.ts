@@ -132,7 +132,7 @@ class SyncRun implements DeviceWorld {
             side: halt.side,
             files: halt.removed + halt.replaced,
           }
-        : { id: this.newId(), choice: 'merge' }
+        : { id: this.newId(), choice: 'merge', cause: halt.cause }
       this.log?.(`user of ${device.name} answers ${device.answer.choice}`)
       this.count(`halts: ${halt.cause}`)
     }
