@@ -14,7 +14,7 @@ const { createRequire } = module.constructor
 const READY = 'dps-node-ready'
 /** By then, a node has called the functions that each start needs. */
 const KEEP_AFTER_MS = 2000
-/** Three for each version of the program and of Node.js. */
+/** Four for each version of the program and of Node.js. */
 const FILES_MAX = 16
 /** The build writes a hash of each bundle into its last line. */
 const HASH_CHARACTERS = 16

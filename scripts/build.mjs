@@ -9,7 +9,8 @@
  * Bundled because start-up pays for every module that is looked up on disk: the libp2p stack takes
  * 139 ms bundled and 501 ms as separate files. See docs/decisions/0030-short-list-of-dependencies.md.
  *
- * There are three main bundles. `device.cjs` has what a device needs to reach its cluster. `cli.cjs` has the commands and nothing of a node. `node.cjs` has
+ * There are four main bundles. `device.cjs` has what a device needs to reach its cluster, and `sync.cjs` two-way sync.
+ * `cli.cjs` has the commands and nothing of a node. `node.cjs` has
  * the node and the library, and commands load it when they start a node. See
  * docs/decisions/0039-commands-have-their-own-bundle.md.
  */
@@ -40,6 +41,8 @@ const EXTERNAL = ['@node-rs/crc32', 'classic-level/binding.js']
 const LIBRARY = 'src/index.ts'
 /** Modules of the node that commands import dynamically. */
 const LOADED_BY_COMMANDS = ['gateway', 'mount', 'node', 'recovery', 'sharing', 'store']
+/** Modules that commands import dynamically, and that have a bundle of their own. */
+const OWN_BUNDLES = ['device', 'sync']
 
 // Bundled CommonJS packages call `require` for Node's own modules.
 const MODULE_BANNER = [
@@ -169,15 +172,16 @@ async function buildWebAuthn(build) {
   })
 }
 
-/** A device starts faster and needs less memory without the code of a node. */
-async function buildDevice(build) {
+/** A device and sync start faster and need less memory without the code of a node. */
+async function buildOwnBundles(build) {
   return await build({
     ...COMMON,
-    entryPoints: { device: 'src/device/index.ts' },
+    entryPoints: Object.fromEntries(OWN_BUNDLES.map((name) => [name, `src/${name}/index.ts`])),
     outExtension: { '.js': '.cjs' },
     ...COMMON_JS,
     plugins: [
       { name: 'no-cluster', setup: replaceCluster },
+      { name: 'level-binding', setup: keepLevelBinding },
       { name: 'used-files', setup: keepUsedFiles },
       { name: 'node-modules', setup: resolveNodeModules },
     ],
@@ -233,7 +237,8 @@ function resolveOwnModules({ onResolve }) {
     if (kind === 'dynamic-import' && LOADED_BY_COMMANDS.includes(module)) {
       return { path: module, namespace: 'of-node' }
     }
-    if (kind === 'dynamic-import' && module === 'device') return { path, namespace: 'of-device' }
+    if (kind === 'dynamic-import' && OWN_BUNDLES.includes(module))
+      return { path: module, namespace: 'own-bundle' }
     // Of an `index.ts`, only the files run whose exports are used.
     return { path: join(resolveDir, path.replace(/\.js$/, '.ts')), sideEffects: false }
   })
@@ -250,8 +255,8 @@ function resolveNodeModules({ onResolve, onLoad }) {
   onLoad({ filter: /^/, namespace: 'of-node' }, ({ path }) => ({
     contents: `module.exports = require('../bin/load.cjs').loadBundle('node').${path}()`,
   }))
-  onLoad({ filter: /^/, namespace: 'of-device' }, () => ({
-    contents: `module.exports = require('../bin/load.cjs').loadBundle('device')`,
+  onLoad({ filter: /^/, namespace: 'own-bundle' }, ({ path }) => ({
+    contents: `module.exports = require('../bin/load.cjs').loadBundle('${path}')`,
   }))
   // `import()` would load Node's loader for ES modules.
   onLoad({ filter: /^/, namespace: 'required' }, ({ path }) => ({
@@ -270,7 +275,7 @@ async function bundle() {
   const results = await Promise.all([
     buildNode(build),
     buildCommands(build),
-    buildDevice(build),
+    buildOwnBundles(build),
     buildThumbnailWorker(build),
     buildWebAuthn(build),
   ])

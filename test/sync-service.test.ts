@@ -197,6 +197,9 @@ describe('ApplyChanges', () => {
       [{ ...file(`${top}/b`, 'b'), parentId: old.id }, 'ABORTED'],
       [file(`${top}/missing/b`, 'b'), 'ABORTED'],
       [{ ...remove(`${top}/d`), version: old.version }, 'ABORTED'],
+      // The folder has the version of this file.
+      [{ ...remove(`${top}/d`), id: (await device.stat(`${top}/d/new`)).id }, 'ABORTED'],
+      [{ ...file(`${top}/a`, 'b'), id: old.id }, 'ABORTED'],
       [{ ...remove(`${top}/gone`), version: 1 }, 'NOT_FOUND'],
       [move(`${top}/a`, `${top}/d`), 'ALREADY_EXISTS'],
       [move(`${top}/a`, '/elsewhere'), 'PERMISSION_DENIED'],

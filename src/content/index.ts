@@ -74,7 +74,15 @@ export { type FileChunk, FileMap, fileChunks, type MapNode } from './file-map.js
 export { HashPool, type StreamHash } from './hash-pool.js'
 export type { HashAlgorithm } from './hash-worker.js'
 export * from './manifest.js'
-export { bytesOfName, compareNames, isText, localPath, nameOfBytes, readableName } from './names.js'
+export {
+  bytesOfName,
+  compareNames,
+  fileNameProblem,
+  isText,
+  localPath,
+  nameOfBytes,
+  readableName,
+} from './names.js'
 export * from './record.js'
 export {
   buildSegment,

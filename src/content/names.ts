@@ -34,6 +34,27 @@ function targetProblem(target: string): string | undefined {
   return textProblem(target, MANIFEST_TARGET_BYTES_MAX)
 }
 
+const WINDOWS_DEVICES = /^(con|conin\$|conout\$|prn|aux|nul|com[0-9¹²³]|lpt[0-9¹²³]) *(\..*)?$/i
+
+/** Returns why `name` can't be the name of a file here. Undefined if it can. */
+export function fileNameProblem(
+  name: string,
+  platform: NodeJS.Platform = process.platform,
+): string | undefined {
+  if (name === '') return 'it is empty'
+  if (name === '.' || name === '..') return 'it means another folder'
+  if (name.includes('/') || name.includes('\0')) return 'it contains "/" or NUL'
+  if (platform !== 'win32') return undefined
+  if (/[\\:*?"<>|]/.test(name) || hasControls(name)) return 'Windows does not allow its characters'
+  if (/[ .]$/.test(name)) return 'Windows drops its last character'
+  if (WINDOWS_DEVICES.test(name)) return 'it names a device'
+  return undefined
+}
+
+function hasControls(name: string): boolean {
+  return [...name].some((char) => char.charCodeAt(0) < 0x20)
+}
+
 const LONE_SURROGATE = /\p{Surrogate}/u
 const ESCAPED_BYTES = /[\u{dc80}-\u{dcff}]+/gu
 const ESCAPE = 0xdc00

@@ -1,13 +1,25 @@
 /**
- * The engine of two-way sync: keeps a local folder and a folder of the cluster equal. No command uses it yet; only the
- * simulator runs it.
+ * Two-way sync: keeps local folders and folders of the cluster equal. It is a client of the API, on a device as on a node.
  *
  * Goals: nothing that a user has saved is lost, whenever a process ends; one file that can't be synced holds up no other.
  * Non-goals: deciding by clocks; merging the contents of files.
  *
- * `plan/` decides (pure), and `engine/` looks and acts through the interfaces in `engine/ports.ts`.
+ * `plan/` decides (pure). `engine/` looks and acts through the interfaces in `engine/ports.ts`, which `adapters/`
+ * implements. `pairs/` keeps the settings, and decides when a pass runs.
  *
  * @example
- * const report = await new SyncEngine({ disk, remote, clock, newId }, pair).pass(store)
+ * const files = new PairFiles(dataDir)
+ * const report = await new PairSync({ client, files, device: 'laptop' }, files.read(id)!).pass()
  */
-export { SyncEngine } from './engine/index.js'
+export type { Halt, PassProgress, PassReport, PlannedStep } from './engine/index.js'
+export {
+  claimFolder,
+  haltMessage,
+  PairFiles,
+  PairSync,
+  PairsWatcher,
+  releaseFolder,
+  SyncDaemon,
+  type SyncPair,
+  type SyncStatus,
+} from './pairs/index.js'

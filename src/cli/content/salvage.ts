@@ -4,12 +4,12 @@ import { lstat, mkdir, mkdtemp, open, realpath, rename, rm, symlink } from 'node
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
-import { localPath, readableName } from '../../content/index.js'
+import { fileNameProblem, localPath, readableName } from '../../content/index.js'
 import { readTarget } from '../../ingest/index.js'
 import type { MissingParts, Salvage, SavedEntry } from '../../recovery/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { displayPath, pathBelow, requireParentFolder } from '../local/get-place.js'
-import { fileNameProblem, WrittenNames } from '../local/names.js'
+import { WrittenNames } from '../local/names.js'
 import { type FetchedSymlink, staysInside } from '../local/symlinks.js'
 import {
   type FileAttributes,

@@ -1,22 +1,19 @@
 /** `start` on a device: it runs no node, only what needs the cluster. */
-import { commandIn, type Part, raceSignal } from '../../base/index.js'
+import { commandIn, raceSignal } from '../../base/index.js'
 import { packageVersion, type Settings } from '../../config/index.js'
 import type { DevicePartInit } from '../../device/index.js'
 import type { CommandContext } from '../api/context.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
-
-/** The parts that run in a device. */
-async function partsOf(_: DevicePartInit): Promise<Part[]> {
-  return []
-}
+import { syncOfDevice } from '../sync/background.js'
 
 export async function startDevice(context: CommandContext, log: Settings['log']): Promise<number> {
   const { settings, signal } = context
   const { dataDir, network } = settings
   const { DeviceDaemon } = await import('../../device/index.js')
   const { level, format } = log
-  const init = { dataDir, log: { level, format }, addrs: network.bootstrap, parts: partsOf }
+  const parts = async (init: DevicePartInit) => [await syncOfDevice(init)]
+  const init = { dataDir, log: { level, format }, addrs: network.bootstrap, parts }
   const device = await DeviceDaemon.start(init)
   try {
     if (signal.aborted) return EXIT_INTERRUPTED
@@ -39,6 +36,7 @@ function announceReady(context: CommandContext, name: string): void {
     return
   }
   const next = [
+    ['sync add ~/Documents /documents', 'keep a folder in step with the drive'],
     ['status', 'see whether it reaches the drive'],
     ['service install', 'start it at every login, after you have stopped it here'],
   ].map(([words, what]) => [`  ${commandIn(context.commandForm, words!)}`, `# ${what}`])

@@ -2,8 +2,8 @@
 import type { DeviceStatus } from '../../device/index.js'
 import type { CommandContext } from '../api/context.js'
 import { humanTime, shown } from '../output/format.js'
+import { showPairs } from '../sync/status.js'
 import { askDevice } from './control.js'
-import { pairLine } from './format.js'
 
 /** The exit code is 0 also if the device is offline, and 12 if it was removed. */
 export async function deviceStatus(context: CommandContext): Promise<number> {
@@ -35,7 +35,7 @@ export async function deviceStatus(context: CommandContext): Promise<number> {
       const quorum = hasQuorum ? '' : '; it has no quorum, so nothing can be changed'
       row('Node', `connected to ${shown(node)}${through}${quorum}`)
     }
-    for (const pair of pairs) row('Folder', pairLine(pair))
+    await showPairs(context)
   }
   return isRemoved ? 12 : 0
 }

@@ -2,9 +2,9 @@
 import { lstat, readdir, stat } from 'node:fs/promises'
 import paths, { dirname, join } from 'node:path'
 import { DpsError } from '../../base/index.js'
+import { fileNameProblem } from '../../content/index.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
-import { fileNameProblem } from './names.js'
 
 /** If `wanted` is an existing folder, a file is written into it, as `cp` does. */
 export async function placeFor(wanted: string, kind: string, name: string): Promise<string> {

@@ -4,27 +4,6 @@ import { basename, dirname, join } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import { localPath, nameOfBytes } from '../../content/index.js'
 
-const WINDOWS_DEVICES = /^(con|conin\$|conout\$|prn|aux|nul|com[0-9¹²³]|lpt[0-9¹²³]) *(\..*)?$/i
-
-/** Returns why `name` can't be the name of a file here. Undefined if it can. */
-export function fileNameProblem(
-  name: string,
-  platform: NodeJS.Platform = process.platform,
-): string | undefined {
-  if (name === '') return 'it is empty'
-  if (name === '.' || name === '..') return 'it means another folder'
-  if (name.includes('/') || name.includes('\0')) return 'it contains "/" or NUL'
-  if (platform !== 'win32') return undefined
-  if (/[\\:*?"<>|]/.test(name) || hasControls(name)) return 'Windows does not allow its characters'
-  if (/[ .]$/.test(name)) return 'Windows drops its last character'
-  if (WINDOWS_DEVICES.test(name)) return 'it names a device'
-  return undefined
-}
-
-function hasControls(name: string): boolean {
-  return [...name].some((char) => char.charCodeAt(0) < 0x20)
-}
-
 export const NAME_TAKEN = "this file system doesn't tell its name from that of another entry"
 
 /**

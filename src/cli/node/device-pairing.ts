@@ -39,6 +39,7 @@ export const deviceJoin: CliCommand = async (context, [argument], options) => {
   if (wasRunning)
     context.note('the node that ran on this computer was stopped; a device needs none')
   context.note('commands here now use that drive, for example: dps-node ls')
+  context.note('to keep a folder in step with it: dps-node sync add ~/Documents /documents')
   context.note('to keep the device running, start it with: dps-node')
 }
 

@@ -7,6 +7,7 @@ import { startDevice } from '../device/start.js'
 import { needsFolder } from '../output/called-as.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
+import { superviseSync } from '../sync/background.js'
 import { ensureDataDir } from './init.js'
 
 export const start: CliCommand = async (context) => {
@@ -38,6 +39,7 @@ export const start: CliCommand = async (context) => {
     throw error
   }
   let code = EXIT_INTERRUPTED
+  const stopSync = superviseSync(context, logOf(context))
   try {
     if (!signal.aborted) {
       announceReady(context, node)
@@ -50,6 +52,7 @@ export const start: CliCommand = async (context) => {
     // A signal is the normal end of a node. The caller reports all other errors.
     if (!signal.aborted) throw error
   } finally {
+    await stopSync()
     await node.stop().catch((error) => {
       throw new StopError(error)
     })

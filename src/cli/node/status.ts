@@ -12,6 +12,7 @@ import { deviceStatus } from '../device/status.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
+import { showPairs } from '../sync/status.js'
 
 const STOP_POLL_MS = 25
 // Longer than the time after which the node itself gives up stopping its parts.
@@ -42,7 +43,10 @@ export const status: CliCommand = async (context) => {
   const { client } = await context.node()
   const answer = await client.node.status({}, { signal: context.signal })
   if (context.json) context.value(statusJson(answer))
-  else statusScreen(context, answer)
+  else {
+    statusScreen(context, answer)
+    if (!context.isRemote) await showPairs(context)
+  }
   return (answer.health?.failuresTolerated ?? 0) < 0 ? EXIT_PARTLY : 0
 }
 

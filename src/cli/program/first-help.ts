@@ -7,10 +7,11 @@ const START_HERE = [
   ['put <file> [path]', 'store a file in the drive; with -r, a folder'],
   ['ls [path]', 'list a folder of the drive'],
   ['get <path|cid>', 'save a file or folder here'],
+  ['sync add <dir> <path>', 'keep a local folder and a folder of the drive equal'],
   ['undo', 'undo the last change'],
   ['status', 'show whether your files are safe'],
-  ['cluster invite', 'let another machine join the drive'],
-  ['cluster join <token>', 'join the drive of another machine'],
+  ['device invite', 'let a laptop use the drive, and sync with it'],
+  ['cluster invite', 'let another machine join the drive, and keep copies'],
   ['publish <file>', 'offer a file to anybody who knows its CID'],
 ]
 

@@ -16,6 +16,7 @@ import { addHistoryCommands } from './history.js'
 import { addLocalCommands } from './local.js'
 import { addNamespaceCommands } from './namespace.js'
 import { addProgramCommands } from './programs.js'
+import { addSyncCommands } from './sync.js'
 import { pathOf, unknownCommand } from './unknown-command.js'
 import { addVersionCommands } from './versions.js'
 
@@ -121,6 +122,7 @@ export function buildProgram(init: ProgramInit): Command {
     addNamespaceCommands(build)
     addVersionCommands(build)
     addClusterCommands(build)
+    addSyncCommands(build)
     addDeviceCommands(build)
     addDurabilityCommands(build)
     addHistoryCommands(build)

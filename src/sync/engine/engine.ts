@@ -241,7 +241,10 @@ export class SyncEngine {
     const { state, missing, options } = pass
     const { remote } = this.#components
     const before = await this.#checkRemote(pass)
-    if ('cause' in before) return before
+    if ('cause' in before) {
+      const wouldCreate = options.isDryRun && this.#mayCreateFolder(state.tree.root.id)
+      return wouldCreate && before.cause === 'folder-missing' ? undefined : before
+    }
     const scan = new RemoteScan({ tree: state.tree, remote, filter: this.#filter }, options)
     const { epoch } = state.facts.seen!
     await scan.look(before)
@@ -264,7 +267,7 @@ export class SyncEngine {
     const { remote } = this.#components
     const { facts } = state
     let answer = await remote.check(facts.seen, options)
-    if (!answer.folder && id < 0 && this.#init.direction !== 'download-only' && !options.isDryRun) {
+    if (!answer.folder && this.#mayCreateFolder(id) && !options.isDryRun) {
       await remote.createFolder(options)
       answer = await remote.check(facts.seen, options)
     }
@@ -275,6 +278,11 @@ export class SyncEngine {
       return { cause: 'folder-missing' }
     facts.seen = position
     return folder
+  }
+
+  /** @param id of the remote folder; -1 if the pair has never seen it */
+  #mayCreateFolder(id: number): boolean {
+    return id < 0 && this.#init.direction !== 'download-only'
   }
 
   /** Plans, after reading the files that the planner asks for. */

@@ -1,4 +1,15 @@
 /** Scans both sides of a pair, carries out plans, and saves the tree. It reaches the outside only through `ports.ts`. */
-export { SyncEngine } from './engine.js'
+export { type PassOptions, SyncEngine, type SyncEngineInit } from './engine.js'
+export { STATE_FOLDER } from './filter.js'
+export {
+  changedMeanwhile,
+  INCOMING,
+  LocalFolder,
+  MARKER,
+  piecesOf,
+  reasonOf,
+  TRASH,
+  trashTimeOf,
+} from './local-folder.js'
 export type * from './ports.js'
 export type * from './report.js'

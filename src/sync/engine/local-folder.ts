@@ -4,9 +4,9 @@ import { type AbortOptions, type Clock, DpsError, toDpsError } from '../../base/
 import { IGNORE_FILE, STATE_FOLDER } from './filter.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from './ports.js'
 
-const MARKER = `${STATE_FOLDER}/marker`
-const INCOMING = `${STATE_FOLDER}/incoming`
-const TRASH = `${STATE_FOLDER}/trash`
+export const MARKER = `${STATE_FOLDER}/marker`
+export const INCOMING = `${STATE_FOLDER}/incoming`
+export const TRASH = `${STATE_FOLDER}/trash`
 
 const PIECE_BYTES = 1024 * 1024
 const IGNORE_BYTES_MAX = 1024 * 1024
@@ -257,4 +257,10 @@ export async function* piecesOf(file: DiskFile): AsyncGenerator<Uint8Array> {
   for (let offset = 0; offset < sizeBytes; offset += PIECE_BYTES) {
     yield await file.read(offset, PIECE_BYTES)
   }
+}
+
+/** When a folder in the trash was made, in milliseconds since the epoch. NaN if sync has not made it. */
+export function trashTimeOf(name: string): number {
+  const [, hour, minute] = /^(\d{4}-\d\d-\d\dT\d\d)(\d\d)Z(?:-\d+)?$/.exec(name) ?? []
+  return minute === undefined ? Number.NaN : Date.parse(`${hour}:${minute}Z`)
 }

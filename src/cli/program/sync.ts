@@ -1,0 +1,123 @@
+/** The commands of `sync`. */
+import { type Command, Option } from 'commander'
+import { sizeArgument } from '../options.js'
+import { repeated } from './access.js'
+import type { Build } from './build.js'
+
+export function addSyncCommands({ program, act, leaf, group }: Build): void {
+  program.commandsGroup('Sync:')
+  const sync = group(
+    'sync',
+    'keep local folders and folders of the drive equal, also offline',
+    'sync add ~/Documents /documents',
+  )
+  const pairs = async () => await import('../sync/pairs.js')
+  const states = async () => await import('../sync/status.js')
+  act(
+    pairOptions(
+      leaf(
+        sync,
+        'add <local> <path>',
+        'sync a local folder with a folder of the drive; files on both sides are merged',
+        'sync add ~/Documents /documents',
+      ),
+    ).option('--paused', 'change nothing until "sync resume"'),
+    async () => (await pairs()).syncAdd,
+  )
+  act(
+    leaf(sync, 'ls', 'list the pairs with their settings', 'sync ls'),
+    async () => (await states()).syncList,
+  )
+  act(
+    leaf(sync, 'status [folder]', 'show what is synced, and what needs you', 'sync status'),
+    async () => (await states()).syncStatus,
+  )
+  act(
+    leaf(sync, 'conflicts [folder]', 'list the conflict copies', 'sync conflicts'),
+    async () => (await states()).syncConflicts,
+  )
+  act(
+    leaf(
+      sync,
+      'run [folder]',
+      'sync once and exit; with 3 if some files are left',
+      'sync run --dry-run',
+    )
+      .option('--dry-run', 'show what would be done, and change nothing')
+      // A node runs this beside itself.
+      .addOption(new Option('--serve').hideHelp()),
+    async () => (await import('../sync/run.js')).syncRun,
+  )
+  act(
+    pairOptions(
+      leaf(
+        sync,
+        'set <folder>',
+        'change the settings of a pair',
+        'sync set ~/Documents --except archive',
+      ),
+    )
+      .addOption(
+        new Option('--two-way', 'sync in both directions').conflicts([
+          'uploadOnly',
+          'downloadOnly',
+        ]),
+      )
+      .option('--no-keep-removed', 'sync removals again')
+      .option('--all', 'select all subfolders again')
+      .option('--local <folder>', 'the local folder was moved there')
+      .option('--remote <path>', 'the folder of the drive was moved there'),
+    async () => (await pairs()).syncSet,
+  )
+  act(
+    leaf(
+      sync,
+      'pause [folder]',
+      'stop syncing until "sync resume", also across restarts',
+      'sync pause',
+    ),
+    async () => (await pairs()).syncPause,
+  )
+  act(
+    leaf(
+      sync,
+      'resume [folder]',
+      'go on after a pause, or answer the question of a pair',
+      'sync resume ~/Documents --merge',
+    )
+      .option('--merge', 'keep the files of both sides, and delete nothing')
+      .addOption(
+        new Option('--apply', 'carry out the mass change that it has asked about').conflicts(
+          'merge',
+        ),
+      ),
+    async () => (await pairs()).syncResume,
+  )
+  act(
+    leaf(sync, 'rm <folder>', 'end a pair; the files stay on both sides', 'sync rm ~/Documents'),
+    async () => (await pairs()).syncRemove,
+  )
+}
+
+function pairOptions(command: Command): Command {
+  return command
+    .option('--upload-only', 'never change the local folder')
+    .addOption(new Option('--download-only', 'never change the drive').conflicts('uploadOnly'))
+    .option(
+      '--keep-removed',
+      'in a one-way pair: files that are removed at the source stay in the copy',
+    )
+    .option('--only <subfolder>', 'sync no other subfolders; may be repeated', repeated)
+    .option(
+      '--except <subfolder>',
+      'keep no local copy of this subfolder; may be repeated',
+      repeated,
+    )
+    .option(
+      '--limit <size>',
+      'bytes a second in each direction; 0: no limit',
+      sizeArgument('--limit'),
+    )
+    .option('--ask', 'ask before very many files are removed or replaced (default)')
+    .option('--no-ask', 'sync such changes like others')
+}

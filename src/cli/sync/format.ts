@@ -1,0 +1,100 @@
+/** Describes pairs and their states. */
+import { join } from 'node:path'
+import { shellWord } from '../../base/index.js'
+import type { Halt, SyncPair, SyncStatus } from '../../sync/index.js'
+import type { CommandContext } from '../api/context.js'
+import { tilde } from '../output/errors.js'
+import { count, grouped, humanBytes, shown } from '../output/format.js'
+
+const ARROWS = { 'two-way': '<->', 'upload-only': '->', 'download-only': '<-' }
+
+/** For example `~/Documents <-> /documents`. */
+export function pairTitle({ local, remote, direction }: SyncPair): string {
+  return shown(`${tilde(local)} ${ARROWS[direction]} ${remote}`)
+}
+
+/** The local folder as a word of a command. */
+export function pairWord({ local }: SyncPair): string {
+  // A shell doesn't replace a quoted "~".
+  return shellWord(tilde(local)) === tilde(local) ? tilde(local) : shellWord(local)
+}
+
+export function localPathOf({ local }: SyncPair, path: string): string {
+  return shown(tilde(join(local, path)))
+}
+
+export function settingsJson(pair: SyncPair) {
+  const { local, remote, direction, keepsRemoved, only, except, asks, isPaused } = pair
+  const limitBytesPerSecond = pair.limitBytesPerSecond || null
+  return {
+    local,
+    remote,
+    direction,
+    keepsRemoved,
+    only,
+    except,
+    limitBytesPerSecond,
+    asks,
+    paused: isPaused,
+  }
+}
+
+/** The settings that differ from the defaults. */
+export function settingsText({
+  only,
+  except,
+  keepsRemoved,
+  limitBytesPerSecond,
+  asks,
+}: SyncPair): string {
+  const parts = [
+    only.length > 0 && `only ${only.join(', ')}`,
+    except.length > 0 && `except ${except.join(', ')}`,
+    keepsRemoved && 'keeps removed files',
+    limitBytesPerSecond > 0 && `at most ${humanBytes(limitBytesPerSecond)}/s`,
+    !asks && 'never asks',
+  ]
+  return shown(parts.filter(Boolean).join('; '))
+}
+
+/** For example `1,204 files, 2 conflict copies`. */
+export function countsText({
+  files,
+  pending,
+  progress,
+  problemCount,
+  conflictCount,
+}: SyncStatus): string {
+  if (progress) {
+    const { doneItems, totalItems, doneBytes, totalBytes } = progress
+    const bytes = totalBytes > 0 ? `, ${humanBytes(doneBytes)} of ${humanBytes(totalBytes)}` : ''
+    return `${grouped(doneItems)} of ${count(totalItems, 'change')}${bytes}`
+  }
+  const parts = [
+    count(files, 'file'),
+    pending > 0 && `${grouped(pending)} pending`,
+    problemCount > 0 && count(problemCount, 'problem'),
+    conflictCount > 0 && count(conflictCount, 'conflict copy', 'conflict copies'),
+  ]
+  return parts.filter(Boolean).join(', ')
+}
+
+/** What the user can do about a halt, one choice a line. */
+export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): string[] {
+  const resume = `dps-node sync resume ${pairWord(pair)}`
+  const set = `dps-node sync set ${pairWord(pair)}`
+  const merge = `to keep the files of both sides, and delete nothing: ${resume} --merge`
+  const choices = {
+    'marker-missing': [
+      'if it is on a disk, plug that in; sync then goes on by itself',
+      `if you have moved it: ${set} --local FOLDER`,
+      merge,
+    ],
+    'folder-missing': [`if it was moved: ${set} --remote FOLDER`, merge],
+    'other-cluster': [merge],
+    'set-back': [merge],
+    'mass-change': [`if that is what you want: ${resume} --apply`, merge],
+  }[halt.cause].map((choice) => context.hint(choice))
+  if (halt.cause !== 'mass-change') return choices
+  return [`for example: ${shown(halt.examples.join(', '))}`, ...choices]
+}

@@ -1,0 +1,278 @@
+/** The commands that change pairs: `sync add`, `set`, `pause`, `resume` and `rm`. */
+import { randomBytes, randomUUID } from 'node:crypto'
+import { mkdirSync, statSync } from 'node:fs'
+import { isAbsolute, relative, sep } from 'node:path'
+import { DpsError, toDpsError } from '../../base/index.js'
+import { otherDisks } from '../../store/index.js'
+import type { SyncPair } from '../../sync/index.js'
+import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
+import { hasDataDir } from '../api/node-process.js'
+import { tilde, usageError } from '../output/errors.js'
+import { shown } from '../output/format.js'
+import { choicesOf, pairTitle, pairWord, settingsJson, settingsText } from './format.js'
+import {
+  ADD_HINT,
+  allPairs,
+  isWithin,
+  pairFilesOf,
+  realPath,
+  remotePath,
+  selectPairs,
+} from './select.js'
+
+/** A node ends an upload that is much slower. */
+const LIMIT_BYTES_MIN = 16 * 1024
+
+interface PairOptions {
+  local?: string
+  remote?: string
+  twoWay?: boolean
+  uploadOnly?: boolean
+  downloadOnly?: boolean
+  keepRemoved?: boolean
+  only?: string[]
+  except?: string[]
+  all?: boolean
+  limit?: number
+  ask?: boolean
+  paused?: boolean
+}
+
+export const syncAdd: CliCommand = async (context, [local, remote], options: PairOptions) => {
+  const files = pairFilesOf(context)
+  if (!hasDataDir(context.settings.dataDir)) throw noDataDirError(context.settings.dataDir)
+  const defaults: SyncPair = {
+    id: randomBytes(8).toString('hex'),
+    local: '',
+    remote: '',
+    direction: 'two-way',
+    keepsRemoved: false,
+    asks: true,
+    only: [],
+    except: [],
+    limitBytesPerSecond: 0,
+    isPaused: options.paused === true,
+  }
+  const pair = changedPair(context, defaults, {
+    ...options,
+    local: String(local),
+    remote: String(remote),
+  })
+  await checkLocal(context, pair)
+  await checkRemote(context, pair)
+  const { claimFolder } = await import('../../sync/index.js')
+  await claimFolder(pair).catch((thrown) => {
+    const { code, message } = toDpsError(thrown)
+    throw new DpsError(code, `can't write to ${tilde(pair.local)}: ${message}`, {
+      hint: 'sync keeps a marker in the folder, also for --upload-only',
+    })
+  })
+  await files.write(pair)
+  announce(context, 'added', pair)
+  if (pair.isPaused)
+    context.note('it is paused; see what it would do with: dps-node sync run --dry-run')
+  else await sayWhoSyncs(context)
+}
+
+export const syncSet: CliCommand = async (context, [folder], options: PairOptions) => {
+  const before = selectPairs(context, folder)[0]!
+  if (Object.keys(options).length === 0)
+    throw usageError('sync set needs an option', 'see: dps-node sync set --help')
+  const pair = changedPair(context, before, options)
+  if (pair.local !== before.local) await checkLocal(context, pair)
+  if (pair.remote !== before.remote || pair.direction !== before.direction)
+    await checkRemote(context, pair)
+  await save(context, pair)
+  announce(context, 'changed', pair)
+}
+
+export const syncPause: CliCommand = async (context, [folder]) => {
+  for (const before of somePairs(context, folder)) {
+    const pair = { ...before, isPaused: true }
+    await save(context, pair)
+    announce(context, 'paused', pair)
+  }
+}
+
+export const syncResume: CliCommand = async (context, [folder], { merge, apply }) => {
+  const files = pairFilesOf(context)
+  const pairs = somePairs(context, folder).map((pair) => ({
+    pair,
+    halt: files.readStatus(pair.id).halt,
+  }))
+  const halted = pairs.filter(({ halt }) => halt && (!apply || halt.cause === 'mass-change'))
+  const isAnswer = merge === true || apply === true
+  if (isAnswer && halted.length === 0) {
+    const what = apply ? 'no pair asks about a mass change' : 'no pair waits for a decision'
+    throw new DpsError('FAILED_PRECONDITION', what, { hint: 'see: dps-node sync status' })
+  }
+  if (isAnswer && halted.length > 1)
+    throw usageError('several pairs wait for a decision', 'name one; see: dps-node sync status')
+  let code = 0
+  for (const { pair, halt } of isAnswer ? halted : pairs) {
+    if (halt && isAnswer) {
+      const id = randomUUID()
+      if (halt.cause === 'marker-missing') mkdirSync(pair.local, { recursive: true })
+      await files.writeAnswer(
+        pair.id,
+        apply && halt.cause === 'mass-change'
+          ? { id, choice: 'apply', side: halt.side, files: halt.removed + halt.replaced }
+          : { id, choice: 'merge', cause: halt.cause },
+      )
+    }
+    const resumed = { ...pair, isPaused: false }
+    if (pair.isPaused) await files.write(resumed)
+    if (!halt || isAnswer || files.readAnswer(pair.id)) announce(context, 'resumed', resumed)
+    else {
+      context.noteAsIs(
+        `warning: ${pairTitle(pair)} still waits: ${files.readStatus(pair.id).message}`,
+      )
+      for (const choice of choicesOf(context, pair, halt)) context.noteAsIs(`  ${choice}`)
+      code = 1
+    }
+  }
+  if (code === 0) await sayWhoSyncs(context)
+  return code
+}
+
+export const syncRemove: CliCommand = async (context, [folder]) => {
+  const files = pairFilesOf(context)
+  const pair = selectPairs(context, folder)[0]!
+  const { PairSync, releaseFolder } = await import('../../sync/index.js')
+  files.remove(pair.id)
+  await PairSync.settled(files, pair.id, { erase: true, signal: context.signal })
+  const trash = await releaseFolder(pair)
+  announce(context, 'removed', pair)
+  context.note('the files stay on both sides')
+  if (trash)
+    context.noteAsIs(`its local trash stays too, and is no longer emptied: ${tilde(trash)}`)
+}
+
+function somePairs(context: CommandContext, folder: Parameters<typeof selectPairs>[1]): SyncPair[] {
+  const pairs = selectPairs(context, folder)
+  if (pairs.length > 0) return pairs
+  throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
+}
+
+/** Resolves when no pass with the earlier settings runs any more. */
+async function save(context: CommandContext, pair: SyncPair): Promise<void> {
+  const files = pairFilesOf(context)
+  await files.write(pair)
+  if (!pair.isPaused) return
+  const { PairSync } = await import('../../sync/index.js')
+  await PairSync.settled(files, pair.id, { signal: context.signal })
+}
+
+function announce(context: CommandContext, event: string, pair: SyncPair): void {
+  const settings = event === 'added' || event === 'changed' ? settingsText(pair) : ''
+  if (context.json) context.value({ event, ...settingsJson(pair) })
+  else context.line(`${event} ${pairTitle(pair)}${settings && ` (${settings})`}`)
+}
+
+async function sayWhoSyncs(context: CommandContext): Promise<void> {
+  if (await context.findNode())
+    context.note('it is synced in the background; see: dps-node sync status')
+  else {
+    context.note('nothing runs here yet; to sync all the time, start it with: dps-node')
+    context.note('to sync once: dps-node sync run')
+  }
+}
+
+function changedPair(context: CommandContext, before: SyncPair, options: PairOptions): SyncPair {
+  const { twoWay, uploadOnly, downloadOnly, limit = before.limitBytesPerSecond } = options
+  if (options.local === '' || options.remote === '')
+    throw usageError('the name of a folder is empty')
+  const local = options.local === undefined ? before.local : realPath(context, options.local)
+  const remote = remotePath(options.remote ?? before.remote)
+  if (remote.split('/').includes('..'))
+    throw usageError(`${remote}: a path of the drive has no ".."`)
+  const direction = uploadOnly
+    ? 'upload-only'
+    : downloadOnly
+      ? 'download-only'
+      : twoWay
+        ? 'two-way'
+        : before.direction
+  const keepsRemoved = options.keepRemoved ?? (direction !== 'two-way' && before.keepsRemoved)
+  if (keepsRemoved && direction === 'two-way')
+    throw usageError('--keep-removed needs --upload-only or --download-only')
+  if (limit > 0 && limit < LIMIT_BYTES_MIN)
+    throw usageError(`--limit ${limit} is too low`, 'give 16KiB or more, or 0 for no limit')
+  const subfolders = (given: string[] | undefined, old: readonly string[]) =>
+    given?.map((each) => subfolder(context, each, local)) ?? (options.all ? [] : old)
+  return {
+    ...before,
+    local,
+    remote,
+    direction,
+    keepsRemoved,
+    asks: options.ask ?? before.asks,
+    only: subfolders(options.only, before.only),
+    except: subfolders(options.except, before.except),
+    limitBytesPerSecond: limit,
+  }
+}
+
+/** Returns a path relative to the folder of the pair, with `/` between its names. */
+function subfolder(context: CommandContext, given: string, local: string): string {
+  const path = isAbsolute(given) ? relative(local, realPath(context, given)) : given
+  const plain = remotePath(path.replaceAll(sep, '/')).slice(1)
+  if (plain !== '' && !plain.split('/').includes('..')) return plain
+  throw usageError(
+    `${given} is no subfolder of ${tilde(local)}`,
+    'name it from there, as in: photos/2026',
+  )
+}
+
+async function checkLocal(context: CommandContext, { id, local }: SyncPair): Promise<void> {
+  if (statSync(local, { throwIfNoEntry: false })?.isDirectory() === false)
+    throw usageError(`${tilde(local)} is not a folder`)
+  const overlaps = (other: string) => isWithin(local, other) || isWithin(other, local)
+  const other = allPairs(pairFilesOf(context)).find(
+    (each) => each.id !== id && overlaps(each.local),
+  )
+  if (other !== undefined) {
+    const what = other.local === local ? 'is synced already' : 'overlaps a folder that is synced'
+    throw new DpsError('ALREADY_EXISTS', `${tilde(local)} ${what}: ${pairTitle(other)}`, {
+      hint: `to end that pair: dps-node sync rm ${pairWord(other)}`,
+    })
+  }
+  const { dataDir } = context.settings
+  const own = [dataDir, ...(await otherDisks(dataDir)).map(({ path }) => path)]
+  const data = own.map((path) => realPath(context, path)).find(overlaps)
+  if (data === undefined) return
+  throw usageError(
+    `${tilde(local)} overlaps ${tilde(data)}, where dps-node keeps its own data and secrets`,
+    'choose a folder beside it; each may have a pair of its own',
+  )
+}
+
+/** Says now what the first pass would fail with. A pair can also be added without a connection. */
+async function checkRemote(
+  context: CommandContext,
+  { remote, direction }: SyncPair,
+): Promise<void> {
+  const call = { signal: context.signal }
+  try {
+    const { client } = await context.running()
+    const { role, paths } = await client.access.whoAmI({}, call)
+    if (!paths.some((each) => each === '/' || `${remote}/`.startsWith(`${each}/`))) {
+      const what = `this device may use only ${shown(paths.join(', '))}`
+      throw new DpsError('PERMISSION_DENIED', what, { hint: 'choose a folder there' })
+    }
+    if (role === 'reader' && direction !== 'download-only')
+      throw new DpsError('PERMISSION_DENIED', 'this device may only read', {
+        hint: 'add: --download-only',
+      })
+    const { folder } = await client.sync.checkFolder({ path: remote }, call)
+    if (folder && folder.kind !== 'directory')
+      throw usageError(`${remote} is a ${folder.kind}, not a folder`)
+    if (!folder && direction === 'download-only')
+      throw new DpsError('NOT_FOUND', `${remote} does not exist`)
+  } catch (thrown) {
+    const { code, reason, message } = toDpsError(thrown)
+    if (code !== 'UNAVAILABLE' && code !== 'DEADLINE_EXCEEDED') throw thrown
+    if (reason !== 'NODE_NOT_RUNNING')
+      context.noteAsIs(`warning: ${remote} was not checked: ${message}`)
+  }
+}

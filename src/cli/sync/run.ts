@@ -1,0 +1,138 @@
+/** `sync run`: one pass over each pair. */
+import { DpsError, delay, toDpsError } from '../../base/index.js'
+import {
+  haltMessage,
+  type PairSync,
+  type PassProgress,
+  type PassReport,
+  type PlannedStep,
+} from '../../sync/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
+import { EXIT_PARTLY, tilde } from '../output/errors.js'
+import { count, grouped, shown } from '../output/format.js'
+import { serveSync } from './background.js'
+import { countsText, pairTitle, pairWord } from './format.js'
+import { ADD_HINT, machineName, pairFilesOf, selectPairs } from './select.js'
+import { detailsOf, statusJson } from './status.js'
+
+/** Files that are being written are waited for this long. A log file may never come to rest. */
+const SETTLE_MS = 10_000
+
+/** Exits with 0 if everything is synced, with 3 if some files are not, and with 1 if a pair has stopped. */
+export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) => {
+  if (serve) return await serveSync(context)
+  const files = pairFilesOf(context)
+  const all = selectPairs(context, folder)
+  if (all.length === 0)
+    throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
+  const { PairSync } = await import('../../sync/index.js')
+  const codes: number[] = []
+  for (const pair of all) {
+    if (pair.isPaused && !dryRun) {
+      context.noteAsIs(
+        `${pairTitle(pair)} is paused; ${context.hint(`go on with: dps-node sync resume ${pairWord(pair)}`)}`,
+      )
+      if (folder !== undefined) codes.push(1)
+      continue
+    }
+    const { client } = await context.node()
+    const sync = new PairSync({ client, files, device: machineName(context) }, pair)
+    try {
+      codes.push(await (dryRun ? showPlan(context, sync) : runPair(context, sync)))
+    } catch (thrown) {
+      const { code, message } = toDpsError(thrown)
+      const concernsAll =
+        context.signal.aborted || ['UNAVAILABLE', 'UNAUTHENTICATED'].includes(code)
+      if (concernsAll || all.length === 1) throw thrown
+      context.noteAsIs(`warning: ${pairTitle(pair)}: ${message}`)
+      codes.push(1)
+    }
+  }
+  return codes.includes(1) ? 1 : Math.max(0, ...codes)
+}
+
+async function runPair(context: CommandContext, sync: PairSync): Promise<number> {
+  const { pair } = sync
+  const { signal, progress: bar } = context
+  const files = pairFilesOf(context)
+  const done = { local: 0, remote: 0 }
+  const onStep = (step: PlannedStep) => {
+    done[step.side]++
+    if (context.verbose) showStep(context, sync, step)
+  }
+  const onProgress = ({ doneItems, totalItems, doneBytes, totalBytes }: PassProgress) =>
+    bar.update(doneBytes, totalBytes, `${grouped(doneItems)} of ${count(totalItems, 'change')}`)
+  const onWait = () => {
+    const { progress } = files.readStatus(pair.id)
+    if (progress) onProgress(progress)
+  }
+  bar.start(shown(tilde(pair.local)))
+  bar.waiting(`looking at ${shown(tilde(pair.local))}`)
+  const pass = () => sync.pass({ signal, isFull: true, onStep, onProgress, onWait })
+  let report: PassReport = await pass()
+  for (
+    const endMs = performance.now() + SETTLE_MS;
+    report.isSettling && performance.now() < endMs;
+  ) {
+    await delay(report.retryInMs ?? 0, { signal })
+    report = await pass()
+  }
+  const status = files.readStatus(pair.id)
+  if (context.json) context.value({ ...statusJson(pair, status, status.state), changes: done })
+  else {
+    const changes = `${count(done.local, 'change')} here, ${grouped(done.remote)} in the drive`
+    const state = status.state === 'syncing' ? 'some files keep changing' : status.state
+    context.line(`${pairTitle(pair)}: ${state}; ${changes}; ${countsText(status)}`)
+    for (const line of detailsOf(context, pair, status)) context.line(`  ${line}`)
+  }
+  return codeOf(report)
+}
+
+async function showPlan(context: CommandContext, sync: PairSync): Promise<number> {
+  const { pair } = sync
+  if (!context.json) context.line(context.bold(pairTitle(pair)))
+  let changes = 0
+  const onStep = (step: PlannedStep) => {
+    changes++
+    showStep(context, sync, step)
+  }
+  const report = await sync.pass({ signal: context.signal, isDryRun: true, onStep })
+  const { halt, problems } = report
+  for (const { path, reason } of problems)
+    context.noteAsIs(`warning: can't be synced: ${path}: ${reason}`)
+  if (halt)
+    context.noteAsIs(
+      `warning: ${halt.cause === 'mass-change' ? 'it would ask first' : 'it would stop'}: ${haltMessage(halt)}`,
+    )
+  context.note(`${count(changes, 'change')} would be made; this was a dry run`)
+  return halt && halt.cause !== 'mass-change' ? 1 : 0
+}
+
+function codeOf({ halt, problems, pending, isSettling }: PassReport): number {
+  if (halt) return 1
+  return problems.length > 0 || pending > 0 || isSettling ? EXIT_PARTLY : 0
+}
+
+const VERBS: Record<PlannedStep['action'], [local: string, remote: string]> = {
+  create: ['download', 'upload'],
+  update: ['replace here', 'replace in the drive'],
+  attributes: ['set time or mode here', 'set time or mode in the drive'],
+  move: ['move here', 'move in the drive'],
+  conflict: ['keep both', 'keep both'],
+  remove: ['remove here', 'remove in the drive'],
+  evict: ['unselect', 'unselect'],
+}
+
+function showStep(context: CommandContext, { pair }: PairSync, step: PlannedStep): void {
+  if (context.json) {
+    context.value({ local: pair.local, ...step })
+    return
+  }
+  const { action, side, path, to, isFolder } = step
+  const verb = VERBS[action][side === 'local' ? 0 : 1]
+  context.line(
+    shown(
+      `  ${verb.padEnd(20)}  ${path}${isFolder ? '/' : ''}${to === undefined ? '' : ` -> ${to}`}`,
+    ),
+  )
+}

@@ -1,0 +1,76 @@
+/** Finds the pairs that a command is about. */
+import { realpathSync } from 'node:fs'
+import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
+import { DpsError } from '../../base/index.js'
+import { PairFiles, type SyncPair } from '../../sync/index.js'
+import type { CommandContext, Operand } from '../api/context.js'
+import { deviceNameOf } from '../api/node-process.js'
+import { tilde, usageError } from '../output/errors.js'
+
+export const ADD_HINT = 'add one with: dps-node sync add ~/Documents /documents'
+
+/** @throws a usage error if a node on another machine was named */
+export function pairFilesOf({ remote, settings }: CommandContext): PairFiles {
+  if (remote === undefined) return new PairFiles(settings.dataDir)
+  throw usageError(
+    `sync works on a node or a device, not through ${remote.url}`,
+    'make this computer a device; on the node, run: dps-node device invite',
+  )
+}
+
+/** In the order of their local paths. */
+export function allPairs(files: PairFiles): SyncPair[] {
+  const pairs = files.ids().flatMap((id) => files.read(id) ?? [])
+  return pairs.sort((a, b) => (a.local < b.local ? -1 : 1))
+}
+
+/** All pairs, or the one with this local folder or folder of the drive. @throws NOT_FOUND, INVALID_ARGUMENT */
+export function selectPairs(context: CommandContext, folder: Operand): SyncPair[] {
+  const pairs = allPairs(pairFilesOf(context))
+  if (folder === undefined) return pairs
+  const given = String(folder)
+  const path = realPath(context, given)
+  const byLocal = pairs.filter(({ local }) => local === path || realPath(context, local) === path)
+  const found =
+    byLocal.length > 0 ? byLocal : pairs.filter(({ remote }) => remote === remotePath(given))
+  if (found.length === 1) return found
+  const hint = 'list the pairs with: dps-node sync ls'
+  if (found.length > 1)
+    throw usageError(
+      `several local folders are synced with ${given}`,
+      `name the local one; ${hint}`,
+    )
+  const above = pairs.find(({ local }) => isWithin(path, local))
+  const what = above
+    ? `${given} is only a part of the pair ${tilde(above.local)}`
+    : `${given} is not synced`
+  throw new DpsError('NOT_FOUND', what, { hint })
+}
+
+/** Absolute and without symlinks, also if its end doesn't exist. */
+export function realPath(context: CommandContext, given: string): string {
+  const path = resolve(context.io.cwd, given)
+  try {
+    return realpathSync.native(path)
+  } catch {
+    return dirname(path) === path ? path : join(realPath(context, dirname(path)), basename(path))
+  }
+}
+
+export function remotePath(given: string): string {
+  return `/${given
+    .split('/')
+    .filter((name) => name !== '' && name !== '.')
+    .join('/')}`
+}
+
+/** Whether a local path is at or below a folder. */
+export function isWithin(path: string, folder: string): boolean {
+  const below = relative(folder, path)
+  return below !== '..' && !below.startsWith(`..${sep}`) && !isAbsolute(below)
+}
+
+/** For the names of conflict copies. */
+export function machineName({ settings }: CommandContext): string {
+  return deviceNameOf(settings.dataDir) ?? settings.node.name
+}

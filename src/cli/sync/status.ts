@@ -1,0 +1,161 @@
+/** `sync ls`, `sync status` and `sync conflicts`. They read what the last pass has found, and need no connection. */
+import { join } from 'node:path'
+import { toDpsError } from '../../base/index.js'
+import type { SyncPair, SyncStatus } from '../../sync/index.js'
+import type { CliCommand, CommandContext, Operand } from '../api/context.js'
+import { findRunningNode, isAlive } from '../api/node-process.js'
+import { tilde } from '../output/errors.js'
+import { grouped, localTime, shown } from '../output/format.js'
+import {
+  choicesOf,
+  countsText,
+  localPathOf,
+  pairTitle,
+  settingsJson,
+  settingsText,
+} from './format.js'
+import { ADD_HINT, pairFilesOf, selectPairs } from './select.js'
+
+/** `sync status` names so many problems and conflict copies of a pair, unless it is verbose. */
+const EXAMPLES = 10
+
+interface PairView {
+  pair: SyncPair
+  status: SyncStatus
+  state: SyncStatus['state'] | 'paused' | 'not running'
+}
+
+async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairView[]> {
+  const files = pairFilesOf(context)
+  const pairs = selectPairs(context, folder)
+  const isRunning =
+    pairs.length > 0 && (await findRunningNode(context.settings.dataDir)) !== undefined
+  return pairs.map((pair) => {
+    const found = files.readStatus(pair.id)
+    const isAnswered = found.halt !== undefined && files.readAnswer(pair.id) !== undefined
+    const status: SyncStatus = isAnswered
+      ? { ...found, state: 'syncing', halt: undefined, message: '' }
+      : found
+    const isInPass = status.progress !== undefined && !pair.isPaused && isAlive(status.pid)
+    // Without a process that watches, nobody knows whether the folder is still synced.
+    const isKnown = isRunning || isInPass || status.halt !== undefined
+    const state = pair.isPaused ? 'paused' : isKnown ? status.state : 'not running'
+    return { pair, state, status: isInPass ? status : { ...status, progress: undefined } }
+  })
+}
+
+/** The last rows of `status`. */
+export async function showPairs(context: CommandContext): Promise<void> {
+  const row = (text: string) => context.line(`${'Folder'.padEnd(11)}${text}`)
+  try {
+    for (const { pair, status, state } of await viewsOf(context)) {
+      const needsUser = status.message !== '' || status.problemCount + status.conflictCount > 0
+      const more = needsUser ? `; ${context.hint('see: dps-node sync status')}` : ''
+      row(`${pairTitle(pair)}: ${state}, ${countsText(status)}${more}`)
+    }
+  } catch (error) {
+    row(shown(toDpsError(error).message))
+  }
+}
+
+export const syncList: CliCommand = async (context) => {
+  const views = await viewsOf(context)
+  if (context.json)
+    for (const { pair, state } of views) context.value({ ...settingsJson(pair), state })
+  else if (views.length === 0) context.note(`no folder is synced; ${ADD_HINT}`)
+  else {
+    const rows = views.map(({ pair, state }) => {
+      return [
+        shown(tilde(pair.local)),
+        shown(pair.remote),
+        pair.direction,
+        state,
+        settingsText(pair),
+      ]
+    })
+    context.table([['LOCAL', 'IN THE DRIVE', 'DIRECTION', 'STATE', 'SETTINGS'], ...rows], 4)
+  }
+}
+
+export const syncStatus: CliCommand = async (context, [folder]) => {
+  const views = await viewsOf(context, folder)
+  if (views.length === 0 && !context.json) context.note(`no folder is synced; ${ADD_HINT}`)
+  for (const [at, { pair, status, state }] of views.entries()) {
+    if (context.json) {
+      context.value(statusJson(pair, status, state))
+      continue
+    }
+    if (at > 0) context.line('')
+    context.line(context.bold(pairTitle(pair)))
+    const { syncedAtMs } = status
+    const last = syncedAtMs === 0 ? 'never synced' : `last synced ${localTime(syncedAtMs)}`
+    context.line(`  ${state}: ${countsText(status)}${state === 'synced' ? '' : `; ${last}`}`)
+    if (state === 'not running')
+      context.line(`  ${context.hint('to sync all the time, start it with: dps-node')}`)
+    for (const line of detailsOf(context, pair, status)) context.line(`  ${line}`)
+  }
+}
+
+export const syncConflicts: CliCommand = async (context, [folder]) => {
+  const views = await viewsOf(context, folder)
+  for (const { pair, status } of views) {
+    for (const path of status.conflicts) {
+      if (context.json)
+        context.value({
+          local: join(pair.local, path),
+          remote: `${pair.remote.replace(/\/$/, '')}/${path}`,
+        })
+      else context.line(localPathOf(pair, path))
+    }
+    const more = status.conflictCount - status.conflicts.length
+    if (more > 0) context.noteAsIs(`and ${grouped(more)} more in ${tilde(pair.local)}`)
+  }
+  if (context.json) return
+  const hasAny = views.some(({ status }) => status.conflictCount > 0)
+  context.note(
+    hasAny
+      ? 'keep what you need of each copy, then remove or rename it'
+      : 'there are no conflict copies',
+  )
+}
+
+export function statusJson(pair: SyncPair, status: SyncStatus, state: string) {
+  const { files, pending, problemCount, problems, conflictCount, conflicts, syncedAtMs } = status
+  return {
+    local: pair.local,
+    remote: pair.remote,
+    state,
+    message: status.message || null,
+    halt: status.halt ?? null,
+    progress: status.progress ?? null,
+    files,
+    pending,
+    problemCount,
+    problems,
+    conflictCount,
+    conflicts,
+    lastSynced: syncedAtMs === 0 ? null : new Date(syncedAtMs).toISOString(),
+  }
+}
+
+/** The lines about everything that needs the user. */
+export function detailsOf(context: CommandContext, pair: SyncPair, status: SyncStatus): string[] {
+  const { message, halt, problems, problemCount, conflicts, conflictCount } = status
+  const some = (lines: string[], total: number) => {
+    const named = context.verbose ? lines : lines.slice(0, EXAMPLES)
+    const more = `and ${grouped(total - named.length)} more${context.verbose ? '' : ', which --verbose names'}`
+    return total > named.length ? [...named, more] : named
+  }
+  return [
+    ...(message === '' ? [] : [shown(message)]),
+    ...(halt ? choicesOf(context, pair, halt) : []),
+    ...some(
+      problems.map(({ path, reason }) => shown(`not synced: ${path}: ${reason}`)),
+      problemCount,
+    ),
+    ...some(
+      conflicts.map((path) => shown(`conflict copy: ${path}`)),
+      conflictCount,
+    ),
+  ]
+}

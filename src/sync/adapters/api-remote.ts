@@ -1,0 +1,267 @@
+/** The remote folder of a pair, through the API of a node. */
+import {
+  type AbortOptions,
+  DpsError,
+  errorReasonOf,
+  isErrorCode,
+  toDpsError,
+} from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
+import { DIGEST_BYTES } from '../../content/index.js'
+import type {
+  ApplyChangesResponse,
+  LogPosition,
+  PathEntry,
+  SyncFailure,
+  UploadPart,
+} from '../../contract/index.js'
+import {
+  type ChangeOptions,
+  type ClusterPosition,
+  changedMeanwhile,
+  type DiskFile,
+  type Pieces,
+  piecesOf,
+  type RemoteChange,
+  type RemoteEntry,
+  type RemoteOutcomes,
+  type RemoteVersion,
+  type SyncRemote,
+} from '../engine/index.js'
+import { BandwidthLimit } from './bandwidth.js'
+import { digestOfBytes, findChunks, type ListedChunk } from './delta.js'
+
+/** A call may have 4 MiB, with its paths. */
+const BATCH_BYTES = 2 * 1024 * 1024
+/** If the chunks of the replaced version are not listed by then, the whole file is sent. */
+const REPLACED_TIMEOUT_MS = 30_000
+const NS_PER_MS = 1_000_000n
+
+export type SyncClient = Pick<ApiClient, 'sync' | 'namespace' | 'uploadChange' | 'downloadPath'>
+
+export class ApiRemote implements SyncRemote {
+  readonly batchBytes: number
+  readonly #client: SyncClient
+  readonly #folder: string
+  readonly #sent: BandwidthLimit
+  readonly #received: BandwidthLimit
+  /** Ids of files whose version in the cluster could not be read, so that their next upload must be whole. */
+  readonly #unreadable = new Set<number>()
+
+  /** @param limitBytesPerSecond for the contents of files, in each direction. 0: none */
+  constructor(client: SyncClient, folder: string, limitBytesPerSecond = 0) {
+    this.#client = client
+    this.#folder = folder
+    this.batchBytes = Math.min(BATCH_BYTES, limitBytesPerSecond || BATCH_BYTES)
+    this.#sent = new BandwidthLimit(limitBytesPerSecond)
+    this.#received = new BandwidthLimit(limitBytesPerSecond)
+  }
+
+  async check(seen: ClusterPosition | undefined, options: AbortOptions) {
+    const request = { path: this.#folder, ...(seen && { seen }) }
+    const answer = await this.#client.sync.checkFolder(request, callOf(options))
+    const { position, isInPast, folder } = answer
+    return { position: positionOf(position!), isInPast, folder: folder && entryOf(folder) }
+  }
+
+  async createFolder(options: AbortOptions): Promise<void> {
+    await this.#client.namespace.mkdir({ path: this.#folder, parents: true }, callOf(options))
+  }
+
+  async list({ path, id }: RemoteVersion, changedSince: number, options: AbortOptions) {
+    const request = { path: this.#at(path), id, changedSince }
+    const all: RemoteEntry[] = []
+    for await (const { entries } of this.#client.namespace.listPath(request, callOf(options)))
+      for (const entry of entries) all.push(entryOf(entry))
+    return all
+  }
+
+  async apply(given: readonly RemoteChange[], options: ChangeOptions): Promise<RemoteOutcomes> {
+    const { pass, seen } = options
+    const changes = given.map((change) => this.#changeOf(change))
+    const sizeBytes = given.reduce((sum, { data }) => sum + (data?.length ?? 0), 0)
+    await this.#sent.take(sizeBytes, options)
+    return outcomesOf(
+      await this.#client.sync.applyChanges({ pass, seen, changes }, callOf(options)),
+    )
+  }
+
+  async upload(
+    change: RemoteChange,
+    { pieces, replaced }: { pieces: Pieces; replaced: RemoteVersion | undefined },
+    options: ChangeOptions,
+  ): Promise<RemoteOutcomes> {
+    const { pass, seen } = options
+    const isWhole = replaced === undefined || this.#unreadable.delete(replaced.id)
+    const known = isWhole ? [] : await this.#replacedChunks(replaced, options)
+    const request = { pass, seen, change: this.#changeOf(change) }
+    const parts = this.#partsOf(pieces, known, options)
+    const answer = outcomesOf(await this.#client.uploadChange(request, parts, callOf(options)))
+    const [outcome] = answer.outcomes
+    if (known.length > 0 && outcome instanceof DpsError && outcome.code === 'FAILED_PRECONDITION') {
+      this.#unreadable.add(change.id)
+      // With this code, the engine tries again at once.
+      answer.outcomes = [new DpsError('ABORTED', outcome.message)]
+    }
+    return answer
+  }
+
+  /** None if they can't be listed. This device may then have the last good copy. */
+  async #replacedChunks(file: RemoteVersion, options: AbortOptions): Promise<ListedChunk[]> {
+    try {
+      return (await this.#chunksOf(file, options, REPLACED_TIMEOUT_MS)).chunks
+    } catch (thrown) {
+      const { code, reason } = toDpsError(thrown)
+      const isOfFile = ['NOT_FOUND', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'DATA_LOSS'].includes(code)
+      if (isOfFile && reason === undefined) return []
+      throw thrown
+    }
+  }
+
+  async *#partsOf(
+    pieces: Pieces,
+    known: readonly ListedChunk[],
+    options: AbortOptions,
+  ): AsyncGenerator<UploadPart> {
+    if (known.length === 0) {
+      for await (const piece of pieces) yield* this.#sent.slices(piece, options)
+      return
+    }
+    for await (const { bytes, chunk } of findChunks(pieces, known)) {
+      if (chunk) yield { offset: chunk.offset, length: chunk.sizeBytes }
+      else yield* this.#sent.slices(bytes, options)
+    }
+  }
+
+  async read(versions: readonly RemoteVersion[], options: AbortOptions) {
+    const files = versions.map((file) => this.#fileOf(file))
+    const { outcomes } = await this.#client.sync.readFiles({ files }, callOf(options))
+    const sizeBytes = outcomes.reduce((sum, { data }) => sum + data.length, 0)
+    await this.#received.take(sizeBytes, options)
+    return outcomes.map(({ failure, data }) => (failure ? errorOf(failure) : data))
+  }
+
+  async *download(file: RemoteVersion, old: DiskFile | undefined, options: AbortOptions) {
+    const { cid, chunks } = await this.#chunksOf(file, options)
+    /** The offsets in `old`, by digest. */
+    const here = new Map<string, number>()
+    let oldOffset = 0
+    for await (const { bytes, chunk } of findChunks(old ? piecesOf(old) : [], chunks)) {
+      options.signal?.throwIfAborted()
+      if (chunk) here.set(chunk.digest, oldOffset)
+      oldOffset += bytes.length
+    }
+    let done = 0
+    for (const { digest, offset, sizeBytes } of chunks) {
+      if (!here.has(digest)) continue
+      yield* this.#range(file, { cid, offset: done, length: offset - done }, options)
+      options.signal?.throwIfAborted()
+      const bytes = await old!.read(here.get(digest)!, sizeBytes)
+      if (digestOfBytes(bytes) !== digest) throw changedMeanwhile()
+      yield bytes
+      done = offset + sizeBytes
+    }
+    yield* this.#range(file, { cid, offset: done, length: sizeOf(chunks) - done }, options)
+  }
+
+  async *#range(
+    { path }: RemoteVersion,
+    range: { cid: string; offset: number; length: number },
+    options: AbortOptions,
+  ): AsyncGenerator<Uint8Array> {
+    if (range.length === 0) return
+    const { body } = await this.#client
+      .downloadPath(this.#at(path), { ...range, ...callOf(options) })
+      .catch((thrown) => {
+        throw toDpsError(thrown).code === 'FAILED_PRECONDITION' ? changedMeanwhile() : thrown
+      })
+    for await (const piece of body) {
+      await this.#received.take(piece.length, options)
+      yield piece
+    }
+  }
+
+  async isEqual(file: RemoteVersion, local: DiskFile, options: AbortOptions): Promise<boolean> {
+    const { chunks } = await this.#chunksOf(file, options)
+    if (sizeOf(chunks) !== local.stat().sizeBytes) return false
+    for (const { digest, offset, sizeBytes } of chunks) {
+      options.signal?.throwIfAborted()
+      if (digestOfBytes(await local.read(offset, sizeBytes)) !== digest) return false
+    }
+    return true
+  }
+
+  async #chunksOf(
+    file: RemoteVersion,
+    options: AbortOptions,
+    timeoutMs?: number,
+  ): Promise<{ cid: string; chunks: ListedChunk[] }> {
+    const call = { ...callOf(options), ...(timeoutMs !== undefined && { timeoutMs }) }
+    const chunks: ListedChunk[] = []
+    let cid = ''
+    for await (const page of this.#client.sync.listChunks(this.#fileOf(file), call)) {
+      cid ||= page.cid
+      const digests = Buffer.from(page.digests)
+      for (const [at, sizeBytes] of page.sizes.entries()) {
+        const digest = digests.toString('base64', at * DIGEST_BYTES, (at + 1) * DIGEST_BYTES)
+        chunks.push({ digest, offset: sizeOf(chunks), sizeBytes })
+      }
+    }
+    return { cid, chunks }
+  }
+
+  #at(path: string): string {
+    if (path === '') return this.#folder
+    return this.#folder === '/' ? `/${path}` : `${this.#folder}/${path}`
+  }
+
+  #fileOf({ path, id, version }: RemoteVersion): RemoteVersion {
+    return { path: this.#at(path), id, version }
+  }
+
+  #changeOf({ path, id, to, mtimeMs, ...change }: RemoteChange) {
+    return {
+      path: this.#at(path),
+      ...change,
+      ...(change.version > 0 && { id }),
+      ...(to !== undefined && { to: this.#at(to) }),
+      ...(mtimeMs !== undefined && { mtimeNs: BigInt(mtimeMs) * NS_PER_MS }),
+    }
+  }
+}
+
+function callOf({ signal }: AbortOptions): AbortOptions {
+  return signal ? { signal } : {}
+}
+
+function sizeOf(chunks: readonly ListedChunk[]): number {
+  const last = chunks.at(-1)
+  return last ? last.offset + last.sizeBytes : 0
+}
+
+function positionOf({ clusterId, index, epoch }: LogPosition): ClusterPosition {
+  return { clusterId, index, epoch }
+}
+
+function entryOf(entry: PathEntry): RemoteEntry {
+  const { id, version, name, cid, sizeBytes, mode, entries, sha256, mtimeNs } = entry
+  const kind = entry.kind === 'directory' ? 'folder' : (entry.kind as 'file' | 'symlink')
+  const hash = sha256 === '' ? undefined : Buffer.from(sha256, 'hex').toString('base64')
+  const content = kind === 'file' ? hash : entry.target
+  const mtimeMs = Number(mtimeNs / NS_PER_MS)
+  return { id, version, name, kind, content, cid, sizeBytes, mode, mtimeMs, entries }
+}
+
+function outcomesOf({ outcomes, position }: ApplyChangesResponse): RemoteOutcomes {
+  return {
+    outcomes: outcomes.map(({ failure, id, version, cid }) =>
+      failure ? errorOf(failure) : { id, version, cid },
+    ),
+    position: positionOf(position!),
+  }
+}
+
+function errorOf({ code, message, reason }: SyncFailure): DpsError {
+  const options = { reason: errorReasonOf(reason) }
+  return new DpsError(isErrorCode(code) ? code : 'INTERNAL', message, options)
+}

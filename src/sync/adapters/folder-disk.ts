@@ -1,0 +1,203 @@
+/** The local folder of a pair, in the file system of this machine. */
+import * as fs from 'node:fs'
+import { promisify } from 'node:util'
+import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
+import type { DiskFile, DiskStat, Pieces, SyncDisk } from '../engine/index.js'
+
+const [read, writev, fsync] = [promisify(fs.read), promisify(fs.writev), promisify(fs.fsync)]
+const { O_RDONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
+
+/** For so few bytes, the way to another thread takes longer than the call itself. */
+const SYNCHRONOUS_BYTES = 64 * 1024
+const WRITE_BYTES = 1024 * 1024
+/** With these, a system says that it can't sync folders. */
+const NO_FOLDER_SYNC = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR', 'EBADF']
+
+export class FolderDisk implements SyncDisk {
+  readonly #root: string
+  readonly #platform: NodeJS.Platform
+  readonly watch: (path: string) => void
+
+  /** @param options.platform decides which names are forbidden */
+  constructor(
+    root: string,
+    options: { watch?: ((path: string) => void) | undefined; platform?: NodeJS.Platform } = {},
+  ) {
+    this.#root = root
+    this.#platform = options.platform ?? process.platform
+    this.watch = options.watch ?? (() => {})
+  }
+
+  #at(path: string): string | Buffer {
+    return path === '' ? this.#root : localPath(`${this.#root}/${path}`)
+  }
+
+  stat(path: string): DiskStat | undefined {
+    try {
+      // The folder of the pair may be a symlink to its new place.
+      const stats = (path === '' ? fs.statSync : fs.lstatSync)(this.#at(path), MAY_BE_MISSING)
+      return stats && diskStatOf(stats)
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOTDIR') return undefined
+      throw error
+    }
+  }
+
+  names(path: string): string[] {
+    const names = fs.readdirSync(this.#at(path))
+    if (!names.some((name) => name.includes('\ufffd'))) return names
+    return fs.readdirSync(this.#at(path), 'buffer').map(nameOfBytes)
+  }
+
+  readLink(path: string): string {
+    return nameOfBytes(fs.readlinkSync(this.#at(path), 'buffer'))
+  }
+
+  open(path: string): DiskFile {
+    // A named pipe may have taken the place of the file.
+    const fd = fs.openSync(this.#at(path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+    const reads = new Set<Promise<unknown>>()
+    return {
+      stat: () => diskStatOf(fs.fstatSync(fd)),
+      read: async (offset, length) => {
+        const reading = readAt(fd, offset, length)
+        reads.add(reading)
+        return await reading.finally(() => reads.delete(reading))
+      },
+      close: () => {
+        // Another file may get the number of the descriptor.
+        if (reads.size === 0) fs.closeSync(fd)
+        else void Promise.allSettled(reads).then(() => fs.close(fd, () => {}))
+      },
+    }
+  }
+
+  async write(
+    path: string,
+    pieces: Pieces,
+    { mode, mtimeMs }: { mode: number; mtimeMs: number },
+  ): Promise<void> {
+    const fd = fs.openSync(this.#at(path), 'wx', mode)
+    try {
+      let gathered: Uint8Array[] = []
+      let gatheredBytes = 0
+      for await (const piece of pieces) {
+        gathered.push(piece)
+        gatheredBytes += piece.byteLength
+        if (gatheredBytes < WRITE_BYTES) continue
+        await writeAll(fd, gathered, gatheredBytes)
+        gathered = []
+        gatheredBytes = 0
+      }
+      await writeAll(fd, gathered, gatheredBytes)
+      fs.futimesSync(fd, new Date(), timeOf(mtimeMs))
+      await fsync(fd)
+    } finally {
+      fs.closeSync(fd)
+    }
+  }
+
+  setAttributes(path: string, { mode, mtimeMs }: { mode?: number; mtimeMs?: number }): void {
+    if (mode !== undefined) fs.chmodSync(this.#at(path), mode)
+    if (mtimeMs !== undefined) fs.lutimesSync(this.#at(path), new Date(), timeOf(mtimeMs))
+  }
+
+  mkdir(path: string, mode: number): void {
+    fs.mkdirSync(this.#at(path), mode)
+  }
+
+  symlink(target: string, path: string): void {
+    fs.symlinkSync(target, this.#at(path))
+  }
+
+  link(from: string, to: string): void {
+    fs.linkSync(this.#at(from), this.#at(to))
+  }
+
+  rename(from: string, to: string): void {
+    fs.renameSync(this.#at(from), this.#at(to))
+  }
+
+  unlink(path: string): void {
+    fs.unlinkSync(this.#at(path))
+  }
+
+  rmdir(path: string): void {
+    fs.rmdirSync(this.#at(path))
+  }
+
+  async syncFolder(path: string): Promise<void> {
+    let fd: number | undefined
+    try {
+      fd = fs.openSync(this.#at(path), O_RDONLY | O_NONBLOCK)
+      await fsync(fd)
+    } catch (error) {
+      if (!NO_FOLDER_SYNC.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+    } finally {
+      if (fd !== undefined) fs.closeSync(fd)
+    }
+  }
+
+  freeBytes(): number {
+    const { blocks, bavail, bsize } = fs.statfsSync(this.#root)
+    // Some network drives report no size at all.
+    return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize
+  }
+
+  nameProblem(name: string): string | undefined {
+    return fileNameProblem(name, this.#platform)
+  }
+}
+
+const MAY_BE_MISSING = { throwIfNoEntry: false } as const
+
+function diskStatOf(stats: fs.Stats): DiskStat {
+  const kind = kindOf(stats)
+  return {
+    kind,
+    device: stats.dev,
+    inode: stats.ino,
+    sizeBytes: kind === 'file' ? stats.size : 0,
+    mode: stats.mode & 0o777,
+    mtimeMs: stats.mtimeMs,
+    ctimeMs: stats.ctimeMs,
+    birthtimeMs: stats.birthtimeMs,
+  }
+}
+
+function kindOf(stats: fs.Stats): DiskStat['kind'] {
+  if (stats.isFile()) return 'file'
+  if (stats.isDirectory()) return 'folder'
+  return stats.isSymbolicLink() ? 'symlink' : 'other'
+}
+
+/** Node.js passes on seconds as a double, and cuts it off. Without a little more, half of all times lose a millisecond. */
+function timeOf(timeMs: number): number | Date {
+  // Node.js takes a negative number for "now".
+  return timeMs < 0 || timeMs % 1000 === 0 ? new Date(timeMs) : (timeMs + 0.002) / 1000
+}
+
+async function readAt(fd: number, offset: number, length: number): Promise<Uint8Array> {
+  const bytes = Buffer.allocUnsafe(Math.max(0, length))
+  let filled = 0
+  while (filled < length) {
+    const count =
+      length <= SYNCHRONOUS_BYTES
+        ? fs.readSync(fd, bytes, filled, length - filled, offset + filled)
+        : (await read(fd, bytes, filled, length - filled, offset + filled)).bytesRead
+    if (count === 0) break
+    filled += count
+  }
+  return bytes.subarray(0, filled)
+}
+
+async function writeAll(fd: number, pieces: Uint8Array[], sizeBytes: number): Promise<void> {
+  if (sizeBytes === 0) return
+  const written =
+    sizeBytes <= SYNCHRONOUS_BYTES
+      ? fs.writevSync(fd, pieces)
+      : (await writev(fd, pieces)).bytesWritten
+  // A disk that fills up takes a part, and fails only at the next call.
+  if (written < sizeBytes)
+    await writeAll(fd, [Buffer.concat(pieces).subarray(written)], sizeBytes - written)
+}

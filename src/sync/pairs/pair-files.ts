@@ -1,0 +1,120 @@
+/**
+ * The folder `sync` of a data directory. Commands and the process that syncs talk through its files, so each works without
+ * the other. docs/formats.md describes them.
+ */
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { DpsError } from '../../base/index.js'
+import { writeFileDurably } from '../../store/index.js'
+import type { SyncAnswer, SyncEngineInit } from '../engine/index.js'
+import { NEW_STATUS, type SyncStatus } from './status.js'
+
+const FORMAT = 1
+const SETTINGS = /^([0-9a-f]{16})\.json$/
+
+/** The settings of a local folder and a folder of the cluster that are kept equal. */
+export interface SyncPair extends Omit<SyncEngineInit, 'pairId' | 'device'> {
+  /** 16 hexadecimal digits. */
+  id: string
+  /** Both are absolute. */
+  local: string
+  remote: string
+  /** For each direction. 0: no limit. */
+  limitBytesPerSecond: number
+  isPaused: boolean
+}
+
+export class PairFiles {
+  readonly folder: string
+
+  constructor(dataDir: string) {
+    this.folder = join(dataDir, 'sync')
+  }
+
+  ids(): string[] {
+    const names = unlessMissing(() => readdirSync(this.folder)) ?? []
+    return names.flatMap((name) => SETTINGS.exec(name)?.[1] ?? [])
+  }
+
+  /** Undefined if the pair was removed. @throws FAILED_PRECONDITION if its file is damaged, or of a newer program */
+  read(id: string): SyncPair | undefined {
+    const path = join(this.folder, `${id}.json`)
+    const text = unlessMissing(() => readFileSync(path, 'utf8'))
+    if (text === undefined) return undefined
+    const { format, ...pair } = parsed<SyncPair & { format: number }>(text) ?? {}
+    if (format === FORMAT) return { ...(pair as SyncPair), id }
+    const what = `${path} is damaged, or was written by a newer dps-node`
+    throw new DpsError('FAILED_PRECONDITION', what, { hint: 'delete it, and add the folder again' })
+  }
+
+  async write({ id, ...pair }: SyncPair): Promise<void> {
+    mkdirSync(this.stateFolder(id), { recursive: true, mode: 0o700 })
+    const text = JSON.stringify({ format: FORMAT, ...pair }, undefined, 2)
+    await writeFileDurably(join(this.folder, `${id}.json`), `${text}\n`)
+  }
+
+  /** No pass begins after this. */
+  remove(id: string): void {
+    rmSync(join(this.folder, `${id}.json`), { force: true })
+    this.removeAnswer(id)
+  }
+
+  /** Has the database and the status. */
+  stateFolder(id: string): string {
+    return join(this.folder, id)
+  }
+
+  readAnswer(id: string): SyncAnswer | undefined {
+    return readJson(join(this.folder, `${id}.answer`))
+  }
+
+  writeAnswer(id: string, answer: SyncAnswer): Promise<void> {
+    return writeFileDurably(join(this.folder, `${id}.answer`), JSON.stringify(answer))
+  }
+
+  removeAnswer(id: string): void {
+    rmSync(join(this.folder, `${id}.answer`), { force: true })
+  }
+
+  readStatus(id: string): SyncStatus {
+    return readJson(join(this.stateFolder(id), 'status.json')) ?? NEW_STATUS
+  }
+
+  /** Never throws. If the disk is full, the old status makes room, so that it never outlives the truth. */
+  writeStatus(id: string, status: SyncStatus): void {
+    const path = join(this.stateFolder(id), 'status.json')
+    const aside = `${path}.${process.pid}`
+    try {
+      try {
+        writeFileSync(aside, JSON.stringify(status))
+        renameSync(aside, path)
+      } catch {
+        for (const each of [aside, path]) rmSync(each, { force: true })
+        writeFileSync(path, JSON.stringify({ ...status, problems: [], conflicts: [] }))
+      }
+    } catch {
+      // Without a file, nothing is said to be synced.
+    }
+  }
+}
+
+function readJson<T>(path: string): T | undefined {
+  return parsed(unlessMissing(() => readFileSync(path, 'utf8')) ?? '')
+}
+
+function parsed<T>(text: string): T | undefined {
+  try {
+    return JSON.parse(text) ?? undefined
+  } catch {
+    return undefined
+  }
+}
+
+function unlessMissing<T>(read: () => T): T | undefined {
+  try {
+    return read()
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}

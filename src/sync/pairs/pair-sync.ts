@@ -1,0 +1,164 @@
+/** Makes passes over one pair, and keeps its status. */
+import { randomUUID } from 'node:crypto'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type AbortOptions, type Clock, DpsError, systemClock } from '../../base/index.js'
+import { ApiRemote, FolderDisk, PairDatabase, type SyncClient } from '../adapters/index.js'
+import {
+  type PassOptions,
+  type PassProgress,
+  type PassReport,
+  type SyncDisk,
+  SyncEngine,
+} from '../engine/index.js'
+import { LocalTrash } from './local-state.js'
+import type { PairFiles, SyncPair } from './pair-files.js'
+import { type SyncStatus, statusAfter, statusAfterError, statusDuring } from './status.js'
+
+/** A pass that takes longer than this writes its progress, and then at this interval. */
+const PROGRESS_MS = 1_000
+
+export interface PairSyncComponents {
+  client: SyncClient
+  files: PairFiles
+  /** The name of this computer, for the names of conflict copies. */
+  device: string
+  /** @default the local folder of the pair, without a watcher */
+  disk?: SyncDisk
+  /** @default that of the system */
+  clock?: Pick<Clock, 'now' | 'monotonicMs'>
+  /** Called with each new status. */
+  onStatus?(status: SyncStatus): void
+  /** A warning for the status of a pair that is synced. */
+  warning?(): string | undefined
+}
+
+export interface PairSyncOptions extends Omit<PassOptions, 'answer'> {
+  /** Called again and again while another process syncs the pair. */
+  onWait?(): void
+}
+
+export class PairSync {
+  readonly pair: SyncPair
+  readonly #components: PairSyncComponents
+  readonly #clock: Pick<Clock, 'now' | 'monotonicMs'>
+  readonly #engine: SyncEngine
+  readonly #trash: LocalTrash
+
+  constructor(components: PairSyncComponents, pair: SyncPair) {
+    const { client, device, disk = new FolderDisk(pair.local), clock = systemClock } = components
+    this.pair = pair
+    this.#components = components
+    this.#clock = clock
+    const remote = new ApiRemote(client, pair.remote, pair.limitBytesPerSecond)
+    const init = { ...pair, pairId: pair.id, device }
+    this.#engine = new SyncEngine({ disk, remote, clock, newId: randomUUID }, init)
+    this.#trash = new LocalTrash(pair.local)
+  }
+
+  /** Resolves when no pass with earlier settings runs any more. With `erase`, it then deletes the state of the pair. */
+  static async settled(
+    files: PairFiles,
+    id: string,
+    { erase = false, ...options }: AbortOptions & { erase?: boolean },
+  ): Promise<void> {
+    // If the database can't be opened, nobody can sync.
+    const database = await PairDatabase.open(databasePath(files, id), options).catch(() => {})
+    await database?.close()
+    options.signal?.throwIfAborted()
+    if (erase) await rm(files.stateFolder(id), { recursive: true, force: true, maxRetries: 3 })
+  }
+
+  /** See {@link SyncEngine.hint}. */
+  hint(path: string): void {
+    this.#engine.hint(path)
+  }
+
+  /**
+   * Waits for a pass of another process, and makes one. The status then has its result or error, unless it was a dry run.
+   *
+   * @throws like {@link SyncEngine.pass}; ABORTED if the pair was changed or removed
+   */
+  async pass(options: PairSyncOptions = {}): Promise<PassReport> {
+    const { files } = this.#components
+    const { isDryRun, signal } = options
+    let database: PairDatabase | undefined
+    try {
+      this.#checkSettings()
+      database = await PairDatabase.open(databasePath(files, this.pair.id), options)
+      this.#checkSettings()
+      return isDryRun
+        ? await this.#engine.pass(database, options)
+        : await this.#sync(database, options)
+    } catch (error) {
+      if (!isDryRun && !signal?.aborted && error !== CHANGED)
+        this.#setStatus((before) => statusAfterError(before, error))
+      throw error
+    } finally {
+      await database?.close()
+    }
+  }
+
+  #checkSettings(): void {
+    const now = this.#components.files.read(this.pair.id)
+    if (!isSamePair(now, this.pair)) throw CHANGED
+  }
+
+  async #sync(database: PairDatabase, options: PairSyncOptions): Promise<PassReport> {
+    const { files, warning } = this.#components
+    const { id } = this.pair
+    const answer = files.readAnswer(id)
+    let progress: PassProgress = { doneItems: 0, totalItems: 0, doneBytes: 0, totalBytes: 0 }
+    const onProgress = (now: PassProgress) => {
+      progress = now
+      options.onProgress?.(now)
+    }
+    const timer = setInterval(() => {
+      // A pass that only waits for a node leaves the pair offline.
+      if (progress.totalItems > 0) this.#setStatus((before) => statusDuring(before, progress))
+    }, PROGRESS_MS)
+    // A folder is taken for the new one only once. It may be the place of an unplugged disk the next time.
+    let isAnswerUsed = answer?.choice === 'merge' && answer.cause === 'marker-missing'
+    try {
+      // First, because a full disk may need the room.
+      if (options.isFull) await this.#trash.prune(this.#clock.now(), options).catch(() => {})
+      const report = await this.#engine.pass(database, { ...options, answer, onProgress })
+      isAnswerUsed ||= !report.isSettling
+      this.#setStatus((before) => {
+        const status = statusAfter(before, report, this.#clock.now())
+        return { ...status, message: status.message || (warning?.() ?? '') }
+      })
+      return report
+    } finally {
+      clearInterval(timer)
+      if (answer && isAnswerUsed && files.readAnswer(id)?.id === answer.id) files.removeAnswer(id)
+    }
+  }
+
+  /** Says that the pair must be looked at before it counts as synced again. */
+  doubt(): void {
+    this.#setStatus((before) =>
+      before.state === 'synced' ? { ...before, state: 'syncing' } : before,
+    )
+  }
+
+  #setStatus(change: (before: SyncStatus) => SyncStatus): void {
+    const { files, onStatus } = this.#components
+    const before = files.readStatus(this.pair.id)
+    const status = { ...change(before), pid: process.pid }
+    // A device that is offline leaves its disk alone.
+    if (JSON.stringify(status) !== JSON.stringify(before)) files.writeStatus(this.pair.id, status)
+    onStatus?.(status)
+  }
+}
+
+const CHANGED = new DpsError('ABORTED', 'the pair was changed or removed meanwhile')
+
+export function isSamePair(a: SyncPair | undefined, b: SyncPair): boolean {
+  const keys = Object.keys(b).sort()
+  return JSON.stringify(a, keys) === JSON.stringify(b, keys)
+}
+
+function databasePath(files: PairFiles, id: string): string {
+  return join(files.stateFolder(id), 'db')
+}

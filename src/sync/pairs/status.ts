@@ -1,0 +1,95 @@
+/** What the last pass of a pair has found. Paths are relative to the folder of the pair. */
+import { toDpsError } from '../../base/index.js'
+import {
+  type Halt,
+  type PassProgress,
+  type PassReport,
+  reasonOf,
+  type SyncProblem,
+} from '../engine/index.js'
+
+/** The most problems and conflict copies that a status names. */
+const NAMED_MAX = 1000
+
+export interface SyncStatus {
+  /** `asking`: about a mass change. `stopped`: by another halt, or by an error. */
+  state: 'synced' | 'syncing' | 'offline' | 'asking' | 'stopped'
+  /** Why it is not synced, or a warning. May be empty. */
+  message: string
+  halt?: Halt | undefined
+  /** Only during a pass. */
+  progress?: PassProgress | undefined
+  /** Numbers of synced files, and of items that still differ. */
+  files: number
+  pending: number
+  problemCount: number
+  problems: SyncProblem[]
+  conflictCount: number
+  conflicts: string[]
+  /** When a pass last left nothing to do but its problems, in milliseconds since the epoch. 0: never. */
+  syncedAtMs: number
+  /** The process that has written this. */
+  pid: number
+}
+
+export const NEW_STATUS: SyncStatus = {
+  state: 'syncing',
+  message: '',
+  files: 0,
+  pending: 0,
+  problemCount: 0,
+  problems: [],
+  conflictCount: 0,
+  conflicts: [],
+  syncedAtMs: 0,
+  pid: 0,
+}
+
+export function statusDuring(before: SyncStatus, progress: PassProgress): SyncStatus {
+  const pending = progress.totalItems - progress.doneItems
+  return { ...before, state: 'syncing', message: '', halt: undefined, progress, pending }
+}
+
+export function statusAfter(before: SyncStatus, report: PassReport, nowMs: number): SyncStatus {
+  const { halt, files, pending, problems, conflicts, isSettling } = report
+  const ended = { ...before, halt, progress: undefined, message: halt ? haltMessage(halt) : '' }
+  if (halt && halt.cause !== 'mass-change') return { ...ended, state: 'stopped' }
+  const state = halt ? 'asking' : isSettling ? 'syncing' : 'synced'
+  return {
+    ...ended,
+    state,
+    files,
+    pending,
+    problemCount: problems.length,
+    problems: problems.slice(0, NAMED_MAX),
+    conflictCount: conflicts.length,
+    conflicts: conflicts.slice(0, NAMED_MAX),
+    syncedAtMs: state === 'synced' ? nowMs : before.syncedAtMs,
+  }
+}
+
+export function statusAfterError(before: SyncStatus, error: unknown): SyncStatus {
+  const { code } = toDpsError(error)
+  const isOffline = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'CANCELLED'].includes(code)
+  const state = isOffline ? 'offline' : 'stopped'
+  return { ...before, state, message: reasonOf(error), halt: undefined, progress: undefined }
+}
+
+export function haltMessage(halt: Halt): string {
+  switch (halt.cause) {
+    case 'marker-missing':
+      return 'the local folder is missing, or is not the one that was synced'
+    case 'folder-missing':
+      return 'the folder in the drive is missing, or is not the one that was synced'
+    case 'other-cluster':
+      return 'this is another drive than the one that was synced'
+    case 'set-back':
+      return 'the drive was set back to an earlier state'
+    case 'mass-change': {
+      const { removed, replaced, side } = halt
+      const what = [removed > 0 && `remove ${removed}`, replaced > 0 && `replace ${replaced}`]
+      const where = side === 'local' ? 'on this computer' : 'in the drive'
+      return `sync would ${what.filter(Boolean).join(' and ')} of the files ${where}`
+    }
+  }
+}
