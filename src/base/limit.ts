@@ -29,6 +29,7 @@ export async function atOnce<T>(
   items: readonly T[],
   work: (item: T) => Promise<void>,
 ): Promise<void> {
+  if (items.length === 0) return
   const limit = new Limit(max)
   const results = await Promise.allSettled(items.map((item) => limit.run(() => work(item))))
   for (const result of results) if (result.status === 'rejected') throw result.reason

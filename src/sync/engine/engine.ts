@@ -2,6 +2,7 @@
 import { type AbortOptions, atOnce, type Clock } from '../../base/index.js'
 import { readableName } from '../../content/index.js'
 import {
+  changed,
   correct,
   interimPrefix,
   type PlanRules,
@@ -312,14 +313,10 @@ export class SyncEngine {
     pass.untilQuietMs = undefined
     const { direction, keepsRemoved, device, pairId } = this.#init
     const { clock, disk } = this.#components
-    const now = new Date(clock.now())
-    const day = new Date(now.getTime() - now.getTimezoneOffset() * 60_000)
-      .toISOString()
-      .slice(0, 10)
     return {
       writable: { local: direction !== 'upload-only', remote: direction !== 'download-only' },
       keepsRemoved,
-      label: { device, day },
+      label: () => ({ device, day: localDay(clock.now()) }),
       interimPrefix: interimPrefix(pairId),
       isExcluded: (path, isFolder) => this.#filter.isExcluded(path, isFolder),
       isLitter,
@@ -440,17 +437,28 @@ export class SyncEngine {
   /** Reports the steps of all rounds as if each succeeded. */
   async #pretend(pass: Pass, first: SyncPlan, question: Halt | undefined): Promise<PassReport> {
     const { tree } = pass.state
+    const unread = [...tree.unsettled].filter(({ local }) => local && local.content === undefined)
+    const paths = new Map(unread.map((item) => [item.inode, tree.pathOf(item, 'local')]))
+    const setContent = (item: SyncItem, content = `unread ${item.key}`) =>
+      tree.set(item, 'local', changed(item.local!, { content }))
     let plan = first
-    while (plan.actions.length > 0) {
-      for (const action of plan.actions) {
-        if ('to' in action && tree.isInside(action.to.parent, action.item, action.side)) continue
+    while (plan.actions.length > 0 || plan.unread.length > 0) {
+      for (const item of plan.unread) {
+        const hash = this.#local.hash(paths.get(item.inode)!, stampOf(item), pass.options)
+        setContent(item, await hash.catch(() => undefined))
+      }
+      pass.options.signal?.throwIfAborted()
+      for (const action of plan.unread.length > 0 ? [] : plan.actions) {
+        const { type, item, side } = action
+        if ('to' in action && tree.isInside(action.to.parent, item, side)) continue
         // It went with its folder.
-        if (action.type !== 'create' && !action.item[action.side]) continue
+        if (type !== 'create' && !item[side]) continue
         pass.options.onStep?.(stepOf(tree, action))
+        // A new local file needs no hash.
+        if (type === 'create' && item.local && item.local.content === undefined) setContent(item)
         recordAction(tree, action)
-        // A new local file has no hash yet.
-        if (action.type === 'create') tree.unsettled.delete(action.item)
-        if (action.item.folder) tree.setListed(action.item, action.item.version)
+        if (type === 'create' && side === 'remote' && item.folder)
+          tree.setListed(item, item.version)
       }
       plan = this.#correctedPlan(pass)
     }
@@ -526,6 +534,12 @@ export class SyncEngine {
       ),
     }
   }
+}
+
+/** Like `2026-12-26`. */
+function localDay(nowMs: number): string {
+  const offsetMs = new Date(nowMs).getTimezoneOffset() * 60_000
+  return new Date(nowMs - offsetMs).toISOString().slice(0, 10)
 }
 
 function merges(answer: SyncAnswer | undefined, cause: Halt['cause']): boolean {

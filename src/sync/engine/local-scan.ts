@@ -146,7 +146,7 @@ export class LocalScan {
       }
       missing.delete(item)
       if (item.folder) subfolders.push([item, found.path])
-      else if (!isSameStamp(found.stat, stampOf(item)))
+      else if (!isSameStamp(found.stat, stampOf(item)) || this.#hasOtherMode(item, found.stat))
         this.#observe(item, item.local, found, item.local!)
     }
     for (const item of missing)
@@ -156,6 +156,13 @@ export class LocalScan {
       if (filter.isSelected(below)) continue
       for (const each of tree.subtree(item, 'local')) tree.unsettled.add(each)
     }
+  }
+
+  /** A `chmod` within one tick of the clock doesn't change the stamp. */
+  #hasOtherMode({ local }: SyncItem, { kind, mode }: DiskStat): boolean {
+    return (
+      this.#components.traits.hasModes && kind === 'file' && ((mode ^ local!.mode) & 0o100) !== 0
+    )
   }
 
   /** @param known the nearest folder above it that is in its place */
@@ -305,8 +312,11 @@ export class LocalScan {
     for (const each of leaves) {
       if (each.content !== undefined || !sizes.has(each.stat.sizeBytes)) continue
       const item = byInode.get(each.stat.inode)
-      if (item?.local?.kind === 'file' && isSameStamp(each.stat, stampOf(item)))
-        each.content = item.local.content
+      const known = item?.local
+      // FAT has no ctime, and numbers its inodes anew at each mount. So a file elsewhere may have the same stamp.
+      const isInPlace = known?.name === each.name && known.parent === each.above.item
+      if (isInPlace && known.kind === 'file' && isSameStamp(each.stat, stampOf(item!)))
+        each.content = known.content
       else {
         const { local } = this.#components
         const isQuiet = local.untilQuietMs(each.stat) === 0

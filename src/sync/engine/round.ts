@@ -74,6 +74,7 @@ export class Round {
   }
 
   async #change(actions: readonly SyncAction[]): Promise<void> {
+    if (actions.length === 0) return
     const { localActions } = this.#components
     const remote: SyncAction[] = []
     for (const action of actions) {
@@ -95,6 +96,7 @@ export class Round {
   }
 
   async #transfer(actions: readonly SyncAction[]): Promise<void> {
+    if (actions.length === 0) return
     const { localActions, remoteActions } = this.#components
     const large = actions
       .filter((each) => sizeOf(each) > SMALL_FILE_BYTES)

@@ -97,16 +97,17 @@ export class PairState {
       items: tree.size,
       nextKey: tree.nextKey,
     }
-    function* records(): Generator<[string, string | undefined]> {
-      yield [FACTS_KEY, JSON.stringify(facts)]
-      for (const item of tree.unsaved) {
-        const isKept = item === tree.root || isKnown(item)
-        yield [String(item.key), isKept ? JSON.stringify(recordOf(item)) : undefined]
-      }
-    }
-    await store.write(records())
+    await store.write(recordsOf(tree, facts))
     tree.unsaved.clear()
     this.#generation = generation
+  }
+}
+
+function* recordsOf(tree: SyncTree, facts: FactsRecord): Generator<[string, string | undefined]> {
+  yield [FACTS_KEY, JSON.stringify(facts)]
+  for (const item of tree.unsaved) {
+    const isKept = item === tree.root || isKnown(item)
+    yield [String(item.key), isKept ? JSON.stringify(recordOf(item)) : undefined]
   }
 }
 

@@ -38,9 +38,10 @@ export type Correction =
    * - `agree`: what is equal on both sides becomes the base
    * - `forget`: drops the base, so that nothing is removed or replaced because of it
    * - `yield`: gives up a local move
+   * - `split`: makes the local item, with all below it, a new one. The remote item stays as it is
    * - `unlist`: drops what is known below a remote folder that is not synced
    */
-  | { type: 'agree' | 'forget' | 'yield' | 'unlist'; item: SyncItem }
+  | { type: 'agree' | 'forget' | 'yield' | 'split' | 'unlist'; item: SyncItem }
 
 export function correct(tree: SyncTree, correction: Correction): void {
   if (correction.type === 'join') {
@@ -51,6 +52,7 @@ export function correct(tree: SyncTree, correction: Correction): void {
   if (type === 'agree') tree.setBase(item, agreedEntry(item))
   else if (type === 'forget') tree.setBase(item, undefined)
   else if (type === 'yield') tree.setBase(item, placedAt(item.base!, item.local!))
+  else if (type === 'split') split(tree, item, item.local!.parent)
   else {
     for (const child of tree.children(item, 'remote')) tree.drop(child, 'remote')
     tree.setListed(item, 0)
@@ -72,6 +74,15 @@ function join(tree: SyncTree, local: SyncItem, remote: SyncItem): void {
     if (child.base?.parent === from) tree.setBase(child, changed(child.base, { parent: to }))
     tree.set(child, side, changed(child[side]!, { parent: to }))
   }
+}
+
+function split(tree: SyncTree, item: SyncItem, parent: SyncItem): void {
+  const [copy, entry] = [tree.newItem(item.folder !== undefined), item.local!]
+  tree.set(item, 'local', undefined)
+  tree.setBase(item, undefined)
+  tree.set(copy, 'local', changed(entry, { parent }))
+  takeLocalFacts(tree, item, copy)
+  for (const child of tree.children(item, 'local')) split(tree, child, copy)
 }
 
 function takeLocalFacts(tree: SyncTree, from: SyncItem, to: SyncItem): void {

@@ -27,7 +27,7 @@ export interface PlanRules {
   /** True: what is removed on one side stays on the other. */
   keepsRemoved: boolean
   /** For the names of conflict copies. */
-  label: { device: string; day: string }
+  label(): { device: string; day: string }
   /** The beginning of this pair's interim names. */
   interimPrefix: string
   /** Whether the path is ignored or not selected. The folders above it are not. */
@@ -96,6 +96,12 @@ class Planner {
   readonly #busy = new Set<SyncItem>()
   /** True if something will be decided later without any action. */
   #isWaiting = false
+  /** True if an item waits for a scan, a read or another attempt. */
+  #mayGoOn = false
+  /** Settled items whose folder is excluded in the cluster. The list grows while they are decided. */
+  readonly #leftBehind: SyncItem[] = []
+  /** For each local folder, the skipped names as the file system compares them. */
+  readonly #skipped = new Map<SyncItem, Set<string>>()
 
   constructor(tree: SyncTree, rules: PlanRules) {
     this.#tree = tree
@@ -110,7 +116,19 @@ class Planner {
     for (const item of items) this.#findJoin(item)
     if (plan.corrections.length > 0) return plan
     for (const item of items) this.#decide(item)
+    for (const item of this.#leftBehind) this.#decide(item)
+    // A split replaces the items that other corrections name.
+    const split = plan.corrections.find(({ type }) => type === 'split')
+    if (split) plan.corrections = [split]
     this.#unblock()
+    // Everything that still waits then waits for an obstacle.
+    if (
+      plan.obstacles.length > 0 &&
+      plan.actions.length === 0 &&
+      !this.#mayGoOn &&
+      !this.#isWaiting
+    )
+      plan.pending = { items: 0, sizeBytes: 0 }
     return plan
   }
 
@@ -124,8 +142,10 @@ class Planner {
 
   #decide(item: SyncItem): void {
     const { base, local, remote } = item
+    const isHeld = this.#rules.isHeld(item)
+    this.#mayGoOn ||= isHeld || isUnread(item)
     if (!local && !remote) this.#correct('forget', item)
-    else if (this.#rules.isHeld(item)) this.#wait(item)
+    else if (isHeld) this.#wait(item)
     else if (isUnread(item)) {
       this.#plan.unread.push(item)
       this.#wait(item)
@@ -210,14 +230,26 @@ class Planner {
   /** @returns whether the item needs nothing else in this plan */
   #move(item: SyncItem, side: Side): boolean {
     const to = this.#targetOf(item)
-    if (isSamePlace(item[side]!, to) || !this.#rules.writable[side]) return false
+    if (isSamePlace(item[side]!, to)) return false
     if (side === 'remote' && this.#closesCycle(item)) {
       this.#correct('yield', item)
+      return true
+    }
+    if (!this.#rules.writable[side]) return false
+    if (side === 'remote' && this.#isOutOfReach(to)) {
+      this.#correct('split', item)
       return true
     }
     if (this.#tree.isInside(to.parent, item, side)) this.#wait(item)
     else if (this.#claim(item, side, to)) this.#act({ type: 'move', item, side, to })
     return this.#busy.has(item)
+  }
+
+  /** Whether the place is in a folder that is never uploaded, or is taken by a remote item that is never synced. */
+  #isOutOfReach({ parent, name }: ItemPlace): boolean {
+    if (!this.#tree.has(parent, 'remote')) return this.#isExcluded(parent, 'local')
+    const holder = this.#tree.child(parent, 'remote', name)
+    return holder !== undefined && !holder.local && this.#isExcluded(holder, 'remote')
   }
 
   /** Where an item belongs. If both sides have moved it, the cluster's move wins. */
@@ -291,9 +323,9 @@ class Planner {
     const { parent } = item[side]!
     const given = { name: this.#placeOf(item, side).name, isFolder: item.folder !== undefined }
     for (let number = 1; ; number++) {
-      const name = conflictName(given, this.#rules.label, number)
+      const name = conflictName(given, this.#rules.label(), number)
       const isTaken = SIDES.some((each) => this.#tree.child(parent, each, name))
-      if (isTaken || parent.folder?.skipped?.has(name) || !this.#take(side, { parent, name }))
+      if (isTaken || this.#isSkipped({ parent, name }) || !this.#take(side, { parent, name }))
         continue
       this.#act({ type, item, side, to: { parent, name } })
       return
@@ -309,13 +341,23 @@ class Planner {
       return
     }
     if (base && this.#move(item, 'remote')) return
+    for (const child of this.#tree.children(item, 'local'))
+      if (!this.#tree.unsettled.has(child)) this.#leftBehind.push(child)
     const isClean = folder
       ? folder.local.size === 0 && !folder.skipped
       : isSameContent(local, remote!) || (base !== undefined && isSameContent(local, base))
     if (isClean) {
       if (this.#rules.writable.local) this.#act({ type: 'evict', item, side: 'local' })
-    } else if (folder) return
-    else if (base && isSameContent(remote!, base)) this.#update(item, 'remote')
+    } else if (folder) {
+      const reason =
+        'it has moved to a place that is not synced, and stays here because of the files in it'
+      const isPinned =
+        folder.skipped ||
+        this.#tree
+          .children(item, 'local')
+          .some((each) => !each.remote && this.#isExcluded(each, 'local'))
+      if (isPinned && !this.#isExcluded(item, 'local')) this.#plan.obstacles.push({ item, reason })
+    } else if (base && isSameContent(remote!, base)) this.#update(item, 'remote')
     else {
       const reason = 'it is not selected, and has changed both here and in the cluster'
       this.#plan.obstacles.push({ item, reason })
@@ -354,9 +396,18 @@ class Planner {
     return false
   }
 
-  #whyNotHere({ parent, name }: ItemPlace): string | undefined {
-    if (parent.folder?.skipped?.has(name)) return 'something that is not synced has its name here'
-    const problem = this.#rules.nameProblem(name)
+  #isSkipped({ parent, name }: ItemPlace): boolean {
+    const { skipped } = parent.folder!
+    if (skipped === undefined) return false
+    const { localKey } = this.#tree
+    if (!this.#skipped.has(parent))
+      this.#skipped.set(parent, new Set([...skipped.keys()].map(localKey)))
+    return this.#skipped.get(parent)!.has(localKey(name))
+  }
+
+  #whyNotHere(place: ItemPlace): string | undefined {
+    if (this.#isSkipped(place)) return 'something that is not synced has its name here'
+    const problem = this.#rules.nameProblem(place.name)
     return problem && `this system forbids the name: ${problem}`
   }
 

@@ -12,6 +12,7 @@ import type {
   RemoteVersion,
   SyncRemote,
 } from '../../../src/sync/engine/index.js'
+import { namesOf, split } from './paths.js'
 
 export interface ClusterNode {
   id: number
@@ -44,6 +45,8 @@ export class MemoryCluster {
     ended: new Map(),
     epoch: '0',
   }
+  /** The contents that were written since the last restore. */
+  readonly stored = new Set<string>()
   #epochs = 0
 
   backup(): ClusterState {
@@ -52,6 +55,7 @@ export class MemoryCluster {
 
   restore(backup: ClusterState): void {
     this.state = structuredClone(backup)
+    this.stored.clear()
     this.state.ended.set(backup.epoch, backup.index)
     this.state.epoch = String(++this.#epochs)
   }
@@ -68,7 +72,7 @@ export class MemoryCluster {
 
   find(path: string): ClusterNode | undefined {
     let node: ClusterNode | undefined = this.state.root
-    if (path !== '') for (const name of path.split('/')) node = node?.children.get(name)
+    for (const name of namesOf(path)) node = node?.children.get(name)
     return node
   }
 
@@ -115,6 +119,7 @@ export class MemoryCluster {
         data: change.target ?? Buffer.from(change.data ?? []).toString('latin1'),
       })
       parent.children.set(name, node)
+      this.stored.add(node.data)
     }
     Object.assign(node!, {
       version: this.state.index,
@@ -137,7 +142,7 @@ export class MemoryCluster {
   #touch(path: string): void {
     let node = this.state.root
     node.version = this.state.index
-    for (const name of path === '' ? [] : path.split('/')) {
+    for (const name of namesOf(path)) {
       node = node.children.get(name)!
       node.version = this.state.index
     }
@@ -157,18 +162,19 @@ function newNode(id: number, kind: ClusterNode['kind']): ClusterNode {
   }
 }
 
-function split(path: string): [above: string, name: string] {
-  const slash = path.lastIndexOf('/')
-  return [slash < 0 ? '' : path.slice(0, slash), path.slice(slash + 1)]
+const HASHES = new Map<string, string>()
+
+function hashOf(data: string): string {
+  if (!HASHES.has(data))
+    HASHES.set(data, createHash('sha256').update(data, 'latin1').digest('base64'))
+  return HASHES.get(data)!
 }
 
 function entryOf(
   name: string,
   { id, version, kind, data, hasHash, mode, mtimeMs, children }: ClusterNode,
 ): RemoteEntry {
-  const hash = () =>
-    hasHash ? createHash('sha256').update(data, 'latin1').digest('base64') : undefined
-  const content = kind === 'file' ? hash() : data
+  const content = kind !== 'file' ? data : hasHash ? hashOf(data) : undefined
   return {
     id,
     version,
@@ -183,10 +189,18 @@ function entryOf(
   }
 }
 
-/** @param travel is awaited before a request arrives and before its answer does. It may throw */
+async function* onePiece(get: () => Promise<Uint8Array>): AsyncGenerator<Uint8Array> {
+  yield await get()
+}
+
+/**
+ * @param travel is awaited before a request arrives and before its answer does. It may throw
+ * @param onChange is called before each change
+ */
 export function remoteOf(
   cluster: MemoryCluster,
   travel: () => Promise<void> | undefined,
+  onChange: (change: RemoteChange) => void,
 ): SyncRemote {
   const call = async <T>(work: () => T): Promise<T> => {
     await travel()
@@ -201,6 +215,7 @@ export function remoteOf(
   ): Promise<RemoteOutcomes> =>
     call(() => {
       if (!cluster.isInPast(seen)) throw aborted()
+      for (const change of changes) onChange(change)
       return {
         outcomes: changes.map((each) => cluster.apply(each, hasHash)),
         position: cluster.position,
@@ -217,11 +232,12 @@ export function remoteOf(
       })),
     createFolder: async () => {},
     list: (folder, since) =>
-      call(() =>
-        [...cluster.at(folder).children].flatMap(([name, node]) =>
-          node.version > since ? [entryOf(name, node)] : [],
-        ),
-      ),
+      call(() => {
+        const entries: RemoteEntry[] = []
+        for (const [name, node] of cluster.at(folder).children)
+          if (node.version > since) entries.push(entryOf(name, node))
+        return entries
+      }),
     apply: (changes, { seen }) => apply(changes, seen, true),
     async upload(
       change,
@@ -242,9 +258,7 @@ export function remoteOf(
           }
         }),
       ),
-    async *download(file) {
-      yield await call(() => bytesOf(file))
-    },
+    download: (file) => onePiece(() => call(() => bytesOf(file))),
     isEqual: async (file, local: DiskFile) =>
       (await call(() => bytesOf(file))).equals(await local.read(0, 1000)),
   }

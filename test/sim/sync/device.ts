@@ -2,13 +2,17 @@
 import { DpsError } from '../../../src/base/index.js'
 import {
   type PassReport,
+  type PlannedStep,
   type RecordStore,
+  type RemoteChange,
   type SyncAnswer,
   type SyncDisk,
   SyncEngine,
 } from '../../../src/sync/engine/index.js'
 import { type MemoryCluster, remoteOf } from './cluster.js'
 import { type DiskKind, type DiskWorld, errno, MemoryDisk } from './disk.js'
+import { isAtOrBelow } from './paths.js'
+import { IGNORE_FILE, isForbidden, isIgnored, isLitter, type PairSettings } from './settings.js'
 
 export interface DeviceWorld extends DiskWorld {
   cluster: MemoryCluster
@@ -18,28 +22,23 @@ export interface DeviceWorld extends DiskWorld {
   fail(check: string, message: string): void
 }
 
-const DISK_CALLS = [
-  'stat',
-  'names',
-  'readLink',
-  'open',
-  'write',
-  'setAttributes',
-  'mkdir',
-  'symlink',
-  'link',
-  'rename',
-  'unlink',
-  'rmdir',
-  'syncFolder',
-  'freeBytes',
-  'watch',
-] as const
+const STATE_FOLDER = '.dps-sync'
 
 export class Device {
   readonly name: string
   readonly disk: MemoryDisk
   readonly records = new Map<string, string>()
+  /** They take effect at the next restart. */
+  settings: PairSettings
+  hasUser = true
+  /** Whether it has lost its bases, and has kept the files of both sides since. */
+  hasMerged = false
+  /** Whether it ever had a `.dpsignore`. */
+  hasIgnored = false
+  /** Contents that were ignored here ever since they were saved. */
+  readonly ignored = new Set<string>()
+  /** Contents whose local copy was deleted because it was not selected. */
+  readonly evicted = new Set<string>()
   isOnline = true
   /** False: the watcher loses its events. */
   getsHints = true
@@ -49,10 +48,14 @@ export class Device {
   running: Promise<void> | undefined
   /** Of the last pass. Undefined if it has failed. */
   report: PassReport | undefined
+  /** Of the last dry run. */
+  steps: PlannedStep[] = []
+  #isDryRun = false
   readonly #world: DeviceWorld
   #process!: { engine: SyncEngine; store: RecordStore; isAlive: boolean }
 
-  constructor(world: DeviceWorld, name: string, kind: DiskKind) {
+  constructor(world: DeviceWorld, name: string, kind: DiskKind, settings: PairSettings) {
+    this.settings = settings
     this.#world = world
     this.name = name
     this.disk = new MemoryDisk(world, kind)
@@ -66,12 +69,27 @@ export class Device {
     this.#start()
   }
 
+  get patterns(): string | undefined {
+    return this.disk.find(IGNORE_FILE)?.data
+  }
+
+  /** Call it after each change of the disk. @param saved the contents that this change has made */
+  noteIgnored(saved: readonly string[] = []): void {
+    const { patterns, ignored } = this
+    this.hasIgnored ||= patterns !== undefined
+    if (ignored.size === 0 && (!patterns || saved.length === 0)) return
+    for (const content of saved) ignored.add(content)
+    for (const [path, { data }] of this.disk.entries())
+      if (!isIgnored(patterns, path, false)) ignored.delete(data)
+  }
+
   restart(isPowerCut: boolean): void {
     this.#world.log?.(`${this.name} ${isPowerCut ? 'loses its power' : 'crashes'}`)
     this.#world.count(isPowerCut ? 'power cuts' : 'crashes')
     this.#process.isAlive = false
     this.crash = this.running = this.report = undefined
     if (isPowerCut) this.disk.losePower()
+    this.noteIgnored()
     this.disk.watched.clear()
     this.#start()
   }
@@ -87,23 +105,14 @@ export class Device {
       await world.pause()
       step()
     }
-    const disk = { nameProblem: () => undefined } as unknown as Record<string, unknown>
-    for (const name of DISK_CALLS) {
-      const method = this.disk[name] as (...args: unknown[]) => unknown
-      disk[name] = (a: unknown, b: unknown, c: unknown) => {
-        step()
-        return method.call(this.disk, a, b, c)
-      }
-    }
     const { records } = this
     const store: RecordStore = {
       get: async (key) => records.get(key),
-      async *records() {
-        yield [...records]
-      },
+      records: () => onePage(records),
       write: async (changes) => {
         const all = [...changes]
         await wait()
+        if (this.#isDryRun) world.fail('dry-run', `${this.name} writes to its database`)
         if (this.disk.isFull) throw errno('ENOSPC')
         for (const [key, value] of all) {
           if (value === undefined) records.delete(key)
@@ -115,14 +124,19 @@ export class Device {
         records.clear()
       },
     }
-    const remote = remoteOf(world.cluster, async () => {
-      await wait()
-      if (!this.isOnline)
-        throw new DpsError('UNAVAILABLE', 'offline', { reason: 'NODE_UNREACHABLE' })
-    })
+    const remote = remoteOf(
+      world.cluster,
+      async () => {
+        await wait()
+        if (!this.isOnline)
+          throw new DpsError('UNAVAILABLE', 'offline', { reason: 'NODE_UNREACHABLE' })
+      },
+      (change) => this.#checkRemoteChange(change),
+    )
+    const { direction, keepsRemoved, only, except } = this.settings
     const engine = new SyncEngine(
       {
-        disk: disk as unknown as SyncDisk,
+        disk: this.#diskWith(step),
         remote,
         clock: { now: world.now, monotonicMs: world.now },
         newId: world.newId,
@@ -130,34 +144,87 @@ export class Device {
       {
         pairId: this.name,
         device: this.name,
-        direction: 'two-way',
-        keepsRemoved: false,
+        direction,
+        keepsRemoved,
         asks: true,
-        only: [],
-        except: [],
+        only,
+        except,
       },
     )
     const process = { engine, store, isAlive: true }
     this.#process = process
   }
 
+  /** The disk as the engine sees it. @param step is called before each call. It may throw */
+  #diskWith(step: () => void): SyncDisk {
+    const { disk } = this
+    const reading = () => {
+      step()
+      return disk
+    }
+    const changing = (path: string, to = path) => {
+      step()
+      this.#checkLocalChange(path, to)
+      return disk
+    }
+    return {
+      stat: (path) => reading().stat(path),
+      names: (path) => reading().names(path),
+      readLink: (path) => reading().readLink(path),
+      open: (path) => reading().open(path),
+      syncFolder: (path) => reading().syncFolder(path),
+      freeBytes: () => reading().freeBytes(),
+      watch: (path) => reading().watch(path),
+      nameProblem: (name) => (name === this.settings.forbidden ? 'it is reserved' : undefined),
+      write: (path, pieces, attributes) => changing(path).write(path, pieces, attributes),
+      setAttributes: (path, attributes) => changing(path).setAttributes(path, attributes),
+      mkdir: (path, mode) => changing(path).mkdir(path, mode),
+      symlink: (target, path) => changing(path).symlink(target, path),
+      link: (from, to) => changing(to).link(from, to),
+      rmdir: (path) => changing(path).rmdir(path),
+      rename: (from, to) => {
+        changing(from, to).rename(from, to)
+        this.noteIgnored()
+      },
+      unlink: (path) => {
+        if (!isAtOrBelow(path, STATE_FOLDER)) this.evicted.add(disk.find(path)?.data ?? '')
+        changing(path).unlink(path)
+      },
+    }
+  }
+
+  #checkLocalChange(path: string, to: string): void {
+    if (isAtOrBelow(path, STATE_FOLDER) && isAtOrBelow(to, STATE_FOLDER)) return
+    const fail = (check: string) => this.#world.fail(check, `${this.name} changes ${path} ${to}`)
+    if (this.#isDryRun) fail('dry-run')
+    if (this.settings.direction === 'upload-only') fail('one-way')
+    if (isForbidden(this.settings, to)) fail('left-alone')
+    if (isAtOrBelow(to, STATE_FOLDER) && this.ignored.has(this.disk.find(path)?.data ?? ''))
+      fail('left-alone')
+  }
+
+  #checkRemoteChange({ kind, path, data, target }: RemoteChange): void {
+    const fail = (check: string) => this.#world.fail(check, `${this.name} sends ${kind} ${path}`)
+    if (this.#isDryRun) fail('dry-run')
+    if (this.settings.direction === 'download-only') fail('one-way')
+    if (isLitter(path)) fail('left-alone')
+    if (this.ignored.size > 0 && this.ignored.has(target ?? Buffer.from(data ?? []).toString()))
+      fail('left-alone')
+  }
+
   /** Begins a pass. */
-  sync(isFull: boolean): void {
+  sync(isFull: boolean, isDryRun = false): void {
+    this.#isDryRun = isDryRun
+    if (isDryRun) this.steps = []
     const world = this.#world
     const process = this.#process
-    world.log?.(`${this.name} begins a pass`)
-    const onStep = ({
-      action,
-      side,
-      path,
-      to,
-    }: {
-      action: string
-      side: string
-      path: string
-      to?: string
-    }) => {
-      world.count(`${action} ${side}`)
+    world.log?.(`${this.name} begins a ${isDryRun ? 'dry run' : 'pass'}`)
+    const onStep = (step: PlannedStep) => {
+      const { action, side, path, to } = step
+      if (isDryRun) this.steps.push(step)
+      else world.count(`${action} ${side}`)
+      if (action === 'remove' && this.settings.keepsRemoved)
+        world.fail('one-way', `${this.name} removes ${path}`)
       world.log?.(`    ${this.name}: ${action} ${side} ${path} ${to ?? ''}`)
     }
     const end = (report: PassReport | undefined, error?: unknown) => {
@@ -169,10 +236,14 @@ export class Device {
       this.report = report
     }
     const running = process.engine
-      .pass(process.store, { isFull, answer: this.answer, onStep })
+      .pass(process.store, { isFull, isDryRun, answer: this.answer, onStep })
       .then(end, (error) => end(undefined, error))
     if (process.isAlive) this.running = running
   }
+}
+
+async function* onePage(records: Map<string, string>): AsyncGenerator<[string, string][]> {
+  yield [...records]
 }
 
 /** Without a `code`, so that the engine doesn't take it for the failure of one file. */

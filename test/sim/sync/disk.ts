@@ -1,5 +1,6 @@
 /** A file system in memory. A power cut takes back the names that no `syncFolder` has made durable. */
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from '../../../src/sync/engine/index.js'
+import { namesOf, split } from './paths.js'
 
 export interface DiskKind {
   foldsCase: boolean
@@ -75,8 +76,7 @@ export class MemoryDisk implements SyncDisk {
 
   find(path: string): DiskNode | undefined {
     let node: DiskNode | undefined = this.root
-    if (path !== '')
-      for (const name of path.split('/')) node = node?.children.get(this.#key(name))?.node
+    for (const name of namesOf(this.#key(path))) node = node?.children.get(name)?.node
     return node
   }
 
@@ -87,10 +87,10 @@ export class MemoryDisk implements SyncDisk {
   }
 
   #place(path: string): [folder: DiskNode, name: string] {
-    const slash = path.lastIndexOf('/')
-    const folder = this.#get(slash < 0 ? '' : path.slice(0, slash))
+    const [above, name] = split(path)
+    const folder = this.#get(above)
     if (folder.kind !== 'folder') throw errno('ENOTDIR')
-    return [folder, path.slice(slash + 1)]
+    return [folder, name]
   }
 
   #set(path: string, node: DiskNode | undefined): void {
@@ -174,7 +174,9 @@ export class MemoryDisk implements SyncDisk {
   names(path: string): string[] {
     const node = this.#get(path)
     if (this.unreadable.has(node)) throw errno('EACCES')
-    return [...node.children.values()].map(({ name }) => name)
+    const names: string[] = []
+    for (const { name } of node.children.values()) names.push(name)
+    return names
   }
 
   readLink(path: string): string {

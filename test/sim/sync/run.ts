@@ -5,8 +5,19 @@
 import { createHash } from 'node:crypto'
 import { Rng } from '../random.js'
 import type { RunResult } from '../simulation.js'
+import { type CheckedWorld, checkArrived, checkEqual, checkNothingLost, treeOf } from './checks.js'
 import { MemoryCluster } from './cluster.js'
 import { Device, type DeviceWorld } from './device.js'
+import { follow, type Paths } from './dry-run.js'
+import {
+  type Features,
+  IGNORE_FILE,
+  isLitter,
+  PLAIN,
+  randomFeatures,
+  randomSelection,
+  randomSettings,
+} from './settings.js'
 import { Users } from './user.js'
 
 /** All devices sync this often at the end before a run counts as stuck. */
@@ -21,13 +32,14 @@ export function runSyncSeed(
   return new SyncRun(seed, options.log).run()
 }
 
-class SyncRun implements DeviceWorld {
+class SyncRun implements DeviceWorld, CheckedWorld {
   readonly cluster = new MemoryCluster()
   readonly log: DeviceWorld['log']
   readonly #seed: number
   readonly #rng: Rng
-  readonly #users: Users
-  readonly #devices: Device[]
+  readonly users: Users
+  readonly devices: Device[]
+  readonly #features: Features
   /** One user on one device, without faults. Sync must then change nothing there. */
   readonly #isSolo: boolean
   readonly #paused: (() => void)[] = []
@@ -46,15 +58,25 @@ class SyncRun implements DeviceWorld {
     this.log = log
     const rng = new Rng(seed, 'sync')
     this.#rng = rng
-    this.#users = new Users(new Rng(seed, 'users'))
+    this.#features = randomFeatures(rng)
+    this.users = new Users(new Rng(seed, 'users'), this.#features)
     this.#isSolo = rng.chance(0.15)
     this.#pauseShare = rng.pick([0.02, 0.1, 0.4])
-    this.#devices = ['one', 'two', 'three'].map((name) => {
+    this.devices = ['one', 'two', 'three'].map((name) => {
       const isFat = rng.chance(0.15)
       const kind = { isFat, foldsCase: isFat || rng.chance(0.15) }
-      log?.(`${name}: ${JSON.stringify(kind)}`)
-      return new Device(this, name, kind)
+      const settings = randomSettings(rng, this.#features)
+      log?.(`${name}: ${JSON.stringify({ ...kind, ...settings })}`)
+      const device = new Device(this, name, kind, settings)
+      if (name !== 'one') device.hasUser = !this.#isSolo && (this.#isPlain || rng.chance(0.7))
+      return device
     })
+  }
+
+  /** Whether all pairs are two-way, and leave out nothing but litter. */
+  get #isPlain(): boolean {
+    const { oneWay, selection, ignoring, forbidding } = this.#features
+    return !oneWay && !selection && !ignoring && !forbidding
   }
 
   readonly now = () => this.#nowMs
@@ -80,22 +102,22 @@ class SyncRun implements DeviceWorld {
     const rng = this.#rng
     const faultShare = this.#isSolo ? 0 : rng.pick([0, 1, 3])
     for (let steps = rng.between(20, 160); steps > 0 && !this.#failure; steps--) {
-      const device = rng.pick(this.#devices)
+      const device = rng.pick(this.devices)
       rng.weighted<() => void>([
-        [10, () => this.#act(this.#isSolo ? this.#devices[0]! : device)],
+        [10, () => this.#act(device.hasUser ? device : this.devices[0]!)],
         [this.#isSolo ? 0 : 1.5, () => this.#actInCluster()],
         [10, () => this.#sync(device)],
         [this.#paused.length > 0 ? 40 * this.#pauseShare + 10 : 0, () => this.#resume()],
         [6, () => (this.#nowMs += rng.pick([300, 3_000, 3_000, 20_000]))],
+        [0.3, () => this.#dryRun(device)],
+        [this.#features.selection ? 1 : 0, () => this.#select(device)],
         [faultShare, () => this.#fault(device)],
       ])()
       await new Promise(setImmediate)
     }
-    const alone = this.#treeOf(this.#devices[0]!)
-    await this.#settle()
-    this.#check(alone)
+    await this.#end()
     const hash = createHash('sha256')
-      .update(`${this.#events} ${this.#treeOf(this.#devices[0]!)}`)
+      .update(`${this.#events} ${treeOf(this.cluster.entries())}`)
       .digest('hex')
     const [events, counts] = [this.#events, this.#counts]
     return {
@@ -110,12 +132,15 @@ class SyncRun implements DeviceWorld {
 
   #act(device: Device): void {
     if (this.#unplugged.has(device)) return
-    const deed = this.#users.actOnDisk(device.disk)
+    const { users } = this
+    const before = this.#features.ignoring ? new Set(users.wanted) : undefined
+    const deed = users.actOnDisk(device.disk, device.settings.forbidden)
+    if (before) device.noteIgnored([...users.wanted].filter((each) => !before.has(each)))
     this.log?.(`user of ${device.name} ${deed}`)
   }
 
   #actInCluster(): void {
-    const deed = this.#users.actInCluster(this.cluster, this.#nowMs)
+    const deed = this.users.actInCluster(this.cluster, this.#nowMs)
     this.log?.(`web user ${deed}`)
   }
 
@@ -134,9 +159,20 @@ class SyncRun implements DeviceWorld {
           }
         : { id: this.newId(), choice: 'merge', cause: halt.cause }
       this.log?.(`user of ${device.name} answers ${device.answer.choice}`)
+      device.hasMerged ||= !isApplied
       this.count(`halts: ${halt.cause}`)
     }
     device.sync(isFull)
+  }
+
+  #dryRun(device: Device): void {
+    if (!device.running) device.sync(false, true)
+  }
+
+  #select(device: Device): void {
+    device.settings = { ...device.settings, ...randomSelection(this.#rng) }
+    this.log?.(`user of ${device.name} selects ${JSON.stringify(device.settings)}`)
+    device.restart(false)
   }
 
   #resume(): void {
@@ -182,6 +218,7 @@ class SyncRun implements DeviceWorld {
         () => {
           device.restart(false)
           device.records.clear()
+          device.hasMerged = true
         },
       ],
       [1, 'sees the cluster backed up', () => (this.#backup = this.cluster.backup())],
@@ -190,7 +227,8 @@ class SyncRun implements DeviceWorld {
         'sees the cluster restored',
         () => {
           this.cluster.restore(this.#backup)
-          for (const content of this.#users.fromWeb) this.#users.wanted.delete(content)
+          this.count('restores')
+          for (const content of this.users.fromWeb) this.users.wanted.delete(content)
         },
       ],
     ]
@@ -209,9 +247,85 @@ class SyncRun implements DeviceWorld {
     disk.root = real ?? disk.newNode('folder', '', 0o755)
   }
 
-  async #settle(): Promise<void> {
+  async #end(): Promise<void> {
+    const { devices, users } = this
+    const first = devices[0]!
+    const alone = treeOf(first.disk.entries())
+    await this.#endFaults()
+    if (this.#rng.chance(0.2)) await this.#compareDryRun(this.#rng.pick(devices))
+    await this.#settle()
+    if (this.#failure) return
+    // The cluster had the only copy of an evicted file.
+    if (this.#counts.restores)
+      for (const { evicted } of devices) for (const content of evicted) users.wanted.delete(content)
+    const isOnlyWriter = this.#isSolo && !this.#counts.twins
+    const now = treeOf(first.disk.entries())
+    const { selection, ignoring } = this.#features
+    const mayReturn = selection || ignoring || devices.some(({ settings }) => settings.keepsRemoved)
+    if (isOnlyWriter && !mayReturn && alone !== now)
+      this.fail('only-writer', `the only writer had\n${alone}\nand now has\n${now}`)
+    if (!this.#isPlain) {
+      checkNothingLost(this, devices)
+      for (const device of devices)
+        checkArrived(this, device, isOnlyWriter && !mayReturn && device === first)
+      this.#syncEverything()
+      await this.#settle()
+    }
+    for (const device of devices) checkEqual(this, device)
+    checkNothingLost(this, [])
+  }
+
+  /** Makes all pairs plain ones. What they have left out must then come together too. */
+  #syncEverything(): void {
+    this.log?.('--- all pairs sync everything')
+    this.count('runs with settings')
+    if (this.cluster.find(IGNORE_FILE)) this.cluster.change({ kind: 'remove', path: IGNORE_FILE })
+    for (const device of this.devices) {
+      if (device.patterns !== undefined) device.disk.removeAll(IGNORE_FILE)
+      device.settings = PLAIN
+      device.restart(false)
+    }
+  }
+
+  /** While nobody else changes anything, the steps of a dry run must lead to the paths that real passes leave. */
+  async #compareDryRun(device: Device): Promise<void> {
+    const pathsNow = (): Paths => ({
+      local: device.disk.entries().map(([path]) => path),
+      remote: this.cluster.entries().map(([path]) => path),
+    })
+    const textOf = ({ local, remote }: Paths) =>
+      [local, remote]
+        .map((paths) =>
+          paths
+            .filter((path) => !isLitter(path))
+            .sort()
+            .join(', '),
+        )
+        .join('\n')
+    this.#nowMs += 15 * 60_000
+    const [paths, patterns] = [pathsNow(), device.patterns]
+    // A dry run drops what the engine could not save.
+    device.restart(false)
+    device.sync(true, true)
+    await this.#finishPasses()
+    const impossible = device.steps.find((step) => !follow(paths, step))
+    if (impossible) this.fail('dry-run', `${JSON.stringify(impossible)} is not possible`)
+    do {
+      if (!device.report || device.report.halt) return
+      device.sync(true)
+      await this.#finishPasses()
+      this.#nowMs += 3_000
+    } while (!this.#failure && (device.report?.isSettling || device.report?.halt))
+    // A dry run doesn't download new patterns. Which of two colliding names is reported depends on the order of steps.
+    if (device.patterns !== patterns || device.report?.problems.length) return
+    this.count('compared dry runs')
+    const [told, real] = [textOf(paths), textOf(pathsNow())]
+    if (told !== real) this.fail('dry-run', `${device.name} announced\n${told}\nand left\n${real}`)
+  }
+
+  async #endFaults(): Promise<void> {
     this.log?.('--- the faults end')
-    for (const device of this.#devices) {
+    for (const device of this.devices) {
       if (this.#unplugged.has(device)) this.#togglePlug(device)
       Object.assign(device, { isOnline: true, getsHints: true, crash: undefined })
       device.disk.isFull = false
@@ -219,10 +333,13 @@ class SyncRun implements DeviceWorld {
     }
     this.#pauseShare = 0
     await this.#finishPasses()
+  }
+
+  async #settle(): Promise<void> {
     for (let round = 0; !this.#failure; round++) {
       if (round === FINAL_ROUNDS_MAX) this.fail('liveness', 'the devices never come to rest')
       let isAtRest = true
-      for (const device of this.#devices) {
+      for (const device of this.devices) {
         this.#nowMs += 15 * 60_000
         this.#sync(device, true)
         await this.#finishPasses()
@@ -235,7 +352,7 @@ class SyncRun implements DeviceWorld {
   }
 
   async #finishPasses(): Promise<void> {
-    for (let turns = 0; this.#devices.some(({ running }) => running) && !this.#failure; turns++) {
+    for (let turns = 0; this.devices.some(({ running }) => running) && !this.#failure; turns++) {
       if (turns === FINAL_TURNS_MAX) this.fail('liveness', 'a pass never ends')
       this.#resume()
       await new Promise(setImmediate)
@@ -244,7 +361,7 @@ class SyncRun implements DeviceWorld {
 
   /** Names that differ only in case are reported on a disk that can't have both. A user then renames one. */
   #renameTwin(): boolean {
-    if (!this.#devices.some(({ disk }) => disk.kind.foldsCase)) return false
+    if (!this.devices.some(({ disk }) => disk.kind.foldsCase)) return false
     const paths = this.cluster.entries().map(([path]) => path)
     const twin = paths.find((path) =>
       paths.some((other) => other < path && other.toLowerCase() === path.toLowerCase()),
@@ -254,37 +371,5 @@ class SyncRun implements DeviceWorld {
     this.cluster.change({ kind: 'move', path: twin, to: `${twin} ${this.newId()}` })
     this.count('twins')
     return true
-  }
-
-  #treeOf(device: Device | undefined, hasAttributes = false): string {
-    const entries = device?.disk.entries() ?? this.cluster.entries()
-    const lines = entries.map(([path, { kind, data, mode, mtimeMs }]) => {
-      const attributes =
-        hasAttributes && kind === 'file' ? ` ${mode & 0o100} ${Math.floor(mtimeMs)}` : ''
-      return `${path} ${kind} ${data}${attributes}`
-    })
-    return lines.sort().join('\n')
-  }
-
-  #check(alone: string): void {
-    const live = new Set(this.cluster.entries().map(([, { data }]) => data))
-    for (const device of this.#devices) {
-      const [own, shared] = [device, undefined].map((each) =>
-        this.#treeOf(each, !device.disk.kind.isFat),
-      )
-      if (own !== shared)
-        this.fail('equal', `${device.name} has\n${own}\nand the cluster has\n${shared}`)
-      const { pending, problems } = device.report ?? {}
-      if (pending || problems?.length)
-        this.fail('equal', `${device.name} is not done: ${JSON.stringify(device.report)}`)
-    }
-    const lost = [...this.#users.wanted].filter((content) => !live.has(content))
-    if (lost.length > 0) this.fail('nothing-lost', `no file has ${lost.join(' ')}`)
-    if (this.#isSolo && !this.#counts.twins && alone !== this.#treeOf(this.#devices[0])) {
-      this.fail(
-        'only-writer',
-        `the only writer had\n${alone}\nand now has\n${this.#treeOf(this.#devices[0])}`,
-      )
-    }
   }
 }

@@ -2,6 +2,8 @@
 import type { Rng } from '../random.js'
 import type { MemoryCluster } from './cluster.js'
 import type { MemoryDisk } from './disk.js'
+import { isAtOrBelow, split } from './paths.js'
+import { type Features, IGNORE_FILE, isLitter, LITTER, PATTERNS } from './settings.js'
 
 /** Few names, so that changes collide. */
 const NAMES = ['a', 'b', 'c', 'd.txt', 'A']
@@ -11,11 +13,15 @@ export class Users {
   readonly wanted = new Set<string>()
   /** Those of them that were never on a device. */
   readonly fromWeb = new Set<string>()
+  /** Contents that a user has moved or copied. */
+  readonly moved = new Set<string>()
   readonly #rng: Rng
+  readonly #features: Features
   #saved = 0
 
-  constructor(rng: Rng) {
+  constructor(rng: Rng, features: Features) {
     this.#rng = rng
+    this.#features = features
   }
 
   #content(length = this.#rng.pick([6, 6, 20])): string {
@@ -25,12 +31,16 @@ export class Users {
   }
 
   #release(entries: readonly (readonly [string, { data: string }])[], path: string): void {
-    for (const [each, { data }] of entries)
-      if (each === path || each.startsWith(`${path}/`)) this.wanted.delete(data)
+    for (const [each, { data }] of entries) if (isAtOrBelow(each, path)) this.wanted.delete(data)
   }
 
-  #choose(entries: readonly (readonly [string, { kind: string }])[]) {
+  #noteMove(entries: readonly (readonly [string, { data: string }])[], path: string): void {
+    for (const [each, { data }] of entries) if (isAtOrBelow(each, path)) this.moved.add(data)
+  }
+
+  #choose(all: readonly (readonly [string, { kind: string }])[], forbidden?: string) {
     const rng = this.#rng
+    const entries = all.filter(([path]) => path !== IGNORE_FILE && !isLitter(path))
     const of = (kind?: string) => {
       const paths = entries
         .filter(([, node]) => (kind ?? node.kind) === node.kind)
@@ -38,19 +48,21 @@ export class Users {
       return paths.length === 0 ? undefined : rng.pick(paths)
     }
     const folder = rng.chance(0.4) ? undefined : of('folder')
-    const name = rng.pick(NAMES)
+    const name = rng.pick(NAMES.filter((each) => each !== forbidden))
     return {
       any: of(),
       other: of(),
       file: of('file'),
       free: folder === undefined ? name : `${folder}/${name}`,
+      litter: folder === undefined ? LITTER : `${folder}/${LITTER}`,
+      patterns: rng.pick([...PATTERNS.keys()]),
     }
   }
 
   /** @returns what was done, or undefined if it wasn't possible */
-  actOnDisk(disk: MemoryDisk): string | undefined {
+  actOnDisk(disk: MemoryDisk, forbidden: string | undefined): string | undefined {
     const entries = disk.entries()
-    const { any, other, file, free } = this.#choose(entries)
+    const { any, other, file, free, litter, patterns } = this.#choose(entries, forbidden)
     const isFree = disk.find(free) === undefined
     const isInside = (path: string, folder: string) =>
       `${path}/`.toLowerCase().startsWith(`${folder}/`.toLowerCase())
@@ -60,11 +72,40 @@ export class Users {
       this.#release(entries, path)
       write()
     }
+    const move = (from: string, to: string) => {
+      this.#noteMove(disk.entries(), from)
+      disk.rename(from, to)
+    }
     const deeds: [weight: number, name: string, isPossible: unknown, run: () => void][] = [
       [8, `writes ${free}`, isFree, () => newFile(free)],
       [5, `makes the folder ${free}`, isFree, () => disk.mkdir(free, 0o755)],
       [1, `links ${free}`, isFree, () => disk.symlink(this.#content(), free)],
-      [1, `copies ${file} to ${free}`, file && isFree, () => newFile(free, disk.find(file!)!.data)],
+      [
+        1,
+        `copies ${file} to ${free}`,
+        file && isFree,
+        () => {
+          this.#noteMove(entries, file!)
+          newFile(free, disk.find(file!)!.data)
+        },
+      ],
+      [
+        4,
+        `leaves ${litter}`,
+        this.#features.litter && !disk.find(litter),
+        () => newFile(litter, 'litter'),
+      ],
+      [
+        3,
+        `ignores ${JSON.stringify(patterns)}, and writes ${free} if it is free`,
+        this.#features.ignoring,
+        () => {
+          if (isFree) newFile(free)
+          if (!disk.find(IGNORE_FILE)) newFile(IGNORE_FILE, patterns)
+          else if (patterns === '') disk.removeAll(IGNORE_FILE)
+          else disk.overwrite(IGNORE_FILE, patterns)
+        },
+      ],
       [
         4,
         `edits ${file}`,
@@ -102,21 +143,21 @@ export class Users {
         6,
         `moves ${any} to ${free}`,
         any && (isFree ? !isInside(free, any) : disk.find(free) === disk.find(any)),
-        () => disk.rename(any!, free),
+        () => move(any!, free),
       ],
       [
         1,
         `moves ${file} over ${any}`,
         file && any && file !== any && disk.find(any)!.kind !== 'folder',
-        () => replace(any!, () => disk.rename(file!, any!)),
+        () => replace(any!, () => move(file!, any!)),
       ],
       [
         2,
         `swaps ${any} and ${other}`,
         any && other && !isInside(any, other) && !isInside(other, any),
         () => {
-          disk.rename(any!, 'swapping')
-          disk.rename(other!, any!)
+          move(any!, 'swapping')
+          move(other!, any!)
           disk.rename('swapping', other!)
         },
       ],
@@ -125,7 +166,7 @@ export class Users {
         `wraps ${any} in a folder of its name`,
         any,
         () => {
-          disk.rename(any!, 'wrapping')
+          move(any!, 'wrapping')
           disk.mkdir(any!, 0o755)
           disk.rename('wrapping', `${any}/a`)
         },
@@ -135,10 +176,10 @@ export class Users {
         `puts ${any} in the place of its folder`,
         any?.includes('/'),
         () => {
-          const folder = any!.slice(0, any!.lastIndexOf('/'))
-          disk.rename(any!, 'lifting')
+          const [folder] = split(any!)
+          move(any!, 'lifting')
           if (disk.find('lifting')!.kind === 'folder' && !disk.find('lifting/b'))
-            disk.rename(folder, 'lifting/b')
+            move(folder, 'lifting/b')
           else {
             this.#release(disk.entries(), folder)
             disk.removeAll(folder)
@@ -163,10 +204,9 @@ export class Users {
   /** In the web drive, over S3 or in a mount. */
   actInCluster(cluster: MemoryCluster, nowMs: number): string | undefined {
     const entries = cluster.entries()
-    const { any, file, free } = this.#choose(entries)
+    const { any, file, free, litter, patterns } = this.#choose(entries)
     const isFree = cluster.find(free) === undefined
-    const put = (path: string) => {
-      const data = this.#content()
+    const put = (path: string, data = this.#content()) => {
       this.fromWeb.add(data)
       cluster.change(
         { kind: 'file', path, data: Buffer.from(data), mode: 0o644, mtimeMs: nowMs },
@@ -179,6 +219,13 @@ export class Users {
     }
     const deeds: [number, string, unknown, () => void][] = [
       [3, `writes ${free}`, isFree, () => put(free)],
+      [1, `leaves ${litter}`, this.#features.litter, () => put(litter, 'litter')],
+      [
+        1,
+        `ignores ${JSON.stringify(patterns)}`,
+        this.#features.ignoring,
+        () => put(IGNORE_FILE, patterns),
+      ],
       [1, `makes the folder ${free}`, isFree, () => cluster.change({ kind: 'mkdir', path: free })],
       [
         2,
@@ -195,7 +242,10 @@ export class Users {
         3,
         `moves ${any} to ${free}`,
         any && isFree,
-        () => cluster.change({ kind: 'move', path: any!, to: free }),
+        () => {
+          this.#noteMove(entries, any!)
+          cluster.change({ kind: 'move', path: any!, to: free })
+        },
       ],
     ]
     const possible = deeds.filter((deed) => deed[2])
