@@ -24,12 +24,13 @@ export async function usageDuring(
   nodes: readonly BenchNode[],
   work: () => Promise<unknown>,
 ): Promise<Usage> {
-  const before = await receivedBytes(nodes)
+  const ports = nodes.map(portOf)
+  const before = await receivedBytes(ports)
   // A connection that has ended keeps its last sample.
   const received = new Map(before)
   let peakStoredBytes = 0
   const sample = async () => {
-    for (const [socket, bytes] of await receivedBytes(nodes)) received.set(socket, bytes)
+    for (const [socket, bytes] of await receivedBytes(ports)) received.set(socket, bytes)
     peakStoredBytes = Math.max(peakStoredBytes, await storedBytes(nodes))
   }
   const ended = work().then(() => true)
@@ -38,9 +39,12 @@ export async function usageDuring(
   return { sentBytes: sum(received.values()) - sum(before.values()), peakStoredBytes }
 }
 
-/** For each end of each connection between the nodes. */
-async function receivedBytes(nodes: readonly BenchNode[]): Promise<Map<string, number>> {
-  const ports = nodes.map(({ addrs }) => /\/tcp\/(\d+)/.exec(addrs[0]!)![1])
+export function portOf({ addrs }: BenchNode): number {
+  return Number(/\/tcp\/(\d+)/.exec(addrs[0]!)![1])
+}
+
+/** For each end of each connection with one of these ports. */
+export async function receivedBytes(ports: readonly number[]): Promise<Map<string, number>> {
   const filter = ports.map((port) => `sport = :${port} or dport = :${port}`).join(' or ')
   const { stdout } = await promisify(execFile)('ss', ['-tinHO', filter])
   const sockets = stdout.matchAll(/(\S+:\d+ +\S+:\d+) .* bytes_received:(\d+)/g)

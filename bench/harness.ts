@@ -21,6 +21,12 @@ process.on('exit', () => {
 })
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(130))
 
+/** Kills the process when the bench ends. */
+export function track<T extends ChildProcess>(child: T): T {
+  children.add(child)
+  return child
+}
+
 let named = 0
 export function tempPath(name: string): string {
   return path.join(temp, `${named++}-${name}`)

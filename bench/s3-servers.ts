@@ -147,7 +147,7 @@ export const garage: Rival = {
   },
 }
 
-function versionOf(command: string, flag: string, pattern: RegExp): string | undefined {
+export function versionOf(command: string, flag: string, pattern: RegExp): string | undefined {
   return pattern.exec(spawnSync(command, [flag], { encoding: 'utf8' }).stdout ?? '')?.[0]
 }
 
@@ -223,7 +223,7 @@ class ProcessGroup {
 }
 
 /** Below the range from which outgoing connections get their ports. */
-async function freePorts(count: number): Promise<number[]> {
+export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = []
   for (let port = randomInt(12_000, 20_000); ports.length < count; port++) {
     const server = net.createServer().listen(port, '127.0.0.1')
