@@ -129,6 +129,8 @@ export interface PutUploadOptions extends AbortOptions {
 export interface UploadChangeRequest {
   pass?: string | undefined
   seen?: { clusterId: string; index: number; epoch: string } | undefined
+  /** Of the whole file. With it, a quota refuses the file before its bytes are sent. */
+  sizeBytes?: number | undefined
   change: {
     kind?: string
     path: string
@@ -360,13 +362,24 @@ export class ApiClient {
    * now: then send only bytes
    */
   async uploadChange(
-    { pass, seen, change }: UploadChangeRequest,
+    { pass, seen, sizeBytes, change }: UploadChangeRequest,
     parts: AsyncIterable<UploadPart>,
     { signal }: { signal?: AbortSignal | undefined } = {},
   ): Promise<ApplyChangesResponse> {
     const { parentId, id, version, mode, mtimeNs } = change
     const { clusterId, index, epoch } = seen ?? {}
-    const query = queryOf({ pass, clusterId, index, epoch, parentId, id, version, mode, mtimeNs })
+    const query = queryOf({
+      pass,
+      clusterId,
+      index,
+      epoch,
+      parentId,
+      id,
+      version,
+      mode,
+      mtimeNs,
+      sizeBytes,
+    })
     const request = { path: `${pathUrl(change.path, '/v1/sync')}?${query}`, method: 'PUT', signal }
     let failure: { error: unknown } | undefined
     async function* body() {

@@ -16,7 +16,15 @@ export const DEVICE_NODES_MAX = 64
 export const DEVICE_ADDRS_MAX = 16
 
 /** The most urgent first. */
-export const PAIR_STATES = ['asking', 'stopped', 'offline', 'syncing', 'paused', 'synced'] as const
+export const PAIR_STATES = [
+  'asking',
+  'stopped',
+  'offline',
+  'incomplete',
+  'syncing',
+  'paused',
+  'synced',
+] as const
 
 export interface DeviceHello {
   token: string

@@ -67,6 +67,8 @@ export function countsText({
 }: SyncStatus): string {
   if (progress) {
     const { doneItems, totalItems, doneBytes, totalBytes } = progress
+    if (totalItems === 0 && totalBytes === 0) return 'looking for changes'
+    if (totalItems === 0) return `comparing ${humanBytes(doneBytes)} of ${humanBytes(totalBytes)}`
     const bytes = totalBytes > 0 ? `, ${humanBytes(doneBytes)} of ${humanBytes(totalBytes)}` : ''
     return `${grouped(doneItems)} of ${count(totalItems, 'change')}${bytes}`
   }

@@ -154,11 +154,13 @@ function somePairs(context: CommandContext, folder: Parameters<typeof selectPair
   throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
 }
 
-/** Resolves when no pass with the earlier settings runs any more. */
+/** A running pass ends within a second. After a pause, this waits for that. */
 async function save(context: CommandContext, pair: SyncPair): Promise<void> {
   const files = pairFilesOf(context)
+  const before = files.read(pair.id)
   await files.write(pair)
-  if (!pair.isPaused) return
+  // A pass with the new settings may begin at once, and take hours.
+  if (!pair.isPaused || before?.isPaused) return
   const { PairSync } = await import('../../sync/index.js')
   await PairSync.settled(files, pair.id, { signal: context.signal })
 }
@@ -228,9 +230,7 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
   if (statSync(local, { throwIfNoEntry: false })?.isDirectory() === false)
     throw usageError(`${tilde(local)} is not a folder`)
   const overlaps = (other: string) => isWithin(local, other) || isWithin(other, local)
-  const other = allPairs(pairFilesOf(context)).find(
-    (each) => each.id !== id && overlaps(each.local),
-  )
+  const other = allPairs(context).find((each) => each.id !== id && overlaps(each.local))
   if (other !== undefined) {
     const what = other.local === local ? 'is synced already' : 'overlaps a folder that is synced'
     throw new DpsError('ALREADY_EXISTS', `${tilde(local)} ${what}: ${pairTitle(other)}`, {

@@ -1,7 +1,7 @@
 /** Finds the pairs that a command is about. */
 import { realpathSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
 import { PairFiles, type SyncPair } from '../../sync/index.js'
 import type { CommandContext, Operand } from '../api/context.js'
 import { deviceNameOf } from '../api/node-process.js'
@@ -18,15 +18,24 @@ export function pairFilesOf({ remote, settings }: CommandContext): PairFiles {
   )
 }
 
-/** In the order of their local paths. */
-export function allPairs(files: PairFiles): SyncPair[] {
-  const pairs = files.ids().flatMap((id) => files.read(id) ?? [])
+/** In the order of their local paths. Warns of those whose settings can't be read. */
+export function allPairs(context: CommandContext): SyncPair[] {
+  const files = pairFilesOf(context)
+  const pairs = files.ids().flatMap((id) => {
+    try {
+      return files.read(id) ?? []
+    } catch (thrown) {
+      const { message, hint } = toDpsError(thrown)
+      context.noteAsIs(`warning: ${message}${hint ? `; ${hint}` : ''}`)
+      return []
+    }
+  })
   return pairs.sort((a, b) => (a.local < b.local ? -1 : 1))
 }
 
 /** All pairs, or the one with this local folder or folder of the drive. @throws NOT_FOUND, INVALID_ARGUMENT */
 export function selectPairs(context: CommandContext, folder: Operand): SyncPair[] {
-  const pairs = allPairs(pairFilesOf(context))
+  const pairs = allPairs(context)
   if (folder === undefined) return pairs
   const given = String(folder)
   const path = realPath(context, given)

@@ -5,12 +5,13 @@ import type { SyncPair, SyncStatus } from '../../sync/index.js'
 import type { CliCommand, CommandContext, Operand } from '../api/context.js'
 import { findRunningNode, isAlive } from '../api/node-process.js'
 import { tilde } from '../output/errors.js'
-import { grouped, localTime, shown } from '../output/format.js'
+import { count, grouped, localTime, shown } from '../output/format.js'
 import {
   choicesOf,
   countsText,
   localPathOf,
   pairTitle,
+  pairWord,
   settingsJson,
   settingsText,
 } from './format.js'
@@ -30,6 +31,7 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
   const pairs = selectPairs(context, folder)
   const isRunning =
     pairs.length > 0 && (await findRunningNode(context.settings.dataDir)) !== undefined
+  const daemonPid = files.readDaemonPid()
   return pairs.map((pair) => {
     const found = files.readStatus(pair.id)
     const isAnswered = found.halt !== undefined && files.readAnswer(pair.id) !== undefined
@@ -38,7 +40,9 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
       : found
     const isInPass = status.progress !== undefined && !pair.isPaused && isAlive(status.pid)
     // Without a process that watches, nobody knows whether the folder is still synced.
-    const isKnown = isRunning || isInPass || status.halt !== undefined
+    const isWatched =
+      isRunning && (status.pid === 0 || (daemonPid !== undefined && isAlive(daemonPid)))
+    const isKnown = isWatched || isInPass || status.halt !== undefined
     const state = pair.isPaused ? 'paused' : isKnown ? status.state : 'not running'
     return { pair, state, status: isInPass ? status : { ...status, progress: undefined } }
   })
@@ -49,7 +53,8 @@ export async function showPairs(context: CommandContext): Promise<void> {
   const row = (text: string) => context.line(`${'Folder'.padEnd(11)}${text}`)
   try {
     for (const { pair, status, state } of await viewsOf(context)) {
-      const needsUser = status.message !== '' || status.problemCount + status.conflictCount > 0
+      const needsUser =
+        status.message !== '' || status.problemCount + status.conflictCount + status.diverged > 0
       const more = needsUser ? `; ${context.hint('see: dps-node sync status')}` : ''
       row(`${pairTitle(pair)}: ${state}, ${countsText(status)}${more}`)
     }
@@ -120,7 +125,8 @@ export const syncConflicts: CliCommand = async (context, [folder]) => {
 }
 
 export function statusJson(pair: SyncPair, status: SyncStatus, state: string) {
-  const { files, pending, problemCount, problems, conflictCount, conflicts, syncedAtMs } = status
+  const { files, pending, diverged, problemCount, problems, conflictCount, conflicts, syncedAtMs } =
+    status
   return {
     local: pair.local,
     remote: pair.remote,
@@ -130,6 +136,7 @@ export function statusJson(pair: SyncPair, status: SyncStatus, state: string) {
     progress: status.progress ?? null,
     files,
     pending,
+    diverged,
     problemCount,
     problems,
     conflictCount,
@@ -140,7 +147,7 @@ export function statusJson(pair: SyncPair, status: SyncStatus, state: string) {
 
 /** The lines about everything that needs the user. */
 export function detailsOf(context: CommandContext, pair: SyncPair, status: SyncStatus): string[] {
-  const { message, halt, problems, problemCount, conflicts, conflictCount } = status
+  const { message, halt, diverged, problems, problemCount, conflicts, conflictCount } = status
   const some = (lines: string[], total: number) => {
     const named = context.verbose ? lines : lines.slice(0, EXAMPLES)
     const more = `and ${grouped(total - named.length)} more${context.verbose ? '' : ', which --verbose names'}`
@@ -149,6 +156,7 @@ export function detailsOf(context: CommandContext, pair: SyncPair, status: SyncS
   return [
     ...(message === '' ? [] : [shown(message)]),
     ...(halt ? choicesOf(context, pair, halt) : []),
+    ...(diverged > 0 ? [divergedText(context, pair, diverged)] : []),
     ...some(
       problems.map(({ path, reason }) => shown(`not synced: ${path}: ${reason}`)),
       problemCount,
@@ -158,4 +166,10 @@ export function detailsOf(context: CommandContext, pair: SyncPair, status: SyncS
       conflictCount,
     ),
   ]
+}
+
+function divergedText(context: CommandContext, pair: SyncPair, files: number): string {
+  const where = pair.direction === 'upload-only' ? 'in the drive' : 'here'
+  const how = `to get ${files === 1 ? 'it' : 'them'} back, run: dps-node sync rm ${pairWord(pair)}, and add the pair again`
+  return `${count(files, 'file')} changed or removed ${where}, which this pair leaves so; ${context.hint(how)}`
 }

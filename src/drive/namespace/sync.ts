@@ -158,13 +158,16 @@ export class Sync {
    *
    * @param parts ranges are those of the version that is replaced. The change fails with FAILED_PRECONDITION if that
    * version can't be read now, because the new one would lack these bytes too
+   * @param options.sizeBytes the size that the file will have, if it is known
    */
   upload(
     change: Omit<SyncChange, 'kind'>,
     parts: AsyncIterable<UploadPart>,
-    options: SyncPass & CallOptions,
+    { sizeBytes = 0, ...options }: SyncPass & CallOptions & { sizeBytes?: number | undefined },
   ): Promise<AppliedChanges> {
-    return this.#inPass(options, (call) => ({ outcomes: [this.#upload(change, parts, call)] }))
+    return this.#inPass(options, (call) => ({
+      outcomes: [this.#upload(change, parts, sizeBytes, call)],
+    }))
   }
 
   /** @throws INVALID_ARGUMENT for too many files or bytes */
@@ -311,6 +314,7 @@ export class Sync {
   async #upload(
     change: Omit<SyncChange, 'kind'>,
     parts: AsyncIterable<UploadPart>,
+    announcedBytes: number,
     call: SyncCall,
   ): Promise<SyncOutcome> {
     const { intake, puts, hasher, peerId } = this.#components
@@ -318,6 +322,7 @@ export class Sync {
     const { replaced, ...item } = planPut(view, { ...change, kind: 'file' }, this.#clock)
     const base = replaced?.fileId && exactFile(view, { ...change, id: replaced.id })
     const room = roomAt(view, item.place, call)
+    checkRoom(room, announcedBytes)
     intake.takeWrite(room)
     const write = await this.#begin(policyOf(view, item, replaced), call)
     const count = puts.counter()

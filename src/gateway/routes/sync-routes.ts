@@ -1,5 +1,5 @@
 /**
- * `PUT /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&id=&version=&mode=&mtimeNs=` is `SyncService.ApplyChanges` for
+ * `PUT /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&id=&version=&mode=&mtimeNs=&sizeBytes=` is `SyncService.ApplyChanges` for
  * one file of any size. Its bytes travel as plain HTTP, as those of a put do.
  */
 import { DpsError } from '../../base/index.js'
@@ -22,6 +22,7 @@ const PARAMETERS = [
   'version',
   'mode',
   'mtimeNs',
+  'sizeBytes',
 ]
 const MODE_MAX = 0xffff_ffff
 
@@ -59,7 +60,12 @@ async function upload(
   const clusterId = query.get('clusterId')
   const position = { index: count('index') ?? 0, epoch: query.get('epoch') ?? '' }
   const seen = clusterId === null ? undefined : { clusterId, ...position }
-  const options = { ...call.options, pass: query.get('pass') ?? '', seen }
+  const options = {
+    ...call.options,
+    pass: query.get('pass') ?? '',
+    seen,
+    sizeBytes: count('sizeBytes'),
+  }
   const applied = await transfer.withBody(http, (body) =>
     namespace.sync.upload(change, decodeParts(body), options),
   )

@@ -36,6 +36,8 @@ const BATCH_BYTES = 2 * 1024 * 1024
 /** If the chunks of the replaced version are not listed by then, the whole file is sent. */
 const REPLACED_TIMEOUT_MS = 30_000
 const NS_PER_MS = 1_000_000n
+/** The cluster's times have 64 bits, from the year 1677 to 2262. */
+const TIME_MS_MAX = 9_223_372_036_854
 
 export type SyncClient = Pick<ApiClient, 'sync' | 'namespace' | 'uploadChange' | 'downloadPath'>
 
@@ -88,13 +90,13 @@ export class ApiRemote implements SyncRemote {
 
   async upload(
     change: RemoteChange,
-    { pieces, replaced }: { pieces: Pieces; replaced: RemoteVersion | undefined },
+    { pieces, sizeBytes, replaced }: Parameters<SyncRemote['upload']>[1],
     options: ChangeOptions,
   ): Promise<RemoteOutcomes> {
     const { pass, seen } = options
     const isWhole = replaced === undefined || this.#unreadable.delete(replaced.id)
     const known = isWhole ? [] : await this.#replacedChunks(replaced, options)
-    const request = { pass, seen, change: this.#changeOf(change) }
+    const request = { pass, seen, sizeBytes, change: this.#changeOf(change) }
     const parts = this.#partsOf(pieces, known, options)
     const answer = outcomesOf(await this.#client.uploadChange(request, parts, callOf(options)))
     const [outcome] = answer.outcomes
@@ -225,13 +227,17 @@ export class ApiRemote implements SyncRemote {
       ...change,
       ...(change.version > 0 && { id }),
       ...(to !== undefined && { to: this.#at(to) }),
-      ...(mtimeMs !== undefined && { mtimeNs: BigInt(mtimeMs) * NS_PER_MS }),
+      ...(mtimeMs !== undefined && { mtimeNs: nanosecondsOf(mtimeMs) }),
     }
   }
 }
 
 function callOf({ signal }: AbortOptions): AbortOptions {
   return signal ? { signal } : {}
+}
+
+function nanosecondsOf(timeMs: number): bigint {
+  return BigInt(Math.max(-TIME_MS_MAX, Math.min(timeMs, TIME_MS_MAX))) * NS_PER_MS
 }
 
 function sizeOf(chunks: readonly ListedChunk[]): number {

@@ -1,6 +1,7 @@
 /** The local folder of a pair, in the file system of this machine. */
 import * as fs from 'node:fs'
 import { promisify } from 'node:util'
+import { DpsError } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from '../engine/index.js'
 
@@ -107,7 +108,11 @@ export class FolderDisk implements SyncDisk {
   }
 
   symlink(target: string, path: string): void {
-    fs.symlinkSync(target, this.#at(path))
+    // Windows would log in to that machine with the user's account.
+    if (this.#platform === 'win32' && /^(?:[/\\]{2}|[/\\]\?\?)/.test(target))
+      throw new DpsError('FAILED_PRECONDITION', 'its target is on another machine, or a device')
+    // Without a type, Node.js looks at the target.
+    fs.symlinkSync(target, this.#at(path), 'file')
   }
 
   link(from: string, to: string): void {

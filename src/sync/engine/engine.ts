@@ -33,7 +33,7 @@ import {
 } from './report.js'
 import { Round } from './round.js'
 import { PairState } from './state.js'
-import { FailedItems, MissingItems } from './waiting.js'
+import { BusyItems, FailedItems, MissingItems } from './waiting.js'
 
 /** A local item counts as removed only after this time, because the other half of a move may come late. */
 const REMOVAL_WAIT_MS = 2_000
@@ -79,6 +79,7 @@ interface Memory {
   /** Local folders from which names were taken since the state was saved. */
   touched: Set<SyncItem>
   failed: FailedItems
+  busy: BusyItems
   missing: Record<Side, MissingItems>
 }
 
@@ -176,6 +177,7 @@ export class SyncEngine {
       stale: new Map([[state.tree.root, true]]),
       touched: new Set(),
       failed: new FailedItems(clock),
+      busy: new BusyItems(clock),
       missing: {
         local: new MissingItems('local', REMOVAL_WAIT_MS, clock),
         remote: new MissingItems('remote', 0, clock),
@@ -332,7 +334,8 @@ export class SyncEngine {
   #isBeingWritten(pass: Pass, item: SyncItem): boolean {
     if (!item.local || item.local.content !== undefined) return false
     const leftMs = this.#local.untilQuietMs(stampOf(item))
-    if (leftMs > 0) pass.untilQuietMs = Math.min(leftMs, pass.untilQuietMs ?? leftMs)
+    if (leftMs === 0) pass.busy.delete(item)
+    else if (pass.busy.add(item)) pass.untilQuietMs = Math.min(leftMs, pass.untilQuietMs ?? leftMs)
     return leftMs > 0
   }
 
@@ -488,6 +491,7 @@ export class SyncEngine {
       halt,
       files,
       pending: 0,
+      diverged: 0,
       problems: [],
       conflicts: [],
       changes: 0,
@@ -500,7 +504,9 @@ export class SyncEngine {
     const { state, failed, missing, stale, answer } = pass
     const { tree, facts } = state
     const pathOf = (item: SyncItem) => tree.pathOf(item, item.local ? 'local' : 'remote')
-    const failures = failed.list().filter(({ item }) => tree.unsettled.has(item))
+    const failures = [...failed.list(), ...pass.busy.list()].filter(({ item }) =>
+      tree.unsettled.has(item),
+    )
     const problems = [...failures, ...plan.obstacles].map(({ item, reason }) => ({
       path: pathOf(item),
       reason,
@@ -524,7 +530,12 @@ export class SyncEngine {
       halt,
       files: tree.files,
       pending: plan.pending.items,
-      problems: [...problems, ...skippedIn(pass)],
+      diverged: plan.diverged,
+      problems: [
+        ...problems,
+        ...skippedIn(pass),
+        ...this.#filter.problems.map((reason) => ({ path: IGNORE_FILE, reason })),
+      ],
       conflicts: [...tree.conflicts].map(pathOf).sort(),
       changes: pass.progress.doneItems,
       isSettling,

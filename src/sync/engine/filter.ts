@@ -10,6 +10,16 @@ const LITTER = /^(?:\.DS_Store|Thumbs\.db|desktop\.ini|~\$.*|\.~lock\..*#|\..+\.
 /** The library remembers each path that it was asked about. */
 const REMEMBERED_MAX = 10_000
 
+/** The time to match a pattern grows steeply with its wildcards, and whoever may write to the folder can choose it. */
+const WILDCARDS_MAX = 4
+const DOUBLE_WILDCARDS_MAX = 2
+
+function isAffordable(line: string): boolean {
+  const wildcards = line.startsWith('#') ? [] : (line.match(/\*+/g) ?? [])
+  const doubles = wildcards.filter(({ length }) => length > 1).length
+  return wildcards.length - doubles <= WILDCARDS_MAX && doubles <= DOUBLE_WILDCARDS_MAX
+}
+
 export function isLitter(name: string): boolean {
   return LITTER.test(name)
 }
@@ -24,12 +34,20 @@ export interface FolderSelection {
 export class PathFilter {
   /** The text of `.dpsignore`. */
   readonly patterns: string
+  /** The lines of it that have no effect, each with the reason. */
+  readonly problems: readonly string[]
+  readonly #lines: string[]
   readonly #selection: FolderSelection
   #matcher: Ignore | undefined
   #asked = 0
 
   constructor(patterns: string, selection: FolderSelection) {
     this.patterns = patterns
+    const lines = patterns.split(/\r?\n/)
+    this.#lines = lines.filter(isAffordable)
+    this.problems = lines.flatMap((line, at) =>
+      isAffordable(line) ? [] : `line ${at + 1} has too many wildcards, and ignores nothing`,
+    )
     this.#selection = selection
   }
 
@@ -43,7 +61,7 @@ export class PathFilter {
     if (this.patterns === '' || path === IGNORE_FILE) return false
     if (this.#asked++ % REMEMBERED_MAX === 0) {
       // With case, so that a path is ignored on all devices or on none.
-      this.#matcher = ignore({ ignoreCase: false, allowRelativePaths: true }).add(this.patterns)
+      this.#matcher = ignore({ ignoreCase: false, allowRelativePaths: true }).add(this.#lines)
     }
     return this.#matcher!.ignores(isFolder ? `${path}/` : path)
   }

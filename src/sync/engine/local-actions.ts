@@ -10,9 +10,10 @@ import {
   wantedEntry,
   withExecutable,
 } from '../plan/index.js'
-import { isLitter } from './filter.js'
+import { IGNORE_FILE, isLitter } from './filter.js'
 import {
   changedMeanwhile,
+  checkSmallFile,
   type DiskTraits,
   isSameStamp,
   type LocalFolder,
@@ -71,6 +72,11 @@ export class LocalActions {
   /** @param bytes the content of a small file that is created or updated. Without it, the file is downloaded */
   async run(action: SyncAction, bytes?: Uint8Array): Promise<void> {
     const { item } = action
+    // Otherwise no pass could begin any more.
+    const isPatterns =
+      item === this.#components.tree.child(this.#components.tree.root, 'remote', IGNORE_FILE)
+    if (isPatterns && ['create', 'update', 'move'].includes(action.type))
+      checkSmallFile(IGNORE_FILE, item.remote!)
     if ('to' in action) this.#move(action)
     else if (action.type === 'attributes') this.#setAttributes(action)
     else if (action.type === 'remove' || action.type === 'evict') this.#remove(action)
@@ -80,6 +86,12 @@ export class LocalActions {
       await this.#components.local.withIncoming(source, (path) => this.#install(action, path))
     } else if (bytes) await this.#write(action, [bytes])
     else await this.#download(action)
+  }
+
+  /** @throws RESOURCE_EXHAUSTED */
+  checkRoom(sizeBytes: number): void {
+    if (this.#components.local.disk.freeBytes() >= sizeBytes + RESERVE_BYTES) return
+    throw new DpsError('RESOURCE_EXHAUSTED', 'the disk of this machine has no room for it')
   }
 
   /** The path of a name in a folder, after checking that the folder is still there. */
@@ -160,9 +172,8 @@ export class LocalActions {
   async #download(action: SyncAction): Promise<void> {
     const { tree, local, remote } = this.#components
     const { item } = action
-    if (local.disk.freeBytes() < item.remote!.sizeBytes + RESERVE_BYTES) {
-      throw new DpsError('RESOURCE_EXHAUSTED', 'the disk of this machine has no room for it')
-    }
+    this.checkRoom(item.remote!.sizeBytes)
+    if (!item.local) local.expect(this.#checkedPath(wantedEntry(action)), undefined)
     const file = remoteVersionOf(tree, item)
     if (item.local?.kind !== 'file')
       return await this.#write(action, remote.download(file, undefined, this.#options))
@@ -182,7 +193,7 @@ export class LocalActions {
   }
 
   async #write(action: SyncAction, source: Pieces, onWritten = () => {}): Promise<void> {
-    const { tree, local, onBytes } = this.#components
+    const { tree, local, traits, onBytes } = this.#components
     const { item } = action
     const hash = createHash('sha256')
     let sizeBytes = 0
@@ -196,8 +207,10 @@ export class LocalActions {
     }
     const { mode, mtimeMs } = wantedEntry(action)
     const there = item.remote!
+    // Windows can't replace a file that is read-only.
+    const ownMode = traits.hasModes ? 0o400 : 0o600
     await local.withIncoming(
-      { pieces: pieces(), mode: (mode & 0o777) | 0o400, mtimeMs },
+      { pieces: pieces(), mode: (mode & 0o777) | ownMode, mtimeMs },
       (path) => {
         onWritten()
         const content = hash.digest('base64')

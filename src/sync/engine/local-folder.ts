@@ -47,6 +47,15 @@ function foldedLetter(letter: string): string {
   return (upper.length === letter.length ? upper : letter).toLowerCase()
 }
 
+/** For the files that sync itself reads. @throws FAILED_PRECONDITION */
+export function checkSmallFile(
+  path: string,
+  { kind, sizeBytes }: Pick<DiskStat, 'kind' | 'sizeBytes'>,
+): void {
+  if (kind === 'file' && sizeBytes <= IGNORE_BYTES_MAX) return
+  throw new DpsError('FAILED_PRECONDITION', `${path} must be an ordinary file of at most 1 MiB`)
+}
+
 export function changedMeanwhile(): DpsError {
   return new DpsError('ABORTED', 'it keeps changing while it is synced')
 }
@@ -75,9 +84,14 @@ export class LocalFolder {
     this.#clock = clock
   }
 
-  /** The id of the pair that the folder belongs to. Empty if it has none, like the place of a disk that is not mounted. */
-  marker(): Promise<string> {
-    return this.#text(MARKER)
+  /**
+   * Begins with the id of the pair that the folder belongs to. Empty if it has none, like the place of a disk that is not
+   * mounted. A copy of the folder has another one if its file system knows when files were created: it may be an old
+   * backup, or on a disk with other traits.
+   */
+  async marker(): Promise<string> {
+    const text = await this.#text(MARKER)
+    return text && `${text} ${Math.floor(this.disk.stat(MARKER)?.birthtimeMs ?? 0)}`
   }
 
   async setMarker(pairId: string): Promise<void> {
@@ -96,9 +110,7 @@ export class LocalFolder {
   async #text(path: string): Promise<string> {
     const stat = this.disk.stat(path)
     if (stat === undefined) return ''
-    if (stat.kind !== 'file' || stat.sizeBytes > IGNORE_BYTES_MAX) {
-      throw new DpsError('FAILED_PRECONDITION', `${path} must be an ordinary file of at most 1 MiB`)
-    }
+    checkSmallFile(path, stat)
     const file = this.disk.open(path)
     try {
       return new TextDecoder().decode(await file.read(0, stat.sizeBytes))

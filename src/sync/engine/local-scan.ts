@@ -200,7 +200,7 @@ export class LocalScan {
       local.disk.watch(path)
       const keys = new Set<string>()
       for (const name of local.disk.names(path)) {
-        const found = this.#inspect(path === '' ? name : `${path}/${name}`, name)
+        const found = this.#tryInspect(path === '' ? name : `${path}/${name}`, name)
         if (found === undefined) continue
         const key = tree.localKey(name)
         if (typeof found !== 'string' && !keys.has(key)) {
@@ -222,6 +222,18 @@ export class LocalScan {
       return isOutdated(error)
         ? undefined
         : { found: [], skipped: undefined, unreadable: reasonOf(error) }
+    }
+  }
+
+  /** One entry may fail alone, for example the place of a network drive that is gone. */
+  #tryInspect(path: string, name: string): Found | string | undefined {
+    try {
+      return this.#inspect(path, name)
+    } catch (error) {
+      const { code } = error as { code?: string }
+      // Without the right to search the folder, all of its entries fail.
+      if (code === undefined || code === 'EACCES' || isOutdated(error)) throw error
+      return reasonOf(error)
     }
   }
 
@@ -319,6 +331,7 @@ export class LocalScan {
         each.content = known.content
       else {
         const { local } = this.#components
+        await this.#turn()
         const isQuiet = local.untilQuietMs(each.stat) === 0
         each.content = await local.hash(each.path, each.stat, this.#options).catch(() => undefined)
         if (!isQuiet) this.#unquiet.add(each)

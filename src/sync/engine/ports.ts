@@ -132,7 +132,7 @@ export interface SyncRemote {
   /** Stores a large file, or nothing if `pieces` throws. Sends only chunks that `replaced` lacks. */
   upload(
     change: RemoteChange,
-    source: { pieces: Pieces; replaced: RemoteVersion | undefined },
+    source: { pieces: Pieces; sizeBytes: number; replaced: RemoteVersion | undefined },
     options: ChangeOptions,
   ): Promise<RemoteOutcomes>
   read(files: readonly RemoteVersion[], options: AbortOptions): Promise<(Uint8Array | DpsError)[]>

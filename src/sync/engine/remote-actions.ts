@@ -92,7 +92,7 @@ export class RemoteActions {
       }
       return remote.upload(
         this.#changeOf(action),
-        { pieces: pieces(), replaced },
+        { pieces: pieces(), sizeBytes: item.local!.sizeBytes, replaced },
         this.#changeOptions(),
       )
     })

@@ -40,6 +40,8 @@ export interface PassReport {
   files: number
   /** Number of items that still differ, and are not among the obstacles. */
   pending: number
+  /** Of a one-way pair: the number of files that were changed or removed on the side that receives, and stay so. */
+  diverged: number
   problems: SyncProblem[]
   /** The paths of conflict copies. */
   conflicts: string[]

@@ -6,6 +6,7 @@ import {
   DpsError,
   runs,
   toDpsError,
+  turnsOf,
 } from '../../base/index.js'
 import type { SyncAction, SyncItem, SyncTree } from '../plan/index.js'
 import { type LocalActions, remoteVersionOf } from './local-actions.js'
@@ -37,6 +38,8 @@ export class Round {
   readonly #components: RoundComponents
   readonly #options: AbortOptions
   readonly #endMs: number
+  /** Most calls of the disk are synchronous. */
+  readonly #turn = turnsOf(200)
   /** The first error that concerns no single item. */
   #failure: { error: unknown } | undefined
 
@@ -144,6 +147,8 @@ export class Round {
       ({ type, item }) => type !== 'attributes' && item.remote!.kind === 'file',
     )
     await this.#call(batch, async () => {
+      if (files.length > 0)
+        localActions.checkRoom(files.reduce((sum, each) => sum + sizeOf(each), 0))
       const versions = files.map(({ item }) => remoteVersionOf(tree, item))
       const outcomes = files.length === 0 ? [] : await remote.read(versions, this.#options)
       const contents = new Map(files.map((action, at) => [action, outcomes[at]]))
@@ -175,6 +180,8 @@ export class Round {
     action: SyncAction | undefined,
     work: () => Promise<void>,
   ): Promise<void> {
+    const turn = this.#turn()
+    if (turn) await turn
     if (this.#failure) return
     try {
       this.#options.signal?.throwIfAborted()

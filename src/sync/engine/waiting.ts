@@ -9,6 +9,9 @@ const ATTEMPTS_MAX = 3
 const RETRY_MIN_MS = 5_000
 const RETRY_MAX_MS = 10 * MINUTE_MS
 
+/** A file that never comes to rest is a problem after this time, so that a pass doesn't wait for it. */
+const BUSY_MS = 10_000
+
 interface Failure {
   reason: string
   failures: number
@@ -113,5 +116,38 @@ export class MissingItems {
     return firstMs === undefined
       ? undefined
       : Math.max(0, firstMs + this.#waitMs - this.#clock.monotonicMs())
+  }
+}
+
+/** Local files that can't be read yet, because they are being written. */
+export class BusyItems {
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  /** Since when no plan has found each of them quiet. */
+  readonly #since = new Map<SyncItem, number>()
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock
+  }
+
+  /** @returns whether it is worth waiting for */
+  add(item: SyncItem): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    if (!this.#since.has(item)) this.#since.set(item, nowMs)
+    return nowMs - this.#since.get(item)! < BUSY_MS
+  }
+
+  delete(item: SyncItem): void {
+    this.#since.delete(item)
+  }
+
+  /** The items that are not worth waiting for, as {@link FailedItems.list} has them. */
+  list(): { item: SyncItem; reason: string; retryInMs: number }[] {
+    for (const item of this.#since.keys())
+      if (!item.local || item.local.content !== undefined) this.#since.delete(item)
+    const reason = 'a program keeps writing to it'
+    const nowMs = this.#clock.monotonicMs()
+    return [...this.#since].flatMap(([item, sinceMs]) =>
+      nowMs - sinceMs < BUSY_MS ? [] : { item, reason, retryInMs: RETRY_MIN_MS },
+    )
   }
 }

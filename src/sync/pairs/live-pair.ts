@@ -9,6 +9,8 @@ import type { SyncStatus } from './status.js'
 
 /** A pass begins this long after a local event. The file is then quiet, and the events of a save share one pass. */
 const LOCAL_WAIT_MS = 300
+/** The wait grows to this while passes find nothing to do, as beside a file that is written all the time. */
+const LOCAL_WAIT_MAX_MS = 2_000
 const REMOTE_WAIT_MS = 20
 /** Time between two scans of the whole folder, with and without a watcher that works. */
 const SCAN_EVERY_MS = 15 * MINUTE_MS
@@ -26,6 +28,7 @@ export class LivePair {
   #scannedAtMs = 0
   #markerStamp = ''
   #said = ''
+  #localWaitMs = LOCAL_WAIT_MS
 
   constructor(components: PairSyncComponents & { log: Log }, pair: SyncPair) {
     this.pair = pair
@@ -71,7 +74,7 @@ export class LivePair {
   #onHint(path: string | undefined): void {
     if (path === undefined) this.#scannedAtMs = 0
     else this.#sync.hint(path)
-    this.#worker.wakeWithin(LOCAL_WAIT_MS)
+    this.#worker.wakeWithin(this.#localWaitMs)
   }
 
   async #step(signal: AbortSignal): Promise<number> {
@@ -93,6 +96,10 @@ export class LivePair {
       throw error
     }
     const { changes, retryInMs = Number.POSITIVE_INFINITY } = report
+    const isInVain = changes === 0 && !report.isSettling && report.pending > 0
+    this.#localWaitMs = isInVain
+      ? Math.min(2 * this.#localWaitMs, LOCAL_WAIT_MAX_MS)
+      : LOCAL_WAIT_MS
     if (changes > 0) this.#log.debug({ changes }, 'synced')
     return Math.max(REMOTE_WAIT_MS, Math.min(retryInMs, this.#untilScanMs()))
   }

@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs'
 import { lstat, readdir, rm, rmdir, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type AbortOptions, DAY_MS, HOUR_MS, systemClock } from '../../base/index.js'
+import { type AbortOptions, DAY_MS, EARLIEST_MS, HOUR_MS, systemClock } from '../../base/index.js'
 import { FolderDisk } from '../adapters/index.js'
 import { INCOMING, LocalFolder, MARKER, STATE_FOLDER, TRASH, trashTimeOf } from '../engine/index.js'
 import type { SyncPair } from './pair-files.js'
@@ -53,7 +53,9 @@ export class LocalTrash {
       const ageMs = nowMs - trashTimeOf(name)
       if (!(ageMs > HOUR_MS)) continue
       const path = join(this.#path, name)
-      if (ageMs <= KEPT_MS && roomBytes >= 0) {
+      // A folder from a time when the clock was not set has no age.
+      const isExpired = ageMs > KEPT_MS && trashTimeOf(name) >= EARLIEST_MS
+      if (!isExpired && roomBytes >= 0) {
         const sizeBytes = this.#sizesBytes.get(name) ?? (await sizeOf(path, options))
         this.#sizesBytes.set(name, sizeBytes)
         roomBytes -= sizeBytes

@@ -64,6 +64,15 @@ export class PairFiles {
     return join(this.folder, id)
   }
 
+  /** The process that syncs all the time, or has done so last. */
+  readDaemonPid(): number | undefined {
+    return readJson(join(this.folder, 'pid'))
+  }
+
+  writeDaemonPid(): void {
+    writeFileSync(join(this.folder, 'pid'), String(process.pid))
+  }
+
   readAnswer(id: string): SyncAnswer | undefined {
     return readJson(join(this.folder, `${id}.answer`))
   }

@@ -2,7 +2,13 @@
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type AbortOptions, type Clock, DpsError, systemClock } from '../../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  childController,
+  DpsError,
+  systemClock,
+} from '../../base/index.js'
 import { ApiRemote, FolderDisk, PairDatabase, type SyncClient } from '../adapters/index.js'
 import {
   type PassOptions,
@@ -13,7 +19,7 @@ import {
 } from '../engine/index.js'
 import { LocalTrash } from './local-state.js'
 import type { PairFiles, SyncPair } from './pair-files.js'
-import { type SyncStatus, statusAfter, statusAfterError, statusDuring } from './status.js'
+import { isAtRest, type SyncStatus, statusAfter, statusAfterError, statusDuring } from './status.js'
 
 /** A pass that takes longer than this writes its progress, and then at this interval. */
 const PROGRESS_MS = 1_000
@@ -82,26 +88,36 @@ export class PairSync {
   async pass(options: PairSyncOptions = {}): Promise<PassReport> {
     const { files } = this.#components
     const { isDryRun, signal } = options
+    const stopping = childController(signal)
     let database: PairDatabase | undefined
+    // A command in another process may pause, change or remove the pair.
+    const timer = setInterval(() => this.#isCurrent() || stopping.abort(CHANGED), PROGRESS_MS)
     try {
-      this.#checkSettings()
-      database = await PairDatabase.open(databasePath(files, this.pair.id), options)
-      this.#checkSettings()
-      return isDryRun
-        ? await this.#engine.pass(database, options)
-        : await this.#sync(database, options)
+      // First, because a full disk may need the room.
+      if (options.isFull && !isDryRun)
+        await this.#trash.prune(this.#clock.now(), options).catch(() => {})
+      if (!this.#isCurrent()) throw CHANGED
+      const own = { ...options, signal: stopping.signal }
+      database = await PairDatabase.open(databasePath(files, this.pair.id), own)
+      if (!this.#isCurrent()) throw CHANGED
+      return await (isDryRun ? this.#engine.pass(database, own) : this.#sync(database, own))
     } catch (error) {
-      if (!isDryRun && !signal?.aborted && error !== CHANGED)
+      if (!isDryRun && !stopping.signal.aborted && error !== CHANGED)
         this.#setStatus((before) => statusAfterError(before, error))
       throw error
     } finally {
+      clearInterval(timer)
+      stopping.dispose()
       await database?.close()
     }
   }
 
-  #checkSettings(): void {
-    const now = this.#components.files.read(this.pair.id)
-    if (!isSamePair(now, this.pair)) throw CHANGED
+  #isCurrent(): boolean {
+    try {
+      return isSamePair(this.#components.files.read(this.pair.id), this.pair)
+    } catch {
+      return false
+    }
   }
 
   async #sync(database: PairDatabase, options: PairSyncOptions): Promise<PassReport> {
@@ -115,13 +131,14 @@ export class PairSync {
     }
     const timer = setInterval(() => {
       // A pass that only waits for a node leaves the pair offline.
-      if (progress.totalItems > 0) this.#setStatus((before) => statusDuring(before, progress))
+      const isBusy = progress.totalItems + progress.totalBytes > 0
+      this.#setStatus((before) =>
+        isBusy || isAtRest(before) ? statusDuring(before, progress) : before,
+      )
     }, PROGRESS_MS)
     // A folder is taken for the new one only once. It may be the place of an unplugged disk the next time.
     let isAnswerUsed = answer?.choice === 'merge' && answer.cause === 'marker-missing'
     try {
-      // First, because a full disk may need the room.
-      if (options.isFull) await this.#trash.prune(this.#clock.now(), options).catch(() => {})
       const report = await this.#engine.pass(database, { ...options, answer, onProgress })
       isAnswerUsed ||= !report.isSettling
       this.#setStatus((before) => {
@@ -137,9 +154,7 @@ export class PairSync {
 
   /** Says that the pair must be looked at before it counts as synced again. */
   doubt(): void {
-    this.#setStatus((before) =>
-      before.state === 'synced' ? { ...before, state: 'syncing' } : before,
-    )
+    this.#setStatus((before) => (isAtRest(before) ? { ...before, state: 'syncing' } : before))
   }
 
   #setStatus(change: (before: SyncStatus) => SyncStatus): void {
@@ -152,7 +167,7 @@ export class PairSync {
   }
 }
 
-const CHANGED = new DpsError('ABORTED', 'the pair was changed or removed meanwhile')
+const CHANGED = new DpsError('ABORTED', 'the pair was paused, changed or removed meanwhile')
 
 export function isSamePair(a: SyncPair | undefined, b: SyncPair): boolean {
   const keys = Object.keys(b).sort()

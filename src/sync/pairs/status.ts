@@ -12,8 +12,8 @@ import {
 const NAMED_MAX = 1000
 
 export interface SyncStatus {
-  /** `asking`: about a mass change. `stopped`: by another halt, or by an error. */
-  state: 'synced' | 'syncing' | 'offline' | 'asking' | 'stopped'
+  /** `incomplete`: synced except for its problems. `asking`: about a mass change. `stopped`: by another halt, or by an error. */
+  state: 'synced' | 'incomplete' | 'syncing' | 'offline' | 'asking' | 'stopped'
   /** Why it is not synced, or a warning. May be empty. */
   message: string
   halt?: Halt | undefined
@@ -22,11 +22,13 @@ export interface SyncStatus {
   /** Numbers of synced files, and of items that still differ. */
   files: number
   pending: number
+  /** Of a one-way pair: the files that were changed or removed on the side that receives, and stay so. */
+  diverged: number
   problemCount: number
   problems: SyncProblem[]
   conflictCount: number
   conflicts: string[]
-  /** When a pass last left nothing to do but its problems, in milliseconds since the epoch. 0: never. */
+  /** When a pass last left nothing to try again, in milliseconds since the epoch. 0: never. */
   syncedAtMs: number
   /** The process that has written this. */
   pid: number
@@ -37,6 +39,7 @@ export const NEW_STATUS: SyncStatus = {
   message: '',
   files: 0,
   pending: 0,
+  diverged: 0,
   problemCount: 0,
   problems: [],
   conflictCount: 0,
@@ -45,26 +48,34 @@ export const NEW_STATUS: SyncStatus = {
   pid: 0,
 }
 
+export function isAtRest({ state }: SyncStatus): boolean {
+  return state === 'synced' || state === 'incomplete'
+}
+
 export function statusDuring(before: SyncStatus, progress: PassProgress): SyncStatus {
   const pending = progress.totalItems - progress.doneItems
   return { ...before, state: 'syncing', message: '', halt: undefined, progress, pending }
 }
 
 export function statusAfter(before: SyncStatus, report: PassReport, nowMs: number): SyncStatus {
-  const { halt, files, pending, problems, conflicts, isSettling } = report
+  const { halt, files, pending, diverged, problems, conflicts, isSettling } = report
   const ended = { ...before, halt, progress: undefined, message: halt ? haltMessage(halt) : '' }
   if (halt && halt.cause !== 'mass-change') return { ...ended, state: 'stopped' }
-  const state = halt ? 'asking' : isSettling ? 'syncing' : 'synced'
+  const isComplete = problems.length === 0 && pending === 0
+  const state = halt ? 'asking' : isSettling ? 'syncing' : isComplete ? 'synced' : 'incomplete'
+  // Some problems are for good, for example a socket in the folder.
+  const isDone = !halt && !isSettling && pending === 0 && problems.every(({ path }) => path !== '')
   return {
     ...ended,
     state,
     files,
     pending,
+    diverged,
     problemCount: problems.length,
     problems: problems.slice(0, NAMED_MAX),
     conflictCount: conflicts.length,
     conflicts: conflicts.slice(0, NAMED_MAX),
-    syncedAtMs: state === 'synced' ? nowMs : before.syncedAtMs,
+    syncedAtMs: isDone ? nowMs : before.syncedAtMs,
   }
 }
 

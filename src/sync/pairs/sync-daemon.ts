@@ -32,7 +32,7 @@ export class SyncDaemon implements Part {
     this.#pairsWatcher = new PairsWatcher(
       files,
       () => this.#update(),
-      (err) => log.warn({ err }, 'could not read which folders are synced'),
+      (err) => log.warn({ err }, 'could not use the files of the pairs'),
     )
     this.#feed = new PacedWorker({ ...systemTime, log: {} }, (signal) => this.#follow(signal), {
       name: 'sync-feed',
@@ -77,6 +77,7 @@ export class SyncDaemon implements Part {
     if (this.#live().length > 0) this.#feed.start()
     else await this.#feed.stop()
     this.#report()
+    if (this.#pairs.size > 0 && files.readDaemonPid() !== process.pid) files.writeDaemonPid()
   }
 
   #read(id: string): SyncPair | undefined {

@@ -54,6 +54,8 @@ export interface SyncPlan {
   obstacles: { item: SyncItem; reason: string }[]
   /** Items that have an action or wait for one, and the bytes that they may have to transfer. */
   pending: { items: number; sizeBytes: number }
+  /** The number of files whose change or removal would have to reach a side that may not be changed. */
+  diverged: number
 }
 
 export function planSync(tree: SyncTree, rules: PlanRules): SyncPlan {
@@ -86,6 +88,7 @@ class Planner {
     losses: { local: [], remote: [] },
     obstacles: [],
     pending: { items: 0, sizeBytes: 0 },
+    diverged: 0,
   }
   readonly #fates = new Map<SyncItem, Fate>()
   readonly #excluded = { local: new Map<SyncItem, boolean>(), remote: new Map<SyncItem, boolean>() }
@@ -168,7 +171,7 @@ class Planner {
     if (fate === 'kept') {
       if (this.#isInterim(name)) this.#renameForConflict('move', item, side)
       else this.#correct('forget', item)
-    } else if (!this.#rules.writable[side]) return
+    } else if (!this.#rules.writable[side]) this.#plan.diverged += item.folder ? 0 : 1
     else if (fate === 'undecided') this.#wait(item)
     else if (fate === 'pinned') {
       const reason = 'it was removed in the cluster, and stays here because it has ignored files'
@@ -300,7 +303,10 @@ class Planner {
   }
 
   #update(item: SyncItem, side: Side): void {
-    if (!this.#rules.writable[side]) return
+    if (!this.#rules.writable[side]) {
+      this.#plan.diverged++
+      return
+    }
     if (item.base) this.#plan.losses[side].push(item)
     this.#act({ type: 'update', item, side })
   }
@@ -347,7 +353,7 @@ class Planner {
       ? folder.local.size === 0 && !folder.skipped
       : isSameContent(local, remote!) || (base !== undefined && isSameContent(local, base))
     if (isClean) {
-      if (this.#rules.writable.local) this.#act({ type: 'evict', item, side: 'local' })
+      if (this.#rules.writable.local) this.#dropLocalCopy(item)
     } else if (folder) {
       const reason =
         'it has moved to a place that is not synced, and stays here because of the files in it'
@@ -361,6 +367,21 @@ class Planner {
     else {
       const reason = 'it is not selected, and has changed both here and in the cluster'
       this.#plan.obstacles.push({ item, reason })
+    }
+  }
+
+  /** If somebody has moved it out of the synced folders in the cluster, that is a removal like others. */
+  #dropLocalCopy(item: SyncItem): void {
+    if (item.folder || this.#isExcluded(item, 'local'))
+      this.#act({ type: 'evict', item, side: 'local' })
+    else if (item.base) {
+      this.#plan.losses.local.push(item)
+      this.#act({ type: 'remove', item, side: 'local' })
+    } else {
+      // The user wants to keep it. What has moved becomes new at its old place.
+      let moved = item
+      while (this.#isExcluded(moved.local!.parent, 'remote')) moved = moved.local!.parent
+      this.#correct('split', moved)
     }
   }
 

@@ -58,7 +58,9 @@ export function Empty({ page, folder, wanted, error }: EmptyProps) {
       <div className="empty">
         <Icon name="check" />
         <b>No conflicts</b>
-        <p>Files with the name of a conflict copy are listed here.</p>
+        <p>
+          If two devices change the same file, sync keeps both versions, and lists the second here.
+        </p>
       </div>
     )
   }

@@ -26,6 +26,7 @@ const STATES: Record<string, readonly [text: string, icon: string]> = {
   offline: ['Offline', 'power'],
   online: ['Online', 'check'],
   synced: ['Up to date', 'check'],
+  incomplete: ['Some files are left out', 'alert'],
   syncing: ['Syncing', 'retry'],
   paused: ['Paused', 'pause'],
   stopped: ['Stopped', 'alert'],
@@ -53,7 +54,7 @@ export function Devices() {
           <div className="empty">
             <Icon name="laptop" />
             <b>No device uses the drive yet</b>
-            <p>A laptop can use the drive with commands, and may be off at any time.</p>
+            <p>A laptop can keep folders in sync, and may be off at any time.</p>
           </div>
         )}
         <ul className="two-lines device-list">

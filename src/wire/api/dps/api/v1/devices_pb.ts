@@ -180,7 +180,7 @@ export type PairReport = Message<"dps.api.v1.PairReport"> & {
   path: string;
 
   /**
-   * "synced", "syncing", "paused", "offline", "stopped" or "asking".
+   * "synced", "incomplete" (some files can't be synced), "syncing", "paused", "offline", "stopped" or "asking".
    *
    * @generated from field: string state = 2;
    */
