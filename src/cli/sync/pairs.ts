@@ -1,7 +1,7 @@
 /** The commands that change pairs: `sync add`, `set`, `pause`, `resume` and `rm`. */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { mkdirSync, statSync } from 'node:fs'
-import { isAbsolute, relative, sep } from 'node:path'
+import { isAbsolute, posix, relative, sep } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { otherDisks } from '../../store/index.js'
 import type { SyncPair } from '../../sync/index.js'
@@ -264,11 +264,15 @@ async function checkRemote(
       throw new DpsError('PERMISSION_DENIED', 'this device may only read', {
         hint: 'add: --download-only',
       })
-    const { folder } = await client.sync.checkFolder({ path: remote }, call)
-    if (folder && folder.kind !== 'directory')
-      throw usageError(`${remote} is a ${folder.kind}, not a folder`)
-    if (!folder && direction === 'download-only')
-      throw new DpsError('NOT_FOUND', `${remote} does not exist`)
+    // The first pass creates missing folders, unless a file is in the way.
+    for (let path = remote; ; path = posix.dirname(path)) {
+      const { folder } = await client.sync.checkFolder({ path }, call)
+      if (folder && folder.kind !== 'directory')
+        throw usageError(`${path} is a ${folder.kind}, not a folder`)
+      if (!folder && direction === 'download-only')
+        throw new DpsError('NOT_FOUND', `${remote} does not exist`)
+      if (folder || path === '/' || paths.includes(path)) return
+    }
   } catch (thrown) {
     const { code, reason, message } = toDpsError(thrown)
     if (code !== 'UNAVAILABLE' && code !== 'DEADLINE_EXCEEDED') throw thrown
