@@ -1,0 +1,284 @@
+/** The commands of sync, with a real node in this process. Nothing syncs in the background: see `integration/sync.test.ts`. */
+import { randomUUID } from 'node:crypto'
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { beforeAll, expect, onTestFinished, test } from 'vitest'
+import { type LocalPeer, startPeer } from '../support/nodes.js'
+import { eventually, tempDir } from '../support/temp.js'
+import { driveTree, localTree, manyFiles, type Tree, writeTree } from '../support/trees.js'
+import { brokenCommands } from './hint-commands.js'
+import { cli, jsonLines } from './support.js'
+
+let peer: LocalPeer
+beforeAll(async () => {
+  peer = await startPeer('desk')
+})
+
+/** A home with the folder `docs`, and a folder of the drive that the outputs call `/docs`. */
+function start(tree: Tree = {}) {
+  const home = fs.realpathSync(tempDir())
+  const [local, remote] = [join(home, 'docs'), `/${randomUUID()}`]
+  writeTree(local, { ...tree, './': '' })
+  onTestFinished(() => fs.rmSync(join(peer.dataDir, 'sync'), { recursive: true, force: true }))
+  const run = async (...words: string[]) => {
+    const { code, stdout, stderr } = await cli(['--data-dir', peer.dataDir, ...words], {
+      cwd: home,
+    })
+    const text = (stdout + stderr)
+      .replaceAll(remote, '/docs')
+      .replaceAll(home, '~')
+      .replaceAll(` --data-dir ${peer.dataDir}`, '')
+      .replace(/\(conflict, [^)]*\)/g, '(conflict)')
+    return { code, text, stdout }
+  }
+  const sync = (...words: string[]) => run('sync', ...words)
+  const ok = async (...words: string[]) => {
+    const { code, text } = await sync(...words)
+    expect(code, text).toBe(0)
+    return text
+  }
+  const json = async (...words: string[]) => jsonLines((await sync(...words, '--json')).stdout)
+  const put = (name: string, text: string) =>
+    cli(['--data-dir', peer.dataDir, 'put', '-', `${remote}/${name}`], {
+      stdin: [Buffer.from(text)],
+    })
+  const drive = () => driveTree(peer.client, remote)
+  return { home, local, remote, run, sync, ok, json, put, drive }
+}
+
+test('a paused pair shows its plan, is resumed, synced, listed and removed', async () => {
+  const own = { 'in/own': 'own', 'plan.txt': 'own' }
+  const { local, remote, run, sync, ok, json, put, drive } = start(own)
+  await peer.client.namespace.mkdir({ path: remote })
+  await put('theirs', 'theirs')
+  await put('plan.txt', 'theirs')
+  const theirs = await drive()
+  expect(await ok('add', 'docs', remote, '--paused')).toMatchInlineSnapshot(`
+    "added ~/docs <-> /docs
+    it is paused; see what it would do with: dps-node sync run --dry-run
+    "
+  `)
+  expect(await sync('run', 'docs')).toMatchObject({
+    code: 1,
+    text: expect.stringContaining('is paused'),
+  })
+  expect(await ok('run', '--dry-run')).toMatchInlineSnapshot(`
+    "~/docs <-> /docs
+      upload                in/
+      download              theirs
+      keep both             plan.txt -> plan (conflict).txt
+      upload                in/own
+      upload                plan (conflict).txt
+      download              plan.txt
+    6 changes would be made; this was a dry run
+    "
+  `)
+  expect(await json('run', '--dry-run')).toContainEqual({
+    local,
+    action: 'create',
+    side: 'local',
+    path: 'theirs',
+    isFolder: false,
+  })
+  expect([localTree(local), await drive()]).toEqual([own, theirs])
+
+  await ok('resume')
+  expect(await ok('run')).toMatchInlineSnapshot(`
+    "~/docs <-> /docs: synced; 3 changes here, 3 in the drive; 4 files, 1 conflict copy
+      conflict copy: plan (conflict).txt
+    "
+  `)
+  const all = await drive()
+  const copy = Object.keys(all).find((name) => name.includes('conflict'))!
+  expect([localTree(local), all]).toEqual([all, { ...own, ...theirs, [copy]: 'own' }])
+  expect(await ok('status')).toMatchInlineSnapshot(`
+    "~/docs <-> /docs
+      synced: 4 files, 1 conflict copy
+      conflict copy: plan (conflict).txt
+    "
+  `)
+  expect(await json('status', remote)).toMatchObject([
+    { local, remote, state: 'synced', files: 4, conflicts: [copy] },
+  ])
+  expect(await json('conflicts')).toEqual([
+    { local: join(local, copy), remote: `${remote}/${copy}` },
+  ])
+  expect((await run('status')).text).toContain('~/docs <-> /docs: synced, 4 files, 1 conflict copy')
+  await ok('pause', 'docs')
+  expect(await ok('ls')).toMatch(/^~\/docs +\/docs +two-way +paused/m)
+
+  expect(await ok('rm', 'docs')).toContain('the files stay on both sides')
+  expect([await json('ls'), localTree(local), await drive()]).toEqual([[], all, all])
+  expect(fs.existsSync(join(local, '.dps-sync'))).toBe(false)
+  expect(fs.readdirSync(join(peer.dataDir, 'sync'))).toEqual([])
+})
+
+test('`set` changes only the settings that it names', async () => {
+  const { local, remote, ok, json } = start()
+  await ok(
+    'add',
+    'docs',
+    remote,
+    '--upload-only',
+    '--keep-removed',
+    '--except',
+    join(local, 'a/b'),
+    '--limit',
+    '1MiB',
+    '--no-ask',
+  )
+  const first = {
+    local,
+    remote,
+    direction: 'upload-only',
+    keepsRemoved: true,
+    only: [],
+    except: ['a/b'],
+    limitBytesPerSecond: 1024 * 1024,
+    asks: false,
+    paused: false,
+  }
+  expect(await json('ls')).toMatchObject([first])
+  const second = { ...first, only: ['x', 'y'] }
+  expect(await json('set', 'docs', '--only', 'x/', '--only', './y')).toEqual([
+    { event: 'changed', ...second },
+  ])
+  await ok('set', 'docs', '--two-way', '--all', '--limit', '0', '--ask')
+  expect(await json('ls')).toMatchObject([
+    {
+      ...first,
+      direction: 'two-way',
+      keepsRemoved: false,
+      except: [],
+      limitBytesPerSecond: null,
+      asks: true,
+    },
+  ])
+})
+
+test('a mass change waits for `resume --apply`, which allows no larger one', async () => {
+  const { local, remote, sync, ok, json, drive } = start(manyFiles(22))
+  await ok('add', 'docs', remote)
+  await ok('run')
+  /** All of them are quiet afterwards, so that one plan has them. */
+  const write = async (tree: Tree) => {
+    writeTree(local, tree)
+    const quietAtMs = Date.now() + 300
+    await eventually('quiet files', () => Date.now() > quietAtMs)
+  }
+  await write(manyFiles(21, '', 'new'))
+  const asked = await sync('run')
+  expect(asked.code).toBe(1)
+  expect(asked.text).toContain('sync would replace 21 of the files in the drive')
+  for (const line of asked.text.split('\n')) expect(await brokenCommands(line)).toEqual([])
+  expect(await sync('resume')).toMatchObject({ code: 1, text: expect.stringContaining('--apply') })
+  await ok('resume', '--apply')
+  await write({ 21: 'new 21' })
+  expect(await json('run')).toMatchObject([{ state: 'asking', halt: { replaced: 22 } }])
+  expect(await drive()).toEqual(manyFiles(22))
+  await ok('resume', '--apply')
+  await ok('run')
+  expect(await drive()).toEqual(manyFiles(22, '', 'new'))
+})
+
+test('a pair whose folder is gone goes on after `set --local`, `set --remote` or `resume --merge`', async () => {
+  const { home, local, remote, sync, ok, json } = start({ plan: 'plan' })
+  await ok('add', 'docs', remote)
+  await ok('run')
+  fs.renameSync(local, join(home, 'moved'))
+  await peer.client.namespace.move({ from: remote, to: `${remote}2` })
+  expect(await sync('run')).toMatchObject({
+    code: 1,
+    text: expect.stringContaining('--local FOLDER'),
+  })
+  expect((await sync('resume', '--apply')).text).toContain('no pair asks about a mass change')
+  await ok('set', 'docs', '--local', 'moved')
+  expect(await sync('run')).toMatchObject({
+    code: 1,
+    text: expect.stringContaining('--remote FOLDER'),
+  })
+  await ok('set', 'moved', '--remote', `${remote}2`)
+  expect(await json('run')).toMatchObject([{ state: 'synced', changes: { local: 0, remote: 0 } }])
+
+  fs.rmSync(join(home, 'moved'), { recursive: true })
+  expect((await sync('run')).code).toBe(1)
+  await ok('resume', 'moved', '--merge')
+  await ok('run')
+  expect(localTree(join(home, 'moved'))).toEqual({ plan: 'plan' })
+})
+
+test('`run` exits with 3 and names the files that are left', async () => {
+  const { remote, sync, ok } = start({ fits: '1', large: 'more than ten bytes' })
+  await peer.client.namespace.mkdir({ path: remote })
+  await peer.client.namespace.setQuota({ path: remote, limitBytes: 10 })
+  await ok('add', 'docs', remote)
+  const text = expect.stringContaining('not synced: large: no room in /docs')
+  expect([await sync('run'), await sync('status')]).toMatchObject([
+    { code: 3, text },
+    { code: 0, text },
+  ])
+})
+
+test('wrong commands are refused, and change nothing', async () => {
+  const { home, remote, sync, ok, json, put } = start({ 'in/file': 'file' })
+  const refusals: string[] = []
+  const refuse = async (...words: string[]) => {
+    const { code, text } = await sync(...words)
+    refusals.push(`${code} ${text.split('\n')[0]!.replaceAll(peer.dataDir, 'DATA')}`)
+  }
+  await refuse('run')
+  await refuse('pause')
+  await ok('add', 'docs', remote)
+  await peer.client.namespace.mkdir({ path: remote })
+  await put('file', 'file')
+  fs.symlinkSync('docs', join(home, 'link'))
+  const before = await json('ls')
+  for (const local of [
+    'docs',
+    'link',
+    'docs/in',
+    '.',
+    'docs/in/file',
+    join(peer.dataDir, 'in'),
+    '',
+  ])
+    await refuse('add', local, '/other')
+  await refuse('add', 'new', `${remote}/file`)
+  await refuse('add', 'new', `${remote}/file/below`)
+  await refuse('add', 'new', '/a/../b')
+  await refuse('add', 'new', '/missing', '--download-only')
+  await refuse('add', 'new', '/new', '--upload-only', '--download-only')
+  await refuse('add', 'new', '/new', '--keep-removed')
+  await refuse('add', 'new', '/new', '--limit', '1')
+  await refuse('set', 'docs', '--only', '../out')
+  await refuse('set', 'docs')
+  await refuse('rm', 'docs/in')
+  await refuse('rm', 'new')
+  await refuse('resume', '--merge')
+  await refuse('resume', '--merge', '--apply')
+  expect(refusals.join('\n')).toMatchInlineSnapshot(`
+    "1 error: no folder is synced
+    1 error: no folder is synced
+    1 error: ~/docs is synced already: ~/docs <-> /docs
+    1 error: ~/docs is synced already: ~/docs <-> /docs
+    1 error: ~/docs/in overlaps a folder that is synced: ~/docs <-> /docs
+    1 error: ~ overlaps a folder that is synced: ~/docs <-> /docs
+    2 error: ~/docs/in/file is not a folder
+    2 error: DATA/in overlaps DATA, where dps-node keeps its own data and secrets
+    2 error: the name of a folder is empty
+    2 error: /docs/file is a file, not a folder
+    2 error: /docs/file is a file, not a folder
+    2 error: /a/../b: a path of the drive has no ".."
+    4 error: /missing does not exist
+    2 error: option '--download-only' cannot be used with option '--upload-only'
+    2 error: --keep-removed needs --upload-only or --download-only
+    2 error: --limit 1 is too low
+    2 error: ../out is no subfolder of ~/docs
+    2 error: sync set needs an option
+    4 error: docs/in is only a part of the pair ~/docs
+    4 error: new is not synced
+    1 error: no pair waits for a decision
+    2 error: option '--apply' cannot be used with option '--merge'"
+  `)
+  expect([await json('ls'), fs.readdirSync(home).sort()]).toEqual([before, ['docs', 'link']])
+})
