@@ -153,7 +153,9 @@ export class LocalScan {
       for (const each of tree.subtree(item, 'local')) this.#departed.add(each)
     for (const [item, below] of subfolders) {
       if (isDeep || item.folder!.unreadable) await this.#visit(item, below, true)
+      tree.unselected.delete(item)
       if (filter.isSelected(below)) continue
+      tree.unselected.add(item)
       for (const each of tree.subtree(item, 'local')) tree.unsettled.add(each)
     }
   }
