@@ -270,9 +270,10 @@ export class LocalScan {
     const atPlace = ({ above, name }: Arrival) => byPlace.get(placeKey(above.item!, name))
 
     const folders = this.#arrivals.filter(({ listing }) => listing !== undefined)
+    const paths = new Set(folders.map(({ path }) => path))
     for (const each of folders) {
       const item = byInode.get(each.stat.inode)
-      if (item?.folder && this.#isSameFolder(item, each, byInode)) this.#give(each, item)
+      if (item?.folder && this.#isSameFolder(item, each, { byInode, paths })) this.#give(each, item)
     }
     for (const each of folders) {
       this.#give(each, atPlace(each))
@@ -286,7 +287,10 @@ export class LocalScan {
       return item && content !== undefined && content === contentOf(item) ? item : undefined
     }
     // A new inode under a known name is an edit, also if the editor has kept the old file under another name.
-    for (const each of leaves) if (!movedTo(each)) this.#give(each, atPlace(each))
+    for (const each of leaves) {
+      const item = atPlace(each)
+      if (item && (!movedTo(each) || contentOf(item) === each.content)) this.#give(each, item)
+    }
     for (const each of leaves) this.#give(each, movedTo(each))
     for (const each of leaves) this.#give(each, atPlace(each))
     const byContent = new Map<string | undefined, SyncItem[]>()
@@ -300,9 +304,15 @@ export class LocalScan {
   }
 
   /** Inode numbers are used again, so the time of creation or a child must be the same too. */
-  #isSameFolder(item: SyncItem, arrival: Arrival, byInode: ReadonlyMap<number, SyncItem>): boolean {
+  #isSameFolder(
+    item: SyncItem,
+    arrival: Arrival,
+    { byInode, paths }: { byInode: ReadonlyMap<number, SyncItem>; paths: ReadonlySet<string> },
+  ): boolean {
     const { birthtimeMs } = arrival.stat
     if (birthtimeMs !== 0 && birthtimeMs === item.diskMtimeMs) return true
+    // After a new mount of FAT, a folder and its child may have the numbers of others that are still in their places.
+    if (item.local && paths.has(this.#components.tree.pathOf(item, 'local'))) return false
     this.#withKnownChild ??= new Map(
       this.#arrivals.flatMap(({ above, name, stat }) => {
         const known = byInode.get(stat.inode)?.local
