@@ -13,6 +13,8 @@ const SYNCHRONOUS_BYTES = 64 * 1024
 const WRITE_BYTES = 1024 * 1024
 /** With these, a system says that it can't sync folders. */
 const NO_FOLDER_SYNC = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR', 'EBADF']
+/** FAT has no symlinks, and Windows allows them only to some users. */
+const NO_SYMLINKS = ['ENOSYS', 'ENOTSUP', 'EPERM']
 
 export class FolderDisk implements SyncDisk {
   readonly #root: string
@@ -111,8 +113,13 @@ export class FolderDisk implements SyncDisk {
     // Windows would log in to that machine with the user's account.
     if (this.#platform === 'win32' && /^(?:[/\\]{2}|[/\\]\?\?)/.test(target))
       throw new DpsError('FAILED_PRECONDITION', 'its target is on another machine, or a device')
-    // Without a type, Node.js looks at the target.
-    fs.symlinkSync(target, this.#at(path), 'file')
+    try {
+      // Without a type, Node.js looks at the target.
+      fs.symlinkSync(target, this.#at(path), 'file')
+    } catch (cause) {
+      if (!NO_SYMLINKS.includes((cause as NodeJS.ErrnoException).code ?? '')) throw cause
+      throw new DpsError('FAILED_PRECONDITION', "symlinks can't be made in this folder", { cause })
+    }
   }
 
   link(from: string, to: string): void {

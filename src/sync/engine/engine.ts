@@ -16,7 +16,7 @@ import {
 } from '../plan/index.js'
 import { type FolderSelection, IGNORE_FILE, isLitter, PathFilter } from './filter.js'
 import { LocalActions } from './local-actions.js'
-import { isOutdated, LocalFolder } from './local-folder.js'
+import { isOutdated, LocalFolder, symbolProblem } from './local-folder.js'
 import { LocalScan, type StaleFolders, stampOf } from './local-scan.js'
 import { isMassChange, stillRecent } from './mass-change.js'
 import type { RecordStore, RemoteEntry, SyncDisk, SyncRemote } from './ports.js'
@@ -322,7 +322,7 @@ export class SyncEngine {
       interimPrefix: interimPrefix(pairId),
       isExcluded: (path, isFolder) => this.#filter.isExcluded(path, isFolder),
       isLitter,
-      nameProblem: (name) => disk.nameProblem(name),
+      nameProblem: (name) => disk.nameProblem(name) ?? symbolProblem(name, pass.state.facts.traits),
       isHeld: (item) =>
         failed.isHeld(item) ||
         (item.local !== undefined && item.folder?.unreadable !== undefined) ||

@@ -21,6 +21,13 @@ export interface DiskTraits {
   /** It takes the two Unicode forms of a letter (NFC and NFD) for the same. */
   foldsUnicode: boolean
   hasModes: boolean
+  /** It refuses the characters that Windows forbids, as FAT and exFAT do on Linux. */
+  refusesSymbols: boolean
+}
+
+export function symbolProblem(name: string, { refusesSymbols }: DiskTraits): string | undefined {
+  const symbol = refusesSymbols ? /[\\:*?"<>|]/.exec(name)?.[0] : undefined
+  return symbol && `its file system does not allow the character ${symbol}`
 }
 
 export type Stamp = Pick<DiskStat, 'inode' | 'sizeBytes' | 'mtimeMs' | 'ctimeMs'>
@@ -139,10 +146,22 @@ export class LocalFolder {
       }
       return disk.stat(path)?.mode === mode
     }
+    const refuses = (other: string) => {
+      try {
+        disk.rename(path, other)
+      } catch (error) {
+        // exfat-fuse answers with ENOENT.
+        if (['EINVAL', 'ENOENT'].includes((error as { code: string }).code)) return true
+        throw error
+      }
+      disk.rename(other, path)
+      return false
+    }
     const traits = {
       foldsCase: disk.stat(path.replace('probe', 'PROBE')) !== undefined,
       foldsUnicode: disk.stat(path.normalize('NFD')) !== undefined,
       hasModes: keepsMode(0o700) && keepsMode(0o600),
+      refusesSymbols: disk.nameProblem('?') === undefined && refuses(`${path}?`),
     }
     disk.unlink(path)
     return traits
