@@ -29,6 +29,7 @@ function start(tree: Tree = {}) {
       .replaceAll(home, '~')
       .replaceAll(` --data-dir ${peer.dataDir}`, '')
       .replace(/\(conflict, [^)]*\)/g, '(conflict)')
+      .replace(/last synced .*/g, 'last synced TIME')
     return { code, text, stdout }
   }
   const sync = (...words: string[]) => run('sync', ...words)
@@ -93,17 +94,20 @@ test('a paused pair shows its plan, is resumed, synced, listed and removed', asy
   expect([localTree(local), all]).toEqual([all, { ...own, ...theirs, [copy]: 'own' }])
   expect(await ok('status')).toMatchInlineSnapshot(`
     "~/docs <-> /docs
-      synced: 4 files, 1 conflict copy
+      not running: 4 files, 1 conflict copy; last synced TIME
+      to sync all the time, start it with: dps-node
       conflict copy: plan (conflict).txt
     "
   `)
   expect(await json('status', remote)).toMatchObject([
-    { local, remote, state: 'synced', files: 4, conflicts: [copy] },
+    { local, remote, state: 'not running', files: 4, conflicts: [copy] },
   ])
   expect(await json('conflicts')).toEqual([
     { local: join(local, copy), remote: `${remote}/${copy}` },
   ])
-  expect((await run('status')).text).toContain('~/docs <-> /docs: synced, 4 files, 1 conflict copy')
+  expect((await run('status')).text).toContain(
+    '~/docs <-> /docs: not running, 4 files, 1 conflict copy',
+  )
   await ok('pause', 'docs')
   expect(await ok('ls')).toMatch(/^~\/docs +\/docs +two-way +paused/m)
 
