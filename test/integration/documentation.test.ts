@@ -27,6 +27,7 @@ const ONE_NODE_PAGES = [
   'docs/settings.md',
   'docs/webdav.md',
   'docs/devices.md',
+  'docs/sync.md',
   'docs/recovery.md',
   'deploy/README.md',
 ]
@@ -86,10 +87,19 @@ test('documentation: the first steps in the README work', async () => {
     first: { dataDir: join(tempDir(), 'first'), home: homeWithFiles() },
     second: { dataDir: second.dataDir, home: tempDir() },
     other: { dataDir: join(tempDir(), 'other'), home: tempDir() },
+    laptop: { dataDir: join(tempDir(), 'laptop'), home: tempDir() },
   }
+  mkdirSync(join(nodes.laptop.home, 'Documents'))
+  writeFileSync(join(nodes.laptop.home, 'Documents', 'letter.txt'), 'a letter')
   expect(await runPage('README.md', { nodes })).toEqual([])
   expect(readFileSync(join(nodes.second.home, 'photo.jpg'), 'utf8')).toBe('a photo')
   expect(readFileSync(join(nodes.other.home, 'plan.txt'), 'utf8')).toBe('a plan')
+  const letter = await eventually(
+    'the letter is synced',
+    () => second.ok(['cat', '/documents/letter.txt']),
+    PATIENT,
+  )
+  expect(letter.stdout).toBe('a letter')
 })
 
 test('documentation: the steps of "Getting started" work', async () => {

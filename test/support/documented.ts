@@ -8,7 +8,7 @@
  * - A `python` block is a program. After `<!-- saved as NAME -->`, a block is written to this file and not run.
  * - `<!-- the output is an example -->` runs the commands, and doesn't compare their output.
  * - A command may fail if its output has a line that begins with `error:`.
- * - A line that ends with `# on the NAME machine` runs on this node.
+ * - A line that ends with `# on the NAME` or `# on the NAME machine` runs on this node.
  * - A command that starts a node returns when the node is ready, as if it ran in a terminal of its own.
  * - `<!-- repeated until the output fits -->` is for blocks that only read, and show what becomes true soon.
  */
@@ -132,7 +132,7 @@ export async function runPage(page: string, { nodes, adapt }: PageInit): Promise
 function steps(block: CommandBlock): CommandBlock[] {
   if (block.isPython || block.output.length > 0 || !block.commands.includes('…')) return [block]
   return block.commands.split(/(?<!\\)\n/).map((commands) => {
-    const on = /# on the (\w+) machine/.exec(commands)?.[1] ?? block.on
+    const on = /# on the (\w+)/.exec(commands)?.[1] ?? block.on
     return { ...block, on, commands }
   })
 }
