@@ -15,7 +15,7 @@ import {
   type SyncPlan,
 } from '../plan/index.js'
 import { type FolderSelection, IGNORE_FILE, isLitter, PathFilter } from './filter.js'
-import { LocalActions } from './local-actions.js'
+import { LocalActions, mayBeEqual } from './local-actions.js'
 import { isOutdated, LocalFolder, symbolProblem } from './local-folder.js'
 import { LocalScan, type StaleFolders, stampOf } from './local-scan.js'
 import { isMassChange, stillRecent } from './mass-change.js'
@@ -203,16 +203,10 @@ export class SyncEngine {
     }
   }
 
-  async #scanLocal(
-    { state, stale, missing, options }: Pass,
-    isFirst: boolean,
-  ): Promise<Halt | undefined> {
+  async #scanLocal(pass: Pass, isFirst: boolean): Promise<Halt | undefined> {
+    const { state, stale, missing, options } = pass
     const { tree, facts } = state
-    const patterns = await this.#local.ignorePatterns()
-    if (patterns !== this.#filter.patterns) {
-      this.#filter = new PathFilter(patterns, this.#init)
-      stale.set(tree.root, true)
-    }
+    if (await this.#takeNewPatterns()) stale.set(tree.root, true)
     for (const path of this.#hints) {
       let folder = tree.root
       for (const name of path.split('/')) {
@@ -231,6 +225,11 @@ export class SyncEngine {
       await scan.look(stale)
       // A disk that was unplugged meanwhile looks like one on which everything was removed.
       if ((await this.#local.marker()) !== facts.marker) return { cause: 'marker-missing' }
+      // The scan may have found files that were saved after the patterns that ignore them.
+      if (await this.#takeNewPatterns()) {
+        stale.set(tree.root, true)
+        return await this.#scanLocal(pass, isFirst)
+      }
       scan.apply()
       stale.clear()
       for (const [folder, isDeep] of scan.again) stale.set(folder, isDeep)
@@ -238,6 +237,14 @@ export class SyncEngine {
     // Only the first scan of a pass has all hints, or lists everything.
     missing.local.update(tree, isFirst && scan.again.size === 0)
     return undefined
+  }
+
+  /** @returns whether `.dpsignore` has changed */
+  async #takeNewPatterns(): Promise<boolean> {
+    const patterns = await this.#local.ignorePatterns()
+    if (patterns === this.#filter.patterns) return false
+    this.#filter = new PathFilter(patterns, this.#init)
+    return true
   }
 
   async #scanRemote(pass: Pass): Promise<Halt | undefined> {
@@ -290,14 +297,18 @@ export class SyncEngine {
 
   /** Plans, after reading the files that the planner asks for. */
   async #plan(pass: Pass): Promise<SyncPlan> {
-    const tried = new Set<SyncItem>()
+    const [tried, compared] = [new Set<SyncItem>(), new Set<SyncItem>()]
     for (;;) {
       const plan = this.#correctedPlan(pass)
       // A file that is still unread has changed meanwhile, and needs a scan first.
       const unread = plan.unread.filter((item) => !tried.has(item))
-      if (unread.length === 0) return plan
+      const doubtful = plan.actions
+        .filter(({ type, item }) => type === 'conflict' && mayBeEqual(item) && !compared.has(item))
+        .map(({ item }) => item)
+      if (unread.length === 0 && doubtful.length === 0) return plan
+      for (const item of doubtful) compared.add(item)
       for (const item of unread) tried.add(item)
-      await this.#round(pass).read(unread)
+      await this.#round(pass).read([...unread, ...doubtful])
     }
   }
 

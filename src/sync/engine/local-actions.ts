@@ -40,6 +40,15 @@ export function remoteVersionOf(tree: SyncTree, item: SyncItem): RemoteVersion {
   return { path: tree.pathOf(item, 'remote'), id: item.id, version: item.version }
 }
 
+/** Whether two files that seem to differ may be equal, because the cluster lacks the hash of its file. */
+export function mayBeEqual({ local, remote }: SyncItem): boolean {
+  return (
+    remote!.content === remote!.cid &&
+    local!.kind === 'file' &&
+    local!.sizeBytes === remote!.sizeBytes
+  )
+}
+
 /** Each method rejects with an error for which `isOutdated` is true if the item isn't as the tree says. */
 export class LocalActions {
   readonly #components: LocalActionsComponents
@@ -56,17 +65,14 @@ export class LocalActions {
     tree.set(item, 'local', changed(item.local!, { content }))
   }
 
-  /** For two files in conflict. True if the cluster lacks the hash of its file, and the bytes are equal after all. */
-  async proveEqual(item: SyncItem): Promise<boolean> {
+  /** If the remote file has the same bytes, it gets the hash of the local one. */
+  async compare(item: SyncItem): Promise<void> {
     const { tree, local, remote } = this.#components
     const [here, there] = [item.local!, item.remote!]
-    if (there.content !== there.cid || here.kind !== 'file' || here.sizeBytes !== there.sizeBytes)
-      return false
     const isEqual = await local.reading(tree.pathOf(item, 'local'), stampOf(item), (file) =>
       remote.isEqual(remoteVersionOf(tree, item), file, this.#options),
     )
     if (isEqual) tree.set(item, 'remote', changed(there, { content: here.content }))
-    return isEqual
   }
 
   /** @param bytes the content of a small file that is created or updated. Without it, the file is downloaded */

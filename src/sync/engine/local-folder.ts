@@ -236,6 +236,8 @@ export class LocalFolder {
       use(path)
     } catch (error) {
       if (this.disk.stat(path)) this.disk.unlink(path)
+      // Somebody may have removed the folder. The next attempt needs it.
+      else if (this.disk.stat(MARKER)) this.#mkdirs(INCOMING)
       throw error
     }
   }

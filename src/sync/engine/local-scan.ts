@@ -153,10 +153,7 @@ export class LocalScan {
       for (const each of tree.subtree(item, 'local')) this.#departed.add(each)
     for (const [item, below] of subfolders) {
       if (isDeep || item.folder!.unreadable) await this.#visit(item, below, true)
-      tree.unselected.delete(item)
-      if (filter.isSelected(below)) continue
-      tree.unselected.add(item)
-      for (const each of tree.subtree(item, 'local')) tree.unsettled.add(each)
+      if (!filter.isSelected(below)) tree.unselected.add(item)
     }
   }
 
@@ -361,7 +358,7 @@ export class LocalScan {
 
   /** Moves, adds and drops the items in the tree. */
   apply(): void {
-    const { tree } = this.#components
+    const { tree, filter } = this.#components
     const before = new Map([...this.#matched].map((item) => [item, lastOf(item)]))
     const opened = new Set(this.#listed)
     for (const { item, listing } of this.#arrivals) {
@@ -385,6 +382,7 @@ export class LocalScan {
         parent: each.above.item!,
         name: each.name,
       })
+      if (each.listing && !filter.isSelected(each.path)) tree.unselected.add(each.item)
     }
     for (const item of gone) if (!item.local) tree.drop(item, 'local')
     // What is ignored now was not removed. Without a base, it stays in the cluster.

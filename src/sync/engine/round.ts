@@ -49,10 +49,14 @@ export class Round {
     this.#endMs = components.clock.monotonicMs() + ROUND_MS
   }
 
-  /** Finds the hashes of local files. */
+  /** Finds the hashes of local files. Compares those that have one with their remote files. */
   async read(items: readonly SyncItem[]): Promise<void> {
     const { localActions } = this.#components
-    for (const item of items) await this.#attempt(item, undefined, () => localActions.hash(item))
+    for (const item of items) {
+      await this.#attempt(item, undefined, () =>
+        item.local!.content === undefined ? localActions.hash(item) : localActions.compare(item),
+      )
+    }
     if (this.#failure) throw this.#failure.error
   }
 
@@ -85,7 +89,6 @@ export class Round {
       if (side === 'remote' && type !== 'conflict') remote.push(action)
       else {
         await this.#attempt(item, action, async () => {
-          if (type === 'conflict' && (await localActions.proveEqual(item))) return
           if (side === 'local') await localActions.run(action)
           else await this.#components.remoteActions.run([action], rethrow)
         })

@@ -1,6 +1,7 @@
 /** The names that sync gives to items. */
 
 const NAME_BYTES_MAX = 255
+const INTERIM = '.dps-moving-'
 const CONFLICT = / \(conflict, [^()]*, \d{4}-\d\d-\d\d(?:, \d+)?\)(?=(?:\.[^.]*)?$)/
 /** A longer ending is taken for a part of the name. */
 const EXTENSION = /(?<=.)\.[^. ]{1,16}$/s
@@ -42,5 +43,10 @@ function shortened(text: string, bytesMax: number): string {
 
 /** An item has such a name for a moment if two items want each other's names. */
 export function interimPrefix(pairId: string): string {
-  return `.dps-moving-${pairId.slice(0, 8)}-`
+  return `${INTERIM}${pairId.slice(0, 8)}-`
+}
+
+/** Of any pair. */
+export function isInterimName(name: string): boolean {
+  return name.startsWith(INTERIM)
 }

@@ -18,7 +18,7 @@ import {
   type SyncEntry,
   type SyncItem,
 } from './entry.js'
-import { conflictName, isConflictName, originalName } from './names.js'
+import { conflictName, isConflictName, isInterimName, originalName } from './names.js'
 import type { SyncTree } from './tree.js'
 
 export interface PlanRules {
@@ -101,8 +101,8 @@ class Planner {
   #isWaiting = false
   /** True if an item waits for a scan, a read or another attempt. */
   #mayGoOn = false
-  /** Settled items whose folder is excluded in the cluster. The list grows while they are decided. */
-  readonly #leftBehind: SyncItem[] = []
+  /** Local items that may be excluded, and need a decision even if they are settled. It grows meanwhile. */
+  readonly #leftBehind = new Set<SyncItem>()
   /** For each local folder, the skipped names as the file system compares them. */
   readonly #skipped = new Map<SyncItem, Set<string>>()
 
@@ -118,8 +118,9 @@ class Planner {
     const items = [...this.#tree.unsettled].sort((a, b) => a.id - b.id)
     for (const item of items) this.#findJoin(item)
     if (plan.corrections.length > 0) return plan
+    for (const item of this.#tree.unselected) this.#leftBehind.add(item)
     for (const item of items) this.#decide(item)
-    for (const item of this.#leftBehind) this.#decide(item)
+    for (const item of this.#leftBehind) if (!this.#tree.unsettled.has(item)) this.#decide(item)
     // A split replaces the items that other corrections name.
     const split = plan.corrections.find(({ type }) => type === 'split')
     if (split) plan.corrections = [split]
@@ -235,7 +236,9 @@ class Planner {
     const to = this.#targetOf(item)
     if (isSamePlace(item[side]!, to)) return false
     if (side === 'remote' && this.#closesCycle(item)) {
-      this.#correct('yield', item)
+      if (!this.#hasInterimName(item, side)) this.#correct('yield', item)
+      // The cluster has no other place that could win.
+      else if (this.#rules.writable.remote) this.#renameForConflict('move', item, side)
       return true
     }
     if (!this.#rules.writable[side]) return false
@@ -264,8 +267,13 @@ class Planner {
 
   /** An interim name is no move. */
   #placeOf(item: SyncItem, side: Side): ItemPlace {
-    const entry = item[side]!
-    return item.base && this.#isInterim(entry.name) ? item.base : entry
+    return this.#hasInterimName(item, side) ? item.base! : item[side]!
+  }
+
+  /** False if the base has an interim name too. Two pairs would otherwise undo each other's names for ever. */
+  #hasInterimName(item: SyncItem, side: Side): boolean {
+    const { base } = item
+    return base !== undefined && this.#isInterim(item[side]!.name) && !isInterimName(base.name)
   }
 
   #isInterim(name: string): boolean {
@@ -274,7 +282,7 @@ class Planner {
 
   /** Whether the local move of a folder, together with moves in the cluster, would put it inside itself. */
   #closesCycle(item: SyncItem): boolean {
-    if (!item.folder || isSamePlace(item.local!, item.base!)) return false
+    if (!item.folder) return false
     const seen = new Set<SyncItem>()
     let at = item
     while ((at.local || at.remote) && !seen.has(at)) {
@@ -320,6 +328,8 @@ class Planner {
     for (const other of this.#tree.conflicts) {
       const copy = other[side]
       if (other === item || copy?.parent !== entry.parent || !isSameContent(copy, entry)) continue
+      // A synced copy that has changed on one side may be about to lose these bytes.
+      if (other.base && this.#tree.unsettled.has(other)) continue
       if (isConflictName(copy.name) && originalName(copy.name) === original) return true
     }
     return false
@@ -327,7 +337,12 @@ class Planner {
 
   #renameForConflict(type: 'move' | 'conflict', item: SyncItem, side: Side): void {
     const { parent } = item[side]!
-    const given = { name: this.#placeOf(item, side).name, isFolder: item.folder !== undefined }
+    const own = this.#placeOf(item, side).name
+    // Without its dot, the new name is no interim name.
+    const given = {
+      name: this.#isInterim(own) ? own.slice(1) : own,
+      isFolder: item.folder !== undefined,
+    }
     for (let number = 1; ; number++) {
       const name = conflictName(given, this.#rules.label(), number)
       const isTaken = SIDES.some((each) => this.#tree.child(parent, each, name))
@@ -347,8 +362,7 @@ class Planner {
       return
     }
     if (base && this.#move(item, 'remote')) return
-    for (const child of this.#tree.children(item, 'local'))
-      if (!this.#tree.unsettled.has(child)) this.#leftBehind.push(child)
+    for (const child of this.#tree.children(item, 'local')) this.#leftBehind.add(child)
     const isClean = folder
       ? folder.local.size === 0 && !folder.skipped
       : isSameContent(local, remote!) || (base !== undefined && isSameContent(local, base))
@@ -357,12 +371,8 @@ class Planner {
     } else if (folder) {
       const reason =
         'it has moved to a place that is not synced, and stays here because of the files in it'
-      const isPinned =
-        folder.skipped ||
-        this.#tree
-          .children(item, 'local')
-          .some((each) => !each.remote && this.#isExcluded(each, 'local'))
-      if (isPinned && !this.#isExcluded(item, 'local')) this.#plan.obstacles.push({ item, reason })
+      const hasMoved = !isSamePlace(local, remote!) || !this.#isExcluded(item, 'local')
+      if (hasMoved && this.#hasUnsynced(item)) this.#plan.obstacles.push({ item, reason })
     } else if (base && isSameContent(remote!, base)) this.#update(item, 'remote')
     else {
       const reason = 'it is not selected, and has changed both here and in the cluster'
@@ -383,6 +393,13 @@ class Planner {
       while (this.#isExcluded(moved.local!.parent, 'remote')) moved = moved.local!.parent
       this.#correct('split', moved)
     }
+  }
+
+  /** Whether a local folder has something in it that is never uploaded. */
+  #hasUnsynced(item: SyncItem): boolean {
+    return this.#tree
+      .subtree(item, 'local')
+      .some((each) => each.folder?.skipped || (!each.remote && this.#isExcluded(each, 'local')))
   }
 
   #isExcluded(item: SyncItem, side: Side): boolean {

@@ -19,7 +19,7 @@ export class SyncTree {
   readonly conflicts = new Set<SyncItem>()
   /** Local folders that are unreadable or have skipped names. Some may be gone by now. */
   readonly incomplete = new Set<SyncItem>()
-  /** Local folders that are not selected. They stay unsettled, so that they go away as soon as they are clean. */
+  /** Local folders that a scan has found at a path that is not selected. They need a plan even if they are settled. */
   readonly unselected = new Set<SyncItem>()
   /** Number of files and symlinks that have a base. */
   files = 0
@@ -170,8 +170,8 @@ export class SyncTree {
     if (isSettled) item.base = item.local = remote
     const known = isKnown(item)
     this.size += Number(known) - Number(wasKnown)
-    if (!local && item.folder) this.unselected.delete(item)
-    toggle(this.unsettled, item, known && (!isSettled || this.unselected.has(item)))
+    toggle(this.unsettled, item, known && !isSettled)
+    if (local === undefined) this.unselected.delete(item)
     toggle(this.conflicts, item, isConflictName((local ?? remote)?.name ?? ''))
     if (!known && this.#byId.get(item.id) === item) this.#byId.delete(item.id)
     this.#noteListing(item)

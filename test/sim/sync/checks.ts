@@ -87,9 +87,19 @@ export function checkArrived(world: CheckedWorld, device: Device, isOnlyWriter: 
 }
 
 /** Whether a wanted content of `from` is nowhere in `to`. */
-function missing({ users }: CheckedWorld, from: readonly Entry[], to: readonly Entry[]): boolean {
+function missing(
+  { users, cluster }: CheckedWorld,
+  from: readonly Entry[],
+  to: readonly Entry[],
+): boolean {
+  const shared = new Set(cluster.entries().map(([, { data }]) => data))
   const arrived = new Set(to.map(([, { data }]) => data))
-  return from.some(([, { data }]) => users.wanted.has(data) && !arrived.has(data))
+  // Another device may have moved it out of the cluster, to a place that it doesn't sync.
+  const mayHaveLeft = (data: string) =>
+    users.moved.has(data) && cluster.stored.has(data) && !shared.has(data)
+  return from.some(
+    ([, { data }]) => users.wanted.has(data) && !arrived.has(data) && !mayHaveLeft(data),
+  )
 }
 
 /** @param keepers the devices on which a file may be the only one with its content */

@@ -10,12 +10,14 @@ import {
   SyncEngine,
 } from '../../../src/sync/engine/index.js'
 import { type MemoryCluster, remoteOf } from './cluster.js'
-import { type DiskKind, type DiskWorld, errno, MemoryDisk } from './disk.js'
+import { type DiskKind, type DiskNode, type DiskWorld, errno, MemoryDisk } from './disk.js'
 import { isAtOrBelow } from './paths.js'
 import { IGNORE_FILE, isForbidden, isIgnored, isLitter, type PairSettings } from './settings.js'
+import type { Users } from './user.js'
 
 export interface DeviceWorld extends DiskWorld {
   cluster: MemoryCluster
+  users: Users
   newId(): string
   log?: ((text: string) => void) | undefined
   count(what: string): void
@@ -33,6 +35,8 @@ export class Device {
   hasUser = true
   /** Whether it has lost its bases, and has kept the files of both sides since. */
   hasMerged = false
+  /** Whether it may have changed files since it last saved its database. */
+  hasUnsaved = false
   /** Whether it ever had a `.dpsignore`. */
   hasIgnored = false
   /** Contents that were ignored here ever since they were saved. */
@@ -51,6 +55,8 @@ export class Device {
   /** Of the last dry run. */
   steps: PlannedStep[] = []
   #isDryRun = false
+  /** The folder of the pair, also while its disk is unplugged. */
+  readonly #root: DiskNode
   readonly #world: DeviceWorld
   #process!: { engine: SyncEngine; store: RecordStore; isAlive: boolean }
 
@@ -59,6 +65,7 @@ export class Device {
     this.#world = world
     this.name = name
     this.disk = new MemoryDisk(world, kind)
+    this.#root = this.disk.root
     this.disk.mkdir('.dps-sync', 0o700)
     this.disk.create('.dps-sync/marker', this.disk.newNode('file', name, 0o644))
     this.disk.commit()
@@ -203,19 +210,33 @@ export class Device {
       fail('left-alone')
   }
 
-  #checkRemoteChange({ kind, path, data, target }: RemoteChange): void {
+  #checkRemoteChange({ kind, path, version, data, target }: RemoteChange): void {
     const fail = (check: string) => this.#world.fail(check, `${this.name} sends ${kind} ${path}`)
     if (this.#isDryRun) fail('dry-run')
     if (this.settings.direction === 'download-only') fail('one-way')
     if (isLitter(path)) fail('left-alone')
+    if (kind === 'remove' && this.#stillHas(path, version)) fail('left-alone')
     if (this.ignored.size > 0 && this.ignored.has(target ?? Buffer.from(data ?? []).toString()))
       fail('left-alone')
+  }
+
+  /** Whether this version of a remote entry has a file that no user has touched, and that is at the same path here. */
+  #stillHas(path: string, version: number): boolean {
+    const { cluster, users } = this.#world
+    if (cluster.find(path)?.version !== version) return false
+    return cluster.entries().some(([each, { data }]) => {
+      const isUntouched = users.wanted.has(data) && !users.moved.has(data)
+      return (
+        isUntouched && isAtOrBelow(each, path) && this.disk.find(each, this.#root)?.data === data
+      )
+    })
   }
 
   /** Begins a pass. */
   sync(isFull: boolean, isDryRun = false): void {
     this.#isDryRun = isDryRun
     if (isDryRun) this.steps = []
+    else this.hasUnsaved = true
     const world = this.#world
     const process = this.#process
     world.log?.(`${this.name} begins a ${isDryRun ? 'dry run' : 'pass'}`)
@@ -234,6 +255,7 @@ export class Device {
         world.fail('asserts', String((error as Error).stack))
       this.running = undefined
       this.report = report
+      if (report && !report.halt && !isDryRun) this.hasUnsaved = false
     }
     const running = process.engine
       .pass(process.store, { isFull, isDryRun, answer: this.answer, onStep })

@@ -74,8 +74,8 @@ export class MemoryDisk implements SyncDisk {
     return this.kind.foldsCase ? name.toLowerCase() : name
   }
 
-  find(path: string): DiskNode | undefined {
-    let node: DiskNode | undefined = this.root
+  find(path: string, root = this.root): DiskNode | undefined {
+    let node: DiskNode | undefined = root
     for (const name of namesOf(this.#key(path))) node = node?.children.get(name)?.node
     return node
   }

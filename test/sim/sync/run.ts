@@ -170,6 +170,8 @@ class SyncRun implements DeviceWorld, CheckedWorld {
   }
 
   #select(device: Device): void {
+    // A download without a saved base is a local file like any other, and is not evicted.
+    device.hasMerged ||= device.hasUnsaved
     device.settings = { ...device.settings, ...randomSelection(this.#rng) }
     this.log?.(`user of ${device.name} selects ${JSON.stringify(device.settings)}`)
     device.restart(false)
@@ -316,8 +318,9 @@ class SyncRun implements DeviceWorld, CheckedWorld {
       await this.#finishPasses()
       this.#nowMs += 3_000
     } while (!this.#failure && (device.report?.isSettling || device.report?.halt))
-    // A dry run doesn't download new patterns. Which of two colliding names is reported depends on the order of steps.
-    if (device.patterns !== patterns || device.report?.problems.length) return
+    // A dry run doesn't download new patterns. With obstacles or evictions, the order of the steps changes the result.
+    const isPredictable = device.patterns === patterns && !this.#features.selection
+    if (!isPredictable || device.report?.problems.length) return
     this.count('compared dry runs')
     const [told, real] = [textOf(paths), textOf(pathsNow())]
     if (told !== real) this.fail('dry-run', `${device.name} announced\n${told}\nand left\n${real}`)
