@@ -210,6 +210,23 @@ describe('9. a large change', () => {
     await drive.expectEverywhere([b, a], files)
   })
 
+  test('that was confirmed lets no second one through', async () => {
+    const more = manyFiles(25, 'more/')
+    const { drive, a } = await syncedPair(peer, { ...manyFiles(25, 'old/'), ...more })
+    a.remove('old')
+    await a.sync()
+    await a.answer('apply')
+    const { applyChanges } = a.client.sync
+    vi.spyOn(a.client.sync, 'applyChanges').mockImplementationOnce(async (...args) => {
+      a.remove('more')
+      return await applyChanges(...args)
+    })
+    // It keeps the pass from settling, and so the answer in force.
+    a.write({ fresh: 'fresh' })
+    expect((await a.sync()).halt).toMatchObject({ side: 'remote', removed: 25 })
+    expect(await drive.tree()).toMatchObject(more)
+  })
+
   test('that overwrites asks too, also if it comes in small steps', async () => {
     const { drive, a } = await syncedPair(peer, manyFiles(25))
     a.write(manyFiles(15, '', 'encrypted'))

@@ -350,16 +350,13 @@ export class SyncEngine {
     return leftMs > 0
   }
 
-  #question(
-    { state, answer }: Pass,
-    { losses }: SyncPlan,
-  ): (Halt & { cause: 'mass-change' }) | undefined {
-    const { tree, facts } = state
+  #question(pass: Pass, plan: SyncPlan): (Halt & { cause: 'mass-change' }) | undefined {
+    const { tree, facts } = pass.state
+    const { losses } = plan
     facts.recentLosses = stillRecent(facts.recentLosses, this.#components.clock.now())
     if (!this.#init.asks) return undefined
     const side = SIDES.find((each) => {
-      if (answer?.choice === 'apply' && answer.side === each && losses[each].length <= answer.files)
-        return false
+      if (each === confirmedSide(pass, plan)) return false
       return isMassChange(each, losses[each], { recent: facts.recentLosses, files: tree.files })
     })
     if (side === undefined) return undefined
@@ -412,6 +409,7 @@ export class SyncEngine {
       options.onStep && plan?.actions.map((action) => [action, stepOf(tree, action)]),
     )
     const losses = this.#lossesByAction(pass, plan)
+    const confirmed = plan && confirmedSide(pass, plan)
     const onEnd = (item: SyncItem, action: SyncAction | undefined, error?: unknown) => {
       if (error !== undefined) {
         failed.add(item, error)
@@ -423,9 +421,12 @@ export class SyncEngine {
       progress.doneItems++
       options.onProgress?.(progress)
       options.onStep?.(steps.get(action)!)
-      if (!this.#init.asks || (answer?.choice === 'apply' && answer.side === action.side)) return
-      for (const { key } of losses.get(action) ?? []) {
-        facts.recentLosses.push([action.side, key, clock.now(), action.type === 'remove'])
+      const lost = losses.get(action) ?? []
+      if (action.side === confirmed)
+        facts.applied = { id: answer!.id, files: appliedFiles(pass) + lost.length }
+      else if (this.#init.asks) {
+        for (const { key } of lost)
+          facts.recentLosses.push([action.side, key, clock.now(), action.type === 'remove'])
       }
     }
     const localActions = new LocalActions(shared, options)
@@ -566,6 +567,17 @@ function localDay(nowMs: number): string {
 
 function merges(answer: SyncAnswer | undefined, cause: Halt['cause']): boolean {
   return answer?.choice === 'merge' && answer.cause === cause
+}
+
+/** The side whose planned losses the user has allowed. An answer is used up by the files that it has let through. */
+function confirmedSide(pass: Pass, { losses }: SyncPlan): Side | undefined {
+  const { answer } = pass
+  if (answer?.choice !== 'apply') return undefined
+  return appliedFiles(pass) + losses[answer.side].length <= answer.files ? answer.side : undefined
+}
+
+function appliedFiles({ state: { facts }, answer }: Pass): number {
+  return facts.applied && facts.applied.id === answer?.id ? facts.applied.files : 0
 }
 
 /** Makes the next scans look at the places of a failed action. */

@@ -398,7 +398,12 @@ export class LocalScan {
     const { tree, traits } = this.#components
     const { stat } = found
     const kind = stat.kind as SyncEntry['kind']
-    const keepsTime = before?.kind === 'file' && stat.mtimeMs === item.diskMtimeMs
+    // The disk may have rounded the time. For an item that was missing, `before` is the base, and may be older than the stamp.
+    const keepsTime =
+      before?.kind === 'file' &&
+      stat.mtimeMs === item.diskMtimeMs &&
+      stat.sizeBytes === before.sizeBytes &&
+      (!found.content || !before.content || found.content === before.content)
     const assumedMode = before?.kind === kind ? before.mode : kind === 'file' ? 0o644 : 0o755
     setStamp(item, stat)
     tree.set(item, 'local', {

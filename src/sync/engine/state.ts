@@ -14,6 +14,8 @@ export interface PairFacts {
   traits: DiskTraits
   /** The latest position that the tree may depend on. */
   seen?: ClusterPosition
+  /** How many files the answer with this id has let through so far. */
+  applied?: { id: string; files: number }
   recentLosses: RecentLoss[]
   /** The id of the last answer of the user that was carried out. */
   answered?: string

@@ -384,7 +384,7 @@ class Planner {
   #dropLocalCopy(item: SyncItem): void {
     if (item.folder || this.#isExcluded(item, 'local'))
       this.#act({ type: 'evict', item, side: 'local' })
-    else if (item.base) {
+    else if (item.base && !this.#rules.keepsRemoved) {
       this.#plan.losses.local.push(item)
       this.#act({ type: 'remove', item, side: 'local' })
     } else {
