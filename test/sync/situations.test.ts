@@ -216,13 +216,7 @@ describe('9. a large change', () => {
     a.remove('old')
     await a.sync()
     await a.answer('apply')
-    const { applyChanges } = a.client.sync
-    vi.spyOn(a.client.sync, 'applyChanges').mockImplementationOnce(async (...args) => {
-      a.remove('more')
-      return await applyChanges(...args)
-    })
-    // It keeps the pass from settling, and so the answer in force.
-    a.write({ fresh: 'fresh' })
+    a.remove('more')
     expect((await a.sync()).halt).toMatchObject({ side: 'remote', removed: 25 })
     expect(await drive.tree()).toMatchObject(more)
   })

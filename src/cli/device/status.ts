@@ -2,7 +2,7 @@
 import type { DeviceStatus } from '../../device/index.js'
 import type { CommandContext } from '../api/context.js'
 import { humanTime, shown } from '../output/format.js'
-import { showPairs } from '../sync/status.js'
+import { showPairs } from '../sync/rows.js'
 import { askDevice } from './control.js'
 
 /** The exit code is 0 also if the device is offline, and 12 if it was removed. */

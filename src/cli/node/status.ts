@@ -12,7 +12,7 @@ import { deviceStatus } from '../device/status.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
-import { showPairs } from '../sync/status.js'
+import { showPairs } from '../sync/rows.js'
 
 const STOP_POLL_MS = 25
 // Longer than the time after which the node itself gives up stopping its parts.

@@ -12,7 +12,6 @@ const START_HERE = [
   ['status', 'show whether your files are safe'],
   ['device invite', 'let a laptop use the drive, and sync with it'],
   ['cluster invite', 'let another machine join the drive, and keep copies'],
-  ['publish <file>', 'offer a file to anybody who knows its CID'],
 ]
 
 /** @param program how the user has called this program */

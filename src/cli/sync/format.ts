@@ -83,19 +83,18 @@ export function countsText({
 
 /** What the user can do about a halt, one choice a line. */
 export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): string[] {
-  const resume = `dps-node sync resume ${pairWord(pair)}`
-  const set = `dps-node sync set ${pairWord(pair)}`
-  const merge = `to keep the files of both sides, and delete nothing: ${resume} --merge`
+  const word = pairWord(pair)
+  const merge = `to keep the files of both sides, and delete nothing: dps-node sync resume ${word} --merge`
   const choices = {
     'marker-missing': [
       'if it is on a disk, plug that in; sync then goes on by itself',
-      `if you have moved it: ${set} --local FOLDER`,
+      `if you have moved it: dps-node sync set ${word} --local FOLDER`,
       merge,
     ],
-    'folder-missing': [`if it was moved: ${set} --remote FOLDER`, merge],
+    'folder-missing': [`if it was moved: dps-node sync set ${word} --remote FOLDER`, merge],
     'other-cluster': [merge],
     'set-back': [merge],
-    'mass-change': [`if that is what you want: ${resume} --apply`, merge],
+    'mass-change': [`if that is what you want: dps-node sync resume ${word} --apply`, merge],
   }[halt.cause].map((choice) => context.hint(choice))
   if (halt.cause !== 'mass-change') return choices
   return [`for example: ${shown(halt.examples.join(', '))}`, ...choices]

@@ -48,8 +48,7 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
   })
 }
 
-/** The last rows of `status`. */
-export async function showPairs(context: CommandContext): Promise<void> {
+export async function showPairRows(context: CommandContext): Promise<void> {
   const row = (text: string) => context.line(`${'Folder'.padEnd(11)}${text}`)
   try {
     for (const { pair, status, state } of await viewsOf(context)) {

@@ -211,7 +211,7 @@ function limited({ paths, subject, ...call }: AuditedCall): AuditedCall {
   return {
     ...call,
     subject: withoutSecrets(shortened(subject)),
-    paths: paths.slice(0, PATHS_MAX).map(shortened).map(withoutSecrets),
+    paths: [...new Set(paths)].slice(0, PATHS_MAX).map(shortened).map(withoutSecrets),
   }
 }
 

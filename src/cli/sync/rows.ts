@@ -1,0 +1,11 @@
+/** The last rows of `status`. */
+import { existsSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import type { CommandContext } from '../api/context.js'
+
+/** Loads the code of sync only if this computer has a pair. */
+export async function showPairs(context: CommandContext): Promise<void> {
+  const folder = join(context.settings.dataDir, 'sync')
+  if (!existsSync(folder) || !readdirSync(folder).some((name) => name.endsWith('.json'))) return
+  await (await import('./status.js')).showPairRows(context)
+}
