@@ -18,18 +18,17 @@
 import { createHash } from 'node:crypto'
 import { type Cutter, checkChunking, type FastCdcChunking } from './chunking.js'
 
-let tables: { gear: Int32Array; gearShifted: Int32Array } | undefined
+// Constants, because V8 then compiles their addresses and lengths into the loop.
+const GEAR = new Int32Array(256)
+const GEAR_SHIFTED = new Int32Array(256)
 
-// Computed at first use, because 256 hashes would delay the start of every short command.
-function gearTables(): { gear: Int32Array; gearShifted: Int32Array } {
-  if (tables === undefined) {
-    const gear = new Int32Array(256)
-    for (let i = 0; i < 256; i++) {
-      gear[i] = createHash('sha256').update(`dps fastcdc gear ${i}`).digest().readInt32BE(0)
-    }
-    tables = { gear, gearShifted: gear.map((value) => value << 1) }
+// At first use, because 256 hashes would delay the start of every short command.
+function fillGearTables(): void {
+  if (GEAR[0] !== 0) return
+  for (let i = 0; i < 256; i++) {
+    GEAR[i] = createHash('sha256').update(`dps fastcdc gear ${i}`).digest().readInt32BE(0)
+    GEAR_SHIFTED[i] = GEAR[i]! << 1
   }
-  return tables
 }
 
 /** A mask of the `bits` bits below the highest of 32. */
@@ -47,8 +46,6 @@ export class FastCdc implements Cutter {
   readonly #maskBefore: number
   /** Used after the average size. It has fewer bits, so that most chunks end near the average. */
   readonly #maskAfter: number
-  readonly #gear: Int32Array
-  readonly #gearShifted: Int32Array
 
   /**
    * Position in the current chunk up to which it was searched. A longer buffer is searched from
@@ -67,9 +64,7 @@ export class FastCdc implements Cutter {
     this.maxBytes = maxBytes
     this.#maskBefore = maskOf(bits + normalization)
     this.#maskAfter = maskOf(bits - normalization)
-    const { gear, gearShifted } = gearTables()
-    this.#gear = gear
-    this.#gearShifted = gearShifted
+    fillGearTables()
     this.#at = minBytes
   }
 
@@ -90,20 +85,20 @@ export class FastCdc implements Cutter {
   }
 
   /** Returns the first boundary before `end`, or 0 if there is none. */
-  #search(buffer: Uint8Array, end: number, mask: number): number {
-    const gear = this.#gear
-    const gearShifted = this.#gearShifted
+  #search(buffer: Uint8Array, end: number, givenMask: number): number {
+    // Each `| 0` spares the loop a conversion or a check for overflow.
+    const mask = givenMask | 0
     const maskShifted = mask << 1
-    let hash = this.#hash
-    let at = this.#at
-    for (const lastPair = end - 1; at < lastPair; at += 2) {
-      hash = ((hash << 2) + gearShifted[buffer[at]!]!) | 0
+    let hash = this.#hash | 0
+    let at = this.#at | 0
+    for (const lastPair = (end - 1) | 0; at < lastPair; at = (at + 2) | 0) {
+      hash = ((hash << 2) + GEAR_SHIFTED[buffer[at]!]!) | 0
       if ((hash & maskShifted) === 0) return at
-      hash = (hash + gear[buffer[at + 1]!]!) | 0
+      hash = (hash + GEAR[buffer[(at + 1) | 0]!]!) | 0
       if ((hash & mask) === 0) return at + 1
     }
     if (at < end) {
-      hash = ((hash << 1) + gear[buffer[at]!]!) | 0
+      hash = ((hash << 1) + GEAR[buffer[at]!]!) | 0
       if ((hash & mask) === 0) return at
       at++
     }

@@ -14,6 +14,15 @@ import { machineName, pairFilesOf } from './select.js'
 /** A process that hangs in a call of the file system is killed after this time. Sync may end at any moment. */
 const STOP_MS = 5_000
 
+/**
+ * The buffers of a transfer begin one collection after the other, and marking in steps then takes a third of the processor
+ * time. Only a node, which must answer Raft in time, needs short pauses.
+ */
+export async function collectGarbageAtOnce(): Promise<void> {
+  const { setFlagsFromString } = await import('node:v8')
+  setFlagsFromString('--no-incremental-marking')
+}
+
 export async function syncOfDevice({
   client,
   log,
@@ -21,6 +30,7 @@ export async function syncOfDevice({
   name,
   report,
 }: DevicePartInit): Promise<Part> {
+  await collectGarbageAtOnce()
   const { SyncDaemon } = await import('../../sync/index.js')
   return new SyncDaemon({
     client,

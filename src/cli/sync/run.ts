@@ -10,7 +10,7 @@ import {
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
-import { serveSync } from './background.js'
+import { collectGarbageAtOnce, serveSync } from './background.js'
 import { countsText, pairTitle, pairWord } from './format.js'
 import { ADD_HINT, machineName, pairFilesOf, selectPairs } from './select.js'
 import { detailsOf, statusJson } from './status.js'
@@ -20,6 +20,7 @@ const SETTLE_MS = 10_000
 
 /** Exits with 0 if everything is synced, with 3 if some files are not, and with 1 if a pair has stopped. */
 export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) => {
+  await collectGarbageAtOnce()
   if (serve) return await serveSync(context)
   const files = pairFilesOf(context)
   const all = selectPairs(context, folder)
