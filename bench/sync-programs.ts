@@ -165,9 +165,10 @@ class Syncthing extends SyncComputer {
   }
 
   async isIdle(sinceMs: number): Promise<boolean> {
-    const events: { time: string; data: { from: string; to: string } }[] = await this.#rest(
-      'events?events=StateChanged&timeout=0',
-    ).catch(() => [])
+    // A request for only some types would miss the events from before the first such request.
+    const all: { type: string; time: string; data: { from: string; to: string } }[] =
+      await this.#rest('events?timeout=0&limit=100').catch(() => [])
+    const events = all.filter(({ type }) => type === 'StateChanged')
     const hasScanned = events.some(
       ({ time, data }) => data.from === 'scanning' && Date.parse(time) >= sinceMs,
     )

@@ -67,8 +67,11 @@ function read(path) {
 
 /** Writes the compiled code once: soon after a node is ready, or when the process ends. Errors cost time, nothing else. */
 function keep(script, path) {
+  const tag = cachedDataVersionTag()
   const write = () => {
     process.off('exit', write)
+    // After a change of V8's flags, the next process would reject the code.
+    if (cachedDataVersionTag() !== tag) return
     try {
       writeCode(script, path)
     } catch {}
