@@ -361,6 +361,7 @@ export {
   checkDeviceName,
   checkLinkRoom,
   commonPaths,
+  deviceAuthor,
   LOGINS_MAX,
   type LoginRecord,
   linkQuota,

@@ -144,6 +144,7 @@ test('`set` changes only the settings that it names', async () => {
   }
   expect(await json('ls')).toMatchObject([first])
   const second = { ...first, only: ['x', 'y'] }
+  writeTree(local, { 'x/': '', 'y/': '' })
   expect(await json('set', 'docs', '--only', 'x/', '--only', './y')).toEqual([
     { event: 'changed', ...second },
   ])
@@ -221,6 +222,27 @@ test('`run` exits with 3 and names the files that are left', async () => {
     { code: 3, text },
     { code: 0, text },
   ])
+})
+
+test('`run` exits with 3 while a backup lacks files, or a pair is paused', async () => {
+  const { remote, sync, ok, json } = start({ plan: 'plan' })
+  await ok('add', 'docs', remote, '--upload-only')
+  await ok('run')
+  await ok('pause')
+  expect((await sync('run')).code).toBe(3)
+  await ok('resume')
+  await peer.client.namespace.removePath({ path: `${remote}/plan` })
+  expect((await sync('run')).code).toBe(3)
+  expect(await json('run')).toMatchObject([{ state: 'incomplete', diverged: 1 }])
+})
+
+test('a mistyped folder changes no pair', async () => {
+  const { remote, sync, ok, json } = start({ 'keep/plan': 'plan' })
+  await ok('add', 'docs', remote)
+  const before = await json('ls')
+  for (const option of ['--only', '--local', '--remote'])
+    expect((await sync('set', 'docs', option, 'kep')).code, option).toBe(4)
+  expect(await json('ls')).toEqual(before)
 })
 
 test('wrong commands are refused, and change nothing', async () => {

@@ -51,7 +51,12 @@ test('a device uses the drive, runs also while it is offline, and is told that i
   })
   await node.start()
   await untilListed(node, 'online')
+  // Each computer undoes its own changes.
+  await node.ok(['mkdir', '/later'])
   await laptop.ok(['undo'])
+  expect((await laptop.run(['undo'])).stderr).toContain('no change of this device')
+  expect((await node.ok(['trash', 'ls', '--all'])).stdout).not.toContain('later')
+  await node.ok(['undo'])
   expect((await node.ok(['ls'])).stdout).toBe('')
   await laptop.ok(['stop'])
   expect(await laptop.kill('SIGCONT')).toBe(0)

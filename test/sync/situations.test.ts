@@ -210,6 +210,16 @@ describe('9. a large change', () => {
     await drive.expectEverywhere([b, a], files)
   })
 
+  test('that is still going on is asked about again with its whole size', async () => {
+    const { a } = await syncedPair(peer, { ...manyFiles(25, 'first/'), ...manyFiles(9, 'more/') })
+    a.remove('first')
+    await a.pass()
+    a.remove('more')
+    a.nowMs += 3_000
+    expect(await a.pass()).toMatchObject({ halt: { removed: 25 }, retryInMs: expect.any(Number) })
+    expect((await a.sync()).halt).toMatchObject({ removed: 34 })
+  })
+
   test('that was confirmed lets no second one through', async () => {
     const more = manyFiles(25, 'more/')
     const { drive, a } = await syncedPair(peer, { ...manyFiles(25, 'old/'), ...more })
@@ -227,7 +237,7 @@ describe('9. a large change', () => {
     expect((await a.sync()).halt).toBeUndefined()
     a.restart()
     a.write(manyFiles(25, '', 'encrypted'))
-    expect((await a.sync()).halt).toMatchObject({ cause: 'mass-change', replaced: 10 })
+    expect((await a.sync()).halt).toMatchObject({ cause: 'mass-change', replaced: 10, synced: 15 })
     expect((await drive.tree())[24]).toBe('file 24')
   })
 })

@@ -270,7 +270,7 @@ function endings(
   names: ReadonlyMap<string, string>,
 ) {
   const idOf = context.peerLabels(versions.map(({ endedBy }) => endedBy))
-  const label = (peerId: string) => names.get(peerId) ?? idOf(peerId)
+  const label = (by: string) => (by.startsWith('device ') ? shown(by) : (names.get(by) ?? idOf(by)))
   return ({ isReplaced, endedAtMs, endedBy, formerPath }: PastVersion): string =>
     `${isReplaced ? 'replaced' : 'removed'} ${localMinute(endedAtMs)} by ${label(endedBy)}${formerPath ? `, as ${shown(formerPath)}` : ''}`
 }

@@ -69,6 +69,7 @@ export const deviceLeave: CliCommand = async (context, _, options) => {
   await forgetCluster(dataDir)
   if (context.json) context.value({ event: 'left', name, revoked: isRevoked })
   else context.line('left the drive; the files on this computer stay')
+  await (await import('../sync/pairs.js')).pauseAll(context)
   if (isRevoked) return
   context.note(
     `warning: the drive still lists this device; on a node, remove it with: dps-node device rm ${shown(name || 'NAME')}`,

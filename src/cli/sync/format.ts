@@ -92,10 +92,19 @@ export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): 
       merge,
     ],
     'folder-missing': [`if it was moved: dps-node sync set ${word} --remote FOLDER`, merge],
-    'other-cluster': [merge],
+    'other-cluster': [
+      ...(context.isDevice ? [] : ['if this computer was a device: dps-node device join CODE']),
+      merge,
+    ],
     'set-back': [merge],
     'mass-change': [`if that is what you want: dps-node sync resume ${word} --apply`, merge],
   }[halt.cause].map((choice) => context.hint(choice))
   if (halt.cause !== 'mass-change') return choices
-  return [`for example: ${shown(halt.examples.join(', '))}`, ...choices]
+  const where =
+    halt.side === 'local'
+      ? `their former contents are in ${localPathOf(pair, '.dps-sync/trash')}`
+      : context.hint(`to get them back: dps-node undo ${shellWord(pair.remote)} --since 15m`)
+  const earlier = `${count(halt.synced, 'other file')} went through before sync asked, which --merge doesn't take back; ${where}`
+  const examples = `for example: ${shown(halt.examples.join(', '))}`
+  return [examples, ...choices, ...(halt.synced > 0 ? [earlier] : [])]
 }

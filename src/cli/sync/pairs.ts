@@ -1,7 +1,7 @@
 /** The commands that change pairs: `sync add`, `set`, `pause`, `resume` and `rm`. */
 import { randomBytes, randomUUID } from 'node:crypto'
-import { mkdirSync, statSync } from 'node:fs'
-import { isAbsolute, posix, relative, sep } from 'node:path'
+import { existsSync, mkdirSync, statSync } from 'node:fs'
+import { isAbsolute, join, posix, relative, sep } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { otherDisks } from '../../store/index.js'
 import type { SyncPair } from '../../sync/index.js'
@@ -61,7 +61,8 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
   await checkLocal(context, pair)
   await checkRemote(context, pair)
   const { claimFolder } = await import('../../sync/index.js')
-  await claimFolder(pair).catch((thrown) => {
+  await checkSelection(context, pair, options)
+  const wasClaimed = await claimFolder(pair).catch((thrown) => {
     const { code, message } = toDpsError(thrown)
     throw new DpsError(code, `can't write to ${tilde(pair.local)}: ${message}`, {
       hint: 'sync keeps a marker in the folder, also for --upload-only',
@@ -69,6 +70,10 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
   })
   await files.write(pair)
   announce(context, 'added', pair)
+  if (wasClaimed)
+    context.noteAsIs(
+      `warning: another pair has synced ${tilde(pair.local)}, with another data directory; if it still exists, it stops now`,
+    )
   if (pair.isPaused)
     context.note('it is paused; see what it would do with: dps-node sync run --dry-run')
   else await sayWhoSyncs(context)
@@ -79,11 +84,19 @@ export const syncSet: CliCommand = async (context, [folder], options: PairOption
   if (Object.keys(options).length === 0)
     throw usageError('sync set needs an option', 'see: dps-node sync set --help')
   const pair = changedPair(context, before, options)
-  if (pair.local !== before.local) await checkLocal(context, pair)
-  if (pair.remote !== before.remote || pair.direction !== before.direction)
-    await checkRemote(context, pair)
+  const [hasMoved, hasMovedInDrive] = [pair.local !== before.local, pair.remote !== before.remote]
+  if (hasMoved && !existsSync(pair.local))
+    throw new DpsError('NOT_FOUND', `${tilde(pair.local)} does not exist`)
+  if (hasMoved) await checkLocal(context, pair)
+  if (hasMovedInDrive || pair.direction !== before.direction)
+    await checkRemote(context, pair, { mustExist: hasMovedInDrive })
+  await checkSelection(context, pair, options)
   await save(context, pair)
   announce(context, 'changed', pair)
+  if (hasMoved || hasMovedInDrive)
+    context.note(
+      'unless that is the folder that was synced, the pair stops; see: dps-node sync status',
+    )
 }
 
 export const syncPause: CliCommand = async (context, [folder]) => {
@@ -247,10 +260,44 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
   )
 }
 
+/** With a mistyped `--only`, all local subfolders would go. */
+async function checkSelection(
+  context: CommandContext,
+  { local, remote, only, except }: SyncPair,
+  options: PairOptions,
+): Promise<void> {
+  for (const name of [...(options.only ? only : []), ...(options.except ? except : [])]) {
+    if (existsSync(join(local, name))) continue
+    const request = { path: posix.join(remote, name) }
+    const isInDrive = await context
+      .running()
+      .then(({ client }) => client.sync.checkFolder(request, { signal: context.signal }))
+      .then(
+        ({ folder }) => folder !== undefined,
+        () => undefined,
+      )
+    if (isInDrive) continue
+    const what = `the subfolder ${shown(name)} is not here${isInDrive === false ? ', and not in the drive' : ''}`
+    if (isInDrive === false && only.includes(name))
+      throw new DpsError('NOT_FOUND', what, { hint: 'check its name, or create it first' })
+    context.noteAsIs(`warning: ${what}`)
+  }
+}
+
+/** For a device that leaves its drive. Otherwise a node on this computer would become the drive of its pairs. */
+export async function pauseAll(context: CommandContext): Promise<void> {
+  const pairs = allPairs(context)
+  for (const pair of pairs) await pairFilesOf(context).write({ ...pair, isPaused: true })
+  if (pairs.length === 0) return
+  context.note('its pairs are paused; after joining again, go on with: dps-node sync resume')
+  context.note('to end one: dps-node sync rm FOLDER')
+}
+
 /** Says now what the first pass would fail with. A pair can also be added without a connection. */
 async function checkRemote(
   context: CommandContext,
   { remote, direction }: SyncPair,
+  { mustExist = false } = {},
 ): Promise<void> {
   const call = { signal: context.signal }
   try {
@@ -269,7 +316,7 @@ async function checkRemote(
       const { folder } = await client.sync.checkFolder({ path }, call)
       if (folder && folder.kind !== 'directory')
         throw usageError(`${path} is a ${folder.kind}, not a folder`)
-      if (!folder && direction === 'download-only')
+      if (!folder && (mustExist || direction === 'download-only'))
         throw new DpsError('NOT_FOUND', `${remote} does not exist`)
       if (folder || path === '/' || paths.includes(path)) return
     }

@@ -33,7 +33,8 @@ export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) 
       context.noteAsIs(
         `${pairTitle(pair)} is paused; ${context.hint(`go on with: dps-node sync resume ${pairWord(pair)}`)}`,
       )
-      if (folder !== undefined) codes.push(1)
+      if (context.json) context.value(statusJson(pair, files.readStatus(pair.id), 'paused'))
+      codes.push(folder === undefined ? EXIT_PARTLY : 1)
       continue
     }
     const { client } = await context.node()
@@ -109,9 +110,9 @@ async function showPlan(context: CommandContext, sync: PairSync): Promise<number
   return halt && halt.cause !== 'mass-change' ? 1 : 0
 }
 
-function codeOf({ halt, problems, pending, isSettling }: PassReport): number {
+function codeOf({ halt, problems, pending, diverged, isSettling }: PassReport): number {
   if (halt) return 1
-  return problems.length > 0 || pending > 0 || isSettling ? EXIT_PARTLY : 0
+  return problems.length + pending + diverged > 0 || isSettling ? EXIT_PARTLY : 0
 }
 
 const VERBS: Record<PlannedStep['action'], [local: string, remote: string]> = {

@@ -1,4 +1,5 @@
 /** `sync ls`, `sync status` and `sync conflicts`. They read what the last pass has found, and need no connection. */
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { toDpsError } from '../../base/index.js'
 import type { SyncPair, SyncStatus } from '../../sync/index.js'
@@ -104,12 +105,12 @@ export const syncConflicts: CliCommand = async (context, [folder]) => {
   const views = await viewsOf(context, folder)
   for (const { pair, status } of views) {
     for (const path of status.conflicts) {
-      if (context.json)
-        context.value({
-          local: join(pair.local, path),
-          remote: `${pair.remote.replace(/\/$/, '')}/${path}`,
-        })
-      else context.line(localPathOf(pair, path))
+      const remote = `${pair.remote.replace(/\/$/, '')}/${path}`
+      const local = join(pair.local, path)
+      // An upload-only pair makes its copies in the drive.
+      const isHere = pair.direction !== 'upload-only' || existsSync(local)
+      if (context.json) context.value({ local: isHere ? local : null, remote })
+      else context.line(isHere ? localPathOf(pair, path) : `${shown(remote)} (in the drive)`)
     }
     const more = status.conflictCount - status.conflicts.length
     if (more > 0) context.noteAsIs(`and ${grouped(more)} more in ${tilde(pair.local)}`)

@@ -3,6 +3,7 @@ import { type AbortOptions, batches, DpsError, shellWord, toDpsError } from '../
 import { cidOfBytes } from '../../content/index.js'
 import {
   type DirectoryId,
+  deviceAuthor,
   historyUntilMs,
   isKeptVersion,
   listEntries,
@@ -164,9 +165,10 @@ export class PastVersions {
     const { metadata, peerId } = this.#components
     const view = await metadata.read(call)
     const below = plainPath(path)
+    const by = deviceAuthor(view, call.caller) ?? peerId
     const planned =
       sinceMs === undefined
-        ? await oneChange(view, { ...call, ...(change ? { change } : { by: peerId }), below })
+        ? await oneChange(view, { ...call, ...(change ? { change } : { by }), below })
         : undefined
     const steps = planned?.steps ?? (await stateAt(view, { ...call, timeMs: sinceMs!, below }))
     let explained = 0

@@ -117,7 +117,7 @@ export async function oneChange(
   }
   const message =
     wanted === undefined
-      ? 'no change of this node can be undone'
+      ? `no change of this ${by?.startsWith('device ') ? 'device' : 'node'} can be undone`
       : `nothing of change ${wanted} can be undone any more`
   throw new DpsError('NOT_FOUND', message, {
     hint: 'list what can be restored: dps-node trash ls --all',

@@ -31,6 +31,8 @@ export interface CallerRights {
   /** The folders that it may use, with everything below them. `/` means everything. */
   readonly paths: readonly string[]
   readonly isAdmin: boolean
+  /** Set for a device: its changes are its own, and not those of the node that makes them. */
+  readonly author?: string | undefined
 }
 
 /** Equal for equal callers. Only their changes can share a command. */

@@ -27,6 +27,7 @@ export {
 export {
   checkedRights,
   commonPaths,
+  deviceAuthor,
   hasEnded,
   loginVersion,
   mayWrite,

@@ -9,6 +9,9 @@ import { decodeS3Key } from './s3-codec.js'
 import { s3KeyKey } from './s3-commands.js'
 import { ROLES, type User, type UserRole } from './types.js'
 
+/** An author has at most 128 bytes. */
+const AUTHOR_CHARACTERS_MAX = 42
+
 type Rights = Pick<User, 'role' | 'paths'>
 
 const NEEDED_ROLES: Readonly<Record<Caller['needs'], UserRole>> = {
@@ -36,7 +39,14 @@ export function checkedRights(state: Getter, caller: Caller, nowMs: number): Cal
   if (lower(role, NEEDED_ROLES[caller.needs]) !== NEEDED_ROLES[caller.needs]) {
     throw new DpsError('PERMISSION_DENIED', `not saved: you may no longer ${caller.needs}`)
   }
-  return { paths: caller.isPublic ? ['/'] : paths, isAdmin: role === 'admin' }
+  const author = deviceAuthor(state, caller)
+  return { paths: caller.isPublic ? ['/'] : paths, isAdmin: role === 'admin', author }
+}
+
+/** The author of a device's changes, such as `device laptop`. Undefined for other callers. */
+export function deviceAuthor(state: Getter, caller: Credential | undefined): string | undefined {
+  const token = caller?.kind === 'token' ? readToken(state, caller.id) : undefined
+  return token?.device && `device ${token.label}`.slice(0, AUTHOR_CHARACTERS_MAX)
 }
 
 /** Whether a caller may write at a path in this state. Without a caller, the rights don't come from the cluster, and never end. */

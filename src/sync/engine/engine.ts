@@ -368,6 +368,7 @@ export class SyncEngine {
       removed,
       replaced: losses[side].length - removed,
       examples,
+      synced: facts.recentLosses.filter((loss) => loss[0] === side).length,
     }
   }
 
@@ -537,7 +538,11 @@ export class SyncEngine {
         tree.unsaved.add(tree.root)
       }
     }
-    const due = [...(halt ? [] : waits), ...failures.map(({ retryInMs }) => retryInMs)]
+    // The numbers of a question grow while further removals become certain.
+    const due = [
+      ...(halt ? waits.slice(0, 2) : waits),
+      ...failures.map(({ retryInMs }) => retryInMs),
+    ]
     return {
       halt,
       files: tree.files,

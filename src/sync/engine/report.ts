@@ -11,7 +11,15 @@ export type Halt =
        */
       cause: 'marker-missing' | 'folder-missing' | 'other-cluster' | 'set-back'
     }
-  | { cause: 'mass-change'; side: Side; removed: number; replaced: number; examples: string[] }
+  | {
+      cause: 'mass-change'
+      side: Side
+      removed: number
+      replaced: number
+      examples: string[]
+      /** The files that sync has already removed or replaced on this side, in the last ten minutes. */
+      synced: number
+    }
 
 /**
  * `merge` keeps the files of both sides, and ends only a halt with this cause. `apply` allows a mass change of up to this

@@ -13,10 +13,13 @@ const FREE_SHARE = 0.1
 
 type LocalSide = Pick<SyncPair, 'id' | 'local'>
 
-/** Creates the folder if necessary, and marks it as that of the pair. */
-export async function claimFolder({ id, local }: LocalSide): Promise<void> {
+/** Creates the folder if necessary, and marks it as that of the pair. @returns whether it was that of another one */
+export async function claimFolder({ id, local }: LocalSide): Promise<boolean> {
   mkdirSync(local, { recursive: true })
-  await new LocalFolder(new FolderDisk(local), systemClock).setMarker(id)
+  const folder = new LocalFolder(new FolderDisk(local), systemClock)
+  const before = await folder.marker().catch(() => '')
+  await folder.setMarker(id)
+  return before !== ''
 }
 
 /** Takes away the marker, if it is that of the pair. @returns the path of the trash if that has files, which stay */

@@ -12,7 +12,7 @@ import {
 const NAMED_MAX = 1000
 
 export interface SyncStatus {
-  /** `incomplete`: synced except for its problems. `asking`: about a mass change. `stopped`: by another halt, or by an error. */
+  /** `incomplete`: synced except for its problems and diverged files. `asking`: about a mass change. `stopped`: by another halt, or by an error. */
   state: 'synced' | 'incomplete' | 'syncing' | 'offline' | 'asking' | 'stopped'
   /** Why it is not synced, or a warning. May be empty. */
   message: string
@@ -61,7 +61,7 @@ export function statusAfter(before: SyncStatus, report: PassReport, nowMs: numbe
   const { halt, files, pending, diverged, problems, conflicts, isSettling } = report
   const ended = { ...before, halt, progress: undefined, message: halt ? haltMessage(halt) : '' }
   if (halt && halt.cause !== 'mass-change') return { ...ended, state: 'stopped' }
-  const isComplete = problems.length === 0 && pending === 0
+  const isComplete = problems.length === 0 && pending === 0 && diverged === 0
   const state = halt ? 'asking' : isSettling ? 'syncing' : isComplete ? 'synced' : 'incomplete'
   // Some problems are for good, for example a socket in the folder.
   const isDone = !halt && !isSettling && pending === 0 && problems.every(({ path }) => path !== '')

@@ -4,6 +4,7 @@ import {
   type CommandHandler,
   defineCommand,
 } from '../../machine/index.js'
+import { UNDO_AUTHOR } from '../limits.js'
 import { changesOf } from './changes.js'
 import { NamespaceDraft } from './draft.js'
 
@@ -21,7 +22,7 @@ export function namespaceCommand<C extends { type: keyof typeof COMMAND_NUMBERS 
     tag: COMMAND_NUMBERS[handler.type],
     apply: (context: ApplyContext, command) => {
       const draft = new NamespaceDraft(context)
-      const result = handler.apply(draft, command, context)
+      const result = handler.apply(draft, withAuthor(command, context), context)
       draft.quotas.check()
       draft.note()
       draft.save()
@@ -29,4 +30,9 @@ export function namespaceCommand<C extends { type: keyof typeof COMMAND_NUMBERS 
       return result
     },
   })
+}
+
+function withAuthor<C extends object>(command: C, { rights }: ApplyContext): C {
+  const { by } = command as { by?: string }
+  return by && by !== UNDO_AUTHOR && rights?.author ? { ...command, by: rights.author } : command
 }
