@@ -5,8 +5,6 @@
 
 import { randomUUID } from 'node:crypto'
 import { uptime } from 'node:os'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { runInNewContext } from 'node:vm'
 import {
   DpsError,
   Lifecycle,
@@ -27,18 +25,21 @@ import {
   timeFactsOf,
 } from '../metadata/index.js'
 import { Host, loadIdentity } from '../network/index.js'
-import { createLog, Metrics, UserDelays, workerMetrics } from '../observability/index.js'
+import {
+  createLog,
+  Metrics,
+  processMemoryRelease,
+  UserDelays,
+  workerMetrics,
+} from '../observability/index.js'
 import { DataDir, makeRoom, openMeta } from '../store/index.js'
 import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
 import { gatewayPlane } from './gateway.js'
-import { memoryRelease } from './memory-release.js'
 import { metadataPlane } from './metadata.js'
 import type { NodeSettings } from './settings.js'
 import { type Storage, storageOf } from './storage.js'
-
-const COLLECT_AGAIN_MS = 100
 
 /** A complete peer. Start it only once; a stopped node can't be started again. */
 export class DpsNode {
@@ -224,25 +225,12 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
   return { host, api, token, parts }
 }
 
-/** Empty unless the process may collect its garbage (`--expose-gc`), as `bin/dps-node.cjs` allows it. */
 function memoryParts({ log }: Environment, { hashes }: Storage): Part[] {
-  // Only a context that was created after the flag was set has the function.
-  const collect = runInNewContext('globalThis.gc') as (() => void) | undefined
-  if (collect === undefined) return []
-  const usage = () => {
-    const { user, system } = process.cpuUsage()
-    const { heapTotal, arrayBuffers } = process.memoryUsage()
-    return { cpuMs: (user + system) / 1000, bytes: heapTotal + arrayBuffers }
-  }
-  const release = async () => {
+  const part = processMemoryRelease(log, async () => {
     SlabPool.dropUnused()
     await hashes.collectGarbage()
-    collect()
-    // V8 shrinks its young generation only when it has seen two collections with few allocations in between.
-    await sleep(COLLECT_AGAIN_MS)
-    collect()
-  }
-  return [memoryRelease({ usage, release, ...systemTime, log })]
+  })
+  return part === undefined ? [] : [part]
 }
 
 function hostOf(environment: Environment, members: ClusterMembers): Host {

@@ -13,6 +13,7 @@
  */
 export * from './histogram.js'
 export * from './log.js'
+export { processMemoryRelease } from './memory-release.js'
 export * from './metrics.js'
 export * from './request-id.js'
 export type * from './spans.js'

@@ -1,7 +1,7 @@
 /** Finds out what has changed in the local folder, and which of the items there have moved. */
 import { type AbortOptions, turnsOf } from '../../base/index.js'
 import { isText } from '../../content/index.js'
-import type { SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
+import { changed, type SyncEntry, type SyncItem, type SyncTree } from '../plan/index.js'
 import { isLitter, type PathFilter, STATE_FOLDER } from './filter.js'
 import {
   changedMeanwhile,
@@ -375,6 +375,7 @@ export class LocalScan {
         for (const each of tree.subtree(item, 'local')) ignored.push(each)
       gone.push(item)
     }
+    this.#doubtLookalikes(gone)
     for (const item of gone) tree.set(item, 'local', undefined)
     for (const each of this.#arrivals) {
       each.item ??= tree.newItem(false)
@@ -387,6 +388,20 @@ export class LocalScan {
     for (const item of gone) if (!item.local) tree.drop(item, 'local')
     // What is ignored now was not removed. Without a base, it stays in the cluster.
     for (const item of ignored) if (!item.local) tree.setBase(item, undefined)
+  }
+
+  /** FAT has no ctime, and numbers its inodes anew. A missing file may have replaced another one with its size and time. */
+  #doubtLookalikes(gone: readonly SyncItem[]): void {
+    const { tree, traits } = this.#components
+    if (traits.hasModes) return
+    const keyOf = ({ local, diskMtimeMs }: SyncItem) => `${local!.sizeBytes} ${diskMtimeMs}`
+    const isFile = (item: SyncItem) => item.local!.kind === 'file' && !this.#matched.has(item)
+    const missing = new Set(gone.filter(isFile).map(keyOf))
+    if (missing.size === 0) return
+    for (const item of tree.subtree(tree.root, 'local').slice(1)) {
+      if (isFile(item) && missing.has(keyOf(item)) && !this.#departed.has(item))
+        tree.set(item, 'local', changed(item.local!, { content: undefined }))
+    }
   }
 
   #observe(

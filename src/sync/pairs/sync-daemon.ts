@@ -1,6 +1,11 @@
 /** Syncs all pairs of a data directory for as long as it runs, and follows what commands do to them. */
 import { PacedWorker, type Part, systemTime } from '../../base/index.js'
-import { createLog, type Log, type LogInit } from '../../observability/index.js'
+import {
+  createLog,
+  type Log,
+  type LogInit,
+  processMemoryRelease,
+} from '../../observability/index.js'
 import { LivePair } from './live-pair.js'
 import type { SyncPair } from './pair-files.js'
 import { isSamePair, type PairSyncComponents } from './pair-sync.js'
@@ -21,6 +26,7 @@ export class SyncDaemon implements Part {
   readonly #components: SyncDaemonComponents
   readonly #pairsWatcher: PairsWatcher
   readonly #feed: PacedWorker
+  readonly #memory: Required<Part> | undefined
   /** By id. A paused pair has no `live`. */
   readonly #pairs = new Map<string, { pair: SyncPair; status: SyncStatus; live?: LivePair }>()
   /** Ids of pairs whose settings can't be read. */
@@ -29,6 +35,7 @@ export class SyncDaemon implements Part {
   constructor(components: SyncDaemonComponents) {
     const { files, log } = components
     this.#components = components
+    this.#memory = processMemoryRelease(log)
     this.#pairsWatcher = new PairsWatcher(
       files,
       () => this.#update(),
@@ -50,9 +57,11 @@ export class SyncDaemon implements Part {
 
   async start(): Promise<void> {
     this.#pairsWatcher.start()
+    await this.#memory?.start()
   }
 
   async stop(): Promise<void> {
+    await this.#memory?.stop()
     await this.#pairsWatcher.stop()
     await Promise.all([this.#feed.stop(), ...this.#live().map((live) => live.stop())])
   }

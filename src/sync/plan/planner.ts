@@ -466,7 +466,9 @@ class Planner {
         this.#wait(item)
         if (!holder.base || !(isStuck || blocked.has(holder))) continue
         const to = { parent: held.parent, name: `${this.#rules.interimPrefix}${holder.key}` }
-        if (this.#tree.child(to.parent, side, to.name)) continue
+        if (held.name.startsWith(to.name) && this.#hasInterimName(holder, side)) continue
+        // Another device may have copied this name.
+        while (this.#tree.child(to.parent, side, to.name)) to.name += '-'
         this.#act({ type: 'move', item: holder, side, to })
       } else if (held.name !== name) {
         const reason = `this file system doesn't tell its name from "${held.name}"`

@@ -93,6 +93,8 @@ export class Device {
   restart(isPowerCut: boolean): void {
     this.#world.log?.(`${this.name} ${isPowerCut ? 'loses its power' : 'crashes'}`)
     this.#world.count(isPowerCut ? 'power cuts' : 'crashes')
+    // A download without a saved base is a local file like any other. It stays if the cluster moves or removes its own.
+    this.hasMerged ||= this.hasUnsaved
     this.#process.isAlive = false
     this.crash = this.running = this.report = undefined
     if (isPowerCut) this.disk.losePower()

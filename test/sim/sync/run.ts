@@ -170,8 +170,6 @@ class SyncRun implements DeviceWorld, CheckedWorld {
   }
 
   #select(device: Device): void {
-    // A download without a saved base is a local file like any other, and is not evicted.
-    device.hasMerged ||= device.hasUnsaved
     device.settings = { ...device.settings, ...randomSelection(this.#rng) }
     this.log?.(`user of ${device.name} selects ${JSON.stringify(device.settings)}`)
     device.restart(false)
@@ -300,6 +298,8 @@ class SyncRun implements DeviceWorld, CheckedWorld {
         .map((paths) =>
           paths
             .filter((path) => !isLitter(path))
+            // The number of a conflict copy depends on the order of the steps.
+            .map((path) => path.replaceAll(/, \d+\)/g, ')'))
             .sort()
             .join(', '),
         )

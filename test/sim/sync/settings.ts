@@ -42,7 +42,8 @@ export function randomSettings(rng: Rng, features: Features): PairSettings {
   const settings = { ...PLAIN, ...(features.selection && randomSelection(rng)) }
   if (features.oneWay) {
     settings.direction = rng.pick(['two-way', 'upload-only', 'download-only'] as const)
-    settings.keepsRemoved = rng.chance(settings.direction === 'two-way' ? 0.1 : 0.4)
+    // The commands refuse this for a two-way pair.
+    settings.keepsRemoved = rng.chance(0.4) && settings.direction !== 'two-way'
   }
   if (features.forbidding && rng.chance(0.5)) settings.forbidden = 'c'
   return settings

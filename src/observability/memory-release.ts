@@ -1,6 +1,8 @@
-/** Frees the memory that a load has left, once the node is idle. See docs/decisions/0110-memory-budget.md. */
-import { type Clock, PacedWorker, type Part, type Timers } from '../base/index.js'
-import type { Log } from '../observability/index.js'
+/** Frees the memory that a load has left, once the process is idle. See docs/decisions/0110-memory-budget.md. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { runInNewContext } from 'node:vm'
+import { type Clock, PacedWorker, type Part, systemTime, type Timers } from '../base/index.js'
+import type { Log } from './log.js'
 
 export interface MemoryReleaseComponents {
   /** The CPU time of the process so far, and the size of its heap and buffers. */
@@ -16,6 +18,35 @@ const STEP_MS = 5_000
 const IDLE_CPU_MAX = 0.05
 /** Less growth is not worth a full garbage collection, which stops the node for some 50 ms. */
 const GROWTH_BYTES_MIN = 32 * 2 ** 20
+
+const COLLECT_AGAIN_MS = 100
+
+/**
+ * For this process. Undefined unless it may collect its garbage (`--expose-gc`), as `bin/dps-node.cjs` allows it.
+ *
+ * @param before frees what the collector can't
+ */
+export function processMemoryRelease(
+  log: Log,
+  before = async () => {},
+): Required<Part> | undefined {
+  // Only a context that was created after the flag was set has the function.
+  const collect = runInNewContext('globalThis.gc') as (() => void) | undefined
+  if (collect === undefined) return undefined
+  const usage = () => {
+    const { user, system } = process.cpuUsage()
+    const { heapTotal, arrayBuffers } = process.memoryUsage()
+    return { cpuMs: (user + system) / 1000, bytes: heapTotal + arrayBuffers }
+  }
+  const release = async () => {
+    await before()
+    collect()
+    // V8 shrinks its young generation only when it has seen two collections with few allocations in between.
+    await sleep(COLLECT_AGAIN_MS)
+    collect()
+  }
+  return memoryRelease({ usage, release, ...systemTime, log })
+}
 
 export function memoryRelease(components: MemoryReleaseComponents): Required<Part> {
   const { usage, release, clock } = components
