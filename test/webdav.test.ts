@@ -1,9 +1,14 @@
 /** The WebDAV service of whole nodes. `test/interop/s3.test.ts` has programs of other projects. */
+import { chmodSync, writeFileSync } from 'node:fs'
 import { request as httpRequest } from 'node:http'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { beforeAll, expect, test } from 'vitest'
 import { ApiClient } from '../src/client/index.js'
+import { cli } from './cli/support.js'
+import { collect } from './support/files.js'
 import { type LocalPeer, startPeers } from './support/nodes.js'
-import { cleanUp, eventually } from './support/temp.js'
+import { cleanUp, eventually, tempDir } from './support/temp.js'
 
 let peers: LocalPeer[]
 let token: string
@@ -197,4 +202,110 @@ test('after too many guesses the right password is refused too, but not from a k
   expect(await status('127.0.0.9', password)).toBe(429)
   const together = Array.from({ length: 20 }, () => status('127.0.0.1', password))
   expect(new Set(await Promise.all(together))).toEqual(new Set([207]))
+})
+
+test('conditions count for every change', async () => {
+  await send('MKCOL', '/conditions/')
+  const { headers } = await send('PUT', '/conditions/a', { body: 'first' })
+  const etag = headers.get('etag')!
+  const destination = '/dav/conditions/b'
+  const patch =
+    '<propertyupdate xmlns="DAV:"><set><prop><x xmlns="x">1</x></prop></set></propertyupdate>'
+  const unmet: Record<string, string>[] = [
+    { 'if-match': '"other"' },
+    { 'if-match': `W/${etag}` },
+    { 'if-none-match': '*' },
+    { 'if-none-match': etag },
+    { 'if-unmodified-since': 'Sat, 01 Jan 2000 00:00:00 GMT' },
+  ]
+  for (const [method, body] of [
+    ['PUT', 'x'],
+    ['PROPPATCH', patch],
+    ['DELETE'],
+    ['COPY'],
+    ['MOVE'],
+  ]) {
+    for (const condition of unmet) {
+      const options = { headers: { destination, ...condition }, ...(body && { body }) }
+      const { status } = await send(method!, '/conditions/a', options)
+      expect(status, `${method} ${JSON.stringify(condition)}`).toBe(412)
+    }
+  }
+  expect((await send('MKCOL', '/conditions/c/', { headers: { 'if-match': '*' } })).status).toBe(412)
+  expect(await list('/conditions/')).toEqual(['/dav/conditions/', '/dav/conditions/a'])
+  const met = {
+    destination,
+    'if-match': etag,
+    'if-unmodified-since': 'Sat, 01 Jan 2000 00:00:00 GMT',
+  }
+  expect((await send('MOVE', '/conditions/a', { headers: met })).status).toBe(201)
+  expect((await send('GET', '/conditions/b')).text).toBe('first')
+  const racing = ['1', '2', '3'].map((body) =>
+    send('PUT', '/conditions/b', { body, headers: { 'if-match': etag } }),
+  )
+  expect((await Promise.all(racing)).map(({ status }) => status).sort()).toEqual([204, 412, 412])
+})
+
+test('a folder reports its used and free space, also under a quota', async () => {
+  await send('MKCOL', '/space/')
+  await send('PUT', '/space/a', { body: 'x'.repeat(300) })
+  const body =
+    '<propfind xmlns="DAV:"><prop><quota-available-bytes/><quota-used-bytes/></prop></propfind>'
+  const spaceOf = async (login = `any:${token}`, path = '/space/') => {
+    const { text } = await send('PROPFIND', path, { headers: { depth: '0' }, body, login })
+    return [...text.matchAll(/quota-\w+-bytes[^>]*>(\d+)</g)].map(([, bytes]) => Number(bytes))
+  }
+  const [free, used] = await spaceOf()
+  expect([free! > 1e6, used]).toEqual([true, 300])
+  await peers[0]!.client.namespace.setQuota({ path: '/space', limitBytes: 1000 })
+  expect(await spaceOf()).toEqual([700, 300])
+  // The top tells a limited user nothing about the files of others.
+  const { secret } = await peers[0]!.client.access.createToken({ paths: ['/space'] })
+  expect(await spaceOf(`any:${secret}`, '/')).toEqual([700, 300])
+  expect((await send('PROPFIND', '/space/', { headers: { depth: '0' } })).text).not.toContain(
+    'quota',
+  )
+})
+
+test('a replaced file keeps its owner, mode and attributes, and a new one gets those of its folder', async () => {
+  const { client } = peers[0]!
+  const accessOf = async (path: string) => {
+    const { mode, uid, gid, userAttributes } = (await client.namespace.statPath({ path })).entry!
+    return [mode.toString(8), uid, gid, userAttributes.map(({ name }) => name).join()].join(' ')
+  }
+  await client.namespace.mkdir({ path: '/owners', mode: 0o2775, uid: 7, gid: 20 })
+  await send('MKCOL', '/owners/new/')
+  await send('PUT', '/owners/new/a', { body: 'first' })
+  expect(await accessOf('/owners/new')).toBe('2775 7 20 ')
+  expect(await accessOf('/owners/new/a')).toBe('664 7 20 ')
+
+  const path = '/owners/new/a'
+  await client.namespace.setAttributes({ path, mode: 0o4750, uid: 1001, gid: 30 })
+  await client.edit.setUserAttribute({ path, name: 'user.colour', value: Buffer.from('blue') })
+  const local = join(tempDir(), 'local')
+  writeFileSync(local, 'local')
+  chmodSync(local, 0o750)
+  await cli(['--data-dir', peers[0]!.dataDir, 'put', local, '/owners/local'])
+  expect(await accessOf('/owners/local')).toBe(`750 ${process.getuid?.() ?? 0} 20 `)
+  await client.namespace.setAttributes({ path: '/owners/local', mode: 0o600, uid: 5, gid: 5 })
+  await send('COPY', '/owners/local', { headers: { destination: '/dav/owners/copy' } })
+  expect(await accessOf('/owners/copy')).toBe('600 5 20 ')
+  const other = (method: string) => async () => {
+    await send('PUT', '/owners/other', { body: method })
+    await send(method, '/owners/other', { headers: { destination: `/dav${path}` } })
+  }
+  const ways = {
+    PUT: () => send('PUT', path, { body: 'PUT' }),
+    COPY: other('COPY'),
+    MOVE: other('MOVE'),
+    HTTP: () => collect(client.put(Readable.from([Buffer.from('HTTP')]), path)),
+    local: () => cli(['--data-dir', peers[0]!.dataDir, 'put', local, path]),
+  }
+  for (const [name, replace] of Object.entries(ways)) {
+    await replace()
+    expect([(await send('GET', path)).text, await accessOf(path)]).toEqual([
+      name,
+      '750 1001 30 user.colour',
+    ])
+  }
 })

@@ -73,6 +73,7 @@ export { FastCdc } from './fastcdc.js'
 export { type FileChunk, FileMap, fileChunks, type MapNode } from './file-map.js'
 export { HashPool, type StreamHash } from './hash-pool.js'
 export type { HashAlgorithm } from './hash-worker.js'
+export { holeBytes, seekInFile } from './holes.js'
 export * from './manifest.js'
 export {
   bytesOfName,

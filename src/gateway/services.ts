@@ -110,7 +110,7 @@ export type VersionFiles = Pick<
   | 'setWindow'
 >
 
-export type QuotaControl = Pick<Quotas, 'list' | 'set' | 'cancelUploads'>
+export type QuotaControl = Pick<Quotas, 'list' | 'space' | 'set' | 'cancelUploads'>
 
 export type FileEditing = Pick<
   OpenFiles,
@@ -123,6 +123,7 @@ export type FileEditing = Pick<
   | 'lock'
   | 'unlock'
   | 'conflict'
+  | 'claimMapping'
   | 'rename'
   | 'unlink'
   | 'setUserAttribute'

@@ -410,7 +410,8 @@ describe('mkdir, mv, rm', () => {
     expect(await cli(['mkdir', '/c'])).toMatchObject({ code: 1 })
     const [made] = jsonLines(await ok(['mkdir', '/d', '--json']))
     expect(made).toEqual({ event: 'made', path: '/d', version: expect.any(Number), created: true })
-    expect(await cli(['mkdir', '/ipfs'])).toMatchObject({ code: 2 })
+    await ok(['mkdir', '-p', '/ipfs/notes/old'])
+    expect(await ok(['ls', '/ipfs/notes'])).toContain('old')
   })
 
   test('mv: renames, moves into a folder, replaces a file, and never moves a folder into itself', async () => {

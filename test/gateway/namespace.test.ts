@@ -103,7 +103,6 @@ describe('files over HTTP', () => {
     ['a time that is none', 'PUT', '/a?mtimeNs=99999999999999999999', 400],
     ['a policy that is not there', 'PUT', '/a?policy=none', 404],
     ['a name that points elsewhere', 'GET', '/a/%2e%2e', 400],
-    ['a reserved name', 'PUT', '/ipfs', 400],
     ['another method', 'POST', '/a', 405],
   ]
   test.each(wrong)('%s is refused', async (_what, method, path, status) => {

@@ -14,7 +14,7 @@ import { encodeRecord } from '../../src/metadata/machine/state-value.js'
 import { NamespaceState } from './namespace-support.js'
 import { generator } from './random.js'
 
-const FILE = { kind: 'range' as const, directoryId: 0, name: 'a' }
+const FILE = { kind: 'range' as const, id: 0, name: 'a' }
 const OTHER = { ...FILE, name: 'b' }
 
 class Locks {

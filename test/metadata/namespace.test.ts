@@ -401,7 +401,6 @@ describe('namespace: names', () => {
     ['with a slash', ['a/b']],
     ['with a NUL', ['a\0']],
     ['of more than 255 bytes', ['ü'.repeat(128)]],
-    ['that is reserved at the top', ['ipfs']],
   ]
   test.each(bad)('a name %s is refused', (_what, path) => {
     const state = new NamespaceState()
@@ -418,13 +417,6 @@ describe('namespace: names', () => {
     const state = new NamespaceState()
     expect(put(state, '/a/ipfs', file('one'), { parents: true })).toBe('OK')
     expect(put(state, `/${'x'.repeat(255)}`, file('one'))).toBe('OK')
-  })
-
-  test('moving into the root under a reserved name is refused', () => {
-    const state = new NamespaceState()
-    put(state, '/a/ipfs', file('one'), { parents: true })
-    const move = { type: 'rename' as const, from: place('/a/ipfs'), to: place('/'), into: true }
-    expect(state.refusal(move)).toBe('INVALID_ARGUMENT')
   })
 })
 

@@ -12,9 +12,9 @@ export interface Target {
   ref: string
 }
 
-/** Whether `given` is a path of the namespace. `/ipfs/<cid>` is a CID. */
+/** Whether `given` is a path of the namespace. `/ipfs/<cid>` is a CID; `//ipfs/<cid>` is a path. */
 export function isClusterPath(given: string): boolean {
-  return /^(\/(?!ipfs\/)|s3:\/\/)/.test(given)
+  return /^(\/(?!ipfs\/[0-9A-Za-z]{40})|s3:\/\/)/.test(given)
 }
 
 /** A shorter text can't be a CID. It is probably the name of a file. */
@@ -29,7 +29,7 @@ export async function parseTarget(given: string): Promise<Target> {
   if (path.some((name) => name === '.' || name === '..')) {
     throw usageError(`${shown(given)}: "." and ".." are not allowed after a CID`)
   }
-  if (root.length < CID_CHARACTERS_MIN && !text.startsWith('/ipfs/')) {
+  if (root.length < CID_CHARACTERS_MIN && !given.startsWith('ipfs://')) {
     throw usageError(
       `${JSON.stringify(shown(given))} is neither a CID nor a path of the cluster`,
       withSlash(given),

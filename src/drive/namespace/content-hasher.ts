@@ -10,6 +10,7 @@ import {
   cidOfBytes,
   type Digest,
   type HashPool,
+  holeBytes,
   type LoadManifest,
   openRoot,
 } from '../../content/index.js'
@@ -22,12 +23,14 @@ const REST_MS = 10 * 60 * 1000
 const RETRY_MS = 60 * 1000
 /** Users' requests come first. */
 const SHARE_OF_TIME = 0.25
+/** A file with more holes gets no hash. An empty disk image would otherwise cost many minutes after each change. */
+const HOLE_BYTES_MAX = 2 ** 30
 /** Length of the time in front of each key. */
 const TIME_BYTES = 8
 
 export interface ContentHasherComponents {
   meta: MetaDb
-  files: Pick<FilesService, 'open'>
+  files: Pick<FilesService, 'open' | 'withLoader'>
   hashes: Pick<HashPool, 'stream'>
   metadata: Pick<MetadataClient, 'execute' | 'read'>
   log: Log
@@ -84,12 +87,21 @@ export class ContentHasher implements Part {
     const cid = cidOfBytes(key.slice(TIME_BYTES))
     const { metadata } = this.#components
     const view = await metadata.read({ signal })
-    if (hasPath(view, cid) && hashOf(view, cid) === undefined) {
+    if (
+      hasPath(view, cid) &&
+      hashOf(view, cid) === undefined &&
+      !(await this.#isSparse(cid, signal))
+    ) {
       const sha256 = await this.#hash(cid, signal)
       await metadata.execute({ type: 'setContentHash', fileId: cid.bytes, sha256 }, { signal })
     }
     await this.#queue.del(key)
     return 0
+  }
+
+  async #isSparse(cid: CID, signal: AbortSignal): Promise<boolean> {
+    const holes = (load: LoadManifest) => holeBytes(cid, load, { signal })
+    return (await this.#components.files.withLoader(cid, holes)) > HOLE_BYTES_MAX
   }
 
   async #hash(cid: CID, signal: AbortSignal): Promise<Digest> {

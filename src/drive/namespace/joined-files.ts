@@ -7,12 +7,12 @@ import {
   type MetadataClient,
   type PutItem,
   policyOfNew,
+  unsetAttributes,
 } from '../../metadata/index.js'
 import { composeStoreOf } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { copiesOfPut, repeatIfGone, type WriteInit, type Writes } from '../../write/index.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
-import { NEW_FILE_MODE } from './put-run.js'
 
 export interface JoinFilesComponents {
   writes: Pick<Writes, 'begin'>
@@ -71,7 +71,7 @@ async function join(
     const sources = files.map((file) => file.cid)
     const written = await write.addStored(cid, sizeBytes, { sources })
     const file = { fileId: cid.bytes, sizeBytes, policy: DEFAULT_POLICY, details, ...hash }
-    const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs: nowNs(clock) }
+    const attributes = unsetAttributes('file', nowNs(clock))
     const entry = { ...item, attributes, content: { kind: 'file' as const, ...file } }
     return (await write.commit(entry, written)).version
   } finally {

@@ -4,7 +4,6 @@ import type { CID } from 'multiformats/cid'
 import { atOnce, type Clock, nowNs, toDpsError } from '../../base/index.js'
 import { directoryEntries, isText, type LoadManifest, openRoot } from '../../content/index.js'
 import {
-  type Attributes,
   type CallerOptions,
   DEFAULT_POLICY,
   type MetadataClient,
@@ -12,6 +11,7 @@ import {
   type PutContent,
   pathAt,
   policyOfNew,
+  unsetAttributes,
 } from '../../metadata/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import {
@@ -23,9 +23,7 @@ import {
 } from '../../write/index.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
 import { destinationOf } from './paths.js'
-import { NEW_FILE_MODE } from './put-run.js'
 
-const NEW_FOLDER_MODE = 0o755
 /** Each of them mostly waits for its holders. */
 const FILES_AT_ONCE = 16
 /** Files of one folder that are sent before the next ones are listed. */
@@ -83,8 +81,8 @@ export async function nameContent(
   let refusal: { error: unknown } | undefined
   let gone: { error: unknown; files: FileAt[] } | undefined
 
-  const add = async (place: Place, content: PutContent, mode: number, file?: WrittenFile) => {
-    const attributes: Attributes = { mode, uid: 0, gid: 0, mtimeNs }
+  const add = async (place: Place, content: PutContent, file?: WrittenFile) => {
+    const attributes = unsetAttributes(content.kind, mtimeNs)
     const expiry = place === at.place && ttlMs !== undefined ? { ttlMs } : {}
     const expected = place === at.place ? version : undefined
     const { outcome } = await write.add({ place, content, attributes, expected, ...expiry }, file)
@@ -101,10 +99,10 @@ export async function nameContent(
     atOnce(FILES_AT_ONCE, all, async ([file, sizeBytes, place]) => {
       const hash = await knownHash(hasher, file, load)
       const content = { kind: 'file' as const, fileId: file.bytes, sizeBytes, policy, ...hash }
-      await add(place, content, NEW_FILE_MODE, await write.addStored(file, sizeBytes))
+      await add(place, content, await write.addStored(file, sizeBytes))
     })
   const addFolder = async (folder: CID, place: Place) => {
-    await add(place, { kind: 'directory' }, NEW_FOLDER_MODE)
+    await add(place, { kind: 'directory' })
     counts.directories++
     const waiting: FileAt[] = []
     for await (const entry of directoryEntries(folder, load, { signal })) {
@@ -112,7 +110,7 @@ export async function nameContent(
       if (!isText(entry.name) || (entry.kind === 'symlink' && !isText(entry.target))) {
         counts.leftOut++
       } else if (entry.kind === 'symlink') {
-        await add(inside, { kind: 'symlink', target: entry.target }, 0o777)
+        await add(inside, { kind: 'symlink', target: entry.target })
       } else if (entry.kind === 'directory') await addFolder(entry.cid, inside)
       else {
         waiting.push([entry.cid, entry.sizeBytes, inside])

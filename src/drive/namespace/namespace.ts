@@ -45,6 +45,7 @@ import {
   searchEntries,
   statEntry,
   undoWindows,
+  unsetAttributes,
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions, FetchOptions } from '../../read/index.js'
@@ -78,9 +79,6 @@ import type {
 const SLABS = 8
 /** Number of folders whose sizes are added up at the same time. Each of them mostly waits for the disk. */
 const FOLDERS_AT_ONCE = 8
-const NEW_DIRECTORY_MODE = 0o755
-/** The mode that Linux shows for every symbolic link. */
-const SYMLINK_MODE = 0o777
 
 export interface NamespaceComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
@@ -218,7 +216,7 @@ export class Namespace {
   ): Promise<{ path: string; version: number; created: boolean }> {
     const { parents = false, ttlMs } = options
     const mtimeNs = nowNs(this.#components.clock)
-    const attributes = { mode: NEW_DIRECTORY_MODE, uid: 0, gid: 0, mtimeNs, ...options.attributes }
+    const attributes = { ...unsetAttributes('directory', mtimeNs), ...options.attributes }
     const place = placeOf(path)
     // `put` says who makes the change, so that it can be undone. `mkdir` doesn't.
     const item = {
@@ -246,7 +244,7 @@ export class Namespace {
     call: CallOptions = {},
   ): Promise<{ path: string; version: number; replaced: boolean; unchanged?: boolean }> {
     const mtimeNs = nowNs(this.#components.clock)
-    const attributes = { mode: SYMLINK_MODE, uid: 0, gid: 0, mtimeNs, ...options.attributes }
+    const attributes = { ...unsetAttributes('symlink', mtimeNs), ...options.attributes }
     const { version: expected } = options
     const content = { kind: 'symlink' as const, target }
     const item = { place: placeOf(path), content, attributes }

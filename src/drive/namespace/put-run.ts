@@ -31,9 +31,11 @@ import {
   DEFAULT_POLICY,
   joinPath,
   type MetadataClient,
+  OWNER_IF_NEW,
   type Place,
   type PutItem,
   pathAt,
+  unsetAttributes,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { WantedCopies, Write, Writes, WrittenFile } from '../../write/index.js'
@@ -44,8 +46,6 @@ import type { PutAdded, PutEvent, PutOptions } from './types.js'
 const CHILDREN_AHEAD = 256
 /** Largest number of committed entries whose events wait for the consumer. */
 const REPORTS_AHEAD_MAX = 8192
-/** Mode of files whose bytes were uploaded without a file. */
-export const NEW_FILE_MODE = 0o644
 
 export interface PutRunComponents {
   writes: Pick<Writes, 'begin' | 'nodes'>
@@ -134,7 +134,7 @@ export class PutRun {
     const ingested = await this.#ingest.stream(reader, { signal, sink })
     const written = await sink.finish(ingested.cid, ingested.sizeBytes)
     const mtimeNs = nowNs(this.#components.clock)
-    const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs }
+    const attributes = unsetAttributes('file', mtimeNs)
     await this.#only({ ...ingested, ...written }, at, attributes)
   }
 
@@ -358,7 +358,11 @@ export class PutRun {
   }
 
   #attributes(own: Attributes): Attributes {
-    return { ...own, ...this.#init.options.attributes }
+    const given = this.#init.options.attributes
+    const all = { ...own, ...given }
+    // The owner of a local file must not take a file of the drive away from somebody else.
+    if (given?.uid === undefined && given?.gid === undefined) all.mode |= OWNER_IF_NEW
+    return all
   }
 
   async #added({

@@ -27,6 +27,7 @@ import {
   transactions,
   UPLOADS_BUDGET,
   undoWindows,
+  usageOf,
   usedOf,
   type View,
 } from '../../metadata/index.js'
@@ -62,6 +63,20 @@ export class Quotas {
   async list(options: CallOptions = {}): Promise<QuotaState[]> {
     const found = quotas(await this.#metadata.read(options))
     return found.map(stateOf).sort((a, b) => (a.path < b.path ? -1 : 1))
+  }
+
+  /**
+   * @returns the size of the files below a folder, and what the quotas allow to add there (infinite without any). Under a
+   * quota, the first is that of the folder which has it, so that both add up to its limit
+   */
+  async space(folder: DirectoryId): Promise<{ usedBytes: number; roomBytes: number }> {
+    const view = await this.#metadata.read({ stale: true })
+    const limits = quotasAbove(view, folder).map(({ limitBytes, usage }) => {
+      const usedBytes = usage.files.bytes
+      return { usedBytes, roomBytes: Math.max(0, limitBytes - usedBytes) }
+    })
+    const [tightest] = limits.sort((a, b) => a.roomBytes - b.roomBytes)
+    return tightest ?? { usedBytes: usageOf(view, folder).files.bytes, roomBytes: Infinity }
   }
 
   /** @param limitBytes 0: no limit any more */

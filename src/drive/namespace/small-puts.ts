@@ -22,10 +22,10 @@ import {
   type PutItem,
   placeOf,
   policyOfNew,
+  unsetAttributes,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import { type Committed, copiesOfPut, type WantedCopies, type Writes } from '../../write/index.js'
-import { NEW_FILE_MODE } from './put-run.js'
 import { checkRoom, type Intake, roomAt } from './quotas.js'
 import type { ExpectedVersion } from './types.js'
 
@@ -92,7 +92,7 @@ export class SmallPuts {
     intake.takeWrite(room, bytes.length)
     const wanted = copiesOfPut(view, policyOfNew(view, place))
     const mtimeNs = nowNs(this.#components.clock)
-    const attributes = { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs }
+    const attributes = unsetAttributes('file', mtimeNs)
     const itemOf: Waiting['itemOf'] = (file) => ({
       place,
       attributes,

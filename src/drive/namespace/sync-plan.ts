@@ -15,11 +15,10 @@ import {
   plainPath,
   ROOT_DIRECTORY,
   statEntry,
+  unsetAttributes,
   type View,
 } from '../../metadata/index.js'
 import type { FileVersion, SyncChange } from './types.js'
-
-const NEW_MODES = { mkdir: 0o755, file: 0o644, symlink: 0o777 }
 
 /** Undefined if nothing is there, also because a file is in the way. @throws INVALID_ARGUMENT */
 export function entryAt(view: View, names: readonly string[]): EntryInfo | undefined {
@@ -54,7 +53,7 @@ export function planPut(
     version,
     mode,
     mtimeNs,
-  }: SyncChange & { kind: keyof typeof NEW_MODES },
+  }: SyncChange & { kind: 'mkdir' | 'file' | 'symlink' },
   clock: Pick<Clock, 'now'> | undefined,
 ): { place: Place; expected: number; attributes: Attributes; replaced: EntryInfo | undefined } {
   if (kind === 'mkdir' && version !== 0) {
@@ -64,9 +63,8 @@ export function planPut(
   checkVersion(view, place, version)
   const replaced = version === 0 ? undefined : entryIn(view, parentId, place.names[0]!)
   if (replaced !== undefined) checkId(path, replaced, id)
-  const { uid = 0, gid = 0 } = replaced?.attributes ?? {}
-  const modeBefore = replaced?.kind === kind ? replaced.attributes.mode : NEW_MODES[kind]
-  const attributes = { uid, gid, mode: mode ?? modeBefore, mtimeNs: mtimeNs ?? nowNs(clock) }
+  const attributes = unsetAttributes(kind === 'mkdir' ? 'directory' : kind, mtimeNs ?? nowNs(clock))
+  if (mode !== undefined) attributes.mode = mode
   return { place, expected: version, attributes, replaced }
 }
 

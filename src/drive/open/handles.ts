@@ -19,6 +19,8 @@ export interface Handle {
 
 export interface Client {
   readonly key: string
+  /** No other client of this process has it. */
+  readonly number: number
   /** The name of the principal that may use the handles. */
   readonly owner: string
   readonly party: Party
@@ -38,6 +40,7 @@ export class Handles {
   readonly #handlesLimit = new FairLimit(HANDLES_MAX)
   readonly #clients = new Map<string, Client>()
   readonly #handles = new Map<number, Handle>()
+  #nextClient = 0
   /** Begins at a random number, so that a handle of an earlier process is never one of this process. */
   #next = randomInt(2 ** 30) * 2 ** 22
 
@@ -53,7 +56,7 @@ export class Handles {
         )
       }
       this.#clientsLimit.add(party, 1)
-      client = { key, owner, party, usedMs: 0, handles: new Set() }
+      client = { key, number: this.#nextClient++, owner, party, usedMs: 0, handles: new Set() }
       this.#clients.set(key, client)
     }
     client.usedMs = performance.now()

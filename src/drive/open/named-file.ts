@@ -1,6 +1,6 @@
 /** An open file with its place in the namespace. */
 import { DpsError, type Party, type SerialQueue } from '../../base/index.js'
-import type { Attributes, Caller, DirectoryId, LockedFile, LockKind } from '../../metadata/index.js'
+import type { Attributes, Caller, DirectoryId, LockedFile } from '../../metadata/index.js'
 import type { OpenFile } from './open-file.js'
 
 /** The place of an entry. It stays the same when a folder above is moved. */
@@ -9,7 +9,6 @@ export interface EntryPlace {
   readonly name: string
 }
 
-/** A lock belongs to the place where it was made, also after the file was moved or removed. */
 export interface HeldLock {
   readonly file: LockedFile
   readonly owner: string
@@ -42,12 +41,12 @@ export interface NamedFile {
   userAttributes?: Attributes['user'] | undefined
   /** True if its one handle was opened with a version. It commits only onto the version that it knows. */
   readonly isConditional?: boolean
+  /** What its locks are made on if it has never had an entry. */
+  lockName?: string
+  /** Set while a client of this node may map it into memory. `isLost`: another machine may have had the claim since. */
+  claim?: { handle: number; caller: Caller | undefined; isLost?: boolean } | undefined
   /** What was lost. Then the file must be opened again, because its content may be a mixture. */
   lost?: 'lock' | 'writes'
-}
-
-export function lockedFile({ place }: NamedFile, kind: LockKind): LockedFile | undefined {
-  return place && { kind, directoryId: place.directoryId, name: place.name }
 }
 
 /** @throws FAILED_PRECONDITION if the file must be opened again */

@@ -1,9 +1,11 @@
 /** The open files that have a path, by their place in the namespace. */
-import { posix } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import {
   type ChangeFeed,
+  currentPathOf,
   type DirectoryId,
+  type EntryInfo,
+  entryIn,
   joinPath,
   type MetadataClient,
   type Place,
@@ -14,8 +16,6 @@ import {
   type View,
 } from '../../metadata/index.js'
 import type { EntryPlace, NamedFile } from './named-file.js'
-
-const { basename, dirname } = posix
 
 export interface FollowComponents {
   metadata: Pick<MetadataClient, 'read'>
@@ -76,35 +76,38 @@ export class NamedFiles {
     options: { signal: AbortSignal },
   ): Promise<void> {
     for await (const { changes } of feed.read(options)) {
-      for (const { kind, from, path, version } of changes) {
+      for (const { kind, from } of changes) {
         if (kind !== 'moved' || from === undefined) continue
         for (const named of this.all()) {
-          if (named.path.startsWith(`${from}/`)) {
-            updatePath(named, await metadata.read({ stale: true }))
-            continue
-          }
-          const { version: known } = named.file.committed
-          // Moved by this node, or created after that.
-          if (known === 0 || known >= version) continue
-          if (named.path === from && !named.isConditional) {
-            const view = await metadata.read({ stale: true })
-            const place = placeAfterMove(view, named, path)
-            // Without a place, the next commit finds out that the file is gone.
-            if (place === undefined) continue
-            this.place(named, place, path)
-            named.file.committed = { ...named.file.committed, version }
-          }
+          if (named.path === from || named.path.startsWith(`${from}/`))
+            this.locate(named, await metadata.read({ stale: true }))
         }
       }
     }
   }
-}
 
-/** Rights are checked by the path, so call this before the file gets a content from the view. */
-export function updatePath(named: NamedFile, view: View): void {
-  if (named.place === undefined) return
-  const { directoryId, name } = named.place
-  named.path = pathAt(view, { directoryId, names: [name] }) ?? named.path
+  /**
+   * Gives an open file the place and path that it has in the view. Rights are checked by the path, so call this before the file
+   * gets a content from there.
+   *
+   * @returns the entry at its place. That is another one, or none, if the file was replaced or removed
+   */
+  locate(named: NamedFile, view: View): EntryInfo | undefined {
+    if (named.place === undefined) return undefined
+    const { directoryId, name } = named.place
+    const { id, version } = named.file.committed
+    const entry = entryIn(view, directoryId, name)
+    const mayHaveMoved =
+      id !== undefined && entry?.id !== id && view.appliedIndex >= version && !named.isConditional
+    const path = mayHaveMoved && currentPathOf(view, { id, kind: 'file', name }, directoryId)
+    if (!path) {
+      named.path = pathAt(view, { directoryId, names: [name] }) ?? named.path
+      return entry
+    }
+    const place = spotOf(view, path)
+    this.place(named, place, path)
+    return entryIn(view, place.directoryId, place.name)
+  }
 }
 
 /** @throws NOT_FOUND or FAILED_PRECONDITION if the folder doesn't exist */
@@ -121,22 +124,6 @@ export function spotOf(view: View, path: string): EntryPlace {
     )
   }
   return { directoryId: directoryId ?? ROOT_DIRECTORY, name }
-}
-
-/** The folder of the new path may have moved since, so it is looked up only if the file has got another one. */
-function placeAfterMove(
-  view: View,
-  { place, path: from }: NamedFile,
-  path: string,
-): EntryPlace | undefined {
-  if (place !== undefined && dirname(from) === dirname(path)) {
-    return { directoryId: place.directoryId, name: basename(path) }
-  }
-  try {
-    return spotOf(view, path)
-  } catch {
-    return undefined
-  }
 }
 
 function keyOf({ directoryId, name }: EntryPlace): string {

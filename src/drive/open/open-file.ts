@@ -18,8 +18,9 @@ import {
   type LoadManifest,
   MAX_CONTENT_BYTES,
   openRoot,
+  seekInFile,
 } from '../../content/index.js'
-import { type Attributes, contentOf, type View } from '../../metadata/index.js'
+import { type Attributes, contentOf, type NamespaceId, type View } from '../../metadata/index.js'
 import { composeStoreOf } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore, Lease, NewChunk, References } from '../../store/index.js'
@@ -53,6 +54,7 @@ export interface OpenFileComponents extends RemoteBaseComponents {
 export interface CommittedFile {
   /** 0: there is none yet. */
   version: number
+  id?: NamespaceId | undefined
   cid?: CID
   sizeBytes: number
 }
@@ -204,6 +206,27 @@ export class OpenFile {
     }
     await Promise.all(pieces.map(fill))
     return bytes
+  }
+
+  /**
+   * Like `SEEK_DATA` and `SEEK_HOLE`. In stored contents, only whole chunks of zeros are holes.
+   *
+   * @returns the first such offset from `offset` on, or the size of the file
+   */
+  async seek(offset: number, wanted: 'data' | 'hole'): Promise<number> {
+    const { sizeBytes } = this
+    for (const piece of this.#layout.range(offset, sizeBytes)) {
+      const { cid, cidOffset = 0, length, bytes, base } = piece
+      if (cid === undefined) {
+        if ((bytes === undefined) === (wanted === 'hole')) return piece.offset
+        continue
+      }
+      const found = await this.#components.files.withLoader(base ?? cid, (load) =>
+        seekInFile(cid, load, { offset: cidOffset, length, wanted }),
+      )
+      if (found !== undefined) return piece.offset + found - cidOffset
+    }
+    return sizeBytes
   }
 
   async #bytesOf(piece: FileRange, options: AbortOptions): Promise<Uint8Array> {
@@ -420,8 +443,11 @@ export class OpenFile {
     await Promise.all(unneeded.map(({ lease }) => lease.release()))
   }
 
-  /** Continues with the content that another node has committed. There must be no changes. */
+  /** Continues with the content that another node has committed. Changes are dropped. */
   replace(committed: CommittedFile, attributes: Attributes): void {
+    this.#finished = undefined
+    this.#changedAttributes = {}
+    this.#committedRevision = this.#revision
     this.committed = committed
     this.attributes = attributes
     this.#layout = layoutOf(committed)

@@ -1,4 +1,5 @@
 /** The open files of this node, and the clients that have opened them. */
+import { randomUUID } from 'node:crypto'
 import {
   type AbortOptions,
   DpsError,
@@ -23,6 +24,7 @@ import {
   entryIn,
   type FileLock,
   folderFull,
+  type LockedFile,
   type LockKind,
   type LockRange,
   limitOf,
@@ -31,22 +33,25 @@ import {
   placeOf,
   plainPath,
   quotasAbove,
+  resolveAttributes,
   S3_LOCK_ATTRIBUTE,
   S3_VERSIONS_ATTRIBUTE,
   scopeOfCaller,
+  statEntry,
   UPLOADS_BUDGET,
+  unsetAttributes,
   type View,
   withUserAttribute,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
-import { NEW_FILE_MODE } from '../namespace/put-run.js'
 import { checkRoom, type Intake, roomAt } from '../namespace/quotas.js'
 import type { ExpectedVersion } from '../namespace/types.js'
 import { type Client, type Handle, type HandleOwner, Handles } from './handles.js'
-import { checkWhole, type HeldLock, lockedFile, type NamedFile } from './named-file.js'
-import { NamedFiles, spotOf, updatePath } from './named-files.js'
+import { MappingClaims } from './mapping-claims.js'
+import { checkWhole, type EntryPlace, type HeldLock, type NamedFile } from './named-file.js'
+import { NamedFiles, spotOf } from './named-files.js'
 import {
   type LockOutcome,
   NodeLocks,
@@ -65,6 +70,7 @@ const RETRY_MS = 5_000
 const STOP_MS = 4_000
 /** Locked ranges of all people through this node. Every member keeps them. */
 const LOCKED_RANGES_MAX = 65_536
+const FILE_LOCK_KINDS = ['flock', 'range', 'mapping'] as const
 /** The errors of a commit whose entry is no longer the expected one. */
 const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND'])
 /** The errors of a commit whose caller has lost the right to it. */
@@ -119,6 +125,7 @@ export class OpenFiles implements Part {
   readonly #components: OpenFilesComponents & OpenFileComponents
   readonly #writeBack: WriteBack
   readonly #locks: NodeLocks
+  readonly #mappings: MappingClaims
   readonly #lockedRanges = new FairLimit(LOCKED_RANGES_MAX)
   readonly #handles = new Handles()
   readonly #files = new NamedFiles()
@@ -137,8 +144,8 @@ export class OpenFiles implements Part {
     const small = new SmallFiles(components)
     this.#components = { ...components, small, memory: { usedBytes: 0 } }
     this.#locks = new NodeLocks(components, () => this.#fence())
-    const onGone = (named: NamedFile) => this.#files.forget(named)
-    this.#writeBack = new WriteBack(this.#components, this.#locks, onGone)
+    this.#mappings = new MappingClaims(this.#locks)
+    this.#writeBack = new WriteBack(this.#components, this.#locks, this.#files)
     this.#worker = new PacedWorker({ ...systemTime, log: components.log }, () => this.#tidy(), {
       name: 'open-files',
       retryMinMs: RETRY_MS,
@@ -243,6 +250,8 @@ export class OpenFiles implements Part {
 
   async #commit(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {
     try {
+      if (named.claim?.isLost && named.file.isChanged)
+        await this.#claimAgain(named, named.claim.handle)
       await this.#writeBack.commit(named, options)
     } catch (error) {
       this.#failed(named, error)
@@ -275,12 +284,14 @@ export class OpenFiles implements Part {
    */
   async close(handle: Handle, { discard = false } = {}): Promise<void> {
     if (!this.#handles.remove(handle)) return
-    handle.named.file.handles--
+    const { named } = handle
+    named.file.handles--
     try {
       await this.#closed(handle, discard)
     } finally {
+      if (named.claim?.handle === handle.id) named.claim = undefined
       // If this fails, the cluster doesn't answer, and the locks end by themselves.
-      await this.#unlockAll(handle).catch(() => {})
+      await Promise.allSettled([this.#unlockAll(handle), this.#mappings.release(handle.id)])
     }
   }
 
@@ -326,10 +337,8 @@ export class OpenFiles implements Part {
     wanted: WantedLock,
     { waits, signal, caller }: CallOptions & { waits: boolean },
   ): Promise<LockOutcome> {
-    const file = lockedFile(named, kind)
-    // Nobody else can open a file without a path.
-    if (file === undefined) return { state: 'held' }
     this.#checkLockRoom(party)
+    const file = await this.#lockedFile(named, kind)
     const outcome = await this.#locks.lock(file, wanted, { waits, ...abortOf({ signal }) })
     if (outcome.state !== 'held') return outcome
     const { owner } = wanted
@@ -338,8 +347,51 @@ export class OpenFiles implements Part {
     this.#setLock(named, key, { file, owner, handle: id, caller, party, ranges })
     const view = await this.#components.metadata.read()
     this.#countRanges(named, key, view)
-    this.#upToDate(named, entryIn(view, file.directoryId, file.name), view)
+    this.#upToDate(named, view)
     return outcome
+  }
+
+  /**
+   * Makes the client of the handle the only one, on all nodes, that may map the file into memory. The claim ends with the handle.
+   *
+   * @returns false if another client has it
+   */
+  async claimMapping(handle: Handle, { caller }: CallOptions = {}): Promise<boolean> {
+    const { id, named } = handle
+    const file = await this.#lockedFile(named, 'mapping')
+    // It may have been closed meanwhile.
+    if (!this.#handles.find(id) || !(await this.#mappings.claim(handle, file))) return false
+    named.claim = { ...named.claim, handle: id, caller }
+    return true
+  }
+
+  /** After a time without the cluster, a client may go on only if no other machine has used the file. */
+  async #claimAgain(named: NamedFile, handle: number): Promise<void> {
+    const isGranted = await this.#mappings.renew(handle)
+    const entry = this.#files.locate(named, await this.#components.metadata.read())
+    const { cid } = named.file.committed
+    if (!isGranted || (entry && !committedOf(entry).cid?.equals(cid))) this.#lose(named, 'lock')
+    else if (named.claim) named.claim.isLost = false
+  }
+
+  /** A new file is committed first, because only then can other nodes know it. */
+  async #lockedFile(named: NamedFile, kind: LockKind): Promise<LockedFile> {
+    const { file } = named
+    if (named.place !== undefined && file.committed.version === 0) {
+      const isEmpty = file.sizeBytes === 0 && !named.isConditional
+      await this.#commit(named, { isUrgent: true, isNew: isEmpty }).catch(async (error) => {
+        if (!isEmpty || toDpsError(error).code !== 'ALREADY_EXISTS') throw error
+        // Another node has created it at the same time, so both have opened the same file.
+        const entry = this.#files.locate(named, await this.#components.metadata.read())
+        if (entry?.kind !== 'file') throw error
+        if (file.sizeBytes > 0) await this.#commit(named, { isUrgent: true })
+        else file.replace(committedOf(entry), entry.attributes)
+      })
+    }
+    const { id } = file.committed
+    if (id !== undefined) return { kind, id, name: '' }
+    named.lockName ??= randomUUID()
+    return { kind, id: 0, name: named.lockName }
   }
 
   /** Unlocks a range after the changes are committed, so that the next owner sees them. */
@@ -404,13 +456,13 @@ export class OpenFiles implements Part {
     kind: LockKind,
     wanted: WantedLock,
   ): Promise<FileLock | undefined> {
-    const file = lockedFile(named, kind)
-    return file && (await this.#locks.conflict(file, wanted))
+    return await this.#locks.conflict(await this.#lockedFile(named, kind), wanted)
   }
 
   /** Drops the changes of all locked files, because others may have the locks now. */
   #fence(): void {
     for (const named of this.#files.all()) {
+      if (named.claim) named.claim.isLost = true
       if (named.locks.size === 0) continue
       this.#components.log.warn({ path: named.path }, 'the lock of an open file is lost')
       this.#lose(named, 'lock')
@@ -448,12 +500,15 @@ export class OpenFiles implements Part {
   ): Promise<{ version: number }> {
     const { metadata, namespace } = this.#components
     const isChecked = versions.versionFrom !== undefined || versions.versionTo !== undefined
-    if (moved?.file.committed.version === 0 && moved.place !== undefined && !isChecked) {
-      this.#renameNew(moved, await metadata.read({ stale: true }), to, noReplace)
+    const view = await metadata.read({ stale: true })
+    const isNew = moved?.file.committed.version === 0 && moved.place !== undefined
+    if (isNew && !isChecked && !this.#isInUse(view, to)) {
+      this.#renameNew(moved, view, to, noReplace)
       moved.caller = call.caller
       return { version: 0 }
     }
     try {
+      if (isNew && !isChecked && moved.file.finished === undefined) moved.file.finish()
       if (moved !== undefined) await this.#writeBack.commitNow(moved)
     } catch (error) {
       this.#failed(moved!, error)
@@ -465,6 +520,17 @@ export class OpenFiles implements Part {
     return { version }
   }
 
+  /** Whether the entry is no file, or is open here or locked. A new file that took over its id would share its locks. */
+  #isInUse(view: View, path: string): boolean {
+    const place = spotOf(view, path)
+    const { id, kind } = entryIn(view, place.directoryId, place.name) ?? {}
+    if (id === undefined) return false
+    if (kind !== 'file' || this.#files.at(place)?.file.handles) return true
+    return FILE_LOCK_KINDS.some(
+      (each) => locksOf(view, { kind: each, id, name: '' }).held.length > 0,
+    )
+  }
+
   /** Gives a file that isn't committed yet another name. The cluster never sees the first one. */
   #renameNew(moved: NamedFile, view: View, to: string, noReplace: boolean): void {
     const path = plainPath(to)
@@ -472,9 +538,6 @@ export class OpenFiles implements Part {
     const entry = entryIn(view, place.directoryId, place.name)
     if (noReplace && (entry !== undefined || this.#files.at(place) !== undefined)) {
       throw new DpsError('ALREADY_EXISTS', `${path} exists`)
-    }
-    if (entry?.kind === 'directory') {
-      throw new DpsError('FAILED_PRECONDITION', `${path} is a directory`)
     }
     this.#files.place(moved, place, path)
   }
@@ -540,7 +603,7 @@ export class OpenFiles implements Part {
     const entry = entryIn(view, place.directoryId, place.name)
     const isConditional = version !== undefined
     if (isConditional) checkVersion(view, placeOf(path), version)
-    const known = isConditional ? undefined : this.#upToDate(this.#files.at(place), entry, view)
+    const known = isConditional ? undefined : this.#openAt(place, entry, view)
     if (create && exclusive && (known ?? entry) !== undefined) {
       throw new DpsError('ALREADY_EXISTS', `${path} exists`)
     }
@@ -555,11 +618,12 @@ export class OpenFiles implements Part {
     if (entry !== undefined && entry.fileId === undefined) {
       throw new DpsError('FAILED_PRECONDITION', `${path} is a ${entry.kind}`)
     }
-    const mtimeNs = nowNs(this.#components.clock)
+    const wanted = { ...unsetAttributes('file', nowNs(this.#components.clock)), ...attributes }
+    const folder = () => statEntry(view, { directoryId: place.directoryId, names: [] }).attributes
     const file = new OpenFile(
       this.#components,
       entry === undefined ? { version: 0, sizeBytes: 0 } : committedOf(entry),
-      entry?.attributes ?? { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs, ...attributes },
+      entry?.attributes ?? resolveAttributes('file', wanted, folder()),
     )
     const named = {
       id: this.#nextId++,
@@ -576,25 +640,26 @@ export class OpenFiles implements Part {
     return { named, created: entry === undefined }
   }
 
-  /** Takes over what other nodes have changed. Returns undefined if the file has been removed. */
-  #upToDate(
-    named: NamedFile | undefined,
-    entry: EntryInfo | undefined,
-    view: View,
-  ): NamedFile | undefined {
-    if (named === undefined) return undefined
-    updatePath(named, view)
+  /** The open file at a place, whatever other nodes have just moved. */
+  #openAt(place: EntryPlace, entry: EntryInfo | undefined, view: View): NamedFile | undefined {
+    const known = this.#files.at(place)
+    if (known !== undefined) this.#upToDate(known, view)
+    if (entry?.hasMoved && this.#files.at(place) === undefined) {
+      const moved = this.#files.all().find(({ file }) => file.committed.id === entry.id)
+      if (moved !== undefined) this.#upToDate(moved, view)
+    }
+    return this.#files.at(place)
+  }
+
+  /** Takes over what other nodes have changed. */
+  #upToDate(named: NamedFile, view: View): void {
+    const entry = this.#files.locate(named, view)
     const { file } = named
-    const { version } = file.committed
-    if (version === 0 || named.isConditional || view.appliedIndex < version) return named
-    if (entry?.fileId === undefined) {
-      this.#files.forget(named)
-      return undefined
-    }
-    if (entry.version > version && !file.isChanged) {
+    const { version, id = entry?.id } = file.committed
+    if (version === 0 || named.isConditional || view.appliedIndex < version) return
+    if (entry?.kind !== 'file' || (entry.id !== id && !file.isChanged)) this.#files.forget(named)
+    else if (entry.version > version && !file.isChanged)
       file.replace(committedOf(entry), entry.attributes)
-    }
-    return named
   }
 
   async #tidy(): Promise<number> {
@@ -606,12 +671,12 @@ export class OpenFiles implements Part {
 
   /** Closes the handles with locks whose holders may no longer write. A reader could keep them open for ever. */
   async #closeRevoked(): Promise<void> {
-    const locked = [...this.#files.all()].filter(({ locks }) => locks.size > 0)
+    const locked = [...this.#files.all()].filter(({ locks, claim }) => locks.size > 0 || claim)
     if (locked.length === 0) return
     const { metadata, clock } = this.#components
     const view = await metadata.read({ stale: true })
-    const handles = locked.flatMap(({ locks, path, formerPath = '/' }) =>
-      [...locks.values()]
+    const handles = locked.flatMap(({ locks, claim, path, formerPath = '/' }) =>
+      [...locks.values(), ...(claim ? [claim] : [])]
         .filter(({ caller }) => !mayWrite(view, caller, path || formerPath, clock.now()))
         .flatMap(({ handle }) => this.#handles.find(handle) ?? []),
     )
@@ -629,8 +694,8 @@ function rangesOf(view: View, { file, owner }: HeldLock): FileLock[] {
   return locksOf(view, file).held.filter((lock) => lock.owner === owner)
 }
 
-function committedOf({ version, fileId, sizeBytes }: EntryInfo): CommittedFile {
-  return { version, sizeBytes, ...(fileId !== undefined && { cid: cidOfBytes(fileId) }) }
+function committedOf({ version, id, fileId, sizeBytes }: EntryInfo): CommittedFile {
+  return { version, id, sizeBytes, ...(fileId !== undefined && { cid: cidOfBytes(fileId) }) }
 }
 
 function abortOf({ signal }: CallOptions): AbortOptions {

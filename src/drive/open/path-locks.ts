@@ -1,6 +1,7 @@
 /**
  * Locks that programs take on a path by a request, and keep for a time: those of WebDAV. They are locks of the cluster like
- * those of open files, so they hold on all nodes, and exclude `flock` in a mount. The node that has made a lock keeps it.
+ * those of open files, so they hold on all nodes. Each also takes a `flock` of the file that has the path then.
+ * The node that has made a lock keeps it.
  * If this node crashes, or the holder may no longer write there, the lock ends soon after.
  */
 import { randomUUID } from 'node:crypto'
@@ -9,6 +10,7 @@ import {
   type Caller,
   type CallerOptions,
   END_OF_FILE,
+  entryIn,
   type FileLock,
   type LockedFile,
   lockedFiles,
@@ -23,7 +25,7 @@ import {
   statEntry,
   type View,
 } from '../../metadata/index.js'
-import { NodeLocks, type NodeLocksComponents } from './node-locks.js'
+import { NodeLocks, type NodeLocksComponents, type WantedLock } from './node-locks.js'
 
 /** The most locks that one node keeps, and that one user has there. */
 const LOCKS_MAX = 4096
@@ -54,7 +56,8 @@ interface OwnLock {
   readonly lock: PathLock
   readonly user: string
   readonly caller: Caller | undefined
-  readonly file: LockedFile
+  /** The path, and its file. */
+  readonly files: readonly [LockedFile, ...LockedFile[]]
   readonly timer: NodeJS.Timeout
 }
 
@@ -101,14 +104,35 @@ export class PathLocks {
       const file = lockedFileAt(view, placeOf(path).names)
       if (file === undefined) throw new DpsError('NOT_FOUND', `there is no folder for ${path}`)
       const owner = `path ${id} ${isDeep ? 'all' : 'one'}`
-      const { state } = await this.#locks.lock(file, { owner, isExclusive, ...WHOLE }, options)
-      if (state !== 'held') return undefined
+      const files = [file, ...flockAt(view, file)] as const
+      if (!(await this.#lockAll(files, { owner, isExclusive, ...WHOLE }, options))) return undefined
       const { user, ...lock } = { ...wanted, id, path: plainPath(path) }
       const { caller } = options
-      this.#own.set(id, { lock, user, caller, file, timer: this.#timerOf(id, lock.ttlMs) })
+      this.#own.set(id, { lock, user, caller, files, timer: this.#timerOf(id, lock.ttlMs) })
       this.#checks ??= setInterval(() => this.#endRevoked().catch(() => {}), CHECK_MS).unref()
       return lock
     })
+  }
+
+  async #lockAll(
+    files: readonly LockedFile[],
+    wanted: WantedLock,
+    options: AbortOptions,
+  ): Promise<boolean> {
+    let held = 0
+    try {
+      for (const file of files) {
+        if ((await this.#locks.lock(file, wanted, options)).state !== 'held') return false
+        held++
+      }
+      return true
+    } finally {
+      if (held < files.length) await this.#unlockAll(files.slice(0, held), wanted.owner)
+    }
+  }
+
+  async #unlockAll(files: readonly LockedFile[], owner: string): Promise<void> {
+    await Promise.all(files.map((file) => this.#locks.unlock(file, { owner, ...WHOLE })))
   }
 
   /** Lets a lock last for this time from now on. Returns undefined if this node doesn't keep it. */
@@ -131,10 +155,13 @@ export class PathLocks {
     if (found === undefined) return false
     const { file, record } = found
     if (own === undefined) {
-      await metadata.execute({ type: 'setLock', action: 'unlock', file, lock: record }, options)
+      for (const each of [file, ...flockAt(view, file)]) {
+        const command = { type: 'setLock', action: 'unlock', file: each, lock: record } as const
+        await metadata.execute(command, options)
+      }
     } else {
       this.#forget(id)
-      await this.#locks.unlock(file, record)
+      await this.#unlockAll(own.files, record.owner)
     }
     return true
   }
@@ -163,7 +190,7 @@ export class PathLocks {
     const above = names.length === 0 ? '/' : `${plainPath(path)}/`
     for await (const { held, waiting: _, ...file } of lockedFiles(view, options)) {
       const locks = held.flatMap((record) => lockOf(view, record, nowMs) ?? [])
-      if (locks.length === 0) continue
+      if (locks.length === 0 || file.kind !== 'path') continue
       const at = pathOf(view, file)
       if (at === undefined || !at.startsWith(above) || at === '/') continue
       found.push(...locks.map((lock) => this.#described({ ...lock, path: at })))
@@ -188,8 +215,8 @@ export class PathLocks {
   async #endRevoked(): Promise<void> {
     const { metadata, clock } = this.#components
     const view = await metadata.read({ stale: true })
-    for (const [id, { caller, file, lock }] of this.#own) {
-      const path = pathOf(view, file) ?? lock.path
+    for (const [id, { caller, files, lock }] of this.#own) {
+      const path = pathOf(view, files[0]) ?? lock.path
       if (!mayWrite(view, caller, path, clock.now())) this.#end(id)
     }
   }
@@ -200,7 +227,7 @@ export class PathLocks {
     this.#forget(id)
     const owner = `path ${id} ${own.lock.isDeep ? 'all' : 'one'}`
     // If nobody answers, the session of this node ends too.
-    this.#locks.unlock(own.file, { owner, ...WHOLE }).catch(() => {})
+    this.#unlockAll(own.files, owner).catch(() => {})
   }
 
   #forget(id: string): void {
@@ -218,19 +245,25 @@ export class PathLocks {
 
 /** The place of a lock. Undefined if there is no folder above it. */
 function lockedFileAt(view: View, names: readonly string[]): LockedFile | undefined {
-  if (names.length === 0) return { kind: 'flock', directoryId: ROOT_DIRECTORY, name: '' }
+  if (names.length === 0) return { kind: 'path', id: ROOT_DIRECTORY, name: '' }
   try {
     const place = { directoryId: ROOT_DIRECTORY, names: names.slice(0, -1) }
     const { directoryId } = statEntry(view, place)
     if (directoryId === undefined) return undefined
-    return { kind: 'flock', directoryId, name: names.at(-1)! }
+    return { kind: 'path', id: directoryId, name: names.at(-1)! }
   } catch {
     return undefined
   }
 }
 
+/** What `flock` locks at a locked path. Nothing unless there is a file. */
+function flockAt(view: View, { id, name }: LockedFile): LockedFile[] {
+  const entry = entryIn(view, id, name)
+  return entry?.kind === 'file' ? [{ kind: 'flock', id: entry.id, name: '' }] : []
+}
+
 /** Where a lock is now. Undefined if its folder was removed. */
-function pathOf(view: View, { directoryId, name }: LockedFile): string | undefined {
+function pathOf(view: View, { id: directoryId, name }: LockedFile): string | undefined {
   return name === '' ? '/' : pathAt(view, { directoryId, names: [name] })
 }
 

@@ -14,6 +14,7 @@ import {
 import { copiesOfPut, type Write, type Writes, type WrittenFile } from '../../write/index.js'
 import type { ContentHasher } from '../namespace/content-hasher.js'
 import type { EntryPlace, NamedFile } from './named-file.js'
+import type { NamedFiles } from './named-files.js'
 import type { NodeLocks } from './node-locks.js'
 import type { FinishedState, FlushedFile, OpenFile } from './open-file.js'
 import { SharedWrite } from './shared-write.js'
@@ -22,8 +23,6 @@ import { SharedWrite } from './shared-write.js'
 const SHARED_MS = 2_000
 /** A closed file is often renamed or removed at once, so it is committed only after this time. */
 const REST_MS = 20
-/** Time until the changes that this node has applied were reported. */
-const MOVED_MS = 20
 /** A file that other nodes change all the time is committed all the same, unless it is this often. */
 const ATTEMPTS = 10
 
@@ -43,20 +42,19 @@ export interface WriteBackOptions {
 export class WriteBack {
   readonly #components: WriteBackComponents
   readonly #locks: NodeLocks
-  readonly #onGone: (named: NamedFile) => void
+  readonly #files: Pick<NamedFiles, 'locate' | 'forget'>
   /** By policy, caller, and whether the files are locked. */
   readonly #shared = new Map<string, { opening: Promise<SharedWrite>; shared?: SharedWrite }>()
   readonly #stopping = new AbortController()
 
-  /** @param onGone called when another node has removed a file that was changed here */
   constructor(
     components: WriteBackComponents,
     locks: NodeLocks,
-    onGone: (named: NamedFile) => void,
+    files: Pick<NamedFiles, 'locate' | 'forget'>,
   ) {
     this.#components = components
     this.#locks = locks
-    this.#onGone = onGone
+    this.#files = files
   }
 
   async stop(): Promise<void> {
@@ -112,20 +110,16 @@ export class WriteBack {
   async #put(named: NamedFile, options: WriteBackOptions): Promise<void> {
     const { metadata } = this.#components
     for (let attempt = 1; named.place !== undefined; attempt++) {
-      const { place } = named
-      const { directoryId, name } = place
-      const isKnown = named.file.committed.version > 0
       // Another node may have committed a newer version. The first attempt finds out.
       let view = await metadata.read({ stale: attempt === 1 })
-      let entry = entryIn(view, directoryId, name)
-      if (entry === undefined && isKnown && !named.isConditional) {
+      let entry = this.#files.locate(named, view)
+      if (isGone(named, entry)) {
         view = await metadata.read()
-        entry = entryIn(view, directoryId, name)
-        // If another node has moved the file, its new place is known soon.
-        if (entry === undefined) await delay(MOVED_MS)
-        if (entry === undefined && named.place !== place) continue
-        if (entry === undefined) return this.#onGone(named)
+        entry = this.#files.locate(named, view)
+        if (isGone(named, entry)) return this.#files.forget(named)
       }
+      const { place } = named as NamedFile
+      if (place === undefined) return
       const shared = await this.#sharedFor(view, { ...named, place }, entry)
       try {
         const work = (write: Write) => this.#putWith(write, named, { ...options, place, entry })
@@ -174,7 +168,9 @@ export class WriteBack {
       written,
     )
     const { version } = await outcome
-    await file.committedAs({ version, cid, sizeBytes }, finished)
+    const view = await this.#components.metadata.read({ stale: true })
+    const id = entry?.kind === 'file' ? entry.id : entryIn(view, directoryId, name)?.id
+    await file.committedAs({ version, id, cid, sizeBytes }, finished)
   }
 
   async #send(write: Write, { committed }: OpenFile, flushed: FlushedFile): Promise<WrittenFile> {
@@ -221,4 +217,20 @@ export class WriteBack {
     }, forget)
     return opening
   }
+}
+
+/**
+ * Whether another node has removed the file. If it has replaced it by another one, the later commit wins, unless that would
+ * pass by the locks of the other file.
+ */
+function isGone(
+  { file, isConditional, locks, claim }: NamedFile,
+  entry: EntryInfo | undefined,
+): boolean {
+  const { version, id } = file.committed
+  if (version === 0 || isConditional) return false
+  return (
+    entry === undefined ||
+    ((locks.size > 0 || claim !== undefined) && id !== undefined && entry.id !== id)
+  )
 }

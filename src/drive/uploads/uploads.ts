@@ -25,12 +25,12 @@ import {
   policyOf,
   quotasAbove,
   transactionOf,
+  unsetAttributes,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { type CallOptions, missingOf } from '../../read/index.js'
 import type { Lease, References } from '../../store/index.js'
 import { destinationOf } from '../namespace/paths.js'
-import { NEW_FILE_MODE } from '../namespace/put-run.js'
 import { checkRoom, folderOfPlace, type Intake, roomAt } from '../namespace/quotas.js'
 import type { ExpectedVersion } from '../namespace/types.js'
 import { decodeRecord, encodeRecord, type SavedUpload } from './record.js'
@@ -153,7 +153,7 @@ export class Uploads implements Part {
       ...at,
       party,
       policy,
-      attributes: { mode: NEW_FILE_MODE, uid: 0, gid: 0, mtimeNs, ...init.attributes },
+      attributes: { ...unsetAttributes('file', mtimeNs), ...init.attributes },
       ...(version !== undefined && { expected: version }),
       ...(reservation !== undefined && { reservation }),
       sizeBytes,

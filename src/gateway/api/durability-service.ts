@@ -121,7 +121,7 @@ function policyFor<P extends { files: number; usableBytes?: number }>(
 }
 
 /** Rounds down to three significant bits, so by less than a fifth. */
-function roughly(bytes: number): number {
+export function roughly(bytes: number): number {
   const step = 2 ** Math.max(0, Math.floor(Math.log2(bytes)) - 2)
   return Math.floor(bytes / step) * step
 }

@@ -111,6 +111,10 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       const { file } = reads(handle, call).named
       return { data: await file.read(sizeFromWire(offset, 'offset'), length, call.options) }
     },
+    async seekFile({ handle, offset, hole }, call) {
+      const { file } = reads(handle, call).named
+      return { offset: await file.seek(sizeFromWire(offset, 'offset'), hole ? 'hole' : 'data') }
+    },
     async writeFile({ handle: id, ranges }, call) {
       const handle = writes(id, call)
       const offset = await write(handle, ranges, editing)
@@ -198,6 +202,13 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       const conflict = await editing.conflict(handle, kindOf(request), wantedLock(request, call))
       if (conflict === undefined) return { state: 'held' }
       return { state: 'refused', conflict: lockToWire(conflict) }
+    },
+    async claimMapping({ handle: id }, call) {
+      const handle = reads(id, call)
+      return {
+        isGranted: await editing.claimMapping(handle, call.options),
+        file: stateOf(handle, call),
+      }
     },
     renamePath: ({ from, to, noReplace, ...versions }, call) =>
       editing.rename(from, to, { noReplace, ...versionsFromWire(versions) }, call.options),

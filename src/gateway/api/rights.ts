@@ -207,6 +207,8 @@ export const EDIT_RIGHTS: ServiceRights<typeof EditService> = {
   openRead: { verb: 'read', paths: path },
   openWrite: { verb: 'write', paths: path },
   readFile: { verb: 'read', ...nothing },
+  seekFile: { verb: 'read', ...nothing },
+  claimMapping: { verb: 'write', ...nothing },
   writeFile: { verb: 'write', ...nothing },
   resizeFile: { verb: 'write', ...nothing },
   zeroRange: { verb: 'write', ...nothing },

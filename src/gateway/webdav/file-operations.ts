@@ -1,14 +1,13 @@
 /** GET, PUT, MKCOL, DELETE, COPY and MOVE. */
-import { unmetCondition } from '../http/conditions.js'
-import { matchesEtag } from '../http/http.js'
+import { keptAttributes } from '../../metadata/index.js'
 import type { PathInfo } from '../services.js'
 import { DavError } from './errors.js'
 import { checkLocks, checkParent } from './lock-operations.js'
-import { dateOf, mtimeOf } from './properties.js'
+import { expectedVersion } from './preconditions.js'
+import { ATTRIBUTE, dateOf } from './properties.js'
 import {
   type DavRequest,
   depthOf,
-  etagOf,
   headerOf,
   notFound,
   pathOfLink,
@@ -46,7 +45,7 @@ export async function put(request: DavRequest): Promise<void> {
   const options = {
     exactly: true,
     ...expectedVersion(request, before),
-    attributes: { ...(before && { mode: before.attributes.mode }), ...(mtimeNs && { mtimeNs }) },
+    attributes: mtimeNs ? { mtimeNs } : {},
   }
   await transfer.withBody(http, async (source) => {
     const whole = complete(source, headerOf(request, 'x-expected-entity-length'))
@@ -56,18 +55,6 @@ export async function put(request: DavRequest): Promise<void> {
   })
   if (mtimeNs) http.response.setHeader('x-oc-mtime', 'accepted')
   sendStatus(request, before === undefined ? 201 : 204)
-}
-
-/** The version that the file must have, by the conditions of the request. @throws DavError */
-function expectedVersion(request: DavRequest, before: PathInfo | undefined): { version?: number } {
-  const [match, noneMatch] = [headerOf(request, 'if-match'), headerOf(request, 'if-none-match')]
-  const etag = etagOf(before)
-  const isMet =
-    (match === undefined || (etag !== undefined && matchesEtag(match, etag))) &&
-    (noneMatch === undefined || etag === undefined || !matchesEtag(noneMatch, etag))
-  if (!isMet) throw new DavError(412, `${request.path} has another content now`)
-  const isChecked = match !== undefined || noneMatch !== undefined
-  return isChecked ? { version: before?.version ?? 0 } : {}
 }
 
 /** Finder sends files without a length, but names it in a header of its own. */
@@ -97,26 +84,21 @@ export async function mkcol(request: DavRequest): Promise<void> {
   }
   if ((await statOf(request, path)) !== undefined) throw new DavError(405, `${path} exists`)
   await checkParent(request, path)
+  expectedVersion(request, undefined)
   await checkLocks(request, [path], { isMember: true })
   await namespace.mkdir(path, {}, call.options)
   sendStatus(request, 201)
 }
 
 export async function remove(request: DavRequest): Promise<void> {
-  const { path, http } = request
+  const { path } = request
   if (path === '/') throw new DavError(403, 'the whole drive can’t be removed')
   const info = await statOf(request, path)
   if (info === undefined) throw notFound(path)
-  if (unmetCondition(http.request.headers, conditionsOf(info)) === 412) {
-    throw new DavError(412, `${path} has another content now`)
-  }
+  expectedVersion(request, info)
   await checkLocks(request, [path], { isMember: true, isWithBelow: true })
   await removeWithLocks(request, path, info)
   sendStatus(request, 204)
-}
-
-function conditionsOf(info: PathInfo) {
-  return { etag: etagOf(info) ?? '', modifiedMs: mtimeOf(info) }
 }
 
 async function removeWithLocks(
@@ -147,27 +129,61 @@ async function endLocks(
 }
 
 export async function copy(request: DavRequest): Promise<void> {
-  await transferTo(request, async (from, to, info) => {
-    const { namespace, call } = request
+  const { namespace, call, path } = request
+  await transferTo(request, async ({ to, info, versions }) => {
     if (info.kind === 'directory' && depthOf(request, 'infinity') === '0') {
       await namespace.mkdir(to, {}, call.options)
-    } else await namespace.copy(from, to, { exactly: true }, call.options)
+    } else await namespace.copy(path, to, { exactly: true, ...versions }, call.options)
   })
 }
 
 export async function move(request: DavRequest): Promise<void> {
-  await checkLocks(request, [request.path], { isMember: true, isWithBelow: true })
-  const { namespace, locks, call } = request
-  await transferTo(request, async (from, to) => {
-    const held = await locks.on(from, { ...call.options, isWithBelow: true })
-    await endLocks(request, from, held)
-    await namespace.move(from, to, { exactly: true }, call.options)
+  const { namespace, locks, call, path } = request
+  await checkLocks(request, [path], { isMember: true, isWithBelow: true })
+  await transferTo(request, async ({ to, info, versions, replaced }) => {
+    await endLocks(request, path, await locks.on(path, { ...call.options, isWithBelow: true }))
+    const version = replaced ? await takeOver(request, info, replaced) : info.version
+    const expected = { ...versions, ...('versionFrom' in versions && { versionFrom: version }) }
+    await namespace.move(path, to, { exactly: true, ...expected }, call.options)
   })
+}
+
+/**
+ * Programs save a file under another name, and then move it. They know no owners, so the replaced file would lose its own.
+ *
+ * @returns the new version of the file that is about to be moved
+ */
+async function takeOver(
+  { namespace, editing, call }: DavRequest,
+  { path, attributes: own, version: before }: PathInfo,
+  replaced: PathInfo,
+): Promise<number> {
+  const { mode, uid, gid, user = [] } = keptAttributes(own.mtimeNs, replaced.attributes)
+  let version = before
+  if (mode !== own.mode || uid !== own.uid || gid !== own.gid)
+    ({ version } = await namespace.setAttributes(path, { mode, uid, gid, version }, call.options))
+  for (const [name, value] of user) {
+    // The properties of WebDAV belong to the moved file (RFC 4918, 9.9.1).
+    if (name === ATTRIBUTE || own.user?.has(name)) continue
+    const attribute = { name, value, expected: version }
+    version = (await editing.setUserAttribute(path, attribute, call.options)).version
+  }
+  return version
+}
+
+interface Transfer {
+  to: string
+  /** Of the source. */
+  info: PathInfo
+  /** Set if a file replaces a file. */
+  replaced: PathInfo | undefined
+  /** What the conditions of the request demand. */
+  versions: { versionFrom?: number; versionTo?: number }
 }
 
 async function transferTo(
   request: DavRequest,
-  work: (from: string, to: string, info: PathInfo) => Promise<void>,
+  work: (transfer: Transfer) => Promise<void>,
 ): Promise<void> {
   const { path, http } = request
   const to = pathOfLink(http, headerOf(request, 'destination') ?? '')
@@ -178,15 +194,19 @@ async function transferTo(
   }
   await checkParent(request, to)
   const there = await statOf(request, to)
-  if (there !== undefined && headerOf(request, 'overwrite')?.toUpperCase() === 'F') {
-    throw new DavError(412, `${to} exists`)
-  }
+  const { version } = expectedVersion(request, info)
+  const mayReplace = headerOf(request, 'overwrite')?.toUpperCase() !== 'F'
+  if (there !== undefined && !mayReplace) throw new DavError(412, `${to} exists`)
   const isReplaced = there !== undefined
   await checkLocks(request, [to], { isMember: !isReplaced, isWithBelow: isReplaced })
   // A file is replaced at once. A folder isn't mixed with another one.
   const isFile = info.kind === 'file' && there?.kind === 'file'
   if (isReplaced && !isFile)
     await request.namespace.remove(to, { recursive: true }, request.call.options)
-  await work(path, to, info)
+  const versions = {
+    ...(version !== undefined && { versionFrom: version }),
+    ...(!mayReplace && { versionTo: 0 }),
+  }
+  await work({ to, info, versions, replaced: isFile ? there : undefined })
   sendStatus(request, isReplaced ? 204 : 201)
 }

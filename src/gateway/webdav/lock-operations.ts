@@ -5,6 +5,7 @@ import { mayUse } from '../access/principal.js'
 import { send } from '../http/http.js'
 import { DavError } from './errors.js'
 import { type Condition, parseIf } from './if-header.js'
+import { expectedVersion } from './preconditions.js'
 import { lockDiscovery, TOKEN } from './properties.js'
 import {
   type DavRequest,
@@ -37,7 +38,9 @@ export async function lock(request: DavRequest): Promise<void> {
   }
   const depth = depthOf(request, 'infinity')
   if (depth === '1') throw new DavError(400, 'a lock has the depth 0 or infinity')
-  const isNew = (await statOf(request, path)) === undefined
+  const info = await statOf(request, path)
+  expectedVersion(request, info)
+  const isNew = info === undefined
   if (isNew) await createEmpty(request)
   const wanted = { path, ttlMs, ...scopeIn(document), isDeep: depth === 'infinity' }
   const owner = childOf(document, 'owner')

@@ -14,6 +14,13 @@ export const TOKEN = 'urn:uuid:'
 export interface Resource {
   info: PathInfo
   locks: readonly PathLock[]
+  /** Only of a folder, and only if it was asked for. */
+  space?: FolderSpace | undefined
+}
+
+export interface FolderSpace {
+  usedBytes: number
+  freeBytes: number
 }
 
 /** Which properties a program asks for. */
@@ -38,6 +45,9 @@ const LIVE: Readonly<Record<string, (resource: Resource) => string | undefined>>
     ['exclusive', 'shared']
       .map((scope) => dav('lockentry', scopeOf(scope) + dav('locktype', dav('write'))))
       .join(''),
+  // RFC 4331. They are not among all properties, because they take time.
+  'quota-available-bytes': ({ space }) => space && `${space.freeBytes}`,
+  'quota-used-bytes': ({ space }) => space && `${space.usedBytes}`,
   lockdiscovery: ({ locks }) => locks.map(activeLock).join(''),
 }
 
@@ -112,12 +122,19 @@ export function wantsLocks(wanted: WantedProperties): boolean {
   return wanted.names.some(({ namespace, name }) => namespace === DAV && name === 'lockdiscovery')
 }
 
+export function wantsSpace(wanted: WantedProperties): boolean {
+  const names = wanted.kind === 'some' ? wanted.names : wanted.kind === 'all' ? wanted.also : []
+  return names.some(({ namespace, name }) => namespace === DAV && name.startsWith('quota-'))
+}
+
 /** The element of an answer that describes one file or folder. */
 export function responseOf(resource: Resource, wanted: WantedProperties): string {
   const stored = storedIn(resource.info)
   const contentOf = (property: XmlName) =>
     isLive(property) ? LIVE[property.name]!(resource) : stored.get(keyOf(property))
-  const live = Object.keys(LIVE).map((name) => ({ namespace: DAV, name }))
+  const live = Object.keys(LIVE)
+    .filter((name) => !name.startsWith('quota-'))
+    .map((name) => ({ namespace: DAV, name }))
   const all = [...live, ...[...stored.keys()].map(nameOf)]
   const names = wanted.kind === 'some' ? wanted.names : all
   const found: string[] = []

@@ -7,6 +7,7 @@ import { LISTING_BYTES } from '../limits/budget.js'
 import type { PathInfo } from '../services.js'
 import { DavError } from './errors.js'
 import { checkLocks } from './lock-operations.js'
+import { expectedVersion } from './preconditions.js'
 import {
   ATTRIBUTE,
   describedAs,
@@ -16,8 +17,10 @@ import {
   storedIn,
   wantedIn,
   wantsLocks,
+  wantsSpace,
 } from './properties.js'
 import { type DavRequest, depthOf, notFound, readDocument, statOf } from './request.js'
+import { spaceReader } from './space.js'
 import {
   childOf,
   childrenOf,
@@ -46,13 +49,18 @@ export async function propfind(request: DavRequest): Promise<void> {
   }
   const isListing = depth === '1' && info.kind === 'directory'
   if (isListing) await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+  const spaceOf = spaceReader(request)
   const describe = async (info: PathInfo) => {
     // The locks of the folders that lead to those of the caller name other people.
     const found =
       wantsLocks(wanted) && mayUse(call.principal, info.path)
         ? await locks.on(info.path, { ...call.options, stale: true })
         : []
-    return responseOf({ info, locks: found }, wanted)
+    const hasSpace = info.kind === 'directory' && wantsSpace(wanted)
+    return responseOf(
+      { info, locks: found, space: hasSpace ? await spaceOf(info) : undefined },
+      wanted,
+    )
   }
   const [start, end] = documentOf('multistatus')
   begin(request)
@@ -102,6 +110,7 @@ export async function proppatch(request: DavRequest): Promise<void> {
   await checkLocks(request, [request.path])
   const info = await statOf(request, request.path)
   if (info === undefined) throw notFound(request.path)
+  expectedVersion(request, info)
   const fixed = changes.filter(({ property }) => isLive(property))
   if (fixed.length === 0) await changing.run(() => store(request, changes))
   const shown = (some: readonly Change[]) => some.map(({ property }) => xmlOf(nameOf(property)))

@@ -6,7 +6,13 @@ import type { ApiCall } from '../api/api-call.js'
 import { endEarly, type HttpCall } from '../http/http.js'
 import { hostOf } from '../http/senders.js'
 import { type ByteTransfer, segments } from '../routes/byte-transfer.js'
-import type { FileEditing, NamespaceFiles, PathInfo } from '../services.js'
+import type {
+  FileEditing,
+  NamespaceFiles,
+  PathInfo,
+  PolicyControl,
+  QuotaControl,
+} from '../services.js'
 import { DavError } from './errors.js'
 import { parseDocument, type XmlNode } from './xml.js'
 
@@ -19,6 +25,8 @@ export interface DavComponents {
   editing: Pick<FileEditing, 'setUserAttribute'>
   locks: Pick<PathLocks, 'lock' | 'refresh' | 'unlock' | 'on'>
   transfer: ByteTransfer
+  quotas: Pick<QuotaControl, 'space'>
+  policies: Pick<PolicyControl, 'show'>
 }
 
 export interface DavRequest extends DavComponents {

@@ -14,6 +14,7 @@ import { copy, get, mkcol, move, put, remove } from './file-operations.js'
 import { lock, unlock } from './lock-operations.js'
 import type { BasicLogins } from './login.js'
 import { MacFiles } from './mac-files.js'
+import { isOvertaken } from './preconditions.js'
 import { propfind, proppatch } from './property-operations.js'
 import {
   type DavComponents,
@@ -59,7 +60,7 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
           if (method === 'PROPFIND') call.usePaths([request.path], true)
           if (!(await macFiles.answer(request))) await run(request)
         } catch (error) {
-          throw explained(toDpsError(await call.explain(error)))
+          throw explained(request, toDpsError(await call.explain(error)))
         }
       },
     }),
@@ -82,7 +83,8 @@ function pathsOf(http: HttpCall): string[] {
 }
 
 /** The disks are full, or an entry has too many properties. Other limits end a request before it gets here. */
-function explained(error: DpsError): DpsError {
+function explained(request: DavRequest, error: DpsError): DpsError {
+  if (isOvertaken(request, error)) return new DavError(412, error.message, { cause: error })
   if (error.code !== 'RESOURCE_EXHAUSTED') return error
   return new DavError(507, error.message, { cause: error, ...(error.hint && { hint: error.hint }) })
 }

@@ -11,24 +11,25 @@ import {
   readRecord,
   readU64,
   textBytesMax,
+  unreadable,
 } from '../machine/index.js'
 import type { FileLock, FileLocks, LockedFile, LockSession } from './types.js'
 
-const KINDS = ['flock', 'range'] as const
+const KINDS = ['flock', 'range', 'path', 'mapping'] as const
 const LOCK_BYTES = 25
 
-export function fileLocksKey({ kind, directoryId, name }: LockedFile): KeyText {
-  return keyOf(PREFIX.locks, kind, '/', directoryId, '/', name)
+export function fileLocksKey({ kind, id, name }: LockedFile): KeyText {
+  return keyOf(PREFIX.locks, kind, '/', id, '/', name)
 }
 
 export const LOCKS_RANGE = rangeOf(PREFIX.locks)
 
 /** The file in a key made by {@link fileLocksKey}. */
 export function lockedFileOf(key: Uint8Array): LockedFile {
-  const [, kind = ''] = Buffer.from(key.subarray(0, 8)).toString().split('/')
+  const [, kind = ''] = Buffer.from(key.subarray(0, 10)).toString().split('/')
   const at = PREFIX.locks.length + kind.length + 1
   const name = Buffer.from(key.subarray(at + 9)).toString()
-  return { kind: kind as LockedFile['kind'], directoryId: readU64(key, at), name }
+  return { kind: kind as LockedFile['kind'], id: readU64(key, at), name }
 }
 
 export function lockSessionKey(session: number): KeyText {
@@ -81,15 +82,16 @@ export const LOCK_SESSIONS: RecordCodec<LockSession> = {
     ),
 }
 
-export function writeFile(into: PackedWriter, { kind, directoryId, name }: LockedFile): void {
+export function writeFile(into: PackedWriter, { kind, id, name }: LockedFile): void {
   into.u8(KINDS.indexOf(kind))
-  into.u64(directoryId)
+  into.u64(id)
   into.text(name)
 }
 
 export function readFile(from: PackedReader): LockedFile {
-  const kind = from.u8() === 0 ? KINDS[0] : KINDS[1]
-  return { kind, directoryId: from.u64(), name: from.text() }
+  const kind = KINDS[from.u8()]
+  if (kind === undefined) throw unreadable('unknown kind of lock')
+  return { kind, id: from.u64(), name: from.text() }
 }
 
 export function writeLock(into: PackedWriter, lock: FileLock): void {

@@ -3,15 +3,22 @@
  * session ends, its locks are free, and the transactions that belong to it are closed: what the node has written under
  * these locks can't be committed any more.
  */
-import type { DirectoryId } from '../namespace/index.js'
+import type { NamespaceId } from '../namespace/index.js'
 
-/** The two kinds don't affect each other, as on Linux. */
-export type LockKind = 'flock' | 'range'
+/**
+ * The kinds don't affect each other.
+ *
+ * - `flock`, `range`: as `flock` and `fcntl` set them on Linux
+ * - `path`: a lock of WebDAV, which belongs to a name and not to its file
+ * - `mapping`: its owner is the only machine that may map the file into memory
+ */
+export type LockKind = 'flock' | 'range' | 'path' | 'mapping'
 
-/** A file by its place. A lock stays there if the file is moved. */
 export interface LockedFile {
   kind: LockKind
-  directoryId: DirectoryId
+  /** Of the file, so a lock follows it when it is moved or removed. For `path`, that of the folder. */
+  id: NamespaceId
+  /** For `path`, the name in the folder. A file that has never had an entry has a random name, and the id 0. Otherwise empty. */
   name: string
 }
 

@@ -44,6 +44,13 @@ export {
 } from './folder-policies.js'
 export { FolderSizes } from './folder-sizes.js'
 export {
+  keptAttributes,
+  OWNER_IF_NEW,
+  resolveAttributes,
+  UNSET_ID,
+  unsetAttributes,
+} from './inheritance.js'
+export {
   ALL_ENTRIES,
   changedNames,
   entryDirectoryOf,
@@ -175,6 +182,6 @@ export {
   ROOT_DIRECTORY,
 } from './types.js'
 export { UndoWindows, undoWindows } from './undo-windows.js'
-export { chargedFolders } from './usage.js'
+export { chargedFolders, usageOf } from './usage.js'
 export { isKeptVersion, isOnlyMarker, isVersioned, versioningOf } from './versioning.js'
 export { spotAt } from './walk.js'

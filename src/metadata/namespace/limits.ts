@@ -11,8 +11,6 @@ export const TARGET_BYTES_MAX = 4096
 export const POLICY_BYTES_MAX = 64
 /** Enough for the metadata and tags that S3 allows: 2 KiB, and 10 tags of 384 characters. */
 export const DETAILS_BYTES_MAX = 16 * 1024
-/** Reserved top-level names: `/ipfs/<cid>` is the path of a content. */
-export const RESERVED_NAMES: readonly string[] = ['ipfs']
 
 /** A command begins no further item after so many lookups of folders and entries. */
 export const COMMAND_LOOKUPS_MAX = 1_500_000

@@ -2,7 +2,7 @@
 
 import { assert, DpsError } from '../../base/index.js'
 import { BUCKET, isBucketName, KEY_BYTES_MAX, pathOfNames } from './bucket-names.js'
-import { NAME_BYTES_MAX, NAMES_MAX, RESERVED_NAMES, TARGET_BYTES_MAX } from './limits.js'
+import { NAME_BYTES_MAX, NAMES_MAX, TARGET_BYTES_MAX } from './limits.js'
 import { DETACHED, type NamespaceTree } from './records.js'
 import {
   type DirectoryId,
@@ -38,16 +38,6 @@ export function checkNames(tree: NamespaceTree, place: Place): void {
       throw new DpsError('INVALID_ARGUMENT', `name ${quoted(name)}: ${problem}`)
     }
   }
-}
-
-/** @throws INVALID_ARGUMENT if no entry can be created at this place */
-export function checkNewPlace(tree: NamespaceTree, place: Place): void {
-  checkNames(tree, place)
-  const [top] = place.names
-  if (place.directoryId !== ROOT_DIRECTORY || !RESERVED_NAMES.includes(top ?? '')) return
-  throw new DpsError('INVALID_ARGUMENT', `the top-level name '${top}' is reserved`, {
-    hint: 'choose another name',
-  })
 }
 
 /** The keys in a place below a bucket. Undefined if it isn't below one. */

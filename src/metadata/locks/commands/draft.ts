@@ -119,5 +119,5 @@ export function sessionOver(): DpsError {
 }
 
 function isSameFile(a: LockedFile, b: LockedFile): boolean {
-  return a.kind === b.kind && a.directoryId === b.directoryId && a.name === b.name
+  return a.kind === b.kind && a.id === b.id && a.name === b.name
 }

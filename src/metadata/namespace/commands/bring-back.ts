@@ -3,7 +3,7 @@ import { DpsError } from '../../../base/index.js'
 import type { EntryChange, PutItem, PutResult } from '../types.js'
 import {
   checkExpected,
-  checkNewPlace,
+  checkNames,
   checkTarget,
   isDirectory,
   notDirectory,
@@ -43,7 +43,7 @@ export const bringBack = namespaceCommand<BringBackCommand, PutResult>({
 
 function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryChange {
   const { place, content, attributes, expected } = item
-  checkNewPlace(draft, place)
+  checkNames(draft, place)
   const above = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
   makeDirectories(draft, above, { ...attributes, mode: 0o755, mtimeNs: draft.nowNs })
   const spot = spotAt(draft, place)

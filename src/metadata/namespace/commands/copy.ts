@@ -8,6 +8,7 @@ import {
 } from '../../machine/index.js'
 import { readDetails, writeDetails } from '../codec.js'
 import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
+import { copiedAttributes, keptAttributes, unsetAttributes } from '../inheritance.js'
 import { COPY_ITEMS_MAX } from '../limits.js'
 import {
   type Author,
@@ -20,7 +21,6 @@ import {
 import {
   checkExpected,
   checkNames,
-  checkNewPlace,
   isDirectory,
   isWithin,
   notFile,
@@ -112,22 +112,27 @@ function copyItem(
   checkExpected(draft, from, entry, expectedFrom)
   if (entry === undefined) throw notFound(draft, from)
   if (details !== undefined && entry.kind !== 'file') throw notFile(draft, from)
-  checkNewPlace(draft, to)
+  checkNames(draft, to)
   if (parents) {
     const above = { ...to, names: to.names.slice(0, -1) }
-    makeDirectories(draft, above, { mode: 0o755, uid: 0, gid: 0, mtimeNs: draft.nowNs }, true)
+    makeDirectories(draft, above, unsetAttributes('directory', draft.nowNs), true)
   }
   const target = spotAt(draft, to)
   checkExpected(draft, to, target.entry, expected)
   const replaced = target.entry !== undefined
   const { version, nowNs: ctimeNs } = draft
+  const folder = draft.directory(target.directoryId)!.attributes
   if (entry.kind === 'directory') {
     if (replaced) throw new DpsError('ALREADY_EXISTS', `${pathOf(draft, to)} exists`)
     if (isWithin(draft, target.directoryId, entry.directoryId)) {
       const paths = `${pathOf(draft, from)} to ${pathOf(draft, to)}`
       throw new DpsError('INVALID_ARGUMENT', `a directory can't be copied into itself: ${paths}`)
     }
-    const { attributes } = draft.directory(entry.directoryId)!
+    const attributes = copiedAttributes(
+      entry.kind,
+      draft.directory(entry.directoryId)!.attributes,
+      folder,
+    )
     const directoryId = makeDirectory(draft, target.directoryId, target.name, attributes)
     return { version, directoryId, replaced }
   }
@@ -139,6 +144,10 @@ function copyItem(
   const added = {
     ...withoutExpiry(copied),
     ...origin,
+    attributes:
+      copied.kind === 'file' && target.entry?.kind === 'file'
+        ? keptAttributes(copied.attributes.mtimeNs, target.entry.attributes)
+        : copiedAttributes(copied.kind, copied.attributes, folder),
     ...(details && { details }),
     ctimeNs,
     version,

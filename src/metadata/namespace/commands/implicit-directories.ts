@@ -1,6 +1,7 @@
 /** Directories that only came about through a key of S3. They end with their last key, as Hadoop and fsspec expect. Pure. */
 
 import type { ApplyContext } from '../../machine/index.js'
+import { resolveAttributes } from '../inheritance.js'
 import { type Attributes, type DirectoryId, type Place, ROOT_DIRECTORY } from '../types.js'
 import { checkAttached, notDirectory } from '../walk.js'
 import { NamespaceDraft } from './draft.js'
@@ -81,7 +82,7 @@ export function makeDirectory(
   const directoryId = draft.addDirectory({
     parentId,
     name,
-    attributes,
+    attributes: resolveAttributes('directory', attributes, draft.directory(parentId)!.attributes),
     ...(isImplicit && { isImplicit }),
   })
   draft.setEntry(parentId, name, { kind: 'directory', directoryId })

@@ -8,7 +8,7 @@ import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { LATER_MARKERS_MAX } from '../limits.js'
 import type { DeleteMarker, PastVersion, Place } from '../types.js'
 import { isOnlyMarker } from '../versioning.js'
-import { checkNewPlace, pathOf, spotAt } from '../walk.js'
+import { checkNames, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 
@@ -72,7 +72,7 @@ export const firstMarker = namespaceCommand<FirstMarkerCommand, { newest: number
     readMessage('first marker', bytes, (from) => ({ type: 'firstMarker', place: readPlace(from) })),
   ...NEWEST,
   apply: (draft, { place }) => {
-    checkNewPlace(draft, place)
+    checkNames(draft, place)
     const { directoryId, name, entry } = spotAt(draft, place)
     if (entry !== undefined) throw versionsChanged()
     const { version, nowNs, nowMs } = draft

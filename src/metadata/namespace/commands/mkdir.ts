@@ -4,7 +4,7 @@ import { packedBriefly, readMessage } from '../../machine/index.js'
 import { readAttributes, writeAttributes } from '../codec.js'
 import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import type { Attributes, EntryChange, Place } from '../types.js'
-import { checkNewPlace, directoryAt, pathOf, spotAt, versionOf } from '../walk.js'
+import { checkNames, directoryAt, pathOf, spotAt, versionOf } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
@@ -33,7 +33,7 @@ export const mkdir = namespaceCommand<MkdirCommand, EntryChange>({
     }),
   ...ENTRY_CHANGE,
   apply: (draft, { place, attributes, parents }) => {
-    checkNewPlace(draft, place)
+    checkNames(draft, place)
     draft.author = { by: '', change: draft.version }
     const before = draft.totals().directories
     const directoryId = parents

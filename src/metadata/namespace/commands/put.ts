@@ -9,6 +9,7 @@ import {
 } from '../../contents/index.js'
 import { isUploadPath } from '../bucket-names.js'
 import { DEFAULT_POLICY, ownPolicy, SAME_POLICY } from '../folder-policies.js'
+import { resolveAttributes, unsetAttributes } from '../inheritance.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
 import { idOf } from '../records.js'
@@ -23,7 +24,7 @@ import type {
 } from '../types.js'
 import {
   checkExpected,
-  checkNewPlace,
+  checkNames,
   checkTarget,
   directoryAt,
   isDirectory,
@@ -97,19 +98,18 @@ function putItem(
   target: Target | undefined,
   { by, transactionId, change }: PutOptions & { change: number },
 ): EntryChange {
-  const { place, content, expected, parents = false } = item
-  let attributes: Attributes = { ...item.attributes, mode: item.attributes.mode & 0o7777 }
-  checkNewPlace(draft, place)
+  const { place, content, expected, parents = false, attributes: given } = item
+  checkNames(draft, place)
   if (content.kind === 'directory' && place.names.length === 0) {
     const directoryId = directoryAt(draft, place)
-    if (content.restore) restore(draft, directoryId, attributes)
+    if (content.restore) restore(draft, directoryId, given)
     const version = versionOf(draft, { kind: 'directory', directoryId })
     return { version, directoryId, replaced: true }
   }
   if (parents) {
     const above = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
     const isObject = content.kind === 'file' && content.details !== undefined
-    const made = { ...attributes, mode: 0o755, mtimeNs: draft.nowNs }
+    const made = { ...unsetAttributes('directory', draft.nowNs), uid: given.uid, gid: given.gid }
     makeDirectories(draft, above, made, isObject || item.hasImplicitParents)
   }
   const spot = spotAt(draft, place)
@@ -118,14 +118,16 @@ function putItem(
   const replaced = entry !== undefined
   if (content.kind === 'directory') {
     if (replaced && entry.kind !== 'directory') throw notDirectory(draft, place)
-    const id = entry?.directoryId ?? makeDirectory(draft, directoryId, name, attributes)
+    const id = entry?.directoryId ?? makeDirectory(draft, directoryId, name, given)
     makeExplicit(draft, id)
-    if (replaced && content.restore) restore(draft, id, attributes)
+    if (replaced && content.restore) restore(draft, id, given)
     const version = versionOf(draft, { kind: 'directory', directoryId: id })
     return { version, directoryId: id, replaced }
   }
   if (entry?.kind === 'directory') throw isDirectory(draft, place)
-  if (entry?.attributes.user) attributes = { ...attributes, user: entry.attributes.user }
+  const folder = draft.directory(directoryId)!.attributes
+  const kept = entry?.kind === content.kind ? entry.attributes : undefined
+  const attributes = resolveAttributes(content.kind, given, folder, kept)
   const identity = draft.identityFor(content.kind, entry)
   const common = { ...identity, attributes, ctimeNs: draft.nowNs, version: draft.version }
   if (content.kind === 'file') {
@@ -207,14 +209,12 @@ function writtenOf(
 }
 
 /** Restores the attributes of a directory, whose times change when entries are added. */
-function restore(draft: NamespaceDraft, id: DirectoryId, attributes: Attributes): void {
+function restore(draft: NamespaceDraft, id: DirectoryId, given: Attributes): void {
   const record = draft.directory(id)
   assert(record !== undefined, `directory ${id} has no record`)
-  const { user } = record.attributes
-  const restored = user === undefined ? attributes : { ...attributes, user }
   draft.setDirectory(id, {
     ...record,
-    attributes: restored,
+    attributes: resolveAttributes('directory', given, record.attributes, record.attributes),
     ctimeNs: draft.nowNs,
     version: draft.version,
   })

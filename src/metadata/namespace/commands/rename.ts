@@ -17,7 +17,6 @@ import type {
 import {
   checkExpected,
   checkNames,
-  checkNewPlace,
   directoryAt,
   isDirectory,
   isWithin,
@@ -125,10 +124,10 @@ function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange
 }
 
 function targetOf(draft: NamespaceDraft, { to, into }: RenameCommand, name: string) {
-  checkNewPlace(draft, to)
+  checkNames(draft, to)
   const inside = { directoryId: to.directoryId, names: [...to.names, name] }
   if (to.names.length === 0 && into) {
-    checkNewPlace(draft, inside)
+    checkNames(draft, inside)
     return { spot: spotAt(draft, inside), place: inside }
   }
   const spot = spotAt(draft, to)

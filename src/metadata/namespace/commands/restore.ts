@@ -8,6 +8,7 @@ import {
 } from '../../machine/index.js'
 import { namesInPath } from '../bucket-names.js'
 import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
+import { unsetAttributes } from '../inheritance.js'
 import { PAST_VERSIONS_MAX } from '../limits.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
 import {
@@ -23,7 +24,7 @@ import {
 import { isKeptVersion, versioningIn } from '../versioning.js'
 import {
   checkExpected,
-  checkNewPlace,
+  checkNames,
   isAttached,
   isDirectory,
   notFound,
@@ -107,10 +108,10 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
     })
   }
   const place = item.place ?? placeOf(draft, past)
-  checkNewPlace(draft, place)
+  checkNames(draft, place)
   if (item.place !== undefined || place.directoryId !== past.directoryId) {
     const above = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
-    makeDirectories(draft, above, { mode: 0o755, uid: 0, gid: 0, mtimeNs: draft.nowNs })
+    makeDirectories(draft, above, unsetAttributes('directory', draft.nowNs))
   }
   const spot = spotAt(draft, place)
   const isElsewhere = spot.directoryId !== past.directoryId || spot.name !== past.name

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/edit.proto.
  */
 export const file_dps_api_v1_edit: GenFile = /*@__PURE__*/
-  fileDesc("ChVkcHMvYXBpL3YxL2VkaXQucHJvdG8SCmRwcy5hcGkudjEiLwoPT3BlblJlYWRSZXF1ZXN0Eg4KBmNsaWVudBgBIAEoCRIMCgRwYXRoGAIgASgJIvUBChBPcGVuV3JpdGVSZXF1ZXN0Eg4KBmNsaWVudBgBIAEoCRIMCgRwYXRoGAIgASgJEg4KBmNyZWF0ZRgDIAEoCBIRCglleGNsdXNpdmUYBCABKAgSEAoIdHJ1bmNhdGUYBSABKAgSDgoGYXBwZW5kGAYgASgIEgwKBHdhaXQYByABKAgSEQoEbW9kZRgIIAEoDUgAiAEBEhAKA3VpZBgJIAEoDUgBiAEBEhAKA2dpZBgKIAEoDUgCiAEBEhQKB3ZlcnNpb24YCyABKAFIA4gBAUIHCgVfbW9kZUIGCgRfdWlkQgYKBF9naWRCCgoIX3ZlcnNpb24iUgoKT3BlbmVkRmlsZRIOCgZoYW5kbGUYASABKAESIwoEZmlsZRgCIAEoCzIVLmRwcy5hcGkudjEuRmlsZVN0YXRlEg8KB2NyZWF0ZWQYAyABKAgivAEKCUZpbGVTdGF0ZRISCgpzaXplX2J5dGVzGAEgASgBEg8KB3ZlcnNpb24YAiABKAESEgoKaXNfY2hhbmdlZBgDIAEoCBIMCgRwYXRoGAQgASgJEgwKBG1vZGUYBSABKA0SCwoDdWlkGAYgASgNEgsKA2dpZBgHIAEoDRIQCghtdGltZV9ucxgIIAEoAxILCgNjaWQYCSABKAkSDgoGb2Zmc2V0GAogASgBEhEKCWhhc19xdW90YRgLIAEoCCJBCg9SZWFkRmlsZVJlcXVlc3QSDgoGaGFuZGxlGAEgASgBEg4KBm9mZnNldBgCIAEoARIOCgZsZW5ndGgYAyABKA0iIAoQUmVhZEZpbGVSZXNwb25zZRIMCgRkYXRhGAEgASgMIkwKEFdyaXRlRmlsZVJlcXVlc3QSDgoGaGFuZGxlGAEgASgBEigKBnJhbmdlcxgCIAMoCzIYLmRwcy5hcGkudjEuV3JpdHRlblJhbmdlIiwKDFdyaXR0ZW5SYW5nZRIOCgZvZmZzZXQYASABKAESDAoEZGF0YRgCIAEoDCJKChFSZXNpemVGaWxlUmVxdWVzdBIOCgZoYW5kbGUYASABKAESEgoKc2l6ZV9ieXRlcxgCIAEoARIRCglncm93X29ubHkYAyABKAgiVQoQWmVyb1JhbmdlUmVxdWVzdBIOCgZoYW5kbGUYASABKAESDgoGb2Zmc2V0GAIgASgBEg4KBmxlbmd0aBgDIAEoARIRCglrZWVwX3NpemUYBCABKAgibAoQQ29weVJhbmdlUmVxdWVzdBITCgtmcm9tX2hhbmRsZRgBIAEoARITCgtmcm9tX29mZnNldBgCIAEoARIOCgZoYW5kbGUYAyABKAESDgoGb2Zmc2V0GAQgASgBEg4KBmxlbmd0aBgFIAEoASKeAQoYU2V0RmlsZUF0dHJpYnV0ZXNSZXF1ZXN0Eg4KBmhhbmRsZRgBIAEoARIRCgRtb2RlGAIgASgNSACIAQESEAoDdWlkGAMgASgNSAGIAQESEAoDZ2lkGAQgASgNSAKIAQESFQoIbXRpbWVfbnMYBSABKANIA4gBAUIHCgVfbW9kZUIGCgRfdWlkQgYKBF9naWRCCwoJX210aW1lX25zIiEKD1N0YXRGaWxlUmVxdWVzdBIOCgZoYW5kbGUYASABKAEilQEKD1N5bmNGaWxlUmVxdWVzdBIOCgZoYW5kbGUYASABKAESEQoEbW9kZRgCIAEoDUgAiAEBEhAKA3VpZBgDIAEoDUgBiAEBEhAKA2dpZBgEIAEoDUgCiAEBEhUKCG10aW1lX25zGAUgASgDSAOIAQFCBwoFX21vZGVCBgoEX3VpZEIGCgRfZ2lkQgsKCV9tdGltZV9ucyLRAQoQQ2xvc2VGaWxlUmVxdWVzdBIOCgZoYW5kbGUYASABKAESDwoHZGlzY2FyZBgCIAEoCBIRCgRtb2RlGAMgASgNSACIAQESEAoDdWlkGAQgASgNSAGIAQESEAoDZ2lkGAUgASgNSAKIAQESFQoIbXRpbWVfbnMYBiABKANIA4gBARIoCgZyYW5nZXMYByADKAsyGC5kcHMuYXBpLnYxLldyaXR0ZW5SYW5nZUIHCgVfbW9kZUIGCgRfdWlkQgYKBF9naWRCCwoJX210aW1lX25zIkgKEFNhdmVGaWxlc1JlcXVlc3QSDgoGY2xpZW50GAEgASgJEiQKBXNhdmVkGAIgAygLMhUuZHBzLmFwaS52MS5TYXZlZEZpbGUivQEKCVNhdmVkRmlsZRIMCgRwYXRoGAEgASgJEgwKBGRhdGEYAiABKAwSEQoEbW9kZRgDIAEoDUgAiAEBEhAKA3VpZBgEIAEoDUgBiAEBEhAKA2dpZBgFIAEoDUgCiAEBEhUKCG10aW1lX25zGAYgASgDSAOIAQESFAoHdmVyc2lvbhgHIAEoAUgEiAEBQgcKBV9tb2RlQgYKBF91aWRCBgoEX2dpZEILCglfbXRpbWVfbnNCCgoIX3ZlcnNpb24iOQoRU2F2ZUZpbGVzUmVzcG9uc2USJAoFZmlsZXMYASADKAsyFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZSJ8Cg9Mb2NrRmlsZVJlcXVlc3QSDgoGaGFuZGxlGAEgASgBEg0KBW93bmVyGAIgASgJEg0KBWZsb2NrGAMgASgIEhEKCWV4Y2x1c2l2ZRgEIAEoCBINCgVzdGFydBgFIAEoARILCgNlbmQYBiABKAESDAoEd2FpdBgHIAEoCCJuChBMb2NrRmlsZVJlc3BvbnNlEg0KBXN0YXRlGAEgASgJEiYKCGNvbmZsaWN0GAIgASgLMhQuZHBzLmFwaS52MS5GaWxlTG9jaxIjCgRmaWxlGAMgASgLMhUuZHBzLmFwaS52MS5GaWxlU3RhdGUiSAoIRmlsZUxvY2sSDQoFb3duZXIYASABKAkSEQoJZXhjbHVzaXZlGAIgASgIEg0KBXN0YXJ0GAMgASgBEgsKA2VuZBgEIAEoASKVAQoRUmVuYW1lUGF0aFJlcXVlc3QSDAoEZnJvbRgBIAEoCRIKCgJ0bxgCIAEoCRISCgpub19yZXBsYWNlGAMgASgIEhkKDHZlcnNpb25fZnJvbRgEIAEoAUgAiAEBEhcKCnZlcnNpb25fdG8YBSABKAFIAYgBAUIPCg1fdmVyc2lvbl9mcm9tQg0KC192ZXJzaW9uX3RvIiUKElJlbmFtZVBhdGhSZXNwb25zZRIPCgd2ZXJzaW9uGAEgASgBIkMKEVVubGlua1BhdGhSZXF1ZXN0EgwKBHBhdGgYASABKAkSFAoHdmVyc2lvbhgCIAEoAUgAiAEBQgoKCF92ZXJzaW9uIhQKElVubGlua1BhdGhSZXNwb25zZSKWAQoXU2V0VXNlckF0dHJpYnV0ZVJlcXVlc3QSDAoEcGF0aBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXZhbHVlGAMgASgMEg4KBnJlbW92ZRgEIAEoCBITCgZleGlzdHMYBSABKAhIAIgBARIUCgd2ZXJzaW9uGAYgASgBSAGIAQFCCQoHX2V4aXN0c0IKCghfdmVyc2lvbiIrChhTZXRVc2VyQXR0cmlidXRlUmVzcG9uc2USDwoHdmVyc2lvbhgBIAEoASIhCg9LZWVwT3BlblJlcXVlc3QSDgoGY2xpZW50GAEgASgJIjUKEEtlZXBPcGVuUmVzcG9uc2USEAoIbGVhc2VfbXMYASABKAESDwoHaGFuZGxlcxgCIAEoATLQCgoLRWRpdFNlcnZpY2USPwoIT3BlblJlYWQSGy5kcHMuYXBpLnYxLk9wZW5SZWFkUmVxdWVzdBoWLmRwcy5hcGkudjEuT3BlbmVkRmlsZRJBCglPcGVuV3JpdGUSHC5kcHMuYXBpLnYxLk9wZW5Xcml0ZVJlcXVlc3QaFi5kcHMuYXBpLnYxLk9wZW5lZEZpbGUSRQoIUmVhZEZpbGUSGy5kcHMuYXBpLnYxLlJlYWRGaWxlUmVxdWVzdBocLmRwcy5hcGkudjEuUmVhZEZpbGVSZXNwb25zZRJACglXcml0ZUZpbGUSHC5kcHMuYXBpLnYxLldyaXRlRmlsZVJlcXVlc3QaFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZRJCCgpSZXNpemVGaWxlEh0uZHBzLmFwaS52MS5SZXNpemVGaWxlUmVxdWVzdBoVLmRwcy5hcGkudjEuRmlsZVN0YXRlEkAKCVplcm9SYW5nZRIcLmRwcy5hcGkudjEuWmVyb1JhbmdlUmVxdWVzdBoVLmRwcy5hcGkudjEuRmlsZVN0YXRlEkAKCUNvcHlSYW5nZRIcLmRwcy5hcGkudjEuQ29weVJhbmdlUmVxdWVzdBoVLmRwcy5hcGkudjEuRmlsZVN0YXRlElAKEVNldEZpbGVBdHRyaWJ1dGVzEiQuZHBzLmFwaS52MS5TZXRGaWxlQXR0cmlidXRlc1JlcXVlc3QaFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZRI+CghTdGF0RmlsZRIbLmRwcy5hcGkudjEuU3RhdEZpbGVSZXF1ZXN0GhUuZHBzLmFwaS52MS5GaWxlU3RhdGUSPgoIU3luY0ZpbGUSGy5kcHMuYXBpLnYxLlN5bmNGaWxlUmVxdWVzdBoVLmRwcy5hcGkudjEuRmlsZVN0YXRlEkAKCUNsb3NlRmlsZRIcLmRwcy5hcGkudjEuQ2xvc2VGaWxlUmVxdWVzdBoVLmRwcy5hcGkudjEuRmlsZVN0YXRlEkgKCVNhdmVGaWxlcxIcLmRwcy5hcGkudjEuU2F2ZUZpbGVzUmVxdWVzdBodLmRwcy5hcGkudjEuU2F2ZUZpbGVzUmVzcG9uc2USRQoITG9ja0ZpbGUSGy5kcHMuYXBpLnYxLkxvY2tGaWxlUmVxdWVzdBocLmRwcy5hcGkudjEuTG9ja0ZpbGVSZXNwb25zZRJACgpVbmxvY2tGaWxlEhsuZHBzLmFwaS52MS5Mb2NrRmlsZVJlcXVlc3QaFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZRJFCghUZXN0TG9jaxIbLmRwcy5hcGkudjEuTG9ja0ZpbGVSZXF1ZXN0GhwuZHBzLmFwaS52MS5Mb2NrRmlsZVJlc3BvbnNlEksKClJlbmFtZVBhdGgSHS5kcHMuYXBpLnYxLlJlbmFtZVBhdGhSZXF1ZXN0Gh4uZHBzLmFwaS52MS5SZW5hbWVQYXRoUmVzcG9uc2USSwoKVW5saW5rUGF0aBIdLmRwcy5hcGkudjEuVW5saW5rUGF0aFJlcXVlc3QaHi5kcHMuYXBpLnYxLlVubGlua1BhdGhSZXNwb25zZRJdChBTZXRVc2VyQXR0cmlidXRlEiMuZHBzLmFwaS52MS5TZXRVc2VyQXR0cmlidXRlUmVxdWVzdBokLmRwcy5hcGkudjEuU2V0VXNlckF0dHJpYnV0ZVJlc3BvbnNlEkUKCEtlZXBPcGVuEhsuZHBzLmFwaS52MS5LZWVwT3BlblJlcXVlc3QaHC5kcHMuYXBpLnYxLktlZXBPcGVuUmVzcG9uc2ViBnByb3RvMw");
+  fileDesc("ChVkcHMvYXBpL3YxL2VkaXQucHJvdG8SCmRwcy5hcGkudjEiLwoPT3BlblJlYWRSZXF1ZXN0Eg4KBmNsaWVudBgBIAEoCRIMCgRwYXRoGAIgASgJIvUBChBPcGVuV3JpdGVSZXF1ZXN0Eg4KBmNsaWVudBgBIAEoCRIMCgRwYXRoGAIgASgJEg4KBmNyZWF0ZRgDIAEoCBIRCglleGNsdXNpdmUYBCABKAgSEAoIdHJ1bmNhdGUYBSABKAgSDgoGYXBwZW5kGAYgASgIEgwKBHdhaXQYByABKAgSEQoEbW9kZRgIIAEoDUgAiAEBEhAKA3VpZBgJIAEoDUgBiAEBEhAKA2dpZBgKIAEoDUgCiAEBEhQKB3ZlcnNpb24YCyABKAFIA4gBAUIHCgVfbW9kZUIGCgRfdWlkQgYKBF9naWRCCgoIX3ZlcnNpb24iUgoKT3BlbmVkRmlsZRIOCgZoYW5kbGUYASABKAESIwoEZmlsZRgCIAEoCzIVLmRwcy5hcGkudjEuRmlsZVN0YXRlEg8KB2NyZWF0ZWQYAyABKAgivAEKCUZpbGVTdGF0ZRISCgpzaXplX2J5dGVzGAEgASgBEg8KB3ZlcnNpb24YAiABKAESEgoKaXNfY2hhbmdlZBgDIAEoCBIMCgRwYXRoGAQgASgJEgwKBG1vZGUYBSABKA0SCwoDdWlkGAYgASgNEgsKA2dpZBgHIAEoDRIQCghtdGltZV9ucxgIIAEoAxILCgNjaWQYCSABKAkSDgoGb2Zmc2V0GAogASgBEhEKCWhhc19xdW90YRgLIAEoCCJBCg9SZWFkRmlsZVJlcXVlc3QSDgoGaGFuZGxlGAEgASgBEg4KBm9mZnNldBgCIAEoARIOCgZsZW5ndGgYAyABKA0iIAoQUmVhZEZpbGVSZXNwb25zZRIMCgRkYXRhGAEgASgMIj8KD1NlZWtGaWxlUmVxdWVzdBIOCgZoYW5kbGUYASABKAESDgoGb2Zmc2V0GAIgASgBEgwKBGhvbGUYAyABKAgiIgoQU2Vla0ZpbGVSZXNwb25zZRIOCgZvZmZzZXQYASABKAEiTAoQV3JpdGVGaWxlUmVxdWVzdBIOCgZoYW5kbGUYASABKAESKAoGcmFuZ2VzGAIgAygLMhguZHBzLmFwaS52MS5Xcml0dGVuUmFuZ2UiLAoMV3JpdHRlblJhbmdlEg4KBm9mZnNldBgBIAEoARIMCgRkYXRhGAIgASgMIkoKEVJlc2l6ZUZpbGVSZXF1ZXN0Eg4KBmhhbmRsZRgBIAEoARISCgpzaXplX2J5dGVzGAIgASgBEhEKCWdyb3dfb25seRgDIAEoCCJVChBaZXJvUmFuZ2VSZXF1ZXN0Eg4KBmhhbmRsZRgBIAEoARIOCgZvZmZzZXQYAiABKAESDgoGbGVuZ3RoGAMgASgBEhEKCWtlZXBfc2l6ZRgEIAEoCCJsChBDb3B5UmFuZ2VSZXF1ZXN0EhMKC2Zyb21faGFuZGxlGAEgASgBEhMKC2Zyb21fb2Zmc2V0GAIgASgBEg4KBmhhbmRsZRgDIAEoARIOCgZvZmZzZXQYBCABKAESDgoGbGVuZ3RoGAUgASgBIp4BChhTZXRGaWxlQXR0cmlidXRlc1JlcXVlc3QSDgoGaGFuZGxlGAEgASgBEhEKBG1vZGUYAiABKA1IAIgBARIQCgN1aWQYAyABKA1IAYgBARIQCgNnaWQYBCABKA1IAogBARIVCghtdGltZV9ucxgFIAEoA0gDiAEBQgcKBV9tb2RlQgYKBF91aWRCBgoEX2dpZEILCglfbXRpbWVfbnMiIQoPU3RhdEZpbGVSZXF1ZXN0Eg4KBmhhbmRsZRgBIAEoASKVAQoPU3luY0ZpbGVSZXF1ZXN0Eg4KBmhhbmRsZRgBIAEoARIRCgRtb2RlGAIgASgNSACIAQESEAoDdWlkGAMgASgNSAGIAQESEAoDZ2lkGAQgASgNSAKIAQESFQoIbXRpbWVfbnMYBSABKANIA4gBAUIHCgVfbW9kZUIGCgRfdWlkQgYKBF9naWRCCwoJX210aW1lX25zItEBChBDbG9zZUZpbGVSZXF1ZXN0Eg4KBmhhbmRsZRgBIAEoARIPCgdkaXNjYXJkGAIgASgIEhEKBG1vZGUYAyABKA1IAIgBARIQCgN1aWQYBCABKA1IAYgBARIQCgNnaWQYBSABKA1IAogBARIVCghtdGltZV9ucxgGIAEoA0gDiAEBEigKBnJhbmdlcxgHIAMoCzIYLmRwcy5hcGkudjEuV3JpdHRlblJhbmdlQgcKBV9tb2RlQgYKBF91aWRCBgoEX2dpZEILCglfbXRpbWVfbnMiSAoQU2F2ZUZpbGVzUmVxdWVzdBIOCgZjbGllbnQYASABKAkSJAoFc2F2ZWQYAiADKAsyFS5kcHMuYXBpLnYxLlNhdmVkRmlsZSK9AQoJU2F2ZWRGaWxlEgwKBHBhdGgYASABKAkSDAoEZGF0YRgCIAEoDBIRCgRtb2RlGAMgASgNSACIAQESEAoDdWlkGAQgASgNSAGIAQESEAoDZ2lkGAUgASgNSAKIAQESFQoIbXRpbWVfbnMYBiABKANIA4gBARIUCgd2ZXJzaW9uGAcgASgBSASIAQFCBwoFX21vZGVCBgoEX3VpZEIGCgRfZ2lkQgsKCV9tdGltZV9uc0IKCghfdmVyc2lvbiI5ChFTYXZlRmlsZXNSZXNwb25zZRIkCgVmaWxlcxgBIAMoCzIVLmRwcy5hcGkudjEuRmlsZVN0YXRlInwKD0xvY2tGaWxlUmVxdWVzdBIOCgZoYW5kbGUYASABKAESDQoFb3duZXIYAiABKAkSDQoFZmxvY2sYAyABKAgSEQoJZXhjbHVzaXZlGAQgASgIEg0KBXN0YXJ0GAUgASgBEgsKA2VuZBgGIAEoARIMCgR3YWl0GAcgASgIIm4KEExvY2tGaWxlUmVzcG9uc2USDQoFc3RhdGUYASABKAkSJgoIY29uZmxpY3QYAiABKAsyFC5kcHMuYXBpLnYxLkZpbGVMb2NrEiMKBGZpbGUYAyABKAsyFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZSJICghGaWxlTG9jaxINCgVvd25lchgBIAEoCRIRCglleGNsdXNpdmUYAiABKAgSDQoFc3RhcnQYAyABKAESCwoDZW5kGAQgASgBIk8KFENsYWltTWFwcGluZ1Jlc3BvbnNlEhIKCmlzX2dyYW50ZWQYASABKAgSIwoEZmlsZRgCIAEoCzIVLmRwcy5hcGkudjEuRmlsZVN0YXRlIpUBChFSZW5hbWVQYXRoUmVxdWVzdBIMCgRmcm9tGAEgASgJEgoKAnRvGAIgASgJEhIKCm5vX3JlcGxhY2UYAyABKAgSGQoMdmVyc2lvbl9mcm9tGAQgASgBSACIAQESFwoKdmVyc2lvbl90bxgFIAEoAUgBiAEBQg8KDV92ZXJzaW9uX2Zyb21CDQoLX3ZlcnNpb25fdG8iJQoSUmVuYW1lUGF0aFJlc3BvbnNlEg8KB3ZlcnNpb24YASABKAEiQwoRVW5saW5rUGF0aFJlcXVlc3QSDAoEcGF0aBgBIAEoCRIUCgd2ZXJzaW9uGAIgASgBSACIAQFCCgoIX3ZlcnNpb24iFAoSVW5saW5rUGF0aFJlc3BvbnNlIpYBChdTZXRVc2VyQXR0cmlidXRlUmVxdWVzdBIMCgRwYXRoGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFdmFsdWUYAyABKAwSDgoGcmVtb3ZlGAQgASgIEhMKBmV4aXN0cxgFIAEoCEgAiAEBEhQKB3ZlcnNpb24YBiABKAFIAYgBAUIJCgdfZXhpc3RzQgoKCF92ZXJzaW9uIisKGFNldFVzZXJBdHRyaWJ1dGVSZXNwb25zZRIPCgd2ZXJzaW9uGAEgASgBIiEKD0tlZXBPcGVuUmVxdWVzdBIOCgZjbGllbnQYASABKAkiNQoQS2VlcE9wZW5SZXNwb25zZRIQCghsZWFzZV9tcxgBIAEoARIPCgdoYW5kbGVzGAIgASgBMuYLCgtFZGl0U2VydmljZRI/CghPcGVuUmVhZBIbLmRwcy5hcGkudjEuT3BlblJlYWRSZXF1ZXN0GhYuZHBzLmFwaS52MS5PcGVuZWRGaWxlEkEKCU9wZW5Xcml0ZRIcLmRwcy5hcGkudjEuT3BlbldyaXRlUmVxdWVzdBoWLmRwcy5hcGkudjEuT3BlbmVkRmlsZRJFCghSZWFkRmlsZRIbLmRwcy5hcGkudjEuUmVhZEZpbGVSZXF1ZXN0GhwuZHBzLmFwaS52MS5SZWFkRmlsZVJlc3BvbnNlEkUKCFNlZWtGaWxlEhsuZHBzLmFwaS52MS5TZWVrRmlsZVJlcXVlc3QaHC5kcHMuYXBpLnYxLlNlZWtGaWxlUmVzcG9uc2USQAoJV3JpdGVGaWxlEhwuZHBzLmFwaS52MS5Xcml0ZUZpbGVSZXF1ZXN0GhUuZHBzLmFwaS52MS5GaWxlU3RhdGUSQgoKUmVzaXplRmlsZRIdLmRwcy5hcGkudjEuUmVzaXplRmlsZVJlcXVlc3QaFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZRJACglaZXJvUmFuZ2USHC5kcHMuYXBpLnYxLlplcm9SYW5nZVJlcXVlc3QaFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZRJACglDb3B5UmFuZ2USHC5kcHMuYXBpLnYxLkNvcHlSYW5nZVJlcXVlc3QaFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZRJQChFTZXRGaWxlQXR0cmlidXRlcxIkLmRwcy5hcGkudjEuU2V0RmlsZUF0dHJpYnV0ZXNSZXF1ZXN0GhUuZHBzLmFwaS52MS5GaWxlU3RhdGUSPgoIU3RhdEZpbGUSGy5kcHMuYXBpLnYxLlN0YXRGaWxlUmVxdWVzdBoVLmRwcy5hcGkudjEuRmlsZVN0YXRlEj4KCFN5bmNGaWxlEhsuZHBzLmFwaS52MS5TeW5jRmlsZVJlcXVlc3QaFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZRJACglDbG9zZUZpbGUSHC5kcHMuYXBpLnYxLkNsb3NlRmlsZVJlcXVlc3QaFS5kcHMuYXBpLnYxLkZpbGVTdGF0ZRJICglTYXZlRmlsZXMSHC5kcHMuYXBpLnYxLlNhdmVGaWxlc1JlcXVlc3QaHS5kcHMuYXBpLnYxLlNhdmVGaWxlc1Jlc3BvbnNlEkUKCExvY2tGaWxlEhsuZHBzLmFwaS52MS5Mb2NrRmlsZVJlcXVlc3QaHC5kcHMuYXBpLnYxLkxvY2tGaWxlUmVzcG9uc2USQAoKVW5sb2NrRmlsZRIbLmRwcy5hcGkudjEuTG9ja0ZpbGVSZXF1ZXN0GhUuZHBzLmFwaS52MS5GaWxlU3RhdGUSRQoIVGVzdExvY2sSGy5kcHMuYXBpLnYxLkxvY2tGaWxlUmVxdWVzdBocLmRwcy5hcGkudjEuTG9ja0ZpbGVSZXNwb25zZRJNCgxDbGFpbU1hcHBpbmcSGy5kcHMuYXBpLnYxLlN0YXRGaWxlUmVxdWVzdBogLmRwcy5hcGkudjEuQ2xhaW1NYXBwaW5nUmVzcG9uc2USSwoKUmVuYW1lUGF0aBIdLmRwcy5hcGkudjEuUmVuYW1lUGF0aFJlcXVlc3QaHi5kcHMuYXBpLnYxLlJlbmFtZVBhdGhSZXNwb25zZRJLCgpVbmxpbmtQYXRoEh0uZHBzLmFwaS52MS5VbmxpbmtQYXRoUmVxdWVzdBoeLmRwcy5hcGkudjEuVW5saW5rUGF0aFJlc3BvbnNlEl0KEFNldFVzZXJBdHRyaWJ1dGUSIy5kcHMuYXBpLnYxLlNldFVzZXJBdHRyaWJ1dGVSZXF1ZXN0GiQuZHBzLmFwaS52MS5TZXRVc2VyQXR0cmlidXRlUmVzcG9uc2USRQoIS2VlcE9wZW4SGy5kcHMuYXBpLnYxLktlZXBPcGVuUmVxdWVzdBocLmRwcy5hcGkudjEuS2VlcE9wZW5SZXNwb25zZWIGcHJvdG8z");
 
 /**
  * @generated from message dps.api.v1.OpenReadRequest
@@ -279,6 +279,54 @@ export const ReadFileResponseSchema: GenMessage<ReadFileResponse> = /*@__PURE__*
   messageDesc(file_dps_api_v1_edit, 5);
 
 /**
+ * @generated from message dps.api.v1.SeekFileRequest
+ */
+export type SeekFileRequest = Message<"dps.api.v1.SeekFileRequest"> & {
+  /**
+   * @generated from field: double handle = 1;
+   */
+  handle: number;
+
+  /**
+   * @generated from field: double offset = 2;
+   */
+  offset: number;
+
+  /**
+   * False: data.
+   *
+   * @generated from field: bool hole = 3;
+   */
+  hole: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.SeekFileRequest.
+ * Use `create(SeekFileRequestSchema)` to create a new message.
+ */
+export const SeekFileRequestSchema: GenMessage<SeekFileRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_edit, 6);
+
+/**
+ * @generated from message dps.api.v1.SeekFileResponse
+ */
+export type SeekFileResponse = Message<"dps.api.v1.SeekFileResponse"> & {
+  /**
+   * The size of the file if there is none from the offset on.
+   *
+   * @generated from field: double offset = 1;
+   */
+  offset: number;
+};
+
+/**
+ * Describes the message dps.api.v1.SeekFileResponse.
+ * Use `create(SeekFileResponseSchema)` to create a new message.
+ */
+export const SeekFileResponseSchema: GenMessage<SeekFileResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_edit, 7);
+
+/**
  * At most 4 MiB in all.
  *
  * @generated from message dps.api.v1.WriteFileRequest
@@ -300,7 +348,7 @@ export type WriteFileRequest = Message<"dps.api.v1.WriteFileRequest"> & {
  * Use `create(WriteFileRequestSchema)` to create a new message.
  */
 export const WriteFileRequestSchema: GenMessage<WriteFileRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 6);
+  messageDesc(file_dps_api_v1_edit, 8);
 
 /**
  * @generated from message dps.api.v1.WrittenRange
@@ -322,7 +370,7 @@ export type WrittenRange = Message<"dps.api.v1.WrittenRange"> & {
  * Use `create(WrittenRangeSchema)` to create a new message.
  */
 export const WrittenRangeSchema: GenMessage<WrittenRange> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 7);
+  messageDesc(file_dps_api_v1_edit, 9);
 
 /**
  * @generated from message dps.api.v1.ResizeFileRequest
@@ -351,7 +399,7 @@ export type ResizeFileRequest = Message<"dps.api.v1.ResizeFileRequest"> & {
  * Use `create(ResizeFileRequestSchema)` to create a new message.
  */
 export const ResizeFileRequestSchema: GenMessage<ResizeFileRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 8);
+  messageDesc(file_dps_api_v1_edit, 10);
 
 /**
  * @generated from message dps.api.v1.ZeroRangeRequest
@@ -385,7 +433,7 @@ export type ZeroRangeRequest = Message<"dps.api.v1.ZeroRangeRequest"> & {
  * Use `create(ZeroRangeRequestSchema)` to create a new message.
  */
 export const ZeroRangeRequestSchema: GenMessage<ZeroRangeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 9);
+  messageDesc(file_dps_api_v1_edit, 11);
 
 /**
  * @generated from message dps.api.v1.CopyRangeRequest
@@ -424,7 +472,7 @@ export type CopyRangeRequest = Message<"dps.api.v1.CopyRangeRequest"> & {
  * Use `create(CopyRangeRequestSchema)` to create a new message.
  */
 export const CopyRangeRequestSchema: GenMessage<CopyRangeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 10);
+  messageDesc(file_dps_api_v1_edit, 12);
 
 /**
  * @generated from message dps.api.v1.SetFileAttributesRequest
@@ -461,7 +509,7 @@ export type SetFileAttributesRequest = Message<"dps.api.v1.SetFileAttributesRequ
  * Use `create(SetFileAttributesRequestSchema)` to create a new message.
  */
 export const SetFileAttributesRequestSchema: GenMessage<SetFileAttributesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 11);
+  messageDesc(file_dps_api_v1_edit, 13);
 
 /**
  * @generated from message dps.api.v1.StatFileRequest
@@ -478,7 +526,7 @@ export type StatFileRequest = Message<"dps.api.v1.StatFileRequest"> & {
  * Use `create(StatFileRequestSchema)` to create a new message.
  */
 export const StatFileRequestSchema: GenMessage<StatFileRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 12);
+  messageDesc(file_dps_api_v1_edit, 14);
 
 /**
  * @generated from message dps.api.v1.SyncFileRequest
@@ -517,7 +565,7 @@ export type SyncFileRequest = Message<"dps.api.v1.SyncFileRequest"> & {
  * Use `create(SyncFileRequestSchema)` to create a new message.
  */
 export const SyncFileRequestSchema: GenMessage<SyncFileRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 13);
+  messageDesc(file_dps_api_v1_edit, 15);
 
 /**
  * @generated from message dps.api.v1.CloseFileRequest
@@ -570,7 +618,7 @@ export type CloseFileRequest = Message<"dps.api.v1.CloseFileRequest"> & {
  * Use `create(CloseFileRequestSchema)` to create a new message.
  */
 export const CloseFileRequestSchema: GenMessage<CloseFileRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 14);
+  messageDesc(file_dps_api_v1_edit, 16);
 
 /**
  * @generated from message dps.api.v1.SaveFilesRequest
@@ -594,7 +642,7 @@ export type SaveFilesRequest = Message<"dps.api.v1.SaveFilesRequest"> & {
  * Use `create(SaveFilesRequestSchema)` to create a new message.
  */
 export const SaveFilesRequestSchema: GenMessage<SaveFilesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 15);
+  messageDesc(file_dps_api_v1_edit, 17);
 
 /**
  * @generated from message dps.api.v1.SavedFile
@@ -645,7 +693,7 @@ export type SavedFile = Message<"dps.api.v1.SavedFile"> & {
  * Use `create(SavedFileSchema)` to create a new message.
  */
 export const SavedFileSchema: GenMessage<SavedFile> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 16);
+  messageDesc(file_dps_api_v1_edit, 18);
 
 /**
  * @generated from message dps.api.v1.SaveFilesResponse
@@ -664,7 +712,7 @@ export type SaveFilesResponse = Message<"dps.api.v1.SaveFilesResponse"> & {
  * Use `create(SaveFilesResponseSchema)` to create a new message.
  */
 export const SaveFilesResponseSchema: GenMessage<SaveFilesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 17);
+  messageDesc(file_dps_api_v1_edit, 19);
 
 /**
  * @generated from message dps.api.v1.LockFileRequest
@@ -719,7 +767,7 @@ export type LockFileRequest = Message<"dps.api.v1.LockFileRequest"> & {
  * Use `create(LockFileRequestSchema)` to create a new message.
  */
 export const LockFileRequestSchema: GenMessage<LockFileRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 18);
+  messageDesc(file_dps_api_v1_edit, 20);
 
 /**
  * @generated from message dps.api.v1.LockFileResponse
@@ -750,7 +798,7 @@ export type LockFileResponse = Message<"dps.api.v1.LockFileResponse"> & {
  * Use `create(LockFileResponseSchema)` to create a new message.
  */
 export const LockFileResponseSchema: GenMessage<LockFileResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 19);
+  messageDesc(file_dps_api_v1_edit, 21);
 
 /**
  * @generated from message dps.api.v1.FileLock
@@ -784,7 +832,33 @@ export type FileLock = Message<"dps.api.v1.FileLock"> & {
  * Use `create(FileLockSchema)` to create a new message.
  */
 export const FileLockSchema: GenMessage<FileLock> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 20);
+  messageDesc(file_dps_api_v1_edit, 22);
+
+/**
+ * @generated from message dps.api.v1.ClaimMappingResponse
+ */
+export type ClaimMappingResponse = Message<"dps.api.v1.ClaimMappingResponse"> & {
+  /**
+   * False: another client has the claim.
+   *
+   * @generated from field: bool is_granted = 1;
+   */
+  isGranted: boolean;
+
+  /**
+   * Another node may have created the file at the same time.
+   *
+   * @generated from field: dps.api.v1.FileState file = 2;
+   */
+  file?: FileState | undefined;
+};
+
+/**
+ * Describes the message dps.api.v1.ClaimMappingResponse.
+ * Use `create(ClaimMappingResponseSchema)` to create a new message.
+ */
+export const ClaimMappingResponseSchema: GenMessage<ClaimMappingResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_edit, 23);
 
 /**
  * @generated from message dps.api.v1.RenamePathRequest
@@ -825,7 +899,7 @@ export type RenamePathRequest = Message<"dps.api.v1.RenamePathRequest"> & {
  * Use `create(RenamePathRequestSchema)` to create a new message.
  */
 export const RenamePathRequestSchema: GenMessage<RenamePathRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 21);
+  messageDesc(file_dps_api_v1_edit, 24);
 
 /**
  * @generated from message dps.api.v1.RenamePathResponse
@@ -842,7 +916,7 @@ export type RenamePathResponse = Message<"dps.api.v1.RenamePathResponse"> & {
  * Use `create(RenamePathResponseSchema)` to create a new message.
  */
 export const RenamePathResponseSchema: GenMessage<RenamePathResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 22);
+  messageDesc(file_dps_api_v1_edit, 25);
 
 /**
  * @generated from message dps.api.v1.UnlinkPathRequest
@@ -864,7 +938,7 @@ export type UnlinkPathRequest = Message<"dps.api.v1.UnlinkPathRequest"> & {
  * Use `create(UnlinkPathRequestSchema)` to create a new message.
  */
 export const UnlinkPathRequestSchema: GenMessage<UnlinkPathRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 23);
+  messageDesc(file_dps_api_v1_edit, 26);
 
 /**
  * @generated from message dps.api.v1.UnlinkPathResponse
@@ -877,7 +951,7 @@ export type UnlinkPathResponse = Message<"dps.api.v1.UnlinkPathResponse"> & {
  * Use `create(UnlinkPathResponseSchema)` to create a new message.
  */
 export const UnlinkPathResponseSchema: GenMessage<UnlinkPathResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 24);
+  messageDesc(file_dps_api_v1_edit, 27);
 
 /**
  * @generated from message dps.api.v1.SetUserAttributeRequest
@@ -925,7 +999,7 @@ export type SetUserAttributeRequest = Message<"dps.api.v1.SetUserAttributeReques
  * Use `create(SetUserAttributeRequestSchema)` to create a new message.
  */
 export const SetUserAttributeRequestSchema: GenMessage<SetUserAttributeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 25);
+  messageDesc(file_dps_api_v1_edit, 28);
 
 /**
  * @generated from message dps.api.v1.SetUserAttributeResponse
@@ -942,7 +1016,7 @@ export type SetUserAttributeResponse = Message<"dps.api.v1.SetUserAttributeRespo
  * Use `create(SetUserAttributeResponseSchema)` to create a new message.
  */
 export const SetUserAttributeResponseSchema: GenMessage<SetUserAttributeResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 26);
+  messageDesc(file_dps_api_v1_edit, 29);
 
 /**
  * @generated from message dps.api.v1.KeepOpenRequest
@@ -959,7 +1033,7 @@ export type KeepOpenRequest = Message<"dps.api.v1.KeepOpenRequest"> & {
  * Use `create(KeepOpenRequestSchema)` to create a new message.
  */
 export const KeepOpenRequestSchema: GenMessage<KeepOpenRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 27);
+  messageDesc(file_dps_api_v1_edit, 30);
 
 /**
  * @generated from message dps.api.v1.KeepOpenResponse
@@ -985,7 +1059,7 @@ export type KeepOpenResponse = Message<"dps.api.v1.KeepOpenResponse"> & {
  * Use `create(KeepOpenResponseSchema)` to create a new message.
  */
 export const KeepOpenResponseSchema: GenMessage<KeepOpenResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_edit, 28);
+  messageDesc(file_dps_api_v1_edit, 31);
 
 /**
  * All handles of one file on this node share its state, so each sees at once what the others write. Other nodes see
@@ -1030,6 +1104,16 @@ export const EditService: GenService<{
     methodKind: "unary";
     input: typeof ReadFileRequestSchema;
     output: typeof ReadFileResponseSchema;
+  },
+  /**
+   * Finds the next data or hole, as `lseek` does. Zeros that don't fill a chunk may count as data.
+   *
+   * @generated from rpc dps.api.v1.EditService.SeekFile
+   */
+  seekFile: {
+    methodKind: "unary";
+    input: typeof SeekFileRequestSchema;
+    output: typeof SeekFileResponseSchema;
   },
   /**
    * @generated from rpc dps.api.v1.EditService.WriteFile
@@ -1119,7 +1203,8 @@ export const EditService: GenService<{
     output: typeof SaveFilesResponseSchema;
   },
   /**
-   * Locks a range for an owner, on all nodes. After that, the file has the content that the last owner has committed:
+   * Locks a range for an owner, on all nodes. The lock stays with the file when that is moved or removed. A new file is
+   * committed first. After that, the file has the content that the last owner has committed:
    * if `file.version` has changed, bytes that were read before may be old. With `wait`, the answer comes when the lock
    * is free, so set a long deadline; cancel the call to stop waiting.
    *
@@ -1153,6 +1238,17 @@ export const EditService: GenService<{
     methodKind: "unary";
     input: typeof LockFileRequestSchema;
     output: typeof LockFileResponseSchema;
+  },
+  /**
+   * Asks to be the only client, on all nodes, that maps the file into memory, until the handle is closed. Programs that
+   * talk through such memory would not see each other on two machines.
+   *
+   * @generated from rpc dps.api.v1.EditService.ClaimMapping
+   */
+  claimMapping: {
+    methodKind: "unary";
+    input: typeof StatFileRequestSchema;
+    output: typeof ClaimMappingResponseSchema;
   },
   /**
    * Moves an entry to a new name, and replaces what is there. Open files keep their content, as in POSIX. Also moves new

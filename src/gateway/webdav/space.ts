@@ -1,0 +1,29 @@
+/** The used and free space of folders, which programs show as the size of the drive (RFC 4331). */
+import { mayUse } from '../access/principal.js'
+import { roughly } from '../api/durability-service.js'
+import type { PathInfo } from '../services.js'
+import type { FolderSpace } from './properties.js'
+import type { DavRequest } from './request.js'
+
+/** Returns a function for the folders of one request. */
+export function spaceReader({
+  namespace,
+  quotas,
+  policies,
+  call,
+}: DavRequest): (folder: PathInfo) => Promise<FolderSpace> {
+  const usable = new Map<string, number>()
+  return async ({ path: given, id: givenId }) => {
+    // A folder that only leads to those of the caller stands for the first of these.
+    const path = mayUse(call.principal, given) ? given : (call.scope?.[0] ?? given)
+    const options = { ...call.options, stale: true }
+    const { id, policy } = await namespace.stat(path, options).catch(() => {
+      return { id: path === given ? givenId : undefined, policy: 'default' }
+    })
+    if (!usable.has(policy)) usable.set(policy, (await policies.show(policy, options)).usableBytes)
+    const disks = call.scope ? roughly(usable.get(policy)!) : usable.get(policy)!
+    if (id === undefined) return { usedBytes: 0, freeBytes: disks }
+    const { usedBytes, roomBytes } = await quotas.space(id)
+    return { usedBytes, freeBytes: Math.floor(Math.min(disks, roomBytes)) }
+  }
+}
