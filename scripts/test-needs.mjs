@@ -65,6 +65,13 @@ const NEEDS = [
   program('WebDAV', 'mount.davfs', 'davfs2'),
   program('mounts', 'fio'),
   program('mounts', 'rsync'),
+  program('a share for Windows', 'smbd', 'samba'),
+  program('a share for Windows', 'smbclient'),
+  apt(
+    'a share for Windows',
+    'samba-vfs-modules',
+    () => spawnSync('sh', ['-c', 'ls /usr/lib/*/samba/vfs/fruit.so']).status === 0,
+  ),
   program('mounts of ordinary users', 'fusermount3', 'fuse3'),
   program('sync with editors', 'vim'),
   program('sync on exFAT', 'mkfs.exfat', 'exfatprogs'),

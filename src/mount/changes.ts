@@ -1,7 +1,7 @@
 /** Follows the changes of the cluster, and tells the kernel what it must forget. */
 import { delay } from '../base/index.js'
 import type { EntryChange, FeedPosition } from '../contract/index.js'
-import type { Inode } from './inodes.js'
+import { type Inode, isPlacedSince } from './inodes.js'
 import type { NodeLink } from './node-link.js'
 import type { KernelNotice } from './protocol/answers.js'
 import type { Tree } from './tree.js'
@@ -31,7 +31,10 @@ export class ChangeFollower {
         for await (const { position, isReset, changes } of pages) {
           if (isReset) this.#forgetAll()
           this.#tree.isFollowed = true
-          for (const change of changes) this.apply(change)
+          for (const change of changes) {
+            if (change.kind === 'moved') await this.#lookUpTarget(change)
+            this.apply(change)
+          }
           since = position
         }
       } catch {
@@ -39,6 +42,21 @@ export class ChangeFollower {
       }
       this.#tree.isFollowed = false
       await delay(RETRY_MS, { signal }).catch(() => {})
+    }
+  }
+
+  /** Programs may be using what was moved, and go on with it at its new place. So the folders on the way there must be known. */
+  async #lookUpTarget({ from, path, version }: EntryChange): Promise<void> {
+    const { inode } = this.#find(from)
+    const isUsed = inode !== undefined && (inode.opened > 0 || inode.facts.kind === 'directory')
+    if (!isUsed || isPlacedSince(inode, version)) return
+    const tree = this.#tree
+    let folder = tree.inodes.root
+    try {
+      for (const name of tree.namesBelow(path)?.slice(0, -1) ?? [])
+        folder = tree.inodes.child(folder, name) ?? (await tree.load(folder, name))
+    } catch {
+      // The folder has moved on meanwhile. The entry then counts as removed.
     }
   }
 
@@ -57,7 +75,7 @@ export class ChangeFollower {
       inode !== undefined && (inode.edited !== undefined || inode.facts.version >= version)
     if (kind !== 'removed' && isOwn) return
     // The name was used again before this report arrived.
-    if (inode !== undefined && inode.facts.version > version) return
+    if (inode !== undefined && isPlacedSince(inode, version + 1)) return
     if (kind === 'changed') {
       if (inode !== undefined) this.#changed(inode)
       // While programs have the file open, the path gets another inode.
@@ -80,21 +98,21 @@ export class ChangeFollower {
     const target = this.#find(to)
     for (const { parent } of [source, target]) if (parent !== undefined) this.#changed(parent)
     const { inode, parent } = source
-    if (target.parent !== undefined && target.inode === undefined) target.parent.isComplete = false
-    const { inodes } = this.#tree
-    const isNewFolder = inode?.facts.kind === 'directory' && inode.facts.version > version
-    if (inode === undefined || parent === undefined || isNewFolder) {
-      // Either this mount has moved the entry itself, or an entry that it doesn't know has replaced the target.
-      const isReplaced =
-        target.inode?.facts.kind === 'directory' && target.inode.facts.version < version
-      if (isReplaced) this.apply({ kind: 'removed', path: to, from: '', version })
-      return
-    }
-    if (target.parent === undefined) this.#remove(inode)
-    else {
-      inodes.move(inode, target.parent, target.name)
+    // This mount has made the move itself, or has seen a later state.
+    const isKnown = target.inode !== undefined && isPlacedSince(target.inode, version)
+    if (target.parent !== undefined && !isKnown) {
+      // Unless this mount is making the move just now, and so knows both entries.
+      if (this.#tree.moving.has(to)) return
+      target.parent.isComplete = false
+      if (target.inode !== undefined) this.#remove(target.inode)
       const { node } = target.parent
       this.#notify({ kind: 'entry', parent: node, name: target.name, expireOnly: true })
+    }
+    if (inode === undefined || parent === undefined || isPlacedSince(inode, version)) return
+    if (target.parent === undefined || isKnown) this.#remove(inode)
+    else {
+      this.#tree.inodes.move(inode, target.parent, target.name)
+      inode.movedVersion = version
     }
     this.#notify({ kind: 'entry', parent: parent.node, name: source.name, expireOnly: false })
   }

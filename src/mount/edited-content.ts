@@ -2,11 +2,11 @@
  * A file that programs of this machine are changing. The node has its content; this keeps the latest writes until
  * they are worth a call.
  */
-import { DpsError, freeMemory, toDpsError } from '../base/index.js'
+import { DpsError, freeMemory, nowNs, raceSignal, SerialQueue, toDpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import type { FileState, OpenedFile } from '../contract/index.js'
 import type { JournalWriting } from './journal.js'
-import type { CallAttempt, NodeLink } from './node-link.js'
+import { type CallAttempt, type NodeLink, PATIENCE_MS } from './node-link.js'
 
 /** As much as the kernel writes at once. */
 const CALL_BYTES_MAX = 1024 * 1024
@@ -16,6 +16,8 @@ const CALLS_AT_ONCE = 4
 const RANGES_MAX = 1000
 /** A program that writes faster than the node accepts waits at this limit. */
 const BUFFERED_BYTES_MAX = 4 * 1024 * 1024
+/** A file up to this size stays in memory as a whole, if it was written in order. */
+const WHOLE_BYTES_MAX = 1024 * 1024
 
 interface BufferedRange {
   offset: number
@@ -74,8 +76,12 @@ export class EditedContent {
   /** Number of syncs that have begun. */
   #syncs = 0
   #failure: unknown
-  /** The whole content, if it was written in one piece. It is read again soon, for example by a compiler. */
-  #whole: Buffer | undefined
+  /** The whole content, while it is small and was written in order from an empty file. */
+  #whole: { pieces: Buffer[]; sizeBytes: number } | undefined
+  /** How much of it the journal has. Undefined: nothing. */
+  #keptBytes: number | undefined
+  /** True from {@link keep} until the next change or commit. */
+  isKept = false
   #isEmpty: boolean
   readonly #hasQuota: boolean
   /** Attributes that the node gets with the next commit. */
@@ -84,17 +90,23 @@ export class EditedContent {
   readonly writing = new Set<number>()
   /** Whether there are changes that are not committed. */
   isChanged: boolean
-  /** A lock counts only while the file is open. */
+  /** Whether a program has asked for a lock. */
   isLocked = false
+  /** It is closed with the last program that has it open, and not with the last one that writes. */
+  staysOpen = false
+  /** True while it is open only because its file is removed. Programs read the committed content meanwhile. */
+  isIdle = false
+  /** Whether no other machine may map the file into memory. */
+  mayMap = false
   /** Further handles of the node for this file, which are closed together with it. */
   readonly otherHandles: number[] = []
   /** Resolves when the file is closed at the node. */
   closing: Promise<void> | undefined
   /** Resolves when the node gets to know that the file is closed, before all later calls. */
   closeSent: Promise<void> | undefined
-  /** The whole content, if the node gets it only with the call that closes the file. */
-  unsaved: Buffer | undefined
-  /** Set when this call has failed, and the content is written again. */
+  /** Writing the content again, and changing the name, must not overlap. Otherwise the old name would come back. */
+  readonly naming = new SerialQueue()
+  /** Set when closing has failed, and the content is written again. */
   savingAgain: Promise<void> | undefined
 
   constructor(
@@ -108,6 +120,7 @@ export class EditedContent {
     this.#onState = onState
     this.#onProgress = onProgress
     this.#isEmpty = opened.file?.sizeBytes === 0
+    if (this.#isEmpty) this.#whole = { pieces: [], sizeBytes: 0 }
     this.#hasQuota = opened.file?.hasQuota ?? false
     this.isChanged = opened.file?.isChanged ?? true
     this.#report(this.isChanged ? 'sent' : 'clean')
@@ -119,9 +132,56 @@ export class EditedContent {
   }
 
   #report(state: JournalWriting['state'] | 'ended'): void {
+    if (state === 'clean') [this.isKept, this.#keptBytes] = [false, undefined]
     // A file that the node doesn't know would be lost in a crash.
-    const isLost = this.#unsent !== undefined && state !== 'ended'
-    this.#onProgress(isLost ? 'buffered' : state, this.#handle)
+    const shown = this.isKept ? 'kept' : this.#unsent === undefined ? state : 'buffered'
+    this.#onProgress(state === 'ended' ? state : shown, this.#handle)
+  }
+
+  /**
+   * Declares that the journal has the whole content. The caller must write it there.
+   *
+   * @returns the bytes that the journal lacks. Undefined if the content is not in memory as a whole
+   */
+  keep(): { added: Buffer; isFirst: boolean } | undefined {
+    // After a crash, the content is written with a new handle, which would have no locks.
+    if (this.#whole === undefined || this.isLocked || this.mayMap || this.hasFailed)
+      return undefined
+    const { pieces, sizeBytes } = this.#whole
+    // The program must be told if there is no room.
+    if (this.#hasQuota && sizeBytes > 0) return undefined
+    const isFirst = this.#keptBytes === undefined
+    const added: Buffer[] = []
+    for (let left = sizeBytes - (this.#keptBytes ?? 0), at = pieces.length - 1; left > 0; at--) {
+      added.push(pieces[at]!.subarray(-left))
+      left -= added.at(-1)!.byteLength
+    }
+    this.#keptBytes = sizeBytes
+    this.isKept = true
+    this.#report('kept')
+    return { added: Buffer.concat(added.reverse()), isFirst }
+  }
+
+  /** Call it when the node may have another content, or more than the content. */
+  forgetContent(): void {
+    this.#whole = undefined
+    this.#isEmpty = false
+    this.isIdle = false
+  }
+
+  /** Call it before each change of the content. */
+  #changing(state: 'buffered' | 'sent', isNews: boolean): void {
+    const wasKept = this.isKept
+    this.isKept = false
+    this.isIdle = false
+    if (isNews || wasKept) this.#report(state)
+    this.isChanged = true
+    this.#attributes.mtimeNs = nowNs()
+  }
+
+  /** The time of the last change, while it is not committed. Nanoseconds since the epoch. */
+  get mtimeNs(): bigint | undefined {
+    return this.#attributes.mtimeNs
   }
 
   /** Resolves when the node knows the file. Call it before its name is used in another call. */
@@ -129,6 +189,14 @@ export class EditedContent {
     if (this.#unsent === undefined) return
     if (this.closing === undefined) await this.#introduce()
     else await this.closing.catch(() => {})
+  }
+
+  /** Resolves when a closed file is committed. @throws if that has failed, or takes as long as a call may wait for a node */
+  async closed(): Promise<void> {
+    await this.closing?.catch((error) => {
+      if (this.savingAgain === undefined) throw error
+      return raceSignal(this.savingAgain, AbortSignal.timeout(PATIENCE_MS))
+    })
   }
 
   async #introduce(): Promise<void> {
@@ -152,14 +220,17 @@ export class EditedContent {
   /** Resolves at once while there is room. This keeps a copy of `data`. */
   write(offset: number, data: Buffer): Promise<void> | undefined {
     this.#throwFailure()
-    this.isChanged = true
-    const { mtimeNs: _, ...attributes } = this.#attributes
-    this.#attributes = attributes
-    if (this.#bufferedBytes === 0) this.#report('buffered')
+    this.#changing('buffered', this.#bufferedBytes === 0)
+    const whole = this.#whole
+    if (offset !== whole?.sizeBytes || offset + data.byteLength > WHOLE_BYTES_MAX)
+      this.#whole = undefined
     this.#unsentEnd = Math.max(this.#unsentEnd, offset + data.byteLength)
     for (let at = 0; at < data.byteLength; at += CALL_BYTES_MAX) {
-      this.#add(offset + at, Buffer.from(data.subarray(at, at + CALL_BYTES_MAX)))
+      const piece = Buffer.from(data.subarray(at, at + CALL_BYTES_MAX))
+      this.#add(offset + at, piece)
+      this.#whole?.pieces.push(piece)
     }
+    if (this.#whole !== undefined) this.#whole.sizeBytes += data.byteLength
     if (this.#bufferedBytes >= SEND_BYTES) this.#send()
     return this.#bufferedBytes < BUFFERED_BYTES_MAX ? undefined : this.#room()
   }
@@ -257,9 +328,6 @@ export class EditedContent {
   }
 
   async #sendRanges(ranges: SentRange[]): Promise<void> {
-    const [first] = ranges
-    const isWhole = this.#isEmpty && ranges.length === 1 && first?.offset === 0
-    this.#whole = isWhole ? first.data : undefined
     this.#isEmpty = false
     const { handle } = this
     try {
@@ -268,17 +336,19 @@ export class EditedContent {
       this.#failure = error
     }
     this.#bufferedBytes -= ranges.reduce((sum, { data }) => sum + data.byteLength, 0)
-    if (!isWhole) for (const { data } of ranges) freeMemory(data)
+    if (this.#whole === undefined) for (const { data } of ranges) freeMemory(data)
   }
 
-  /** The content that was written last, if it is in memory. */
+  /** The whole content, if it is in memory. It is read again soon, for example by a compiler. */
   get whole(): Buffer | undefined {
-    return this.#bufferedBytes === 0 ? this.#whole : undefined
+    const whole = this.#whole
+    if (whole === undefined || (this.hasFailed && !this.isKept)) return undefined
+    if (whole.pieces.length !== 1) whole.pieces = [Buffer.concat(whole.pieces)]
+    return whole.pieces[0]
   }
 
   async read(offset: number, length: number): Promise<Buffer> {
     await this.flush()
-    if (this.#whole !== undefined) return this.#whole.subarray(offset, offset + length)
     const request = { handle: this.handle, offset, length }
     try {
       const read = await this.#link.call(({ edit }, options) => edit.readFile(request, options))
@@ -296,11 +366,16 @@ export class EditedContent {
     work: (edit: EditClient, options: CallAttempt, handle: number) => Promise<FileState>,
   ): Promise<void> {
     await this.flush()
-    if (!this.isChanged) this.#report('sent')
-    this.isChanged = true
-    this.#whole = undefined
-    this.#isEmpty = false
+    this.#changing('sent', !this.isChanged)
+    this.forgetContent()
     await this.#call((edit, options) => work(edit, options, this.handle))
+  }
+
+  async resize(sizeBytes: number): Promise<void> {
+    await this.change((edit, options, handle) => edit.resizeFile({ handle, sizeBytes }, options))
+    if (sizeBytes > 0 || this.#unsentEnd > 0) return
+    this.#whole = { pieces: [], sizeBytes }
+    this.#keptBytes = undefined
   }
 
   setAttributes(given: GivenAttributes): void {
@@ -331,8 +406,8 @@ export class EditedContent {
   async sync(): Promise<void> {
     // The node doesn't know the handle any more.
     if (this.closing !== undefined) {
-      await this.closing.catch((error) => this.savingAgain ?? Promise.reject(error))
-      this.#throwFailure()
+      await this.closed()
+      if (this.savingAgain === undefined) this.#throwFailure()
       return
     }
     this.writing.clear()
@@ -371,9 +446,8 @@ export class EditedContent {
   /** Sends the node a small file that it doesn't know yet, together with others. */
   async #save(unsent: UnsentFile): Promise<void> {
     const [range] = this.#takeRanges()
-    this.#whole = range?.data ?? Buffer.alloc(0)
     this.#bufferedBytes = 0
-    this.#onState(await unsent.save(this.#whole, this.#attributes))
+    this.#onState(await unsent.save(range?.data ?? Buffer.alloc(0), this.#attributes))
     this.#report('ended')
   }
 
@@ -383,11 +457,7 @@ export class EditedContent {
     const ranges = this.#isSmall ? this.#takeRanges() : []
     const hasAll = ranges.length === 0
     if (hasAll) await this.flush().catch(() => {})
-    else {
-      this.#whole = ranges[0]!.data
-      this.unsaved = this.#whole
-      this.#bufferedBytes = 0
-    }
+    else this.#bufferedBytes = 0
     await this.#syncing?.catch(() => {})
     if (this.#unsent !== undefined) return this.#report('ended')
     // Without the writes that have failed, the content would be a mixture.
@@ -399,14 +469,18 @@ export class EditedContent {
     const { handle } = this
     await this.#callWithAttributes((edit, given, options) => {
       const closed = edit.closeFile({ handle, discard, ranges, ...given }, options)
-      if (hasAll && !discard) onSent()
+      if (hasAll && !discard && !this.isKept) onSent()
       return closed
     })
     this.#report('ended')
   }
 
   async #call(work: (edit: EditClient, options: CallAttempt) => Promise<FileState>): Promise<void> {
-    const state = await this.#link.call(({ edit }, options) => work(edit, options))
+    this.take(await this.#link.call(({ edit }, options) => work(edit, options)))
+  }
+
+  /** Passes on what the node says, together with the changes that it doesn't have yet. */
+  take(state: FileState): void {
     const sizeBytes = Math.max(state.sizeBytes, this.#unsentEnd)
     this.#onState({ ...state, ...this.#attributes, sizeBytes })
   }

@@ -1,22 +1,16 @@
 /** Changes of names and attributes. Each one is committed before its answer, except for attributes of edited files. */
-import { toDpsError } from '../base/index.js'
+import { nowNs, toDpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import type { GivenAttributes } from './edited-content.js'
 import { Refusal } from './errors.js'
 import { hasNewFiles, type Inode, isUnlinked, touch } from './inodes.js'
 import type { MountedFiles } from './mounted-files.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
-import { FILE_TYPE } from './protocol/numbers.js'
+import { FILE_TYPE, GROUP_EXECUTE, OPEN_FLAG, SET_GROUP, SET_USER } from './protocol/numbers.js'
 import type { AttributeChange } from './protocol/request.js'
 import type { Tree } from './tree.js'
 
 const NO_REPLACE = 1
-/** Bits of a mode. */
-const SET_USER = 0o4000
-const SET_GROUP = 0o2000
-const GROUP_EXECUTE = 0o010
-/** A flag of `open`. */
-const WRITE_ONLY = 1
 
 export interface EntryEditsComponents {
   tree: Tree
@@ -55,9 +49,9 @@ export class EntryEdits {
       ...entry,
       mode: entry.mode & 0o7777,
       exclusive: true,
-      flags: WRITE_ONLY,
+      flags: OPEN_FLAG.writeOnly,
     })
-    files.release(handle)
+    await files.flush({ node: inode.node, handle }).finally(() => files.release(handle))
     return inode
   }
 
@@ -96,19 +90,19 @@ export class EntryEdits {
   }
 
   async remove(parent: Inode, name: string): Promise<void> {
-    const { tree, link, files } = this.#components
+    const { tree, files } = this.#components
     const path = tree.childPath(parent, name)
     const inode = tree.inodes.child(parent, name)
     if (inode !== undefined && hasNewFiles(inode)) throw new Refusal('ENOTEMPTY')
     files.newFiles.left(parent)
-    await inode?.edited?.introduce()
-    await link.call(({ edit }, { isRepeated, ...options }) =>
-      edit.unlinkPath({ path }, options).catch(acceptIf(isRepeated, 'NOT_FOUND')),
-    )
-    touch(parent)
-    if (inode === undefined) return
-    inode.facts = { ...inode.facts, ctimeNs: timeOf('now') }
-    tree.inodes.detach(inode)
+    await files.beforeRemoval(inode)
+    await betweenSaves([inode], async () => {
+      await this.#changeName(inode, ({ edit }, options) => edit.unlinkPath({ path }, options))
+      touch(parent)
+      if (inode === undefined) return
+      inode.facts = { ...inode.facts, ctimeNs: timeOf('now') }
+      tree.inodes.detach(inode)
+    })
   }
 
   async rename(
@@ -117,7 +111,7 @@ export class EntryEdits {
     flags: number,
   ): Promise<void> {
     if ((flags & ~NO_REPLACE) !== 0) throw new Refusal('EINVAL')
-    const { tree, link, files } = this.#components
+    const { tree, files } = this.#components
     const noReplace = (flags & NO_REPLACE) !== 0
     const request = {
       from: tree.childPath(fromParent, from),
@@ -128,22 +122,45 @@ export class EntryEdits {
     const replaced = tree.inodes.child(toParent, to)
     if (replaced !== undefined && hasNewFiles(replaced)) throw new Refusal('ENOTEMPTY')
     files.newFiles.left(fromParent)
-    await Promise.all([moved?.edited?.introduce(), replaced?.edited?.introduce()])
-    const move = () =>
-      link.call(({ edit }, { isRepeated, ...options }) =>
-        edit.renamePath(request, options).catch(acceptIf(isRepeated, 'NOT_FOUND')),
+    await Promise.all([moved?.edited?.introduce(), files.beforeRemoval(replaced)])
+    // The node commits a new file before it replaces one that is in use, so it needs the content.
+    const edited = replaced && moved?.edited
+    if (edited?.closing === undefined) await edited?.flush()
+    else if (replaced?.opened) await edited.closing.catch(() => {})
+    const move = async () => {
+      const answer = await this.#changeName(moved, ({ edit }, options) =>
+        edit.renamePath(request, options),
       )
-    const isFile = moved?.facts.kind === 'file'
-    const answer = await (isFile ? move() : files.newFiles.whileIdle(move))
-    touch(fromParent)
-    touch(toParent)
-    if (moved === undefined) return
-    tree.inodes.move(moved, toParent, to)
-    const version = answer?.version ?? moved.facts.version
-    const ctimeNs = BigInt(Date.now()) * 1_000_000n
-    // The node knows the version of a file that is open for changes.
-    const isEdited = moved.edited !== undefined
-    moved.facts = { ...moved.facts, ctimeNs, ...(!isEdited && { version }) }
+      touch(fromParent)
+      touch(toParent)
+      if (moved === undefined) return
+      tree.inodes.move(moved, toParent, to)
+      const version = answer?.version ?? moved.facts.version
+      moved.movedVersion = version
+      // The node knows the version of a file that is open for changes.
+      const isEdited = moved.edited !== undefined
+      moved.facts = { ...moved.facts, ctimeNs: nowNs(), ...(!isEdited && { version }) }
+    }
+    tree.moving.add(request.to)
+    try {
+      await (moved?.facts.kind === 'file'
+        ? betweenSaves([moved, replaced], move)
+        : files.newFiles.whileIdle(move))
+    } finally {
+      tree.moving.delete(request.to)
+    }
+  }
+
+  /** @returns undefined if the node has nothing to change */
+  #changeName<T>(
+    inode: Inode | undefined,
+    work: (client: ApiClient, options: Omit<CallAttempt, 'isRepeated'>) => Promise<T>,
+  ): Promise<T | undefined> {
+    // After a crash, the node doesn't know it. It then gets the file from the journal, under its new name.
+    const isOnItsWay = inode?.edited?.isKept === true && inode.facts.version === 0
+    return this.#components.link.call((client, { isRepeated, ...options }) =>
+      work(client, options).catch(acceptIf(isRepeated || isOnItsWay, 'NOT_FOUND')),
+    )
   }
 
   /** @param handle given if the program has the file open */
@@ -155,7 +172,10 @@ export class EntryEdits {
     if (size !== undefined && handle !== undefined) {
       await files.resizeOpen({ node: inode.node, handle }, size)
     } else if (size !== undefined) {
-      await files.editBriefly(inode, (edited) => files.resize(edited, size))
+      await files.editBriefly(inode, async (edited) => {
+        await edited.resize(size)
+        if (edited.writing.size === 0) await edited.sync()
+      })
     }
     const given = {
       ...(mode !== undefined && { mode: mode & 0o7777 }),
@@ -168,11 +188,11 @@ export class EntryEdits {
     if (edited !== undefined && edited.closing === undefined) {
       edited.setAttributes(given)
       inode.facts = { ...inode.facts, ...given, ctimeNs: timeOf('now') }
-      files.finish(inode)
+      await files.attributesChanged(inode, edited)
       return
     }
     // Otherwise the commit of the content could come later, with the old attributes.
-    await edited?.closing
+    await edited?.closed()
     const committing = this.#commit(inode, given)
     if (given.mtimeNs !== undefined && inode.children !== undefined) {
       files.inBackground(this.#keepTime(inode, given.mtimeNs, committing))
@@ -221,7 +241,7 @@ function newModeOf({ facts }: Inode, { mode, uid, gid, dropsPrivileges }: Attrib
 }
 
 function timeOf(timeNs: bigint | 'now'): bigint {
-  return timeNs === 'now' ? BigInt(Date.now()) * 1_000_000n : timeNs
+  return timeNs === 'now' ? nowNs() : timeNs
 }
 
 /** If an answer was lost, the repeated call finds that the change was made. */
@@ -233,4 +253,10 @@ function acceptIf(isRepeated: boolean, code: string) {
     if (!isRepeated || error.code !== code) throw thrown
     return undefined
   }
+}
+
+/** Runs `work` while none of the files is being written again after a failed commit. */
+function betweenSaves(inodes: (Inode | undefined)[], work: () => Promise<void>): Promise<void> {
+  const queues = inodes.flatMap((inode) => inode?.edited?.naming ?? [])
+  return queues.reduce((next, queue) => () => queue.run(next), work)()
 }

@@ -1,4 +1,5 @@
 /** The extended attributes of entries. Only those that begin with `user.` exist. */
+import { nowNs } from '../base/index.js'
 import { Refusal } from './errors.js'
 import { type Inode, isRemoved, isUnlinked } from './inodes.js'
 import type { NodeLink } from './node-link.js'
@@ -6,10 +7,12 @@ import { encodeSize } from './protocol/answers.js'
 import type { Tree } from './tree.js'
 
 const PREFIX = 'user.'
-/** Facts about the file, which can't be set. */
+/** Facts about the file. They can't be set, so they are not listed: programs that copy all attributes would fail. */
 const OWN_PREFIX = 'user.dps.'
-/** Only exists while the node has no quorum. It is not listed, because programs that copy files would keep it. */
+/** Only exists while the node has no quorum. */
 const STALE_SINCE = 'user.dps.stale_since'
+/** The settings of a bucket of S3. Only its clients can set some of them, so they are not listed either. */
+const S3_PREFIX = 'user.s3-'
 const CREATE = 1
 const REPLACE = 2
 
@@ -35,8 +38,9 @@ export class ExtendedAttributes {
 
   async list(inode: Inode, size: number): Promise<Buffer> {
     const { facts } = await this.#tree.current(inode)
-    const own = facts.kind === 'file' && !isRemoved(inode) ? ['cid', 'policy', 'copies'] : []
-    const names = [...(facts.userAttributes?.keys() ?? []), ...own.map((name) => OWN_PREFIX + name)]
+    const names = [...(facts.userAttributes?.keys() ?? [])].filter(
+      (name) => !name.startsWith(S3_PREFIX) && !name.startsWith(OWN_PREFIX),
+    )
     return fitted(Buffer.from(names.map((name) => `${name}\0`).join('')), size)
   }
 
@@ -49,6 +53,9 @@ export class ExtendedAttributes {
     if (isKnown && (flags & CREATE) !== 0) throw new Refusal('EEXIST')
     if (!isKnown && (value === undefined || (flags & REPLACE) !== 0)) throw new Refusal('ENODATA')
     if (!isUnlinked(inode)) {
+      // The journal of a closed file has no extended attributes.
+      if (inode.edited?.closing !== undefined) await inode.edited.closed()
+      inode.edited?.forgetContent()
       await inode.edited?.introduce()
       const path = this.#tree.pathOf(inode)
       const change = value === undefined ? { remove: true } : { value }
@@ -59,7 +66,7 @@ export class ExtendedAttributes {
     const attributes = new Map(facts.userAttributes)
     if (value === undefined) attributes.delete(name)
     else attributes.set(name, value)
-    inode.facts = { ...inode.facts, userAttributes: attributes }
+    inode.facts = { ...inode.facts, userAttributes: attributes, ctimeNs: nowNs() }
   }
 
   async #ownValue(inode: Inode, name: string): Promise<string | undefined> {

@@ -10,10 +10,11 @@ export function newFacts({ mode, uid, gid, mtimeNs, ...state }: FileState): Entr
 }
 
 export function takeState(inode: Inode, state: FileState): void {
-  const { ctimeNs, userAttributes } = inode.facts
+  const { id, ctimeNs, userAttributes } = inode.facts
   const { mtimeNs } = state
   inode.facts = {
     ...newFacts(state),
+    id,
     ctimeNs: mtimeNs > ctimeNs ? mtimeNs : ctimeNs,
     ...(userAttributes && { userAttributes }),
   }

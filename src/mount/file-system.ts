@@ -5,14 +5,21 @@ import type { ExtendedAttributes } from './extended-attributes.js'
 import type { FileChanges } from './file-changes.js'
 import { FolderListing, folderLoader } from './folder-listing.js'
 import type { HistoryFolder } from './history-folder.js'
-import type { Inode } from './inodes.js'
+import { type Inode, isRemoved, ownedIn } from './inodes.js'
 import type { MountLocks } from './locks.js'
 import type { MountedFiles } from './mounted-files.js'
 import { firstHandle } from './open-handles.js'
-import { encodeAttributes, encodeLock, encodeOpened, encodeWritten } from './protocol/answers.js'
+import {
+  encodeAttributes,
+  encodeLock,
+  encodeOffset,
+  encodeOpened,
+  encodeWritten,
+} from './protocol/answers.js'
+import { OPEN_FLAG } from './protocol/numbers.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
 import type { SpaceReport } from './space-report.js'
-import { attributesOf, HISTORY_NAME, type Tree } from './tree.js'
+import { HISTORY_NAME, type Tree } from './tree.js'
 
 export interface FileSystemComponents {
   tree: Tree
@@ -31,7 +38,6 @@ export type AnswerParts = readonly Uint8Array[] | undefined
 
 type CreateRequest = FuseRequest & Extract<Operation, { operation: 'create' }>
 type FlushRequest = FuseRequest & Extract<Operation, { operation: 'flush' }>
-type ReleaseRequest = FuseRequest & Extract<Operation, { operation: 'release' }>
 type OpenRequest = FuseRequest & Extract<Operation, { operation: 'open' }>
 type SetattrRequest = FuseRequest & Extract<Operation, { operation: 'setattr' }>
 type WriteRequest = FuseRequest & Extract<Operation, { operation: 'write' }>
@@ -39,7 +45,8 @@ type ListRequest = FuseRequest & Extract<Operation, { offset: number; size: numb
 
 const DONE: AnswerParts = []
 const done = () => DONE
-const EXCLUSIVE = 0o200
+/** A value of `whence`. The kernel asks only for this and `SEEK_DATA`. */
+const SEEK_HOLE = 4
 
 export class FileSystem {
   readonly #components: FileSystemComponents
@@ -66,10 +73,12 @@ export class FileSystem {
         return this.#attributes(tree.inode(request.node))
       case 'readlink':
         return this.#target(tree.inode(request.node))
-      case 'statfs':
-        return space.answer()
+      case 'statfs': {
+        const inode = tree.inode(request.node)
+        return space.answer(isRemoved(inode) ? undefined : tree.pathOf(inode))
+      }
       case 'opendir':
-        return this.#openFolder(tree.inode(request.node))
+        return [encodeOpened(this.#nextListing++)]
       case 'readdir':
       case 'readdirplus':
         return this.#list(request)
@@ -89,7 +98,7 @@ export class FileSystem {
       case 'fsync':
         return files.sync(request).then(done)
       case 'release':
-        return this.#release(request)
+        return this.#release(request.node, request.handle)
       case 'getlk':
         return locks.test(tree.inode(request.node), request.lock).then((lock) => [encodeLock(lock)])
       case 'setlk':
@@ -114,11 +123,14 @@ export class FileSystem {
       case 'setattr':
         return this.#setAttributes(tree.inode(request.node), request)
       case 'mkdir':
-        return this.#created(entries.mkdir(tree.inode(request.node), request))
-      case 'mknod':
-        return this.#created(entries.mknod(tree.inode(request.node), request))
-      case 'symlink':
-        return this.#created(entries.symlink(tree.inode(request.node), request))
+      case 'mknod': {
+        const parent = tree.inode(request.node)
+        return this.#created(entries[request.operation](parent, ownedIn(parent, request)))
+      }
+      case 'symlink': {
+        const parent = tree.inode(request.node)
+        return this.#created(entries.symlink(parent, ownedIn(parent, request)))
+      }
       case 'unlink':
       case 'rmdir':
         return entries.remove(tree.inode(request.node), request.name).then(done)
@@ -127,14 +139,21 @@ export class FileSystem {
         const places = [[tree.inode(node), from] as const, [tree.inode(toNode), to] as const]
         return entries.rename(places[0]!, places[1]!, flags).then(done)
       }
+      case 'lseek':
+        return files
+          .seek(request, request.offset, request.whence === SEEK_HOLE)
+          .then((offset) => [encodeOffset(offset)])
       case 'fallocate':
+        tree.inode(request.node).writerPid = request.pid
         return changes.allocate(request).then(done)
       case 'copyFileRange':
+        tree.inode(request.toNode).writerPid = request.pid
         return changes.copyRange(request).then((length) => [encodeWritten(length)])
       case 'link':
         // The cluster gives each name an entry of its own.
         throw new Refusal('EPERM')
       case 'fsyncdir':
+        return files.syncFolder(tree.inode(request.node)).then(done)
       case 'destroy':
         return DONE
       case 'misnamed':
@@ -159,23 +178,25 @@ export class FileSystem {
 
   async #create(request: CreateRequest): Promise<AnswerParts> {
     const { tree, files } = this.#components
-    const exclusive = (request.flags & EXCLUSIVE) !== 0
-    const file = { ...request, mode: request.mode & 0o7777, exclusive }
-    const [inode, { handle, flags }] = await files.create(tree.inode(request.node), file)
+    const exclusive = (request.flags & OPEN_FLAG.exclusive) !== 0
+    const parent = tree.inode(request.node)
+    const file = { ...ownedIn(parent, request), mode: request.mode & 0o7777, exclusive }
+    const [inode, { handle, flags }] = await files.create(parent, file)
+    inode.writerPid = request.pid
     return [tree.give(inode), encodeOpened(handle, flags)]
   }
 
   async #flush(request: FlushRequest): Promise<AnswerParts> {
     const { tree, files, locks } = this.#components
-    await files.flush(request)
-    await locks.closed(tree.inode(request.node), request.owner, false)
+    await files.flush(request, request.pid)
+    await locks.closed(tree.inode(request.node), request.owner)
     return DONE
   }
 
-  async #release({ node, handle, owner, dropsFlock }: ReleaseRequest): Promise<AnswerParts> {
+  async #release(node: number, handle: number): Promise<AnswerParts> {
     const { tree, files, locks } = this.#components
     try {
-      if (dropsFlock) await locks.closed(tree.inode(node), owner, true)
+      await locks.released(tree.inode(node), handle)
     } finally {
       files.release(handle)
     }
@@ -208,6 +229,7 @@ export class FileSystem {
   #accept(request: WriteRequest): AnswerParts | Promise<AnswerParts> {
     const { tree, files, entries } = this.#components
     const { node, offset, data, isResent, dropsPrivileges } = request
+    if (request.pid > 0) tree.inode(node).writerPid = request.pid
     // The first attempt of a repeated request may already have added the data.
     const appends = request.appends && !isResent
     // The data is gone when the file has accepted it.
@@ -220,26 +242,21 @@ export class FileSystem {
 
   async #setAttributes(inode: Inode, request: SetattrRequest): Promise<AnswerParts> {
     const { tree, entries } = this.#components
+    if (request.change.size !== undefined) inode.writerPid = request.pid
     await entries.setAttributes(inode, request.change, request.handle)
-    return [encodeAttributes(attributesOf(inode), tree.ttlMs(inode))]
+    return [encodeAttributes(tree.attributesOf(inode), tree.ttlMs(inode))]
   }
 
   async #attributes(inode: Inode): Promise<AnswerParts> {
     const { tree, history } = this.#components
     const isVirtual = inode === history?.folder
     const current = isVirtual ? inode : await tree.current(inode)
-    return [encodeAttributes(attributesOf(current), tree.ttlMs(current))]
+    return [encodeAttributes(tree.attributesOf(current), tree.ttlMs(current))]
   }
 
   async #target(link: Inode): Promise<AnswerParts> {
     const { facts } = await this.#components.tree.current(link)
     return [Buffer.from(facts.target)]
-  }
-
-  #openFolder(folder: Inode): AnswerParts {
-    const handle = this.#nextListing++
-    this.#startListing(handle, folder)
-    return [encodeOpened(handle)]
   }
 
   #startListing(handle: number, folder: Inode): void {
@@ -251,8 +268,9 @@ export class FileSystem {
 
   #list(request: ListRequest): Promise<AnswerParts> {
     const { handle, node } = request
-    // After a crash of the server, its successor begins a new listing.
-    if (!this.#listings.has(handle)) this.#startListing(handle, this.#components.tree.inode(node))
+    // A program that goes back to the beginning sees the folder as it is now. After a crash, the next server begins again too.
+    if (request.offset === 0 || !this.#listings.has(handle))
+      this.#startListing(handle, this.#components.tree.inode(node))
     return this.#listings
       .get(handle)!
       .read(request.offset, request.size, request.operation === 'readdirplus')

@@ -1,11 +1,14 @@
-/** The inodes that the kernel knows. The cluster only has paths. */
+/** The inodes that the kernel knows. */
+import { nowNs } from '../base/index.js'
 import type { EditedContent } from './edited-content.js'
 import type { JournalInode, MountJournal } from './journal.js'
-import { ROOT_NODE } from './protocol/numbers.js'
+import { FILE_TYPE, ROOT_NODE, SET_GROUP } from './protocol/numbers.js'
 
 /** What the cluster says about an entry. */
 export interface EntryFacts {
   kind: 'file' | 'directory' | 'symlink'
+  /** The cluster's id. Unknown for a file that this mount has created, until it asks for it. */
+  id?: number | undefined
   /** Permission bits only. */
   mode: number
   uid: number
@@ -27,12 +30,16 @@ export const ROOT_INO = 1
 export interface Inode {
   /** The number under which the kernel asks for it. */
   readonly node: number
-  /** The number that programs see. Equal paths have equal numbers after a new mount. */
+  /** The number that programs see. It stays through renames. */
   readonly ino: number
   /** Undefined for the root, and for an entry that was removed while the kernel still uses it. */
   parent: Inode | undefined
   name: string
   facts: EntryFacts
+  /** The version of the last rename that this mount knows of. */
+  movedVersion?: number
+  /** The thread that has changed the content last. */
+  writerPid?: number
   /** Set by a program, and kept until the end of the mount. */
   atimeNs?: bigint
   /** Of a folder: the time that a program has set, until this mount changes the entries again. */
@@ -82,10 +89,18 @@ const UNKNOWN = {
   target: '',
 }
 
+/** The owner and mode of a new entry. A folder with the set-group-id bit passes on its group, and to folders the bit. */
+export function ownedIn<T extends { gid: number; mode?: number }>({ facts }: Inode, entry: T): T {
+  if ((facts.mode & SET_GROUP) === 0) return entry
+  const { mode = 0 } = entry
+  const isFolder = (mode & FILE_TYPE.mask) === FILE_TYPE.directory
+  return { ...entry, gid: facts.gid, ...(isFolder && { mode: mode | SET_GROUP }) }
+}
+
 /** Call it after a change of the entries of a folder. */
 export function touch(folder: Inode): void {
-  const nowNs = BigInt(Date.now()) * 1_000_000n
-  folder.facts = { ...folder.facts, mtimeNs: nowNs, ctimeNs: nowNs }
+  const mtimeNs = nowNs()
+  folder.facts = { ...folder.facts, mtimeNs, ctimeNs: mtimeNs }
   folder.givenMtimeNs = undefined
 }
 
@@ -99,6 +114,12 @@ export function isRemoved(inode: Inode): boolean {
 /** Whether changes of attributes stay in this inode, because no path leads to it. A replaced one answers ESTALE instead. */
 export function isUnlinked(inode: Inode): boolean {
   return !inode.isReplaced && isRemoved(inode)
+}
+
+/** Whether this mount knows that the inode has its name since the change with this version, or since a later one. */
+export function isPlacedSince({ facts, movedVersion = 0 }: Inode, version: number): boolean {
+  const isNew = facts.version === 0 && facts.kind === 'file'
+  return isNew || Math.max(facts.version, movedVersion) >= version
 }
 
 /** Whether a folder has files that the cluster doesn't know yet, so that it seems to be empty. */
@@ -187,12 +208,16 @@ export class Inodes {
   }
 
   /**
-   * Takes over what the cluster says, unless it is outdated. An open file keeps its content: if another machine has replaced
-   * this, the inode leaves its folder, and the result is false.
+   * Takes over what the cluster says, unless it is outdated. The inode leaves its folder, and the result is false, if another
+   * entry has its name now. So does an open file whose content another machine has replaced, because it keeps its own.
    */
   update(inode: Inode, facts: EntryFacts): boolean {
-    const { version, cid, sizeBytes } = inode.facts
+    const { id = facts.id, kind, version, cid, sizeBytes } = inode.facts
     if (facts.version < version || inode.edited !== undefined) return true
+    if ((facts.id !== id || facts.kind !== kind) && inode.parent?.height === inode.height) {
+      this.detach(inode)
+      return false
+    }
     if (inode.opened === 0 || facts.cid === cid || version < 0) {
       setFacts(inode, facts)
       return true
@@ -274,7 +299,7 @@ export class Inodes {
   #create(parent: Inode | undefined, name: string, facts: EntryFacts, height: number): Inode {
     const inode: Inode = {
       node: this.#nextNode++,
-      ino: this.#inoOf(parent, name),
+      ino: this.#inoOf(parent, name, facts, height),
       parent,
       name,
       facts,
@@ -294,17 +319,24 @@ export class Inodes {
   }
 
   /**
-   * Follows from the path, so that programs which remember these numbers (git, backups) recognise their files
-   * after a new mount. A renamed file keeps its number, so the number of a path may be in use.
+   * The same on all machines and after a new mount, so that programs which remember these numbers (git, backups) recognise
+   * their files. It follows from the id. But a new file needs its number before it has an id, so that of a file follows from its
+   * folder and name. A renamed file keeps its number while the kernel knows it, so the number of a name may be in use.
    */
-  #inoOf(parent: Inode | undefined, name: string): number {
+  #inoOf(
+    parent: Inode | undefined,
+    name: string,
+    { kind, id }: EntryFacts,
+    height: number,
+  ): number {
     if (parent === undefined) {
       this.#inos.add(ROOT_INO)
       return ROOT_INO
     }
+    const source = kind === 'file' || !id ? `${parent.ino}/${name}` : `${id} at ${height}`
     for (let attempt = 0; ; attempt++) {
       // Never 0 or 1.
-      const ino = hash52(`${parent.ino}/${name}/${attempt}`) + 2
+      const ino = hash52(`${source}/${attempt}`) + 2
       if (this.#inos.has(ino)) continue
       this.#inos.add(ino)
       return ino

@@ -1,12 +1,14 @@
 /**
  * Remembers what the kernel knows: inodes, open files and locks. After a crash of the server, its successor reads this file, so
- * that open files and working directories stay valid.
+ * that open files and working directories stay valid. It also has the contents of small files from their `close` until their commit.
  *
  * The lines are written before the answers that depend on them. They survive a crash of the process. They needn't
  * survive one of the machine, because the mount doesn't either.
  */
 import { randomUUID } from 'node:crypto'
-import { closeSync, openSync, readFileSync, renameSync, writeSync } from 'node:fs'
+import { closeSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { posix } from 'node:path'
+import { ROOT_NODE } from './protocol/numbers.js'
 
 export interface JournalInode {
   node: number
@@ -35,9 +37,30 @@ export interface JournalWriting {
   handle: number
   /**
    * `clean`: all changes are committed. `buffered`: the node doesn't have all of them, so a crash of the server loses a part.
-   * `sent`: it does. `closed`: it only has to commit the file.
+   * `sent`: it does. `closed`: it only has to commit the file. `kept`: the journal has the whole content.
    */
-  state: 'clean' | 'buffered' | 'sent' | 'closed'
+  state: 'clean' | 'buffered' | 'sent' | 'closed' | 'kept'
+}
+
+/** The whole content of a small file, as a program has closed it. */
+export interface JournalContent {
+  data: Buffer
+  attributes: { mode: number; uid: number; gid: number; mtimeNs: bigint }
+  /** The version of the entry then; 0 if there was none. */
+  version: number
+  /** Milliseconds since the epoch. */
+  closedAtMs: number
+}
+
+interface KeptLine {
+  node: number
+  /** False: the data continues that of the line before. */
+  isFirst: boolean
+  /** In base64. */
+  data: string
+  attributes: [mode: number, uid: number, gid: number, mtimeNs: string]
+  version: number
+  closedAtMs: number
 }
 
 /** Programs that opened a file before its writes were lost must not go on with it. */
@@ -51,12 +74,17 @@ export interface JournalLock {
   node: number
   owner: string
   isFlock: boolean
+  /** The open file with which the owner has locked last, and its process. */
+  handle: number
+  pid: number
 }
 
 type Line =
   | { inode: JournalInode }
   | { forgotten: number }
-  | { client: string }
+  | { client: string; root: string }
+  | { kept: KeptLine }
+  | { unkept: number }
   | { open: JournalOpen }
   | { closed: number }
   | { writing: JournalWriting }
@@ -67,6 +95,9 @@ type Line =
 
 /** Lines that are no longer needed are removed when there are more than this, and more than needed ones. */
 const SUPERFLUOUS_MAX = 100_000
+/** The same for the characters of contents. */
+const SUPERFLUOUS_DATA_MAX = 64 * 1024 * 1024
+const RETRY_MS = 1_000
 
 export class MountJournal {
   readonly #path: string
@@ -75,14 +106,24 @@ export class MountJournal {
   readonly #writing = new Map<number, JournalWriting>()
   readonly #damages = new Map<number, JournalDamage>()
   readonly #locks = new Map<string, JournalLock>()
+  readonly #kept = new Map<number, KeptLine[]>()
   #client = randomUUID() as string
+  #root: string
+  #superfluousData = 0
+  /** Set after a failed write. Nothing is appended to its remains: the next attempt writes the whole file. */
+  #failedAtMs: number | undefined
+  #flushing: NodeJS.Immediate | undefined
   #fd: number
   #lines = 0
   #pending: string[] = []
 
-  /** @param isSuccessor whether to continue with what an earlier server has written */
-  constructor(path: string, isSuccessor: boolean) {
+  /**
+   * @param isSuccessor whether to continue with what an earlier server has written
+   * @param root the folder of the cluster that is mounted
+   */
+  constructor(path: string, isSuccessor: boolean, root = '/') {
     this.#path = path
+    this.#root = root
     if (isSuccessor) this.#read()
     this.#fd = this.#rewrite()
   }
@@ -94,6 +135,11 @@ export class MountJournal {
   /** Names this mount among the clients of the node. A successor has the same name. */
   get client(): string {
     return this.#client
+  }
+
+  /** The folder of the cluster that is mounted. */
+  get root(): string {
+    return this.#root
   }
 
   opened(): JournalOpen[] {
@@ -148,15 +194,88 @@ export class MountJournal {
     this.#add({ written: handle })
   }
 
-  /** Call it before each answer to the kernel. */
-  flush(): void {
-    if (this.#pending.length === 0) return
-    writeSync(this.#fd, this.#pending.join(''))
+  /** @param added the bytes since the last call, or all if `isFirst` */
+  keep(
+    node: number,
+    added: Buffer,
+    isFirst: boolean,
+    facts: JournalContent['attributes'] & { version: number },
+  ): void {
+    const { mode, uid, gid, mtimeNs, version } = facts
+    const data = added.toString('base64')
+    const rest = { isFirst, data, version, closedAtMs: Date.now() }
+    this.#add({ kept: { node, attributes: [mode, uid, gid, String(mtimeNs)], ...rest } })
+  }
+
+  kept(node: number): JournalContent | undefined {
+    const lines = this.#kept.get(node)
+    if (lines === undefined) return undefined
+    const { attributes, version, closedAtMs } = lines.at(-1)!
+    const [mode, uid, gid, mtimeNs] = attributes
+    const data = Buffer.concat(lines.map((line) => Buffer.from(line.data, 'base64')))
+    return { data, attributes: { mode, uid, gid, mtimeNs: BigInt(mtimeNs) }, version, closedAtMs }
+  }
+
+  /** Is written soon, also without a request: a later mount must not save the file again. */
+  dropKept(node: number): void {
+    if (!this.#kept.has(node)) return
+    this.#add({ unkept: node })
+    this.#flushing ??= setImmediate(() => {
+      this.#flushing = undefined
+      this.flush()
+    })
+  }
+
+  /** The files that programs have closed, and that were not committed, with their paths in the cluster. */
+  *uncommitted(): Iterable<JournalContent & { path: string }> {
+    const open = new Set(this.opened().flatMap(({ node, writes }) => (writes ? node : [])))
+    for (const { node, state } of this.#writing.values()) {
+      const file = state === 'kept' && this.kept(node)
+      // A shell closes a duplicate before its command writes anything.
+      const path = file && !(open.has(node) && file.data.length === 0) && this.#pathOf(node)
+      if (file && path) yield { ...file, path }
+    }
+  }
+
+  #pathOf(node: number): string | undefined {
+    if (node === ROOT_NODE) return this.#root
+    const { parent, name = '' } = this.#inodes.get(node) ?? {}
+    const above = parent === undefined ? undefined : this.#pathOf(parent)
+    return above && posix.join(above, name)
+  }
+
+  close(): void {
+    clearImmediate(this.#flushing)
+    this.flush()
+    closeSync(this.#fd)
+  }
+
+  /**
+   * Call it before each answer to the kernel.
+   *
+   * @returns false while the file can't be written, as on a full disk. It then stays at an earlier state
+   */
+  flush(): boolean {
+    if (this.#pending.length === 0) return this.#failedAtMs === undefined
+    const text = this.#pending.join('')
     this.#pending = []
     const needed = this.#inodes.size + this.#opened.size + this.#writing.size + this.#locks.size
-    if (this.#lines - needed < Math.max(SUPERFLUOUS_MAX, needed)) return
-    closeSync(this.#fd)
-    this.#fd = this.#rewrite()
+    const isShort =
+      this.#lines - needed < Math.max(SUPERFLUOUS_MAX, needed) &&
+      this.#superfluousData < SUPERFLUOUS_DATA_MAX
+    if (performance.now() < (this.#failedAtMs ?? -Infinity) + RETRY_MS) return false
+    try {
+      if (isShort && this.#failedAtMs === undefined) writeFileSync(this.#fd, text)
+      else {
+        const before = this.#fd
+        this.#fd = this.#rewrite()
+        closeSync(before)
+      }
+      this.#failedAtMs = undefined
+    } catch {
+      this.#failedAtMs = performance.now()
+    }
+    return this.#failedAtMs === undefined
   }
 
   #add(line: Line): void {
@@ -170,7 +289,15 @@ export class MountJournal {
     else if ('forgotten' in line) {
       this.#inodes.delete(line.forgotten)
       this.#damages.delete(line.forgotten)
-    } else if ('client' in line) this.#client = line.client
+    } else if ('client' in line) {
+      this.#client = line.client
+      this.#root = line.root
+    } else if ('kept' in line) {
+      const { node, isFirst } = line.kept
+      if (isFirst) this.#unkeep(node)
+      if (isFirst) this.#kept.set(node, [])
+      this.#kept.get(node)?.push(line.kept)
+    } else if ('unkept' in line) this.#unkeep(line.unkept)
     else if ('open' in line) this.#opened.set(line.open.handle, line.open)
     else if ('closed' in line) this.#opened.delete(line.closed)
     else if ('damage' in line) this.#damages.set(line.damage.node, line.damage)
@@ -180,24 +307,43 @@ export class MountJournal {
     else this.#locks.delete(`${line.unlocked.node}/${line.unlocked.owner}`)
   }
 
+  #unkeep(node: number): void {
+    for (const { data } of this.#kept.get(node) ?? []) this.#superfluousData += data.length
+    this.#kept.delete(node)
+  }
+
   #read(): void {
     for (const text of readFileSync(this.#path, 'utf8').split('\n')) {
-      // The last line may be incomplete. No answer depends on it then.
-      if (text.endsWith('}')) this.#apply(JSON.parse(text) as Line)
+      let line: Line
+      try {
+        line = JSON.parse(text)
+      } catch {
+        // The last line may be incomplete. No answer depends on it then.
+        return
+      }
+      this.#apply(line)
     }
   }
 
   /** Writes only what is needed. Returns the descriptor to which the next lines are appended. */
   #rewrite(): number {
-    const lines: Line[] = [{ client: this.#client }]
+    const lines: Line[] = [{ client: this.#client, root: this.#root }]
     for (const inode of this.#inodes.values()) lines.push({ inode })
     for (const open of this.#opened.values()) lines.push({ open })
     for (const writing of this.#writing.values()) lines.push({ writing })
     for (const damage of this.#damages.values()) lines.push({ damage })
     for (const lock of this.#locks.values()) lines.push({ lock })
+    for (const kept of [...this.#kept.values()].flat()) lines.push({ kept })
+    this.#superfluousData = 0
     const fd = openSync(`${this.#path}.new`, 'w', 0o600)
-    writeSync(fd, lines.map(textOf).join(''))
-    renameSync(`${this.#path}.new`, this.#path)
+    try {
+      writeFileSync(fd, lines.map(textOf).join(''))
+      renameSync(`${this.#path}.new`, this.#path)
+    } catch (error) {
+      closeSync(fd)
+      rmSync(`${this.#path}.new`, { force: true })
+      throw error
+    }
     this.#lines = lines.length
     return fd
   }

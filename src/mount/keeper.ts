@@ -14,7 +14,7 @@ export interface KeeperInit {
   /** The first column of `df`. */
   source: string
   isReadOnly: boolean
-  /** Lets other users in, and checks the permissions of files. */
+  /** Lets other users in. */
   allowOther: boolean
   /** The command that serves the mount, with `/dev/fuse` as descriptors 3 and 5. */
   server: readonly string[]
@@ -108,18 +108,18 @@ export async function startKeeper(init: KeeperInit): Promise<number> {
 
 function rootCommand({ folder, source, isReadOnly, allowOther, server }: KeeperInit): string[] {
   const options = [
-    `fd=${FUSE_FD},rootmode=40000,user_id=0,group_id=0,nosuid,nodev`,
+    `fd=${FUSE_FD},rootmode=40000,user_id=0,group_id=0,nosuid,nodev,default_permissions`,
     ...(isReadOnly ? ['ro'] : []),
-    ...(allowOther ? ['allow_other,default_permissions'] : []),
+    ...(allowOther ? ['allow_other'] : []),
   ]
   return ['/bin/sh', '-c', MOUNT_AS_ROOT, 'dps-mount', options.join(), source, folder, ...server]
 }
 
 function userCommand({ folder, source, isReadOnly, allowOther, server }: KeeperInit): string[] {
   const options = [
-    `fsname=${source.replace(/[\\,]/g, '\\$&')},subtype=dps`,
+    `fsname=${source.replace(/[\\,]/g, '\\$&')},subtype=dps,default_permissions`,
     ...(isReadOnly ? ['ro'] : []),
-    ...(allowOther ? ['allow_other,default_permissions'] : []),
+    ...(allowOther ? ['allow_other'] : []),
   ]
   return ['perl', '-e', MOUNT_AS_USER, options.join(), KEEP_AS_USER, folder, ...server]
 }

@@ -1,7 +1,6 @@
 /** Locks of files and ranges. The cluster keeps them, so they count on all machines. */
 import { childController, toDpsError } from '../base/index.js'
 import { Refusal } from './errors.js'
-import { takeState } from './file-state.js'
 import type { Inode } from './inodes.js'
 import type { JournalLock, MountJournal } from './journal.js'
 import type { MountedFiles } from './mounted-files.js'
@@ -25,6 +24,8 @@ export class MountLocks {
   readonly #components: MountLocksComponents
   /** Owners with locks, by inode. */
   readonly #held = new Map<number, Map<string, JournalLock>>()
+  /** By inode. The kernel reports the last `close` after the program has gone on, and the next lock must not overtake it. */
+  readonly #releasing = new Map<number, Promise<void>>()
   readonly #waiting = new Map<number, AbortController>()
 
   constructor(components: MountLocksComponents) {
@@ -40,7 +41,8 @@ export class MountLocks {
   ): Promise<void> {
     const { link, files, forget } = this.#components
     if (request.type === 'unlock') return await this.#unlock(inode, request)
-    const { version } = inode.facts
+    await this.#releasing.get(inode.node)
+    const { cid, sizeBytes } = inode.facts
     const edited = await files.editLocked(inode)
     await edited.flush()
     const owner = ownerOf(request)
@@ -63,31 +65,35 @@ export class MountLocks {
         if (answer === undefined) continue
         if (answer.state === 'refused') throw new Refusal('EAGAIN')
         if (answer.state === 'deadlock') throw new Refusal('EDEADLK')
-        if (answer.file !== undefined) takeState(inode, answer.file)
+        if (answer.file !== undefined) edited.take(answer.file)
         break
       }
     } finally {
       this.#waiting.delete(id)
       controller.dispose()
     }
-    const held = { node: inode.node, owner, isFlock: request.isFlock }
+    const { isFlock, handle, pid } = request
+    const held = { node: inode.node, owner, isFlock, handle, pid }
     this.#remember(held)
     this.#components.journal.addLock(held)
     // The last owner may have been another machine.
-    if (inode.facts.version !== version) await forget(inode)
+    if (inode.facts.cid !== cid || inode.facts.sizeBytes !== sizeBytes) await forget(inode)
   }
 
   /** Returns the lock in the way, or undefined. */
   async test(inode: Inode, request: LockRequest): Promise<LockRequest | undefined> {
     const { link, files } = this.#components
-    const { handle } = await files.editLocked(inode)
-    const lock = { handle, ...rangeOf(request) }
+    await this.#releasing.get(inode.node)
+    const edited = await files.editLocked(inode)
+    await edited.flush()
+    const lock = { handle: edited.handle, ...rangeOf(request) }
     const { state, conflict } = await link.call(({ edit }, options) => edit.testLock(lock, options))
     if (state === 'held' || conflict === undefined) return undefined
-    const { start, end, exclusive } = conflict
+    const { owner, start, end, exclusive } = conflict
     const type = exclusive ? 'write' : 'read'
-    // Which process of which machine has it is not known here.
-    return { ...request, start, end: end === 0 ? OFFSET_MAX - 1024 : end - 1, type, pid: 0 }
+    // A process of another machine has no number here.
+    const pid = this.#held.get(inode.node)?.get(owner)?.pid ?? 0
+    return { ...request, start, end: end === 0 ? OFFSET_MAX : end - 1, type, pid }
   }
 
   async #unlock(inode: Inode, request: LockRequest): Promise<void> {
@@ -95,21 +101,57 @@ export class MountLocks {
     const owner = ownerOf(request)
     if (!this.#held.get(inode.node)?.has(owner)) return
     const edited = await files.editLocked(inode)
-    await edited.flush()
-    const lock = { handle: edited.handle, ...rangeOf(request) }
-    const state = await link.call(({ edit }, options) => edit.unlockFile(lock, options))
-    takeState(inode, state)
-    if (request.start > 0 || request.end < OFFSET_MAX / 2) return
-    this.#components.journal.dropLock(inode.node, owner)
-    this.#held.get(inode.node)?.delete(owner)
-    if (this.#held.get(inode.node)?.size === 0) this.#held.delete(inode.node)
+    // The node would commit the changes too, but without their time.
+    const failure = await edited.sync().catch((error: unknown) => ({ error }))
+    if (edited.hasFailed) {
+      // The next owner must not get a part of the changes. Dropping them ends all locks of the file.
+      files.giveUp(inode, edited)
+      for (const each of this.#held.get(inode.node)?.keys() ?? []) this.#forget(inode.node, each)
+    } else {
+      const lock = { handle: edited.handle, ...rangeOf(request) }
+      try {
+        edited.take(await link.call(({ edit }, options) => edit.unlockFile(lock, options)))
+      } finally {
+        if (request.start === 0 && request.end >= OFFSET_MAX / 2) this.#forget(inode.node, owner)
+      }
+    }
+    if (failure) throw failure.error
   }
 
-  /** A process that closes a file loses its locks of it. So does an open file that is closed for the last time. */
-  async closed(inode: Inode, owner: bigint, isFlock: boolean): Promise<void> {
-    if (!this.#held.has(inode.node)) return
+  #forget(node: number, owner: string): void {
+    this.#components.journal.dropLock(node, owner)
+    this.#held.get(node)?.delete(owner)
+    if (this.#held.get(node)?.size === 0) this.#held.delete(node)
+  }
+
+  /** A process that closes any descriptor of a file loses its ranges. */
+  async closed(inode: Inode, owner: bigint): Promise<void> {
+    if (this.#held.has(inode.node)) await this.#unlockAll(inode, owner, false)
+  }
+
+  /**
+   * An open file that is closed for the last time loses its `flock`, and its ranges (`F_OFD_SETLK`). The kernel doesn't ask
+   * for the second.
+   */
+  async released(inode: Inode, handle: number): Promise<void> {
+    const { node } = inode
+    const own = [...(this.#held.get(node)?.values() ?? [])].filter((each) => each.handle === handle)
+    if (own.length === 0) return
+    const before = this.#releasing.get(node)
+    const releasing = (async () => {
+      await before
+      // Nobody is left to get an error.
+      for (const { owner, isFlock } of own)
+        await this.#unlockAll(inode, BigInt(`0x${owner.slice(1)}`), isFlock).catch(() => {})
+    })()
+    this.#releasing.set(node, releasing)
+    await releasing
+    if (this.#releasing.get(node) === releasing) this.#releasing.delete(node)
+  }
+
+  #unlockAll(inode: Inode, owner: bigint, isFlock: boolean): Promise<void> {
     const all = { handle: 0, start: 0, end: OFFSET_MAX, type: 'unlock' as const, pid: 0 }
-    await this.#unlock(inode, { ...all, owner, isFlock })
+    return this.#unlock(inode, { ...all, owner, isFlock })
   }
 
   /** Ends the wait of a request. Returns false if it doesn't wait for a lock. */

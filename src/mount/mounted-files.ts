@@ -1,24 +1,26 @@
 /** The files that programs of this machine have open. */
-import { DpsError, delay, toDpsError } from '../base/index.js'
+import { existsSync } from 'node:fs'
+import { DpsError, delay, nowNs, toDpsError } from '../base/index.js'
 import type { FileState, OpenedFile } from '../contract/index.js'
 import type { ContentReader } from './content-reader.js'
 import { type EditClient, EditedContent, type UnsentFile } from './edited-content.js'
 import { Refusal } from './errors.js'
 import { newFacts, takeState } from './file-state.js'
-import { type Inode, touch } from './inodes.js'
-import type { JournalWriting, MountJournal } from './journal.js'
+import { type Inode, isRemoved, touch } from './inodes.js'
+import type { JournalContent, JournalWriting, MountJournal } from './journal.js'
 import { NewFiles } from './new-files.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
 import { type FileReference, OpenHandles, writesWith } from './open-handles.js'
-import { OPEN } from './protocol/numbers.js'
-import { saveAgain } from './save-again.js'
+import { OPEN, OPEN_FLAG } from './protocol/numbers.js'
+import { rescue, type SaveAgainComponents, saveAgain } from './save-again.js'
+import { seekIn } from './seek.js'
 import type { Tree } from './tree.js'
 
 /** The node closes the files of a client that is silent for a minute. */
 const KEEP_OPEN_MS = 15_000
 
-/** A bit of the flags of `open`. */
-const TRUNCATE = 0o1000
+/** A file with such a name, as `index.lock` of git, may be there to keep other machines out. */
+const LOCK_NAME = /lock/i
 
 export interface OpenedHandle {
   handle: number
@@ -36,7 +38,7 @@ export interface NewFile {
   flags: number
 }
 
-export interface MountedFilesComponents {
+export interface MountedFilesComponents extends SaveAgainComponents {
   tree: Tree
   link: NodeLink
   reader: ContentReader
@@ -74,6 +76,8 @@ export class MountedFiles {
   readonly #cachedCids = new WeakMap<Inode, string>()
   /** Opening, closing and committing of edited files that has not ended yet. */
   readonly #running = new Set<Promise<unknown>>()
+  /** The closed files that could not be committed yet. While there are any, `close` waits, so that programs get the error. */
+  #savingAgain = 0
   /** Resolves when the kernel has forgotten the files of which a part was lost in a crash. */
   #forgotten: Promise<unknown> = Promise.resolve()
 
@@ -103,7 +107,7 @@ export class MountedFiles {
       .call(({ edit }, options) =>
         isComplete
           ? edit.statFile({ handle }, options)
-          : edit.closeFile({ handle, discard: state === 'buffered' }, options),
+          : edit.closeFile({ handle, discard: state !== 'closed' }, options),
       )
       .catch((error) => {
         // The node has restarted too, or an earlier attempt has closed the file.
@@ -111,17 +115,48 @@ export class MountedFiles {
         return undefined
       })
     if (isComplete && file !== undefined && inode !== undefined) {
-      const { writing } = this.#attach(inode, { handle, file })
+      const edited = this.#attach(inode, { handle, file })
+      const { writing } = edited
+      edited.forgetContent()
+      edited.isLocked = this.#journal.locks().some((lock) => lock.node === node)
+      edited.staysOpen = edited.isLocked || isRemoved(inode)
       // Which of them have written is not known any more.
       if (state === 'sent') for (const each of this.#handles.writersOf(inode)) writing.add(each)
       this.finish(inode)
       return undefined
     }
+    const kept = state === 'kept' ? this.#journal.kept(node) : undefined
+    const isRewritten = kept && inode && (await this.#rewrite(inode, kept))
     this.#journal.endWriting(handle)
+    if (isRewritten) return undefined
+    if (kept && inode?.parent) await rescue(this.#components, inode.name, kept)
+    this.#journal.dropKept(node)
     if (inode === undefined || state === 'clean') return undefined
     if (state === 'closed') this.#followCommit(inode, file)
     else this.#handles.damage(inode)
     return inode
+  }
+
+  /** Gives the node the content that the journal has kept. @returns false if the file or its folder is gone */
+  async #rewrite(inode: Inode, { data, attributes }: JournalContent): Promise<boolean> {
+    if (isRemoved(inode)) return false
+    const { client } = this.#journal
+    const request = { client, path: this.#tree.pathOf(inode), create: true, truncate: true }
+    const opened = await this.#link
+      .call(({ edit }, options) => edit.openWrite(request, options))
+      .catch((error) => {
+        if (toDpsError(error).code === 'UNAVAILABLE') throw error
+        return undefined
+      })
+    if (opened === undefined) return false
+    const edited = this.#attach(inode, opened)
+    if (data.byteLength > 0) void edited.write(0, data)
+    edited.setAttributes(attributes)
+    inode.facts = { ...inode.facts, ...attributes, sizeBytes: data.byteLength }
+    this.#keep(inode, edited)
+    for (const each of this.#handles.writersOf(inode)) edited.writing.add(each)
+    this.finish(inode)
+    return true
   }
 
   /** Programs that read a file go on with what another one has closed. */
@@ -147,10 +182,11 @@ export class MountedFiles {
   }
 
   /** Drops changes that have failed, although programs still have the file open. So others needn't wait for these. */
-  #giveUp(inode: Inode, edited: EditedContent): void {
+  giveUp(inode: Inode, edited: EditedContent): void {
     if (edited.closing !== undefined) return
     const end = () => {
       this.#journal.endWriting(edited.handle)
+      if (inode.edited === undefined) this.#journal.dropKept(inode.node)
       if (inode.edited === undefined) inode.facts = { ...inode.facts, version: -1 }
     }
     inode.edited = undefined
@@ -164,22 +200,24 @@ export class MountedFiles {
    * @throws ESTALE if programs here go on with an older content. Then the kernel looks the name up again.
    */
   async open(inode: Inode, flags: number): Promise<OpenedHandle> {
-    if (inode.edited?.hasFailed) this.#giveUp(inode, inode.edited)
+    if (inode.edited?.hasFailed) this.giveUp(inode, inode.edited)
     await this.#forgotten
     const { sizeBytes } = inode.facts
     const isEdited = inode.edited !== undefined && inode.edited.closing === undefined
     if (!writesWith(flags)) {
       const isPresent = inode.height === 0 && inode.parent !== undefined
       if (isPresent && inode.edited === undefined) await this.#tree.refresh(inode)
-      if (inode.isReplaced) throw new Refusal('ESTALE')
+      if (inode.isReplaced || (isPresent && inode.parent === undefined)) throw new Refusal('ESTALE')
       if (!isEdited) await this.#forgetOlder(inode, sizeBytes)
       return this.#opened(inode, this.#handles.add(inode, flags))
     }
     // From now on the file isn't closed by others.
     const handle = this.#handles.add(inode, flags)
-    const truncates = (flags & TRUNCATE) !== 0
+    const truncates = (flags & OPEN_FLAG.truncate) !== 0
+    let isDirect: boolean
     try {
-      await this.edit(inode, { truncatesWith: truncates ? handle : undefined })
+      const edited = await this.edit(inode, { truncatesWith: truncates ? handle : undefined })
+      isDirect = mayBeShared(flags) && !(await this.#claimMapping(inode, edited))
       // Changes that were being committed have failed meanwhile.
       if (this.#handles.isDamaged({ node: inode.node, handle })) throw new Refusal('ESTALE')
     } catch (error) {
@@ -187,7 +225,26 @@ export class MountedFiles {
       throw error
     }
     if (!isEdited && !truncates) await this.#forgetOlder(inode, sizeBytes)
-    return this.#opened(inode, handle)
+    return this.#opened(inode, handle, isDirect)
+  }
+
+  /** @returns false if a program on another machine may have mapped the file into its memory */
+  async #claimMapping(inode: Inode, edited: EditedContent): Promise<boolean> {
+    if (edited.mayMap) return true
+    await (edited.isKept ? edited.sync() : edited.flush())
+    const { handle } = edited
+    const { isGranted, file } = await this.#link.call(({ edit }, options) =>
+      edit.claimMapping({ handle }, options),
+    )
+    edited.mayMap = isGranted
+    // Another machine has created it at the same time.
+    if (file !== undefined && file.sizeBytes > 0 && edited.whole?.byteLength === 0) {
+      edited.forgetContent()
+      takeState(inode, file)
+    } else if (file !== undefined && inode.facts.version === 0) {
+      inode.facts = { ...inode.facts, version: file.version, cid: file.cid }
+    }
+    return isGranted
   }
 
   /**
@@ -208,15 +265,16 @@ export class MountedFiles {
     { name, flags, ...attributes }: NewFile,
   ): Promise<[Inode, OpenedHandle]> {
     const path = this.#tree.childPath(parent, name)
-    const truncate = (flags & TRUNCATE) !== 0
+    const truncate = (flags & OPEN_FLAG.truncate) !== 0
     const { client } = this.#journal
     const request = { client, path, create: true, truncate, ...attributes }
-    const wait = this.#tree.isStrict && attributes.exclusive
+    const isLock = LOCK_NAME.test(name)
+    const wait = attributes.exclusive && (this.#tree.isStrict || isLock)
     const open = (edit: EditClient, { isRepeated, ...options }: CallAttempt) =>
       // The first attempt may have created the file.
       edit.openWrite({ ...request, wait, exclusive: request.exclusive && !isRepeated }, options)
     const opened =
-      (await this.newFiles.begin(parent, name, attributes)) ??
+      (isLock ? undefined : await this.newFiles.begin(parent, name, attributes)) ??
       (await this.#link.call(({ edit }, options) => open(edit, options)))
     const { file } = opened
     if (file === undefined) throw new DpsError('INTERNAL', `no answer for ${path}`)
@@ -226,10 +284,18 @@ export class MountedFiles {
     const edited = this.#attach(inode, opened)
     const handle = this.#handles.add(inode, flags)
     if (opened.created || truncate) edited.writing.add(handle)
-    return [inode, this.#opened(inode, handle)]
+    try {
+      const isDirect = mayBeShared(flags) && !(await this.#claimMapping(inode, edited))
+      return [inode, this.#opened(inode, handle, isDirect)]
+    } catch (error) {
+      this.release(handle)
+      throw error
+    }
   }
 
-  #opened(inode: Inode, handle: number): OpenedHandle {
+  /** @param isDirect passes by the kernel's cache. The kernel then refuses to map the file as shared memory */
+  #opened(inode: Inode, handle: number, isDirect = false): OpenedHandle {
+    if (isDirect) return { handle, flags: OPEN.directIo }
     const { cid } = inode.facts
     const isCached = inode.edited !== undefined || this.#cachedCids.get(inode) === cid
     if (!isCached) this.#cachedCids.set(inode, cid)
@@ -254,7 +320,7 @@ export class MountedFiles {
     }
     // First the node must know that the file was closed. Otherwise others could see the next changes too early.
     await known?.closeSent
-    await known?.savingAgain?.catch(() => {})
+    if (known?.isKept) await known.closed().catch((error) => this.#throwIfPending(inode, error))
     const path = this.#tree.pathOf(inode)
     const { client } = this.#journal
     const isShared = inode.opened > 1 && known === undefined && !follows
@@ -268,14 +334,43 @@ export class MountedFiles {
       throw new Refusal('ESTALE')
     }
     const edited = this.#attach(inode, opened)
-    if (truncate) edited.writing.add(truncatesWith)
-    else if (truncatesWith !== undefined) await this.#truncate(edited, truncatesWith)
+    if (truncate) {
+      edited.writing.add(truncatesWith)
+      // Also if it was empty before.
+      const mtimeNs = nowNs()
+      edited.setAttributes({ mtimeNs })
+      inode.facts = { ...inode.facts, mtimeNs, ctimeNs: mtimeNs }
+    } else if (truncatesWith !== undefined) await this.#truncate(edited, truncatesWith)
     return edited
+  }
+
+  /** New changes must not overtake a closed content that is still on its way. */
+  #throwIfPending({ edited }: Inode, error: unknown): void {
+    if (edited?.closing !== undefined) throw error
+  }
+
+  /** Programs may still lock a removed file that they have open, and that needs a handle of the node. */
+  async beforeRemoval(inode: Inode | undefined): Promise<void> {
+    await inode?.edited?.introduce()
+    if (inode === undefined || inode.opened === 0) return
+    if (inode.edited !== undefined && inode.edited.closing === undefined) {
+      inode.edited.staysOpen = true
+      return
+    }
+    await inode.edited?.closed().catch(() => {})
+    // As for a second program: those that read it keep their content.
+    inode.opened++
+    const edited = await this.edit(inode).catch(() => undefined)
+    inode.opened--
+    if (edited === undefined) return
+    edited.staysOpen = true
+    edited.isIdle = !edited.isChanged && inode.writers === 0
+    this.finish(inode)
   }
 
   async #truncate(edited: EditedContent, handle: number): Promise<void> {
     edited.writing.add(handle)
-    await this.resize(edited, 0)
+    await edited.resize(0)
   }
 
   #closeHandle(handle: number): void {
@@ -286,6 +381,10 @@ export class MountedFiles {
   async editLocked(inode: Inode): Promise<EditedContent> {
     const edited = await this.edit(inode, { follows: true })
     edited.isLocked = true
+    // A lock counts only while the file is open.
+    edited.staysOpen = true
+    edited.forgetContent()
+    if (edited.isKept) await edited.sync()
     return edited
   }
 
@@ -304,7 +403,9 @@ export class MountedFiles {
       onProgress: (state, handle) => {
         if (state === 'ended') this.#journal.endWriting(handle)
         else this.#journal.addWriting({ node, handle, state })
-        if (state === 'clean') this.#handles.recordContent(inode)
+        if (state !== 'clean') return
+        this.#journal.dropKept(node)
+        this.#handles.recordContent(inode)
       },
     })
     inode.edited = edited
@@ -319,11 +420,17 @@ export class MountedFiles {
       return this.#tree.refresh(inode).then(() => this.read(open, offset, size))
     }
     const { edited } = inode
-    if (edited === undefined) return this.#reader.read(inode.facts, offset, size, position)
-    if (edited.whole !== undefined) return [edited.whole.subarray(offset, offset + size)]
+    if (edited === undefined || edited.isIdle)
+      return this.#reader.read(inode.facts, offset, size, position)
+    const { whole } = edited
+    if (whole !== undefined) return [whole.subarray(offset, offset + size)]
     // The node doesn't know the handle any more, but soon the new content.
     if (edited.closing !== undefined) {
-      return edited.closing.catch(() => {}).then(() => this.read(open, offset, size))
+      const again = () => this.read(open, offset, size)
+      return edited
+        .closed()
+        .catch((error) => this.#throwIfPending(inode, error))
+        .then(again)
     }
     return edited.read(offset, size).then(
       (bytes) => [bytes],
@@ -349,14 +456,11 @@ export class MountedFiles {
     const at = appends ? inode.facts.sizeBytes : offset
     const accepted = edited.write(at, data)
     const sizeBytes = Math.max(inode.facts.sizeBytes, at + data.byteLength)
-    inode.facts = { ...inode.facts, sizeBytes }
+    const mtimeNs = edited.mtimeNs!
+    inode.facts = { ...inode.facts, sizeBytes, mtimeNs, ctimeNs: mtimeNs }
     // The kernel now has the data in the wrong place. It forgets this after the answer.
     if (at !== offset) void this.#forget(inode)
     return accepted
-  }
-
-  resize(edited: EditedContent, sizeBytes: number): Promise<void> {
-    return edited.change((edit, options, handle) => edit.resizeFile({ handle, sizeBytes }, options))
   }
 
   /** Changes the file for a program that has it open. */
@@ -371,9 +475,9 @@ export class MountedFiles {
   }
 
   async resizeOpen(open: FileReference, sizeBytes: number): Promise<void> {
-    await this.change(open, (edit, options, handle) =>
-      edit.resizeFile({ handle, sizeBytes }, options),
-    )
+    const edited = await this.edit(this.inodeOf(open))
+    edited.writing.add(open.handle)
+    await edited.resize(sizeBytes)
   }
 
   /** Runs `work` on a file that may not be open, and leaves it as it was. */
@@ -390,12 +494,61 @@ export class MountedFiles {
     }
   }
 
-  /** Each `close` of a program. Reports writes that have failed. */
-  async flush(open: FileReference): Promise<void> {
-    const { edited } = this.#handles.get(open).inode
+  /**
+   * Each `close` of a program, also of a duplicate. Reports writes that have failed. Afterwards, the changes survive a crash of
+   * the node or the server: a small file is in the journal, and another one is committed.
+   *
+   * @param pid the thread that closes it
+   */
+  async flush(open: FileReference, pid = 0): Promise<void> {
+    const { inode, writes } = this.#handles.get(open)
+    const { edited } = inode
+    if (edited === undefined || edited.closing !== undefined) return
+    const { writing } = edited
+    if (this.#tree.isStrict && writing.has(open.handle)) return await edited.sync()
+    await edited.flushUnlessSmall()
     // Writes of other programs are committed when those close the file.
-    if (this.#tree.isStrict && edited?.writing.has(open.handle)) await edited.sync()
-    else await edited?.flushUnlessSmall()
+    const isLast = writing.has(open.handle) ? writing.size === 1 : writes && writing.size === 0
+    if (!isLast || inode.parent === undefined) return
+    if (isRemoved(inode)) {
+      // Another machine has removed the folder, and could not see this file in it.
+      if (inode.facts.version === 0) throw new Refusal('ESTALE')
+      return
+    }
+    const mayWait = edited.isChanged && inode.writers <= 1 && this.#savingAgain === 0
+    if (mayWait && this.#keep(inode, edited)) return
+    if (!isOtherProcess(inode.writerPid, pid)) await edited.sync()
+  }
+
+  /** @returns false unless the whole content was in memory, and is in the journal now */
+  #keep({ node, facts }: Inode, edited: EditedContent): boolean {
+    const kept = edited.keep()
+    if (kept === undefined) return false
+    this.#journal.keep(node, kept.added, kept.isFirst, facts)
+    return this.#journal.flush()
+  }
+
+  /** Resolves when new attributes of an edited file are as safe as its content. */
+  async attributesChanged(inode: Inode, edited: EditedContent): Promise<void> {
+    if (edited.isKept && this.#keep(inode, edited)) return
+    if (edited.writing.size === 0) await edited.sync()
+  }
+
+  /** Resolves when the closed files of a folder are committed. */
+  async syncFolder({ children }: Inode): Promise<void> {
+    const files = [...(children?.values() ?? [])].flatMap(({ edited }) => edited ?? [])
+    const closed = files.filter(({ isKept, writing }) => isKept || writing.size === 0)
+    await Promise.all(closed.map((edited) => edited.sync()))
+  }
+
+  /** @returns the next data or hole. @throws ENXIO if there is none */
+  async seek(open: FileReference, offset: number, hole: boolean): Promise<number> {
+    const inode = this.inodeOf(open)
+    if (inode.facts.version < 0) await this.#tree.refresh(inode)
+    const { sizeBytes } = inode.facts
+    const found = offset < sizeBytes ? await seekIn(this.#components, inode, { offset, hole }) : -1
+    if (found < 0 || (found >= sizeBytes && !hole)) throw new Refusal('ENXIO')
+    return Math.min(found, sizeBytes)
   }
 
   /** The inode of an open file. */
@@ -419,14 +572,17 @@ export class MountedFiles {
   finish(inode: Inode): void {
     const { edited, opened, writers } = inode
     if (edited === undefined || edited.closing !== undefined || edited.writing.size > 0) return
-    if (writers > 0 || (edited.isLocked && opened > 0)) {
+    if (writers > 0 || (edited.staysOpen && opened > 0)) {
       if (edited.isChanged) this.inBackground(edited.sync())
       return
     }
     const ended = (isCommitted: boolean) => {
+      // The next mount of this folder finds the file in the journal.
+      if (!isCommitted && this.#link.signal?.aborted) return
       this.#journal.endWriting(edited.handle)
       // A program may have opened the file again.
       if (inode.edited !== edited) return
+      this.#journal.dropKept(inode.node)
       inode.edited = undefined
       if (isCommitted) {
         this.#cachedCids.set(inode, inode.facts.cid)
@@ -440,11 +596,14 @@ export class MountedFiles {
       this.#tree.inodes.dropUnused(inode)
     }
     const closing = edited.close().catch((error) => {
-      edited.savingAgain = saveAgain(this.#components, inode, edited, error)
+      this.#savingAgain++
+      edited.savingAgain = saveAgain(this.#components, inode, edited, error).finally(() => {
+        this.#savingAgain--
+      })
       return edited.savingAgain
     })
     closing.then(
-      () => ended(!edited.hasFailed),
+      () => ended(!edited.hasFailed || edited.savingAgain !== undefined),
       // If the node was restarted, it has everything that was committed before.
       () => ended(!edited.hasFailed && !edited.isChanged),
     )
@@ -486,4 +645,19 @@ export class MountedFiles {
       if (isLog) this.inBackground(file.sync())
     }
   }
+}
+
+/**
+ * Whether programs may talk to each other through this file, as those of a database do. Who creates a new file or empties one
+ * works alone.
+ */
+function mayBeShared(flags: number): boolean {
+  const { accessMode, readWrite, exclusive, truncate, append } = OPEN_FLAG
+  return (flags & accessMode) === readWrite && (flags & (exclusive | truncate | append)) === 0
+}
+
+/** Whether the writer still runs, and the closer is not its process: for example a child that has inherited the file. */
+function isOtherProcess(writer: number | undefined, closer: number): boolean {
+  if (!writer || !closer || writer === closer) return false
+  return existsSync(`/proc/${writer}`) && !existsSync(`/proc/${closer}/task/${writer}`)
 }

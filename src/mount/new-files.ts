@@ -2,7 +2,7 @@
  * New files of a folder that a program is filling, as `tar` does. The node gets them when they are closed, many in one call.
  * So the program doesn't wait for an answer for each file.
  */
-import { delay, toDpsError } from '../base/index.js'
+import { delay, nowNs, toDpsError } from '../base/index.js'
 import type { FileState, OpenedFile } from '../contract/index.js'
 import type { GivenAttributes, UnsentFile } from './edited-content.js'
 import { FRESH_MS, type Inode } from './inodes.js'
@@ -14,8 +14,6 @@ import type { Tree } from './tree.js'
  * by the node if another one was faster.
  */
 const FILLING = 4
-/** Such a file, as `index.lock` of git, may be there to keep other machines out. So the node always decides. */
-const LOCK_NAME = /lock/i
 const CALLS_AT_ONCE = 2
 /** Of one call. */
 const FILES_MAX = 128
@@ -72,7 +70,7 @@ export class NewFiles {
     name: string,
     { mode, uid, gid }: Required<Omit<GivenAttributes, 'mtimeNs'>>,
   ): Promise<NewFile | undefined> {
-    if (LOCK_NAME.test(name) || !this.#isFilling(folder)) return undefined
+    if (!this.#isFilling(folder)) return undefined
     while (this.#waiting.length >= FILES_MAX && this.#calls.size > 0) {
       await Promise.race(this.#calls)
     }
@@ -87,7 +85,7 @@ export class NewFiles {
         ),
       save: (data, changed) => this.#save(path, data, { ...attributes, ...changed }),
     }
-    const mtimeNs = BigInt(Date.now()) * 1_000_000n
+    const mtimeNs = nowNs()
     const file: FileState = {
       $typeName: 'dps.api.v1.FileState',
       path: path(),

@@ -4,7 +4,7 @@ import type { ApiClient } from '../client/index.js'
 import { Refusal } from './errors.js'
 
 /** Calls fail after this time without a node. Programs then get EIO. */
-const PATIENCE_MS = 30_000
+export const PATIENCE_MS = 30_000
 const RETRY_MS = 100
 /** One attempt. A node without a majority answers after about 10 seconds. */
 const CALL_MS = 60_000

@@ -3,11 +3,8 @@ import type { ReadPosition } from './content-reader.js'
 import { Refusal } from './errors.js'
 import type { Inode } from './inodes.js'
 import type { MountJournal } from './journal.js'
+import { OPEN_FLAG } from './protocol/numbers.js'
 import type { Tree } from './tree.js'
-
-/** Bits of the flags of `open`. */
-const ACCESS_MODE = 0o3
-const APPEND = 0o2000
 
 export interface MountedFile {
   readonly inode: Inode
@@ -58,7 +55,7 @@ export class OpenHandles {
   /** @param flags of `open` */
   add(inode: Inode, flags: number): number {
     const handle = this.#next++
-    const file = { inode, writes: writesWith(flags), appends: (flags & APPEND) !== 0 }
+    const file = { inode, writes: writesWith(flags), appends: (flags & OPEN_FLAG.append) !== 0 }
     this.#put(handle, file)
     this.#record(handle, file)
     return handle
@@ -126,5 +123,5 @@ export class OpenHandles {
 }
 
 export function writesWith(flags: number): boolean {
-  return (flags & ACCESS_MODE) !== 0
+  return (flags & OPEN_FLAG.accessMode) !== 0
 }

@@ -1,5 +1,5 @@
 /** Serves a mounted folder until it is unmounted. */
-import { DpsError } from '../base/index.js'
+import { DpsError, raceSignal } from '../base/index.js'
 import { ChangeFollower } from './changes.js'
 import { ContentReader } from './content-reader.js'
 import { FuseDevice, WRITE_BYTES_MAX } from './device.js'
@@ -13,11 +13,12 @@ import type { Inode } from './inodes.js'
 import { MountJournal } from './journal.js'
 import { MountLocks } from './locks.js'
 import { MountedFiles } from './mounted-files.js'
-import { NodeLink, type NodeLinkInit } from './node-link.js'
+import { NodeLink, type NodeLinkInit, PATIENCE_MS } from './node-link.js'
 import { Notifier } from './notifier.js'
 import { encodeInit } from './protocol/answers.js'
 import { type ErrnoName, FEATURES, MINOR } from './protocol/numbers.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
+import { saveLeftovers } from './save-again.js'
 import { SpaceReport } from './space-report.js'
 import { SpanCache } from './span-cache.js'
 import { Starting } from './starting.js'
@@ -37,6 +38,8 @@ export interface MountServerInit {
   height: number
   /** Asks the node at each access. */
   isStrict: boolean
+  /** If set, programs see all entries as belonging to this user. */
+  owner?: { uid: number; gid: number } | undefined
   /** Memory for parts of files that were read. */
   cacheBytes: number
   /** Called for each failure that programs only see as an input/output error. */
@@ -51,7 +54,8 @@ export interface MountServerInit {
 export async function serveMount(init: MountServerInit, onReady: () => void): Promise<void> {
   const { fd, isSuccessor } = init
   const link = new NodeLink(init)
-  const journal = new MountJournal(init.journalPath, isSuccessor)
+  if (!isSuccessor) await saveLeftovers(link, init.journalPath, init.onFailure)
+  const journal = new MountJournal(init.journalPath, isSuccessor, init.path)
   const notifier = new Notifier(fd)
   const starting = new Starting(() => start(init, { link, journal, notifier }), journal)
   const running = starting.run({ retries: isSuccessor })
@@ -71,8 +75,11 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
     device.start()
     onReady()
   })
-  await starting.started?.files.settled()
+  // Without a node, closed files stay in the journal.
+  const settled = starting.started?.files.settled() ?? Promise.resolve()
+  await raceSignal(settled, AbortSignal.timeout(PATIENCE_MS)).catch(() => {})
   link.stop()
+  journal.flush()
   await Promise.all(starting.started?.background ?? [])
 }
 
@@ -84,14 +91,14 @@ interface StartComponents {
 
 /** @throws UNAVAILABLE without a node */
 async function start(init: MountServerInit, { link, journal, notifier }: StartComponents) {
-  const { path, height, isStrict, isSuccessor } = init
+  const { path, height, isStrict, owner, isSuccessor, onFailure } = init
   const root = await rootOf(link, init)
-  const tree = new Tree({ link, path, root, height, isStrict, journal })
+  const tree = new Tree({ link, path, root, height, isStrict, owner, journal })
   const history = height === 0 ? await historyOf(tree, link, path) : undefined
   const reader = new ContentReader(link, new SpanCache(init.cacheBytes))
   const forget = ({ node }: Pick<Inode, 'node'>) =>
     notifier.sent({ kind: 'inode', node, onlyAttributes: false })
-  const files = new MountedFiles({ tree, link, reader, journal, forget })
+  const files = new MountedFiles({ tree, link, reader, journal, forget, onFailure })
   if (isSuccessor) await files.recover()
   const space = new SpaceReport(link, path)
   const entries = new EntryEdits({ tree, link, files })

@@ -1,15 +1,19 @@
 /** The free space that programs see. */
 import type { NodeLink } from './node-link.js'
-import { encodeSpace } from './protocol/answers.js'
+import { encodeSpace, type FileSystemSpace } from './protocol/answers.js'
 import { NAME_BYTES_MAX } from './tree.js'
 
 /** Milliseconds for which an answer is reused, because programs may ask all the time while they write. */
 const KEPT_MS = 5_000
 
+interface ClusterSpace extends FileSystemSpace {
+  quotas: readonly { path: string; limitBytes: number; usedBytes: number }[]
+}
+
 export class SpaceReport {
   readonly #link: NodeLink
   readonly #path: string
-  #answer: Promise<Buffer[]> | undefined
+  #known: Promise<ClusterSpace> | undefined
   #until = 0
 
   /** @param path the mounted folder, whose policy says how many copies a new file gets */
@@ -18,32 +22,42 @@ export class SpaceReport {
     this.#path = path
   }
 
-  answer(): Promise<Buffer[]> {
-    if (this.#answer === undefined || performance.now() > this.#until) {
+  /** @param path of the entry that a program asks about. Under a quota, the space is that of the quota */
+  async answer(path = this.#path): Promise<Buffer[]> {
+    if (this.#known === undefined || performance.now() > this.#until) {
       this.#until = performance.now() + KEPT_MS
-      this.#answer = this.#read()
-      this.#answer.catch(() => {
-        this.#answer = undefined
+      this.#known = this.#read()
+      this.#known.catch(() => {
+        this.#known = undefined
       })
     }
-    return this.#answer
+    const { quotas, ...all } = await this.#known
+    let space = all
+    for (const { path: folder, limitBytes, usedBytes } of quotas) {
+      const freeBytes = Math.max(0, limitBytes - usedBytes)
+      const isAbove = folder === '/' || `${path}/`.startsWith(`${folder}/`)
+      if (isAbove && freeBytes < space.freeBytes)
+        space = { ...all, totalBytes: limitBytes, freeBytes }
+    }
+    return [encodeSpace(space)]
   }
 
   /** Free is what can be added with the policy of the folder, and used what this node has stored. */
-  async #read(): Promise<Buffer[]> {
+  async #read(): Promise<ClusterSpace> {
     const path = this.#path
-    const [{ disks, content }, { usableBytes: freeBytes }] = await this.#link.call(
+    const [{ disks, content }, { usableBytes: freeBytes }, { quotas = [] }] = await this.#link.call(
       async (client, options) => {
         const { policy } = await client.namespace.statPath({ path, stale: true }, options)
         const all = [
           client.node.status({}, options),
           client.durability.showPolicy({ name: policy }, options),
+          client.namespace.listQuotas({}, options),
         ] as const
         return await Promise.all(all)
       },
     )
     const totalBytes = disks.reduce((sum, disk) => sum + disk.usedBytes, freeBytes)
     const files = content?.files ?? 0
-    return [encodeSpace({ totalBytes, freeBytes, files, nameBytesMax: NAME_BYTES_MAX })]
+    return { totalBytes, freeBytes, files, nameBytesMax: NAME_BYTES_MAX, quotas }
   }
 }

@@ -25,6 +25,8 @@ export interface TreeInit {
   height: number
   /** Asks the node each time, so that each change of another machine is seen at once. */
   isStrict: boolean
+  /** If set, programs see all entries as belonging to this user. */
+  owner?: { uid: number; gid: number } | undefined
 }
 
 export class Tree {
@@ -36,6 +38,8 @@ export class Tree {
   isFollowed = false
   /** Paths that this mount is creating. The change may be reported before the call returns. */
   readonly creating = new Set<string>()
+  /** The same for the paths to which it is moving entries. */
+  readonly moving = new Set<string>()
 
   constructor(init: TreeInit) {
     this.#init = init
@@ -96,15 +100,20 @@ export class Tree {
     return isKnown || isPast || inode.edited || isRemoved(inode) ? inode : this.refresh(inode)
   }
 
-  /** Asks the node, whatever is known. */
+  /** Asks the node, whatever is known. @throws ESTALE if another entry has its name: the kernel then looks that up */
   async refresh(inode: Inode): Promise<Inode> {
     const entry = await this.#stat(this.pathOf(inode), inode.height)
-    this.inodes.update(inode, factsOf(entry))
+    if (!this.inodes.update(inode, factsOf(entry)) && inode.opened === 0)
+      throw new Refusal('ESTALE')
     return inode
   }
 
+  attributesOf(inode: Inode): InodeAttributes {
+    return Object.assign(attributesOf(inode), this.#init.owner)
+  }
+
   entryAnswer(inode: Inode): EntryAnswer {
-    return { node: inode.node, attributes: attributesOf(inode), ttlMs: this.ttlMs(inode) }
+    return { node: inode.node, attributes: this.attributesOf(inode), ttlMs: this.ttlMs(inode) }
   }
 
   /** The answer to a lookup. The kernel gives the inode back later. */
@@ -139,10 +148,11 @@ function joined(path: string, names: readonly string[]): string {
 }
 
 export function factsOf(entry: PathEntry): EntryFacts {
-  const { mode, uid, gid, sizeBytes, mtimeNs, ctimeNs, version, cid, target } = entry
+  const { id, mode, uid, gid, sizeBytes, mtimeNs, ctimeNs, version, cid, target } = entry
   const known = entry.kind === 'directory' || entry.kind === 'symlink' ? entry.kind : 'file'
   const facts: EntryFacts = {
     kind: known,
+    id,
     mode,
     uid,
     gid,
@@ -168,7 +178,7 @@ export function modeOf({ kind, mode }: Pick<EntryFacts, 'kind' | 'mode'>): numbe
   return TYPE_OF[kind] | (mode & 0o7777)
 }
 
-export function attributesOf(inode: Inode): InodeAttributes {
+function attributesOf(inode: Inode): InodeAttributes {
   const { ino, facts, atimeNs } = inode
   const { kind, uid, gid, mtimeNs, ctimeNs, target } = facts
   const size = kind === 'symlink' ? Buffer.byteLength(target) : facts.sizeBytes

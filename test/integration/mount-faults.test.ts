@@ -1,9 +1,10 @@
 /** Programs write to a mounted folder while nodes are killed and the network is cut. */
-import { spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
-import { open, readFile } from 'node:fs/promises'
+import { open, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { beforeAll, describe, expect, test } from 'vitest'
 import {
   type MountedHosts,
@@ -53,6 +54,27 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       expect(await readFile(at(there, 'text'), 'utf8')).toBe('before and during the cut')
       await (await open(at(there, 'later'), 'w')).close()
       await eventually('the host sees new files', () => existsSync(at(here, 'later')))
+    })
+
+    test('a machine that was cut off does not overwrite a shared file that another one has used', async () => {
+      const { hosts, folders } = mounted
+      const [here, there] = await followers()
+      const at = (host: number, name: string) => join(folders[host]!, name)
+      const names = ['used', 'unused']
+      for (const name of names) await writeFile(at(here, name), 'first', { flush: true })
+      const [used, unused] = await Promise.all(names.map((name) => open(at(here, name), 'r+')))
+      hosts.split([here])
+      // It can map the file when the claim of the first machine has ended.
+      const write = () => promisify(execFile)('python3', ['-c', MAPPER, at(there, 'used')])
+      await eventually('the other host maps it', write, { ...TIMEOUT, everyMs: 2_000 })
+      hosts.heal()
+      await unused!.write('later', 0)
+      await eventually('the sync succeeds', () => unused!.sync().then(() => true), TIMEOUT)
+      await used!.write('stale', 0)
+      await expect(used!.sync()).rejects.toMatchObject({ code: 'EIO' })
+      await Promise.allSettled([used!.close(), unused!.close()])
+      const texts = await Promise.all(names.map((name) => readFile(at(there, name), 'utf8')))
+      expect(texts).toEqual(['other', 'later'])
     })
 
     // The last test, because the nodes that it starts again end with it.
@@ -138,3 +160,10 @@ function startWriter(path: string) {
     },
   }
 }
+
+const MAPPER = `
+import mmap, sys
+with open(sys.argv[1], 'r+b') as file, mmap.mmap(file.fileno(), 0) as memory:
+    memory[:] = b'other'
+    memory.flush()
+`

@@ -288,10 +288,15 @@ test('mount: the free space is what the policy of the folder leaves', async () =
     status,
     showPolicy: { usableBytes: 8192 },
     statPath: { policy: 'a' },
+    listQuotas: { quotas: [{ path: '/small', limitBytes: 8192, usedBytes: 4096 }] },
   })
-  const [answer] = await new SpaceReport(link, '/').answer()
   // Blocks of 4 KiB: all, free, available.
-  expect([0, 8, 16].map((at) => answer!.readBigUInt64LE(at))).toEqual([3n, 2n, 2n])
+  const blocksAt = async (path: string) => {
+    const [answer] = await new SpaceReport(link, '/').answer(path)
+    return [0, 8, 16].map((at) => answer!.readBigUInt64LE(at))
+  }
+  expect(await blocksAt('/smaller')).toEqual([3n, 2n, 2n])
+  expect(await blocksAt('/small/a')).toEqual([2n, 1n, 1n])
 })
 
 /** Creates and closes files in the root until the mount no longer asks the node for each of them. */

@@ -90,7 +90,7 @@ test.each([
   // close(file), which holds a lock by flock
   [
     '4000000012000000380000000000000003000000000000000000000000000000000000000000000000000000000000000280000002000000b43effa96e3fdb22',
-    { operation: 'release', handle: 0, dropsFlock: true, owner: 0x22db3f6ea9ff3eb4n },
+    { operation: 'release', handle: 0 },
   ],
   // listdir('.')
   [

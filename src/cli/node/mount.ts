@@ -103,6 +103,7 @@ interface ServerOptions {
   isStrict: boolean
   cacheBytes: number
   journalPath: string
+  owner?: { uid: number; gid: number }
 }
 
 function serverOptions(path: string, height: number, options: Options) {
@@ -111,7 +112,11 @@ function serverOptions(path: string, height: number, options: Options) {
     throw usageError(`bad value for --consistency: ${consistency}`, 'accepted: close, strict')
   }
   const cacheBytes = Number(options.cache ?? CACHE_BYTES)
-  return { path, height, isStrict: consistency === 'strict', cacheBytes }
+  const [uid, gid] = [process.getuid!(), process.getgid!()]
+  // Whoever may run this command may use all files. Their owners are those of other machines.
+  const isPrivate = uid !== 0 && options.allowOther !== true
+  const owner = isPrivate ? { owner: { uid, gid } } : {}
+  return { path, height, isStrict: consistency === 'strict', cacheBytes, ...owner }
 }
 
 /** Runs in the process that the keeper starts. */

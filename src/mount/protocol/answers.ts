@@ -186,7 +186,9 @@ export function encodeLock(lock: LockRequest | undefined): Buffer {
   const bytes = Buffer.alloc(24)
   if (lock !== undefined) {
     writeU64(bytes, lock.start, 0)
-    writeU64(bytes, lock.end, 8)
+    // The largest offset means the end of the file, and is no exact number.
+    if (lock.end >= 2 ** 63) bytes.writeBigUInt64LE(2n ** 63n - 1n, 8)
+    else writeU64(bytes, lock.end, 8)
   }
   writeU32(bytes, LOCK_TYPES.indexOf(lock?.type ?? 'unlock'), 16)
   writeU32(bytes, lock?.pid ?? 0, 20)
@@ -194,6 +196,13 @@ export function encodeLock(lock: LockRequest | undefined): Buffer {
 }
 
 const LOCK_TYPES = ['read', 'write', 'unlock']
+
+/** The answer to `lseek`. */
+export function encodeOffset(offset: number): Buffer {
+  const bytes = Buffer.alloc(8)
+  writeU64(bytes, offset, 0)
+  return bytes
+}
 
 export function encodeSize(size: number): Buffer {
   return encodeWritten(size)

@@ -74,12 +74,28 @@ export const OPEN = { directIo: 1, keepCache: 2, nonSeekable: 4 } as const
 /** Type bits of a file mode, as in `stat.h`. */
 export const FILE_TYPE = { mask: 0o170000, directory: 0o040000, file: 0o100000, symlink: 0o120000 }
 
+/** Bits of a mode. */
+export const SET_USER = 0o4000
+export const SET_GROUP = 0o2000
+export const GROUP_EXECUTE = 0o010
+
+/** The flags with which programs open files, as in `fcntl.h`. */
+export const OPEN_FLAG = {
+  accessMode: 0o3,
+  writeOnly: 0o1,
+  readWrite: 0o2,
+  exclusive: 0o200,
+  truncate: 0o1000,
+  append: 0o2000,
+} as const
+
 /** Error numbers of Linux. `os.constants.errno` has those of the system that runs the tests. */
 export const ERRNO = {
   EPERM: 1,
   ENOENT: 2,
   EINTR: 4,
   EIO: 5,
+  ENXIO: 6,
   EBADF: 9,
   EAGAIN: 11,
   EACCES: 13,

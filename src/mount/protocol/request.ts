@@ -1,5 +1,5 @@
 /** Decodes what the kernel sends: one request for each read of `/dev/fuse`. Pure. */
-import { FILE_TYPE, OPERATIONS } from './numbers.js'
+import { FILE_TYPE, OPEN_FLAG, OPERATIONS } from './numbers.js'
 
 /** Fields that all requests have. */
 export interface RequestHead {
@@ -63,9 +63,8 @@ export type Operation =
       appends: boolean
       dropsPrivileges: boolean
     }
-  | { operation: 'release'; handle: number; owner: bigint; dropsFlock: boolean }
   | { operation: 'flush'; handle: number; owner: bigint }
-  | { operation: 'fsync' | 'fsyncdir' | 'releasedir'; handle: number }
+  | { operation: 'fsync' | 'fsyncdir' | 'release' | 'releasedir'; handle: number }
   | { operation: 'setxattr'; name: string; value: Buffer; flags: number }
   | { operation: 'getxattr'; name: string; size: number }
   | { operation: 'listxattr'; size: number }
@@ -90,8 +89,6 @@ export type Operation =
 export type FuseRequest = RequestHead & Operation
 
 const HEAD_BYTES = 40
-/** A bit of the flags with which a program has opened a file. */
-const APPEND = 0o2000
 /** Set in the number of a request that the kernel sends again. */
 const RESENT_BIT = 0x8000_0000
 
@@ -168,7 +165,10 @@ const ranged = (body: Body, operation: 'read' | 'readdir' | 'readdirplus'): Oper
   offset: body.u64(8),
   size: body.u32(16),
 })
-const handled = (body: Body, operation: 'fsync' | 'fsyncdir' | 'releasedir'): Operation => ({
+const handled = (
+  body: Body,
+  operation: 'fsync' | 'fsyncdir' | 'release' | 'releasedir',
+): Operation => ({
   operation,
   handle: body.u64(0),
 })
@@ -244,15 +244,10 @@ const DECODERS: Readonly<Record<string, Decoder>> = {
     offset: body.u64(8),
     data: body.bytes.subarray(40, 40 + body.u32(16)),
     // Pages of a file that is mapped into memory have their own places.
-    appends: (body.u32(32) & APPEND) !== 0 && (body.u32(20) & 1) === 0,
+    appends: (body.u32(32) & OPEN_FLAG.append) !== 0 && (body.u32(20) & 1) === 0,
     dropsPrivileges: (body.u32(20) & 4) !== 0,
   }),
-  release: (body) => ({
-    operation: 'release',
-    handle: body.u64(0),
-    dropsFlock: (body.u32(12) & 2) !== 0,
-    owner: body.big(16),
-  }),
+  release: handled,
   flush: (body) => ({ operation: 'flush', handle: body.u64(0), owner: body.big(16) }),
   setxattr(body) {
     const [name, end] = body.text(8)
