@@ -229,7 +229,7 @@ describe('usage errors', () => {
     const damaged = CID.slice(0, -1)
     for (const argv of [
       ['cat', damaged],
-      ['cat', `/ipfs/nonsense`],
+      ['cat', `/ipfs/${damaged}`],
       ['pin', 'add', 'nonsense'],
     ]) {
       const { code, stderr } = await cli([...argv, '--data-dir', await tempDir()])
@@ -243,7 +243,7 @@ describe('usage errors', () => {
     ['mkdir', 'photos'],
     ['mv', '/a', 'b'],
     ['mv', 'a', '/b'],
-    ['rm', '/ipfs/x'],
+    ['rm', `/ipfs/${CID}`],
   ]
   test.each(noPaths)(
     'usage: %s %s %s: refuses what is not a path of the cluster',

@@ -382,7 +382,10 @@ export class SyncEngine {
     const patterns = tree.child(tree.root, 'remote', IGNORE_FILE)
     const first = plan.actions.filter(({ item, side }) => item === patterns && side === 'local')
     const actions = first.length > 0 ? first : plan.actions
-    if (actions.some(({ type }) => type === 'conflict')) await this.#save(pass)
+    // With its base, an evicted file would look removed after a crash, if its folder is selected again.
+    for (const { type, item } of actions)
+      if (type === 'evict') correct(tree, { type: 'forget', item })
+    if (actions.some(({ type }) => type === 'conflict' || type === 'evict')) await this.#save(pass)
     await this.#round(pass, plan).run(actions)
     await this.#save(pass)
   }
