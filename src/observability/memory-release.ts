@@ -1,7 +1,6 @@
 /** Frees the memory that a load has left, once the process is idle. See docs/decisions/0110-memory-budget.md. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import { runInNewContext } from 'node:vm'
-import { type Clock, PacedWorker, type Part, systemTime, type Timers } from '../base/index.js'
+import { type Clock, delay, PacedWorker, type Part, systemTime, type Timers } from '../base/index.js'
 import type { Log } from './log.js'
 
 export interface MemoryReleaseComponents {
@@ -42,7 +41,7 @@ export function processMemoryRelease(
     await before()
     collect()
     // V8 shrinks its young generation only when it has seen two collections with few allocations in between.
-    await sleep(COLLECT_AGAIN_MS)
+    await delay(COLLECT_AGAIN_MS)
     collect()
   }
   return memoryRelease({ usage, release, ...systemTime, log })
