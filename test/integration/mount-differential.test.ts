@@ -82,6 +82,9 @@ describe.skipIf(noMountReason !== undefined)(
           seed: SEED,
           numRuns: RUNS,
           unbiased: true,
+          // Shrinking ends then.
+          interruptAfterTimeLimit: 120_000 + 20_000 * RUNS,
+          markInterruptAsFailure: true,
           includeErrorInReport: true,
         })
       },

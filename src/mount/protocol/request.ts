@@ -321,7 +321,8 @@ function decodeSetattr(body: Body): Operation {
     ...(has(SET.gid) && { gid: body.u32(80) }),
     ...(has(SET.size) && { size: body.u64(16) }),
     ...(has(SET.atime) && { atimeNs: has(SET.atimeNow) ? 'now' : time(32, 56) }),
-    ...(has(SET.dropsPrivileges) && { dropsPrivileges: true }),
+    // Before `fallocate` and `copy_file_range`, the kernel asks for this by a request without any bit.
+    ...((has(SET.dropsPrivileges) || valid === 0) && { dropsPrivileges: true }),
     ...(has(SET.mtime) && { mtimeNs: has(SET.mtimeNow) ? 'now' : time(40, 60) }),
   }
   return { operation: 'setattr', change, handle: has(SET.handle) ? body.u64(8) : undefined }
