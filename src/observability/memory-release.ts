@@ -1,6 +1,13 @@
 /** Frees the memory that a load has left, once the process is idle. See docs/decisions/0110-memory-budget.md. */
 import { runInNewContext } from 'node:vm'
-import { type Clock, delay, PacedWorker, type Part, systemTime, type Timers } from '../base/index.js'
+import {
+  type Clock,
+  delay,
+  PacedWorker,
+  type Part,
+  systemTime,
+  type Timers,
+} from '../base/index.js'
 import type { Log } from './log.js'
 
 export interface MemoryReleaseComponents {
