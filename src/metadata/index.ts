@@ -339,7 +339,6 @@ export {
   transactionOf,
   transactions,
   UNDO_AUTHOR,
-  UNSET_ID,
   UndoWindows,
   UPLOADS_BUDGET,
   undoWindows,

@@ -47,7 +47,6 @@ export {
   keptAttributes,
   OWNER_IF_NEW,
   resolveAttributes,
-  UNSET_ID,
   unsetAttributes,
 } from './inheritance.js'
 export {

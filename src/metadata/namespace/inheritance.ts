@@ -5,7 +5,7 @@
 import type { Attributes, NamespaceEntry } from './types.js'
 
 /** As a `uid` or `gid` in a command: that of the replaced entry, or else of the folder. `chown` has the same number for "none". */
-export const UNSET_ID = 0xffff_ffff
+const UNSET_ID = 0xffff_ffff
 /** A bit of `mode` in a command: a replaced file keeps its own mode. A new entry adds the group's rights from its folder. */
 const MODE_IF_NEW = 0o10000
 /** A bit of `mode` in a command: a replaced entry keeps its own `uid` and `gid`. A folder may pass on its group. */
