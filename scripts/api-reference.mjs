@@ -26,6 +26,7 @@ const EXAMPLES = {
   NodeService: ['Id', {}, 'peerId'],
   S3Service: ['ListKeys', {}],
   SyncService: ['CheckFolder', { path: '/' }, 'position'],
+  VaultService: ['ListVaults', {}],
   VersionsService: ['ListVersions', { path: '/photo.jpg' }],
 }
 

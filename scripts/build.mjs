@@ -40,9 +40,15 @@ const STAMP = join(OUT, '.stamp')
 const EXTERNAL = ['@node-rs/crc32', 'classic-level/binding.js']
 const LIBRARY = 'src/index.ts'
 /** Modules of the node that commands import dynamically. */
-const LOADED_BY_COMMANDS = ['gateway', 'mount', 'node', 'recovery', 'sharing', 'store']
+const LOADED_BY_COMMANDS = ['gateway', 'mount', 'node', 'recovery', 'sharing', 'store', 'vault']
 /** Modules that commands import dynamically, and that have a bundle of their own. */
 const OWN_BUNDLES = ['device', 'sync']
+/** Files with large libraries, which a node imports dynamically from their own folder. Most nodes never do. */
+const RARELY_USED = {
+  age: 'src/vault/format/age.ts',
+  's3-store': 'src/vault/stores/s3-store.ts',
+  webauthn: 'src/gateway/access/webauthn.ts',
+}
 
 // Bundled CommonJS packages call `require` for Node's own modules.
 const MODULE_BANNER = [
@@ -119,7 +125,7 @@ async function buildNode(build) {
     plugins: [
       { name: 'no-cluster', setup: replaceCluster },
       { name: 'level-binding', setup: keepLevelBinding },
-      { name: 'webauthn', setup: keepWebAuthnApart },
+      { name: 'rarely-used', setup: keepRarelyUsedApart },
     ],
   })
   const { metafile } = await build({
@@ -154,18 +160,24 @@ function keepLevelBinding({ onLoad }) {
 }
 
 /** A node keeps the text of its bundle in memory, also the parts that never run. */
-function keepWebAuthnApart({ onResolve, onLoad }) {
-  onResolve({ filter: /^\.\/webauthn\.js$/ }, ({ path }) => ({ path, namespace: 'webauthn' }))
-  onResolve({ filter: /^/, namespace: 'webauthn' }, ({ path }) => ({ path, external: true }))
-  onLoad({ filter: /^/, namespace: 'webauthn' }, () => ({
-    contents: "module.exports = require('./webauthn.cjs')",
+function keepRarelyUsedApart({ onResolve, onLoad }) {
+  const filter = new RegExp(`^\\./(${Object.keys(RARELY_USED).join('|')})\\.js$`)
+  onResolve({ filter }, ({ path, kind }) =>
+    kind === 'dynamic-import' ? { path, namespace: 'apart' } : undefined,
+  )
+  onResolve({ filter: /^/, namespace: 'apart' }, ({ path }) => ({ path, external: true }))
+  onLoad({ filter: /^/, namespace: 'apart' }, ({ path }) => ({
+    contents: `module.exports = require('${path.replace(/js$/, 'cjs')}')`,
   }))
 }
 
-async function buildWebAuthn(build) {
+async function buildRarelyUsed(build) {
   return await build({
     ...COMMON,
-    entryPoints: { webauthn: 'src/gateway/access/webauthn.ts' },
+    entryPoints: RARELY_USED,
+    // Of ES modules, only the used parts are bundled.
+    mainFields: ['module', 'main'],
+    plugins: [{ name: 'used-files', setup: keepUsedFiles }],
     outExtension: { '.js': '.cjs' },
     ...COMMON_JS,
     sourcemap: false,
@@ -277,7 +289,7 @@ async function bundle() {
     buildCommands(build),
     buildOwnBundles(build),
     buildThumbnailWorker(build),
-    buildWebAuthn(build),
+    buildRarelyUsed(build),
   ])
   // `node.cjs` before the files that load it.
   const files = results.flatMap(({ outputFiles }) => outputFiles)

@@ -8,6 +8,7 @@
  * Non-goals: helpers. A function that only one module needs belongs in that module.
  */
 export * from './abort.js'
+export * from './bandwidth.js'
 export { batches, runs } from './batches.js'
 export * from './clock.js'
 export * from './command-form.js'
@@ -27,6 +28,7 @@ export * from './memory-budget.js'
 export * from './messages.js'
 export * from './paced-worker.js'
 export * from './random.js'
+export * from './read-ahead.js'
 export * from './secrets.js'
 export * from './serial-queue.js'
 export * from './sparse.js'

@@ -33,7 +33,7 @@ export {
   type ExportItem,
   formatExportItem,
 } from './blocks/export.js'
-export { checkFile, ExportedHistory } from './blocks/exported-file.js'
+export { checkFile, checkSaved, ExportedHistory } from './blocks/exported-file.js'
 export {
   formatNote,
   formatVerifier,

@@ -15,6 +15,42 @@ export async function firstLine(stdin: CommandContext['io']['stdin']): Promise<s
   return text.split('\n', 1)[0]!.trim()
 }
 
+/**
+ * Asks on the terminal, or reads from a pipe without a prompt. Unlike {@link firstLine}, it leaves a terminal open for
+ * further questions.
+ *
+ * @param isComplete reads further lines until it returns true. On a terminal, an empty line ends the answer too
+ * @throws CANCELLED after Ctrl-C or Ctrl-D
+ */
+export async function answerTo(
+  { io: { stdin, stderr }, signal }: CommandContext,
+  prompt: string,
+  {
+    isSecret = false,
+    isComplete = () => true,
+  }: { isSecret?: boolean; isComplete?(text: string): boolean } = {},
+): Promise<string> {
+  const { createInterface } = await import('node:readline')
+  const isTerminal = stdin.isTTY === true
+  // With `terminal`, the echo is left to readline, which has no output here.
+  const lines = createInterface({ input: stdin, terminal: isTerminal && isSecret, signal })
+  if (isTerminal) stderr.write(prompt)
+  let text = ''
+  try {
+    for await (const line of lines) {
+      text += `${line}\n`
+      if (isComplete(text) || (isTerminal && line === '')) return text.trim()
+      if (isTerminal) stderr.write('… ')
+    }
+    signal.throwIfAborted()
+    if (isTerminal) throw new DpsError('CANCELLED', 'cancelled')
+    return text.trim()
+  } finally {
+    lines.close()
+    if (isTerminal && isSecret) stderr.write('\n')
+  }
+}
+
 /** Whether a person is there to answer questions. */
 export function isAsked(context: CommandContext): boolean {
   return context.io.stdin.isTTY === true && !context.json

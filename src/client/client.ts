@@ -40,6 +40,7 @@ import {
   STALE_SINCE_HEADER,
   type SyncService,
   type UploadPart,
+  type VaultService,
   type VersionsService,
 } from '../contract/index.js'
 import { answersOf, brokenOff, connectionClosed, connectRequest } from './answer-stream.js'
@@ -155,6 +156,7 @@ export class ApiClient {
   readonly access: Client<typeof AccessService>
   readonly devices: Client<typeof DeviceService>
   readonly disks: Client<typeof DiskService>
+  readonly vaults: Client<typeof VaultService>
   readonly durability: Client<typeof DurabilityService>
   readonly monitor: Client<typeof MonitorService>
   readonly versions: Client<typeof VersionsService>
@@ -199,6 +201,7 @@ export class ApiClient {
     this.access = this.#clientOf('AccessService')
     this.devices = this.#clientOf('DeviceService')
     this.disks = this.#clientOf('DiskService')
+    this.vaults = this.#clientOf('VaultService')
     this.durability = this.#clientOf('DurabilityService')
     this.monitor = this.#clientOf('MonitorService')
     this.versions = this.#clientOf('VersionsService')

@@ -26,6 +26,7 @@ export * from '../wire/api/dps/api/v1/monitor_pb.js'
 export * from '../wire/api/dps/api/v1/namespace_pb.js'
 export * from '../wire/api/dps/api/v1/s3_pb.js'
 export * from '../wire/api/dps/api/v1/sync_pb.js'
+export * from '../wire/api/dps/api/v1/vaults_pb.js'
 export * from '../wire/api/dps/api/v1/versions_pb.js'
 
 /**

@@ -30,6 +30,7 @@ import type {
   Policies,
   Scrubber,
   Verifier,
+  WatchedVault,
 } from '../healing/index.js'
 import type {
   AccessDirectory,
@@ -45,6 +46,7 @@ import type {
 import type { CallOptions, OpenContent } from '../read/index.js'
 import type { HistoryArchive } from '../recovery/index.js'
 import type { ClusterPins, FilesService, IpfsContents } from '../sharing/index.js'
+import type { VaultSetup, Vaults } from '../vault/index.js'
 
 export type { CallOptions, OpenPath, PathInfo }
 
@@ -194,6 +196,9 @@ export type ArchiveControl = Pick<
   'export' | 'import' | 'rebuild' | 'cosign' | 'key' | 'createKey' | 'addKey'
 >
 
+export type VaultControl = Pick<Vaults, 'list' | 'run'>
+export type VaultSetupControl = Pick<VaultSetup, 'add' | 'set' | 'remove' | 'takeOver' | 'rebuild'>
+
 export type S3KeyControl = Pick<S3Keys, 'create' | 'list' | 'remove' | 'find'>
 
 /** How many more bytes of files the cluster can store because of this node. */
@@ -271,6 +276,7 @@ export interface NodeStatus {
   online: boolean
   instanceId: string
   publicBuckets?: PublicBucket[]
+  vaults?: WatchedVault[]
   /** What takes the space on this node's disks, if it is measured. */
   space?: SpaceUse
   /** Milliseconds since it was measured. */

@@ -49,6 +49,7 @@ export {
 } from './cluster/index.js'
 export type { Command, CommandOf, ResultOf } from './commands/index.js'
 export {
+  allContents,
   builtInPolicy,
   CHANGED_EXTENTS_MAX,
   CLAIMED_CONTENTS_MAX,
@@ -56,6 +57,9 @@ export {
   type ContentRecord,
   checkPolicy,
   codeWanted,
+  coldRuleOf,
+  coldTotalsOf,
+  coldVaultOf,
   contentKey,
   contentOf,
   contentOfKey,
@@ -92,6 +96,7 @@ export {
   isOnlyPast,
   isOnlySegment,
   isPlacedOn,
+  isPurged,
   isPurgeKey,
   isSameFile,
   isSegmentPolicy,
@@ -129,24 +134,29 @@ export {
   type WrittenExtent,
 } from './contents/index.js'
 export {
-  type ContentSource,
+  applyKeepingRules,
   type ContentUse,
   type CosignedBlock,
   Cosigner,
+  type CoveredFile,
+  CoveredFiles,
   checkExported,
   fileIdsOf,
   History,
   importNamespace,
   KeptFiles,
+  keepingRulesOf,
   keyOfWords,
   lastSealed,
   MemberKeys,
   PageCalls,
   PastView,
+  type SavedHistory,
   type SealedFiles,
   SealSchedule,
   sealedAmong,
   sealedBelow,
+  secretOfWords,
   wordsOfKey,
 } from './history/index.js'
 export {
@@ -353,7 +363,15 @@ export {
   withUserAttribute,
 } from './namespace/index.js'
 export { type BlockSigner, CurrentReplica, PAGES_DIRECTORY, Replica } from './replica/index.js'
-export { retentionOf, type SignedBlock } from './seals/index.js'
+export {
+  blockAt,
+  lastHeight,
+  noteAt,
+  type RetentionRule,
+  releasedBlocks,
+  retentionOf,
+  type SignedBlock,
+} from './seals/index.js'
 export {
   ClusterClock,
   type SavedClock,
@@ -385,6 +403,20 @@ export {
   type User,
   type UserRole,
 } from './users/index.js'
+export {
+  checkNewVault,
+  emptyVaultState,
+  listVaults,
+  retiredObjects,
+  type SnapshotMark,
+  VAULTS_KEY,
+  type VaultKey,
+  type VaultRecord,
+  type VaultSettings,
+  type VaultState,
+  vaultInTurn,
+  vaultNamed,
+} from './vaults/index.js'
 export {
   FolderPolicyWorker,
   NamespaceJanitor,

@@ -178,6 +178,7 @@ export class Control implements NodeControl {
       instanceId,
       ...(past && { past }),
       ...(publicBuckets && { publicBuckets }),
+      ...(scope === undefined && { vaults: this.#components.watch.cluster().vaults }),
       ...(space && { space, spaceAgeMs: this.#components.space.meter.ageMs }),
       ...(reachability && { reachability }),
     }

@@ -8,7 +8,7 @@ import { DIGEST_BYTES } from '../content/index.js'
 import { ChunkClient, ChunkServer, PeerLeases, Reputation } from '../exchange/index.js'
 import { CachedContents } from '../healing/index.js'
 import { Discovery, type Host, IpfsDht } from '../network/index.js'
-import { offlineNetwork, SwarmNetwork } from '../read/index.js'
+import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index.js'
 import {
   BitswapServer,
   FilesService,
@@ -20,6 +20,7 @@ import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
 import { hashHere, isPrivateHere, namespaceParts, nodesOf, otherHoldersOf } from './namespace.js'
 import type { Storage } from './storage.js'
+import { vaultReadingParts } from './vaults.js'
 
 /**
  * Longest wait until a recent publish counts as public. It usually takes a few milliseconds, but
@@ -40,8 +41,10 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const { settings, peerId, meta, log, userDelays } = environment
   const { storage, host, metadataParts } = init
   const { store, references, hashes, known } = storage
-  const swarm = host && swarmOf(environment, { ...init, host })
-  const network = swarm?.network ?? offlineNetwork(settings.dataDir)
+  const vaultReading = vaultReadingParts(environment, init)
+  const wrapSession: SessionWrapper = (root, open) => vaultReading.reads.session(root, open)
+  const swarm = host && swarmOf(environment, { ...init, host }, wrapSession)
+  const network = swarm?.network ?? offlineNetwork(settings.dataDir, wrapSession)
   const shared = { store, references, known, hashes, network, peerId }
   const { metadata, cluster, clock, feed, history, cosigner, memberKeys } = metadataParts
   const cache = new CachedContents({
@@ -55,6 +58,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     hashOf: (cid) => hashHere(metadataParts, cid),
     isOfCluster: (cid) => cache.isOfCluster(cid),
     noteCached: (cid) => void cache.note(cid),
+    noteRead: (cid) => vaultReading.readTimes.note(cid),
   })
   const lazy = settings.offline
   const paths = namespaceParts({
@@ -81,7 +85,13 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     ended: paths.endedTransactions,
     isMember: (peer) => init.metadataParts.members.isMember(peer),
   })
-  const parts: Part[] = [cache, ...(swarm?.parts ?? []), files, ...paths.parts]
+  const parts: Part[] = [
+    cache,
+    ...vaultReading.parts,
+    ...(swarm?.parts ?? []),
+    files,
+    ...paths.parts,
+  ]
   if (host !== undefined) {
     parts.push(chunkServerOf(environment, { ...init, host, files, peerLeases }))
   }
@@ -98,6 +108,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     ipfs: ipfs.contents,
     paths,
     peerLeases,
+    vaultReading,
     discovery: swarm?.discovery,
     reputation: swarm?.reputation,
     swarm: swarm?.network,
@@ -131,7 +142,11 @@ function ipfsOf(environment: Environment, { storage, host }: DataPlaneInit) {
 type Online = DataPlaneInit & { host: Host }
 
 /** Finds other nodes that have a content, and fetches chunks from them. */
-function swarmOf(environment: Environment, { storage, host, metadataParts }: Online) {
+function swarmOf(
+  environment: Environment,
+  { storage, host, metadataParts }: Online,
+  wrapSession: SessionWrapper,
+) {
   const { settings, log, metrics, userDelays } = environment
   const { store, references, hashes } = storage
   const { strategy, intervalMs } = settings.provide
@@ -162,6 +177,7 @@ function swarmOf(environment: Environment, { storage, host, metadataParts }: Onl
       isPrivate: async (cid) => isClusterOnly || isPrivateHere(metadataParts, cid),
       isMember: (peer) => metadataParts.members.isMember(peer),
       share: (cids) => references.share(cids),
+      wrapSession,
       log,
     },
     { strategy },

@@ -47,6 +47,7 @@ import { postJson } from './post-json.js'
 import type { NodeSettings } from './settings.js'
 import { spaceParts } from './space.js'
 import type { Storage } from './storage.js'
+import { vaultWritingParts } from './vaults.js'
 
 export interface DurabilityPlaneInit {
   storage: Storage
@@ -192,6 +193,14 @@ export function durabilityPlane(
     data.swarm.whyUnreadable = async (cid) =>
       cluster.isElecting ? undefined : await copies.whyUnreadable(cid)
   }
+  const offSite = vaultWritingParts(environment, {
+    storage,
+    host,
+    metadataParts,
+    reading: data.vaultReading,
+    writes: paths.writes,
+    copies,
+  })
   const monitor: Monitor = new Monitor({
     watch: () => watch,
     history: metadataParts.history,
@@ -213,6 +222,7 @@ export function durabilityPlane(
       records,
       clocks: () =>
         new Map(clock.deviations().map(({ nodeId, aheadMs }) => [peerOf(nodeId), aheadMs])),
+      vaults: offSite.watched,
       damagedBlocks: () => monitor.damagedBlocks,
       fullInMs: (freeBytes) => monitor.samples.fullInMs(freeBytes),
     },
@@ -269,13 +279,14 @@ export function durabilityPlane(
       ? []
       : [scrubber, reports, overview, worker, rewriter, copiesCheck, monitor]),
     ...(settings.offline ? [] : [purged, lastCopies]),
+    ...offSite.parts,
     ...alertSenders,
   ]
   const drains = new Drains({ metadata, overview, members: metadataParts.members, ...systemTime })
   const balancer = new Balancer({ metadata, overview, members, ...systemTime })
   const policies = new Policies({ metadata, members })
   const services = { collector, verifier, scrubber, copiesCheck, copies, drains, policies }
-  return { ...services, space, balancer, monitor, watch, failures, alertSenders, parts }
+  return { ...services, space, balancer, monitor, watch, failures, alertSenders, offSite, parts }
 }
 
 function alertReceivers({ offline, alerts }: NodeSettings): AlertReceiver[] {

@@ -102,6 +102,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     },
     history,
     archive,
+    vaults: durability.offSite.vaults,
+    vaultSetup: durability.offSite.setup,
     buckets,
     isPublicBucket: (name: string) => people.isPublicBucket(name),
     hashes: storage.hashes,

@@ -241,6 +241,9 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     members,
     quorumContact,
     s3Keys,
+    reportedLost,
+    /** This node's replica, if it is open and works. */
+    state: () => (current.replica?.runner.failure ? undefined : current.replica?.machine),
   }
   return { ...services, machine, drills, reports, clock, feed, contribution, early, parts }
 }

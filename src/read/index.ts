@@ -14,7 +14,13 @@ export { getOrDamaged } from './fetch-run.js'
 export { ContentHandle, type OpenContent } from './handle.js'
 export { HandleMemory, type HandleMemoryInit } from './handle-memory.js'
 export { type Missing, missingOf } from './missing.js'
-export { type BlockRef, type ContentSession, type FilesNetwork, offlineNetwork } from './network.js'
+export {
+  type BlockRef,
+  type ContentSession,
+  type FilesNetwork,
+  offlineNetwork,
+  type SessionWrapper,
+} from './network.js'
 export { OpenExtents } from './open-extents.js'
 export { longerPinNotice } from './pin-notice.js'
 export { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './sliced-extent.js'

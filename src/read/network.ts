@@ -41,6 +41,11 @@ export interface SessionOptions extends RequestIds {
   membersOnly?: boolean
 }
 
+/** Adds another source of blocks to a session. @param open opens the session with the peers */
+export type SessionWrapper = (root: CID, open: () => ContentSession) => ContentSession
+
+export const ONLY_PEERS: SessionWrapper = (_, open) => open()
+
 export interface FilesNetwork {
   openSession(root: CID, options: SessionOptions): ContentSession
   /** Announces now. Returns false when it took longer than `waitMs` or no peer was connected. */
@@ -82,7 +87,7 @@ export interface FilesNetwork {
  * The network of a command without a running node. It stores no announcements, because every
  * start of a node announces the pins.
  */
-export function offlineNetwork(dataDir: string): FilesNetwork {
+export function offlineNetwork(dataDir: string, wrapSession = ONLY_PEERS): FilesNetwork {
   const offline = async () => {
     throw new DpsError('UNAVAILABLE', `no node is running on ${dataDir}`, {
       reason: 'NODE_NOT_RUNNING',
@@ -90,11 +95,8 @@ export function offlineNetwork(dataDir: string): FilesNetwork {
     })
   }
   return {
-    openSession: () => ({
-      fetch: offline,
-      peers: () => [],
-      close: () => {},
-    }),
+    openSession: (root) =>
+      wrapSession(root, () => ({ fetch: offline, peers: () => [], close: () => {} })),
     announce: async () => false,
     announceLater: () => {},
     announceCopy: async () => {},

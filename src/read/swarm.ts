@@ -1,4 +1,5 @@
 /** Connects the files service to other peers: combines chunk exchange and peer discovery. */
+
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, batches, DpsError, raceSignal, toDpsError } from '../base/index.js'
 import { cidOf, digestOf, formatCid, type HashPool, treeBlocks } from '../content/index.js'
@@ -19,6 +20,7 @@ import { type Log, type RequestIds, requestIdsOf } from '../observability/index.
 import type { ChunkStore, NewChunk } from '../store/index.js'
 import { ExtentSession } from './extent-session.js'
 import type { ContentSession, FilesNetwork, SessionOptions } from './network.js'
+import { ONLY_PEERS, type SessionWrapper } from './network.js'
 import { OpenExtents } from './open-extents.js'
 import { providersOf } from './providers.js'
 
@@ -56,6 +58,7 @@ export interface SwarmNetworkComponents {
   share(cids: readonly CID[]): Promise<void>
   /** Whether a peer is a member of the cluster. */
   isMember?: (peerId: string) => boolean
+  wrapSession?: SessionWrapper
   log: Log
 }
 
@@ -122,6 +125,11 @@ export class SwarmNetwork implements FilesNetwork {
   }
 
   #newSession(root: CID, options: SessionOptions): ContentSession {
+    const { wrapSession = ONLY_PEERS } = this.#components
+    return wrapSession(root, () => this.#peerSession(root, options))
+  }
+
+  #peerSession(root: CID, options: SessionOptions): ContentSession {
     const { from, timeoutMs, membersOnly = false } = options
     const { client, hashes, reputation, log } = this.#components
     const ids = requestIdsOf(options)

@@ -1,12 +1,11 @@
-/** Exports the history with the contents of the files, and brings both back. */
+/** Exports the history, and brings it back. The contents of the files must come from nodes that still have them. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
+import { type AbortOptions, DpsError } from '../base/index.js'
 import { ExportedHistory, type HistoryKey } from '../chain/index.js'
-import { cidOfBytes, digestHex, digestOf, treeBlocks } from '../content/index.js'
+import { cidOfBytes } from '../content/index.js'
 import { claimContents, type PlacementSync } from '../healing/index.js'
 import {
   type Cluster,
-  type ContentSource,
   type CosignedBlock,
   type Cosigner,
   checkExported,
@@ -32,7 +31,7 @@ export interface HistoryArchiveComponents {
   memberKeys: Pick<MemberKeys, 'add' | 'create' | 'current' | 'keys'>
   cluster: Pick<Cluster, 'rebuild'>
   metadata: Pick<Metadata, 'execute' | 'read'>
-  files: Pick<FilesService, 'blocks' | 'complete'>
+  files: Pick<FilesService, 'complete'>
   references: Pick<References, 'openLease'>
   placementSync: Pick<PlacementSync, 'settled'>
   /** Peer id of this node. */
@@ -49,13 +48,6 @@ export interface ImportedHistory {
   failures: string[]
 }
 
-export interface ExportedContents extends Pick<ContentSource, 'onMissing'> {
-  /** How long to wait for a peer with the next bytes of a file. 0: the default. */
-  timeoutMs: number
-  /** Whether too few holders of a content are online. */
-  isUnavailable(cid: CID): Promise<boolean>
-}
-
 /** A key as people write it down. */
 export interface WrittenKey {
   id: string
@@ -67,7 +59,6 @@ const FAILURES_MAX = 100
 /** Protects the stored chunks until the cluster has placed them here. */
 const LEASE_TTL_MS = 24 * 3600 * 1000
 const BATCH = 256
-const UNAVAILABLE_TIMEOUT_MS = 100
 
 export class HistoryArchive {
   readonly #components: HistoryArchiveComponents
@@ -76,35 +67,9 @@ export class HistoryArchive {
     this.#components = components
   }
 
-  /**
-   * Returns the lines of an exported history.
-   *
-   * @param options.contents includes the contents of all files in the last state that can be read
-   * @throws the errors of `History.export`
-   */
-  export({
-    contents: wanted,
-    ...options
-  }: AbortOptions & { contents?: ExportedContents | undefined } = {}): AsyncIterable<string[]> {
-    if (wanted === undefined) return this.#components.history.export(options)
-    // Files share chunks, and each chunk is written once.
-    const written = new Set<string>()
-    const { files } = this.#components
-    let hasWaited = false
-    const contents: ContentSource = {
-      async *chunksOf(fileId) {
-        const cid = cidOfBytes(fileId)
-        // Only the first lost file gets the whole timeout. A thousand would take hours.
-        const isHopeless = hasWaited && (await wanted.isUnavailable(cid))
-        const timeoutMs = isHopeless ? UNAVAILABLE_TIMEOUT_MS : wanted.timeoutMs
-        yield* files.blocks(cid, { ...options, timeoutMs, seen: written })
-      },
-      onMissing(path, error) {
-        hasWaited = true
-        wanted.onMissing(path, error)
-      },
-    }
-    return this.#components.history.export({ ...options, contents })
+  /** See {@link History.export}. */
+  export(options: AbortOptions = {}): AsyncIterable<string[]> {
+    return this.#components.history.export(options)
   }
 
   /**
@@ -112,7 +77,7 @@ export class HistoryArchive {
    *
    * @param path the exported file
    * @param under path of the folder for the files
-   * @throws DATA_LOSS if the file is damaged, NOT_FOUND if it has no contents and no node has one of them.
+   * @throws DATA_LOSS if the file is damaged, NOT_FOUND if no node has one of the contents.
    * Then the namespace has not changed
    */
   async import(path: string, under: string, options: AbortOptions = {}): Promise<ImportedHistory> {
@@ -131,9 +96,8 @@ export class HistoryArchive {
         if (content.kind === 'file') imported.files--
         if (imported.failures.length < FAILURES_MAX) imported.failures.push(message)
       }
-      await this.#withContents(exported, block, options, async (missing) => {
-        const isStored = (fileId: Uint8Array) => !missing.has(cidOfBytes(fileId).toString())
-        const all = { ...options, isStored, onFailure }
+      await this.#withContents(exported, block, options, async () => {
+        const all = { ...options, isStored: () => true, onFailure }
         const { files } = await importNamespace(past, metadata, under, peerId, all)
         imported.files += files
       })
@@ -170,47 +134,36 @@ export class HistoryArchive {
     return this.#components.cosigner.cosign(path, options)
   }
 
-  /** See `Cluster.rebuild`. Contents in the file are stored on this node. */
+  /** See `Cluster.rebuild`. */
   async rebuild(path: string, options: AbortOptions = {}): Promise<RebuildOutcome> {
     const { cluster, memberKeys } = this.#components
-    const outcome = await cluster.rebuild(path, { ...options, keys: memberKeys.keys })
     const exported = await ExportedHistory.open(path, memberKeys.keys)
     try {
-      if (exported.hasContents) {
-        const block = exported.blockAt(outcome.height)
-        await this.#withContents(exported, block, options, async () => {})
-      }
+      return await cluster.rebuild(exported, options)
     } finally {
       exported.close()
     }
-    return outcome
   }
 
-  /** Stores the contents of a state on this node, and keeps them until `use` has ended. It gets the CIDs that the export lacks. */
+  /** Stores the contents of a state on this node, and keeps them until `use` has ended. */
   async #withContents(
     exported: ExportedHistory,
     { root }: { root: string },
     options: AbortOptions,
-    use: (missing: ReadonlySet<string>) => Promise<void>,
+    use: () => Promise<void>,
   ): Promise<void> {
     const { metadata, peerId, references, placementSync } = this.#components
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'history import' })
     try {
       let batch: Uint8Array[] = []
-      const missing = new Set<string>()
       for await (const fileId of fileIdsOf(exported.pages, root, options)) {
-        const cid = cidOfBytes(fileId)
-        if (exported.hasContents && !(await hasContent(exported, cid, options))) {
-          missing.add(cid.toString())
-          continue
-        }
-        await this.#store(exported, cid, lease, options)
+        await this.#store(cidOfBytes(fileId), lease, options)
         if (batch.push(fileId) < BATCH) continue
         await claimContents(metadata, peerId, batch, options)
         batch = []
       }
       await claimContents(metadata, peerId, batch, options)
-      await use(missing)
+      await use()
       await placementSync.settled(options)
     } finally {
       await lease.release()
@@ -218,43 +171,19 @@ export class HistoryArchive {
   }
 
   async #store(
-    exported: ExportedHistory,
     cid: CID,
     lease: Lease,
     { signal = new AbortController().signal }: AbortOptions,
   ): Promise<void> {
-    const found = (block: CID) => exported.chunk(digestHex(digestOf(block)))
     try {
-      await this.#components.files.complete(cid, { lease, signal, found })
+      await this.#components.files.complete(cid, { lease, signal })
     } catch (cause) {
       signal.throwIfAborted()
-      if (exported.hasContents) throw cause
-      throw new DpsError('NOT_FOUND', 'the file has no contents, and no node has all of them', {
+      throw new DpsError('NOT_FOUND', 'an export has no contents, and no node has all of them', {
         cause,
-        hint: 'export it again: dps-node history export FILE --with-contents',
+        hint: 'get the files from a vault: dps-node vault restore LOCATION --to FOLDER',
       })
     }
-  }
-}
-
-async function hasContent(
-  exported: ExportedHistory,
-  cid: CID,
-  options: AbortOptions,
-): Promise<boolean> {
-  const load = async (block: CID) => {
-    const bytes = exported.chunk(digestHex(digestOf(block)))
-    if (bytes === undefined) throw new DpsError('NOT_FOUND', `${block} is not in the file`)
-    return bytes
-  }
-  try {
-    for await (const { digest } of treeBlocks(cid, load, options)) {
-      if (!exported.hasChunk(digestHex(digest))) return false
-    }
-    return true
-  } catch (error) {
-    if (toDpsError(error).code === 'NOT_FOUND') return false
-    throw error
   }
 }
 

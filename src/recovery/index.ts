@@ -1,8 +1,10 @@
 /**
- * Gets files back without the cluster that had them: from the disks of dead nodes, or from an export.
+ * Gets files back without the cluster that had them: from the disks of dead nodes, a vault, or an export.
  *
  * Goals: everything is verified, and what is missing is named.
  * Non-goals: repairs in a running cluster (healing).
  */
-export { type ExportedContents, HistoryArchive } from './archive.js'
-export { type MissingParts, Salvage, type SavedEntry } from './salvage.js'
+export { HistoryArchive } from './archive.js'
+export { Salvage } from './salvage.js'
+export type { MissingParts, SavedEntry, SavedFiles } from './saved-files.js'
+export { snapshotFiles } from './snapshot-files.js'

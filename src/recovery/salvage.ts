@@ -1,37 +1,20 @@
 /** Reads the files of a cluster from the disks of nodes that don't run, without writing to these disks. */
-import { createHash } from 'node:crypto'
-import { type FileHandle, mkdir, readdir } from 'node:fs/promises'
+
+import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, toDpsError, writeSparse } from '../base/index.js'
+import { DpsError, toDpsError } from '../base/index.js'
+import { digestOf, formatCid } from '../content/index.js'
 import {
-  cidOf,
-  cidOfBytes,
-  type Digest,
-  digestKey,
-  digestOf,
-  type FileChunk,
-  fileChunks,
-  formatCid,
-  openRoot,
-  sha256,
-} from '../content/index.js'
-import {
-  contentOf,
-  type DirectoryId,
-  type EntryInfo,
+  coldVaultOf,
   type FileId,
   holdersOf,
-  listEntries,
-  type NamespaceTotals,
-  namespaceTotals,
   readNode,
   readSavedMetadata,
   type SavedMetadata,
   type View,
 } from '../metadata/index.js'
 import {
-  type BlockRef,
   type ContentSession,
   ExtentSession,
   type FilesNetwork,
@@ -39,22 +22,13 @@ import {
 } from '../read/index.js'
 import { DataDir, diskIdOf, openSavedDisk, otherDisks } from '../store/index.js'
 import { SavedChunks } from './saved-chunks.js'
+import { type SavedBlocks, SavedFiles } from './saved-files.js'
 
 export interface SalvageInit {
   /** Data directories, or single disks of nodes. */
   directories: readonly string[]
   /** An empty folder for what the databases write. The caller removes it after {@link Salvage.close}. */
   scratch: string
-}
-
-/** A file, folder or symlink, as the metadata lists it. */
-export type SavedEntry = EntryInfo
-
-/** The size of the unreadable parts of a file, and the nodes that may still have them. */
-export interface MissingParts {
-  missingBytes: number
-  /** Names of other nodes that have copies of the file, or had them. */
-  nodes: string[]
 }
 
 interface Opened {
@@ -73,6 +47,7 @@ export class Salvage {
   readonly problems: readonly string[]
   /** The directory with the metadata that is used. */
   readonly source: string
+  readonly files: SavedFiles
   readonly #view: View
   readonly #chunks: SavedChunks
   readonly #openExtents: OpenExtents
@@ -88,6 +63,16 @@ export class Salvage {
     this.#openExtents = new OpenExtents({ store: this.#chunks, network: NO_PEERS })
     this.#given = new Set(opened.metadata.map(({ peerId }) => peerId))
     this.#closers = opened.closers
+    this.files = new SavedFiles(view, {
+      open: (cid) => this.#open(cid),
+      explain: (fileId) => {
+        const vault = coldVaultOf(view, fileId)
+        return {
+          nodes: this.#otherHolders(fileId),
+          ...(vault && { reason: `it is in the vault ${vault}` }),
+        }
+      },
+    })
   }
 
   /**
@@ -127,80 +112,20 @@ export class Salvage {
     }
   }
 
-  totals(): NamespaceTotals {
-    return namespaceTotals(this.#view)
-  }
-
-  entries(directoryId: DirectoryId, options: AbortOptions = {}): AsyncIterable<SavedEntry[]> {
-    return listEntries(this.#view, directoryId, options)
-  }
-
-  /**
-   * Writes a file to an open one, and checks every chunk and the hash of the whole. Chunks that are there already,
-   * from an interrupted attempt, are not written again. Chunks that no disk has are left out.
-   *
-   * @returns what is missing, or undefined if the file is complete
-   */
-  async copy(
-    { fileId, sizeBytes }: { fileId: FileId; sizeBytes: number },
-    to: FileHandle,
-    options: AbortOptions & { onBytes(bytes: number): void },
-  ): Promise<MissingParts | undefined> {
-    const { signal, onBytes } = options
-    const cid = cidOfBytes(fileId)
+  #open(cid: CID): ReturnType<SavedBlocks['open']> {
     const session = this.#sessionOf(cid)
-    const load = async (block: CID, ref: Omit<BlockRef, 'cid'> = {}) => {
-      const here = await this.#chunks.get(digestOf(block))
-      return here?.bytes ?? (await session.fetch({ cid: block, ...ref }))
-    }
-    const whole = createHash('sha256')
-    let missingBytes = sizeBytes
-    try {
-      const { size: writtenBytes } = await to.stat()
-      for await (const chunk of fileChunks(cid, (block) => load(block))) {
-        signal?.throwIfAborted()
-        const end = chunk.offset + chunk.sizeBytes
-        let bytes = end <= writtenBytes ? await readWritten(to, chunk) : undefined
-        if (bytes === undefined) {
-          const { offset } = chunk
-          bytes = await load(cidOf('chunk', chunk.digest), { offset }).catch(unlessLost)
-          // Wrong bytes of an earlier attempt must be overwritten, also with zeros.
-          if (bytes !== undefined && offset < writtenBytes) await writeAt(to, bytes, offset)
-          else if (bytes !== undefined) await writeSparse(to, [bytes], offset)
-        }
-        onBytes(chunk.sizeBytes)
-        if (bytes === undefined) continue
-        missingBytes -= bytes.length
-        whole.update(bytes)
-      }
-      await to.truncate(sizeBytes)
-      if (missingBytes > 0) return this.#missing(fileId, missingBytes)
-      const expected = await this.#hashOf(fileId, load)
-      if (expected === undefined || Buffer.compare(whole.digest(), expected) === 0) return undefined
-      throw new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`)
-    } catch (error) {
-      // A list of chunks is missing.
-      unlessLost(error)
-      return this.#missing(fileId, missingBytes)
-    } finally {
-      session.close()
+    return {
+      load: async (block, where) =>
+        (await this.#chunks.get(digestOf(block)))?.bytes ??
+        (await session.fetch({ cid: block, offset: where?.offset })),
+      close: () => session.close(),
     }
   }
 
-  async #hashOf(
-    fileId: FileId,
-    load: (cid: CID) => Promise<Uint8Array>,
-  ): Promise<Digest | undefined> {
-    const root = await openRoot(cidOfBytes(fileId), (block) => load(block))
-    const content = contentOf(this.#view, fileId)
-    if (root.kind === 'file' && root.sha256 !== undefined) return root.sha256
-    return content?.sha256
-  }
-
-  #missing(fileId: FileId, missingBytes: number): MissingParts {
+  /** The names of the other nodes that had the file. */
+  #otherHolders(fileId: FileId): string[] {
     const others = holdersOf(this.#view, fileId).filter((peerId) => !this.#given.has(peerId))
-    const nodes = others.map((peerId) => readNode(this.#view, peerId)?.name || peerId)
-    return { missingBytes, nodes: [...new Set(nodes)] }
+    return [...new Set(others.map((peerId) => readNode(this.#view, peerId)?.name || peerId))]
   }
 
   /** Calculates the lost chunks of erasure coded files. */
@@ -266,25 +191,4 @@ async function closeAll(closers: Opened['closers']): Promise<void> {
     // Only the copies in the scratch folder are open for writing, and nobody needs them any more.
     await close().catch(() => {})
   }
-}
-
-/** A single write may stop early, for example when the disk is nearly full. */
-async function writeAt(file: FileHandle, bytes: Uint8Array, position: number): Promise<void> {
-  for (let done = 0; done < bytes.length; ) {
-    const { bytesWritten } = await file.write(bytes, done, bytes.length - done, position + done)
-    done += bytesWritten
-  }
-}
-
-/** Returns undefined unless the file already has the right bytes at this place. */
-async function readWritten(file: FileHandle, chunk: FileChunk): Promise<Uint8Array | undefined> {
-  const bytes = new Uint8Array(chunk.sizeBytes)
-  const { bytesRead } = await file.read(bytes, 0, bytes.length, chunk.offset)
-  if (bytesRead < bytes.length) return undefined
-  return digestKey(sha256(bytes)) === digestKey(chunk.digest) ? bytes : undefined
-}
-
-function unlessLost(error: unknown): undefined {
-  const { code } = toDpsError(error)
-  if (code !== 'NOT_FOUND' && code !== 'DATA_LOSS') throw error
 }

@@ -17,7 +17,8 @@ export class SavedChunks implements Pick<ChunkStore, 'get' | 'has'> {
 
   /** Returns the first copy with the right hash. A disk that can't read its copy counts as one without it. */
   async get(digest: Digest): Promise<StoredChunk | undefined> {
-    for (const disk of this.#disks) {
+    // Reads overlap, and each may change the order.
+    for (const disk of [...this.#disks]) {
       const chunk = await disk.get(digest).catch(() => undefined)
       if (chunk === undefined || digestKey(sha256(chunk.bytes)) !== digestKey(digest)) continue
       if (disk !== this.#disks[0]) {

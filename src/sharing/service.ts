@@ -5,11 +5,9 @@ import { type AbortOptions, batches, DpsError, RunningOperations } from '../base
 import {
   AUTO_CHUNKING,
   chunkBytesMax,
-  cidOf,
   type Digest,
   type DirectoryEntry,
   digestHex,
-  digestKey,
   digestOf,
   directoryEntries,
   eachOnce,
@@ -88,6 +86,8 @@ export interface FilesComponents {
   isOfCluster?(cid: CID): Promise<boolean>
   /** Called for a content of which blocks are about to be stored as cache. */
   noteCached?(cid: CID): void
+  /** Called for a content that is opened or fetched. */
+  noteRead?(cid: CID): void
   /** Peer id of this node, shown among the copies in `stat`. */
   peerId: string
 }
@@ -152,11 +152,13 @@ export class FilesService {
     options: FetchOptions & { from?: string } = {},
     call: CallOptions = {},
   ): AsyncIterable<FetchEvent> {
+    this.#components.noteRead?.(cid)
     return this.#fetcher.fetch(cid, { ...options, ...call })
   }
 
   /** Opens a content, to read it by offset or as a stream. The caller must close it. */
   open(cid: CID, options: FetchOptions = {}): Promise<ContentHandle> {
+    this.#components.noteRead?.(cid)
     const components = {
       store: this.#components.store,
       fetcher: this.#fetcher,
@@ -256,37 +258,15 @@ export class FilesService {
     return { chunks, newBytes: sizeBytes - resumedBytes }
   }
 
-  /**
-   * Stores everything below `cid` that is missing here. The lease protects all of it.
-   *
-   * @param options.found returns chunks and manifests that needn't be fetched from peers
-   */
+  /** Stores everything below `cid` that is missing here. The lease protects all of it. */
   async complete(
     cid: CID,
     {
-      found = () => undefined,
       from = {},
       ...options
-    }: {
-      lease: Lease
-      signal: AbortSignal
-      found?: (cid: CID) => Uint8Array | undefined
-      from?: Pick<FetchOptions, 'root' | 'membersOnly'>
-    },
+    }: { lease: Lease; signal: AbortSignal; from?: Pick<FetchOptions, 'root' | 'membersOnly'> },
   ): Promise<void> {
-    await this.#withSession(cid, from, async (peers) => {
-      const session: ContentSession = {
-        fetch: async (ref, into, abort) => {
-          const bytes = found(ref.cid)
-          if (bytes === undefined) return peers.fetch(ref, into, abort)
-          into?.set(bytes)
-          return into ?? bytes
-        },
-        peers: () => peers.peers(),
-        close: () => {},
-      }
-      await this.#fetcher.complete(cid, session, options)
-    })
+    await this.#withSession(cid, from, (session) => this.#fetcher.complete(cid, session, options))
   }
 
   /**
@@ -300,28 +280,6 @@ export class FilesService {
         return this.#fetcher.loadBlock(cid, session, undefined, options)
       }),
     )
-  }
-
-  /**
-   * Returns the bytes of the manifests and chunks below `cid` that are new to the caller.
-   *
-   * @param options.seen the `digestKey` of each block that the caller has. Returned blocks are added
-   */
-  async *blocks(
-    cid: CID,
-    { seen, ...options }: Pick<FetchOptions, 'signal' | 'timeoutMs'> & { seen: Set<string> },
-  ): AsyncGenerator<Uint8Array> {
-    const session = this.#session(cid, options)
-    try {
-      const load = this.#fetcher.reader(session)
-      for await (const { kind, digest, offset } of treeBlocks(cid, load, options)) {
-        if (seen.has(digestKey(digest))) continue
-        yield await load(cidOf(kind, digest), { ...options, offset })
-        seen.add(digestKey(digest))
-      }
-    } finally {
-      session.close()
-    }
   }
 
   /** Fetches one chunk or manifest from peers again, to replace a damaged one. */

@@ -4,6 +4,7 @@
  * A file that fits into one extent is kept as it is. Otherwise each full extent becomes a segment at once, so no node
  * needs room for the whole file. A file that is made of others shares their segments, and only its new chunks are sent.
  */
+
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../base/index.js'
 import {
@@ -25,6 +26,7 @@ import {
 } from '../content/index.js'
 import type { ChunkSink } from '../ingest/index.js'
 import {
+  coldVaultOf,
   contentOf,
   EXTENT_BYTES,
   type NewSegment,
@@ -165,7 +167,10 @@ export class FileWriter implements ChunkSink {
     const load = this.#manifestLoader(view, roots[0] ?? cid)
     const sources = wanted.isWhole ? [] : await this.#sourcesOf(view, roots)
     const difference = await FileDifference.of(cid, load, sources)
-    const { isKept, used } = await keptAmong(difference, sources, options)
+    // A cold source has no extent that could be shared.
+    const without = (segment: SizedContent) =>
+      coldVaultOf(view, segment.fileId) !== undefined || options.without?.(segment) === true
+    const { isKept, used } = await keptAmong(difference, sources, without)
     this.#extentBytesMin = Math.max(EXTENT_BYTES, sizeBytes / (4 * EXTENTS_PER_SIZE))
 
     const added = this.#added
@@ -386,7 +391,7 @@ interface Plan {
 async function keptAmong(
   difference: FileDifference<SharedSegment>,
   sources: readonly Source[],
-  { without = () => false }: SharingOptions,
+  without: (segment: SizedContent) => boolean,
 ): Promise<Pick<Plan, 'used'> & { isKept(segment: SharedSegment): boolean }> {
   const totals = new Map<SharedSegment, number>()
   for await (const span of sources.length === 0 ? [] : difference.spans()) {

@@ -5,6 +5,7 @@
  * It reads the blocks that are still needed, stores them through an ordinary write, and swaps the old for the new with
  * one command. The holders of an extent take turns. After a crash, the next look finds the same work.
  */
+
 import type { CID } from 'multiformats/cid'
 import {
   type Clock,
@@ -35,7 +36,6 @@ import {
   extentWith,
   type FileId,
   isSameFile,
-  keepingPolicies,
   type Metadata,
   policiesOf,
   purgeOf,
@@ -48,11 +48,11 @@ import {
 import type { Log } from '../observability/index.js'
 import { loadedRuns, type UnloadedBlock } from './blocks.js'
 import { savesSpace } from './extent-writer.js'
+import { copiesOfContent, rewriteContent } from './rewrite-content.js'
 import {
   checkRoomToJoin,
   compactionOf,
   copiesOfRewrite,
-  mustBeWhole,
   needsRewrite,
   needsSegments,
   possibleCode,
@@ -320,23 +320,15 @@ export class Rewriter implements Part {
   ): Promise<boolean> {
     const fileId = cid.bytes
     const content = contentOf(view, fileId)
-    if (content === undefined) return true
-    const policies = keepingPolicies(content)
+    if (content === undefined || content.vault !== undefined) return true
     const copiesNow = copiesCount(view, fileId, (peerId) => isMember(view, peerId))
-    const isWhole = mustBeWhole(view, fileId, content)
-    const wanted = { ...copiesOfRewrite(view, policies, copiesNow), isWhole }
-    if (isWhole) checkRoomToJoin(view, fileId, this.#components.writes.nodes(), wanted)
+    const wanted = copiesOfContent(view, cid, content, copiesNow)
+    if (wanted.isWhole) checkRoomToJoin(view, fileId, this.#components.writes.nodes(), wanted)
     const isDropped = (segment: { fileId: FileId }) =>
       content.extent !== undefined ||
       without.some((each) => isSameFile(each.fileId, segment.fileId))
     return this.#writing({ wanted, signal }, async (write) => {
-      const sharing = { sources: [cid], without: isDropped }
-      const file = await write.addStored(cid, content.sizeBytes, sharing)
-      const { written, copies, problem } = (await file.end())!
-      checkCopies(copies, wanted, problem)
-      const command = { type: 'rewriteContent' as const, transactionId: write.id, fileId, policies }
-      const { isChanged } = await write.execute({ ...command, written })
-      if (!isChanged) throw new DpsError('ABORTED', 'the file has changed meanwhile')
+      await rewriteContent(write, cid, content, { sources: [cid], without: isDropped })
       this.#log.debug({ cid: String(cid) }, 'rewrote a file')
       // If the segments are the same as before, another attempt would change nothing either.
       return false

@@ -132,6 +132,8 @@ export async function startApi(
       editing: scripted(fakes.editing),
       history: scripted(fakes.history),
       archive: scripted(fakes.archive),
+      vaults: scripted(),
+      vaultSetup: scripted(),
       drains: scripted(fakes.drains),
       balancer: scripted(fakes.balancer),
       addedSpace: fakes.addedSpace ?? (async () => undefined),

@@ -19,7 +19,7 @@ function homeWithFiles(): string {
   return home
 }
 
-const PAGES = ['docs/manual.md', 'docs/api.md', 'docs/deployment.md']
+const PAGES = ['docs/manual.md', 'docs/api.md', 'docs/deployment.md', 'docs/vault.md']
 /** Each has a test of its own below, or runs on one node. */
 const OTHER_PAGES = ['README.md', 'docs/getting-started.md', 'docs/s3.md', 'docs/mount.md']
 const ONE_NODE_PAGES = [

@@ -28,6 +28,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   write: 7,
   healing: 8,
   sharing: 9,
+  vault: 9,
   recovery: 10,
   drive: 10,
   gateway: 11,

@@ -1,30 +1,18 @@
-/**
- * Exported histories: a text file with one JSON value on each line. The first line names the format. Then
- * come the blocks in order, then the pages and the contents of files in any order. The last line has the number
- * of each, so a truncated file is detected.
- */
-import { hash } from 'node:crypto'
 import { DpsError } from '../../base/index.js'
 
 const FORMAT = 'dps-history 1'
 
-/** Pages and chunks may be encrypted. Then `key` is the id of the key. */
+/** Pages may be encrypted. Then `key` is the id of the key. */
 export type ExportItem =
   | { readonly format: typeof FORMAT }
   /** A signed note, and whether the file contains the pages of its state. */
   | { readonly block: string; readonly hasState: boolean }
   | { readonly page: Uint8Array; readonly key?: string }
-  /** A chunk of a file, or a list of its chunks. */
-  | { readonly chunk: Uint8Array; readonly key?: string }
   | { readonly end: ExportEnd }
 
 export interface ExportEnd {
   readonly blocks: number
   readonly pages: number
-  /** Undefined if the file has no contents. */
-  readonly chunks?: number
-  /** The number of files whose contents could not be read. Undefined if there are none. */
-  readonly missing?: number
 }
 
 export const EXPORT_START: ExportItem = { format: FORMAT }
@@ -35,12 +23,8 @@ export function formatExportItem(item: ExportItem): string {
 }
 
 function jsonOf(item: ExportItem): object {
-  if (!('page' in item || 'chunk' in item)) return item
-  const key = item.key === undefined ? {} : { key: item.key }
-  if ('page' in item) return { page: Buffer.from(item.page).toString('base64'), ...key }
-  const { chunk } = item
-  const sha256 = hash('sha256', chunk, 'hex')
-  return { chunk: Buffer.from(chunk).toString('base64'), sha256, ...key }
+  if (!('page' in item)) return item
+  return { page: Buffer.from(item.page).toString('base64'), key: item.key }
 }
 
 /**
@@ -66,21 +50,8 @@ function itemOf(line: string): ExportItem | undefined {
     if (typeof value.page === 'string') {
       return { page: new Uint8Array(Buffer.from(value.page, 'base64')), ...key }
     }
-    if (typeof value.chunk === 'string') {
-      return { chunk: new Uint8Array(Buffer.from(value.chunk, 'base64')), ...key }
-    }
-    const { blocks, pages, chunks, missing } = Object(value.end) as Record<string, unknown>
-    const end = { blocks: Number(blocks), pages: Number(pages) }
-    return {
-      end:
-        chunks === undefined
-          ? end
-          : {
-              ...end,
-              chunks: Number(chunks),
-              ...(missing !== undefined && { missing: Number(missing) }),
-            },
-    }
+    const { blocks, pages } = Object(value.end) as Record<string, unknown>
+    return { end: { blocks: Number(blocks), pages: Number(pages) } }
   } catch {
     return undefined
   }

@@ -10,8 +10,8 @@ import { parseExportItem } from './export.js'
 import { parseNote } from './note.js'
 import { type ChainFault, type ChainSummary, checkChain } from './verify.js'
 
-/** Limits the memory for one line. The longest valid line contains a chunk of 4 MiB. */
-const LINE_BYTES_MAX = 2 ** 23
+/** Limits the memory for one line. The longest valid line contains a page of 64 KiB. */
+const LINE_BYTES_MAX = 2 ** 20
 const READ_BYTES = 2 ** 20
 
 interface Place {
@@ -29,10 +29,6 @@ export class ExportedHistory {
   readonly unknownKey: string | undefined
   /** The heights of the blocks whose states are in the file. */
   readonly states: ReadonlySet<number>
-  /** True if the file contains the contents of the files in its last state. */
-  readonly hasContents: boolean
-  /** The number of files whose contents could not be read for the export. */
-  readonly missingFiles: number
   readonly pages: PageSource
   readonly #pages: FilePages
 
@@ -47,31 +43,13 @@ export class ExportedHistory {
   }
 
   private constructor(scan: Scan, pages: FilePages) {
-    const { notes, states, keyId, unknownKey, hasContents } = scan
+    const { notes, states, keyId, unknownKey } = scan
     this.keyId = keyId
     this.notes = notes
     this.states = unknownKey === undefined ? states : new Set()
     this.unknownKey = unknownKey
-    this.hasContents = hasContents
-    this.missingFiles = scan.missingFiles
     this.#pages = pages
     this.pages = pages
-  }
-
-  /** Returns the chunk with this sha2-256, in hexadecimal digits, if it is in the file. */
-  chunk(name: string): Uint8Array | undefined {
-    return this.#pages.get(name)
-  }
-
-  hasChunk(name: string): boolean {
-    return this.#pages.has(name)
-  }
-
-  /** Checks everything in the file. See {@link checkChain}. */
-  check(): Generator<ChainFault | undefined, ChainSummary, undefined> {
-    return checkChain(this.notes, ({ height, root }) =>
-      this.states.has(height) ? { pages: this.pages, root } : undefined,
-    )
   }
 
   /** @throws INVALID_ARGUMENT if the block is damaged */
@@ -84,6 +62,19 @@ export class ExportedHistory {
   }
 }
 
+/** Checks the blocks, and the states that are there. See {@link checkChain}. */
+export function checkSaved({
+  notes,
+  states,
+  pages,
+}: Pick<ExportedHistory, 'notes' | 'states' | 'pages'>): Generator<
+  ChainFault | undefined,
+  ChainSummary,
+  undefined
+> {
+  return checkChain(notes, ({ height, root }) => (states.has(height) ? { pages, root } : undefined))
+}
+
 /**
  * @returns yields each fault, and returns a summary
  * @throws the errors of {@link ExportedHistory.open}
@@ -94,11 +85,10 @@ export async function* checkFile(
 ): AsyncGenerator<ChainFault, ChainSummary, undefined> {
   const history = await ExportedHistory.open(path, keys)
   try {
-    const steps = history.check()
+    const steps = checkSaved(history)
     for (;;) {
       const { done, value } = steps.next()
-      if (done)
-        return { ...value, unknownKey: history.unknownKey, missingFiles: history.missingFiles }
+      if (done) return { ...value, unknownKey: history.unknownKey }
       if (value !== undefined) yield value
     }
   } finally {
@@ -109,15 +99,13 @@ export async function* checkFile(
 interface Scan {
   notes: string[]
   states: Set<number>
-  /** The lines of pages and chunks, by the hashes of their bytes. */
+  /** The lines of pages, by the hashes of their bytes. */
   places: Map<PageName, Place>
-  hasContents: boolean
-  missingFiles: number
   keyId: string | undefined
   unknownKey: string | undefined
 }
 
-/** Remembers where the pages and chunks are, because all of them may not fit into the memory. */
+/** Remembers where the pages are, because all of them may not fit into the memory. */
 async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> {
   const notes: string[] = []
   const states = new Set<number>()
@@ -125,9 +113,6 @@ async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> 
   let number = 0
   let isComplete = false
   let pages = 0
-  let chunks = 0
-  let hasContents = false
-  let missingFiles = 0
   let keyId: string | undefined
   let unknownKey: string | undefined
   const plain = (bytes: Uint8Array, key: string | undefined, line: number) => {
@@ -154,21 +139,14 @@ async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> 
       pages++
       const page = plain(item.page, item.key, number)
       if (page !== undefined) places.set(pageName(page), { offset, length })
-    } else if ('chunk' in item) {
-      chunks++
-      const chunk = plain(item.chunk, item.key, number)
-      if (chunk !== undefined) places.set(pageName(chunk), { offset, length })
     } else if ('end' in item) {
       const { end } = item
-      hasContents = end.chunks !== undefined
-      missingFiles = end.missing ?? 0
-      isComplete =
-        end.blocks === notes.length && end.pages === pages && (end.chunks ?? 0) === chunks
+      isComplete = end.blocks === notes.length && end.pages === pages
       if (!isComplete) throw damaged(number, 'lines before it are missing')
     }
   }
   if (!isComplete) throw damaged(number + 1, 'the end of the file is missing')
-  return { notes, states, places, hasContents, missingFiles, keyId, unknownKey }
+  return { notes, states, places, keyId, unknownKey }
 }
 
 function parsed(line: string, number: number) {
@@ -223,19 +201,14 @@ class FilePages implements PageSource {
     this.#file = openSync(path, 'r')
   }
 
-  has(name: PageName): boolean {
-    return this.#places.has(name)
-  }
-
   get(name: PageName): Uint8Array | undefined {
     const place = this.#places.get(name)
     if (place === undefined) return undefined
     const line = Buffer.alloc(place.length)
     readSync(this.#file, line, 0, place.length, place.offset)
     const item = parseExportItem(line.toString())
-    if (!('chunk' in item || 'page' in item)) return undefined
-    const bytes = 'chunk' in item ? item.chunk : item.page
-    return item.key === undefined ? bytes : this.#keys?.decrypt(bytes)
+    if (!('page' in item)) return undefined
+    return item.key === undefined ? item.page : this.#keys?.decrypt(item.page)
   }
 
   close(): void {

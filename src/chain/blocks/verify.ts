@@ -23,8 +23,6 @@ export interface ChainSummary {
   readonly states: number
   /** The id of a missing key without which the states could not be checked. */
   readonly unknownKey?: string | undefined
-  /** Of an export with contents: the number of files that could not be read when it was made. */
-  readonly missingFiles?: number
 }
 
 /**

@@ -30,6 +30,11 @@ export class TreeWalk {
     return names.slice(-limit)
   }
 
+  /** Leaves out a page that is lost, and so those below it. */
+  skip(name: PageName): void {
+    this.#open.delete(name)
+  }
+
   /** @throws DATA_LOSS if these are not the bytes of this page, or if it is in a wrong place of the tree */
   add(name: PageName, bytes: Uint8Array): void {
     if (pageName(bytes) !== name) {

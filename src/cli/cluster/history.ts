@@ -9,7 +9,7 @@ import { ownFolders, readStateOf } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
 import { displayPath, refuseOverwrite } from '../local/get-place.js'
-import { exists, temporaryBeside } from '../local/write-file.js'
+import { temporaryBeside } from '../local/write-file.js'
 import { changeJson, changeLine } from '../namespace/events.js'
 import { expectedOf, momentArgument } from '../options.js'
 import { EXIT_PARTLY } from '../output/errors.js'
@@ -211,19 +211,18 @@ async function* checkNode(
 
 function summarize(
   context: CommandContext,
-  { blocks, damaged, states, unknownKey, missingFiles = 0 }: ChainSummary,
+  { blocks, damaged, states, unknownKey }: ChainSummary,
   place: string,
   contents: SealedContents | undefined,
 ): number {
   // Files that somebody has deleted or purged on purpose are no failure.
-  const exitCode = damaged + missingFiles + (contents?.lost ?? 0) === 0 ? 0 : EXIT_PARTLY
+  const exitCode = damaged + (contents?.lost ?? 0) === 0 ? 0 : EXIT_PARTLY
   if (context.json) {
     context.value({
       event: 'summary',
       blocks,
       damaged,
       states,
-      ...(missingFiles > 0 && { missingFiles }),
       ...(contents && { contents: contentsJson(contents) }),
     })
     return exitCode
@@ -231,8 +230,6 @@ function summarize(
   const verdict = damaged === 0 ? 'all are intact' : `${grouped(damaged)} damaged`
   context.line(`checked ${count(blocks, 'block')}: ${verdict}`)
   if (contents !== undefined) context.line(contentsLine(contents))
-  if (missingFiles > 0)
-    context.line(`${place} lacks the contents of ${count(missingFiles, 'file')}`)
   if (unknownKey !== undefined) {
     context.note('note: the states of the blocks are encrypted, and were not checked')
     context.note(`add the key ${unknownKey} with: dps-node history key add`)
@@ -242,43 +239,28 @@ function summarize(
   return exitCode
 }
 
-export const historyExport: CliCommand = async (context, [file], { force, withContents }) => {
+export const historyExport: CliCommand = async (context, [file], { force }) => {
   const { client } = await context.node()
   const { signal, io, out } = context
-  const request = { withContents: withContents === true, timeoutMs: context.settings.get.timeoutMs }
-  const answers = client.history.exportHistory(request, { signal })
-  let missingFiles = 0
   async function* texts(): AsyncGenerator<string> {
-    for await (const { lines, missing } of answers) {
-      for (const { path, reason } of missing)
-        context.noteAsIs(`note: ${shown(path)} left out: ${shown(reason)}`)
-      missingFiles += missing.length
-      yield lines.join('')
-    }
+    for await (const { lines } of client.history.exportHistory({}, { signal })) yield lines.join('')
   }
   if (file === '-') {
     for await (const text of texts()) await out.writeSlowly(text)
-    return missingFiles > 0 ? EXIT_PARTLY : 0
+    return
   }
   const path = resolve(io.cwd, String(file))
   await refuseOverwrite(path, force === true)
   const temporary = temporaryBeside(path)
-  let saved = path
   try {
-    // It names all files, also private ones, and may contain them.
+    // It names all files, also private ones.
     await writeFile(temporary, texts(), { flag: 'wx', mode: 0o600 })
-    // The earlier export may be the last place that has the missing files.
-    if (missingFiles > 0 && (await exists(path))) saved = `${path}.incomplete`
-    await rename(temporary, saved)
+    await rename(temporary, path)
   } catch (error) {
     await rm(temporary, { force: true })
     throw error
   }
-  const without = missingFiles > 0 ? `, without the contents of ${count(missingFiles, 'file')}` : ''
-  const name = displayPath(io.cwd, saved)
-  context.line(`saved ${shown(name)}${without}`)
-  if (saved !== path)
-    context.noteAsIs(`${shown(String(file))} was kept, because it may have these files`)
+  const name = displayPath(io.cwd, path)
+  context.line(`saved ${shown(name)}`)
   context.note(`check it anywhere with: dps-node history verify ${shellWord(name)}`)
-  return missingFiles > 0 ? EXIT_PARTLY : 0
 }

@@ -4,7 +4,7 @@ import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { expectedOf } from '../options.js'
 import { usageError } from '../output/errors.js'
-import { count, humanBytes, shown } from '../output/format.js'
+import { count, humanBytes, humanTime, shown } from '../output/format.js'
 
 type Policy = Awaited<ReturnType<ApiClient['durability']['showPolicy']>>
 
@@ -30,10 +30,24 @@ export const policyShow: CliCommand = async (context, [name]) => {
 }
 
 export const policySet: CliCommand = async (context, [name], options) => {
-  const { replicas, erasure, minCopies, zones, announce = false } = options as SetOptions
+  const {
+    replicas,
+    erasure,
+    minCopies,
+    zones,
+    announce = false,
+    coldAfter,
+    vault,
+  } = options as SetOptions
   if ((replicas === undefined) === (erasure === undefined)) {
     const hint = 'for example: dps-node policy set photos --replicas 3'
     throw usageError('give either --replicas or --erasure', hint)
+  }
+  if ((coldAfter === undefined) !== (vault === undefined)) {
+    throw usageError(
+      '--cold-after and --vault need each other',
+      'for example: --cold-after 90d --vault offsite',
+    )
   }
   const [needed = 1, parity = 0] = erasure ?? []
   const policy = {
@@ -43,9 +57,14 @@ export const policySet: CliCommand = async (context, [name], options) => {
     shards: replicas ?? needed + parity,
     ...(minCopies !== undefined && { minCopies }),
     ...(zones !== undefined && { zones }),
+    ...(vault !== undefined && { cold: { vault, afterMs: coldAfter } }),
   }
   const { client } = await context.running()
   show(context, await client.durability.setPolicy(policy, { signal: context.signal }))
+  if (vault !== undefined)
+    context.note(
+      `warning: cold files have no copy on the nodes. If the vault ${vault} is lost, so are they`,
+    )
 }
 
 interface SetOptions {
@@ -55,6 +74,8 @@ interface SetOptions {
   minCopies?: number
   zones?: number
   announce?: boolean
+  coldAfter?: number
+  vault?: string
 }
 
 /** The node reads all entries below the path. */
@@ -103,6 +124,7 @@ function jsonOf(policy: Policy) {
     announced: announce,
     minCopies,
     zones,
+    ...(policy.cold && { cold: { vault: policy.cold.vault, afterMs: policy.cold.afterMs } }),
     builtIn: isBuiltIn,
     files: isBuiltIn ? null : files,
     mayFail: shards - needed,
@@ -122,6 +144,9 @@ function rowOf(policy: Policy): string[] {
     ...(zones === undefined ? [] : [`in ${count(zones, 'zone')}`]),
     ...(announce ? ['announced'] : []),
     ...(minCopies === undefined ? [] : [`put waits for ${minCopies}`]),
+    ...(policy.cold
+      ? [`cold in ${policy.cold.vault} after ${humanTime(policy.cold.afterMs)}`]
+      : []),
   ]
   return [
     name,

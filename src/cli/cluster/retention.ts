@@ -1,11 +1,12 @@
 /** The commands `history retention show` and `set`, `history find`, and `purge`. */
+
 import { shellWord } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { PurgeResponse, SealedContents } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
-import { count, grouped, humanBytes, localMinute, shown } from '../output/format.js'
+import { count, grouped, humanBytes, localMinute, localTime, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 
 /** The fields of the API, with the options and labels that stand for them. */
@@ -171,6 +172,17 @@ export const purge: CliCommand = async (context, [given], options) => {
   )
   const bytes = isShared ? 'the bytes that no other file has' : 'the bytes'
   context.note(`the nodes delete ${bytes} now; pinned, published and downloaded copies stay`)
+  const { vaults } = await client.vaults.listVaults({}, { signal: context.signal })
+  for (const { summary, isReadOnly, lockMs, lockedUntilMs } of vaults) {
+    const untilMs = Math.max(lockedUntilMs, lockMs > 0 ? Date.now() + lockMs : 0)
+    const when =
+      untilMs > Date.now()
+        ? `until its Object Lock ends, about ${localTime(untilMs)}`
+        : 'until its next prune, which begins now'
+    context.note(
+      `the vault ${summary!.name} keeps them ${isReadOnly ? 'while this cluster only reads it' : when}`,
+    )
+  }
 }
 
 function showPlan(

@@ -1,7 +1,8 @@
 /** Writes one file from the node to a path. An incomplete file never has the final name. */
+
 import { randomBytes } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
-import { chmod, type FileHandle, lstat, open, rename, rm, utimes } from 'node:fs/promises'
+import { chmodSync, utimesSync, writeFileSync } from 'node:fs'
+import { type FileHandle, lstat, open, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { DpsError, toDpsError, writeSparse } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
@@ -36,18 +37,19 @@ const ANY_FILE_MODE = 0o666
 const PERMISSIONS = 0o777
 
 /** Some file systems, such as FAT, have no permissions. That is no error, because the bytes matter more. */
-export async function restoreAttributes(
-  path: string,
-  { mode, mtimeNs }: FileAttributes,
-): Promise<void> {
-  const unlessUnsupported = (error: unknown) => {
-    if (!isUnsupported(error)) throw error
+export function restoreAttributes(path: string, { mode, mtimeNs }: FileAttributes): void {
+  const ifSupported = (call: () => void) => {
+    try {
+      call()
+    } catch (error) {
+      if (!isUnsupported(error)) throw error
+    }
   }
-  await chmod(localPath(path), mode & PERMISSIONS).catch(unlessUnsupported)
+  ifSupported(() => chmodSync(localPath(path), mode & PERMISSIONS))
   const seconds = Number(mtimeNs) / 1e9
   // Node interprets a negative number as the current time.
   const time = seconds < 0 ? new Date(seconds * 1000) : seconds
-  await utimes(localPath(path), time, time).catch(unlessUnsupported)
+  ifSupported(() => utimesSync(localPath(path), time, time))
 }
 
 /** Whether the file system, or the system, refuses this kind of call. */
@@ -106,7 +108,7 @@ export async function writeFile(
         onBytes: showBytes(context, sizeBytes),
       })
     }
-    if (attributes !== undefined) await restoreAttributes(temporary, attributes)
+    if (attributes !== undefined) restoreAttributes(temporary, attributes)
     // Checked again, because rename() would replace a file that was created in the meantime.
     if (!force && (await exists(path))) {
       throw new DpsError('ALREADY_EXISTS', `${path} exists`, { hint: 'overwrite it with: --force' })

@@ -244,7 +244,7 @@ class FolderWriter {
       await this.#makeLink(link).catch((error) => this.#fail(link.path, error))
     }
     for (const { names, attributes } of this.#folders) {
-      await restoreAttributes(join(this.#root, ...names), attributes)
+      restoreAttributes(join(this.#root, ...names), attributes)
     }
   }
 
@@ -307,7 +307,7 @@ class FolderWriter {
       const bytes = isBatched ? await this.#small?.read(cid) : undefined
       if (bytes !== undefined) writeBytes(bytes, init)
       else await this.#downloads.run(() => this.#download(entry, init))
-      if (attributes !== undefined) await restoreAttributes(place, attributes)
+      if (attributes !== undefined) restoreAttributes(place, attributes)
       if (this.#merge) {
         this.#merged.claim(path)
         renameSync(localPath(place), localPath(path))

@@ -73,6 +73,7 @@ export async function statPath(
     ctime: isoTime(entry.ctimeNs),
     ...(entry.kind === 'symlink' ? {} : { policy, policyFrom }),
     ...(entry.kind === 'file' ? { holders, failuresTolerated } : {}),
+    ...(answer.vault !== undefined && { vault: answer.vault }),
   })
 }
 
@@ -80,7 +81,7 @@ const NO_CONTENT = { chunks: 0, chunkSizeBytes: 0, copies: [] }
 
 function screen(
   context: CommandContext,
-  { entry, policy, policyFrom, holders, failuresTolerated }: StatPathResponse,
+  { entry, policy, policyFrom, holders, failuresTolerated, vault }: StatPathResponse,
   content: StatResponse | undefined,
   names: ReadonlyMap<string, string>,
 ): void {
@@ -96,6 +97,7 @@ function screen(
     if (content !== undefined) fileRows(context, content)
     print('Policy', policyText)
     if (failuresTolerated !== undefined) print('May fail', mayFail(failuresTolerated))
+    if (vault !== undefined) print('Cold', `only in the vault ${vault}`)
     for (const holder of holders) print('Holder', names.get(holder) ?? holder)
     if (content !== undefined) print('Here', exact(content.localBytes))
   }

@@ -1,4 +1,5 @@
 /** The commands `status`, `id` and `stop`. */
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { DpsError, delay } from '../../base/index.js'
@@ -13,6 +14,7 @@ import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
 import { showPairs } from '../sync/rows.js'
+import { summaryJson, summaryText } from '../vault/status.js'
 
 const STOP_POLL_MS = 25
 // Longer than the time after which the node itself gives up stopping its parts.
@@ -98,6 +100,7 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
       answer.space === undefined ? null : { ...spaceJson(answer.space), ageMs: answer.spaceAgeMs },
     past: answer.past === undefined ? null : pastJson(answer.past),
     ...(answer.publicBuckets.length > 0 && { publicBuckets: answer.publicBuckets.map(publicJson) }),
+    ...(answer.vaults.length > 0 && { vaults: answer.vaults.map(summaryJson) }),
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     instanceId: answer.instanceId,
   }
@@ -172,6 +175,7 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
     row('Content', `${humanBytes(content.bytes)} in ${count(content.chunks, 'chunk')}`)
   }
   if (past !== undefined && past.removed + past.replaced > 0) row('Trash', pastLine(past))
+  for (const vault of answer.vaults) row('Vault', summaryText(vault))
   for (const bucket of answer.publicBuckets) {
     row('Public', `${shown(bucket.path)}: anybody may ${rightsOf(bucket)}`)
   }

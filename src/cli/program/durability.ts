@@ -51,6 +51,12 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
         'spread the copies evenly over this many zones',
         wholeNumber('--zones', 1, 20),
       )
+      .option(
+        '--cold-after <duration>',
+        'keep files that nobody has read for this long only in a vault',
+        durationArgument('--cold-after'),
+      )
+      .option('--vault <name>', 'the vault for cold files')
       .option('--announce', 'announce the files to the swarm: everybody may read them'),
     async () => (await policies()).policySet,
   )

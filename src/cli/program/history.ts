@@ -78,11 +78,9 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       history,
       'export <file>',
-      'write the blocks and sealed states to a file that can be checked anywhere; "-" is stdout',
+      'write the blocks and sealed states to a file that can be checked anywhere; "-" is stdout. For the contents of files, see "vault"',
       'history export history.jsonl',
-    )
-      .option('--with-contents', 'also the contents of all files in the last sealed state')
-      .option('--force', 'overwrite an existing file'),
+    ).option('--force', 'overwrite an existing file'),
     async () => (await commands()).historyExport,
   )
   const keys = async () => await import('../cluster/history-key.js')

@@ -1,4 +1,5 @@
 /** Defines the commands with their arguments, options and help. Loads no large modules. */
+
 import { Command } from 'commander'
 import { packageVersion } from '../../config/index.js'
 import type { CliCommand, Operand, Options } from '../api/context.js'
@@ -18,6 +19,7 @@ import { addNamespaceCommands } from './namespace.js'
 import { addProgramCommands } from './programs.js'
 import { addSyncCommands } from './sync.js'
 import { pathOf, unknownCommand } from './unknown-command.js'
+import { addVaultCommands } from './vault.js'
 import { addVersionCommands } from './versions.js'
 
 export interface Invocation {
@@ -126,6 +128,7 @@ export function buildProgram(init: ProgramInit): Command {
     addDeviceCommands(build)
     addDurabilityCommands(build)
     addHistoryCommands(build)
+    addVaultCommands(build)
     addProgramCommands(build)
     addAccessCommands(build)
     addOtherCommands(build, init.out)

@@ -21,6 +21,8 @@ export const READING_COMMANDS: ReadonlySet<string> = new Set([
   'history verify',
   'history export',
   'history retention show',
+  'vault ls',
+  'vault status',
   'node ls',
   'node what-if',
   'repair status',

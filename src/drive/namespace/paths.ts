@@ -1,8 +1,10 @@
 /** Paths in the cluster's namespace, as users write them. */
+
 import type { CID } from 'multiformats/cid'
 import { DpsError, shellWord } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
+  coldVaultOf,
   type EntryInfo,
   holdersOf,
   isInScope,
@@ -141,5 +143,6 @@ export function copiesOf(view: View, cid: CID | undefined): FileHolders {
   const pendingHolders = pendingHoldersOf(view, cid.bytes)
   // Of a large file, a node may have only some of the extents.
   const holders = holdersOf(view, cid.bytes).filter((peerId) => !pendingHolders.includes(peerId))
-  return { holders, pendingHolders }
+  const vault = coldVaultOf(view, cid.bytes)
+  return { holders, pendingHolders, ...(vault !== undefined && { vault }) }
 }

@@ -48,6 +48,8 @@ export interface FileHolders {
   holders: string[]
   /** Peer ids of the nodes that are still fetching it, or a part of it. */
   pendingHolders: string[]
+  /** Set for a cold file: the name of the vault that has it. */
+  vault?: string
 }
 
 export interface PathStat extends PathInfo, FileHolders {

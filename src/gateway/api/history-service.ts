@@ -3,8 +3,7 @@ import { DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
 import type { HistoryService } from '../../contract/index.js'
 import type { ContentUse, SignedBlock } from '../../metadata/index.js'
-import type { ExportedContents } from '../../recovery/index.js'
-import type { ArchiveControl, CopiesControl, HistoryControl } from '../services.js'
+import type { ArchiveControl, HistoryControl } from '../services.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
@@ -17,7 +16,6 @@ const NO_TOTALS = { files: 0, folders: 0, links: 0, sizeBytes: 0 }
 export function historyService(
   history: HistoryControl,
   archive: ArchiveControl,
-  copies: Pick<CopiesControl, 'failuresToleratedBy'>,
 ): ServiceMethods<typeof HistoryService> {
   return {
     async *listBlocks(request, { options, scope }) {
@@ -46,16 +44,8 @@ export function historyService(
       return history.restore(sizeFromWire(height, 'height'), path, { ...to, ...options })
     },
     seal: async (_, { options }) => ({ block: blockToWire(await history.seal(options)) }),
-    async *exportHistory({ withContents, timeoutMs }, { options }) {
-      const missing: { path: string; reason: string }[] = []
-      const contents: ExportedContents = {
-        timeoutMs,
-        isUnavailable: async (cid) => ((await copies.failuresToleratedBy(cid, options)) ?? 0) < 0,
-        onMissing: (path, { message }) => missing.push({ path, reason: message }),
-      }
-      for await (const lines of archive.export({ ...options, ...(withContents && { contents }) })) {
-        yield { lines, missing: missing.splice(0) }
-      }
+    async *exportHistory(_, { options }) {
+      for await (const lines of archive.export(options)) yield { lines }
     },
     async importHistory({ path, target }, { options }) {
       const imported = await archive.import(path, target, options)

@@ -84,7 +84,7 @@ export function listedToWire(
     const entry = pathEntryToWire(info)
     const { copies } = info
     if (copies === undefined) return entry
-    const key = `${copies.holders} ${copies.pendingHolders}`
+    const key = `${copies.holders} ${copies.pendingHolders} ${copies.vault}`
     const known = placements.get(key) ?? { number: placements.size + 1, copies }
     placements.set(key, known)
     entry.placement = known.number

@@ -95,7 +95,7 @@ export function namespaceService({
       const tolerated = stat.cid && (await copies.failuresToleratedBy(stat.cid, call.options))
       // Spare copies may be those of somebody else who has the same bytes.
       const failuresTolerated = scope === undefined || tolerated === -1 ? tolerated : undefined
-      const { policy, policyFrom, holders, pendingHolders, notKept } = stat
+      const { policy, policyFrom, holders, pendingHolders, notKept, vault } = stat
       return {
         entry: pathEntryToWire(stat),
         policy,
@@ -104,6 +104,7 @@ export function namespaceService({
         ...(policyFrom !== undefined && { policyFrom }),
         ...(failuresTolerated !== undefined && { failuresTolerated }),
         ...(notKept !== undefined && { notKept }),
+        ...(vault !== undefined && { vault }),
       }
     },
     async *listPath(

@@ -18,6 +18,7 @@ import type {
   NodeService,
   S3Service,
   SyncService,
+  VaultService,
   VersionsService,
 } from '../../contract/index.js'
 import type { Health, ServerReflection } from './grpc/codec.js'
@@ -121,6 +122,17 @@ export const DISK_RIGHTS: ServiceRights<typeof DiskService> = {
   listDisks: 'read',
   addDisk: 'local',
   retireDisk: 'manage',
+}
+
+export const VAULT_RIGHTS: ServiceRights<typeof VaultService> = {
+  listVaults: 'read',
+  runVaultTask: 'manage',
+  removeVault: 'manage',
+  // They let the node use a folder of its machine, or any address that it can reach.
+  addVault: 'local',
+  setVault: 'local',
+  takeOverVault: 'local',
+  rebuildFromVault: 'local',
 }
 
 export const ACCESS_RIGHTS: ServiceRights<typeof AccessService> = {

@@ -1,4 +1,5 @@
 /** All methods of the API, with the services behind them. */
+
 import type { Clock } from '../../base/index.js'
 import {
   AccessService,
@@ -15,6 +16,7 @@ import {
   NodeService,
   S3Service,
   SyncService,
+  VaultService,
   VersionsService,
 } from '../../contract/index.js'
 import type { Buckets } from '../../drive/index.js'
@@ -45,6 +47,8 @@ import type {
   ResumableUploads,
   S3KeyControl,
   ScrubControl,
+  VaultControl,
+  VaultSetupControl,
 } from '../services.js'
 import { accessService, type NodeAddresses } from './access-service.js'
 import { bytesService } from './bytes-service.js'
@@ -79,10 +83,12 @@ import {
   REFLECTION_RIGHTS,
   S3_RIGHTS,
   SYNC_RIGHTS,
+  VAULT_RIGHTS,
   VERSIONS_RIGHTS,
 } from './rights.js'
 import { s3Service } from './s3-service.js'
 import { syncService } from './sync-service.js'
+import { vaultService } from './vault-service.js'
 import { versionsService } from './versions-service.js'
 
 export interface Services extends ContentServiceComponents {
@@ -97,6 +103,8 @@ export interface Services extends ContentServiceComponents {
   editing: FileEditing
   history: HistoryControl
   archive: ArchiveControl
+  vaults: VaultControl
+  vaultSetup: VaultSetupControl
   copies: CopiesControl
   drains: DrainControl
   balancer: BalanceControl
@@ -136,10 +144,11 @@ export function apiMethods(
     ...methodsOf(MonitorService, MONITOR_RIGHTS, monitorService(services.monitor)),
     ...methodsOf(DeviceService, DEVICE_RIGHTS, deviceService(services)),
     ...methodsOf(DiskService, DISK_RIGHTS, diskService(services.disks)),
+    ...methodsOf(VaultService, VAULT_RIGHTS, vaultService(services.vaults, services.vaultSetup)),
     ...methodsOf(
       HistoryService,
       HISTORY_RIGHTS,
-      historyService(services.history, services.archive, services.copies),
+      historyService(services.history, services.archive),
     ),
     ...methodsOf(
       VersionsService,

@@ -1,8 +1,10 @@
 /** Finds the files that can't be read, and those that the next failure would make unreadable. */
+
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   clusterPins,
+  coldVaultOf,
   contentOf,
   copiesCount,
   entriesInScope,
@@ -135,6 +137,8 @@ function judgeOf({ view, members, lost, rebuild }: EndangeredInput, policyOf: Po
   const counted = countedMembers(members)
   const answers = (peerId: string) => members.get(peerId)?.answers === true
   const stateOf = (fileId: FileId, policy: string): EndangeredFile['state'] | undefined => {
+    // The alerts of its vault say if it is in danger.
+    if (coldVaultOf(view, fileId) !== undefined) return undefined
     if (storedAs(view, fileId).some((part) => reported.has(keyOf(part)))) return 'lost'
     const copies = copiesCount(view, fileId, (peerId) => answers(peerId) && counted.has(peerId))
     if (copies > 1) return undefined

@@ -1,4 +1,5 @@
 /** Lists the policies of the cluster, creates and removes them, and says how much the nodes can store with each one. */
+
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
@@ -21,6 +22,7 @@ import {
   storedPolicies,
   unknownPolicy,
   type View,
+  vaultNamed,
 } from '../../metadata/index.js'
 import { type Disk, usableBytes } from '../../placement/index.js'
 import { type HeldBack, heldBackFiles } from './held-back.js'
@@ -83,6 +85,7 @@ export class Policies {
     const { metadata } = this.#components
     checkPolicy(policy)
     this.#checkNodes(policy)
+    if (policy.cold !== undefined) vaultNamed(await metadata.read(options), policy.cold.vault)
     await metadata.execute({ type: 'setPolicy', name, policy }, options)
     return this.show(name, options)
   }

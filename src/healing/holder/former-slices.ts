@@ -358,5 +358,6 @@ async function isAllOf(
 
 /** Whether the cluster lists a file that no node has. */
 function isMissing(view: View, { bytes }: CID): boolean {
-  return contentOf(view, bytes) !== undefined && copiesCount(view, bytes) === 0
+  const content = contentOf(view, bytes)
+  return content !== undefined && content.vault === undefined && copiesCount(view, bytes) === 0
 }

@@ -16,6 +16,7 @@ export interface AlertsInput {
   failure?: { peerId: string; message: string; hint: string } | undefined
   /** Why this node doubts the time on which the voters agree. */
   timeDoubt?: { peerId: string; message: string; hint: string } | undefined
+  ofVaults?: readonly Alert[] | undefined
 }
 
 /** Share of a disk from which it counts as nearly full. */
@@ -112,6 +113,7 @@ export function alertsOf(input: AlertsInput): Alert[] {
       }
     })
   }
+  alerts.push(...(input.ofVaults ?? []))
   return alerts.sort((a, b) => Number(b.level === 'critical') - Number(a.level === 'critical'))
 }
 

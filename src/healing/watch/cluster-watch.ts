@@ -1,4 +1,5 @@
 /** Sends the state of the cluster to dashboards, and then whatever changes. */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { AbortOptions, Clock, Timers } from '../../base/index.js'
 import {
@@ -15,7 +16,13 @@ import type { ExtentOverview } from '../copies/overview.js'
 import { disksOf } from '../copies/policies.js'
 import type { CopiesService } from '../copies/service.js'
 import { alertsOf } from './alerts.js'
-import { machineOf, type WatchedCluster, type WatchedNode } from './watched-cluster.js'
+import {
+  type Alert,
+  machineOf,
+  type WatchedCluster,
+  type WatchedNode,
+  type WatchedVault,
+} from './watched-cluster.js'
 
 export interface ClusterWatchComponents {
   cluster: Pick<Cluster, 'brief' | 'term' | 'leaderlessMs'> &
@@ -29,6 +36,8 @@ export interface ClusterWatchComponents {
   clocks(): ReadonlyMap<string, number>
   /** The number of damaged blocks that the last check of the history has found. */
   damagedBlocks(): number
+  /** @default none */
+  vaults?(): { vaults: WatchedVault[]; alerts: Alert[] }
   /** Time until the nodes are full, if it is known. */
   fullInMs(freeBytes: number): number | undefined
   clock: Pick<Clock, 'now'>
@@ -96,9 +105,14 @@ export class ClusterWatch {
     const { id: clusterId, leader } = cluster.brief()
     const health = copies.health()
     const { index } = overview
+    const { vaults = [], alerts: ofVaults } = this.#components.vaults?.() ?? {}
     const files = health &&
       index && {
         ...health,
+        // Anybody may see the summary, so it has no names or numbers of vaults.
+        ...(vaults.some(({ coldFiles }) => coldFiles > 0) && {
+          summary: `${health.summary}. Cold files depend on their vault`,
+        }),
         sizeBytes: index.groups().reduce((total, { sizeBytes }) => total + sizeBytes, 0),
         usableBytes: usableBytes(disksOf(members()), index.policies.of(DEFAULT_POLICY)),
       }
@@ -117,10 +131,11 @@ export class ClusterWatch {
       isLeaderless,
       failure,
       timeDoubt,
+      ofVaults,
       damagedBlocks: damagedBlocks(),
     })
     const freeBytes = nodes.reduce((total, { freeBytes = 0 }) => total + freeBytes, 0)
-    const state = { files, alerts, fullInMs: fullInMs(freeBytes) }
+    const state = { files, alerts, vaults, fullInMs: fullInMs(freeBytes) }
     return { clusterId, peerId: this.#peerId, leader, term: cluster.term, ...state }
   }
 

@@ -15,6 +15,22 @@ export interface WatchedCluster {
   alerts: Alert[]
   /** Time until the nodes are full if the files grow as before. Undefined if it is not known. */
   fullInMs: number | undefined
+  vaults: WatchedVault[]
+}
+
+/** Times are 0 for never. */
+export interface WatchedVault {
+  name: string
+  /** The time of the newest snapshot that lacks no file. */
+  completeAtMs: number
+  /** Whether that snapshot has the newest sealed state. */
+  isCurrent: boolean
+  /** When a restore was last tried. */
+  checkedAtMs: number
+  storedBytes: number
+  /** The contents that are only in this vault. */
+  coldFiles: number
+  coldBytes: number
 }
 
 export interface Alert {

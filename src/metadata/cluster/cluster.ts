@@ -1,4 +1,5 @@
 /** The cluster membership of this node, and the operations that users run on the cluster. */
+
 import { createHash, randomBytes } from 'node:crypto'
 import { base58btc } from 'multiformats/bases/base58'
 import {
@@ -10,7 +11,6 @@ import {
   type Timers,
   toDpsError,
 } from '../../base/index.js'
-import type { HistoryKeys } from '../../chain/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import {
@@ -20,7 +20,7 @@ import {
   type MetadataClient,
   MetadataOnDemand,
 } from '../client/index.js'
-import type { MemberKeys } from '../history/index.js'
+import type { MemberKeys, SavedHistory } from '../history/index.js'
 import {
   type ClusterStatus,
   type ClusterWarning,
@@ -413,12 +413,9 @@ export class Cluster implements Part {
   }
 
   /** See `ClusterMoves.rebuild`. */
-  async rebuild(
-    path: string,
-    options: AbortOptions & { keys?: HistoryKeys } = {},
-  ): Promise<RebuildOutcome> {
+  async rebuild(history: SavedHistory, options: AbortOptions = {}): Promise<RebuildOutcome> {
     await this.open()
-    return this.#moves.rebuild(path, options)
+    return this.#moves.rebuild(history, options)
   }
 
   promote(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {

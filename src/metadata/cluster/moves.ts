@@ -1,6 +1,7 @@
 /**
  * Replaces this node's membership: joining a cluster, leaving it, and recovering after a majority was lost.
  */
+
 import {
   type AbortOptions,
   type Clock,
@@ -9,11 +10,10 @@ import {
   type Timers,
   toDpsError,
 } from '../../base/index.js'
-import type { HistoryKeys } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
 import { configurationOf, peerOf } from '../../raft/index.js'
 import type { ClusterNetwork, MemberClient, MetadataClient } from '../client/index.js'
-import { holdsFiles, holdsPins } from '../history/index.js'
+import { holdsFiles, holdsPins, type SavedHistory } from '../history/index.js'
 import { programLevel } from '../machine/index.js'
 import {
   type Admission,
@@ -27,6 +27,7 @@ import {
   type Token,
 } from '../members/index.js'
 import { namesOfPath } from '../namespace/index.js'
+import { listVaults } from '../vaults/index.js'
 import { importFormerFiles } from './former-files.js'
 import { checkMajorityWithout } from './majority.js'
 import { foundingOf } from './member-dir.js'
@@ -160,6 +161,13 @@ export class ClusterMoves {
       )
     }
     const bound = (hasFiles && under === undefined) || membership.members.others().length > 0
+    const [vault] = machine === undefined || bound ? [] : listVaults(machine)
+    if (vault !== undefined) {
+      const message = `the vault '${vault.name}' belongs to this node's own cluster, and would get no more copies`
+      throw new DpsError('FAILED_PRECONDITION', message, {
+        hint: `invite the other nodes here, or first run: dps-node vault rm ${vault.name}`,
+      })
+    }
     const { name, zone } = this.#init
     const admission = await this.#requestAdmission(
       {
@@ -430,15 +438,12 @@ export class ClusterMoves {
   }
 
   /**
-   * Replaces this node's empty cluster of one by a cluster with the paths of an exported history.
+   * Replaces this node's empty cluster of one by a cluster with the paths of a saved history.
    *
    * @throws FAILED_PRECONDITION, and DATA_LOSS if the file is damaged. Then nothing has changed
    */
-  rebuild(
-    path: string,
-    { keys, ...options }: AbortOptions & { keys?: HistoryKeys } = {},
-  ): Promise<RebuildOutcome> {
-    const source = { path, keys, holdsFilesNow: () => this.#holdsFiles(options) }
+  rebuild(history: SavedHistory, options: AbortOptions = {}): Promise<RebuildOutcome> {
+    const source = { history, holdsFilesNow: () => this.#holdsFiles(options) }
     return this.#alone('rebuild', () =>
       rebuildCluster(this.#components, this.#init, source, options),
     )

@@ -1,17 +1,14 @@
-/** Moves this node to a cluster that is rebuilt from an exported history. */
+/** Moves this node to a cluster that is rebuilt from a saved history. */
+
 import { type AbortOptions, DpsError } from '../../base/index.js'
-import { ExportedHistory, type HistoryKeys } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
-import { checkExported, holdsFiles, lastSealed } from '../history/index.js'
+import { checkExported, holdsFiles, lastSealed, type SavedHistory } from '../history/index.js'
 import type { RebuildOutcome } from '../members/index.js'
 import type { ClusterMembership } from './membership.js'
 import { buildFromHistory, type RebuildInit } from './rebuild.js'
 
 export interface RebuildSource {
-  /** The exported history. */
-  path: string
-  /** Decrypt it, if it is encrypted. */
-  keys: HistoryKeys | undefined
+  history: SavedHistory
   /** Whether files were added to the closed replica. */
   holdsFilesNow: () => Promise<boolean>
 }
@@ -19,29 +16,24 @@ export interface RebuildSource {
 export async function rebuildCluster(
   { membership, log }: { membership: ClusterMembership; log: Log },
   { peerId, name, zone, mode }: Omit<RebuildInit, 'to'>,
-  { path, keys, holdsFilesNow }: RebuildSource,
+  { history, holdsFilesNow }: RebuildSource,
   options: AbortOptions,
 ): Promise<RebuildOutcome> {
   checkIsEmpty(membership)
-  const history = await ExportedHistory.open(path, keys)
-  try {
-    await checkExported(history, options)
-    const block = lastSealed(history)
-    let clusterId = ''
-    const keptAside = await membership.swap(async (to) => {
-      // Checked again now that the replica is closed: files may have been added since.
-      if (!membership.current.removed && (await holdsFilesNow())) throw hasFiles()
-      const described = { to, peerId, name, zone, mode }
-      const rebuilt = await buildFromHistory(history, block, described, { log }, options)
-      clusterId = rebuilt.clusterId
-      return rebuilt
-    })
-    const { height, timeMs, files, folders, links } = block
-    log.warn({ cluster: clusterId, height, kept: keptAside }, 'rebuilt a cluster from its history')
-    return { clusterId, height, timeMs, files, folders, links, keptAside }
-  } finally {
-    history.close()
-  }
+  await checkExported(history, options)
+  const block = lastSealed(history)
+  let clusterId = ''
+  const keptAside = await membership.swap(async (to) => {
+    // Checked again now that the replica is closed: files may have been added since.
+    if (!membership.current.removed && (await holdsFilesNow())) throw hasFiles()
+    const described = { to, peerId, name, zone, mode }
+    const rebuilt = await buildFromHistory(history, block, described, { log }, options)
+    clusterId = rebuilt.clusterId
+    return rebuilt
+  })
+  const { height, timeMs, files, folders, links } = block
+  log.warn({ cluster: clusterId, height, kept: keptAside }, 'rebuilt a cluster from its history')
+  return { clusterId, height, timeMs, files, folders, links, keptAside }
 }
 
 /** A node that belongs to a working cluster would leave it without the others' knowledge. */

@@ -6,12 +6,13 @@
  * either. So no node holds them at first, and each node claims those that it has on disk (`claimContents`). The
  * next block follows the last block of the history.
  */
+
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { AbortOptions } from '../../base/index.js'
 import {
   type Block,
-  type ExportedHistory,
+  parseBlock,
   parseNote,
   rowsOf,
   TreeCursor,
@@ -33,6 +34,7 @@ import {
   segmentsKey,
   unrefer,
 } from '../contents/index.js'
+import type { SavedHistory } from '../history/index.js'
 import {
   bytesOfKey,
   type Draft,
@@ -97,7 +99,7 @@ const NOTHING = new Uint8Array(0)
  * @param sealed the block whose state is used
  */
 export async function buildFromHistory(
-  history: ExportedHistory,
+  history: SavedHistory,
   sealed: Block,
   { to, peerId, name, zone, mode }: RebuildInit,
   parts: { log: Log },
@@ -106,7 +108,7 @@ export async function buildFromHistory(
   const nodeId = nodeIdOf(peerId, 1)
   const clusterId = newClusterId()
   const boot = configurationOf([nodeId])
-  const last = history.blockAt(history.notes.length)
+  const last = parseBlock(parseNote(history.notes.at(-1)!).text)
   const { index, term, timeMs } = last
   const store = await new LevelStateStore(to).open(GENERATION)
   try {
@@ -275,7 +277,7 @@ async function copyBlocks(state: StateBuilder, notes: readonly string[]): Promis
 }
 
 /** The ids of all clusters that made the blocks, the newest last. */
-function formerClusters({ notes }: ExportedHistory): string[] {
+function formerClusters({ notes }: SavedHistory): string[] {
   const ids = new Set<string>()
   for (const note of notes) ids.add(/^cluster (.*)$/m.exec(note)![1]!)
   return [...ids].reduce(withFormer, [] as string[])

@@ -16,6 +16,17 @@ type Describe<T extends CommandType> = (command: CommandOf<T>, before: Getter) =
 
 /** `null`: the command never changes rights, members or the rules for keeping data. */
 export const DEEDS: { readonly [T in CommandType]: Describe<T> | null } = {
+  // Vaults
+  putVault: ({ name, formerId, settings: { location, endpoint, paths } }) => ({
+    action: formerId === '' ? 'addVault' : 'setVault',
+    subject: withValues(name, [location, endpoint, ...paths]),
+  }),
+  removeVault: ({ name }) => ({ subject: name }),
+  claimVault: null,
+  noteVault: null,
+  coolContents: null,
+  noteUse: null,
+
   // People and programs
   setUser: ({ name, isNew, role, paths, password, passkey, removedPasskey }, before) => {
     const changes = [

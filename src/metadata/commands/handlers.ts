@@ -1,4 +1,5 @@
 /** All commands that can change the replicated state, and their types. */
+
 import { CONTENT_COMMANDS } from '../contents/index.js'
 import { LOCK_COMMANDS } from '../locks/index.js'
 import { type CommandHandler, raiseLevel } from '../machine/index.js'
@@ -6,6 +7,7 @@ import { CLUSTER_COMMANDS } from '../members/index.js'
 import { NAMESPACE_COMMANDS } from '../namespace/index.js'
 import { HISTORY_COMMANDS } from '../seals/index.js'
 import { ACCESS_COMMANDS, LOGIN_COMMANDS, S3_COMMANDS } from '../users/index.js'
+import { VAULT_COMMANDS } from '../vaults/index.js'
 import { TIME_COMMANDS } from './correct-time.js'
 import { finishRevocation } from './finish-revocation.js'
 import { seal } from './seal.js'
@@ -26,6 +28,7 @@ export const COMMANDS = [
   ...LOGIN_COMMANDS,
   finishRevocation,
   ...TIME_COMMANDS,
+  ...VAULT_COMMANDS,
 ] as const
 
 type Handlers = (typeof COMMANDS)[number]

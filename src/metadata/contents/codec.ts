@@ -29,28 +29,39 @@ const LAYOUT = 1
 /** The layout of a content with a hash, and of an extent that is erasure coded. */
 const HASHED = 2
 const CODED = 2
+/** Added to the layout of a content with `usedAtMs`, and of one with `vault`. */
+const USED = 4
+const IN_VAULT = 8
 /** In place of the number of an extent, for a segmented file. Numbers begin at 1. */
 const SEGMENTED = 0
 const LENGTH_BYTES_MAX = 4
 
 export const CONTENTS: RecordCodec<ContentRecord> = {
-  encode: ({ sizeBytes, extent = SEGMENTED, policies, sha256 }, into) => {
-    into.u8(sha256 === undefined ? LAYOUT : HASHED)
+  encode: ({ sizeBytes, extent = SEGMENTED, policies, sha256, usedAtMs, vault }, into) => {
+    const flags = (usedAtMs === undefined ? 0 : USED) + (vault === undefined ? 0 : IN_VAULT)
+    into.u8((sha256 === undefined ? LAYOUT : HASHED) + flags)
     into.u64(sizeBytes)
     into.u64(extent)
     writePolicies(into, policies)
     if (sha256 !== undefined) into.bytes(sha256)
+    if (usedAtMs !== undefined) into.u64(usedAtMs)
+    if (vault !== undefined) into.text(vault)
   },
   decode: (bytes) =>
     readRecord('content', bytes, (from) => {
-      const layout = from.u8()
-      if (layout !== LAYOUT && layout !== HASHED) throw unreadable(`unknown layout ${layout}`)
+      const first = from.u8()
+      const layout = first & ~(USED | IN_VAULT)
+      if (layout !== LAYOUT && layout !== HASHED) throw unreadable(`unknown layout ${first}`)
       const [sizeBytes, number] = [from.u64(), from.u64()]
       const extent = number === SEGMENTED ? undefined : number
-      const content = { sizeBytes, extent, policies: readPolicies(from) }
-      return layout === HASHED ? { ...content, sha256: from.bytes(DIGEST_BYTES) } : content
+      const content: ContentRecord = { sizeBytes, extent, policies: readPolicies(from) }
+      if (layout === HASHED) content.sha256 = from.bytes(DIGEST_BYTES)
+      if (first & USED) content.usedAtMs = from.u64()
+      if (first & IN_VAULT) content.vault = from.text()
+      return content
     }),
-  bytesMax: ({ policies }) => 17 + DIGEST_BYTES + policiesBytesMax(policies),
+  bytesMax: ({ policies, vault = '' }) =>
+    25 + DIGEST_BYTES + policiesBytesMax(policies) + textBytesMax(vault),
 }
 
 export const SEGMENT_BYTES = CID_BYTES + 9
@@ -234,6 +245,7 @@ export const OPEN_EXTENTS: RecordCodec<readonly ExtentNumber[]> = {
 }
 
 const ANNOUNCED = 1
+const COLD = 2
 
 export const POLICIES: RecordCodec<Policy> = {
   encode: (policy, into) => {
@@ -245,25 +257,30 @@ export const POLICIES: RecordCodec<Policy> = {
       checkLayout(from, LAYOUT)
       return readPolicy(from)
     }),
-  bytesMax: () => 6,
+  bytesMax: ({ cold }) => 14 + textBytesMax(cold?.vault ?? ''),
 }
 
 /** 0 stands for fields that are not set. */
 export function writePolicy(
   into: PackedWriter,
-  { needed, shards, minCopies = 0, zones = 0, announce }: Policy,
+  { needed, shards, minCopies = 0, zones = 0, announce, cold }: Policy,
 ): void {
-  for (const field of [needed, shards, minCopies, zones, announce ? ANNOUNCED : 0]) into.u8(field)
+  const bits = (announce ? ANNOUNCED : 0) + (cold ? COLD : 0)
+  for (const field of [needed, shards, minCopies, zones, bits]) into.u8(field)
+  if (cold === undefined) return
+  into.text(cold.vault)
+  into.u64(cold.afterMs)
 }
 
 export function readPolicy(from: PackedReader): Policy {
   const [needed, shards, minCopies, zones] = [from.u8(), from.u8(), from.u8(), from.u8()]
   const bits = from.u8()
-  if (bits > ANNOUNCED) throw unreadable(`unknown flags ${bits}`)
+  if (bits > ANNOUNCED + COLD) throw unreadable(`unknown flags ${bits}`)
   return {
     needed,
     shards,
-    announce: bits === ANNOUNCED,
+    announce: (bits & ANNOUNCED) !== 0,
+    ...((bits & COLD) !== 0 && { cold: { vault: from.text(), afterMs: from.u64() } }),
     ...(minCopies > 0 && { minCopies }),
     ...(zones > 0 && { zones }),
   }

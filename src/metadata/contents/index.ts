@@ -20,6 +20,8 @@ export {
   writeHolders,
   writeWritten,
 } from './codec.js'
+export { coldRuleOf, coldTotalsOf } from './cold.js'
+export { contentCommand } from './commands/define.js'
 export { LedgerDraft } from './commands/draft.js'
 export { checkWritten } from './commands/holders.js'
 export type { ExtentPlacement } from './commands/place-extents.js'
@@ -27,6 +29,7 @@ export { markPurged, markSlices, replaceHolders } from './commands/placement.js'
 export { checkPolicy } from './commands/policies.js'
 export {
   changeReference,
+  cool,
   type NewReference,
   refer,
   referCopy,
@@ -91,6 +94,8 @@ export {
 } from './policies.js'
 export { isPurgeKey, PURGES, purgeKey, purgeOf, purges } from './purges.js'
 export {
+  allContents,
+  coldVaultOf,
   contentOf,
   contentsPlacedOn,
   copiesCount,
@@ -99,6 +104,7 @@ export {
   firstStoredAs,
   holdersOf,
   isPlacedOn,
+  isPurged,
   isSlice,
   pendingHoldersOf,
   segmentedFiles,

@@ -1,6 +1,7 @@
 /** Functions that read the ledger from a view of the state. */
+
 import type { AbortOptions } from '../../base/index.js'
-import { type Getter, PREFIX, textOfKey, type View } from '../machine/index.js'
+import { type Getter, PREFIX, rangeOf, textOfKey, type View } from '../machine/index.js'
 import { CONTENTS, EXTENTS, SEGMENTS } from './codec.js'
 import { copiesOn, hasBytes, isReadableFrom, joinedPages, sliceNumber } from './extents.js'
 import {
@@ -13,10 +14,34 @@ import {
 } from './keys.js'
 import { contentsOfExtents, extentsPlacedOn } from './placements.js'
 import { SLICE_POLICY } from './policies.js'
+import { purgeOf } from './purges.js'
 import type { ContentRecord, ExtentNumber, ExtentRecord, FileId, Holder, Segment } from './types.js'
 
 export function contentOf(state: Getter, fileId: FileId): ContentRecord | undefined {
   return state.get(contentKey(fileId))?.record(CONTENTS)
+}
+
+/** The name of the vault that has the only copy of a content. Undefined unless the content is cold. */
+export function coldVaultOf(state: Getter, fileId: FileId): string | undefined {
+  return contentOf(state, fileId)?.vault
+}
+
+/** Whether a content was destroyed on purpose, and not put again since. */
+export function isPurged(state: Getter, fileId: FileId): boolean {
+  return purgeOf(state, fileId) !== undefined && contentOf(state, fileId) === undefined
+}
+
+/** All contents, in pages. */
+export async function* allContents(
+  view: View,
+  options: AbortOptions = {},
+): AsyncGenerator<{ fileId: FileId; content: ContentRecord }[]> {
+  for await (const rows of view.range(rangeOf(PREFIX.contents), options)) {
+    yield rows.map(([key, value]) => ({
+      fileId: Uint8Array.from(key.subarray(PREFIX.contents.length)),
+      content: CONTENTS.decode(value),
+    }))
+  }
 }
 
 export function extentOf(state: Getter, extent: ExtentNumber): ExtentRecord | undefined {

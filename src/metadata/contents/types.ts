@@ -24,16 +24,27 @@ export interface Policy {
   zones?: number
   /** Whether the CIDs are announced to the swarm. */
   announce: boolean
+  cold?: ColdRule
+}
+
+/** Contents that nobody has read for `afterMs` are kept only in the vault with this name. */
+export interface ColdRule {
+  vault: string
+  afterMs: number
 }
 
 export interface ContentRecord {
   sizeBytes: number
   /** Sorted by name. Invariant: never empty, because the record is removed with its last reference. */
   policies: readonly PolicyReferences[]
-  /** The extent that has all of its blocks. Undefined for a segmented file: see {@link Segment}. */
+  /** The extent that has all of its blocks. Undefined for a cold content, and for a segmented file: see {@link Segment}. */
   extent: ExtentNumber | undefined
   /** sha2-256 of the whole content. Only for composed files, whose manifest doesn't contain it. */
   sha256?: Uint8Array
+  /** About when it was last read. Only for contents that are or were waiting to become cold. */
+  usedAtMs?: number
+  /** Set if the content is cold: the name of the vault that has its only copy. Then it has no extent and no segments. */
+  vault?: string
 }
 
 export interface SizedContent {

@@ -1,42 +1,34 @@
-/** Writes the blocks, the stored states and optionally the contents of files as text. */
-import { type AbortOptions, DpsError, toDpsError, turnsOf } from '../../base/index.js'
+/** Writes the blocks and the stored states as text. */
+
+import { type AbortOptions, DpsError, turnsOf } from '../../base/index.js'
 import {
   type Block,
+  checkSaved,
   EXPORT_START,
   type ExportedHistory,
   formatExportItem,
   type HistoryKey,
   type PageName,
   type PageSource,
+  parseBlock,
+  parseNote,
   rowsOf,
   TreeCursor,
 } from '../../chain/index.js'
 import type { FileId } from '../contents/index.js'
 import type { Getter } from '../machine/index.js'
-import {
-  ALL_ENTRIES,
-  ENTRIES,
-  pathOfNames,
-  ROOT_DIRECTORY,
-  walkEntries,
-} from '../namespace/index.js'
+import { ALL_ENTRIES, ENTRIES } from '../namespace/index.js'
 import type { PageStore } from '../replica/index.js'
 import { blockAt, lastHeight } from '../seals/index.js'
-import { PastView } from './past-view.js'
 
-export interface ExportOptions extends AbortOptions {
-  /** Encrypts pages and contents. Blocks stay readable: they contain no names. */
+interface ExportOptions extends AbortOptions {
+  /** Encrypts pages. Blocks stay readable: they contain no names. */
   key?: HistoryKey | undefined
-  /** Without it, the contents of files are left out. */
-  contents?: ContentSource
 }
 
-export interface ContentSource {
-  /** Returns the chunks and manifests of a file that it hasn't returned before. Throws if the file can't be read. */
-  chunksOf(fileId: FileId): AsyncIterable<Uint8Array>
-  /** Called for each file that can't be read. The export goes on without it. */
-  onMissing(path: string, error: DpsError): void
-}
+/** A history outside of its cluster: in an exported file, or in a vault. */
+export type SavedHistory = Pick<ExportedHistory, 'notes' | 'states' | 'pages'> &
+  Partial<Pick<ExportedHistory, 'keyId' | 'unknownKey'>>
 
 /** Reading this many pages takes about two milliseconds. */
 const TURN_PAGES = 32
@@ -47,16 +39,14 @@ const TURN_ROWS = 1000
 export async function* exportLines(
   view: Getter,
   store: PageStore,
-  { contents, key, signal }: ExportOptions,
+  { key, signal }: ExportOptions,
 ): AsyncGenerator<string[], void, undefined> {
   yield [formatExportItem(EXPORT_START)]
   const blocks = lastHeight(view)
-  let last: Block | undefined
   for (let height = 1; height <= blocks; height++) {
     const block = blockAt(view, height)
     if (block === undefined) throw new DpsError('DATA_LOSS', `block ${height} is missing`)
     const hasState = store.versions.some(({ index }) => index === block.index)
-    if (hasState) last = block
     yield [formatExportItem({ block: block.note, hasState })]
   }
   const names = await store.names()
@@ -73,30 +63,7 @@ export async function* exportLines(
     pages += lines.length
     yield lines
   }
-  if (contents === undefined) {
-    yield [formatExportItem({ end: { blocks, pages } })]
-    return
-  }
-  let chunks = 0
-  let missing = 0
-  const options = { ...(signal && { signal }) }
-  const folders = last && walkEntries(new PastView(store, last), ROOT_DIRECTORY, options)
-  for await (const { folder, entries } of folders ?? []) {
-    for (const { name, fileId } of entries) {
-      if (fileId === undefined) continue
-      try {
-        for await (const chunk of contents.chunksOf(fileId)) {
-          chunks++
-          yield [formatExportItem(key ? { chunk: key.encrypt(chunk), key: key.id } : { chunk })]
-        }
-      } catch (error) {
-        signal?.throwIfAborted()
-        missing++
-        contents.onMissing(pathOfNames([...folder, name]), toDpsError(error))
-      }
-    }
-  }
-  yield [formatExportItem({ end: { blocks, pages, chunks, ...(missing > 0 && { missing }) } })]
+  yield [formatExportItem({ end: { blocks, pages } })]
 }
 
 /** The contents of all files in a sealed state. Some may be repeated. */
@@ -116,11 +83,11 @@ export async function* fileIdsOf(
 
 /** @throws DATA_LOSS if a block or a state in the file is damaged */
 export async function checkExported(
-  exported: ExportedHistory,
+  exported: SavedHistory,
   { signal }: AbortOptions = {},
 ): Promise<void> {
   const turn = turnsOf(TURN_PAGES)
-  for (const fault of exported.check()) {
+  for (const fault of checkSaved(exported)) {
     signal?.throwIfAborted()
     await turn()
     if (fault === undefined) continue
@@ -135,9 +102,9 @@ export async function checkExported(
  *
  * @throws FAILED_PRECONDITION if there is none
  */
-export function lastSealed(exported: ExportedHistory): Block {
+export function lastSealed(exported: SavedHistory): Block {
   const height = [...exported.states].at(-1)
-  if (height !== undefined) return exported.blockAt(height)
+  if (height !== undefined) return parseBlock(parseNote(exported.notes[height - 1]!).text)
   if (exported.unknownKey !== undefined) {
     throw new DpsError('FAILED_PRECONDITION', 'the file is encrypted, and its key is not here', {
       hint: 'add the key with: dps-node history key add',

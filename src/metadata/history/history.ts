@@ -33,7 +33,7 @@ import {
   type SignedBlock,
 } from '../seals/index.js'
 import { diffStates } from './diff.js'
-import { type ExportOptions, exportLines } from './export.js'
+import { exportLines } from './export.js'
 import { type FoundContent, findFiles, findPath, type KeptState } from './find.js'
 import type { MemberKeys } from './member-keys.js'
 import { findMissing, type SealedContents } from './missing-contents.js'
@@ -117,7 +117,7 @@ export class History {
    * @throws NOT_FOUND if there is no such block, UNAVAILABLE if this node doesn't have its state
    */
   async stateAt(height: number, options: AbortOptions = {}): Promise<View> {
-    const opened = await this.#open(options)
+    const opened = await this.openStates(options)
     opened.done()
     return new PastView(opened.store, await this.#versionAt(height, opened, options))
   }
@@ -133,7 +133,7 @@ export class History {
     to: number,
     { scope, ...options }: AbortOptions & ScopeOptions = {},
   ): AsyncGenerator<Change[], void, undefined> {
-    const opened = await this.#open(options)
+    const opened = await this.openStates(options)
     try {
       const before = await this.#versionAt(from, opened, options)
       const newest = lastHeight(opened.view)
@@ -161,7 +161,7 @@ export class History {
     { path, fileId }: { path?: string; fileId?: Uint8Array },
     options: AbortOptions = {},
   ): Promise<FoundContent[]> {
-    const { view, store, done } = await this.#open(options)
+    const { view, store, done } = await this.openStates(options)
     try {
       const states = keptStates(view, store)
       const place = { directoryId: ROOT_DIRECTORY, names: namesOfPath(path ?? '/') }
@@ -181,7 +181,7 @@ export class History {
 
   /** Finds the files of kept states that can't be restored, because the cluster no longer has their contents. */
   async contents(options: AbortOptions = {}): Promise<SealedContents> {
-    const { view, store, done } = await this.#open(options)
+    const { view, store, done } = await this.openStates(options)
     try {
       const lost = this.#components.reportedLost?.()
       const found = await inTurns(findMissing(store, keptStates(view, store), view, lost), options)
@@ -192,7 +192,7 @@ export class History {
   }
 
   /** Opens the stored states. Call `done` after reading: until then, none of them is deleted. */
-  async #open(options: AbortOptions): Promise<OpenStates> {
+  async openStates(options: AbortOptions): Promise<OpenStates> {
     const view = await this.#read(options)
     const store = await this.#components.current.replica?.pages.open()
     if (store !== undefined) return { view, store, done: store.read() }
@@ -239,7 +239,7 @@ export class History {
     const { metadata, peerId } = this.#components
     const placeOf = (text: string) => ({ directoryId: ROOT_DIRECTORY, names: namesOfPath(text) })
     const places = { from: placeOf(path), to: placeOf(to), version }
-    const opened = await this.#open(options)
+    const opened = await this.openStates(options)
     try {
       const past = new PastView(opened.store, await this.#versionAt(height, opened, options))
       statEntry(past, places.from)
@@ -298,7 +298,7 @@ export class History {
   async *verify(options: AbortOptions = {}): AsyncGenerator<HistoryVerifyEvent, void, undefined> {
     const view = await this.#read(options)
     // Opening creates the store's files, which would wake the disk of an idle node for nothing.
-    const opened = lastHeight(view) === 0 ? undefined : await this.#open(options)
+    const opened = lastHeight(view) === 0 ? undefined : await this.openStates(options)
     try {
       const steps = checkChain(notesOf(view), ({ index }) => {
         const version = opened?.store.versions.find((stored) => stored.index === index)
@@ -321,10 +321,10 @@ export class History {
   /**
    * Returns the lines of a file with which the blocks can be checked anywhere.
    *
-   * @throws DATA_LOSS if something is damaged, and the errors of `options.contents`
+   * @throws DATA_LOSS if something is damaged
    */
-  async *export(options: ExportOptions = {}): AsyncGenerator<string[], void, undefined> {
-    const { view, store, done } = await this.#open(options)
+  async *export(options: AbortOptions = {}): AsyncGenerator<string[], void, undefined> {
+    const { view, store, done } = await this.openStates(options)
     try {
       const key = await this.#components.memberKeys?.current(view, options)
       yield* exportLines(view, store, { ...options, key })

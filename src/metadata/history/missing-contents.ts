@@ -1,6 +1,14 @@
 /** Finds the files of sealed states whose contents the cluster no longer has. */
+
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import { contentOf, copiesCount, type FileId, purgeOf, storedAs } from '../contents/index.js'
+import {
+  coldVaultOf,
+  contentOf,
+  copiesCount,
+  type FileId,
+  purgeOf,
+  storedAs,
+} from '../contents/index.js'
 import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/index.js'
 import {
   ENTRIES,
@@ -106,6 +114,7 @@ function causeOf(
   lost: ReadonlySet<KeyText>,
 ): MissingCause | undefined {
   if (contentOf(now, fileId) === undefined) return purgeOf(now, fileId) ? 'purged' : 'deleted'
+  if (coldVaultOf(now, fileId) !== undefined) return undefined
   if (lost.size > 0 && storedAs(now, fileId).some((part) => lost.has(textOfKey(part))))
     return 'lost'
   return sizeBytes > 0 && copiesCount(now, fileId) === 0 ? 'lost' : undefined

@@ -98,4 +98,11 @@ export const COMMAND_NUMBERS = {
   addLogin: 210,
   endLogins: 211,
   joinDevice: 212,
+
+  putVault: 220,
+  removeVault: 221,
+  claimVault: 222,
+  noteVault: 223,
+  coolContents: 224,
+  noteUse: 225,
 } as const

@@ -86,6 +86,10 @@ export const PREFIX = {
   pins: 'D/',
   /** The segments of segmented files, by file id. */
   segments: 'P/',
+  /** Objects of vaults that wait for their deletion, by vault and number. */
+  retiredObjects: 'W/',
+  /** The number and size of the cold contents of each vault. */
+  coldTotals: 'C/',
 } as const
 
 /** A key as text with one character for each byte. Texts compare and sort exactly as the bytes do. */

@@ -40,10 +40,18 @@ export function nearestPolicy(
   return { policy: DEFAULT_POLICY, from: undefined }
 }
 
+/** The folders that have a policy of their own. */
+export function folderPolicies(state: Getter): ReadonlyMap<DirectoryId, string> {
+  return state.get(FOLDER_POLICIES_KEY)?.record(FOLDER_POLICIES) ?? NO_POLICIES
+}
+
 /** The policy that new files in this folder get. */
 export function folderPolicy(state: Getter, id: DirectoryId): FolderPolicy {
-  const policies = state.get(FOLDER_POLICIES_KEY)?.record(FOLDER_POLICIES) ?? NO_POLICIES
-  return nearestPolicy(policies, { directory: (each) => readDirectory(state, each) }, id)
+  return nearestPolicy(
+    folderPolicies(state),
+    { directory: (each) => readDirectory(state, each) },
+    id,
+  )
 }
 
 export function inheritsPolicy({

@@ -37,6 +37,7 @@ export { ADDED_SEGMENTS_MAX, type NewSegment } from './commands/written.js'
 export { FileTrail } from './file-trail.js'
 export {
   DEFAULT_POLICY,
+  folderPolicies,
   folderPolicy,
   inheritsPolicy,
   ownPolicy,

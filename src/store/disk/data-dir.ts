@@ -30,6 +30,8 @@ export interface DataDirPaths {
   raft: string
   /** The keys with which the stored history is encrypted. */
   historyKeys: string
+  /** The indexes of vaults. They are caches. */
+  vaults: string
   /** Logs of the folders at which the cluster is mounted. */
   mounts: string
   /** The audit log of this node. */
@@ -61,6 +63,7 @@ export class DataDir {
       dht: join(root, 'dht'),
       raft: join(root, 'raft'),
       historyKeys: join(root, 'history.keys'),
+      vaults: join(root, 'vaults'),
       mounts: join(root, 'mounts'),
       audit: join(root, 'audit'),
     }
@@ -168,6 +171,7 @@ export class DataDir {
         paths.dht,
         paths.raft,
         paths.historyKeys,
+        paths.vaults,
         paths.mounts,
         paths.audit,
         paths.api,

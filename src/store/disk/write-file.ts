@@ -1,22 +1,34 @@
-import { open, rename } from 'node:fs/promises'
+import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
 /**
  * Writes a file completely or not at all, even at a power loss: to a temporary file, synced, then
  * renamed. Mode 0600.
+ *
+ * @param aside the temporary file, on the same file system
  */
-export async function writeFileDurably(path: string, text: string): Promise<void> {
-  const aside = `${path}.${process.pid}.new`
+export async function writeFileDurably(
+  path: string,
+  content: string | AsyncIterable<Uint8Array>,
+  aside = `${path}.${process.pid}.new`,
+): Promise<void> {
   const file = await open(aside, 'w', 0o600)
   try {
-    await file.writeFile(text)
+    await writeFile(file, content)
     await file.sync()
+  } catch (error) {
+    await rm(aside, { force: true }).catch(() => {})
+    throw error
   } finally {
     await file.close()
   }
   await rename(aside, path)
-  // Makes the rename durable. Some systems can't open directories, which is ignored.
-  const directory = await open(dirname(path)).catch(() => undefined)
-  await directory?.sync().catch(() => {})
-  await directory?.close()
+  await syncFolder(dirname(path))
+}
+
+/** Makes the names in a folder durable. Some systems can't open folders, which is ignored. */
+export async function syncFolder(path: string): Promise<void> {
+  const folder = await open(path).catch(() => undefined)
+  await folder?.sync().catch(() => {})
+  await folder?.close()
 }

@@ -1,6 +1,7 @@
 /** The remote folder of a pair, through the API of a node. */
 import {
   type AbortOptions,
+  BandwidthLimit,
   DpsError,
   errorReasonOf,
   isErrorCode,
@@ -28,7 +29,6 @@ import {
   type RemoteVersion,
   type SyncRemote,
 } from '../engine/index.js'
-import { BandwidthLimit } from './bandwidth.js'
 import { digestOfBytes, findChunks, type ListedChunk } from './delta.js'
 
 /** A call may have 4 MiB, with its paths. */

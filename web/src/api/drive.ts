@@ -31,6 +31,8 @@ export interface Placement {
   readonly holders: readonly string[]
   /** Peer ids of the nodes that are still fetching it. */
   readonly pendingHolders: readonly string[]
+  /** Set for a cold file: the name of the vault that has it. */
+  readonly vault?: string | undefined
 }
 
 type WireEntry = Answer<'NamespaceService/ListPath'>['entries'][number]
@@ -103,8 +105,8 @@ export interface Details extends Placement {
 
 export async function statPath(path: string, options?: Options): Promise<Details> {
   const answer = await call('NamespaceService/StatPath', { path }, options)
-  const { entry, holders, pendingHolders, failuresTolerated } = answer
-  return { entry: entryOf(entry!), holders, pendingHolders, failuresTolerated }
+  const { entry, holders, pendingHolders, failuresTolerated, vault } = answer
+  return { entry: entryOf(entry!), holders, pendingHolders, failuresTolerated, vault }
 }
 
 export async function makeFolder(path: string, { parents = false } = {}): Promise<void> {

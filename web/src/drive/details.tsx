@@ -136,7 +136,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
         </div>
       </section>
       {isThere && <PublicAccess entry={entry} />}
-      {known && known.holders.length > 0 && <CopyPlaces {...known} />}
+      {known && (known.holders.length > 0 || known.vault) && <CopyPlaces {...known} />}
       {entry.kind === 'file' && isThere && <Versions entry={entry} />}
       {entry.kind === 'directory' && isThere && <FolderLimit folder={entry} />}
       {entry.cid !== '' && (
@@ -154,7 +154,9 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
 }
 
 /** How safe the file is, in one sentence. */
-function outlookOf({ holders, failuresTolerated }: Known): string | undefined {
+function outlookOf({ holders, failuresTolerated, vault }: Known): string | undefined {
+  if (vault !== undefined)
+    return `Only in the vault ${vault}, because it wasn’t read for some time.`
   if (failuresTolerated === undefined || holders.length < 2) return undefined
   const copies = plural(holders.length, 'copy', 'copies')
   if (failuresTolerated < 0) return 'It can’t be read now. The state of the cluster says why.'

@@ -1,4 +1,5 @@
 /** The whole cluster at a glance: how safe the files are, how much room there is, and all nodes. */
+
 import { useState } from 'react'
 import type { ClusterFiles, NodeState } from '../api/monitor'
 import { SecondMachine } from '../pages/second-machine'
@@ -17,6 +18,7 @@ import type { PageProps } from './pages'
 import { sentenceParts } from './sentence'
 import { Space } from './space'
 import { Topology } from './topology'
+import { Vaults } from './vaults'
 import { WorthKnowing } from './worth-knowing'
 
 export function Overview({ watched }: PageProps) {
@@ -66,6 +68,7 @@ export function Overview({ watched }: PageProps) {
       <Charts>
         <Latency watched={watched} />
       </Charts>
+      <Vaults vaults={cluster.vaults} />
       <Space nodes={nodes} />
     </div>
   )

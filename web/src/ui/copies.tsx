@@ -33,6 +33,13 @@ function describeCopies(states: readonly CopyState[]): string {
 
 export function Copies({ placement }: { placement: Placement }) {
   const members = useStore(system)?.cluster.members ?? []
+  if (placement.vault !== undefined) {
+    return (
+      <span className="caption" title={`Only in the vault ${placement.vault}`}>
+        Cold
+      </span>
+    )
+  }
   const away = members.filter(({ state }) => state !== 'online').map(({ peerId }) => peerId)
   const states = copyStates(placement, (peerId) => !away.includes(peerId))
   const text = describeCopies(states)

@@ -1,7 +1,9 @@
 /** The records of contents and extents, as one command reads and changes them. Pure. */
+
 import { assert, DpsError } from '../../../base/index.js'
 import type { ApplyContext, Draft, RecordDraft } from '../../machine/index.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
+import { COLD_TOTALS, coldTotalsKey } from '../cold.js'
 import { isPinPolicy, joinedPages, plainPolicy, recalled } from '../extents.js'
 import {
   contentKey,
@@ -44,7 +46,18 @@ export class LedgerDraft {
   }
 
   setContent(fileId: FileId, record: ContentRecord | undefined): void {
-    this.records.set(this.records.slot(contentKey(fileId), CONTENTS), record)
+    const slot = this.records.slot(contentKey(fileId), CONTENTS)
+    this.#countCold(slot.now, -1)
+    this.#countCold(record, 1)
+    this.records.set(slot, record)
+  }
+
+  #countCold(content: ContentRecord | undefined, by: 1 | -1): void {
+    if (content?.vault === undefined) return
+    const slot = this.records.slot(coldTotalsKey(content.vault), COLD_TOTALS)
+    const files = (slot.now?.files ?? 0) + by
+    const sizeBytes = (slot.now?.sizeBytes ?? 0) + by * content.sizeBytes
+    this.records.set(slot, files === 0 ? undefined : { files, sizeBytes })
   }
 
   segments(fileId: FileId): readonly Segment[] | undefined {

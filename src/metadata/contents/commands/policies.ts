@@ -91,7 +91,13 @@ function checkName(name: string): void {
 }
 
 /** @throws INVALID_ARGUMENT */
-export function checkPolicy({ needed, shards, minCopies, zones }: Policy): void {
+export function checkPolicy({ needed, shards, minCopies, zones, announce, cold }: Policy): void {
+  if (cold !== undefined && announce) {
+    throw new DpsError('INVALID_ARGUMENT', "announced files can't be cold: peers need a holder")
+  }
+  if (cold !== undefined && !(Number.isSafeInteger(cold.afterMs) && cold.afterMs >= 1000)) {
+    throw new DpsError('INVALID_ARGUMENT', 'files can become cold after one second at the earliest')
+  }
   const isValid =
     needed === 1
       ? shards >= 1 && shards <= COPIES_MAX

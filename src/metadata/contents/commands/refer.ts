@@ -109,7 +109,7 @@ export function storeAnew(
   written: WrittenContent,
   putter: string,
 ): boolean {
-  const content = draft.content(fileId)!
+  const { vault: _, ...content } = draft.content(fileId)!
   if ('segments' in written && namesOf(content).some(isSegmentPolicy)) return false
   const former = content.extent === undefined ? draft.segments(fileId) : undefined
   if (content.extent === undefined) draft.setSegments(fileId, undefined)
@@ -118,6 +118,22 @@ export function storeAnew(
   store(draft, fileId, content, written, putter)
   if (former !== undefined) passOn(draft, former, namesOf(content), [])
   return true
+}
+
+/** Releases the extent or the segments of a content, because a vault has its bytes. It must not be a segment itself. */
+export function cool(draft: LedgerDraft, fileId: FileId, vault: string): void {
+  const { usedAtMs: _, ...content } = existing(draft, fileId)
+  draft.setContent(fileId, { ...content, extent: undefined, vault })
+  release(draft, fileId, content)
+}
+
+function release(draft: LedgerDraft, fileId: FileId, content: ContentRecord): void {
+  if (content.extent !== undefined) {
+    takeOut(draft, content.extent, fileId, content)
+    return
+  }
+  passOn(draft, draft.segments(fileId) ?? [], namesOf(content), [])
+  draft.setSegments(fileId, undefined)
 }
 
 interface NewCopy extends Pick<NewReference, 'putter' | 'copies'> {
@@ -141,7 +157,7 @@ export function addWritten(
     if (peerId !== undefined) addCopy(draft, extent, fileId, { ...copy, putter: peerId })
     return
   }
-  const stored = extent === undefined ? draft.segments(fileId)! : [{ fileId }]
+  const stored = draft.segments(fileId) ?? [{ fileId }]
   const online = fewestCopies(draft, stored, (holder) => isOnline(draft, holder))
   const made =
     'segments' in written
@@ -162,12 +178,7 @@ export function unrefer(draft: LedgerDraft, fileId: FileId, policy: string): voi
     return
   }
   draft.setContent(fileId, undefined)
-  if (before.extent !== undefined) {
-    takeOut(draft, before.extent, fileId, before)
-    return
-  }
-  passOn(draft, draft.segments(fileId)!, namesOf(before), [])
-  draft.setSegments(fileId, undefined)
+  release(draft, fileId, before)
 }
 
 /** Adds a reference to an existing content. No node needs the bytes for that. */
@@ -212,7 +223,7 @@ function setPolicies(
   if (areSamePolicies(before.policies, after.policies)) return
   const { extent } = after
   if (extent === undefined) {
-    passOn(draft, draft.segments(fileId)!, namesOf(before), namesOf(after))
+    passOn(draft, draft.segments(fileId) ?? [], namesOf(before), namesOf(after))
     return
   }
   draft.setExtentContent(extent, fileId, true)

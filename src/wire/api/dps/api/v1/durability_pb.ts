@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/durability.proto.
  */
 export const file_dps_api_v1_durability: GenFile = /*@__PURE__*/
-  fileDesc("ChtkcHMvYXBpL3YxL2R1cmFiaWxpdHkucHJvdG8SCmRwcy5hcGkudjEiogEKDlNldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSEQoEa2luZBgCIAEoCUgAiAEBEhsKDmNhcGFjaXR5X2J5dGVzGAMgASgBSAGIAQESEQoEbmFtZRgEIAEoCUgCiAEBEhEKBHpvbmUYBSABKAlIA4gBAUIHCgVfa2luZEIRCg9fY2FwYWNpdHlfYnl0ZXNCBwoFX25hbWVCBwoFX3pvbmUiIgoPU2V0Tm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiFQoTTGlzdFBvbGljaWVzUmVxdWVzdCI8ChRMaXN0UG9saWNpZXNSZXNwb25zZRIkCghwb2xpY2llcxgBIAMoCzISLmRwcy5hcGkudjEuUG9saWN5IjoKE0VzdGltYXRlUm9vbVJlcXVlc3QSDwoHcGVlcl9pZBgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgBIiwKFEVzdGltYXRlUm9vbVJlc3BvbnNlEhQKDHVzYWJsZV9ieXRlcxgBIAEoASIhChFTaG93UG9saWN5UmVxdWVzdBIMCgRuYW1lGAEgASgJIpgBChBTZXRQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkSDgoGbmVlZGVkGAIgASgNEg4KBnNoYXJkcxgDIAEoDRIXCgptaW5fY29waWVzGAQgASgNSACIAQESEgoFem9uZXMYBSABKA1IAYgBARIQCghhbm5vdW5jZRgGIAEoCEINCgtfbWluX2NvcGllc0IICgZfem9uZXMiVAoSQXBwbHlQb2xpY3lSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGcG9saWN5GAIgASgJEhQKB3ZlcnNpb24YAyABKAFIAIgBAUIKCghfdmVyc2lvbiIjChNSZW1vdmVQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkiFgoUUmVtb3ZlUG9saWN5UmVzcG9uc2UixwIKBlBvbGljeRIMCgRuYW1lGAEgASgJEg4KBm5lZWRlZBgCIAEoDRIOCgZzaGFyZHMYAyABKA0SFwoKbWluX2NvcGllcxgEIAEoDUgAiAEBEhIKBXpvbmVzGAUgASgNSAGIAQESEAoIYW5ub3VuY2UYBiABKAgSEwoLaXNfYnVpbHRfaW4YByABKAgSDQoFZmlsZXMYCCABKAESDQoFbm9kZXMYCSABKA0SFAoMdXNhYmxlX2J5dGVzGAogASgBEi4KCWhlbGRfYmFjaxgLIAEoCzIbLmRwcy5hcGkudjEuUG9saWN5LkhlbGRCYWNrGj4KCEhlbGRCYWNrEg0KBWZpbGVzGAEgASgBEhIKCnNpemVfYnl0ZXMYAiABKAESDwoHZXhhbXBsZRgDIAEoCUINCgtfbWluX2NvcGllc0IICgZfem9uZXMiIAoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIkoKEURyYWluTm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkSEgoKbGVmdF9ieXRlcxgCIAEoARIQCghpc19lbXB0eRgDIAEoCCIiChJVbmRyYWluTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSImChNVbmRyYWluTm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiFQoTUmVwYWlyU3RhdHVzUmVxdWVzdCKIAgoUUmVwYWlyU3RhdHVzUmVzcG9uc2USGgoSZmFpbHVyZXNfdG9sZXJhdGVkGAEgASgBEicKH2ZhaWx1cmVzX3RvbGVyYXRlZF9hZnRlcl9yZXBhaXIYAiABKAESDwoHc3VtbWFyeRgDIAEoCRIPCgdleHRlbnRzGAQgASgBEhgKEHVuZGVyX3JlcGxpY2F0ZWQYBSABKAESEgoKbGVmdF9ieXRlcxgGIAEoARIdChVyYXRlX2J5dGVzX3Blcl9zZWNvbmQYByABKAESGQoMc2Vjb25kc19sZWZ0GAggASgBSACIAQESEAoIY2FuX2hlYWwYCSABKAhCDwoNX3NlY29uZHNfbGVmdCIqChpMaXN0RW5kYW5nZXJlZEZpbGVzUmVxdWVzdBIMCgRwYXRoGAEgASgJIrUBChtMaXN0RW5kYW5nZXJlZEZpbGVzUmVzcG9uc2USKQoFZmlsZXMYASADKAsyGi5kcHMuYXBpLnYxLkVuZGFuZ2VyZWRGaWxlEkIKCHVubGlzdGVkGAIgAygLMjAuZHBzLmFwaS52MS5MaXN0RW5kYW5nZXJlZEZpbGVzUmVzcG9uc2UuVW5saXN0ZWQaJwoIVW5saXN0ZWQSDAoEbm9kZRgBIAEoCRINCgVmaWxlcxgCIAEoASKBAQoORW5kYW5nZXJlZEZpbGUSDAoEcGF0aBgBIAEoCRILCgNjaWQYAiABKAkSEgoKc2l6ZV9ieXRlcxgDIAEoARIPCgd2ZXJzaW9uGAQgASgBEg0KBXN0YXRlGAUgASgJEgwKBGF3YXkYBiADKAkSEgoKYXdheV9uYW1lcxgHIAMoCSIQCg5CYWxhbmNlUmVxdWVzdCIWChRCYWxhbmNlU3RhdHVzUmVxdWVzdCKxAQoVQmFsYW5jZVN0YXR1c1Jlc3BvbnNlEhQKDG1vdmluZ19ieXRlcxgBIAEoARISCgpsZWZ0X2J5dGVzGAIgASgBEh0KFXJhdGVfYnl0ZXNfcGVyX3NlY29uZBgDIAEoARIZCgxzZWNvbmRzX2xlZnQYBCABKAFIAIgBARIjCgVub2RlcxgFIAMoCzIULmRwcy5hcGkudjEuTm9kZUxvYWRCDwoNX3NlY29uZHNfbGVmdCIpCghOb2RlTG9hZBIPCgdwZWVyX2lkGAEgASgJEgwKBGxvYWQYAiABKAEiEgoQTGlzdE5vZGVzUmVxdWVzdCI7ChFMaXN0Tm9kZXNSZXNwb25zZRImCgVub2RlcxgBIAMoCzIXLmRwcy5hcGkudjEuQ2x1c3Rlck5vZGUi1QIKC0NsdXN0ZXJOb2RlEg8KB3BlZXJfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIMCgR6b25lGAMgASgJEg0KBXN0YXRlGAQgASgJEgwKBHJvbGUYBSABKAkSGwoOY2FwYWNpdHlfYnl0ZXMYBiABKAFIAIgBARIXCgp1c2VkX2J5dGVzGAcgASgBSAGIAQESFwoKZnJlZV9ieXRlcxgIIAEoAUgCiAEBEhQKDHBsYWNlZF9ieXRlcxgJIAEoARIMCgRraW5kGAogASgJEhkKDHNlcnZlZF9ieXRlcxgLIAEoAUgDiAEBEhoKDXByb3Zlbl9yYW5nZXMYDCABKAFIBIgBAUIRCg9fY2FwYWNpdHlfYnl0ZXNCDQoLX3VzZWRfYnl0ZXNCDQoLX2ZyZWVfYnl0ZXNCDwoNX3NlcnZlZF9ieXRlc0IQCg5fcHJvdmVuX3JhbmdlcyIUChJTY3J1YlN0YXR1c1JlcXVlc3QiqQEKE1NjcnViU3RhdHVzUmVzcG9uc2USDQoFc3RhdGUYASABKAkSEQoJcGVyaW9kX21zGAIgASgBEhIKCnN0YXJ0ZWRfbXMYAyABKAESDAoEZG9uZRgEIAEoARIPCgdjaGVja2VkGAUgASgBEg8KB2RhbWFnZWQYBiABKAESGgoNbGFzdF9lbmRlZF9tcxgHIAEoAUgAiAEBQhAKDl9sYXN0X2VuZGVkX21zIiYKD1J1blNjcnViUmVxdWVzdBITCgtwcm9ncmVzc19oehgBIAEoDSIjChFQYXVzZVNjcnViUmVxdWVzdBIOCgZwYXVzZWQYASABKAgiFAoSQ2hlY2tDb3BpZXNSZXF1ZXN0IjsKE0NoZWNrQ29waWVzUmVzcG9uc2USJAoFbm9kZXMYASADKAsyFS5kcHMuYXBpLnYxLk5vZGVDaGVjayJ+CglOb2RlQ2hlY2sSDwoHcGVlcl9pZBgBIAEoCRINCgVlcnJvchgCIAEoCRIPCgdjaGVja2VkGAMgASgBEg8KB21pc3NpbmcYBCABKAESEAoIcmVwYWlyZWQYBSABKAESDQoFYXNrZWQYBiABKAESDgoGZmFpbGVkGAcgASgBIh8KD1dha2VOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIjEKEFdha2VOb2RlUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRtYWNzGAIgAygJMvQLChFEdXJhYmlsaXR5U2VydmljZRJWCgxSZXBhaXJTdGF0dXMSHy5kcHMuYXBpLnYxLlJlcGFpclN0YXR1c1JlcXVlc3QaIC5kcHMuYXBpLnYxLlJlcGFpclN0YXR1c1Jlc3BvbnNlIgOQAgESaAoTTGlzdEVuZGFuZ2VyZWRGaWxlcxImLmRwcy5hcGkudjEuTGlzdEVuZGFuZ2VyZWRGaWxlc1JlcXVlc3QaJy5kcHMuYXBpLnYxLkxpc3RFbmRhbmdlcmVkRmlsZXNSZXNwb25zZTABElkKDUJhbGFuY2VTdGF0dXMSIC5kcHMuYXBpLnYxLkJhbGFuY2VTdGF0dXNSZXF1ZXN0GiEuZHBzLmFwaS52MS5CYWxhbmNlU3RhdHVzUmVzcG9uc2UiA5ACARJKCgdCYWxhbmNlEhouZHBzLmFwaS52MS5CYWxhbmNlUmVxdWVzdBohLmRwcy5hcGkudjEuQmFsYW5jZVN0YXR1c1Jlc3BvbnNlMAESTQoJTGlzdE5vZGVzEhwuZHBzLmFwaS52MS5MaXN0Tm9kZXNSZXF1ZXN0Gh0uZHBzLmFwaS52MS5MaXN0Tm9kZXNSZXNwb25zZSIDkAIBEkoKCURyYWluTm9kZRIcLmRwcy5hcGkudjEuRHJhaW5Ob2RlUmVxdWVzdBodLmRwcy5hcGkudjEuRHJhaW5Ob2RlUmVzcG9uc2UwARJOCgtVbmRyYWluTm9kZRIeLmRwcy5hcGkudjEuVW5kcmFpbk5vZGVSZXF1ZXN0Gh8uZHBzLmFwaS52MS5VbmRyYWluTm9kZVJlc3BvbnNlEkIKB1NldE5vZGUSGi5kcHMuYXBpLnYxLlNldE5vZGVSZXF1ZXN0GhsuZHBzLmFwaS52MS5TZXROb2RlUmVzcG9uc2USRQoIV2FrZU5vZGUSGy5kcHMuYXBpLnYxLldha2VOb2RlUmVxdWVzdBocLmRwcy5hcGkudjEuV2FrZU5vZGVSZXNwb25zZRJWCgxMaXN0UG9saWNpZXMSHy5kcHMuYXBpLnYxLkxpc3RQb2xpY2llc1JlcXVlc3QaIC5kcHMuYXBpLnYxLkxpc3RQb2xpY2llc1Jlc3BvbnNlIgOQAgESRAoKU2hvd1BvbGljeRIdLmRwcy5hcGkudjEuU2hvd1BvbGljeVJlcXVlc3QaEi5kcHMuYXBpLnYxLlBvbGljeSIDkAIBElYKDEVzdGltYXRlUm9vbRIfLmRwcy5hcGkudjEuRXN0aW1hdGVSb29tUmVxdWVzdBogLmRwcy5hcGkudjEuRXN0aW1hdGVSb29tUmVzcG9uc2UiA5ACARI9CglTZXRQb2xpY3kSHC5kcHMuYXBpLnYxLlNldFBvbGljeVJlcXVlc3QaEi5kcHMuYXBpLnYxLlBvbGljeRJBCgtBcHBseVBvbGljeRIeLmRwcy5hcGkudjEuQXBwbHlQb2xpY3lSZXF1ZXN0GhIuZHBzLmFwaS52MS5Qb2xpY3kSUQoMUmVtb3ZlUG9saWN5Eh8uZHBzLmFwaS52MS5SZW1vdmVQb2xpY3lSZXF1ZXN0GiAuZHBzLmFwaS52MS5SZW1vdmVQb2xpY3lSZXNwb25zZRJTCgtTY3J1YlN0YXR1cxIeLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5TY3J1YlN0YXR1c1Jlc3BvbnNlIgOQAgESQgoIUnVuU2NydWISGy5kcHMuYXBpLnYxLlJ1blNjcnViUmVxdWVzdBoXLmRwcy5hcGkudjEuVmVyaWZ5RXZlbnQwARJMCgpQYXVzZVNjcnViEh0uZHBzLmFwaS52MS5QYXVzZVNjcnViUmVxdWVzdBofLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXNwb25zZRJOCgtDaGVja0NvcGllcxIeLmRwcy5hcGkudjEuQ2hlY2tDb3BpZXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5DaGVja0NvcGllc1Jlc3BvbnNlYgZwcm90bzM", [file_dps_api_v1_api]);
+  fileDesc("ChtkcHMvYXBpL3YxL2R1cmFiaWxpdHkucHJvdG8SCmRwcy5hcGkudjEiogEKDlNldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSEQoEa2luZBgCIAEoCUgAiAEBEhsKDmNhcGFjaXR5X2J5dGVzGAMgASgBSAGIAQESEQoEbmFtZRgEIAEoCUgCiAEBEhEKBHpvbmUYBSABKAlIA4gBAUIHCgVfa2luZEIRCg9fY2FwYWNpdHlfYnl0ZXNCBwoFX25hbWVCBwoFX3pvbmUiIgoPU2V0Tm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiFQoTTGlzdFBvbGljaWVzUmVxdWVzdCI8ChRMaXN0UG9saWNpZXNSZXNwb25zZRIkCghwb2xpY2llcxgBIAMoCzISLmRwcy5hcGkudjEuUG9saWN5IjoKE0VzdGltYXRlUm9vbVJlcXVlc3QSDwoHcGVlcl9pZBgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgBIiwKFEVzdGltYXRlUm9vbVJlc3BvbnNlEhQKDHVzYWJsZV9ieXRlcxgBIAEoASIhChFTaG93UG9saWN5UmVxdWVzdBIMCgRuYW1lGAEgASgJIrwBChBTZXRQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkSDgoGbmVlZGVkGAIgASgNEg4KBnNoYXJkcxgDIAEoDRIXCgptaW5fY29waWVzGAQgASgNSACIAQESEgoFem9uZXMYBSABKA1IAYgBARIQCghhbm5vdW5jZRgGIAEoCBIiCgRjb2xkGAcgASgLMhQuZHBzLmFwaS52MS5Db2xkVGllckINCgtfbWluX2NvcGllc0IICgZfem9uZXMiKwoIQ29sZFRpZXISDQoFdmF1bHQYASABKAkSEAoIYWZ0ZXJfbXMYAiABKAEiVAoSQXBwbHlQb2xpY3lSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGcG9saWN5GAIgASgJEhQKB3ZlcnNpb24YAyABKAFIAIgBAUIKCghfdmVyc2lvbiIjChNSZW1vdmVQb2xpY3lSZXF1ZXN0EgwKBG5hbWUYASABKAkiFgoUUmVtb3ZlUG9saWN5UmVzcG9uc2Ui6wIKBlBvbGljeRIMCgRuYW1lGAEgASgJEg4KBm5lZWRlZBgCIAEoDRIOCgZzaGFyZHMYAyABKA0SFwoKbWluX2NvcGllcxgEIAEoDUgAiAEBEhIKBXpvbmVzGAUgASgNSAGIAQESEAoIYW5ub3VuY2UYBiABKAgSEwoLaXNfYnVpbHRfaW4YByABKAgSDQoFZmlsZXMYCCABKAESDQoFbm9kZXMYCSABKA0SFAoMdXNhYmxlX2J5dGVzGAogASgBEi4KCWhlbGRfYmFjaxgLIAEoCzIbLmRwcy5hcGkudjEuUG9saWN5LkhlbGRCYWNrEiIKBGNvbGQYDCABKAsyFC5kcHMuYXBpLnYxLkNvbGRUaWVyGj4KCEhlbGRCYWNrEg0KBWZpbGVzGAEgASgBEhIKCnNpemVfYnl0ZXMYAiABKAESDwoHZXhhbXBsZRgDIAEoCUINCgtfbWluX2NvcGllc0IICgZfem9uZXMiIAoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIkoKEURyYWluTm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkSEgoKbGVmdF9ieXRlcxgCIAEoARIQCghpc19lbXB0eRgDIAEoCCIiChJVbmRyYWluTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSImChNVbmRyYWluTm9kZVJlc3BvbnNlEg8KB3BlZXJfaWQYASABKAkiFQoTUmVwYWlyU3RhdHVzUmVxdWVzdCKIAgoUUmVwYWlyU3RhdHVzUmVzcG9uc2USGgoSZmFpbHVyZXNfdG9sZXJhdGVkGAEgASgBEicKH2ZhaWx1cmVzX3RvbGVyYXRlZF9hZnRlcl9yZXBhaXIYAiABKAESDwoHc3VtbWFyeRgDIAEoCRIPCgdleHRlbnRzGAQgASgBEhgKEHVuZGVyX3JlcGxpY2F0ZWQYBSABKAESEgoKbGVmdF9ieXRlcxgGIAEoARIdChVyYXRlX2J5dGVzX3Blcl9zZWNvbmQYByABKAESGQoMc2Vjb25kc19sZWZ0GAggASgBSACIAQESEAoIY2FuX2hlYWwYCSABKAhCDwoNX3NlY29uZHNfbGVmdCIqChpMaXN0RW5kYW5nZXJlZEZpbGVzUmVxdWVzdBIMCgRwYXRoGAEgASgJIrUBChtMaXN0RW5kYW5nZXJlZEZpbGVzUmVzcG9uc2USKQoFZmlsZXMYASADKAsyGi5kcHMuYXBpLnYxLkVuZGFuZ2VyZWRGaWxlEkIKCHVubGlzdGVkGAIgAygLMjAuZHBzLmFwaS52MS5MaXN0RW5kYW5nZXJlZEZpbGVzUmVzcG9uc2UuVW5saXN0ZWQaJwoIVW5saXN0ZWQSDAoEbm9kZRgBIAEoCRINCgVmaWxlcxgCIAEoASKBAQoORW5kYW5nZXJlZEZpbGUSDAoEcGF0aBgBIAEoCRILCgNjaWQYAiABKAkSEgoKc2l6ZV9ieXRlcxgDIAEoARIPCgd2ZXJzaW9uGAQgASgBEg0KBXN0YXRlGAUgASgJEgwKBGF3YXkYBiADKAkSEgoKYXdheV9uYW1lcxgHIAMoCSIQCg5CYWxhbmNlUmVxdWVzdCIWChRCYWxhbmNlU3RhdHVzUmVxdWVzdCKxAQoVQmFsYW5jZVN0YXR1c1Jlc3BvbnNlEhQKDG1vdmluZ19ieXRlcxgBIAEoARISCgpsZWZ0X2J5dGVzGAIgASgBEh0KFXJhdGVfYnl0ZXNfcGVyX3NlY29uZBgDIAEoARIZCgxzZWNvbmRzX2xlZnQYBCABKAFIAIgBARIjCgVub2RlcxgFIAMoCzIULmRwcy5hcGkudjEuTm9kZUxvYWRCDwoNX3NlY29uZHNfbGVmdCIpCghOb2RlTG9hZBIPCgdwZWVyX2lkGAEgASgJEgwKBGxvYWQYAiABKAEiEgoQTGlzdE5vZGVzUmVxdWVzdCI7ChFMaXN0Tm9kZXNSZXNwb25zZRImCgVub2RlcxgBIAMoCzIXLmRwcy5hcGkudjEuQ2x1c3Rlck5vZGUi1QIKC0NsdXN0ZXJOb2RlEg8KB3BlZXJfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIMCgR6b25lGAMgASgJEg0KBXN0YXRlGAQgASgJEgwKBHJvbGUYBSABKAkSGwoOY2FwYWNpdHlfYnl0ZXMYBiABKAFIAIgBARIXCgp1c2VkX2J5dGVzGAcgASgBSAGIAQESFwoKZnJlZV9ieXRlcxgIIAEoAUgCiAEBEhQKDHBsYWNlZF9ieXRlcxgJIAEoARIMCgRraW5kGAogASgJEhkKDHNlcnZlZF9ieXRlcxgLIAEoAUgDiAEBEhoKDXByb3Zlbl9yYW5nZXMYDCABKAFIBIgBAUIRCg9fY2FwYWNpdHlfYnl0ZXNCDQoLX3VzZWRfYnl0ZXNCDQoLX2ZyZWVfYnl0ZXNCDwoNX3NlcnZlZF9ieXRlc0IQCg5fcHJvdmVuX3JhbmdlcyIUChJTY3J1YlN0YXR1c1JlcXVlc3QiqQEKE1NjcnViU3RhdHVzUmVzcG9uc2USDQoFc3RhdGUYASABKAkSEQoJcGVyaW9kX21zGAIgASgBEhIKCnN0YXJ0ZWRfbXMYAyABKAESDAoEZG9uZRgEIAEoARIPCgdjaGVja2VkGAUgASgBEg8KB2RhbWFnZWQYBiABKAESGgoNbGFzdF9lbmRlZF9tcxgHIAEoAUgAiAEBQhAKDl9sYXN0X2VuZGVkX21zIiYKD1J1blNjcnViUmVxdWVzdBITCgtwcm9ncmVzc19oehgBIAEoDSIjChFQYXVzZVNjcnViUmVxdWVzdBIOCgZwYXVzZWQYASABKAgiFAoSQ2hlY2tDb3BpZXNSZXF1ZXN0IjsKE0NoZWNrQ29waWVzUmVzcG9uc2USJAoFbm9kZXMYASADKAsyFS5kcHMuYXBpLnYxLk5vZGVDaGVjayJ+CglOb2RlQ2hlY2sSDwoHcGVlcl9pZBgBIAEoCRINCgVlcnJvchgCIAEoCRIPCgdjaGVja2VkGAMgASgBEg8KB21pc3NpbmcYBCABKAESEAoIcmVwYWlyZWQYBSABKAESDQoFYXNrZWQYBiABKAESDgoGZmFpbGVkGAcgASgBIh8KD1dha2VOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJIjEKEFdha2VOb2RlUmVzcG9uc2USDwoHcGVlcl9pZBgBIAEoCRIMCgRtYWNzGAIgAygJMvQLChFEdXJhYmlsaXR5U2VydmljZRJWCgxSZXBhaXJTdGF0dXMSHy5kcHMuYXBpLnYxLlJlcGFpclN0YXR1c1JlcXVlc3QaIC5kcHMuYXBpLnYxLlJlcGFpclN0YXR1c1Jlc3BvbnNlIgOQAgESaAoTTGlzdEVuZGFuZ2VyZWRGaWxlcxImLmRwcy5hcGkudjEuTGlzdEVuZGFuZ2VyZWRGaWxlc1JlcXVlc3QaJy5kcHMuYXBpLnYxLkxpc3RFbmRhbmdlcmVkRmlsZXNSZXNwb25zZTABElkKDUJhbGFuY2VTdGF0dXMSIC5kcHMuYXBpLnYxLkJhbGFuY2VTdGF0dXNSZXF1ZXN0GiEuZHBzLmFwaS52MS5CYWxhbmNlU3RhdHVzUmVzcG9uc2UiA5ACARJKCgdCYWxhbmNlEhouZHBzLmFwaS52MS5CYWxhbmNlUmVxdWVzdBohLmRwcy5hcGkudjEuQmFsYW5jZVN0YXR1c1Jlc3BvbnNlMAESTQoJTGlzdE5vZGVzEhwuZHBzLmFwaS52MS5MaXN0Tm9kZXNSZXF1ZXN0Gh0uZHBzLmFwaS52MS5MaXN0Tm9kZXNSZXNwb25zZSIDkAIBEkoKCURyYWluTm9kZRIcLmRwcy5hcGkudjEuRHJhaW5Ob2RlUmVxdWVzdBodLmRwcy5hcGkudjEuRHJhaW5Ob2RlUmVzcG9uc2UwARJOCgtVbmRyYWluTm9kZRIeLmRwcy5hcGkudjEuVW5kcmFpbk5vZGVSZXF1ZXN0Gh8uZHBzLmFwaS52MS5VbmRyYWluTm9kZVJlc3BvbnNlEkIKB1NldE5vZGUSGi5kcHMuYXBpLnYxLlNldE5vZGVSZXF1ZXN0GhsuZHBzLmFwaS52MS5TZXROb2RlUmVzcG9uc2USRQoIV2FrZU5vZGUSGy5kcHMuYXBpLnYxLldha2VOb2RlUmVxdWVzdBocLmRwcy5hcGkudjEuV2FrZU5vZGVSZXNwb25zZRJWCgxMaXN0UG9saWNpZXMSHy5kcHMuYXBpLnYxLkxpc3RQb2xpY2llc1JlcXVlc3QaIC5kcHMuYXBpLnYxLkxpc3RQb2xpY2llc1Jlc3BvbnNlIgOQAgESRAoKU2hvd1BvbGljeRIdLmRwcy5hcGkudjEuU2hvd1BvbGljeVJlcXVlc3QaEi5kcHMuYXBpLnYxLlBvbGljeSIDkAIBElYKDEVzdGltYXRlUm9vbRIfLmRwcy5hcGkudjEuRXN0aW1hdGVSb29tUmVxdWVzdBogLmRwcy5hcGkudjEuRXN0aW1hdGVSb29tUmVzcG9uc2UiA5ACARI9CglTZXRQb2xpY3kSHC5kcHMuYXBpLnYxLlNldFBvbGljeVJlcXVlc3QaEi5kcHMuYXBpLnYxLlBvbGljeRJBCgtBcHBseVBvbGljeRIeLmRwcy5hcGkudjEuQXBwbHlQb2xpY3lSZXF1ZXN0GhIuZHBzLmFwaS52MS5Qb2xpY3kSUQoMUmVtb3ZlUG9saWN5Eh8uZHBzLmFwaS52MS5SZW1vdmVQb2xpY3lSZXF1ZXN0GiAuZHBzLmFwaS52MS5SZW1vdmVQb2xpY3lSZXNwb25zZRJTCgtTY3J1YlN0YXR1cxIeLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5TY3J1YlN0YXR1c1Jlc3BvbnNlIgOQAgESQgoIUnVuU2NydWISGy5kcHMuYXBpLnYxLlJ1blNjcnViUmVxdWVzdBoXLmRwcy5hcGkudjEuVmVyaWZ5RXZlbnQwARJMCgpQYXVzZVNjcnViEh0uZHBzLmFwaS52MS5QYXVzZVNjcnViUmVxdWVzdBofLmRwcy5hcGkudjEuU2NydWJTdGF0dXNSZXNwb25zZRJOCgtDaGVja0NvcGllcxIeLmRwcy5hcGkudjEuQ2hlY2tDb3BpZXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5DaGVja0NvcGllc1Jlc3BvbnNlYgZwcm90bzM", [file_dps_api_v1_api]);
 
 /**
  * Missing fields stay as they are.
@@ -212,6 +212,11 @@ export type SetPolicyRequest = Message<"dps.api.v1.SetPolicyRequest"> & {
    * @generated from field: bool announce = 6;
    */
   announce: boolean;
+
+  /**
+   * @generated from field: dps.api.v1.ColdTier cold = 7;
+   */
+  cold?: ColdTier | undefined;
 };
 
 /**
@@ -220,6 +225,30 @@ export type SetPolicyRequest = Message<"dps.api.v1.SetPolicyRequest"> & {
  */
 export const SetPolicyRequestSchema: GenMessage<SetPolicyRequest> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_durability, 7);
+
+/**
+ * Files that nobody has read for some time are kept only in a vault.
+ *
+ * @generated from message dps.api.v1.ColdTier
+ */
+export type ColdTier = Message<"dps.api.v1.ColdTier"> & {
+  /**
+   * @generated from field: string vault = 1;
+   */
+  vault: string;
+
+  /**
+   * @generated from field: double after_ms = 2;
+   */
+  afterMs: number;
+};
+
+/**
+ * Describes the message dps.api.v1.ColdTier.
+ * Use `create(ColdTierSchema)` to create a new message.
+ */
+export const ColdTierSchema: GenMessage<ColdTier> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_durability, 8);
 
 /**
  * @generated from message dps.api.v1.ApplyPolicyRequest
@@ -250,7 +279,7 @@ export type ApplyPolicyRequest = Message<"dps.api.v1.ApplyPolicyRequest"> & {
  * Use `create(ApplyPolicyRequestSchema)` to create a new message.
  */
 export const ApplyPolicyRequestSchema: GenMessage<ApplyPolicyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 8);
+  messageDesc(file_dps_api_v1_durability, 9);
 
 /**
  * @generated from message dps.api.v1.RemovePolicyRequest
@@ -267,7 +296,7 @@ export type RemovePolicyRequest = Message<"dps.api.v1.RemovePolicyRequest"> & {
  * Use `create(RemovePolicyRequestSchema)` to create a new message.
  */
 export const RemovePolicyRequestSchema: GenMessage<RemovePolicyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 9);
+  messageDesc(file_dps_api_v1_durability, 10);
 
 /**
  * @generated from message dps.api.v1.RemovePolicyResponse
@@ -280,7 +309,7 @@ export type RemovePolicyResponse = Message<"dps.api.v1.RemovePolicyResponse"> & 
  * Use `create(RemovePolicyResponseSchema)` to create a new message.
  */
 export const RemovePolicyResponseSchema: GenMessage<RemovePolicyResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 10);
+  messageDesc(file_dps_api_v1_durability, 11);
 
 /**
  * @generated from message dps.api.v1.Policy
@@ -350,6 +379,11 @@ export type Policy = Message<"dps.api.v1.Policy"> & {
    * @generated from field: dps.api.v1.Policy.HeldBack held_back = 11;
    */
   heldBack?: Policy_HeldBack | undefined;
+
+  /**
+   * @generated from field: dps.api.v1.ColdTier cold = 12;
+   */
+  cold?: ColdTier | undefined;
 };
 
 /**
@@ -357,7 +391,7 @@ export type Policy = Message<"dps.api.v1.Policy"> & {
  * Use `create(PolicySchema)` to create a new message.
  */
 export const PolicySchema: GenMessage<Policy> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 11);
+  messageDesc(file_dps_api_v1_durability, 12);
 
 /**
  * Files that stay stored as they are, because past versions, other paths or pins with a stricter policy share their bytes.
@@ -388,7 +422,7 @@ export type Policy_HeldBack = Message<"dps.api.v1.Policy.HeldBack"> & {
  * Use `create(Policy_HeldBackSchema)` to create a new message.
  */
 export const Policy_HeldBackSchema: GenMessage<Policy_HeldBack> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 11, 0);
+  messageDesc(file_dps_api_v1_durability, 12, 0);
 
 /**
  * @generated from message dps.api.v1.DrainNodeRequest
@@ -407,7 +441,7 @@ export type DrainNodeRequest = Message<"dps.api.v1.DrainNodeRequest"> & {
  * Use `create(DrainNodeRequestSchema)` to create a new message.
  */
 export const DrainNodeRequestSchema: GenMessage<DrainNodeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 12);
+  messageDesc(file_dps_api_v1_durability, 13);
 
 /**
  * @generated from message dps.api.v1.DrainNodeResponse
@@ -436,7 +470,7 @@ export type DrainNodeResponse = Message<"dps.api.v1.DrainNodeResponse"> & {
  * Use `create(DrainNodeResponseSchema)` to create a new message.
  */
 export const DrainNodeResponseSchema: GenMessage<DrainNodeResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 13);
+  messageDesc(file_dps_api_v1_durability, 14);
 
 /**
  * @generated from message dps.api.v1.UndrainNodeRequest
@@ -453,7 +487,7 @@ export type UndrainNodeRequest = Message<"dps.api.v1.UndrainNodeRequest"> & {
  * Use `create(UndrainNodeRequestSchema)` to create a new message.
  */
 export const UndrainNodeRequestSchema: GenMessage<UndrainNodeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 14);
+  messageDesc(file_dps_api_v1_durability, 15);
 
 /**
  * @generated from message dps.api.v1.UndrainNodeResponse
@@ -470,7 +504,7 @@ export type UndrainNodeResponse = Message<"dps.api.v1.UndrainNodeResponse"> & {
  * Use `create(UndrainNodeResponseSchema)` to create a new message.
  */
 export const UndrainNodeResponseSchema: GenMessage<UndrainNodeResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 15);
+  messageDesc(file_dps_api_v1_durability, 16);
 
 /**
  * @generated from message dps.api.v1.RepairStatusRequest
@@ -483,7 +517,7 @@ export type RepairStatusRequest = Message<"dps.api.v1.RepairStatusRequest"> & {
  * Use `create(RepairStatusRequestSchema)` to create a new message.
  */
 export const RepairStatusRequestSchema: GenMessage<RepairStatusRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 16);
+  messageDesc(file_dps_api_v1_durability, 17);
 
 /**
  * @generated from message dps.api.v1.RepairStatusResponse
@@ -556,7 +590,7 @@ export type RepairStatusResponse = Message<"dps.api.v1.RepairStatusResponse"> & 
  * Use `create(RepairStatusResponseSchema)` to create a new message.
  */
 export const RepairStatusResponseSchema: GenMessage<RepairStatusResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 17);
+  messageDesc(file_dps_api_v1_durability, 18);
 
 /**
  * @generated from message dps.api.v1.ListEndangeredFilesRequest
@@ -575,7 +609,7 @@ export type ListEndangeredFilesRequest = Message<"dps.api.v1.ListEndangeredFiles
  * Use `create(ListEndangeredFilesRequestSchema)` to create a new message.
  */
 export const ListEndangeredFilesRequestSchema: GenMessage<ListEndangeredFilesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 18);
+  messageDesc(file_dps_api_v1_durability, 19);
 
 /**
  * @generated from message dps.api.v1.ListEndangeredFilesResponse
@@ -599,7 +633,7 @@ export type ListEndangeredFilesResponse = Message<"dps.api.v1.ListEndangeredFile
  * Use `create(ListEndangeredFilesResponseSchema)` to create a new message.
  */
 export const ListEndangeredFilesResponseSchema: GenMessage<ListEndangeredFilesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 19);
+  messageDesc(file_dps_api_v1_durability, 20);
 
 /**
  * @generated from message dps.api.v1.ListEndangeredFilesResponse.Unlisted
@@ -621,7 +655,7 @@ export type ListEndangeredFilesResponse_Unlisted = Message<"dps.api.v1.ListEndan
  * Use `create(ListEndangeredFilesResponse_UnlistedSchema)` to create a new message.
  */
 export const ListEndangeredFilesResponse_UnlistedSchema: GenMessage<ListEndangeredFilesResponse_Unlisted> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 19, 0);
+  messageDesc(file_dps_api_v1_durability, 20, 0);
 
 /**
  * @generated from message dps.api.v1.EndangeredFile
@@ -679,7 +713,7 @@ export type EndangeredFile = Message<"dps.api.v1.EndangeredFile"> & {
  * Use `create(EndangeredFileSchema)` to create a new message.
  */
 export const EndangeredFileSchema: GenMessage<EndangeredFile> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 20);
+  messageDesc(file_dps_api_v1_durability, 21);
 
 /**
  * @generated from message dps.api.v1.BalanceRequest
@@ -692,7 +726,7 @@ export type BalanceRequest = Message<"dps.api.v1.BalanceRequest"> & {
  * Use `create(BalanceRequestSchema)` to create a new message.
  */
 export const BalanceRequestSchema: GenMessage<BalanceRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 21);
+  messageDesc(file_dps_api_v1_durability, 22);
 
 /**
  * @generated from message dps.api.v1.BalanceStatusRequest
@@ -705,7 +739,7 @@ export type BalanceStatusRequest = Message<"dps.api.v1.BalanceStatusRequest"> & 
  * Use `create(BalanceStatusRequestSchema)` to create a new message.
  */
 export const BalanceStatusRequestSchema: GenMessage<BalanceStatusRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 22);
+  messageDesc(file_dps_api_v1_durability, 23);
 
 /**
  * @generated from message dps.api.v1.BalanceStatusResponse
@@ -748,7 +782,7 @@ export type BalanceStatusResponse = Message<"dps.api.v1.BalanceStatusResponse"> 
  * Use `create(BalanceStatusResponseSchema)` to create a new message.
  */
 export const BalanceStatusResponseSchema: GenMessage<BalanceStatusResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 23);
+  messageDesc(file_dps_api_v1_durability, 24);
 
 /**
  * @generated from message dps.api.v1.NodeLoad
@@ -772,7 +806,7 @@ export type NodeLoad = Message<"dps.api.v1.NodeLoad"> & {
  * Use `create(NodeLoadSchema)` to create a new message.
  */
 export const NodeLoadSchema: GenMessage<NodeLoad> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 24);
+  messageDesc(file_dps_api_v1_durability, 25);
 
 /**
  * @generated from message dps.api.v1.ListNodesRequest
@@ -785,7 +819,7 @@ export type ListNodesRequest = Message<"dps.api.v1.ListNodesRequest"> & {
  * Use `create(ListNodesRequestSchema)` to create a new message.
  */
 export const ListNodesRequestSchema: GenMessage<ListNodesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 25);
+  messageDesc(file_dps_api_v1_durability, 26);
 
 /**
  * @generated from message dps.api.v1.ListNodesResponse
@@ -802,7 +836,7 @@ export type ListNodesResponse = Message<"dps.api.v1.ListNodesResponse"> & {
  * Use `create(ListNodesResponseSchema)` to create a new message.
  */
 export const ListNodesResponseSchema: GenMessage<ListNodesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 26);
+  messageDesc(file_dps_api_v1_durability, 27);
 
 /**
  * @generated from message dps.api.v1.ClusterNode
@@ -888,7 +922,7 @@ export type ClusterNode = Message<"dps.api.v1.ClusterNode"> & {
  * Use `create(ClusterNodeSchema)` to create a new message.
  */
 export const ClusterNodeSchema: GenMessage<ClusterNode> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 27);
+  messageDesc(file_dps_api_v1_durability, 28);
 
 /**
  * @generated from message dps.api.v1.ScrubStatusRequest
@@ -901,7 +935,7 @@ export type ScrubStatusRequest = Message<"dps.api.v1.ScrubStatusRequest"> & {
  * Use `create(ScrubStatusRequestSchema)` to create a new message.
  */
 export const ScrubStatusRequestSchema: GenMessage<ScrubStatusRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 28);
+  messageDesc(file_dps_api_v1_durability, 29);
 
 /**
  * @generated from message dps.api.v1.ScrubStatusResponse
@@ -958,7 +992,7 @@ export type ScrubStatusResponse = Message<"dps.api.v1.ScrubStatusResponse"> & {
  * Use `create(ScrubStatusResponseSchema)` to create a new message.
  */
 export const ScrubStatusResponseSchema: GenMessage<ScrubStatusResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 29);
+  messageDesc(file_dps_api_v1_durability, 30);
 
 /**
  * @generated from message dps.api.v1.RunScrubRequest
@@ -975,7 +1009,7 @@ export type RunScrubRequest = Message<"dps.api.v1.RunScrubRequest"> & {
  * Use `create(RunScrubRequestSchema)` to create a new message.
  */
 export const RunScrubRequestSchema: GenMessage<RunScrubRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 30);
+  messageDesc(file_dps_api_v1_durability, 31);
 
 /**
  * @generated from message dps.api.v1.PauseScrubRequest
@@ -992,7 +1026,7 @@ export type PauseScrubRequest = Message<"dps.api.v1.PauseScrubRequest"> & {
  * Use `create(PauseScrubRequestSchema)` to create a new message.
  */
 export const PauseScrubRequestSchema: GenMessage<PauseScrubRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 31);
+  messageDesc(file_dps_api_v1_durability, 32);
 
 /**
  * @generated from message dps.api.v1.CheckCopiesRequest
@@ -1005,7 +1039,7 @@ export type CheckCopiesRequest = Message<"dps.api.v1.CheckCopiesRequest"> & {
  * Use `create(CheckCopiesRequestSchema)` to create a new message.
  */
 export const CheckCopiesRequestSchema: GenMessage<CheckCopiesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 32);
+  messageDesc(file_dps_api_v1_durability, 33);
 
 /**
  * @generated from message dps.api.v1.CheckCopiesResponse
@@ -1022,7 +1056,7 @@ export type CheckCopiesResponse = Message<"dps.api.v1.CheckCopiesResponse"> & {
  * Use `create(CheckCopiesResponseSchema)` to create a new message.
  */
 export const CheckCopiesResponseSchema: GenMessage<CheckCopiesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 33);
+  messageDesc(file_dps_api_v1_durability, 34);
 
 /**
  * @generated from message dps.api.v1.NodeCheck
@@ -1073,7 +1107,7 @@ export type NodeCheck = Message<"dps.api.v1.NodeCheck"> & {
  * Use `create(NodeCheckSchema)` to create a new message.
  */
 export const NodeCheckSchema: GenMessage<NodeCheck> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 34);
+  messageDesc(file_dps_api_v1_durability, 35);
 
 /**
  * @generated from message dps.api.v1.WakeNodeRequest
@@ -1092,7 +1126,7 @@ export type WakeNodeRequest = Message<"dps.api.v1.WakeNodeRequest"> & {
  * Use `create(WakeNodeRequestSchema)` to create a new message.
  */
 export const WakeNodeRequestSchema: GenMessage<WakeNodeRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 35);
+  messageDesc(file_dps_api_v1_durability, 36);
 
 /**
  * @generated from message dps.api.v1.WakeNodeResponse
@@ -1114,7 +1148,7 @@ export type WakeNodeResponse = Message<"dps.api.v1.WakeNodeResponse"> & {
  * Use `create(WakeNodeResponseSchema)` to create a new message.
  */
 export const WakeNodeResponseSchema: GenMessage<WakeNodeResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_durability, 36);
+  messageDesc(file_dps_api_v1_durability, 37);
 
 /**
  * @generated from service dps.api.v1.DurabilityService

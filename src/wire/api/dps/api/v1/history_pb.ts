@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/history.proto.
  */
 export const file_dps_api_v1_history: GenFile = /*@__PURE__*/
-  fileDesc("ChhkcHMvYXBpL3YxL2hpc3RvcnkucHJvdG8SCmRwcy5hcGkudjEipQEKBUJsb2NrEg4KBmhlaWdodBgBIAEoARIMCgRoYXNoGAIgASgJEgwKBHJvb3QYAyABKAkSDAoEdGltZRgEIAEoCRINCgVmaWxlcxgFIAEoARIPCgdmb2xkZXJzGAYgASgBEg0KBWxpbmtzGAcgASgBEhIKCnNpemVfYnl0ZXMYCCABKAESDwoHc2lnbmVycxgJIAMoCRIOCgZ2b3RlcnMYCiABKA0iMgoRTGlzdEJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWxpbWl0GAIgASgBIjcKEkxpc3RCbG9ja3NSZXNwb25zZRIhCgZibG9ja3MYASADKAsyES5kcHMuYXBpLnYxLkJsb2NrIiEKEFNob3dCbG9ja1JlcXVlc3QSDQoFYmxvY2sYASABKAkiQwoRU2hvd0Jsb2NrUmVzcG9uc2USIAoFYmxvY2sYASABKAsyES5kcHMuYXBpLnYxLkJsb2NrEgwKBG5vdGUYAiABKAkiMgoRRGlmZkJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWFmdGVyGAIgASgBIj4KEkRpZmZCbG9ja3NSZXNwb25zZRIoCgdjaGFuZ2VzGAEgAygLMhcuZHBzLmFwaS52MS5FbnRyeUNoYW5nZSJnChVSZXN0b3JlSGlzdG9yeVJlcXVlc3QSDgoGaGVpZ2h0GAEgASgBEgwKBHBhdGgYAiABKAkSDgoGdGFyZ2V0GAMgASgJEhQKB3ZlcnNpb24YBCABKAFIAIgBAUIKCghfdmVyc2lvbiJpChZSZXN0b3JlSGlzdG9yeVJlc3BvbnNlEg0KBWZpbGVzGAEgASgBEg8KB2ZvbGRlcnMYAiABKAESDQoFbGlua3MYAyABKAESDgoGZmFpbGVkGAQgASgBEhAKCGZhaWx1cmVzGAUgAygJIg0KC1NlYWxSZXF1ZXN0IjAKDFNlYWxSZXNwb25zZRIgCgVibG9jaxgBIAEoCzIRLmRwcy5hcGkudjEuQmxvY2siMQoURmluZEluSGlzdG9yeVJlcXVlc3QSDAoEcGF0aBgBIAEoCRILCgNjaWQYAiABKAkiQAoVRmluZEluSGlzdG9yeVJlc3BvbnNlEicKBWZvdW5kGAEgAygLMhguZHBzLmFwaS52MS5Gb3VuZENvbnRlbnQigQEKDEZvdW5kQ29udGVudBIMCgRwYXRoGAEgASgJEgsKA2NpZBgCIAEoCRIUCgxmaXJzdF9oZWlnaHQYAyABKAESFQoNZmlyc3RfdGltZV9tcxgEIAEoARITCgtsYXN0X2hlaWdodBgFIAEoARIUCgxsYXN0X3RpbWVfbXMYBiABKAEiUQoMUHVyZ2VSZXF1ZXN0EgwKBHBhdGgYASABKAkSCwoDY2lkGAIgASgJEg8KB2RyeV9ydW4YBCABKAgSDwoHcGxhbl9pZBgFIAEoCUoECAMQBCLIAQoNUHVyZ2VSZXNwb25zZRIkCgVpdGVtcxgDIAMoCzIVLmRwcy5hcGkudjEuUHVyZ2VJdGVtEhIKCml0ZW1fY291bnQYBCABKAESEgoKZmlsZV9jb3VudBgFIAEoARIUCgxzZWFsZWRfY291bnQYBiABKAESDwoHZHJvcHBlZBgHIAMoCRIlCgZvdGhlcnMYCCADKAsyFS5kcHMuYXBpLnYxLlB1cmdlSXRlbRIPCgdwbGFuX2lkGAkgASgJSgQIARACSgQIAhADIlsKCVB1cmdlSXRlbRIMCgRwYXRoGAEgASgJEgwKBGtpbmQYAiABKAkSCwoDY2lkGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESEQoJaXNfc2VhbGVkGAUgASgIIhwKGkNoZWNrU2VhbGVkQ29udGVudHNSZXF1ZXN0Io8CCg5TZWFsZWRDb250ZW50cxIOCgZzdGF0ZXMYASABKAESFQoNdW5yZWFkX3N0YXRlcxgCIAEoARIZChFpbmNvbXBsZXRlX3N0YXRlcxgDIAEoARIOCgZwdXJnZWQYBCABKAESDwoHZGVsZXRlZBgFIAEoARIMCgRsb3N0GAYgASgBEjUKBWZpbGVzGAcgAygLMiYuZHBzLmFwaS52MS5TZWFsZWRDb250ZW50cy5NaXNzaW5nRmlsZRpVCgtNaXNzaW5nRmlsZRIMCgRwYXRoGAEgASgJEg0KBWNhdXNlGAIgASgJEhQKDGZpcnN0X2hlaWdodBgDIAEoARITCgtsYXN0X2hlaWdodBgEIAEoASIWChRTaG93UmV0ZW50aW9uUmVxdWVzdCJ4CglSZXRlbnRpb24SDgoGYWxsX21zGAEgASgBEhEKCWhvdXJseV9tcxgCIAEoARIQCghkYWlseV9tcxgDIAEoARIRCgl3ZWVrbHlfbXMYBCABKAESEgoKbW9udGhseV9tcxgFIAEoARIPCgdsb2NrX21zGAYgASgBIqIBChNTZXRSZXRlbnRpb25SZXF1ZXN0Eg4KBmFsbF9tcxgBIAEoARIRCglob3VybHlfbXMYAiABKAESEAoIZGFpbHlfbXMYAyABKAESEQoJd2Vla2x5X21zGAQgASgBEhIKCm1vbnRobHlfbXMYBSABKAESDwoHbG9ja19tcxgGIAEoARINCgVmb3JjZRgHIAEoCBIPCgdkcnlfcnVuGAggASgIIi0KFFNldFJldGVudGlvblJlc3BvbnNlEhUKDWVuZGluZ19zdGF0ZXMYASABKAEiQQoURXhwb3J0SGlzdG9yeVJlcXVlc3QSFQoNd2l0aF9jb250ZW50cxgBIAEoCBISCgp0aW1lb3V0X21zGAIgASgNIlMKFUV4cG9ydEhpc3RvcnlSZXNwb25zZRINCgVsaW5lcxgBIAMoCRIrCgdtaXNzaW5nGAIgAygLMhouZHBzLmFwaS52MS5NaXNzaW5nQ29udGVudCIuCg5NaXNzaW5nQ29udGVudBIMCgRwYXRoGAEgASgJEg4KBnJlYXNvbhgCIAEoCSIWChRWZXJpZnlIaXN0b3J5UmVxdWVzdCKuAQoVVmVyaWZ5SGlzdG9yeVJlc3BvbnNlEioKB2RhbWFnZWQYASABKAsyFy5kcHMuYXBpLnYxLkJsb2NrRGFtYWdlSAASMwoHc3VtbWFyeRgCIAEoCzIgLmRwcy5hcGkudjEuVmVyaWZ5SGlzdG9yeVN1bW1hcnlIABIrCgZwdXJnZWQYAyABKAsyGS5kcHMuYXBpLnYxLlB1cmdlZENvbnRlbnRIAEIHCgVldmVudCIrCgtCbG9ja0RhbWFnZRIOCgZoZWlnaHQYASABKAESDAoEd2hhdBgCIAEoCSI5Cg1QdXJnZWRDb250ZW50EgsKA2NpZBgBIAEoCRIPCgd0aW1lX21zGAIgASgBEgoKAmJ5GAMgASgJIkcKFFZlcmlmeUhpc3RvcnlTdW1tYXJ5Eg4KBmJsb2NrcxgBIAEoARIPCgdkYW1hZ2VkGAIgASgBEg4KBnN0YXRlcxgDIAEoASI0ChRJbXBvcnRIaXN0b3J5UmVxdWVzdBIMCgRwYXRoGAEgASgJEg4KBnRhcmdldBgCIAEoCSJmChVJbXBvcnRIaXN0b3J5UmVzcG9uc2USDgoGaGVpZ2h0GAEgASgBEgwKBHRpbWUYAiABKAkSDQoFZmlsZXMYAyABKAESDgoGZmFpbGVkGAQgASgBEhAKCGZhaWx1cmVzGAUgAygJIh4KDlJlYnVpbGRSZXF1ZXN0EgwKBHBhdGgYASABKAkihgEKD1JlYnVpbGRSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEg4KBmhlaWdodBgCIAEoARIMCgR0aW1lGAMgASgJEg0KBWZpbGVzGAQgASgBEg8KB2ZvbGRlcnMYBSABKAESDQoFbGlua3MYBiABKAESEgoKa2VwdF9hc2lkZRgHIAEoCSIdCg1Db3NpZ25SZXF1ZXN0EgwKBHBhdGgYASABKAkiUQoOQ29zaWduUmVzcG9uc2USDgoGaGVpZ2h0GAEgASgBEgwKBGhhc2gYAiABKAkSDAoEbm90ZRgDIAEoCRITCgtzZWVuX2hlaWdodBgEIAEoASIXChVTaG93SGlzdG9yeUtleVJlcXVlc3QiGQoXQ3JlYXRlSGlzdG9yeUtleVJlcXVlc3QiJQoUQWRkSGlzdG9yeUtleVJlcXVlc3QSDQoFd29yZHMYASABKAkiJwoKSGlzdG9yeUtleRIKCgJpZBgBIAEoCRINCgV3b3JkcxgCIAEoCTKgCwoOSGlzdG9yeVNlcnZpY2USTQoKTGlzdEJsb2NrcxIdLmRwcy5hcGkudjEuTGlzdEJsb2Nrc1JlcXVlc3QaHi5kcHMuYXBpLnYxLkxpc3RCbG9ja3NSZXNwb25zZTABEk0KCVNob3dCbG9jaxIcLmRwcy5hcGkudjEuU2hvd0Jsb2NrUmVxdWVzdBodLmRwcy5hcGkudjEuU2hvd0Jsb2NrUmVzcG9uc2UiA5ACARJNCgpEaWZmQmxvY2tzEh0uZHBzLmFwaS52MS5EaWZmQmxvY2tzUmVxdWVzdBoeLmRwcy5hcGkudjEuRGlmZkJsb2Nrc1Jlc3BvbnNlMAESVwoOUmVzdG9yZUhpc3RvcnkSIS5kcHMuYXBpLnYxLlJlc3RvcmVIaXN0b3J5UmVxdWVzdBoiLmRwcy5hcGkudjEuUmVzdG9yZUhpc3RvcnlSZXNwb25zZRI5CgRTZWFsEhcuZHBzLmFwaS52MS5TZWFsUmVxdWVzdBoYLmRwcy5hcGkudjEuU2VhbFJlc3BvbnNlElYKDUV4cG9ydEhpc3RvcnkSIC5kcHMuYXBpLnYxLkV4cG9ydEhpc3RvcnlSZXF1ZXN0GiEuZHBzLmFwaS52MS5FeHBvcnRIaXN0b3J5UmVzcG9uc2UwARJZCg1GaW5kSW5IaXN0b3J5EiAuZHBzLmFwaS52MS5GaW5kSW5IaXN0b3J5UmVxdWVzdBohLmRwcy5hcGkudjEuRmluZEluSGlzdG9yeVJlc3BvbnNlIgOQAgESPAoFUHVyZ2USGC5kcHMuYXBpLnYxLlB1cmdlUmVxdWVzdBoZLmRwcy5hcGkudjEuUHVyZ2VSZXNwb25zZRJNCg1TaG93UmV0ZW50aW9uEiAuZHBzLmFwaS52MS5TaG93UmV0ZW50aW9uUmVxdWVzdBoVLmRwcy5hcGkudjEuUmV0ZW50aW9uIgOQAgESUQoMU2V0UmV0ZW50aW9uEh8uZHBzLmFwaS52MS5TZXRSZXRlbnRpb25SZXF1ZXN0GiAuZHBzLmFwaS52MS5TZXRSZXRlbnRpb25SZXNwb25zZRJeChNDaGVja1NlYWxlZENvbnRlbnRzEiYuZHBzLmFwaS52MS5DaGVja1NlYWxlZENvbnRlbnRzUmVxdWVzdBoaLmRwcy5hcGkudjEuU2VhbGVkQ29udGVudHMiA5ACARJUCg1JbXBvcnRIaXN0b3J5EiAuZHBzLmFwaS52MS5JbXBvcnRIaXN0b3J5UmVxdWVzdBohLmRwcy5hcGkudjEuSW1wb3J0SGlzdG9yeVJlc3BvbnNlEj8KBkNvc2lnbhIZLmRwcy5hcGkudjEuQ29zaWduUmVxdWVzdBoaLmRwcy5hcGkudjEuQ29zaWduUmVzcG9uc2USSwoOU2hvd0hpc3RvcnlLZXkSIS5kcHMuYXBpLnYxLlNob3dIaXN0b3J5S2V5UmVxdWVzdBoWLmRwcy5hcGkudjEuSGlzdG9yeUtleRJPChBDcmVhdGVIaXN0b3J5S2V5EiMuZHBzLmFwaS52MS5DcmVhdGVIaXN0b3J5S2V5UmVxdWVzdBoWLmRwcy5hcGkudjEuSGlzdG9yeUtleRJJCg1BZGRIaXN0b3J5S2V5EiAuZHBzLmFwaS52MS5BZGRIaXN0b3J5S2V5UmVxdWVzdBoWLmRwcy5hcGkudjEuSGlzdG9yeUtleRJCCgdSZWJ1aWxkEhouZHBzLmFwaS52MS5SZWJ1aWxkUmVxdWVzdBobLmRwcy5hcGkudjEuUmVidWlsZFJlc3BvbnNlElYKDVZlcmlmeUhpc3RvcnkSIC5kcHMuYXBpLnYxLlZlcmlmeUhpc3RvcnlSZXF1ZXN0GiEuZHBzLmFwaS52MS5WZXJpZnlIaXN0b3J5UmVzcG9uc2UwAWIGcHJvdG8z", [file_dps_api_v1_namespace]);
+  fileDesc("ChhkcHMvYXBpL3YxL2hpc3RvcnkucHJvdG8SCmRwcy5hcGkudjEipQEKBUJsb2NrEg4KBmhlaWdodBgBIAEoARIMCgRoYXNoGAIgASgJEgwKBHJvb3QYAyABKAkSDAoEdGltZRgEIAEoCRINCgVmaWxlcxgFIAEoARIPCgdmb2xkZXJzGAYgASgBEg0KBWxpbmtzGAcgASgBEhIKCnNpemVfYnl0ZXMYCCABKAESDwoHc2lnbmVycxgJIAMoCRIOCgZ2b3RlcnMYCiABKA0iMgoRTGlzdEJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWxpbWl0GAIgASgBIjcKEkxpc3RCbG9ja3NSZXNwb25zZRIhCgZibG9ja3MYASADKAsyES5kcHMuYXBpLnYxLkJsb2NrIiEKEFNob3dCbG9ja1JlcXVlc3QSDQoFYmxvY2sYASABKAkiQwoRU2hvd0Jsb2NrUmVzcG9uc2USIAoFYmxvY2sYASABKAsyES5kcHMuYXBpLnYxLkJsb2NrEgwKBG5vdGUYAiABKAkiMgoRRGlmZkJsb2Nrc1JlcXVlc3QSDgoGYmVmb3JlGAEgASgBEg0KBWFmdGVyGAIgASgBIj4KEkRpZmZCbG9ja3NSZXNwb25zZRIoCgdjaGFuZ2VzGAEgAygLMhcuZHBzLmFwaS52MS5FbnRyeUNoYW5nZSJnChVSZXN0b3JlSGlzdG9yeVJlcXVlc3QSDgoGaGVpZ2h0GAEgASgBEgwKBHBhdGgYAiABKAkSDgoGdGFyZ2V0GAMgASgJEhQKB3ZlcnNpb24YBCABKAFIAIgBAUIKCghfdmVyc2lvbiJpChZSZXN0b3JlSGlzdG9yeVJlc3BvbnNlEg0KBWZpbGVzGAEgASgBEg8KB2ZvbGRlcnMYAiABKAESDQoFbGlua3MYAyABKAESDgoGZmFpbGVkGAQgASgBEhAKCGZhaWx1cmVzGAUgAygJIg0KC1NlYWxSZXF1ZXN0IjAKDFNlYWxSZXNwb25zZRIgCgVibG9jaxgBIAEoCzIRLmRwcy5hcGkudjEuQmxvY2siMQoURmluZEluSGlzdG9yeVJlcXVlc3QSDAoEcGF0aBgBIAEoCRILCgNjaWQYAiABKAkiQAoVRmluZEluSGlzdG9yeVJlc3BvbnNlEicKBWZvdW5kGAEgAygLMhguZHBzLmFwaS52MS5Gb3VuZENvbnRlbnQigQEKDEZvdW5kQ29udGVudBIMCgRwYXRoGAEgASgJEgsKA2NpZBgCIAEoCRIUCgxmaXJzdF9oZWlnaHQYAyABKAESFQoNZmlyc3RfdGltZV9tcxgEIAEoARITCgtsYXN0X2hlaWdodBgFIAEoARIUCgxsYXN0X3RpbWVfbXMYBiABKAEiUQoMUHVyZ2VSZXF1ZXN0EgwKBHBhdGgYASABKAkSCwoDY2lkGAIgASgJEg8KB2RyeV9ydW4YBCABKAgSDwoHcGxhbl9pZBgFIAEoCUoECAMQBCLIAQoNUHVyZ2VSZXNwb25zZRIkCgVpdGVtcxgDIAMoCzIVLmRwcy5hcGkudjEuUHVyZ2VJdGVtEhIKCml0ZW1fY291bnQYBCABKAESEgoKZmlsZV9jb3VudBgFIAEoARIUCgxzZWFsZWRfY291bnQYBiABKAESDwoHZHJvcHBlZBgHIAMoCRIlCgZvdGhlcnMYCCADKAsyFS5kcHMuYXBpLnYxLlB1cmdlSXRlbRIPCgdwbGFuX2lkGAkgASgJSgQIARACSgQIAhADIlsKCVB1cmdlSXRlbRIMCgRwYXRoGAEgASgJEgwKBGtpbmQYAiABKAkSCwoDY2lkGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESEQoJaXNfc2VhbGVkGAUgASgIIhwKGkNoZWNrU2VhbGVkQ29udGVudHNSZXF1ZXN0Io8CCg5TZWFsZWRDb250ZW50cxIOCgZzdGF0ZXMYASABKAESFQoNdW5yZWFkX3N0YXRlcxgCIAEoARIZChFpbmNvbXBsZXRlX3N0YXRlcxgDIAEoARIOCgZwdXJnZWQYBCABKAESDwoHZGVsZXRlZBgFIAEoARIMCgRsb3N0GAYgASgBEjUKBWZpbGVzGAcgAygLMiYuZHBzLmFwaS52MS5TZWFsZWRDb250ZW50cy5NaXNzaW5nRmlsZRpVCgtNaXNzaW5nRmlsZRIMCgRwYXRoGAEgASgJEg0KBWNhdXNlGAIgASgJEhQKDGZpcnN0X2hlaWdodBgDIAEoARITCgtsYXN0X2hlaWdodBgEIAEoASIWChRTaG93UmV0ZW50aW9uUmVxdWVzdCJ4CglSZXRlbnRpb24SDgoGYWxsX21zGAEgASgBEhEKCWhvdXJseV9tcxgCIAEoARIQCghkYWlseV9tcxgDIAEoARIRCgl3ZWVrbHlfbXMYBCABKAESEgoKbW9udGhseV9tcxgFIAEoARIPCgdsb2NrX21zGAYgASgBIqIBChNTZXRSZXRlbnRpb25SZXF1ZXN0Eg4KBmFsbF9tcxgBIAEoARIRCglob3VybHlfbXMYAiABKAESEAoIZGFpbHlfbXMYAyABKAESEQoJd2Vla2x5X21zGAQgASgBEhIKCm1vbnRobHlfbXMYBSABKAESDwoHbG9ja19tcxgGIAEoARINCgVmb3JjZRgHIAEoCBIPCgdkcnlfcnVuGAggASgIIi0KFFNldFJldGVudGlvblJlc3BvbnNlEhUKDWVuZGluZ19zdGF0ZXMYASABKAEiFgoURXhwb3J0SGlzdG9yeVJlcXVlc3QiJgoVRXhwb3J0SGlzdG9yeVJlc3BvbnNlEg0KBWxpbmVzGAEgAygJIhYKFFZlcmlmeUhpc3RvcnlSZXF1ZXN0Iq4BChVWZXJpZnlIaXN0b3J5UmVzcG9uc2USKgoHZGFtYWdlZBgBIAEoCzIXLmRwcy5hcGkudjEuQmxvY2tEYW1hZ2VIABIzCgdzdW1tYXJ5GAIgASgLMiAuZHBzLmFwaS52MS5WZXJpZnlIaXN0b3J5U3VtbWFyeUgAEisKBnB1cmdlZBgDIAEoCzIZLmRwcy5hcGkudjEuUHVyZ2VkQ29udGVudEgAQgcKBWV2ZW50IisKC0Jsb2NrRGFtYWdlEg4KBmhlaWdodBgBIAEoARIMCgR3aGF0GAIgASgJIjkKDVB1cmdlZENvbnRlbnQSCwoDY2lkGAEgASgJEg8KB3RpbWVfbXMYAiABKAESCgoCYnkYAyABKAkiRwoUVmVyaWZ5SGlzdG9yeVN1bW1hcnkSDgoGYmxvY2tzGAEgASgBEg8KB2RhbWFnZWQYAiABKAESDgoGc3RhdGVzGAMgASgBIjQKFEltcG9ydEhpc3RvcnlSZXF1ZXN0EgwKBHBhdGgYASABKAkSDgoGdGFyZ2V0GAIgASgJImYKFUltcG9ydEhpc3RvcnlSZXNwb25zZRIOCgZoZWlnaHQYASABKAESDAoEdGltZRgCIAEoCRINCgVmaWxlcxgDIAEoARIOCgZmYWlsZWQYBCABKAESEAoIZmFpbHVyZXMYBSADKAkiHgoOUmVidWlsZFJlcXVlc3QSDAoEcGF0aBgBIAEoCSKGAQoPUmVidWlsZFJlc3BvbnNlEhIKCmNsdXN0ZXJfaWQYASABKAkSDgoGaGVpZ2h0GAIgASgBEgwKBHRpbWUYAyABKAkSDQoFZmlsZXMYBCABKAESDwoHZm9sZGVycxgFIAEoARINCgVsaW5rcxgGIAEoARISCgprZXB0X2FzaWRlGAcgASgJIh0KDUNvc2lnblJlcXVlc3QSDAoEcGF0aBgBIAEoCSJRCg5Db3NpZ25SZXNwb25zZRIOCgZoZWlnaHQYASABKAESDAoEaGFzaBgCIAEoCRIMCgRub3RlGAMgASgJEhMKC3NlZW5faGVpZ2h0GAQgASgBIhcKFVNob3dIaXN0b3J5S2V5UmVxdWVzdCIZChdDcmVhdGVIaXN0b3J5S2V5UmVxdWVzdCIlChRBZGRIaXN0b3J5S2V5UmVxdWVzdBINCgV3b3JkcxgBIAEoCSInCgpIaXN0b3J5S2V5EgoKAmlkGAEgASgJEg0KBXdvcmRzGAIgASgJMqALCg5IaXN0b3J5U2VydmljZRJNCgpMaXN0QmxvY2tzEh0uZHBzLmFwaS52MS5MaXN0QmxvY2tzUmVxdWVzdBoeLmRwcy5hcGkudjEuTGlzdEJsb2Nrc1Jlc3BvbnNlMAESTQoJU2hvd0Jsb2NrEhwuZHBzLmFwaS52MS5TaG93QmxvY2tSZXF1ZXN0Gh0uZHBzLmFwaS52MS5TaG93QmxvY2tSZXNwb25zZSIDkAIBEk0KCkRpZmZCbG9ja3MSHS5kcHMuYXBpLnYxLkRpZmZCbG9ja3NSZXF1ZXN0Gh4uZHBzLmFwaS52MS5EaWZmQmxvY2tzUmVzcG9uc2UwARJXCg5SZXN0b3JlSGlzdG9yeRIhLmRwcy5hcGkudjEuUmVzdG9yZUhpc3RvcnlSZXF1ZXN0GiIuZHBzLmFwaS52MS5SZXN0b3JlSGlzdG9yeVJlc3BvbnNlEjkKBFNlYWwSFy5kcHMuYXBpLnYxLlNlYWxSZXF1ZXN0GhguZHBzLmFwaS52MS5TZWFsUmVzcG9uc2USVgoNRXhwb3J0SGlzdG9yeRIgLmRwcy5hcGkudjEuRXhwb3J0SGlzdG9yeVJlcXVlc3QaIS5kcHMuYXBpLnYxLkV4cG9ydEhpc3RvcnlSZXNwb25zZTABElkKDUZpbmRJbkhpc3RvcnkSIC5kcHMuYXBpLnYxLkZpbmRJbkhpc3RvcnlSZXF1ZXN0GiEuZHBzLmFwaS52MS5GaW5kSW5IaXN0b3J5UmVzcG9uc2UiA5ACARI8CgVQdXJnZRIYLmRwcy5hcGkudjEuUHVyZ2VSZXF1ZXN0GhkuZHBzLmFwaS52MS5QdXJnZVJlc3BvbnNlEk0KDVNob3dSZXRlbnRpb24SIC5kcHMuYXBpLnYxLlNob3dSZXRlbnRpb25SZXF1ZXN0GhUuZHBzLmFwaS52MS5SZXRlbnRpb24iA5ACARJRCgxTZXRSZXRlbnRpb24SHy5kcHMuYXBpLnYxLlNldFJldGVudGlvblJlcXVlc3QaIC5kcHMuYXBpLnYxLlNldFJldGVudGlvblJlc3BvbnNlEl4KE0NoZWNrU2VhbGVkQ29udGVudHMSJi5kcHMuYXBpLnYxLkNoZWNrU2VhbGVkQ29udGVudHNSZXF1ZXN0GhouZHBzLmFwaS52MS5TZWFsZWRDb250ZW50cyIDkAIBElQKDUltcG9ydEhpc3RvcnkSIC5kcHMuYXBpLnYxLkltcG9ydEhpc3RvcnlSZXF1ZXN0GiEuZHBzLmFwaS52MS5JbXBvcnRIaXN0b3J5UmVzcG9uc2USPwoGQ29zaWduEhkuZHBzLmFwaS52MS5Db3NpZ25SZXF1ZXN0GhouZHBzLmFwaS52MS5Db3NpZ25SZXNwb25zZRJLCg5TaG93SGlzdG9yeUtleRIhLmRwcy5hcGkudjEuU2hvd0hpc3RvcnlLZXlSZXF1ZXN0GhYuZHBzLmFwaS52MS5IaXN0b3J5S2V5Ek8KEENyZWF0ZUhpc3RvcnlLZXkSIy5kcHMuYXBpLnYxLkNyZWF0ZUhpc3RvcnlLZXlSZXF1ZXN0GhYuZHBzLmFwaS52MS5IaXN0b3J5S2V5EkkKDUFkZEhpc3RvcnlLZXkSIC5kcHMuYXBpLnYxLkFkZEhpc3RvcnlLZXlSZXF1ZXN0GhYuZHBzLmFwaS52MS5IaXN0b3J5S2V5EkIKB1JlYnVpbGQSGi5kcHMuYXBpLnYxLlJlYnVpbGRSZXF1ZXN0GhsuZHBzLmFwaS52MS5SZWJ1aWxkUmVzcG9uc2USVgoNVmVyaWZ5SGlzdG9yeRIgLmRwcy5hcGkudjEuVmVyaWZ5SGlzdG9yeVJlcXVlc3QaIS5kcHMuYXBpLnYxLlZlcmlmeUhpc3RvcnlSZXNwb25zZTABYgZwcm90bzM", [file_dps_api_v1_namespace]);
 
 /**
  * @generated from message dps.api.v1.Block
@@ -794,19 +794,6 @@ export const SetRetentionResponseSchema: GenMessage<SetRetentionResponse> = /*@_
  * @generated from message dps.api.v1.ExportHistoryRequest
  */
 export type ExportHistoryRequest = Message<"dps.api.v1.ExportHistoryRequest"> & {
-  /**
-   * Includes the contents of all files in the last state.
-   *
-   * @generated from field: bool with_contents = 1;
-   */
-  withContents: boolean;
-
-  /**
-   * How long to wait for a peer with the next bytes of a file. 0: the default.
-   *
-   * @generated from field: uint32 timeout_ms = 2;
-   */
-  timeoutMs: number;
 };
 
 /**
@@ -824,13 +811,6 @@ export type ExportHistoryResponse = Message<"dps.api.v1.ExportHistoryResponse"> 
    * @generated from field: repeated string lines = 1;
    */
   lines: string[];
-
-  /**
-   * Files whose contents can't be read. The export goes on without them.
-   *
-   * @generated from field: repeated dps.api.v1.MissingContent missing = 2;
-   */
-  missing: MissingContent[];
 };
 
 /**
@@ -839,28 +819,6 @@ export type ExportHistoryResponse = Message<"dps.api.v1.ExportHistoryResponse"> 
  */
 export const ExportHistoryResponseSchema: GenMessage<ExportHistoryResponse> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_history, 24);
-
-/**
- * @generated from message dps.api.v1.MissingContent
- */
-export type MissingContent = Message<"dps.api.v1.MissingContent"> & {
-  /**
-   * @generated from field: string path = 1;
-   */
-  path: string;
-
-  /**
-   * @generated from field: string reason = 2;
-   */
-  reason: string;
-};
-
-/**
- * Describes the message dps.api.v1.MissingContent.
- * Use `create(MissingContentSchema)` to create a new message.
- */
-export const MissingContentSchema: GenMessage<MissingContent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 25);
 
 /**
  * @generated from message dps.api.v1.VerifyHistoryRequest
@@ -873,7 +831,7 @@ export type VerifyHistoryRequest = Message<"dps.api.v1.VerifyHistoryRequest"> & 
  * Use `create(VerifyHistoryRequestSchema)` to create a new message.
  */
 export const VerifyHistoryRequestSchema: GenMessage<VerifyHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 26);
+  messageDesc(file_dps_api_v1_history, 25);
 
 /**
  * @generated from message dps.api.v1.VerifyHistoryResponse
@@ -908,7 +866,7 @@ export type VerifyHistoryResponse = Message<"dps.api.v1.VerifyHistoryResponse"> 
  * Use `create(VerifyHistoryResponseSchema)` to create a new message.
  */
 export const VerifyHistoryResponseSchema: GenMessage<VerifyHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 27);
+  messageDesc(file_dps_api_v1_history, 26);
 
 /**
  * @generated from message dps.api.v1.BlockDamage
@@ -930,7 +888,7 @@ export type BlockDamage = Message<"dps.api.v1.BlockDamage"> & {
  * Use `create(BlockDamageSchema)` to create a new message.
  */
 export const BlockDamageSchema: GenMessage<BlockDamage> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 28);
+  messageDesc(file_dps_api_v1_history, 27);
 
 /**
  * A content that was destroyed on purpose. It is not damaged.
@@ -961,7 +919,7 @@ export type PurgedContent = Message<"dps.api.v1.PurgedContent"> & {
  * Use `create(PurgedContentSchema)` to create a new message.
  */
 export const PurgedContentSchema: GenMessage<PurgedContent> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 29);
+  messageDesc(file_dps_api_v1_history, 28);
 
 /**
  * @generated from message dps.api.v1.VerifyHistorySummary
@@ -990,7 +948,7 @@ export type VerifyHistorySummary = Message<"dps.api.v1.VerifyHistorySummary"> & 
  * Use `create(VerifyHistorySummarySchema)` to create a new message.
  */
 export const VerifyHistorySummarySchema: GenMessage<VerifyHistorySummary> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 30);
+  messageDesc(file_dps_api_v1_history, 29);
 
 /**
  * @generated from message dps.api.v1.ImportHistoryRequest
@@ -1016,7 +974,7 @@ export type ImportHistoryRequest = Message<"dps.api.v1.ImportHistoryRequest"> & 
  * Use `create(ImportHistoryRequestSchema)` to create a new message.
  */
 export const ImportHistoryRequestSchema: GenMessage<ImportHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 31);
+  messageDesc(file_dps_api_v1_history, 30);
 
 /**
  * @generated from message dps.api.v1.ImportHistoryResponse
@@ -1059,7 +1017,7 @@ export type ImportHistoryResponse = Message<"dps.api.v1.ImportHistoryResponse"> 
  * Use `create(ImportHistoryResponseSchema)` to create a new message.
  */
 export const ImportHistoryResponseSchema: GenMessage<ImportHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 32);
+  messageDesc(file_dps_api_v1_history, 31);
 
 /**
  * @generated from message dps.api.v1.RebuildRequest
@@ -1078,7 +1036,7 @@ export type RebuildRequest = Message<"dps.api.v1.RebuildRequest"> & {
  * Use `create(RebuildRequestSchema)` to create a new message.
  */
 export const RebuildRequestSchema: GenMessage<RebuildRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 33);
+  messageDesc(file_dps_api_v1_history, 32);
 
 /**
  * @generated from message dps.api.v1.RebuildResponse
@@ -1129,7 +1087,7 @@ export type RebuildResponse = Message<"dps.api.v1.RebuildResponse"> & {
  * Use `create(RebuildResponseSchema)` to create a new message.
  */
 export const RebuildResponseSchema: GenMessage<RebuildResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 34);
+  messageDesc(file_dps_api_v1_history, 33);
 
 /**
  * @generated from message dps.api.v1.CosignRequest
@@ -1148,7 +1106,7 @@ export type CosignRequest = Message<"dps.api.v1.CosignRequest"> & {
  * Use `create(CosignRequestSchema)` to create a new message.
  */
 export const CosignRequestSchema: GenMessage<CosignRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 35);
+  messageDesc(file_dps_api_v1_history, 34);
 
 /**
  * @generated from message dps.api.v1.CosignResponse
@@ -1184,7 +1142,7 @@ export type CosignResponse = Message<"dps.api.v1.CosignResponse"> & {
  * Use `create(CosignResponseSchema)` to create a new message.
  */
 export const CosignResponseSchema: GenMessage<CosignResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 36);
+  messageDesc(file_dps_api_v1_history, 35);
 
 /**
  * @generated from message dps.api.v1.ShowHistoryKeyRequest
@@ -1197,7 +1155,7 @@ export type ShowHistoryKeyRequest = Message<"dps.api.v1.ShowHistoryKeyRequest"> 
  * Use `create(ShowHistoryKeyRequestSchema)` to create a new message.
  */
 export const ShowHistoryKeyRequestSchema: GenMessage<ShowHistoryKeyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 37);
+  messageDesc(file_dps_api_v1_history, 36);
 
 /**
  * @generated from message dps.api.v1.CreateHistoryKeyRequest
@@ -1210,7 +1168,7 @@ export type CreateHistoryKeyRequest = Message<"dps.api.v1.CreateHistoryKeyReques
  * Use `create(CreateHistoryKeyRequestSchema)` to create a new message.
  */
 export const CreateHistoryKeyRequestSchema: GenMessage<CreateHistoryKeyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 38);
+  messageDesc(file_dps_api_v1_history, 37);
 
 /**
  * @generated from message dps.api.v1.AddHistoryKeyRequest
@@ -1229,7 +1187,7 @@ export type AddHistoryKeyRequest = Message<"dps.api.v1.AddHistoryKeyRequest"> & 
  * Use `create(AddHistoryKeyRequestSchema)` to create a new message.
  */
 export const AddHistoryKeyRequestSchema: GenMessage<AddHistoryKeyRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 39);
+  messageDesc(file_dps_api_v1_history, 38);
 
 /**
  * @generated from message dps.api.v1.HistoryKey
@@ -1255,7 +1213,7 @@ export type HistoryKey = Message<"dps.api.v1.HistoryKey"> & {
  * Use `create(HistoryKeySchema)` to create a new message.
  */
 export const HistoryKeySchema: GenMessage<HistoryKey> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_history, 40);
+  messageDesc(file_dps_api_v1_history, 39);
 
 /**
  * @generated from service dps.api.v1.HistoryService

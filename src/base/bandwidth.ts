@@ -1,4 +1,4 @@
-import { type AbortOptions, delay } from '../../base/index.js'
+import { type AbortOptions, delay } from './abort.js'
 
 /** After a pause, the bytes of this much time may pass at once. */
 const BURST_MS = 250

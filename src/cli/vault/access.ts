@@ -1,0 +1,83 @@
+/** Gets the place, the login and the words of a vault from the user. Secrets are never arguments, which other users can see. */
+import { readFile } from 'node:fs/promises'
+import { resolve } from 'node:path'
+import type { VaultLogin } from '../../vault/index.js'
+import type { CommandContext, Options } from '../api/context.js'
+import { localError } from '../local/write-file.js'
+import { usageError } from '../output/errors.js'
+import { answerTo, isAsked } from '../questions.js'
+
+const WORDS = 24
+const WORDS_CHARS_MAX = 4096
+
+/** What the flags say about the store. */
+export async function givenAddress({ io }: CommandContext, location: unknown, options: Options) {
+  const { endpoint, region, endpointCa } = options as Record<string, string | undefined>
+  const ca =
+    endpointCa &&
+    (await readFile(resolve(io.cwd, endpointCa), 'utf8').catch((error) =>
+      Promise.reject(localError(endpointCa, error)),
+    ))
+  if (location === '')
+    throw usageError('the location is empty', 'give s3://BUCKET/PREFIX, or a folder')
+  // One letter before a colon is a drive of Windows.
+  const isFolder = typeof location === 'string' && !/^[a-z][a-z\d]+:/i.test(location)
+  if (isFolder && (endpoint || region || ca)) {
+    throw usageError(
+      `${location} is a folder, which has no endpoint or region`,
+      'write a bucket as s3://BUCKET/PREFIX',
+    )
+  }
+  return {
+    location: isFolder ? resolve(io.cwd, location) : (location as string | undefined),
+    endpoint,
+    region,
+    ca,
+  }
+}
+
+/** The flags, completed by the variables that the tools of AWS read. */
+export async function accessOf(context: CommandContext, given: unknown, options: Options) {
+  const { env } = context.io
+  const { location = '', endpoint, region, ca = '' } = await givenAddress(context, given, options)
+  if (!location.startsWith('s3://'))
+    return { location, endpoint: '', region: '', ca: '', login: undefined }
+  return {
+    location,
+    endpoint: endpoint ?? env.AWS_ENDPOINT_URL_S3 ?? env.AWS_ENDPOINT_URL ?? '',
+    region: region ?? env.AWS_REGION ?? env.AWS_DEFAULT_REGION ?? '',
+    ca,
+    login: await loginOf(context),
+  }
+}
+
+export async function loginOf(context: CommandContext): Promise<VaultLogin> {
+  const {
+    AWS_ACCESS_KEY_ID: accessKeyId,
+    AWS_SECRET_ACCESS_KEY: secretAccessKey,
+    AWS_SESSION_TOKEN: sessionToken,
+  } = context.io.env
+  if (accessKeyId && secretAccessKey)
+    return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) }
+  if (!isAsked(context))
+    throw usageError(
+      'the S3 store needs an access key',
+      'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+    )
+  return {
+    accessKeyId: await answerTo(context, 'Access key ID: '),
+    secretAccessKey: await answerTo(context, 'Secret access key (not shown): ', { isSecret: true }),
+  }
+}
+
+/** From a prompt or from stdin, on one line or several. */
+export async function wordsOf(context: CommandContext): Promise<string> {
+  const isComplete = (text: string) =>
+    (text.match(/\p{L}+/gu)?.length ?? 0) >= WORDS || text.length > WORDS_CHARS_MAX
+  const words = await answerTo(context, `The ${WORDS} words of the vault: `, { isComplete })
+  if (words !== '') return words
+  throw usageError(
+    `the ${WORDS} words of the vault are needed`,
+    'type them at the prompt, or pass them on stdin',
+  )
+}

@@ -1,0 +1,153 @@
+/** The commands for a machine that has only the words and the login: `vault snapshots`, `restore` and `rebuild`. */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { DpsError } from '../../base/index.js'
+import { plainPath } from '../../metadata/index.js'
+import type { SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
+import type { CliCommand, CommandContext, Options } from '../api/context.js'
+import { clusterPath } from '../api/target.js'
+import { requireParentFolder } from '../local/get-place.js'
+import { SavedFilesWriter } from '../local/write-saved.js'
+import { EXIT_PARTLY } from '../output/errors.js'
+import { count, localTime, shown } from '../output/format.js'
+import { accessOf, wordsOf } from './access.js'
+import { SETUP_TIMEOUT_MS } from './setup.js'
+import { runTask } from './tasks.js'
+
+async function withVault(
+  context: CommandContext,
+  place: unknown,
+  options: Options,
+  use: (vault: UnlockedVault) => Promise<number>,
+): Promise<number> {
+  const { login, ...address } = await accessOf(context, place, options)
+  const words = await wordsOf(context)
+  const { UnlockedVault } = await import('../../vault/index.js')
+  const indexPath = await mkdtemp(join(tmpdir(), 'dps-vault-'))
+  try {
+    context.progress.waiting('reading the vault')
+    const vault = await UnlockedVault.open(
+      { address, login, words, indexPath },
+      { signal: context.signal },
+    )
+    const warnings = vault.warnings()
+    for (const warning of warnings) context.noteAsIs(`warning: ${warning}`)
+    const exitCode = await use(vault).finally(() => vault.close())
+    return warnings.length > 0 ? EXIT_PARTLY : exitCode
+  } finally {
+    await rm(indexPath, { recursive: true, force: true })
+  }
+}
+
+function choiceOf({ at, snapshot }: Options): SnapshotChoice {
+  return { atMs: at as number | undefined, snapshotId: snapshot as string | undefined }
+}
+
+function snapshotJson({ id, block, storedAtMs, paths, missing }: VaultSnapshot) {
+  const [time, storedAt] = [block.timeMs, storedAtMs].map((ms) => new Date(ms).toISOString())
+  return { id, time, storedAt, height: block.height, paths, complete: missing.length === 0 }
+}
+
+export const vaultSnapshots: CliCommand = (context, [place], options) =>
+  withVault(context, place, options, async ({ snapshots }) => {
+    const rowOf = ({ id, block, storedAtMs, paths, missing }: VaultSnapshot) => [
+      id,
+      localTime(block.timeMs),
+      `stored ${localTime(storedAtMs)}`,
+      missing.length === 0 ? 'complete' : 'incomplete',
+      shown(paths.join(', ')),
+    ]
+    if (context.json) for (const snapshot of snapshots) context.value(snapshotJson(snapshot))
+    else context.table(snapshots.map(rowOf), 4)
+    if (snapshots.length === 0) context.note('the vault has no snapshot yet')
+    return 0
+  })
+
+/** Exits with 3 if something could not be restored. */
+export const vaultRestore: CliCommand = async (context, [place, given = []], options) => {
+  const out = resolve(context.io.cwd, String(options.to))
+  const wanted = (given as string[]).map((path) => plainPath(clusterPath(path)))
+  await requireParentFolder(out)
+  return withVault(context, place, options, async (vault) => {
+    const snapshot = vault.choose(choiceOf(options))
+    // Nothing here can tell whether the store hides a newer one. A person can.
+    if (context.json) context.value({ event: 'snapshot', ...snapshotJson(snapshot) })
+    else
+      context.line(`restoring the snapshot ${snapshot.id} of ${localTime(snapshot.block.timeMs)}`)
+    const covered = coveredPaths(wanted.length > 0 ? wanted : ['/'], snapshot)
+    const absent = covered.filter((path) => snapshot.missing.includes(path))
+    for (const path of absent)
+      context.noteAsIs(`warning: ${path} did not exist then; an earlier snapshot may have it`)
+    const { snapshotFiles } = await import('../../recovery/index.js')
+    const writer = new SavedFilesWriter(
+      context,
+      await snapshotFiles(vault, snapshot, { signal: context.signal }),
+      out,
+    )
+    await writer.write(
+      covered.filter((path) => !absent.includes(path)),
+      { allowsAnyLink: true },
+    )
+    return Math.max(writer.report(), absent.length > 0 ? EXIT_PARTLY : 0)
+  })
+}
+
+/** The parts of the wanted paths that the snapshot has, none of them below another. @throws NOT_FOUND */
+function coveredPaths(wanted: readonly string[], { paths }: VaultSnapshot): string[] {
+  const isBelow = (path: string, top: string) => top === '/' || `${path}/`.startsWith(`${top}/`)
+  const all = wanted.flatMap((path) => {
+    const parts = paths.some((top) => isBelow(path, top))
+      ? [path]
+      : paths.filter((top) => isBelow(top, path))
+    if (parts.length > 0) return parts
+    throw new DpsError('NOT_FOUND', `the snapshot doesn't have ${path}, only ${paths.join(', ')}`)
+  })
+  return [...new Set(all)].filter(
+    (path) => !all.some((other) => other !== path && isBelow(path, other)),
+  )
+}
+
+/** Exits with 3 if the vault lacks files. */
+export const vaultRebuild: CliCommand = async (context, [place], flags) => {
+  context.requireOwnNode('vault rebuild')
+  const { client } = await context.running()
+  const request = {
+    options: await accessOf(context, place, flags),
+    words: await wordsOf(context),
+    ...choiceOf(flags),
+  }
+  context.progress.waiting('reading the vault')
+  const rebuilt = await client.vaults.rebuildFromVault(request, {
+    signal: context.signal,
+    timeoutMs: SETUP_TIMEOUT_MS,
+  })
+  const { clusterId, vault, height, timeMs, files, folders, warnings } = rebuilt
+  if (context.json)
+    context.value({
+      event: 'rebuilt',
+      clusterId,
+      vault,
+      height,
+      time: new Date(timeMs).toISOString(),
+      files,
+      folders,
+    })
+  else
+    context.line(
+      `rebuilt the cluster as of ${localTime(timeMs)}: ${count(files, 'file')} in ${count(folders, 'folder')}`,
+    )
+  for (const warning of warnings) context.noteAsIs(`warning: ${warning}`)
+  context.note(
+    'files can be read now. The node fetches them from the vault, also if you stop waiting',
+  )
+  context.note('people need new passwords, and programs new keys; see: dps-node user ls')
+  context.note(`unless this is a rehearsal, go on making copies: dps-node vault take-over ${vault}`)
+  const { problemCount } = await runTask(context, vault, 'recall')
+  if (context.json) context.value({ event: 'summary', missing: problemCount })
+  else
+    context.line(
+      problemCount === 0 ? 'all files are back' : `${count(problemCount, 'file')} not restored`,
+    )
+  return problemCount + warnings.length > 0 ? EXIT_PARTLY : 0
+}

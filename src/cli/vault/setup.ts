@@ -1,0 +1,123 @@
+/** The commands `vault add`, `set`, `rm` and `take-over`. */
+import { randomInt } from 'node:crypto'
+import { HOUR_MS } from '../../base/index.js'
+import type { CliCommand, CommandContext, Options } from '../api/context.js'
+import { clusterPath } from '../api/target.js'
+import { usageError } from '../output/errors.js'
+import { columns, shown } from '../output/format.js'
+import { answerTo, isAsked } from '../questions.js'
+import { accessOf, givenAddress, loginOf, wordsOf } from './access.js'
+
+/** A take-over or a rebuild reads the tables of all packs. */
+export const SETUP_TIMEOUT_MS = 12 * HOUR_MS
+const ASKED_WORDS = 3
+const WORDS_PER_LINE = 4
+const KEEP_THEM =
+  'Without them, nobody can restore the files. Keep them on paper, in another building, with the location and its login.'
+/** Text on the terminal's alternate screen doesn't stay in its scrollback. */
+const SCREEN = { enter: '\x1b[?1049h\x1b[H', leave: '\x1b[2J\x1b[?1049l' }
+
+function settingsOf(options: Options) {
+  const { path = [], limit, lock } = options as { path?: string[]; limit?: number; lock?: number }
+  return { paths: path.map((each) => clusterPath(each)), limitBytesPerSecond: limit, lockMs: lock }
+}
+
+export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
+  context.requireOwnNode('vault add')
+  const name = String(given)
+  const { client } = await context.running()
+  const options = { ...settingsOf(flags), ...(await accessOf(context, place, flags)) }
+  const { newWords, recipientOf } = await import('../../vault/index.js')
+  const words = newWords()
+  const request = { name, options, recipient: await recipientOf(words) }
+  const call = { signal: context.signal, timeoutMs: SETUP_TIMEOUT_MS }
+  const isPerson = isAsked(context) && context.err.isTTY
+  if (isPerson) {
+    // Nobody should write down words for a store that then refuses.
+    await client.vaults.addVault({ ...request, dryRun: true }, call)
+    await confirmWords(context, words.split(' '))
+  }
+  await client.vaults.addVault(request, call)
+  if (context.json) context.value({ event: 'added', name, location: options.location, words })
+  else if (isPerson) context.line(`added the vault ${name}`)
+  else context.line(words)
+  if (!isPerson) context.note(`write these 24 words down: they are never shown again. ${KEEP_THEM}`)
+  if (options.login?.sessionToken)
+    context.note('warning: this login is temporary (AWS_SESSION_TOKEN); copies stop when it ends')
+  context.note(`the first copy begins now; wait for it with: dps-node vault run ${name}`)
+}
+
+/** Shows the words, hides them, and asks for some. @throws CANCELLED if the user gives up */
+async function confirmWords(context: CommandContext, words: readonly string[]): Promise<void> {
+  const numbered = words.map((word, at) => `${String(at + 1).padStart(4)}. ${word}`)
+  const rows = Array.from({ length: words.length / WORDS_PER_LINE }, () =>
+    numbered.splice(0, WORDS_PER_LINE),
+  )
+  let lead = 'Write these 24 words down. They are never shown again.'
+  for (
+    let isRight = false;
+    !isRight;
+    lead = 'That was not the word. Compare your paper with this list.'
+  ) {
+    context.err.write(`${SCREEN.enter}${lead}\n${KEEP_THEM}\n\n${columns(rows).join('\n')}\n\n`)
+    await answerTo(context, 'Press Enter when they are on paper. ').finally(() =>
+      context.err.write(SCREEN.leave),
+    )
+    isRight = await knowsWords(context, words)
+  }
+}
+
+async function knowsWords(context: CommandContext, words: readonly string[]): Promise<boolean> {
+  const share = words.length / ASKED_WORDS
+  for (let first = 0; first < words.length; first += share) {
+    const at = first + randomInt(share)
+    const answer = await answerTo(context, `Word ${at + 1}: `)
+    if (answer.toLowerCase() !== words[at]) return false
+  }
+  return true
+}
+
+export const vaultSet: CliCommand = async (context, [name], flags) => {
+  context.requireOwnNode('vault set')
+  const { client } = await context.running()
+  const address = await givenAddress(context, flags.location, flags)
+  const options = {
+    ...settingsOf(flags),
+    ...address,
+    login: flags.login ? await loginOf(context) : undefined,
+  }
+  if (
+    Object.values(options)
+      .flat()
+      .every((value) => value === undefined)
+  ) {
+    throw usageError('nothing to change', 'see the options: dps-node vault set --help')
+  }
+  await client.vaults.setVault(
+    { name: String(name), options },
+    { signal: context.signal, timeoutMs: SETUP_TIMEOUT_MS },
+  )
+  if (context.json) context.value({ event: 'changed', name })
+  else context.line(`changed the vault ${shown(String(name))}`)
+}
+
+export const vaultRemove: CliCommand = async (context, [name]) => {
+  const { client } = await context.running()
+  await client.vaults.removeVault({ name: String(name) }, { signal: context.signal })
+  if (context.json) context.value({ event: 'removed', name })
+  else context.line(`removed the vault ${shown(String(name))}`)
+  context.note('its snapshots stay where they are, and its words still restore them')
+}
+
+export const vaultTakeOver: CliCommand = async (context, [name, place], flags) => {
+  context.requireOwnNode('vault take-over')
+  const { client } = await context.running()
+  const options = await (place === undefined ? givenAddress : accessOf)(context, place, flags)
+  const request = { name: String(name), options, words: await wordsOf(context) }
+  await client.vaults.takeOverVault(request, {
+    signal: context.signal,
+    timeoutMs: SETUP_TIMEOUT_MS,
+  })
+  if (context.json) context.value({ event: 'takenOver', name })
+  else context.line(`this cluster now copies to the vault ${shown(String(name))}`)
+}

@@ -1,0 +1,164 @@
+/** The commands `vault ls` and `vault status`. */
+import { DpsError } from '../../base/index.js'
+import type { VaultDetails, VaultProgress, VaultSummary } from '../../contract/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
+import { EXIT_PARTLY } from '../output/errors.js'
+import { count, humanBytes, humanTime, localTime, shown } from '../output/format.js'
+
+const ADD_ONE = 'add one with: dps-node vault add NAME s3://BUCKET/PREFIX'
+
+const DOING: Record<string, string> = {
+  backup: 'copying',
+  check: 'checking',
+  prune: 'pruning',
+  lock: 'renewing locks',
+  cool: 'moving cold files',
+  recall: 'fetching files',
+}
+
+async function allVaults(context: CommandContext): Promise<VaultDetails[]> {
+  const { client } = await context.node()
+  return (await client.vaults.listVaults({}, { signal: context.signal })).vaults
+}
+
+/** The vault with this name, or else all. @throws NOT_FOUND if there is none */
+export async function chosenVaults(
+  context: CommandContext,
+  name: unknown,
+): Promise<VaultDetails[]> {
+  const all = await allVaults(context)
+  const chosen = all.filter(({ summary }) => name === undefined || summary?.name === name)
+  if (chosen.length > 0) return chosen
+  throw new DpsError(
+    'NOT_FOUND',
+    name === undefined ? 'there is no vault' : `there is no vault '${name}'`,
+    {
+      hint: all.length === 0 ? ADD_ONE : 'list the vaults with: dps-node vault ls',
+    },
+  )
+}
+
+export const vaultList: CliCommand = async (context) => {
+  const vaults = await allVaults(context)
+  const rowOf = ({ summary, location, alerts }: VaultDetails) => [
+    summary!.name,
+    shown(location),
+    humanBytes(summary!.storedBytes),
+    copyText(summary!),
+    alerts.length > 0 ? count(alerts.length, 'problem') : '',
+  ]
+  if (context.json) for (const vault of vaults) context.value(detailsJson(vault))
+  else context.table(vaults.map(rowOf), 1)
+  if (vaults.length === 0) context.note(`there is no vault; ${ADD_ONE}`)
+}
+
+/** Exits with 3 if a vault has a problem. */
+export const vaultStatus: CliCommand = async (context, [name]) => {
+  const vaults = await chosenVaults(context, name)
+  for (const vault of vaults) {
+    if (context.json) context.value(detailsJson(vault))
+    else {
+      if (vault !== vaults[0]) context.line('')
+      screen(context, vault)
+    }
+  }
+  return vaults.some(({ alerts }) => alerts.length > 0) ? EXIT_PARTLY : 0
+}
+
+function screen(context: CommandContext, vault: VaultDetails): void {
+  const { location, endpoint, paths, limitBytesPerSecond, lockMs, lockedUntilMs, activity } = vault
+  const { name, completeAtMs, isCurrent, checkedAtMs, storedBytes, coldFiles } = vault.summary!
+  const row = (label: string, text: string) => context.line(`${label.padEnd(15)}${shown(text)}`)
+  const moment = (timeMs: number) => `${localTime(timeMs)} (${ago(timeMs)})`
+  row('Vault', name)
+  row('Location', endpoint === '' ? location : `${location} at ${endpoint}`)
+  row('Folders', paths.join(', '))
+  row(
+    'Complete copy',
+    completeAtMs === 0
+      ? 'none yet'
+      : `${moment(completeAtMs)}${isCurrent ? '' : ', behind the last seal'}`,
+  )
+  row('Restore tried', checkedAtMs === 0 ? 'not yet' : moment(checkedAtMs))
+  row('Size', `${humanBytes(storedBytes)}, ${count(vault.snapshots, 'snapshot')}`)
+  if (coldFiles > 0) row('Cold', coldText(vault.summary!))
+  if (limitBytesPerSecond > 0) row('Limit', `${humanBytes(limitBytesPerSecond)}/s`)
+  if (lockMs > 0)
+    row(
+      'Object Lock',
+      `${humanTime(lockMs)}, ${lockedUntilMs > 0 ? `at least until ${localTime(lockedUntilMs)}` : 'not renewed yet'}`,
+    )
+  row(
+    'Writer',
+    activity === undefined ? vault.writer : `${vault.writer}, ${activityText(activity)}`,
+  )
+  for (const { message, hint } of vault.alerts)
+    row('Problem', [message, context.hint(hint)].filter(Boolean).join('; '))
+}
+
+export function activityText({ task, doneBytes }: VaultProgress): string {
+  return `${DOING[task] ?? task}: ${humanBytes(doneBytes)} so far`
+}
+
+/** The line of `status`. */
+export function summaryText(summary: VaultSummary): string {
+  const { name, checkedAtMs, coldFiles } = summary
+  const tried = checkedAtMs === 0 ? 'no restore tried yet' : `restore tried ${ago(checkedAtMs)}`
+  return `${name}: ${copyText(summary)}, ${tried}${coldFiles > 0 ? `; ${coldText(summary)}` : ''}`
+}
+
+function copyText({ completeAtMs }: VaultSummary): string {
+  return completeAtMs === 0 ? 'no complete copy yet' : `complete copy of ${ago(completeAtMs)}`
+}
+
+function coldText({ coldFiles, coldBytes }: VaultSummary): string {
+  return `${count(coldFiles, 'file')} (${humanBytes(coldBytes)}) only there`
+}
+
+function ago(timeMs: number): string {
+  return `${humanTime(Math.max(0, Date.now() - timeMs))} ago`
+}
+
+export function isoOrNull(timeMs: number): string | null {
+  return timeMs === 0 ? null : new Date(timeMs).toISOString()
+}
+
+export function summaryJson({
+  name,
+  completeAtMs,
+  isCurrent,
+  checkedAtMs,
+  storedBytes,
+  coldFiles,
+  coldBytes,
+}: VaultSummary) {
+  return {
+    name,
+    completeAt: isoOrNull(completeAtMs),
+    current: isCurrent,
+    checkedAt: isoOrNull(checkedAtMs),
+    storedBytes,
+    coldFiles,
+    coldBytes,
+  }
+}
+
+function detailsJson(vault: VaultDetails) {
+  const { location, endpoint, paths, limitBytesPerSecond, lockMs, writer, snapshots, activity } =
+    vault
+  return {
+    ...summaryJson(vault.summary!),
+    location,
+    endpoint,
+    paths,
+    limitBytesPerSecond,
+    lockMs,
+    lockedUntil: isoOrNull(vault.lockedUntilMs),
+    readOnly: vault.isReadOnly,
+    writer,
+    snapshots,
+    newestSnapshot: vault.newestId || null,
+    activity: activity ? { task: activity.task, doneBytes: activity.doneBytes } : null,
+    problems: vault.alerts.map(({ level, message, hint }) => ({ level, message, hint })),
+  }
+}

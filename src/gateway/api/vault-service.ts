@@ -1,0 +1,63 @@
+/** The API methods for vaults. */
+import { delay } from '../../base/index.js'
+import type { VaultOptions, VaultService } from '../../contract/index.js'
+import type { VaultChanges, VaultTask } from '../../vault/index.js'
+import type { VaultControl, VaultSetupControl } from '../services.js'
+import { sizeFromWire } from './codec.js'
+import type { ServiceMethods } from './methods.js'
+
+const PROGRESS_EVERY_MS = 500
+
+export function vaultService(
+  vaults: VaultControl,
+  setup: VaultSetupControl,
+): ServiceMethods<typeof VaultService> {
+  const nothing = () => ({})
+  return {
+    listVaults: async (_, { options }) => ({ vaults: await vaults.list(options) }),
+    addVault: ({ name, recipient, options, dryRun }, call) =>
+      setup.add(name, recipient, changesOf(options), { ...call.options, dryRun }).then(nothing),
+    setVault: ({ name, options }, call) =>
+      setup.set(name, changesOf(options), call.options).then(nothing),
+    removeVault: ({ name }, call) => setup.remove(name, call.options).then(nothing),
+    takeOverVault: ({ name, words, options }, call) =>
+      setup.takeOver(name, words, changesOf(options), call.options).then(nothing),
+    rebuildFromVault: ({ words, options, snapshotId, atMs }, call) =>
+      setup.rebuild(words, changesOf(options), { snapshotId, atMs }, call.options),
+    async *runVaultTask({ name, task, all, force }, { options }) {
+      const running = vaults.run({ name, task: task as VaultTask, all, force }, options)
+      for (;;) {
+        const report = await Promise.race([running, delay(PROGRESS_EVERY_MS, options)])
+        if (report) return yield { report }
+        const listed = await vaults.list({ ...options, stale: true })
+        yield { progress: listed.find(({ summary }) => summary.name === name)?.activity }
+      }
+    },
+  }
+}
+
+function changesOf(options: VaultOptions | undefined): VaultChanges {
+  const {
+    location,
+    endpoint,
+    region,
+    ca,
+    login,
+    paths = [],
+    limitBytesPerSecond,
+    lockMs,
+  } = options ?? {}
+  const { accessKeyId = '', secretAccessKey = '', sessionToken } = login ?? {}
+  const whole = (value: number | undefined, field: string) =>
+    value === undefined ? undefined : sizeFromWire(value, field)
+  return {
+    location,
+    endpoint,
+    region,
+    ca,
+    login: login && { accessKeyId, secretAccessKey, sessionToken },
+    paths: paths.length > 0 ? paths : undefined,
+    limitBytesPerSecond: whole(limitBytesPerSecond, 'limit_bytes_per_second'),
+    lockMs: whole(lockMs, 'lock_ms'),
+  }
+}

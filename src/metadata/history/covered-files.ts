@@ -1,0 +1,116 @@
+/** Finds the files of a sealed state that are below some chosen folders. */
+import { type AbortOptions, toDpsError, turnsOf } from '../../base/index.js'
+import { diffTrees, type PageSource } from '../../chain/index.js'
+import type { SizedContent } from '../contents/index.js'
+import { PREFIX, textOfKey } from '../machine/index.js'
+import {
+  DETACHED,
+  type DirectoryId,
+  ENTRIES,
+  entryDirectoryOf,
+  entryNameOf,
+  listEntries,
+  pathAt,
+  placeOf,
+  ROOT_DIRECTORY,
+  readDirectory,
+  statEntry,
+} from '../namespace/index.js'
+import type { SealedVersion } from '../replica/index.js'
+import { PastView } from './past-view.js'
+
+export interface CoveredFile extends SizedContent {
+  path(): string
+}
+
+/** Comparing this many rows takes about two milliseconds. */
+const TURN_ROWS = 128
+
+/** The constructor and the methods throw DATA_LOSS if a page is missing or damaged. */
+export class CoveredFiles {
+  /** The chosen paths that are no folders in this state. */
+  readonly missingPaths: string[] = []
+  readonly #pages: PageSource
+  readonly #version: SealedVersion
+  readonly #view: PastView
+  readonly #tops = new Set<DirectoryId>()
+
+  constructor(pages: PageSource, version: SealedVersion, paths: readonly string[]) {
+    this.#pages = pages
+    this.#version = version
+    this.#view = new PastView(pages, version)
+    for (const path of paths) {
+      const directoryId = this.#folderAt(path)
+      if (directoryId === undefined) this.missingPaths.push(path)
+      else this.#tops.add(directoryId)
+    }
+  }
+
+  /**
+   * Yields at least the files that `base` doesn't cover, some of them twice. The time depends on their number. Without
+   * `base` it yields all, in the order in which a restore needs them.
+   *
+   * @param base its pages must be in the same source
+   */
+  async *since(base: CoveredFiles | undefined, options: AbortOptions): AsyncGenerator<CoveredFile> {
+    for (const top of this.#tops)
+      if (base === undefined || !base.#covers(top)) yield* this.#below(top, options)
+    if (base === undefined) return
+    const turn = turnsOf(TURN_ROWS)
+    let last = { directoryId: -1, isInBoth: false }
+    for (const { key, after } of diffTrees(this.#pages, base.#version.root, this.#version.root)) {
+      options.signal?.throwIfAborted()
+      await turn()
+      if (after === undefined || !textOfKey(key).startsWith(PREFIX.entries)) continue
+      const directoryId = entryDirectoryOf(key)
+      if (directoryId !== last.directoryId) {
+        last = { directoryId, isInBoth: this.#covers(directoryId) && base.#covers(directoryId) }
+      }
+      // A folder that is newly covered is read as a whole, because it may have been moved here with unchanged rows.
+      if (!last.isInBoth) continue
+      const entry = ENTRIES.decode(after)
+      if (entry.kind === 'file') yield this.#file(directoryId, entryNameOf(key), entry)
+      else if (entry.kind === 'directory' && !base.#covers(entry.directoryId))
+        yield* this.#below(entry.directoryId, options)
+    }
+  }
+
+  async *#below(top: DirectoryId, options: AbortOptions): AsyncGenerator<CoveredFile> {
+    const todo = [top]
+    const turn = turnsOf(TURN_ROWS)
+    for (let id = todo.pop(); id !== undefined; id = todo.pop()) {
+      const folders: DirectoryId[] = []
+      for await (const entries of listEntries(this.#view, id, options)) {
+        for (const { name, fileId, sizeBytes, directoryId } of entries) {
+          if (directoryId !== undefined) folders.push(directoryId)
+          if (fileId !== undefined) yield this.#file(id, name, { fileId, sizeBytes })
+          options.signal?.throwIfAborted()
+          await turn()
+        }
+      }
+      for (const folder of folders.reverse()) todo.push(folder)
+    }
+  }
+
+  #file(directoryId: DirectoryId, name: string, { fileId, sizeBytes }: SizedContent): CoveredFile {
+    return { fileId, sizeBytes, path: () => pathAt(this.#view, { directoryId, names: [name] })! }
+  }
+
+  #covers(directoryId: DirectoryId): boolean {
+    let at = directoryId
+    while (!this.#tops.has(at)) {
+      if (at === ROOT_DIRECTORY || at === DETACHED) return false
+      at = readDirectory(this.#view, at)?.parentId ?? DETACHED
+    }
+    return true
+  }
+
+  #folderAt(path: string): DirectoryId | undefined {
+    try {
+      return statEntry(this.#view, placeOf(path)).directoryId
+    } catch (error) {
+      if (!['NOT_FOUND', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)) throw error
+      return undefined
+    }
+  }
+}

@@ -1,0 +1,58 @@
+/** The rules by which a cluster keeps files, as far as blocks don't seal them: their records may be too large for a page. */
+import { toDpsError } from '../../base/index.js'
+import type { Metadata } from '../client/index.js'
+import type { Command } from '../commands/index.js'
+import type { Getter } from '../machine/index.js'
+import { type DirectoryId, folderPolicies, quotas, undoWindows } from '../namespace/index.js'
+import { type RetentionRule, retentionOf } from '../seals/index.js'
+
+interface KeepingRules {
+  retention: RetentionRule
+  undoWindowMs: number
+  policies: [folder: DirectoryId, policy: string][]
+  quotas: [folder: DirectoryId, limitBytes: number][]
+  undoWindows: [folder: DirectoryId, windowMs: number][]
+}
+
+export function keepingRulesOf(state: Getter): KeepingRules {
+  const { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs } = retentionOf(state)
+  const { clusterMs, folders } = undoWindows(state)
+  return {
+    retention: { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs },
+    undoWindowMs: clusterMs,
+    policies: [...folderPolicies(state)],
+    quotas: quotas(state).map(({ directoryId, limitBytes }) => [directoryId, limitBytes]),
+    undoWindows: [...folders],
+  }
+}
+
+/**
+ * Gives a rebuilt cluster these rules. Those of folders that it doesn't have are skipped.
+ *
+ * @returns a sentence for each other rule that was refused
+ */
+export async function applyKeepingRules(
+  metadata: Pick<Metadata, 'execute'>,
+  rules: KeepingRules,
+): Promise<string[]> {
+  const at = (directoryId: DirectoryId) => ({ place: { directoryId, names: [] } })
+  const commands: Command[] = [
+    { type: 'setRetention', ...rules.retention, lockMs: 0 },
+    { type: 'setUndoWindow', windowMs: rules.undoWindowMs },
+    ...rules.policies.map(([id, policy]): Command => ({ type: 'applyPolicy', ...at(id), policy })),
+    ...rules.quotas.map(
+      ([id, limitBytes]): Command => ({ type: 'setQuota', ...at(id), limitBytes }),
+    ),
+    ...rules.undoWindows.map(
+      ([id, windowMs]): Command => ({ type: 'setFolderWindow', ...at(id), windowMs }),
+    ),
+  ]
+  const refused: string[] = []
+  for (const command of commands) {
+    await metadata.execute(command).catch((error) => {
+      const { code, message } = toDpsError(error)
+      if (code !== 'NOT_FOUND') refused.push(`a setting was not restored: ${message}`)
+    })
+  }
+  return refused
+}

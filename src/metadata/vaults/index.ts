@@ -1,0 +1,11 @@
+/** The records of vaults: where they are, which member writes, and what it has done. */
+export {
+  emptyVaultState,
+  type SnapshotMark,
+  type VaultKey,
+  type VaultRecord,
+  type VaultSettings,
+  type VaultState,
+} from './codec.js'
+export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
+export { listVaults, retiredObjects, VAULTS_KEY, vaultNamed } from './records.js'

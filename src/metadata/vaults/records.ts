@@ -1,0 +1,33 @@
+/** Reads the records of vaults. */
+import { DpsError } from '../../base/index.js'
+import { type Getter, type KeyText, keyOf, PREFIX } from '../machine/index.js'
+import { decodeRetired, decodeVaults, type VaultRecord } from './codec.js'
+
+export const VAULTS_KEY = keyOf(PREFIX.meta, 'vaults')
+
+export function retiredKey(vaultId: string, number: number): KeyText {
+  return keyOf(PREFIX.retiredObjects, vaultId, number)
+}
+
+export function listVaults(state: Getter): VaultRecord[] {
+  const bytes = state.get(VAULTS_KEY)?.bytes
+  return bytes === undefined ? [] : decodeVaults(bytes)
+}
+
+/** @throws NOT_FOUND */
+export function vaultNamed(state: Getter, name: string): VaultRecord {
+  const found = listVaults(state).find((each) => each.name === name)
+  if (found !== undefined) return found
+  throw new DpsError('NOT_FOUND', `there is no vault '${name}'`, {
+    hint: 'list the vaults with: dps-node vault ls',
+  })
+}
+
+/** The names of the objects that wait for their deletion, in the batches in which they were retired. The oldest is first. */
+export function retiredObjects(state: Getter, vaultId: string): string[][] {
+  const { firstRetired = 0, nextRetired = 0 } =
+    listVaults(state).find(({ id }) => id === vaultId) ?? {}
+  return Array.from({ length: nextRetired - firstRetired }, (_, at) =>
+    decodeRetired(state.get(retiredKey(vaultId, firstRetired + at))!.bytes),
+  )
+}

@@ -1,0 +1,101 @@
+/** The parts of a node for vaults. Reading comes first, because the data plane uses it. Writing uses the data plane. */
+import type { Part } from '../base/index.js'
+import type { CopiesService } from '../healing/index.js'
+import { listVaults } from '../metadata/index.js'
+import type { Host } from '../network/index.js'
+import {
+  ReadTimes,
+  Repositories,
+  VaultReads,
+  VaultSetup,
+  Vaults,
+  vaultAlerts,
+  vaultMetrics,
+  WriterClient,
+  watchedVault,
+  writerServer,
+} from '../vault/index.js'
+import type { Writes } from '../write/index.js'
+import type { Environment } from './environment.js'
+import type { MetadataPlane } from './metadata.js'
+import type { Storage } from './storage.js'
+
+interface VaultReadingInit {
+  storage: Storage
+  /** Undefined without a network. */
+  host: Host | undefined
+  metadataParts: MetadataPlane
+}
+
+export function vaultReadingParts(
+  environment: Environment,
+  { host, metadataParts }: VaultReadingInit,
+) {
+  const { settings, dir, peerId, clock } = environment
+  const { metadata, memberKeys, state } = metadataParts
+  const log = environment.log.child({ component: 'vault', service_id: 'vaults' })
+  const isConnected = (other: string) => host?.isConnected(other) === true
+  const repositories = new Repositories({ metadata, memberKeys, path: dir.paths.vaults })
+  const client = host && new WriterClient({ streams: host, log })
+  const reads = new VaultReads({ metadata, repositories, client, isConnected, peerId })
+  const readTimes = new ReadTimes({ metadata, state, clock, log })
+  const closing: Part = {
+    serviceId: 'vault-reads',
+    stop: () => {
+      reads.stop()
+      return repositories.close()
+    },
+  }
+  const parts = [closing, ...(client ? [client] : []), ...(settings.offline ? [] : [readTimes])]
+  return { repositories, client, reads, readTimes, isConnected, log, parts }
+}
+
+interface VaultWritingInit extends VaultReadingInit {
+  reading: ReturnType<typeof vaultReadingParts>
+  writes: Writes
+  copies: Pick<CopiesService, 'health'>
+}
+
+export function vaultWritingParts(environment: Environment, init: VaultWritingInit) {
+  const { settings, peerId, clock, metrics } = environment
+  const { storage, host, metadataParts, reading, writes, copies } = init
+  const { metadata, memberKeys, history, cluster, members, reportedLost, state } = metadataParts
+  const { repositories, client, reads, isConnected, log } = reading
+  const shared = { metadata, memberKeys, repositories, clock, peerId }
+  const setup = new VaultSetup({ ...shared, cluster, dataDir: settings.dataDir })
+  const vaults = new Vaults({
+    ...shared,
+    history,
+    store: storage.store,
+    writes,
+    client,
+    reads,
+    isConnected,
+    log,
+    reportedLost,
+    hasUnreadable: () => {
+      const { failuresTolerated = 0, isPastUnreadable = false } = copies.health() ?? {}
+      return failuresTolerated < 0 || isPastUnreadable
+    },
+  })
+  vaultMetrics(metrics, state, () => clock.now())
+  const watched = () => {
+    const view = state()
+    const all = view ? listVaults(view) : []
+    return {
+      vaults: all.map((vault) => watchedVault(view!, vault)),
+      alerts: all.flatMap((vault) => vaultAlerts(view!, vault, clock.now())),
+    }
+  }
+  const parts: Part[] = settings.offline ? [] : [vaults]
+  if (host !== undefined) {
+    const isMember = (other: string) => members.isMember(other)
+    const methods = {
+      read: reads.read.bind(reads),
+      run: vaults.runHere.bind(vaults),
+      activity: vaults.activityHere.bind(vaults),
+    }
+    parts.push(writerServer({ streams: host, log, isMember }, methods))
+  }
+  return { vaults, setup, watched, parts }
+}

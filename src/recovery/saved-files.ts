@@ -1,0 +1,190 @@
+/** The files of a cluster that doesn't run, from wherever its names and chunks are. Every byte is verified. */
+import { createHash } from 'node:crypto'
+import type { FileHandle } from 'node:fs/promises'
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, DpsError, readAhead, toDpsError, writeSparse } from '../base/index.js'
+import {
+  cidOf,
+  cidOfBytes,
+  type FileChunk,
+  fileChunks,
+  formatCid,
+  type LoadManifest,
+  openRoot,
+  sha256,
+} from '../content/index.js'
+import {
+  contentOf,
+  type DirectoryId,
+  type EntryInfo,
+  type FileId,
+  listEntries,
+  namespaceTotals,
+  placeOf,
+  type SizedContent,
+  statEntry,
+  type View,
+} from '../metadata/index.js'
+
+/** A file, folder or symlink, as the metadata lists it. */
+export type SavedEntry = EntryInfo
+
+export interface SavedBlocks {
+  /** `load` returns verified bytes, and throws NOT_FOUND or DATA_LOSS for a block that is lost. */
+  open(root: CID): { load: LoadManifest; close?(): void }
+  /** What else is known about a file that is incomplete. */
+  explain(fileId: FileId): Omit<MissingParts, 'missingBytes'>
+}
+
+export interface MissingParts {
+  missingBytes: number
+  /** Names of other nodes that have copies of the file, or had them. */
+  nodes?: string[]
+  reason?: string
+}
+
+const AHEAD_BYTES = 8 * 2 ** 20
+
+export class SavedFiles {
+  readonly #view: View
+  readonly #blocks: SavedBlocks
+
+  constructor(view: View, blocks: SavedBlocks) {
+    this.#view = view
+    this.#blocks = blocks
+  }
+
+  /** The size of all different contents. */
+  get sizeBytes(): number {
+    return namespaceTotals(this.#view).sizeBytes
+  }
+
+  /** @throws NOT_FOUND */
+  stat(path: string): SavedEntry {
+    return statEntry(this.#view, placeOf(path))
+  }
+
+  async *entries(directoryId: DirectoryId, options: AbortOptions = {}): AsyncGenerator<SavedEntry> {
+    for await (const page of listEntries(this.#view, directoryId, options)) yield* page
+  }
+
+  /** All bytes of a small file. Undefined if some are lost. */
+  bytesOf(fileId: FileId): Promise<Uint8Array | undefined> {
+    return this.#reading(fileId, async (cid, load) => {
+      const pieces: Uint8Array[] = []
+      for await (const { digest, offset } of fileChunks(cid, load))
+        pieces.push(await load(cidOf('chunk', digest), { offset }))
+      // A manifest with one chunk can't contradict it.
+      if (pieces.length === 1) return pieces[0]
+      const bytes = Buffer.concat(pieces)
+      await this.#checkHash(cid, load, sha256(bytes))
+      return bytes
+    }).catch(unlessLost)
+  }
+
+  /** Whether an open file of the right size has the bytes of this one. Loads only manifests. */
+  async isIn(fileId: FileId, file: FileHandle, { signal }: AbortOptions): Promise<boolean> {
+    const compare = async (cid: CID, load: LoadManifest) => {
+      for await (const chunk of fileChunks(cid, load)) {
+        signal?.throwIfAborted()
+        if ((await readWritten(file, chunk)) === undefined) return false
+      }
+      return true
+    }
+    return (await this.#reading(fileId, compare).catch(unlessLost)) ?? false
+  }
+
+  /**
+   * Writes a file to an open one, and checks every chunk and the hash of the whole. Chunks that are there already,
+   * from an interrupted attempt, are not written again. Chunks that are lost are left out.
+   *
+   * @returns what is missing, or undefined if the file is complete
+   */
+  async copy(
+    { fileId, sizeBytes }: SizedContent,
+    to: FileHandle,
+    { signal, onBytes }: AbortOptions & { onBytes(bytes: number): void },
+  ): Promise<MissingParts | undefined> {
+    const { size: writtenBytes } = await to.stat()
+    let missingBytes = sizeBytes
+    const copyAll = async (cid: CID, load: LoadManifest) => {
+      const fetch = async (chunk: FileChunk) => {
+        const { digest, offset } = chunk
+        const written =
+          offset + chunk.sizeBytes <= writtenBytes ? await readWritten(to, chunk) : undefined
+        return {
+          chunk,
+          isWritten: written !== undefined,
+          bytes: written ?? (await load(cidOf('chunk', digest), { offset }).catch(unlessLost)),
+        }
+      }
+      const whole = createHash('sha256')
+      for await (const { chunk, isWritten, bytes } of readAhead(
+        fileChunks(cid, load),
+        fetch,
+        AHEAD_BYTES,
+        (each) => each.sizeBytes,
+      )) {
+        signal?.throwIfAborted()
+        onBytes(chunk.sizeBytes)
+        if (bytes === undefined) continue
+        // Wrong bytes of an earlier attempt must be overwritten, also with zeros.
+        const write = () =>
+          chunk.offset < writtenBytes
+            ? writeAt(to, bytes, chunk.offset)
+            : writeSparse(to, [bytes], chunk.offset)
+        await Promise.all([isWritten || write(), whole.update(bytes)])
+        missingBytes -= bytes.length
+      }
+      await to.truncate(sizeBytes)
+      if (missingBytes === 0) await this.#checkHash(cid, load, whole.digest())
+      return missingBytes === 0
+    }
+    // It fails if a list of chunks is lost.
+    if (await this.#reading(fileId, copyAll).catch(unlessLost)) return undefined
+    return { missingBytes, ...this.#blocks.explain(fileId) }
+  }
+
+  async #checkHash(cid: CID, load: LoadManifest, found: Uint8Array): Promise<void> {
+    const root = await openRoot(cid, load)
+    const expected =
+      (root.kind === 'file' && root.sha256) || contentOf(this.#view, cid.bytes)?.sha256
+    if (expected === undefined || Buffer.compare(found, expected) === 0) return
+    throw new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`)
+  }
+
+  async #reading<T>(
+    fileId: FileId,
+    work: (cid: CID, load: LoadManifest) => Promise<T>,
+  ): Promise<T> {
+    const cid = cidOfBytes(fileId)
+    const { load, close } = this.#blocks.open(cid)
+    try {
+      return await work(cid, load)
+    } finally {
+      close?.()
+    }
+  }
+}
+
+/** A single write may stop early, for example when the disk is nearly full. */
+async function writeAt(file: FileHandle, bytes: Uint8Array, position: number): Promise<void> {
+  for (let done = 0; done < bytes.length; ) {
+    const { bytesWritten } = await file.write(bytes, done, bytes.length - done, position + done)
+    done += bytesWritten
+  }
+}
+
+/** Returns undefined unless the file already has the right bytes at this place. */
+async function readWritten(file: FileHandle, chunk: FileChunk): Promise<Uint8Array | undefined> {
+  const bytes = new Uint8Array(chunk.sizeBytes)
+  const { bytesRead } = await file.read(bytes, 0, bytes.length, chunk.offset)
+  return bytesRead === bytes.length && Buffer.compare(sha256(bytes), chunk.digest) === 0
+    ? bytes
+    : undefined
+}
+
+function unlessLost(error: unknown): undefined {
+  const { code } = toDpsError(error)
+  if (code !== 'NOT_FOUND' && code !== 'DATA_LOSS') throw error
+}

@@ -1,0 +1,158 @@
+/**
+ * The encryption of packs and snapshots: AES-256-GCM in parts of equal length, so that a range can be read alone, and
+ * so that neither an object nor a read shows where a chunk ends. See docs/formats.md#vaults.
+ */
+import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto'
+import { DpsError, turnsOf } from '../../base/index.js'
+import type { HistoryKey } from '../../chain/index.js'
+import type { NewObject } from '../stores/store.js'
+
+export const PART_BYTES = 64 * 1024
+const TAG_BYTES = 16
+export const SEALED_PART_BYTES = PART_BYTES + TAG_BYTES
+const MARK = Buffer.from('dpv1')
+const KEY_ID_BYTES = 4
+const SALT_BYTES = 32
+export const TRAILER_BYTES = MARK.length + KEY_ID_BYTES + SALT_BYTES
+/** Encrypting and hashing this many parts takes about two milliseconds. */
+const TURN_PARTS = 16
+
+/** The folder of an object. */
+export type VaultFolder = 'keys' | 'packs' | 'snapshots'
+
+/** All that is needed to decrypt an object, besides the secret. */
+export interface Envelope {
+  name: string
+  keyId: string
+  /** In hexadecimal digits. */
+  salt: string
+  parts: number
+}
+
+/** Packs are spread over 256 folders, because FAT allows only about 10,000 such names in one. */
+export function objectName(folder: VaultFolder, sha256: string): string {
+  return folder === 'packs' ? `packs/${sha256.slice(0, 2)}/${sha256}` : `${folder}/${sha256}`
+}
+
+/** The sha2-256 that an object with this name must have, in hexadecimal digits. */
+export function hashInName(name: string): string {
+  return name.slice(-64)
+}
+
+export function isObjectName(folder: VaultFolder, name: string): boolean {
+  return /^[0-9a-f]{64}$/.test(hashInName(name)) && name === objectName(folder, hashInName(name))
+}
+
+/** Rounds up by Padmé (Nikitin et al., PETS 2019), and to whole parts. A full pack grows by 3 % at most. */
+export function paddedBytes(sizeBytes: number): number {
+  const exponent = Math.floor(Math.log2(Math.max(2, sizeBytes)))
+  const step = Math.max(PART_BYTES, 2 ** (exponent - Math.floor(Math.log2(exponent)) - 1))
+  return Math.ceil(sizeBytes / step) * step
+}
+
+/** @param plain pieces of any length, which add up to whole parts */
+export async function sealObject(
+  folder: Exclude<VaultFolder, 'keys'>,
+  key: HistoryKey,
+  plain: readonly Uint8Array[],
+): Promise<{ object: NewObject; envelope: Envelope }> {
+  const salt = randomBytes(SALT_BYTES)
+  const secret = objectSecret(key, salt, folder)
+  const parts = plain.reduce((sum, { length }) => sum + length, 0) / PART_BYTES
+  const pieces: Uint8Array[] = []
+  const hash = createHash('sha256')
+  const add = (piece: Uint8Array) => {
+    hash.update(piece)
+    pieces.push(piece)
+  }
+  const turn = turnsOf(TURN_PARTS)
+  let number = 0
+  for (const part of partsOf(plain)) {
+    const cipher = createCipheriv('aes-256-gcm', secret, nonceOf(parts, number++))
+    const encrypted = part.map((piece) => cipher.update(piece))
+    add(Buffer.concat([...encrypted, cipher.final(), cipher.getAuthTag()]))
+    await turn()
+  }
+  add(Buffer.concat([MARK, Buffer.from(key.id, 'hex'), salt]))
+  const sha256 = hash.digest('hex')
+  const name = objectName(folder, sha256)
+  return {
+    object: { name, pieces, sizeBytes: sealedBytes({ parts }), sha256 },
+    envelope: { name, keyId: key.id, salt: salt.toString('hex'), parts },
+  }
+}
+
+function* partsOf(plain: readonly Uint8Array[]): Generator<Uint8Array[]> {
+  let part: Uint8Array[] = []
+  let room = PART_BYTES
+  for (let rest of plain) {
+    while (rest.length >= room) {
+      yield [...part, rest.subarray(0, room)]
+      rest = rest.subarray(room)
+      part = []
+      room = PART_BYTES
+    }
+    part.push(rest)
+    room -= rest.length
+  }
+}
+
+export function sealedBytes({ parts }: Pick<Envelope, 'parts'>): number {
+  return parts * SEALED_PART_BYTES + TRAILER_BYTES
+}
+
+/** The number of parts of an object. @throws DATA_LOSS if no object has this size */
+export function partsIn({ name, sizeBytes }: { name: string; sizeBytes: number }): number {
+  const parts = (sizeBytes - TRAILER_BYTES) / SEALED_PART_BYTES
+  if (!Number.isInteger(parts) || parts < 1) throw damagedObject(name)
+  return parts
+}
+
+/** @throws DATA_LOSS */
+export function envelopeOf(name: string, parts: number, trailer: Buffer): Envelope {
+  if (!trailer.subarray(0, MARK.length).equals(MARK)) throw damagedObject(name)
+  const keyId = trailer.toString('hex', MARK.length, MARK.length + KEY_ID_BYTES)
+  return { name, parts, keyId, salt: trailer.toString('hex', MARK.length + KEY_ID_BYTES) }
+}
+
+/**
+ * Decrypts consecutive parts.
+ *
+ * @param first the number of the first part in `sealed`
+ * @returns undefined for each part that was changed
+ */
+export function openParts(
+  { name, salt, parts }: Envelope,
+  key: HistoryKey,
+  first: number,
+  sealed: Buffer,
+): (Buffer | undefined)[] {
+  const secret = objectSecret(key, Buffer.from(salt, 'hex'), name.slice(0, name.indexOf('/')))
+  return Array.from({ length: Math.floor(sealed.length / SEALED_PART_BYTES) }, (_, at) => {
+    const part = sealed.subarray(at * SEALED_PART_BYTES, (at + 1) * SEALED_PART_BYTES)
+    const cipher = createDecipheriv('aes-256-gcm', secret, nonceOf(parts, first + at))
+    const plain = cipher.setAuthTag(part.subarray(PART_BYTES)).update(part.subarray(0, PART_BYTES))
+    try {
+      cipher.final()
+      return plain
+    } catch {
+      return undefined
+    }
+  })
+}
+
+export function damagedObject(name: string, cause?: unknown): DpsError {
+  return new DpsError('DATA_LOSS', `${name} is damaged`, { cause })
+}
+
+/** The folder is part of it, so that the store can't pass a pack with a user's file off as a snapshot. */
+function objectSecret({ secret }: HistoryKey, salt: Uint8Array, folder: string): Buffer {
+  return Buffer.from(hkdfSync('sha256', secret, salt, `dps-node/vault/${folder}`, 32))
+}
+
+function nonceOf(parts: number, number: number): Buffer {
+  const nonce = Buffer.alloc(12)
+  nonce.writeUInt32BE(parts, 4)
+  nonce.writeUInt32BE(number, 8)
+  return nonce
+}

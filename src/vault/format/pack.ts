@@ -1,0 +1,189 @@
+/**
+ * The plain bytes of a pack: frames, padding, and the table of its blobs. A blob is a chunk, a manifest, a page or a
+ * list of blocks, and is named by its sha2-256. A frame is one or more blobs that are compressed together.
+ */
+import { promisify } from 'node:util'
+import { brotliCompress, brotliCompressSync, brotliDecompress, constants } from 'node:zlib'
+import { DIGEST_BYTES, type Digest } from '../../content/index.js'
+import { damagedObject, paddedBytes } from './envelope.js'
+
+/** `data` packs have chunks. `tree` packs have all other blobs. */
+export type PackKind = (typeof PACK_KINDS)[number]
+export const PACK_KINDS = ['data', 'tree'] as const
+
+/** One lost tree pack could hide all files, so each is stored twice. They are small. */
+export const PACK_COPIES: Record<PackKind, number> = { data: 1, tree: 2 }
+
+export interface PackFrame {
+  isCompressed: boolean
+  storedBytes: number
+  blobs: { digest: Digest; sizeBytes: number }[]
+}
+
+export interface PackTable {
+  kind: PackKind
+  frames: PackFrame[]
+}
+
+export interface EncodedFrame extends PackFrame {
+  bytes: Uint8Array
+}
+
+export interface NewBlob {
+  digest: Digest
+  bytes: Uint8Array
+}
+
+const FRAME_HEAD_BYTES = 9
+export const BLOB_ROW_BYTES = DIGEST_BYTES + 4
+export const TABLE_LENGTH_BYTES = 4
+/** Limits the memory for the table or a frame of a forged pack. Only a snapshot that lacks millions of files comes near it. */
+export const DECODED_BYTES_MAX = 256 * 2 ** 20
+
+/** Brotli is part of every version of Node.js, and zstd is not. */
+const QUALITY = { [constants.BROTLI_PARAM_QUALITY]: 2 }
+const COMPRESSED_SHARE_MAX = 0.9
+/** One piece of this size in every 32 tells whether a large blob is worth compressing. */
+const SAMPLE_BYTES = 1024
+const SAMPLE_STEP_BYTES = 32 * SAMPLE_BYTES
+
+export async function encodeFrame(added: readonly NewBlob[]): Promise<EncodedFrame> {
+  const plain =
+    added.length === 1 ? added[0]!.bytes : Buffer.concat(added.map(({ bytes }) => bytes))
+  const options = { params: QUALITY, chunkSize: Math.max(SAMPLE_BYTES, plain.length >> 1) }
+  const compressed =
+    added.length === 1 && looksRandom(plain)
+      ? plain
+      : await promisify(brotliCompress)(plain, options)
+  const isCompressed = compressed.length < COMPRESSED_SHARE_MAX * plain.length
+  const bytes = isCompressed ? compressed : plain
+  const blobs = added.map(({ digest, bytes }) => ({ digest, sizeBytes: bytes.length }))
+  return { isCompressed, storedBytes: bytes.length, blobs, bytes }
+}
+
+function looksRandom(bytes: Uint8Array): boolean {
+  if (bytes.length < 4 * SAMPLE_STEP_BYTES) return false
+  const pieces: Uint8Array[] = []
+  for (let at = 0; at < bytes.length; at += SAMPLE_STEP_BYTES)
+    pieces.push(bytes.subarray(at, at + SAMPLE_BYTES))
+  const sample = Buffer.concat(pieces)
+  return brotliCompressSync(sample, { params: QUALITY }).length > 0.98 * sample.length
+}
+
+/** @throws DATA_LOSS */
+export async function decompressFrame(
+  name: string,
+  stored: Buffer,
+  plainBytes: number,
+): Promise<Buffer> {
+  const maxOutputLength = Math.min(DECODED_BYTES_MAX, plainBytes + SAMPLE_BYTES)
+  try {
+    return await promisify(brotliDecompress)(stored, {
+      maxOutputLength,
+      chunkSize: maxOutputLength,
+    })
+  } catch (cause) {
+    throw damagedObject(name, cause)
+  }
+}
+
+/** @returns pieces that add up to whole parts */
+export function encodePack(kind: PackKind, frames: readonly EncodedFrame[]): Uint8Array[] {
+  const tableBytes = frames.reduce(
+    (sum, { blobs }) => sum + FRAME_HEAD_BYTES + blobs.length * BLOB_ROW_BYTES,
+    1,
+  )
+  const framesBytes = frames.reduce((sum, { storedBytes }) => sum + storedBytes, 0)
+  const tail = Buffer.alloc(
+    paddedBytes(framesBytes + tableBytes + TABLE_LENGTH_BYTES) - framesBytes,
+  )
+  let at = tail.writeUInt8(PACK_KINDS.indexOf(kind), tail.length - tableBytes - TABLE_LENGTH_BYTES)
+  for (const { isCompressed, storedBytes, blobs } of frames) {
+    at = tail.writeUInt8(Number(isCompressed), at)
+    at = tail.writeUInt32BE(storedBytes, at)
+    at = tail.writeUInt32BE(blobs.length, at)
+    for (const { digest, sizeBytes } of blobs) {
+      tail.set(digest, at)
+      at = tail.writeUInt32BE(sizeBytes, at + DIGEST_BYTES)
+    }
+  }
+  tail.writeUInt32BE(tableBytes, at)
+  return [...frames.map(({ bytes }) => bytes), tail]
+}
+
+/**
+ * @param roomBytes the bytes of the pack before its table
+ * @throws DATA_LOSS
+ */
+export function decodeTable(name: string, table: Buffer, roomBytes: number): PackTable {
+  const kind = PACK_KINDS[table[0]!]
+  if (kind === undefined) throw damagedObject(name)
+  const frames: PackFrame[] = []
+  let leftBytes = Math.min(roomBytes, DECODED_BYTES_MAX)
+  for (let at = 1; at < table.length; ) {
+    const first = at + FRAME_HEAD_BYTES
+    if (first > table.length || table[at]! > 1) throw damagedObject(name)
+    const frame: PackFrame = {
+      isCompressed: table[at] === 1,
+      storedBytes: table.readUInt32BE(at + 1),
+      blobs: [],
+    }
+    const end = first + table.readUInt32BE(at + 5) * BLOB_ROW_BYTES
+    leftBytes -= frame.storedBytes
+    if (end > table.length || leftBytes < 0) throw damagedObject(name)
+    for (at = first; at < end; at += BLOB_ROW_BYTES) {
+      const digest = table.subarray(at, at + DIGEST_BYTES)
+      frame.blobs.push({ digest, sizeBytes: table.readUInt32BE(at + DIGEST_BYTES) })
+    }
+    if (plainBytesOf(frame) > DECODED_BYTES_MAX) throw damagedObject(name)
+    frames.push(frame)
+  }
+  return { kind, frames }
+}
+
+function plainBytesOf({ blobs }: PackFrame): number {
+  return blobs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+}
+
+/** Where a blob is in its pack. */
+export interface BlobPosition {
+  /** Its number in the table, from 0. */
+  row: number
+  frameOffset: number
+  frameStoredBytes: number
+  /** 0 if the frame is not compressed. */
+  framePlainBytes: number
+  /** In the plain bytes of the frame. */
+  offset: number
+  sizeBytes: number
+}
+
+export function* positionsIn({ frames }: PackTable): Generator<[Digest, BlobPosition]> {
+  let row = 0
+  let frameOffset = 0
+  for (const frame of frames) {
+    const framePlainBytes = frame.isCompressed ? plainBytesOf(frame) : 0
+    const frameStoredBytes = frame.storedBytes
+    let offset = 0
+    for (const { digest, sizeBytes } of frame.blobs) {
+      yield [
+        digest,
+        { row: row++, frameOffset, frameStoredBytes, framePlainBytes, offset, sizeBytes },
+      ]
+      offset += sizeBytes
+    }
+    frameOffset += frameStoredBytes
+  }
+}
+
+/** About how many bytes of its pack a blob takes. */
+export function storedShare({
+  sizeBytes,
+  frameStoredBytes,
+  framePlainBytes,
+}: BlobPosition): number {
+  return (
+    BLOB_ROW_BYTES +
+    (framePlainBytes === 0 ? sizeBytes : (sizeBytes * frameStoredBytes) / framePlainBytes)
+  )
+}

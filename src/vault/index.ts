@@ -1,0 +1,21 @@
+/**
+ * Keeps an encrypted copy of the cluster in a place that is not trusted: an S3 store, or a folder.
+ *
+ * Goals: the place learns no names, CIDs or lengths of chunks. 24 words restore everything. A crash at any moment loses
+ * no snapshot. A vault that is away or lies never costs a local copy, and never delays a write.
+ * Non-goals: hiding anything from members; several clusters that write to one vault.
+ *
+ * Each folder imports only from those before it: `stores/`, `format/`, `repository/`, `tasks/`, `member/`.
+ */
+export { newWords, recipientOf } from './format/keys.js'
+export type { VaultSnapshot } from './format/snapshot.js'
+export { WriterClient, writerServer } from './member/calls.js'
+export { ReadTimes } from './member/read-times.js'
+export { VaultReads } from './member/reads.js'
+export { Repositories } from './member/repositories.js'
+export { type VaultChanges, VaultSetup } from './member/setup.js'
+export { vaultAlerts, vaultMetrics, watchedVault } from './member/status.js'
+export { Vaults } from './member/vaults.js'
+export { type SnapshotChoice, UnlockedVault } from './repository/unlocked-vault.js'
+export type { VaultLogin } from './stores/store.js'
+export type { VaultTask } from './tasks/report.js'

@@ -1,0 +1,130 @@
+/** `/dps/vault/1.0.0`: members ask the writer of a vault, because only it has an index, or the folder. See docs/formats.md. */
+import {
+  type AbortOptions,
+  DAY_MS,
+  DpsError,
+  decodeMessage,
+  MINUTE_MS,
+  type Part,
+} from '../../base/index.js'
+import { DIGEST_BYTES, type Digest, MAX_CHUNK_BYTES, sha256 } from '../../content/index.js'
+import type { VaultRecord } from '../../metadata/index.js'
+import { type Call, CallClient, CallServer, type StreamOpener } from '../../network/index.js'
+import type { Log } from '../../observability/index.js'
+import type { VaultActivity, VaultReport, VaultTaskRequest } from '../tasks/report.js'
+
+const INIT = { protocol: '/dps/vault/1.0.0', maxBodyBytes: MAX_CHUNK_BYTES, maxInFlightPerPeer: 32 }
+/** A new writer may have to read the tables of all packs first. */
+const READ_TIMEOUT_MS = 5 * MINUTE_MS
+const ACTIVITY_TIMEOUT_MS = 2_000
+const NOTHING = new Uint8Array(0)
+
+/** What a writer does for the other members. */
+export interface WriterMethods {
+  read(name: string, digest: Digest, options: AbortOptions): Promise<Uint8Array>
+  run(request: VaultTaskRequest, options: AbortOptions): Promise<VaultReport>
+  activity(name: string): VaultActivity | undefined
+}
+
+export class WriterClient implements Part {
+  readonly serviceId = 'vault-client'
+  readonly #calls: CallClient
+
+  constructor(components: { streams: StreamOpener; log: Log }) {
+    this.#calls = new CallClient(components, INIT)
+  }
+
+  start(): Promise<void> {
+    return this.#calls.start()
+  }
+
+  stop(): Promise<void> {
+    return this.#calls.stop()
+  }
+
+  async read(
+    { name, writer }: VaultRecord,
+    digest: Digest,
+    { signal }: AbortOptions,
+  ): Promise<Uint8Array> {
+    const payload = Buffer.concat([digest, Buffer.from(name)])
+    const { body } = await this.#calls.call(
+      writer,
+      'read',
+      { payload },
+      { signal, timeoutMs: READ_TIMEOUT_MS },
+    )
+    const bytes = body.slice()
+    if (Buffer.compare(sha256(bytes), digest) === 0) return bytes
+    throw new DpsError('DATA_LOSS', `${writer} has sent wrong bytes from the vault '${name}'`)
+  }
+
+  async run(
+    { writer }: VaultRecord,
+    request: VaultTaskRequest,
+    { signal }: AbortOptions,
+  ): Promise<VaultReport> {
+    const { body } = await this.#calls.call(
+      writer,
+      'run',
+      { payload: jsonOf(request) },
+      { signal, timeoutMs: DAY_MS },
+    )
+    return parsed(body.slice())
+  }
+
+  async activity(
+    { name, writer }: VaultRecord,
+    { signal }: AbortOptions,
+  ): Promise<VaultActivity | undefined> {
+    const request = { payload: Buffer.from(name) }
+    const { payload } = await this.#calls.call(writer, 'activity', request, {
+      signal,
+      timeoutMs: ACTIVITY_TIMEOUT_MS,
+    })
+    return parsed<VaultActivity | null>(payload) ?? undefined
+  }
+}
+
+export function writerServer(
+  {
+    isMember,
+    ...components
+  }: { streams: StreamOpener; log: Log; isMember(peerId: string): boolean },
+  methods: WriterMethods,
+): Part {
+  const admit = ({ peer }: { peer: string }) => {
+    if (!isMember(peer))
+      throw new DpsError('PERMISSION_DENIED', `peer ${peer} is not a member of this cluster`)
+  }
+  const handlers = {
+    read: async ({ payload, signal }: Call) => {
+      const name = textOf(payload.subarray(DIGEST_BYTES))
+      return {
+        payload: NOTHING,
+        body: await methods.read(name, payload.subarray(0, DIGEST_BYTES), { signal }),
+      }
+    },
+    run: async ({ payload, signal }: Call) => ({
+      payload: NOTHING,
+      body: jsonOf(await methods.run(parsed(payload), { signal })),
+    }),
+    activity: async ({ payload }: Call) => ({
+      payload: jsonOf(methods.activity(textOf(payload)) ?? null),
+    }),
+  }
+  const server = new CallServer(components, { ...INIT, admit, handlers })
+  return { serviceId: 'vault-server', start: () => server.start(), stop: () => server.stop() }
+}
+
+function jsonOf(value: unknown): Uint8Array {
+  return Buffer.from(JSON.stringify(value))
+}
+
+function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString()
+}
+
+function parsed<T>(bytes: Uint8Array): T {
+  return decodeMessage('vault call', () => JSON.parse(textOf(bytes)))
+}

@@ -1,0 +1,200 @@
+/** Lets every read of the cluster use the vaults: for cold files, and for chunks that no member can send. */
+
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, copyBytes, DpsError, raceSignal, toDpsError } from '../../base/index.js'
+import { type Digest, digestOf } from '../../content/index.js'
+import {
+  contentOf,
+  copiesCount,
+  holdersOf,
+  listVaults,
+  type Metadata,
+  VAULTS_KEY,
+  type VaultRecord,
+  type View,
+  vaultNamed,
+} from '../../metadata/index.js'
+import type { BlockRef, ContentSession } from '../../read/index.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
+import type { Repository } from '../repository/repository.js'
+import { isInS3 } from '../stores/store.js'
+import type { WriterClient } from './calls.js'
+import type { Repositories } from './repositories.js'
+
+export interface VaultReadsComponents {
+  metadata: Pick<Metadata, 'read'>
+  repositories: Pick<Repositories, 'of'>
+  /** Undefined without a network. */
+  client: Pick<WriterClient, 'read'> | undefined
+  /** Whether this node is connected to another one. */
+  isConnected(peerId: string): boolean
+  peerId: string
+}
+
+/** After a miss, the packs are listed again if the listing is older, or the writer has worked since. */
+const LISTING_MS = 30_000
+
+export class VaultReads {
+  readonly #components: VaultReadsComponents
+  readonly #listings = new WeakMap<
+    Repository,
+    { facts: string; endedMs: number; done: Promise<void> }
+  >()
+  readonly #listeners = new Set<(vault: VaultRecord) => void>()
+  readonly #stopping = new AbortController()
+
+  constructor(components: VaultReadsComponents) {
+    this.#components = components
+  }
+
+  /** Calls the listener when a vault has failed to deliver. Returns a function that removes it. */
+  onFailure(listener: (vault: VaultRecord) => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  stop(): void {
+    this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
+  }
+
+  /** @param open opens the session with the peers, when it is first needed */
+  session(root: CID, open: () => ContentSession): ContentSession {
+    const { metadata } = this.#components
+    let peers: ContentSession | undefined
+    let isClosed = false
+    /** True once the peers have failed, so that not each block waits for them. */
+    let prefersVaults = false
+    const fromPeers: ContentSession['fetch'] = async (...request) => {
+      if (isClosed) throw new DpsError('CANCELLED', 'the fetch session is closed')
+      peers ??= open()
+      return peers.fetch(...request)
+    }
+    const fetch: ContentSession['fetch'] = async (ref, into, options = {}) => {
+      const view = await metadata.read({ stale: true }).catch(() => undefined)
+      if (view?.get(VAULTS_KEY) === undefined) return fromPeers(ref, into, options)
+      const content = contentOf(view, root.bytes)
+      // A file that was removed while it is open is read to its end. Purged ones can't be opened.
+      if (content === undefined && !prefersVaults) return fromPeers(ref, into, options)
+      const fromVaults = async () => {
+        const bytes = await this.#fromAny(view, root, ref, options)
+        prefersVaults = true
+        if (into !== undefined) copyBytes(into, bytes)
+        return into ?? bytes
+      }
+      if (content?.vault !== undefined) return fromVaults()
+      if (prefersVaults || !this.#isAtPeers(view, root))
+        return fromVaults().catch(() => fromPeers(ref, into, options))
+      return fromPeers(ref, into, options).catch((error) => {
+        options.signal?.throwIfAborted()
+        return fromVaults().catch(() => Promise.reject(error))
+      })
+    }
+    const close = () => {
+      isClosed = true
+      peers?.close()
+    }
+    return { fetch, peers: () => peers?.peers() ?? [], close }
+  }
+
+  /** Whether connected members should have what this node lacks of a content. */
+  #isAtPeers(view: View, { bytes }: CID): boolean {
+    const { peerId: self, isConnected } = this.#components
+    const copies = copiesCount(view, bytes, (peerId) => peerId === self || isConnected(peerId))
+    return copies > 0 && holdersOf(view, bytes).some(isConnected)
+  }
+
+  /** @throws the error of the first vault, which for a cold file is its own */
+  async #fromAny(
+    view: View,
+    root: CID,
+    { cid }: BlockRef,
+    options: AbortOptions,
+  ): Promise<Uint8Array> {
+    const cold = contentOf(view, root.bytes)?.vault
+    const vaults = listVaults(view).sort(
+      (a, b) => Number(b.name === cold) - Number(a.name === cold),
+    )
+    let first: DpsError | undefined
+    for (const vault of vaults) {
+      try {
+        return await this.#from(vault, digestOf(cid), options)
+      } catch (error) {
+        options.signal?.throwIfAborted()
+        first ??= toDpsError(error)
+      }
+    }
+    // The reader may be a guest, who must not learn where the vault is.
+    const isLost = first?.code === 'DATA_LOSS'
+    const what = isLost ? 'a part of it is missing or damaged there' : "that can't be reached now"
+    throw new DpsError(
+      isLost ? 'DATA_LOSS' : 'UNAVAILABLE',
+      `the file is only in the vault '${cold}', and ${what}`,
+      {
+        cause: first,
+        hint: 'see: dps-node vault status',
+      },
+    )
+  }
+
+  async #from(vault: VaultRecord, digest: Digest, options: AbortOptions): Promise<Uint8Array> {
+    const { client, peerId, isConnected } = this.#components
+    const { writer, settings } = vault
+    if (writer !== peerId && client !== undefined && (isConnected(writer) || !isInS3(settings))) {
+      try {
+        return await client.read(vault, digest, options)
+      } catch (error) {
+        if (isConnected(writer) || !isInS3(settings)) throw error
+      }
+    }
+    return this.#here(vault, digest, options)
+  }
+
+  /** Answers another member. */
+  async read(name: string, digest: Digest, options: AbortOptions): Promise<Uint8Array> {
+    return this.#here(
+      vaultNamed(await this.#components.metadata.read({ stale: true }), name),
+      digest,
+      options,
+    )
+  }
+
+  async #here(vault: VaultRecord, digest: Digest, options: AbortOptions): Promise<Uint8Array> {
+    const repository = await this.#components.repositories.of(vault)
+    const { losses } = repository
+    let isAway = false
+    try {
+      const bytes = repository.isListed
+        ? await repository.read(digest, options).catch(unlessDamaged)
+        : undefined
+      if (bytes !== undefined) return bytes
+      await raceSignal(this.#listed(repository, vault), options.signal)
+      return await repository.read(digest, options)
+    } catch (error) {
+      isAway = toDpsError(error).code !== 'DATA_LOSS' && !options.signal?.aborted
+      throw error
+    } finally {
+      if (isAway || repository.losses > losses)
+        for (const listener of this.#listeners) listener(vault)
+    }
+  }
+
+  #listed(repository: Repository, { turn, state }: VaultRecord): Promise<void> {
+    const facts = `${turn} ${state.storedBytes}`
+    const last = this.#listings.get(repository)
+    if (last?.facts === facts && performance.now() - last.endedMs < LISTING_MS) return last.done
+    const options = { signal: this.#stopping.signal }
+    const refresh = async () => {
+      // An empty mount point has not lost all packs.
+      if ((await repository.list('keys', options)).length === 0)
+        throw new DpsError('UNAVAILABLE', 'the vault is not in its place')
+      await repository.refresh(options)
+    }
+    const listing = { facts, endedMs: Number.POSITIVE_INFINITY, done: refresh() }
+    this.#listings.set(repository, listing)
+    listing.done.then(
+      () => Object.assign(listing, { endedMs: performance.now() }),
+      () => this.#listings.delete(repository),
+    )
+    return listing.done
+  }
+}

@@ -1,0 +1,105 @@
+/** The vaults that this member has open. Each is opened at its first use. */
+import { readdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type AbortOptions, SerialQueue, wireBytes } from '../../base/index.js'
+import { keyIdOf } from '../../chain/index.js'
+import {
+  listVaults,
+  type MemberKeys,
+  type Metadata,
+  retiredObjects,
+  type VaultRecord,
+  type VaultSettings,
+} from '../../metadata/index.js'
+import { BlobIndex } from '../repository/blob-index.js'
+import { Repository } from '../repository/repository.js'
+import { openStore } from '../stores/open-store.js'
+import type { VaultLogin } from '../stores/store.js'
+
+export interface RepositoriesComponents {
+  metadata: Pick<Metadata, 'read'>
+  memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
+  /** The folder for the indexes. */
+  path: string
+}
+
+export class Repositories {
+  readonly #components: RepositoriesComponents
+  readonly #open = new Map<string, { access: string; repository: Repository }>()
+  readonly #changes = new SerialQueue()
+
+  constructor(components: RepositoriesComponents) {
+    this.#components = components
+  }
+
+  /** Sends no request to the store. @throws UNAVAILABLE if no member has sent the key for the login */
+  of({ id, settings }: VaultRecord): Promise<Repository> {
+    const { location, endpoint, region, ca, login } = settings
+    const access = JSON.stringify([location, endpoint, region, ca, keyIdOf(login)])
+    return this.#changes.run(async () => {
+      const open = this.#open.get(id)
+      if (open?.access === access && open.repository.index.failure === undefined)
+        return open.repository
+      await this.#close(id)
+      const repository = await this.#create(id, settings)
+      this.#open.set(id, { access, repository })
+      return repository
+    })
+  }
+
+  async #create(id: string, settings: VaultSettings): Promise<Repository> {
+    const { metadata, memberKeys } = this.#components
+    const state = () => metadata.read({ stale: true })
+    return new Repository({
+      store: await openStore(settings, await this.loginOf(settings)),
+      index: await BlobIndex.open(this.indexPath(id)),
+      retired: async () => retiredObjects(await state(), id).flat(),
+      keyOf: async (keyId) => {
+        const { keys = [] } = listVaults(await state()).find((each) => each.id === id)?.state ?? {}
+        return keys.some((key) => key.id === keyId) ? memberKeys.find(keyId) : undefined
+      },
+    })
+  }
+
+  indexPath(id: string): string {
+    return join(this.#components.path, id)
+  }
+
+  /** With a new key, which nodes that have left don't have. */
+  async encryptLogin(login: VaultLogin | undefined): Promise<VaultSettings['login']> {
+    if (login === undefined) return new Uint8Array(0)
+    const key = await this.#components.memberKeys.createSecret()
+    return wireBytes(key.encrypt(Buffer.from(JSON.stringify(login))))
+  }
+
+  async loginOf(
+    { login }: VaultSettings,
+    options: AbortOptions = {},
+  ): Promise<VaultLogin | undefined> {
+    const id = keyIdOf(login)
+    const key = id && (await this.#components.memberKeys.find(id, options))
+    return key ? JSON.parse(Buffer.from(key.decrypt(login)).toString()) : undefined
+  }
+
+  /** Deletes the indexes of all other vaults. */
+  keepOnly(ids: readonly string[]): Promise<void> {
+    return this.#changes.run(async () => {
+      for (const id of await readdir(this.#components.path).catch(() => [])) {
+        if (ids.includes(id)) continue
+        await this.#close(id)
+        await rm(this.indexPath(id), { recursive: true, force: true })
+      }
+    })
+  }
+
+  async close(): Promise<void> {
+    await this.#changes.close()
+    for (const id of this.#open.keys()) await this.#close(id)
+  }
+
+  async #close(id: string): Promise<void> {
+    const open = this.#open.get(id)
+    this.#open.delete(id)
+    await open?.repository.close()
+  }
+}

@@ -1,0 +1,62 @@
+/** Decides when the tasks of a vault are due. Pure. */
+import { DAY_MS, isWrongDate } from '../../base/index.js'
+import type { VaultRecord } from '../../metadata/index.js'
+import { hasPaths } from '../tasks/backup.js'
+import { renewalOf } from '../tasks/locks.js'
+import type { VaultTask } from '../tasks/report.js'
+
+export const CHECK_EVERY_MS = 30 * DAY_MS
+const PRUNE_EVERY_MS = DAY_MS
+/** The first check comes early, but doesn't follow the first backup at once. */
+const FIRST_CHECK_MS = DAY_MS
+const NEVER = Number.POSITIVE_INFINITY
+
+export interface ScheduleFacts {
+  nowMs: number
+  /** Of the newest block. */
+  height: number
+  /** See `purgesOf`. */
+  purges: string
+  /** Whether a read has failed since the last task. */
+  isDoubted: boolean
+  mustCool: boolean
+  mustRecall: boolean
+}
+
+/** Whether a task writes to the vault, or relies on nobody else doing so. */
+export function isWriting(task: VaultTask): boolean {
+  return task !== 'recall' && task !== 'check'
+}
+
+/** The cluster's time at which a task is due. Infinity if it isn't. */
+export function dueAtMs(task: VaultTask, vault: VaultRecord, facts: ScheduleFacts): number {
+  const { settings, state } = vault
+  const { newest, damage, failures } = state
+  const when = (isDue: boolean) => (isDue ? 0 : NEVER)
+  const after = (lastMs: number, everyMs: number) =>
+    isWrongDate(lastMs, facts.nowMs) ? 0 : lastMs + everyMs
+  if (settings.isReadOnly && isWriting(task)) return NEVER
+  if (failures.some((each) => each.task === task)) return 0
+  switch (task) {
+    case 'backup': {
+      const isCurrent =
+        newest?.height === facts.height && newest.missing === 0 && hasPaths(newest, settings.paths)
+      return when(!isCurrent || facts.isDoubted || damage?.isTreated === false)
+    }
+    case 'recall':
+      return when(facts.mustRecall || (settings.isReadOnly && facts.isDoubted))
+    case 'lock':
+      return renewalOf(vault)
+    case 'cool':
+      return when(facts.mustCool)
+    case 'prune':
+      if (facts.purges !== state.purges) return 0
+      // It would delete the packs of a backup that was interrupted, which may be the work of weeks.
+      return newest?.height === facts.height ? after(state.prunedAtMs, PRUNE_EVERY_MS) : NEVER
+    case 'check':
+      if (newest === undefined) return NEVER
+      return state.checkedAtMs === 0
+        ? after(state.addedAtMs, FIRST_CHECK_MS)
+        : after(state.checkedAtMs, CHECK_EVERY_MS)
+  }
+}

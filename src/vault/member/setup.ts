@@ -1,0 +1,499 @@
+/** Adds, changes and removes vaults, and rebuilds a cluster from one. */
+
+import { randomBytes } from 'node:crypto'
+import { realpath, rm } from 'node:fs/promises'
+import { basename, dirname, join, sep } from 'node:path'
+import {
+  type AbortOptions,
+  type Clock,
+  DAY_MS,
+  DpsError,
+  MINUTE_MS,
+  wireBytes,
+} from '../../base/index.js'
+import { blockHash, parseNote } from '../../chain/index.js'
+import {
+  applyKeepingRules,
+  blockAt,
+  type Cluster,
+  checkNewVault,
+  emptyVaultState,
+  listVaults,
+  type MemberKeys,
+  type Metadata,
+  placeOf,
+  plainPath,
+  type RebuildOutcome,
+  statEntry,
+  storedPolicies,
+  type VaultRecord,
+  type VaultSettings,
+  type VaultState,
+  type View,
+  vaultNamed,
+} from '../../metadata/index.js'
+import { isObjectName } from '../format/envelope.js'
+import { keyObject } from '../format/keys.js'
+import type { VaultSnapshot } from '../format/snapshot.js'
+import { type SnapshotChoice, UnlockedVault } from '../repository/unlocked-vault.js'
+import { openStore } from '../stores/open-store.js'
+import {
+  isInS3,
+  type ObjectStore,
+  type StoredVersion,
+  type VaultAddress,
+  type VaultLogin,
+} from '../stores/store.js'
+import { lockEnd } from '../tasks/locks.js'
+import { purgesOf } from '../tasks/prune.js'
+import { newKey } from '../tasks/turn.js'
+import type { Repositories } from './repositories.js'
+
+export interface VaultSetupComponents {
+  metadata: Pick<Metadata, 'read' | 'execute'>
+  cluster: Pick<Cluster, 'rebuild'>
+  memberKeys: Pick<MemberKeys, 'add' | 'createSecret'>
+  repositories: Pick<Repositories, 'encryptLogin' | 'loginOf' | 'indexPath'>
+  /** The cluster's time. */
+  clock: Pick<Clock, 'now'>
+  dataDir: string
+  peerId: string
+}
+
+/** Settings that are not given stay as they are, or get their defaults. */
+export type VaultChanges = Partial<
+  VaultAddress & Pick<VaultSettings, 'paths' | 'limitBytesPerSecond' | 'lockMs'>
+> & {
+  login?: VaultLogin
+}
+
+const DEFAULTS: VaultSettings = {
+  location: '',
+  endpoint: '',
+  region: '',
+  ca: '',
+  login: new Uint8Array(0),
+  recipient: '',
+  paths: ['/'],
+  limitBytesPerSecond: 0,
+  lockMs: 0,
+  isReadOnly: false,
+}
+/** Locks are renewed, so longer ones protect nothing more. But nobody can take back a typing error. */
+const LOCK_MS_MAX = 366 * DAY_MS
+const LIMIT_BYTES_MIN = 1024
+/** All vaults share one record of the state. */
+const SETTINGS_CHARS_MAX = 16 * 1024
+
+/** Settings, with the login before its encryption. */
+interface Access {
+  settings: VaultSettings
+  login: VaultLogin | undefined
+}
+
+/** Each method tries the store first, and changes nothing in the cluster if that fails. */
+export class VaultSetup {
+  readonly #components: VaultSetupComponents
+
+  constructor(components: VaultSetupComponents) {
+    this.#components = components
+  }
+
+  /**
+   * Makes a new vault. This node becomes its writer.
+   *
+   * @param recipient the public key of its words
+   * @param options.dryRun only creates the bucket or folder, and tries to write there
+   * @throws ALREADY_EXISTS if the name is taken or the place has a vault, INVALID_ARGUMENT, and the errors of the store
+   */
+  async add(
+    name: string,
+    recipient: string,
+    changes: VaultChanges,
+    { dryRun = false, ...options }: AbortOptions & { dryRun?: boolean } = {},
+  ): Promise<void> {
+    const { metadata, memberKeys, clock } = this.#components
+    const view = await metadata.read(options)
+    checkNewVault(view, name)
+    const access = await this.#changed({ ...DEFAULTS, recipient }, changes, view)
+    const { location, lockMs } = access.settings
+    await withStore(access, async (store) => {
+      await store.create({ ...options, isLocked: lockMs > 0 })
+      for (const folder of ['keys', 'snapshots', 'packs'] as const) {
+        if (
+          !(await store.list(`${folder}/`, options)).some(({ name }) => isObjectName(folder, name))
+        )
+          continue
+        throw new DpsError('ALREADY_EXISTS', `there is a vault at ${location} already`, {
+          hint: `choose another place. If the vault is this cluster's, go on with it: dps-node vault take-over ${name} LOCATION`,
+        })
+      }
+      if (dryRun) return tryToWrite(store, lockMs > 0, options)
+      const key = await newKey(memberKeys, view, access.settings)
+      const stored = await store.put(keyObject(key), options)
+      const lockedUntilMs = lockMs > 0 ? lockEnd(store.now(), lockMs) : 0
+      try {
+        checkIsOutside(await metadata.read(options), location, stored)
+        if (lockMs > 0) await lockKey(store, stored.name, lockedUntilMs, options)
+      } catch (error) {
+        await store.remove(stored, {}).catch(() => {})
+        throw error
+      }
+      const state = {
+        keys: [key],
+        lockedUntilMs,
+        prunedAtMs: clock.now(),
+        purges: await purgesOf(view),
+      }
+      await this.#put({ name, formerId: '', access, state }, options)
+    })
+  }
+
+  /** With a new folder, this node becomes the writer. @throws NOT_FOUND if the vault is not at a new place */
+  async set(name: string, changes: VaultChanges, options: AbortOptions = {}): Promise<void> {
+    const { metadata, repositories, peerId } = this.#components
+    const view = await metadata.read(options)
+    const vault = vaultNamed(view, name)
+    const access = await this.#changed(vault.settings, changes, view)
+    const { settings } = access
+    const { paths: _, limitBytesPerSecond: __, lockMs, ...ofAccess } = changes
+    if (lockMs || Object.values(ofAccess).some((value) => value !== undefined))
+      await checkAccess(vault, access, options)
+    if (changes.login !== undefined) settings.login = await repositories.encryptLogin(access.login)
+    const writer = changes.location === undefined ? vault.writer : peerId
+    await metadata.execute(
+      { type: 'putVault', id: vault.id, formerId: vault.id, name, settings, writer },
+      options,
+    )
+  }
+
+  /** The objects stay in the store. @throws FAILED_PRECONDITION if the vault has cold files, or a policy names it */
+  async remove(name: string, options: AbortOptions = {}): Promise<void> {
+    const { metadata } = this.#components
+    const view = await metadata.read(options)
+    vaultNamed(view, name)
+    for (const [policy, { cold }] of await storedPolicies(view, options)) {
+      if (cold?.vault !== name) continue
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `the policy '${policy}' keeps cold files in the vault '${name}'`,
+        {
+          hint: `set it without --cold-after, which brings them back; see: dps-node policy show ${policy}`,
+        },
+      )
+    }
+    await metadata.execute({ type: 'removeVault', name }, options)
+  }
+
+  /**
+   * Makes this cluster the one that writes to an existing vault. Another one stops when it sees the new key.
+   *
+   * @throws FAILED_PRECONDITION if the vault has the files of an unrelated cluster, and the errors of `UnlockedVault.open`
+   */
+  async takeOver(
+    name: string,
+    words: string,
+    changes: VaultChanges,
+    options: AbortOptions = {},
+  ): Promise<void> {
+    const { metadata, memberKeys, clock } = this.#components
+    const view = await metadata.read(options)
+    const former =
+      changes.location === undefined
+        ? vaultNamed(view, name)
+        : listVaults(view).find((each) => each.name === name)
+    if (former === undefined) checkNewVault(view, name)
+    const given = await this.#changed(former?.settings ?? DEFAULTS, changes, view)
+    await this.#unlocked(given, words, options, async (vault) => {
+      await checkBelongs(view, name, vault, options)
+      const before = former?.settings ?? { ...DEFAULTS, ...settingsIn(vault.snapshots.at(-1)) }
+      const access = await this.#changed(
+        { ...before, recipient: vault.recipient, isReadOnly: false },
+        changes,
+        view,
+      )
+      const found = await this.#stateOf(vault)
+      const key = await newKey(memberKeys, view, access.settings)
+      await vault.repository.put(keyObject(key), options)
+      const lacking =
+        former?.state.keys.filter(({ id }) => !found.keys.some((each) => each.id === id)) ?? []
+      const state = { ...found, keys: [...lacking, ...found.keys, key], prunedAtMs: clock.now() }
+      await this.#put({ name, formerId: former?.id ?? '', access, state }, options)
+    })
+  }
+
+  /**
+   * Replaces this node's empty cluster by one with the state of a snapshot. It fetches the contents in the background,
+   * and only reads the vault: this may be a rehearsal, while the former cluster still writes there.
+   *
+   * @throws the errors of `UnlockedVault.open` and of `Cluster.rebuild`
+   */
+  async rebuild(
+    words: string,
+    changes: VaultChanges,
+    choice: SnapshotChoice,
+    options: AbortOptions = {},
+  ): Promise<RebuildOutcome & { vault: string; warnings: string[] }> {
+    const { metadata, cluster } = this.#components
+    const { settings, login } = await this.#changed(DEFAULTS, changes)
+    return this.#unlocked({ settings, login }, words, options, async (vault) => {
+      const snapshot = vault.choose(choice)
+      const pages = await vault.pagesOf(snapshot, options)
+      const notes = await vault.repository.chainOf(snapshot, options)
+      const { name, sequence, paths, missing, block } = snapshot
+      const newest = {
+        name,
+        sequence,
+        paths,
+        missing: missing.length,
+        height: block.height,
+        timeMs: block.timeMs,
+      }
+      const state = {
+        ...(await this.#stateOf(vault)),
+        newest,
+        ...(missing.length === 0 && { complete: newest }),
+      }
+      const outcome = await cluster.rebuild(
+        { notes, pages, states: new Set([notes.length]) },
+        options,
+      )
+      // From here on, a caller that goes away must not leave the cluster without its vault.
+      const refused = await applyKeepingRules(metadata, snapshot.rules)
+      const access = {
+        login,
+        settings: {
+          ...settings,
+          ...settingsIn(snapshot),
+          recipient: vault.recipient,
+          isReadOnly: true,
+        },
+      }
+      await this.#put({ name: snapshot.vault, formerId: '', access, state }, {})
+      return { ...outcome, vault: snapshot.vault, warnings: [...vault.warnings(), ...refused] }
+    })
+  }
+
+  async #put(
+    {
+      name,
+      formerId,
+      access,
+      state,
+    }: { name: string; formerId: string; access: Access; state: Partial<VaultState> },
+    options: AbortOptions,
+  ): Promise<void> {
+    const { metadata, repositories, clock, peerId: writer } = this.#components
+    const settings = { ...access.settings, login: await repositories.encryptLogin(access.login) }
+    const whole = { ...emptyVaultState(), addedAtMs: clock.now(), ...state }
+    const id = randomBytes(8).toString('hex')
+    await metadata.execute(
+      { type: 'putVault', id, name, formerId, settings, state: whole, writer },
+      options,
+    )
+  }
+
+  /** Gives this node the keys of the vault. */
+  async #stateOf({ keys, foreignKeys, snapshots, repository }: UnlockedVault) {
+    for (const { key } of keys) await this.#components.memberKeys.add(key)
+    return {
+      keys: keys.map(({ key, wrapped }) => ({
+        id: key.id,
+        wrapped: wireBytes(wrapped),
+        membership: '',
+      })),
+      foreignKeys,
+      snapshots: snapshots.length,
+      storedBytes: repository.storedBytes,
+    }
+  }
+
+  async #unlocked<T>(
+    { settings, login }: Access,
+    words: string,
+    options: AbortOptions,
+    use: (vault: UnlockedVault) => Promise<T>,
+  ): Promise<T> {
+    // After a crash, it is deleted like the index of a removed vault.
+    const indexPath = this.#components.repositories.indexPath(
+      `unlocked-${randomBytes(4).toString('hex')}`,
+    )
+    try {
+      const vault = await UnlockedVault.open(
+        { address: settings, login, words, indexPath },
+        options,
+      )
+      return await use(vault).finally(() => vault.close())
+    } finally {
+      await rm(indexPath, { recursive: true, force: true })
+    }
+  }
+
+  /** @param view with it, new paths must be folders */
+  async #changed(
+    before: VaultSettings,
+    { login, ...changes }: VaultChanges,
+    view?: View,
+  ): Promise<Access> {
+    const given = Object.entries(changes).filter(([, value]) => value !== undefined)
+    const settings: VaultSettings = { ...before, ...Object.fromEntries(given) }
+    if (changes.paths !== undefined && view !== undefined)
+      settings.paths = foldersOf(view, changes.paths)
+    checkSettings(settings)
+    if (isInS3(settings))
+      return { settings, login: login ?? (await this.#components.repositories.loginOf(before)) }
+    await checkIsApart(settings.location, this.#components.dataDir)
+    return {
+      settings: { ...settings, endpoint: '', region: '', ca: '', login: DEFAULTS.login },
+      login: undefined,
+    }
+  }
+}
+
+function settingsIn(snapshot: VaultSnapshot | undefined): Partial<VaultSettings> {
+  const { paths, lockMs, limitBytesPerSecond } = snapshot ?? DEFAULTS
+  return { paths, lockMs, limitBytesPerSecond }
+}
+
+async function withStore(
+  { settings, login }: Access,
+  use: (store: ObjectStore) => Promise<void>,
+): Promise<void> {
+  const store = await openStore(settings, login)
+  await use(store).finally(() => store.close())
+}
+
+function checkSettings({ limitBytesPerSecond, lockMs, login: _, ...texts }: VaultSettings): void {
+  const problem =
+    (limitBytesPerSecond > 0 &&
+      limitBytesPerSecond < LIMIT_BYTES_MIN &&
+      'the limit must be at least 1 KiB per second') ||
+    (lockMs > LOCK_MS_MAX && 'a lock can last at most 366 days; it is renewed by itself') ||
+    (JSON.stringify(texts).length > SETTINGS_CHARS_MAX &&
+      'the paths and certificates of a vault can have at most 16 KiB')
+  if (problem) throw new DpsError('INVALID_ARGUMENT', problem)
+}
+
+/** Sorted, and without those that are below another one. @throws NOT_FOUND, INVALID_ARGUMENT */
+function foldersOf(view: View, given: readonly string[]): string[] {
+  const paths = [...new Set(given.map(plainPath))].sort()
+  for (const path of paths) {
+    if (statEntry(view, placeOf(path)).kind !== 'directory')
+      throw new DpsError('INVALID_ARGUMENT', `${path} is not a folder`)
+  }
+  return paths.includes('/')
+    ? ['/']
+    : paths.filter((path) => !paths.some((other) => path.startsWith(`${other}/`)))
+}
+
+async function checkIsApart(folder: string, dataDir: string): Promise<void> {
+  const real = (path: string) => realpath(path).catch(() => path)
+  const place = await real(join(await real(dirname(folder)), basename(folder)))
+  if (!`${place}${sep}`.startsWith(`${await real(dataDir)}${sep}`)) return
+  throw new DpsError(
+    'INVALID_ARGUMENT',
+    `${folder} is inside the data directory, and would be lost with it`,
+    {
+      hint: 'choose a folder on another disk',
+    },
+  )
+}
+
+/** A vault in the cluster's own bucket or mount would copy itself without end. */
+function checkIsOutside(view: View, location: string, { name }: StoredVersion): void {
+  const names = `${location}/${name}`.split(/[/\\]+/)
+  const paths = [
+    `s3://${names.slice(1).join('/')}`,
+    ...names.map((_, at) => `/${names.slice(at).join('/')}`),
+  ]
+  const exists = (path: string) => {
+    try {
+      return statEntry(view, placeOf(path)).kind === 'file'
+    } catch {
+      return false
+    }
+  }
+  if (!paths.some(exists)) return
+  throw new DpsError('INVALID_ARGUMENT', `${location} is in this cluster itself`, {
+    hint: 'choose a store that is somewhere else',
+  })
+}
+
+/** The object has a name that vaults ignore, because a lock may keep it. */
+async function tryToWrite(
+  store: ObjectStore,
+  isLocked: boolean,
+  options: AbortOptions,
+): Promise<void> {
+  const stored = await store.put(
+    { ...keyObject({ wrapped: Buffer.from('trial') }), name: 'keys/trial' },
+    options,
+  )
+  try {
+    if (isLocked) await lockKey(store, stored.name, store.now() + MINUTE_MS, options)
+  } finally {
+    await store.remove(stored, {}).catch(() => {})
+  }
+}
+
+/** Also proves that the access key can list versions. Without that, a restore couldn't read past an attack. */
+async function lockKey(
+  store: ObjectStore,
+  name: string,
+  untilMs: number,
+  options: AbortOptions,
+): Promise<void> {
+  const version = (await store.list('keys/', options)).find((each) => each.name === name)
+  if (version?.versionId !== undefined) return store.lock(version, untilMs, options)
+  throw new DpsError(
+    'FAILED_PRECONDITION',
+    "objects can't be locked: the store lists no versions",
+    {
+      hint: 'use a bucket that was created with Object Lock, and a key that may list versions',
+    },
+  )
+}
+
+async function checkAccess(
+  { name, state }: VaultRecord,
+  access: Access,
+  options: AbortOptions,
+): Promise<void> {
+  const { location, lockMs, isReadOnly } = access.settings
+  await withStore(access, async (store) => {
+    const own = state.keys.map((key) => keyObject(key).name)
+    const key = (await store.list('keys/', options)).find((each) => own.includes(each.name))
+    if (key === undefined) {
+      throw new DpsError('NOT_FOUND', `the vault '${name}' is not at ${location}`, {
+        hint: 'copy its folders keys, packs and snapshots there first',
+      })
+    }
+    if (lockMs > 0 && !isReadOnly) await lockKey(store, key.name, store.now() + lockMs, options)
+  })
+}
+
+/** An unrelated cluster would prune the snapshots in the vault away. */
+async function checkBelongs(
+  view: View,
+  name: string,
+  vault: UnlockedVault,
+  options: AbortOptions,
+): Promise<void> {
+  const known = listVaults(view)
+  const former = known.find((each) => each.name === name)
+  const same = known.find(({ settings }) => settings.recipient === vault.recipient)
+  if (former !== same) {
+    const what = same
+      ? `the cluster has this vault as '${same.name}'`
+      : `these are not the words of the vault '${name}'`
+    throw new DpsError('FAILED_PRECONDITION', what)
+  }
+  const [oldest] = vault.snapshots
+  if (former !== undefined || oldest === undefined) return
+  await vault.repository.refresh(options)
+  const [first] = await vault.repository.chainOf(oldest, options)
+  if (blockHash(parseNote(first!).text) === blockAt(view, 1)?.hash) return
+  throw new DpsError('FAILED_PRECONDITION', 'the vault has the files of another cluster', {
+    hint: 'bring that cluster back on a new node: dps-node vault rebuild LOCATION',
+  })
+}

@@ -1,0 +1,165 @@
+/** What people and dashboards are told about vaults. Every member reads it from its replica. */
+
+import { DAY_MS } from '../../base/index.js'
+import type { Alert, WatchedVault } from '../../healing/index.js'
+import {
+  blockAt,
+  coldTotalsOf,
+  type Getter,
+  lastHeight,
+  listVaults,
+  readNode,
+  type VaultRecord,
+} from '../../metadata/index.js'
+import type { Metrics } from '../../observability/index.js'
+import { isInS3 } from '../stores/store.js'
+import { counted } from '../tasks/report.js'
+import { CHECK_EVERY_MS } from './schedule.js'
+
+/** Sealed changes may wait this long for their copy before there is an alert. */
+const BEHIND_MS = DAY_MS
+const CHECK_GRACE_MS = 5 * DAY_MS
+
+export function watchedVault(view: Getter, { name, state }: VaultRecord): WatchedVault {
+  const { files, sizeBytes } = coldTotalsOf(view, name)
+  return {
+    name,
+    completeAtMs: state.complete?.timeMs ?? 0,
+    isCurrent: state.complete?.height === lastHeight(view),
+    checkedAtMs: state.checkedAtMs,
+    storedBytes: state.storedBytes,
+    coldFiles: files,
+    coldBytes: sizeBytes,
+  }
+}
+
+/** The time of the oldest seal that no complete snapshot has. An idle cluster has an old snapshot, and nothing waits. */
+function waitingSinceMs(view: Getter, { state }: VaultRecord): number | undefined {
+  return state.complete ? blockAt(view, state.complete.height + 1)?.timeMs : state.addedAtMs
+}
+
+export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Alert[] {
+  const { name, settings, state } = vault
+  const { complete, newest, damage, checkedAtMs } = state
+  const alerts: Alert[] = []
+  const add = (what: string, message: string, hint: string, isCritical = false) => {
+    const level = isCritical ? 'critical' : 'warning'
+    alerts.push({
+      id: `vault/${name}/${what}`,
+      level,
+      message: `The vault ${name} ${message}`,
+      hint,
+      node: '',
+    })
+  }
+  const coldFiles = coldTotalsOf(view, name).files
+  const cold = coldFiles > 0 ? ` It has the only copy of ${counted(coldFiles, 'cold file')}.` : ''
+  const copy = complete
+    ? `Its newest complete copy is of ${minuteOf(complete.timeMs)}`
+    : 'It has no complete copy'
+  const [failure] = state.failures
+  if (failure !== undefined) {
+    const message = `has failed (${failure.task}): ${failure.message.replace(/\.$/, '')}.${cold} ${copy}`
+    add(
+      'failure',
+      message,
+      failure.hint,
+      coldFiles > 0 && state.failures.some(({ isUnreadable }) => isUnreadable),
+    )
+  }
+  const writer = readNode(view, vault.writer)
+  if (writer === undefined || writer.state === 'offline' || writer.state === 'removed') {
+    const hint = `start that node, or run on another one: dps-node vault set ${name} --location FOLDER`
+    if (!isInS3(settings))
+      add(
+        'writer',
+        `is a folder of ${writer?.name || 'a node'}, which is away.${cold} ${copy}`,
+        hint,
+        coldFiles > 0,
+      )
+  }
+  if (damage !== undefined) {
+    const isMended = damage.isTreated && !damage.hasLosses
+    const what = isMended ? 'had lost data, and has got again what the cluster has' : 'is damaged'
+    add(
+      'damage',
+      `${what}: ${damage.message}`,
+      `check all of it: dps-node vault check ${name} --all`,
+      damage.hasLosses,
+    )
+  }
+  if (settings.isReadOnly) {
+    const hint = `if the former cluster is gone for good, run: dps-node vault take-over ${name}`
+    add('read-only', 'gets no new copies, because this cluster was rebuilt from it', hint)
+  } else if (newest !== undefined && newest.missing > 0) {
+    add(
+      'incomplete',
+      `lacks files or folders in its newest snapshot (${newest.missing}). ${copy}`,
+      `list them: dps-node vault run ${name}`,
+    )
+  } else if (failure === undefined && nowMs - (waitingSinceMs(view, vault) ?? nowMs) > BEHIND_MS) {
+    add(
+      'behind',
+      `is more than a day behind. ${copy}`,
+      `see what it does: dps-node vault status ${name}`,
+    )
+  }
+  if (nowMs - (checkedAtMs || state.addedAtMs) > CHECK_EVERY_MS + CHECK_GRACE_MS) {
+    const since = checkedAtMs > 0 ? `since ${minuteOf(checkedAtMs)}` : 'yet'
+    add('unchecked', `has had no trial restore ${since}`, `try one: dps-node vault check ${name}`)
+  }
+  return alerts
+}
+
+function minuteOf(timeMs: number): string {
+  return `${new Date(timeMs).toISOString().slice(0, 16).replace('T', ' ')} UTC`
+}
+
+export function vaultMetrics(
+  metrics: Metrics,
+  state: () => Getter | undefined,
+  nowMs: () => number,
+): void {
+  const gauge = (name: string, help: string, read: (vault: VaultRecord, view: Getter) => number) =>
+    metrics.gauge({
+      name,
+      help,
+      labelNames: ['vault'],
+      collect: (values) => {
+        values.reset()
+        const view = state()
+        for (const vault of view ? listVaults(view) : [])
+          values.set({ vault: vault.name }, read(vault, view!))
+      },
+    })
+  gauge(
+    'dps_vault_complete_timestamp_seconds',
+    'Time of the newest complete snapshot; 0 if there is none',
+    ({ state }) => (state.complete?.timeMs ?? 0) / 1000,
+  )
+  gauge(
+    'dps_vault_behind_seconds',
+    'Age of the oldest seal that no complete snapshot has',
+    (vault, view) => Math.max(0, nowMs() - (waitingSinceMs(view, vault) ?? Infinity)) / 1000,
+  )
+  gauge(
+    'dps_vault_checked_timestamp_seconds',
+    'Time of the last trial restore; 0 if there was none',
+    ({ state }) => state.checkedAtMs / 1000,
+  )
+  gauge(
+    'dps_vault_stored_bytes',
+    'Size of the objects in the vault',
+    ({ state }) => state.storedBytes,
+  )
+  gauge(
+    'dps_vault_cold_bytes',
+    'Size of the files that are only in the vault',
+    ({ name }, view) => coldTotalsOf(view, name).sizeBytes,
+  )
+  gauge(
+    'dps_vault_alerts',
+    'Number of alerts about the vault',
+    (vault, view) => vaultAlerts(view, vault, nowMs()).length,
+  )
+}

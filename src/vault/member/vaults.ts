@@ -1,0 +1,227 @@
+/**
+ * The vaults of a cluster, on one member. It keeps their keys, runs a writer for those that the state assigns to this
+ * node, and passes tasks on to the writers of the others. If a writer is away, the leader takes its place.
+ */
+
+import {
+  type AbortOptions,
+  atOnce,
+  DpsError,
+  PacedWorker,
+  type Part,
+  systemTime,
+} from '../../base/index.js'
+import type { Alert, WatchedVault } from '../../healing/index.js'
+import {
+  type Getter,
+  isLeading,
+  listVaults,
+  type Metadata,
+  type ReadOptions,
+  readNode,
+  VAULTS_KEY,
+  type VaultRecord,
+  vaultNamed,
+} from '../../metadata/index.js'
+import { snapshotIdOf } from '../format/snapshot.js'
+import { isInS3 } from '../stores/store.js'
+import {
+  VAULT_TASKS,
+  type VaultActivity,
+  type VaultReport,
+  type VaultTaskRequest,
+} from '../tasks/report.js'
+import type { WriterClient } from './calls.js'
+import type { VaultReads } from './reads.js'
+import type { Repositories } from './repositories.js'
+import { vaultAlerts, watchedVault } from './status.js'
+import { notWriter, VaultWriter, type VaultWriterComponents } from './writer.js'
+
+export interface VaultsComponents extends VaultWriterComponents {
+  metadata: Metadata
+  repositories: Pick<Repositories, 'of' | 'loginOf' | 'keepOnly'>
+  reads: Pick<VaultReads, 'onFailure'>
+  /** Undefined without a network. */
+  client: Pick<WriterClient, 'run' | 'activity'> | undefined
+}
+
+/** The fields are described in `protos/dps/api/v1/vaults.proto`. */
+export interface VaultInfo {
+  summary: WatchedVault
+  location: string
+  endpoint: string
+  paths: string[]
+  limitBytesPerSecond: number
+  lockMs: number
+  lockedUntilMs: number
+  isReadOnly: boolean
+  writer: string
+  snapshots: number
+  newestId: string
+  activity: VaultActivity | undefined
+  alerts: Alert[]
+}
+
+const LOOK_MS = 2_000
+
+export class Vaults implements Part {
+  readonly serviceId = 'vaults'
+  readonly #components: VaultsComponents
+  readonly #worker: PacedWorker
+  /** By the name of the vault. */
+  readonly #writers = new Map<string, VaultWriter>()
+  /** The ids of the vaults at the last look. */
+  #ids: string | undefined
+  #unhook: (() => void)[] = []
+
+  constructor(components: VaultsComponents) {
+    this.#components = components
+    this.#worker = new PacedWorker(
+      { ...systemTime, log: components.log },
+      (signal) => this.#look({ signal }),
+      {
+        name: this.serviceId,
+        slowsWhenIdle: true,
+        retryMaxMs: 15_000,
+      },
+    )
+  }
+
+  async start(): Promise<void> {
+    const { metadata, reads } = this.#components
+    this.#unhook = [
+      metadata.onApplied((keys) => {
+        if (keys === 'all' || keys.includes(VAULTS_KEY)) this.#worker.wake()
+        this.#worker.noteChange()
+        for (const writer of this.#writers.values()) writer.noteChange()
+      }),
+      reads.onFailure(({ name }) => this.#writers.get(name)?.doubt()),
+    ]
+    this.#worker.start()
+  }
+
+  async stop(): Promise<void> {
+    for (const unhook of this.#unhook) unhook()
+    await this.#worker.stop()
+    const reason = new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' })
+    await Promise.all([...this.#writers.values()].map((writer) => writer.stop(reason)))
+  }
+
+  async list(options: ReadOptions = {}): Promise<VaultInfo[]> {
+    const { metadata, clock } = this.#components
+    const view = await metadata.read(options)
+    const describe = async (vault: VaultRecord): Promise<VaultInfo> => {
+      const { location, endpoint, paths, limitBytesPerSecond, lockMs, isReadOnly } = vault.settings
+      const { lockedUntilMs, snapshots, newest } = vault.state
+      return {
+        summary: watchedVault(view, vault),
+        location,
+        endpoint,
+        paths,
+        limitBytesPerSecond,
+        lockMs,
+        lockedUntilMs,
+        isReadOnly,
+        writer: readNode(view, vault.writer)?.name || vault.writer,
+        snapshots,
+        newestId: newest ? snapshotIdOf(newest.name) : '',
+        activity: await this.#activityOf(vault, options),
+        alerts: vaultAlerts(view, vault, clock.now()),
+      }
+    }
+    return Promise.all(listVaults(view).map(describe))
+  }
+
+  /**
+   * Runs a task on the writer, after its current one.
+   *
+   * @throws NOT_FOUND, UNAVAILABLE if the vault or the node with its folder is away, and the other errors of its store
+   */
+  async run(request: VaultTaskRequest, options: AbortOptions = {}): Promise<VaultReport> {
+    const { metadata, client, isConnected, peerId } = this.#components
+    const view = await metadata.read(options)
+    const vault = vaultNamed(view, request.name)
+    if (client !== undefined && isConnected(vault.writer))
+      return client.run(vault, request, options)
+    if (vault.writer !== peerId && !isInS3(vault.settings)) {
+      const node = readNode(view, vault.writer)?.name || 'a node'
+      throw new DpsError(
+        'UNAVAILABLE',
+        `the vault '${vault.name}' is a folder of ${node}, which is away`,
+        {
+          hint: `start that node, or bring the disk here: dps-node vault set ${vault.name} --location FOLDER`,
+        },
+      )
+    }
+    if (vault.writer !== peerId) await this.#replaceWriter(vault, options)
+    return this.runHere(request, options)
+  }
+
+  /** Like {@link run}, for a member that takes this node for the writer. */
+  async runHere(request: VaultTaskRequest, options: AbortOptions): Promise<VaultReport> {
+    if (!VAULT_TASKS.includes(request.task)) {
+      throw new DpsError('INVALID_ARGUMENT', `the task must be one of: ${VAULT_TASKS.join(', ')}`)
+    }
+    await this.#components.metadata.read(options)
+    this.#worker.wake()
+    await this.#worker.settled(options)
+    const writer = this.#writers.get(request.name)
+    if (writer === undefined) throw notWriter(request.name)
+    return writer.run(request, options)
+  }
+
+  activityHere(name: string): VaultActivity | undefined {
+    return this.#writers.get(name)?.activity
+  }
+
+  async #activityOf(vault: VaultRecord, options: AbortOptions): Promise<VaultActivity | undefined> {
+    const { client, isConnected } = this.#components
+    if (!isConnected(vault.writer)) return this.activityHere(vault.name)
+    return client?.activity(vault, options).catch(() => undefined)
+  }
+
+  async #look(options: AbortOptions): Promise<number | undefined> {
+    const { metadata, repositories, memberKeys } = this.#components
+    const view = await metadata.read({ stale: true })
+    const vaults = listVaults(view)
+    await this.#runWriters(vaults)
+    const ids = vaults.map(({ id }) => id)
+    // At the start, the replica may not have applied its log yet.
+    if (this.#ids !== undefined && ids.join() !== this.#ids) await repositories.keepOnly(ids)
+    this.#ids = ids.join()
+    await atOnce(1, vaults, async (vault) => {
+      // Fetched at once, because the member that has made a key may be lost at any time.
+      await repositories.loginOf(vault.settings, options)
+      for (const { id } of vault.state.keys) await memberKeys.find(id, options)
+      if (isLeading(metadata) && needsWriter(view, vault)) await this.#replaceWriter(vault, options)
+    })
+    return vaults.length > 0 ? LOOK_MS : undefined
+  }
+
+  async #runWriters(vaults: readonly VaultRecord[]): Promise<void> {
+    const own = vaults.filter(({ writer }) => writer === this.#components.peerId)
+    for (const [name, writer] of this.#writers) {
+      if (own.some((vault) => vault.name === name)) continue
+      this.#writers.delete(name)
+      await writer.stop(notWriter(name))
+    }
+    for (const vault of own) {
+      const writer = this.#writers.get(vault.name) ?? new VaultWriter(this.#components, vault.name)
+      this.#writers.set(vault.name, writer)
+      writer.follow(vault)
+      writer.start()
+    }
+  }
+
+  async #replaceWriter({ id, turn, writer }: VaultRecord, { signal }: AbortOptions): Promise<void> {
+    const { metadata, peerId } = this.#components
+    if (writer !== peerId)
+      await metadata.execute({ type: 'claimVault', id, turn, writer: peerId }, { signal })
+  }
+}
+
+/** A folder stays with its node. */
+function needsWriter(view: Getter, { settings, writer }: VaultRecord): boolean {
+  const { state = 'removed' } = readNode(view, writer) ?? {}
+  return isInS3(settings) && (state === 'offline' || state === 'removed')
+}

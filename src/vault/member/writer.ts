@@ -1,0 +1,327 @@
+/** Runs the tasks of one vault on the member that is its writer: by the schedule, and when a person asks. */
+import {
+  type AbortOptions,
+  childController,
+  DpsError,
+  HOUR_MS,
+  MINUTE_MS,
+  PacedWorker,
+  raceSignal,
+  SerialQueue,
+  systemTime,
+  toDpsError,
+} from '../../base/index.js'
+import {
+  coldTotalsOf,
+  lastHeight,
+  storedPolicies,
+  type VaultRecord,
+  type View,
+  vaultInTurn,
+  vaultNamed,
+} from '../../metadata/index.js'
+import type { Log } from '../../observability/index.js'
+import { backup } from '../tasks/backup.js'
+import { check } from '../tasks/check.js'
+import { renewLocks } from '../tasks/locks.js'
+import { prune, purgesOf } from '../tasks/prune.js'
+import {
+  VAULT_TASKS,
+  type VaultActivity,
+  type VaultReport,
+  type VaultTask,
+  type VaultTaskRequest,
+} from '../tasks/report.js'
+import { cool, planTiering, recall } from '../tasks/tiering.js'
+import { type TurnComponents, VaultTurn } from '../tasks/turn.js'
+import type { Repositories } from './repositories.js'
+import { dueAtMs, isWriting } from './schedule.js'
+
+export interface VaultWriterComponents extends TurnComponents {
+  repositories: Pick<Repositories, 'of'>
+  /** Whether some contents can't be read from their holders. */
+  hasUnreadable(): boolean
+  log: Log
+}
+
+const LOOK_MS = 1_000
+const RETRY_MS_MIN = 5_000
+const RETRY_MS_MAX = 15 * MINUTE_MS
+/** For a task that has left files undone. Each attempt reads much, and most such files stay lost. */
+const UNDONE_MS_MAX = 6 * HOUR_MS
+/** The most of its time that a node spends reading the records of all contents. */
+const SCAN_SHARE = 0.02
+const MESSAGE_CHARS_MAX = 1000
+
+const TASKS: Record<
+  VaultTask,
+  (turn: VaultTurn, request: VaultTaskRequest & { seals: boolean }) => Promise<void>
+> = {
+  backup,
+  recall,
+  cool,
+  prune,
+  check,
+  lock: (turn) => turn.look().then(() => renewLocks(turn)),
+}
+
+export class VaultWriter {
+  readonly #components: VaultWriterComponents
+  readonly #name: string
+  readonly #worker: PacedWorker
+  readonly #tasks = new SerialQueue()
+  /** Monotonic times before which tasks are not repeated, unless `cause` changes. */
+  readonly #pauses = new Map<
+    VaultTask,
+    { untilMs: number; forMs: number; cause: string | undefined }
+  >()
+  #running:
+    | { task: VaultTask; vault: VaultRecord; ending: AbortController; turn?: VaultTurn }
+    | undefined
+  #scan = { facts: '', nextMs: 0, restUntilMs: 0, cool: 0, recall: 0 }
+  #purges = { height: -1, hash: '' }
+  #settings = ''
+  #isDoubted = false
+  #isStopped = false
+
+  constructor(components: VaultWriterComponents, name: string) {
+    this.#components = components
+    this.#name = name
+    const { log } = components
+    this.#worker = new PacedWorker(
+      { ...systemTime, log },
+      (signal) => this.#tasks.run(() => this.#step({ signal })),
+      {
+        name: `vault-${name}`,
+        slowsWhenIdle: true,
+        onError: (err) => log.debug({ vault: name, err }, 'could not work on the vault'),
+      },
+    )
+  }
+
+  start(): void {
+    this.#worker.start()
+  }
+
+  async stop(reason: DpsError): Promise<void> {
+    this.#isStopped = true
+    this.#running?.ending.abort(reason)
+    await this.#worker.stop()
+    await this.#tasks.close()
+  }
+
+  get activity(): VaultActivity | undefined {
+    return (
+      this.#running && { task: this.#running.task, doneBytes: this.#running.turn?.doneBytes ?? 0 }
+    )
+  }
+
+  noteChange(): void {
+    this.#worker.noteChange()
+  }
+
+  /** Ends a task whose turn is over. With new settings, tasks that have failed are tried again at once. */
+  follow(vault: VaultRecord): void {
+    const settings = JSON.stringify(vault.settings)
+    if (settings !== this.#settings) this.#pauses.clear()
+    this.#settings = settings
+    if (this.#running === undefined || vault.turn <= this.#running.vault.turn) return
+    this.#running.ending.abort(
+      new DpsError('ABORTED', 'the settings of the vault have changed', { hint: 'try again' }),
+    )
+  }
+
+  /** A read has failed. The next task finds out why, and tells the cluster. */
+  doubt(): void {
+    this.#isDoubted ||= this.#running === undefined
+    this.#worker.noteChange()
+  }
+
+  /** Runs a task after the current one. A backup seals the state first. */
+  run(request: VaultTaskRequest, { signal }: AbortOptions): Promise<VaultReport> {
+    return raceSignal(
+      this.#tasks.run(() => this.#run({ ...request, seals: true }, { signal })),
+      signal,
+    )
+  }
+
+  async #step(options: AbortOptions): Promise<number> {
+    const { metadata, clock } = this.#components
+    let failure: unknown
+    // Each task gets its chance, also if seals follow each other faster than backups.
+    for (const task of VAULT_TASKS) {
+      const view = await metadata.read({ stale: true })
+      const vault = vaultNamed(view, this.#name)
+      const height = lastHeight(view)
+      // Each purge is sealed.
+      if (height !== this.#purges.height) this.#purges = { height, hash: await purgesOf(view) }
+      if (task === 'recall') await this.#scanContents(view, vault, options)
+      const nowMs = clock.now()
+      const tiering = { mustCool: this.#scan.cool > 0, mustRecall: this.#scan.recall > 0 }
+      const facts = {
+        nowMs,
+        height,
+        purges: this.#purges.hash,
+        isDoubted: this.#isDoubted,
+        ...tiering,
+      }
+      if (dueAtMs(task, vault, facts) > nowMs || this.#isPaused(task, view)) continue
+      await this.#run({ name: this.#name, task, seals: false }, options).catch((error) => {
+        failure = error
+      })
+    }
+    if (failure !== undefined) throw failure
+    return LOOK_MS
+  }
+
+  /** Only with a cold tier or unreadable files, and only after changes. */
+  async #scanContents(view: View, vault: VaultRecord, options: AbortOptions): Promise<void> {
+    const { clock, hasUnreadable, reportedLost } = this.#components
+    const startMs = clock.monotonicMs()
+    const isHurt = hasUnreadable()
+    const facts = `${view.appliedIndex} ${isHurt} ${reportedLost().length}`
+    if (
+      startMs < this.#scan.restUntilMs ||
+      (facts === this.#scan.facts && clock.now() < this.#scan.nextMs)
+    )
+      return
+    const policies = [...(await storedPolicies(view, options)).values()]
+    const hasColdTier =
+      coldTotalsOf(view, vault.name).files > 0 ||
+      policies.some(({ cold }) => cold?.vault === vault.name)
+    const plan =
+      hasColdTier || isHurt ? await planTiering(this.#components, vault, options) : undefined
+    const { cool = [], recall = [], nextMs = Number.POSITIVE_INFINITY, scanMs = 0 } = plan ?? {}
+    const restUntilMs = startMs + Math.min(RETRY_MS_MAX, scanMs / SCAN_SHARE)
+    this.#scan = { facts, nextMs, restUntilMs, cool: cool.length, recall: recall.length }
+  }
+
+  #isPaused(task: VaultTask, view: View): boolean {
+    const pause = this.#pauses.get(task)
+    if (pause === undefined || pause.untilMs <= this.#components.clock.monotonicMs()) return false
+    return pause.cause === undefined || pause.cause === this.#causeOf(task, view)
+  }
+
+  /** Changes when a task has other work than that which it has left undone. */
+  #causeOf(task: VaultTask, view: View): string {
+    const { state } = vaultNamed(view, this.#name)
+    const work = task === 'cool' || task === 'recall' ? this.#scan[task] : lastHeight(view)
+    return `${work} ${state.damage?.isTreated} ${this.#components.writes.nodes().filter((node) => node.isOnline).length}`
+  }
+
+  #pause(task: VaultTask, forMsMax: number, cause?: string): void {
+    const forMs = Math.min(forMsMax, 2 * (this.#pauses.get(task)?.forMs ?? RETRY_MS_MIN / 2))
+    this.#pauses.set(task, { untilMs: this.#components.clock.monotonicMs() + forMs, forMs, cause })
+  }
+
+  async #run(
+    request: VaultTaskRequest & { seals: boolean },
+    options: AbortOptions,
+  ): Promise<VaultReport> {
+    const { repositories, log } = this.#components
+    const { task } = request
+    const vault = await this.#claim(task, options)
+    const ending = childController(options.signal)
+    this.#running = { task, vault, ending }
+    if (task === 'backup' || vault.settings.isReadOnly) this.#isDoubted = false
+    let turn: VaultTurn | undefined
+    try {
+      turn = new VaultTurn(this.#components, vault, await repositories.of(vault), ending.signal)
+      this.#running.turn = turn
+      await TASKS[task](turn, request)
+      await this.#succeeded(task, turn)
+      return turn.report
+    } catch (error) {
+      ending.signal.throwIfAborted()
+      log.warn({ vault: vault.name, task, err: error }, 'a task of the vault has failed')
+      this.#pause(task, RETRY_MS_MAX)
+      const { message, hint = '' } = toDpsError(error)
+      const failure = {
+        task,
+        message: message.slice(0, MESSAGE_CHARS_MAX),
+        hint,
+        isUnreadable: !turn?.hasAnswered,
+      }
+      // Without a quorum it can't be recorded. The next attempt does that.
+      await this.#record(vault, failure, options).catch(() => {})
+      throw error
+    } finally {
+      ending.abort(new DpsError('CANCELLED', 'the task has ended'))
+      ending.dispose()
+      await turn?.end()
+      this.#running = undefined
+    }
+  }
+
+  async #claim(task: VaultTask, options: AbortOptions): Promise<VaultRecord> {
+    const { metadata, peerId } = this.#components
+    const {
+      id,
+      name,
+      turn: ended,
+      writer,
+      settings,
+    } = vaultNamed(await metadata.read(options), this.#name)
+    if (writer !== peerId || this.#isStopped) throw notWriter(name)
+    if (settings.isReadOnly && isWriting(task)) {
+      throw new DpsError('FAILED_PRECONDITION', `this cluster only reads the vault '${name}'`, {
+        hint: `if the former cluster is gone for good, run: dps-node vault take-over ${name}`,
+      })
+    }
+    const { turn } = await metadata.execute(
+      { type: 'claimVault', id, turn: ended, writer },
+      options,
+    )
+    return vaultInTurn(await metadata.read(options), { id, turn })
+  }
+
+  async #succeeded(task: VaultTask, turn: VaultTurn): Promise<void> {
+    const { vault, report, repository } = turn
+    const failures = vault.state.failures.filter((each) => each.task !== task && !each.isUnreadable)
+    if (failures.length < vault.state.failures.length) {
+      await turn.note({ failures })
+      // The vault is back, so the other tasks needn't wait.
+      this.#pauses.clear()
+    }
+    if (task === 'cool' || task === 'recall') this.#scan[task] = report.problemCount
+    if (task !== 'backup' && !vault.settings.isReadOnly && repository.index.verified === undefined)
+      this.#isDoubted = true
+    // The clock of the store may not agree that the locks are due.
+    const isEarly = task === 'lock' && turn.doneBytes === 0
+    if (isEarly) this.#pause(task, RETRY_MS_MAX)
+    else if (report.problemCount === 0) this.#pauses.delete(task)
+    else this.#pause(task, UNDONE_MS_MAX, this.#causeOf(task, await turn.view()))
+  }
+
+  async #record(
+    { id, turn }: VaultRecord,
+    failure: VaultRecord['state']['failures'][number],
+    options: AbortOptions,
+  ): Promise<void> {
+    const { metadata } = this.#components
+    // A new turn, so that a command of the task that is still on its way can't come between this read and write.
+    const claimed = await metadata.execute(
+      { type: 'claimVault', id, turn, writer: this.#components.peerId },
+      options,
+    )
+    const { state } = vaultInTurn(await metadata.read(options), { id, ...claimed })
+    const failures = [failure, ...state.failures.filter(({ task }) => task !== failure.task)]
+    await metadata.execute(
+      {
+        type: 'noteVault',
+        id,
+        ...claimed,
+        state: { ...state, failures },
+        retired: [],
+        isDeleted: false,
+      },
+      options,
+    )
+  }
+}
+
+export function notWriter(name: string): DpsError {
+  return new DpsError('UNAVAILABLE', `this node no longer writes the vault '${name}'`, {
+    hint: 'try again',
+  })
+}

@@ -1,0 +1,143 @@
+/** Collects blobs into packs and uploads them. Compression, encryption and uploads overlap. */
+import type { HistoryKey } from '../../chain/index.js'
+import { type Digest, digestKey, sha256 } from '../../content/index.js'
+import { sealObject } from '../format/envelope.js'
+import {
+  BLOB_ROW_BYTES,
+  type EncodedFrame,
+  encodeFrame,
+  encodePack,
+  type NewBlob,
+  PACK_COPIES,
+  PACK_KINDS,
+  type PackKind,
+} from '../format/pack.js'
+import type { SnapshotFields } from '../format/snapshot.js'
+import type { ObjectPutOptions } from '../stores/store.js'
+import type { Repository } from './repository.js'
+
+export const PACK_BYTES = 16 * 2 ** 20
+/** Leaves room for the heads of the frames, so that a full pack is not padded to the next step. */
+const FILLED_BYTES = PACK_BYTES - 2 ** 16
+/** Limits the memory for the table of a pack with tiny blobs. */
+const PACK_BLOBS_MAX = 32_768
+/** Smaller blobs share a frame, because they compress better together. */
+const FRAME_BYTES = 256 * 1024
+const FRAMES_AT_ONCE = 4
+const UPLOADS_AT_ONCE = 2
+
+/** The pack of one kind that is being filled. */
+class OpenPack {
+  /** Blobs of the next frame. */
+  loose: NewBlob[] = []
+  looseBytes = 0
+  readonly encoding: Promise<EncodedFrame>[] = []
+  frames: EncodedFrame[] = []
+  sizeBytes = 0
+  blobs = 0
+  /** The blobs that were added, until the index has them. */
+  readonly pending = new Set<string>()
+}
+
+/** Calls must not overlap. Each may throw the error of an earlier upload. */
+export class Packer {
+  uploadedBytes = 0
+  /** The names of the new packs. */
+  readonly uploaded = new Set<string>()
+  readonly #repository: Repository
+  readonly #key: HistoryKey
+  readonly #putOptions: () => ObjectPutOptions
+  readonly #open = { data: new OpenPack(), tree: new OpenPack() }
+  readonly #uploads: Promise<void>[] = []
+
+  constructor(repository: Repository, key: HistoryKey, putOptions: () => ObjectPutOptions) {
+    this.#repository = repository
+    this.#key = key
+    this.#putOptions = putOptions
+  }
+
+  /** Whether the vault has the blob, or will have it after {@link flush}. */
+  has(kind: PackKind, digest: Digest): boolean {
+    return this.#open[kind].pending.has(digestKey(digest)) || this.#repository.has(kind, digest)
+  }
+
+  /** Adds a blob, even if the vault has it. The caller must not change the bytes afterwards. */
+  async add(kind: PackKind, { digest, bytes }: NewBlob): Promise<void> {
+    const pack = this.#open[kind]
+    if (pack.pending.has(digestKey(digest))) return
+    pack.pending.add(digestKey(digest))
+    if (pack.looseBytes + bytes.length > FRAME_BYTES) await this.#endFrame(kind, FRAMES_AT_ONCE)
+    // The digest may be a view on a large manifest.
+    pack.loose.push({ digest: Buffer.from(digest), bytes })
+    pack.looseBytes += bytes.length + BLOB_ROW_BYTES
+  }
+
+  /** Resolves when all blobs are durable in the vault. */
+  async flush(): Promise<void> {
+    for (const kind of PACK_KINDS) {
+      await this.#endFrame(kind, 0)
+      await this.#endPack(kind)
+    }
+    await Promise.all(this.#uploads)
+    this.#uploads.length = 0
+  }
+
+  /** Resolves when no upload runs any more, also after a failure. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.#uploads)
+  }
+
+  /** Call {@link flush} first. @returns the name of the snapshot */
+  async putSnapshot(fields: SnapshotFields): Promise<string> {
+    const bytes = Buffer.from(JSON.stringify(fields))
+    const frame = await encodeFrame([{ digest: sha256(bytes), bytes }])
+    const { object } = await sealObject('snapshots', this.#key, encodePack('tree', [frame]))
+    await this.#repository.put(object, this.#putOptions())
+    this.uploadedBytes += object.sizeBytes
+    return object.name
+  }
+
+  async #endFrame(kind: PackKind, encodingMax: number): Promise<void> {
+    const pack = this.#open[kind]
+    if (pack.loose.length > 0) pack.encoding.push(observed(encodeFrame(pack.loose)))
+    pack.loose = []
+    pack.looseBytes = 0
+    while (pack.encoding.length > encodingMax) {
+      const frame = await pack.encoding.shift()!
+      const sizeBytes = frame.storedBytes + frame.blobs.length * BLOB_ROW_BYTES
+      if (pack.sizeBytes + sizeBytes > FILLED_BYTES || pack.blobs >= PACK_BLOBS_MAX)
+        await this.#endPack(kind)
+      pack.frames.push(frame)
+      pack.sizeBytes += sizeBytes
+      pack.blobs += frame.blobs.length
+    }
+  }
+
+  async #endPack(kind: PackKind): Promise<void> {
+    const pack = this.#open[kind]
+    const { frames } = pack
+    if (frames.length === 0) return
+    Object.assign(pack, { frames: [], sizeBytes: 0, blobs: 0 })
+    if (this.#uploads.length >= UPLOADS_AT_ONCE) await this.#uploads.shift()
+    this.#uploads.push(observed(this.#upload(kind, frames)))
+  }
+
+  async #upload(kind: PackKind, frames: EncodedFrame[]): Promise<void> {
+    const plain = encodePack(kind, frames)
+    for (let copy = 0; copy < PACK_COPIES[kind]; copy++) {
+      const { object, envelope } = await sealObject('packs', this.#key, plain)
+      await this.#repository.put(object, this.#putOptions())
+      await this.#repository.index.add(envelope, { kind, frames })
+      this.uploaded.add(object.name)
+      this.uploadedBytes += object.sizeBytes
+    }
+    for (const { blobs } of frames)
+      for (const { digest } of blobs) this.#open[kind].pending.delete(digestKey(digest))
+  }
+}
+
+/** Its error is thrown when it is awaited, which may be much later. */
+function observed<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}

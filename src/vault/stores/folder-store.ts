@@ -1,0 +1,150 @@
+/** A vault in a folder, usually on a removable disk. It has the same files as a bucket, so any tool can copy one to the other. */
+import { mkdir, open, readdir, rm, stat } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import {
+  type AbortOptions,
+  atOnce,
+  BandwidthLimit,
+  DpsError,
+  toDpsError,
+} from '../../base/index.js'
+import { syncFolder, writeFileDurably } from '../../store/index.js'
+import type { NewObject, ObjectPutOptions, ObjectStore, StoredVersion } from './store.js'
+
+/** The folder in which objects are written before they get their names. */
+const UNFINISHED = '.dps-unfinished'
+/** Calls of a disk that hangs keep their threads, and the node needs the others. */
+const STATS_AT_ONCE = 2
+
+export class FolderStore implements ObjectStore {
+  readonly #root: string
+  #cleared: Promise<void> | undefined
+
+  constructor(root: string) {
+    this.#root = root
+  }
+
+  create({ isLocked }: { isLocked: boolean }): Promise<void> {
+    if (isLocked) return this.lock()
+    return this.#explained(async () => {
+      await makeFolder(this.#root)
+      await makeFolder(join(this.#root, 'keys'))
+    })
+  }
+
+  list(folder: string, { signal }: AbortOptions): Promise<StoredVersion[]> {
+    const found: StoredVersion[] = []
+    const visit = async (prefix: string): Promise<void> => {
+      signal?.throwIfAborted()
+      const entries = await readdir(join(this.#root, prefix), { withFileTypes: true }).catch(
+        unlessMissing,
+      )
+      const files = entries?.filter((entry) => entry.isFile()) ?? []
+      await atOnce(STATS_AT_ONCE, files, async ({ name }) => {
+        const stats = await stat(join(this.#root, prefix, name)).catch(unlessMissing)
+        if (stats)
+          found.push({ name: prefix + name, sizeBytes: stats.size, storedAtMs: stats.mtimeMs })
+      })
+      for (const entry of entries ?? [])
+        if (entry.isDirectory()) await visit(`${prefix}${entry.name}/`)
+    }
+    return this.#explained(async () => {
+      await visit(folder)
+      await stat(this.#root)
+      return found
+    })
+  }
+
+  read({ name }: StoredVersion, start: number, end: number): Promise<Buffer> {
+    return this.#explained(async () => {
+      const file = await open(join(this.#root, name)).catch(unlessMissing)
+      try {
+        const bytes = Buffer.allocUnsafe(end - start)
+        const read = await file?.read(bytes, 0, bytes.length, start).catch(unlessBadSector)
+        if (read?.bytesRead === bytes.length) return bytes
+        await this.#checkMounted()
+        throw new DpsError('DATA_LOSS', `${name} is ${file ? 'damaged' : 'missing'}`)
+      } finally {
+        await file?.close()
+      }
+    })
+  }
+
+  put(
+    { name, pieces, sizeBytes }: NewObject,
+    { limit = new BandwidthLimit(0), signal }: ObjectPutOptions,
+  ): Promise<StoredVersion> {
+    const unfinished = join(this.#root, UNFINISHED)
+    async function* paced() {
+      for (const piece of pieces) yield* limit.slices(piece, { signal })
+    }
+    return this.#explained(async () => {
+      await this.#checkMounted()
+      this.#cleared ??= rm(unfinished, { recursive: true, force: true }).catch(() => {})
+      await this.#cleared
+      const folders = [UNFINISHED, dirname(dirname(name)), dirname(name)]
+      for (const folder of folders) await makeFolder(join(this.#root, folder))
+      await writeFileDurably(join(this.#root, name), paced(), join(unfinished, basename(name)))
+      return { name, sizeBytes, storedAtMs: this.now() }
+    })
+  }
+
+  async remove({ name }: StoredVersion): Promise<undefined> {
+    await this.#explained(async () => {
+      await rm(join(this.#root, name), { force: true })
+      await this.#checkMounted()
+    })
+  }
+
+  async lock(): Promise<void> {
+    throw new DpsError('FAILED_PRECONDITION', 'a folder has no Object Lock', {
+      hint: 'use an S3 store, or leave out --lock',
+    })
+  }
+
+  now(): number {
+    return Date.now()
+  }
+
+  close(): void {}
+
+  /** An empty mount point must not be filled in place of its disk. */
+  async #checkMounted(): Promise<void> {
+    await stat(join(this.#root, 'keys'))
+  }
+
+  async #explained<T>(work: () => Promise<T>): Promise<T> {
+    try {
+      return await work()
+    } catch (cause) {
+      const { syscall, code: errno } = cause as NodeJS.ErrnoException
+      if (syscall === undefined) throw cause
+      const { code, message } = toDpsError(cause)
+      if (errno === 'ENOSPC' || errno === 'EDQUOT') {
+        const hint = 'make room on its disk, or free some: dps-node vault prune'
+        throw new DpsError(code, `${this.#root} is full`, { cause, hint })
+      }
+      if (code === 'PERMISSION_DENIED') throw new DpsError(code, message, { cause })
+      const what = code === 'NOT_FOUND' ? 'is not there' : `can't be used: ${message}`
+      throw new DpsError('UNAVAILABLE', `${this.#root} ${what}`, {
+        cause,
+        hint: 'connect and mount its disk',
+      })
+    }
+  }
+}
+
+async function makeFolder(path: string): Promise<void> {
+  if (await stat(path).catch(unlessMissing)) return
+  await mkdir(path).catch(unless('EEXIST'))
+  await syncFolder(dirname(path))
+}
+
+function unless(code: string): (error: NodeJS.ErrnoException) => undefined {
+  return (error) => {
+    if (error.code !== code) throw error
+  }
+}
+
+const unlessMissing = unless('ENOENT')
+const unlessBadSector = unless('EIO')

@@ -1,0 +1,39 @@
+import { isAbsolute } from 'node:path'
+import { DpsError } from '../../base/index.js'
+import { FolderStore } from './folder-store.js'
+import { isInS3, type ObjectStore, type VaultAddress, type VaultLogin } from './store.js'
+
+/** Sends no request yet. The caller must close the store. @throws INVALID_ARGUMENT */
+export async function openStore(
+  address: VaultAddress,
+  login: VaultLogin | undefined,
+): Promise<ObjectStore> {
+  const { location, endpoint } = address
+  if (!isInS3(address) && isAbsolute(location)) return new FolderStore(location)
+  const [, bucket, path = ''] = /^s3:\/\/([\w.-]+)(?:\/(.*))?$/.exec(location) ?? []
+  const names = path.split('/').filter((name) => name !== '')
+  if (bucket === undefined || names.some((name) => /^\.\.?$|\p{Cc}/u.test(name))) {
+    throw new DpsError('INVALID_ARGUMENT', `'${location}' is not the location of a vault`, {
+      hint: 'give s3://BUCKET/PREFIX, or a folder. The server is named with: --endpoint URL',
+    })
+  }
+  const url = URL.parse(endpoint)
+  if (endpoint !== '' && (!/^https?:$/.test(url?.protocol ?? '') || url?.username !== '')) {
+    throw new DpsError('INVALID_ARGUMENT', 'the endpoint must be a URL without a login', {
+      hint: 'for example: --endpoint https://s3.example.com',
+    })
+  }
+  if (!login?.accessKeyId || !login.secretAccessKey) {
+    throw new DpsError('INVALID_ARGUMENT', `${location} needs an access key`, {
+      hint: 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+    })
+  }
+  // The SDK is large, so it has a bundle of its own.
+  const { S3Store } = await import('./s3-store.js')
+  return new S3Store({
+    ...address,
+    login,
+    bucket,
+    prefix: names.map((name) => `${name}/`).join(''),
+  })
+}

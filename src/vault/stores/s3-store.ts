@@ -1,0 +1,405 @@
+/** A vault in a bucket of any S3 store, through the AWS SDK. */
+import { createHash } from 'node:crypto'
+import { Readable } from 'node:stream'
+import {
+  type BucketLocationConstraint,
+  CreateBucketCommand,
+  DeleteObjectCommand,
+  GetObjectCommand,
+  GetObjectRetentionCommand,
+  ListObjectsV2Command,
+  ListObjectVersionsCommand,
+  type ObjectVersion,
+  PutObjectCommand,
+  PutObjectRetentionCommand,
+  S3Client,
+  type S3ServiceException,
+} from '@aws-sdk/client-s3'
+import {
+  type AbortOptions,
+  BandwidthLimit,
+  childController,
+  DpsError,
+  delay,
+  raceSignal,
+  toDpsError,
+  turnsOf,
+} from '../../base/index.js'
+import type {
+  NewObject,
+  ObjectPutOptions,
+  ObjectStore,
+  StoredVersion,
+  VaultAddress,
+  VaultLogin,
+} from './store.js'
+
+export interface S3StoreInit extends VaultAddress {
+  login: VaultLogin
+  bucket: string
+  /** Empty, or ends with a slash. */
+  prefix: string
+}
+
+/** A request is given up when no byte has moved for this long. */
+const SILENCE_MS = 30_000
+/** Longer for uploads, because the buffers of a slow line hide their progress. */
+const UPLOAD_SILENCE_MS = 180_000
+const RETRIES_MS = [100, 500, 2_000]
+const DEFAULT_REGION = 'us-east-1'
+/** Hashing this many pieces of an object takes about two milliseconds. */
+const TURN_PIECES = 16
+/** The codes of MinIO, Ceph, dps-node and others for a full store or bucket. */
+const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity/
+
+/** Sends one request. It calls `moved` whenever bytes have passed. */
+type Attempt<T> = (options: { abortSignal: AbortSignal }, moved: () => void) => Promise<T>
+
+export class S3Store implements ObjectStore {
+  readonly #init: S3StoreInit
+  readonly #client: S3Client
+  #region: string
+  #clockAheadMs = 0
+  /** AWS demands Content-MD5 in buckets with Object Lock, which always keep versions. Elsewhere it only costs time. */
+  #mayKeepVersions = true
+
+  constructor(init: S3StoreInit) {
+    const { endpoint, region, ca, login } = init
+    this.#init = init
+    this.#region = region || DEFAULT_REGION
+    // The warning is about later versions of the SDK. Users can't update a bundled one.
+    process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
+    this.#client = new S3Client({
+      ...(endpoint !== '' && { endpoint, forcePathStyle: true }),
+      // All members must reach the same store, whatever their environment says.
+      ignoreConfiguredEndpointUrls: true,
+      useFipsEndpoint: false,
+      useDualstackEndpoint: false,
+      defaultsMode: 'legacy',
+      region: async () => this.#region,
+      credentials: { ...login },
+      // The SDK can't repeat a stream, so `#send` does all retries.
+      maxAttempts: 1,
+      logger: { debug() {}, info() {}, warn() {}, error() {} },
+      // Not all stores know these checksums. The signature covers the SHA-256 of each upload.
+      requestChecksumCalculation: 'WHEN_REQUIRED',
+      responseChecksumValidation: 'WHEN_REQUIRED',
+      requestHandler: { ...(ca !== '' && { httpsAgent: { ca, keepAlive: true } }) },
+    })
+    this.#client.middlewareStack.add(
+      (next) => async (args) => {
+        const result = await next(args)
+        const dateMs = Date.parse(headersOf(result.response).date ?? '')
+        if (dateMs > 0) this.#clockAheadMs = dateMs - Date.now()
+        return result
+      },
+      { step: 'deserialize' },
+    )
+  }
+
+  async create({ isLocked, ...options }: AbortOptions & { isLocked: boolean }): Promise<void> {
+    const { bucket: Bucket, prefix: Prefix, endpoint } = this.#init
+    const look = new ListObjectsV2Command({ Bucket, Prefix, MaxKeys: 1 })
+    try {
+      await this.#send((call) => this.#client.send(look, call), options)
+    } catch (error) {
+      if (answerOf(error).name !== 'NoSuchBucket') throw error
+      const LocationConstraint = this.#region as BucketLocationConstraint
+      const isElsewhere = endpoint === '' && this.#region !== DEFAULT_REGION
+      const create = new CreateBucketCommand({
+        Bucket,
+        ...(isLocked && { ObjectLockEnabledForBucket: true }),
+        ...(isElsewhere && { CreateBucketConfiguration: { LocationConstraint } }),
+      })
+      await this.#send((call) => this.#client.send(create, call), options)
+    }
+  }
+
+  async list(folder: string, options: AbortOptions): Promise<StoredVersion[]> {
+    const { bucket, prefix } = this.#init
+    const where = { Bucket: bucket, Prefix: prefix + folder }
+    const listed = await this.#versions(where, options).catch((error) => {
+      // Garage keeps no versions, and an access key may lack the right to list them.
+      if (![400, 403, 405, 501].includes(answerOf(error).$metadata?.httpStatusCode ?? 0))
+        throw error
+      return this.#objects(where, options)
+    })
+    const versions = listed.map(({ Key = '', VersionId, Size = 0, LastModified }) => ({
+      name: Key.slice(prefix.length),
+      versionId: VersionId || undefined,
+      sizeBytes: Size,
+      storedAtMs: LastModified?.getTime() ?? 0,
+    }))
+    // Stores list the newest version first, which decides among those of the same second.
+    return versions.reverse().sort((a, b) => a.storedAtMs - b.storedAtMs)
+  }
+
+  async #versions(where: { Bucket: string; Prefix: string }, options: AbortOptions) {
+    const found: ObjectVersion[] = []
+    for (let next = {}; ; ) {
+      const command = new ListObjectVersionsCommand({ ...where, ...next })
+      const page = await this.#send((call) => this.#client.send(command, call), options)
+      found.push(...(page.Versions ?? []))
+      if (!page.IsTruncated) return found
+      next = this.#advanced(next, {
+        KeyMarker: page.NextKeyMarker,
+        VersionIdMarker: page.NextVersionIdMarker || undefined,
+      })
+    }
+  }
+
+  async #objects(where: { Bucket: string; Prefix: string }, options: AbortOptions) {
+    const found: ObjectVersion[] = []
+    for (let next = {}; ; ) {
+      const command = new ListObjectsV2Command({ ...where, ...next })
+      const page = await this.#send((call) => this.#client.send(command, call), options)
+      found.push(...(page.Contents ?? []).map(({ StorageClass: _, ...object }) => object))
+      if (!page.IsTruncated) return found
+      next = this.#advanced(next, { ContinuationToken: page.NextContinuationToken })
+    }
+  }
+
+  #advanced(before: object, next: object): object {
+    if (JSON.stringify(before) !== JSON.stringify(next)) return next
+    throw new DpsError('UNAVAILABLE', `the listing of ${this.#init.location} does not advance`)
+  }
+
+  async read(
+    object: StoredVersion,
+    start: number,
+    end: number,
+    options: AbortOptions,
+  ): Promise<Buffer> {
+    const command = new GetObjectCommand({
+      ...this.#named(object),
+      Range: `bytes=${start}-${end - 1}`,
+    })
+    const attempt: Attempt<Buffer> = async (call, moved) => {
+      const { Body } = await this.#client.send(command, call)
+      const bytes = Buffer.allocUnsafe(end - start)
+      let filled = 0
+      for await (const piece of Body as AsyncIterable<Buffer>) {
+        piece.copy(bytes, filled)
+        filled += piece.length
+        if (filled > bytes.length) break
+        moved()
+      }
+      if (filled === bytes.length) return bytes
+      throw new DpsError('DATA_LOSS', `${object.name} is damaged: it has another length`)
+    }
+    return await this.#send(attempt, options).catch((cause) => {
+      if (!isGone(cause) && answerOf(cause).name !== 'InvalidRange') throw cause
+      throw new DpsError('DATA_LOSS', `${object.name} is missing`, { cause })
+    })
+  }
+
+  async put(
+    { name, pieces, sizeBytes, sha256 }: NewObject,
+    { limit = new BandwidthLimit(0), lockUntilMs, signal }: ObjectPutOptions,
+  ): Promise<StoredVersion> {
+    const input = {
+      ...this.#named({ name }),
+      ContentLength: sizeBytes,
+      ...((this.#mayKeepVersions || lockUntilMs) && { ContentMD5: await md5Of(pieces) }),
+      ...(lockUntilMs && {
+        ObjectLockMode: 'COMPLIANCE' as const,
+        ObjectLockRetainUntilDate: wholeSecond(lockUntilMs),
+      }),
+    }
+    const attempt: Attempt<string | undefined> = async (call, moved) => {
+      async function* paced() {
+        for (const piece of pieces) {
+          for await (const slice of limit.slices(piece, { signal: call.abortSignal })) {
+            moved()
+            yield slice
+          }
+        }
+      }
+      // The stream fails only with an abort, which ends the request too.
+      const Body = Readable.from(paced(), { objectMode: false }).on('error', () => {})
+      const command = new PutObjectCommand({ ...input, Body })
+      command.middlewareStack.add(
+        (next) => (args) => {
+          headersOf(args.request)['x-amz-content-sha256'] = sha256
+          return next(args)
+        },
+        { step: 'build' },
+      )
+      return (await this.#client.send(command, call)).VersionId
+    }
+    const versionId = await this.#send(attempt, { signal }, UPLOAD_SILENCE_MS).catch((error) => {
+      // The bucket may have got Object Lock meanwhile.
+      this.#mayKeepVersions = true
+      throw error
+    })
+    this.#mayKeepVersions = versionId !== undefined
+    return { name, versionId, sizeBytes, storedAtMs: this.now() }
+  }
+
+  async remove(object: StoredVersion, options: AbortOptions): Promise<number | undefined> {
+    const command = new DeleteObjectCommand(this.#named(object))
+    try {
+      await this.#send((call) => this.#client.send(command, call), options)
+      return undefined
+    } catch (error) {
+      if (isGone(error)) return undefined
+      const untilMs = (await this.#retention(object, options))?.RetainUntilDate?.getTime()
+      if (untilMs === undefined || untilMs < this.now() - SILENCE_MS) throw error
+      return untilMs
+    }
+  }
+
+  async lock(object: StoredVersion, untilMs: number, options: AbortOptions): Promise<void> {
+    const Retention = { Mode: 'COMPLIANCE' as const, RetainUntilDate: wholeSecond(untilMs) }
+    const command = new PutObjectRetentionCommand({ ...this.#named(object), Retention })
+    // The SDK sends a CRC-32 in its place, which older stores don't accept here.
+    command.middlewareStack.add(
+      (next) => async (args) => {
+        const { body } = args.request as { body: string }
+        headersOf(args.request)['content-md5'] = await md5Of([Buffer.from(body)])
+        return next(args)
+      },
+      { step: 'build' },
+    )
+    try {
+      await this.#send((call) => this.#client.send(command, call), options)
+    } catch (cause) {
+      // A longer lock can't be shortened.
+      const { Mode, RetainUntilDate } = (await this.#retention(object, options)) ?? {}
+      if (Mode === 'COMPLIANCE' && Number(RetainUntilDate) >= untilMs) return
+      const { code, message } = toDpsError(cause)
+      if (code === 'UNAVAILABLE') throw cause
+      throw new DpsError('FAILED_PRECONDITION', `objects can't be locked: ${message}`, {
+        cause,
+        hint: 'use a bucket that was created with Object Lock, and a key that may set retentions',
+      })
+    }
+  }
+
+  /** Undefined if the object has no lock, or the store doesn't tell. */
+  async #retention(object: StoredVersion, options: AbortOptions) {
+    const command = new GetObjectRetentionCommand(this.#named(object))
+    const answer = await this.#send((call) => this.#client.send(command, call), options).catch(
+      () => undefined,
+    )
+    options.signal?.throwIfAborted()
+    return answer?.Retention
+  }
+
+  now(): number {
+    return Date.now() + this.#clockAheadMs
+  }
+
+  close(): void {
+    this.#client.destroy()
+  }
+
+  #named({ name, versionId }: Pick<StoredVersion, 'name' | 'versionId'>) {
+    return { Bucket: this.#init.bucket, Key: this.#init.prefix + name, VersionId: versionId }
+  }
+
+  /** @throws a `DpsError` whose cause is the error of the SDK */
+  async #send<T>(
+    attempt: Attempt<T>,
+    { signal }: AbortOptions,
+    silenceMs = SILENCE_MS,
+  ): Promise<T> {
+    for (let failures = 0; ; failures++) {
+      const request = childController(signal)
+      const timer = setTimeout(() => request.abort(this.#away('it does not answer')), silenceMs)
+      try {
+        const sent = attempt({ abortSignal: request.signal }, () => void timer.refresh())
+        return await raceSignal(sent, request.signal)
+      } catch (thrown) {
+        request.signal.throwIfAborted()
+        request.abort()
+        if (thrown instanceof DpsError) throw thrown
+        const answer = thrown as S3ServiceException
+        const error = this.#explain(answer)
+        const mayPass = this.#learnFrom(answer) || error.code === 'UNAVAILABLE'
+        if (!mayPass || failures === RETRIES_MS.length) throw error
+      } finally {
+        clearTimeout(timer)
+        request.dispose()
+      }
+      await delay(RETRIES_MS[failures]!, { signal })
+    }
+  }
+
+  /** @returns true if the refusal has told the right region, or the SDK has corrected the time in its signatures */
+  #learnFrom(answer: S3ServiceException & { Region?: string }): boolean {
+    const region = answer.$response?.headers['x-amz-bucket-region'] || answer.Region || this.#region
+    const isOtherRegion = region !== this.#region
+    this.#region = region
+    return isOtherRegion || 'clockSkewCorrected' in (answer.$metadata ?? {})
+  }
+
+  #explain(cause: S3ServiceException & { code?: string }): DpsError {
+    const { location } = this.#init
+    const status = cause.$metadata?.httpStatusCode
+    const said = (cause.message || cause.code || cause.name).split('\n')[0]!.slice(0, 300)
+    if (/CERT|UNABLE_TO_VERIFY/.test(cause.code ?? '')) {
+      const hint = 'name the certificate authority of the server: --endpoint-ca FILE'
+      return new DpsError(
+        'FAILED_PRECONDITION',
+        `the server of ${location} is not trusted: ${said}`,
+        { cause, hint },
+      )
+    }
+    if (status === 507 || FULL.test(cause.name)) {
+      const hint = 'give the bucket more room, or free some: dps-node vault prune'
+      return new DpsError('RESOURCE_EXHAUSTED', `${location} is full: ${said}`, { cause, hint })
+    }
+    const isPassing =
+      status === undefined || status === 408 || status === 429 || (status >= 500 && status !== 501)
+    if (isPassing || cause.name === 'RequestTimeout') return this.#away(said, cause)
+    if (status === 401 || status === 403) {
+      const hint = 'check the access key, its rights, and the quota of the bucket'
+      return new DpsError('PERMISSION_DENIED', `${location} refuses: ${said}`, { cause, hint })
+    }
+    const hint = 'check the endpoint, the region and the name of the bucket'
+    return new DpsError('FAILED_PRECONDITION', `${location} answers ${status}: ${said}`, {
+      cause,
+      hint,
+    })
+  }
+
+  #away(why: string, cause?: unknown): DpsError {
+    const { location, endpoint } = this.#init
+    return new DpsError(
+      'UNAVAILABLE',
+      `${location} at ${endpoint || 'AWS'} can't be reached: ${why}`,
+      {
+        cause,
+        hint: 'check the network and the endpoint',
+      },
+    )
+  }
+}
+
+function headersOf(message: unknown): Record<string, string | undefined> {
+  return (message as { headers: Record<string, string> }).headers
+}
+
+/** The error of the SDK behind one of `#send`. */
+function answerOf(error: unknown): Partial<S3ServiceException> {
+  return (error as Error).cause ?? {}
+}
+
+function isGone(error: unknown): boolean {
+  return ['NoSuchKey', 'NoSuchVersion'].includes(answerOf(error).name ?? '')
+}
+
+function wholeSecond(timeMs: number): Date {
+  return new Date(Math.ceil(timeMs / 1000) * 1000)
+}
+
+async function md5Of(pieces: readonly Uint8Array[]): Promise<string> {
+  const hash = createHash('md5')
+  const turn = turnsOf(TURN_PIECES)
+  for (const piece of pieces) {
+    hash.update(piece)
+    await turn()
+  }
+  return hash.digest('base64')
+}

@@ -1,0 +1,68 @@
+/** What a vault needs from the place that keeps its objects. It needs no conditional writes, and no order of listings. */
+import type { AbortOptions, BandwidthLimit } from '../../base/index.js'
+
+export interface VaultAddress {
+  /** `s3://bucket/prefix`, or the absolute path of a folder. */
+  location: string
+  /** The URL of the S3 server. Empty for AWS. */
+  endpoint: string
+  region: string
+  /** Certificates in PEM that are trusted for the endpoint, in place of the usual ones. */
+  ca: string
+}
+
+export interface VaultLogin {
+  accessKeyId: string
+  secretAccessKey: string
+  sessionToken?: string
+}
+
+export interface StoredVersion {
+  /** The path below the location. */
+  name: string
+  /** Undefined if the store keeps no versions. */
+  versionId?: string | undefined
+  sizeBytes: number
+  /** By the clock of the store. */
+  storedAtMs: number
+}
+
+export interface NewObject {
+  name: string
+  pieces: readonly Uint8Array[]
+  sizeBytes: number
+  /** In hexadecimal digits. */
+  sha256: string
+}
+
+export interface ObjectPutOptions extends AbortOptions {
+  limit?: BandwidthLimit
+  /** Locks the object in COMPLIANCE mode. */
+  lockUntilMs?: number | undefined
+}
+
+/**
+ * All methods throw UNAVAILABLE if the store is away or silent, PERMISSION_DENIED if it refuses the login, and
+ * RESOURCE_EXHAUSTED if it is full.
+ */
+export interface ObjectStore {
+  /** Creates the bucket or folder if it is missing. */
+  create(options: AbortOptions & { isLocked: boolean }): Promise<void>
+  /** All versions whose names begin with `folder`, also those behind delete markers. Of each name, the oldest is first. */
+  list(folder: string, options: AbortOptions): Promise<StoredVersion[]>
+  /** The bytes from `start` up to `end` (exclusive). @throws DATA_LOSS if the object is gone or shorter */
+  read(object: StoredVersion, start: number, end: number, options: AbortOptions): Promise<Buffer>
+  /** Resolves when the object is durable. */
+  put(object: NewObject, options: ObjectPutOptions): Promise<StoredVersion>
+  /** @returns undefined if the version is gone now, or else the end of the lock that keeps it */
+  remove(object: StoredVersion, options: AbortOptions): Promise<number | undefined>
+  /** Locks a version in COMPLIANCE mode at least until then. @throws FAILED_PRECONDITION without Object Lock */
+  lock(object: StoredVersion, untilMs: number, options: AbortOptions): Promise<void>
+  /** The time by the clock of the store. A wrong clock of this machine must not lock anything for years. */
+  now(): number
+  close(): void
+}
+
+export function isInS3({ location }: Pick<VaultAddress, 'location'>): boolean {
+  return location.startsWith('s3://')
+}

@@ -1,0 +1,245 @@
+/**
+ * Uploads what the vault lacks of the newest sealed state, and last the snapshot. Nothing has to be resumed after a
+ * crash: the next backup finds the packs that have arrived, on any member.
+ */
+
+import { DpsError, delay } from '../../base/index.js'
+import { pagesOfTree } from '../../chain/index.js'
+import { cidOfBytes, digestHex, digestOfKey, formatCid, sha256 } from '../../content/index.js'
+import {
+  blockAt,
+  CoveredFiles,
+  type History,
+  isPurged,
+  isUploadPath,
+  keepingRulesOf,
+  lastHeight,
+  noteAt,
+  type SignedBlock,
+  type SnapshotMark,
+  type View,
+} from '../../metadata/index.js'
+import { BLOCKS_PER_BLOB, type SnapshotFields, snapshotIdOf } from '../format/snapshot.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
+import type { Packer } from '../repository/packer.js'
+import { treePages } from '../repository/repository.js'
+import { damageOf, findingsOf, rollbackOf } from './check.js'
+import { copyFiles } from './copy-files.js'
+import { renewLocks } from './locks.js'
+import { addProblem } from './report.js'
+import { type LocalPages, Survey } from './survey.js'
+import type { VaultTurn } from './turn.js'
+
+type States = Awaited<ReturnType<History['openStates']>>['store']
+
+/** A majority may have signed a block before this member has computed its pages. */
+const STATE_WAIT_MS = 60_000
+const STATE_POLL_MS = 50
+
+/** @param seals true to include all changes until now */
+export async function backup(turn: VaultTurn, { seals }: { seals: boolean }): Promise<void> {
+  const { member, repository, options } = turn
+  await turn.look()
+  await renewLocks(turn)
+  const { settings, state } = turn.vault
+  if (seals || !hasPaths(state.newest, settings.paths)) await member.history.seal(options)
+  const { store: states, done } = await member.history.openStates(options)
+  try {
+    const isVerified =
+      state.newest !== undefined &&
+      repository.index.verified === state.newest.name &&
+      state.damage?.isTreated !== false &&
+      rollbackOf(turn) === undefined
+    const found = isVerified
+      ? { base: state.newest, sequence: state.newest?.sequence ?? 0 }
+      : await repair(turn, (name) => states.intact(name))
+    const losses = repository.losses
+    await copyState(turn, states, found)
+    const { name, missing } = turn.vault.state.newest!
+    if (repository.losses === losses) await repository.index.setVerified(name)
+    turn.report.snapshotId = snapshotIdOf(name)
+    turn.report.isComplete = missing === 0
+  } finally {
+    done()
+  }
+}
+
+export function hasPaths(mark: SnapshotMark | undefined, paths: readonly string[]): boolean {
+  return mark?.paths.join('\0') === paths.join('\0')
+}
+
+interface Found {
+  /** The newest snapshot, if the vault has all that it should have of it. */
+  base: SnapshotMark | undefined
+  /** The highest one in the vault. */
+  sequence: number
+}
+
+/** Compares all snapshots with the packs, and copies again what is missing and the cluster still has. */
+async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
+  const { repository, report, options } = turn
+  const { newest, damage } = turn.vault.state
+  const { snapshots, unreadable } = await repository.snapshots(options)
+  const sequence = Math.max(newest?.sequence ?? 0, snapshots.at(-1)?.sequence ?? 0)
+  const before = await Survey.of(turn, snapshots, local)
+  report.findings = findingsOf(turn, before, unreadable)
+  const packer = await turn.packer()
+  if (report.findings.length === 0) {
+    if (damage !== undefined)
+      await turn.note({ damage: { ...damage, isTreated: true, hasLosses: false } })
+    return { base: newest, sequence }
+  }
+  await turn.note({ damage: damageOf(report.findings, before, false) })
+  const view = await turn.view()
+  await copyChain(packer, view, lastHeight(view))
+  for (const digest of [...before.weakBlobs].map(digestOfKey)) {
+    const bytes =
+      local(digestHex(digest)) ?? (await repository.read(digest, options).catch(unlessDamaged))
+    if (bytes !== undefined) await packer.add('tree', { digest, bytes })
+  }
+  await copyFiles(turn, before.lostFiles.values())
+  await packer.flush()
+  const after = await Survey.of(turn, snapshots, local)
+  for (const { path } of after.lostFiles.values())
+    addProblem(report, path, "the vault has lost it, and the cluster can't send it again")
+  // The next prune gets rid of the damaged packs.
+  await turn.note({ damage: damageOf(report.findings, after, true), prunedAtMs: 0 })
+  return { base: undefined, sequence }
+}
+
+async function copyState(
+  turn: VaultTurn,
+  states: States,
+  { base, sequence }: Found,
+): Promise<void> {
+  const { name: vault, settings, state } = turn.vault
+  const { paths, lockMs, limitBytesPerSecond } = settings
+  const view = await turn.view()
+  const block = await newestState(turn, view, states)
+  const baseBlock = base && blockAt(view, base.height)
+  const before = baseBlock && hasState(states, baseBlock) ? baseBlock : undefined
+  const packer = await turn.packer()
+  const files = new CoveredFiles(states, block, paths)
+  const baseFiles =
+    before && base?.missing === 0 ? new CoveredFiles(states, before, base.paths) : undefined
+  const missing = await copyCovered(turn, view, files, baseFiles)
+  await copyPages(packer, states, block, before)
+  const chain = await copyChain(packer, view, block.height)
+  await packer.flush()
+  const isUnchanged =
+    base?.height === block.height && hasPaths(base, paths) && base.missing === missing.length
+  if (isUnchanged) return
+  // A writer that was replaced must not add a snapshot: its packs may have been pruned.
+  await turn.view()
+  await turn.checkOwner()
+  const shared = { sequence: sequence + 1, paths }
+  const rules = keepingRulesOf(view)
+  const name = await packer.putSnapshot({
+    ...shared,
+    vault,
+    ...chain,
+    missing,
+    rules,
+    lockMs,
+    limitBytesPerSecond,
+  })
+  const newest = {
+    ...shared,
+    name,
+    height: block.height,
+    timeMs: block.timeMs,
+    missing: missing.length,
+  }
+  await turn.note({
+    newest,
+    complete: missing.length === 0 ? newest : state.complete,
+    snapshots: turn.repository.names('snapshots').length,
+  })
+}
+
+/** @returns see {@link SnapshotFields.missing} */
+async function copyCovered(
+  turn: VaultTurn,
+  view: View,
+  files: CoveredFiles,
+  base: CoveredFiles | undefined,
+): Promise<string[]> {
+  const { report, options } = turn
+  async function* wanted() {
+    for await (const file of files.since(base, options))
+      if (!isPurged(view, file.fileId)) yield file
+  }
+  const missing = new Set(files.missingPaths)
+  for (const path of missing) addProblem(report, path, 'there is no such folder any more')
+  for (const [{ fileId, path }, reason] of await copyFiles(turn, wanted())) {
+    // The parts of an upload end with it.
+    if (isUploadPath(path())) continue
+    missing.add(formatCid(cidOfBytes(fileId)))
+    addProblem(report, path(), reason)
+  }
+  return [...missing]
+}
+
+async function copyPages(
+  packer: Packer,
+  states: States,
+  block: SignedBlock,
+  base: SignedBlock | undefined,
+): Promise<void> {
+  const load = async (name: string) => {
+    const bytes = states.intact(name)
+    if (bytes !== undefined) return bytes
+    states.reportDamage(name)
+    throw new DpsError(
+      'UNAVAILABLE',
+      `the state of block ${block.height} is damaged on this node`,
+      {
+        hint: 'see: dps-node history verify',
+      },
+    )
+  }
+  for await (const pages of treePages(block.root, load, base && pagesOfTree(states, base.root))) {
+    for (const { name, bytes } of pages) {
+      const digest = Buffer.from(name, 'hex')
+      if (!packer.has('tree', digest)) await packer.add('tree', { digest, bytes })
+    }
+  }
+}
+
+async function copyChain(
+  packer: Packer,
+  view: View,
+  height: number,
+): Promise<Pick<SnapshotFields, 'chain' | 'blocks'>> {
+  const chain: string[] = []
+  for (let first = 1; ; first += BLOCKS_PER_BLOB) {
+    const length = Math.min(BLOCKS_PER_BLOB, height - first + 1)
+    const blocks = Array.from({ length }, (_, at) => noteAt(view, first + at)!)
+    if (first + length > height) return { chain, blocks }
+    const bytes = Buffer.from(JSON.stringify(blocks))
+    const digest = sha256(bytes)
+    if (!packer.has('tree', digest)) await packer.add('tree', { digest, bytes })
+    chain.push(digestHex(digest))
+    await new Promise((next) => setImmediate(next))
+  }
+}
+
+/** @throws UNAVAILABLE if this member doesn't get its pages */
+async function newestState(
+  { options }: VaultTurn,
+  view: View,
+  states: States,
+): Promise<SignedBlock> {
+  for (let waitedMs = 0; waitedMs < STATE_WAIT_MS; waitedMs += STATE_POLL_MS) {
+    const block = blockAt(view, lastHeight(view))
+    if (block !== undefined && hasState(states, block)) return block
+    await delay(STATE_POLL_MS, options)
+  }
+  throw new DpsError('UNAVAILABLE', "this node doesn't have the newest sealed state yet", {
+    hint: 'make a new one, and copy it: dps-node vault run',
+  })
+}
+
+function hasState({ versions }: States, block: SignedBlock): boolean {
+  return versions.some(({ index, root }) => index === block.index && root === block.root)
+}

@@ -1,0 +1,139 @@
+/** Finds damage in a vault, by trying what a restore would do. It changes nothing there: the next backup repairs. */
+import { randomInt } from 'node:crypto'
+import { CoveredFiles, type FileId, type VaultState } from '../../metadata/index.js'
+import { KEY_OBJECT_BYTES_MAX, keyObject } from '../format/keys.js'
+import { DECODED_BYTES_MAX } from '../format/pack.js'
+import type { VaultSnapshot } from '../format/snapshot.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
+import { readBack } from './copy-files.js'
+import { addProblem, counted, type VaultTaskRequest } from './report.js'
+import { Survey } from './survey.js'
+import type { VaultTurn } from './turn.js'
+
+/** About 1 GiB. Most providers charge for downloads. */
+const SAMPLE_PACKS = 64
+const SAMPLE_FILES = 20
+const SAMPLE_FILE_BYTES = 64 * 2 ** 20
+/** Paths in an alert. */
+const NAMED_MAX = 3
+
+export async function check(
+  turn: VaultTurn,
+  { all = false }: Pick<VaultTaskRequest, 'all'>,
+): Promise<void> {
+  const { repository, report, options, member } = turn
+  await turn.look({ isFull: true })
+  await checkPacks(turn, all)
+  const { snapshots, unreadable } = await repository.snapshots(options)
+  let survey = await Survey.of(turn, snapshots)
+  const losses = repository.losses
+  const newest = snapshots.at(-1)
+  if (newest !== undefined) await restoreSample(turn, newest).catch(unlessDamaged)
+  if (repository.losses > losses) survey = await Survey.of(turn, snapshots)
+  report.findings = findingsOf(turn, survey, unreadable)
+  for (const { name } of turn.vault.state.keys.map(keyObject)) {
+    const stored = await repository.reader
+      .whole(name, KEY_OBJECT_BYTES_MAX, options)
+      .catch(unlessDamaged)
+    if (stored === undefined) report.findings.push(`${name} is missing or damaged`)
+  }
+  for (const { path } of survey.lostFiles.values())
+    addProblem(report, path, "the vault can't restore it")
+  await turn.note({
+    checkedAtMs: member.clock.now(),
+    damage: damageOf(report.findings, survey, false),
+  })
+}
+
+async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
+  const { repository, report, options } = turn
+  const packs = repository.names('packs')
+  const chosen = new Set([
+    ...repository.damaged,
+    ...(isAll ? packs : await sampleOf(packs, SAMPLE_PACKS)),
+  ])
+  for (const name of chosen) {
+    const bytes = await repository.reader
+      .whole(name, DECODED_BYTES_MAX, options)
+      .catch(unlessDamaged)
+    if (bytes && repository.index.packs.has(name)) repository.damaged.delete(name)
+    else await repository.noteDamaged(name)
+    turn.doneBytes += bytes?.length ?? 0
+  }
+  report.packs = packs.length
+  report.checkedPacks = chosen.size
+}
+
+async function restoreSample(turn: VaultTurn, { block, paths }: VaultSnapshot): Promise<void> {
+  const files = new CoveredFiles(turn.repository.index.pages, block, paths).since(
+    undefined,
+    turn.options,
+  )
+  for (const { fileId } of await sampleOf<{ fileId: FileId }>(files, SAMPLE_FILES)) {
+    if (await readBack(turn, fileId, SAMPLE_FILE_BYTES)) turn.report.files++
+  }
+}
+
+/** Reservoir sampling. The store can't foresee the choice. */
+async function sampleOf<T>(items: AsyncIterable<T> | Iterable<T>, count: number): Promise<T[]> {
+  const sample: T[] = []
+  let seen = 0
+  for await (const item of items) {
+    const at = seen++ < count ? sample.length : randomInt(seen)
+    if (at < count) sample[at] = item
+  }
+  return sample
+}
+
+/** Says if the store lacks snapshots that the cluster has made. Only a member can know this. */
+export function rollbackOf({ repository, vault }: VaultTurn): string | undefined {
+  const { newest, snapshots } = vault.state
+  // Another cluster may be pruning it.
+  if (vault.settings.isReadOnly) return undefined
+  const listed = repository.names('snapshots')
+  if (newest !== undefined && !listed.includes(newest.name)) {
+    return `it serves an old state: its newest snapshot (${new Date(newest.timeMs).toISOString()}) is gone`
+  }
+  return listed.length < snapshots
+    ? `it has lost ${counted(snapshots - listed.length, 'snapshot')}`
+    : undefined
+}
+
+/** @param unreadable the names of snapshots */
+export function findingsOf(
+  turn: VaultTurn,
+  survey: Survey,
+  unreadable: readonly string[],
+): string[] {
+  const { lostFiles, brokenSnapshots, weakBlobs } = survey
+  const paths = [...new Set([...lostFiles.values()].map(({ path }) => path))]
+  // Once a backup has replaced its blobs, a damaged pack only waits for the next prune.
+  const isTreated = turn.vault.state.damage?.isTreated !== false
+  const known = isTreated ? turn.vault.state.damagedPacks : []
+  const damaged = [...turn.repository.damaged].filter((name) => !known.includes(name))
+  return [
+    rollbackOf(turn),
+    damaged.length > 0 && `wrong bytes in ${some(damaged)}`,
+    unreadable.length > 0 && `${some(unreadable)} can't be read`,
+    brokenSnapshots.size > 0 &&
+      `names of files are missing in ${counted(brokenSnapshots.size, 'snapshot')}`,
+    weakBlobs.size > 0 &&
+      brokenSnapshots.size === 0 &&
+      'a spare copy of the lists of files is missing',
+    paths.length > 0 && `packs are missing or damaged for ${some(paths)}`,
+  ].filter((each) => typeof each === 'string')
+}
+
+export function damageOf(
+  findings: readonly string[],
+  survey: Survey,
+  isTreated: boolean,
+): VaultState['damage'] {
+  const hasLosses = survey.lostFiles.size + survey.brokenSnapshots.size > 0
+  return findings.length === 0 ? undefined : { message: findings.join('; '), isTreated, hasLosses }
+}
+
+function some(names: readonly string[]): string {
+  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : ''
+  return names.slice(0, NAMED_MAX).join(', ') + more
+}

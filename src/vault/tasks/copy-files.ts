@@ -1,0 +1,191 @@
+/** Copies files from the cluster into a vault, and reads them back. */
+
+import type { CID } from 'multiformats/cid'
+import { DpsError, readAhead, toDpsError, turnsOf } from '../../base/index.js'
+import {
+  cidOf,
+  cidOfBytes,
+  type Digest,
+  digestOf,
+  eachOnce,
+  type LoadManifest,
+  treeBlocks,
+} from '../../content/index.js'
+import {
+  coldVaultOf,
+  contentOf,
+  copiesCount,
+  type FileId,
+  type View,
+} from '../../metadata/index.js'
+import { getOrDamaged } from '../../read/index.js'
+import type { PackKind } from '../format/pack.js'
+import { TURN_LOOKUPS } from '../repository/blob-index.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
+import type { Repository } from '../repository/repository.js'
+import type { VaultTurn } from './turn.js'
+
+const FILES_AHEAD = 32
+const AHEAD_BYTES = 8 * 2 ** 20
+/** What a request costs, as bytes. It limits the number of tiny blobs that are ahead. */
+const REQUEST_BYTES = 64 * 1024
+
+type File = { fileId: FileId }
+
+interface WantedBlob<T> {
+  file: T
+  kind: PackKind
+  digest: Digest
+  sizeBytes: number
+  load(): Promise<Uint8Array>
+}
+
+/**
+ * Adds the manifests and chunks that the vault lacks to the packer of the turn. The caller flushes it.
+ *
+ * @returns the files that the cluster can't read, each with the reason
+ * @throws the errors of the vault's store
+ */
+export async function copyFiles<T extends File>(
+  turn: VaultTurn,
+  files: AsyncIterable<T> | Iterable<T>,
+): Promise<Map<T, string>> {
+  const view = await turn.view()
+  const packer = await turn.packer()
+  const failed = new Map<T, string>()
+  const fail = (file: T, error: unknown): undefined => {
+    turn.options.signal.throwIfAborted()
+    if (!failed.has(file)) failed.set(file, toDpsError(error).message)
+  }
+  const open = async (file: T) => {
+    const cid = cidOfBytes(file.fileId)
+    const load = clusterLoader(turn, view, cid)
+    return { file, cid, load, root: await load(cid).catch((error) => fail(file, error)) }
+  }
+  async function* wanted(): AsyncGenerator<WantedBlob<T>> {
+    for await (const { file, cid, load, root } of readAhead(files, open, FILES_AHEAD)) {
+      if (root === undefined) continue
+      const loadOnce: LoadManifest = async (block, where) =>
+        block.equals(cid) ? root : load(block, where)
+      let isNew = false
+      try {
+        for await (const block of treeBlocks(cid, loadOnce, {
+          ...turn.options,
+          skip: eachOnce(),
+        })) {
+          const { digest, sizeBytes, offset } = block
+          const kind = block.kind === 'chunk' ? 'data' : 'tree'
+          if (failed.has(file)) break
+          if (packer.has(kind, digest)) continue
+          isNew = true
+          yield {
+            file,
+            kind,
+            digest,
+            sizeBytes,
+            load: () => loadOnce(cidOf(block.kind, digest), { offset }),
+          }
+        }
+      } catch (error) {
+        fail(file, error)
+      }
+      if (isNew) turn.report.files++
+    }
+  }
+  const load = async (blob: WantedBlob<T>) => ({
+    ...blob,
+    bytes: await blob.load().catch((error) => fail(blob.file, error)),
+  })
+  for await (const { kind, digest, bytes } of readAhead(wanted(), load, AHEAD_BYTES, weightOf)) {
+    if (bytes === undefined) continue
+    await packer.add(kind, { digest, bytes })
+    turn.doneBytes += bytes.length
+  }
+  return failed
+}
+
+/** Unlike an ordinary read, it doesn't wait for holders that are away: a thousand such files would take hours. */
+function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
+  const { member, repository, options } = turn
+  const isThere = (peerId: string) => peerId === member.peerId || member.isConnected(peerId)
+  return async (cid, where) => {
+    const here = await getOrDamaged(member.store, digestOf(cid), options.signal)
+    if (here !== undefined) return here
+    if (coldVaultOf(view, root.bytes) !== undefined || copiesCount(view, root.bytes, isThere) > 0) {
+      return member.writes.loader(root, options.signal)(cid, where)
+    }
+    const copied = await repository.read(digestOf(cid), options).catch(unlessDamaged)
+    if (copied !== undefined) return copied
+    throw contentOf(view, root.bytes) === undefined
+      ? new DpsError('NOT_FOUND', 'it was deleted for good before it was copied')
+      : new DpsError('UNAVAILABLE', 'no node that is online has it')
+  }
+}
+
+/**
+ * Reads a file from the vault, and compares each blob with its hash.
+ *
+ * @param bytesMax stops after about so many bytes
+ * @returns false if a blob is missing or damaged
+ * @throws the errors of the vault's store
+ */
+export async function readBack(
+  turn: VaultTurn,
+  fileId: FileId,
+  bytesMax = Number.POSITIVE_INFINITY,
+): Promise<boolean> {
+  const { repository, options } = turn
+  const read = ({ digest }: { digest: Digest }) => repository.read(digest, options)
+  let readBytes = 0
+  try {
+    for await (const { length } of readAhead(
+      blobsInVault(turn, fileId),
+      read,
+      AHEAD_BYTES,
+      weightOf,
+    )) {
+      turn.doneBytes += length
+      readBytes += length
+      if (readBytes >= bytesMax) break
+    }
+    return true
+  } catch (error) {
+    return unlessDamaged(error) ?? false
+  }
+}
+
+/** Whether the packs list all blobs of a file. Reads only its manifests. */
+export async function isListed(turn: VaultTurn, fileId: FileId): Promise<boolean> {
+  try {
+    for await (const { digest } of blobsInVault(turn, fileId)) {
+      if (turn.repository.copiesOf(digest).length === 0) return false
+    }
+    return true
+  } catch (error) {
+    return unlessDamaged(error) ?? false
+  }
+}
+
+function blobsInVault({ repository, options }: VaultTurn, fileId: FileId) {
+  const load = (cid: CID) => repository.read(digestOf(cid), options)
+  return treeBlocks(cidOfBytes(fileId), load, { ...options, skip: eachOnce() })
+}
+
+/** Sorts files as they were packed. In any other order, each small one would cost a request of its own. */
+export async function inPackOrder<T extends File>(
+  repository: Repository,
+  files: readonly T[],
+): Promise<T[]> {
+  const placed: { file: T; pack: number; row: number }[] = []
+  const pace = turnsOf(TURN_LOOKUPS)
+  for (const file of files) {
+    const [copy] = repository.copiesOf(digestOf(cidOfBytes(file.fileId)))
+    placed.push({ file, pack: copy?.pack.number ?? -1, row: copy?.row ?? 0 })
+    await pace()
+  }
+  return placed.sort((a, b) => a.pack - b.pack || a.row - b.row).map(({ file }) => file)
+}
+
+function weightOf({ sizeBytes }: { sizeBytes: number }): number {
+  return sizeBytes + REQUEST_BYTES
+}

@@ -1,0 +1,36 @@
+/** Renews the Object Lock of all objects that are not retired, so that each stays locked for at least the chosen time. */
+import { readAhead } from '../../base/index.js'
+import type { VaultRecord } from '../../metadata/index.js'
+import { REQUESTS_AT_ONCE } from '../repository/repository.js'
+import type { VaultTurn } from './turn.js'
+
+/** Locks are set for this multiple of the chosen time, so that they are not renewed every day. */
+const LOCK_FACTOR = 1.5
+
+export function lockEnd(nowMs: number, lockMs: number): number {
+  return Math.ceil(nowMs + LOCK_FACTOR * lockMs)
+}
+
+/** The time at which the locks must be renewed. */
+export function renewalOf({ settings, state }: VaultRecord): number {
+  return settings.lockMs === 0 ? Number.POSITIVE_INFINITY : state.lockedUntilMs - settings.lockMs
+}
+
+/** Does nothing before it is time, by the clock of the store. */
+export async function renewLocks(turn: VaultTurn): Promise<void> {
+  const { repository, vault, options } = turn
+  const { store } = repository
+  if (store.now() < renewalOf(vault)) return
+  const lockedUntilMs = lockEnd(store.now(), vault.settings.lockMs)
+  const names = (['keys', 'packs', 'snapshots'] as const).flatMap((folder) =>
+    repository.names(folder),
+  )
+  const lock = async (name: string) => {
+    const [original] = repository.versionsOf(name)
+    if (original !== undefined) await store.lock(original, lockedUntilMs, options)
+    return original?.sizeBytes ?? 0
+  }
+  for await (const sizeBytes of readAhead(names, lock, REQUESTS_AT_ONCE))
+    turn.doneBytes += sizeBytes
+  await turn.note({ lockedUntilMs })
+}

@@ -1,0 +1,66 @@
+/** What a task tells the person who has started it. */
+
+/** `cool` moves contents into the cold tier. `recall` fetches those that are lost or no longer cold. */
+export const VAULT_TASKS = ['backup', 'recall', 'lock', 'cool', 'prune', 'check'] as const
+export type VaultTask = (typeof VAULT_TASKS)[number]
+
+export interface VaultTaskRequest {
+  name: string
+  task: VaultTask
+  /** `check` reads all packs, and `prune` rewrites all that have unneeded bytes. */
+  all?: boolean
+  /** `prune` goes on although it can't read what some snapshots need. */
+  force?: boolean
+}
+
+export interface VaultActivity {
+  task: string
+  doneBytes: number
+}
+
+/** Fields that a task doesn't concern are 0. */
+export interface VaultReport {
+  /** The newest snapshot after a backup, and whether it lacks no file. */
+  snapshotId?: string
+  isComplete?: boolean
+  /** Files that were copied, restored on trial, or fetched. */
+  files: number
+  uploadedBytes: number
+  freedBytes: number
+  droppedSnapshots: number
+  packs: number
+  checkedPacks: number
+  /** The time until which Object Lock may keep objects that are no longer needed. */
+  lockedUntilMs: number
+  /** What is wrong with the vault or the snapshot as a whole. */
+  findings: string[]
+  /** The number of files that have a problem, and the first {@link LISTED_MAX} of them. */
+  problemCount: number
+  problems: { path: string; reason: string }[]
+}
+
+/** Keeps a report below the limit of a message. */
+export const LISTED_MAX = 500
+
+export function emptyReport(): VaultReport {
+  return {
+    files: 0,
+    uploadedBytes: 0,
+    freedBytes: 0,
+    droppedSnapshots: 0,
+    packs: 0,
+    checkedPacks: 0,
+    lockedUntilMs: 0,
+    findings: [],
+    problemCount: 0,
+    problems: [],
+  }
+}
+
+export function addProblem(report: VaultReport, path: string, reason: string): void {
+  if (report.problemCount++ < LISTED_MAX) report.problems.push({ path, reason })
+}
+
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}

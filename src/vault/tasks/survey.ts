@@ -1,0 +1,239 @@
+/** Follows the snapshots and the cold files down to their chunks. It marks the blobs that they need, and notes what is missing. */
+
+import type { CID } from 'multiformats/cid'
+import { turnsOf } from '../../base/index.js'
+import type { PageName, PageSource } from '../../chain/index.js'
+import {
+  cidOfBytes,
+  type Digest,
+  digestKey,
+  digestOf,
+  eachOnce,
+  formatCid,
+  kindOf,
+  treeBlocks,
+} from '../../content/index.js'
+import {
+  allContents,
+  CoveredFiles,
+  coldTotalsOf,
+  type FileId,
+  isPurged,
+  isUploadPath,
+  pathsOf,
+  type View,
+} from '../../metadata/index.js'
+import { getOrDamaged } from '../../read/index.js'
+import { PACK_COPIES, type PackKind, storedShare } from '../format/pack.js'
+import type { VaultSnapshot } from '../format/snapshot.js'
+import { type BlobCopy, type IndexedPack, TURN_LOOKUPS } from '../repository/blob-index.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
+import { treePages } from '../repository/repository.js'
+import { inPackOrder } from './copy-files.js'
+import type { VaultTurn } from './turn.js'
+
+/** Bits of a mark. The same bytes may be a user's chunk and a page, so being needed doesn't mean being followed. */
+const NEEDED = 1
+const FOLLOWED_AS_PAGE = 2
+const FOLLOWED_AS_FILE = 4
+
+export interface PackUse {
+  /** One mark for each row of the pack's table. 0 if nothing needs this copy of the blob. */
+  marks: Uint8Array
+  neededBlobs: number
+  neededBytes: number
+}
+
+/** Gives the pages that this member has. They need not be downloaded. */
+export type LocalPages = (name: PageName) => Uint8Array | undefined
+
+export class Survey {
+  /** By the name of the pack. A pack that nothing needs has none. */
+  readonly uses = new Map<string, PackUse>()
+  /** Files that the vault should have, and can't restore. A past version of a cold file has its CID as path. */
+  readonly lostFiles = new Map<string, { fileId: FileId; path: string }>()
+  /** Snapshots that have lost pages or blocks. */
+  readonly brokenSnapshots = new Set<VaultSnapshot>()
+  /** Pages, manifests and lists of blocks that have too few sound copies, by the keys of their digests. */
+  readonly weakBlobs = new Set<string>()
+  /** Packs that list a needed blob of which no copy could be read. */
+  readonly doubtfulPacks = new Set<string>()
+  /** False if a page or a manifest could not be read. Then blobs without a mark may be needed all the same. */
+  isExhaustive = true
+  readonly #turn: VaultTurn
+  readonly #view: View
+  readonly #local: LocalPages | undefined
+  readonly #pace = turnsOf(TURN_LOOKUPS)
+
+  private constructor(turn: VaultTurn, view: View, local: LocalPages | undefined) {
+    this.#turn = turn
+    this.#view = view
+    this.#local = local
+  }
+
+  /**
+   * @param snapshots the oldest first
+   * @param local without it, all pages and manifests are read from the vault, as a restore would do
+   */
+  static async of(
+    turn: VaultTurn,
+    snapshots: readonly VaultSnapshot[],
+    local?: LocalPages,
+  ): Promise<Survey> {
+    const survey = new Survey(turn, await turn.view(), local)
+    let base: CoveredFiles | undefined
+    for (const snapshot of snapshots) base = await survey.#snapshot(snapshot, base)
+    await survey.#coldFiles()
+    return survey
+  }
+
+  /** @returns the base for the next snapshot, if all files of this one were followed */
+  async #snapshot(
+    snapshot: VaultSnapshot,
+    base: CoveredFiles | undefined,
+  ): Promise<CoveredFiles | undefined> {
+    for (const name of snapshot.chain) {
+      if (!(await this.#mark('tree', Buffer.from(name, 'hex')))) this.brokenSnapshots.add(snapshot)
+    }
+    const pages = await this.#pages(snapshot)
+    const missing = new Set(snapshot.missing)
+    try {
+      const files = new CoveredFiles(pages, snapshot.block, snapshot.paths)
+      for await (const { fileId, path } of files.since(base, this.#turn.options)) {
+        const isLeftOut = missing.size > 0 && missing.has(formatCid(cidOfBytes(fileId)))
+        if (isPurged(this.#view, fileId) || isLeftOut) continue
+        const found = await this.#file(fileId)
+        if (found !== 'whole' && !isUploadPath(path())) this.#noteLost(fileId, path(), found)
+      }
+      return missing.size === 0 ? files : undefined
+    } catch (error) {
+      unlessDamaged(error)
+      this.brokenSnapshots.add(snapshot)
+      this.isExhaustive = false
+      return undefined
+    }
+  }
+
+  async #pages(snapshot: VaultSnapshot): Promise<PageSource> {
+    const { repository, options } = this.#turn
+    const fetched = new Set<PageName>()
+    const load = async (name: PageName) => {
+      const digest = Buffer.from(name, 'hex')
+      const own = this.#local?.(name)
+      const bytes = own ?? (await repository.read(digest, options).catch(unlessDamaged))
+      if (own === undefined) fetched.add(name)
+      if (bytes === undefined) this.isExhaustive = false
+      if (!(await this.#mark('tree', digest, FOLLOWED_AS_PAGE))) this.brokenSnapshots.add(snapshot)
+      return bytes
+    }
+    const isKnown = ({ name }: { name: PageName }) =>
+      this.#has(Buffer.from(name, 'hex'), FOLLOWED_AS_PAGE)
+    for await (const pages of treePages(snapshot.block.root, load, isKnown)) {
+      await repository.index.keepPages(pages.filter(({ name }) => fetched.delete(name)))
+    }
+    return { get: (name) => this.#local?.(name) ?? repository.index.pages.get(name) }
+  }
+
+  async #coldFiles(): Promise<void> {
+    const { vault, repository, options } = this.#turn
+    if (coldTotalsOf(this.#view, vault.name).files === 0) return
+    const others: { fileId: FileId }[] = []
+    for await (const page of allContents(this.#view, options)) {
+      for (const { fileId, content } of page) {
+        if (
+          content.vault === vault.name &&
+          !this.#has(digestOf(cidOfBytes(fileId)), FOLLOWED_AS_FILE)
+        )
+          others.push({ fileId })
+      }
+    }
+    const lost = new Map<CID, 'incomplete' | 'unknown'>()
+    for (const { fileId } of await inPackOrder(repository, others)) {
+      const found = await this.#file(fileId)
+      if (found !== 'whole') lost.set(cidOfBytes(fileId), found)
+    }
+    if (lost.size === 0) return
+    const paths = await pathsOf(this.#view, [...lost.keys()], options)
+    for (const [cid, found] of lost) {
+      for (const path of paths.get(formatCid(cid)) ?? [formatCid(cid)])
+        this.#noteLost(cid.bytes, path, found)
+    }
+  }
+
+  /** @returns `unknown` if a manifest can't be read */
+  async #file(fileId: FileId): Promise<'whole' | 'incomplete' | 'unknown'> {
+    const { member, repository, options } = this.#turn
+    const cid = cidOfBytes(fileId)
+    if (this.#has(digestOf(cid), FOLLOWED_AS_FILE)) return 'whole'
+    const load = async (block: CID) =>
+      (this.#local && (await getOrDamaged(member.store, digestOf(block)))) ??
+      repository.read(digestOf(block), options)
+    let isWhole = true
+    try {
+      for await (const { kind, digest } of treeBlocks(cid, load, {
+        ...options,
+        skip: eachOnce(),
+      })) {
+        if (!(await this.#mark(kind === 'chunk' ? 'data' : 'tree', digest))) isWhole = false
+      }
+    } catch (error) {
+      return unlessDamaged(error) ?? 'unknown'
+    }
+    if (isWhole && kindOf(cid) === 'manifest')
+      await this.#mark('tree', digestOf(cid), FOLLOWED_AS_FILE)
+    return isWhole ? 'whole' : 'incomplete'
+  }
+
+  #noteLost(fileId: FileId, path: string, found: 'incomplete' | 'unknown'): void {
+    if (found === 'unknown') this.isExhaustive = false
+    this.lostFiles.set(`${digestKey(digestOf(cidOfBytes(fileId)))} ${path}`, { fileId, path })
+  }
+
+  /** Chooses the copies of a blob that stay. @returns false if it has no sound one */
+  async #mark(kind: PackKind, digest: Digest, bits = 0): Promise<boolean> {
+    const { repository, options } = this.#turn
+    options.signal.throwIfAborted()
+    await this.#pace()
+    const copies = repository.copiesOf(digest)
+    const isSuspect = ({ pack }: BlobCopy) => repository.damaged.has(pack.name)
+    const chosen: BlobCopy[] = []
+    for (const copy of copies) {
+      if (chosen.length === PACK_COPIES[kind]) break
+      // A copy must prove itself before another one is given up for it.
+      const needsProof =
+        (copies.length > PACK_COPIES[kind] || isSuspect(copy)) && this.#markOf(copy) === 0
+      if (!needsProof || (await repository.readCopy(copy, digest, options))) chosen.push(copy)
+    }
+    // The store may have sent wrong bytes only this time, so nothing is given up without a sound copy.
+    if (chosen.length === 0) for (const { pack } of copies) this.doubtfulPacks.add(pack.name)
+    for (const copy of chosen) {
+      const use = this.#useOf(copy.pack)
+      if (use.marks[copy.row] === 0) {
+        use.neededBlobs++
+        use.neededBytes += storedShare(copy)
+      }
+      use.marks[copy.row]! |= NEEDED | bits
+    }
+    if (kind === 'tree' && chosen.filter((copy) => !isSuspect(copy)).length < PACK_COPIES.tree)
+      this.weakBlobs.add(digestKey(digest))
+    return chosen.length > 0
+  }
+
+  #has(digest: Digest, bit: number): boolean {
+    return this.#turn.repository.copiesOf(digest).some((copy) => this.#markOf(copy) & bit)
+  }
+
+  #markOf({ pack, row }: BlobCopy): number {
+    return this.uses.get(pack.name)?.marks[row] ?? 0
+  }
+
+  #useOf({ name, blobs }: IndexedPack): PackUse {
+    const use = this.uses.get(name) ?? {
+      marks: new Uint8Array(blobs),
+      neededBlobs: 0,
+      neededBytes: 0,
+    }
+    this.uses.set(name, use)
+    return use
+  }
+}

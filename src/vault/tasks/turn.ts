@@ -1,0 +1,202 @@
+/**
+ * One task of a vault's writer. A turn begins with a command that fences all earlier ones: a writer that was cut off
+ * can still upload, but it can't report a snapshot, retire an object, or make a file cold.
+ */
+import { BandwidthLimit, type Clock, DpsError, wireBytes } from '../../base/index.js'
+import {
+  type FileId,
+  type History,
+  listNodes,
+  type MemberKeys,
+  type Metadata,
+  readCluster,
+  type VaultKey,
+  type VaultRecord,
+  type VaultSettings,
+  type VaultState,
+  type View,
+  vaultInTurn,
+} from '../../metadata/index.js'
+import type { ChunkStore } from '../../store/index.js'
+import type { Writes } from '../../write/index.js'
+import { KEY_OBJECT_BYTES_MAX, keyObject, wrapKey } from '../format/keys.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
+import { Packer } from '../repository/packer.js'
+import type { Repository } from '../repository/repository.js'
+import type { ObjectPutOptions } from '../stores/store.js'
+import { emptyReport } from './report.js'
+
+/** The parts of a member that tasks use. */
+export interface TurnComponents {
+  metadata: Pick<Metadata, 'read' | 'execute'>
+  history: Pick<History, 'openStates' | 'seal'>
+  memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
+  store: Pick<ChunkStore, 'get'>
+  writes: Pick<Writes, 'begin' | 'loader' | 'nodes'>
+  /** Whether this node is connected to another one. */
+  isConnected(peerId: string): boolean
+  /** The contents that their last holders have reported as lost. */
+  reportedLost(): readonly FileId[]
+  /** The cluster's time. */
+  clock: Clock
+  peerId: string
+}
+
+/** Limits the record of the vault. Further damaged packs are found again by the next check. */
+const DAMAGED_PACKS_MAX = 200
+
+export class VaultTurn {
+  readonly member: TurnComponents
+  readonly repository: Repository
+  readonly options: { signal: AbortSignal }
+  readonly report = emptyReport()
+  /** Bytes of files that the task has handled. */
+  doneBytes = 0
+  /** Whether the vault was found in its place. */
+  hasAnswered = false
+  #vault: VaultRecord
+  readonly #limit: BandwidthLimit
+  #packer: Packer | undefined
+
+  /** @param vault with the turn that this node has claimed */
+  constructor(
+    member: TurnComponents,
+    vault: VaultRecord,
+    repository: Repository,
+    signal: AbortSignal,
+  ) {
+    this.member = member
+    this.repository = repository
+    this.options = { signal }
+    this.#vault = vault
+    this.#limit = new BandwidthLimit(vault.settings.limitBytesPerSecond)
+  }
+
+  get vault(): VaultRecord {
+    return this.#vault
+  }
+
+  /** A linearizable read. @throws ABORTED if the turn is over */
+  async view(): Promise<View> {
+    const view = await this.member.metadata.read(this.options)
+    vaultInTurn(view, this.#vault)
+    return view
+  }
+
+  /** Finds out what the store has now. @throws the errors of {@link checkOwner} */
+  async look({ isFull = false, onlyReads = false } = {}): Promise<void> {
+    const { repository, options } = this
+    await this.view()
+    repository.reader.forget()
+    for (const name of this.#vault.state.damagedPacks) repository.damaged.add(name)
+    await repository.list('snapshots', options)
+    await this.checkOwner({ onlyReads })
+    await repository.refresh({ ...options, isFull })
+  }
+
+  /**
+   * Each cluster that takes a vault over adds a key. So an unknown key means that this cluster must stop writing.
+   *
+   * @throws UNAVAILABLE if the place has nothing of this vault, FAILED_PRECONDITION if another cluster has it
+   */
+  async checkOwner({ onlyReads = false } = {}): Promise<void> {
+    const { name, settings, state } = this.#vault
+    const own = state.keys.map((key) => keyObject(key).name)
+    const listed = await this.repository.list('keys', this.options)
+    const hasNewest = this.repository.versionsOf(state.newest?.name ?? '').length > 0
+    if (!hasNewest && !listed.some((each) => own.includes(each))) {
+      throw new DpsError('UNAVAILABLE', `the vault is not at ${settings.location}`, {
+        hint: `connect its disk. If it was emptied, remove it and add a new one: dps-node vault rm ${name}`,
+      })
+    }
+    this.hasAnswered = true
+    if (
+      onlyReads ||
+      settings.isReadOnly ||
+      listed.every((each) => own.includes(each) || state.foreignKeys.includes(each))
+    )
+      return
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `another cluster has taken over ${settings.location}`,
+      {
+        hint: `to take it back, stop that cluster, then run: dps-node vault take-over ${name}`,
+      },
+    )
+  }
+
+  /** Records changes in the replicated state. After a failure, the task must end. */
+  async note(
+    changes: Partial<VaultState>,
+    { retired = [] as string[], isDeleted = false } = {},
+  ): Promise<void> {
+    const { id, turn } = this.#vault
+    const damagedPacks = [...this.repository.damaged].slice(0, DAMAGED_PACKS_MAX)
+    const state = {
+      ...this.#vault.state,
+      damagedPacks,
+      storedBytes: this.repository.storedBytes,
+      ...changes,
+    }
+    await this.member.metadata.execute(
+      { type: 'noteVault', id, turn, state, retired, isDeleted },
+      this.options,
+    )
+    this.#vault = { ...this.#vault, state }
+  }
+
+  /** The only way to write. It makes a new key if a node has left, and uploads the keys that the store lacks. */
+  async packer(): Promise<Packer> {
+    if (this.#packer !== undefined) return this.#packer
+    const { member, repository, options } = this
+    const { settings, state } = this.#vault
+    const view = await this.view()
+    if (state.keys.at(-1)!.membership !== (await membershipOf(view))) {
+      await this.note({ keys: [...state.keys, await newKey(member.memberKeys, view, settings)] })
+    }
+    const { keys } = this.#vault.state
+    for (const object of keys.map(keyObject)) {
+      const stored = await repository.reader
+        .whole(object.name, KEY_OBJECT_BYTES_MAX, options)
+        .catch(unlessDamaged)
+      if (stored === undefined) await repository.put(object, this.#putOptions())
+    }
+    const key = await member.memberKeys.find(keys.at(-1)!.id, options)
+    this.#packer = new Packer(repository, key, () => this.#putOptions())
+    return this.#packer
+  }
+
+  #putOptions(): ObjectPutOptions {
+    const { settings, state } = this.#vault
+    const untilMs = Math.max(state.lockedUntilMs, this.repository.store.now() + settings.lockMs)
+    return {
+      ...this.options,
+      limit: this.#limit,
+      ...(settings.lockMs > 0 && { lockUntilMs: untilMs }),
+    }
+  }
+
+  /** Waits for uploads that still run. */
+  async end(): Promise<void> {
+    await this.#packer?.settled()
+    this.report.uploadedBytes = this.#packer?.uploadedBytes ?? 0
+    await this.repository.index.dropPages()
+  }
+}
+
+export async function newKey(
+  memberKeys: Pick<MemberKeys, 'createSecret'>,
+  view: View,
+  { recipient }: Pick<VaultSettings, 'recipient'>,
+): Promise<VaultKey> {
+  const membership = await membershipOf(view)
+  const key = await memberKeys.createSecret()
+  return { id: key.id, wrapped: wireBytes(await wrapKey(key, recipient)), membership }
+}
+
+/** The cluster and the number of nodes that have left it. Joins don't change it. */
+async function membershipOf(view: View): Promise<string> {
+  const members = (await listNodes(view)).filter(({ state }) => state !== 'removed')
+  const { clusterId = '', nextIncarnation = 1 } = readCluster(view) ?? {}
+  return `${clusterId} ${nextIncarnation - 1 - members.length}`
+}
