@@ -96,7 +96,6 @@ export {
   isOnlyPast,
   isOnlySegment,
   isPlacedOn,
-  isPurged,
   isPurgeKey,
   isSameFile,
   isSegmentPolicy,
@@ -405,7 +404,9 @@ export {
 } from './users/index.js'
 export {
   checkNewVault,
+  checkTakesColdFiles,
   emptyVaultState,
+  isVaultSound,
   listVaults,
   retiredObjects,
   type SnapshotMark,

@@ -11,6 +11,7 @@
  *   write.close() // gives up whatever wasn't committed
  * }
  */
+
 import type { CID } from 'multiformats/cid'
 import { DpsError, memoryFor, type Random, systemRandom, toDpsError } from '../base/index.js'
 import { type ErasureCode, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
@@ -20,9 +21,11 @@ import {
   type CommandOf,
   contentOf,
   holdersOf,
+  isVaultSound,
   type MetadataClient,
   type NewSegment,
   type PutItem,
+  policiesOf,
   type ResultOf,
   type View,
 } from '../metadata/index.js'
@@ -269,7 +272,12 @@ export class Write {
   /** Whether the cluster has the content, and no reason is known why it couldn't be read. */
   async isKept(cid: CID): Promise<boolean> {
     const view = await this.#view()
-    if (contentOf(view, cid.bytes) === undefined) return false
+    const content = contentOf(view, cid.bytes)
+    if (content === undefined) return false
+    if (content.vault !== undefined) {
+      const { cold } = policiesOf(view)(this.wanted.policy)
+      return cold?.vault === content.vault && isVaultSound(view, content.vault)
+    }
     return this.#components.holderChoice.isIntact(view, cid.bytes)
   }
 

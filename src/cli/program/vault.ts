@@ -81,7 +81,10 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
   act(
     add('prune [name]', 'free what no kept snapshot needs; also runs by itself each day', 'prune')
       .option('--all', 'also rewrite packs that are mostly needed')
-      .option('--force', "give up snapshots and packs that can't be read"),
+      .option(
+        '--force',
+        "give up snapshots and packs that can't be read, and expired snapshots that the cluster doesn't know",
+      ),
     async () => (await tasks()).vaultPrune,
   )
   act(

@@ -33,6 +33,11 @@ async function withVault(
     )
     const warnings = vault.warnings()
     for (const warning of warnings) context.noteAsIs(`warning: ${warning}`)
+    if (vault.repository.store.hidesVersions) {
+      context.note(
+        "warning: this access key may not list versions, so it can't see what an intruder has deleted",
+      )
+    }
     const exitCode = await use(vault).finally(() => vault.close())
     return warnings.length > 0 ? EXIT_PARTLY : exitCode
   } finally {

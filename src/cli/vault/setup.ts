@@ -120,4 +120,7 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   })
   if (context.json) context.value({ event: 'takenOver', name })
   else context.line(`this cluster now copies to the vault ${shown(String(name))}`)
+  context.note(
+    'its folders, limit and lock come from a snapshot; check them: dps-node vault status',
+  )
 }

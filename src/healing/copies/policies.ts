@@ -5,6 +5,7 @@ import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   builtInPolicy,
   checkPolicy,
+  checkTakesColdFiles,
   clusterPins,
   DEFAULT_POLICY,
   FolderSizes,
@@ -85,7 +86,8 @@ export class Policies {
     const { metadata } = this.#components
     checkPolicy(policy)
     this.#checkNodes(policy)
-    if (policy.cold !== undefined) vaultNamed(await metadata.read(options), policy.cold.vault)
+    if (policy.cold !== undefined)
+      checkTakesColdFiles(vaultNamed(await metadata.read(options), policy.cold.vault))
     await metadata.execute({ type: 'setPolicy', name, policy }, options)
     return this.show(name, options)
   }

@@ -104,7 +104,6 @@ export {
   firstStoredAs,
   holdersOf,
   isPlacedOn,
-  isPurged,
   isSlice,
   pendingHoldersOf,
   segmentedFiles,

@@ -14,7 +14,6 @@ import {
 } from './keys.js'
 import { contentsOfExtents, extentsPlacedOn } from './placements.js'
 import { SLICE_POLICY } from './policies.js'
-import { purgeOf } from './purges.js'
 import type { ContentRecord, ExtentNumber, ExtentRecord, FileId, Holder, Segment } from './types.js'
 
 export function contentOf(state: Getter, fileId: FileId): ContentRecord | undefined {
@@ -24,11 +23,6 @@ export function contentOf(state: Getter, fileId: FileId): ContentRecord | undefi
 /** The name of the vault that has the only copy of a content. Undefined unless the content is cold. */
 export function coldVaultOf(state: Getter, fileId: FileId): string | undefined {
   return contentOf(state, fileId)?.vault
-}
-
-/** Whether a content was destroyed on purpose, and not put again since. */
-export function isPurged(state: Getter, fileId: FileId): boolean {
-  return purgeOf(state, fileId) !== undefined && contentOf(state, fileId) === undefined
 }
 
 /** All contents, in pages. */

@@ -1,8 +1,10 @@
 /** Finds the files of a sealed state that are below some chosen folders. */
+
 import { type AbortOptions, toDpsError, turnsOf } from '../../base/index.js'
 import { diffTrees, type PageSource } from '../../chain/index.js'
 import type { SizedContent } from '../contents/index.js'
-import { PREFIX, textOfKey } from '../machine/index.js'
+import { contentOf, type FileId, purgeOf } from '../contents/index.js'
+import { type Getter, PREFIX, textOfKey } from '../machine/index.js'
 import {
   DETACHED,
   type DirectoryId,
@@ -73,6 +75,13 @@ export class CoveredFiles {
       else if (entry.kind === 'directory' && !base.#covers(entry.directoryId))
         yield* this.#below(entry.directoryId, options)
     }
+  }
+
+  /** Whether a content was destroyed on purpose after this state was sealed, and not put again. */
+  isPurgedSince(now: Getter, fileId: FileId): boolean {
+    const purge = purgeOf(now, fileId)
+    if (purge === undefined || purge.isPart || contentOf(now, fileId) !== undefined) return false
+    return purge.timeMs !== purgeOf(this.#view, fileId)?.timeMs
   }
 
   async *#below(top: DirectoryId, options: AbortOptions): AsyncGenerator<CoveredFile> {

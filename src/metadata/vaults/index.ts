@@ -8,4 +8,11 @@ export {
   type VaultState,
 } from './codec.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
-export { listVaults, retiredObjects, VAULTS_KEY, vaultNamed } from './records.js'
+export {
+  checkTakesColdFiles,
+  isVaultSound,
+  listVaults,
+  retiredObjects,
+  VAULTS_KEY,
+  vaultNamed,
+} from './records.js'

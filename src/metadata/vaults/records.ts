@@ -31,3 +31,20 @@ export function retiredObjects(state: Getter, vaultId: string): string[][] {
     decodeRetired(state.get(retiredKey(vaultId, firstRetired + at))!.bytes),
   )
 }
+
+/** @throws FAILED_PRECONDITION if the vault is only for some folders. A restore would not find the cold files of others */
+export function checkTakesColdFiles({
+  name,
+  settings,
+}: Pick<VaultRecord, 'name' | 'settings'>): void {
+  if (settings.paths.includes('/')) return
+  throw new DpsError('FAILED_PRECONDITION', 'a vault for cold files must be one for all folders', {
+    hint: `choose all with: dps-node vault set ${name} --path /`,
+  })
+}
+
+/** Whether the last tasks of the vault have found nothing wrong. */
+export function isVaultSound(state: Getter, name: string): boolean {
+  const { failures, damage } = vaultNamed(state, name).state
+  return failures.length === 0 && damage?.hasLosses !== true
+}

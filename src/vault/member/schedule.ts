@@ -50,9 +50,7 @@ export function dueAtMs(task: VaultTask, vault: VaultRecord, facts: ScheduleFact
     case 'cool':
       return when(facts.mustCool)
     case 'prune':
-      if (facts.purges !== state.purges) return 0
-      // It would delete the packs of a backup that was interrupted, which may be the work of weeks.
-      return newest?.height === facts.height ? after(state.prunedAtMs, PRUNE_EVERY_MS) : NEVER
+      return facts.purges === state.purges ? after(state.prunedAtMs, PRUNE_EVERY_MS) : 0
     case 'check':
       if (newest === undefined) return NEVER
       return state.checkedAtMs === 0

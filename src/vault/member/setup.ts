@@ -17,6 +17,8 @@ import {
   blockAt,
   type Cluster,
   checkNewVault,
+  checkTakesColdFiles,
+  coldTotalsOf,
   emptyVaultState,
   listVaults,
   type MemberKeys,
@@ -156,9 +158,11 @@ export class VaultSetup {
     const vault = vaultNamed(view, name)
     const access = await this.#changed(vault.settings, changes, view)
     const { settings } = access
+    const hasColdFiles = coldTotalsOf(view, name).files > 0
+    if (hasColdFiles || (await coldPolicyOf(view, name))) checkTakesColdFiles({ name, settings })
     const { paths: _, limitBytesPerSecond: __, lockMs, ...ofAccess } = changes
     if (lockMs || Object.values(ofAccess).some((value) => value !== undefined))
-      await checkAccess(vault, access, options)
+      await checkAccess(vault, access, { ...options, hasColdFiles })
     if (changes.login !== undefined) settings.login = await repositories.encryptLogin(access.login)
     const writer = changes.location === undefined ? vault.writer : peerId
     await metadata.execute(
@@ -172,8 +176,8 @@ export class VaultSetup {
     const { metadata } = this.#components
     const view = await metadata.read(options)
     vaultNamed(view, name)
-    for (const [policy, { cold }] of await storedPolicies(view, options)) {
-      if (cold?.vault !== name) continue
+    const policy = await coldPolicyOf(view, name)
+    if (policy !== undefined) {
       throw new DpsError(
         'FAILED_PRECONDITION',
         `the policy '${policy}' keeps cold files in the vault '${name}'`,
@@ -350,6 +354,11 @@ export class VaultSetup {
   }
 }
 
+/** The name of a policy that keeps cold files in the vault. */
+async function coldPolicyOf(view: View, name: string): Promise<string | undefined> {
+  return [...(await storedPolicies(view))].find(([, { cold }]) => cold?.vault === name)?.[0]
+}
+
 function settingsIn(snapshot: VaultSnapshot | undefined): Partial<VaultSettings> {
   const { paths, lockMs, limitBytesPerSecond } = snapshot ?? DEFAULTS
   return { paths, lockMs, limitBytesPerSecond }
@@ -455,9 +464,9 @@ async function lockKey(
 }
 
 async function checkAccess(
-  { name, state }: VaultRecord,
+  { name, settings, state }: VaultRecord,
   access: Access,
-  options: AbortOptions,
+  { hasColdFiles, ...options }: AbortOptions & { hasColdFiles: boolean },
 ): Promise<void> {
   const { location, lockMs, isReadOnly } = access.settings
   await withStore(access, async (store) => {
@@ -467,6 +476,17 @@ async function checkAccess(
       throw new DpsError('NOT_FOUND', `the vault '${name}' is not at ${location}`, {
         hint: 'copy its folders keys, packs and snapshots there first',
       })
+    }
+    // Other files would be copied again. These would be lost with the former place.
+    const isMoved = location !== settings.location || access.settings.endpoint !== settings.endpoint
+    if (isMoved && hasColdFiles && (await store.list('packs/', options)).length < state.packs) {
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `${location} lacks packs, and the vault has cold files`,
+        {
+          hint: 'copy the rest of it first',
+        },
+      )
     }
     if (lockMs > 0 && !isReadOnly) await lockKey(store, key.name, store.now() + lockMs, options)
   })

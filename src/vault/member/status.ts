@@ -80,7 +80,7 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
   }
   if (damage !== undefined) {
     const isMended = damage.isTreated && !damage.hasLosses
-    const what = isMended ? 'had lost data, and has got again what the cluster has' : 'is damaged'
+    const what = isMended ? 'had a fault, and has got again what the cluster has' : 'is damaged'
     add(
       'damage',
       `${what}: ${damage.message}`,
@@ -90,7 +90,11 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
   }
   if (settings.isReadOnly) {
     const hint = `if the former cluster is gone for good, run: dps-node vault take-over ${name}`
-    add('read-only', 'gets no new copies, because this cluster was rebuilt from it', hint)
+    add(
+      'read-only',
+      `gets no new copies${settings.lockMs > 0 ? ' and no new locks' : ''} from this cluster, which was rebuilt from it`,
+      hint,
+    )
   } else if (newest !== undefined && newest.missing > 0) {
     add(
       'incomplete',

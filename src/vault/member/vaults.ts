@@ -192,8 +192,8 @@ export class Vaults implements Part {
     await atOnce(1, vaults, async (vault) => {
       // Fetched at once, because the member that has made a key may be lost at any time.
       await repositories.loginOf(vault.settings, options)
-      for (const { id } of vault.state.keys) await memberKeys.find(id, options)
       if (isLeading(metadata) && needsWriter(view, vault)) await this.#replaceWriter(vault, options)
+      await Promise.all(vault.state.keys.map(({ id }) => memberKeys.find(id, options)))
     })
     return vaults.length > 0 ? LOOK_MS : undefined
   }

@@ -1,4 +1,5 @@
 /** Runs the tasks of one vault on the member that is its writer: by the schedule, and when a person asks. */
+
 import {
   type AbortOptions,
   childController,
@@ -23,9 +24,10 @@ import {
 import type { Log } from '../../observability/index.js'
 import { backup } from '../tasks/backup.js'
 import { check } from '../tasks/check.js'
-import { renewLocks } from '../tasks/locks.js'
+import { renewalOf, renewLocks } from '../tasks/locks.js'
 import { prune, purgesOf } from '../tasks/prune.js'
 import {
+  type TaskOptions,
   VAULT_TASKS,
   type VaultActivity,
   type VaultReport,
@@ -53,16 +55,14 @@ const UNDONE_MS_MAX = 6 * HOUR_MS
 const SCAN_SHARE = 0.02
 const MESSAGE_CHARS_MAX = 1000
 
-const TASKS: Record<
-  VaultTask,
-  (turn: VaultTurn, request: VaultTaskRequest & { seals: boolean }) => Promise<void>
-> = {
+const TASKS: Record<VaultTask, (turn: VaultTurn, request: TaskOptions) => Promise<void>> = {
   backup,
   recall,
   cool,
   prune,
   check,
-  lock: (turn) => turn.look().then(() => renewLocks(turn)),
+  // An intruder must not end the locks by adding a key.
+  lock: (turn) => turn.look({ onlyReads: true }).then(() => renewLocks(turn)),
 }
 
 export class VaultWriter {
@@ -140,7 +140,7 @@ export class VaultWriter {
   /** Runs a task after the current one. A backup seals the state first. */
   run(request: VaultTaskRequest, { signal }: AbortOptions): Promise<VaultReport> {
     return raceSignal(
-      this.#tasks.run(() => this.#run({ ...request, seals: true }, { signal })),
+      this.#tasks.run(() => this.#run({ ...request, isAsked: true }, { signal })),
       signal,
     )
   }
@@ -166,7 +166,7 @@ export class VaultWriter {
         ...tiering,
       }
       if (dueAtMs(task, vault, facts) > nowMs || this.#isPaused(task, view)) continue
-      await this.#run({ name: this.#name, task, seals: false }, options).catch((error) => {
+      await this.#run({ name: this.#name, task, isAsked: false }, options).catch((error) => {
         failure = error
       })
     }
@@ -214,10 +214,7 @@ export class VaultWriter {
     this.#pauses.set(task, { untilMs: this.#components.clock.monotonicMs() + forMs, forMs, cause })
   }
 
-  async #run(
-    request: VaultTaskRequest & { seals: boolean },
-    options: AbortOptions,
-  ): Promise<VaultReport> {
+  async #run(request: TaskOptions, options: AbortOptions): Promise<VaultReport> {
     const { repositories, log } = this.#components
     const { task } = request
     const vault = await this.#claim(task, options)
@@ -284,10 +281,10 @@ export class VaultWriter {
       this.#pauses.clear()
     }
     if (task === 'cool' || task === 'recall') this.#scan[task] = report.problemCount
-    if (task !== 'backup' && !vault.settings.isReadOnly && repository.index.verified === undefined)
+    if (!vault.settings.isReadOnly && repository.index.verified === undefined)
       this.#isDoubted = true
     // The clock of the store may not agree that the locks are due.
-    const isEarly = task === 'lock' && turn.doneBytes === 0
+    const isEarly = task === 'lock' && renewalOf(vault) <= this.#components.clock.now()
     if (isEarly) this.#pause(task, RETRY_MS_MAX)
     else if (report.problemCount === 0) this.#pauses.delete(task)
     else this.#pause(task, UNDONE_MS_MAX, this.#causeOf(task, await turn.view()))

@@ -31,6 +31,8 @@ export class Repository {
   readonly reader: PackReader
   /** Packs in which wrong bytes were found. Their blobs are still tried, but count as absent for new snapshots. */
   readonly damaged = new Set<string>()
+  /** Those of them whose table can't be read. An empty machine finds none of their blobs, although the index may. */
+  readonly tableless = new Set<string>()
   /** Grows whenever packs vanish or turn out to be damaged. */
   losses = 0
   /** Blobs can be read only after the first {@link refresh}. */
@@ -100,14 +102,21 @@ export class Repository {
           pack && this.versionsOf(name).some(({ sizeBytes }) => sizeBytes === sealedBytes(pack))
         )
       }
-      const unread = [...listed].filter((name) => isFull || !isIndexed(name))
+      const unread = [...listed].filter(
+        (name) => isFull || this.damaged.has(name) || !isIndexed(name),
+      )
       const read = async (name: string) => ({
         name,
         found: await reader.table(name, options).catch(unlessDamaged),
       })
       for await (const { name, found } of readAhead(unread, read, REQUESTS_AT_ONCE)) {
-        if (found === undefined) await this.noteDamaged(name)
-        else await index.add(found.envelope, found.table)
+        if (found === undefined) {
+          this.tableless.add(name)
+          await this.noteDamaged(name)
+        } else {
+          this.tableless.delete(name)
+          await index.add(found.envelope, found.table)
+        }
       }
       this.isListed = true
     })

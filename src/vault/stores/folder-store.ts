@@ -1,4 +1,5 @@
 /** A vault in a folder, usually on a removable disk. It has the same files as a bucket, so any tool can copy one to the other. */
+
 import { mkdir, open, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import {
@@ -6,6 +7,7 @@ import {
   atOnce,
   BandwidthLimit,
   DpsError,
+  raceSignal,
   toDpsError,
 } from '../../base/index.js'
 import { syncFolder, writeFileDurably } from '../../store/index.js'
@@ -24,9 +26,9 @@ export class FolderStore implements ObjectStore {
     this.#root = root
   }
 
-  create({ isLocked }: { isLocked: boolean }): Promise<void> {
+  create({ isLocked, signal }: AbortOptions & { isLocked: boolean }): Promise<void> {
     if (isLocked) return this.lock()
-    return this.#explained(async () => {
+    return this.#explained(signal, async () => {
       await makeFolder(this.#root)
       await makeFolder(join(this.#root, 'keys'))
     })
@@ -48,15 +50,20 @@ export class FolderStore implements ObjectStore {
       for (const entry of entries ?? [])
         if (entry.isDirectory()) await visit(`${prefix}${entry.name}/`)
     }
-    return this.#explained(async () => {
+    return this.#explained(signal, async () => {
       await visit(folder)
       await stat(this.#root)
       return found
     })
   }
 
-  read({ name }: StoredVersion, start: number, end: number): Promise<Buffer> {
-    return this.#explained(async () => {
+  read(
+    { name }: StoredVersion,
+    start: number,
+    end: number,
+    { signal }: AbortOptions,
+  ): Promise<Buffer> {
+    return this.#explained(signal, async () => {
       const file = await open(join(this.#root, name)).catch(unlessMissing)
       try {
         const bytes = Buffer.allocUnsafe(end - start)
@@ -78,7 +85,7 @@ export class FolderStore implements ObjectStore {
     async function* paced() {
       for (const piece of pieces) yield* limit.slices(piece, { signal })
     }
-    return this.#explained(async () => {
+    return this.#explained(signal, async () => {
       await this.#checkMounted()
       this.#cleared ??= rm(unfinished, { recursive: true, force: true }).catch(() => {})
       await this.#cleared
@@ -89,8 +96,8 @@ export class FolderStore implements ObjectStore {
     })
   }
 
-  async remove({ name }: StoredVersion): Promise<undefined> {
-    await this.#explained(async () => {
+  async remove({ name }: StoredVersion, { signal }: AbortOptions): Promise<undefined> {
+    await this.#explained(signal, async () => {
       await rm(join(this.#root, name), { force: true })
       await this.#checkMounted()
     })
@@ -113,9 +120,10 @@ export class FolderStore implements ObjectStore {
     await stat(join(this.#root, 'keys'))
   }
 
-  async #explained<T>(work: () => Promise<T>): Promise<T> {
+  async #explained<T>(signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {
     try {
-      return await work()
+      // A call to a dead network share never returns, and the node must still stop.
+      return await raceSignal(work(), signal)
     } catch (cause) {
       const { syscall, code: errno } = cause as NodeJS.ErrnoException
       if (syscall === undefined) throw cause

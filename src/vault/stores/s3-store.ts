@@ -51,15 +51,19 @@ const DEFAULT_REGION = 'us-east-1'
 const TURN_PIECES = 16
 /** The codes of MinIO, Ceph, dps-node and others for a full store or bucket. */
 const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity/
+const UNREADABLE = /^(Invalid(Range|ObjectState|Request|Argument)$|KMS)/
 
 /** Sends one request. It calls `moved` whenever bytes have passed. */
 type Attempt<T> = (options: { abortSignal: AbortSignal }, moved: () => void) => Promise<T>
 
 export class S3Store implements ObjectStore {
+  hidesVersions = false
   readonly #init: S3StoreInit
   readonly #client: S3Client
   #region: string
   #clockAheadMs = 0
+  /** Once a read has succeeded, the refusal of another one is about its object, and not about the login. */
+  #mayRead = false
   /** AWS demands Content-MD5 in buckets with Object Lock, which always keep versions. Elsewhere it only costs time. */
   #mayKeepVersions = true
 
@@ -120,8 +124,9 @@ export class S3Store implements ObjectStore {
     const where = { Bucket: bucket, Prefix: prefix + folder }
     const listed = await this.#versions(where, options).catch((error) => {
       // Garage keeps no versions, and an access key may lack the right to list them.
-      if (![400, 403, 405, 501].includes(answerOf(error).$metadata?.httpStatusCode ?? 0))
-        throw error
+      const status = answerOf(error).$metadata?.httpStatusCode ?? 0
+      if (![400, 403, 405, 501].includes(status)) throw error
+      this.hidesVersions = status === 403
       return this.#objects(where, options)
     })
     const versions = listed.map(({ Key = '', VersionId, Size = 0, LastModified }) => ({
@@ -139,6 +144,7 @@ export class S3Store implements ObjectStore {
     for (let next = {}; ; ) {
       const command = new ListObjectVersionsCommand({ ...where, ...next })
       const page = await this.#send((call) => this.#client.send(command, call), options)
+      this.hidesVersions = false
       found.push(...(page.Versions ?? []))
       if (!page.IsTruncated) return found
       next = this.#advanced(next, {
@@ -176,6 +182,7 @@ export class S3Store implements ObjectStore {
     })
     const attempt: Attempt<Buffer> = async (call, moved) => {
       const { Body } = await this.#client.send(command, call)
+      this.#mayRead = true
       const bytes = Buffer.allocUnsafe(end - start)
       let filled = 0
       for await (const piece of Body as AsyncIterable<Buffer>) {
@@ -188,8 +195,11 @@ export class S3Store implements ObjectStore {
       throw new DpsError('DATA_LOSS', `${object.name} is damaged: it has another length`)
     }
     return await this.#send(attempt, options).catch((cause) => {
-      if (!isGone(cause) && answerOf(cause).name !== 'InvalidRange') throw cause
-      throw new DpsError('DATA_LOSS', `${object.name} is missing`, { cause })
+      const { name = '' } = answerOf(cause)
+      if (isGone(cause)) throw new DpsError('DATA_LOSS', `${object.name} is missing`, { cause })
+      // One object that is archived, or encrypted by the store with another key, must not stop a restore.
+      if (!UNREADABLE.test(name) && !(name === 'AccessDenied' && this.#mayRead)) throw cause
+      throw new DpsError('DATA_LOSS', `${object.name} can't be read: ${name}`, { cause })
     })
   }
 

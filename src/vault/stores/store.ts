@@ -46,6 +46,8 @@ export interface ObjectPutOptions extends AbortOptions {
  * RESOURCE_EXHAUSTED if it is full.
  */
 export interface ObjectStore {
+  /** True if the login may not list versions. Then listings have only the latest ones. */
+  readonly hidesVersions?: boolean
   /** Creates the bucket or folder if it is missing. */
   create(options: AbortOptions & { isLocked: boolean }): Promise<void>
   /** All versions whose names begin with `folder`, also those behind delete markers. Of each name, the oldest is first. */

@@ -10,7 +10,6 @@ import {
   blockAt,
   CoveredFiles,
   type History,
-  isPurged,
   isUploadPath,
   keepingRulesOf,
   lastHeight,
@@ -23,10 +22,10 @@ import { BLOCKS_PER_BLOB, type SnapshotFields, snapshotIdOf } from '../format/sn
 import { unlessDamaged } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
-import { damageOf, findingsOf, rollbackOf } from './check.js'
+import { damageOf, findingsOf, isOfChain, rollbackOf } from './check.js'
 import { copyFiles } from './copy-files.js'
 import { renewLocks } from './locks.js'
-import { addProblem } from './report.js'
+import { addProblem, type TaskOptions } from './report.js'
 import { type LocalPages, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
@@ -36,19 +35,20 @@ type States = Awaited<ReturnType<History['openStates']>>['store']
 const STATE_WAIT_MS = 60_000
 const STATE_POLL_MS = 50
 
-/** @param seals true to include all changes until now */
-export async function backup(turn: VaultTurn, { seals }: { seals: boolean }): Promise<void> {
+/** If a person has asked for it, it includes all changes until now. */
+export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise<void> {
   const { member, repository, options } = turn
   await turn.look()
   await renewLocks(turn)
   const { settings, state } = turn.vault
-  if (seals || !hasPaths(state.newest, settings.paths)) await member.history.seal(options)
+  if (isAsked || !hasPaths(state.newest, settings.paths)) await member.history.seal(options)
   const { store: states, done } = await member.history.openStates(options)
   try {
     const isVerified =
       state.newest !== undefined &&
       repository.index.verified === state.newest.name &&
       state.damage?.isTreated !== false &&
+      repository.names('snapshots').length === state.snapshots &&
       rollbackOf(turn) === undefined
     const found = isVerified
       ? { base: state.newest, sequence: state.newest?.sequence ?? 0 }
@@ -83,14 +83,21 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const sequence = Math.max(newest?.sequence ?? 0, snapshots.at(-1)?.sequence ?? 0)
   const before = await Survey.of(turn, snapshots, local)
   report.findings = findingsOf(turn, before, unreadable)
+  const view = await turn.view()
+  const last = snapshots.at(-1)
+  if (newest !== undefined && sequence > newest.sequence && !isOfChain(view, last!)) {
+    report.findings.push(
+      `the cluster doesn't know its snapshot ${last!.id}, and may have been set back. That snapshot is kept`,
+    )
+  }
   const packer = await turn.packer()
   if (report.findings.length === 0) {
     if (damage !== undefined)
       await turn.note({ damage: { ...damage, isTreated: true, hasLosses: false } })
-    return { base: newest, sequence }
+    const isKnown = sequence === newest?.sequence && snapshots.length === turn.vault.state.snapshots
+    return { base: isKnown ? newest : undefined, sequence }
   }
   await turn.note({ damage: damageOf(report.findings, before, false) })
-  const view = await turn.view()
   await copyChain(packer, view, lastHeight(view))
   for (const digest of [...before.weakBlobs].map(digestOfKey)) {
     const bytes =
@@ -167,7 +174,7 @@ async function copyCovered(
   const { report, options } = turn
   async function* wanted() {
     for await (const file of files.since(base, options))
-      if (!isPurged(view, file.fileId)) yield file
+      if (!files.isPurgedSince(view, file.fileId)) yield file
   }
   const missing = new Set(files.missingPaths)
   for (const path of missing) addProblem(report, path, 'there is no such folder any more')

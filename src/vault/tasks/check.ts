@@ -1,12 +1,21 @@
 /** Finds damage in a vault, by trying what a restore would do. It changes nothing there: the next backup repairs. */
+
 import { randomInt } from 'node:crypto'
-import { CoveredFiles, type FileId, type VaultState } from '../../metadata/index.js'
+import { blockHash, formatBlock } from '../../chain/index.js'
+import {
+  blockAt,
+  CoveredFiles,
+  type FileId,
+  type Getter,
+  type VaultState,
+} from '../../metadata/index.js'
 import { KEY_OBJECT_BYTES_MAX, keyObject } from '../format/keys.js'
 import { DECODED_BYTES_MAX } from '../format/pack.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { readBack } from './copy-files.js'
-import { addProblem, counted, type VaultTaskRequest } from './report.js'
+import { renewLocks } from './locks.js'
+import { addProblem, counted, type TaskOptions } from './report.js'
 import { Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
@@ -17,10 +26,7 @@ const SAMPLE_FILE_BYTES = 64 * 2 ** 20
 /** Paths in an alert. */
 const NAMED_MAX = 3
 
-export async function check(
-  turn: VaultTurn,
-  { all = false }: Pick<VaultTaskRequest, 'all'>,
-): Promise<void> {
+export async function check(turn: VaultTurn, { all = false }: TaskOptions): Promise<void> {
   const { repository, report, options, member } = turn
   await turn.look({ isFull: true })
   await checkPacks(turn, all)
@@ -59,6 +65,7 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
     if (bytes && repository.index.packs.has(name)) repository.damaged.delete(name)
     else await repository.noteDamaged(name)
     turn.doneBytes += bytes?.length ?? 0
+    await renewLocks(turn)
   }
   report.packs = packs.length
   report.checkedPacks = chosen.size
@@ -83,6 +90,11 @@ async function sampleOf<T>(items: AsyncIterable<T> | Iterable<T>, count: number)
     if (at < count) sample[at] = item
   }
   return sample
+}
+
+/** False for a snapshot of a past that this cluster has left, because it was set back or rebuilt from an earlier one. */
+export function isOfChain(view: Getter, { block }: VaultSnapshot): boolean {
+  return blockAt(view, block.height)?.hash === blockHash(formatBlock(block))
 }
 
 /** Says if the store lacks snapshots that the cluster has made. Only a member can know this. */

@@ -23,6 +23,7 @@ import type { PackKind } from '../format/pack.js'
 import { TURN_LOOKUPS } from '../repository/blob-index.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import type { Repository } from '../repository/repository.js'
+import { renewLocks } from './locks.js'
 import type { VaultTurn } from './turn.js'
 
 const FILES_AHEAD = 32
@@ -100,6 +101,7 @@ export async function copyFiles<T extends File>(
     if (bytes === undefined) continue
     await packer.add(kind, { digest, bytes })
     turn.doneBytes += bytes.length
+    await renewLocks(turn)
   }
   return failed
 }

@@ -1,5 +1,5 @@
 /** Renews the Object Lock of all objects that are not retired, so that each stays locked for at least the chosen time. */
-import { readAhead } from '../../base/index.js'
+import { batches, DpsError } from '../../base/index.js'
 import type { VaultRecord } from '../../metadata/index.js'
 import { REQUESTS_AT_ONCE } from '../repository/repository.js'
 import type { VaultTurn } from './turn.js'
@@ -16,11 +16,17 @@ export function renewalOf({ settings, state }: VaultRecord): number {
   return settings.lockMs === 0 ? Number.POSITIVE_INFINITY : state.lockedUntilMs - settings.lockMs
 }
 
-/** Does nothing before it is time, by the clock of the store. */
+/** Does nothing before it is time, by the clock of the store. Long tasks call it again and again. */
 export async function renewLocks(turn: VaultTurn): Promise<void> {
   const { repository, vault, options } = turn
   const { store } = repository
-  if (store.now() < renewalOf(vault)) return
+  if (vault.settings.isReadOnly || store.now() < renewalOf(vault)) return
+  if (store.hidesVersions) {
+    throw new DpsError(
+      'PERMISSION_DENIED',
+      "the locks can't be renewed: the access key may not list versions",
+    )
+  }
   const lockedUntilMs = lockEnd(store.now(), vault.settings.lockMs)
   const names = (['keys', 'packs', 'snapshots'] as const).flatMap((folder) =>
     repository.names(folder),
@@ -28,9 +34,7 @@ export async function renewLocks(turn: VaultTurn): Promise<void> {
   const lock = async (name: string) => {
     const [original] = repository.versionsOf(name)
     if (original !== undefined) await store.lock(original, lockedUntilMs, options)
-    return original?.sizeBytes ?? 0
   }
-  for await (const sizeBytes of readAhead(names, lock, REQUESTS_AT_ONCE))
-    turn.doneBytes += sizeBytes
+  for await (const some of batches(names, REQUESTS_AT_ONCE)) await Promise.all(some.map(lock))
   await turn.note({ lockedUntilMs })
 }

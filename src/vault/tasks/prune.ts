@@ -6,6 +6,8 @@
 import { hash } from 'node:crypto'
 import { batches, confirmedNow, DpsError, readAhead } from '../../base/index.js'
 import {
+  coldTotalsOf,
+  lastHeight,
   purges,
   type RetentionRule,
   releasedBlocks,
@@ -13,14 +15,15 @@ import {
   retiredObjects,
   type View,
 } from '../../metadata/index.js'
-import { PART_BYTES } from '../format/envelope.js'
-import { PACK_COPIES, positionsIn } from '../format/pack.js'
+import { isObjectName, PART_BYTES } from '../format/envelope.js'
+import { DECODED_BYTES_MAX, PACK_COPIES, positionsIn } from '../format/pack.js'
 import type { IndexedPack } from '../repository/blob-index.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { PACK_BYTES } from '../repository/packer.js'
 import { REQUESTS_AT_ONCE } from '../repository/repository.js'
-import { rollbackOf } from './check.js'
-import type { VaultTaskRequest } from './report.js'
+import { isOfChain, rollbackOf } from './check.js'
+import { renewLocks } from './locks.js'
+import type { TaskOptions } from './report.js'
 import { type PackUse, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
@@ -34,13 +37,14 @@ const SMALL_PACK_BYTES = PACK_BYTES / 8
 
 export async function prune(
   turn: VaultTurn,
-  { all = false, force = false }: Pick<VaultTaskRequest, 'all' | 'force'>,
+  { all = false, force = false, isAsked }: TaskOptions,
 ): Promise<void> {
   const { member, repository, report } = turn
   await turn.look()
   const storedBytes = repository.storedBytes
   const purged = await purgesOf(await turn.view())
-  const packs = repository.names('packs')
+  const isPurging = purged !== turn.vault.state.purges
+  const packs = isAsked || isPurging ? repository.names('packs') : await settledPacks(turn)
   const survey = await surveyKept(turn, force)
   if (!survey.isExhaustive && !force)
     throw uncertain(turn, "some of its lists of files can't be read")
@@ -54,7 +58,6 @@ export async function prune(
     turn,
     decided.filter((name) => !survey.uses.has(name)),
   )
-  const isPurging = purged !== turn.vault.state.purges
   const wasteful = packsToRewrite(turn, decided, survey, all || isPurging)
   for await (const some of batches(wasteful, REWRITTEN_AT_ONCE)) await rewrite(turn, some)
   if (packs.some((name) => !repository.index.packs.has(name))) await repository.index.sweep()
@@ -64,6 +67,17 @@ export async function prune(
     wasteful.every(({ pack }) => !repository.index.packs.has(pack.name))
   if (isPurging && !isThorough) throw uncertain(turn, 'damaged packs may still have purged bytes')
   await turn.note({ prunedAtMs: member.clock.now(), purges: purged })
+}
+
+/** Leaves out the packs of a backup that was interrupted, which may be the work of weeks. */
+async function settledPacks(turn: VaultTurn): Promise<string[]> {
+  const { repository } = turn
+  const { name = '', height } = turn.vault.state.newest ?? {}
+  const storedAtMs = (each: string) => repository.versionsOf(each)[0]?.storedAtMs ?? 0
+  const isCurrent = height === lastHeight(await turn.view())
+  return repository
+    .names('packs')
+    .filter((pack) => isCurrent || storedAtMs(pack) <= storedAtMs(name))
 }
 
 /** Changes with each purge. */
@@ -112,7 +126,12 @@ async function surveyKept(turn: VaultTurn, force: boolean): Promise<Survey> {
     damage?.isTreated === false && !force
       ? []
       : expiredSnapshots(timesMs, nowMs, retentionOf(await turn.view()))
+  const view = await turn.view()
+  // It has files that no later snapshot has, although nobody has removed them.
+  const endsOtherPast = (at: number) =>
+    !isOfChain(view, snapshots[at]!) && isOfChain(view, snapshots[at + 1]!)
   const expired = due
+    .filter((at) => force || !endsOtherPast(at))
     .map((at) => snapshots[at]!.name)
     .filter((name) => name !== newest?.name && name !== complete?.name)
   await retire(turn, [...expired, ...unreadable])
@@ -162,6 +181,7 @@ async function rewrite(turn: VaultTurn, packs: readonly UsedPack[]): Promise<voi
   const { repository, options } = turn
   const packer = await turn.packer()
   const emptied: string[] = []
+  const earlier = packer.uploaded.size
   for (const { pack, use } of packs) {
     try {
       const { table } = await repository.reader.table(pack.name, options)
@@ -182,15 +202,20 @@ async function rewrite(turn: VaultTurn, packs: readonly UsedPack[]): Promise<voi
     }
   }
   await packer.flush()
+  if (coldTotalsOf(await turn.view(), turn.vault.name).files > 0) {
+    // The old packs may have the only copies of files.
+    for (const name of [...packer.uploaded].slice(earlier))
+      await repository.reader.whole(name, DECODED_BYTES_MAX, options)
+  }
   await retire(turn, emptied)
+  await renewLocks(turn)
 }
 
 async function retire(turn: VaultTurn, names: readonly string[]): Promise<void> {
   const { repository } = turn
-  await turn.checkOwner()
   for await (const retired of batches(names, RETIRED_AT_ONCE)) {
-    const snapshots = repository.names('snapshots').filter((name) => !retired.includes(name)).length
-    await turn.note({ snapshots }, { retired })
+    const dropped = retired.filter((name) => isObjectName('snapshots', name)).length
+    await turn.note({ snapshots: Math.max(0, turn.vault.state.snapshots - dropped) }, { retired })
     await repository.hide(retired)
   }
   await deleteRetired(turn)
@@ -201,6 +226,7 @@ async function deleteRetired(turn: VaultTurn): Promise<void> {
   const { repository, report, options, vault } = turn
   if (report.lockedUntilMs > 0) return
   for (const names of retiredObjects(await turn.view(), vault.id)) {
+    await turn.checkOwner()
     for await (const untilMs of readAhead(
       names,
       (name) => repository.remove(name, options),

@@ -13,6 +13,11 @@ export interface VaultTaskRequest {
   force?: boolean
 }
 
+export interface TaskOptions extends VaultTaskRequest {
+  /** False if the schedule has begun the task. */
+  isAsked: boolean
+}
+
 export interface VaultActivity {
   task: string
   doneBytes: number

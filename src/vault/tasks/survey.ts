@@ -18,7 +18,6 @@ import {
   CoveredFiles,
   coldTotalsOf,
   type FileId,
-  isPurged,
   isUploadPath,
   pathsOf,
   type View,
@@ -101,7 +100,7 @@ export class Survey {
       const files = new CoveredFiles(pages, snapshot.block, snapshot.paths)
       for await (const { fileId, path } of files.since(base, this.#turn.options)) {
         const isLeftOut = missing.size > 0 && missing.has(formatCid(cidOfBytes(fileId)))
-        if (isPurged(this.#view, fileId) || isLeftOut) continue
+        if (files.isPurgedSince(this.#view, fileId) || isLeftOut) continue
         const found = await this.#file(fileId)
         if (found !== 'whole' && !isUploadPath(path())) this.#noteLost(fileId, path(), found)
       }
@@ -199,6 +198,7 @@ export class Survey {
     const chosen: BlobCopy[] = []
     for (const copy of copies) {
       if (chosen.length === PACK_COPIES[kind]) break
+      if (repository.tableless.has(copy.pack.name)) continue
       // A copy must prove itself before another one is given up for it.
       const needsProof =
         (copies.length > PACK_COPIES[kind] || isSuspect(copy)) && this.#markOf(copy) === 0

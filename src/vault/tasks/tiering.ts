@@ -1,4 +1,5 @@
 /** Moves contents between the disks of the cluster and a vault: out when they are cold, in when they are lost or wanted again. */
+
 import {
   type AbortOptions,
   atOnce,
@@ -14,8 +15,8 @@ import {
   type ContentRecord,
   coldRuleOf,
   copiesCount,
+  extentWith,
   type FileId,
-  holdersOf,
   isNamed,
   isSlice,
   keepingPolicies,
@@ -141,24 +142,28 @@ export async function recall(turn: VaultTurn): Promise<void> {
   const plan = await planTiering(member, vault, options)
   const failed = new Map<TieredContent, string>()
   const cold: FileId[] = []
+  // So after a rebuild. Then no node gives up any bytes, and nothing needs to be read back.
+  const isUnplaced = (fileId: FileId) =>
+    storedAs(view, fileId).every((part) => extentWith(view, part)?.holders.length === 0)
   const byPolicies = new Map<string, TieredContent[]>()
   for (const file of await inPackOrder(repository, plan.recall)) {
     const { fileId, content } = file
     if (!(await isListed(turn, fileId))) failed.set(file, "the vault doesn't have all of it")
-    else if (
-      coldRuleOf(view, content)?.vault === vault.name &&
-      holdersOf(view, fileId).length === 0
-    )
+    else if (coldRuleOf(view, content)?.vault === vault.name && isUnplaced(fileId))
       cold.push(fileId)
     else {
-      const key = keepingPolicies(content).join()
+      const key = [Number(content.vault !== undefined), ...keepingPolicies(content)].join()
       if (!byPolicies.has(key)) byPolicies.set(key, [])
       byPolicies.get(key)!.push(file)
     }
   }
   await release(turn, cold)
-  for (const files of byPolicies.values()) {
-    for await (const run of runs(files, RECALLED_BYTES)) await fetchTogether(turn, run, failed)
+  // Lost files sort first, because the room may not suffice for the cold ones.
+  for (const key of [...byPolicies.keys()].sort()) {
+    for await (const run of runs(byPolicies.get(key)!, RECALLED_BYTES)) {
+      await fetchTogether(turn, run, failed)
+      await renewLocks(turn)
+    }
   }
   await reportFailed(turn, failed)
 }

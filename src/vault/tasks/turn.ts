@@ -135,6 +135,7 @@ export class VaultTurn {
     const state = {
       ...this.#vault.state,
       damagedPacks,
+      packs: this.repository.names('packs').length,
       storedBytes: this.repository.storedBytes,
       ...changes,
     }
@@ -151,7 +152,10 @@ export class VaultTurn {
     const { member, repository, options } = this
     const { settings, state } = this.#vault
     const view = await this.view()
-    if (state.keys.at(-1)!.membership !== (await membershipOf(view))) {
+    const { id, membership } = state.keys.at(-1)!
+    // The only member that has the key may be away.
+    const known = await member.memberKeys.find(id, options).catch(() => undefined)
+    if (known === undefined || membership !== (await membershipOf(view))) {
       await this.note({ keys: [...state.keys, await newKey(member.memberKeys, view, settings)] })
     }
     const { keys } = this.#vault.state

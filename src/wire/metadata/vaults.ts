@@ -355,6 +355,12 @@ export namespace VaultRecords {
     value: string
   }
 
+  export interface VaultRecordsVaultsStatePacksFieldEvent {
+    field: '$.vaults[].state.packs'
+    value: number
+    index: number
+  }
+
   export interface VaultRecordsVaultsWriterFieldEvent {
     field: '$.vaults[].writer'
     value: string
@@ -387,7 +393,7 @@ export namespace VaultRecords {
     return decodeMessage(buf, VaultRecords.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecords>): Generator<VaultRecordsVaultsIdFieldEvent | VaultRecordsVaultsNameFieldEvent | VaultRecordsVaultsSettingsLocationFieldEvent | VaultRecordsVaultsSettingsEndpointFieldEvent | VaultRecordsVaultsSettingsRegionFieldEvent | VaultRecordsVaultsSettingsCaFieldEvent | VaultRecordsVaultsSettingsLoginFieldEvent | VaultRecordsVaultsSettingsRecipientFieldEvent | VaultRecordsVaultsSettingsPathsFieldEvent | VaultRecordsVaultsSettingsLimitBytesPerSecondFieldEvent | VaultRecordsVaultsSettingsLockMsFieldEvent | VaultRecordsVaultsSettingsIsReadOnlyFieldEvent | VaultRecordsVaultsStateKeysIdFieldEvent | VaultRecordsVaultsStateKeysWrappedFieldEvent | VaultRecordsVaultsStateKeysMembershipFieldEvent | VaultRecordsVaultsStateNewestNameFieldEvent | VaultRecordsVaultsStateNewestSequenceFieldEvent | VaultRecordsVaultsStateNewestHeightFieldEvent | VaultRecordsVaultsStateNewestTimeMsFieldEvent | VaultRecordsVaultsStateNewestPathsFieldEvent | VaultRecordsVaultsStateNewestMissingFieldEvent | VaultRecordsVaultsStateCompleteNameFieldEvent | VaultRecordsVaultsStateCompleteSequenceFieldEvent | VaultRecordsVaultsStateCompleteHeightFieldEvent | VaultRecordsVaultsStateCompleteTimeMsFieldEvent | VaultRecordsVaultsStateCompletePathsFieldEvent | VaultRecordsVaultsStateCompleteMissingFieldEvent | VaultRecordsVaultsStateSnapshotsFieldEvent | VaultRecordsVaultsStateStoredBytesFieldEvent | VaultRecordsVaultsStateLockedUntilMsFieldEvent | VaultRecordsVaultsStatePrunedAtMsFieldEvent | VaultRecordsVaultsStateCheckedAtMsFieldEvent | VaultRecordsVaultsStatePurgesFieldEvent | VaultRecordsVaultsStateDamagedPacksFieldEvent | VaultRecordsVaultsStateDamageMessageFieldEvent | VaultRecordsVaultsStateDamageIsTreatedFieldEvent | VaultRecordsVaultsStateDamageHasLossesFieldEvent | VaultRecordsVaultsStateFailuresTaskFieldEvent | VaultRecordsVaultsStateFailuresMessageFieldEvent | VaultRecordsVaultsStateFailuresHintFieldEvent | VaultRecordsVaultsStateFailuresIsUnreadableFieldEvent | VaultRecordsVaultsStateAddedAtMsFieldEvent | VaultRecordsVaultsStateForeignKeysFieldEvent | VaultRecordsVaultsWriterFieldEvent | VaultRecordsVaultsTurnFieldEvent | VaultRecordsVaultsFirstRetiredFieldEvent | VaultRecordsVaultsNextRetiredFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecords>): Generator<VaultRecordsVaultsIdFieldEvent | VaultRecordsVaultsNameFieldEvent | VaultRecordsVaultsSettingsLocationFieldEvent | VaultRecordsVaultsSettingsEndpointFieldEvent | VaultRecordsVaultsSettingsRegionFieldEvent | VaultRecordsVaultsSettingsCaFieldEvent | VaultRecordsVaultsSettingsLoginFieldEvent | VaultRecordsVaultsSettingsRecipientFieldEvent | VaultRecordsVaultsSettingsPathsFieldEvent | VaultRecordsVaultsSettingsLimitBytesPerSecondFieldEvent | VaultRecordsVaultsSettingsLockMsFieldEvent | VaultRecordsVaultsSettingsIsReadOnlyFieldEvent | VaultRecordsVaultsStateKeysIdFieldEvent | VaultRecordsVaultsStateKeysWrappedFieldEvent | VaultRecordsVaultsStateKeysMembershipFieldEvent | VaultRecordsVaultsStateNewestNameFieldEvent | VaultRecordsVaultsStateNewestSequenceFieldEvent | VaultRecordsVaultsStateNewestHeightFieldEvent | VaultRecordsVaultsStateNewestTimeMsFieldEvent | VaultRecordsVaultsStateNewestPathsFieldEvent | VaultRecordsVaultsStateNewestMissingFieldEvent | VaultRecordsVaultsStateCompleteNameFieldEvent | VaultRecordsVaultsStateCompleteSequenceFieldEvent | VaultRecordsVaultsStateCompleteHeightFieldEvent | VaultRecordsVaultsStateCompleteTimeMsFieldEvent | VaultRecordsVaultsStateCompletePathsFieldEvent | VaultRecordsVaultsStateCompleteMissingFieldEvent | VaultRecordsVaultsStateSnapshotsFieldEvent | VaultRecordsVaultsStateStoredBytesFieldEvent | VaultRecordsVaultsStateLockedUntilMsFieldEvent | VaultRecordsVaultsStatePrunedAtMsFieldEvent | VaultRecordsVaultsStateCheckedAtMsFieldEvent | VaultRecordsVaultsStatePurgesFieldEvent | VaultRecordsVaultsStateDamagedPacksFieldEvent | VaultRecordsVaultsStateDamageMessageFieldEvent | VaultRecordsVaultsStateDamageIsTreatedFieldEvent | VaultRecordsVaultsStateDamageHasLossesFieldEvent | VaultRecordsVaultsStateFailuresTaskFieldEvent | VaultRecordsVaultsStateFailuresMessageFieldEvent | VaultRecordsVaultsStateFailuresHintFieldEvent | VaultRecordsVaultsStateFailuresIsUnreadableFieldEvent | VaultRecordsVaultsStateAddedAtMsFieldEvent | VaultRecordsVaultsStateForeignKeysFieldEvent | VaultRecordsVaultsStatePacksFieldEvent | VaultRecordsVaultsWriterFieldEvent | VaultRecordsVaultsTurnFieldEvent | VaultRecordsVaultsFirstRetiredFieldEvent | VaultRecordsVaultsNextRetiredFieldEvent> {
     return streamMessage(buf, VaultRecords.codec(), opts)
   }
 }
@@ -818,6 +824,11 @@ export namespace VaultRecord {
     value: string
   }
 
+  export interface VaultRecordStatePacksFieldEvent {
+    field: '$.state.packs'
+    value: number
+  }
+
   export interface VaultRecordWriterFieldEvent {
     field: '$.writer'
     value: string
@@ -846,7 +857,7 @@ export namespace VaultRecord {
     return decodeMessage(buf, VaultRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecord>): Generator<VaultRecordIdFieldEvent | VaultRecordNameFieldEvent | VaultRecordSettingsLocationFieldEvent | VaultRecordSettingsEndpointFieldEvent | VaultRecordSettingsRegionFieldEvent | VaultRecordSettingsCaFieldEvent | VaultRecordSettingsLoginFieldEvent | VaultRecordSettingsRecipientFieldEvent | VaultRecordSettingsPathsFieldEvent | VaultRecordSettingsLimitBytesPerSecondFieldEvent | VaultRecordSettingsLockMsFieldEvent | VaultRecordSettingsIsReadOnlyFieldEvent | VaultRecordStateKeysIdFieldEvent | VaultRecordStateKeysWrappedFieldEvent | VaultRecordStateKeysMembershipFieldEvent | VaultRecordStateNewestNameFieldEvent | VaultRecordStateNewestSequenceFieldEvent | VaultRecordStateNewestHeightFieldEvent | VaultRecordStateNewestTimeMsFieldEvent | VaultRecordStateNewestPathsFieldEvent | VaultRecordStateNewestMissingFieldEvent | VaultRecordStateCompleteNameFieldEvent | VaultRecordStateCompleteSequenceFieldEvent | VaultRecordStateCompleteHeightFieldEvent | VaultRecordStateCompleteTimeMsFieldEvent | VaultRecordStateCompletePathsFieldEvent | VaultRecordStateCompleteMissingFieldEvent | VaultRecordStateSnapshotsFieldEvent | VaultRecordStateStoredBytesFieldEvent | VaultRecordStateLockedUntilMsFieldEvent | VaultRecordStatePrunedAtMsFieldEvent | VaultRecordStateCheckedAtMsFieldEvent | VaultRecordStatePurgesFieldEvent | VaultRecordStateDamagedPacksFieldEvent | VaultRecordStateDamageMessageFieldEvent | VaultRecordStateDamageIsTreatedFieldEvent | VaultRecordStateDamageHasLossesFieldEvent | VaultRecordStateFailuresTaskFieldEvent | VaultRecordStateFailuresMessageFieldEvent | VaultRecordStateFailuresHintFieldEvent | VaultRecordStateFailuresIsUnreadableFieldEvent | VaultRecordStateAddedAtMsFieldEvent | VaultRecordStateForeignKeysFieldEvent | VaultRecordWriterFieldEvent | VaultRecordTurnFieldEvent | VaultRecordFirstRetiredFieldEvent | VaultRecordNextRetiredFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecord>): Generator<VaultRecordIdFieldEvent | VaultRecordNameFieldEvent | VaultRecordSettingsLocationFieldEvent | VaultRecordSettingsEndpointFieldEvent | VaultRecordSettingsRegionFieldEvent | VaultRecordSettingsCaFieldEvent | VaultRecordSettingsLoginFieldEvent | VaultRecordSettingsRecipientFieldEvent | VaultRecordSettingsPathsFieldEvent | VaultRecordSettingsLimitBytesPerSecondFieldEvent | VaultRecordSettingsLockMsFieldEvent | VaultRecordSettingsIsReadOnlyFieldEvent | VaultRecordStateKeysIdFieldEvent | VaultRecordStateKeysWrappedFieldEvent | VaultRecordStateKeysMembershipFieldEvent | VaultRecordStateNewestNameFieldEvent | VaultRecordStateNewestSequenceFieldEvent | VaultRecordStateNewestHeightFieldEvent | VaultRecordStateNewestTimeMsFieldEvent | VaultRecordStateNewestPathsFieldEvent | VaultRecordStateNewestMissingFieldEvent | VaultRecordStateCompleteNameFieldEvent | VaultRecordStateCompleteSequenceFieldEvent | VaultRecordStateCompleteHeightFieldEvent | VaultRecordStateCompleteTimeMsFieldEvent | VaultRecordStateCompletePathsFieldEvent | VaultRecordStateCompleteMissingFieldEvent | VaultRecordStateSnapshotsFieldEvent | VaultRecordStateStoredBytesFieldEvent | VaultRecordStateLockedUntilMsFieldEvent | VaultRecordStatePrunedAtMsFieldEvent | VaultRecordStateCheckedAtMsFieldEvent | VaultRecordStatePurgesFieldEvent | VaultRecordStateDamagedPacksFieldEvent | VaultRecordStateDamageMessageFieldEvent | VaultRecordStateDamageIsTreatedFieldEvent | VaultRecordStateDamageHasLossesFieldEvent | VaultRecordStateFailuresTaskFieldEvent | VaultRecordStateFailuresMessageFieldEvent | VaultRecordStateFailuresHintFieldEvent | VaultRecordStateFailuresIsUnreadableFieldEvent | VaultRecordStateAddedAtMsFieldEvent | VaultRecordStateForeignKeysFieldEvent | VaultRecordStatePacksFieldEvent | VaultRecordWriterFieldEvent | VaultRecordTurnFieldEvent | VaultRecordFirstRetiredFieldEvent | VaultRecordNextRetiredFieldEvent> {
     return streamMessage(buf, VaultRecord.codec(), opts)
   }
 }
@@ -1181,6 +1192,7 @@ export interface VaultState {
   failures: VaultFailure[]
   addedAtMs: number
   foreignKeys: string[]
+  packs: number
 }
 
 export namespace VaultState {
@@ -1271,6 +1283,11 @@ export namespace VaultState {
           }
         }
 
+        if ((obj.packs != null && obj.packs !== 0)) {
+          w.uint32(120)
+          w.uint32(obj.packs)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -1286,7 +1303,8 @@ export namespace VaultState {
           damagedPacks: [],
           failures: [],
           addedAtMs: 0,
-          foreignKeys: []
+          foreignKeys: [],
+          packs: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -1375,6 +1393,10 @@ export namespace VaultState {
               }
 
               obj.foreignKeys.push(reader.string())
+              break
+            }
+            case 15: {
+              obj.packs = reader.uint32()
               break
             }
             default: {
@@ -1533,6 +1555,13 @@ export namespace VaultState {
 
               obj.foreignKeys++
 
+              break
+            }
+            case 15: {
+              yield {
+                field: `${prefix}.packs`,
+                value: reader.uint32()
+              }
               break
             }
             default: {
@@ -1713,6 +1742,11 @@ export namespace VaultState {
     value: string
   }
 
+  export interface VaultStatePacksFieldEvent {
+    field: '$.packs'
+    value: number
+  }
+
   export function encode (obj: Partial<VaultState>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, VaultState.codec())
   }
@@ -1721,7 +1755,7 @@ export namespace VaultState {
     return decodeMessage(buf, VaultState.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultState>): Generator<VaultStateKeysIdFieldEvent | VaultStateKeysWrappedFieldEvent | VaultStateKeysMembershipFieldEvent | VaultStateNewestNameFieldEvent | VaultStateNewestSequenceFieldEvent | VaultStateNewestHeightFieldEvent | VaultStateNewestTimeMsFieldEvent | VaultStateNewestPathsFieldEvent | VaultStateNewestMissingFieldEvent | VaultStateCompleteNameFieldEvent | VaultStateCompleteSequenceFieldEvent | VaultStateCompleteHeightFieldEvent | VaultStateCompleteTimeMsFieldEvent | VaultStateCompletePathsFieldEvent | VaultStateCompleteMissingFieldEvent | VaultStateSnapshotsFieldEvent | VaultStateStoredBytesFieldEvent | VaultStateLockedUntilMsFieldEvent | VaultStatePrunedAtMsFieldEvent | VaultStateCheckedAtMsFieldEvent | VaultStatePurgesFieldEvent | VaultStateDamagedPacksFieldEvent | VaultStateDamageMessageFieldEvent | VaultStateDamageIsTreatedFieldEvent | VaultStateDamageHasLossesFieldEvent | VaultStateFailuresTaskFieldEvent | VaultStateFailuresMessageFieldEvent | VaultStateFailuresHintFieldEvent | VaultStateFailuresIsUnreadableFieldEvent | VaultStateAddedAtMsFieldEvent | VaultStateForeignKeysFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultState>): Generator<VaultStateKeysIdFieldEvent | VaultStateKeysWrappedFieldEvent | VaultStateKeysMembershipFieldEvent | VaultStateNewestNameFieldEvent | VaultStateNewestSequenceFieldEvent | VaultStateNewestHeightFieldEvent | VaultStateNewestTimeMsFieldEvent | VaultStateNewestPathsFieldEvent | VaultStateNewestMissingFieldEvent | VaultStateCompleteNameFieldEvent | VaultStateCompleteSequenceFieldEvent | VaultStateCompleteHeightFieldEvent | VaultStateCompleteTimeMsFieldEvent | VaultStateCompletePathsFieldEvent | VaultStateCompleteMissingFieldEvent | VaultStateSnapshotsFieldEvent | VaultStateStoredBytesFieldEvent | VaultStateLockedUntilMsFieldEvent | VaultStatePrunedAtMsFieldEvent | VaultStateCheckedAtMsFieldEvent | VaultStatePurgesFieldEvent | VaultStateDamagedPacksFieldEvent | VaultStateDamageMessageFieldEvent | VaultStateDamageIsTreatedFieldEvent | VaultStateDamageHasLossesFieldEvent | VaultStateFailuresTaskFieldEvent | VaultStateFailuresMessageFieldEvent | VaultStateFailuresHintFieldEvent | VaultStateFailuresIsUnreadableFieldEvent | VaultStateAddedAtMsFieldEvent | VaultStateForeignKeysFieldEvent | VaultStatePacksFieldEvent> {
     return streamMessage(buf, VaultState.codec(), opts)
   }
 }
@@ -2880,6 +2914,11 @@ export namespace PutVault {
     value: string
   }
 
+  export interface PutVaultStatePacksFieldEvent {
+    field: '$.state.packs'
+    value: number
+  }
+
   export interface PutVaultWriterFieldEvent {
     field: '$.writer'
     value: string
@@ -2893,7 +2932,7 @@ export namespace PutVault {
     return decodeMessage(buf, PutVault.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PutVault>): Generator<PutVaultIdFieldEvent | PutVaultNameFieldEvent | PutVaultFormerIdFieldEvent | PutVaultSettingsLocationFieldEvent | PutVaultSettingsEndpointFieldEvent | PutVaultSettingsRegionFieldEvent | PutVaultSettingsCaFieldEvent | PutVaultSettingsLoginFieldEvent | PutVaultSettingsRecipientFieldEvent | PutVaultSettingsPathsFieldEvent | PutVaultSettingsLimitBytesPerSecondFieldEvent | PutVaultSettingsLockMsFieldEvent | PutVaultSettingsIsReadOnlyFieldEvent | PutVaultStateKeysIdFieldEvent | PutVaultStateKeysWrappedFieldEvent | PutVaultStateKeysMembershipFieldEvent | PutVaultStateNewestNameFieldEvent | PutVaultStateNewestSequenceFieldEvent | PutVaultStateNewestHeightFieldEvent | PutVaultStateNewestTimeMsFieldEvent | PutVaultStateNewestPathsFieldEvent | PutVaultStateNewestMissingFieldEvent | PutVaultStateCompleteNameFieldEvent | PutVaultStateCompleteSequenceFieldEvent | PutVaultStateCompleteHeightFieldEvent | PutVaultStateCompleteTimeMsFieldEvent | PutVaultStateCompletePathsFieldEvent | PutVaultStateCompleteMissingFieldEvent | PutVaultStateSnapshotsFieldEvent | PutVaultStateStoredBytesFieldEvent | PutVaultStateLockedUntilMsFieldEvent | PutVaultStatePrunedAtMsFieldEvent | PutVaultStateCheckedAtMsFieldEvent | PutVaultStatePurgesFieldEvent | PutVaultStateDamagedPacksFieldEvent | PutVaultStateDamageMessageFieldEvent | PutVaultStateDamageIsTreatedFieldEvent | PutVaultStateDamageHasLossesFieldEvent | PutVaultStateFailuresTaskFieldEvent | PutVaultStateFailuresMessageFieldEvent | PutVaultStateFailuresHintFieldEvent | PutVaultStateFailuresIsUnreadableFieldEvent | PutVaultStateAddedAtMsFieldEvent | PutVaultStateForeignKeysFieldEvent | PutVaultWriterFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PutVault>): Generator<PutVaultIdFieldEvent | PutVaultNameFieldEvent | PutVaultFormerIdFieldEvent | PutVaultSettingsLocationFieldEvent | PutVaultSettingsEndpointFieldEvent | PutVaultSettingsRegionFieldEvent | PutVaultSettingsCaFieldEvent | PutVaultSettingsLoginFieldEvent | PutVaultSettingsRecipientFieldEvent | PutVaultSettingsPathsFieldEvent | PutVaultSettingsLimitBytesPerSecondFieldEvent | PutVaultSettingsLockMsFieldEvent | PutVaultSettingsIsReadOnlyFieldEvent | PutVaultStateKeysIdFieldEvent | PutVaultStateKeysWrappedFieldEvent | PutVaultStateKeysMembershipFieldEvent | PutVaultStateNewestNameFieldEvent | PutVaultStateNewestSequenceFieldEvent | PutVaultStateNewestHeightFieldEvent | PutVaultStateNewestTimeMsFieldEvent | PutVaultStateNewestPathsFieldEvent | PutVaultStateNewestMissingFieldEvent | PutVaultStateCompleteNameFieldEvent | PutVaultStateCompleteSequenceFieldEvent | PutVaultStateCompleteHeightFieldEvent | PutVaultStateCompleteTimeMsFieldEvent | PutVaultStateCompletePathsFieldEvent | PutVaultStateCompleteMissingFieldEvent | PutVaultStateSnapshotsFieldEvent | PutVaultStateStoredBytesFieldEvent | PutVaultStateLockedUntilMsFieldEvent | PutVaultStatePrunedAtMsFieldEvent | PutVaultStateCheckedAtMsFieldEvent | PutVaultStatePurgesFieldEvent | PutVaultStateDamagedPacksFieldEvent | PutVaultStateDamageMessageFieldEvent | PutVaultStateDamageIsTreatedFieldEvent | PutVaultStateDamageHasLossesFieldEvent | PutVaultStateFailuresTaskFieldEvent | PutVaultStateFailuresMessageFieldEvent | PutVaultStateFailuresHintFieldEvent | PutVaultStateFailuresIsUnreadableFieldEvent | PutVaultStateAddedAtMsFieldEvent | PutVaultStateForeignKeysFieldEvent | PutVaultStatePacksFieldEvent | PutVaultWriterFieldEvent> {
     return streamMessage(buf, PutVault.codec(), opts)
   }
 }
@@ -3460,6 +3499,11 @@ export namespace NoteVault {
     value: string
   }
 
+  export interface NoteVaultStatePacksFieldEvent {
+    field: '$.state.packs'
+    value: number
+  }
+
   export interface NoteVaultRetiredFieldEvent {
     field: '$.retired[]'
     index: number
@@ -3479,7 +3523,7 @@ export namespace NoteVault {
     return decodeMessage(buf, NoteVault.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NoteVault>): Generator<NoteVaultIdFieldEvent | NoteVaultTurnFieldEvent | NoteVaultStateKeysIdFieldEvent | NoteVaultStateKeysWrappedFieldEvent | NoteVaultStateKeysMembershipFieldEvent | NoteVaultStateNewestNameFieldEvent | NoteVaultStateNewestSequenceFieldEvent | NoteVaultStateNewestHeightFieldEvent | NoteVaultStateNewestTimeMsFieldEvent | NoteVaultStateNewestPathsFieldEvent | NoteVaultStateNewestMissingFieldEvent | NoteVaultStateCompleteNameFieldEvent | NoteVaultStateCompleteSequenceFieldEvent | NoteVaultStateCompleteHeightFieldEvent | NoteVaultStateCompleteTimeMsFieldEvent | NoteVaultStateCompletePathsFieldEvent | NoteVaultStateCompleteMissingFieldEvent | NoteVaultStateSnapshotsFieldEvent | NoteVaultStateStoredBytesFieldEvent | NoteVaultStateLockedUntilMsFieldEvent | NoteVaultStatePrunedAtMsFieldEvent | NoteVaultStateCheckedAtMsFieldEvent | NoteVaultStatePurgesFieldEvent | NoteVaultStateDamagedPacksFieldEvent | NoteVaultStateDamageMessageFieldEvent | NoteVaultStateDamageIsTreatedFieldEvent | NoteVaultStateDamageHasLossesFieldEvent | NoteVaultStateFailuresTaskFieldEvent | NoteVaultStateFailuresMessageFieldEvent | NoteVaultStateFailuresHintFieldEvent | NoteVaultStateFailuresIsUnreadableFieldEvent | NoteVaultStateAddedAtMsFieldEvent | NoteVaultStateForeignKeysFieldEvent | NoteVaultRetiredFieldEvent | NoteVaultIsDeletedFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NoteVault>): Generator<NoteVaultIdFieldEvent | NoteVaultTurnFieldEvent | NoteVaultStateKeysIdFieldEvent | NoteVaultStateKeysWrappedFieldEvent | NoteVaultStateKeysMembershipFieldEvent | NoteVaultStateNewestNameFieldEvent | NoteVaultStateNewestSequenceFieldEvent | NoteVaultStateNewestHeightFieldEvent | NoteVaultStateNewestTimeMsFieldEvent | NoteVaultStateNewestPathsFieldEvent | NoteVaultStateNewestMissingFieldEvent | NoteVaultStateCompleteNameFieldEvent | NoteVaultStateCompleteSequenceFieldEvent | NoteVaultStateCompleteHeightFieldEvent | NoteVaultStateCompleteTimeMsFieldEvent | NoteVaultStateCompletePathsFieldEvent | NoteVaultStateCompleteMissingFieldEvent | NoteVaultStateSnapshotsFieldEvent | NoteVaultStateStoredBytesFieldEvent | NoteVaultStateLockedUntilMsFieldEvent | NoteVaultStatePrunedAtMsFieldEvent | NoteVaultStateCheckedAtMsFieldEvent | NoteVaultStatePurgesFieldEvent | NoteVaultStateDamagedPacksFieldEvent | NoteVaultStateDamageMessageFieldEvent | NoteVaultStateDamageIsTreatedFieldEvent | NoteVaultStateDamageHasLossesFieldEvent | NoteVaultStateFailuresTaskFieldEvent | NoteVaultStateFailuresMessageFieldEvent | NoteVaultStateFailuresHintFieldEvent | NoteVaultStateFailuresIsUnreadableFieldEvent | NoteVaultStateAddedAtMsFieldEvent | NoteVaultStateForeignKeysFieldEvent | NoteVaultStatePacksFieldEvent | NoteVaultRetiredFieldEvent | NoteVaultIsDeletedFieldEvent> {
     return streamMessage(buf, NoteVault.codec(), opts)
   }
 }

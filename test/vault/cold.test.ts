@@ -1,0 +1,142 @@
+/** The cold tier. */
+import { cpSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { MIB, randomBytes, sha256 } from '../support/data.js'
+import { startPeer, startPeers } from '../support/nodes.js'
+import { S3Client } from '../support/s3-client.js'
+import { eventually } from '../support/temp.js'
+import { driveTree } from '../support/trees.js'
+import { bucketAt, flipByte, Home } from './home.js'
+
+const VIDEO = randomBytes(6 * MIB, 1)
+
+async function localBytes(home: Home): Promise<number> {
+  await home.ok('gc')
+  return (await home.peer.client.node.status({})).content!.bytes
+}
+
+test('cold files leave the disk, are read in ranges by each protocol, and come back with another policy', async () => {
+  const home = await Home.with({ video: VIDEO, note: 'text' })
+  await home.cool(2)
+  expect(await localBytes(home)).toBe(0)
+  expect(await home.json('stat /files/video')).toMatchObject({ vault: 'v', holders: [] })
+  expect(await home.ok('status')).toContain('Cold files depend on their vault')
+  await home.ok('history verify')
+  expect(await home.ok('repair ls')).not.toContain('/files')
+  const { url, token } = home.peer.node.api
+  const range = (at: number) => ({ range: `bytes=${at * MIB - 5}-${at * MIB + 4}` })
+  const get = async (path: string, at: number, authorization: string) =>
+    Buffer.from(
+      await (await fetch(url + path, { headers: { ...range(at), authorization } })).arrayBuffer(),
+    )
+  const s3 = new S3Client(await home.peer.client.s3.createKey({}))
+  expect([
+    await get('/v1/files/files/video', 1, `Bearer ${token}`),
+    await get('/dav/files/video', 2, `Basic ${btoa(`x:${token}`)}`),
+    (await s3.send('GET', '/files/video', { headers: range(3) })).bytes,
+  ]).toEqual([1, 2, 3].map((at) => VIDEO.subarray(at * MIB - 5, at * MIB + 5)))
+
+  expect((await home.run('vault rm v')).stderr).toContain('keeps cold files')
+  await home.ok('policy set cold --replicas 1')
+  await home.coldFiles(0)
+  await home.ok('vault rm v')
+  expect(await localBytes(home)).toBeGreaterThan(VIDEO.length)
+  expect(await driveTree(home.peer.client, '/files')).toEqual({
+    video: sha256(VIDEO),
+    note: 'text',
+  })
+})
+
+test('a cold file can be changed in place, and a prune keeps its cold version although no snapshot has it', async () => {
+  const home = await Home.with({ video: VIDEO })
+  await home.cool(1)
+  await localBytes(home)
+  const { edit } = home.peer.client
+  const { handle } = await edit.openWrite({ path: '/files/video' })
+  await edit.writeFile({ handle, ranges: [{ offset: 10, data: Buffer.alloc(3) }] })
+  await edit.closeFile({ handle })
+  await home.coldFiles(2)
+  await home.keepOnlyNewest()
+  await home.ok('vault run')
+  await home.ok('vault prune --all')
+  expect(await localBytes(home)).toBe(0)
+  expect(sha256((await home.run('cat /files/video')).bytes)).toBe(
+    sha256(Buffer.from(VIDEO).fill(0, 10, 13)),
+  )
+  await home.ok('undo')
+  expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
+})
+
+test('a file stays on the disk until the vault has returned all of it', async () => {
+  const home = await Home.with({ video: VIDEO })
+  flipByte(home.objects()[0]!, MIB)
+  await home.cool(1)
+  expect(await localBytes(home)).toBe(0)
+  expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
+})
+
+test('without its vault, a cold file fails with a clear error, and the health is bad until it is back', async () => {
+  const home = await Home.with({ video: VIDEO })
+  await home.cool(1)
+  await localBytes(home)
+  const { location } = home.place
+  await home.peer.node.stop()
+  renameSync(location, `${location}.away`)
+  const again = new Home(await startPeer('home', {}, home.peer.dataDir), home)
+  const { stderr } = await again.run('cat /files/video')
+  expect(stderr).toContain("only in the vault 'v'")
+  expect(stderr).not.toContain(location)
+  await eventually('the alert', async () => !(await again.peer.client.node.status({})).health!.ok)
+  renameSync(`${location}.away`, location)
+  expect(sha256((await again.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
+})
+
+test('a prune keeps a pack with the only copy of a cold file, although the store sends wrong bytes for it', async () => {
+  const home = await Home.with({ video: VIDEO })
+  await home.cool(1)
+  await localBytes(home)
+  const pack = home.objects()[0]!
+  const original = readFileSync(pack)
+  flipByte(pack, MIB)
+  expect((await home.run('vault check')).stdout).toContain('/files/video')
+  await home.run('vault run')
+  await home.run('vault prune --all')
+  expect(home.objects()).toContain(pack)
+  writeFileSync(pack, original)
+  await home.ok('vault check')
+  expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
+})
+
+test('members read cold files through the writer and without it, and a rebuild leaves them in the vault', async () => {
+  const peers = await startPeers(3)
+  const home = new Home(peers[2]!, { place: await bucketAt(await startPeer('friend')) })
+  await home.put({ video: VIDEO })
+  await home.add()
+  await home.cool(1)
+  const reader = new Home(peers[0]!, home)
+  const read = async (from: Home) => {
+    await eventually('no local copy', async () => (await localBytes(from)) === 0)
+    return sha256((await from.run('cat /files/video')).bytes)
+  }
+  expect(await read(reader)).toBe(sha256(VIDEO))
+  await home.ok('vault run')
+  await home.peer.node.stop()
+  expect(await read(new Home(peers[1]!))).toBe(sha256(VIDEO))
+
+  const next = new Home(await startPeer('next'), home)
+  await next.ok(`vault rebuild ${home.place.location}`)
+  expect((await next.json('vault status')).coldFiles).toBe(1)
+  expect(await read(next)).toBe(sha256(VIDEO))
+})
+
+test('a vault with cold files can neither become partial nor move to an unfinished copy', async () => {
+  const home = await Home.with({ video: VIDEO })
+  await home.cool(1)
+  expect((await home.run('vault set v --path /files')).stderr).toContain('one for all folders')
+  const copy = `${home.place.location}.copy`
+  cpSync(home.place.location, copy, {
+    recursive: true,
+    filter: (path) => path !== home.objects()[0],
+  })
+  expect((await home.run(`vault set v --location ${copy}`)).stderr).toContain('lacks packs')
+})
