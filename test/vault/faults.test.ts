@@ -87,7 +87,7 @@ test('a full vault says so, keeps its last snapshot, and makes no file cold', as
   await home.ok('policy set cold --replicas 1 --cold-after 1s --vault v')
   await home.ok('policy apply /cold cold')
   await eventually('an attempt', async () =>
-    (await home.run('vault status')).stdout.includes('(cool)'),
+    (await home.run('vault status')).stdout.includes('take cold files'),
   )
   expect((await home.json('stat /cold/large')).holders).toHaveLength(1)
   expect((await home.restore()).tree).toEqual({ 'files/a': 'one' })
@@ -179,7 +179,7 @@ test('a file whose node is away makes a snapshot incomplete; one that the vault 
   expect(run.stdout).toMatch(/^\/files\/late: .*\nv: snapshot \w+ is incomplete/)
   expect((await home.restore()).stdout).toContain('could not read it when the snapshot was made')
   expect((await reader.run('cat /files/large --length 100')).bytes).toEqual(LARGE.subarray(0, 100))
-  await home.ok('node remove n2 --force')
+  await home.ok('cluster remove n2 --force')
   await eventually('a new holder', async () => {
     const { holders } = await home.peer.client.namespace.statPath({ path: '/files/large' })
     return holders.length > 0 && !holders.includes(peerId)

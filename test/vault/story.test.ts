@@ -72,7 +72,9 @@ test('a rehearsal changes nothing in the vault, and a take-over stops the former
   await next.ok('vault check')
   expect(home.objects()).toEqual(objects)
 
-  await next.ok('vault take-over v')
+  await home.ok('vault run')
+  expect((await next.run('vault take-over v')).stderr).toContain('whose changes this cluster lacks')
+  await next.ok('vault take-over v --force')
   await next.put({ b: 'two' })
   await next.ok('vault run')
   for (const task of ['run', 'prune'])
@@ -155,6 +157,8 @@ test('a vault for some folders gets what is moved there, and says when one of th
     code: 3,
     stdout: expect.stringContaining('/files/in: there is no such folder'),
   })
+  expect((await home.run('vault check')).code).toBe(3)
+  expect((await home.restore()).stderr).toContain(`--snapshot ${snapshot}`)
   await home.keepOnlyNewest()
   await home.ok('vault prune --all')
   expect((await home.restore(`--snapshot ${snapshot}`)).tree).toEqual(tree)

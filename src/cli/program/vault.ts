@@ -140,7 +140,7 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
         'go on copying to an existing vault, after "vault rebuild" or "vault rm". Needs the words',
         'take-over offsite',
       ),
-    ),
+    ).option('--force', 'also if the vault has newer snapshots than this cluster'),
     async () => (await setup()).vaultTakeOver,
   )
 }

@@ -1,6 +1,8 @@
 /** Gets the place, the login and the words of a vault from the user. Secrets are never arguments, which other users can see. */
+
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
+import { toDpsError } from '../../base/index.js'
 import type { VaultLogin } from '../../vault/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import { localError } from '../local/write-file.js'
@@ -75,9 +77,27 @@ export async function wordsOf(context: CommandContext): Promise<string> {
   const isComplete = (text: string) =>
     (text.match(/\p{L}+/gu)?.length ?? 0) >= WORDS || text.length > WORDS_CHARS_MAX
   const words = await answerTo(context, `The ${WORDS} words of the vault: `, { isComplete })
-  if (words !== '') return words
+  if (words !== '') return isAsked(context) ? corrected(context, words) : words
   throw usageError(
     `the ${WORDS} words of the vault are needed`,
     'type them at the prompt, or pass them on stdin',
   )
+}
+
+/** Lets a person correct single words, until they are those of a key. */
+async function corrected(context: CommandContext, text: string): Promise<string> {
+  const { recipientOf } = await import('../../vault/index.js')
+  const words: string[] = text.match(/\p{L}+/gu) ?? []
+  for (;;) {
+    try {
+      await recipientOf(words.join(' '))
+      return words.join(' ')
+    } catch (error) {
+      if (words.length !== WORDS) throw error
+      const prompt = `${toDpsError(error).message}\nType the number and the right word, as in "7 apple": `
+      const [, number, word] = /^(\d+)\W+(\w+)$/.exec(await answerTo(context, prompt)) ?? []
+      if (words[Number(number) - 1] === undefined) throw error
+      words[Number(number) - 1] = word!
+    }
+  }
 }

@@ -80,10 +80,17 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     if (context.json) context.value({ event: 'snapshot', ...snapshotJson(snapshot) })
     else
       context.line(`restoring the snapshot ${snapshot.id} of ${localTime(snapshot.block.timeMs)}`)
+    const whole = vault.snapshots.findLast(
+      ({ missing, sequence }) => missing.length === 0 && sequence <= snapshot.sequence,
+    )
+    if (snapshot.missing.length > 0 && whole !== undefined) {
+      context.noteAsIs(
+        `warning: it is incomplete. The last complete one is of ${localTime(whole.block.timeMs)}: --snapshot ${whole.id}`,
+      )
+    }
     const covered = coveredPaths(wanted.length > 0 ? wanted : ['/'], snapshot)
     const absent = covered.filter((path) => snapshot.missing.includes(path))
-    for (const path of absent)
-      context.noteAsIs(`warning: ${path} did not exist then; an earlier snapshot may have it`)
+    for (const path of absent) context.noteAsIs(`warning: ${path} did not exist then`)
     const { snapshotFiles } = await import('../../recovery/index.js')
     const writer = new SavedFilesWriter(
       context,
@@ -152,7 +159,9 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
   if (context.json) context.value({ event: 'summary', missing: problemCount })
   else
     context.line(
-      problemCount === 0 ? 'all files are back' : `${count(problemCount, 'file')} not restored`,
+      problemCount === 0
+        ? 'all files are back; cold ones stay in the vault'
+        : `${count(problemCount, 'file')} not restored`,
     )
   return problemCount + warnings.length > 0 ? EXIT_PARTLY : 0
 }

@@ -32,10 +32,14 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
   const request = { name, options, recipient: await recipientOf(words) }
   const call = { signal: context.signal, timeoutMs: SETUP_TIMEOUT_MS }
   const isPerson = isAsked(context) && context.err.isTTY
+  const giveUp = (error: unknown) => {
+    context.note('no vault was added; the next attempt has other words')
+    throw error
+  }
   if (isPerson) {
     // Nobody should write down words for a store that then refuses.
     await client.vaults.addVault({ ...request, dryRun: true }, call)
-    await confirmWords(context, words.split(' '))
+    await confirmWords(context, words.split(' ')).catch(giveUp)
   }
   await client.vaults.addVault(request, call)
   if (context.json) context.value({ event: 'added', name, location: options.location, words })
@@ -113,7 +117,12 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   context.requireOwnNode('vault take-over')
   const { client } = await context.running()
   const options = await (place === undefined ? givenAddress : accessOf)(context, place, flags)
-  const request = { name: String(name), options, words: await wordsOf(context) }
+  const request = {
+    name: String(name),
+    options,
+    force: flags.force === true,
+    words: await wordsOf(context),
+  }
   await client.vaults.takeOverVault(request, {
     signal: context.signal,
     timeoutMs: SETUP_TIMEOUT_MS,

@@ -42,7 +42,7 @@ function isClean({ findings, problemCount }: Report): boolean {
 /** Without a name, one vault that fails doesn't keep the others from their turn. */
 function taskCommand(
   task: VaultTask,
-  outcomeOf: (report: Report) => { text: string; fields: object },
+  outcomeOf: (report: Report) => { text: string; fields: object; isPartial?: boolean },
 ): CliCommand {
   return async (context, [given], options) => {
     await context.running()
@@ -52,7 +52,7 @@ function taskCommand(
     for (const name of names) {
       try {
         const report = await runTask(context, name, task, options)
-        const { text, fields } = outcomeOf(report)
+        const { text, fields, isPartial } = outcomeOf(report)
         if (context.json)
           context.value({
             event: 'summary',
@@ -62,7 +62,7 @@ function taskCommand(
             problems: report.problemCount,
           })
         else context.line(`${name}: ${text}`)
-        if (!isClean(report)) exitCode = EXIT_PARTLY
+        if (isPartial || !isClean(report)) exitCode = EXIT_PARTLY
       } catch (error) {
         context.signal.throwIfAborted()
         if (errors.push(error) > 1) context.noteAsIs(`warning: ${toDpsError(error).message}`)
@@ -75,20 +75,26 @@ function taskCommand(
 
 export const vaultRun = taskCommand(
   'backup',
-  ({ snapshotId, isComplete, files, uploadedBytes }) => ({
-    text: `snapshot ${snapshotId} is ${isComplete ? 'complete' : 'incomplete'}; uploaded ${humanBytes(uploadedBytes)}`,
-    fields: { snapshot: snapshotId, complete: isComplete, files, uploadedBytes },
+  ({ snapshotId, isComplete, files, uploadedBytes, storedBytes }) => ({
+    text: `snapshot ${snapshotId} is ${isComplete ? 'complete' : 'incomplete'}; the vault has ${humanBytes(storedBytes)}`,
+    fields: { snapshot: snapshotId, complete: isComplete, files, uploadedBytes, storedBytes },
   }),
 )
 
 export const vaultCheck = taskCommand('check', (report) => {
   const { files, packs, checkedPacks } = report
+  const fields = { ok: isClean(report) && report.isComplete, files, packs, checkedPacks }
+  if (isClean(report) && !report.isComplete) {
+    const text =
+      report.snapshotId === '' ? 'there is no snapshot yet' : 'the newest snapshot is incomplete'
+    return { text, fields, isPartial: true }
+  }
   const done = `restored ${count(files, 'file')} on trial, and read ${grouped(checkedPacks)} of ${count(packs, 'pack')}`
   return {
     text: isClean(report)
       ? `no damage found; ${done}`
       : `damaged; ${done}. The next backup copies again what the cluster still has`,
-    fields: { ok: isClean(report), files, packs, checkedPacks },
+    fields,
   }
 })
 

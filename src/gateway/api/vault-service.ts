@@ -20,8 +20,8 @@ export function vaultService(
     setVault: ({ name, options }, call) =>
       setup.set(name, changesOf(options), call.options).then(nothing),
     removeVault: ({ name }, call) => setup.remove(name, call.options).then(nothing),
-    takeOverVault: ({ name, words, options }, call) =>
-      setup.takeOver(name, words, changesOf(options), call.options).then(nothing),
+    takeOverVault: ({ name, words, options, force }, call) =>
+      setup.takeOver(name, words, changesOf(options), { ...call.options, force }).then(nothing),
     rebuildFromVault: ({ words, options, snapshotId, atMs }, call) =>
       setup.rebuild(words, changesOf(options), { snapshotId, atMs }, call.options),
     async *runVaultTask({ name, task, all, force }, { options }) {

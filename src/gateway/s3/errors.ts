@@ -244,6 +244,8 @@ export function sendS3Error(http: HttpCall, error: DpsError): void {
     Code: code,
     Message: error.hint === undefined ? error.message : `${error.message}: ${error.hint}`,
     ...(error instanceof S3Error && error.fields),
+    // Not of S3, which has no code for a full store.
+    ...(error.reason && { Reason: error.reason }),
     Resource: decodeLeniently(path),
     RequestId,
   })

@@ -174,7 +174,6 @@ export {
   type FileEntry,
   type NamespaceEntry,
   type NamespaceId,
-  type NamespaceTotals,
   type Place,
   type PutContent,
   type PutFile,

@@ -21,7 +21,7 @@ const TURN_PARTS = 16
 export type VaultFolder = 'keys' | 'packs' | 'snapshots'
 
 /** All that is needed to decrypt an object, besides the secret. */
-export interface Envelope {
+export interface ObjectEnvelope {
   name: string
   keyId: string
   /** In hexadecimal digits. */
@@ -55,7 +55,7 @@ export async function sealObject(
   folder: Exclude<VaultFolder, 'keys'>,
   key: HistoryKey,
   plain: readonly Uint8Array[],
-): Promise<{ object: NewObject; envelope: Envelope }> {
+): Promise<{ object: NewObject; envelope: ObjectEnvelope }> {
   const salt = randomBytes(SALT_BYTES)
   const secret = objectSecret(key, salt, folder)
   const parts = plain.reduce((sum, { length }) => sum + length, 0) / PART_BYTES
@@ -97,7 +97,7 @@ function* partsOf(plain: readonly Uint8Array[]): Generator<Uint8Array[]> {
   }
 }
 
-export function sealedBytes({ parts }: Pick<Envelope, 'parts'>): number {
+export function sealedBytes({ parts }: Pick<ObjectEnvelope, 'parts'>): number {
   return parts * SEALED_PART_BYTES + TRAILER_BYTES
 }
 
@@ -109,7 +109,7 @@ export function partsIn({ name, sizeBytes }: { name: string; sizeBytes: number }
 }
 
 /** @throws DATA_LOSS */
-export function envelopeOf(name: string, parts: number, trailer: Buffer): Envelope {
+export function envelopeOf(name: string, parts: number, trailer: Buffer): ObjectEnvelope {
   if (!trailer.subarray(0, MARK.length).equals(MARK)) throw damagedObject(name)
   const keyId = trailer.toString('hex', MARK.length, MARK.length + KEY_ID_BYTES)
   return { name, parts, keyId, salt: trailer.toString('hex', MARK.length + KEY_ID_BYTES) }
@@ -122,7 +122,7 @@ export function envelopeOf(name: string, parts: number, trailer: Buffer): Envelo
  * @returns undefined for each part that was changed
  */
 export function openParts(
-  { name, salt, parts }: Envelope,
+  { name, salt, parts }: ObjectEnvelope,
   key: HistoryKey,
   first: number,
   sealed: Buffer,

@@ -20,7 +20,7 @@ export interface PackFrame {
   blobs: { digest: Digest; sizeBytes: number }[]
 }
 
-export interface PackTable {
+export interface BlobTable {
   kind: PackKind
   frames: PackFrame[]
 }
@@ -115,7 +115,7 @@ export function encodePack(kind: PackKind, frames: readonly EncodedFrame[]): Uin
  * @param roomBytes the bytes of the pack before its table
  * @throws DATA_LOSS
  */
-export function decodeTable(name: string, table: Buffer, roomBytes: number): PackTable {
+export function decodeTable(name: string, table: Buffer, roomBytes: number): BlobTable {
   const kind = PACK_KINDS[table[0]!]
   if (kind === undefined) throw damagedObject(name)
   const frames: PackFrame[] = []
@@ -158,7 +158,7 @@ export interface BlobPosition {
   sizeBytes: number
 }
 
-export function* positionsIn({ frames }: PackTable): Generator<[Digest, BlobPosition]> {
+export function* positionsIn({ frames }: BlobTable): Generator<[Digest, BlobPosition]> {
   let row = 0
   let frameOffset = 0
   for (const frame of frames) {

@@ -46,6 +46,7 @@ import {
   type VaultAddress,
   type VaultLogin,
 } from '../stores/store.js'
+import { isOfChain } from '../tasks/check.js'
 import { lockEnd } from '../tasks/locks.js'
 import { purgesOf } from '../tasks/prune.js'
 import { newKey } from '../tasks/turn.js'
@@ -192,13 +193,14 @@ export class VaultSetup {
   /**
    * Makes this cluster the one that writes to an existing vault. Another one stops when it sees the new key.
    *
+   * @param options.force also if the cluster doesn't know the newest snapshot
    * @throws FAILED_PRECONDITION if the vault has the files of an unrelated cluster, and the errors of `UnlockedVault.open`
    */
   async takeOver(
     name: string,
     words: string,
     changes: VaultChanges,
-    options: AbortOptions = {},
+    { force = false, ...options }: AbortOptions & { force?: boolean } = {},
   ): Promise<void> {
     const { metadata, memberKeys, clock } = this.#components
     const view = await metadata.read(options)
@@ -210,7 +212,18 @@ export class VaultSetup {
     const given = await this.#changed(former?.settings ?? DEFAULTS, changes, view)
     await this.#unlocked(given, words, options, async (vault) => {
       await checkBelongs(view, name, vault, options)
-      const before = former?.settings ?? { ...DEFAULTS, ...settingsIn(vault.snapshots.at(-1)) }
+      const newest = vault.snapshots.at(-1)
+      if (newest !== undefined && !force && !isOfChain(view, newest)) {
+        const time = new Date(newest.block.timeMs).toISOString()
+        throw new DpsError(
+          'FAILED_PRECONDITION',
+          `the vault has a snapshot of ${time}, whose changes this cluster lacks`,
+          {
+            hint: 'rebuild from that one on a new node. To go on without its changes: --force',
+          },
+        )
+      }
+      const before = former?.settings ?? { ...DEFAULTS, ...settingsIn(newest) }
       const access = await this.#changed(
         { ...before, recipient: vault.recipient, isReadOnly: false },
         changes,

@@ -13,12 +13,21 @@ import {
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
 import { isInS3 } from '../stores/store.js'
-import { counted } from '../tasks/report.js'
+import { counted, type VaultTask } from '../tasks/report.js'
 import { CHECK_EVERY_MS } from './schedule.js'
 
 /** Sealed changes may wait this long for their copy before there is an alert. */
 const BEHIND_MS = DAY_MS
 const CHECK_GRACE_MS = 5 * DAY_MS
+
+const PURPOSES: Record<VaultTask, string> = {
+  backup: 'take a copy',
+  recall: 'bring files back',
+  lock: 'renew its locks',
+  cool: 'take cold files',
+  prune: 'free space',
+  check: 'try a restore',
+}
 
 export function watchedVault(view: Getter, { name, state }: VaultRecord): WatchedVault {
   const { files, sizeBytes } = coldTotalsOf(view, name)
@@ -59,7 +68,7 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     : 'It has no complete copy'
   const [failure] = state.failures
   if (failure !== undefined) {
-    const message = `has failed (${failure.task}): ${failure.message.replace(/\.$/, '')}.${cold} ${copy}`
+    const message = `has failed to ${PURPOSES[failure.task as VaultTask]}: ${failure.message.replace(/\.$/, '')}.${cold} ${copy}`
     add(
       'failure',
       message,

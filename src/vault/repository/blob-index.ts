@@ -15,10 +15,10 @@ import { crc32c, DpsError, SerialQueue, toDpsError, turnsOf } from '../../base/i
 import type { NewPage, PageName, PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
 import { type LevelDb, levelDb, levelError, openLevel } from '../../leveldb/index.js'
-import type { Envelope } from '../format/envelope.js'
-import { type BlobPosition, type PackKind, type PackTable, positionsIn } from '../format/pack.js'
+import type { ObjectEnvelope } from '../format/envelope.js'
+import { type BlobPosition, type BlobTable, type PackKind, positionsIn } from '../format/pack.js'
 
-export interface IndexedPack extends Envelope {
+export interface IndexedPack extends ObjectEnvelope {
   /** Never reused, so the rows of a removed pack need not be deleted at once. */
   number: number
   kind: PackKind
@@ -89,7 +89,7 @@ export class BlobIndex {
   }
 
   /** Adds a pack, or writes its rows again. */
-  add(envelope: Envelope, table: PackTable): Promise<void> {
+  add(envelope: ObjectEnvelope, table: BlobTable): Promise<void> {
     return this.#changes.run(async () => {
       const positions = [...positionsIn(table)]
       const next = Number(this.#get(keyOf('n')) ?? 0)

@@ -6,9 +6,9 @@ import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, sha256 } from '../../content/index.js'
 import {
   damagedObject,
-  type Envelope,
   envelopeOf,
   hashInName,
+  type ObjectEnvelope,
   openParts,
   PART_BYTES,
   partsIn,
@@ -17,10 +17,10 @@ import {
 } from '../format/envelope.js'
 import {
   type BlobPosition,
+  type BlobTable,
   DECODED_BYTES_MAX,
   decodeTable,
   decompressFrame,
-  type PackTable,
   TABLE_LENGTH_BYTES,
 } from '../format/pack.js'
 import type { ObjectStore, StoredVersion } from '../stores/store.js'
@@ -54,7 +54,10 @@ export class PackReader {
     this.#components = components
   }
 
-  table(name: string, options: AbortOptions): Promise<{ envelope: Envelope; table: PackTable }> {
+  table(
+    name: string,
+    options: AbortOptions,
+  ): Promise<{ envelope: ObjectEnvelope; table: BlobTable }> {
     const { store } = this.#components
     return this.#fromAnyVersion(name, async (version) => {
       const parts = partsIn(version)
@@ -86,7 +89,7 @@ export class PackReader {
 
   /** Don't change the bytes: other reads may share them. */
   async blob(
-    pack: Envelope,
+    pack: ObjectEnvelope,
     position: BlobPosition,
     digest: Digest,
     { signal }: AbortOptions,
@@ -130,7 +133,7 @@ export class PackReader {
     this.forget()
   }
 
-  #range(pack: Envelope, start: number, length: number): Promise<Buffer> {
+  #range(pack: ObjectEnvelope, start: number, length: number): Promise<Buffer> {
     const first = Math.floor(start / PART_BYTES)
     const end = Math.ceil((start + length) / PART_BYTES)
     return this.#fromAnyVersion(pack.name, async (version) => {
@@ -151,7 +154,7 @@ export class PackReader {
   }
 
   async #parts(
-    pack: Envelope,
+    pack: ObjectEnvelope,
     version: StoredVersion,
     from: number,
     to: number,
@@ -168,7 +171,7 @@ export class PackReader {
     return openParts(pack, key, from, sealed)
   }
 
-  async #keyOf({ name, keyId }: Envelope): Promise<HistoryKey> {
+  async #keyOf({ name, keyId }: ObjectEnvelope): Promise<HistoryKey> {
     const key = await this.#components.keyOf(keyId)
     if (key === undefined) throw new DpsError('DATA_LOSS', `the key of ${name} is missing`)
     return key

@@ -136,7 +136,7 @@ export class FolderStore implements ObjectStore {
       const what = code === 'NOT_FOUND' ? 'is not there' : `can't be used: ${message}`
       throw new DpsError('UNAVAILABLE', `${this.#root} ${what}`, {
         cause,
-        hint: 'connect and mount its disk',
+        hint: 'connect and mount its disk. A bucket is written as s3://BUCKET/PREFIX',
       })
     }
   }

@@ -19,9 +19,16 @@ export async function openStore(
   }
   const url = URL.parse(endpoint)
   if (endpoint !== '' && (!/^https?:$/.test(url?.protocol ?? '') || url?.username !== '')) {
-    throw new DpsError('INVALID_ARGUMENT', 'the endpoint must be a URL without a login', {
-      hint: 'for example: --endpoint https://s3.example.com',
-    })
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      'the endpoint must begin with https:// or http://, and contain no login',
+      {
+        hint: 'for example: --endpoint https://s3.example.com',
+      },
+    )
+  }
+  if (address.ca !== '' && !address.ca.includes('-----BEGIN CERTIFICATE-----')) {
+    throw new DpsError('INVALID_ARGUMENT', 'the certificate authority is no certificate in PEM')
   }
   if (!login?.accessKeyId || !login.secretAccessKey) {
     throw new DpsError('INVALID_ARGUMENT', `${location} needs an access key`, {

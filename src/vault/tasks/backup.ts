@@ -18,7 +18,7 @@ import {
   type SnapshotMark,
   type View,
 } from '../../metadata/index.js'
-import { BLOCKS_PER_BLOB, type SnapshotFields, snapshotIdOf } from '../format/snapshot.js'
+import { BLOCKS_PER_BLOB, type SnapshotFields } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
@@ -55,10 +55,8 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
       : await repair(turn, (name) => states.intact(name))
     const losses = repository.losses
     await copyState(turn, states, found)
-    const { name, missing } = turn.vault.state.newest!
-    if (repository.losses === losses) await repository.index.setVerified(name)
-    turn.report.snapshotId = snapshotIdOf(name)
-    turn.report.isComplete = missing === 0
+    if (repository.losses === losses)
+      await repository.index.setVerified(turn.vault.state.newest!.name)
   } finally {
     done()
   }
@@ -177,7 +175,12 @@ async function copyCovered(
       if (!files.isPurgedSince(view, file.fileId)) yield file
   }
   const missing = new Set(files.missingPaths)
-  for (const path of missing) addProblem(report, path, 'there is no such folder any more')
+  for (const path of missing)
+    addProblem(
+      report,
+      path,
+      `there is no such folder any more; choose the folders again: dps-node vault set ${turn.vault.name} --path FOLDER`,
+    )
   for (const [{ fileId, path }, reason] of await copyFiles(turn, wanted())) {
     // The parts of an upload end with it.
     if (isUploadPath(path())) continue

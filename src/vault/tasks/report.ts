@@ -25,9 +25,11 @@ export interface VaultActivity {
 
 /** Fields that a task doesn't concern are 0. */
 export interface VaultReport {
-  /** The newest snapshot after a backup, and whether it lacks no file. */
+  /** The newest snapshot, and whether it lacks no file. */
   snapshotId?: string
   isComplete?: boolean
+  /** The size of the vault afterwards. */
+  storedBytes?: number
   /** Files that were copied, restored on trial, or fetched. */
   files: number
   uploadedBytes: number

@@ -2,6 +2,7 @@
  * One task of a vault's writer. A turn begins with a command that fences all earlier ones: a writer that was cut off
  * can still upload, but it can't report a snapshot, retire an object, or make a file cold.
  */
+
 import { BandwidthLimit, type Clock, DpsError, wireBytes } from '../../base/index.js'
 import {
   type FileId,
@@ -20,6 +21,7 @@ import {
 import type { ChunkStore } from '../../store/index.js'
 import type { Writes } from '../../write/index.js'
 import { KEY_OBJECT_BYTES_MAX, keyObject, wrapKey } from '../format/keys.js'
+import { snapshotIdOf } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { Packer } from '../repository/packer.js'
 import type { Repository } from '../repository/repository.js'
@@ -180,9 +182,13 @@ export class VaultTurn {
     }
   }
 
-  /** Waits for uploads that still run. */
+  /** Waits for uploads that still run, and completes the report. */
   async end(): Promise<void> {
     await this.#packer?.settled()
+    const { newest, storedBytes } = this.#vault.state
+    this.report.snapshotId = newest ? snapshotIdOf(newest.name) : ''
+    this.report.isComplete = newest?.missing === 0
+    this.report.storedBytes = storedBytes
     this.report.uploadedBytes = this.#packer?.uploadedBytes ?? 0
     await this.repository.index.dropPages()
   }

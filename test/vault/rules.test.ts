@@ -1,0 +1,125 @@
+/** The pure rules: fencing, cooling, the schedule, expiry and alerts. */
+import { expect, test } from 'vitest'
+import { DAY_MS, HOUR_MS } from '../../src/base/index.js'
+import {
+  coldTotalsOf,
+  emptyVaultState,
+  holdersOf,
+  retiredObjects,
+  type VaultState,
+  vaultNamed,
+} from '../../src/metadata/index.js'
+import { DEFAULT_RETENTION } from '../../src/metadata/seals/index.js'
+import { dueAtMs } from '../../src/vault/member/schedule.js'
+import { vaultAlerts } from '../../src/vault/member/status.js'
+import { expiredSnapshots } from '../../src/vault/tasks/prune.js'
+import { fileId, NamespaceState, putText } from '../metadata/namespace-support.js'
+
+const NOW_MS = Date.UTC(2027, 5, 1, 12, 30)
+const MARK = {
+  name: 's',
+  sequence: 1,
+  height: 1,
+  timeMs: NOW_MS - 90 * DAY_MS,
+  paths: ['/'],
+  missing: 0,
+}
+
+function withVault(given: Partial<VaultState> = {}) {
+  const state = new NamespaceState()
+  const settings = {
+    location: 's3://b',
+    endpoint: '',
+    region: '',
+    ca: '',
+    login: new Uint8Array(0),
+    recipient: '',
+    paths: ['/'],
+    limitBytesPerSecond: 0,
+    lockMs: 0,
+    isReadOnly: false,
+  }
+  state.run({
+    type: 'putVault',
+    id: 'id',
+    name: 'v',
+    formerId: '',
+    writer: 'a',
+    settings,
+    state: { ...emptyVaultState(), ...given },
+  })
+  return { state, vault: vaultNamed(state, 'v') }
+}
+
+test('a writer that was replaced can retire nothing and make nothing cold', () => {
+  const { state, vault } = withVault()
+  const { id, turn } = vault
+  state.run({ type: 'noteVault', id, turn, retired: ['early'], isDeleted: false })
+  state.run({ type: 'claimVault', id, turn, writer: 'b' })
+  expect(() =>
+    state.run({ type: 'noteVault', id, turn, retired: ['late'], isDeleted: false }),
+  ).toThrow('another writer')
+  expect(() => state.run({ type: 'coolContents', id, turn, fileIds: [] })).toThrow('another writer')
+  expect(() => state.run({ type: 'claimVault', id, turn, writer: 'a' })).toThrow('another writer')
+  expect(retiredObjects(state, id)).toEqual([['early']])
+})
+
+test('a content that was read meanwhile keeps its holders, and a cold one that is put again gets some', () => {
+  const { state, vault } = withVault()
+  const policy = { needed: 1, shards: 1, announce: false, cold: { vault: 'v', afterMs: DAY_MS } }
+  state.run({ type: 'setPolicy', name: 'default', policy })
+  for (const text of ['read', 'unread']) putText(state, `/${text}`, text)
+  const fileIds = [fileId('read'), fileId('unread')]
+  state.run({ type: 'noteUse', fileIds })
+  state.timeMs += DAY_MS
+  state.run({ type: 'noteUse', fileIds: [fileId('read')] })
+  state.run({ type: 'coolContents', id: vault.id, turn: vault.turn, fileIds })
+  expect(fileIds.map((each) => holdersOf(state, each))).toEqual([['me'], []])
+  expect(coldTotalsOf(state, 'v')).toEqual({ files: 1, sizeBytes: 6 })
+  expect(() => state.run({ type: 'removeVault', name: 'v' })).toThrow('only copies')
+  putText(state, '/again', 'unread')
+  expect(holdersOf(state, fileId('unread'))).toEqual(['me'])
+  state.run({ type: 'removeVault', name: 'v' })
+})
+
+test('a restore is tried after a day, then every 30 days, and at once after a wrong date', () => {
+  const facts = {
+    nowMs: NOW_MS,
+    height: 1,
+    purges: '',
+    isDoubted: false,
+    mustCool: false,
+    mustRecall: false,
+  }
+  const dueAfter = (checkedAtMs: number) =>
+    dueAtMs('check', withVault({ newest: MARK, addedAtMs: NOW_MS, checkedAtMs }).vault, facts)
+  expect([0, NOW_MS, NOW_MS + 400 * DAY_MS].map(dueAfter)).toEqual([
+    NOW_MS + DAY_MS,
+    NOW_MS + 30 * DAY_MS,
+    0,
+  ])
+})
+
+test('a snapshot ages from the next one, so the last one before a quiet time stays', () => {
+  const expired = (...agesMs: number[]) =>
+    expiredSnapshots(
+      agesMs.map((ms) => NOW_MS - ms),
+      NOW_MS,
+      DEFAULT_RETENTION,
+    )
+  expect(expired(91 * DAY_MS, 90 * DAY_MS, DAY_MS)).toEqual([0])
+  expect(expired(3 * DAY_MS + HOUR_MS, 3 * DAY_MS, 2 * HOUR_MS, HOUR_MS)).toEqual([0])
+  expect(expired(400 * DAY_MS)).toEqual([])
+})
+
+test('an old copy of an idle cluster is no alert, but a missing one and an old check are', () => {
+  const idsOf = (given: Partial<VaultState>) => {
+    const { state, vault } = withVault({ addedAtMs: MARK.timeMs, checkedAtMs: NOW_MS, ...given })
+    return vaultAlerts(state, vault, NOW_MS).map(({ id }) => id)
+  }
+  expect(idsOf({ complete: MARK })).toEqual([])
+  expect(idsOf({})).toEqual(['vault/v/behind'])
+  expect(idsOf({ complete: MARK, checkedAtMs: NOW_MS - 40 * DAY_MS })).toEqual([
+    'vault/v/unchecked',
+  ])
+})
