@@ -8,7 +8,7 @@ type Store = Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
 export const NOT_CACHED: Notice = {
   type: 'notice',
   code: 'RESOURCE_EXHAUSTED',
-  message: 'the disk of this node is full, so the node keeps no copy',
+  message: 'the disk of this node is almost full, so the node keeps no copy',
   path: '',
 }
 
@@ -27,7 +27,7 @@ export class CacheWrites implements Store {
   }
 
   readonly put: Store['put'] = async (chunks, options) =>
-    (await this.#attempt(() => this.#store.put(chunks, options))) ??
+    (await this.#attempt(() => this.#store.put(chunks, { ...options, isCache: true }))) ??
     chunks.map(() => ({ stored: false }))
 
   readonly barrier: Store['barrier'] = (options) =>

@@ -200,7 +200,9 @@ export class Fetcher {
       this.#arrivingBytes -= bytes.length
     }
     // A failing store reports its own errors. The bytes that were read are correct.
-    running.add(store.put([{ digest, kind: kindOf(cid), bytes }]).then(arrived, arrived))
+    running.add(
+      store.put([{ digest, kind: kindOf(cid), bytes }], { isCache: true }).then(arrived, arrived),
+    )
   }
 }
 

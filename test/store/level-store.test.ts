@@ -320,6 +320,16 @@ test('level store: a full store refuses puts, loses nothing, and accepts puts af
   expect(await store.put([randomChunk(20_000)])).toEqual([{ stored: true }])
 })
 
+test('level store: the cache leaves room for other puts', async () => {
+  const store = await openStore(tempDir(), { capacityBytes: 100_000 })
+  cleanUp(() => store.stop())
+  await store.put([randomChunk(70_000)], { isCache: true })
+  await expect(store.put([randomChunk(20_000)], { isCache: true })).rejects.toMatchObject({
+    code: 'RESOURCE_EXHAUSTED',
+  })
+  expect(await store.put([randomChunk(20_000)])).toEqual([{ stored: true }])
+})
+
 test("level store: doesn't use the reserve", async () => {
   const path = tempDir()
   const store = await openStore(path, { reserveBytes: Number.MAX_SAFE_INTEGER })

@@ -63,6 +63,8 @@ export interface ChunkPutOptions extends AbortOptions {
   lease?: Lease
   /** True if a barrier follows at once. The store may then sync its disk with the same write. */
   isLast?: boolean
+  /** True if the chunks are only cache. They are refused earlier than others, so that reads leave room for writes. */
+  isCache?: boolean
 }
 
 export interface ReclaimOptions extends AbortOptions {

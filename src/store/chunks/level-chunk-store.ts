@@ -191,7 +191,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async #put(
     chunks: readonly NewChunk[],
-    { lease, signal, isLast }: ChunkPutOptions,
+    { lease, signal, isLast, isCache = false }: ChunkPutOptions,
   ): Promise<{ stored: boolean }[]> {
     signal?.throwIfAborted()
     const digests = chunks.map(({ digest }) => digest)
@@ -214,7 +214,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     )
     signal?.throwIfAborted()
     const fresh = chunks.filter((_, i) => !hits[i])
-    if (fresh.length > 0) await this.#checkSpace(fresh)
+    if (fresh.length > 0) await this.#checkSpace(fresh, isCache)
     // No `await` until the append, so that two concurrent puts of one chunk store it once.
     const records: NewRecord[] = []
     const waits: Promise<void>[] = []
@@ -247,7 +247,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     return stored
   }
 
-  async #checkSpace(chunks: readonly NewChunk[]): Promise<void> {
+  async #checkSpace(chunks: readonly NewChunk[], isCache: boolean): Promise<void> {
     let bytes = 0
     for (const { bytes: each } of chunks) {
       if (each.length > MAX_CHUNK_BYTES) {
@@ -255,7 +255,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       }
       bytes += each.length
     }
-    await this.#space.checkSpace(bytes, async () => (await this.#totals()).bytes)
+    await this.#space.checkSpace(bytes, async () => (await this.#totals()).bytes, { isCache })
   }
 
   #write(

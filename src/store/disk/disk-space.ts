@@ -30,6 +30,9 @@ const BALLAST_EVERY_MS = 60_000
 const OPENING_BYTES = 4 * 1024 * 1024
 /** With less free space, the databases may not be able to record that something is deleted. */
 export const TIGHT_BYTES = 16 * 1024 * 1024
+/** The cache leaves this share of the capacity for writes, because reads can fill a disk faster than garbage is collected. */
+const HEADROOM_SHARE = 0.25
+const HEADROOM_BYTES_MAX = 1024 * 1024 * 1024
 const CHECK_EVERY_BYTES = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 500
 const USED_EVERY_MS = 2000
@@ -47,6 +50,7 @@ export interface DiskSpaceInit {
 export class DiskSpace {
   readonly #init: DiskSpaceInit
   #freeBytes = 0
+  #diskBytes = 0
   #checkedAtMs = Number.NEGATIVE_INFINITY
   #sinceCheckBytes = 0
   #used: { atMs: number; bytes: Promise<number> } | undefined
@@ -69,11 +73,17 @@ export class DiskSpace {
    * @param storedBytes returns the size of all chunks; called only when a capacity is set.
    * @throws RESOURCE_EXHAUSTED when the write would exceed the capacity or use the reserve.
    */
-  async checkSpace(bytes: number, storedBytes: () => Promise<number>): Promise<void> {
+  async checkSpace(
+    bytes: number,
+    storedBytes: () => Promise<number>,
+    { isCache = false } = {},
+  ): Promise<void> {
     const { capacityBytes } = this.#init
+    const headroomOf = (totalBytes: number) =>
+      isCache ? Math.min(HEADROOM_BYTES_MAX, HEADROOM_SHARE * totalBytes) : 0
     this.noteWrite()
     const used = capacityBytes === 0 ? 0 : await storedBytes()
-    if (capacityBytes > 0 && used + bytes > capacityBytes) {
+    if (capacityBytes > 0 && used + bytes > capacityBytes - headroomOf(capacityBytes)) {
       throw new DiskFullError(`the store is full: ${used} of ${capacityBytes} bytes are used`, {
         hint: 'raise store.capacity, or run: dps-node gc',
       })
@@ -83,7 +93,8 @@ export class DiskSpace {
     this.#sinceCheckBytes += bytes
     const { path } = this.#init
     const { reserveBytes } = this
-    if (this.#freeBytes - this.#sinceCheckBytes >= reserveBytes) return
+    if (this.#freeBytes - this.#sinceCheckBytes >= reserveBytes + headroomOf(this.#diskBytes))
+      return
     // Forces a new measurement at the next call, so that space freed now is noticed at once.
     this.#checkedAtMs = Number.NEGATIVE_INFINITY
     throw new DiskFullError(
@@ -106,6 +117,7 @@ export class DiskSpace {
     this.#ballastBytes = this.#init.ballastBytes * ballastShareOf(blocks * bsize)
     if (this.#hadBallast)
       this.#owedBytes = Math.max(0, this.#ballastBytes - (await this.#ballastSize()))
+    this.#diskBytes = blocks * bsize
     this.#freeBytes = bavail * bsize
     this.#checkedAtMs = performance.now()
     this.#sinceCheckBytes = 0
