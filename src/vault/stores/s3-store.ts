@@ -51,6 +51,8 @@ const DEFAULT_REGION = 'us-east-1'
 const TURN_PIECES = 16
 /** The codes of MinIO, Ceph, dps-node and others for a full store or bucket. */
 const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity/
+/** Garage answers AccessDenied, as for a wrong login. Only its message differs. */
+const FULL_MESSAGE = /quota is reached/
 const UNREADABLE = /^(Invalid(Range|ObjectState|Request|Argument)$|KMS)/
 
 /** Sends one request. It calls `moved` whenever bytes have passed. */
@@ -356,7 +358,7 @@ export class S3Store implements ObjectStore {
         { cause, hint },
       )
     }
-    if (status === 507 || FULL.test(cause.name)) {
+    if (status === 507 || FULL.test(cause.name) || FULL_MESSAGE.test(said)) {
       const hint = 'give the bucket more room, or free some: dps-node vault prune'
       return new DpsError('RESOURCE_EXHAUSTED', `${location} is full: ${said}`, { cause, hint })
     }
