@@ -16,6 +16,8 @@ import {
   contentOf,
   copiesCount,
   type FileId,
+  holdersOf,
+  listVaults,
   type View,
 } from '../../metadata/index.js'
 import { getOrDamaged } from '../../read/index.js'
@@ -110,10 +112,15 @@ export async function copyFiles<T extends File>(
 function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
   const { member, repository, options } = turn
   const isThere = (peerId: string) => peerId === member.peerId || member.isConnected(peerId)
+  // If this node is the only holder, only another vault can have what is damaged here.
+  const hasOtherSource = () =>
+    copiesCount(view, root.bytes, isThere) > 0 &&
+    (holdersOf(view, root.bytes).some((peerId) => member.isConnected(peerId)) ||
+      listVaults(view).length > 1)
   return async (cid, where) => {
     const here = await getOrDamaged(member.store, digestOf(cid), options.signal)
     if (here !== undefined) return here
-    if (coldVaultOf(view, root.bytes) !== undefined || copiesCount(view, root.bytes, isThere) > 0) {
+    if (coldVaultOf(view, root.bytes) !== undefined || hasOtherSource()) {
       return member.writes.loader(root, options.signal)(cid, where)
     }
     const copied = await repository.read(digestOf(cid), options).catch(unlessDamaged)
