@@ -81,6 +81,7 @@ const NEEDS = [
   installed('IPFS', 'helia', 'node_modules/helia'),
   installed('the Compose file in deploy/', 'compose', 'bin/docker-compose'),
   installed('the alerts in deploy/', 'promtool', 'usr/bin/promtool'),
+  installed('vaults in MinIO, Garage and SeaweedFS', 's3-servers', 'bin/weed'),
   installed('the suites for file systems', 'suites', 'bin/pjdfstest'),
   {
     ...installed('the Windows build of Node.js', 'wine', 'bcryptprimitives.dll'),

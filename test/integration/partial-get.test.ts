@@ -10,8 +10,9 @@ import {
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { MIB } from '../support/data.js'
-import { jsonLines, spawnNode } from '../support/processes.js'
+import { jsonLines, runCli, spawnNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
+import { TestVault } from '../support/vault-commands.js'
 
 function folderWith(files: Record<string, string>): string {
   const folder = join(tempDir(), 'Documents')
@@ -46,17 +47,12 @@ test.skipIf(process.platform !== 'linux')('get keeps the holes of sparse files',
   }
 })
 
-test('with a lost file, get and history export save the others and exit with 3', async () => {
+test('with a lost file, get and a vault save the others and exit with 3', async () => {
   const env = { DPS_GET_TIMEOUT: '1s' }
   const node = await spawnNode({ env })
   const folder = folderWith({ a: 'first', lost: 'these bytes will rot', z: 'last' })
   await node.ok(['put', '-r', folder, '/docs'])
   const cid = (await node.ok(['publish', '-r', '-Q', folder])).stdout.trim()
-  await node.ok(['history', 'seal'])
-  const out = tempDir()
-  const backup = join(out, 'backup')
-  await node.ok(['history', 'export', '--with-contents', backup])
-  const complete = readFileSync(backup, 'utf8')
   await node.stop()
   // The first start moves the chunks from the log of LevelDB to a table, where only our checksum covers them.
   await node.start()
@@ -72,22 +68,16 @@ test('with a lost file, get and history export save the others and exit with 3',
     expect(readdirSync(to)).toEqual(['a', 'z'])
   }
 
-  const exported = await node.run(['history', 'export', '--with-contents', '--force', backup], {
-    env,
-  })
-  expect(exported.code).toBe(3)
-  expect(exported.stderr).toContain('/docs/lost left out')
-  expect(readFileSync(backup, 'utf8')).toBe(complete)
-  const partial = `${backup}.incomplete`
-  const checked = await node.run(['history', 'verify', partial])
-  expect(checked).toMatchObject({
+  const vault = await new TestVault().addTo(node)
+  expect(await node.run(['vault', 'run'])).toMatchObject({
     code: 3,
-    stdout: expect.stringContaining('lacks the contents of 1 file'),
+    stdout: expect.stringMatching(/\/docs\/lost: no node that is online has it.* is incomplete/s),
   })
-  const other = await spawnNode()
-  expect(await other.run(['history', 'import', partial])).toMatchObject({ code: 3 })
-  expect((await other.ok(['ls', '/docs'])).stdout).toBe('a\nz\n')
-  expect((await other.ok(['cat', '/docs/z'])).stdout).toBe('last')
+  const out = join(tempDir(), 'out')
+  const restored = await runCli(['vault', 'restore', vault.location, '--to', out], vault.secrets)
+  expect(restored).toMatchObject({ code: 3, stdout: expect.stringContaining('/docs/lost') })
+  expect(readdirSync(join(out, 'docs'))).toEqual(['a', 'z'])
+  expect(readFileSync(join(out, 'docs/z'), 'utf8')).toBe('last')
 })
 
 function rot(folder: string, text: string): void {

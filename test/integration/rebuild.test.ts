@@ -13,6 +13,7 @@ import { describeTree, MIB, writeRandomFile } from '../support/data.js'
 import { jsonLines, runCli, spawnNode, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
+import { backUp, TestVault, VAULT } from '../support/vault-commands.js'
 
 interface Block {
   height: number
@@ -169,43 +170,54 @@ test('rebuild: erasure coded and changed files are read again, also without one 
   expect(d.running).toBe(false)
 })
 
-test('an exported history with contents brings everything back on new nodes', async () => {
+test('a vault brings everything back on a new node', async () => {
   const old = await spawnNode()
   const large = randomBytes(600_000)
   await old.ok(['mkdir', '/notes'])
   await old.ok(['put', '-', '/notes/large'], { input: large })
   await old.ok(['put', '-', '/notes/small'], { input: 'small' })
-  await old.ok(['history', 'seal'])
-  const [file, without, damaged] = ['all', 'paths', 'damaged'].map((name) => join(tempDir(), name))
-  await old.ok(['history', 'export', file!, '--with-contents'])
-  await old.ok(['history', 'export', without!])
+  const vault = await new TestVault().addTo(old)
+  await backUp(old)
   await old.kill()
 
   const node = await spawnNode()
-  await node.ok(['history', 'rebuild', '--from', file!])
-  expect((await node.ok(['cat', '/notes/large'])).bytes.equals(large)).toBe(true)
+  await node.ok(['vault', 'rebuild', vault.location], vault.secrets)
+  await node.ok(['vault', 'rm', VAULT])
   await node.ok(['gc', '--all'])
-  expect((await node.ok(['verify'])).code).toBe(0)
+  await node.ok(['verify'])
+  expect((await node.ok(['cat', '/notes/large'])).bytes.equals(large)).toBe(true)
   expect((await node.ok(['cat', '/notes/small'])).stdout).toBe('small')
-  const again = await node.run(['history', 'rebuild', '--from', file!])
+  const again = await node.run(['vault', 'rebuild', vault.location], vault.secrets)
   expect([again.code, again.stderr]).toEqual([1, expect.stringContaining('has files of its own')])
+})
 
+test('an import adds the paths of an export whose contents are still there, and replaces no file', async () => {
+  const node = await spawnNode()
+  const large = randomBytes(600_000)
+  await node.ok(['mkdir', '/notes'])
+  await node.ok(['put', '-', '/notes/large'], { input: large })
+  await node.ok(['put', '-', '/notes/small'], { input: 'small' })
+  await node.ok(['history', 'seal'])
+  const [file, damaged] = [join(tempDir(), 'history'), join(tempDir(), 'damaged')]
+  await node.ok(['history', 'export', file])
+  // A node that runs would first wait for peers.
   const other = await spawnNode()
-  await other.ok(['mkdir', '/notes'])
-  await other.ok(['put', '-', '/notes/small'], { input: 'another' })
-  const refused = await other.run(['history', 'import', without!])
+  await other.stop()
+  const refused = await other.run(['history', 'import', file])
   expect([refused.code, refused.stderr]).toEqual([4, expect.stringContaining('no contents')])
-  const text = readFileSync(file!, 'utf8')
-  writeFileSync(damaged!, text.replace(/("chunk":".{99})./, '$1!'))
-  expect((await other.run(['history', 'import', damaged!])).stderr).toMatch(/line \d+ is damaged/)
-  expect((await other.ok(['ls', '/notes'])).stdout).toBe('small\n')
-  const imported = await other.run(['history', 'import', file!])
+
+  await node.ok(['rm', '/notes/large'])
+  await node.ok(['put', '-', '/notes/small'], { input: 'another' })
+  writeFileSync(damaged, readFileSync(file, 'utf8').replace(/("page":".{20})./, '$1!'))
+  expect((await node.run(['history', 'import', damaged])).stderr).toContain('damaged')
+  expect((await node.ok(['ls', '/notes'])).stdout).toBe('small\n')
+  const imported = await node.run(['history', 'import', file])
   expect([imported.code, imported.stdout]).toEqual([3, expect.stringMatching(/^imported 1 file /)])
-  expect((await other.ok(['cat', '/notes/small'])).stdout).toBe('another')
-  await other.ok(['history', 'import', file!, '--to', '/old'])
-  await other.ok(['gc', '--all'])
-  expect((await other.ok(['cat', '/old/notes/small'])).stdout).toBe('small')
-  expect((await other.ok(['cat', '/notes/large'])).bytes.equals(large)).toBe(true)
+  expect((await node.ok(['cat', '/notes/small'])).stdout).toBe('another')
+  await node.ok(['history', 'import', file, '--to', '/old'])
+  await node.ok(['gc', '--all'])
+  expect((await node.ok(['cat', '/old/notes/small'])).stdout).toBe('small')
+  expect((await node.ok(['cat', '/notes/large'])).bytes.equals(large)).toBe(true)
 })
 
 test('a cosigner notices a changed past', async () => {
@@ -285,11 +297,11 @@ test('an encrypted history contains no names, and can be read with the words of 
     expect(files.some((file) => file.includes(Buffer.from(page)))).toBe(false)
 
   const file = join(tempDir(), 'history.jsonl')
-  await b.ok(['history', 'export', file, '--with-contents'])
-  const lines = jsonLines<{ page?: string; chunk?: string }>(readFileSync(file, 'utf8'))
-  expect(lines.filter(({ page, chunk }) => page ?? chunk)).not.toHaveLength(0)
+  await b.ok(['history', 'export', file])
+  const lines = jsonLines<{ page?: string }>(readFileSync(file, 'utf8'))
+  expect(lines.filter(({ page }) => page)).not.toHaveLength(0)
   for (const line of lines) {
-    const bytes = Buffer.from(line.page ?? line.chunk ?? JSON.stringify(line), 'base64')
+    const bytes = Buffer.from(line.page ?? JSON.stringify(line), 'base64')
     expect(bytes.includes(name) || JSON.stringify(line).includes(name)).toBe(false)
   }
   const other = await spawnNode()
@@ -300,7 +312,7 @@ test('an encrypted history contains no names, and can be read with the words of 
   ])
   await other.ok(['history', 'key', 'add'], { input: `${words}\n` })
   await other.ok(['history', 'rebuild', '--from', file])
-  expect((await other.ok(['cat', `/${name}/file`])).stdout).toBe(`${name} in a file`)
+  expect((await other.ok(['ls', `/${name}`])).stdout).toBe('file\n')
 })
 
 test('a recovered cluster continues the history of the old one', async () => {
