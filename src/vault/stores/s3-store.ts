@@ -49,8 +49,8 @@ const RETRIES_MS = [100, 500, 2_000]
 const DEFAULT_REGION = 'us-east-1'
 /** Hashing this many pieces of an object takes about two milliseconds. */
 const TURN_PIECES = 16
-/** The codes of MinIO, Ceph, dps-node and others for a full store or bucket. */
-const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity/
+/** The codes of MinIO, Ceph and others for a full store or bucket, and the reasons of dps-node. */
+const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity|QUOTA_EXCEEDED|DISK_FULL/
 /** Garage answers AccessDenied, as for a wrong login. Only its message differs. */
 const FULL_MESSAGE = /quota is reached/
 const UNREADABLE = /^(Invalid(Range|ObjectState|Request|Argument)$|KMS)/
@@ -346,19 +346,23 @@ export class S3Store implements ObjectStore {
     return isOtherRegion || 'clockSkewCorrected' in (answer.$metadata ?? {})
   }
 
-  #explain(cause: S3ServiceException & { code?: string }): DpsError {
+  #explain(cause: S3ServiceException & { code?: string; Reason?: string }): DpsError {
     const { location } = this.#init
     const status = cause.$metadata?.httpStatusCode
     const said = (cause.message || cause.code || cause.name).split('\n')[0]!.slice(0, 300)
     if (/CERT|UNABLE_TO_VERIFY/.test(cause.code ?? '')) {
-      const hint = 'name the certificate authority of the server: --endpoint-ca FILE'
+      const hint =
+        cause.code === 'ERR_TLS_CERT_ALTNAME_INVALID'
+          ? 'use a name that is in its certificate'
+          : 'name the certificate authority of the server: --endpoint-ca FILE'
       return new DpsError(
         'FAILED_PRECONDITION',
         `the server of ${location} is not trusted: ${said}`,
         { cause, hint },
       )
     }
-    if (status === 507 || FULL.test(cause.name) || FULL_MESSAGE.test(said)) {
+    if (cause.code === 'EPROTO') return this.#away("this port doesn't speak TLS", cause)
+    if (status === 507 || FULL.test(`${cause.name} ${cause.Reason}`) || FULL_MESSAGE.test(said)) {
       const hint = 'give the bucket more room, or free some: dps-node vault prune'
       return new DpsError('RESOURCE_EXHAUSTED', `${location} is full: ${said}`, { cause, hint })
     }
