@@ -47,6 +47,10 @@ const NEEDS = [
   program('zip files as others unpack them', 'unzip'),
   program('certificates and keys as others read them', 'openssl'),
   program('clients and verifiers in Python', 'python3'),
+  program('a vault as Python reads it', 'age'),
+  ...['brotli', 'cryptography', 'mnemonic'].map((name) =>
+    apt('a vault as Python reads it', `python3-${name}`, () => pythonImports(name)),
+  ),
   program('the update from an older commit', 'git'),
   program("the erasure code of Intel's ISA-L", 'cc', 'gcc'),
   apt("the erasure code of Intel's ISA-L", 'libisal-dev', () => existsSync('/usr/include/isa-l.h')),
