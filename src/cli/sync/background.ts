@@ -9,19 +9,11 @@ import type { Settings } from '../../config/index.js'
 import type { DevicePartInit } from '../../device/index.js'
 import { PairFiles, PairsWatcher } from '../../sync/index.js'
 import type { CommandContext } from '../api/context.js'
+import { collectGarbageAtOnce } from '../local/garbage.js'
 import { machineName, pairFilesOf } from './select.js'
 
 /** A process that hangs in a call of the file system is killed after this time. Sync may end at any moment. */
 const STOP_MS = 5_000
-
-/**
- * The buffers of a transfer begin one collection after the other, and marking in steps then takes a third of the processor
- * time. Only a node, which must answer Raft in time, needs short pauses.
- */
-export async function collectGarbageAtOnce(): Promise<void> {
-  const { setFlagsFromString } = await import('node:v8')
-  setFlagsFromString('--no-incremental-marking')
-}
 
 export async function syncOfDevice({
   client,

@@ -8,9 +8,10 @@ import {
   type PlannedStep,
 } from '../../sync/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
+import { collectGarbageAtOnce } from '../local/garbage.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
-import { collectGarbageAtOnce, serveSync } from './background.js'
+import { serveSync } from './background.js'
 import { countsText, pairTitle, pairWord } from './format.js'
 import { ADD_HINT, machineName, pairFilesOf, selectPairs } from './select.js'
 import { detailsOf, statusJson } from './status.js'

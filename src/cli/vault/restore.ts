@@ -7,6 +7,7 @@ import { plainPath } from '../../metadata/index.js'
 import type { SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
+import { collectGarbageAtOnce } from '../local/garbage.js'
 import { requireParentFolder } from '../local/get-place.js'
 import { SavedFilesWriter } from '../local/write-saved.js'
 import { EXIT_PARTLY } from '../output/errors.js'
@@ -74,6 +75,7 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
   const out = resolve(context.io.cwd, String(options.to))
   const wanted = (given as string[]).map((path) => plainPath(clusterPath(path)))
   await requireParentFolder(out)
+  await collectGarbageAtOnce()
   return withVault(context, place, options, async (vault) => {
     const snapshot = vault.choose(choiceOf(options))
     // Nothing here can tell whether the store hides a newer one. A person can.
