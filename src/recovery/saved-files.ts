@@ -44,6 +44,7 @@ export interface MissingParts {
 }
 
 const AHEAD_BYTES = 8 * 2 ** 20
+const BATCH_BYTES = 2 * 2 ** 20
 
 export class SavedFiles {
   readonly #view: View
@@ -107,6 +108,7 @@ export class SavedFiles {
   ): Promise<MissingParts | undefined> {
     const { size: writtenBytes } = await to.stat()
     let missingBytes = sizeBytes
+    const batch = new WriteBatch(to)
     const copyAll = async (cid: CID, load: LoadManifest) => {
       const fetch = async (chunk: FileChunk) => {
         const { digest, offset } = chunk
@@ -128,20 +130,20 @@ export class SavedFiles {
         signal?.throwIfAborted()
         onBytes(chunk.sizeBytes)
         if (bytes === undefined) continue
+        whole.update(bytes)
+        if (chunk.offset >= writtenBytes) await batch.add(bytes, chunk.offset)
         // Wrong bytes of an earlier attempt must be overwritten, also with zeros.
-        const write = () =>
-          chunk.offset < writtenBytes
-            ? writeAt(to, bytes, chunk.offset)
-            : writeSparse(to, [bytes], chunk.offset)
-        await Promise.all([isWritten || write(), whole.update(bytes)])
+        else if (!isWritten) await writeAt(to, bytes, chunk.offset)
         missingBytes -= bytes.length
       }
+      await batch.flush()
       await to.truncate(sizeBytes)
       if (missingBytes === 0) await this.#checkHash(cid, load, whole.digest())
       return missingBytes === 0
     }
     // It fails if a list of chunks is lost.
     if (await this.#reading(fileId, copyAll).catch(unlessLost)) return undefined
+    await batch.flush()
     return { missingBytes, ...this.#blocks.explain(fileId) }
   }
 
@@ -164,6 +166,29 @@ export class SavedFiles {
     } finally {
       close?.()
     }
+  }
+}
+
+/** Joins consecutive chunks into one sparse write, because each write waits for another thread. */
+class WriteBatch {
+  readonly #file: FileHandle
+  readonly #pieces: Uint8Array[] = []
+  #start = 0
+  #end = 0
+
+  constructor(file: FileHandle) {
+    this.#file = file
+  }
+
+  async add(bytes: Uint8Array, offset: number): Promise<void> {
+    if (offset !== this.#end || offset - this.#start >= BATCH_BYTES) await this.flush()
+    if (this.#pieces.length === 0) this.#start = offset
+    this.#pieces.push(bytes)
+    this.#end = offset + bytes.length
+  }
+
+  flush(): Promise<void> {
+    return writeSparse(this.#file, this.#pieces.splice(0), this.#start)
   }
 }
 

@@ -139,18 +139,26 @@ export class PackReader {
     return this.#fromAnyVersion(pack.name, async (version) => {
       const windows: Promise<Parts>[] = []
       const skipped = first % WINDOW_PARTS
-      for (let from = first - skipped; from < Math.min(end, pack.parts); from += WINDOW_PARTS) {
-        const to = Math.min(pack.parts, from + WINDOW_PARTS)
-        // Several callers share the read, so none of them may abort it.
-        const read = () =>
-          this.#reads.run(() =>
-            this.#parts(pack, version, from, to, { signal: this.#closing.signal }),
-          )
-        windows.push(this.#windows.get(`${pack.name} ${version.versionId} ${from}`, 1, read))
-      }
+      for (let from = first - skipped; from < Math.min(end, pack.parts); from += WINDOW_PARTS)
+        windows.push(this.#window(pack, version, from))
+      this.#readAhead(pack, version, first - skipped)
       const parts = (await Promise.all(windows)).flat().slice(skipped, skipped + end - first)
       return joined(pack.name, parts).subarray(start % PART_BYTES, (start % PART_BYTES) + length)
     })
+  }
+
+  /** A caller that has read the previous window too will probably go on, with the next file. */
+  #readAhead(pack: Envelope, version: StoredVersion, from: number): void {
+    const next = from + WINDOW_PARTS
+    if (next < pack.parts && this.#windows.has(windowKey(version, from - WINDOW_PARTS)))
+      void this.#window(pack, version, next)
+  }
+
+  #window(pack: Envelope, version: StoredVersion, from: number): Promise<Parts> {
+    const to = Math.min(pack.parts, from + WINDOW_PARTS)
+    // Several callers share the read, so none of them may abort it.
+    const read = () => this.#parts(pack, version, from, to, { signal: this.#closing.signal })
+    return this.#windows.get(windowKey(version, from), 1, () => this.#reads.run(read))
   }
 
   async #parts(
@@ -196,6 +204,10 @@ export function unlessDamaged(error: unknown): undefined {
   if (toDpsError(error).code !== 'DATA_LOSS') throw error
 }
 
+function windowKey({ name, versionId }: StoredVersion, from: number): string {
+  return `${name} ${versionId} ${from}`
+}
+
 function joined(name: string, parts: Parts): Buffer {
   if (parts.includes(undefined)) throw damagedObject(name)
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts as Buffer[])
@@ -216,6 +228,10 @@ class SharedLoads<T> {
     this.#cache.set(key, loading, { size })
     loading.catch(() => this.#cache.delete(key))
     return loading
+  }
+
+  has(key: string): boolean {
+    return this.#cache.has(key)
   }
 
   clear(): void {
