@@ -98,20 +98,30 @@ export const minio: Rival = {
     const ports = await freePorts(NODES.length)
     const host = os.networkInterfaces().lo!.findLast(({ family }) => family === 'IPv4')!.address
     const drives = NODES.map((n) => `http://${host}:${ports[n]}${group.folder(`${n}`)}`)
-    const env = {
-      // Otherwise it refuses drives on the disk of the system.
-      MINIO_CI_CD: '1',
-      MINIO_UPDATE: 'off',
-      MINIO_BROWSER: 'off',
-      MINIO_ROOT_USER: KEY.id,
-      MINIO_ROOT_PASSWORD: KEY.secret,
-    }
-    for (const port of ports) {
-      const flags = ['--certs-dir', group.folder('certs'), '--address', `${host}:${port}`]
-      group.spawn('minio', ['server', '--quiet', ...flags, ...drives], env)
-    }
+    for (const port of ports) spawnMinio(group, `${host}:${port}`, drives)
     return group.serving(ports[0]!, host)
   },
+}
+
+/** One process with one drive. */
+export async function singleMinio(): Promise<S3Server> {
+  const group = new ProcessGroup()
+  const [port] = await freePorts(1)
+  spawnMinio(group, `127.0.0.1:${port}`, [group.folder('drive')])
+  return group.serving(port!)
+}
+
+function spawnMinio(group: ProcessGroup, address: string, drives: string[]): void {
+  const env = {
+    // Otherwise it refuses drives on the disk of the system.
+    MINIO_CI_CD: '1',
+    MINIO_UPDATE: 'off',
+    MINIO_BROWSER: 'off',
+    MINIO_ROOT_USER: KEY.id,
+    MINIO_ROOT_PASSWORD: KEY.secret,
+  }
+  const flags = ['--certs-dir', group.folder('certs'), '--address', address]
+  group.spawn('minio', ['server', '--quiet', ...flags, ...drives], env)
 }
 
 /** Three copies. */
