@@ -1,20 +1,15 @@
-/** The files of a cluster that doesn't run, from wherever its names and chunks are. Every byte is verified. */
-import { createHash } from 'node:crypto'
 import type { FileHandle } from 'node:fs/promises'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, readAhead, toDpsError, writeSparse } from '../base/index.js'
+import { type AbortOptions, readAhead, toDpsError, writeSparse } from '../base/index.js'
 import {
   cidOf,
   cidOfBytes,
   type FileChunk,
   fileChunks,
-  formatCid,
   type LoadManifest,
-  openRoot,
   sha256,
 } from '../content/index.js'
 import {
-  contentOf,
   type DirectoryId,
   type EntryInfo,
   type FileId,
@@ -75,11 +70,7 @@ export class SavedFiles {
       const pieces: Uint8Array[] = []
       for await (const { digest, offset } of fileChunks(cid, load))
         pieces.push(await load(cidOf('chunk', digest), { offset }))
-      // A manifest with one chunk can't contradict it.
-      if (pieces.length === 1) return pieces[0]
-      const bytes = Buffer.concat(pieces)
-      await this.#checkHash(cid, load, sha256(bytes))
-      return bytes
+      return Buffer.concat(pieces)
     }).catch(unlessLost)
   }
 
@@ -96,7 +87,7 @@ export class SavedFiles {
   }
 
   /**
-   * Writes a file to an open one, and checks every chunk and the hash of the whole. Chunks that are there already,
+   * Writes a file to an open one, and checks every chunk. Chunks that are there already,
    * from an interrupted attempt, are not written again. Chunks that are lost are left out.
    *
    * @returns what is missing, or undefined if the file is complete
@@ -120,7 +111,6 @@ export class SavedFiles {
           bytes: written ?? (await load(cidOf('chunk', digest), { offset }).catch(unlessLost)),
         }
       }
-      const whole = createHash('sha256')
       for await (const { chunk, isWritten, bytes } of readAhead(
         fileChunks(cid, load),
         fetch,
@@ -130,7 +120,6 @@ export class SavedFiles {
         signal?.throwIfAborted()
         onBytes(chunk.sizeBytes)
         if (bytes === undefined) continue
-        whole.update(bytes)
         if (chunk.offset >= writtenBytes) await batch.add(bytes, chunk.offset)
         // Wrong bytes of an earlier attempt must be overwritten, also with zeros.
         else if (!isWritten) await writeAt(to, bytes, chunk.offset)
@@ -138,21 +127,12 @@ export class SavedFiles {
       }
       await batch.flush()
       await to.truncate(sizeBytes)
-      if (missingBytes === 0) await this.#checkHash(cid, load, whole.digest())
       return missingBytes === 0
     }
     // It fails if a list of chunks is lost.
     if (await this.#reading(fileId, copyAll).catch(unlessLost)) return undefined
     await batch.flush()
     return { missingBytes, ...this.#blocks.explain(fileId) }
-  }
-
-  async #checkHash(cid: CID, load: LoadManifest, found: Uint8Array): Promise<void> {
-    const root = await openRoot(cid, load)
-    const expected =
-      (root.kind === 'file' && root.sha256) || contentOf(this.#view, cid.bytes)?.sha256
-    if (expected === undefined || Buffer.compare(found, expected) === 0) return
-    throw new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`)
   }
 
   async #reading<T>(

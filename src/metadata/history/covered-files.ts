@@ -3,7 +3,7 @@
 import { type AbortOptions, toDpsError, turnsOf } from '../../base/index.js'
 import { diffTrees, type PageSource } from '../../chain/index.js'
 import type { SizedContent } from '../contents/index.js'
-import { contentOf, type FileId, purgeOf } from '../contents/index.js'
+import { contentOf, type FileId, isSameFile, purgeOf } from '../contents/index.js'
 import { type Getter, PREFIX, textOfKey } from '../machine/index.js'
 import {
   DETACHED,
@@ -60,7 +60,11 @@ export class CoveredFiles {
     if (base === undefined) return
     const turn = turnsOf(TURN_ROWS)
     let last = { directoryId: -1, isInBoth: false }
-    for (const { key, after } of diffTrees(this.#pages, base.#version.root, this.#version.root)) {
+    for (const { key, before, after } of diffTrees(
+      this.#pages,
+      base.#version.root,
+      this.#version.root,
+    )) {
       options.signal?.throwIfAborted()
       await turn()
       if (after === undefined || !textOfKey(key).startsWith(PREFIX.entries)) continue
@@ -71,6 +75,15 @@ export class CoveredFiles {
       // A folder that is newly covered is read as a whole, because it may have been moved here with unchanged rows.
       if (!last.isInBoth) continue
       const entry = ENTRIES.decode(after)
+      const former = before && ENTRIES.decode(before)
+      // Only its attributes have changed. But after a purge, the same bytes may be new to a vault.
+      if (
+        entry.kind === 'file' &&
+        former?.kind === 'file' &&
+        isSameFile(entry.fileId, former.fileId) &&
+        !purgeOf(this.#view, entry.fileId)
+      )
+        continue
       if (entry.kind === 'file') yield this.#file(directoryId, entryNameOf(key), entry)
       else if (entry.kind === 'directory' && !base.#covers(entry.directoryId))
         yield* this.#below(entry.directoryId, options)

@@ -1,7 +1,15 @@
 /** Reads tables and blobs from the objects of a store, and trusts none of its bytes. */
+
 import { hash } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
-import { type AbortOptions, DpsError, Limit, raceSignal, toDpsError } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  freeMemory,
+  Limit,
+  raceSignal,
+  toDpsError,
+} from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, sha256 } from '../../content/index.js'
 import {
@@ -148,13 +156,13 @@ export class PackReader {
   }
 
   /** A caller that has read the previous window too will probably go on, with the next file. */
-  #readAhead(pack: Envelope, version: StoredVersion, from: number): void {
+  #readAhead(pack: ObjectEnvelope, version: StoredVersion, from: number): void {
     const next = from + WINDOW_PARTS
     if (next < pack.parts && this.#windows.has(windowKey(version, from - WINDOW_PARTS)))
       void this.#window(pack, version, next)
   }
 
-  #window(pack: Envelope, version: StoredVersion, from: number): Promise<Parts> {
+  #window(pack: ObjectEnvelope, version: StoredVersion, from: number): Promise<Parts> {
     const to = Math.min(pack.parts, from + WINDOW_PARTS)
     // Several callers share the read, so none of them may abort it.
     const read = () => this.#parts(pack, version, from, to, { signal: this.#closing.signal })
@@ -176,7 +184,9 @@ export class PackReader {
       to * SEALED_PART_BYTES,
       options,
     )
-    return openParts(pack, key, from, sealed)
+    const parts = openParts(pack, key, from, sealed)
+    freeMemory(sealed)
+    return parts
   }
 
   async #keyOf({ name, keyId }: ObjectEnvelope): Promise<HistoryKey> {
