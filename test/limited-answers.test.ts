@@ -48,7 +48,11 @@ test('the pages of the trash do not tell what others have removed in between', a
   const view = new NamespaceState()
   const names = ['/mine/a', ...Array.from({ length: 20 }, (_, at) => `/other/${at}`), '/mine/b']
   for (const path of names) for (const text of ['old', 'new']) putText(view, path, text)
-  const past = new PastVersions({ metadata: { read: async () => view } as never, peerId: 'me' })
+  const past = new PastVersions({
+    files: {} as never,
+    metadata: { read: async () => view } as never,
+    peerId: 'me',
+  })
   const pages = await all(past.trash({ all: true, mayUse: (path) => isInScope(['/mine'], path) }))
   expect(pages.map((page) => page.map(({ path }) => path))).toEqual([['/mine/b', '/mine/a']])
 })

@@ -66,6 +66,7 @@ test('without a quorum, a node serves its replica to people, says since when, an
   expect((await send(peer, unknownLink)).status).toBe(503)
 
   const operands: Record<string, string[]> = {
+    find: ['*'],
     ...Object.fromEntries(
       ['cat', 'stat', 'versions', 'history find'].map((name) => [name, ['/docs/a.txt']]),
     ),

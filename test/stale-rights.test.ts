@@ -486,6 +486,11 @@ test('every protocol names its caller in the commands that change entries', asyn
   ]
   expect(answers.filter(({ status }) => status >= 300)).toEqual([])
   expect(await read(`${own}/parts`)).toBe('part')
+  const actorOf = async (name: string) =>
+    (await owner.namespace.statPath({ path: `${own}/${name}` })).putActor
+  expect(await actorOf('parts')).toMatch(/^S3 key \w+$/)
+  for (const name of ['back/file', 'synced', 'small', 'c', 'd'])
+    expect(await actorOf(name), name).toMatch(/^ann\d+ \(token \w+\)$/)
   const changes = mock.calls.filter(([command]) =>
     ['place', 'from', 'items'].some((field) => field in command),
   )

@@ -131,7 +131,8 @@ export class SessionProviders {
       })
     }
     if (reached === size && cause?.code === 'NOT_FOUND') {
-      return new DpsError('NOT_FOUND', `none of ${size} peers has ${name}`, { cause })
+      const who = size === 1 ? "the only peer doesn't have" : `none of ${size} peers has`
+      return new DpsError('NOT_FOUND', `${who} ${name}`, { cause })
     }
     return new DpsError(
       'UNAVAILABLE',

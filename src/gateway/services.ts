@@ -96,12 +96,14 @@ export type NamespaceFiles = Pick<
   | 'follow'
 > & {
   past: VersionFiles
+  stars: Pick<Namespace['stars'], 'list' | 'set'>
   sync: Pick<Namespace['sync'], 'checkFolder' | 'apply' | 'upload' | 'readFiles' | 'chunks'>
 }
 
 export type VersionFiles = Pick<
   Namespace['past'],
   | 'versions'
+  | 'open'
   | 'trash'
   | 'restore'
   | 'undo'

@@ -1,6 +1,6 @@
 /** How many copies a write makes, and how many it needs. */
 
-import { DpsError } from '../base/index.js'
+import { DpsError, plural } from '../base/index.js'
 import type { ErasureCode } from '../content/index.js'
 import { codeWanted, copiesWanted, policiesOf, policyOf, type View } from '../metadata/index.js'
 
@@ -55,7 +55,7 @@ export function checkCopies(
   const why = problem === undefined ? '' : ` (${problem})`
   throw new DpsError(
     'UNAVAILABLE',
-    `the policy '${strictPolicy}' needs ${copiesMin} copies, and only ${copies} could be made${why}`,
+    `the policy '${strictPolicy}' needs ${plural(copiesMin, 'copy', 'copies')}, and only ${copies} could be made${why}`,
     { hint: 'see which nodes are online: dps-node node ls' },
   )
 }

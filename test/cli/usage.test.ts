@@ -26,7 +26,7 @@ async function allHelp(): Promise<string> {
     'pin rm',
     'pin ls',
   )
-  paths.push('gc', 'verify', 'put', 'mkdir', 'mv', 'rm', 'cluster')
+  paths.push('gc', 'verify', 'put', 'mkdir', 'mv', 'cp', 'find', 'rm', 'cluster')
   for (const name of ['status', 'invite', 'join', 'leave', 'promote', 'demote', 'remove']) {
     paths.push(`cluster ${name}`)
   }

@@ -217,23 +217,25 @@ interface Entered {
  */
 function alike(behave: (call: Entered) => Promise<never>) {
   const entered: Entered[] = []
-  const service = new Proxy(
+  const service: object = new Proxy(
     {},
     {
       get: (_, name: string) =>
-        name === 'stop' || name === 'onChange'
-          ? () => {}
-          : (...parameters: unknown[]) => {
-              const isCall = (value: unknown): value is Entered =>
-                typeof value === 'object' && value !== null && 'signal' in value
-              const call = { ...parameters.find(isCall)!, name }
-              entered.push(call)
-              const outcome = behave(call)
-              outcome.catch(() => {})
-              return Object.assign(outcome, {
-                [Symbol.asyncIterator]: () => ({ next: () => outcome }),
-              })
-            },
+        name === 'stars'
+          ? service
+          : name === 'stop' || name === 'onChange'
+            ? () => {}
+            : (...parameters: unknown[]) => {
+                const isCall = (value: unknown): value is Entered =>
+                  typeof value === 'object' && value !== null && 'signal' in value
+                const call = { ...parameters.find(isCall)!, name }
+                entered.push(call)
+                const outcome = behave(call)
+                outcome.catch(() => {})
+                return Object.assign(outcome, {
+                  [Symbol.asyncIterator]: () => ({ next: () => outcome }),
+                })
+              },
     },
   )
   const fakes = Object.fromEntries(

@@ -55,7 +55,9 @@ test('a device uses the drive, runs also while it is offline, and is told that i
   await node.ok(['mkdir', '/later'])
   await laptop.ok(['undo'])
   expect((await laptop.run(['undo'])).stderr).toContain('no change of this device')
-  expect((await node.ok(['trash', 'ls', '--all'])).stdout).not.toContain('later')
+  const trash = (await node.ok(['trash', 'ls', '--all'])).stdout
+  expect(trash).not.toContain('later')
+  expect(trash).toContain('by device laptop')
   await node.ok(['undo'])
   expect((await node.ok(['ls'])).stdout).toBe('')
   await laptop.ok(['stop'])

@@ -57,7 +57,9 @@ test('cluster: a member that has received the whole state has the same versions,
   await nodes.join(b, await nodes.start(a.peerId, a.root))
   const { metadata } = b
   expect(statEntry(await metadata.read(), place('/'))).toEqual(before)
-  const undone = await collect(new PastVersions({ metadata, peerId: 'nodeA' }).undo())
+  const undone = await collect(
+    new PastVersions({ files: {} as never, metadata, peerId: 'nodeA' }).undo(),
+  )
   expect(undone.flat()).toMatchObject([{ path: '/made', movedTo: '/moved' }])
 })
 

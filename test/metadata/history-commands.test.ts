@@ -152,7 +152,11 @@ describe('blocks', () => {
         if (commands.push(command) > 10) throw new Error('it does not end')
         return execute(command)
       }
-      const past = new PastVersions({ metadata: { read, execute: counted }, peerId: 'x' })
+      const past = new PastVersions({
+        files: {} as never,
+        metadata: { read, execute: counted },
+        peerId: 'x',
+      })
       expect(await past.empty()).toBe(1)
       expect(
         ['/a', '/b', 'new'].map((text) => contentOf(state, fileId(text)) !== undefined),

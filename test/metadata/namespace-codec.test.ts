@@ -149,7 +149,7 @@ describe('namespace records: golden bytes', () => {
           ctimeNs: 5n,
           version: 7,
           policy: 'p',
-          origin: { by: 'x', index: 1, timeMs: 2 },
+          origin: { by: 'x', index: 1, timeMs: 2, actor: 'a' },
         },
         directoryId: 258,
         name: 'n',
@@ -160,10 +160,11 @@ describe('namespace records: golden bytes', () => {
         untilIndex: 5,
         endedAtMs: 6,
         endedBy: 'y',
+        endedActor: 'b',
       }),
-      `01 0000000000000005 0000000000000006 0000000000000004 01 0000000000000102 016e 022f6e 0179
-       01 08 0000000000000003 ${ATTRIBUTES} 0000000000000005 0000000000000007 0000000000000009 ${FILE_ID}
-       0000000000000001 0000000000000002 0178 70`.replaceAll('\n', ''),
+      `01 0000000000000005 0000000000000006 0000000000000004 01 0000000000000102 016e 022f6e 0179 0162
+       01 88 0000000000000003 ${ATTRIBUTES} 0000000000000005 0000000000000007 0000000000000009 ${FILE_ID}
+       0000000000000001 0000000000000002 0178 0161 70`.replaceAll('\n', ''),
     ],
     [
       'a transaction',

@@ -18,6 +18,7 @@ const IN_TEXTS = [
   /\b[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\b/g,
   /(?<=\b(version|handle|change|block|height) )\d+/g,
   /(?<=\b(token|link) )[\da-f]{8,}/g,
+  /(?<=\bS3 key )[A-Z2-7]{20}/g,
   /(?<=\/v1\/uploads\/)[\w-]+/g,
 ]
 

@@ -294,7 +294,7 @@ const ROUTES: Record<string, (draw: Draw) => HttpRequest | Promise<HttpRequest>>
   'Http/get': (draw) => ({
     target: draw.chance(0.4)
       ? `/v1/files${draw.urlPath(draw.folder())}${query(draw, { only: draw.one([draw.name(), '..', '../away']) })}&zip`
-      : `/v1/files${draw.urlPath()}${query(draw, { at: draw.height() })}`,
+      : `/v1/files${draw.urlPath()}${query(draw, draw.chance(0.5) ? { at: draw.height() } : { past: draw.id('number') })}`,
     headers: conditions(draw),
   }),
   'Http/put': (draw) => ({

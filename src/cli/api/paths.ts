@@ -100,11 +100,11 @@ export function modeText(mode: number): string {
 const TYPES: Readonly<Record<string, string>> = { directory: 'd', symlink: 'l' }
 
 /** The columns of `ls -l`: type, permissions, size, time. The entry of a folder must contain its size. */
-export function longPrefix(entry: PathEntry): string {
+export function longPrefix(entry: PathEntry, hasSize = entry.kind !== 'symlink'): string {
   const { kind, mode, sizeBytes, sizeIsPartial, mtimeNs } = entry
   const bits = 'rwxrwxrwx'
   const permissions = [...bits].map((bit, i) => ((mode >> (8 - i)) & 1 ? bit : '-')).join('')
-  const size = kind === 'symlink' ? '' : `${sizeIsPartial ? '>' : ''}${humanBytes(sizeBytes)}`
+  const size = hasSize ? `${sizeIsPartial ? '>' : ''}${humanBytes(sizeBytes)}` : ''
   const time = localMinute(isoTime(mtimeNs))
   return `${TYPES[kind] ?? '-'}${permissions}  ${size.padStart(9)}  ${time}`
 }

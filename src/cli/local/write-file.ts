@@ -8,6 +8,7 @@ import { DpsError, toDpsError, writeSparse } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { localPath } from '../../content/index.js'
 import type { CommandContext } from '../api/context.js'
+import { count } from '../output/format.js'
 
 /** The source of the bytes: a node, or programs of IPFS. */
 export type Downloader = Pick<ApiClient, 'download'> & Partial<Pick<ApiClient, 'content'>>
@@ -159,7 +160,7 @@ export function writeBytes(
 }
 
 function wrongSize(cid: string, seen: number, sizeBytes: number): DpsError {
-  const message = `${cid}: received ${seen} bytes instead of ${sizeBytes}`
+  const message = `${cid}: received ${count(seen, 'byte')} instead of ${sizeBytes}`
   return new DpsError('DATA_LOSS', message, { hint: 'run it again' })
 }
 

@@ -10,7 +10,7 @@ import type { ApiClient } from '../../client/index.js'
 import { fileNameProblem, localPath, nameOfBytes, readableName } from '../../content/index.js'
 import type { CommandContext } from '../api/context.js'
 import { EXIT_PARTLY } from '../output/errors.js'
-import { entries, grouped, humanBytes, shown } from '../output/format.js'
+import { count, entries, humanBytes, shown } from '../output/format.js'
 import { displayPath } from './get-place.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
@@ -294,7 +294,7 @@ class FolderWriter {
     const { cid, sizeBytes, attributes } = entry
     const onBytes = (bytes: number) => {
       this.#doneBytes += bytes
-      const files = `${grouped(this.#files + 1)} files`
+      const files = count(this.#files + 1, 'file')
       this.#context.progress.update(this.#doneBytes, this.#sizeBytes, files)
     }
     // Files of a new folder need no temporary names, because the folder has one until it is complete.

@@ -8,7 +8,7 @@ import { formatDuration, parseDuration } from '../../config/index.js'
 import type { PastVersion, SealedFiles, UndoResponse_Restored } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
-import { entryAt, isoTime, ownFolders } from '../api/paths.js'
+import { isoTime, ownFolders } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
 import { expectedOf, sinceOf } from '../options.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
@@ -84,21 +84,32 @@ export const versions: CliCommand = async (context, [given]) => {
   const { client } = await context.node()
   const { signal } = context
   const { versions } = await client.versions.listVersions({ path }, { signal })
-  const now = await entryAt(client, path, { stale: false, signal }).catch(() => undefined)
+  const now = await client.namespace.statPath({ path }, { signal }).catch(() => undefined)
   if (context.json) {
     for (const version of versions) context.value(versionJson(version))
     return
   }
-  const current =
-    now === undefined ? [] : [['now', localMinute(isoTime(now.mtimeNs)), size(now), '']]
-  const ending = endings(context, versions, await nodeNames(context))
+  const authors = [now?.putBy ?? '', ...versions.flatMap(({ putBy, endedBy }) => [putBy, endedBy])]
+  const who = authorLabels(context, authors, await nodeNames(context))
+  const current = now?.entry
+    ? [
+        [
+          'now',
+          localMinute(isoTime(now.entry.mtimeNs)),
+          size(now.entry),
+          who(now.putBy, now.putActor),
+          '',
+        ],
+      ]
+    : []
   const rows = versions.map((version) => [
     String(version.number),
     localMinute(isoTime(version.mtimeNs)),
     size(version),
-    ending(version),
+    who(version.putBy, version.putActor),
+    ending(version, who),
   ])
-  context.table([['VERSION', 'MODIFIED', 'SIZE', ''], ...current, ...rows], 3)
+  context.table([['VERSION', 'MODIFIED', 'SIZE', 'BY', ''], ...current, ...rows], 4)
   const [latest] = versions
   if (latest === undefined) return
   context.note(`bring one back with: dps-node restore ${shellWord(path)} ${latest.number}`)
@@ -150,11 +161,15 @@ export const trashList: CliCommand = async (context, _, options) => {
   for await (const { versions } of client.versions.listTrash({ all }, { signal: context.signal })) {
     if (context.json) for (const version of versions) context.value(versionJson(version))
     else {
-      const ending = endings(context, versions, names)
+      const who = authorLabels(
+        context,
+        versions.map(({ endedBy }) => endedBy),
+        names,
+      )
       const rows = versions.map((version) => [
         `${shown(version.path)}${version.kind === 'directory' ? '/' : ''}`,
         size(version),
-        ending(version),
+        ending(version, who),
         keptUntil(version),
       ])
       context.table(rows, 0)
@@ -263,16 +278,22 @@ async function showWindows(context: CommandContext): Promise<undefined> {
   )
 }
 
-/** Returns a function that says how a version ended, for example `replaced 2026-12-24 18:00 by 12D3KooWabcd`. */
-function endings(
+type AuthorLabel = (node: string, actor: string) => string
+
+/** Returns a function that names who has made a change: the actor if there is one, or else the node. */
+function authorLabels(
   context: CommandContext,
-  versions: readonly PastVersion[],
+  nodes: readonly string[],
   names: ReadonlyMap<string, string>,
-) {
-  const idOf = context.peerLabels(versions.map(({ endedBy }) => endedBy))
-  const label = (by: string) => (by.startsWith('device ') ? shown(by) : (names.get(by) ?? idOf(by)))
-  return ({ isReplaced, endedAtMs, endedBy, formerPath }: PastVersion): string =>
-    `${isReplaced ? 'replaced' : 'removed'} ${localMinute(endedAtMs)} by ${label(endedBy)}${formerPath ? `, as ${shown(formerPath)}` : ''}`
+): AuthorLabel {
+  const idOf = context.peerLabels(nodes)
+  return (node, actor) => (actor === '' ? (names.get(node) ?? idOf(node)) : shown(actor))
+}
+
+/** How a version ended, for example `replaced 2026-12-24 18:00 by mira`. */
+function ending(version: PastVersion, who: AuthorLabel): string {
+  const { isReplaced, endedAtMs, endedBy, endedActor, formerPath } = version
+  return `${isReplaced ? 'replaced' : 'removed'} ${localMinute(endedAtMs)} by ${who(endedBy, endedActor)}${formerPath ? `, as ${shown(formerPath)}` : ''}`
 }
 
 function size({ kind, sizeBytes }: { kind: string; sizeBytes: number }): string {
@@ -298,10 +319,12 @@ function versionJson(version: PastVersion): Record<string, unknown> {
     sizeBytes,
     mtime: kind === 'directory' ? null : isoTime(mtimeNs),
     putBy: putBy === '' ? null : putBy,
+    putActor: version.putActor || null,
     replaced: isReplaced,
     change,
     endedAt: new Date(version.endedAtMs).toISOString(),
     endedBy: version.endedBy,
+    endedActor: version.endedActor || null,
     keptUntil: new Date(version.keptUntilMs).toISOString(),
     historyUntil:
       version.historyUntilMs === 0 ? null : new Date(version.historyUntilMs).toISOString(),

@@ -1,7 +1,7 @@
 /** Formats numbers and text for people. */
-import { humanBytes } from '../../base/index.js'
+import { plural as count, grouped, humanBytes } from '../../base/index.js'
 
-export { humanBytes }
+export { count, grouped, humanBytes }
 
 /** `4s`, `3m 05s`, `2h 10m`, `3d 4h`. */
 export function humanTime(ms: number): string {
@@ -51,16 +51,6 @@ function offsetAt(time: number | string): string {
   const two = (value: number) => String(Math.floor(value)).padStart(2, '0')
   const size = Math.abs(minutes)
   return `${minutes < 0 ? '-' : '+'}${two(size / 60)}:${two(size % 60)}`
-}
-
-/** `1,234,567`. `toLocaleString` does the same, but its first call takes longer than asking a node. */
-export function grouped(value: number): string {
-  return String(value).replace(/\B(?=(\d{3})+$)/g, ',')
-}
-
-/** `1 file`, `2 files`. */
-export function count(value: number, noun: string, plural = `${noun}s`): string {
-  return `${grouped(value)} ${value === 1 ? noun : plural}`
 }
 
 /** `1 entry`, `2 entries`. */

@@ -1,6 +1,6 @@
-/** The commands that change the namespace. Those that read it also accept CIDs, and are in `program-content.ts`. */
+/** The commands that take only paths of the namespace. Those that also accept CIDs are in `content.ts`. */
 
-import { durationArgument, SettingOption, versionOption } from '../options.js'
+import { durationArgument, SettingOption, versionOption, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
 export function addNamespaceCommands({ program, act, leaf }: Build): void {
@@ -56,6 +56,34 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
       .addOption(versionOption('<from>'))
       .addOption(versionOption('the target', '--if-target-version')),
     async () => (await namespace()).move,
+  )
+  act(
+    leaf(
+      program,
+      'cp <from> <to>',
+      'copy a file or folder inside the cluster; if <to> is a folder, copy into it',
+      'cp -r /docs /docs-2026',
+    )
+      .option('-r, --recursive', 'copy a folder and everything in it')
+      .addOption(versionOption('<from>'))
+      .addOption(versionOption('the target', '--if-target-version')),
+    async () => (await import('../namespace/copy.js')).copy,
+  )
+  act(
+    leaf(
+      program,
+      'find <pattern> [path]',
+      'find files and folders by words of their names, or by a glob pattern',
+      'find "*.pdf" /docs',
+    )
+      .option('-l, --long', 'also show kind, size and time')
+      .option(
+        '--limit <number>',
+        'stop after this many results',
+        wholeNumber('--limit', 1, 999_999_999),
+      )
+      .option('--stale', 'ask only this node, which may not know the latest changes'),
+    async () => (await import('../namespace/find.js')).find,
   )
   act(
     leaf(program, 'rm <path...>', 'remove files and folders', 'rm -r /backup/2024')

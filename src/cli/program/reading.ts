@@ -8,6 +8,7 @@ export const READING_COMMANDS: ReadonlySet<string> = new Set([
   'cat',
   'ls',
   'du',
+  'find',
   'stat',
   'versions',
   'events',

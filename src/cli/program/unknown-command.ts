@@ -7,7 +7,8 @@ import { usageError } from '../output/errors.js'
 /** Words that other programs use, and what our commands are called. */
 const OTHER_NAMES = new Map([
   ['add', 'put'],
-  ['cp', 'put'],
+  ['copy', 'cp'],
+  ['search', 'find'],
   ['upload', 'put'],
   ['download', 'get'],
   ['list', 'ls'],

@@ -1,6 +1,6 @@
 /** Calculates the parity shards of a stripe, and restores lost shards. */
 import { setImmediate } from 'node:timers/promises'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, plural } from '../../base/index.js'
 import { type Kernel, plainKernel } from './kernel.js'
 import { KERNEL, RELAXED_KERNEL } from './kernel-wasm.js'
 import { conversion, DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
@@ -83,6 +83,6 @@ function checkShards(dataShards: number, from: readonly Shard[], to: readonly Sh
   if (different === dataShards) return
   throw new DpsError(
     'INVALID_ARGUMENT',
-    `erasure coding: ${different} shards are not enough, ${dataShards} are needed`,
+    `erasure coding: ${plural(different, 'shard is', 'shards are')} not enough, ${dataShards} are needed`,
   )
 }

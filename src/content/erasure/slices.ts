@@ -1,6 +1,6 @@
 /** Calculates the parity of an extent, and chunks that are lost. One stripe at a time is in memory. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, plural } from '../../base/index.js'
 import { FileTreeBuilder } from '../builders.js'
 import { AUTO_CHUNKING, chunkSizeAt } from '../chunking.js'
 import { type ChunkKind, cidOf, type Digest, digestKey, formatCid, sha256 } from '../cid.js'
@@ -268,7 +268,7 @@ export async function rebuildChunk(
     }
   }
   if (found.length < dataShards) {
-    const what = `stripe ${stripe.at} has ${found.length} chunks left, and ${dataShards} are needed`
+    const what = `stripe ${stripe.at} has ${plural(found.length, 'chunk')} left, and ${dataShards} are needed`
     throw new DpsError('DATA_LOSS', what)
   }
   const bytes = new Uint8Array(shards[number]!.sizeBytes)

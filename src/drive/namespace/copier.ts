@@ -1,5 +1,5 @@
 /** Copies files and folders within the namespace. The contents are shared, so no bytes are copied. */
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, DpsError } from '../../base/index.js'
 import {
   type CallerOptions,
   COPY_ITEMS_MAX,
@@ -52,6 +52,9 @@ export async function copyPath(
   const at = exactly
     ? { place: placeOf(to), path: plainPath(to) }
     : destinationOf(view, to, source.name)
+  if (!exactly && at.path === plainPath(from)) {
+    throw new DpsError('INVALID_ARGUMENT', `${at.path} can't be copied onto itself`)
+  }
   const copy = async (items: CopyItem[]) =>
     (await metadata.execute({ type: 'copy', items, by }, options)).items
   const item = { from: placeOf(from), to: at.place, expected, expectedFrom }

@@ -58,10 +58,11 @@ import { type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
 import { type NamedContent, nameContent } from './named-content.js'
 import { PastVersions } from './past-versions.js'
-import { copiesOf, pathInfo, statInScope } from './paths.js'
+import { copiesOf, pathInfo, putAuthorOf, statInScope } from './paths.js'
 import { Putter } from './put.js'
 import { type Intake, RunningPuts } from './quotas.js'
 import { SmallPuts } from './small-puts.js'
+import { Stars } from './stars.js'
 import { Sync } from './sync.js'
 import { entryAt } from './sync-plan.js'
 import type {
@@ -111,6 +112,7 @@ export class Namespace {
   readonly #putter: Putter
   /** Lists and restores replaced and removed entries. */
   readonly past: PastVersions
+  readonly stars: Stars
   /** Puts the small objects of S3. */
   readonly smallPuts: SmallPuts
   /** Serves clients that keep a local folder equal to one of the cluster. */
@@ -126,6 +128,7 @@ export class Namespace {
     this.#putter = new Putter(shared)
     this.smallPuts = new SmallPuts(shared)
     this.past = new PastVersions(components)
+    this.stars = new Stars(components.metadata)
   }
 
   /** Cancels running calls (UNAVAILABLE) and waits for their end. */
@@ -398,7 +401,8 @@ export class Namespace {
     { scope, ...options }: ReadPathOptions & ScopeOptions = {},
   ): Promise<PathStat> {
     const then = await this.#read(options)
-    const info = pathInfo(then, plainPath(path), statInScope(then, path, scope), scope)
+    const entry = statInScope(then, path, scope)
+    const info = pathInfo(then, plainPath(path), entry, scope)
     if (!isInScope(scope, path)) return { ...info, policy: '', holders: [], pendingHolders: [] }
     // A sealed state doesn't contain placements, so the current state is read.
     const view = options.at ? await this.#read({ ...options, at: 0 }) : then
@@ -409,6 +413,7 @@ export class Namespace {
       ...info,
       policy,
       ...policyFrom,
+      ...putAuthorOf(entry),
       ...copiesOf(view, scope ? undefined : info.cid),
       ...(notKept && { notKept }),
     }
@@ -489,7 +494,7 @@ export class Namespace {
   }
 
   /**
-   * Finds entries below a directory whose names contain each word of `text`. Case and accents don't matter.
+   * Finds entries below a directory whose names match `text`: words or glob patterns, see `nameMatcher`.
    *
    * @param options.limit the largest number of results
    * @param options.newest yields the files that changed last instead, whatever their names are

@@ -37,7 +37,9 @@ import {
   type View,
   versioningOf,
 } from '../../metadata/index.js'
-import type { CallOptions } from '../../read/index.js'
+import type { CallOptions, FetchOptions } from '../../read/index.js'
+import type { FilesService } from '../../sharing/index.js'
+import { pathInfo, putAuthorOf } from './paths.js'
 import {
   type PathRights,
   type PlacedVersion,
@@ -45,7 +47,7 @@ import {
   versionsOfPath,
 } from './placed-versions.js'
 import { folderOfPlace } from './quotas.js'
-import type { ExpectedVersion, PastEntry, UndoneEntry } from './types.js'
+import type { ExpectedVersion, OpenPath, PastEntry, UndoneEntry } from './types.js'
 import {
   batchesOf,
   type MayChange,
@@ -60,6 +62,7 @@ const TRASH_PAGE = 1000
 
 export interface PastVersionsComponents {
   metadata: Pick<MetadataClient, 'execute' | 'read'>
+  files: Pick<FilesService, 'open'>
   /** Peer id of this node, which makes the changes. */
   peerId: string
 }
@@ -85,6 +88,39 @@ export class PastVersions {
     const view = await this.#components.metadata.read(call)
     const versions = await versionsOfPath(view, path, { ...call, mayUse })
     return versions.map((version) => pastEntry(view, version))
+  }
+
+  /**
+   * Opens one of the {@link versions} of a file. The caller must close it.
+   *
+   * @throws NOT_FOUND also for a version of another path; FAILED_PRECONDITION for a folder or a symlink
+   */
+  async open(
+    path: string,
+    number: number,
+    {
+      mayUse,
+      stale = false,
+      onStale,
+      ...fetching
+    }: FetchOptions & PathRights & { stale?: boolean } = {},
+  ): Promise<OpenPath> {
+    const { metadata, files } = this.#components
+    const { signal } = fetching
+    const view = await metadata.read({ stale, onStale, signal })
+    const versions = await versionsOfPath(view, path, { signal, mayUse })
+    const found = versions.find(({ version }) => version.number === number)
+    if (found === undefined) throw noVersion(plainPath(path), number)
+    const { entry, name } = found.version
+    if (entry.kind !== 'file') {
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        `version ${number} of ${plainPath(path)} is a ${entry.kind}`,
+      )
+    }
+    const cid = cidOfBytes(entry.fileId)
+    const info = { ...pathInfo(view, found.path, { ...entry, name }), cid }
+    return Object.assign(await files.open(cid, fetching), { info })
   }
 
   /**
@@ -534,7 +570,7 @@ function noVersion(path: string, number: number | undefined): DpsError {
 }
 
 function pastEntry(view: View, { version, path, ownPath }: PlacedVersion): PastEntry {
-  const { number, entry, name, change, isReplaced, endedAtMs, endedBy } = version
+  const { number, entry, name, change, isReplaced, endedAtMs, endedBy, endedActor } = version
   return {
     number,
     id: entry.kind === 'directory' ? entry.directoryId : entry.id,
@@ -543,12 +579,13 @@ function pastEntry(view: View, { version, path, ownPath }: PlacedVersion): PastE
     kind: entry.kind,
     sizeBytes: entry.kind === 'file' ? entry.sizeBytes : 0,
     ...(entry.kind === 'file' && { cid: cidOfBytes(entry.fileId) }),
-    ...(entry.kind === 'file' && entry.origin && { putBy: entry.origin.by }),
+    ...(entry.kind === 'file' && putAuthorOf(entry)),
     ...(entry.kind !== 'directory' && { mtimeNs: entry.attributes.mtimeNs }),
     change,
     isReplaced,
     endedAtMs,
     endedBy,
+    ...(endedActor && { endedActor }),
     keptUntilMs: undoWindows(view).keptUntilMs(version),
     historyUntilMs: historyUntilMs(view, version),
   }

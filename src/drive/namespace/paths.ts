@@ -21,7 +21,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import { hashOf } from './content-hasher.js'
-import type { FileHolders, PathInfo } from './types.js'
+import type { FileHolders, PathInfo, PutAuthor } from './types.js'
 
 /** What a folder that only leads to a scope is shown with. Its own mode and owner concern other people. */
 const LEADING_FOLDER = { mode: 0o755, uid: 0, gid: 0 }
@@ -145,4 +145,8 @@ export function copiesOf(view: View, cid: CID | undefined): FileHolders {
   const holders = holdersOf(view, cid.bytes).filter((peerId) => !pendingHolders.includes(peerId))
   const vault = coldVaultOf(view, cid.bytes)
   return { holders, pendingHolders, ...(vault !== undefined && { vault }) }
+}
+
+export function putAuthorOf({ origin }: Pick<EntryInfo, 'origin'>): PutAuthor {
+  return origin ? { putBy: origin.by, ...(origin.actor && { putActor: origin.actor }) } : {}
 }

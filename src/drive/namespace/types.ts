@@ -52,7 +52,15 @@ export interface FileHolders {
   vault?: string
 }
 
-export interface PathStat extends PathInfo, FileHolders {
+/** Who has put the content of a file, as far as it is known. */
+export interface PutAuthor {
+  /** Peer id of the node, or `device <name>`. */
+  putBy?: string
+  /** The person, device, token, key or link. */
+  putActor?: string
+}
+
+export interface PathStat extends PathInfo, FileHolders, PutAuthor {
   /** The policy of the file, or the one that new files in the folder get. */
   policy: string
   /** The path to which the policy was applied: the file itself, or a folder. Undefined if there is none. */
@@ -165,7 +173,7 @@ export interface PutSummary {
  * An entry that was replaced or removed. It can be restored at least until `keptUntilMs`, unless the trash is
  * emptied.
  */
-export interface PastEntry {
+export interface PastEntry extends PutAuthor {
   number: number
   id: number
   /** The path that its file has now, or had last. */
@@ -177,8 +185,6 @@ export interface PastEntry {
   sizeBytes: number
   cid?: CID
   mtimeNs?: bigint
-  /** Peer id of the node that put the content, if it is known. */
-  putBy?: string
   /** Whether another entry took its place. Otherwise it was removed. */
   isReplaced: boolean
   /** The number of the change that ended it. */
@@ -186,6 +192,7 @@ export interface PastEntry {
   endedAtMs: number
   /** Peer id of the node that replaced or removed it. */
   endedBy: string
+  endedActor?: string
   keptUntilMs: number
   /** The latest time until which the history may keep its content longer. 0 if it doesn't. */
   historyUntilMs: number

@@ -27,6 +27,9 @@ const CONTINUED = new Set([
   'EditService/LockFile',
 ])
 
+/** Changes that concern nobody but the caller. Admins read the log. */
+const PRIVATE = new Set(['NamespaceService/SetStars'])
+
 const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNAUTHENTICATED',
   'PERMISSION_DENIED',
@@ -86,7 +89,7 @@ function isOrdinary({ name }: ApiCall, { code, reason }: DpsError): boolean {
 }
 
 function isChange({ verb, isSafe, name }: ApiCall): boolean {
-  return CHANGING.has(verb) && !isSafe && !CONTINUED.has(name)
+  return CHANGING.has(verb) && !isSafe && !CONTINUED.has(name) && !PRIVATE.has(name)
 }
 
 function audited(call: ApiCall, code: AuditedCall['code']): AuditedCall {

@@ -101,6 +101,8 @@ export function namespaceService({
         policy,
         holders,
         pendingHolders,
+        putBy: stat.putBy ?? '',
+        putActor: stat.putActor ?? '',
         ...(policyFrom !== undefined && { policyFrom }),
         ...(failuresTolerated !== undefined && { failuresTolerated }),
         ...(notKept !== undefined && { notKept }),
@@ -134,6 +136,14 @@ export function namespaceService({
       })) {
         yield { entries: page.map(pathEntryToWire) }
       }
+    },
+    async *listStars(_, { options, scope }) {
+      for await (const page of namespace.stars.list({ ...options, scope }))
+        yield { entries: page.map(pathEntryToWire) }
+    },
+    async setStars({ paths, remove }, { options }) {
+      await namespace.stars.set(paths, !remove, options)
+      return {}
     },
     async *followChanges({ since }, call) {
       const position = since && {

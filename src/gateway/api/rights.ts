@@ -208,6 +208,8 @@ export const NAMESPACE_RIGHTS: ServiceRights<typeof NamespaceService> = {
   statPath: { verb: 'read', paths: path, isScoped: true },
   listPath: { verb: 'read', paths: path, isScoped: true },
   searchPaths: { verb: 'read', paths: ({ path }) => [path || '/'], isScoped: true },
+  listStars: { verb: 'read', ...ownFolders },
+  setStars: { verb: 'self', paths: ({ paths }) => paths },
   followChanges: { verb: 'read', ...ownFolders },
 }
 

@@ -71,7 +71,9 @@ export const METHOD_SIZES: Readonly<Record<string, Partial<MethodSize>>> = {
   'HistoryService/ListBlocks': LISTING,
   'MonitorService/ReadSamples': LISTING,
   'NamespaceService/ListPath': LISTING,
+  'NamespaceService/ListStars': LISTING,
   'NamespaceService/SearchPaths': LISTING,
+  'NamespaceService/SetStars': { requestBytesMax: 512 * KIB },
   // 4 MiB of data, and the paths of 1,000 changes.
   'SyncService/ApplyChanges': { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
   'SyncService/ListChunks': LISTING,

@@ -1,7 +1,7 @@
 /**
  * Reads and writes files of the namespace over plain HTTP.
  *
- * `GET|HEAD /v1/files/<path>?stale=&at=&timeoutMs=&filename=&download=` supports ranges and entity tags.
+ * `GET|HEAD /v1/files/<path>?stale=&at=&past=&timeoutMs=&filename=&download=` supports ranges and entity tags.
  * The header `dps-version` has the entry's version. With `?zip` it sends a folder as a zip file, or
  * only the entries that are named by `&only=`.
  *
@@ -17,6 +17,7 @@ import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { putEventToJson } from '../../contract/index.js'
 import type { PutEvent, PutOptions } from '../../drive/index.js'
+import { mayUse } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import { chunkerFromWire } from '../api/codec.js'
 import { putEventToWire } from '../api/namespace-codec.js'
@@ -75,7 +76,11 @@ async function get(
   call: ApiCall,
 ): Promise<void> {
   const { path, query } = http
-  allowOnly(query, ['stale', 'at', 'timeoutMs', 'filename', 'download', 'zip', 'only'])
+  allowOnly(query, ['stale', 'at', 'past', 'timeoutMs', 'filename', 'download', 'zip', 'only'])
+  const past = parseCount(query.get('past'), 'past')
+  if (past !== undefined && (query.has('at') || query.has('zip'))) {
+    throw new DpsError('INVALID_ARGUMENT', "api: past can't be combined with at or zip")
+  }
   if (flag(query.get('zip'), 'zip')) {
     const zip = { path: clusterPath(path), names: query.getAll('only') }
     await sendFolderZip(namespace, http, zip, call)
@@ -86,8 +91,14 @@ async function get(
   const stale = flag(query.get('stale'), 'stale')
   const waiting = timeoutMs !== undefined && timeoutMs > 0 ? { timeoutMs } : {}
   const at = parseCount(query.get('at'), 'at') ?? 0
-  const reading = { ...call.options, ...waiting, stale, at }
-  const content = await namespace.open(clusterPath(path), reading)
+  const reading = { ...call.options, ...waiting, stale }
+  const content =
+    past === undefined
+      ? await namespace.open(clusterPath(path), { ...reading, at })
+      : await namespace.past.open(clusterPath(path), past, {
+          ...reading,
+          mayUse: (each) => mayUse(call.principal, each),
+        })
   const { name, version } = content.info
   const filename = query.get('filename') ?? name
   const sent = { content, filename, isDownload, cacheControl: CACHE_CONTROL, version }

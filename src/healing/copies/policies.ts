@@ -1,6 +1,6 @@
 /** Lists the policies of the cluster, creates and removes them, and says how much the nodes can store with each one. */
 
-import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
+import { type AbortOptions, DpsError, plural, shellWord } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   builtInPolicy,
@@ -95,8 +95,11 @@ export class Policies {
   #checkNodes({ needed, shards, zones = 1 }: Policy): void {
     const disks = this.#disks()
     if (disks.length < shards) {
-      const what = needed === 1 ? `${shards} copies need` : `${needed}+${shards - needed} needs`
-      const message = `${what} ${shards} nodes, and ${disks.length} can take files now`
+      const what =
+        needed === 1
+          ? plural(shards, 'copy needs', 'copies need')
+          : `${needed}+${shards - needed} needs`
+      const message = `${what} ${plural(shards, 'node')}, and ${disks.length} can take files now`
       throw new DpsError('FAILED_PRECONDITION', message, {
         hint: 'start more nodes, or ask for fewer copies; see: dps-node node ls',
       })
@@ -105,7 +108,7 @@ export class Policies {
     if (zonesNow >= zones) return
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `the policy needs ${zones} zones, and the nodes are in ${zonesNow}`,
+      `the policy needs ${plural(zones, 'zone')}, and the nodes are in ${zonesNow}`,
       {
         hint: 'start nodes with another --zone; see: dps-node node ls',
       },
@@ -185,7 +188,7 @@ export class Policies {
           hint: `give it another one: dps-node pin add ${cid} --policy default`,
         })
       }
-      const message = `${files} files in the trash have the policy '${name}'`
+      const message = `${plural(files, 'file in the trash has', 'files in the trash have')} the policy '${name}'`
       return new DpsError('FAILED_PRECONDITION', message, {
         hint: 'to delete them for good: dps-node trash empty',
       })

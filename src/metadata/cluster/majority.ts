@@ -1,5 +1,5 @@
 /** Checks before a voter is demoted or removed whether the others could still change anything. */
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, plural } from '../../base/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
 import type { MemberClient } from '../client/index.js'
 import type { ClusterMembership } from './membership.js'
@@ -45,7 +45,7 @@ export async function checkMajorityWithout(
   const answering = after.filter((voter) => alive.has(voter)).length
   throw new DpsError(
     'FAILED_PRECONDITION',
-    `${action} ${peerOf(id)} would leave ${after.length} voters, of which only ${answering} ${answering === 1 ? 'answers' : 'answer'}`,
+    `${action} ${peerOf(id)} would leave ${plural(after.length, 'voter')}, of which only ${answering} ${answering === 1 ? 'answers' : 'answer'}`,
     { hint: 'start the other voters again, or remove those that are lost first' },
   )
 }

@@ -7,7 +7,7 @@
  */
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type AbortOptions, type Clock, DpsError, type Timers } from '../../base/index.js'
+import { type AbortOptions, type Clock, DpsError, plural, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import {
   type Configuration,
@@ -110,7 +110,7 @@ export async function assessRecovery(
   if (hasMajority(voters, counted)) {
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `${voters.filter((id) => counted.has(id)).length} of ${voters.length} voters answer: that is a majority`,
+      `${voters.filter((id) => counted.has(id)).length} of ${plural(voters.length, 'voter answers', 'voters answer')}: that is a majority`,
       { hint: 'they elect a leader by themselves; see: dps-node cluster status' },
     )
   }
@@ -151,14 +151,16 @@ function warningsOf(
   const warnings: string[] = []
   if (lost.length > 0) {
     warnings.push(
-      `${answering} of ${voters.length} voters are reachable, this one included; changes that only the others have are lost`,
+      `${answering} of ${plural(voters.length, 'voter')} ${answering === 1 ? 'is' : 'are'} reachable, this one included; changes that only the others have are lost`,
       `no longer members: ${lost.join(', ')}; if one of them still runs, don't use it until it has joined again by invitation`,
       'files whose only copies are on lost nodes stay listed, but cannot be read until these nodes are back',
     )
   }
   const unsure = own.lastIndex - own.committed
   if (unsure > 0) {
-    warnings.push(`${unsure} changes that may never have been acknowledged will be applied`)
+    warnings.push(
+      `${plural(unsure, 'change')} that may never have been acknowledged will be applied`,
+    )
   }
   if (own.healing) {
     warnings.push('the log of this node was damaged: changes that it had acknowledged may be lost')

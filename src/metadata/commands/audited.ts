@@ -1,5 +1,5 @@
 /** What the audit log says about each command. A new command doesn't compile without its line here. Pure. */
-import { DAY_MS, HOUR_MS, humanBytes } from '../../base/index.js'
+import { DAY_MS, HOUR_MS, humanBytes, plural } from '../../base/index.js'
 import type { Deed } from '../audit/index.js'
 import type { Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
@@ -48,6 +48,8 @@ export const DEEDS: { readonly [T in CommandType]: Describe<T> | null } = {
   removeUser: ({ name }) => ({ subject: name }),
   // The node that has checked the password records the login.
   addLogin: null,
+  // Stars are private.
+  setStars: null,
   endLogins: ({ user, ids }, before) => {
     const ended = readLogins(before, user).filter(({ id }) => ids.includes(id))
     const names = ended.map(({ name, nodeName }) => `${name} at ${nodeName}`)
@@ -75,7 +77,8 @@ export const DEEDS: { readonly [T in CommandType]: Describe<T> | null } = {
       ttlMs !== undefined && lifetime(ttlMs),
       password && (password === 'none' ? 'no password' : 'new password'),
       limitBytes !== undefined && sizeLimit(limitBytes),
-      limitFiles !== undefined && `${limitFiles || 'any number of'} files`,
+      limitFiles !== undefined &&
+        (limitFiles === 0 ? 'any number of files' : plural(limitFiles, 'file')),
     ]
     const subject = withValues(link ? tokenName(link) : id, changes)
     return { subject, path: link?.paths[0], isRoutine: true }

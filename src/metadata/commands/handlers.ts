@@ -6,7 +6,7 @@ import { type CommandHandler, raiseLevel } from '../machine/index.js'
 import { CLUSTER_COMMANDS } from '../members/index.js'
 import { NAMESPACE_COMMANDS } from '../namespace/index.js'
 import { HISTORY_COMMANDS } from '../seals/index.js'
-import { ACCESS_COMMANDS, LOGIN_COMMANDS, S3_COMMANDS } from '../users/index.js'
+import { ACCESS_COMMANDS, LOGIN_COMMANDS, S3_COMMANDS, setStars } from '../users/index.js'
 import { VAULT_COMMANDS } from '../vaults/index.js'
 import { TIME_COMMANDS } from './correct-time.js'
 import { finishRevocation } from './finish-revocation.js'
@@ -26,6 +26,7 @@ export const COMMANDS = [
   ...S3_COMMANDS,
   ...ACCESS_COMMANDS,
   ...LOGIN_COMMANDS,
+  setStars,
   finishRevocation,
   ...TIME_COMMANDS,
   ...VAULT_COMMANDS,

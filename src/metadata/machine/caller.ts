@@ -33,6 +33,8 @@ export interface CallerRights {
   readonly isAdmin: boolean
   /** Set for a device: its changes are its own, and not those of the node that makes them. */
   readonly author?: string | undefined
+  /** The caller as versions name it, for example `mira (device laptop)`. */
+  readonly actor?: string
 }
 
 /** Equal for equal callers. Only their changes can share a command. */

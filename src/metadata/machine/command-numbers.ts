@@ -105,4 +105,6 @@ export const COMMAND_NUMBERS = {
   noteVault: 223,
   coolContents: 224,
   noteUse: 225,
+
+  setStars: 230,
 } as const

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { DpsError } from '../../base/index.js'
+import { DpsError, plural } from '../../base/index.js'
 import type { SnapshotMeta, StateInstall } from '../../raft/index.js'
 import { decodeSnapshotHead, decodeSnapshotTail, encodeMark, type StateMark } from './codec.js'
 import { compareKeys } from './keys.js'
@@ -89,7 +89,7 @@ export class GenerationInstall implements StateInstall {
   }
 
   async #finish(): Promise<void> {
-    if (!this.#whole) throw broken(`it ends after ${this.#received} pieces`)
+    if (!this.#whole) throw broken(`it ends after ${plural(this.#received, 'piece')}`)
     await this.#check(this.store)
     // The mark is written last: only a complete state has one.
     const value = withChecksum(MARK_KEY, encodeMark(this.#mark!))

@@ -74,6 +74,8 @@ export const PREFIX = {
   users: 'U/',
   /** The logins of each user, by the user's name. */
   logins: 'G/',
+  /** The stars of each person, by the user's name. */
+  stars: 'S/',
   /** Tokens of users and programs, by id. */
   tokens: 'T/',
   /** Entries of the audit log, by journal and number. */

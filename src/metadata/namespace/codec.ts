@@ -48,7 +48,9 @@ export const ENTRIES: RecordCodec<NamespaceEntry> = {
     if (entry.kind === 'directory') return 18
     const common = ENTRY_HEAD_BYTES + userAttributesBytesMax(entry.attributes)
     if (entry.kind === 'symlink') return common + CHAR_BYTES_MAX * entry.target.length
-    const origin = entry.origin ? 16 + textBytesMax(entry.origin.by) : 0
+    const origin = entry.origin
+      ? 16 + textBytesMax(entry.origin.by) + textBytesMax(entry.origin.actor ?? '')
+      : 0
     const details = 4 + (entry.details?.byteLength ?? 0)
     return (
       common +
@@ -70,7 +72,16 @@ function writeEntry(entry: NamespaceEntry, into: PackedWriter): void {
   const { origin, details, sha256, isInherited = false } = file
   into.u8(KINDS.indexOf(entry.kind) + 1)
   into.u8(
-    flags(expiresAtMs !== undefined, !!user, hasMoved, !!origin, !!details, isInherited, !!sha256),
+    flags(
+      expiresAtMs !== undefined,
+      !!user,
+      hasMoved,
+      !!origin,
+      !!details,
+      isInherited,
+      !!sha256,
+      !!origin?.actor,
+    ),
   )
   if (expiresAtMs !== undefined) into.u64(expiresAtMs)
   if (entry.kind === 'directory') {
@@ -93,6 +104,7 @@ function writeEntry(entry: NamespaceEntry, into: PackedWriter): void {
     into.u64(origin.index)
     into.u64(origin.timeMs)
     into.text(origin.by)
+    if (origin.actor) into.text(origin.actor)
   }
   if (details) writeDetails(into, details)
   into.lastText(entry.policy)
@@ -102,7 +114,7 @@ function readEntry(from: PackedReader): NamespaceEntry {
   const number = from.u8()
   const kind = KINDS[number - 1]
   if (kind === undefined) throw unreadable(`unknown kind ${number}`)
-  const bits = flagsOf(from, kind === 'file' ? 7 : kind === 'symlink' ? 3 : 1)
+  const bits = flagsOf(from, kind === 'file' ? 8 : kind === 'symlink' ? 3 : 1)
   const expiresAtMs = bits & 1 ? from.u64() : undefined
   const entry = readEntryOfKind(from, kind, bits)
   if (expiresAtMs !== undefined) entry.expiresAtMs = expiresAtMs
@@ -127,6 +139,10 @@ function readEntryOfKind(
   const file: FileEntry = { kind, id, sizeBytes, fileId, attributes, ctimeNs, version, policy: '' }
   if (bits & 64) file.sha256 = from.bytes(DIGEST_BYTES)
   if (bits & 8) file.origin = { index: from.u64(), timeMs: from.u64(), by: from.text() }
+  if (bits & 128) {
+    if (file.origin === undefined) throw unreadable('an actor without an origin')
+    file.origin.actor = from.text()
+  }
   if (bits & 16) file.details = readDetails(from)
   if (bits & 32) file.isInherited = true
   file.policy = from.lastText()
@@ -271,13 +287,17 @@ export const PAST_VERSIONS: RecordCodec<PastVersion> = {
     into.text(version.name)
     into.text(version.path)
     into.text(version.endedBy)
+    into.text(version.endedActor ?? '')
     ENTRIES.encode(version.entry, into)
   },
   decode: (bytes) => readRecord('past version', bytes, readPastVersion),
-  bytesMax: ({ name, path, endedBy, entry, laterMarkers }) =>
+  bytesMax: ({ name, path, endedBy, endedActor = '', entry, laterMarkers }) =>
     58 +
     (laterMarkers ? 4 + 16 * laterMarkers.length : 0) +
-    [name, path, endedBy].reduce((sum, text) => sum + textBytesMax(text), ENTRIES.bytesMax(entry)),
+    [name, path, endedBy, endedActor].reduce(
+      (sum, text) => sum + textBytesMax(text),
+      ENTRIES.bytesMax(entry),
+    ),
 }
 
 function readPastVersion(from: PackedReader): PastVersion {
@@ -302,6 +322,7 @@ function readPastVersion(from: PackedReader): PastVersion {
     name: from.text(),
     path: from.text(),
     endedBy: from.text(),
+    endedActor: from.text() || undefined,
     entry: readEntry(from),
   }
 }

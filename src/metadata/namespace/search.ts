@@ -1,10 +1,17 @@
 /** Finds entries by their names. */
-import type { AbortOptions } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  nameMatcher,
+  SEARCH_CHARACTERS_MAX,
+  turnsOf,
+} from '../../base/index.js'
 import { contentOf, type FileId, isSameFile } from '../contents/index.js'
 import type { View } from '../machine/index.js'
 import { ENTRIES } from './codec.js'
 import { ALL_ENTRIES, entryDirectoryOf, entryNameOf } from './keys.js'
 import { type EntryInfo, infoOf, namespaceTree, pathAt } from './reads.js'
+import { readDirectory } from './records.js'
 import { isInScope, leadsToScope, rangesInScope, type Scope, type ScopeOptions } from './scope.js'
 import type { DirectoryId } from './types.js'
 import { isAttached, isWithin, pathOf } from './walk.js'
@@ -16,23 +23,28 @@ export interface SearchOptions extends AbortOptions, ScopeOptions {
   limit: number
 }
 
+/** Names, times the characters of the search, after which other work gets a turn. A long pattern needs milliseconds for a long name. */
+const WORK_PER_TURN = 4096
+
 export type SearchedEntry = EntryInfo & { path: string }
 
 /**
- * Yields the entries whose name contains each word of `text`, in no particular order. Case and accents don't
- * matter. Reads all names of the namespace, or of the scope, until there are enough results.
+ * Yields the entries whose name matches `text` (see {@link nameMatcher}), in no particular order.
+ * Reads all names of the namespace, or of the scope, until there are enough results.
  */
 export async function* searchEntries(
   view: View,
   text: string,
   options: SearchOptions,
 ): AsyncGenerator<SearchedEntry[]> {
-  const words = plain(text).split(/\s+/).filter(Boolean)
-  if (words.length === 0) return
-  yield* entriesWhere(view, options, (name) => {
-    const searched = plain(name)
-    return words.every((word) => searched.includes(word))
-  })
+  if (text.length > SEARCH_CHARACTERS_MAX) {
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      `a search has at most ${SEARCH_CHARACTERS_MAX} characters`,
+    )
+  }
+  if (text.trim() === '') return
+  yield* entriesWhere(view, options, nameMatcher(text), turnsOf(WORK_PER_TURN / text.length))
 }
 
 /** Yields the files with this content, in no particular order. Reads the whole namespace or scope if there are any. */
@@ -94,16 +106,22 @@ async function* entriesWhere(
   view: View,
   options: SearchOptions,
   isWanted: (name: string, value: Uint8Array) => boolean,
+  turn?: ReturnType<typeof turnsOf>,
 ): AsyncGenerator<SearchedEntry[]> {
   let left = options.limit
   for await (const rows of rowsFor(view, options)) {
     const found: SearchedEntry[] = []
     for (const [key, value] of rows) {
+      const pause = turn?.()
+      if (pause !== undefined) await pause
       const name = entryNameOf(key)
       if (!isWanted(name, value)) continue
       const path = searchedPath(view, key, options)
       if (path === undefined) continue
-      found.push({ ...infoOf(view, name, ENTRIES.decode(value)), path })
+      const entry = ENTRIES.decode(value)
+      // The folder may have been deleted during a pause.
+      if (entry.kind === 'directory' && !readDirectory(view, entry.directoryId)) continue
+      found.push({ ...infoOf(view, name, entry), path })
       if (--left === 0) break
     }
     if (found.length > 0) yield found
@@ -140,12 +158,4 @@ export async function newestFiles(view: View, options: SearchOptions): Promise<S
     ...infoOf(view, entryNameOf(key), ENTRIES.decode(value)),
     path,
   }))
-}
-
-const ASCII = /^[\0-\x7f]*$/
-
-/** Lower case, and without accents. */
-function plain(name: string): string {
-  const lower = name.toLowerCase()
-  return ASCII.test(lower) ? lower : lower.normalize('NFD').replace(/\p{Mark}/gu, '')
 }

@@ -49,6 +49,8 @@ export type UserAttributes = ReadonlyMap<string, Uint8Array>
 export interface Origin {
   /** Peer id of the node that made the put. */
   by: string
+  /** The person, device, token, key or link that asked for it. Missing if the command had no caller. */
+  actor?: string
   /** The log index of the put. It stays when the entry is renamed or gets other attributes. */
   index: number
   /** Time of the put, by the leader's clock. */
@@ -179,6 +181,8 @@ export interface PastVersion {
   isDateEstimated?: boolean
   /** Peer id of the node that replaced or removed the entry. */
   endedBy: string
+  /** Who asked for that, as in {@link Origin}. */
+  endedActor?: string | undefined
   /** The undo window that a folder had of its own when the entry ended. Undefined: that of the cluster applies. */
   windowMs?: number
   /** It doesn't expire before this time, whatever its window: the {@link FolderHold} under which it ended. */

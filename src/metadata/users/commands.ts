@@ -36,6 +36,7 @@ import {
   tokenKey,
   userKey,
 } from './records.js'
+import { starsKey } from './stars.js'
 import type { AccessToken, AuthorityRecord, Passkey, User } from './types.js'
 
 const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
@@ -89,6 +90,7 @@ const removeUser = defineCommand<AccessCommandOf<'removeUser'>, Record<never, ne
     if (readUser(view, name) === undefined) throw noUser(name)
     count(view, 'users', -1, USERS_MAX)
     view.delete(userKey(name))
+    view.delete(starsKey(name))
     keepLogins(view, name, () => false)
     return {}
   },

@@ -36,6 +36,7 @@ export {
 export { decodeS3Key, type S3KeyRecord } from './s3-codec.js'
 export { S3_COMMANDS, s3KeyKey } from './s3-commands.js'
 export { secretHashOf, tokenFrom } from './secrets.js'
+export { checkStarsFit, personOf, readStars, type Star, setStars, starsFit } from './stars.js'
 export {
   type AccessToken,
   type AuthorityName,

@@ -1,5 +1,5 @@
 /** How much guests may add with a link. Pure. */
-import { DpsError } from '../../base/index.js'
+import { DpsError, plural } from '../../base/index.js'
 import type { AccessToken } from './types.js'
 
 /** Enough for the photos of a trip. A link that gets into the wrong hands can't fill a disk with it. */
@@ -24,7 +24,7 @@ export function checkLinkRoom(link: Counted, sizeBytes: number): void {
   if (!isTooLarge && (limitFiles === 0 || usedFiles < limitFiles)) return
   const message = isTooLarge
     ? 'this link has no room for a file of this size'
-    : `this link allows no more than ${limitFiles} files`
+    : `this link allows no more than ${plural(limitFiles, 'file')}`
   throw new DpsError('RESOURCE_EXHAUSTED', message, {
     hint: 'ask the person who gave you the link to raise its limit',
   })

@@ -40,7 +40,18 @@ export function checkedRights(state: Getter, caller: Caller, nowMs: number): Cal
     throw new DpsError('PERMISSION_DENIED', `not saved: you may no longer ${caller.needs}`)
   }
   const author = deviceAuthor(state, caller)
-  return { paths: caller.isPublic ? ['/'] : paths, isAdmin: role === 'admin', author }
+  const actor = actorOf(state, caller)
+  return { paths: caller.isPublic ? ['/'] : paths, isAdmin: role === 'admin', author, actor }
+}
+
+/** A text, because versions outlive credentials. People choose labels freely, so a label never comes first. */
+function actorOf(state: Getter, { kind, id }: Credential): string {
+  if (kind === 'user') return id
+  if (kind === 's3Key') return `S3 key ${id}`
+  const { user, label, share, device } = readToken(state, id)!
+  if (share) return `guest (link ${id})`
+  const token = `${device ? 'device' : 'token'} ${label || id}`
+  return user === '' ? token : `${user} (${token})`
 }
 
 /** The author of a device's changes, such as `device laptop`. Undefined for other callers. */

@@ -1,5 +1,5 @@
 /** Chunks whose put was confirmed, and which a failed disk lost before a barrier made them durable. */
-import { DpsError } from '../../base/index.js'
+import { DpsError, plural } from '../../base/index.js'
 import { type Digest, digestKey } from '../../content/index.js'
 import type { ChunkIndex } from './chunk-index.js'
 
@@ -11,7 +11,7 @@ export class LostChunks {
     if (this.#lost.size === 0) return undefined
     return new DpsError(
       'UNAVAILABLE',
-      `${this.#lost.size} chunks were lost when the disk failed, before they were durable`,
+      `${plural(this.#lost.size, 'chunk was', 'chunks were')} lost when the disk failed, before becoming durable`,
       { hint: 'restart the node, or publish the unfinished files again' },
     )
   }

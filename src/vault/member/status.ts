@@ -1,6 +1,6 @@
 /** What people and dashboards are told about vaults. Every member reads it from its replica. */
 
-import { DAY_MS } from '../../base/index.js'
+import { DAY_MS, plural } from '../../base/index.js'
 import type { Alert, WatchedVault } from '../../healing/index.js'
 import {
   blockAt,
@@ -13,7 +13,7 @@ import {
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
 import { isInS3 } from '../stores/store.js'
-import { counted, type VaultTask } from '../tasks/report.js'
+import type { VaultTask } from '../tasks/report.js'
 import { CHECK_EVERY_MS } from './schedule.js'
 
 /** Sealed changes may wait this long for their copy before there is an alert. */
@@ -62,7 +62,7 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     })
   }
   const coldFiles = coldTotalsOf(view, name).files
-  const cold = coldFiles > 0 ? ` It has the only copy of ${counted(coldFiles, 'cold file')}.` : ''
+  const cold = coldFiles > 0 ? ` It has the only copy of ${plural(coldFiles, 'cold file')}.` : ''
   const copy = complete
     ? `Its newest complete copy is of ${minuteOf(complete.timeMs)}`
     : 'It has no complete copy'

@@ -1,6 +1,7 @@
 /** Finds damage in a vault, by trying what a restore would do. It changes nothing there: the next backup repairs. */
 
 import { randomInt } from 'node:crypto'
+import { plural } from '../../base/index.js'
 import { blockHash, formatBlock } from '../../chain/index.js'
 import {
   blockAt,
@@ -15,7 +16,7 @@ import type { VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { readBack } from './copy-files.js'
 import { renewLocks } from './locks.js'
-import { addProblem, counted, type TaskOptions } from './report.js'
+import { addProblem, type TaskOptions } from './report.js'
 import { Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
@@ -107,7 +108,7 @@ export function rollbackOf({ repository, vault }: VaultTurn): string | undefined
     return `it serves an old state: its newest snapshot (${new Date(newest.timeMs).toISOString()}) is gone`
   }
   return listed.length < snapshots
-    ? `it has lost ${counted(snapshots - listed.length, 'snapshot')}`
+    ? `it has lost ${plural(snapshots - listed.length, 'snapshot')}`
     : undefined
 }
 
@@ -128,7 +129,7 @@ export function findingsOf(
     damaged.length > 0 && `wrong bytes in ${some(damaged)}`,
     unreadable.length > 0 && `${some(unreadable)} can't be read`,
     brokenSnapshots.size > 0 &&
-      `names of files are missing in ${counted(brokenSnapshots.size, 'snapshot')}`,
+      `names of files are missing in ${plural(brokenSnapshots.size, 'snapshot')}`,
     weakBlobs.size > 0 &&
       brokenSnapshots.size === 0 &&
       'a spare copy of the lists of files is missing',

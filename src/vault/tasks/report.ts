@@ -67,7 +67,3 @@ export function emptyReport(): VaultReport {
 export function addProblem(report: VaultReport, path: string, reason: string): void {
   if (report.problemCount++ < LISTED_MAX) report.problems.push({ path, reason })
 }
-
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
-}

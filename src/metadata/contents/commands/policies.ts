@@ -1,5 +1,5 @@
 /** `setPolicy` and `removePolicy`. Pure. */
-import { DpsError } from '../../../base/index.js'
+import { DpsError, plural } from '../../../base/index.js'
 import { isErasureCode } from '../../../content/index.js'
 import { packed, readMessage } from '../../machine/index.js'
 import { readPolicy, writePolicy } from '../codec.js'
@@ -116,7 +116,10 @@ export function checkPolicy({ needed, shards, minCopies, zones, announce, cold }
     )
   }
   if (zones !== undefined && zones > shards) {
-    throw new DpsError('INVALID_ARGUMENT', `${shards} copies can't be in ${zones} zones`)
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      `${plural(shards, 'copy', 'copies')} can't be in ${zones} zones`,
+    )
   }
 }
 

@@ -96,6 +96,7 @@ export const firstMarker = namespaceCommand<FirstMarkerCommand, { newest: number
       untilIndex: version,
       endedAtMs: nowMs,
       endedBy: '',
+      endedActor: draft.actor,
     })
     return { newest: version }
   },
@@ -119,9 +120,9 @@ export function moveMarkers(draft: NamespaceDraft, from: number, to?: number): v
   const target = to === undefined ? undefined : draft.pastVersion(to)
   if (target === undefined) return
   const own = markersOf(target)
-  const { endedBy, change } = own.length === 0 ? ended : target
+  const { endedBy, endedActor, change } = own.length === 0 ? ended : target
   const markers = [...own, ...markersOf(ended)].slice(-1 - LATER_MARKERS_MAX)
-  draft.changePastVersion(to!, withMarkers({ ...target, endedBy, change }, markers))
+  draft.changePastVersion(to!, withMarkers({ ...target, endedBy, endedActor, change }, markers))
 }
 
 /** The oldest first. */

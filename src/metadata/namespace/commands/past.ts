@@ -25,8 +25,8 @@ export function checkAuthor(by: Author): void {
   throw new DpsError('INVALID_ARGUMENT', 'a change needs the peer id of the node that makes it')
 }
 
-export function originOf({ version, nowMs }: NamespaceDraft, by: string): Origin {
-  return { by, index: version, timeMs: nowMs }
+export function originOf({ version, nowMs, actor }: NamespaceDraft, by: string): Origin {
+  return { by, index: version, timeMs: nowMs, ...(actor && { actor }) }
 }
 
 export interface Ending {
@@ -133,6 +133,7 @@ function addPast(
     endedAtMs: draft.nowMs,
     ...(draft.isTimeEstimated && { isDateEstimated: true }),
     endedBy: by ?? '',
+    endedActor: draft.actor,
     ...more,
   })
 }

@@ -141,7 +141,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   // In a folder with a shorter window, the restored entry can't take the place of the past version.
   if (owedMs === 0 || past.entry.kind === 'directory') draft.takePastVersion(item.past)
   else if (past.entry.kind === 'file') draft.referAsPast(draft.referCopy(past.entry))
-  draft.setEntry(spot.directoryId, spot.name, entryOf(draft, past, spot.entry, by))
+  draft.setEntry(spot.directoryId, spot.name, entryOf(draft, past, spot.entry))
   if (past.entry.kind === 'directory') {
     draft.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
     holdFolder(draft, past.entry.directoryId, owedMs)
@@ -160,23 +160,20 @@ function placeOf(draft: NamespaceDraft, { directoryId, name, path }: PastVersion
 }
 
 /**
- * Returns the restored entry. It keeps the index and time of its put, so that `undo --since` finds it again.
+ * Returns the restored entry. It keeps its origin, so that `undo --since` finds it again, and it still names who made it.
  * It gets its id back, unless its file still exists.
  */
 function entryOf(
   draft: NamespaceDraft,
   past: PastVersion,
   replaced: NamespaceEntry | undefined,
-  by: Author,
 ): NamespaceEntry {
   const { entry } = past
   if (entry.kind === 'directory') return entry
   const identity = draft.isInUse(entry.id, past)
     ? draft.identityFor(entry.kind, replaced)
     : { id: entry.id, hasMoved: true }
-  const now = { ...withIdentity(entry, identity), ctimeNs: draft.nowNs, version: draft.version }
-  if (now.kind !== 'file' || now.origin === undefined || by === undefined) return now
-  return { ...now, origin: { ...now.origin, by } }
+  return { ...withIdentity(entry, identity), ctimeNs: draft.nowNs, version: draft.version }
 }
 
 function removeAdded(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {

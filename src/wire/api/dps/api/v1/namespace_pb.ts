@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/namespace.proto.
  */
 export const file_dps_api_v1_namespace: GenFile = /*@__PURE__*/
-  fileDesc("ChpkcHMvYXBpL3YxL25hbWVzcGFjZS5wcm90bxIKZHBzLmFwaS52MSL/AQoOUHV0UGF0aFJlcXVlc3QSNgoGc291cmNlGAEgASgLMiYuZHBzLmFwaS52MS5QdWJsaXNoUGF0aHNSZXF1ZXN0LlNvdXJjZRIMCgRwYXRoGAIgASgJEhEKCXJlY3Vyc2l2ZRgDIAEoCBIOCgZwb2xpY3kYBCABKAkSGAoQY2h1bmtfc2l6ZV9ieXRlcxgFIAEoDRIPCgdjaHVua2VyGAYgASgJEhQKB3ZlcnNpb24YByABKAFIAIgBARITCgtwcm9ncmVzc19oehgIIAEoDRISCgpmb3JjZV9yZWFkGAkgASgIEg4KBnR0bF9tcxgKIAEoAUIKCghfdmVyc2lvbiK8AQoIUHV0RXZlbnQSLwoIcHJvZ3Jlc3MYASABKAsyGy5kcHMuYXBpLnYxLlB1Ymxpc2hQcm9ncmVzc0gAEiUKBWFkZGVkGAIgASgLMhQuZHBzLmFwaS52MS5QdXRBZGRlZEgAEikKB3N1bW1hcnkYAyABKAsyFi5kcHMuYXBpLnYxLlB1dFN1bW1hcnlIABIkCgZub3RpY2UYBCABKAsyEi5kcHMuYXBpLnYxLk5vdGljZUgAQgcKBWV2ZW50IrEBCghQdXRBZGRlZBIMCgRwYXRoGAEgASgJEgwKBGtpbmQYAiABKAkSCwoDY2lkGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESDgoGY2h1bmtzGAUgASgBEhEKCW5ld19ieXRlcxgGIAEoARIPCgd2ZXJzaW9uGAcgASgBEhAKCHJlcGxhY2VkGAggASgIEhEKCXVuY2hhbmdlZBgJIAEoCBIPCgd1cGRhdGVkGAogASgIIuUBCgpQdXRTdW1tYXJ5EgwKBHBhdGgYASABKAkSDQoFZmlsZXMYAiABKAESEwoLZGlyZWN0b3JpZXMYAyABKAESEAoIc3ltbGlua3MYBCABKAESEgoKc2l6ZV9ieXRlcxgFIAEoARIRCgluZXdfYnl0ZXMYBiABKAESDgoGZmFpbGVkGAcgASgBEg4KBmNvcGllcxgIIAEoARIPCgdtZW1iZXJzGAkgASgBEhUKDWNvcGllc193YW50ZWQYCiABKAESDgoGY2hhbmdlGAsgASgBEhQKDGVyYXN1cmVfY29kZRgMIAEoCSKNAQoMTWtkaXJSZXF1ZXN0EgwKBHBhdGgYASABKAkSDwoHcGFyZW50cxgCIAEoCBIRCgRtb2RlGAMgASgNSACIAQESEAoDdWlkGAQgASgNSAGIAQESEAoDZ2lkGAUgASgNSAKIAQESDgoGdHRsX21zGAYgASgBQgcKBV9tb2RlQgYKBF91aWRCBgoEX2dpZCI/Cg1Na2RpclJlc3BvbnNlEgwKBHBhdGgYASABKAkSDwoHdmVyc2lvbhgCIAEoARIPCgdjcmVhdGVkGAMgASgIIsQBCg5TeW1saW5rUmVxdWVzdBIMCgRwYXRoGAEgASgJEg4KBnRhcmdldBgCIAEoCRIRCgRtb2RlGAMgASgNSACIAQESEAoDdWlkGAQgASgNSAGIAQESEAoDZ2lkGAUgASgNSAKIAQESFQoIbXRpbWVfbnMYBiABKANIA4gBARIUCgd2ZXJzaW9uGAcgASgBSASIAQFCBwoFX21vZGVCBgoEX3VpZEIGCgRfZ2lkQgsKCV9tdGltZV9uc0IKCghfdmVyc2lvbiJVCg9TeW1saW5rUmVzcG9uc2USDAoEcGF0aBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgBEhAKCHJlcGxhY2VkGAMgASgIEhEKCXVuY2hhbmdlZBgEIAEoCCKMAQoLTW92ZVJlcXVlc3QSDAoEZnJvbRgBIAEoCRIKCgJ0bxgCIAEoCRIPCgdleGFjdGx5GAMgASgIEhkKDHZlcnNpb25fZnJvbRgEIAEoAUgAiAEBEhcKCnZlcnNpb25fdG8YBSABKAFIAYgBAUIPCg1fdmVyc2lvbl9mcm9tQg0KC192ZXJzaW9uX3RvIj8KDE1vdmVSZXNwb25zZRIMCgRwYXRoGAEgASgJEg8KB3ZlcnNpb24YAiABKAESEAoIcmVwbGFjZWQYAyABKAgicAoRUHV0Q29udGVudFJlcXVlc3QSCwoDY2lkGAEgASgJEgwKBHBhdGgYAiABKAkSDgoGcG9saWN5GAMgASgJEg4KBnR0bF9tcxgEIAEoARIUCgd2ZXJzaW9uGAUgASgBSACIAQFCCgoIX3ZlcnNpb24iWAoSUHV0Q29udGVudFJlc3BvbnNlEgwKBHBhdGgYASABKAkSDQoFZmlsZXMYAiABKAESEwoLZGlyZWN0b3JpZXMYAyABKAESEAoIbGVmdF9vdXQYBCABKAEijAEKC0NvcHlSZXF1ZXN0EgwKBGZyb20YASABKAkSCgoCdG8YAiABKAkSDwoHZXhhY3RseRgDIAEoCBIXCgp2ZXJzaW9uX3RvGAQgASgBSACIAQESGQoMdmVyc2lvbl9mcm9tGAUgASgBSAGIAQFCDQoLX3ZlcnNpb25fdG9CDwoNX3ZlcnNpb25fZnJvbSJjCgxDb3B5UmVzcG9uc2USDAoEcGF0aBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgBEhAKCHJlcGxhY2VkGAMgASgIEg0KBWZpbGVzGAQgASgBEhMKC2RpcmVjdG9yaWVzGAUgASgBIlYKEVJlbW92ZVBhdGhSZXF1ZXN0EgwKBHBhdGgYASABKAkSEQoJcmVjdXJzaXZlGAIgASgIEhQKB3ZlcnNpb24YAyABKAFIAIgBAUIKCghfdmVyc2lvbiJuChJSZW1vdmVQYXRoUmVzcG9uc2USDgoGY2hhbmdlGAEgASgBEhUKDWtlcHRfdW50aWxfbXMYAiABKAESGAoQaGlzdG9yeV91bnRpbF9tcxgDIAEoARIXCg9tYXlfc3RheV9wdWJsaWMYBCABKAgiUgoQU2V0RXhwaXJ5UmVxdWVzdBIMCgRwYXRoGAEgASgJEg4KBnR0bF9tcxgCIAEoARIUCgd2ZXJzaW9uGAMgASgBSACIAQFCCgoIX3ZlcnNpb24iKgoRU2V0RXhwaXJ5UmVzcG9uc2USFQoNZXhwaXJlc19hdF9tcxgBIAEoASK6AQoUU2V0QXR0cmlidXRlc1JlcXVlc3QSDAoEcGF0aBgBIAEoCRIRCgRtb2RlGAIgASgNSACIAQESEAoDdWlkGAMgASgNSAGIAQESEAoDZ2lkGAQgASgNSAKIAQESFQoIbXRpbWVfbnMYBSABKANIA4gBARIUCgd2ZXJzaW9uGAYgASgBSASIAQFCBwoFX21vZGVCBgoEX3VpZEIGCgRfZ2lkQgsKCV9tdGltZV9uc0IKCghfdmVyc2lvbiIoChVTZXRBdHRyaWJ1dGVzUmVzcG9uc2USDwoHdmVyc2lvbhgBIAEoASL9AgoJUGF0aEVudHJ5EgwKBHBhdGgYASABKAkSDAoEbmFtZRgCIAEoCRIMCgRraW5kGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESCwoDY2lkGAUgASgJEg4KBnRhcmdldBgGIAEoCRIMCgRtb2RlGAcgASgNEgsKA3VpZBgIIAEoDRILCgNnaWQYCSABKA0SEAoIbXRpbWVfbnMYCiABKAMSEAoIY3RpbWVfbnMYCyABKAMSDwoHdmVyc2lvbhgMIAEoARIPCgdlbnRyaWVzGA0gASgBEhcKD3NpemVfaXNfcGFydGlhbBgOIAEoCBIVCg1leHBpcmVzX2F0X21zGA8gASgBEhEKCXBsYWNlbWVudBgQIAEoDRIyCg91c2VyX2F0dHJpYnV0ZXMYESADKAsyGS5kcHMuYXBpLnYxLlVzZXJBdHRyaWJ1dGUSCgoCaWQYEiABKAESDgoGc2hhMjU2GBMgASgJEhQKDGN1cnJlbnRfcGF0aBgUIAEoCSIsCg1Vc2VyQXR0cmlidXRlEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwiOgoPU3RhdFBhdGhSZXF1ZXN0EgwKBHBhdGgYASABKAkSDQoFc3RhbGUYAiABKAgSCgoCYXQYAyABKAEilgIKEFN0YXRQYXRoUmVzcG9uc2USJAoFZW50cnkYASABKAsyFS5kcHMuYXBpLnYxLlBhdGhFbnRyeRIOCgZwb2xpY3kYAiABKAkSDwoHaG9sZGVycxgDIAMoCRIfChJmYWlsdXJlc190b2xlcmF0ZWQYBCABKAFIAIgBARIYCgtwb2xpY3lfZnJvbRgFIAEoCUgBiAEBEhcKD3BlbmRpbmdfaG9sZGVycxgGIAMoCRIVCghub3Rfa2VwdBgHIAEoCUgCiAEBEhIKBXZhdWx0GAggASgJSAOIAQFCFQoTX2ZhaWx1cmVzX3RvbGVyYXRlZEIOCgxfcG9saWN5X2Zyb21CCwoJX25vdF9rZXB0QggKBl92YXVsdCKtAQoPTGlzdFBhdGhSZXF1ZXN0EgwKBHBhdGgYASABKAkSDQoFc3RhbGUYAiABKAgSDQoFYWZ0ZXIYAyABKAkSDQoFbGltaXQYBCABKAESFAoMZm9sZGVyX3NpemVzGAUgASgIEgoKAmF0GAYgASgBEg4KBmNvcGllcxgHIAEoCBIVCg1jaGFuZ2VkX3NpbmNlGAggASgBEg8KAmlkGAkgASgBSACIAQFCBQoDX2lkIlMKCVBsYWNlbWVudBIPCgdob2xkZXJzGAEgAygJEhcKD3BlbmRpbmdfaG9sZGVycxgCIAMoCRISCgV2YXVsdBgDIAEoCUgAiAEBQggKBl92YXVsdCJlChBMaXN0UGF0aFJlc3BvbnNlEiYKB2VudHJpZXMYASADKAsyFS5kcHMuYXBpLnYxLlBhdGhFbnRyeRIpCgpwbGFjZW1lbnRzGAIgAygLMhUuZHBzLmFwaS52MS5QbGFjZW1lbnQiawoSU2VhcmNoUGF0aHNSZXF1ZXN0EgwKBHRleHQYASABKAkSDAoEcGF0aBgCIAEoCRINCgVsaW1pdBgDIAEoDRINCgVzdGFsZRgEIAEoCBIOCgZuZXdlc3QYBSABKAgSCwoDY2lkGAYgASgJIj0KE1NlYXJjaFBhdGhzUmVzcG9uc2USJgoHZW50cmllcxgBIAMoCzIVLmRwcy5hcGkudjEuUGF0aEVudHJ5IjEKDEZlZWRQb3NpdGlvbhISCgpjbHVzdGVyX2lkGAEgASgJEg0KBWluZGV4GAIgASgBIj8KFEZvbGxvd0NoYW5nZXNSZXF1ZXN0EicKBXNpbmNlGAEgASgLMhguZHBzLmFwaS52MS5GZWVkUG9zaXRpb24ifwoVRm9sbG93Q2hhbmdlc1Jlc3BvbnNlEioKCHBvc2l0aW9uGAEgASgLMhguZHBzLmFwaS52MS5GZWVkUG9zaXRpb24SEAoIaXNfcmVzZXQYAiABKAgSKAoHY2hhbmdlcxgDIAMoCzIXLmRwcy5hcGkudjEuRW50cnlDaGFuZ2UiSAoLRW50cnlDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRwYXRoGAIgASgJEgwKBGZyb20YAyABKAkSDwoHdmVyc2lvbhgEIAEoASJWCg9TZXRRdW90YVJlcXVlc3QSDAoEcGF0aBgBIAEoCRITCgtsaW1pdF9ieXRlcxgCIAEoARIUCgd2ZXJzaW9uGAMgASgBSACIAQFCCgoIX3ZlcnNpb24iEgoQU2V0UXVvdGFSZXNwb25zZSIkChRDYW5jZWxVcGxvYWRzUmVxdWVzdBIMCgRwYXRoGAEgASgJIigKFUNhbmNlbFVwbG9hZHNSZXNwb25zZRIPCgd1cGxvYWRzGAEgASgBIhMKEUxpc3RRdW90YXNSZXF1ZXN0IjcKEkxpc3RRdW90YXNSZXNwb25zZRIhCgZxdW90YXMYASADKAsyES5kcHMuYXBpLnYxLlF1b3RhIsEBCgVRdW90YRIMCgRwYXRoGAEgASgJEhMKC2xpbWl0X2J5dGVzGAIgASgBEhIKCnVzZWRfYnl0ZXMYAyABKAESFAoMdXBsb2FkX2J5dGVzGAQgASgBEhIKCnBhc3RfYnl0ZXMYBSABKAESGAoQcGFzdF9saW1pdF9ieXRlcxgGIAEoARIVCg1oaXN0b3J5X2J5dGVzGAcgASgBEg8KB2VudHJpZXMYCCABKAESFQoNZW50cmllc19saW1pdBgJIAEoATKxCQoQTmFtZXNwYWNlU2VydmljZRI9CgdQdXRQYXRoEhouZHBzLmFwaS52MS5QdXRQYXRoUmVxdWVzdBoULmRwcy5hcGkudjEuUHV0RXZlbnQwARI8CgVNa2RpchIYLmRwcy5hcGkudjEuTWtkaXJSZXF1ZXN0GhkuZHBzLmFwaS52MS5Na2RpclJlc3BvbnNlEkIKB1N5bWxpbmsSGi5kcHMuYXBpLnYxLlN5bWxpbmtSZXF1ZXN0GhsuZHBzLmFwaS52MS5TeW1saW5rUmVzcG9uc2USOQoETW92ZRIXLmRwcy5hcGkudjEuTW92ZVJlcXVlc3QaGC5kcHMuYXBpLnYxLk1vdmVSZXNwb25zZRI5CgRDb3B5EhcuZHBzLmFwaS52MS5Db3B5UmVxdWVzdBoYLmRwcy5hcGkudjEuQ29weVJlc3BvbnNlEksKClB1dENvbnRlbnQSHS5kcHMuYXBpLnYxLlB1dENvbnRlbnRSZXF1ZXN0Gh4uZHBzLmFwaS52MS5QdXRDb250ZW50UmVzcG9uc2USSwoKUmVtb3ZlUGF0aBIdLmRwcy5hcGkudjEuUmVtb3ZlUGF0aFJlcXVlc3QaHi5kcHMuYXBpLnYxLlJlbW92ZVBhdGhSZXNwb25zZRJICglTZXRFeHBpcnkSHC5kcHMuYXBpLnYxLlNldEV4cGlyeVJlcXVlc3QaHS5kcHMuYXBpLnYxLlNldEV4cGlyeVJlc3BvbnNlElQKDVNldEF0dHJpYnV0ZXMSIC5kcHMuYXBpLnYxLlNldEF0dHJpYnV0ZXNSZXF1ZXN0GiEuZHBzLmFwaS52MS5TZXRBdHRyaWJ1dGVzUmVzcG9uc2USRQoIU2V0UXVvdGESGy5kcHMuYXBpLnYxLlNldFF1b3RhUmVxdWVzdBocLmRwcy5hcGkudjEuU2V0UXVvdGFSZXNwb25zZRJUCg1DYW5jZWxVcGxvYWRzEiAuZHBzLmFwaS52MS5DYW5jZWxVcGxvYWRzUmVxdWVzdBohLmRwcy5hcGkudjEuQ2FuY2VsVXBsb2Fkc1Jlc3BvbnNlElAKCkxpc3RRdW90YXMSHS5kcHMuYXBpLnYxLkxpc3RRdW90YXNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5MaXN0UXVvdGFzUmVzcG9uc2UiA5ACARJKCghTdGF0UGF0aBIbLmRwcy5hcGkudjEuU3RhdFBhdGhSZXF1ZXN0GhwuZHBzLmFwaS52MS5TdGF0UGF0aFJlc3BvbnNlIgOQAgESRwoITGlzdFBhdGgSGy5kcHMuYXBpLnYxLkxpc3RQYXRoUmVxdWVzdBocLmRwcy5hcGkudjEuTGlzdFBhdGhSZXNwb25zZTABElAKC1NlYXJjaFBhdGhzEh4uZHBzLmFwaS52MS5TZWFyY2hQYXRoc1JlcXVlc3QaHy5kcHMuYXBpLnYxLlNlYXJjaFBhdGhzUmVzcG9uc2UwARJWCg1Gb2xsb3dDaGFuZ2VzEiAuZHBzLmFwaS52MS5Gb2xsb3dDaGFuZ2VzUmVxdWVzdBohLmRwcy5hcGkudjEuRm9sbG93Q2hhbmdlc1Jlc3BvbnNlMAFiBnByb3RvMw", [file_dps_api_v1_api]);
+  fileDesc("ChpkcHMvYXBpL3YxL25hbWVzcGFjZS5wcm90bxIKZHBzLmFwaS52MSL/AQoOUHV0UGF0aFJlcXVlc3QSNgoGc291cmNlGAEgASgLMiYuZHBzLmFwaS52MS5QdWJsaXNoUGF0aHNSZXF1ZXN0LlNvdXJjZRIMCgRwYXRoGAIgASgJEhEKCXJlY3Vyc2l2ZRgDIAEoCBIOCgZwb2xpY3kYBCABKAkSGAoQY2h1bmtfc2l6ZV9ieXRlcxgFIAEoDRIPCgdjaHVua2VyGAYgASgJEhQKB3ZlcnNpb24YByABKAFIAIgBARITCgtwcm9ncmVzc19oehgIIAEoDRISCgpmb3JjZV9yZWFkGAkgASgIEg4KBnR0bF9tcxgKIAEoAUIKCghfdmVyc2lvbiK8AQoIUHV0RXZlbnQSLwoIcHJvZ3Jlc3MYASABKAsyGy5kcHMuYXBpLnYxLlB1Ymxpc2hQcm9ncmVzc0gAEiUKBWFkZGVkGAIgASgLMhQuZHBzLmFwaS52MS5QdXRBZGRlZEgAEikKB3N1bW1hcnkYAyABKAsyFi5kcHMuYXBpLnYxLlB1dFN1bW1hcnlIABIkCgZub3RpY2UYBCABKAsyEi5kcHMuYXBpLnYxLk5vdGljZUgAQgcKBWV2ZW50IrEBCghQdXRBZGRlZBIMCgRwYXRoGAEgASgJEgwKBGtpbmQYAiABKAkSCwoDY2lkGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESDgoGY2h1bmtzGAUgASgBEhEKCW5ld19ieXRlcxgGIAEoARIPCgd2ZXJzaW9uGAcgASgBEhAKCHJlcGxhY2VkGAggASgIEhEKCXVuY2hhbmdlZBgJIAEoCBIPCgd1cGRhdGVkGAogASgIIuUBCgpQdXRTdW1tYXJ5EgwKBHBhdGgYASABKAkSDQoFZmlsZXMYAiABKAESEwoLZGlyZWN0b3JpZXMYAyABKAESEAoIc3ltbGlua3MYBCABKAESEgoKc2l6ZV9ieXRlcxgFIAEoARIRCgluZXdfYnl0ZXMYBiABKAESDgoGZmFpbGVkGAcgASgBEg4KBmNvcGllcxgIIAEoARIPCgdtZW1iZXJzGAkgASgBEhUKDWNvcGllc193YW50ZWQYCiABKAESDgoGY2hhbmdlGAsgASgBEhQKDGVyYXN1cmVfY29kZRgMIAEoCSKNAQoMTWtkaXJSZXF1ZXN0EgwKBHBhdGgYASABKAkSDwoHcGFyZW50cxgCIAEoCBIRCgRtb2RlGAMgASgNSACIAQESEAoDdWlkGAQgASgNSAGIAQESEAoDZ2lkGAUgASgNSAKIAQESDgoGdHRsX21zGAYgASgBQgcKBV9tb2RlQgYKBF91aWRCBgoEX2dpZCI/Cg1Na2RpclJlc3BvbnNlEgwKBHBhdGgYASABKAkSDwoHdmVyc2lvbhgCIAEoARIPCgdjcmVhdGVkGAMgASgIIsQBCg5TeW1saW5rUmVxdWVzdBIMCgRwYXRoGAEgASgJEg4KBnRhcmdldBgCIAEoCRIRCgRtb2RlGAMgASgNSACIAQESEAoDdWlkGAQgASgNSAGIAQESEAoDZ2lkGAUgASgNSAKIAQESFQoIbXRpbWVfbnMYBiABKANIA4gBARIUCgd2ZXJzaW9uGAcgASgBSASIAQFCBwoFX21vZGVCBgoEX3VpZEIGCgRfZ2lkQgsKCV9tdGltZV9uc0IKCghfdmVyc2lvbiJVCg9TeW1saW5rUmVzcG9uc2USDAoEcGF0aBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgBEhAKCHJlcGxhY2VkGAMgASgIEhEKCXVuY2hhbmdlZBgEIAEoCCKMAQoLTW92ZVJlcXVlc3QSDAoEZnJvbRgBIAEoCRIKCgJ0bxgCIAEoCRIPCgdleGFjdGx5GAMgASgIEhkKDHZlcnNpb25fZnJvbRgEIAEoAUgAiAEBEhcKCnZlcnNpb25fdG8YBSABKAFIAYgBAUIPCg1fdmVyc2lvbl9mcm9tQg0KC192ZXJzaW9uX3RvIj8KDE1vdmVSZXNwb25zZRIMCgRwYXRoGAEgASgJEg8KB3ZlcnNpb24YAiABKAESEAoIcmVwbGFjZWQYAyABKAgicAoRUHV0Q29udGVudFJlcXVlc3QSCwoDY2lkGAEgASgJEgwKBHBhdGgYAiABKAkSDgoGcG9saWN5GAMgASgJEg4KBnR0bF9tcxgEIAEoARIUCgd2ZXJzaW9uGAUgASgBSACIAQFCCgoIX3ZlcnNpb24iWAoSUHV0Q29udGVudFJlc3BvbnNlEgwKBHBhdGgYASABKAkSDQoFZmlsZXMYAiABKAESEwoLZGlyZWN0b3JpZXMYAyABKAESEAoIbGVmdF9vdXQYBCABKAEijAEKC0NvcHlSZXF1ZXN0EgwKBGZyb20YASABKAkSCgoCdG8YAiABKAkSDwoHZXhhY3RseRgDIAEoCBIXCgp2ZXJzaW9uX3RvGAQgASgBSACIAQESGQoMdmVyc2lvbl9mcm9tGAUgASgBSAGIAQFCDQoLX3ZlcnNpb25fdG9CDwoNX3ZlcnNpb25fZnJvbSJjCgxDb3B5UmVzcG9uc2USDAoEcGF0aBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgBEhAKCHJlcGxhY2VkGAMgASgIEg0KBWZpbGVzGAQgASgBEhMKC2RpcmVjdG9yaWVzGAUgASgBIlYKEVJlbW92ZVBhdGhSZXF1ZXN0EgwKBHBhdGgYASABKAkSEQoJcmVjdXJzaXZlGAIgASgIEhQKB3ZlcnNpb24YAyABKAFIAIgBAUIKCghfdmVyc2lvbiJuChJSZW1vdmVQYXRoUmVzcG9uc2USDgoGY2hhbmdlGAEgASgBEhUKDWtlcHRfdW50aWxfbXMYAiABKAESGAoQaGlzdG9yeV91bnRpbF9tcxgDIAEoARIXCg9tYXlfc3RheV9wdWJsaWMYBCABKAgiUgoQU2V0RXhwaXJ5UmVxdWVzdBIMCgRwYXRoGAEgASgJEg4KBnR0bF9tcxgCIAEoARIUCgd2ZXJzaW9uGAMgASgBSACIAQFCCgoIX3ZlcnNpb24iKgoRU2V0RXhwaXJ5UmVzcG9uc2USFQoNZXhwaXJlc19hdF9tcxgBIAEoASK6AQoUU2V0QXR0cmlidXRlc1JlcXVlc3QSDAoEcGF0aBgBIAEoCRIRCgRtb2RlGAIgASgNSACIAQESEAoDdWlkGAMgASgNSAGIAQESEAoDZ2lkGAQgASgNSAKIAQESFQoIbXRpbWVfbnMYBSABKANIA4gBARIUCgd2ZXJzaW9uGAYgASgBSASIAQFCBwoFX21vZGVCBgoEX3VpZEIGCgRfZ2lkQgsKCV9tdGltZV9uc0IKCghfdmVyc2lvbiIoChVTZXRBdHRyaWJ1dGVzUmVzcG9uc2USDwoHdmVyc2lvbhgBIAEoASL9AgoJUGF0aEVudHJ5EgwKBHBhdGgYASABKAkSDAoEbmFtZRgCIAEoCRIMCgRraW5kGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESCwoDY2lkGAUgASgJEg4KBnRhcmdldBgGIAEoCRIMCgRtb2RlGAcgASgNEgsKA3VpZBgIIAEoDRILCgNnaWQYCSABKA0SEAoIbXRpbWVfbnMYCiABKAMSEAoIY3RpbWVfbnMYCyABKAMSDwoHdmVyc2lvbhgMIAEoARIPCgdlbnRyaWVzGA0gASgBEhcKD3NpemVfaXNfcGFydGlhbBgOIAEoCBIVCg1leHBpcmVzX2F0X21zGA8gASgBEhEKCXBsYWNlbWVudBgQIAEoDRIyCg91c2VyX2F0dHJpYnV0ZXMYESADKAsyGS5kcHMuYXBpLnYxLlVzZXJBdHRyaWJ1dGUSCgoCaWQYEiABKAESDgoGc2hhMjU2GBMgASgJEhQKDGN1cnJlbnRfcGF0aBgUIAEoCSIsCg1Vc2VyQXR0cmlidXRlEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwiOgoPU3RhdFBhdGhSZXF1ZXN0EgwKBHBhdGgYASABKAkSDQoFc3RhbGUYAiABKAgSCgoCYXQYAyABKAEiuQIKEFN0YXRQYXRoUmVzcG9uc2USJAoFZW50cnkYASABKAsyFS5kcHMuYXBpLnYxLlBhdGhFbnRyeRIOCgZwb2xpY3kYAiABKAkSDwoHaG9sZGVycxgDIAMoCRIfChJmYWlsdXJlc190b2xlcmF0ZWQYBCABKAFIAIgBARIYCgtwb2xpY3lfZnJvbRgFIAEoCUgBiAEBEhcKD3BlbmRpbmdfaG9sZGVycxgGIAMoCRIVCghub3Rfa2VwdBgHIAEoCUgCiAEBEhIKBXZhdWx0GAggASgJSAOIAQESDgoGcHV0X2J5GAkgASgJEhEKCXB1dF9hY3RvchgKIAEoCUIVChNfZmFpbHVyZXNfdG9sZXJhdGVkQg4KDF9wb2xpY3lfZnJvbUILCglfbm90X2tlcHRCCAoGX3ZhdWx0Iq0BCg9MaXN0UGF0aFJlcXVlc3QSDAoEcGF0aBgBIAEoCRINCgVzdGFsZRgCIAEoCBINCgVhZnRlchgDIAEoCRINCgVsaW1pdBgEIAEoARIUCgxmb2xkZXJfc2l6ZXMYBSABKAgSCgoCYXQYBiABKAESDgoGY29waWVzGAcgASgIEhUKDWNoYW5nZWRfc2luY2UYCCABKAESDwoCaWQYCSABKAFIAIgBAUIFCgNfaWQiUwoJUGxhY2VtZW50Eg8KB2hvbGRlcnMYASADKAkSFwoPcGVuZGluZ19ob2xkZXJzGAIgAygJEhIKBXZhdWx0GAMgASgJSACIAQFCCAoGX3ZhdWx0ImUKEExpc3RQYXRoUmVzcG9uc2USJgoHZW50cmllcxgBIAMoCzIVLmRwcy5hcGkudjEuUGF0aEVudHJ5EikKCnBsYWNlbWVudHMYAiADKAsyFS5kcHMuYXBpLnYxLlBsYWNlbWVudCJrChJTZWFyY2hQYXRoc1JlcXVlc3QSDAoEdGV4dBgBIAEoCRIMCgRwYXRoGAIgASgJEg0KBWxpbWl0GAMgASgNEg0KBXN0YWxlGAQgASgIEg4KBm5ld2VzdBgFIAEoCBILCgNjaWQYBiABKAkiPQoTU2VhcmNoUGF0aHNSZXNwb25zZRImCgdlbnRyaWVzGAEgAygLMhUuZHBzLmFwaS52MS5QYXRoRW50cnkiEgoQTGlzdFN0YXJzUmVxdWVzdCI7ChFMaXN0U3RhcnNSZXNwb25zZRImCgdlbnRyaWVzGAEgAygLMhUuZHBzLmFwaS52MS5QYXRoRW50cnkiMAoPU2V0U3RhcnNSZXF1ZXN0Eg0KBXBhdGhzGAEgAygJEg4KBnJlbW92ZRgCIAEoCCISChBTZXRTdGFyc1Jlc3BvbnNlIjEKDEZlZWRQb3NpdGlvbhISCgpjbHVzdGVyX2lkGAEgASgJEg0KBWluZGV4GAIgASgBIj8KFEZvbGxvd0NoYW5nZXNSZXF1ZXN0EicKBXNpbmNlGAEgASgLMhguZHBzLmFwaS52MS5GZWVkUG9zaXRpb24ifwoVRm9sbG93Q2hhbmdlc1Jlc3BvbnNlEioKCHBvc2l0aW9uGAEgASgLMhguZHBzLmFwaS52MS5GZWVkUG9zaXRpb24SEAoIaXNfcmVzZXQYAiABKAgSKAoHY2hhbmdlcxgDIAMoCzIXLmRwcy5hcGkudjEuRW50cnlDaGFuZ2UiSAoLRW50cnlDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRwYXRoGAIgASgJEgwKBGZyb20YAyABKAkSDwoHdmVyc2lvbhgEIAEoASJWCg9TZXRRdW90YVJlcXVlc3QSDAoEcGF0aBgBIAEoCRITCgtsaW1pdF9ieXRlcxgCIAEoARIUCgd2ZXJzaW9uGAMgASgBSACIAQFCCgoIX3ZlcnNpb24iEgoQU2V0UXVvdGFSZXNwb25zZSIkChRDYW5jZWxVcGxvYWRzUmVxdWVzdBIMCgRwYXRoGAEgASgJIigKFUNhbmNlbFVwbG9hZHNSZXNwb25zZRIPCgd1cGxvYWRzGAEgASgBIhMKEUxpc3RRdW90YXNSZXF1ZXN0IjcKEkxpc3RRdW90YXNSZXNwb25zZRIhCgZxdW90YXMYASADKAsyES5kcHMuYXBpLnYxLlF1b3RhIsEBCgVRdW90YRIMCgRwYXRoGAEgASgJEhMKC2xpbWl0X2J5dGVzGAIgASgBEhIKCnVzZWRfYnl0ZXMYAyABKAESFAoMdXBsb2FkX2J5dGVzGAQgASgBEhIKCnBhc3RfYnl0ZXMYBSABKAESGAoQcGFzdF9saW1pdF9ieXRlcxgGIAEoARIVCg1oaXN0b3J5X2J5dGVzGAcgASgBEg8KB2VudHJpZXMYCCABKAESFQoNZW50cmllc19saW1pdBgJIAEoATLECgoQTmFtZXNwYWNlU2VydmljZRI9CgdQdXRQYXRoEhouZHBzLmFwaS52MS5QdXRQYXRoUmVxdWVzdBoULmRwcy5hcGkudjEuUHV0RXZlbnQwARI8CgVNa2RpchIYLmRwcy5hcGkudjEuTWtkaXJSZXF1ZXN0GhkuZHBzLmFwaS52MS5Na2RpclJlc3BvbnNlEkIKB1N5bWxpbmsSGi5kcHMuYXBpLnYxLlN5bWxpbmtSZXF1ZXN0GhsuZHBzLmFwaS52MS5TeW1saW5rUmVzcG9uc2USOQoETW92ZRIXLmRwcy5hcGkudjEuTW92ZVJlcXVlc3QaGC5kcHMuYXBpLnYxLk1vdmVSZXNwb25zZRI5CgRDb3B5EhcuZHBzLmFwaS52MS5Db3B5UmVxdWVzdBoYLmRwcy5hcGkudjEuQ29weVJlc3BvbnNlEksKClB1dENvbnRlbnQSHS5kcHMuYXBpLnYxLlB1dENvbnRlbnRSZXF1ZXN0Gh4uZHBzLmFwaS52MS5QdXRDb250ZW50UmVzcG9uc2USSwoKUmVtb3ZlUGF0aBIdLmRwcy5hcGkudjEuUmVtb3ZlUGF0aFJlcXVlc3QaHi5kcHMuYXBpLnYxLlJlbW92ZVBhdGhSZXNwb25zZRJICglTZXRFeHBpcnkSHC5kcHMuYXBpLnYxLlNldEV4cGlyeVJlcXVlc3QaHS5kcHMuYXBpLnYxLlNldEV4cGlyeVJlc3BvbnNlElQKDVNldEF0dHJpYnV0ZXMSIC5kcHMuYXBpLnYxLlNldEF0dHJpYnV0ZXNSZXF1ZXN0GiEuZHBzLmFwaS52MS5TZXRBdHRyaWJ1dGVzUmVzcG9uc2USRQoIU2V0UXVvdGESGy5kcHMuYXBpLnYxLlNldFF1b3RhUmVxdWVzdBocLmRwcy5hcGkudjEuU2V0UXVvdGFSZXNwb25zZRJUCg1DYW5jZWxVcGxvYWRzEiAuZHBzLmFwaS52MS5DYW5jZWxVcGxvYWRzUmVxdWVzdBohLmRwcy5hcGkudjEuQ2FuY2VsVXBsb2Fkc1Jlc3BvbnNlElAKCkxpc3RRdW90YXMSHS5kcHMuYXBpLnYxLkxpc3RRdW90YXNSZXF1ZXN0Gh4uZHBzLmFwaS52MS5MaXN0UXVvdGFzUmVzcG9uc2UiA5ACARJKCghTdGF0UGF0aBIbLmRwcy5hcGkudjEuU3RhdFBhdGhSZXF1ZXN0GhwuZHBzLmFwaS52MS5TdGF0UGF0aFJlc3BvbnNlIgOQAgESRwoITGlzdFBhdGgSGy5kcHMuYXBpLnYxLkxpc3RQYXRoUmVxdWVzdBocLmRwcy5hcGkudjEuTGlzdFBhdGhSZXNwb25zZTABElAKC1NlYXJjaFBhdGhzEh4uZHBzLmFwaS52MS5TZWFyY2hQYXRoc1JlcXVlc3QaHy5kcHMuYXBpLnYxLlNlYXJjaFBhdGhzUmVzcG9uc2UwARJKCglMaXN0U3RhcnMSHC5kcHMuYXBpLnYxLkxpc3RTdGFyc1JlcXVlc3QaHS5kcHMuYXBpLnYxLkxpc3RTdGFyc1Jlc3BvbnNlMAESRQoIU2V0U3RhcnMSGy5kcHMuYXBpLnYxLlNldFN0YXJzUmVxdWVzdBocLmRwcy5hcGkudjEuU2V0U3RhcnNSZXNwb25zZRJWCg1Gb2xsb3dDaGFuZ2VzEiAuZHBzLmFwaS52MS5Gb2xsb3dDaGFuZ2VzUmVxdWVzdBohLmRwcy5hcGkudjEuRm9sbG93Q2hhbmdlc1Jlc3BvbnNlMAFiBnByb3RvMw", [file_dps_api_v1_api]);
 
 /**
  * @generated from message dps.api.v1.PutPathRequest
@@ -1081,6 +1081,18 @@ export type StatPathResponse = Message<"dps.api.v1.StatPathResponse"> & {
    * @generated from field: optional string vault = 8;
    */
   vault?: string | undefined;
+
+  /**
+   * Of a file: the node and the actor that put the content, as in PastVersion.
+   *
+   * @generated from field: string put_by = 9;
+   */
+  putBy: string;
+
+  /**
+   * @generated from field: string put_actor = 10;
+   */
+  putActor: string;
 };
 
 /**
@@ -1224,7 +1236,8 @@ export const ListPathResponseSchema: GenMessage<ListPathResponse> = /*@__PURE__*
  */
 export type SearchPathsRequest = Message<"dps.api.v1.SearchPathsRequest"> & {
   /**
-   * Each word must be part of the name. Case and accents don't matter.
+   * Each word must be part of the name, or a glob pattern for the whole name (`*`, `?`, `[a-z]`, `[!a]`, `{jpg,png}`).
+   * Case and accents don't matter.
    *
    * @generated from field: string text = 1;
    */
@@ -1289,6 +1302,73 @@ export const SearchPathsResponseSchema: GenMessage<SearchPathsResponse> = /*@__P
   messageDesc(file_dps_api_v1_namespace, 28);
 
 /**
+ * @generated from message dps.api.v1.ListStarsRequest
+ */
+export type ListStarsRequest = Message<"dps.api.v1.ListStarsRequest"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.ListStarsRequest.
+ * Use `create(ListStarsRequestSchema)` to create a new message.
+ */
+export const ListStarsRequestSchema: GenMessage<ListStarsRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_namespace, 29);
+
+/**
+ * @generated from message dps.api.v1.ListStarsResponse
+ */
+export type ListStarsResponse = Message<"dps.api.v1.ListStarsResponse"> & {
+  /**
+   * @generated from field: repeated dps.api.v1.PathEntry entries = 1;
+   */
+  entries: PathEntry[];
+};
+
+/**
+ * Describes the message dps.api.v1.ListStarsResponse.
+ * Use `create(ListStarsResponseSchema)` to create a new message.
+ */
+export const ListStarsResponseSchema: GenMessage<ListStarsResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_namespace, 30);
+
+/**
+ * @generated from message dps.api.v1.SetStarsRequest
+ */
+export type SetStarsRequest = Message<"dps.api.v1.SetStarsRequest"> & {
+  /**
+   * @generated from field: repeated string paths = 1;
+   */
+  paths: string[];
+
+  /**
+   * Removes the stars instead of adding them.
+   *
+   * @generated from field: bool remove = 2;
+   */
+  remove: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.SetStarsRequest.
+ * Use `create(SetStarsRequestSchema)` to create a new message.
+ */
+export const SetStarsRequestSchema: GenMessage<SetStarsRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_namespace, 31);
+
+/**
+ * @generated from message dps.api.v1.SetStarsResponse
+ */
+export type SetStarsResponse = Message<"dps.api.v1.SetStarsResponse"> & {
+};
+
+/**
+ * Describes the message dps.api.v1.SetStarsResponse.
+ * Use `create(SetStarsResponseSchema)` to create a new message.
+ */
+export const SetStarsResponseSchema: GenMessage<SetStarsResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_namespace, 32);
+
+/**
  * A position in the changes of one cluster, valid at each of its members.
  *
  * @generated from message dps.api.v1.FeedPosition
@@ -1310,7 +1390,7 @@ export type FeedPosition = Message<"dps.api.v1.FeedPosition"> & {
  * Use `create(FeedPositionSchema)` to create a new message.
  */
 export const FeedPositionSchema: GenMessage<FeedPosition> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 29);
+  messageDesc(file_dps_api_v1_namespace, 33);
 
 /**
  * @generated from message dps.api.v1.FollowChangesRequest
@@ -1329,7 +1409,7 @@ export type FollowChangesRequest = Message<"dps.api.v1.FollowChangesRequest"> & 
  * Use `create(FollowChangesRequestSchema)` to create a new message.
  */
 export const FollowChangesRequestSchema: GenMessage<FollowChangesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 30);
+  messageDesc(file_dps_api_v1_namespace, 34);
 
 /**
  * @generated from message dps.api.v1.FollowChangesResponse
@@ -1359,7 +1439,7 @@ export type FollowChangesResponse = Message<"dps.api.v1.FollowChangesResponse"> 
  * Use `create(FollowChangesResponseSchema)` to create a new message.
  */
 export const FollowChangesResponseSchema: GenMessage<FollowChangesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 31);
+  messageDesc(file_dps_api_v1_namespace, 35);
 
 /**
  * A folder that moves or is removed is one change, whatever it contains.
@@ -1397,7 +1477,7 @@ export type EntryChange = Message<"dps.api.v1.EntryChange"> & {
  * Use `create(EntryChangeSchema)` to create a new message.
  */
 export const EntryChangeSchema: GenMessage<EntryChange> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 32);
+  messageDesc(file_dps_api_v1_namespace, 36);
 
 /**
  * @generated from message dps.api.v1.SetQuotaRequest
@@ -1426,7 +1506,7 @@ export type SetQuotaRequest = Message<"dps.api.v1.SetQuotaRequest"> & {
  * Use `create(SetQuotaRequestSchema)` to create a new message.
  */
 export const SetQuotaRequestSchema: GenMessage<SetQuotaRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 33);
+  messageDesc(file_dps_api_v1_namespace, 37);
 
 /**
  * @generated from message dps.api.v1.SetQuotaResponse
@@ -1439,7 +1519,7 @@ export type SetQuotaResponse = Message<"dps.api.v1.SetQuotaResponse"> & {
  * Use `create(SetQuotaResponseSchema)` to create a new message.
  */
 export const SetQuotaResponseSchema: GenMessage<SetQuotaResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 34);
+  messageDesc(file_dps_api_v1_namespace, 38);
 
 /**
  * @generated from message dps.api.v1.CancelUploadsRequest
@@ -1456,7 +1536,7 @@ export type CancelUploadsRequest = Message<"dps.api.v1.CancelUploadsRequest"> & 
  * Use `create(CancelUploadsRequestSchema)` to create a new message.
  */
 export const CancelUploadsRequestSchema: GenMessage<CancelUploadsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 35);
+  messageDesc(file_dps_api_v1_namespace, 39);
 
 /**
  * @generated from message dps.api.v1.CancelUploadsResponse
@@ -1475,7 +1555,7 @@ export type CancelUploadsResponse = Message<"dps.api.v1.CancelUploadsResponse"> 
  * Use `create(CancelUploadsResponseSchema)` to create a new message.
  */
 export const CancelUploadsResponseSchema: GenMessage<CancelUploadsResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 36);
+  messageDesc(file_dps_api_v1_namespace, 40);
 
 /**
  * @generated from message dps.api.v1.ListQuotasRequest
@@ -1488,7 +1568,7 @@ export type ListQuotasRequest = Message<"dps.api.v1.ListQuotasRequest"> & {
  * Use `create(ListQuotasRequestSchema)` to create a new message.
  */
 export const ListQuotasRequestSchema: GenMessage<ListQuotasRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 37);
+  messageDesc(file_dps_api_v1_namespace, 41);
 
 /**
  * @generated from message dps.api.v1.ListQuotasResponse
@@ -1505,7 +1585,7 @@ export type ListQuotasResponse = Message<"dps.api.v1.ListQuotasResponse"> & {
  * Use `create(ListQuotasResponseSchema)` to create a new message.
  */
 export const ListQuotasResponseSchema: GenMessage<ListQuotasResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 38);
+  messageDesc(file_dps_api_v1_namespace, 42);
 
 /**
  * @generated from message dps.api.v1.Quota
@@ -1572,7 +1652,7 @@ export type Quota = Message<"dps.api.v1.Quota"> & {
  * Use `create(QuotaSchema)` to create a new message.
  */
 export const QuotaSchema: GenMessage<Quota> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_namespace, 39);
+  messageDesc(file_dps_api_v1_namespace, 43);
 
 /**
  * Paths begin with '/'. Reads are linearizable unless `stale`. A `version` is what the caller saw
@@ -1724,6 +1804,26 @@ export const NamespaceService: GenService<{
     methodKind: "server_streaming";
     input: typeof SearchPathsRequestSchema;
     output: typeof SearchPathsResponseSchema;
+  },
+  /**
+   * The entries to which the calling person has given a star, under the paths that they have now.
+   *
+   * @generated from rpc dps.api.v1.NamespaceService.ListStars
+   */
+  listStars: {
+    methodKind: "server_streaming";
+    input: typeof ListStarsRequestSchema;
+    output: typeof ListStarsResponseSchema;
+  },
+  /**
+   * Adds or removes stars of the calling person: all of them, or none. A person has at most 1000.
+   *
+   * @generated from rpc dps.api.v1.NamespaceService.SetStars
+   */
+  setStars: {
+    methodKind: "unary";
+    input: typeof SetStarsRequestSchema;
+    output: typeof SetStarsResponseSchema;
   },
   /**
    * Follows the changes of all entries until the client ends the call.

@@ -1,0 +1,102 @@
+/**
+ * Decides which names a search finds, in the node and in the web app.
+ *
+ * Glob libraries translate patterns to regular expressions, which backtrack. This one tracks all positions in the name at
+ * once (Thompson's simulation), so its time is at most proportional to the two lengths multiplied.
+ */
+
+/** Enough for the longest name of a file. It bounds the work for each name. */
+export const SEARCH_CHARACTERS_MAX = 255
+
+/** Maps the positions at which a part of a pattern may begin to those at which it may end. Neither has duplicates. */
+type Step = (name: string, starts: number[]) => number[]
+
+const ASCII = /^[\0-\x7f]*$/
+const GLOB = /[*?[{]/
+/** Stars, a class, alternatives, plain text, or one character. A bracket without its partner is plain text. */
+const PARTS = /\*+|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./gs
+
+/**
+ * Each word must be part of the name, or a glob pattern for the whole name: `*`, `?`, `[a-z]`, `[!a]`, `{jpg,png}`. The
+ * whole text may also be one pattern with spaces. Case and accents don't matter.
+ */
+export function nameMatcher(text: string): (name: string) => boolean {
+  // A search looks at every depth anyway.
+  const whole = plain(text)
+    .trim()
+    .replace(/^\*\*\/(?=.)/, '')
+  const words = whole.split(/\s+/).map(wordMatcher)
+  const withSpaces = words.length > 1 ? wordMatcher(whole) : () => false
+  return (given) => {
+    const name = plain(given)
+    return words.every((matches) => matches(name)) || withSpaces(name)
+  }
+}
+
+/** Lower case, and without accents. Composed again, so that `?` matches one Korean syllable. */
+function plain(name: string): string {
+  const lower = name.toLowerCase()
+  return ASCII.test(lower)
+    ? lower
+    : lower
+        .normalize('NFD')
+        .replace(/\p{Mark}/gu, '')
+        .normalize('NFC')
+}
+
+function wordMatcher(word: string): (name: string) => boolean {
+  if (!GLOB.test(word)) return (name) => name.includes(word)
+  const pattern = sequenceOf(word)
+  // Names like `scan [2026].pdf` are common, so a pattern also counts as plain text.
+  return (name) => name.includes(word) || pattern(name, [0]).includes(name.length)
+}
+
+function sequenceOf(pattern: string): Step {
+  const steps = (pattern.match(PARTS) ?? []).map(stepOf)
+  return (name, starts) =>
+    steps.reduce(
+      (positions, step) => (positions.length === 0 ? positions : step(name, positions)),
+      starts,
+    )
+}
+
+function stepOf(part: string): Step {
+  const inner = part.slice(1, -1)
+  if (part.startsWith('*')) return anyText
+  if (part === '?') return oneCharacter(() => true)
+  if (part.startsWith('[') && inner !== '') return oneCharacter(classOf(inner))
+  if (part.startsWith('{') && inner.includes(',')) return anyOf(inner.split(',').map(sequenceOf))
+  return (name, starts) =>
+    starts.filter((at) => name.startsWith(part, at)).map((at) => at + part.length)
+}
+
+const after = (name: string, at: number) => at + ((name.codePointAt(at) ?? 0) > 0xffff ? 2 : 1)
+
+const anyText: Step = (name, starts) => {
+  const ends: number[] = []
+  for (let at = Math.min(...starts); at <= name.length; at = after(name, at)) ends.push(at)
+  return ends
+}
+
+function anyOf(choices: readonly Step[]): Step {
+  return (name, starts) => {
+    const ends = new Set<number>()
+    for (const choice of choices) for (const end of choice(name, starts)) ends.add(end)
+    return [...ends]
+  }
+}
+
+function oneCharacter(accepts: (codePoint: number) => boolean): Step {
+  return (name, starts) =>
+    starts
+      .filter((at) => at < name.length && accepts(name.codePointAt(at)!))
+      .map((at) => after(name, at))
+}
+
+function classOf(members: string): (codePoint: number) => boolean {
+  const isNegated = /^[!^]./s.test(members)
+  const ranges = [...members.slice(isNegated ? 1 : 0).matchAll(/(.)(?:-(.))?/gsu)].map(
+    ([, first, last = first]) => [first!.codePointAt(0)!, last!.codePointAt(0)!] as const,
+  )
+  return (code) => ranges.some(([first, last]) => first <= code && code <= last) !== isNegated
+}

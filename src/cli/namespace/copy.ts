@@ -1,0 +1,44 @@
+/** The command `cp`. */
+import { DpsError } from '../../base/index.js'
+import type { CliCommand, Operand } from '../api/context.js'
+import { entryAt } from '../api/paths.js'
+import { clusterPath } from '../api/target.js'
+import { usageError } from '../output/errors.js'
+import { count, shown } from '../output/format.js'
+
+/** A folder with millions of files needs thousands of commits. */
+const COPY_TIMEOUT_MS = 24 * 3600_000
+
+export const copy: CliCommand = async (context, [source, target], options) => {
+  const [from, to] = [insideCluster(source), insideCluster(target)]
+  const { client } = await context.node()
+  const { signal } = context
+  const isFolder = (await entryAt(client, from, { signal })).kind === 'directory'
+  if (isFolder && options.recursive !== true) {
+    throw new DpsError('FAILED_PRECONDITION', `${from} is a folder`, {
+      hint: 'copy it with everything in it: -r',
+    })
+  }
+  const { ifVersion, ifTargetVersion } = options as Record<string, number | undefined>
+  const request = { from, to, versionFrom: ifVersion, versionTo: ifTargetVersion }
+  context.progress.waiting('copying')
+  const copied = await client.namespace.copy(request, { signal, timeoutMs: COPY_TIMEOUT_MS })
+  const { path, version, replaced, files, directories } = copied
+  const total = isFolder ? ` (${count(files, 'file')})` : ''
+  if (context.json)
+    context.value({ event: 'copied', from, path, version, replaced, files, directories })
+  else context.line(`copied ${shown(from)} to ${shown(path)}${total}`)
+}
+
+/** The `cp` of other storage programs also uploads and downloads, so people try that. */
+function insideCluster(given: Operand): string {
+  try {
+    return clusterPath(String(given))
+  } catch (error) {
+    if (!(error instanceof DpsError)) throw error
+    throw usageError(
+      error.message,
+      'cp copies inside the cluster; for files of this machine, use put or get',
+    )
+  }
+}

@@ -1,0 +1,110 @@
+/** The stars of the calling person, by path. The state has them by the ids of entries, so they follow moves. */
+import { DpsError, turnsOf } from '../../base/index.js'
+import {
+  checkStarsFit,
+  currentPathOf,
+  entryIn,
+  isInScope,
+  type MetadataClient,
+  pathAt,
+  personOf,
+  placeOf,
+  plainPath,
+  readStars,
+  readUser,
+  type Scope,
+  type ScopeOptions,
+  type Star,
+  starsFit,
+  statEntry,
+  type View,
+} from '../../metadata/index.js'
+import type { CallOptions } from '../../read/index.js'
+import { pathInfo } from './paths.js'
+import type { PathInfo } from './types.js'
+
+/** Paths that are looked up before other work gets its turn. Deep ones need many reads. */
+const PATHS_PER_TURN = 32
+
+export class Stars {
+  readonly #metadata: Pick<MetadataClient, 'execute' | 'read'>
+
+  constructor(metadata: Pick<MetadataClient, 'execute' | 'read'>) {
+    this.#metadata = metadata
+  }
+
+  /** Leaves out entries that were removed, or have left the scope. They have their stars again when they come back. */
+  async *list({ scope, ...call }: CallOptions & ScopeOptions = {}): AsyncGenerator<PathInfo[]> {
+    const view = await this.#metadata.read(call)
+    const { stars, folders } = starsOf(view, call)
+    const seen = new Set<string>()
+    const page: PathInfo[] = []
+    for await (const star of inTurns(stars, call)) {
+      const path = pathOf(view, star, folders)
+      if (path === undefined || !isInScope(scope, path) || seen.has(path)) continue
+      seen.add(path)
+      page.push(pathInfo(view, path, statEntry(view, placeOf(path)), scope))
+      if (page.length === PATHS_PER_TURN) yield page.splice(0)
+    }
+    if (page.length > 0) yield page
+  }
+
+  /** Changes all stars or none. @throws NOT_FOUND, RESOURCE_EXHAUSTED */
+  async set(paths: readonly string[], isStarred: boolean, call: CallOptions = {}): Promise<void> {
+    const view = await this.#metadata.read(call)
+    const { stars, folders } = starsOf(view, call)
+    const wanted = new Set(paths.map(plainPath))
+    const added: Star[] = []
+    if (isStarred)
+      for await (const path of inTurns([...wanted], call)) added.push(starAt(view, path))
+    checkStarsFit(added)
+    // Nobody can remove a star that isn't listed, so those make room.
+    const isFull = !starsFit([...stars, ...added])
+    const removed: number[] = []
+    for await (const star of inTurns(stars, call)) {
+      const path = pathOf(view, star, folders)
+      if (path === undefined ? isFull : wanted.has(path)) removed.push(star.id)
+    }
+    await this.#metadata.execute({ type: 'setStars', added, removed }, call)
+  }
+}
+
+/** The folders are those of the person. A token of the person may have fewer. */
+function starsOf(view: View, { caller }: CallOptions) {
+  const person = personOf(view, caller)
+  return {
+    stars: person === undefined ? [] : readStars(view, person),
+    folders: person ? readUser(view, person)?.paths : undefined,
+  }
+}
+
+function starAt(view: View, path: string): Star {
+  const place = placeOf(path)
+  if (place.names.length === 0)
+    throw new DpsError('INVALID_ARGUMENT', "the top folder can't have a star")
+  const { id, kind, name } = statEntry(view, place)
+  const folder = statEntry(view, { ...place, names: place.names.slice(0, -1) })
+  return { id, isDirectory: kind === 'directory', directoryId: folder.id, name }
+}
+
+/** Undefined if the entry isn't in these folders any more. */
+function pathOf(view: View, star: Star, folders: Scope | undefined): string | undefined {
+  const { id, isDirectory, directoryId, name } = star
+  const inside = (path: string | undefined) => (path && isInScope(folders, path) ? path : undefined)
+  const own = inside(
+    currentPathOf(view, { id, name, kind: isDirectory ? 'directory' : 'file' }, directoryId),
+  )
+  if (own !== undefined || isDirectory) return own
+  // Many editors save by renaming a new file over the old one, which ends the old id.
+  if (entryIn(view, directoryId, name)?.kind !== 'file') return undefined
+  return inside(pathAt(view, { directoryId, names: [name] }))
+}
+
+async function* inTurns<T>(items: readonly T[], { signal }: CallOptions): AsyncGenerator<T> {
+  const turn = turnsOf(PATHS_PER_TURN)
+  for (const item of items) {
+    await turn()
+    signal?.throwIfAborted()
+    yield item
+  }
+}
