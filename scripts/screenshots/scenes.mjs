@@ -211,7 +211,7 @@ export const SCENES = [
     show: async (page) => {
       await openSystem(page, '/history')
       await page.getByRole('button', { name: 'Verify' }).click()
-      await page.getByText('as they were signed').waitFor()
+      await page.getByText(/as (it was|they were) signed/).waitFor()
     },
   },
   {

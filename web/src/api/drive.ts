@@ -20,6 +20,8 @@ export interface Entry {
   entries: number
   /** Height of the block that shows the entry like this. Missing for the current state. */
   at?: number
+  /** The number of an earlier version of the file. Missing for the current one. */
+  past?: number
   /** With `at`: the path that the entry has today. Empty if it was removed. */
   currentPath?: string
   /** Where a file is. Only listings of folders have it. */
@@ -89,7 +91,7 @@ export async function newestFiles(signal: AbortSignal): Promise<Entry[]> {
   return found
 }
 
-/** Entries below a folder, at any depth, whose names contain all words of the text. */
+/** Entries below a folder, at any depth, whose names match the words or glob patterns of the text. */
 export async function searchPaths(path: string, text: string, options: Options): Promise<Entry[]> {
   const found: Entry[] = []
   const pages = stream('NamespaceService/SearchPaths', { path, text }, options)
@@ -97,8 +99,29 @@ export async function searchPaths(path: string, text: string, options: Options):
   return found
 }
 
+/** The entries to which this person has given a star. */
+export async function listStars(options: Options): Promise<Entry[]> {
+  const found: Entry[] = []
+  const pages = stream('NamespaceService/ListStars', {}, options)
+  for await (const { entries } of pages) found.push(...entries.map(entryOf))
+  return found
+}
+
+export async function setStars(paths: string[], isStarred: boolean): Promise<void> {
+  await call('NamespaceService/SetStars', { paths, remove: !isStarred })
+}
+
+/** Who has made a change. Both may be empty. */
+export interface Author {
+  /** The person, device, token, key or link. */
+  actor: string
+  /** Peer id of the node. */
+  node: string
+}
+
 export interface Details extends Placement {
   entry: Entry
+  putBy: Author
   /** Number of nodes that may fail before the file can't be read. -1: it can't be read now. Missing for folders. */
   failuresTolerated?: number
 }
@@ -106,7 +129,8 @@ export interface Details extends Placement {
 export async function statPath(path: string, options?: Options): Promise<Details> {
   const answer = await call('NamespaceService/StatPath', { path }, options)
   const { entry, holders, pendingHolders, failuresTolerated, vault } = answer
-  return { entry: entryOf(entry!), holders, pendingHolders, failuresTolerated, vault }
+  const putBy = { actor: answer.putActor, node: answer.putBy }
+  return { entry: entryOf(entry!), putBy, holders, pendingHolders, failuresTolerated, vault }
 }
 
 export async function makeFolder(path: string, { parents = false } = {}): Promise<void> {
@@ -204,7 +228,13 @@ export function parentOf(path: string): string {
   return `/${namesOf(path).slice(0, -1).join('/')}`
 }
 
+/** Address of the bytes of this very version. */
+export function contentUrl({ path, at, past }: Entry): string {
+  if (past !== undefined) return `${fileUrl(path)}?past=${past}`
+  return `${fileUrl(path)}${at === undefined ? '' : `?at=${at}`}`
+}
+
 /** For previews. The part after `#` makes the browser ask again when the content has changed. */
-export function viewUrl({ path, cid, at }: Entry): string {
-  return `${fileUrl(path)}${at === undefined ? '' : `?at=${at}`}#${cid}`
+export function viewUrl(entry: Entry): string {
+  return `${contentUrl(entry)}#${entry.cid}`
 }

@@ -1,5 +1,5 @@
 /** The API calls that list and restore past versions: entries that were replaced or removed. */
-import type { Changed } from './drive'
+import type { Author, Changed } from './drive'
 import type { Answer } from './messages'
 import { ApiError, call, stream } from './rpc'
 
@@ -11,16 +11,21 @@ export interface PastVersion {
   sizeBytes: number
   cid: string
   /** Milliseconds since the epoch. */
+  changedAt: number
   endedAt: number
   keptUntil: number
-  /** Peer id of the node that replaced or removed it. */
-  endedBy: string
+  putBy: Author
+  /** Who replaced or removed it. */
+  endedBy: Author
 }
 
 function versionOf(wire: Answer<'VersionsService/ListVersions'>['versions'][number]): PastVersion {
-  const { number, path, sizeBytes, cid, endedAtMs: endedAt, keptUntilMs: keptUntil, endedBy } = wire
+  const { number, path, sizeBytes, cid, endedAtMs: endedAt, keptUntilMs: keptUntil } = wire
   const kind = wire.kind as PastVersion['kind']
-  return { number, path, kind, sizeBytes, cid, endedAt, keptUntil, endedBy }
+  const changedAt = Number(BigInt(wire.mtimeNs) / 1_000_000n)
+  const putBy = { actor: wire.putActor, node: wire.putBy }
+  const endedBy = { actor: wire.endedActor, node: wire.endedBy }
+  return { number, path, kind, sizeBytes, cid, changedAt, putBy, endedAt, keptUntil, endedBy }
 }
 
 interface Options {

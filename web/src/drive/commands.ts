@@ -6,7 +6,7 @@ import type { Entry } from '../api/drive'
 import type { Person } from '../api/people'
 import { clipboard } from '../state/clipboard'
 import { mayChange } from '../state/person'
-import { addStars, hasStar, removeStars } from '../state/stars'
+import { changeStars, hasStar } from '../state/stars'
 
 export interface Command {
   readonly id: string
@@ -131,14 +131,14 @@ function allCommands(actions: CommandActions): Command[] {
       title: 'Add a star',
       icon: 'star',
       isPossible: (chosen) => some(chosen) && !chosen.every(hasStar),
-      run: addStars,
+      run: (chosen) => changeStars(chosen, true),
     },
     {
       id: 'unstar',
       title: 'Remove the star',
       icon: 'star',
       isPossible: (chosen) => some(chosen) && chosen.every(hasStar),
-      run: (chosen) => removeStars(chosen.map(({ path }) => path)),
+      run: (chosen) => changeStars(chosen, false),
     },
     {
       id: 'new-folder',

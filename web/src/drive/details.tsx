@@ -12,6 +12,7 @@ import { showToast } from '../state/toasts'
 import { copyText } from '../ui/copy-text'
 import { formatExactTime, formatTimeInSentence, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
+import { useByline } from '../ui/use-byline'
 import { FolderLimit } from './folder-limit'
 import { PublicAccess } from './public-access'
 import { Glyph, sizeOf } from './row'
@@ -100,6 +101,7 @@ function kindName({ kind, name }: Entry): string {
 function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }) {
   const { path } = entry
   const [known, setKnown] = useState<Known>()
+  const byline = useByline(known?.putBy)
   const isThere = !useStore(arriving).has(path)
   useEffect(() => {
     if (!isThere) return
@@ -122,7 +124,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
           {sizeOf(entry)}
           <br />
           <span title={formatExactTime(entry.changedAt)}>
-            Changed {formatTimeInSentence(entry.changedAt)}
+            Changed {formatTimeInSentence(entry.changedAt)} {byline}
           </span>
         </p>
         <div className="flex">
@@ -137,7 +139,9 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
       </section>
       {isThere && <PublicAccess entry={entry} />}
       {known && (known.holders.length > 0 || known.vault) && <CopyPlaces {...known} />}
-      {entry.kind === 'file' && isThere && <Versions entry={entry} />}
+      {entry.kind === 'file' && isThere && (
+        <Versions entry={entry} byline={byline} onOpen={onOpen} />
+      )}
       {entry.kind === 'directory' && isThere && <FolderLimit folder={entry} />}
       {entry.cid !== '' && (
         <section>
@@ -156,7 +160,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
 /** How safe the file is, in one sentence. */
 function outlookOf({ holders, failuresTolerated, vault }: Known): string | undefined {
   if (vault !== undefined)
-    return `Only in the vault ${vault}, because it wasn’t read for some time.`
+    return `Only in the vault “${vault}”, because it wasn’t read for some time.`
   if (failuresTolerated === undefined || holders.length < 2) return undefined
   const copies = plural(holders.length, 'copy', 'copies')
   if (failuresTolerated < 0) return 'It can’t be read now. The state of the cluster says why.'

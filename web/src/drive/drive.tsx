@@ -24,6 +24,7 @@ import { shareLink } from '../state/links'
 import { person } from '../state/person'
 import { foldersAbove, historyOf, openFolder, type Page, page, place } from '../state/place'
 import { useFollowPublic } from '../state/public'
+import { useFollowStars } from '../state/stars'
 import { KeptStore, useStore } from '../state/store'
 import { system } from '../state/system'
 import { Icon } from '../ui/icons'
@@ -89,11 +90,13 @@ export function Drive() {
   const [isSheetOpen, setSheetOpen] = useState(false)
   const who = useStore(person)
   useFollowPublic(shown)
+  useFollowStars(shown)
   const hasFiles = !WITHOUT_FILES.includes(shown)
   const isFolder = collection === undefined
   const { members = [] } = useStore(system)?.cluster ?? {}
-  // A single node has one copy of everything. That is no news.
-  const hasCopies = isFolder && members.length > 1
+  // A single node has one copy of everything. That is no news, unless a file is only in a vault.
+  const hasCopies =
+    isFolder && (members.length > 1 || listing.entries.some(({ placement }) => placement?.vault))
   const hasDetails = hasFiles && (isWide ? isWideOpen : isSheetOpen)
   const toggleDetails = () =>
     isWide ? wideDetails.set(!isWideOpen) : setSheetOpen((isOpen) => !isOpen)
@@ -296,7 +299,9 @@ export function Drive() {
       <KeyHelp commands={commands} isOpen={hasHelp} onClose={() => setHelp(false)} />
       <Viewer
         entry={viewed}
-        files={viewed ? entries.filter(({ kind }) => kind === 'file') : []}
+        files={
+          viewed && viewed.past === undefined ? entries.filter(({ kind }) => kind === 'file') : []
+        }
         onShow={setViewed}
       />
     </div>

@@ -3,7 +3,7 @@ import { createContext, type KeyboardEvent, useContext, useRef } from 'react'
 import { type Entry, parentOf } from '../api/drive'
 import { nameOf } from '../state/actions'
 import { place } from '../state/place'
-import { stars } from '../state/stars'
+import { starred } from '../state/stars'
 import { useStore } from '../state/store'
 import { Copies } from '../ui/copies'
 import { formatBytes, formatExactTime, formatTime, plural } from '../ui/format'
@@ -58,7 +58,7 @@ export function KindGlyph({ kind, name }: Pick<Entry, 'kind' | 'name'>) {
 export function Row({ entry }: { entry: Entry }) {
   const renaming = useContext(RenamingContext)
   const shown = useStore(place)
-  const isStarred = useStore(stars).includes(entry.path)
+  const isStarred = useStore(starred).entries.some(({ path }) => path === entry.path)
   const isPublic = useIsPublic(entry)
   const folder = parentOf(entry.path)
   return (

@@ -1,5 +1,6 @@
 /** The search field. */
 import { type KeyboardEvent, useEffect, useRef } from 'react'
+import { SEARCH_CHARACTERS_MAX } from '../../../src/base/name-matcher'
 import { Icon } from '../ui/icons'
 
 interface SearchProps {
@@ -34,6 +35,8 @@ export function Search({ text, onChange }: SearchProps) {
         ref={input}
         type="search"
         placeholder="Search"
+        title="Words of the name, or a pattern like *.pdf"
+        maxLength={SEARCH_CHARACTERS_MAX}
         value={text}
         onChange={(event) => onChange(event.target.value)}
         onKeyDown={onKeyDown}

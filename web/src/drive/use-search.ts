@@ -1,20 +1,11 @@
 /** Finds entries by their names, also in the folders below. */
 import { useEffect, useMemo, useState } from 'react'
+import { nameMatcher } from '../../../src/base/name-matcher'
 import { type Entry, searchPaths } from '../api/drive'
 import type { ApiError } from '../api/rpc'
 
 /** The search is sent to the node after a pause of this length in typing. */
 const PAUSE_MS = 150
-
-function plain(text: string): string {
-  return text.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
-}
-
-/** Each word must be part of the name. Case and accents don't matter. */
-function matcherOf(text: string): (entry: Entry) => boolean {
-  const words = plain(text).split(/\s+/)
-  return ({ name }) => words.every((word) => plain(name).includes(word))
-}
 
 /**
  * @param entries the entries of the folder, which are searched without the node
@@ -49,8 +40,11 @@ export function useSearch(
   }, [folder, text, isUsed, entries])
   const matches = useMemo(() => {
     if (!isUsed) return entries
+    const isWanted = nameMatcher(text)
     const found = new Map(
-      [...entries, ...below].filter(matcherOf(text)).map((entry) => [entry.path, entry]),
+      [...entries, ...below]
+        .filter(({ name }) => isWanted(name))
+        .map((entry) => [entry.path, entry]),
     )
     return [...found.values()]
   }, [entries, below, text, isUsed])

@@ -3,14 +3,25 @@ import { useEffect, useState } from 'react'
 import type { Entry } from '../api/drive'
 import { listVersions, type PastVersion } from '../api/versions'
 import { bringBack } from '../state/actions'
+import { download } from '../state/download'
 import { ForWriters } from '../ui/allowed'
 import { formatBytes, formatExactTime, formatTimeInSentence } from '../ui/format'
+import { Icon } from '../ui/icons'
+import { useByline } from '../ui/use-byline'
 
-/** Largest number of versions that are listed. */
-const SHOWN_MAX = 20
+/** Number of versions that are listed at first, and that each click adds. */
+const PAGE = 20
 
-export function Versions({ entry }: { entry: Entry }) {
+interface VersionsProps {
+  entry: Entry
+  /** Who has made the current version. */
+  byline: string
+  onOpen(entry: Entry): void
+}
+
+export function Versions({ entry, byline, onOpen }: VersionsProps) {
   const { path } = entry
+  const [shown, setShown] = useState(PAGE)
   const [versions, setVersions] = useState<readonly PastVersion[]>([])
   useEffect(() => {
     const reading = new AbortController()
@@ -26,24 +37,75 @@ export function Versions({ entry }: { entry: Entry }) {
       <h2>Versions</h2>
       <ul className="lines chain">
         <li>
-          <span className="grow">Now</span>
-          <span className="faint">{formatBytes(entry.sizeBytes)}</span>
+          <span className="grow">
+            Now
+            <br />
+            <Caption sizeBytes={entry.sizeBytes} byline={byline} />
+          </span>
         </li>
-        {versions.slice(0, SHOWN_MAX).map((version) => (
-          <li key={version.number}>
-            <span className="grow" title={formatExactTime(version.endedAt)}>
-              Until {formatTimeInSentence(version.endedAt)}
-              <br />
-              <span className="caption">{formatBytes(version.sizeBytes)}</span>
-            </span>
-            <ForWriters path={entry.path}>
-              <button type="button" className="btn tiny line" onClick={() => bringBack(version)}>
-                Bring back
-              </button>
-            </ForWriters>
-          </li>
+        {versions.slice(0, shown).map((version) => (
+          <Earlier key={version.number} version={version} entry={entry} onOpen={onOpen} />
         ))}
       </ul>
+      {versions.length > shown && (
+        <button type="button" className="btn tiny" onClick={() => setShown(shown + PAGE)}>
+          Show older versions
+        </button>
+      )}
     </section>
+  )
+}
+
+function Caption({ sizeBytes, byline }: { sizeBytes: number; byline: string }) {
+  return (
+    <span className="caption">{[formatBytes(sizeBytes), byline].filter(Boolean).join(' · ')}</span>
+  )
+}
+
+function Earlier({
+  version,
+  entry,
+  onOpen,
+}: Omit<VersionsProps, 'byline'> & { version: PastVersion }) {
+  const { number: past, kind, cid, sizeBytes, changedAt, endedAt } = version
+  const byline = useByline(version.putBy)
+  const earlier = { ...entry, past, cid, sizeBytes, changedAt }
+  const until = formatTimeInSentence(endedAt)
+  return (
+    <li>
+      <div className="grow">
+        <span title={formatExactTime(endedAt)}>Until {until}</span>
+        <br />
+        <Caption sizeBytes={sizeBytes} byline={byline} />
+        <div className="version-actions">
+          {kind === 'file' && (
+            <>
+              <button
+                type="button"
+                className="btn tiny line"
+                aria-label={`View the version until ${until}`}
+                onClick={() => onOpen(earlier)}
+              >
+                View
+              </button>
+              <button
+                type="button"
+                className="btn tiny line"
+                title="Download"
+                aria-label={`Download the version until ${until}`}
+                onClick={() => download([earlier])}
+              >
+                <Icon name="download" small />
+              </button>
+            </>
+          )}
+          <ForWriters path={entry.path}>
+            <button type="button" className="btn tiny line" onClick={() => bringBack(version)}>
+              Bring back
+            </button>
+          </ForWriters>
+        </div>
+      </div>
+    </li>
   )
 }

@@ -19,6 +19,7 @@ import { ForWriters } from '../ui/allowed'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { QuotaUse } from '../ui/quota-use'
+import { useByline } from '../ui/use-byline'
 
 const SHOWN_MAX = 500
 
@@ -155,9 +156,11 @@ function Question({ items, sealed: { files, mayDestroy }, onKeep, onEmpty }: Que
 function Line({ version }: { version: PastVersion }) {
   const { path, kind, sizeBytes, endedAt } = version
   const name = nameOf(path)
+  const byline = useByline(version.endedBy)
   const details = [
     `Deleted ${formatTimeInSentence(endedAt)}`,
     `from ${nameOf(parentOf(path))}`,
+    byline,
     kind === 'file' && formatBytes(sizeBytes),
   ]
   return (

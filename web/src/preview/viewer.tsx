@@ -51,6 +51,7 @@ export function Viewer({ entry, files, onShow }: ViewerProps) {
               <header>
                 <h2 className="cut">{entry.name}</h2>
                 <span className="caption">
+                  {entry.past !== undefined && 'Earlier version · '}
                   {formatBytes(entry.sizeBytes)} · {formatTime(entry.changedAt)}
                 </span>
                 <span className="grow" />

@@ -17,7 +17,6 @@ import { ApiError } from '../api/rpc'
 import { type PastVersion, restore, undoChange } from '../api/versions'
 import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
-import { moveStars } from './stars'
 import { Store } from './store'
 import { endToast, showToast } from './toasts'
 
@@ -106,7 +105,6 @@ async function moveAll(moves: readonly Move[], text: string): Promise<void> {
   try {
     for (const [from, to] of moves) {
       changes.push((await movePath(from, to)).version)
-      moveStars(from, to)
     }
   } catch (error) {
     report(error)
@@ -114,22 +112,15 @@ async function moveAll(moves: readonly Move[], text: string): Promise<void> {
   arriving.set(new Set())
   void refreshAround(moves.flat()).then(() => unhide(hidden))
   if (changes.length < moves.length) return
-  showToast(text, {
-    undo: async () => {
-      if (!(await undoAll(changes, moves.flat()))) return
-      for (const [from, to] of moves) moveStars(to, from)
-    },
-  })
+  showToast(text, { undo: () => void undoAll(changes, moves.flat()) })
 }
 
 /** @returns whether everything is as it was before */
-async function undoAll(changes: readonly number[], paths: readonly string[]): Promise<boolean> {
+async function undoAll(changes: readonly number[], paths: readonly string[]): Promise<void> {
   try {
     for (const change of [...changes].reverse()) await undoChange(change)
-    return true
   } catch (error) {
     report(error)
-    return false
   } finally {
     await refreshAround(paths)
   }

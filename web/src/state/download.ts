@@ -1,5 +1,5 @@
 /** Lets the browser save files. Folders, and several files at once, come as one zip file. */
-import { type Entry, fileUrl, parentOf } from '../api/drive'
+import { contentUrl, type Entry, fileUrl, parentOf } from '../api/drive'
 import { showToast } from './toasts'
 
 /** The node refuses longer addresses. */
@@ -19,7 +19,7 @@ function downloadFrom(chosen: readonly Entry[]): void {
   if (chosen.length > 1) {
     const names = chosen.map(({ name }) => `&only=${encodeURIComponent(name)}`).join('')
     link.href = `${fileUrl(parentOf(first.path))}?zip${names}`
-  } else link.href = `${fileUrl(first.path)}${first.kind === 'directory' ? '?zip' : ''}`
+  } else link.href = first.kind === 'directory' ? `${fileUrl(first.path)}?zip` : contentUrl(first)
   if (link.href.length > URL_CHARACTERS_MAX) {
     showToast('Too many at once. Download their folder, or choose fewer.')
     return

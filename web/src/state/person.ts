@@ -22,7 +22,11 @@ export function seesEverything({ paths }: Person): boolean {
 }
 
 /** Whether the person may add and change files in a folder. */
-export function mayChange({ role, paths }: Person, folder: string): boolean {
-  if (role === 'reader') return false
-  return paths.some((own) => own === '/' || `${folder}/`.startsWith(`${own}/`))
+export function mayChange(who: Person, folder: string): boolean {
+  return who.role !== 'reader' && mayUse(who, folder)
+}
+
+/** Whether a path is in one of the person's folders. */
+export function mayUse({ paths }: Person, path: string): boolean {
+  return paths.some((own) => own === '/' || `${path}/`.startsWith(`${own}/`))
 }

@@ -105,7 +105,11 @@ function Result({ check: { blocks, damaged } }: { check: HistoryCheck }) {
       <div className="note" role="status">
         <Icon name="check" small />
         <p>
-          <b>All {plural(blocks, 'block')} are as they were signed.</b>
+          <b>
+            {blocks === 1
+              ? 'The block is as it was signed.'
+              : `All ${plural(blocks, 'block')} are as they were signed.`}
+          </b>
         </p>
       </div>
     )

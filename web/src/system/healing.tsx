@@ -42,7 +42,7 @@ function Copies({ watched: { cluster, nodes } }: { watched: Watched }) {
         <p className="muted">
           {underReplicated === 0
             ? 'All files have all their copies.'
-            : `${plural(underReplicated, 'group')} of files have too few copies, and no other node has room for more.`}
+            : `${plural(underReplicated, 'group of files has', 'groups of files have')} too few copies, and no other node has room for more.`}
         </p>
       ) : (
         <p>
@@ -190,7 +190,7 @@ function Agreement({ watched: { cluster, nodes } }: { watched: Watched }) {
                     ? 'does not answer'
                     : lag <= 0
                       ? 'up to date'
-                      : `${lag} entries`}
+                      : plural(lag, 'entry', 'entries')}
                 </td>
               </tr>
             )

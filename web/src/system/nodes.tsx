@@ -10,6 +10,7 @@ export function Nodes({ watched, subject }: PageProps) {
   const { cluster, nodes } = watched
   const chosen = nodes.find(({ peerId }) => peerId === subject)
   if (chosen) return <NodePage node={chosen} watched={watched} />
+  const hasZones = nodes.some(({ zone }) => zone !== '')
   return (
     <>
       <header className="top">
@@ -22,7 +23,7 @@ export function Nodes({ watched, subject }: PageProps) {
           <thead>
             <tr>
               <th>Node</th>
-              <th className="hide-phone">Zone</th>
+              {hasZones && <th className="hide-phone">Zone</th>}
               <th>Used</th>
               <th className="hide-phone">Last seen</th>
               <th className="num hide-phone">Version</th>
@@ -40,7 +41,7 @@ export function Nodes({ watched, subject }: PageProps) {
                       <NodeTags node={node} isLeader={node.peerId === cluster.leader} />
                     </a>
                   </th>
-                  <td className="hide-phone">{node.zone}</td>
+                  {hasZones && <td className="hide-phone">{node.zone}</td>}
                   <td className="space">
                     {node.kind !== 'witness' && (
                       <>

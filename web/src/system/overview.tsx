@@ -141,7 +141,8 @@ function Figures({ watched }: { watched: Watched }) {
         <p className="caption">
           {formatBytes(files?.sizeBytes ?? 0)} of files · {formatBytes(used)} of {formatBytes(all)}{' '}
           used on all disks
-          {fullInMs !== undefined && ` · enough for about ${Math.round(fullInMs / DAY_MS)} days`}
+          {fullInMs !== undefined &&
+            ` · enough for about ${plural(Math.round(fullInMs / DAY_MS), 'day')}`}
         </p>
       </div>
       <div>
@@ -152,7 +153,11 @@ function Figures({ watched }: { watched: Watched }) {
             : `${formatBytes(incoming)}/s in, ${formatBytes(outgoing)}/s out`}
         </p>
         <p className="small muted">
-          {away === 0 ? 'All nodes answer.' : `${away} of ${nodes.length} nodes away.`}
+          {away === 0
+            ? nodes.length === 1
+              ? 'The node answers.'
+              : 'All nodes answer.'
+            : `${away} of ${plural(nodes.length, 'node')} away.`}
           {between > 0 && ` ${formatBytes(between)}/s between them.`}
         </p>
       </div>

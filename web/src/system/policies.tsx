@@ -86,7 +86,7 @@ function Row({ policy, hasOwn, onChange }: RowProps) {
       </td>
       <td className="hide-phone">{plural(shards - needed, 'node')}</td>
       <td className={isPossible ? 'num' : 'num faint'}>
-        {isPossible ? formatBytes(usableBytes) : `needs ${shards} nodes`}
+        {isPossible ? formatBytes(usableBytes) : `needs ${plural(shards, 'node')}`}
       </td>
       {hasOwn && (
         <>

@@ -1,6 +1,7 @@
 /** A picture of the nodes in their zones, with the connections between them. */
 import type { NodeState } from '../api/monitor'
 import { titleOf, type Watched } from '../state/cluster'
+import { plural } from '../ui/format'
 import { placeNodes } from './layout'
 
 /** With more nodes, the numbers would cover each other. */
@@ -115,7 +116,7 @@ function describe(nodes: readonly NodeState[], leader: string | undefined): stri
   const away = nodes.filter(({ state }) => state === 'offline').map((node) => titleOf(node))
   const busy = nodes.filter(({ pendingBytes }) => pendingBytes > 0).map((node) => titleOf(node))
   return [
-    `${nodes.length} nodes.`,
+    `${plural(nodes.length, 'node')}.`,
     leading && `${titleOf(leading)} leads.`,
     away.length > 0 && `Away: ${away.join(', ')}.`,
     busy.length > 0 && `Getting copies: ${busy.join(', ')}.`,

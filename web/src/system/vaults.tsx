@@ -26,7 +26,7 @@ export function Vaults({ vaults }: Pick<Watched['cluster'], 'vaults'>) {
                     ` · ${plural(coldFiles, 'cold file')} (${formatBytes(coldBytes)}) only there`}
                 </span>
               </th>
-              <td className="num">{formatBytes(storedBytes)}</td>
+              <td className="num">{formatBytes(storedBytes)} stored</td>
             </tr>
           ))}
         </tbody>

@@ -4,7 +4,7 @@ import { type Failure, type FailureOutcome, type NodeState, whatIf } from '../ap
 import { titleOf, type Watched } from '../state/cluster'
 import { useAnswer } from '../state/use-answer'
 import { ForAdmins } from '../ui/allowed'
-import { formatBytes, formatDuration } from '../ui/format'
+import { formatBytes, formatDuration, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { DrillButton } from './drill'
 
@@ -157,7 +157,7 @@ function rowsOf(outcome: FailureOutcome, nodes: readonly NodeState[]): [Level, s
     .filter(({ peerId }) => receivers.includes(peerId))
     .map((node) => titleOf(node))
     .join(', ')
-  const votes = `Not possible: ${votersLeft} votes are left, ${votersNeeded} are needed`
+  const votes = `Not possible: ${plural(votersLeft, 'vote is', 'votes are')} left, ${plural(votersNeeded, 'is', 'are')} needed`
   const goesOn = electsLeader ? 'Goes on. Another leader is elected within seconds.' : 'Goes on'
   const isTight = usableBytesThen < usableBytes / 4
   return [

@@ -3,13 +3,15 @@ import { majorityOf } from '../../../src/base/majority'
 import type { NodeState } from '../api/monitor'
 import { titleOf, type Watched } from '../state/cluster'
 
-export function WorthKnowing({ watched: { nodes } }: { watched: Watched }) {
+export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched }) {
   const voters = nodes.filter(({ role }) => role === 'voter')
   const needed = majorityOf(voters.length)
   if (voters.length < 2) {
+    const hasBackup = cluster.vaults.some(({ completeAtMs }) => completeAtMs > 0)
     return (
       <p className="small">
-        <b>There is only one node.</b> If it fails, your files are gone with it.
+        <b>There is only one node.</b> If it fails,{' '}
+        {hasBackup ? 'only the off-site copy is left.' : 'your files are gone with it.'}
       </p>
     )
   }
@@ -23,10 +25,13 @@ export function WorthKnowing({ watched: { nodes } }: { watched: Watched }) {
     )
   }
   if (zone === undefined) {
+    // With all votes in one zone, or some in none, nothing is known about the loss of a zone.
+    const zones = new Set(voters.map((node) => node.zone))
+    const part = zones.size > 1 && !zones.has('') ? 'zone' : 'node'
     return (
       <p className="small">
-        <b>No single zone decides.</b> Files can be changed while {needed} of {voters.length} votes
-        answer.
+        <b>No single {part} decides.</b> Files can be changed while {needed} of {voters.length}{' '}
+        votes answer.
       </p>
     )
   }

@@ -35,7 +35,7 @@ export function Copies({ placement }: { placement: Placement }) {
   const members = useStore(system)?.cluster.members ?? []
   if (placement.vault !== undefined) {
     return (
-      <span className="caption" title={`Only in the vault ${placement.vault}`}>
+      <span className="caption" title={`Only in the vault “${placement.vault}”`}>
         Cold
       </span>
     )

@@ -1,4 +1,5 @@
 /** Sizes, times and counts as people read them. */
+import { plural } from '../../../src/base/plural'
 
 const UNITS = ['B', 'KB', 'MB', 'GB', 'TB', 'PB']
 
@@ -87,9 +88,7 @@ export function formatDuration(ms: number): string {
   return `about ${Math.floor(minutes / 60)} h ${minutes % 60} min`
 }
 
-export function plural(count: number, one: string, many = `${one}s`): string {
-  return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`
-}
+export { plural }
 
 /**
  * Divides a name into a part that may be shortened and an ending that stays readable: the
