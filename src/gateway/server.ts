@@ -12,6 +12,7 @@ import { type CommandForm, DpsError, type Part, systemClock, systemTimers } from
 import type { Buckets, PathLocks } from '../drive/index.js'
 import type { Log, Metrics, SpanRecorder, UserDelays } from '../observability/index.js'
 import { AccessControl } from './access/access-control.js'
+import { AppLogins } from './access/app-logins.js'
 import { type BrowserSessions, loginUrl } from './access/browser-sessions.js'
 import { assign, Connections } from './access/connections.js'
 import { LinkPasswords } from './access/link-passwords.js'
@@ -31,6 +32,7 @@ import { isForOthers, unmapped } from './http/addresses.js'
 import { ApiListener, type ApiListenerHandlers, urlOf } from './http/listener.js'
 import { Senders, type SendersInit } from './http/senders.js'
 import { MemoryBudget, type PartSizes } from './limits/budget.js'
+import { nextcloudRoutes } from './nextcloud/routes.js'
 import { adminRoutes } from './routes/admin-routes.js'
 import { authorityRoutes } from './routes/authority-routes.js'
 import { ByteTransfer } from './routes/byte-transfer.js'
@@ -209,8 +211,9 @@ export class ApiServer implements Part {
       requestBytesMax: init.requestBytesMax ?? Number.POSITIVE_INFINITY,
     }
     const limits = new LoginLimits(systemClock)
+    const appLogins = new AppLogins(systemClock)
     const methods = apiMethods(
-      { ...components, limits },
+      { ...components, limits, appLogins },
       {
         web: () => publicUrl ?? this.url,
         s3: () => publicUrl ?? this.#s3?.url ?? this.url,
@@ -259,7 +262,8 @@ export class ApiServer implements Part {
     const passwords = new LinkPasswords(limits)
     const paths = [...pathRoutes({ namespace, transfer }), syncRoute({ namespace, transfer })]
     const logins = new BasicLogins({ access: this.#access, principals, people, limits })
-    const { editing, pathLocks: locks } = components
+    const { editing, pathLocks: locks, quotas, policies, devices } = components
+    const dav = { namespace, editing, locks, transfer, logins, quotas, policies }
     const thumbnails = thumbnailRoutes({ namespace, thumbnails: this.#thumbnails })
     const machine = hostname()
     const publicName = new URL(publicUrl ?? 'http://localhost').hostname
@@ -312,14 +316,13 @@ export class ApiServer implements Part {
             }),
             ...thumbnails,
             ...uploadRoutes({ uploads: components.uploads, transfer }),
-            ...davRoutes({
-              namespace,
-              editing,
-              locks,
-              transfer,
-              logins,
-              quotas: components.quotas,
-              policies: components.policies,
+            ...davRoutes(dav),
+            ...nextcloudRoutes({
+              ...dav,
+              people,
+              devices,
+              appLogins,
+              sendThumbnail: thumbnails[0]!.handler,
             }),
             ...connectRoutes(methods, this.#connectionInit),
           ],

@@ -94,8 +94,13 @@ export type NamespaceFiles = Pick<
   | 'search'
   | 'open'
   | 'follow'
+  | 'pathOfFile'
 > & {
   past: VersionFiles
+  chunked: Pick<
+    Namespace['chunked'],
+    'create' | 'chunks' | 'putChunk' | 'read' | 'complete' | 'remove'
+  >
   sync: Pick<Namespace['sync'], 'checkFolder' | 'apply' | 'upload' | 'readFiles' | 'chunks'>
 }
 
@@ -112,7 +117,7 @@ export type VersionFiles = Pick<
   | 'setWindow'
 >
 
-export type QuotaControl = Pick<Quotas, 'list' | 'space' | 'set' | 'cancelUploads'>
+export type QuotaControl = Pick<Quotas, 'list' | 'space' | 'sizeOf' | 'set' | 'cancelUploads'>
 
 export type FileEditing = Pick<
   OpenFiles,

@@ -249,6 +249,7 @@ export {
   FolderSizes,
   fileAt,
   filesWith,
+  fileWithId,
   folderFull,
   folderPolicy,
   GRANTS_MAX,

@@ -1,8 +1,10 @@
 /** Logs in, then shows the drive. */
 import { useEffect, useRef, useState } from 'react'
+import { appTicket } from './api/devices'
 import { ApiError } from './api/rpc'
 import { openSession } from './api/session'
 import { linkInAddress } from './api/share'
+import { AppLogin } from './pages/app-login'
 import { Home } from './pages/home'
 import { Away, Login } from './pages/login'
 import { Share } from './pages/share'
@@ -30,8 +32,12 @@ function stateAfter(error: unknown): State {
 export function App() {
   const [state, setState] = useState<State>('opening')
   const [isTrust, setTrust] = useState(location.hash === '#trust')
+  const [ticket, setTicket] = useState(appTicket)
   useEffect(() => {
-    const follow = () => setTrust(location.hash === '#trust')
+    const follow = () => {
+      setTrust(location.hash === '#trust')
+      setTicket(appTicket())
+    }
     addEventListener('hashchange', follow)
     return () => removeEventListener('hashchange', follow)
   }, [])
@@ -57,7 +63,7 @@ export function App() {
   if (link !== undefined) return <Share link={link} />
   if (isTrust) return <Trust />
   if (state === 'opening') return null
-  if (state === 'open') return <Home />
+  if (state === 'open') return ticket ? <AppLogin key={ticket} ticket={ticket} /> : <Home />
   if (state === 'cut off') return <Away isCutOff />
   return state === 'away' ? <Away /> : <Login onOpen={enter} />
 }

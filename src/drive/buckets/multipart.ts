@@ -5,30 +5,29 @@
 import { createHash, randomBytes } from 'node:crypto'
 import type { WholeFile } from '../../content/index.js'
 import {
-  DEFAULT_POLICY,
   listEntries,
   type Metadata,
   onlyChange,
   placeOf,
-  policyOf,
-  policyOfNew,
-  quotasAbove,
   ROOT_DIRECTORY,
   S3_UPLOADS_FOLDER,
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
-import { checkRoom, folderOfPlace, type Room, roomAt, sizeAt, within } from '../namespace/quotas.js'
+import {
+  ABOUT,
+  createPartFolder,
+  folderOf,
+  nothing,
+  policyOfParts,
+} from '../namespace/part-folders.js'
+import { checkRoom, type Room, roomAt, sizeAt, within } from '../namespace/quotas.js'
 import { decodeDetails, encodeDetails, type ObjectDetails } from './codec.js'
 import { lookUp, namesIn } from './entries.js'
 import { KEPT_PARTS_MIN, PartLists, type UploadedPart } from './part-lists.js'
 
 const ID = /^[0-9a-f]{32}$/
-/** The file that describes the upload. The others have the numbers of their parts as names. */
-const ABOUT = 'about'
-/** Unfinished uploads are removed after this time. */
-const TTL_MS = 7 * 24 * 3_600_000
 const PARTS_MAX = 10_000
 /** With more different sizes, the details of the object don't contain them. */
 const SIZES_MAX = 1000
@@ -64,25 +63,10 @@ export class MultipartUploads {
   ): Promise<string> {
     const id = randomBytes(16).toString('hex')
     const about = { ...details, upload: { bucket, key } }
-    const { metadata, namespace } = this.#components
-    const view = await metadata.read({ ...options, stale: true })
+    const view = await this.#components.metadata.read({ ...options, stale: true })
     const object = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
-    const [quota] = quotasAbove(view, folderOfPlace(view, object))
-    await namespace.mkdir(folderOf(id), { parents: true, ttlMs: TTL_MS }, options)
-    try {
-      if (quota !== undefined) {
-        const place = placeOf(folderOf(id))
-        await metadata.execute(
-          { type: 'countAsUpload', place, directoryId: quota.directoryId },
-          options,
-        )
-      }
-      await this.#put(id, ABOUT, nothing(), () => about, options)
-    } catch (error) {
-      // No quota counts the empty folder.
-      await this.abort({ id }).catch(() => {})
-      throw error
-    }
+    const describe = () => this.#put(id, ABOUT, nothing(), () => about, options)
+    await createPartFolder(this.#components, { id, view, file: object, describe }, options)
     return id
   }
 
@@ -114,12 +98,10 @@ export class MultipartUploads {
     this.#prepareEnd(upload, number)
   }
 
-  /** The object shares the extents of its parts, so they get its policy. Unfinished parts are never public. */
   async #policyFor({ bucket, key }: MultipartUpload, options: CallOptions): Promise<string> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
     const place = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
-    const policy = policyOfNew(view, place)
-    return policyOf(view, policy).announce ? DEFAULT_POLICY : policy
+    return policyOfParts(view, place)
   }
 
   /** Refuses a part early if the unfinished uploads couldn't all become objects. */
@@ -262,7 +244,7 @@ export class MultipartUploads {
  * @returns the number of its version
  * @throws ABORTED or ALREADY_EXISTS if the object has another version than this
  */
-export function composeObject(
+export async function composeObject(
   namespace: Pick<Namespace, 'join'>,
   {
     names,
@@ -279,13 +261,7 @@ export function composeObject(
     details: encodeDetails(details),
     ...(version !== undefined && { expected: version }),
   }
-  return namespace.join(item, files, options)
-}
-
-async function* nothing(): AsyncGenerator<Uint8Array> {}
-
-function folderOf(id: string): string {
-  return `/${S3_UPLOADS_FOLDER}/${id}`
+  return (await namespace.join(item, files, options)).version
 }
 
 function nameOf(number: number): string {

@@ -26,12 +26,19 @@ export interface JoinFilesComponents {
 
 export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
   /** An encoded `ObjectDetails`. */
-  details: Uint8Array
+  details?: Uint8Array
+  attributes?: Partial<PutItem['attributes']>
+  /** Of all bytes, if the caller has computed it. */
+  sha256?: Uint8Array
+}
+
+export interface JoinedFile {
+  version: number
+  cid: WholeFile['cid']
 }
 
 /**
  * @param files as {@link concatenate} takes them
- * @returns the version of the new entry
  * @throws ABORTED or ALREADY_EXISTS if the entry has another version than expected; UNAVAILABLE (CONTENT_GONE)
  * if one of the files is gone
  */
@@ -40,7 +47,7 @@ export async function joinFiles(
   item: JoinedItem,
   files: readonly WholeFile[],
   call: Omit<WriteInit, 'wanted'>,
-): Promise<number> {
+): Promise<JoinedFile> {
   try {
     return await repeatIfGone(() => join(components, item, files, call))
   } catch (cause) {
@@ -54,10 +61,10 @@ export async function joinFiles(
 
 async function join(
   components: JoinFilesComponents,
-  { details, ...item }: JoinedItem,
+  { details, sha256, ...item }: JoinedItem,
   files: readonly WholeFile[],
   { caller, signal }: Omit<WriteInit, 'wanted'>,
-): Promise<number> {
+): Promise<JoinedFile> {
   const { metadata, writes, hasher, clock } = components
   const view = await metadata.read({ signal })
   const wanted = copiesOfPut(view, policyOfNew(view, item.place))
@@ -67,13 +74,19 @@ async function join(
     const load = (root: WholeFile['cid']) => write.loader(root)(root)
     const store = composeStoreOf(components, { lease: write.lease, load, signal })
     const { cid, sizeBytes } = await concatenate(files, store, { signal })
-    const hash = await knownHash(hasher, cid, store.load)
+    const hash = sha256 ? { sha256 } : await knownHash(hasher, cid, store.load)
     const sources = files.map((file) => file.cid)
     const written = await write.addStored(cid, sizeBytes, { sources })
-    const file = { fileId: cid.bytes, sizeBytes, policy: DEFAULT_POLICY, details, ...hash }
-    const attributes = unsetAttributes('file', nowNs(clock))
+    const file = {
+      fileId: cid.bytes,
+      sizeBytes,
+      policy: DEFAULT_POLICY,
+      ...(details && { details }),
+      ...hash,
+    }
+    const attributes = { ...unsetAttributes('file', nowNs(clock)), ...item.attributes }
     const entry = { ...item, attributes, content: { kind: 'file' as const, ...file } }
-    return (await write.commit(entry, written)).version
+    return { version: (await write.commit(entry, written)).version, cid }
   } finally {
     write.close()
   }

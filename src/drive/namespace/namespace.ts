@@ -23,6 +23,7 @@ import {
   FolderSizes,
   fileAt,
   filesWith,
+  fileWithId,
   type History,
   hasPublicFiles,
   historyUntilMs,
@@ -52,9 +53,10 @@ import type { CallOptions, FetchOptions } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { putOne, type Writes } from '../../write/index.js'
+import { ChunkedUploads } from './chunked-uploads.js'
 import type { ContentHasher } from './content-hasher.js'
 import { type CopiedPath, type CopyOptions, copyPath } from './copier.js'
-import { type JoinedItem, joinFiles } from './joined-files.js'
+import { type JoinedFile, type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
 import { type NamedContent, nameContent } from './named-content.js'
 import { PastVersions } from './past-versions.js'
@@ -115,6 +117,8 @@ export class Namespace {
   readonly smallPuts: SmallPuts
   /** Serves clients that keep a local folder equal to one of the cluster. */
   readonly sync: Sync
+  /** Receives files in chunks that their sender names. */
+  readonly chunked: ChunkedUploads
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #running = new RunningOperations()
 
@@ -126,6 +130,8 @@ export class Namespace {
     this.#putter = new Putter(shared)
     this.smallPuts = new SmallPuts(shared)
     this.past = new PastVersions(components)
+    const { metadata, files } = components
+    this.chunked = new ChunkedUploads({ metadata, files, namespace: this })
   }
 
   /** Cancels running calls (UNAVAILABLE) and waits for their end. */
@@ -148,7 +154,7 @@ export class Namespace {
     item: JoinedItem,
     files: readonly WholeFile[],
     { signal, caller }: CallOptions = {},
-  ): Promise<number> {
+  ): Promise<JoinedFile> {
     return joinFiles(this.#components, item, files, { caller, signal: this.#signalWith(signal) })
   }
 
@@ -537,6 +543,15 @@ export class Namespace {
     }
     const handle = await this.#components.files.open(cid, fetching)
     return Object.assign(handle, { info: { ...info, cid } })
+  }
+
+  /** Finds a file by its id. Slow, because it may read the whole namespace or scope. */
+  async pathOfFile(
+    id: number,
+    { scope, ...options }: ReadPathOptions & ScopeOptions = {},
+  ): Promise<string | undefined> {
+    const search = { below: ROOT_DIRECTORY, scope, ...abortOf(options.signal) }
+    return (await fileWithId(await this.#read(options), id, search))?.path
   }
 
   async #fileAt(path: string, options: ReadPathOptions): Promise<{ cid: CID; info: PathInfo }> {

@@ -79,6 +79,11 @@ export class Quotas {
     return tightest ?? { usedBytes: usageOf(view, folder).files.bytes, roomBytes: Infinity }
   }
 
+  /** The size of all files below a folder, as this node's replica knows it. */
+  async sizeOf(folder: DirectoryId): Promise<number> {
+    return usageOf(await this.#metadata.read({ stale: true }), folder).files.bytes
+  }
+
   /** @param limitBytes 0: no limit any more */
   async set(
     path: string,

@@ -18,6 +18,7 @@ const CHANGING: ReadonlySet<Verb> = new Set<Verb>([
 const CONTINUED = new Set([
   'Http/uploadAppend',
   'S3/UploadPart',
+  'Nextcloud/putChunk',
   'EditService/WriteFile',
   'EditService/ResizeFile',
   'EditService/ZeroRange',
@@ -57,6 +58,8 @@ const STEPWISE = new Set([
   'S3/DeleteObjects',
   'WebDav/copy',
   'WebDav/move',
+  'Nextcloud/copy',
+  'Nextcloud/move',
 ])
 
 /** `put` and `get` try these first, and send the bytes themselves if the node refuses. */

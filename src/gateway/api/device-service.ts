@@ -16,11 +16,13 @@ import {
   type PairStatus,
   TOKEN_ADDRS_MAX,
 } from '../../metadata/index.js'
+import { APP_LOGIN_MS, type AppLogins, loginNameOf } from '../access/app-logins.js'
 import { mayUse, type Principal, roleOf } from '../access/principal.js'
 import { checkMayGive, newToken } from '../access/principals.js'
 import { isLoopbackAddr } from '../devices/cluster-facts.js'
 import type { DeviceControl, PeopleControl } from '../services.js'
-import { checkCount, lifetimeFor } from './access-service.js'
+import { checkCount, lifetimeFor, type NodeAddresses } from './access-service.js'
+import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import { ownTokens } from './own-tokens.js'
@@ -28,50 +30,74 @@ import { ownTokens } from './own-tokens.js'
 export interface DeviceServiceComponents {
   people: PeopleControl
   devices: DeviceControl
+  appLogins: Pick<AppLogins, 'find' | 'grant'>
   clock?: Clock
 }
 
 const CODE_TTL_MS = 3_600_000
 const CODE_TTL_MS_MAX = 30 * 24 * 3_600_000
 
-export function deviceService({
-  people,
-  devices,
-  clock = systemClock,
-}: DeviceServiceComponents): ServiceMethods<typeof DeviceService> {
+export function deviceService(
+  { people, devices, appLogins, clock = systemClock }: DeviceServiceComponents,
+  { remote }: Pick<NodeAddresses, 'remote'>,
+): ServiceMethods<typeof DeviceService> {
+  const createToken = async (
+    wanted: { name: string; user: string; paths: readonly string[]; readOnly: boolean },
+    { device, ttlMs }: { device: NonNullable<AccessToken['device']>; ttlMs: number },
+    { principal, options }: ApiCall,
+  ) => {
+    if (wanted.name !== '') checkDeviceName(wanted.name)
+    const user = wanted.user || (principal.user ?? '')
+    const holder = await holderOf(user, principal, people, options)
+    const paths = wanted.paths.length > 0 ? wanted.paths : holder.paths
+    const role = wanted.readOnly || holder.role === 'reader' ? 'reader' : 'writer'
+    checkMayGive(principal, { role, paths })
+    const foreign = paths.find((path) => !mayUse(holder, path))
+    if (foreign !== undefined) {
+      throw new DpsError('INVALID_ARGUMENT', `${user} has no access to ${foreign}`)
+    }
+    await checkCount(principal, people, options)
+    const { id, secretHash, secret, text } = newToken()
+    const parent = principal.token ?? ''
+    const token = { id, secretHash, user, label: wanted.name, role, paths, parent, device } as const
+    const times = await people.change(
+      { type: 'createToken', ...token, ttlMs: lifetimeFor(principal, ttlMs, clock) },
+      options,
+    )
+    return { token: { ...token, ...times }, secret, text }
+  }
+
   return {
-    async inviteDevice(request, { principal, options }) {
-      const { name } = request
-      if (name !== '') checkDeviceName(name)
+    async inviteDevice(request, call) {
       const ttlMs = sizeFromWire(request.ttlMs, 'ttl_ms') || CODE_TTL_MS
       if (ttlMs > CODE_TTL_MS_MAX) {
         throw new DpsError('INVALID_ARGUMENT', 'the code for a device works for at most 30 days')
       }
-      const user = request.user || (principal.user ?? '')
-      const holder = await holderOf(user, principal, people, options)
-      const paths = request.paths.length > 0 ? request.paths : holder.paths
-      const role = request.readOnly || holder.role === 'reader' ? 'reader' : 'writer'
-      checkMayGive(principal, { role, paths })
-      const foreign = paths.find((path) => !mayUse(holder, path))
-      if (foreign !== undefined) {
-        throw new DpsError('INVALID_ARGUMENT', `${user} has no access to ${foreign}`)
-      }
       const addrs = addrsForCode(devices.nodes())
-      await checkCount(principal, people, options)
-      const { id, secretHash, secret } = newToken()
-      const parent = principal.token ?? ''
-      const token = { id, user, label: name, role, paths, parent, device: 'invited' } as const
-      const times = await people.change(
-        { type: 'createToken', ...token, secretHash, ttlMs: lifetimeFor(principal, ttlMs, clock) },
-        options,
-      )
-      const { expiresAtMs } = times
+      const { token, secret } = await createToken(request, { device: 'invited', ttlMs }, call)
+      const { id, expiresAtMs } = token
       const invitation = { clusterId: devices.clusterId(), invitationId: id, secret, expiresAtMs }
       return {
         code: encodeDeviceCode({ ...invitation, addrs }),
-        device: deviceToWire({ ...token, ...times }, undefined),
+        device: deviceToWire(token, undefined),
         isLocalOnly: addrs.every(isLoopbackAddr),
       }
+    },
+    async addAppDevice(request, call) {
+      const wanted = { ...request, name: request.name || 'app' }
+      if (request.ticket === '') {
+        const { token, text } = await createToken(wanted, { device: 'joined', ttlMs: 0 }, call)
+        const login = { loginName: loginNameOf(token.user), secret: text }
+        return { device: deviceToWire(token, undefined), ...login, ...remote() }
+      }
+      // An invitation, so that no token is left if the app has stopped waiting.
+      const invited = { device: 'invited', ttlMs: APP_LOGIN_MS } as const
+      const invite = async () => (await createToken(wanted, invited, call)).token
+      return { device: deviceToWire(await appLogins.grant(request.ticket, invite), undefined) }
+    },
+    showAppLogin({ ticket }, { from }) {
+      const asker = appLogins.find(ticket)
+      return asker ? { ...asker, isOpen: true, isSameAddress: asker.address === from } : {}
     },
     async listDevices(_, call) {
       const nowMs = clock.now()

@@ -156,6 +156,8 @@ export const ACCESS_RIGHTS: ServiceRights<typeof AccessService> = {
 
 export const DEVICE_RIGHTS: ServiceRights<typeof DeviceService> = {
   inviteDevice: { verb: 'self', ...nothing },
+  addAppDevice: { verb: 'self', ...nothing },
+  showAppLogin: { verb: 'self', ...nothing },
   listDevices: { verb: 'read', ...nothing },
   // Also for read-only devices. It changes nothing but what the lists say about the caller.
   reportDevice: { verb: 'read', ...nothing },

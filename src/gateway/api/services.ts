@@ -20,6 +20,7 @@ import {
   VersionsService,
 } from '../../contract/index.js'
 import type { Buckets } from '../../drive/index.js'
+import type { AppLogins } from '../access/app-logins.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { LoginLimits } from '../access/login-limits.js'
 import type { AuditLog } from '../audit/audit-log.js'
@@ -126,7 +127,7 @@ export interface Services extends ContentServiceComponents {
 }
 
 export function apiMethods(
-  services: Services & { limits: LoginLimits },
+  services: Services & { limits: LoginLimits; appLogins: AppLogins },
   addresses: NodeAddresses,
 ): ApiMethod[] {
   const methods = [
@@ -142,7 +143,7 @@ export function apiMethods(
     ...methodsOf(DurabilityService, DURABILITY_RIGHTS, durabilityService(services)),
     ...methodsOf(EditService, EDIT_RIGHTS, editService(services.editing)),
     ...methodsOf(MonitorService, MONITOR_RIGHTS, monitorService(services.monitor)),
-    ...methodsOf(DeviceService, DEVICE_RIGHTS, deviceService(services)),
+    ...methodsOf(DeviceService, DEVICE_RIGHTS, deviceService(services, addresses)),
     ...methodsOf(DiskService, DISK_RIGHTS, diskService(services.disks)),
     ...methodsOf(VaultService, VAULT_RIGHTS, vaultService(services.vaults, services.vaultSetup)),
     ...methodsOf(

@@ -95,7 +95,7 @@ export class Routes {
     }
     // The browser asks whether a web page may send the request that it wants to send.
     if (method === 'OPTIONS' && headers.origin !== undefined) return PREFLIGHT
-    if (here.length === 0) return this.#isForWebApp(path, request) ? this.#webApp! : UNKNOWN
+    if (here.length === 0) return this.#isForWebApp(http) ? this.#webApp! : UNKNOWN
     const wanted =
       here.some((route) => route.method === method) || method !== 'HEAD' ? method : 'GET'
     return here.find((route) => route.method === wanted) ?? otherMethod(here)
@@ -105,10 +105,13 @@ export class Routes {
    * Returns whether the request goes to the web app. Programs get an error for an unknown path instead of a
    * page.
    */
-  #isForWebApp(path: string, { method, headers }: HttpCall['request']): boolean {
+  #isForWebApp(http: HttpCall): boolean {
+    const {
+      path,
+      request: { method },
+    } = http
     if (this.#webApp === undefined || (method !== 'GET' && method !== 'HEAD')) return false
-    const isPage = headers.accept?.includes('text/html') === true
-    return !/^\/(v1\/|dps\.)/.test(path) && (isPage || /\.\w+$/.test(path))
+    return !/^\/(v1\/|dps\.)/.test(path) && (wantsPage(http) || /\.\w+$/.test(path))
   }
 
   #at(path: string): Route[] {
@@ -116,6 +119,12 @@ export class Routes {
     if (exact !== undefined) return exact
     return this.#below.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
   }
+}
+
+export function wantsPage({ path, request: { headers } }: HttpCall): boolean {
+  if (headers.accept?.includes('text/html')) return true
+  // After a 401 here, Nextcloud's desktop client would ask for a password instead of opening the browser.
+  return path === '/' && headers['user-agent']?.includes(' mirall/') === true
 }
 
 /**
@@ -156,12 +165,15 @@ const PREFLIGHT: Route = {
 
 /** Answers a method that the path doesn't have: `OPTIONS` with the list, others with 405. */
 function otherMethod(here: readonly Route[]): Route {
+  const { verb, authenticate } = here[0]!
   const methods = here.flatMap(({ method }) => (method === 'GET' ? ['GET', 'HEAD'] : [method]))
   return {
     method: '*',
     path: '*',
     name: 'Http/other-method',
-    verb: here[0]!.verb,
+    verb,
+    // Otherwise a client with a valid login of that protocol would be told that it is wrong.
+    ...(authenticate && { authenticate }),
     paths: () => [],
     handler: async (http) => {
       const { request, response, path } = http

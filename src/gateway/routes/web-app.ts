@@ -14,7 +14,7 @@ import type { AccessControl } from '../access/access-control.js'
 import { seesEverything } from '../access/principal.js'
 import { type HttpCall, matchesEtag, send, sendJson } from '../http/http.js'
 import { appType } from '../http/media-types.js'
-import type { Route } from './routes.js'
+import { type Route, wantsPage } from './routes.js'
 import { START_PAGE_POLICY, startPage } from './start-page.js'
 
 /** Allows no name that begins with a dot, so a path can't leave the folder. */
@@ -95,7 +95,7 @@ async function serve(
 ): Promise<void> {
   const { path, request, response } = http
   const accepted = `${request.headers['accept-encoding'] ?? ''}`
-  const isPage = request.headers.accept?.includes('text/html') === true
+  const isPage = wantsPage(http)
   const find = async (name: string) =>
     directory === undefined ? undefined : await fileAt(directory, name, accepted)
   const own = SAFE_PATH.test(path) ? await find(path) : undefined

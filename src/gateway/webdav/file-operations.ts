@@ -1,6 +1,7 @@
 /** GET, PUT, MKCOL, DELETE, COPY and MOVE. */
 import { keptAttributes } from '../../metadata/index.js'
 import type { PathInfo } from '../services.js'
+import { checksumOf, verified } from './checksums.js'
 import { DavError } from './errors.js'
 import { checkLocks, checkParent } from './lock-operations.js'
 import { expectedVersion } from './preconditions.js'
@@ -8,11 +9,14 @@ import { ATTRIBUTE, dateOf } from './properties.js'
 import {
   type DavRequest,
   depthOf,
+  describeEntry,
+  destinationOf,
   headerOf,
+  mayOverwrite,
   notFound,
-  pathOfLink,
   readBytes,
   sendStatus,
+  sendWritten,
   statOf,
 } from './request.js'
 
@@ -28,33 +32,53 @@ export async function get(request: DavRequest): Promise<void> {
   }
   const content = await namespace.open(path, call.options)
   http.response.setHeader('last-modified', dateOf(content.info))
+  if (content.info.version === info.version) describeEntry(request, info)
   const sent = { content, filename: content.info.name, cacheControl: 'private, no-cache' }
   await transfer.send(http, sent, call)
 }
 
 export async function put(request: DavRequest): Promise<void> {
-  const { namespace, transfer, http, call, path } = request
-  if (headerOf(request, 'content-range') !== undefined) {
-    throw new DavError(400, 'PUT replaces the whole file')
-  }
+  const { namespace, http, call, path } = request
+  await writeFile(request, (options) =>
+    withFileBody(request, async (source) => {
+      const put = { ...options, exactly: true }
+      for await (const event of namespace.putStream(source, path, put, call.options)) {
+        if (event.type === 'added') http.response.setHeader('etag', `"${event.cid}"`)
+      }
+    }),
+  )
+}
+
+/** Checks the locks and preconditions for a new content at the path of the request, lets `write` commit it, and answers. */
+export async function writeFile(
+  request: DavRequest,
+  write: (options: { version?: number; attributes: { mtimeNs?: bigint } }) => Promise<void>,
+): Promise<void> {
+  const { http, path } = request
   const before = await statOf(request, path)
   if (before?.kind === 'directory' || path === '/') throw new DavError(405, `${path} is a folder`)
   await checkParent(request, path)
   await checkLocks(request, [path], { isMember: before === undefined })
   const mtimeNs = mtimeIn(headerOf(request, 'x-oc-mtime'))
-  const options = {
-    exactly: true,
-    ...expectedVersion(request, before),
-    attributes: mtimeNs ? { mtimeNs } : {},
-  }
-  await transfer.withBody(http, async (source) => {
-    const whole = complete(source, headerOf(request, 'x-expected-entity-length'))
-    for await (const event of namespace.putStream(whole, path, options, call.options)) {
-      if (event.type === 'added') http.response.setHeader('etag', `"${event.cid}"`)
-    }
-  })
+  await write({ ...expectedVersion(request, before), attributes: mtimeNs ? { mtimeNs } : {} })
   if (mtimeNs) http.response.setHeader('x-oc-mtime', 'accepted')
-  sendStatus(request, before === undefined ? 201 : 204)
+  await sendWritten(request, path, before === undefined ? 201 : 204)
+}
+
+/** Passes the body of a PUT to `work`. It ends with an error if it isn't what the headers announce. */
+export function withFileBody(
+  request: DavRequest,
+  work: (source: AsyncIterable<Uint8Array>) => Promise<void>,
+): Promise<void> {
+  // The second header belongs to ownCloud's first way to upload in chunks.
+  if (['content-range', 'oc-chunked'].some((name) => headerOf(request, name) !== undefined)) {
+    throw new DavError(400, 'PUT replaces the whole file')
+  }
+  const checksum = checksumOf(request)
+  return request.transfer.withBody(request.http, (source) => {
+    const whole = complete(source, headerOf(request, 'x-expected-entity-length'))
+    return work(checksum === undefined ? whole : verified(whole, checksum))
+  })
 }
 
 /** Finder sends files without a length, but names it in a header of its own. */
@@ -87,7 +111,7 @@ export async function mkcol(request: DavRequest): Promise<void> {
   expectedVersion(request, undefined)
   await checkLocks(request, [path], { isMember: true })
   await namespace.mkdir(path, {}, call.options)
-  sendStatus(request, 201)
+  await sendWritten(request, path, 201)
 }
 
 export async function remove(request: DavRequest): Promise<void> {
@@ -185,8 +209,8 @@ async function transferTo(
   request: DavRequest,
   work: (transfer: Transfer) => Promise<void>,
 ): Promise<void> {
-  const { path, http } = request
-  const to = pathOfLink(http, headerOf(request, 'destination') ?? '')
+  const { path } = request
+  const to = destinationOf(request)
   const info = await statOf(request, path)
   if (info === undefined) throw notFound(path)
   if (`${to}/`.startsWith(`${path}/`) || `${path}/`.startsWith(`${to}/`)) {
@@ -195,7 +219,7 @@ async function transferTo(
   await checkParent(request, to)
   const there = await statOf(request, to)
   const { version } = expectedVersion(request, info)
-  const mayReplace = headerOf(request, 'overwrite')?.toUpperCase() !== 'F'
+  const mayReplace = mayOverwrite(request)
   if (there !== undefined && !mayReplace) throw new DavError(412, `${to} exists`)
   const isReplaced = there !== undefined
   await checkLocks(request, [to], { isMember: !isReplaced, isWithBelow: isReplaced })
@@ -208,5 +232,5 @@ async function transferTo(
     ...(!mayReplace && { versionTo: 0 }),
   }
   await work({ to, info, versions, replaced: isFile ? there : undefined })
-  sendStatus(request, isReplaced ? 204 : 201)
+  await sendWritten(request, to, isReplaced ? 204 : 201)
 }

@@ -10,7 +10,6 @@ import { lockDiscovery, TOKEN } from './properties.js'
 import {
   type DavRequest,
   depthOf,
-  etagOf,
   headerOf,
   pathOfLink,
   readDocument,
@@ -140,7 +139,8 @@ async function checkConditions(request: DavRequest): Promise<Set<string>> {
   const submitted = new Set(tokens)
   if (lists.length === 0) return submitted
   for (const { resource, conditions } of lists) {
-    const path = resource === undefined ? request.path : pathOfLink(request.http, resource)
+    const path =
+      resource === undefined ? request.path : pathOfLink(request.http, resource, request.dialect)
     if (await areMet(request, path, conditions)) return submitted
   }
   throw new DavError(412, 'a condition in the header If is not met')
@@ -154,7 +154,7 @@ async function areMet(
   // The answer would tell something about files of others.
   if (!mayUse(request.call.principal, path)) return false
   const held = await request.locks.on(path, request.call.options)
-  const etag = etagOf(await statOf(request, path))
+  const etag = request.dialect.etagOf(await statOf(request, path))
   return conditions.every((condition) => {
     const isMet =
       condition.token === undefined

@@ -70,7 +70,10 @@ export class MacFiles {
         return
       case 'PROPFIND': {
         const wanted = wantedIn(await readDocument(request, 'propfind'))
-        const text = responseOf({ info: infoOf(path, bytes), locks: [] }, wanted)
+        const text = responseOf(
+          { info: infoOf(path, bytes), locks: [], dialect: request.dialect },
+          wanted,
+        )
         sendBytes(http, 207, XML_TYPE, Buffer.from(documentOf('multistatus').join(text)))
         return
       }

@@ -4,9 +4,15 @@ import { unmetCondition } from '../http/conditions.js'
 import type { PathInfo } from '../services.js'
 import { DavError } from './errors.js'
 import { mtimeOf } from './properties.js'
-import { type DavRequest, etagOf, headerOf } from './request.js'
+import { type DavRequest, headerOf, mayOverwrite } from './request.js'
 
 const CONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since']
+
+/** `checkLocks` evaluates the entity tags in the header `If`. They too must still hold at the commit. */
+function isConditional(request: DavRequest): boolean {
+  const hasEtag = headerOf(request, 'if')?.includes('[') ?? false
+  return hasEtag || CONDITIONS.some((name) => headerOf(request, name) !== undefined)
+}
 
 /**
  * @param info what is at the path of the request
@@ -18,13 +24,16 @@ export function expectedVersion(
   info: PathInfo | undefined,
 ): { version?: number } {
   const headers = Object.fromEntries(CONDITIONS.map((name) => [name, headerOf(request, name)]))
-  if (Object.values(headers).every((value) => value === undefined)) return {}
+  if (!isConditional(request)) return {}
   // `If-Match` compares strongly.
   headers['if-match'] = headers['if-match']?.replaceAll('W/"', 'weak"')
   const isMet =
     info === undefined
       ? headers['if-match'] === undefined
-      : !unmetCondition(headers, { etag: etagOf(info) ?? 'none', modifiedMs: mtimeOf(info) })
+      : !unmetCondition(headers, {
+          etag: request.dialect.etagOf(info) ?? 'none',
+          modifiedMs: mtimeOf(info),
+        })
   if (!isMet) throw new DavError(412, `${request.path} is not as the request expects it`)
   return { version: info?.version ?? 0 }
 }
@@ -32,6 +41,7 @@ export function expectedVersion(
 /** Whether a precondition was met when the request began, and no longer at its commit. */
 export function isOvertaken(request: DavRequest, error: DpsError): boolean {
   const isConflict = error.code === 'ABORTED' || error.code === 'ALREADY_EXISTS'
-  const isConditional = CONDITIONS.some((name) => headerOf(request, name) !== undefined)
-  return isConflict && isConditional && !(error instanceof DavError)
+  return (
+    isConflict && (isConditional(request) || !mayOverwrite(request)) && !(error instanceof DavError)
+  )
 }

@@ -4,7 +4,7 @@ import type { PathLock } from '../../drive/index.js'
 import { storedType } from '../http/media-types.js'
 import { escapeXml } from '../http/xml.js'
 import type { PathInfo } from '../services.js'
-import { addressOf, etagOf } from './request.js'
+import { addressOf, type Dialect } from './request.js'
 import { childOf, childrenOf, DAV, dav, type XmlName, type XmlNode, xmlOf } from './xml.js'
 
 /** The attribute of an entry that contains the properties that programs have set. */
@@ -12,6 +12,7 @@ export const ATTRIBUTE = 'user.webdav'
 export const TOKEN = 'urn:uuid:'
 
 export interface Resource {
+  dialect: Dialect
   info: PathInfo
   locks: readonly PathLock[]
   /** Only of a folder, and only if it was asked for. */
@@ -35,8 +36,8 @@ const LIVE: Readonly<Record<string, (resource: Resource) => string | undefined>>
   displayname: ({ info }) => escapeXml(info.name),
   getcontentlength: ({ info }) => (info.kind === 'file' ? `${info.sizeBytes}` : undefined),
   getcontenttype: ({ info }) => (info.kind === 'file' ? storedType(info.name) : undefined),
-  getetag: ({ info }) => {
-    const etag = etagOf(info)
+  getetag: ({ info, dialect }) => {
+    const etag = dialect.etagOf(info)
     return etag && escapeXml(etag)
   },
   // The root has no time before somebody sets one.
@@ -51,8 +52,9 @@ const LIVE: Readonly<Record<string, (resource: Resource) => string | undefined>>
   lockdiscovery: ({ locks }) => locks.map(activeLock).join(''),
 }
 
-export function isLive({ namespace, name }: XmlName): boolean {
-  return namespace === DAV && Object.hasOwn(LIVE, name)
+export function isLive({ namespace, name }: XmlName, { properties }: Dialect): boolean {
+  if (namespace === DAV) return Object.hasOwn(LIVE, name)
+  return properties?.namespaces.includes(namespace) ?? false
 }
 
 export function mtimeOf({ attributes }: PathInfo): number {
@@ -129,9 +131,13 @@ export function wantsSpace(wanted: WantedProperties): boolean {
 
 /** The element of an answer that describes one file or folder. */
 export function responseOf(resource: Resource, wanted: WantedProperties): string {
-  const stored = storedIn(resource.info)
-  const contentOf = (property: XmlName) =>
-    isLive(property) ? LIVE[property.name]!(resource) : stored.get(keyOf(property))
+  const { info, dialect } = resource
+  const stored = storedIn(info)
+  const contentOf = (property: XmlName) => {
+    if (!isLive(property, dialect)) return stored.get(keyOf(property))
+    if (property.namespace === DAV) return LIVE[property.name]!(resource)
+    return dialect.properties?.contentOf(property, info)
+  }
   const live = Object.keys(LIVE)
     .filter((name) => !name.startsWith('quota-'))
     .map((name) => ({ namespace: DAV, name }))
@@ -145,7 +151,7 @@ export function responseOf(resource: Resource, wanted: WantedProperties): string
     else if (wanted.kind === 'some') missing.push(xmlOf(property))
   }
   const isEmpty = found.length === 0 && missing.length === 0
-  return describedAs(resource.info, [
+  return describedAs(addressOf(info, dialect.prefix), [
     ...(found.length > 0 || isEmpty ? [{ status: '200 OK', properties: found }] : []),
     ...(missing.length > 0 ? [{ status: '404 Not Found', properties: missing }] : []),
   ])
@@ -153,11 +159,11 @@ export function responseOf(resource: Resource, wanted: WantedProperties): string
 
 /** @param groups XML of properties that have the same status */
 export function describedAs(
-  info: Pick<PathInfo, 'path' | 'kind'>,
+  address: string,
   groups: readonly { status: string; properties: readonly string[] }[],
 ): string {
   const propstats = groups.map(({ status, properties }) =>
     dav('propstat', dav('prop', properties.join('')) + dav('status', `HTTP/1.1 ${status}`)),
   )
-  return dav('response', dav('href', escapeXml(addressOf(info))) + propstats.join(''))
+  return dav('response', dav('href', escapeXml(address)) + propstats.join(''))
 }

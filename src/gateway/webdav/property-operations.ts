@@ -19,7 +19,7 @@ import {
   wantsLocks,
   wantsSpace,
 } from './properties.js'
-import { type DavRequest, depthOf, notFound, readDocument, statOf } from './request.js'
+import { addressOf, type DavRequest, depthOf, notFound, readDocument, statOf } from './request.js'
 import { spaceReader } from './space.js'
 import {
   childOf,
@@ -37,7 +37,7 @@ const XML_TYPE = 'application/xml; charset=utf-8'
 const WRITTEN_CHARACTERS = 64 * 1024
 
 export async function propfind(request: DavRequest): Promise<void> {
-  const { namespace, locks, http, call, path } = request
+  const { namespace, locks, http, call, path, dialect } = request
   const depth = depthOf(request, 'infinity')
   const wanted = wantedIn(await readDocument(request, 'propfind'))
   const info = await statOf(request, path)
@@ -57,13 +57,12 @@ export async function propfind(request: DavRequest): Promise<void> {
         ? await locks.on(info.path, { ...call.options, stale: true })
         : []
     const hasSpace = info.kind === 'directory' && wantsSpace(wanted)
-    return responseOf(
-      { info, locks: found, space: hasSpace ? await spaceOf(info) : undefined },
-      wanted,
-    )
+    const space = hasSpace ? await spaceOf(info) : undefined
+    const whole = (await dialect.properties?.complete(info)) ?? info
+    return responseOf({ info: whole, dialect, locks: found, space }, wanted)
   }
   const [start, end] = documentOf('multistatus')
-  begin(request)
+  beginMultistatus(request)
   const writer = new ResponseWriter(http.response, call.memory)
   await writer.write(Buffer.from(start + (await describe(info))), call.options)
   if (isListing) {
@@ -85,7 +84,7 @@ export async function propfind(request: DavRequest): Promise<void> {
   http.response.end()
 }
 
-function begin({ http }: DavRequest): void {
+export function beginMultistatus({ http }: DavRequest): void {
   http.response.statusCode = 207
   http.response.setHeader('content-type', XML_TYPE)
   http.response.setHeader('cache-control', 'no-store')
@@ -111,7 +110,7 @@ export async function proppatch(request: DavRequest): Promise<void> {
   const info = await statOf(request, request.path)
   if (info === undefined) throw notFound(request.path)
   expectedVersion(request, info)
-  const fixed = changes.filter(({ property }) => isLive(property))
+  const fixed = changes.filter(({ property }) => isLive(property, request.dialect))
   if (fixed.length === 0) await changing.run(() => store(request, changes))
   const shown = (some: readonly Change[]) => some.map(({ property }) => xmlOf(nameOf(property)))
   const others = changes.filter((change) => !fixed.includes(change))
@@ -124,11 +123,11 @@ export async function proppatch(request: DavRequest): Promise<void> {
         ]
   const text = documentOf('multistatus').join(
     describedAs(
-      info,
+      addressOf(info, request.dialect.prefix),
       groups.filter(({ properties }) => properties.length > 0),
     ),
   )
-  begin(request)
+  beginMultistatus(request)
   const { http, call } = request
   await new ResponseWriter(http.response, call.memory).write(Buffer.from(text), call.options)
   http.response.end()

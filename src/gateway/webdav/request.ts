@@ -14,7 +14,7 @@ import type {
   QuotaControl,
 } from '../services.js'
 import { DavError } from './errors.js'
-import { parseDocument, type XmlNode } from './xml.js'
+import { parseDocument, type XmlName, type XmlNode } from './xml.js'
 
 export const PREFIX = '/dav'
 /** Enough for the names of a thousand properties. */
@@ -29,7 +29,34 @@ export interface DavComponents {
   policies: Pick<PolicyControl, 'show'>
 }
 
+/** The differences between plain WebDAV and a protocol that builds on it. */
+export interface Dialect {
+  /** The path of the root folder in addresses, without a slash at the end. */
+  prefix: string
+  /** The path in the namespace of a path in an address. Undefined if it is outside of this protocol. @throws DpsError */
+  pathIn(address: string): string | undefined
+  etagOf(info: PathInfo | undefined): string | undefined
+  /** Further live properties. Clients can't set any property in these XML namespaces. */
+  properties?: {
+    namespaces: readonly string[]
+    /** XML. Undefined if the entry doesn't have the property. */
+    contentOf(property: XmlName, info: PathInfo): string | undefined
+    /** Adds facts to an entry that take time to read. */
+    complete(info: PathInfo): Promise<PathInfo>
+  }
+  /** Further headers for an answer about an entry that was read or written. */
+  headersOf?(info: PathInfo): Record<string, string>
+}
+
+export const PLAIN: Dialect = {
+  prefix: PREFIX,
+  pathIn: (address) => (`${address}/`.startsWith(`${PREFIX}/`) ? pathIn(address) : undefined),
+  // A folder has none, because it changes with each entry.
+  etagOf: (info) => info?.cid && `"${formatCid(info.cid)}"`,
+}
+
 export interface DavRequest extends DavComponents {
+  dialect: Dialect
   http: HttpCall
   call: ApiCall
   /** In the namespace, without a slash at the end. */
@@ -37,27 +64,40 @@ export interface DavRequest extends DavComponents {
 }
 
 /** The path in the namespace of a path in an address. @throws INVALID_ARGUMENT */
-export function pathIn(path: string): string {
+export function pathIn(path: string, prefix = PREFIX): string {
   // Some programs send a fragment by mistake, and mean another file.
   if (path.includes('#')) throw new DavError(400, `${path.slice(0, 200)} has a fragment`)
-  if (path === PREFIX || path === `${PREFIX}/`) return '/'
-  return `/${segments(path, PREFIX).join('/')}`
+  if (path === prefix || path === `${prefix}/`) return '/'
+  return `/${segments(path, prefix).join('/')}`
 }
 
-export function addressOf({ path, kind }: Pick<PathInfo, 'path' | 'kind'>): string {
+export function addressOf(
+  { path, kind }: Pick<PathInfo, 'path' | 'kind'>,
+  prefix = PREFIX,
+): string {
   const names = path.split('/').filter((name) => name !== '')
   const end = kind === 'directory' ? '/' : ''
-  return [PREFIX, ...names.map(encodeURIComponent)].join('/') + end
+  return [prefix, ...names.map(encodeURIComponent)].join('/') + end
 }
 
 /** The path that a `Destination` or a link in `If` means. @throws DavError if it is on another server */
-export function pathOfLink({ request }: HttpCall, link: string): string {
+export function pathOfLink({ request }: HttpCall, link: string, dialect = PLAIN): string {
   const host = hostOf(request)
   // Proxies change the scheme, so only the name counts.
   const url = URL.parse(link, `http://${host}`)
   const isHere = url !== null && url.host === URL.parse(`${url.protocol}//${host}`)?.host
-  if (isHere && `${url.pathname}/`.startsWith(`${PREFIX}/`)) return pathIn(url.pathname)
-  throw new DavError(502, `${link.slice(0, 200)} is not below ${PREFIX}/ on this node`)
+  const path = isHere ? dialect.pathIn(url.pathname) : undefined
+  if (path !== undefined) return path
+  throw new DavError(502, `${link.slice(0, 200)} is not below ${dialect.prefix}/ on this node`)
+}
+
+/** The path in the header `Destination`. @throws DavError */
+export function destinationOf(request: Pick<DavRequest, 'http' | 'dialect'>): string {
+  return pathOfLink(request.http, headerOf(request, 'destination') ?? '', request.dialect)
+}
+
+export function mayOverwrite(request: DavRequest): boolean {
+  return headerOf(request, 'overwrite')?.toUpperCase() !== 'F'
 }
 
 export function headerOf({ http }: Pick<DavRequest, 'http'>, name: string): string | undefined {
@@ -97,7 +137,7 @@ export async function readDocument(
 
 /** Undefined if there is nothing at the path. Links can't be shown, so nothing is there either. */
 export async function statOf(
-  { namespace, call }: DavRequest,
+  { namespace, call }: Pick<DavRequest, 'namespace' | 'call'>,
   path: string,
 ): Promise<PathInfo | undefined> {
   try {
@@ -114,9 +154,20 @@ export function notFound(path: string): DpsError {
   return new DavError(404, `${path} does not exist`)
 }
 
-/** A folder has none, because it changes with each entry. */
-export function etagOf(info: PathInfo | undefined): string | undefined {
-  return info?.cid && `"${formatCid(info.cid)}"`
+export function describeEntry({ http, dialect }: DavRequest, info: PathInfo): void {
+  for (const header of Object.entries(dialect.headersOf?.(info) ?? {}))
+    http.response.setHeader(...header)
+}
+
+/** Answers a request that has created or replaced the entry at a path. */
+export async function sendWritten(
+  request: DavRequest,
+  path: string,
+  status: number,
+): Promise<void> {
+  const info = request.dialect.headersOf && (await statOf(request, path))
+  if (info !== undefined) describeEntry(request, info)
+  sendStatus(request, status)
 }
 
 export function sendStatus({ http }: DavRequest, status: number): void {

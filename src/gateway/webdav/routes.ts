@@ -19,15 +19,16 @@ import { propfind, proppatch } from './property-operations.js'
 import {
   type DavComponents,
   type DavRequest,
+  PLAIN,
   PREFIX,
   pathIn,
   pathOfLink,
   XML_BYTES_MAX,
 } from './request.js'
 
-type Operation = (request: DavRequest) => Promise<void>
+export type DavOperation = (request: DavRequest) => Promise<void>
 
-const OPERATIONS: readonly [method: string, verb: Verb, run: Operation][] = [
+const OPERATIONS: readonly [method: string, verb: Verb, run: DavOperation][] = [
   ['GET', 'read', get],
   ['PROPFIND', 'read', propfind],
   ['PUT', 'write', put],
@@ -43,32 +44,45 @@ const OPERATIONS: readonly [method: string, verb: Verb, run: Operation][] = [
 export function davRoutes(components: DavComponents & { logins: BasicLogins }): Route[] {
   const { logins, ...rest } = components
   const macFiles = new MacFiles()
-  const operations = OPERATIONS.map(
-    ([method, verb, run]): Omit<Route, 'path'> => ({
+  const operations = OPERATIONS.map(([method, verb, run]) => ({
+    ...davRoute(
       method,
-      name: `WebDav/${method.toLowerCase()}`,
-      verb,
-      authenticate: (http) => logins.principalOf(http),
-      ...(method !== 'PUT' && {
-        requestBytes: (bytes) => xmlBytes(Math.min(bytes, XML_BYTES_MAX)),
-      }),
-      paths: pathsOf,
-      sendError: sendDavError,
-      handler: async (http, call) => {
-        const request = { ...rest, http, call, path: pathIn(http.path) }
-        try {
-          if (method === 'PROPFIND') call.usePaths([request.path], true)
-          if (!(await macFiles.answer(request))) await run(request)
-        } catch (error) {
-          throw explained(request, toDpsError(await call.explain(error)))
-        }
+      (http, call) => ({ ...rest, http, call, dialect: PLAIN, path: pathIn(http.path) }),
+      async (request) => {
+        if (method === 'PROPFIND') request.call.usePaths([request.path], true)
+        if (!(await macFiles.answer(request))) await run(request)
       },
-    }),
-  )
+    ),
+    name: `WebDav/${method.toLowerCase()}`,
+    verb,
+    authenticate: (http: HttpCall) => logins.principalOf(http),
+    paths: pathsOf,
+  }))
   return [...operations, OPTIONS].flatMap((route) => [
     { ...route, path: PREFIX },
     { ...route, path: `${PREFIX}/*` },
   ])
+}
+
+/** The part of a route that runs an operation, within its memory, and sends its errors. */
+export function davRoute(
+  method: string,
+  requestOf: (http: HttpCall, call: ApiCall) => DavRequest,
+  run: DavOperation,
+): Pick<Route, 'method' | 'requestBytes' | 'sendError' | 'handler'> {
+  return {
+    method,
+    ...(method !== 'PUT' && { requestBytes: (bytes) => xmlBytes(Math.min(bytes, XML_BYTES_MAX)) }),
+    sendError: sendDavError,
+    handler: async (http, call) => {
+      const request = requestOf(http, call)
+      try {
+        await run(request)
+      } catch (error) {
+        throw explained(request, toDpsError(await call.explain(error)))
+      }
+    },
+  }
 }
 
 /**

@@ -11,7 +11,9 @@ export function spaceReader({
   quotas,
   policies,
   call,
-}: DavRequest): (folder: PathInfo) => Promise<FolderSpace> {
+}: Pick<DavRequest, 'namespace' | 'quotas' | 'policies' | 'call'>): (
+  folder: Pick<PathInfo, 'path' | 'id'>,
+) => Promise<FolderSpace> {
   const usable = new Map<string, number>()
   return async ({ path: given, id: givenId }) => {
     // A folder that only leads to those of the caller stands for the first of these.

@@ -7,6 +7,9 @@ import { pastVersionOf, pathAt } from '../namespace/index.js'
 import { type AccessToken, readLogins, readToken, readUser } from '../users/index.js'
 import type { CommandOf, CommandType } from './handlers.js'
 
+/** An app that logs in by a QR code needs no invitation. */
+const DEVICE_ACTIONS = { invited: 'inviteDevice', joined: 'joinDevice' } as const
+
 /**
  * Gets the state before the command, which may still be refused. A command that changes nothing gets no entry.
  *
@@ -54,7 +57,11 @@ export const DEEDS: { readonly [T in CommandType]: Describe<T> | null } = {
     return { action: 'endLogin', subject: withValues(user, names), isRoutine: true }
   },
   createToken: (token) => ({
-    action: token.device ? 'inviteDevice' : token.share ? 'createLink' : 'createToken',
+    action: token.device
+      ? DEVICE_ACTIONS[token.device]
+      : token.share
+        ? 'createLink'
+        : 'createToken',
     subject: withValues(tokenName(token), [
       token.share ?? token.role,
       lifetime(token.ttlMs),

@@ -17,7 +17,7 @@ export interface Credential {
 export interface Caller extends Credential {
   /** The right that the call needs. */
   readonly needs: (typeof NEEDS)[number]
-  /** True if a public bucket allows the call to everybody. Then the caller's own folders don't limit it. */
+  /** True if the caller's own folders don't limit the call: a public bucket allows it, or it stores chunks of the caller's upload. */
   readonly isPublic: boolean
 }
 

@@ -164,7 +164,7 @@ export {
   type Scope,
   type ScopeOptions,
 } from './scope.js'
-export { entriesInScope, filesWith, newestFiles, searchEntries } from './search.js'
+export { entriesInScope, filesWith, fileWithId, newestFiles, searchEntries } from './search.js'
 export {
   type Attributes,
   type DirectoryId,

@@ -49,6 +49,20 @@ export async function* filesWith(
   })
 }
 
+/** Reads the whole namespace or scope, until it finds the file. */
+export async function fileWithId(
+  view: View,
+  id: number,
+  options: Omit<SearchOptions, 'limit'>,
+): Promise<SearchedEntry | undefined> {
+  const pages = entriesWhere(view, { ...options, limit: 1 }, (_, value) => {
+    const entry = ENTRIES.decode(value)
+    return entry.kind === 'file' && entry.id === id
+  })
+  for await (const [found] of pages) if (found !== undefined) return found
+  return undefined
+}
+
 /** Yields all entries of the scope that are below a directory, in no particular order. */
 export function entriesInScope(
   view: View,

@@ -73,6 +73,8 @@ export const METHODS = {
   },
   "DeviceService": {
     "inviteDevice": "InviteDevice InviteDeviceRequest InviteDeviceResponse",
+    "addAppDevice": "AddAppDevice AddAppDeviceRequest AddAppDeviceResponse",
+    "showAppLogin": "ShowAppLogin ShowAppLoginRequest ShowAppLoginResponse",
     "listDevices": "ListDevices ListDevicesRequest ListDevicesResponse",
     "reportDevice": "ReportDevice ReportDeviceRequest ReportDeviceResponse"
   },
@@ -362,6 +364,10 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "RecoverResponse": "clusterId string 1, formerClusterId string 2, keptAside string 3, lost string[] 4, warnings string[] 5",
   "InviteDeviceRequest": "name string 1, paths string[] 2, readOnly bool 3, user string 4, ttlMs double 5",
   "InviteDeviceResponse": "code string 1, device Device? 2, isLocalOnly bool 3",
+  "AddAppDeviceRequest": "name string 1, paths string[] 2, readOnly bool 3, user string 4, ticket string 5",
+  "AddAppDeviceResponse": "device Device? 1, loginName string 2, secret string 3, url string 4, ca string 5, isPublicUrl bool 6",
+  "ShowAppLoginRequest": "ticket string 1",
+  "ShowAppLoginResponse": "isOpen bool 1, app string 2, address string 3, isSameAddress bool 4",
   "Device": "id string 1, name string 2, user string 3, readOnly bool 4, paths string[] 5, state string 6, createdAtMs double 7, expiresAtMs double 8, lastContactMs double 9, pairs PairReport[] 10",
   "PairReport": "path string 1, state string 2, files double 3, pending double 4, conflicts double 5, problems double 6, message string 7",
   "ListDevicesRequest": "",

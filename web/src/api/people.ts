@@ -41,7 +41,7 @@ export interface Address {
 const LOCAL = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/
 
 /** `url` is empty if the node accepts no other machines, and `ca` if its certificate was given. */
-function addressOf({
+export function addressOf({
   url,
   ca,
   isPublicUrl,

@@ -1,22 +1,29 @@
-/** The computers that use the drive without being members: their state, and how another one joins. */
+/** The computers and phones that use the drive without being members: their state, and how another one joins. */
 import { type FormEvent, useState } from 'react'
 import { isInstalled } from '../../../src/base/command-form'
 import { removeToken } from '../api/account'
-import { type Device, type DeviceInvitation, inviteDevice, listDevices } from '../api/devices'
-import { listUsers } from '../api/people'
+import {
+  type AppDevice,
+  addAppDevice,
+  type Device,
+  type DeviceInvitation,
+  inviteDevice,
+  listDevices,
+} from '../api/devices'
 import { report } from '../state/actions'
 import { useCommandForm } from '../state/commands'
-import { person, useIsAdmin } from '../state/person'
+import { person } from '../state/person'
 import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { Command } from '../ui/command'
 import { CopiedText } from '../ui/copied-text'
-import { foldersIn } from '../ui/folder-list'
+import { AddressNote, ForOthers } from '../ui/for-others'
 import { formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
+import { DeviceFields, wantedIn } from './device-fields'
 
 const READ_EVERY_MS = 3_000
 
@@ -54,7 +61,7 @@ export function Devices() {
           <div className="empty">
             <Icon name="laptop" />
             <b>No device uses the drive yet</b>
-            <p>A laptop can keep folders in sync, and may be off at any time.</p>
+            <p>A laptop can keep folders in sync, and a phone can upload its photos.</p>
           </div>
         )}
         <ul className="two-lines device-list">
@@ -162,10 +169,11 @@ function PairLine({ pair, isPast }: { pair: Device['pairs'][number]; isPast: boo
 
 function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(): void }) {
   const [invitation, setInvitation] = useState<DeviceInvitation>()
-  const own = useStore(person)
-  const isAdmin = useIsAdmin()
-  const users = useAnswer(async (signal) => (isAdmin ? listUsers({ signal }) : []), '').value ?? []
-  const others = users.filter(({ name }) => name !== own.user)
+  const [app, setApp] = useState<AppDevice>()
+  if (app !== undefined) {
+    const seen = devices.find(({ id, lastContactMs }) => id === app.device?.id && lastContactMs > 0)
+    return <AppSteps app={app} joinedName={seen?.name} />
+  }
   if (invitation !== undefined) {
     const joined = devices.find(
       ({ id, state }) => id === invitation.device?.id && state !== 'invited',
@@ -174,52 +182,65 @@ function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(
   }
   const invite = (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault()
-    const fields = new FormData(event.currentTarget)
-    const text = (name: string) => `${fields.get(name) ?? ''}`.trim()
-    const paths = text('folders') === '' ? [] : foldersIn(text('folders'))
-    const wanted = { name: text('name'), user: text('user'), readOnly: fields.has('readOnly') }
-    inviteDevice({ ...wanted, paths }).then((made) => {
-      setInvitation(made)
-      onInvited()
-    }, report)
+    const wanted = wantedIn(event.currentTarget)
+    const isApp = (event.nativeEvent as SubmitEvent).submitter?.getAttribute('value') === 'app'
+    const adding = isApp
+      ? addAppDevice(wanted).then(setApp)
+      : inviteDevice(wanted).then(setInvitation)
+    adding.then(onInvited, report)
   }
   return (
     <form className="fields add-device" onSubmit={invite}>
       <h2>Add a device</h2>
-      <label>
-        <span className="caption">Name: letters, digits and . _ -</span>
-        <input
-          name="name"
-          placeholder="Its host name"
-          autoCapitalize="none"
-          pattern="[A-Za-z0-9][\w.\-]{0,62}"
-        />
-      </label>
-      {others.length > 0 && (
-        <label>
-          <span className="caption">Belongs to</span>
-          <select name="user" defaultValue="">
-            <option value="">me</option>
-            {others.map(({ name }) => (
-              <option key={name}>{name}</option>
-            ))}
-          </select>
-        </label>
-      )}
-      <label>
-        <span className="caption">Only these folders, with commas between them</span>
-        <input name="folders" placeholder="All that the person may use" />
-      </label>
-      {own.role !== 'reader' && (
-        <label className="choice">
-          <input type="checkbox" name="readOnly" />
-          It may only read
-        </label>
-      )}
-      <button type="submit" className="btn main">
-        Show the command
-      </button>
+      <DeviceFields />
+      <p className="muted small">
+        A computer with dps-node joins by a command, and a phone with the Nextcloud app by a QR
+        code.
+      </p>
+      <div className="choices">
+        <button type="submit" className="btn main">
+          Show the command
+        </button>
+        <button type="submit" className="btn line" value="app">
+          Show the QR code
+        </button>
+      </div>
     </form>
+  )
+}
+
+function AppSteps({ app, joinedName }: { app: AppDevice; joinedName: string | undefined }) {
+  const { address, loginName, secret } = app
+  if (joinedName !== undefined) {
+    return (
+      <div className="link-box add-device" role="status">
+        <h2>{joinedName} has joined</h2>
+        <p>To back up its photos, switch on “Auto upload” in the app.</p>
+      </div>
+    )
+  }
+  const text = `nc://login/user:${encodeURIComponent(loginName)}&password:${secret}&server:${address.origin}`
+  return (
+    <ForOthers address={address} code={{ text, caption: 'Scan it with the Nextcloud app' }}>
+      <div className="link-box add-device">
+        <h2>Log in with the Nextcloud app</h2>
+        <p>
+          In the app, choose “Log in”, then the symbol of a QR code. If the app is on this device,{' '}
+          <a className="link" href={text}>
+            open it
+          </a>
+          .
+        </p>
+        <p className="muted small">
+          Other programs log in at {address.origin} as {loginName}, with this password:
+        </p>
+        <CopiedText name="password" text={secret} />
+        <p className="muted small">
+          It works until you remove the device, and is shown only now. Keep it secret.
+        </p>
+        <AddressNote address={address} lastStep="Remove this device, and add it again." />
+      </div>
+    </ForOthers>
   )
 }
 

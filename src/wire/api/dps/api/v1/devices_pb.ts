@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/devices.proto.
  */
 export const file_dps_api_v1_devices: GenFile = /*@__PURE__*/
-  fileDesc("ChhkcHMvYXBpL3YxL2RldmljZXMucHJvdG8SCmRwcy5hcGkudjEiYwoTSW52aXRlRGV2aWNlUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBXBhdGhzGAIgAygJEhEKCXJlYWRfb25seRgDIAEoCBIMCgR1c2VyGAQgASgJEg4KBnR0bF9tcxgFIAEoASJfChRJbnZpdGVEZXZpY2VSZXNwb25zZRIMCgRjb2RlGAEgASgJEiIKBmRldmljZRgCIAEoCzISLmRwcy5hcGkudjEuRGV2aWNlEhUKDWlzX2xvY2FsX29ubHkYAyABKAgizwEKBkRldmljZRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEgwKBHVzZXIYAyABKAkSEQoJcmVhZF9vbmx5GAQgASgIEg0KBXBhdGhzGAUgAygJEg0KBXN0YXRlGAYgASgJEhUKDWNyZWF0ZWRfYXRfbXMYByABKAESFQoNZXhwaXJlc19hdF9tcxgIIAEoARIXCg9sYXN0X2NvbnRhY3RfbXMYCSABKAESJQoFcGFpcnMYCiADKAsyFi5kcHMuYXBpLnYxLlBhaXJSZXBvcnQifwoKUGFpclJlcG9ydBIMCgRwYXRoGAEgASgJEg0KBXN0YXRlGAIgASgJEg0KBWZpbGVzGAMgASgBEg8KB3BlbmRpbmcYBCABKAESEQoJY29uZmxpY3RzGAUgASgBEhAKCHByb2JsZW1zGAYgASgBEg8KB21lc3NhZ2UYByABKAkiFAoSTGlzdERldmljZXNSZXF1ZXN0IjoKE0xpc3REZXZpY2VzUmVzcG9uc2USIwoHZGV2aWNlcxgBIAMoCzISLmRwcy5hcGkudjEuRGV2aWNlIjwKE1JlcG9ydERldmljZVJlcXVlc3QSJQoFcGFpcnMYASADKAsyFi5kcHMuYXBpLnYxLlBhaXJSZXBvcnQiFgoUUmVwb3J0RGV2aWNlUmVzcG9uc2UyigIKDURldmljZVNlcnZpY2USUQoMSW52aXRlRGV2aWNlEh8uZHBzLmFwaS52MS5JbnZpdGVEZXZpY2VSZXF1ZXN0GiAuZHBzLmFwaS52MS5JbnZpdGVEZXZpY2VSZXNwb25zZRJTCgtMaXN0RGV2aWNlcxIeLmRwcy5hcGkudjEuTGlzdERldmljZXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5MaXN0RGV2aWNlc1Jlc3BvbnNlIgOQAgESUQoMUmVwb3J0RGV2aWNlEh8uZHBzLmFwaS52MS5SZXBvcnREZXZpY2VSZXF1ZXN0GiAuZHBzLmFwaS52MS5SZXBvcnREZXZpY2VSZXNwb25zZWIGcHJvdG8z");
+  fileDesc("ChhkcHMvYXBpL3YxL2RldmljZXMucHJvdG8SCmRwcy5hcGkudjEiYwoTSW52aXRlRGV2aWNlUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBXBhdGhzGAIgAygJEhEKCXJlYWRfb25seRgDIAEoCBIMCgR1c2VyGAQgASgJEg4KBnR0bF9tcxgFIAEoASJfChRJbnZpdGVEZXZpY2VSZXNwb25zZRIMCgRjb2RlGAEgASgJEiIKBmRldmljZRgCIAEoCzISLmRwcy5hcGkudjEuRGV2aWNlEhUKDWlzX2xvY2FsX29ubHkYAyABKAgiYwoTQWRkQXBwRGV2aWNlUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBXBhdGhzGAIgAygJEhEKCXJlYWRfb25seRgDIAEoCBIMCgR1c2VyGAQgASgJEg4KBnRpY2tldBgFIAEoCSKOAQoUQWRkQXBwRGV2aWNlUmVzcG9uc2USIgoGZGV2aWNlGAEgASgLMhIuZHBzLmFwaS52MS5EZXZpY2USEgoKbG9naW5fbmFtZRgCIAEoCRIOCgZzZWNyZXQYAyABKAkSCwoDdXJsGAQgASgJEgoKAmNhGAUgASgJEhUKDWlzX3B1YmxpY191cmwYBiABKAgiJQoTU2hvd0FwcExvZ2luUmVxdWVzdBIOCgZ0aWNrZXQYASABKAkiXgoUU2hvd0FwcExvZ2luUmVzcG9uc2USDwoHaXNfb3BlbhgBIAEoCBILCgNhcHAYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIXCg9pc19zYW1lX2FkZHJlc3MYBCABKAgizwEKBkRldmljZRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEgwKBHVzZXIYAyABKAkSEQoJcmVhZF9vbmx5GAQgASgIEg0KBXBhdGhzGAUgAygJEg0KBXN0YXRlGAYgASgJEhUKDWNyZWF0ZWRfYXRfbXMYByABKAESFQoNZXhwaXJlc19hdF9tcxgIIAEoARIXCg9sYXN0X2NvbnRhY3RfbXMYCSABKAESJQoFcGFpcnMYCiADKAsyFi5kcHMuYXBpLnYxLlBhaXJSZXBvcnQifwoKUGFpclJlcG9ydBIMCgRwYXRoGAEgASgJEg0KBXN0YXRlGAIgASgJEg0KBWZpbGVzGAMgASgBEg8KB3BlbmRpbmcYBCABKAESEQoJY29uZmxpY3RzGAUgASgBEhAKCHByb2JsZW1zGAYgASgBEg8KB21lc3NhZ2UYByABKAkiFAoSTGlzdERldmljZXNSZXF1ZXN0IjoKE0xpc3REZXZpY2VzUmVzcG9uc2USIwoHZGV2aWNlcxgBIAMoCzISLmRwcy5hcGkudjEuRGV2aWNlIjwKE1JlcG9ydERldmljZVJlcXVlc3QSJQoFcGFpcnMYASADKAsyFi5kcHMuYXBpLnYxLlBhaXJSZXBvcnQiFgoUUmVwb3J0RGV2aWNlUmVzcG9uc2UytQMKDURldmljZVNlcnZpY2USUQoMSW52aXRlRGV2aWNlEh8uZHBzLmFwaS52MS5JbnZpdGVEZXZpY2VSZXF1ZXN0GiAuZHBzLmFwaS52MS5JbnZpdGVEZXZpY2VSZXNwb25zZRJRCgxBZGRBcHBEZXZpY2USHy5kcHMuYXBpLnYxLkFkZEFwcERldmljZVJlcXVlc3QaIC5kcHMuYXBpLnYxLkFkZEFwcERldmljZVJlc3BvbnNlElYKDFNob3dBcHBMb2dpbhIfLmRwcy5hcGkudjEuU2hvd0FwcExvZ2luUmVxdWVzdBogLmRwcy5hcGkudjEuU2hvd0FwcExvZ2luUmVzcG9uc2UiA5ACARJTCgtMaXN0RGV2aWNlcxIeLmRwcy5hcGkudjEuTGlzdERldmljZXNSZXF1ZXN0Gh8uZHBzLmFwaS52MS5MaXN0RGV2aWNlc1Jlc3BvbnNlIgOQAgESUQoMUmVwb3J0RGV2aWNlEh8uZHBzLmFwaS52MS5SZXBvcnREZXZpY2VSZXF1ZXN0GiAuZHBzLmFwaS52MS5SZXBvcnREZXZpY2VSZXNwb25zZWIGcHJvdG8z");
 
 /**
  * @generated from message dps.api.v1.InviteDeviceRequest
@@ -91,6 +91,153 @@ export const InviteDeviceResponseSchema: GenMessage<InviteDeviceResponse> = /*@_
   messageDesc(file_dps_api_v1_devices, 1);
 
 /**
+ * @generated from message dps.api.v1.AddAppDeviceRequest
+ */
+export type AddAppDeviceRequest = Message<"dps.api.v1.AddAppDeviceRequest"> & {
+  /**
+   * The first four fields are those of InviteDeviceRequest. An empty name means "app".
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: repeated string paths = 2;
+   */
+  paths: string[];
+
+  /**
+   * @generated from field: bool read_only = 3;
+   */
+  readOnly: boolean;
+
+  /**
+   * @generated from field: string user = 4;
+   */
+  user: string;
+
+  /**
+   * From the address that a waiting app has opened in the browser. That app gets the token.
+   * Empty: the caller gets it.
+   *
+   * @generated from field: string ticket = 5;
+   */
+  ticket: string;
+};
+
+/**
+ * Describes the message dps.api.v1.AddAppDeviceRequest.
+ * Use `create(AddAppDeviceRequestSchema)` to create a new message.
+ */
+export const AddAppDeviceRequestSchema: GenMessage<AddAppDeviceRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_devices, 2);
+
+/**
+ * @generated from message dps.api.v1.AddAppDeviceResponse
+ */
+export type AddAppDeviceResponse = Message<"dps.api.v1.AddAppDeviceResponse"> & {
+  /**
+   * @generated from field: dps.api.v1.Device device = 1;
+   */
+  device?: Device | undefined;
+
+  /**
+   * This field and the following ones are empty with a ticket.
+   *
+   * @generated from field: string login_name = 2;
+   */
+  loginName: string;
+
+  /**
+   * The app's password. The only answer that contains it. It must not be logged.
+   *
+   * @generated from field: string secret = 3;
+   */
+  secret: string;
+
+  /**
+   * The last three fields are those of CreateTokenResponse.
+   *
+   * @generated from field: string url = 4;
+   */
+  url: string;
+
+  /**
+   * @generated from field: string ca = 5;
+   */
+  ca: string;
+
+  /**
+   * @generated from field: bool is_public_url = 6;
+   */
+  isPublicUrl: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.AddAppDeviceResponse.
+ * Use `create(AddAppDeviceResponseSchema)` to create a new message.
+ */
+export const AddAppDeviceResponseSchema: GenMessage<AddAppDeviceResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_devices, 3);
+
+/**
+ * @generated from message dps.api.v1.ShowAppLoginRequest
+ */
+export type ShowAppLoginRequest = Message<"dps.api.v1.ShowAppLoginRequest"> & {
+  /**
+   * @generated from field: string ticket = 1;
+   */
+  ticket: string;
+};
+
+/**
+ * Describes the message dps.api.v1.ShowAppLoginRequest.
+ * Use `create(ShowAppLoginRequestSchema)` to create a new message.
+ */
+export const ShowAppLoginRequestSchema: GenMessage<ShowAppLoginRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_devices, 4);
+
+/**
+ * @generated from message dps.api.v1.ShowAppLoginResponse
+ */
+export type ShowAppLoginResponse = Message<"dps.api.v1.ShowAppLoginResponse"> & {
+  /**
+   * False if the ticket is unknown, has expired or was used. Then the other fields are empty.
+   *
+   * @generated from field: bool is_open = 1;
+   */
+  isOpen: boolean;
+
+  /**
+   * What the app calls itself. Nothing proves it.
+   *
+   * @generated from field: string app = 2;
+   */
+  app: string;
+
+  /**
+   * The IP address from which it has asked.
+   *
+   * @generated from field: string address = 3;
+   */
+  address: string;
+
+  /**
+   * Whether the caller has that address too.
+   *
+   * @generated from field: bool is_same_address = 4;
+   */
+  isSameAddress: boolean;
+};
+
+/**
+ * Describes the message dps.api.v1.ShowAppLoginResponse.
+ * Use `create(ShowAppLoginResponseSchema)` to create a new message.
+ */
+export const ShowAppLoginResponseSchema: GenMessage<ShowAppLoginResponse> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_devices, 5);
+
+/**
  * @generated from message dps.api.v1.Device
  */
 export type Device = Message<"dps.api.v1.Device"> & {
@@ -164,7 +311,7 @@ export type Device = Message<"dps.api.v1.Device"> & {
  * Use `create(DeviceSchema)` to create a new message.
  */
 export const DeviceSchema: GenMessage<Device> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_devices, 2);
+  messageDesc(file_dps_api_v1_devices, 6);
 
 /**
  * A folder that a device syncs.
@@ -223,7 +370,7 @@ export type PairReport = Message<"dps.api.v1.PairReport"> & {
  * Use `create(PairReportSchema)` to create a new message.
  */
 export const PairReportSchema: GenMessage<PairReport> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_devices, 3);
+  messageDesc(file_dps_api_v1_devices, 7);
 
 /**
  * @generated from message dps.api.v1.ListDevicesRequest
@@ -236,7 +383,7 @@ export type ListDevicesRequest = Message<"dps.api.v1.ListDevicesRequest"> & {
  * Use `create(ListDevicesRequestSchema)` to create a new message.
  */
 export const ListDevicesRequestSchema: GenMessage<ListDevicesRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_devices, 4);
+  messageDesc(file_dps_api_v1_devices, 8);
 
 /**
  * @generated from message dps.api.v1.ListDevicesResponse
@@ -253,7 +400,7 @@ export type ListDevicesResponse = Message<"dps.api.v1.ListDevicesResponse"> & {
  * Use `create(ListDevicesResponseSchema)` to create a new message.
  */
 export const ListDevicesResponseSchema: GenMessage<ListDevicesResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_devices, 5);
+  messageDesc(file_dps_api_v1_devices, 9);
 
 /**
  * @generated from message dps.api.v1.ReportDeviceRequest
@@ -270,7 +417,7 @@ export type ReportDeviceRequest = Message<"dps.api.v1.ReportDeviceRequest"> & {
  * Use `create(ReportDeviceRequestSchema)` to create a new message.
  */
 export const ReportDeviceRequestSchema: GenMessage<ReportDeviceRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_devices, 6);
+  messageDesc(file_dps_api_v1_devices, 10);
 
 /**
  * @generated from message dps.api.v1.ReportDeviceResponse
@@ -283,7 +430,7 @@ export type ReportDeviceResponse = Message<"dps.api.v1.ReportDeviceResponse"> & 
  * Use `create(ReportDeviceResponseSchema)` to create a new message.
  */
 export const ReportDeviceResponseSchema: GenMessage<ReportDeviceResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_devices, 7);
+  messageDesc(file_dps_api_v1_devices, 11);
 
 /**
  * @generated from service dps.api.v1.DeviceService
@@ -299,6 +446,26 @@ export const DeviceService: GenService<{
     methodKind: "unary";
     input: typeof InviteDeviceRequestSchema;
     output: typeof InviteDeviceResponseSchema;
+  },
+  /**
+   * Adds one of Nextcloud's apps as a device, with the same limits as InviteDevice.
+   *
+   * @generated from rpc dps.api.v1.DeviceService.AddAppDevice
+   */
+  addAppDevice: {
+    methodKind: "unary";
+    input: typeof AddAppDeviceRequestSchema;
+    output: typeof AddAppDeviceResponseSchema;
+  },
+  /**
+   * Tells which app waits for a login. Only the node at which the app has asked knows it.
+   *
+   * @generated from rpc dps.api.v1.DeviceService.ShowAppLogin
+   */
+  showAppLogin: {
+    methodKind: "unary";
+    input: typeof ShowAppLoginRequestSchema;
+    output: typeof ShowAppLoginResponseSchema;
   },
   /**
    * The devices and open invitations: all for an admin, otherwise the caller's own, as in

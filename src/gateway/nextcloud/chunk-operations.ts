@@ -1,0 +1,161 @@
+/**
+ * Chunked upload: MKCOL begins it, PUT sends a chunk, PROPFIND lists those that have arrived, and a MOVE of `.file` joins
+ * them. Version 2 names the destination from the start, version 1 ("NG") only in the MOVE.
+ *
+ * The path of these requests is `/<user>/<upload>/<chunk>`, and none of the namespace.
+ */
+import { formatCid } from '../../content/index.js'
+import type { UploadedChunk } from '../../drive/index.js'
+import { joinPath } from '../../metadata/index.js'
+import { mayUse, partyOf } from '../access/principal.js'
+import { ResponseWriter } from '../http/body.js'
+import { LISTING_BYTES } from '../limits/budget.js'
+import { parseCount } from '../routes/byte-transfer.js'
+import { checksumOf, verified } from '../webdav/checksums.js'
+import { DavError } from '../webdav/errors.js'
+import { withFileBody, writeFile } from '../webdav/file-operations.js'
+import { describedAs } from '../webdav/properties.js'
+import { beginMultistatus } from '../webdav/property-operations.js'
+import {
+  addressOf,
+  type DavRequest,
+  depthOf,
+  destinationOf,
+  headerOf,
+  mayOverwrite,
+  readDocument,
+  sendStatus,
+} from '../webdav/request.js'
+import { dav, documentOf } from '../webdav/xml.js'
+
+export const UPLOADS = '/remote.php/dav/uploads'
+
+const UPLOAD = /^\/[^/]{1,255}\/([^/]{1,255})$/
+/** The name of a chunk is its number, its offset, or its range of bytes. */
+const CHUNK = /^\/[^/]+\/([^/]+)\/(\d{1,16}(?:-\d{1,16})?)$/
+const JOINED = /^\/[^/]+\/([^/]+)\/\.file$/
+
+export async function beginUpload(request: DavRequest): Promise<void> {
+  const { namespace, call } = request
+  const { upload } = targetOf(request, UPLOAD)
+  const file = { paths: possiblePaths(request), sizeBytes: totalBytesOf(request) ?? 0 }
+  if (file.paths.length === 0) throw new DavError(403, `${call.principal.name} has no folders`)
+  const isNew = await namespace.chunked.create(upload, file, call.options)
+  if (!isNew) throw new DavError(405, 'this upload exists')
+  sendStatus(request, 201)
+}
+
+/** The destination only chooses the quota here, so an unusable one is ignored. The MOVE checks it. */
+function possiblePaths(request: DavRequest): string[] {
+  const { principal } = request.call
+  const anywhere = principal.paths.map((folder) => joinPath(folder, '.file'))
+  try {
+    const path = destinationOf(request)
+    // One of the caller's folders itself would count for the folder above it, which may have no quota.
+    return mayUse(principal, path) && !principal.paths.includes(path) ? [path] : anywhere
+  } catch {
+    return anywhere
+  }
+}
+
+export async function putChunk(request: DavRequest): Promise<void> {
+  const { namespace, call } = request
+  const { upload, chunk } = targetOf(request, CHUNK)
+  await withFileBody(request, (source) =>
+    namespace.chunked.putChunk(upload, chunk!, source, call.options),
+  )
+  sendStatus(request, 201)
+}
+
+export async function listChunks(request: DavRequest): Promise<void> {
+  const { namespace, http, call, path } = request
+  const { upload } = targetOf(request, UPLOAD)
+  const depth = depthOf(request, '1')
+  await readDocument(request, 'propfind')
+  await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+  const chunks = await namespace.chunked.chunks(upload, call.options)
+  const folder = addressOf({ path, kind: 'directory' }, UPLOADS)
+  const describe = (name: string, ...properties: string[]) =>
+    describedAs(folder + name, [{ status: '200 OK', properties }])
+  const writer = new ResponseWriter(http.response, call.memory)
+  const write = (text: string) => writer.write(Buffer.from(text), call.options)
+  const [start, end] = documentOf('multistatus')
+  beginMultistatus(request)
+  await write(start + describe('', dav('resourcetype', dav('collection'))))
+  for (const { name, sizeBytes } of depth === '0' ? [] : chunks) {
+    await write(describe(name, dav('resourcetype'), dav('getcontentlength', `${sizeBytes}`)))
+  }
+  await write(end)
+  http.response.end()
+}
+
+export async function removeChunks(request: DavRequest): Promise<void> {
+  const { upload, chunk } = targetOf(request, UPLOAD.test(request.path) ? UPLOAD : CHUNK)
+  await request.namespace.chunked.remove(upload, chunk, request.call.options)
+  sendStatus(request, 204)
+}
+
+export async function joinChunks(request: DavRequest): Promise<void> {
+  const { namespace, http, call } = request
+  const { chunked } = namespace
+  const { upload } = targetOf(request, JOINED)
+  const path = destinationOf(request)
+  call.usePaths([path])
+  const checksum = checksumOf(request)
+  await writeFile({ ...request, path }, async (options) => {
+    await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+    const chunks = await chunked.chunks(upload, call.options)
+    chunks.sort((a, b) => numberOf(a) - numberOf(b))
+    try {
+      checkComplete(chunks, totalBytesOf(request))
+      if (checksum) for await (const _ of verified(chunked.read(chunks, call.options), checksum));
+    } catch (error) {
+      // Otherwise the app would continue with the same wrong chunks, again and again.
+      if (error instanceof DavError) await chunked.remove(upload, undefined, call.options)
+      throw error
+    }
+    const file = {
+      ...options,
+      path,
+      ...(checksum?.type === 'SHA256' && { sha256: checksum.digest }),
+      ...(!mayOverwrite(request) && { version: 0 }),
+    }
+    const { cid } = await chunked.complete(upload, chunks, file, call.options)
+    http.response.setHeader('etag', `"${formatCid(cid)}"`)
+  })
+}
+
+/** The Android app doesn't tell the size of the file. Then only the names show whether a chunk is missing. */
+function checkComplete(chunks: readonly UploadedChunk[], totalBytes: number | undefined): void {
+  const [first] = chunks
+  if (first === undefined) throw new DavError(400, 'the upload has no chunks')
+  let bytes = 0
+  let areOffsets = true
+  for (const chunk of chunks) {
+    areOffsets &&= numberOf(chunk) === bytes
+    bytes += chunk.sizeBytes
+  }
+  if (totalBytes === bytes) return
+  if (totalBytes !== undefined)
+    throw new DavError(400, `the chunks have ${bytes} of ${totalBytes} bytes`)
+  const from = Math.min(1, numberOf(first))
+  if (areOffsets || chunks.every((chunk, at) => numberOf(chunk) === from + at)) return
+  throw new DavError(400, 'a chunk of the upload is missing')
+}
+
+function numberOf({ name }: UploadedChunk): number {
+  return Number.parseInt(name, 10)
+}
+
+function totalBytesOf(request: DavRequest): number | undefined {
+  return parseCount(headerOf(request, 'oc-total-length'), 'OC-Total-Length')
+}
+
+function targetOf({ path, call: { principal, from } }: DavRequest, form: RegExp) {
+  const [, name, chunk] = form.exec(path) ?? []
+  if (name === undefined)
+    throw new DavError(400, `${path.slice(0, 200)} names no upload or chunk for this method`)
+  // Another token of the same person may be for other folders.
+  const sender = `${partyOf(principal, from).name} ${principal.token ?? ''}`
+  return { upload: { sender, name }, chunk }
+}

@@ -1,0 +1,57 @@
+/** The ids by which apps know files, and the way back from an id to a path. */
+import { posix } from 'node:path'
+import { LRUCache } from 'lru-cache'
+import { mayUse } from '../access/principal.js'
+import type { ApiCall } from '../api/api-call.js'
+import type { NamespaceFiles, PathInfo } from '../services.js'
+import { statOf } from '../webdav/request.js'
+
+/** Enough for the paths of about 40,000 photos. */
+const CACHE_BYTES_MAX = 8 * 1024 * 1024
+const ENTRY_BYTES = 100
+/** So many neighbours of a file are remembered after a search. */
+const NEIGHBOURS_MAX = 10_000
+
+/** Apps take 0, the id of our root, for "none". */
+export function fileIdOf({ id }: PathInfo): number {
+  return id + 1
+}
+
+/** Apps expect at least eight digits, and then the name of the server. */
+export function longIdOf(info: PathInfo): string {
+  return `${`${fileIdOf(info)}`.padStart(8, '0')}dps`
+}
+
+/** The namespace has no index by id. So the paths of listed files are cached, and others are searched. */
+export class FilePaths {
+  readonly #namespace: NamespaceFiles
+  readonly #paths = new LRUCache<number, string>({
+    maxSize: CACHE_BYTES_MAX,
+    sizeCalculation: (path) => ENTRY_BYTES + 2 * path.length,
+  })
+
+  constructor(namespace: NamespaceFiles) {
+    this.#namespace = namespace
+  }
+
+  remember(info: PathInfo): void {
+    if (info.kind === 'file') this.#paths.set(fileIdOf(info), info.path)
+  }
+
+  /** Undefined also for a file outside of the caller's folders. */
+  async find(fileId: number, call: ApiCall): Promise<string | undefined> {
+    const namespace = this.#namespace
+    const cached = this.#paths.get(fileId)
+    if (cached !== undefined && mayUse(call.principal, cached)) {
+      const info = await statOf({ namespace, call }, cached)
+      if (info !== undefined && fileIdOf(info) === fileId) return cached
+    }
+    const options = { ...call.options, scope: call.scope }
+    const path = await namespace.pathOfFile(fileId - 1, options)
+    if (path === undefined) return undefined
+    // The app shows a folder, so it will ask for the other files next.
+    const pages = namespace.list(posix.dirname(path), { ...options, limit: NEIGHBOURS_MAX })
+    for await (const page of pages) for (const info of page) this.remember(info)
+    return path
+  }
+}

@@ -1,0 +1,108 @@
+/** What apps ask about the server and the account: `status.php`, and the API that Nextcloud calls OCS. Always in JSON. */
+import { DpsError } from '../../base/index.js'
+import { ROOT_DIRECTORY, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
+import { loginNameOf } from '../access/app-logins.js'
+import type { ApiCall } from '../api/api-call.js'
+import { withDescendants } from '../api/own-tokens.js'
+import { sendJson, sendNothing } from '../http/http.js'
+import type { Route } from '../routes/routes.js'
+import type { PeopleControl } from '../services.js'
+import { CHECKSUM_TYPES } from '../webdav/checksums.js'
+import type { DavComponents } from '../webdav/request.js'
+import { spaceReader } from '../webdav/space.js'
+
+/** Apps refuse old servers, or warn of them: the Android app of August 2026 up to version 30. */
+const MAJOR = 32
+
+const STATUS = {
+  installed: true,
+  maintenance: false,
+  needsDbUpgrade: false,
+  version: `${MAJOR}.0.0.0`,
+  versionstring: `${MAJOR}.0.0`,
+  edition: '',
+  productname: 'dps-node',
+  extendedSupport: false,
+}
+
+const CAPABILITIES = {
+  version: { major: MAJOR, minor: 0, micro: 0, string: STATUS.versionstring, edition: '' },
+  capabilities: {
+    core: { pollinterval: 60, 'webdav-root': 'remote.php/webdav', status: STATUS },
+    dav: { chunking: '1.0' },
+    checksums: { supportedTypes: CHECKSUM_TYPES, preferredUploadType: 'SHA256' },
+    // Apps assume these features unless they are denied.
+    files: { bigfilechunking: true, undelete: false, versioning: false },
+    files_sharing: { api_enabled: false, resharing: false },
+  },
+}
+
+export interface OcsComponents extends Pick<DavComponents, 'namespace' | 'quotas' | 'policies'> {
+  people: Pick<PeopleControl, 'token' | 'tokens' | 'change'>
+}
+
+export function ocsRoutes(components: OcsComponents): Route[] {
+  const probe = { method: 'GET', verb: 'probe' } as const
+  return [
+    {
+      ...probe,
+      path: '/status.php',
+      name: 'Nextcloud/status',
+      handler: async ({ response }) => sendJson(response, 200, STATUS),
+    },
+    // With any other answer, the Android app believes that it is behind a captive portal, and uploads nothing.
+    {
+      ...probe,
+      path: '/index.php/204',
+      name: 'Nextcloud/connectivity',
+      handler: async ({ response }) => sendNothing(response),
+    },
+    ...ocs(
+      { ...probe, path: 'cloud/capabilities', name: 'Nextcloud/capabilities' },
+      async () => CAPABILITIES,
+    ),
+    ...ocs({ method: 'GET', verb: 'read', path: 'cloud/user', name: 'Nextcloud/user' }, (call) =>
+      accountOf(components, call),
+    ),
+    // A device that may only read can log out too.
+    ...ocs(
+      { method: 'DELETE', verb: 'read', path: 'core/apppassword', name: 'Nextcloud/logout' },
+      (call) => logOut(components, call),
+    ),
+  ]
+}
+
+/** The two versions of OCS differ in the number that means success. */
+function ocs(route: Omit<Route, 'handler'>, dataOf: (call: ApiCall) => Promise<unknown>): Route[] {
+  return Object.entries({ v1: 100, v2: 200 }).map(([version, statuscode]) => ({
+    ...route,
+    path: `/ocs/${version}.php/${route.path}`,
+    hasDeadline: true,
+    handler: async ({ response }, call) => {
+      const meta = { status: 'ok', statuscode, message: 'OK' }
+      sendJson(response, 200, { ocs: { meta, data: await dataOf(call) } })
+    },
+  }))
+}
+
+async function accountOf(components: OcsComponents, call: ApiCall) {
+  const id = loginNameOf(call.principal.user)
+  const spaceOf = spaceReader({ ...components, call })
+  const { usedBytes: used, freeBytes: free } = await spaceOf({ path: '/', id: ROOT_DIRECTORY })
+  const total = used + free
+  const relative = total === 0 ? 100 : Math.round((used / total) * 10_000) / 100
+  const quota = { free, used, total, relative, quota: total }
+  return { id, enabled: true, displayname: id, 'display-name': id, groups: [], quota }
+}
+
+/** Other tokens than those of devices stay, because other programs may use them too. */
+async function logOut({ people }: OcsComponents, call: ApiCall): Promise<[]> {
+  const { token = '', name } = call.principal
+  if (people.token(token)?.device !== 'joined') {
+    throw new DpsError('PERMISSION_DENIED', `${name} is no device`)
+  }
+  const ids = withDescendants(token, await people.tokens(call.options)).slice(0, TOKENS_REMOVED_MAX)
+  call.outlivesRights = true
+  await people.change({ type: 'removeTokens', ids }, call.options)
+  return []
+}

@@ -1,0 +1,46 @@
+/** Previews of files. They are the thumbnails of the web app, whatever size an app asks for. */
+import { DpsError } from '../../base/index.js'
+import type { ApiCall } from '../api/api-call.js'
+import type { HttpCall } from '../http/http.js'
+import { parseCount, segments } from '../routes/byte-transfer.js'
+import type { Route } from '../routes/routes.js'
+import { addressOf, pathIn } from '../webdav/request.js'
+import type { FilePaths } from './file-ids.js'
+
+/** Width, height and the path follow. */
+const BY_PATH = '/index.php/apps/files/api/v1/thumbnail'
+const THUMBNAILS = '/v1/thumbnails'
+
+export interface PreviewComponents {
+  filePaths: Pick<FilePaths, 'find'>
+  /** The handler of `/v1/thumbnails`. */
+  sendThumbnail: Route['handler']
+}
+
+export function previewRoutes({ filePaths, sendThumbnail }: PreviewComponents): Route[] {
+  const send = (path: string, http: HttpCall, call: ApiCall) => {
+    const address = addressOf({ path, kind: 'file' }, THUMBNAILS)
+    call.usePaths([pathIn(address, THUMBNAILS)])
+    return sendThumbnail({ ...http, path: address, query: new URLSearchParams() }, call)
+  }
+  const byQuery = async (http: HttpCall, call: ApiCall) => {
+    const id = parseCount(http.query.get('fileId'), 'fileId')
+    const path = id === undefined ? http.query.get('file') : await filePaths.find(id, call)
+    if (!path) throw new DpsError('NOT_FOUND', 'there is no such file')
+    await send(path, http, call)
+  }
+  const route = { method: 'GET', verb: 'read', hasDeadline: true } as const
+  return [
+    { ...route, path: '/index.php/core/preview', name: 'Nextcloud/preview', handler: byQuery },
+    { ...route, path: '/index.php/core/preview.png', name: 'Nextcloud/preview', handler: byQuery },
+    {
+      ...route,
+      path: `${BY_PATH}/*`,
+      name: 'Nextcloud/thumbnail',
+      handler: async (http, call) => {
+        const [, , ...names] = segments(http.path.replace(/\/+/g, '/'), BY_PATH)
+        await send(names.join('/'), http, call)
+      },
+    },
+  ]
+}

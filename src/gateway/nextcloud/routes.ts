@@ -1,0 +1,68 @@
+/**
+ * The protocol of Nextcloud's apps, as far as they need it to log in and to sync files.
+ * Source: https://docs.nextcloud.com/server/latest/developer_manual/client_apis/
+ */
+import { DpsError } from '../../base/index.js'
+import type { HttpCall } from '../http/http.js'
+import type { Route } from '../routes/routes.js'
+import type { DeviceControl, PeopleControl, QuotaControl } from '../services.js'
+import { sendDavError } from '../webdav/errors.js'
+import type { BasicLogins } from '../webdav/login.js'
+import type { DavComponents } from '../webdav/request.js'
+import { nextcloudDavRoutes } from './dav-routes.js'
+import { FilePaths } from './file-ids.js'
+import { type LoginComponents, loginRoutes } from './login-routes.js'
+import { ocsRoutes } from './ocs-routes.js'
+import { type PreviewComponents, previewRoutes } from './preview-routes.js'
+
+export interface NextcloudComponents
+  extends DavComponents,
+    LoginComponents,
+    Pick<PreviewComponents, 'sendThumbnail'> {
+  logins: BasicLogins
+  quotas: Pick<QuotaControl, 'space' | 'sizeOf'>
+  people: Pick<PeopleControl, 'token' | 'tokens' | 'change'>
+  devices: Pick<DeviceControl, 'clusterId' | 'reported'>
+}
+
+export function nextcloudRoutes(given: NextcloudComponents): Route[] {
+  const { logins, people, devices } = given
+  const components = { ...given, filePaths: new FilePaths(given.namespace) }
+  const authenticate = async (http: HttpCall) => {
+    const principal = await logins.principalOf(http)
+    const { token } = principal
+    // Apps send no reports, so each request counts as one.
+    if (token !== undefined && people.token(token)?.device) devices.reported(token, [])
+    return principal
+  }
+  const routes = [
+    ...ocsRoutes(components),
+    ...loginRoutes(components),
+    ...previewRoutes(components),
+    ...nextcloudDavRoutes(components),
+    ...MISSING,
+  ]
+  return routes.map((route) => ({
+    // An app that logs in again may still send its ended token.
+    ...(route.verb !== 'probe' && { authenticate }),
+    // The handlers check their paths.
+    paths: () => [],
+    // An app would take an old listing for the truth, and delete its newer files.
+    staleReads: 'never',
+    sendError: sendDavError,
+    ...route,
+  }))
+}
+
+/** Apps also ask for features that the capabilities don't name. The API's usual answer, 401, would log them out. */
+const MISSING = ['/index.php/*', '/remote.php/*', '/ocs/v1.php/*', '/ocs/v2.php/*'].map(
+  (path): Route => ({
+    method: 'GET',
+    path,
+    name: 'Nextcloud/missing',
+    verb: 'probe',
+    handler: async () => {
+      throw new DpsError('NOT_FOUND', 'this drive does not have this feature of Nextcloud')
+    },
+  }),
+)

@@ -1,0 +1,102 @@
+/** Asks the person whether an app that has opened this page may use the drive. */
+import { type FormEvent, useState } from 'react'
+import { addAppDevice, forgetAppTicket, showAppLogin } from '../api/devices'
+import { person } from '../state/person'
+import { useStore } from '../state/store'
+import { useAnswer } from '../state/use-answer'
+import { Mark } from '../ui/mark'
+import { DeviceFields, wantedIn } from './device-fields'
+
+export function AppLogin({ ticket }: { ticket: string }) {
+  const { value: asker, error } = useAnswer((signal) => showAppLogin(ticket, { signal }), ticket)
+  const { user } = useStore(person)
+  const [state, setState] = useState<'asking' | 'granting' | 'granted'>('asking')
+  const [problem, setProblem] = useState('')
+  if (state === 'granted') {
+    return (
+      <Outcome
+        title="Access granted"
+        text="Go back to the app. You can remove it at any time, under Devices."
+      />
+    )
+  }
+  if (error !== undefined) return <Outcome title="The login can’t be shown" text={error} />
+  if (asker === undefined) return null
+  if (!asker.isOpen) {
+    return (
+      <Outcome
+        title="This login has ended"
+        text="It was used already, or is too old. Log in again in the app."
+      />
+    )
+  }
+  const grant = (event: FormEvent<HTMLFormElement>) => {
+    event.preventDefault()
+    setState('granting')
+    addAppDevice({ ...wantedIn(event.currentTarget), ticket }).then(
+      () => {
+        forgetAppTicket()
+        setState('granted')
+      },
+      ({ message }: Error) => {
+        setProblem(message)
+        setState('asking')
+      },
+    )
+  }
+  return (
+    <main className="center app-login">
+      <Mark state="whole" />
+      <h1>Let this app use your drive?</h1>
+      <p>
+        It calls itself <b>{asker.app || 'nothing'}</b>, and asks from <b>{asker.address}</b>. You
+        are logged in as <b>{user || 'the owner'}</b>.
+      </p>
+      <p className={asker.isSameAddress ? 'note' : 'note warn'}>
+        {!asker.isSameAddress && 'That is not the address of this browser. '}
+        Go on only if you have just begun this login yourself. If somebody has sent you this link,
+        they would get your files.
+      </p>
+      <form className="fields add-device" onSubmit={grant}>
+        <DeviceFields name={nameFor(asker.app)} />
+        {problem && (
+          <p className="note warn" role="alert">
+            {problem}
+          </p>
+        )}
+        <div className="choices">
+          <button type="submit" className="btn main" disabled={state === 'granting'}>
+            Grant access
+          </button>
+          <a className="btn line" href="/" onClick={forgetAppTicket}>
+            Cancel
+          </a>
+        </div>
+      </form>
+    </main>
+  )
+}
+
+function Outcome({ title, text }: { title: string; text: string }) {
+  return (
+    <main className="center app-login">
+      <Mark state="whole" />
+      <h1>{title}</h1>
+      <p role="status">{text}</p>
+      <a className="link" href="/" onClick={forgetAppTicket}>
+        Open the drive
+      </a>
+    </main>
+  )
+}
+
+/** `Google Pixel 8 (Android)` → `Google-Pixel-8`. Older apps don't name their device. */
+function nameFor(app: string): string {
+  const name = app.startsWith('Mozilla/') ? /\((\w+)/.exec(app)?.[1] : app.split('(')[0]
+  return (
+    name
+      ?.match(/[A-Za-z0-9]+/g)
+      ?.join('-')
+      .slice(0, 63) ?? ''
+  )
+}

@@ -1,0 +1,55 @@
+/** The fields of a form that adds a device: its name, its person and its rights. */
+import { listUsers } from '../api/people'
+import { person, useIsAdmin } from '../state/person'
+import { useStore } from '../state/store'
+import { useAnswer } from '../state/use-answer'
+import { foldersIn } from '../ui/folder-list'
+
+export function DeviceFields({ name = '' }: { name?: string }) {
+  const own = useStore(person)
+  const isAdmin = useIsAdmin()
+  const users = useAnswer(async (signal) => (isAdmin ? listUsers({ signal }) : []), '').value ?? []
+  const others = users.filter(({ name }) => name !== own.user)
+  return (
+    <>
+      <label>
+        <span className="caption">Name: letters, digits and . _ -</span>
+        <input
+          name="name"
+          defaultValue={name}
+          placeholder="Its host name"
+          autoCapitalize="none"
+          pattern="[A-Za-z0-9][\w.\-]{0,62}"
+        />
+      </label>
+      {others.length > 0 && (
+        <label>
+          <span className="caption">Belongs to</span>
+          <select name="user" defaultValue="">
+            <option value="">me</option>
+            {others.map(({ name }) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </label>
+      )}
+      <label>
+        <span className="caption">Only these folders, with commas between them</span>
+        <input name="folders" placeholder="All that the person may use" />
+      </label>
+      {own.role !== 'reader' && (
+        <label className="choice">
+          <input type="checkbox" name="readOnly" />
+          It may only read
+        </label>
+      )}
+    </>
+  )
+}
+
+export function wantedIn(form: HTMLFormElement) {
+  const fields = new FormData(form)
+  const text = (name: string) => `${fields.get(name) ?? ''}`.trim()
+  const paths = text('folders') === '' ? [] : foldersIn(text('folders'))
+  return { name: text('name'), user: text('user'), readOnly: fields.has('readOnly'), paths }
+}
