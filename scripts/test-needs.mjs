@@ -64,6 +64,7 @@ const NEEDS = [
   apt('S3', 'python3-boto3', () => pythonImports('boto3')),
   program('S3', 's3cmd'),
   program('S3', 's3fs'),
+  program("Nextcloud's sync client", 'nextcloudcmd', 'nextcloud-desktop-cmd'),
   program('WebDAV', 'litmus'),
   program('WebDAV', 'cadaver'),
   program('WebDAV', 'mount.davfs', 'davfs2'),

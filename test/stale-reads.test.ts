@@ -138,6 +138,12 @@ test('without a quorum, a node serves its replica to people, says since when, an
           headers: { ...accept, 'if-match': '"other"' },
         }),
         send(peer, '/dav/docs', { method: 'MKCOL', token }),
+        // A sync client would delete the files that an old listing lacks.
+        send(peer, '/remote.php/webdav/docs', {
+          method: 'PROPFIND',
+          token,
+          headers: { depth: '1' },
+        }),
         send(peer, '/dav/docs/', { method: 'PROPFIND', token, headers: { ...refuse, depth: '1' } }),
         send(peer, '/dav/docs/a.txt', { token, headers: refuse }),
         send(peer, '/v1/files/docs/a.txt', { headers: refuse }),

@@ -483,6 +483,11 @@ test('every protocol names its caller in the commands that change entries', asyn
     await dav('COPY', 'd', to('e')),
     await dav('MOVE', 'e', to('f')),
     await dav('DELETE', 'f'),
+    await send(secret, 'MKCOL', '/remote.php/dav/uploads/x/1'),
+    await send(secret, 'PUT', '/remote.php/dav/uploads/x/1/1', { body: 'g' }),
+    await send(secret, 'MOVE', '/remote.php/dav/uploads/x/1/.file', {
+      headers: { destination: `/remote.php/webdav${own}/g` },
+    }),
   ]
   expect(answers.filter(({ status }) => status >= 300)).toEqual([])
   expect(await read(`${own}/parts`)).toBe('part')

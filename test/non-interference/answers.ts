@@ -7,14 +7,15 @@ import type { Draw } from './draw.js'
 const NUMBERS = new Set(['version', 'number', 'change', 'handle', 'height'])
 const IDS = /^(\w*Id|\w*[iI]ndex|hash|root|secret|password|challenge|addrs|term|epoch)$/
 const TIMES = /(AtMs|UntilMs|[tT]imeMs|timeNs|HeardMs|^time|^expires)$/
-/** Only that of policies. What a quota has used is compared. */
-const FREE_SPACE = /^\w*\.usableBytes$/
+/** Only that of policies and of Nextcloud's accounts. What a quota has used is compared. */
+const FREE_SPACE = /^(\w*\.usableBytes|quota\.(free|total|quota|relative))$/
 
 const HEADERS =
-  /^(date|last-modified|upload-expires|content-length|set-cookie|dps-version|x-amz-(copy-source-)?version-id|x-amz-id-2|(x-amz-|x-)request-id|lock-token)$/
+  /^(date|last-modified|upload-expires|content-length|set-cookie|dps-version|x-amz-(copy-source-)?version-id|x-amz-id-2|(x-amz-|x-)request-id|lock-token|oc-fileid)$/
 const ELEMENTS =
   /<((?:\w+:)?(?:LastModified|CreationDate|Initiated|\w*VersionId\w*|\w*UploadId\w*|RequestId|HostId|getlastmodified|creationdate|timeout))>[^<]+/g
 const IN_TEXTS = [
+  /(?<=#app-login=).+/g,
   /\b[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\b/g,
   /(?<=\b(version|handle|change|block|height) )\d+/g,
   /(?<=\b(token|link) )[\da-f]{8,}/g,
@@ -25,6 +26,7 @@ const IN_TEXTS = [
 export function comparable(draw: Draw, value: unknown, field = '', parent = ''): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
   if (typeof value === 'string' && value.startsWith('dpsdevice1')) return '*'
+  if (parent === 'poll' && field === 'token') return '*'
   if (IDS.test(field) || FREE_SPACE.test(`${parent}.${field}`)) return '*'
   if (Array.isArray(value)) {
     // Tokens are listed in the order of their random ids.

@@ -342,6 +342,20 @@ const ROUTES: Record<string, (draw: Draw) => HttpRequest | Promise<HttpRequest>>
       'upload-metadata': `path ${base64(draw.path())},filename ${base64(draw.name())}`,
     },
   }),
+  'Nextcloud/beginUpload': chunkRequest,
+  'Nextcloud/putChunk': async (draw) => ({
+    ...(await begunUpload(draw, '/1')),
+    body: draw.content(),
+  }),
+  'Nextcloud/listChunks': (draw) => begunUpload(draw, ''),
+  'Nextcloud/joinChunks': (draw) => begunUpload(draw, '/.file'),
+  'Nextcloud/removeChunks': (draw) => begunUpload(draw, ''),
+  'Nextcloud/preview': async (draw) => ({
+    target: `/index.php/core/preview?fileId=${(await draw.world.entryAt(draw.path())).id + 1}`,
+  }),
+  'Nextcloud/thumbnail': (draw) => ({
+    target: `/index.php/apps/files/api/v1/thumbnail/64/64${draw.urlPath()}`,
+  }),
   'Http/uploadState': (draw) => ({ target: `${draw.told('upload')}` }),
   'Http/uploadRemove': (draw) => ({ target: `${draw.told('upload')}` }),
   'Http/uploadAppend': (draw) => ({
@@ -351,7 +365,29 @@ const ROUTES: Record<string, (draw: Draw) => HttpRequest | Promise<HttpRequest>>
   }),
 }
 
-function davRequest(method: string, draw: Draw): HttpRequest {
+const NEXTCLOUD_FILES = '/remote.php/dav/files/x'
+const NEXTCLOUD_PROPERTIES = `<propfind xmlns="DAV:" xmlns:o="http://owncloud.org/ns"><prop>
+  <o:size/><o:permissions/><o:checksums/><o:owner-id/><quota-used-bytes/></prop></propfind>`
+
+function chunkRequest(draw: Draw): HttpRequest {
+  return {
+    target: `/remote.php/dav/uploads/x/${draw.one([...'abcdefgh'])}`,
+    headers: {
+      authorization: `Bearer ${draw.token()}`,
+      destination: NEXTCLOUD_FILES + draw.urlPath(),
+    },
+  }
+}
+
+/** A request for an upload that has one chunk. */
+async function begunUpload(draw: Draw, below: string): Promise<HttpRequest> {
+  const { target, headers = {} } = chunkRequest(draw)
+  await sendAsIs(draw.world.url + target, 'MKCOL', headers)
+  await sendAsIs(`${draw.world.url}${target}/1`, 'PUT', headers, draw.content())
+  return { target: target + below, headers }
+}
+
+function davRequest(method: string, draw: Draw, root: string): HttpRequest {
   const [lockedPath, lock] = method === 'UNLOCK' ? `${draw.told('ownLock')}`.split(' ') : []
   const anyPath = () =>
     draw.isPlain
@@ -361,22 +397,23 @@ function davRequest(method: string, draw: Draw): HttpRequest {
   if (method === 'PROPFIND' && draw.chance(0.7)) path = draw.urlPath(draw.listedFolder())
   // Locks stay. Many of them would keep the other methods from succeeding.
   if (method === 'LOCK' && draw.isPlain) path = '/team/ann/locked'
-  const condition = `</dav${draw.urlPath()}> (${draw.one([`["${draw.one(draw.cids)}"]`, draw.id('lock')])})`
+  const condition = `<${root}${draw.urlPath()}> (${draw.one([`["${draw.one(draw.cids)}"]`, draw.id('lock')])})`
   const bodies: Record<string, string | Buffer> = {
     PUT: draw.content(),
     LOCK: DAV_LOCK,
+    PROPFIND: root === NEXTCLOUD_FILES ? NEXTCLOUD_PROPERTIES : '',
     PROPPATCH:
       '<propertyupdate xmlns="DAV:"><set><prop><colour xmlns="x:">red</colour></prop></set></propertyupdate>',
   }
   return {
-    target: lock === undefined ? `/dav${path}` : lockedPath!,
+    target: lock === undefined ? root + path : lockedPath!,
     headers: {
       authorization: `Basic ${base64(`dps:${draw.token()}`)}`,
       cookie: '',
       ...(method === 'PROPFIND' && { depth: draw.one(['0', '1', '1']) }),
       ...(method === 'LOCK' && { depth: '0', timeout: 'Second-80000' }),
       ...(method === 'UNLOCK' && { 'lock-token': lock ?? `${draw.id('lock')}` }),
-      ...((method === 'COPY' || method === 'MOVE') && { destination: `/dav${anyPath()}` }),
+      ...((method === 'COPY' || method === 'MOVE') && { destination: root + anyPath() }),
       ...some(draw, { if: condition, overwrite: 'F' }),
     },
     body: bodies[method] ?? '',
@@ -397,6 +434,10 @@ const FAILING: Record<string, number> = {
   'Http/authority': 404,
   'Http/openIdStart': 404,
   'Http/openIdLogin': 404,
+  // Their tokens are not those of devices, and no app waits for a login.
+  'Nextcloud/logout': 403,
+  'Nextcloud/pollLogin': 404,
+  'Nextcloud/missing': 404,
   'S3/GetBucketEncryption': 404,
   'S3/GetPublicAccessBlock': 404,
 }
@@ -422,8 +463,11 @@ export function routeTargets(routes: readonly Route[]): Target[] {
   return [...byName.values()].map(({ name, method, path }) =>
     httpTarget(name, async (draw) => {
       const { told, url } = draw.world
-      const request: HttpRequest = name.startsWith('WebDav/')
-        ? davRequest(method, draw)
+      const root = path.startsWith('/remote.php/dav/files/')
+        ? NEXTCLOUD_FILES
+        : name.startsWith('WebDav/') && '/dav'
+      const request: HttpRequest = root
+        ? davRequest(method, draw, root)
         : ((await ROUTES[name]?.(draw)) ?? { target: path.replace('/*', draw.urlPath()) })
       const { target, headers, body } = request
       const answer = await sendAsIs(

@@ -6,6 +6,7 @@
  */
 import { inspect } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { PathLocks } from '../../src/drive/index.js'
 import { Routes } from '../../src/gateway/routes/routes.js'
 import { seededRandom } from '../support/data.js'
 import { methodTargets, OPENING, routeTargets, s3Targets, type Target } from './calls.js'
@@ -20,11 +21,22 @@ const ROUNDS = 2
 const ROUNDS_MAX = 12
 const ATTEMPTS = 20
 
+/** A timer ends such locks, and so at another call in each world. */
+function keepLocksOfEndedTokens(): void {
+  const { lock } = PathLocks.prototype
+  const spy = vi.spyOn(PathLocks.prototype, 'lock')
+  spy.mockImplementation(function (this: PathLocks, wanted, options) {
+    return lock.call(this, wanted, { ...options, caller: undefined })
+  })
+  onTestFinished(() => spy.mockRestore())
+}
+
 test.each(SEEDS)(
   'a limited user neither learns nor changes anything outside (seed %i)',
   async (seed) => {
     const finding = vi.spyOn(Routes.prototype, 'find')
     onTestFinished(() => finding.mockRestore())
+    keepLocksOfEndedTokens()
     const worlds = await Promise.all([0, 1].map((side) => World.start(side, seed)))
     const routes = (finding.mock.contexts as Routes[]).flatMap(({ all }) => all)
     finding.mockRestore()
