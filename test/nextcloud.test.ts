@@ -258,3 +258,14 @@ test('permissions, sizes and tags of folders follow the rights of the person', a
   expect(await app.status('PUT', `${own}/b`, {}, 'b')).toBe(403)
   expect(await app.status('MKCOL', `${UPLOADS}/a`)).toBe(403)
 })
+
+test('a file gets the copies of its folder, also if its chunks were stored for another one', async () => {
+  await owner.namespace.mkdir({ path: '/safe' })
+  const app = await appFor('/scratch', { paths: ['/scratch', '/safe'] })
+  await owner.durability.setPolicy({ name: 'single', needed: 1, shards: 1 })
+  await owner.durability.applyPolicy({ path: '/scratch', policy: 'single' })
+  const file = await app.sendChunks('a', { 1: 'a'.repeat(3e6), 2: 'b'.repeat(3e6) })
+  expect(await app.status('MOVE', file, { destination: `${FILES}/safe/a` })).toBe(201)
+  const holders = async () => (await owner.namespace.statPath({ path: '/safe/a' })).holders
+  await expect.poll(holders).toHaveLength(2)
+})
