@@ -55,6 +55,7 @@ const NEEDS = [
   program("the erasure code of Intel's ISA-L", 'cc', 'gcc'),
   apt("the erasure code of Intel's ISA-L", 'libisal-dev', () => existsSync('/usr/include/isa-l.h')),
   program('the web app in a browser', 'chromium'),
+  program('thumbnails of videos', 'ffmpeg'),
   program('a browser that trusts a node', 'certutil', 'libnss3-tools'),
   program('reverse proxies', 'nginx'),
   program('reverse proxies', 'caddy'),

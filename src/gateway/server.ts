@@ -34,6 +34,7 @@ import { MemoryBudget, type PartSizes } from './limits/budget.js'
 import { adminRoutes } from './routes/admin-routes.js'
 import { authorityRoutes } from './routes/authority-routes.js'
 import { ByteTransfer } from './routes/byte-transfer.js'
+import { captureTimeRoute } from './routes/capture-time-route.js'
 import { connectRoutes } from './routes/connect.js'
 import { contentRoutes } from './routes/content-routes.js'
 import { guestRoutes } from './routes/guest-routes.js'
@@ -51,7 +52,9 @@ import { commandFormRoute, webAppRoute } from './routes/web-app.js'
 import type { BodyHashes } from './s3/body-hash.js'
 import { S3Api } from './s3/s3-api.js'
 import { S3Listener } from './s3/s3-listener.js'
-import { Thumbnails, type ThumbnailTable } from './thumbnails/thumbnails.js'
+import { CaptureTimes } from './thumbnails/capture-times.js'
+import type { ThumbnailTable } from './thumbnails/picture-cache.js'
+import { Thumbnails } from './thumbnails/thumbnails.js'
 import { Certificates } from './tls/certificates.js'
 import { BasicLogins } from './webdav/login.js'
 import { davRoutes } from './webdav/routes.js'
@@ -59,6 +62,8 @@ import { davRoutes } from './webdav/routes.js'
 export interface ApiServerComponents extends Services {
   /** Keeps thumbnails of pictures. @default none are made */
   thumbnails?: ThumbnailTable
+  /** No thumbnail of such a content is kept. @default none is purged */
+  isPurged?: (cid: string) => Promise<boolean>
   /** Tells when all logins of browsers have ended. @default they never do */
   logins?: Pick<LoginRevoker, 'onEnded'>
   /** @default the node is never cut off from a quorum */
@@ -159,6 +164,7 @@ export class ApiServer implements Part {
   readonly #connectionInit: CallConnectionInit
   readonly #connections = new Set<CallConnection>()
   readonly #thumbnails: Thumbnails | undefined
+  readonly #captureTimes: CaptureTimes | undefined
   readonly #certificates: Certificates | undefined
   #isStopping = false
   #port: number | undefined
@@ -226,15 +232,17 @@ export class ApiServer implements Part {
         method.isUnary ? [[`${method.desc.parent.typeName}/${method.desc.name}`, method]] : [],
       ),
     )
-    const { namespace, disks, thumbnails: table, buckets, s3Keys, hashes } = components
+    const { namespace, disks, thumbnails: table, isPurged, buckets, s3Keys, hashes } = components
     if (table !== undefined && init.webDir !== undefined) {
       const worker = join(init.webDir, '..', 'thumbnail-worker.js')
       // The first disk is that of the data directory, which also has this table.
       const hasRoom = async () => (await disks.list())[0]?.state !== 'full'
+      this.#captureTimes = new CaptureTimes({ table, worker, hasRoom, isPurged })
       this.#thumbnails = new Thumbnails({
         table,
         worker,
         hasRoom,
+        isPurged,
         memoryBytes: this.#budget.pictureBytes,
       })
     }
@@ -311,6 +319,7 @@ export class ApiServer implements Part {
               sendThumbnail: thumbnails[0]!.handler,
             }),
             ...thumbnails,
+            captureTimeRoute({ namespace, captureTimes: this.#captureTimes }),
             ...uploadRoutes({ uploads: components.uploads, transfer }),
             ...davRoutes({
               namespace,
@@ -381,6 +390,7 @@ export class ApiServer implements Part {
     ])
     await this.#certificates?.stop()
     await this.#thumbnails?.stop()
+    await this.#captureTimes?.stop()
   }
 
   /** The port that the server listens on; before the start, the requested one. */

@@ -12,6 +12,7 @@ import {
   systemTime,
 } from '../base/index.js'
 import { cidOfBytes } from '../content/index.js'
+import { forgetPicture } from '../gateway/index.js'
 import {
   type AlertReceiver,
   AlertSender,
@@ -160,7 +161,7 @@ export function durabilityPlane(
     metadata: metadataParts.metadata,
     store,
     collector,
-    thumbnails: tableOf(environment, 'thumbnails'),
+    forgetPicture: forgetPicture.bind(undefined, tableOf(environment, 'thumbnails')),
     table: tableOf(environment, 'durability'),
     log,
     ...systemTime,
@@ -286,7 +287,18 @@ export function durabilityPlane(
   const balancer = new Balancer({ metadata, overview, members, ...systemTime })
   const policies = new Policies({ metadata, members })
   const services = { collector, verifier, scrubber, copiesCheck, copies, drains, policies }
-  return { ...services, space, balancer, monitor, watch, failures, alertSenders, offSite, parts }
+  return {
+    ...services,
+    space,
+    balancer,
+    monitor,
+    watch,
+    failures,
+    alertSenders,
+    offSite,
+    purged,
+    parts,
+  }
 }
 
 function alertReceivers({ offline, alerts }: NodeSettings): AlertReceiver[] {

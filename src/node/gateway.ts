@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { rename, rm, writeFile } from 'node:fs/promises'
 import { type Clock, type Part, systemTimers } from '../base/index.js'
+import { parseCid } from '../content/index.js'
 import { ConfiguredBuckets } from '../drive/index.js'
 import {
   BrowserSessions,
@@ -173,6 +174,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       sessions,
       logins,
       thumbnails: tableOf(environment, 'thumbnails'),
+      isPurged: (cid) => durability.purged.isGone(parseCid(cid)),
       log,
       metrics,
     },

@@ -2,8 +2,12 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import loadWabt from 'wabt'
 import { dimensionsOf } from '../../src/gateway/thumbnails/dimensions.js'
+import { forgetPicture, PictureCache } from '../../src/gateway/thumbnails/picture-cache.js'
 import { Thumbnails } from '../../src/gateway/thumbnails/thumbnails.js'
+import { withMemoryLimit } from '../../src/gateway/thumbnails/wasm-limit.js'
+import { memoryTable, photo, pictureOf } from '../support/photos.js'
 import { tempDir } from '../support/temp.js'
 
 const hex = (text: string) => Buffer.from(text, 'hex')
@@ -22,15 +26,7 @@ const jpeg = (...segments: Buffer[]) => new Uint8Array(Buffer.concat([hex('ffd8'
 function thumbnailsBy(code: string) {
   const worker = join(tempDir(), 'worker.cjs')
   writeFileSync(worker, `const { parentPort } = require('node:worker_threads')\n${code}`)
-  const kept = new Map<string, Uint8Array>()
-  const table = {
-    get: async (key: string) => kept.get(key),
-    put: async (key: string, value: Uint8Array) => void kept.set(key, value),
-    del: async (key: string) => void kept.delete(key),
-    async *iterator() {
-      yield* kept
-    },
-  }
+  const { kept, table } = memoryTable()
   const disk = { hasRoom: true }
   const thumbnails = new Thumbnails({
     table,
@@ -59,13 +55,13 @@ test('a picture whose pixels need too much memory is not decoded, and large ones
     "let made = 0; parentPort.on('message', () => parentPort.postMessage(new Uint8Array([++made])))",
   )
   const madeByThread = async (name: string, side: number) => {
-    const picture = { begin: async () => {}, read: async () => jpeg(frame(side, side)) }
+    const picture = pictureOf(jpeg(frame(side, side)))
     return (await thumbnails.get(name, picture))?.[0]
   }
   expect(await madeByThread('too large', 1001)).toBeUndefined()
   expect([await madeByThread('a', 10), await madeByThread('b', 10)]).toEqual([1, 2])
   expect([await madeByThread('large', 1000), await madeByThread('c', 10)]).toEqual([1, 1])
-  const busy = { begin: async () => {}, read: async () => jpeg(frame(9, 9)), hasRoom: () => false }
+  const busy = { ...pictureOf(jpeg(frame(9, 9))), hasRoom: () => false }
   await expect(thumbnails.get('later', busy)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 })
 
@@ -74,10 +70,10 @@ test('a picture is tried again if the node was stopped while it made the thumbna
   let failed: Promise<void> | undefined
   await new Promise<void>((begun) => {
     const making = thumbnails.get('a', {
-      begin: async () => {},
-      read: async () => {
+      ...pictureOf(jpeg(frame(10, 10))),
+      hasRoom: () => {
         begun()
-        return jpeg(frame(10, 10))
+        return true
       },
     })
     failed = expect(making).rejects.toMatchObject({ code: 'UNAVAILABLE' })
@@ -92,13 +88,10 @@ test('a picture that ends the thread gets no thumbnail, and the next one gets it
     if (bytes.length > 100) throw new Error('damaged')
     parentPort.postMessage(new Uint8Array([1]))
   })`)
-  const read = (...rest: Buffer[]) => ({
-    begin: async () => {},
-    read: async () => jpeg(frame(10, 10), ...rest),
-  })
+  const read = (...rest: Buffer[]) => pictureOf(jpeg(frame(10, 10), ...rest))
   expect(await thumbnails.get('damaged', read(Buffer.alloc(200)))).toBeUndefined()
   expect(await thumbnails.get('good', read())).toEqual(new Uint8Array([1]))
-  const unreachable = { begin: () => new Promise<void>(() => {}), read: async () => undefined }
+  const unreachable = { ...read(), begin: () => new Promise<void>(() => {}) }
   const leaving = new AbortController()
   const waiting = thumbnails.get('on a node that is away', unreachable, leaving)
   expect(await thumbnails.get('next', read())).toEqual(new Uint8Array([1]))
@@ -107,4 +100,51 @@ test('a picture that ends the thread gets no thumbnail, and the next one gets it
   disk.hasRoom = false
   expect(await thumbnails.get('another', read())).toEqual(new Uint8Array([1]))
   expect([...kept.keys()]).toEqual(['damaged', 'good', 'next'])
+})
+
+test('a missing decoder is named, and the picture is tried again later', async () => {
+  const { thumbnails, kept } = thumbnailsBy('')
+  const missing: string[] = []
+  const onMissing = (decoder: string) => missing.push(decoder)
+  expect(await thumbnails.get('a', pictureOf(photo('turned.mp4')), { onMissing })).toBeUndefined()
+  expect([missing, kept.size]).toEqual([['ffmpeg'], 0])
+})
+
+declare const WebAssembly: {
+  instantiate(code: Uint8Array): Promise<{ instance: { exports: { grow(pages: number): number } } }>
+}
+
+test.each(['2', '2 32768'])(
+  'WebAssembly with (memory %s) cannot grow beyond the limit',
+  async (pages) => {
+    const text = `(module (memory ${pages}) (func (export "grow") (param i32) (result i32) local.get 0 memory.grow))`
+    const { buffer } = (await loadWabt()).parseWat('', text).toBinary({})
+    const { instance } = await WebAssembly.instantiate(withMemoryLimit(buffer, 200 * 65_536))
+    expect([instance.exports.grow(198), instance.exports.grow(1)]).toEqual([2, -1])
+  },
+)
+
+test('a purge removes all records of a picture, also one that is finished after it', async () => {
+  const { table, kept } = memoryTable()
+  const cache = new PictureCache({
+    table,
+    hasRoom: async () => true,
+    isPurged: async (cid) => cid === 'late',
+  })
+  for (const cid of ['purged', 'late', 'other']) {
+    for (const kind of ['thumbnail', 'preview', 'taken'] as const)
+      await cache.put(kind, cid, hex('01'))
+  }
+  await forgetPicture(table, 'purged')
+  expect([...kept.keys()]).toEqual(['other', 'other/preview', 'other/taken'])
+})
+
+test('previews are evicted without touching the thumbnails', async () => {
+  const { table, kept } = memoryTable()
+  const cache = new PictureCache({ table, hasRoom: async () => true })
+  for (let cid = 0; cid < 501; cid++) {
+    await cache.put('thumbnail', `${cid}`, hex('01'))
+    await cache.put('preview', `${cid}`, hex('01'))
+  }
+  expect(kept.size).toBe(501 + 400)
 })

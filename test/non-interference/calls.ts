@@ -310,6 +310,9 @@ const ROUTES: Record<string, (draw: Draw) => HttpRequest | Promise<HttpRequest>>
       body: Buffer.concat(await collect(encodeParts(parts))),
     }
   },
+  'Http/captureTimes': (draw) => ({
+    target: `/v1/capture-times?${new URLSearchParams({ path: draw.path() })}&path=/home/a.txt`,
+  }),
   'Http/download': (draw) => ({ target: `/v1/content/${draw.one(draw.cids)}` }),
   'Http/ipfs': (draw) => ({
     target: `/ipfs/${cidOf('chunk', sha256(draw.content()))}${query(draw, { format: 'raw' })}`,
@@ -329,7 +332,7 @@ const ROUTES: Record<string, (draw: Draw) => HttpRequest | Promise<HttpRequest>>
   }),
   'Http/guestLogin': (draw) => ({ target: `/v1/share/${link(draw)}`, body: '{}' }),
   'Http/guestDownload': (draw) => ({
-    target: `/v1/shared/${link(draw)}/${draw.one([draw.name(), 'sub/a.txt', '..%2Faway%2Fa.txt', '?zip', `${draw.name()}?thumbnail`])}`,
+    target: `/v1/shared/${link(draw)}/${draw.one([draw.name(), 'sub/a.txt', '..%2Faway%2Fa.txt', '?zip', `${draw.name()}?thumbnail`, `${draw.name()}?preview`])}`,
   }),
   'Http/guestUpload': (draw) => ({
     target: `/v1/shared/${link(draw)}/${draw.one(['guest.txt', '..%2Fzoo'])}`,

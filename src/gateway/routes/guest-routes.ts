@@ -2,7 +2,7 @@
  * What guests with a link can do. The secret of the link is the first part of the path, so a guest needs no login.
  *
  * `GET /v1/share/<secret>?path=` lists the shared folder, or a folder below it. `GET /v1/shared/<secret>/<path>` sends a
- * file, with `?zip` a folder, and with `?thumbnail` a small picture. `PUT /v1/shared/<secret>/<name>` adds a file, if the link is for that. It never
+ * file, with `?zip` a folder, and with `?thumbnail` or `?preview` a smaller picture. `PUT /v1/shared/<secret>/<name>` adds a file, if the link is for that. It never
  * replaces one, and counts against the limits of the link.
  *
  * If the link has a password, the first answer is `{"needsPassword":true}`. `POST /v1/share/<secret>` with
@@ -100,14 +100,14 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
       verb: 'view',
       handler: async (http, call) => {
         // Not `at`: the link doesn't show earlier versions.
-        allowOnly(http.query, ['zip', 'download', 'thumbnail'])
+        allowOnly(http.query, ['zip', 'download', 'thumbnail', 'preview'])
         const [, ...names] = segments(http.path, FILES)
         const all = [...sharedPath(call).split('/').slice(1), ...names].filter(
           (name) => name !== '',
         )
         const path = all.map(encodeURIComponent).join('/')
-        if (http.query.has('thumbnail')) {
-          const query = new URLSearchParams()
+        if (http.query.has('thumbnail') || http.query.has('preview')) {
+          const query = new URLSearchParams(http.query.has('preview') ? 'preview' : '')
           await components.sendThumbnail({ ...http, path: `/v1/thumbnails/${path}`, query }, call)
         } else await components.sendPath({ ...http, path: `/v1/files/${path}` }, call)
       },

@@ -1,6 +1,6 @@
 /**
- * `GET /v1/thumbnails/<path>?cid=` sends a small JPEG of a picture. The answer is 204 if the file is no
- * picture, or one that can't be read. With the `cid` of the file, browsers keep the JPEG.
+ * `GET /v1/thumbnails/<path>?cid=` sends a small JPEG of a picture or video, and with `?preview` a large one. The answer
+ * is 204 for other files, and for those that can't be decoded. With the `cid` of the file, browsers keep the JPEG.
  */
 import { formatCid } from '../../content/index.js'
 import type { OpenContent } from '../../read/index.js'
@@ -8,7 +8,7 @@ import type { ApiCall } from '../api/api-call.js'
 import { type HttpCall, sendBytes } from '../http/http.js'
 import type { NamespaceFiles } from '../services.js'
 import { PICTURE_BYTES_MAX, type Picture, type Thumbnails } from '../thumbnails/thumbnails.js'
-import { allowOnly, segments } from './byte-transfer.js'
+import { allowOnly, flag, parseCount, segments } from './byte-transfer.js'
 import type { Route } from './routes.js'
 
 const PREFIX = '/v1/thumbnails'
@@ -35,26 +35,11 @@ export function thumbnailRoutes(components: ThumbnailRoutesComponents): Route[] 
 }
 
 function pictureOf(content: OpenContent, { memory, options }: ApiCall): Picture {
-  const { sizeBytes } = content
-  const isPossible = sizeBytes > 0 && sizeBytes <= PICTURE_BYTES_MAX
   return {
-    begin: async () => {
-      if (!isPossible) return
-      // As for the largest file. So a person has few pictures in the queue, and others get their turn.
-      await memory.reserveRequest(PICTURE_BYTES_MAX, options)
-      for await (const _ of content.stream({ ...options, offset: 0, length: 1 })) return
-    },
+    file: content,
+    // As for the largest file. So a person has few pictures in the queue, and others get their turn.
+    begin: async () => await memory.reserveRequest(PICTURE_BYTES_MAX, options),
     hasRoom: (bytes) => memory.hasRoomForPicture(bytes),
-    read: async ({ signal }) => {
-      if (!isPossible) return undefined
-      const bytes = new Uint8Array(sizeBytes)
-      let offset = 0
-      for await (const piece of content.stream({ signal, offset: 0, length: sizeBytes })) {
-        bytes.set(piece, offset)
-        offset += piece.byteLength
-      }
-      return bytes
-    },
   }
 }
 
@@ -65,11 +50,17 @@ async function send(
 ): Promise<void> {
   const { options } = call
   const { query, response } = http
-  allowOnly(query, ['cid'])
-  const content = await namespace.open(pathOf(http), options)
+  allowOnly(query, ['cid', 'at', 'preview'])
+  const at = parseCount(query.get('at'), 'at') ?? 0
+  const size = flag(query.get('preview'), 'preview') ? 'preview' : 'thumbnail'
+  const content = await namespace.open(pathOf(http), { ...options, at })
   try {
     const cid = formatCid(content.info.cid)
-    const thumbnail = await thumbnails?.get(cid, pictureOf(content, call), options)
+    const thumbnail = await thumbnails?.get(cid, pictureOf(content, call), {
+      ...options,
+      size,
+      onMissing: (decoder) => response.setHeader('dps-missing-decoder', decoder),
+    })
     const isExact = query.get('cid') === cid
     const caching = isExact ? 'private, max-age=31536000, immutable' : 'private, no-cache'
     if (thumbnail !== undefined) sendBytes(http, 200, 'image/jpeg', thumbnail, caching)

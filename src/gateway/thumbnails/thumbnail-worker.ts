@@ -1,6 +1,6 @@
 /**
- * Makes thumbnails in a thread of its own. The build writes it to `dist/thumbnail-worker.js`. The decoders are
- * those of browsers, compiled to WebAssembly: a damaged picture can't reach anything outside their memory.
+ * Reads pictures in a thread of its own. The build writes it to `dist/thumbnail-worker.js`. The decoders are
+ * compiled to WebAssembly: a damaged picture can't reach anything outside their memory.
  */
 import { parentPort } from 'node:worker_threads'
 import jpegDecoder from '@jsquash/jpeg/codec/dec/mozjpeg_dec.wasm'
@@ -12,16 +12,25 @@ import decodePng, { init as initPngDecoder } from '@jsquash/png/decode.js'
 import webpDecoder from '@jsquash/webp/codec/dec/webp_dec.wasm'
 import decodeWebp, { init as initWebpDecoder } from '@jsquash/webp/decode.js'
 import type { Dimensions } from './dimensions.js'
+import { captureTimeOf } from './exif.js'
+import { HeicDecoder } from './heic.js'
 import { fitInto, type Pixels } from './scale.js'
+import { withMemoryLimit } from './wasm-limit.js'
 
-/** Longest side. Enough for a tile of the web app on a screen with two pixels per point. */
-const SIDE = 480
-const QUALITY = 72
+/** Progressive JPEG takes much longer to encode. */
+const ENCODING = { quality: 72, baseline: true, progressive: false }
+/** Enough for the largest preview. */
+const ENCODER_BYTES = 96 * 2 ** 20
 
-export interface ThumbnailJob {
-  type: Dimensions['type']
+type PictureJob = {
   bytes: Uint8Array<ArrayBuffer>
-}
+  side: number
+  /** The limit of the decoder. Its first job sets it. */
+  memoryBytes: number
+} & ({ type: Dimensions['type'] } | { type: 'heic'; libheif: string })
+
+/** The answer is a JPEG, or for `exif` the time as text. */
+export type DecoderJob = PictureJob | { type: 'exif'; bytes: Uint8Array<ArrayBuffer> }
 
 /** The types of these packages don't know that `init` accepts a compiled module. */
 type Init = (module: object) => Promise<unknown>
@@ -30,10 +39,10 @@ type Init = (module: object) => Promise<unknown>
 declare const WebAssembly: { Module: new (bytes: Uint8Array) => object }
 
 /** Compiles a decoder when it is first needed. */
-function lazy(init: unknown, bytes: Uint8Array<ArrayBuffer>): () => Promise<unknown> {
+function lazy(init: unknown, bytes: Uint8Array<ArrayBuffer>) {
   let ready: Promise<unknown> | undefined
-  return () => {
-    ready ??= (init as Init)(new WebAssembly.Module(bytes))
+  return (memoryBytes: number) => {
+    ready ??= (init as Init)(new WebAssembly.Module(withMemoryLimit(bytes, memoryBytes)))
     return ready
   }
 }
@@ -43,25 +52,36 @@ const loadJpegEncoder = lazy(initJpegEncoder, jpegEncoder)
 const loadPngDecoder = lazy(initPngDecoder, pngDecoder)
 const loadWebpDecoder = lazy(initWebpDecoder, webpDecoder)
 
-const decoders: Record<Dimensions['type'], (bytes: ArrayBuffer) => Promise<Pixels>> = {
-  jpeg: async (bytes) => {
-    await loadJpegDecoder()
-    // Turns the picture as the camera was held.
-    return (await decodeJpeg(bytes, { preserveOrientation: true })) as Pixels
-  },
-  png: async (bytes) => {
-    await loadPngDecoder()
-    return (await decodePng(bytes)) as Pixels
-  },
-  webp: async (bytes) => {
-    await loadWebpDecoder()
-    return (await decodeWebp(bytes)) as Pixels
-  },
+let heic: HeicDecoder | undefined
+
+async function decode(job: PictureJob): Promise<Pixels> {
+  const { bytes, side, memoryBytes } = job
+  switch (job.type) {
+    case 'jpeg':
+      await loadJpegDecoder(memoryBytes)
+      // Turns the picture as the camera was held.
+      return fitInto(
+        side,
+        (await decodeJpeg(bytes.buffer, { preserveOrientation: true })) as Pixels,
+      )
+    case 'png':
+      await loadPngDecoder(memoryBytes)
+      return fitInto(side, (await decodePng(bytes.buffer)) as Pixels)
+    case 'webp':
+      await loadWebpDecoder(memoryBytes)
+      return fitInto(side, (await decodeWebp(bytes.buffer)) as Pixels)
+    case 'heic':
+      heic ??= new HeicDecoder(job.libheif, memoryBytes)
+      return heic.decode(bytes, side)
+  }
 }
 
-parentPort?.on('message', async ({ type, bytes }: ThumbnailJob) => {
-  const pixels = await decoders[type](bytes.buffer)
-  await loadJpegEncoder()
-  const small = fitInto(SIDE, pixels) as Parameters<typeof encodeJpeg>[0]
-  parentPort?.postMessage(new Uint8Array(await encodeJpeg(small, { quality: QUALITY })))
-})
+async function answer(job: DecoderJob): Promise<Uint8Array> {
+  if (job.type === 'exif') return new TextEncoder().encode(captureTimeOf(job.bytes))
+  const pixels = (await decode(job)) as Parameters<typeof encodeJpeg>[0]
+  await loadJpegEncoder(ENCODER_BYTES)
+  return new Uint8Array(await encodeJpeg(pixels, ENCODING))
+}
+
+// An error ends the thread.
+parentPort?.on('message', async (job: DecoderJob) => parentPort?.postMessage(await answer(job)))

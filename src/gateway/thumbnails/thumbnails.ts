@@ -1,69 +1,71 @@
 /**
- * Thumbnails of pictures. They are made when somebody first looks at them, one at a time, and kept in the
- * node's database by the CID of the picture.
+ * Thumbnails and previews of pictures and videos. They are made when somebody first looks at them, one at a time,
+ * and kept in the node's database by the CID of the file.
  */
-import { once } from 'node:events'
-import { Worker } from 'node:worker_threads'
 import { type AbortOptions, DpsError, raceSignal, SerialQueue } from '../../base/index.js'
+import { DecoderThread } from './decoder-thread.js'
 import { dimensionsOf } from './dimensions.js'
-import type { ThumbnailJob } from './thumbnail-worker.js'
+import {
+  containerOf,
+  type Demuxer,
+  type MediaFile,
+  readRange,
+  SIGNATURE_BYTES,
+} from './media-file.js'
+import { findFfmpeg, findLibheif, type OptionalDecoder } from './optional-decoders.js'
+import { PictureCache, type PictureCacheInit } from './picture-cache.js'
+import { videoFrame } from './video-frame.js'
 
-/** Larger files get none. */
+/** Larger pictures get none. Videos may have any size. */
 export const PICTURE_BYTES_MAX = 40_000_000
+/** The longest side: for a tile on a screen with two pixels per point, and for the whole screen. */
+const SIDES = { thumbnail: 480, preview: 2048 }
 /** The memory for decoding. Measured for progressive JPEG and for PNG with 8 bits (10); PNG may have 16 bits. */
 const BYTES_PER_PIXEL = { jpeg: 12, png: 20, webp: 16 }
+/** Only the decoder learns the size of HEIC and videos. They count as this share of the limit, and may use all of it. */
+const UNKNOWN_SIZE_SHARE = 1 / 2
 const TIMEOUT_MS = 20_000
 /** A picture whose bytes arrive more slowly is tried again later, because others wait. */
 const READ_MS = 10_000
-/** The thread ends after this time without work. Only then its memory is free again. */
-const IDLE_MS = 5_000
-/** About 400 MB. When there are more, the first tenth by name is removed; names are random. */
-const KEPT_MAX = 20_000
-/** The number of thumbnails is checked each time when so many were made. */
-const CHECK_EVERY = 500
 /** Kept in place of a thumbnail that can't be made, so that nobody tries again. */
 const NONE = new Uint8Array()
 
-export interface ThumbnailTable {
-  get(key: string): Promise<Uint8Array | undefined>
-  put(key: string, value: Uint8Array): Promise<void>
-  del(key: string): Promise<void>
-  iterator(range: object): AsyncIterable<[string, Uint8Array]>
-}
-
-/** A picture that may be on other nodes. */
+/** A picture or video that may be on other nodes. */
 export interface Picture {
-  /** Resolves when the first bytes are here. Until then, other pictures come first. */
+  /** Resolves when the picture may enter the queue. Until then, other pictures come first. */
   begin(): Promise<void>
   /** Whether the person who asks may use this much memory now. @default true */
   hasRoom?(bytes: number): boolean
-  /** Returns all bytes, or undefined for a file that gets no thumbnail. */
-  read(options: { signal: AbortSignal }): Promise<Uint8Array<ArrayBuffer> | undefined>
+  file: MediaFile
 }
 
-export interface ThumbnailsInit {
-  table: ThumbnailTable
+export interface ThumbnailsInit extends PictureCacheInit {
   /** The built file of `thumbnail-worker.ts`. */
   worker: string
-  /** Whether the disk of the table has room. If not, thumbnails are made anew each time. */
-  hasRoom(): Promise<boolean>
   /** Pictures that need more than this get no thumbnail. */
   memoryBytes: number
 }
 
+export interface ThumbnailOptions extends AbortOptions {
+  /** @default 'thumbnail' */
+  size?: keyof typeof SIDES
+  /** Called if there is no thumbnail only because this decoder is not installed. */
+  onMissing?(decoder: OptionalDecoder): void
+}
+
+type Decode = (side: number) => Promise<Uint8Array>
+
 export class Thumbnails {
   readonly #init: ThumbnailsInit
+  readonly #cache: PictureCache
+  readonly #thread: DecoderThread
   readonly #making = new SerialQueue()
   readonly #stopping = new AbortController()
-  #worker: Worker | undefined
-  /** The memory of the thread, by the kind of picture. */
-  readonly #keptBytes = new Map<string, number>()
-  #idle: NodeJS.Timeout | undefined
-  /** Begins so that the first one causes a check, because nobody knows how many were made before. */
-  #made = CHECK_EVERY - 1
 
   constructor(init: ThumbnailsInit) {
     this.#init = init
+    this.#cache = new PictureCache(init)
+    this.#thread = new DecoderThread(init.worker, TIMEOUT_MS)
   }
 
   async stop(): Promise<void> {
@@ -72,8 +74,7 @@ export class Thumbnails {
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )
     await closing
-    clearTimeout(this.#idle)
-    await this.#endWorker()
+    await this.#thread.end()
   }
 
   /**
@@ -85,93 +86,104 @@ export class Thumbnails {
   async get(
     cid: string,
     picture: Picture,
-    { signal }: AbortOptions = {},
+    options: ThumbnailOptions = {},
   ): Promise<Uint8Array | undefined> {
-    const known = await this.#init.table.get(cid)
-    if (known === undefined) await raceSignal(picture.begin(), signal)
     const bytes =
-      known ??
-      (await raceSignal(
-        this.#making.run(async () => {
-          // A request that was waiting may have made it, or its browser may be gone.
-          signal?.throwIfAborted()
-          return (await this.#init.table.get(cid)) ?? (await this.#make(cid, picture))
-        }),
-        signal,
-      ))
+      (await this.#cache.get(options.size ?? 'thumbnail', cid)) ??
+      (await raceSignal(this.#make(cid, picture, options), options.signal))
     return bytes.byteLength === 0 ? undefined : bytes
   }
 
-  async #make(cid: string, picture: Picture): Promise<Uint8Array> {
-    const signal = AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(READ_MS)])
-    const bytes = await raceSignal(picture.read({ signal }), signal)
-    const size = bytes && dimensionsOf(bytes)
-    const neededBytes =
-      size === undefined ? 0 : size.width * size.height * BYTES_PER_PIXEL[size.type]
-    const { memoryBytes } = this.#init
-    const isPossible = size !== undefined && neededBytes <= memoryBytes
-    // The rest is for the node itself. Without memory, the system would end it.
-    if (isPossible && 2 * neededBytes > process.availableMemory()) {
-      throw new DpsError('UNAVAILABLE', 'this machine has too little free memory for the picture')
-    }
-    if (isPossible && picture.hasRoom?.(neededBytes) === false) {
-      throw new DpsError('UNAVAILABLE', 'your other transfers leave no memory for this picture')
-    }
-    if (isPossible) await this.#makeRoom(size.type, neededBytes)
-    const thumbnail = isPossible ? await this.#run({ type: size.type, bytes: bytes! }) : NONE
-    if (isPossible && neededBytes > memoryBytes / 2) await this.#endWorker()
-    if (!(await this.#init.hasRoom())) return thumbnail
-    await this.#init.table.put(cid, thumbnail)
-    this.#made++
-    if (this.#made % CHECK_EVERY === 0) await this.#dropSome()
-    return thumbnail
-  }
-
-  /** Each decoder keeps the most memory that it has ever needed, until the thread ends. */
-  async #makeRoom(type: string, neededBytes: number): Promise<void> {
-    clearTimeout(this.#idle)
-    const others = [...this.#keptBytes].filter(([other]) => other !== type)
-    const othersBytes = others.reduce((sum, [, bytes]) => sum + bytes, 0)
-    if (othersBytes + neededBytes > this.#init.memoryBytes / 2) await this.#endWorker()
-    this.#keptBytes.set(type, Math.max(neededBytes, this.#keptBytes.get(type) ?? 0))
-  }
-
-  async #run(job: ThumbnailJob): Promise<Uint8Array> {
-    this.#worker ??= this.#startWorker()
-    const worker = this.#worker
-    const signal = AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(TIMEOUT_MS)])
-    try {
-      worker.postMessage(job, [job.bytes.buffer])
-      const [thumbnail] = await once(worker, 'message', { signal })
-      this.#idle = setTimeout(() => void this.#endWorker(), IDLE_MS).unref()
-      return thumbnail
-    } catch {
-      await this.#endWorker()
-      this.#stopping.signal.throwIfAborted()
-      // The picture is damaged, or takes too long.
+  async #make(cid: string, picture: Picture, options: ThumbnailOptions): Promise<Uint8Array> {
+    const { size = 'thumbnail', onMissing, ...reading } = options
+    await picture.begin()
+    // Outside of the queue, so that a file on a node that is away keeps no others waiting.
+    const head = await readRange(picture.file, { ...reading, offset: 0, length: SIGNATURE_BYTES })
+    const decode = this.#decoderOf(head, picture)
+    if (typeof decode === 'string') {
+      onMissing?.(decode)
       return NONE
     }
+    return await this.#making.run(async () => {
+      // A request that was waiting may have made it, or its browser may be gone.
+      options.signal?.throwIfAborted()
+      const known = await this.#cache.get(size, cid)
+      if (known !== undefined) return known
+      const made = await decode(SIDES[size])
+      await this.#cache.put(size, cid, made)
+      return made
+    })
   }
 
-  #startWorker(): Worker {
-    const worker = new Worker(this.#init.worker, { stderr: true, stdout: true })
-    // An error that comes after the timeout would end the whole node if nobody listened.
-    worker.on('error', () => {})
-    return worker
+  /** @returns the name of the decoder if it is not installed */
+  #decoderOf(head: Uint8Array, picture: Picture): Decode | OptionalDecoder {
+    const container = containerOf(head)
+    if (container === undefined) return (side) => this.#decodePlain(picture, side)
+    if (container === 'heic') {
+      const libheif = findLibheif(this.#init.worker)
+      return libheif ? (side) => this.#decodeHeic(picture, side, libheif) : 'libheif-js'
+    }
+    const ffmpeg = findFfmpeg()
+    return ffmpeg
+      ? (side) => this.#decodeVideo(picture, { side, ffmpeg, demuxer: container })
+      : 'ffmpeg'
   }
 
-  async #endWorker(): Promise<void> {
-    const worker = this.#worker
-    this.#worker = undefined
-    this.#keptBytes.clear()
-    await worker?.terminate()
+  async #decodePlain(picture: Picture, side: number): Promise<Uint8Array> {
+    const { memoryBytes } = this.#init
+    const bytes = await this.#read(picture)
+    const size = bytes && dimensionsOf(bytes)
+    if (bytes === undefined || size === undefined) return NONE
+    const neededBytes = size.width * size.height * BYTES_PER_PIXEL[size.type]
+    if (neededBytes > memoryBytes) return NONE
+    checkMemory(picture, neededBytes)
+    const isLarge = neededBytes > memoryBytes / 2
+    if (isLarge) await this.#thread.end()
+    const made = await this.#thread.run(
+      { type: size.type, bytes, side, memoryBytes },
+      this.#stopping,
+    )
+    if (isLarge) await this.#thread.end()
+    return made
   }
 
-  async #dropSome(): Promise<void> {
-    const { table } = this.#init
-    const names: string[] = []
-    for await (const [name] of table.iterator({ values: false })) names.push(name)
-    if (names.length <= KEPT_MAX) return
-    for (const name of names.slice(0, KEPT_MAX / 10)) await table.del(name)
+  async #decodeHeic(picture: Picture, side: number, libheif: string): Promise<Uint8Array> {
+    const { memoryBytes } = this.#init
+    checkMemory(picture, memoryBytes * UNKNOWN_SIZE_SHARE)
+    const bytes = await this.#read(picture)
+    if (bytes === undefined) return NONE
+    return await this.#thread.run(
+      { type: 'heic', bytes, side, memoryBytes, libheif },
+      this.#stopping,
+    )
+  }
+
+  async #decodeVideo(
+    picture: Picture,
+    job: { side: number; ffmpeg: string; demuxer: Demuxer },
+  ): Promise<Uint8Array> {
+    const { memoryBytes } = this.#init
+    checkMemory(picture, memoryBytes * UNKNOWN_SIZE_SHARE)
+    await this.#thread.end()
+    return await videoFrame(
+      { ...job, file: picture.file, memoryBytes, timeoutMs: TIMEOUT_MS },
+      this.#stopping,
+    )
+  }
+
+  async #read({ file }: Picture): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    if (file.sizeBytes > PICTURE_BYTES_MAX) return undefined
+    const signal = AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(READ_MS)])
+    return await raceSignal(readRange(file, { signal, offset: 0, length: file.sizeBytes }), signal)
+  }
+}
+
+function checkMemory(picture: Picture, neededBytes: number): void {
+  // The rest is for the node itself. Without memory, the system would end it.
+  if (2 * neededBytes > process.availableMemory()) {
+    throw new DpsError('UNAVAILABLE', 'this machine has too little free memory for the picture')
+  }
+  if (picture.hasRoom?.(neededBytes) === false) {
+    throw new DpsError('UNAVAILABLE', 'your other transfers leave no memory for this picture')
   }
 }

@@ -31,8 +31,8 @@ export interface PurgedContentsComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   store: Pick<ChunkStore, 'has'>
   collector: Pick<Collector, 'collect'>
-  /** Thumbnails of pictures, by CID. */
-  thumbnails: { del(key: string): Promise<void> }
+  /** Removes the thumbnail of a content, and all else that was derived from it. */
+  forgetPicture(cid: string): Promise<void>
   /** Stores the time of the latest purge for which a collection has run. */
   table: Pick<Table, 'get' | 'put'>
   clock: Clock
@@ -89,11 +89,17 @@ export class PurgedContents implements Part {
     throw new DpsError('NOT_FOUND', `${formatCid(cid)} was purged on ${day}`)
   }
 
+  /** Whether the content was purged, and nobody has put it again. */
+  async isGone({ bytes }: CID): Promise<boolean> {
+    const view = await this.#components.metadata.read({ stale: true })
+    return purgeOf(view, bytes) !== undefined && contentOf(view, bytes) === undefined
+  }
+
   async #delete(options: AbortOptions): Promise<number | undefined> {
-    const { collector, log, thumbnails, table } = this.#components
+    const { collector, log, forgetPicture, table } = this.#components
     const { made, done } = this.#requests
     const latest = await this.#latestPurge(options)
-    for (const cid of await this.#gone(options)) await thumbnails.del(formatCid(cid))
+    for (const cid of await this.#gone(options)) await forgetPicture(formatCid(cid))
     // The holders of an erasure coded file don't have its first block, so each purge needs a collection.
     const isNew = made > done || !latest.equals((await table.get(KEY)) ?? NO_PURGE)
     if (!isNew && (await this.#stored(options)) === 0) return undefined
