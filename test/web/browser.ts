@@ -15,10 +15,15 @@ if (!hasBrowser) {
 let browser: Promise<Browser> | undefined
 
 /** A page with its own cookies, which fails the test for every error that the app causes. */
-export async function openPage(url: string, options: { width?: number; height?: number } = {}) {
+export async function openPage(
+  url: string,
+  options: { width?: number; height?: number; isPhone?: boolean } = {},
+) {
   browser ??= chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox'] })
-  const { width = 1440, height = 900 } = options
-  const context = await (await browser).newContext({ viewport: { width, height } })
+  const { isPhone = false, width = isPhone ? 390 : 1440, height = isPhone ? 844 : 900 } = options
+  // Far from UTC, so that a confusion of time zones changes the day.
+  const phone = isPhone && { hasTouch: true, isMobile: true, timezoneId: 'Pacific/Auckland' }
+  const context = await (await browser).newContext({ viewport: { width, height }, ...phone })
   cleanUp(() => context.close())
   const page = await context.newPage()
   const errors: string[] = []

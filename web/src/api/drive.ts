@@ -13,6 +13,10 @@ export interface Entry {
   sizeIsPartial: boolean
   /** Milliseconds since the epoch. */
   changedAt: number
+  /** When a photo was taken, by the camera's clock. Only the grid of days has it. */
+  takenAt?: number
+  /** The address of the file for a guest, who doesn't know its path in the drive. */
+  guestUrl?: string
   /** Changes with each change of the entry, or below a folder. */
   version: number
   cid: string
@@ -205,6 +209,7 @@ export function parentOf(path: string): string {
 }
 
 /** For previews. The part after `#` makes the browser ask again when the content has changed. */
-export function viewUrl({ path, cid, at }: Entry): string {
+export function viewUrl({ path, cid, at, guestUrl }: Entry): string {
+  if (guestUrl !== undefined) return guestUrl
   return `${fileUrl(path)}${at === undefined ? '' : `?at=${at}`}#${cid}`
 }

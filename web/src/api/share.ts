@@ -1,4 +1,5 @@
 /** What a guest with a link can do. */
+import type { Entry } from './drive'
 import { request } from './rpc'
 
 export interface SharedEntry {
@@ -37,6 +38,22 @@ export async function readShare(link: string, folder: string): Promise<Share> {
 export function sharedUrl(link: string, path: string, query: string): string {
   const names = path.split('/').filter((name) => name !== '')
   return `/v1/shared/${link}${names.map((name) => `/${encodeURIComponent(name)}`).join('')}${query}`
+}
+
+/** The entries as the components of the drive need them. Their paths begin at the shared folder. */
+export function guestEntries(link: string, folder: string, { entries, isFile }: Share): Entry[] {
+  const untold = { sizeIsPartial: false, changedAt: 0, version: 0, cid: '', entries: 0 }
+  return entries.map(({ name, kind, sizeBytes = 0 }) => {
+    const path = folder === '' ? name : `${folder}/${name}`
+    return {
+      ...untold,
+      path,
+      name,
+      kind,
+      sizeBytes,
+      guestUrl: sharedUrl(link, isFile ? '' : path, ''),
+    }
+  })
 }
 
 export async function addSharedFile(link: string, file: File): Promise<void> {

@@ -1,6 +1,6 @@
 /** Photos are shown by the day on which they were taken. */
 import type { Entry } from '../api/drive'
-import { previewOf } from '../preview/kinds'
+import { isPhotoOrVideo, previewOf } from '../preview/kinds'
 import { formatDay, plural } from '../ui/format'
 
 /** Entries that follow each other, below one heading. */
@@ -14,22 +14,20 @@ export interface Group {
 const FILES_MIN = 3
 const SHARE_MIN = 0.6
 
-function isPhoto(entry: Entry): boolean {
-  const kind = previewOf(entry)
-  return kind === 'image' || kind === 'video'
-}
-
 /** Whether most of the files are photos or videos. */
 export function arePhotos(entries: readonly Entry[]): boolean {
   const files = entries.filter(({ kind }) => kind === 'file')
-  return files.length >= FILES_MIN && files.filter(isPhoto).length >= SHARE_MIN * files.length
+  return (
+    files.length >= FILES_MIN && files.filter(isPhotoOrVideo).length >= SHARE_MIN * files.length
+  )
 }
 
 /** @param entries folders first, then files by time */
 export function groupsByDay(entries: readonly Entry[]): Group[] {
   const groups: { first: number; title?: string }[] = []
   for (const [first, entry] of entries.entries()) {
-    const title = entry.kind === 'directory' ? undefined : formatDay(entry.changedAt)
+    const title =
+      entry.kind === 'directory' ? undefined : formatDay(entry.takenAt ?? entry.changedAt)
     const last = groups.at(-1)
     if (last !== undefined && last.title === title) continue
     groups.push({ first, ...(title !== undefined && { title }) })

@@ -26,6 +26,7 @@ import { foldersAbove, historyOf, openFolder, type Page, page, place } from '../
 import { useFollowPublic } from '../state/public'
 import { KeptStore, useStore } from '../state/store'
 import { system } from '../state/system'
+import { useBackCloses } from '../ui/back'
 import { Icon } from '../ui/icons'
 import { useMedia } from '../ui/use-media'
 import { commandsOf } from './commands'
@@ -48,6 +49,7 @@ import { SelectionBar } from './selection-bar'
 import { Side } from './side'
 import { ListHeader, type Sorting, sortEntries } from './sorting'
 import { ToastRegion } from './toast-region'
+import { useCaptureTimes } from './use-capture-times'
 import { useKeys } from './use-keys'
 import { useSearch } from './use-search'
 import { ViewSwitch } from './view-switch'
@@ -55,7 +57,7 @@ import { ViewSwitch } from './view-switch'
 const History = lazy(() => import('../pages/history'))
 
 const NOTHING: ReadonlySet<string> = new Set()
-const NEWEST_FIRST: Sorting = { by: 'changedAt', isDescending: true }
+const NEWEST_FIRST: Sorting = { by: 'takenAt', isDescending: true }
 const WITHOUT_FILES: readonly Page[] = ['trash', 'history', 'links', 'account', 'devices']
 const TITLES: Partial<Record<Page, string>> = {
   recent: 'Recent',
@@ -97,6 +99,7 @@ export function Drive() {
   const hasDetails = hasFiles && (isWide ? isWideOpen : isSheetOpen)
   const toggleDetails = () =>
     isWide ? wideDetails.set(!isWideOpen) : setSheetOpen((isOpen) => !isOpen)
+  useBackCloses(hasDetails && !isWide, () => setSheetOpen(false))
 
   useEffect(() => {
     // After going back from a folder, this folder is selected.
@@ -106,6 +109,7 @@ export function Drive() {
     setFocus(last.current !== undefined)
     last.current = folder
     setRenamed(undefined)
+    setMenu(undefined)
     setWanted('')
     document.title = nameOf(folder)
     void readFolder(folder)
@@ -121,12 +125,13 @@ export function Drive() {
   const { found, error: searchError } = useSearch(isFolder ? folder : '/', listing.entries, wanted)
   const error = listing.error ?? searchError
   const isByDay = useMemo(() => isGrid && arePhotos(found), [isGrid, found])
+  const isInOrder = shown === 'recent' && wanted === ''
+  const dated = useCaptureTimes(found, isByDay && !isInOrder)
   const entries = useMemo(() => {
-    const isInOrder = shown === 'recent' && wanted === ''
     const order = isByDay ? NEWEST_FIRST : sorting
-    const sorted = isInOrder ? found : sortEntries(found, order)
+    const sorted = isInOrder ? dated : sortEntries(dated, order)
     return sorted.filter(({ path }) => !hidden.has(path))
-  }, [found, sorting, hidden, isByDay, shown, wanted])
+  }, [dated, sorting, hidden, isByDay, isInOrder])
   const chosen = useMemo(
     () => entries.filter(({ path }) => selected.has(path)),
     [entries, selected],

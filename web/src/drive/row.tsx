@@ -1,6 +1,7 @@
 /** One entry of the list. */
 import { createContext, type KeyboardEvent, useContext, useRef } from 'react'
 import { type Entry, parentOf } from '../api/drive'
+import { useThumbnail } from '../preview/use-thumbnail'
 import { nameOf } from '../state/actions'
 import { place } from '../state/place'
 import { stars } from '../state/stars'
@@ -10,7 +11,6 @@ import { formatBytes, formatExactTime, formatTime, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
 import { Name } from './name'
 import { PublicMark, useIsPublic } from './public-access'
-import { useThumbnail } from './use-thumbnail'
 
 export interface Renaming {
   /** Path of the entry whose name is being changed. */

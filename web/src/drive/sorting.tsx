@@ -3,7 +3,7 @@ import type { Entry } from '../api/drive'
 import { Icon } from '../ui/icons'
 
 export interface Sorting {
-  readonly by: 'name' | 'changedAt' | 'sizeBytes'
+  readonly by: 'name' | 'changedAt' | 'takenAt' | 'sizeBytes'
   readonly isDescending: boolean
 }
 
@@ -26,7 +26,7 @@ export function sortEntries(entries: readonly Entry[], { by, isDescending }: Sor
   return [...entries].sort((a, b) => {
     const folders = Number(b.kind === 'directory') - Number(a.kind === 'directory')
     if (folders !== 0) return folders
-    const order = by === 'name' ? 0 : a[by] - b[by]
+    const order = by === 'name' ? 0 : (a[by] ?? a.changedAt) - (b[by] ?? b.changedAt)
     return sign * (order || byName(a, b))
   })
 }

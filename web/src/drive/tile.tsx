@@ -1,11 +1,12 @@
 /** One entry of the grid. Of a photo, only the picture is shown. */
 import { useContext } from 'react'
 import type { Entry } from '../api/drive'
+import { PlayMark } from '../preview/play-mark'
+import { useThumbnail } from '../preview/use-thumbnail'
 import { Icon } from '../ui/icons'
 import { Name } from './name'
 import { PublicMark, useIsPublic } from './public-access'
 import { Glyph, RenameField, RenamingContext } from './row'
-import { useThumbnail } from './use-thumbnail'
 
 export function Tile({ entry }: { entry: Entry }) {
   const renaming = useContext(RenamingContext)
@@ -21,6 +22,7 @@ export function Tile({ entry }: { entry: Entry }) {
           <Name name={entry.name} />
         </span>
       )}
+      {picture && <PlayMark entry={entry} />}
       {isPublic && <PublicMark />}
       <span className="tick">
         <Icon name="check" small />

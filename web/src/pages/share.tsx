@@ -1,19 +1,24 @@
 /** What a guest with a link sees: the files of one folder, or a place for new files. */
 import { type FormEvent, useEffect, useRef, useState } from 'react'
+import { type Entry, namesOf, viewUrl } from '../api/drive'
 import { ApiError } from '../api/rpc'
 import {
   addSharedFile,
+  guestEntries,
   openShare,
   readBeginning,
   readShare,
   type Share as Shared,
-  type SharedEntry,
   sharedUrl,
 } from '../api/share'
-import { previewOf } from '../preview/kinds'
+import { isPhotoOrVideo, previewOf } from '../preview/kinds'
+import { PlayMark } from '../preview/play-mark'
+import { useThumbnail } from '../preview/use-thumbnail'
+import { Viewer } from '../preview/viewer'
 import { useStaleSince } from '../state/stale'
 import { changeTheme } from '../state/theme'
 import { useAnswer } from '../state/use-answer'
+import { useBackCloses } from '../ui/back'
 import { formatBytes, formatTime, formatTimeInSentence, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
 import { Mark } from '../ui/mark'
@@ -38,13 +43,21 @@ function refusalOf(thrown: unknown): Refusal {
 /** @param link the secret of the link */
 export function Share({ link }: { link: string }) {
   const [folder, setFolder] = useState('')
-  const [share, setShare] = useState<Shared>()
+  const [share, setShare] = useState<Shared & { folder: string }>()
+  const [viewed, setViewed] = useState<Entry>()
   const [error, setError] = useState<Refusal>()
   const sinceMs = useStaleSince()
   const [opened, setOpened] = useState(0)
   // biome-ignore lint/correctness/useExhaustiveDependencies: read again after the password was entered, and after uploads
   useEffect(() => {
-    readShare(link, folder).then(setShare, (thrown) => setError(refusalOf(thrown)))
+    let isCurrent = true
+    readShare(link, folder).then(
+      (read) => isCurrent && setShare({ ...read, folder }),
+      (thrown) => isCurrent && setError(refusalOf(thrown)),
+    )
+    return () => {
+      isCurrent = false
+    }
   }, [link, folder, opened])
   if (error !== undefined) {
     return (
@@ -59,7 +72,11 @@ export function Share({ link }: { link: string }) {
   if (share.needsPassword) {
     return <Password link={link} onOpen={() => setOpened((before) => before + 1)} />
   }
-  const { entries, canAdd } = share
+  const { canAdd } = share
+  const entries = guestEntries(link, share.folder, share)
+  const above = namesOf(folder).map((_, depth, names) => names.slice(0, depth).join('/'))
+  const open = (entry: Entry) =>
+    entry.kind === 'directory' ? setFolder(entry.path) : setViewed(entry)
   const bytes = entries.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0)
   const until = share.expiresAtMs > 0 ? ` until ${formatTime(share.expiresAtMs)}` : ''
   const count = entries.length === 1 ? '1 file' : `${entries.length} files`
@@ -107,11 +124,7 @@ export function Share({ link }: { link: string }) {
           )}
         </div>
         {folder !== '' && (
-          <button
-            type="button"
-            className="btn line"
-            onClick={() => setFolder(folder.split('/').slice(0, -1).join('/'))}
-          >
+          <button type="button" className="btn line" onClick={() => setFolder(above.at(-1)!)}>
             <Icon name="up" />
             One folder up
           </button>
@@ -122,13 +135,7 @@ export function Share({ link }: { link: string }) {
           <ul className="tiles">
             {entries.map((entry) => (
               <li key={entry.name}>
-                <Tile
-                  entry={entry}
-                  link={link}
-                  folder={folder}
-                  isFile={share.isFile}
-                  onOpen={setFolder}
-                />
+                <Tile entry={entry} onOpen={() => open(entry)} />
               </li>
             ))}
           </ul>
@@ -137,22 +144,28 @@ export function Share({ link }: { link: string }) {
       <footer className="caption">
         These files come directly from the machines of the drive’s owner.
       </footer>
+      {above.map((path) => (
+        <BackStep key={path} onBack={() => setFolder(path)} />
+      ))}
+      <Viewer
+        entry={viewed}
+        files={entries.filter(isPhotoOrVideo)}
+        onShow={setViewed}
+        onDownload={([entry]) => location.assign(`${viewUrl(entry)}?download`)}
+      />
     </div>
   )
 }
 
-interface TileProps {
-  entry: SharedEntry
-  link: string
-  folder: string
-  isFile: boolean | undefined
-  onOpen(folder: string): void
+/** The address has only the link. With this, Back leaves a folder, not the page. */
+function BackStep({ onBack }: { onBack(): void }) {
+  useBackCloses(true, onBack)
+  return null
 }
 
-function Tile({ entry, link, folder, isFile, onOpen }: TileProps) {
-  const { name, kind, sizeBytes = 0 } = entry
-  const path = folder === '' ? name : `${folder}/${name}`
-  const url = sharedUrl(link, isFile ? '' : path, '')
+function Tile({ entry, onOpen }: { entry: Entry; onOpen(): void }) {
+  const { name, kind, sizeBytes } = entry
+  const url = viewUrl(entry)
   const content = (
     <>
       <span className="pic">
@@ -164,9 +177,9 @@ function Tile({ entry, link, folder, isFile, onOpen }: TileProps) {
       </span>
     </>
   )
-  if (kind === 'directory') {
+  if (kind === 'directory' || isPhotoOrVideo(entry)) {
     return (
-      <button type="button" onClick={() => onOpen(path)}>
+      <button type="button" onClick={onOpen}>
         {content}
       </button>
     )
@@ -179,11 +192,16 @@ function Tile({ entry, link, folder, isFile, onOpen }: TileProps) {
 }
 
 /** What the file looks like: a small picture, the beginning of a text, or an icon. */
-function Picture({ entry, url }: { entry: SharedEntry; url: string }) {
-  const [isBroken, setBroken] = useState(false)
-  const kind = previewOf({ sizeBytes: 0, ...entry })
-  if (kind === 'image' && !isBroken) {
-    return <img src={`${url}?thumbnail`} alt="" loading="lazy" onError={() => setBroken(true)} />
+function Picture({ entry, url }: { entry: Entry; url: string }) {
+  const thumbnail = useThumbnail(entry)
+  const kind = previewOf(entry)
+  if (thumbnail) {
+    return (
+      <>
+        <img {...thumbnail} alt="" />
+        <PlayMark entry={entry} />
+      </>
+    )
   }
   if (kind === 'text' || kind === 'markdown') return <Beginning url={url} />
   return <Icon name={kindOfFile(entry.name)} />

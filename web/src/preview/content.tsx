@@ -1,9 +1,12 @@
 /** Shows the content of a file: in the details small, in the viewer large. */
 import { lazy, Suspense, useEffect, useState } from 'react'
 import { type Entry, viewUrl } from '../api/drive'
+import { missingDecoder, scaledUrl } from '../api/pictures'
 import { type ApiError, request } from '../api/rpc'
+import { useAnswer } from '../state/use-answer'
 import { Icon, kindOfFile } from '../ui/icons'
 import { previewOf, thumbnailOf } from './kinds'
+import { cancelWhenRemoved, useThumbnail } from './use-thumbnail'
 
 const Markdown = lazy(() => import('./markdown'))
 
@@ -12,18 +15,20 @@ export function Content({ entry, isSmall = false }: { entry: Entry; isSmall?: bo
   const url = viewUrl(entry)
   switch (kind) {
     case 'image':
-      return (
-        <Image
-          key={url}
-          url={url}
-          name={entry.name}
-          thumbnail={isSmall ? thumbnailOf(entry) : undefined}
-        />
-      )
+      return <Image key={url} entry={entry} isSmall={isSmall} />
     case 'video':
+      if (isSmall) return <Still entry={entry} />
       return (
         // biome-ignore lint/a11y/useMediaCaption: people's own videos have none
-        <video key={url} src={url} controls={!isSmall} preload="metadata" aria-label={entry.name} />
+        <video
+          key={url}
+          src={url}
+          controls
+          playsInline
+          poster={thumbnailOf(entry)}
+          preload="metadata"
+          aria-label={entry.name}
+        />
       )
     case 'audio':
       // biome-ignore lint/a11y/useMediaCaption: people's own recordings have none
@@ -52,18 +57,43 @@ function NoPreview({ entry, isSmall = true }: { entry: Entry; isSmall?: boolean 
   )
 }
 
-interface ImageProps {
-  url: string
-  name: string
-  /** Shown in place of the picture, if there is one. */
-  thumbnail: string | undefined
+function Still({ entry }: { entry: Entry }) {
+  const thumbnail = useThumbnail(entry)
+  return thumbnail ? <img {...thumbnail} alt={entry.name} /> : <NoPreview entry={entry} />
 }
 
-function Image({ url, name, thumbnail }: ImageProps) {
-  const [sources, setSources] = useState(thumbnail ? [thumbnail, url] : [url])
-  const [src] = sources
-  if (src === undefined) return <p className="no-preview">This picture can't be shown.</p>
-  return <img src={src} alt={name} decoding="async" onError={() => setSources(sources.slice(1))} />
+/** Of the common browsers, only Safari shows these itself. */
+const isHeic = ({ name }: Entry) => /\.hei[cf]$/i.test(name)
+
+function Image({ entry, isSmall }: { entry: Entry; isSmall: boolean }) {
+  const [failures, setFailures] = useState(0)
+  const scaled = isSmall ? thumbnailOf(entry) : isHeic(entry) && scaledUrl(entry, 'preview')
+  const src = [...new Set([scaled || viewUrl(entry), viewUrl(entry)])][failures]
+  if (src === undefined) return <NoImage entry={entry} />
+  return (
+    <img
+      ref={cancelWhenRemoved}
+      src={src}
+      alt={entry.name}
+      decoding="async"
+      fetchPriority="high"
+      onError={() => setFailures(failures + 1)}
+    />
+  )
+}
+
+function NoImage({ entry }: { entry: Entry }) {
+  const { value: missing } = useAnswer(
+    async (signal) => isHeic(entry) && (await missingDecoder(entry, signal)),
+    entry.path,
+  )
+  return (
+    <div className="no-preview">
+      <Icon name="image" />
+      <p>This picture can't be shown.</p>
+      {missing && <p>The node needs the package {missing} for it, which is not installed.</p>}
+    </div>
+  )
 }
 
 /** The details show only the beginning. */

@@ -1,5 +1,6 @@
 /** Decides which files the app can preview. */
-import { type Entry, fileUrl, viewUrl } from '../api/drive'
+import { type Entry, viewUrl } from '../api/drive'
+import { scaledUrl } from '../api/pictures'
 import { kindOfFile } from '../ui/icons'
 
 export type PreviewKind = 'image' | 'video' | 'audio' | 'pdf' | 'markdown' | 'text'
@@ -7,7 +8,7 @@ export type PreviewKind = 'image' | 'video' | 'audio' | 'pdf' | 'markdown' | 'te
 /** Larger texts are not shown: the browser would need too long. */
 const TEXT_BYTES_MAX = 2_000_000
 
-const IMAGES = /\.(jpe?g|png|gif|webp|avif|svg|bmp|ico)$/i
+const IMAGES = /\.(jpe?g|png|gif|webp|avif|hei[cf]|svg|bmp|ico)$/i
 
 export function previewOf({
   kind,
@@ -24,18 +25,22 @@ export function previewOf({
   return isText || !/\.[^.]+$/.test(name) ? 'text' : undefined
 }
 
+export function isPhotoOrVideo(entry: Entry): boolean {
+  const kind = previewOf(entry)
+  return kind === 'image' || kind === 'video'
+}
+
 /** The node makes thumbnails of these. */
-const PHOTOS = /\.(jpe?g|png|webp)$/i
+const PHOTOS = /\.(jpe?g|png|webp|hei[cf])$/i
 const PHOTO_BYTES_MAX = 40_000_000
 /** Other pictures are shown as they are, if they are not larger. */
 const PICTURE_BYTES_MAX = 1_000_000
 
 /** @returns the address of a small picture of the file */
 export function thumbnailOf(entry: Entry): string | undefined {
-  const { name, cid, sizeBytes } = entry
+  const { name, sizeBytes } = entry
+  if (previewOf(entry) === 'video') return scaledUrl(entry, 'thumbnail')
   if (previewOf(entry) !== 'image') return undefined
-  if (PHOTOS.test(name) && sizeBytes <= PHOTO_BYTES_MAX) {
-    return `${fileUrl(entry.path).replace('/v1/files', '/v1/thumbnails')}?cid=${cid}`
-  }
+  if (PHOTOS.test(name) && sizeBytes <= PHOTO_BYTES_MAX) return scaledUrl(entry, 'thumbnail')
   return sizeBytes <= PICTURE_BYTES_MAX ? viewUrl(entry) : undefined
 }

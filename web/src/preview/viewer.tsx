@@ -1,12 +1,14 @@
-/** A file over the whole page. The arrows go to the next one. */
+/** A file over the whole page. The arrows or a swipe go to the next one, and Back closes it. */
 import { useEffect } from 'react'
 import { Dialog } from 'react-aria-components/Dialog'
 import { Modal, ModalOverlay } from 'react-aria-components/Modal'
 import type { Entry } from '../api/drive'
 import { download } from '../state/download'
+import { useBackCloses } from '../ui/back'
 import { formatBytes, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { Content } from './content'
+import { Stage } from './stage'
 
 interface ViewerProps {
   /** Undefined: closed. */
@@ -14,9 +16,11 @@ interface ViewerProps {
   /** The files between which the arrows move. */
   files: readonly Entry[]
   onShow(entry: Entry | undefined): void
+  onDownload?(entries: [Entry]): void
 }
 
-export function Viewer({ entry, files, onShow }: ViewerProps) {
+export function Viewer({ entry, files, onShow, onDownload = download }: ViewerProps) {
+  useBackCloses(entry !== undefined, () => onShow(undefined))
   const index = files.findIndex(({ path }) => path === entry?.path)
   const before = files[index - 1]
   const after = index === -1 ? undefined : files[index + 1]
@@ -51,7 +55,9 @@ export function Viewer({ entry, files, onShow }: ViewerProps) {
               <header>
                 <h2 className="cut">{entry.name}</h2>
                 <span className="caption">
-                  {formatBytes(entry.sizeBytes)} · {formatTime(entry.changedAt)}
+                  {formatBytes(entry.sizeBytes)}
+                  {entry.guestUrl === undefined &&
+                    ` · ${formatTime(entry.takenAt ?? entry.changedAt)}`}
                 </span>
                 <span className="grow" />
                 <Step to={before} icon="left" title="Previous file" onShow={onShow} />
@@ -60,7 +66,7 @@ export function Viewer({ entry, files, onShow }: ViewerProps) {
                   type="button"
                   className="btn icon"
                   aria-label="Download"
-                  onClick={() => download([entry])}
+                  onClick={() => onDownload([entry])}
                 >
                   <Icon name="download" />
                 </button>
@@ -73,9 +79,12 @@ export function Viewer({ entry, files, onShow }: ViewerProps) {
                   <Icon name="close" />
                 </button>
               </header>
-              <div className="shown">
+              <Stage
+                key={entry.path}
+                onSwipe={(step) => onShow((step > 0 ? after : before) ?? entry)}
+              >
                 <Content entry={entry} />
-              </div>
+              </Stage>
             </>
           )}
         </Dialog>

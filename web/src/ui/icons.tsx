@@ -16,8 +16,8 @@ export function Icon({ name, small = false }: { name: string; small?: boolean })
 
 const BY_EXTENSION: Record<string, string> = {}
 const KINDS = {
-  image: 'jpg jpeg png gif webp avif svg bmp ico tif tiff heic',
-  video: 'mp4 webm mov mkv avi m4v ogv',
+  image: 'jpg jpeg png gif webp avif svg bmp ico tif tiff heic heif',
+  video: 'mp4 webm mov mkv avi m4v ogv 3gp',
   audio: 'mp3 flac ogg oga opus wav m4a aac',
   pdf: 'pdf',
   text: 'txt md markdown rtf doc docx odt pages log',

@@ -2,6 +2,7 @@
 import type { ReactNode } from 'react'
 import { Dialog } from 'react-aria-components/Dialog'
 import { Modal, ModalOverlay } from 'react-aria-components/Modal'
+import { useBackCloses } from './back'
 import { Icon } from './icons'
 
 interface MessageBoxProps {
@@ -12,6 +13,7 @@ interface MessageBoxProps {
 }
 
 export function MessageBox({ title, isOpen, onClose, children }: MessageBoxProps) {
+  useBackCloses(isOpen, onClose)
   return (
     <ModalOverlay
       className="viewer-back"
