@@ -218,6 +218,7 @@ async function buildThumbnailWorker(build) {
     define: DEFINE,
     banner: { js: MODULE_BANNER },
     loader: { '.wasm': 'binary' },
+    plugins: [{ name: 'used-files', setup: keepUsedFiles }],
     sourcemap: false,
   })
 }

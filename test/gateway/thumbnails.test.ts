@@ -7,8 +7,9 @@ import { dimensionsOf } from '../../src/gateway/thumbnails/dimensions.js'
 import { forgetPicture, PictureCache } from '../../src/gateway/thumbnails/picture-cache.js'
 import { Thumbnails } from '../../src/gateway/thumbnails/thumbnails.js'
 import { withMemoryLimit } from '../../src/gateway/thumbnails/wasm-limit.js'
-import { memoryTable, photo, pictureOf } from '../support/photos.js'
+import { photo } from '../support/photos.js'
 import { tempDir } from '../support/temp.js'
+import { memoryTable, pictureOf } from '../support/thumbnails.js'
 
 const hex = (text: string) => Buffer.from(text, 'hex')
 

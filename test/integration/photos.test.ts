@@ -2,14 +2,17 @@
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { get } from 'node:http'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { Level } from 'level'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { CaptureTimes } from '../../src/gateway/thumbnails/capture-times.js'
 import { dimensionsOf } from '../../src/gateway/thumbnails/dimensions.js'
 import { Thumbnails } from '../../src/gateway/thumbnails/thumbnails.js'
 import { VideoSource } from '../../src/gateway/thumbnails/video-source.js'
-import { hasFfmpeg, jpegTakenAt, memoryTable, photo, pictureOf } from '../support/photos.js'
+import { hasFfmpeg, jpegTakenAt, photo } from '../support/photos.js'
 import { ensureBuilt, spawnNode } from '../support/processes.js'
+import { memoryTable, pictureOf } from '../support/thumbnails.js'
 
 const MIB = 2 ** 20
 
@@ -157,4 +160,29 @@ test('a limited user gets previews and times only of own files, also if others a
     '2019-',
   )
   expect((await ask(token, 'capture-times')).status).toBe(400)
+})
+
+test('purge removes the thumbnail, the preview and the capture time from the database', async () => {
+  const node = await spawnNode()
+  const headers = { authorization: `Bearer ${node.token}` }
+  for (const year of [2001, 2002]) {
+    const body = jpegTakenAt(`${year}`)
+    await fetch(`${node.api}/v1/files/${year}`, { method: 'PUT', headers, body })
+    for (const target of [
+      `thumbnails/${year}`,
+      `thumbnails/${year}?preview`,
+      `capture-times?path=/${year}`,
+    ]) {
+      expect((await fetch(`${node.api}/v1/${target}`, { headers })).status).toBe(200)
+    }
+  }
+  const { cid } = JSON.parse((await node.ok(['stat', '/2001', '--json'])).stdout)
+  await node.ok(['purge', '/2001', '--force'])
+  // The records are removed before the bytes.
+  await expect.poll(async () => (await node.run(['verify', cid])).stderr).toContain('was purged')
+  await node.stop()
+  const meta = new Level(join(node.dataDir, 'meta'))
+  onTestFinished(() => meta.close())
+  const keys = await meta.sublevel('thumbnails').keys().all()
+  expect(keys.map((key) => key.startsWith(cid))).toEqual([false, false, false])
 })

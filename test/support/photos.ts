@@ -1,7 +1,6 @@
 /** Pictures and videos for tests. `test/fixtures/photos/make.py` describes them. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import type { Picture } from '../../src/gateway/thumbnails/thumbnails.js'
 
 export function hasFfmpeg(): boolean {
   const isThere = spawnSync('ffmpeg', ['-version']).status === 0
@@ -17,32 +16,4 @@ export function jpegTakenAt(time: string): Buffer {
   const bytes = photo('small.jpg')
   bytes.write(time, bytes.indexOf('2019:03:02'))
   return bytes
-}
-
-export function pictureOf(bytes: Uint8Array) {
-  const picture: Picture & { readBytes: number } = {
-    readBytes: 0,
-    begin: async () => {},
-    file: {
-      sizeBytes: bytes.length,
-      async *stream({ offset, length }) {
-        picture.readBytes += length
-        yield bytes.subarray(offset, offset + length)
-      },
-    },
-  }
-  return picture
-}
-
-export function memoryTable() {
-  const kept = new Map<string, Uint8Array>()
-  const table = {
-    get: async (key: string) => kept.get(key),
-    put: async (key: string, value: Uint8Array) => void kept.set(key, value),
-    del: async (key: string) => void kept.delete(key),
-    async *iterator() {
-      yield* kept
-    },
-  }
-  return { kept, table }
 }

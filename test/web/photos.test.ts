@@ -137,7 +137,8 @@ test.skipIf(!hasBrowser)(
     ])
     expect(download.suggestedFilename()).toBe('a.heic')
     await touch(page, [300, 80])
-    await viewer(page, 'clip.mp4').waitFor()
+    const player = viewer(page, 'clip.mp4').locator('video')
+    await expect.poll(() => player.boundingBox()).toMatchObject({ width: 240, height: 320 })
 
     // The answer of a node without the package; `scripts/try-package.mjs` checks that one.
     const headers = { 'dps-missing-decoder': 'libheif-js' }

@@ -1,7 +1,7 @@
 /** The thread in which libraries read pictures. It starts with the first job, and has limits for time and memory. */
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { DecoderJob } from './thumbnail-worker.js'
 
 /** The thread ends after this time without work. Only then its memory is free again. */
@@ -34,7 +34,10 @@ export class DecoderThread {
     this.#lastType = job.type
     this.#worker ??= this.#start()
     const worker = this.#worker
-    const timeout = setTimeout(() => worker.emit('error', new Error('too slow')), this.#timeoutMs)
+    const timeout = setTimeout(
+      () => worker.emit('error', new DpsError('DEADLINE_EXCEEDED', 'too slow')),
+      this.#timeoutMs,
+    )
     try {
       worker.postMessage(job, [job.bytes.buffer])
       const [result] = await once(worker, 'message', { signal })

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { DpsError } from '../../base/index.js'
 import { canvasFor, drawScaled, type Pixels, type Size } from './scale.js'
 import { withMemoryLimit } from './wasm-limit.js'
 
@@ -39,7 +40,7 @@ export class HeicDecoder {
   /** Returns the primary picture, turned as the camera was held, within a square with this side. */
   decode(bytes: Uint8Array, side: number): Pixels {
     const file = this.#call('malloc', bytes.length)
-    if (file === 0) throw new Error('the picture needs too much memory')
+    if (file === 0) throw new DpsError('RESOURCE_EXHAUSTED', 'the picture needs too much memory')
     this.#lib.HEAPU8.set(bytes, file)
     const context = this.#call('heif_context_alloc')
     this.#check('heif_context_read_from_memory_without_copy', context, file, bytes.length, 0)
@@ -142,7 +143,7 @@ export class HeicDecoder {
   #check(name: string, ...args: number[]): number {
     this.#call(name, this.#error, ...args)
     const code = this.#lib.HEAPU32[this.#error / 4]
-    if (code !== 0) throw new Error(`${name} failed with ${code}`)
+    if (code !== 0) throw new DpsError('INVALID_ARGUMENT', `${name} failed with ${code}`)
     return this.#field(0)
   }
 

@@ -63,7 +63,7 @@ export async function videoFrame(
       windowsHide: true,
       signal,
     })
-    if (stdout.length === 0) throw new Error('ffmpeg has found no frame')
+    if (stdout.length === 0) throw new DpsError('INVALID_ARGUMENT', 'ffmpeg has found no frame')
     return stdout
   } catch (cause) {
     signal.throwIfAborted()

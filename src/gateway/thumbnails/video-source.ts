@@ -9,6 +9,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { pipeline } from 'node:stream/promises'
+import { DpsError } from '../../base/index.js'
 import { type ByteRange, contentRange, parseRanges } from '../http/ranges.js'
 import { type MediaFile, readRange } from './media-file.js'
 
@@ -73,7 +74,8 @@ export class VideoSource {
     for (let offset = range.offset; offset < end; offset += PIECE_BYTES) {
       const length = Math.min(PIECE_BYTES, end - offset)
       this.#readBytes += length
-      if (this.#readBytes > READ_BYTES_MAX) throw new Error('ffmpeg reads too much')
+      if (this.#readBytes > READ_BYTES_MAX)
+        throw new DpsError('RESOURCE_EXHAUSTED', 'ffmpeg reads too much')
       this.#unfinishedReads++
       const piece = await readRange(this.#file, { offset, length, signal: this.#closing.signal })
       this.#unfinishedReads--

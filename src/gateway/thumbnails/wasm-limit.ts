@@ -2,6 +2,7 @@
  * Limits the memory of WebAssembly, which the `resourceLimits` of a thread don't count. A module declares its own
  * maximum, and the engine enforces it (WebAssembly Core Specification, 5.5.8 "Memory Section").
  */
+import { DpsError } from '../../base/index.js'
 
 const HEADER_BYTES = 8
 const MEMORY_SECTION = 5
@@ -44,5 +45,5 @@ export function withMemoryLimit(code: Uint8Array, limitBytes: number): Uint8Arra
     }
     offset = end
   }
-  throw new Error('the memory of this WebAssembly module cannot be limited')
+  throw new DpsError('INTERNAL', 'the memory of this WebAssembly module cannot be limited')
 }

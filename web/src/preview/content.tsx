@@ -25,7 +25,6 @@ export function Content({ entry, isSmall = false }: { entry: Entry; isSmall?: bo
           src={url}
           controls
           playsInline
-          poster={thumbnailOf(entry)}
           preload="metadata"
           aria-label={entry.name}
         />
