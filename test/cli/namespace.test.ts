@@ -1,4 +1,5 @@
-import fs, {
+import syncFs from 'node:fs'
+import {
   chmod,
   mkdir,
   readFile,
@@ -54,14 +55,14 @@ async function blindNode() {
 /** Records the mode of each file and folder before `chmod` sets the final one. */
 function modesBeforeChmod(): number[] {
   const seen: number[] = []
-  const real = fs.chmod
-  fs.chmod = async (path, mode) => {
-    seen.push((await stat(path)).mode & 0o777)
-    await real(path, mode)
+  const real = syncFs.chmodSync
+  syncFs.chmodSync = (path, mode) => {
+    seen.push(syncFs.statSync(path).mode & 0o777)
+    real(path, mode)
   }
   syncBuiltinESMExports()
   onTestFinished(() => {
-    fs.chmod = real
+    syncFs.chmodSync = real
     syncBuiltinESMExports()
   })
   return seen

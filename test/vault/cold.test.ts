@@ -103,6 +103,7 @@ test('a prune keeps a pack with the only copy of a cold file, although the store
   await home.run('vault prune --all')
   expect(home.objects()).toContain(pack)
   writeFileSync(pack, original)
+  await home.run('vault run')
   await home.ok('vault check')
   expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
 })

@@ -54,7 +54,8 @@ export const vaultList: CliCommand = async (context) => {
 
 /** Exits with 3 if a vault has a problem. */
 export const vaultStatus: CliCommand = async (context, [name]) => {
-  const vaults = await chosenVaults(context, name)
+  const vaults = await (name === undefined ? allVaults(context) : chosenVaults(context, name))
+  if (vaults.length === 0) context.note(`there is no vault; ${ADD_ONE}`)
   for (const vault of vaults) {
     if (context.json) context.value(detailsJson(vault))
     else {

@@ -1,4 +1,4 @@
-/** Previews of files. They are the thumbnails of the web app, whatever size an app asks for. */
+/** Previews of files. They are those of the web app, which has two sizes. */
 import { DpsError } from '../../base/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { HttpCall } from '../http/http.js'
@@ -10,6 +10,8 @@ import type { FilePaths } from './file-ids.js'
 /** Width, height and the path follow. */
 const BY_PATH = '/index.php/apps/files/api/v1/thumbnail'
 const THUMBNAILS = '/v1/thumbnails'
+/** An app that asks for more pixels wants to fill the screen, not a tile. */
+const TILE_SIDE_MAX = 640
 
 export interface PreviewComponents {
   filePaths: Pick<FilePaths, 'find'>
@@ -21,7 +23,9 @@ export function previewRoutes({ filePaths, sendThumbnail }: PreviewComponents): 
   const send = (path: string, http: HttpCall, call: ApiCall) => {
     const address = addressOf({ path, kind: 'file' }, THUMBNAILS)
     call.usePaths([pathIn(address, THUMBNAILS)])
-    return sendThumbnail({ ...http, path: address, query: new URLSearchParams() }, call)
+    const isLarge = ['x', 'y'].some((side) => Number(http.query.get(side)) > TILE_SIDE_MAX)
+    const query = new URLSearchParams(isLarge ? 'preview' : '')
+    return sendThumbnail({ ...http, path: address, query }, call)
   }
   const byQuery = async (http: HttpCall, call: ApiCall) => {
     const id = parseCount(http.query.get('fileId'), 'fileId')

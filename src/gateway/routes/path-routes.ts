@@ -70,6 +70,26 @@ export function pathRoutes(components: PathRoutesComponents): Route[] {
   ]
 }
 
+/** Opens the current file, or the one that the query names with `at` (a block) or `past` (a past version). */
+export function openVersion(
+  namespace: Pick<NamespaceFiles, 'open' | 'past'>,
+  path: string,
+  query: URLSearchParams,
+  { options, principal }: ApiCall,
+  reading: { stale?: boolean; timeoutMs?: number } = {},
+) {
+  const at = parseCount(query.get('at'), 'at')
+  const past = parseCount(query.get('past'), 'past')
+  if (past === undefined) return namespace.open(path, { ...options, ...reading, at: at ?? 0 })
+  if (at !== undefined)
+    throw new DpsError('INVALID_ARGUMENT', "api: past can't be combined with at")
+  return namespace.past.open(path, past, {
+    ...options,
+    ...reading,
+    mayUse: (each) => mayUse(principal, each),
+  })
+}
+
 async function get(
   { namespace, transfer }: PathRoutesComponents,
   http: HttpCall,
@@ -77,9 +97,8 @@ async function get(
 ): Promise<void> {
   const { path, query } = http
   allowOnly(query, ['stale', 'at', 'past', 'timeoutMs', 'filename', 'download', 'zip', 'only'])
-  const past = parseCount(query.get('past'), 'past')
-  if (past !== undefined && (query.has('at') || query.has('zip'))) {
-    throw new DpsError('INVALID_ARGUMENT', "api: past can't be combined with at or zip")
+  if (query.has('past') && query.has('zip')) {
+    throw new DpsError('INVALID_ARGUMENT', "api: past can't be combined with zip")
   }
   if (flag(query.get('zip'), 'zip')) {
     const zip = { path: clusterPath(path), names: query.getAll('only') }
@@ -90,15 +109,10 @@ async function get(
   const timeoutMs = parseCount(query.get('timeoutMs'), 'timeoutMs')
   const stale = flag(query.get('stale'), 'stale')
   const waiting = timeoutMs !== undefined && timeoutMs > 0 ? { timeoutMs } : {}
-  const at = parseCount(query.get('at'), 'at') ?? 0
-  const reading = { ...call.options, ...waiting, stale }
-  const content =
-    past === undefined
-      ? await namespace.open(clusterPath(path), { ...reading, at })
-      : await namespace.past.open(clusterPath(path), past, {
-          ...reading,
-          mayUse: (each) => mayUse(call.principal, each),
-        })
+  const content = await openVersion(namespace, clusterPath(path), query, call, {
+    ...waiting,
+    stale,
+  })
   const { name, version } = content.info
   const filename = query.get('filename') ?? name
   const sent = { content, filename, isDownload, cacheControl: CACHE_CONTROL, version }

@@ -13,6 +13,10 @@ export interface Entry {
   sizeIsPartial: boolean
   /** Milliseconds since the epoch. */
   changedAt: number
+  /** When a photo was taken, by the camera's clock. Only the grid of days has it. */
+  takenAt?: number
+  /** The address of the file for a guest, who doesn't know its path in the drive. */
+  guestUrl?: string
   /** Changes with each change of the entry, or below a folder. */
   version: number
   cid: string
@@ -236,5 +240,5 @@ export function contentUrl({ path, at, past }: Entry): string {
 
 /** For previews. The part after `#` makes the browser ask again when the content has changed. */
 export function viewUrl(entry: Entry): string {
-  return `${contentUrl(entry)}#${entry.cid}`
+  return entry.guestUrl ?? `${contentUrl(entry)}#${entry.cid}`
 }
