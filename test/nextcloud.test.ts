@@ -140,6 +140,10 @@ test('the requests of the Android app: it checks the server, and continues an up
   expect(await app.status('HEAD', folder)).toBe(404)
   expect((await app.send('MKCOL', folder)).headers.get('oc-fileid')).toMatch(/^\d{8}dps$/)
   expect(await app.status('HEAD', folder)).toBe(200)
+  // A rename doesn't replace a folder that another app has made meanwhile.
+  const other = folder.replace('Camera', 'Other')
+  await app.send('MKCOL', other)
+  expect(await app.status('MOVE', other, { destination: folder })).toBe(412)
   const upload = `${UPLOADS}/${hash('md5', 'video')}`
   const to = { destination: `${folder}a.mp4` }
   expect(await app.status('MKCOL', upload, to)).toBe(201)

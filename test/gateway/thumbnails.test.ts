@@ -100,7 +100,8 @@ test('a picture that ends the thread gets no thumbnail, and the next one gets it
   await expect(waiting).rejects.toThrow()
   disk.hasRoom = false
   expect(await thumbnails.get('another', read())).toEqual(new Uint8Array([1]))
-  expect([...kept.keys()]).toEqual(['damaged', 'good', 'next'])
+  // A failure is not stored, because the machine may have caused it.
+  expect([...kept.keys()]).toEqual(['good', 'next'])
 })
 
 test('a missing decoder is named, and the picture is tried again later', async () => {

@@ -1,5 +1,5 @@
 /** The command `cp`. */
-import { DpsError } from '../../base/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
 import type { CliCommand, Operand } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
@@ -22,7 +22,13 @@ export const copy: CliCommand = async (context, [source, target], options) => {
   const { ifVersion, ifTargetVersion } = options as Record<string, number | undefined>
   const request = { from, to, versionFrom: ifVersion, versionTo: ifTargetVersion }
   context.progress.waiting('copying')
-  const copied = await client.namespace.copy(request, { signal, timeoutMs: COPY_TIMEOUT_MS })
+  const copied = await client.namespace
+    .copy(request, { signal, timeoutMs: COPY_TIMEOUT_MS })
+    .catch((error) => {
+      if (isFolder && toDpsError(error).code === 'RESOURCE_EXHAUSTED')
+        context.note('what was copied so far stays; remove it before you try again')
+      throw error
+    })
   const { path, version, replaced, files, directories } = copied
   const total = isFolder ? ` (${count(files, 'file')})` : ''
   if (context.json)

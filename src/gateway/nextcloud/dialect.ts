@@ -58,6 +58,7 @@ export function dialectOf(
   return {
     prefix: ROOT.exec(address)?.[0] ?? `/remote.php/dav/files/${loginNameOf(principal.user)}`,
     pathIn: filePathIn,
+    replacesOnlyFiles: true,
     etagOf: (info) => (info?.kind === 'directory' ? folderEtag(info, viewer) : PLAIN.etagOf(info)),
     properties: {
       // Also those that we lack. Otherwise one person could set properties that steer the apps of others.

@@ -1,8 +1,10 @@
 /** The ids by which apps know files, and the way back from an id to a path. */
+
 import { posix } from 'node:path'
 import { LRUCache } from 'lru-cache'
 import { mayUse } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
+import { LISTING_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles, PathInfo } from '../services.js'
 import { statOf } from '../webdav/request.js'
 
@@ -40,12 +42,30 @@ export class FilePaths {
 
   /** Undefined also for a file outside of the caller's folders. */
   async find(fileId: number, call: ApiCall): Promise<string | undefined> {
+    const known = await this.#cached(fileId, call)
+    if (known !== undefined) return known
+    // So a person has few searches at once. One of those may have found this file too.
+    await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+    try {
+      return (await this.#cached(fileId, call)) ?? (await this.#search(fileId, call))
+    } finally {
+      // The picture waits for memory next, and must not hold any meanwhile.
+      call.memory.setReserved(0)
+    }
+  }
+
+  async #cached(fileId: number, call: ApiCall): Promise<string | undefined> {
     const namespace = this.#namespace
     const cached = this.#paths.get(fileId)
     if (cached !== undefined && mayUse(call.principal, cached)) {
       const info = await statOf({ namespace, call }, cached)
       if (info !== undefined && fileIdOf(info) === fileId) return cached
     }
+    return undefined
+  }
+
+  async #search(fileId: number, call: ApiCall): Promise<string | undefined> {
+    const namespace = this.#namespace
     const options = { ...call.options, scope: call.scope }
     const path = await namespace.pathOfFile(fileId - 1, options)
     if (path === undefined) return undefined

@@ -45,7 +45,8 @@ export class CaptureTimes {
 
   /** @returns a time like `2024-07-14T23:30:00` by the camera's clock, or '' if the file has none */
   async read(cid: string, file: MediaFile, options: AbortOptions = {}): Promise<string> {
-    let time: Uint8Array = new Uint8Array()
+    /** Undefined if the file has no EXIF block. */
+    let time: Uint8Array | undefined
     for (const offset of new Set([0, Math.max(0, file.sizeBytes - SEARCHED_BYTES)])) {
       const bytes = exifBlockIn(
         await readRange(file, { ...options, offset, length: SEARCHED_BYTES }),
@@ -57,7 +58,8 @@ export class CaptureTimes {
       })
       if (time.length > 0) break
     }
-    await this.#cache.put('taken', cid, time)
-    return Buffer.from(time).toString()
+    if (time?.length === 0) this.#cache.noteFailure('taken', cid)
+    else await this.#cache.put('taken', cid, time ?? new Uint8Array())
+    return Buffer.from(time ?? []).toString()
   }
 }

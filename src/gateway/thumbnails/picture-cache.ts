@@ -1,4 +1,6 @@
 /** Everything that a node derives from pictures and videos, by their CID. The node can make all of it again. */
+import { LRUCache } from 'lru-cache'
+import { HOUR_MS } from '../../base/index.js'
 
 export interface ThumbnailTable {
   get(key: string): Promise<Uint8Array | undefined>
@@ -11,6 +13,7 @@ export interface ThumbnailTable {
 const KEPT_MAX = { thumbnail: 20_000, preview: 400, taken: 200_000 }
 /** The records of a kind are counted each time when this share of the maximum was added. */
 const CHECK_SHARE = 1 / 20
+const FAILURES_MAX = 10_000
 
 type Kind = keyof typeof KEPT_MAX
 
@@ -32,13 +35,23 @@ export interface PictureCacheInit {
 export class PictureCache {
   readonly #init: PictureCacheInit
   readonly #added = { thumbnail: 0, preview: 0, taken: 0 }
+  readonly #failures = new LRUCache<string, Uint8Array>({
+    maxSize: FAILURES_MAX,
+    sizeCalculation: () => 1,
+    ttl: HOUR_MS,
+  })
 
   constructor(init: PictureCacheInit) {
     this.#init = init
   }
 
-  get(kind: Kind, cid: string): Promise<Uint8Array | undefined> {
-    return this.#init.table.get(keyOf(kind, cid))
+  async get(kind: Kind, cid: string): Promise<Uint8Array | undefined> {
+    return this.#failures.get(keyOf(kind, cid)) ?? (await this.#init.table.get(keyOf(kind, cid)))
+  }
+
+  /** `get` then returns no bytes, but only for an hour: a decoder also fails if the machine is busy or short of memory. */
+  noteFailure(kind: Kind, cid: string): void {
+    this.#failures.set(keyOf(kind, cid), new Uint8Array())
   }
 
   async put(kind: Kind, cid: string, value: Uint8Array): Promise<void> {

@@ -110,7 +110,8 @@ export class Thumbnails {
       const known = await this.#cache.get(size, cid)
       if (known !== undefined) return known
       const made = await decode(SIDES[size])
-      await this.#cache.put(size, cid, made)
+      if (made.length === 0) this.#cache.noteFailure(size, cid)
+      else await this.#cache.put(size, cid, made)
       return made
     })
   }

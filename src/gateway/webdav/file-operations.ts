@@ -225,6 +225,8 @@ async function transferTo(
   await checkLocks(request, [to], { isMember: !isReplaced, isWithBelow: isReplaced })
   // A file is replaced at once. A folder isn't mixed with another one.
   const isFile = info.kind === 'file' && there?.kind === 'file'
+  if (isReplaced && !isFile && request.dialect.replacesOnlyFiles)
+    throw new DavError(412, `${to} exists`)
   if (isReplaced && !isFile)
     await request.namespace.remove(to, { recursive: true }, request.call.options)
   const versions = {

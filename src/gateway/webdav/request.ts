@@ -31,6 +31,8 @@ export interface DavComponents {
 
 /** The differences between plain WebDAV and a protocol that builds on it. */
 export interface Dialect {
+  /** True if MOVE and COPY replace only a file by a file. A sync client may not have seen a folder that is in its way. */
+  replacesOnlyFiles?: boolean
   /** The path of the root folder in addresses, without a slash at the end. */
   prefix: string
   /** The path in the namespace of a path in an address. Undefined if it is outside of this protocol. @throws DpsError */

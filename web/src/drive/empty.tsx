@@ -69,7 +69,7 @@ export function Empty({ page, folder, wanted, error }: EmptyProps) {
       <div className="empty">
         <Icon name="star" />
         <b>Nothing has a star yet</b>
-        <p>Right-click what you use often, and add one.</p>
+        <p>Select what you use often, and add one from its menu.</p>
       </div>
     )
   }

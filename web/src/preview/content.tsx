@@ -17,18 +17,7 @@ export function Content({ entry, isSmall = false }: { entry: Entry; isSmall?: bo
     case 'image':
       return <Image key={url} entry={entry} isSmall={isSmall} />
     case 'video':
-      if (isSmall) return <Still entry={entry} />
-      return (
-        // biome-ignore lint/a11y/useMediaCaption: people's own videos have none
-        <video
-          key={url}
-          src={url}
-          controls
-          playsInline
-          preload="metadata"
-          aria-label={entry.name}
-        />
-      )
+      return isSmall ? <Still entry={entry} /> : <Video key={url} entry={entry} />
     case 'audio':
       // biome-ignore lint/a11y/useMediaCaption: people's own recordings have none
       return <audio key={url} src={url} controls preload="metadata" aria-label={entry.name} />
@@ -61,13 +50,33 @@ function Still({ entry }: { entry: Entry }) {
   return thumbnail ? <img {...thumbnail} alt={entry.name} /> : <NoPreview entry={entry} />
 }
 
+function Video({ entry }: { entry: Entry }) {
+  const [hasFailed, setFailed] = useState(false)
+  if (hasFailed)
+    return <p className="no-preview">This video can't be played here. You can download it.</p>
+  return (
+    // biome-ignore lint/a11y/useMediaCaption: people's own videos have none
+    <video
+      src={viewUrl(entry)}
+      controls
+      playsInline
+      preload="metadata"
+      aria-label={entry.name}
+      onError={() => setFailed(true)}
+    />
+  )
+}
+
 /** Of the common browsers, only Safari shows these itself. */
 const isHeic = ({ name }: Entry) => /\.hei[cf]$/i.test(name)
 
 function Image({ entry, isSmall }: { entry: Entry; isSmall: boolean }) {
   const [failures, setFailures] = useState(0)
   const scaled = isSmall ? thumbnailOf(entry) : isHeic(entry) && scaledUrl(entry, 'preview')
-  const src = [...new Set([scaled || viewUrl(entry), viewUrl(entry)])][failures]
+  // The last one is for a HEIC with the name of a JPEG.
+  const src = [...new Set([scaled || viewUrl(entry), viewUrl(entry), scaledUrl(entry, 'preview')])][
+    failures
+  ]
   if (src === undefined) return <NoImage entry={entry} />
   return (
     <img

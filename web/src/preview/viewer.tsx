@@ -54,8 +54,8 @@ export function Viewer({ entry, files, onShow, onDownload = download }: ViewerPr
             <>
               <header>
                 <h2 className="cut">{entry.name}</h2>
+                {entry.past !== undefined && <span className="caption past">Earlier version</span>}
                 <span className="caption">
-                  {entry.past !== undefined && 'Earlier version · '}
                   {formatBytes(entry.sizeBytes)}
                   {entry.guestUrl === undefined &&
                     ` · ${formatTime(entry.takenAt ?? entry.changedAt)}`}
