@@ -17,7 +17,7 @@ export async function snapshotFiles(
 ): Promise<SavedFiles> {
   const view = new PastView(await vault.pagesOf(snapshot, options), snapshot.block)
   const missing = new Set(snapshot.missing)
-  const load = (cid: CID) => vault.repository.read(digestOf(cid), options)
+  const load = (cid: CID) => vault.read(digestOf(cid), options)
   return new SavedFiles(view, {
     open: () => ({ load }),
     explain: (fileId) => {

@@ -1,11 +1,14 @@
 /** Vaults that lose, change or withhold objects, and what a prune may delete. */
+
 import { cpSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { snapshotFiles } from '../../src/recovery/index.js'
+import { UnlockedVault } from '../../src/vault/index.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer, startPeers } from '../support/nodes.js'
 import { S3Client, valuesOf } from '../support/s3-client.js'
-import { eventually, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { driveTree } from '../support/trees.js'
 import { bucketAt, flipByte, Home } from './home.js'
 
@@ -44,7 +47,8 @@ test('the loss of one pack with names costs no file, and the next backup replace
   rmSync(first!)
   expect((await home.restore()).code).toBe(0)
   expect((await home.run('vault run')).stderr).toContain('a spare copy')
-  rmSync(second!)
+  await home.peer.node.stop()
+  rmSync(second!, { force: true })
   expect((await home.restore()).tree).toEqual({ 'files/large': sha256(LARGE) })
 })
 
@@ -233,4 +237,20 @@ test('a file that is put again after its purge stays in later snapshots', async 
   await home.ok('trash empty --all --force')
   await home.ok('vault prune --all')
   expect((await home.restore(`--snapshot ${snapshot}`)).tree).toEqual({ 'files/a': 'one' })
+})
+
+test('a restore follows blobs that a prune moves meanwhile', async () => {
+  const home = await Home.with({ large: LARGE, small: 'stays' })
+  await home.ok('rm /files/large')
+  await home.ok('vault run')
+  const address = { location: home.place.location, endpoint: '', region: '', ca: '' }
+  const vault = await UnlockedVault.open(
+    { address, login: undefined, words: home.words, indexPath: tempDir() },
+    {},
+  )
+  cleanUp(() => vault.close())
+  const files = await snapshotFiles(vault, vault.choose({}), {})
+  await home.keepOnlyNewest()
+  await home.ok('vault prune')
+  expect(await files.bytesOf(files.stat('/files/small').fileId!)).toEqual(Buffer.from('stays'))
 })

@@ -107,11 +107,11 @@ export class Home {
     return readdirSync(join(this.place.location, folder), { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map(({ parentPath, name }) => join(parentPath, name))
-      .sort((a, b) => statSync(b).size - statSync(a).size)
+      .sort((a, b) => sizeOf(b) - sizeOf(a))
   }
 
   storedBytes(): number {
-    return this.objects().reduce((sum, path) => sum + statSync(path).size, 0)
+    return this.objects().reduce((sum, path) => sum + sizeOf(path), 0)
   }
 }
 
@@ -119,4 +119,9 @@ export function flipByte(path: string, at: number): void {
   const bytes = readFileSync(path)
   bytes[at < 0 ? bytes.length + at : at]! ^= 1
   writeFileSync(path, bytes)
+}
+
+/** A prune may delete the file at any moment. */
+function sizeOf(path: string): number {
+  return statSync(path, { throwIfNoEntry: false })?.size ?? 0
 }

@@ -2,6 +2,7 @@
 
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { HistoryKey, PageSource } from '../../chain/index.js'
+import type { Digest } from '../../content/index.js'
 import { hashInName } from '../format/envelope.js'
 import { KEY_OBJECT_BYTES_MAX, recipientOf, unwrapKey } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
@@ -37,6 +38,8 @@ export class UnlockedVault {
   snapshots: VaultSnapshot[] = []
   /** The names of the snapshots that can't be read. */
   unreadable: string[] = []
+  /** The last listing after a failed read, and the losses that were known when it began. */
+  #relisted = { losses: -1, done: Promise.resolve() }
 
   private constructor(recipient: string, parts: Pick<Repository, 'store' | 'index'>) {
     const keyOf = async (id: string) => this.keys.find(({ key }) => key.id === id)?.key
@@ -120,10 +123,21 @@ export class UnlockedVault {
   async pagesOf({ block }: VaultSnapshot, options: AbortOptions): Promise<PageSource> {
     const { repository } = this
     await repository.refresh(options)
-    const load = (name: string) =>
-      repository.read(Buffer.from(name, 'hex'), options).catch(unlessDamaged)
+    const load = (name: string) => this.read(Buffer.from(name, 'hex'), options).catch(unlessDamaged)
     for await (const pages of treePages(block.root, load)) await repository.index.keepPages(pages)
     return repository.index.pages
+  }
+
+  /** Like `Repository.read`. The cluster may prune meanwhile, so it also looks for the blob in new packs. */
+  async read(digest: Digest, options: AbortOptions): Promise<Buffer> {
+    const { repository } = this
+    const bytes = await repository.read(digest, options).catch(unlessDamaged)
+    if (bytes !== undefined) return bytes
+    const { losses } = repository
+    if (losses !== this.#relisted.losses)
+      this.#relisted = { losses, done: repository.refresh(options) }
+    await this.#relisted.done
+    return repository.read(digest, options)
   }
 
   close(): Promise<void> {
