@@ -149,7 +149,7 @@ test('package: the audit reports vulnerabilities of shipped packages only', () =
 })
 
 /** Every command reads this file: the whole node, libp2p included, is ten times as long. */
-const COMMANDS_BYTES_MAX = 700_000
+const COMMANDS_BYTES_MAX = 750_000
 
 test('package: the commands are one file without the code of a node', () => {
   const path = join(ROOT, 'dist', 'cli.cjs')

@@ -277,6 +277,7 @@ export class SimNode {
     const cached = new CachedContents({ metadata, store, references, table })
     // Nothing is noted as cached here, so all garbage counts as cache.
     const cache = { chunksOf: cached.chunksOf.bind(cached), find: async () => () => true }
+    const vaultReading = { log, reads: { read() {} } }
     const durability = durabilityPlane(
       {
         peerId,
@@ -307,12 +308,12 @@ export class SimNode {
           : ({
               isConnected: (other: string) => silentMs() !== undefined || host.isConnected(other),
             } as never),
-        metadataParts: { ...metadataParts, reports } as never,
-        data: { files, paths, peerLeases, cache, discovery: undefined } as never,
+        metadataParts: { ...metadataParts, reports, state: () => undefined } as never,
+        data: { files, paths, peerLeases, cache, vaultReading, discovery: undefined } as never,
       },
     )
-    // It only takes samples for the dashboard and checks the history, which these runs don't have.
-    const working = durability.parts.filter(({ serviceId }) => serviceId !== 'monitor')
+    // These runs have no dashboard, no history and no vaults.
+    const working = durability.parts.filter(({ serviceId }) => !/^(monitor|vault)/.test(serviceId))
     const parts: Part[] = [references, ...paths.parts, ...working]
     if (clusterClock !== undefined) {
       parts.unshift(
