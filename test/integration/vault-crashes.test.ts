@@ -96,8 +96,8 @@ test('all snapshots restore after kill -9 at random moments of backup and prune'
   const snapshots = new Snapshots(await new TestVault().addTo(node))
   const finish = async (task: Task) => {
     const report = await run(node, task)
-    expect(report).toMatchObject({ findings: [], problems: [], isComplete: task === 'backup' })
-    if (report.isComplete) snapshots.promised.add(report.snapshotId)
+    expect(report).toMatchObject({ findings: [], problems: [], isComplete: true })
+    if (task === 'backup') snapshots.promised.add(report.snapshotId)
     return report
   }
   // The moments of the kills lie within the time that the last undisturbed task took.
