@@ -2,24 +2,15 @@
  * Clusters of real processes that lose their leader, their network, their disk and bytes of their log,
  * while clients go on. What the clients saw must be linearizable.
  */
-import {
-  closeSync,
-  fsyncSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs'
+
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { KIB, MIB } from '../support/data.js'
+import { MIB } from '../support/data.js'
 import { canMakeHosts, Hosts } from '../support/hosts.js'
 import { Load, printFailOvers } from '../support/load.js'
 import type { TestNode } from '../support/processes.js'
-import { canMount, smallDisk } from '../support/small-disk.js'
+import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
@@ -88,11 +79,15 @@ describe('a disk that is full', () => {
     const load = new Load(cluster, () => others)
     await load.begin(cluster)
     const filler = join(disk, 'filler')
-    fill(filler)
+    fillWith(filler)
     const filledMs = performance.now()
     await load.recovered(filledMs)
     // More than fits into what LevelDB had opened already.
-    await eventually('the full member says so', () => /disk|space|ENOSPC/i.test(full.log))
+    await eventually('the full member says so', () => {
+      // The file system may release blocks that it had reserved.
+      fillWith(filler, 'a')
+      return /disk|space|ENOSPC/i.test(full.log)
+    })
     await load.recovered(performance.now())
     rmSync(filler)
     await full.kill('SIGKILL')
@@ -103,23 +98,6 @@ describe('a disk that is full', () => {
     await load.end()
   })
 })
-
-function fill(path: string): void {
-  const fd = openSync(path, 'w')
-  try {
-    for (const size of [MIB, 64 * KIB, 4 * KIB]) {
-      const block = Buffer.alloc(size, 1)
-      try {
-        while (writeSync(fd, block) === size);
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
-      }
-    }
-    fsyncSync(fd)
-  } finally {
-    closeSync(fd)
-  }
-}
 
 test('a member with a damaged log elects no leader until the log is repaired', async () => {
   const cluster = await TestCluster.start(3)

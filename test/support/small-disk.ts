@@ -39,8 +39,8 @@ export function canMount(): boolean {
 }
 
 /** Takes every free byte of the disk on which `path` is. */
-export function fillWith(path: string): void {
-  const file = openSync(path, 'w')
+export function fillWith(path: string, flags: 'w' | 'a' = 'w'): void {
+  const file = openSync(path, flags)
   try {
     for (const sizeBytes of [MIB, 4 * KIB]) {
       const block = Buffer.alloc(sizeBytes, 'other')
