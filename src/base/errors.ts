@@ -38,6 +38,8 @@ const ERROR_REASONS = {
   NODE_STOPPING: 'local',
   /** The node can't or may not read this path of its machine. The caller can send the bytes. */
   NEEDS_UPLOAD: 'local',
+  /** Data or a peer has another format than this program. It is not damaged, and nothing was changed. */
+  OTHER_FORMAT: 'any node',
   /** A disk has no room for a write. Other limits, for example quotas, have the same code. */
   DISK_FULL: 'any node',
   /** The quota of a folder has no room for a change. */

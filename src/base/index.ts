@@ -1,7 +1,7 @@
 /**
  * The basis of all other modules: errors, lifecycle, abort, clock, random, queues, batches, a limit of tasks, streams, workers and
  * their registry, turns of the event loop, decoding of messages, copies of shared memory, commands in hints, the size of a majority,
- * the times at which disks wake.
+ * the times at which disks wake, the number of the format.
  *
  * Goals: one error type with one table of codes; cancellation through all layers; time and
  * randomness that can be replaced in tests.
@@ -18,6 +18,7 @@ export * from './disk-rest.js'
 export * from './errors.js'
 export { EventQueue, everyMs, RunningOperations, streamEvents } from './events.js'
 export * from './fair-limit.js'
+export * from './format.js'
 export * from './free-memory.js'
 export { Gathering } from './gathering.js'
 export * from './human-bytes.js'

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from mnemonic import Mnemonic
 
-PART, TAG, TRAILER = 65536, 16, 40
+FORMAT, PART, TAG, TRAILER = 2, 65536, 16, 40
 
 class Reader(io.BytesIO):
     def number(self, size): return int.from_bytes(self.read(size), "big")
@@ -114,7 +114,9 @@ def rank_and_root(snapshot):
 if len(sys.argv) != 3: sys.exit(__doc__)
 objects = lambda folder: pathlib.Path(sys.argv[1]).glob(folder + "/" + "[0-9a-f]" * 64)
 identity = age_identity(Mnemonic("english").to_entropy(sys.stdin.read().split()))
-secrets = [subprocess.check_output(["age", "--decrypt", "--identity", "-", path], input=identity) for path in objects("keys")]
+stamped = [subprocess.check_output(["age", "--decrypt", "--identity", "-", path], input=identity) for path in objects("keys")]
+secrets = [key[:32] for key in stamped if key[32:] and json.loads(key[32:])["format"] == FORMAT]
+if len(secrets) < len(stamped): sys.exit(f"the vault has another format than {FORMAT}")
 keys = {HKDF(SHA256(), 4, None, b"dps-node/history/id").derive(secret): secret for secret in secrets}
 snapshots = dict(item for path in objects("snapshots") for item in Pack(path, b"snapshots").blobs())
 places = dict(item for path in objects("packs/??") for item in Pack(path, b"packs").blobs()) | snapshots

@@ -1,13 +1,13 @@
 /** The 24 words of a vault are an X25519 identity of age. The keys of its objects are stored as age files for it. */
 import { hash, randomBytes } from 'node:crypto'
 import { bech32 } from '@scure/base'
-import { DpsError } from '../../base/index.js'
+import { DpsError, FORMAT, type FormatStamp, OWN_STAMP, parseStamp } from '../../base/index.js'
 import { HISTORY_KEY_BYTES, HistoryKey } from '../../chain/index.js'
 import { secretOfWords, wordsOfKey } from '../../metadata/index.js'
 import type { NewObject } from '../stores/store.js'
 import { objectName } from './envelope.js'
 
-/** An age file with one key has 232 bytes. */
+/** An age file with one key has less than 300 bytes. */
 export const KEY_OBJECT_BYTES_MAX = 1024
 
 export function newWords(): string {
@@ -20,7 +20,11 @@ export async function recipientOf(words: string): Promise<string> {
   return identityToRecipient(identityOf(words))
 }
 
-/** @throws INVALID_ARGUMENT for a wrong recipient */
+/**
+ * The stamp is encrypted with the key, so that the store can't change the format of a vault.
+ *
+ * @throws INVALID_ARGUMENT for a wrong recipient
+ */
 export async function wrapKey({ secret }: HistoryKey, recipient: string): Promise<Uint8Array> {
   const encrypter = new (await import('./age.js')).Encrypter()
   try {
@@ -28,18 +32,22 @@ export async function wrapKey({ secret }: HistoryKey, recipient: string): Promis
   } catch (cause) {
     throw new DpsError('INVALID_ARGUMENT', 'the recipient is not a public key of age', { cause })
   }
-  return encrypter.encrypt(secret)
+  return encrypter.encrypt(Buffer.concat([secret, Buffer.from(JSON.stringify(OWN_STAMP))]))
 }
 
-/** Undefined if the file is damaged, or was made for other words. */
+/** Of a key of another format, returns only the stamp. Undefined if the file is damaged, or was made for other words. */
 export async function unwrapKey(
   wrapped: Uint8Array,
   words: string,
-): Promise<HistoryKey | undefined> {
+): Promise<HistoryKey | FormatStamp | undefined> {
   const decrypter = new (await import('./age.js')).Decrypter()
   decrypter.addIdentity(identityOf(words))
-  const secret = await decrypter.decrypt(new Uint8Array(wrapped)).catch(() => undefined)
-  return secret?.length === HISTORY_KEY_BYTES ? new HistoryKey(secret) : undefined
+  const plain = await decrypter.decrypt(new Uint8Array(wrapped)).catch(() => undefined)
+  if (plain === undefined) return undefined
+  // Keys of format 1 had no stamp.
+  if (plain.length === HISTORY_KEY_BYTES) return { format: 1 }
+  const stamp = parseStamp(Buffer.from(plain).toString('utf8', HISTORY_KEY_BYTES))
+  return stamp?.format === FORMAT ? new HistoryKey(plain.slice(0, HISTORY_KEY_BYTES)) : stamp
 }
 
 export function keyObject({ wrapped }: { wrapped: Uint8Array }): NewObject {

@@ -211,6 +211,7 @@ export class VaultSetup {
     if (former === undefined) checkNewVault(view, name)
     const given = await this.#changed(former?.settings ?? DEFAULTS, changes, view)
     await this.#unlocked(given, words, options, async (vault) => {
+      if (vault.formatError) throw vault.formatError
       await checkBelongs(view, name, vault, options)
       const newest = vault.snapshots.at(-1)
       if (newest !== undefined && !force && !isOfChain(view, newest)) {

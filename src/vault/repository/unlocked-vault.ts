@@ -1,7 +1,7 @@
 /** A vault that was opened with its 24 words, without a cluster. It only reads. */
 
-import { type AbortOptions, DpsError } from '../../base/index.js'
-import type { HistoryKey, PageSource } from '../../chain/index.js'
+import { type AbortOptions, DpsError, otherFormat, shellWord } from '../../base/index.js'
+import { HistoryKey, type PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
 import { hashInName } from '../format/envelope.js'
 import { KEY_OBJECT_BYTES_MAX, recipientOf, unwrapKey } from '../format/keys.js'
@@ -34,6 +34,8 @@ export class UnlockedVault {
   readonly keys: { key: HistoryKey; wrapped: Uint8Array }[] = []
   /** The names of the objects in `keys/` that these words don't open. */
   readonly foreignKeys: string[] = []
+  /** Set if a program of another format has written here. Then nothing may be written or deleted. */
+  formatError: DpsError | undefined
   /** The oldest first. */
   snapshots: VaultSnapshot[] = []
   /** The names of the snapshots that can't be read. */
@@ -51,7 +53,7 @@ export class UnlockedVault {
    * Reads the keys and the snapshots.
    *
    * @throws INVALID_ARGUMENT for a wrong word, PERMISSION_DENIED for the words of another vault, NOT_FOUND if there is
-   * no vault, and the errors of the store
+   * no vault, FAILED_PRECONDITION if all of it has another format, and the errors of the store
    */
   static async open(
     { address, login, words, indexPath }: UnlockInit,
@@ -79,10 +81,18 @@ export class UnlockedVault {
         .catch(unlessDamaged)
       const key = wrapped && (await unwrapKey(wrapped, words))
       isIntact ||= wrapped !== undefined
-      if (wrapped && key) keys.push({ key, wrapped })
+      if (wrapped && key instanceof HistoryKey) keys.push({ key, wrapped })
       else foreignKeys.push(name)
+      if (key !== undefined && 'format' in key) {
+        this.formatError = otherFormat(`the vault at ${location}`, key, {
+          goal: 'restore its files',
+          args: `vault restore ${shellWord(location)} --to OUT`,
+        })
+      }
     }
+    // A key that an intruder has added must not prevent a restore.
     if (keys.length > 0) return
+    if (this.formatError) throw this.formatError
     if (foreignKeys.length === 0) {
       throw new DpsError('NOT_FOUND', `there is no vault at ${location}`, {
         hint: 'give the place that has the folders keys, packs and snapshots',
@@ -97,8 +107,9 @@ export class UnlockedVault {
 
   /** What a person should know before choosing a snapshot. */
   warnings(): string[] {
+    const why = this.formatError ? `can't be read (${this.formatError.message})` : 'is damaged'
     return this.unreadable.map(
-      (name) => `the snapshot ${snapshotIdOf(name)} is damaged; it may be the newest one`,
+      (name) => `the snapshot ${snapshotIdOf(name)} ${why}; it may be the newest one`,
     )
   }
 

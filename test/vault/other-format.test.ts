@@ -1,0 +1,44 @@
+/** Vaults that a program of another format has written. */
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { FORMAT } from '../../src/base/index.js'
+import { Encrypter } from '../../src/vault/format/age.js'
+import { keyObject, recipientOf } from '../../src/vault/format/keys.js'
+import { startPeer } from '../support/nodes.js'
+import { tempDir } from '../support/temp.js'
+import { localTree } from '../support/trees.js'
+import { Home } from './home.js'
+
+async function addKey({ words, place }: Home, stamp: string): Promise<void> {
+  const encrypter = new Encrypter()
+  encrypter.addRecipient(await recipientOf(words))
+  const wrapped = await encrypter.encrypt(Buffer.concat([Buffer.alloc(32), Buffer.from(stamp)]))
+  writeFileSync(join(place.location, keyObject({ wrapped }).name), wrapped)
+}
+
+test('a vault of another format is refused untouched, but one added key prevents no restore', async () => {
+  const home = await Home.with({ a: 'one' })
+  const { location } = home.place
+  const newer = JSON.stringify({ format: FORMAT + 1, commit: 'abcdef12' })
+  await addKey(home, newer)
+  expect((await home.restore()).tree).toMatchObject({ 'files/a': 'one' })
+  expect((await home.run('vault take-over v')).stderr).toContain(`has format ${FORMAT + 1}`)
+  await home.peer.node.stop()
+
+  const empty = new Home(await startPeer('empty'), home)
+  for (const [stamp, message] of [
+    [newer, /written by commit abcdef12.*update/s],
+    ['', /has format 1,.*git checkout bb18ac4f.*vault restore/s],
+  ] as const) {
+    for (const path of home.objects('keys')) rmSync(path)
+    await addKey(home, stamp)
+    const before = localTree(location)
+    for (const command of ['snapshots', `restore --to ${tempDir()}`, 'rebuild', 'take-over v']) {
+      const { code, stderr } = await empty.run(`vault ${command} ${location}`)
+      expect(stderr, command).toMatch(message)
+      expect(code).toBe(1)
+    }
+    expect(localTree(location)).toEqual(before)
+  }
+})
