@@ -12,7 +12,14 @@ import {
 import { type MemoryCluster, remoteOf } from './cluster.js'
 import { type DiskKind, type DiskNode, type DiskWorld, errno, MemoryDisk } from './disk.js'
 import { isAtOrBelow } from './paths.js'
-import { IGNORE_FILE, isForbidden, isIgnored, isLitter, type PairSettings } from './settings.js'
+import {
+  IGNORE_FILE,
+  isForbidden,
+  isIgnored,
+  isLitter,
+  isUnselected,
+  type PairSettings,
+} from './settings.js'
 import type { Users } from './user.js'
 
 export interface DeviceWorld extends DiskWorld {
@@ -41,7 +48,7 @@ export class Device {
   hasIgnored = false
   /** Contents that were ignored here ever since they were saved. */
   readonly ignored = new Set<string>()
-  /** Contents whose local copy was deleted because it was not selected. */
+  /** Contents whose local copy went because the cluster had them at a path that this pair leaves out. */
   readonly evicted = new Set<string>()
   isOnline = true
   /** False: the watcher loses its events. */
@@ -193,6 +200,7 @@ export class Device {
       rmdir: (path) => changing(path).rmdir(path),
       rename: (from, to) => {
         changing(from, to).rename(from, to)
+        if (isAtOrBelow(to, STATE_FOLDER)) this.#noteTrashed(disk.find(to)!.data)
         this.noteIgnored()
       },
       unlink: (path) => {
@@ -200,6 +208,14 @@ export class Device {
         changing(path).unlink(path)
       },
     }
+  }
+
+  #noteTrashed(content: string): void {
+    const isLeftOut = (path: string) =>
+      isIgnored(this.patterns, path, false) || isUnselected(this.settings, path, false)
+    const entries = this.#world.cluster.entries()
+    if (entries.some(([path, { data }]) => data === content && isLeftOut(path)))
+      this.evicted.add(content)
   }
 
   #checkLocalChange(path: string, to: string): void {
