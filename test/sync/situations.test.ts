@@ -524,3 +524,24 @@ describe('20. conflict copies', () => {
     })
   })
 })
+
+test('a file that was moved aside is not overwritten by its successor after a crash', async () => {
+  const { drive, a } = await syncedPair(peer, { plan: 'first' })
+  a.move('plan', 'old/plan')
+  a.write({ plan: 'second' })
+  const onStep = () => vi.spyOn(PairDatabase.prototype, 'write').mockRejectedValue(new Error('off'))
+  await expect(a.pass({ onStep })).rejects.toThrow('off')
+  vi.restoreAllMocks()
+  a.restart()
+  a.move('plan', 'new')
+  await a.sync()
+  expect(await drive.tree()).toMatchObject({ 'old/plan': 'first', new: 'second' })
+})
+
+test('a folder is not ignored because of its interim name', async () => {
+  const patterns = { '.dpsignore': 'a/*\n!a/b' }
+  const { drive, a, b } = await syncedPair(peer, { ...patterns, 'a/b/file': 'file' })
+  a.move('a/b', 'wrapped')
+  a.move('wrapped', 'a/b/inner')
+  await drive.expectEverywhere([a, b], { ...patterns, 'a/b/inner/file': 'file' })
+})

@@ -385,7 +385,7 @@ export class SyncEngine {
     // With its base, an evicted file would look removed after a crash, if its folder is selected again.
     for (const { type, item } of actions)
       if (type === 'evict') correct(tree, { type: 'forget', item })
-    if (actions.some(({ type }) => type === 'conflict' || type === 'evict')) await this.#save(pass)
+    if (actions.some(needsSavedTree)) await this.#save(pass)
     await this.#round(pass, plan).run(actions)
     await this.#save(pass)
   }
@@ -565,6 +565,14 @@ export class SyncEngine {
       ),
     }
   }
+}
+
+/**
+ * Whether a crash after the action would make an older tree misread it. For example, the next scan might take a replaced
+ * file for a moved one, and overwrite it with this pair's own upload.
+ */
+function needsSavedTree({ type, side }: SyncAction): boolean {
+  return type === 'conflict' || type === 'evict' || (type === 'update' && side === 'remote')
 }
 
 /** Like `2026-12-26`. */

@@ -1,5 +1,6 @@
 /** Says which paths of a pair are synced. */
 import ignore, { type Ignore } from 'ignore'
+import { isInterimName, withoutInterimNames } from '../plan/index.js'
 
 export const IGNORE_FILE = '.dpsignore'
 /** In the local folder of a pair. It has the marker, unfinished downloads and the local trash. */
@@ -31,6 +32,7 @@ export interface FolderSelection {
   except: readonly string[]
 }
 
+/** An item with an interim name is always synced, so that its move can end. Its former name decides for its children. */
 export class PathFilter {
   /** The text of `.dpsignore`. */
   readonly patterns: string
@@ -58,15 +60,17 @@ export class PathFilter {
   isIgnored(path: string, isFolder: boolean): boolean {
     const name = path.slice(path.lastIndexOf('/') + 1)
     if (name.toLowerCase() === STATE_FOLDER || (!isFolder && isLitter(name))) return true
-    if (this.patterns === '' || path === IGNORE_FILE) return false
+    if (this.patterns === '' || path === IGNORE_FILE || isInterimName(name)) return false
     if (this.#asked++ % REMEMBERED_MAX === 0) {
       // With case, so that a path is ignored on all devices or on none.
       this.#matcher = ignore({ ignoreCase: false, allowRelativePaths: true }).add(this.#lines)
     }
-    return this.#matcher!.ignores(isFolder ? `${path}/` : path)
+    return this.#matcher!.ignores(withoutInterimNames(isFolder ? `${path}/` : path))
   }
 
-  isSelected(folder: string): boolean {
+  isSelected(path: string): boolean {
+    if (isInterimName(path.slice(path.lastIndexOf('/') + 1))) return true
+    const folder = withoutInterimNames(path)
     const { only, except } = this.#selection
     if (except.some((each) => isAtOrBelow(folder, each))) return false
     return (

@@ -8,6 +8,6 @@ export {
   SyncItem,
   withExecutable,
 } from './entry.js'
-export { interimPrefix } from './names.js'
+export { interimPrefix, isInterimName, withoutInterimNames } from './names.js'
 export { type PlanRules, planSync, type SyncPlan } from './planner.js'
 export { isKnown, SyncTree } from './tree.js'

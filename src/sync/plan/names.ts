@@ -2,6 +2,7 @@
 
 const NAME_BYTES_MAX = 255
 const INTERIM = '.dps-moving-'
+const INTERIM_HEADS = /(?<=^|\/)\.dps-moving-[^./]+\.(?!\.{0,2}(?:\/|$))/g
 const CONFLICT = / \(conflict, [^()]*, \d{4}-\d\d-\d\d(?:, \d+)?\)(?=(?:\.[^.]*)?$)/
 /** A longer ending is taken for a part of the name. */
 const EXTENSION = /(?<=.)\.[^. ]{1,16}$/s
@@ -44,6 +45,16 @@ function shortened(text: string, bytesMax: number): string {
 /** An item has such a name for a moment if two items want each other's names. */
 export function interimPrefix(pairId: string): string {
   return `${INTERIM}${pairId.slice(0, 8)}-`
+}
+
+/** Like `.dps-moving-1f0c99ab-7.plan.txt`. @param head begins with an {@link interimPrefix}, and has no further dot */
+export function interimName(head: string, name: string): string {
+  return shortened(`${head}.${withoutInterimNames(name)}`, NAME_BYTES_MAX)
+}
+
+/** The path as it was before its items got interim names. */
+export function withoutInterimNames(path: string): string {
+  return path.replace(INTERIM_HEADS, '')
 }
 
 /** Of any pair. */

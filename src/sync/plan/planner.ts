@@ -18,7 +18,7 @@ import {
   type SyncEntry,
   type SyncItem,
 } from './entry.js'
-import { conflictName, isConflictName, isInterimName, originalName } from './names.js'
+import { conflictName, interimName, isConflictName, isInterimName, originalName } from './names.js'
 import type { SyncTree } from './tree.js'
 
 export interface PlanRules {
@@ -465,10 +465,11 @@ class Planner {
       else if (this.#isLeaving(holder, side)) {
         this.#wait(item)
         if (!holder.base || !(isStuck || blocked.has(holder))) continue
-        const to = { parent: held.parent, name: `${this.#rules.interimPrefix}${holder.key}` }
-        if (held.name.startsWith(to.name) && this.#hasInterimName(holder, side)) continue
+        let head = `${this.#rules.interimPrefix}${holder.key}`
+        if (held.name.startsWith(head) && this.#hasInterimName(holder, side)) continue
         // Another device may have copied this name.
-        while (this.#tree.child(to.parent, side, to.name)) to.name += '-'
+        while (this.#tree.child(held.parent, side, interimName(head, held.name))) head += '-'
+        const to = { parent: held.parent, name: interimName(head, held.name) }
         this.#act({ type: 'move', item: holder, side, to })
       } else if (held.name !== name) {
         const reason = `this file system doesn't tell its name from "${held.name}"`
