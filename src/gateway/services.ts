@@ -39,6 +39,7 @@ import type {
   DeviceContacts,
   History,
   PastSpace,
+  PublicPaths,
   S3Keys,
   ScopeOptions,
   SpaceUse,
@@ -282,6 +283,7 @@ export interface NodeStatus {
   /** Whether the node has a network. */
   online: boolean
   instanceId: string
+  publicPaths?: PublicPaths
   publicBuckets?: PublicBucket[]
   vaults?: WatchedVault[]
   /** What takes the space on this node's disks, if it is measured. */

@@ -62,7 +62,7 @@ export interface ControlComponents {
   /** Undefined if the settings name no cluster to join. */
   automaticJoin: Pick<AutomaticJoin, 'isPending' | 'problems'> | undefined
   paths: Pick<NamespaceParts, 'problems'> & {
-    namespace: Pick<Namespace, 'past'>
+    namespace: Pick<Namespace, 'past' | 'publicPaths'>
     buckets: Pick<Buckets, 'public'>
   }
   space: Pick<SpaceParts, 'problems'> & { meter: Pick<SpaceMeter, 'current' | 'ageMs'> }
@@ -153,6 +153,9 @@ export class Control implements NodeControl {
     const publicBuckets = await ifKnown(() =>
       paths.buckets.public.list({ ...call, stale: true, scope }),
     )
+    const publicPaths = await ifKnown(() =>
+      paths.namespace.publicPaths({ ...call, stale: true, scope }),
+    )
     // The used bytes don't grow with a put of what the node has already, which would confirm a guess.
     const ownDisks = (await ofEverybody(() => disks.list(call))) ?? []
     const reachability = host?.reachability()
@@ -177,6 +180,7 @@ export class Control implements NodeControl {
       online: host !== undefined,
       instanceId,
       ...(past && { past }),
+      ...(publicPaths && { publicPaths }),
       ...(publicBuckets && { publicBuckets }),
       ...(scope === undefined && { vaults: this.#components.watch.cluster().vaults }),
       ...(space && { space, spaceAgeMs: this.#components.space.meter.ageMs }),

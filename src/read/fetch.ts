@@ -97,7 +97,8 @@ export class Fetcher {
           // Announced, because the original publisher may disappear.
           if (options.pin !== undefined) network.announceLater([cid])
           else if (cache?.isFull) await push(NOT_CACHED)
-          else await network.announceCopy(cid).catch(unlessFull)
+          // Otherwise a reader could publish a private file, by fetching each of its chunks.
+          else if (options.caller === undefined) await network.announceCopy(cid).catch(unlessFull)
           await push({
             type: 'summary',
             cid: formatCid(cid),

@@ -37,6 +37,7 @@ const COPIED = [
   PREFIX.directories,
   PREFIX.entries,
   PREFIX.expiries,
+  PREFIX.publicFiles,
   PREFIX.blocks,
   PREFIX.policies,
   PREFIX.policyUses,
@@ -56,7 +57,7 @@ async function rowsOf(view: View): Promise<Map<string, string>> {
 test('a rebuilt state has the same folders, files, segments, expiry times, policies, people and blocks', async () => {
   const node = await new LocalNodes({ signerOf }).start(signer)
   const { metadata, peerId } = node
-  const twice = { needed: 1, shards: 2, announce: false }
+  const twice = { needed: 1, shards: 2, announce: true }
   await metadata.execute({ type: 'setPolicy', name: 'twice', policy: twice })
   const password = {
     salt: new Uint8Array(16),

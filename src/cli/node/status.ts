@@ -99,11 +99,26 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
     space:
       answer.space === undefined ? null : { ...spaceJson(answer.space), ageMs: answer.spaceAgeMs },
     past: answer.past === undefined ? null : pastJson(answer.past),
+    ...publicPathsJson(answer),
     ...(answer.publicBuckets.length > 0 && { publicBuckets: answer.publicBuckets.map(publicJson) }),
     ...(answer.vaults.length > 0 && { vaults: answer.vaults.map(summaryJson) }),
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     instanceId: answer.instanceId,
   }
+}
+
+function publicPathsJson({ publicPaths }: StatusResponse) {
+  const { paths = [], hasMore, hasRemoved } = publicPaths ?? {}
+  return paths.length > 0 || hasRemoved ? { publicPaths: { paths, hasMore, hasRemoved } } : {}
+}
+
+function publicPathLines({ publicPaths }: StatusResponse): string[] {
+  const { paths = [], hasMore, hasRemoved } = publicPaths ?? {}
+  return [
+    ...paths.map((path) => `${shown(path)}: anybody may read it, by its policy`),
+    ...(hasMore ? [`more paths than these ${paths.length}`] : []),
+    ...(hasRemoved ? ['the public files of removed folders, until they are deleted for good'] : []),
+  ]
 }
 
 function reachabilityJson({
@@ -176,6 +191,7 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
   }
   if (past !== undefined && past.removed + past.replaced > 0) row('Trash', pastLine(past))
   for (const vault of answer.vaults) row('Vault', summaryText(vault))
+  for (const line of publicPathLines(answer)) row('Public', line)
   for (const bucket of answer.publicBuckets) {
     row('Public', `${shown(bucket.path)}: anybody may ${rightsOf(bucket)}`)
   }

@@ -35,11 +35,13 @@ import {
   type MetadataClient,
   type NumberedVersion,
   newestFiles,
+  type PublicPaths,
   pastVersions,
   pathOfNames,
   placeOf,
   plainPath,
   policyAt,
+  publicPaths,
   purgeOf,
   ROOT_DIRECTORY,
   type ScopeOptions,
@@ -563,6 +565,11 @@ export class Namespace {
     const view = await this.#read(options)
     const found = fileAt(view, placeOf(path))
     return { cid: cidOfBytes(found.fileId), info: pathInfo(view, plainPath(path), found) }
+  }
+
+  /** The paths that everybody may read because of their policy. */
+  async publicPaths(options: ReadPathOptions & ScopeOptions = {}): Promise<PublicPaths> {
+    return publicPaths(await this.#read(options), options)
   }
 
   #read({ stale = false, at = 0, signal, onStale }: ReadPathOptions): Promise<View> {

@@ -16,7 +16,7 @@ import { networkOf } from '../../parsing/index.js'
  * - `write`: changes contents or paths
  * - `self`: changes only what belongs to the caller, for example its own session or tokens. Not for read-only tokens
  * - `local`: makes the node read or write files of its own machine, at paths that the caller names
- * - `manage`: changes the node, its cluster or the rights of people
+ * - `manage`: changes the node, its cluster or the rights of people, or publishes contents
  * - `login`: logs in another browser, or creates an S3 key
  * - `guest`, `view`, `drop`: shows what a link is for, reads its files, or adds new ones. Only for guests with a link
  */

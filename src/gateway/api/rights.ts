@@ -38,7 +38,8 @@ export const NODE_RIGHTS: ServiceRights<typeof NodeService> = {
   swarmConnect: 'manage',
   swarmDisconnect: 'manage',
   findProviders: 'read',
-  provide: 'write',
+  // Lets everybody read the content.
+  provide: 'manage',
   // The node would dial any address for the caller.
   ping: 'manage',
   diagnose: 'manage',
@@ -48,16 +49,17 @@ export const NODE_RIGHTS: ServiceRights<typeof NodeService> = {
 
 export const CONTENT_RIGHTS: ServiceRights<typeof ContentService> = {
   publishPaths: 'local',
-  publishDirectory: 'write',
+  publishDirectory: 'manage',
   fetch: 'read',
   fetchInto: 'local',
   readSmallFiles: 'read',
   list: 'read',
   stat: 'read',
   listChunks: 'read',
-  offerToIpfs: 'write',
-  pinAdd: 'write',
-  pinRemove: 'write',
+  offerToIpfs: 'manage',
+  // Everybody may read a pinned content, also if it has a private path.
+  pinAdd: 'manage',
+  pinRemove: 'manage',
   pinList: 'read',
   keepFolder: 'write',
   releaseFolder: 'write',

@@ -34,7 +34,7 @@ export function contentRoutes(components: ContentRoutesComponents): Route[] {
       method: 'POST',
       path: PREFIX,
       name: 'Http/upload',
-      verb: 'write',
+      verb: 'manage',
       handler: (http, call) => upload(components, http, call),
     },
     {

@@ -133,7 +133,8 @@ export class Policies {
     const view = await metadata.read(options)
     if (name !== DEFAULT_POLICY) {
       const policy = await this.show(name, options)
-      this.#checkNodes(policy)
+      // Like `default`, it has one copy on each node while there are too few.
+      if (name !== 'public') this.#checkNodes(policy)
       await this.#checkRoom(view, place, policy, options)
     }
     await metadata.execute({ type: 'applyPolicy', place, policy: name, expected }, options)

@@ -23,6 +23,7 @@ import { type Configuration, configurationOf, LevelLogStore, nodeIdOf } from '..
 import {
   type FileId,
   isNamed,
+  isPublicPolicy,
   joinedPages,
   LedgerDraft,
   refer,
@@ -68,6 +69,7 @@ import {
   numberOfKey,
   POSITIONS,
   positionKey,
+  publicFileKey,
   readDirectory,
   readTotals,
   TOTALS,
@@ -240,6 +242,10 @@ async function copyRows(
           draft.putRecord(positionKey(entry.id), position, POSITIONS)
         }
         if (entry.kind === 'file') addFile(entry)
+        // Also if the policy is inherited, because the history lacks the policies of folders.
+        if (entry.kind === 'file' && isPublicPolicy(draft, entry.policy)) {
+          draft.put(publicFileKey(entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
+        }
         // All directories were copied before the first entry.
         usage.entryChanged(entryDirectoryOf(bytes), undefined, entry)
         if (entry.kind === 'directory') {

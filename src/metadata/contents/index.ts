@@ -85,6 +85,7 @@ export {
   copiesWanted,
   failuresToleratedByPolicy,
   isCodeWanted,
+  isPublicPolicy,
   type PolicyLookup,
   policiesOf,
   policyNamed,

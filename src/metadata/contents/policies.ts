@@ -50,6 +50,11 @@ export function policyNamed(state: Getter, name: string): Policy | undefined {
   return state.get(policyKey(name))?.record(POLICIES) ?? builtInPolicy(name)
 }
 
+/** Whether everybody may read the files with this policy. That can't change while a file or folder has it. */
+export function isPublicPolicy(state: Getter, name: string): boolean {
+  return (builtInPolicy(name) ?? policyNamed(state, name))?.announce === true
+}
+
 export function unknownPolicy(name: string): DpsError {
   return new DpsError('NOT_FOUND', `there is no policy '${name}'`, {
     hint: 'list the policies with: dps-node policy ls',

@@ -68,6 +68,8 @@ export const PREFIX = {
   s3Keys: 'K/',
   /** What anybody may do in a bucket, by its name. */
   publicAccess: 'A/',
+  /** Files that are public by a policy of their own, by directory and name. */
+  publicFiles: 'O/',
   /** What the cluster keeps below each folder, by directory. */
   usage: 'B/',
   /** Users by name. */

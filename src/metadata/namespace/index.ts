@@ -60,6 +60,7 @@ export {
   isExpiryKey,
   numberOfKey,
   positionKey,
+  publicFileKey,
   readExpiryKey,
   TOTALS_KEY,
   touchesFolderPolicies,
@@ -99,8 +100,10 @@ export {
   isPrivate,
   isPublic,
   nearestFolder,
+  type PublicPaths,
   policyOf,
   policyOfNew,
+  publicPaths,
 } from './path-policies.js'
 export { joinPath, namesOfPath, pathsOf, placeOf, plainPath } from './paths.js'
 export { clusterPinOf, clusterPins } from './pins.js'

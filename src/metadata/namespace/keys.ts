@@ -170,3 +170,10 @@ export function touchesTrash(keys: readonly KeyText[]): boolean {
 export function numberOfKey(key: Uint8Array): number {
   return readU64(key, 2)
 }
+
+/** Has the layout of an {@link entryKey}, so the same functions read its parts. */
+export function publicFileKey(directory: DirectoryId, name: string): KeyText {
+  return keyOf(PREFIX.publicFiles, directory, '/', name)
+}
+
+export const PUBLIC_FILES = rangeOf(PREFIX.publicFiles)

@@ -5,15 +5,29 @@ import {
   contentOf,
   isPastPolicy,
   isPinPolicy,
+  isPublicPolicy,
   isSegmentPolicy,
   type Policy,
   policyNamed,
   unknownPolicy,
 } from '../contents/index.js'
 import type { View } from '../machine/index.js'
-import { DEFAULT_POLICY, folderPolicy } from './folder-policies.js'
-import { type EntryInfo, listEntries, statEntry } from './reads.js'
+import { DEFAULT_POLICY, folderPolicies, folderPolicy } from './folder-policies.js'
+import { entryDirectoryOf, entryNameOf, PUBLIC_FILES } from './keys.js'
+import { type EntryInfo, listEntries, pathAt, statEntry } from './reads.js'
+import { isShown, type ScopeOptions } from './scope.js'
 import type { DirectoryId, Place } from './types.js'
+
+/** Keeps the answer to `status` small. */
+const PUBLIC_PATHS_MAX = 100
+
+export interface PublicPaths {
+  /** Folders first, then the files outside of these. */
+  paths: string[]
+  hasMore: boolean
+  /** Whether public files may be in a removed folder, where they stay public. */
+  hasRemoved: boolean
+}
 
 /** @throws NOT_FOUND */
 export function policyOf(view: View, name: string): Policy {
@@ -66,8 +80,7 @@ export function isPrivate(view: View, cid: CID): boolean {
  */
 export function isPublic(view: View, cid: CID): boolean {
   const policies = currentPolicies(view, cid)
-  const isOpen = (policy: string) =>
-    isPinPolicy(policy) || policyNamed(view, policy)?.announce === true
+  const isOpen = (policy: string) => isPinPolicy(policy) || isPublicPolicy(view, policy)
   return policies.length > 0 && policies.every(isOpen)
 }
 
@@ -82,9 +95,40 @@ export async function hasPublicFiles(
     for await (const page of listEntries(view, id, options)) {
       for (const entry of page) {
         if (entry.directoryId !== undefined) folders.push(entry.directoryId)
-        else if (policyNamed(view, entry.policy ?? '')?.announce) return true
+        else if (isPublicPolicy(view, entry.policy ?? '')) return true
       }
     }
   }
   return false
+}
+
+/** The folders and files that were given a public policy. With a scope, only those in it or above it. */
+export async function publicPaths(
+  view: View,
+  { scope, ...options }: AbortOptions & ScopeOptions = {},
+): Promise<PublicPaths> {
+  const found: PublicPaths = { paths: [], hasMore: false, hasRemoved: false }
+  for await (const place of publicPlaces(view, options)) {
+    const path = pathAt(view, place)
+    const kind = place.names.length === 0 ? 'directory' : 'file'
+    if (path === undefined) found.hasRemoved = scope === undefined
+    else if (isShown(scope, { path, kind })) {
+      if (found.paths.length === PUBLIC_PATHS_MAX) return { ...found, hasMore: true }
+      found.paths.push(path)
+    }
+  }
+  return found
+}
+
+async function* publicPlaces(view: View, options: AbortOptions): AsyncGenerator<Place> {
+  for (const [directoryId, policy] of folderPolicies(view)) {
+    if (isPublicPolicy(view, policy)) yield { directoryId, names: [] }
+  }
+  for await (const rows of view.range(PUBLIC_FILES, options)) {
+    for (const [key] of rows) {
+      const directoryId = entryDirectoryOf(key)
+      if (isPublicPolicy(view, folderPolicy(view, directoryId).policy)) continue
+      yield { directoryId, names: [entryNameOf(key)] }
+    }
+  }
 }

@@ -137,7 +137,7 @@ export function isAttached(tree: NamespaceTree, id: DirectoryId): boolean {
 export function isWithin(tree: NamespaceTree, id: DirectoryId, ancestor: DirectoryId): boolean {
   for (let at = id; ; ) {
     if (at === ancestor) return true
-    if (at === ROOT_DIRECTORY) return false
+    if (at === ROOT_DIRECTORY || at === DETACHED) return false
     const record = tree.directory(at)
     assert(record !== undefined, `directory ${at} has no record`)
     at = record.parentId

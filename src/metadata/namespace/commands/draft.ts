@@ -146,6 +146,7 @@ export class NamespaceDraft implements NamespaceTree {
       ledger: this.ledger,
       tree: this,
       version: index,
+      isAdmin: this.isAdmin,
     })
     this.usage = new UsageDraft(this.#records, this)
     this.quotas = new QuotaDraft({
@@ -319,7 +320,8 @@ export class NamespaceDraft implements NamespaceTree {
       attributes: { ...parent.attributes, mtimeNs: this.nowNs },
       ctimeNs: this.nowNs,
     })
-    this.#set(slot, entry && this.policies.placed(directory, entry))
+    this.#set(slot, entry && this.policies.placed(directory, this.policies.admitted(entry, before)))
+    this.policies.entryChanged({ directoryId: directory, name }, before, slot.now)
     this.#written.set(slot, { directoryId: directory, name })
     this.#indexExpiry(directory, name, before, entry)
     this.#indexPosition(before, undefined)
@@ -336,6 +338,7 @@ export class NamespaceDraft implements NamespaceTree {
     const slot = this.#entry(directory, name)
     this.#indexExpiry(directory, name, slot.now, entry)
     this.usage.entryChanged(directory, slot.now, entry)
+    this.policies.entryChanged({ directoryId: directory, name }, slot.now, entry)
     this.#set(slot, entry)
     this.#written.set(slot, { directoryId: directory, name })
   }
@@ -349,7 +352,9 @@ export class NamespaceDraft implements NamespaceTree {
   /** Gives a file the policy of its folder, unless it has its own. Readers of the feed are not notified. */
   inheritPolicy(directory: DirectoryId, name: string, file: FileEntry): void {
     const inheriting = this.policies.placed(directory, file)
-    if (inheriting !== file) this.#set(this.#entry(directory, name), inheriting)
+    if (inheriting === file) return
+    this.policies.entryChanged({ directoryId: directory, name }, file, inheriting)
+    this.#set(this.#entry(directory, name), inheriting)
   }
 
   #indexExpiry(

@@ -3,6 +3,7 @@ import { DpsError } from '../../../base/index.js'
 import {
   builtInPolicy,
   changeReference,
+  isPublicPolicy,
   type LedgerDraft,
   unknownPolicy,
 } from '../../contents/index.js'
@@ -14,18 +15,22 @@ import {
   inheritsPolicy,
   NO_POLICIES,
   nearestPolicy,
+  ownPolicy,
 } from '../folder-policies.js'
-import { changedFolderKey, FOLDER_POLICIES_KEY } from '../keys.js'
+import { changedFolderKey, FOLDER_POLICIES_KEY, publicFileKey } from '../keys.js'
 import { FOLDER_POLICIES_MAX } from '../limits.js'
 import { DETACHED, type NamespaceTree } from '../records.js'
-import type { DirectoryId, FileEntry, NamespaceEntry } from '../types.js'
+import type { DirectoryId, EntryName, FileEntry, NamespaceEntry } from '../types.js'
+import { isWithin } from '../walk.js'
 
 export interface FolderPolicyDraftInit {
   records: RecordDraft
   ledger: LedgerDraft
-  tree: Pick<NamespaceTree, 'directory'>
+  tree: NamespaceTree
   /** The log index of the command. */
   version: number
+  /** Whether the caller may make paths public. */
+  isAdmin: boolean
 }
 
 export class FolderPolicyDraft {
@@ -55,6 +60,65 @@ export class FolderPolicyDraft {
   check(name: string): void {
     if (builtInPolicy(name) !== undefined || this.#init.ledger.policy(name) !== undefined) return
     throw unknownPolicy(name)
+  }
+
+  #isPublic(policy: string): boolean {
+    return isPublicPolicy(this.#init.ledger.view, policy)
+  }
+
+  /**
+   * A public path would outlive the credential that has asked for it.
+   *
+   * @param before the policies that the path has already
+   * @throws PERMISSION_DENIED if the policy makes the path public, and the caller is no admin
+   */
+  checkMayGive(policy: string, before: readonly string[] = []): void {
+    if (this.#init.isAdmin || !this.#isPublic(policy)) return
+    if (before.some((each) => this.#isPublic(each))) return
+    throw new DpsError('PERMISSION_DENIED', 'only an admin can make a path public', {
+      hint: 'create a link instead: dps-node share PATH',
+    })
+  }
+
+  /**
+   * Called for an entry that is put, moved, copied or restored. Only an admin brings a public policy along to a path
+   * that doesn't have one. For other callers, the entry and the folders below it inherit their policy again.
+   */
+  admitted(entry: NamespaceEntry, replaced: NamespaceEntry | undefined): NamespaceEntry {
+    if (this.#init.isAdmin) return entry
+    if (entry.kind === 'directory') this.#withdrawBelow(entry.directoryId)
+    const isNew = this.#isPublicFile(entry) && !this.#isPublicFile(replaced)
+    return isNew ? this.changed(entry, DEFAULT_POLICY, false) : entry
+  }
+
+  #withdrawBelow(top: DirectoryId): void {
+    const { tree } = this.#init
+    if (!this.hasOwn(top) && !tree.directory(top)?.entries) return
+    for (const [id, policy] of this.#all) {
+      if (!this.#isPublic(policy) || !isWithin(tree, id, top)) continue
+      this.set(id, DEFAULT_POLICY)
+      // `set` has compared with the policy of the place that the folder leaves.
+      this.#mark(id)
+    }
+  }
+
+  /** Whether a file is public by a policy of its own. */
+  #isPublicFile(entry: NamespaceEntry | undefined): entry is FileEntry {
+    return entry?.kind === 'file' && this.#isPublic(ownPolicy(entry))
+  }
+
+  /** Keeps the index of public files. Called for each entry that is set or removed. */
+  entryChanged(
+    { directoryId, name }: EntryName,
+    before: NamespaceEntry | undefined,
+    now: NamespaceEntry | undefined,
+  ): void {
+    const isPublic = (entry: typeof now) => entry?.kind === 'file' && this.#isPublic(entry.policy)
+    if (!isPublic(before) && !isPublic(now)) return
+    const isListed =
+      this.#isPublicFile(now) ||
+      (isPublic(now) && !this.#isPublic(this.nearest(directoryId).policy))
+    this.#init.records.flag(publicFileKey(directoryId, name), isListed)
   }
 
   /** Sets the policy of a folder. With `default`, the folder has the policy of the folder above it. */

@@ -46,6 +46,7 @@ export const applyPolicy = namespaceCommand<ApplyPolicyCommand, Record<never, ne
   apply: (draft, { place, policy, expected }) => {
     checkNames(draft, place)
     draft.policies.check(policy)
+    draft.policies.checkMayGive(policy)
     if (place.names.length === 0) {
       setFolderPolicy(draft, expectedDirectory(draft, place, expected), policy)
       return {}
@@ -61,9 +62,9 @@ export const applyPolicy = namespaceCommand<ApplyPolicyCommand, Record<never, ne
       return {}
     }
     draft.setFilePolicy(directoryId, name, entry, policy)
-    if (hasObjectLock(draft, directoryId)) {
-      checkNotWeaker(draft, entry.policy, (draft.entry(directoryId, name) as FileEntry).policy)
-    }
+    const after = (draft.entry(directoryId, name) as FileEntry).policy
+    draft.policies.checkMayGive(after, [entry.policy])
+    if (hasObjectLock(draft, directoryId)) checkNotWeaker(draft, entry.policy, after)
     return {}
   },
 })
@@ -71,10 +72,10 @@ export const applyPolicy = namespaceCommand<ApplyPolicyCommand, Record<never, ne
 function setFolderPolicy(draft: NamespaceDraft, id: DirectoryId, policy: string): void {
   const before = draft.policies.nearest(id).policy
   draft.policies.set(id, policy)
+  const after = draft.policies.nearest(id).policy
+  draft.policies.checkMayGive(after, [before])
   // Buckets inherit the policy of the top folder.
-  if (id === ROOT_DIRECTORY || hasObjectLock(draft, id)) {
-    checkNotWeaker(draft, before, draft.policies.nearest(id).policy)
-  }
+  if (id === ROOT_DIRECTORY || hasObjectLock(draft, id)) checkNotWeaker(draft, before, after)
 }
 
 /** With fewer copies, the next failure of a disk could destroy locked objects. @throws PERMISSION_DENIED */

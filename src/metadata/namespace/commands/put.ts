@@ -142,8 +142,9 @@ function putItem(
     }
     // Adds the new reference before the old one is removed, because both may refer to the same content.
     const written = writtenOf(draft, content, target.placements)
-    const inherited =
-      policy === DEFAULT_POLICY ? draft.policies.nearest(directoryId).policy : policy
+    const ofFolder = draft.policies.nearest(directoryId).policy
+    draft.policies.checkMayGive(policy, [ofFolder, ownPolicy(before)])
+    const inherited = policy === DEFAULT_POLICY ? ofFolder : policy
     const isInherited = inherited !== policy
     const reference = { sizeBytes, policy: inherited, ...target, written }
     draft.keep(fileId, reference)
