@@ -380,12 +380,13 @@ export {
 } from './time/index.js'
 export {
   type AccessToken,
+  authorName,
+  authorOf,
   type CertificateAuthority,
   checkDeviceName,
   checkLinkRoom,
   checkStarsFit,
   commonPaths,
-  deviceAuthor,
   LOGINS_MAX,
   type LoginRecord,
   linkQuota,

@@ -2,8 +2,9 @@
 import { type AbortOptions, batches, DpsError, shellWord, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
+  authorName,
+  authorOf,
   type DirectoryId,
-  deviceAuthor,
   historyUntilMs,
   isKeptVersion,
   listEntries,
@@ -25,7 +26,6 @@ import {
   quotasAbove,
   type RestoreItem,
   ROOT_DIRECTORY,
-  readNode,
   refusal,
   type SealedFiles,
   sealedAmong,
@@ -201,7 +201,7 @@ export class PastVersions {
     const { metadata, peerId } = this.#components
     const view = await metadata.read(call)
     const below = plainPath(path)
-    const by = deviceAuthor(view, call.caller) ?? peerId
+    const by = authorOf(view, call.caller) ?? peerId
     const planned =
       sinceMs === undefined
         ? await oneChange(view, { ...call, ...(change ? { change } : { by }), below })
@@ -242,8 +242,8 @@ export class PastVersions {
       if (toDpsError(error).code !== 'NOT_FOUND') throw error
     })
     if (!later || later.index <= refusedIndex) return cause
-    const node = readNode(view, later.by)?.name || later.by
-    return new DpsError(cause.code, `${path} was changed again through ${node}`, {
+    const author = authorName(view, later.by)
+    return new DpsError(cause.code, `${path} was changed again through ${author}`, {
       hint: `undo that change first: dps-node undo ${shellWord(path)} --change ${later.change}`,
       cause,
     })

@@ -54,7 +54,7 @@ export interface FileHolders {
 
 /** Who has put the content of a file, as far as it is known. */
 export interface PutAuthor {
-  /** Peer id of the node, or `device <name>`. */
+  /** Peer id of the node, `device <id>` or `user <id>`. */
   putBy?: string
   /** The person, device, token, key or link. */
   putActor?: string

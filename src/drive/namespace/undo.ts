@@ -67,7 +67,7 @@ interface PlannedChange {
   change: number
   /** The log index of its last command. */
   index: number
-  /** Peer id of the node that has made it. */
+  /** Its author. */
   by: string
 }
 
@@ -117,7 +117,7 @@ export async function oneChange(
   }
   const message =
     wanted === undefined
-      ? `no change of this ${by?.startsWith('device ') ? 'device' : 'node'} can be undone`
+      ? `no change of this ${by?.match(/^(device|user) /)?.[1] ?? 'node'} can be undone`
       : `nothing of change ${wanted} can be undone any more`
   throw new DpsError('NOT_FOUND', message, {
     hint: 'list what can be restored: dps-node trash ls --all',

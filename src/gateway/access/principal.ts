@@ -43,6 +43,8 @@ export interface Principal {
   readonly paths: readonly string[]
   /** The user to whom it belongs. Undefined for the owner of the node. */
   readonly user?: string | undefined
+  /** Tells that user from a removed one with the same name. */
+  readonly userId?: number | undefined
   /** The id of the token that it has shown. */
   readonly token?: string | undefined
   /** The id of the browser's session that it has shown. */
@@ -103,6 +105,11 @@ export const ANONYMOUS_WRITER: Principal = {
 /** All who have proved nothing share one party, and each network has a part of it. */
 export function partyOf({ party }: Principal, address: string): Party {
   return party ?? { name: 'strangers', member: `network ${networkOf(address)}`, isVisitor: true }
+}
+
+/** Names the owner of open files and unfinished uploads. No later principal has the same text, and each token has its own. */
+export function identityOf({ name, userId = 0 }: Principal): string {
+  return `${userId} ${name}`
 }
 
 export function isAnonymous(principal: Principal): boolean {

@@ -209,6 +209,7 @@ function principalOf({ name, id, passwordIndex, role, paths }: User): Principal 
   return {
     name,
     user: name,
+    userId: id,
     party: { name: `user ${name}` },
     verbs: ROLE_VERBS[role],
     paths,

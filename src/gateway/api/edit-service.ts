@@ -18,7 +18,7 @@ import {
   type LockKind,
   movedAway,
 } from '../../metadata/index.js'
-import { authorise, mayUse, partyOf } from '../access/principal.js'
+import { authorise, identityOf, mayUse, partyOf } from '../access/principal.js'
 import type { FileEditing } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
@@ -45,13 +45,13 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     file: stateOf(handle, call),
     created,
   })
-  const own = (id: number, { principal }: ApiCall) => editing.handle(id, principal.name)
+  const own = (id: number, { principal }: ApiCall) => editing.handle(id, identityOf(principal))
   const reads = (id: number, call: ApiCall) => authorised(own(id, call), call)
   const writes = (id: number, call: ApiCall) => {
     reads(id, call)
     // A reader may close a file, but no longer change one that was opened as a writer.
     authorise(call.principal, { verb: 'write', paths: call.paths })
-    return editing.writable(id, call.principal.name, { caller: writerOf(call) })
+    return editing.writable(id, identityOf(call.principal), { caller: writerOf(call) })
   }
   const setAttributes = (id: number, given: WireAttributes, call: ApiCall) => {
     const attributes = attributesFromWire(given)
@@ -230,7 +230,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
 }
 
 function ownerOf({ principal, from }: ApiCall) {
-  return { owner: principal.name, party: partyOf(principal, from) }
+  return { owner: identityOf(principal), party: partyOf(principal, from) }
 }
 
 /** Returns the offset of the first range. */

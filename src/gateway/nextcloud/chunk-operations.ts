@@ -7,7 +7,7 @@
 import { formatCid } from '../../content/index.js'
 import type { UploadedChunk } from '../../drive/index.js'
 import { joinPath } from '../../metadata/index.js'
-import { mayUse, partyOf } from '../access/principal.js'
+import { identityOf, mayUse } from '../access/principal.js'
 import { ResponseWriter } from '../http/body.js'
 import { LISTING_BYTES } from '../limits/budget.js'
 import { parseCount } from '../routes/byte-transfer.js'
@@ -151,11 +151,9 @@ function totalBytesOf(request: DavRequest): number | undefined {
   return parseCount(headerOf(request, 'oc-total-length'), 'OC-Total-Length')
 }
 
-function targetOf({ path, call: { principal, from } }: DavRequest, form: RegExp) {
+function targetOf({ path, call: { principal } }: DavRequest, form: RegExp) {
   const [, name, chunk] = form.exec(path) ?? []
   if (name === undefined)
     throw new DavError(400, `${path.slice(0, 200)} names no upload or chunk for this method`)
-  // Another token of the same person may be for other folders.
-  const sender = `${partyOf(principal, from).name} ${principal.token ?? ''}`
-  return { upload: { sender, name }, chunk }
+  return { upload: { sender: identityOf(principal), name }, chunk }
 }

@@ -31,7 +31,7 @@ export interface CallerRights {
   /** The folders that it may use, with everything below them. `/` means everything. */
   readonly paths: readonly string[]
   readonly isAdmin: boolean
-  /** Set for a device: its changes are its own, and not those of the node that makes them. */
+  /** Set for a device or user: its changes are its own, and not those of the node that makes them. */
   readonly author?: string | undefined
   /** The caller as versions name it, for example `mira (device laptop)`. */
   readonly actor?: string

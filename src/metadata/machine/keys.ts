@@ -42,7 +42,7 @@ export const PREFIX = {
   positions: 'M/',
   /** Notes for `undo` by number, the oldest first. */
   notes: 'N/',
-  /** The last change of each node that can't be undone, by peer id. */
+  /** The last change of each author that can't be undone. */
   irreversible: 'I/',
   /** Contents by file id. */
   contents: 'c/',

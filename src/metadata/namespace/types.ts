@@ -200,8 +200,8 @@ export interface DeleteMarker {
 }
 
 /**
- * Peer id of the node that makes a change. The state machine replaces it by `device <name>` if a device has asked for the
- * change. If it is given, replaced and removed entries become past versions.
+ * Peer id of the node that makes a change. The state machine replaces it by `device <id>` or `user <id>` if one of
+ * these has asked for the change. If it is given, replaced and removed entries become past versions.
  * If it is undefined, they are dropped at once.
  */
 export type Author = string | undefined

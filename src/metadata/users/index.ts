@@ -25,11 +25,13 @@ export {
   withoutSecrets,
 } from './records.js'
 export {
+  authorName,
+  authorOf,
   checkedRights,
   commonPaths,
-  deviceAuthor,
   hasEnded,
   loginVersion,
+  mayManage,
   mayWrite,
   scopeOfCaller,
 } from './rights.js'

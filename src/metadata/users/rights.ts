@@ -2,15 +2,13 @@
 
 import { DpsError } from '../../base/index.js'
 import type { Caller, CallerRights, Credential, Getter } from '../machine/index.js'
+import { readNode } from '../members/index.js'
 import { isInScope, S3_UPLOADS_FOLDER, type Scope } from '../namespace/index.js'
 import { isDisplaced } from './links.js'
 import { readToken, readUser } from './records.js'
 import { decodeS3Key } from './s3-codec.js'
 import { s3KeyKey } from './s3-commands.js'
 import { ROLES, type User, type UserRole } from './types.js'
-
-/** An author has at most 128 bytes. */
-const AUTHOR_CHARACTERS_MAX = 42
 
 type Rights = Pick<User, 'role' | 'paths'>
 
@@ -39,7 +37,7 @@ export function checkedRights(state: Getter, caller: Caller, nowMs: number): Cal
   if (lower(role, NEEDED_ROLES[caller.needs]) !== NEEDED_ROLES[caller.needs]) {
     throw new DpsError('PERMISSION_DENIED', `not saved: you may no longer ${caller.needs}`)
   }
-  const author = deviceAuthor(state, caller)
+  const author = authorOf(state, caller)
   const actor = actorOf(state, caller)
   return { paths: caller.isPublic ? ['/'] : paths, isAdmin: role === 'admin', author, actor }
 }
@@ -54,10 +52,28 @@ function actorOf(state: Getter, { kind, id }: Credential): string {
   return user === '' ? token : `${user} (${token})`
 }
 
-/** The author of a device's changes, such as `device laptop`. Undefined for other callers. */
-export function deviceAuthor(state: Getter, caller: Credential | undefined): string | undefined {
+/**
+ * Whose `undo` takes back the changes of a caller: `device <id>` or `user <id>`, never a name, which others can have too.
+ * Undefined for the owner's tokens and for S3 keys: their changes are those of the node.
+ */
+export function authorOf(state: Getter, caller: Credential | undefined): string | undefined {
   const token = caller?.kind === 'token' ? readToken(state, caller.id) : undefined
-  return token?.device && `device ${token.label}`.slice(0, AUTHOR_CHARACTERS_MAX)
+  if (token?.device) return `device ${token.id}`
+  const userId = caller?.kind === 'user' ? readUser(state, caller.id)?.id : token?.userId
+  return userId ? `user ${userId}` : undefined
+}
+
+/** An author, for messages. */
+export function authorName(state: Getter, author: string): string {
+  const [kind, id = ''] = author.split(' ')
+  if (kind === 'user') return 'the account of a user'
+  if (kind === 'device') return `device ${readToken(state, id)?.label ?? id}`
+  return readNode(state, author)?.name || author
+}
+
+/** Whether a caller is still an admin in this state. True without a caller. */
+export function mayManage(state: Getter, caller: Caller | undefined, nowMs: number): boolean {
+  return caller === undefined || rightsOf(state, caller, nowMs)?.role === 'admin'
 }
 
 /** Whether a caller may write at a path in this state. Without a caller, the rights don't come from the cluster, and never end. */

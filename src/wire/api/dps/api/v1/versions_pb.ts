@@ -59,7 +59,7 @@ export type PastVersion = Message<"dps.api.v1.PastVersion"> & {
   mtimeNs: bigint;
 
   /**
-   * Peer id of the node that put the content. Empty if it is not known.
+   * Who put the content: the peer id of a node, "device <id>" or "user <id>". Empty if it is not known.
    *
    * @generated from field: string put_by = 7;
    */
@@ -87,7 +87,7 @@ export type PastVersion = Message<"dps.api.v1.PastVersion"> & {
   endedAtMs: number;
 
   /**
-   * Peer id of the node that replaced or removed it.
+   * Who replaced or removed it, in the same form.
    *
    * @generated from field: string ended_by = 11;
    */
