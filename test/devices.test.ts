@@ -102,6 +102,25 @@ test('a device has at most the rights of its user, is no admin, and ends with th
   await expect(miras.client.access.whoAmI({})).rejects.toThrow('this device was removed')
 })
 
+test('a device manages only what it has made, which ends with it', async () => {
+  const peer = await startPeer('a')
+  const tablet = await userWithDevice(peer, 'mira', ['/'])
+  const stolen = await pair(peer.client, { user: 'mira' })
+  const linkOf = async ({ client }: typeof tablet) =>
+    (await client.access.createToken({ share: 'view', paths: ['/'] })).token!.id
+  const [hers, own] = [await linkOf(tablet), await linkOf(stolen)]
+  const { access, devices } = stolen.client
+  expect(await codeOf(access.setLink({ id: own, ttlMs: 0 }))).toBe('OK')
+  expect(await codeOf(access.setLink({ id: hers, ttlMs: 0 }))).toBe('NOT_FOUND')
+  expect(await codeOf(access.removeToken({ id: tablet.id }))).toBe('NOT_FOUND')
+  expect(await codeOf(access.addPasskey({}))).toBe('PERMISSION_DENIED')
+  await devices.addAppDevice({})
+  await devices.inviteDevice({})
+  await peer.client.access.removeToken({ id: stolen.id })
+  const { tokens } = await peer.client.access.listTokens({})
+  expect(tokens.map(({ id }) => id).sort()).toEqual([tablet.id, hers].sort())
+})
+
 test('a device of a token that expires ends with it', async () => {
   const { client, node } = await startPeer('a')
   const { secret, token } = await client.access.createToken({ ttlMs: 86_400_000 })

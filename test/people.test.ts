@@ -2,9 +2,10 @@
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { ApiClient } from '../src/client/index.js'
 import { type CliOptions, cli, jsonLines } from './cli/support.js'
 import { startPeer } from './support/nodes.js'
-import { tempDir } from './support/temp.js'
+import { cleanUp, tempDir } from './support/temp.js'
 
 async function node() {
   const { client, dataDir, node } = await startPeer('people')
@@ -76,6 +77,18 @@ test('share, token: links for guests, and tokens for programs', async () => {
   expect(token).toMatchObject({ label: 'backup', role: 'reader', paths: ['/photos'] })
   expect((await run('token ls')).stdout).toContain(' | reader | /photos | backup | never expires')
   expect((await run(`token rm ${token!.id}`)).stdout).toBe(`removed the token ${token!.id}`)
+})
+
+test('token: its invitations for nodes end with it', async () => {
+  const [{ client, url }, thief] = await Promise.all([node(), startPeer('thief')])
+  const stolen = await client.access.createToken({})
+  const admin = new ApiClient({ url, token: stolen.secret })
+  cleanUp(() => admin.close())
+  const { token } = await admin.cluster.invite({})
+  expect((await client.cluster.listInvitations({})).invitations).toHaveLength(1)
+  await client.access.removeToken({ id: stolen.token!.id })
+  expect((await client.cluster.listInvitations({})).invitations).toEqual([])
+  await expect(thief.client.cluster.join({ token })).rejects.toThrow('this invitation has ended')
 })
 
 test('connect: a limited key comes with a configuration that stays inside its limits', async () => {

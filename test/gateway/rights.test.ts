@@ -270,7 +270,7 @@ test('a program with a token sees and changes only the tokens and links that it 
   })
   tokens.set(program.id, { ...own, ...program, role: 'reader' })
   expect((await results(program.text)).codes).toEqual(Array(3).fill('PERMISSION_DENIED'))
-  expect((await results(all.text)).codes).toEqual(['OK', 'OK', 'OK'])
+  expect((await results(all.text)).codes).toEqual(Array(3).fill('NOT_FOUND'))
 })
 
 test('nobody can use up the tokens of the cluster', async () => {

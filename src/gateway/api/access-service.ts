@@ -87,7 +87,7 @@ export function accessService(
     async removeUser({ name }, call) {
       call.outlivesRights = true
       await people.change({ type: 'removeUser', name }, call.options)
-      // They no longer work, but a new user with this name would see them.
+      // They no longer work, but would still be listed and counted.
       await endTokensOf(name, people, call)
       return {}
     },

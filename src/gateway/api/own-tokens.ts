@@ -2,34 +2,23 @@
 
 import { batches } from '../../base/index.js'
 import { type AccessToken, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
-import { mayUse, type Principal, roleOf } from '../access/principal.js'
 import type { PeopleControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 
-/** An admin has all of them, and a person their own. A token that is weaker than its user has only its descendants. */
+/**
+ * An admin has all of them, and a person their own. Another token has only itself and its descendants, because a change
+ * of anything else would outlive it.
+ */
 export async function ownTokens(
-  people: Pick<PeopleControl, 'user' | 'tokens'>,
+  people: Pick<PeopleControl, 'tokens'>,
   { principal, options }: ApiCall,
 ): Promise<AccessToken[]> {
   const tokens = await people.tokens(options)
   if (principal.verbs.has('manage')) return tokens
-  if (principal.token !== undefined && !standsForUser(principal, people)) {
-    const ids = new Set(withDescendants(principal.token, tokens))
-    return tokens.filter(({ id }) => ids.has(id))
-  }
-  return tokens.filter(({ user }) => user === principal.user)
-}
-
-/** Whether a token has all rights of its user, and for ever. */
-function standsForUser(principal: Principal, people: Pick<PeopleControl, 'user'>): boolean {
-  const user = principal.user === undefined ? undefined : people.user(principal.user)
-  return (
-    user !== undefined &&
-    principal.verbs.has('self') &&
-    principal.expiresAtMs === undefined &&
-    roleOf(principal) === user.role &&
-    user.paths.every((path) => mayUse(principal, path))
-  )
+  if (principal.token === undefined)
+    return tokens.filter(({ userId }) => userId === principal.userId)
+  const ids = new Set(withDescendants(principal.token, tokens))
+  return tokens.filter(({ id }) => ids.has(id))
 }
 
 /** The id, and those of the tokens that were created with this token or with its descendants. */

@@ -44,6 +44,7 @@ import {
 } from '../members/index.js'
 import { historyKeyId, newSeal } from '../seals/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
+import { mayManage } from '../users/index.js'
 import { checkMajorityWithout } from './majority.js'
 import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
@@ -354,13 +355,15 @@ export class Cluster implements Part {
 
   /** The invitations with which a node can still join, the first to expire first. Nodes are given by name if they have one. */
   async invitations(options: AbortOptions = {}): Promise<Omit<InvitationRecord, 'secretHash'>[]> {
-    const all = await listInvitations(await this.metadata.read(options), options)
+    const view = await this.metadata.read(options)
+    const all = await listInvitations(view, options)
     await this.#membership.refreshed()
     const { records } = this.#membership.members
     const nameOf = (id: string) => records.find(({ peerId }) => peerId === id)?.name || id
     const nowMs = this.#components.clock.now()
     return all
       .filter(({ expiresAtMs, usedBy, usesMax }) => expiresAtMs > nowMs && usedBy.length < usesMax)
+      .filter(({ inviter }) => mayManage(view, inviter, nowMs))
       .sort((a, b) => a.expiresAtMs - b.expiresAtMs)
       .map(({ secretHash: _, createdBy, usedBy, ...rest }) => ({
         ...rest,

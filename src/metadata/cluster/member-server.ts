@@ -16,15 +16,17 @@ import {
   type JoinApplication,
   type Probe,
   readCluster,
+  readInvitation,
   readNode,
 } from '../members/index.js'
+import { mayManage } from '../users/index.js'
 import { JoinGate } from './gate.js'
 import type { ClusterMembership } from './membership.js'
 
 export interface MemberServerComponents {
   membership: ClusterMembership
   metadata: Pick<MetadataClient, 'execute' | 'read'>
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: Pick<Clock, 'monotonicMs' | 'now'>
   log: Log
 }
 
@@ -112,6 +114,16 @@ export class MemberServer {
         'the joining node has files or other members that it would lose',
         {
           hint: 'import its files with: --import-under /imported',
+        },
+      )
+    }
+    const { inviter } = readInvitation(view, application.invitationId) ?? {}
+    if (!mayManage(view, inviter, this.#components.clock.now())) {
+      throw new DpsError(
+        'PERMISSION_DENIED',
+        'this invitation has ended with the rights of its creator',
+        {
+          hint: 'ask for a new one: dps-node cluster invite',
         },
       )
     }

@@ -6,6 +6,7 @@ export {
   type CallerRights,
   type Credential,
   callerKey,
+  decodeCaller,
   encodeCaller,
 } from './caller.js'
 export {

@@ -63,14 +63,14 @@ const createInvitation = defineCommand<
   type: 'createInvitation',
   tag: COMMAND_NUMBERS.createInvitation,
   ...CLUSTER_CODECS.createInvitation,
-  apply: ({ view, timeMs }, { id, secretHash, ttlMs, usesMax, createdBy }) => {
+  apply: ({ view, timeMs, caller }, { id, secretHash, ttlMs, usesMax, createdBy }) => {
     clusterOf(view)
     if (readInvitation(view, id) !== undefined) {
       throw new DpsError('ALREADY_EXISTS', `invitation ${id} exists already`)
     }
     const expiresAtMs = timeMs + ttlMs
     const invitation = { id, secretHash, expiresAtMs, usesMax, usedBy: [], createdBy }
-    view.put(invitationKey(id), encodeInvitation(invitation))
+    view.put(invitationKey(id), encodeInvitation({ ...invitation, inviter: caller }))
     return { expiresAtMs }
   },
   encodeResult: encodeInvited,

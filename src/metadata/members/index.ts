@@ -62,6 +62,7 @@ export {
   newNode,
   nodeKey,
   readCluster,
+  readInvitation,
   readNode,
   touchesCluster,
 } from './records.js'

@@ -2,6 +2,7 @@
  * Converts between the records and commands in `protos/dps/metadata/v1/cluster.proto` and the types of this
  * module.
  */
+
 import { DpsError, decodeMessage, decodeStored, wireBytes } from '../../base/index.js'
 import {
   AdmitNode,
@@ -28,6 +29,7 @@ import {
   SetNodeState,
   SetWantedRole,
 } from '../../wire/metadata/cluster.js'
+import { decodeCaller, encodeCaller } from '../machine/index.js'
 import {
   type ClusterRecord,
   type InvitationRecord,
@@ -143,17 +145,21 @@ export function decodeNode(peerId: string, bytes: Uint8Array): NodeRecord {
   })
 }
 
-export function encodeInvitation(invitation: InvitationRecord): Uint8Array {
+export function encodeInvitation({ inviter, ...invitation }: InvitationRecord): Uint8Array {
   const { secretHash, usedBy } = invitation
   return InvitationRecordWire.encode({
     ...invitation,
     secretHash: wireBytes(secretHash),
     usedBy: [...usedBy],
+    ...(inviter && { inviter: wireBytes(encodeCaller(inviter)) }),
   })
 }
 
 export function decodeInvitation(id: string, bytes: Uint8Array): InvitationRecord {
-  return decodeStored(`invitation ${id}`, () => ({ id, ...InvitationRecordWire.decode(bytes) }))
+  return decodeStored(`invitation ${id}`, () => {
+    const { inviter, ...wire } = InvitationRecordWire.decode(bytes)
+    return { id, ...wire, ...(inviter && { inviter: decodeCaller(inviter) }) }
+  })
 }
 
 export function encodeCluster(cluster: ClusterRecord): Uint8Array {

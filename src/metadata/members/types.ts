@@ -1,5 +1,7 @@
 /** Types of the cluster: its replicated records, and the results of commands for users. */
+
 import type { NodeId } from '../../raft/index.js'
+import type { Caller } from '../machine/index.js'
 
 export type MemberRole = 'voter' | 'learner'
 
@@ -110,6 +112,8 @@ export interface InvitationRecord {
    */
   usedBy: readonly string[]
   createdBy: string
+  /** The admin or token with whose rights it ends. Undefined for the owner of a node. */
+  inviter?: Caller | undefined
 }
 
 /** A member as `cluster status` shows it. */

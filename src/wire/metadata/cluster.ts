@@ -501,6 +501,7 @@ export interface InvitationRecord {
   usesMax: number
   usedBy: string[]
   createdBy: string
+  inviter?: Uint8Array<ArrayBuffer>
 }
 
 export namespace InvitationRecord {
@@ -538,6 +539,11 @@ export namespace InvitationRecord {
         if ((obj.createdBy != null && obj.createdBy !== '')) {
           w.uint32(42)
           w.string(obj.createdBy)
+        }
+
+        if (obj.inviter != null) {
+          w.uint32(50)
+          w.bytes(obj.inviter)
         }
 
         if (opts.lengthDelimited !== false) {
@@ -580,6 +586,10 @@ export namespace InvitationRecord {
             }
             case 5: {
               obj.createdBy = reader.string()
+              break
+            }
+            case 6: {
+              obj.inviter = reader.bytes()
               break
             }
             default: {
@@ -644,6 +654,13 @@ export namespace InvitationRecord {
               }
               break
             }
+            case 6: {
+              yield {
+                field: `${prefix}.inviter`,
+                value: reader.bytes()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -682,6 +699,11 @@ export namespace InvitationRecord {
     value: string
   }
 
+  export interface InvitationRecordInviterFieldEvent {
+    field: '$.inviter'
+    value: Uint8Array<ArrayBuffer>
+  }
+
   export function encode (obj: Partial<InvitationRecord>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, InvitationRecord.codec())
   }
@@ -690,7 +712,7 @@ export namespace InvitationRecord {
     return decodeMessage(buf, InvitationRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<InvitationRecord>): Generator<InvitationRecordSecretHashFieldEvent | InvitationRecordExpiresAtMsFieldEvent | InvitationRecordUsesMaxFieldEvent | InvitationRecordUsedByFieldEvent | InvitationRecordCreatedByFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<InvitationRecord>): Generator<InvitationRecordSecretHashFieldEvent | InvitationRecordExpiresAtMsFieldEvent | InvitationRecordUsesMaxFieldEvent | InvitationRecordUsedByFieldEvent | InvitationRecordCreatedByFieldEvent | InvitationRecordInviterFieldEvent> {
     return streamMessage(buf, InvitationRecord.codec(), opts)
   }
 }
