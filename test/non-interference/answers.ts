@@ -6,7 +6,7 @@ import type { Draw } from './draw.js'
 /** Fields with numbers that later calls send back. */
 const NUMBERS = new Set(['version', 'number', 'change', 'handle', 'height'])
 const IDS = /^(\w*Id|\w*[iI]ndex|hash|root|secret|password|challenge|addrs|term|epoch)$/
-const TIMES = /(AtMs|UntilMs|[tT]imeMs|timeNs|HeardMs|^time|^expires)$/
+const TIMES = /(AtMs|UntilMs|[tT]imeMs|timeNs|HeardMs|ContactMs|^time|^expires)$/
 /** Only that of policies and of Nextcloud's accounts. What a quota has used is compared. */
 const FREE_SPACE = /^(\w*\.usableBytes|quota\.(free|total|quota|relative))$/
 
@@ -17,8 +17,8 @@ const ELEMENTS =
 const IN_TEXTS = [
   /(?<=#app-login=).+/g,
   /\b[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\b/g,
-  /(?<=\b(version|handle|change|block|height) )\d+/g,
-  /(?<=\b(token|link) )[\da-f]{8,}/g,
+  /(?<=\b(version|handle|change|block|height|user) )\d+/g,
+  /(?<=\b(token|link|device) )[\da-f]{8,}/g,
   /(?<=\bS3 key )[A-Z2-7]{20}/g,
   /(?<=\/v1\/uploads\/)[\w-]+/g,
 ]

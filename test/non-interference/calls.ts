@@ -16,7 +16,7 @@ import { createClient } from '@connectrpc/connect'
 import { createConnectTransport } from '@connectrpc/connect-node'
 import { cidOf, sha256 } from '../../src/content/index.js'
 import * as contract from '../../src/contract/codec.js'
-import { encodeParts } from '../../src/contract/index.js'
+import { encodeParts, PAIR_STATES } from '../../src/contract/index.js'
 import { SYNC_KINDS } from '../../src/drive/index.js'
 import { ACCESS_RIGHTS } from '../../src/gateway/api/rights.js'
 import type { Route } from '../../src/gateway/routes/routes.js'
@@ -56,6 +56,8 @@ const DAY_MS = 86_400_000
 const LISTINGS =
   /(listPath|searchPaths|statPath|diffBlocks|followChanges|propfind|ListObjectsV2|ListBuckets|Http\/put|applyChanges|syncUpload)$/
 
+const OF_PHOTOS = /(thumbnail|preview|captureTimes)$/
+
 /** These return what other calls need. */
 export const OPENING = /(openWrite|createToken|addPasskey|showAccount|uploadCreate|WebDav\/lock)$/
 
@@ -79,15 +81,18 @@ export function methodTargets(): Target[] {
   )
 }
 
-/** These may need a session. The file of rights only says what tokens may call. */
+/** These may need a session or a device. The file of rights only says what other tokens may call. */
 function isForOneself({ parent, localName }: DescMethod): boolean {
+  if (parent === contract.DeviceService) return true
   const rights = ACCESS_RIGHTS[localName as keyof typeof ACCESS_RIGHTS]
   return parent === contract.AccessService && typeof rights === 'object' && rights.verb === 'self'
 }
 
 function callsOf(name: string, wanted: string): number {
-  // A password takes long to check.
-  if (wanted !== 'OK' || /(Http\/login|changePassword|endLogin)$/.test(name)) return 0
+  // A password takes long to check, and a logout ends what other calls need.
+  if (wanted !== 'OK' || /(Http\/login|changePassword|endLogin|Nextcloud\/logout)$/.test(name))
+    return 0
+  if (OF_PHOTOS.test(name)) return 10
   return LISTINGS.test(name) ? 20 : OPENING.test(name) ? 3 : 1
 }
 
@@ -163,7 +168,7 @@ const FIELDS: [name: RegExp, value: (draw: Draw, message: string, field: string)
     /^policy$/,
     (draw, message) =>
       message.startsWith('Apply') || draw.option()
-        ? draw.one(['single', 'default', '9-copies'])
+        ? draw.one(['single', 'default', '9-copies', 'public'])
         : '',
   ],
   [
@@ -218,6 +223,9 @@ const REQUESTS: Record<string, (draw: Draw) => Promise<Record<string, unknown>>>
   ApplyChangesRequest: async (draw) => ({ pass: 'p', changes: [await syncChange(draw)] }),
   CheckFolderRequest: async (draw) => ({ path: draw.path() }),
   FileVersion: fileVersion,
+  ReportDeviceRequest: async (draw) => ({
+    pairs: [{ path: draw.path(), state: draw.one(PAIR_STATES) }],
+  }),
   ReadFilesRequest: async (draw) => ({ files: [await fileVersion(draw), await fileVersion(draw)] }),
 }
 
@@ -290,83 +298,89 @@ const link = (draw: Draw) => draw.one([draw.world.links.view, draw.world.links.d
 const BYTES_OF_UPLOAD = { 'content-type': 'application/offset+octet-stream', 'upload-offset': '0' }
 
 /** By the names of the routes. The others get a random path, and no parameters. */
-const ROUTES: Record<string, (draw: Draw) => HttpRequest | Promise<HttpRequest>> = {
-  'Http/get': (draw) => ({
-    target: draw.chance(0.4)
-      ? `/v1/files${draw.urlPath(draw.folder())}${query(draw, { only: draw.one([draw.name(), '..', '../away']) })}&zip`
-      : `/v1/files${draw.urlPath()}${query(draw, draw.chance(0.5) ? { at: draw.height() } : { past: draw.id('number') })}`,
-    headers: conditions(draw),
-  }),
-  'Http/put': (draw) => ({
-    target: `/v1/files${draw.urlPath()}${query(draw, { policy: 'single', name: draw.one(['pin', '..', '../anna']) })}`,
-    headers: conditions(draw),
-    body: draw.content(),
-  }),
-  'Http/syncUpload': async (draw) => {
-    const { path, parentId, version, data } = await syncChange(draw)
-    const parts = Readable.from(draw.option() ? [{ offset: 0, length: 2 }, data] : [data])
-    return {
-      target: `/v1/sync${draw.urlPath(path)}?parentId=${parentId}&version=${version}`,
-      body: Buffer.concat(await collect(encodeParts(parts))),
-    }
-  },
-  'Http/captureTimes': (draw) => ({
-    target: `/v1/capture-times?${new URLSearchParams({ path: draw.path() })}&path=/home/a.txt`,
-  }),
-  'Http/download': (draw) => ({ target: `/v1/content/${draw.one(draw.cids)}` }),
-  'Http/ipfs': (draw) => ({
-    target: `/ipfs/${cidOf('chunk', sha256(draw.content()))}${query(draw, { format: 'raw' })}`,
-  }),
-  // Programs on the node's own machine need no token for them.
-  'Http/metrics': () => ({ target: '/metrics', headers: { 'x-forwarded-for': '192.0.2.1' } }),
-  'Http/login': () => ({
-    target: '/v1/session',
-    body: JSON.stringify({ user: 'reader', password: PASSWORD }),
-  }),
-  'Http/logout': (draw) => ({
-    target: '/v1/session',
-    headers: { cookie: '', authorization: `Bearer ${draw.token()}` },
-  }),
-  'Http/guest': (draw) => ({
-    target: `/v1/share/${link(draw)}${query(draw, { path: draw.one(['sub', '..', '../away', '/zoo']) })}`,
-  }),
-  'Http/guestLogin': (draw) => ({ target: `/v1/share/${link(draw)}`, body: '{}' }),
-  'Http/guestDownload': (draw) => ({
-    target: `/v1/shared/${link(draw)}/${draw.one([draw.name(), 'sub/a.txt', '..%2Faway%2Fa.txt', '?zip', `${draw.name()}?thumbnail`, `${draw.name()}?preview`])}`,
-  }),
-  'Http/guestUpload': (draw) => ({
-    target: `/v1/shared/${link(draw)}/${draw.one(['guest.txt', '..%2Fzoo'])}`,
-    body: draw.content(),
-  }),
-  'Http/uploadCreate': (draw) => ({
-    target: '/v1/uploads',
-    headers: {
-      'upload-length': '8',
-      'upload-metadata': `path ${base64(draw.path())},filename ${base64(draw.name())}`,
+const ROUTES: Record<string, (draw: Draw, address: string) => HttpRequest | Promise<HttpRequest>> =
+  {
+    'Http/get': (draw) => ({
+      target: draw.chance(0.4)
+        ? `/v1/files${draw.urlPath(draw.folder())}${query(draw, { only: draw.one([draw.name(), '..', '../away']) })}&zip`
+        : `/v1/files${draw.urlPath()}${query(draw, draw.chance(0.5) ? { at: draw.height() } : { past: draw.id('number') })}`,
+      headers: conditions(draw),
+    }),
+    'Http/put': (draw) => ({
+      target: `/v1/files${draw.urlPath()}${query(draw, { policy: draw.one(['single', 'public']), name: draw.one(['pin', '..', '../anna']) })}`,
+      headers: conditions(draw),
+      body: draw.content(),
+    }),
+    'Http/syncUpload': async (draw) => {
+      const { path, parentId, version, data } = await syncChange(draw)
+      const parts = Readable.from(draw.option() ? [{ offset: 0, length: 2 }, data] : [data])
+      return {
+        target: `/v1/sync${draw.urlPath(path)}?parentId=${parentId}&version=${version}`,
+        body: Buffer.concat(await collect(encodeParts(parts))),
+      }
     },
-  }),
-  'Nextcloud/beginUpload': chunkRequest,
-  'Nextcloud/putChunk': async (draw) => ({
-    ...(await begunUpload(draw, '/1')),
-    body: draw.content(),
-  }),
-  'Nextcloud/listChunks': (draw) => begunUpload(draw, ''),
-  'Nextcloud/joinChunks': (draw) => begunUpload(draw, '/.file'),
-  'Nextcloud/removeChunks': (draw) => begunUpload(draw, ''),
-  'Nextcloud/preview': async (draw) => ({
-    target: `/index.php/core/preview?fileId=${(await draw.world.entryAt(draw.path())).id + 1}`,
-  }),
-  'Nextcloud/thumbnail': (draw) => ({
-    target: `/index.php/apps/files/api/v1/thumbnail/64/64${draw.urlPath()}`,
-  }),
-  'Http/uploadState': (draw) => ({ target: `${draw.told('upload')}` }),
-  'Http/uploadRemove': (draw) => ({ target: `${draw.told('upload')}` }),
-  'Http/uploadAppend': (draw) => ({
-    target: `${draw.told('upload')}`,
-    headers: BYTES_OF_UPLOAD,
-    body: draw.one(['PIN 0417', 'PIN 0418']),
-  }),
-}
+    'Http/captureTimes': (draw) => ({
+      target: `/v1/capture-times?${new URLSearchParams({ path: draw.photo() })}&path=/home/a.txt`,
+    }),
+    'Http/thumbnail': (draw) => ({
+      target: `/v1/thumbnails${draw.urlPath(draw.photo())}${query(draw, { at: draw.height(), past: draw.id('number') })}`,
+    }),
+    'Http/download': (draw) => ({ target: `/v1/content/${draw.one(draw.cids)}` }),
+    'Http/ipfs': (draw) => ({
+      target: `/ipfs/${cidOf('chunk', sha256(draw.content()))}${query(draw, { format: 'raw' })}`,
+    }),
+    // Programs on the node's own machine need no token for them.
+    'Http/metrics': () => ({ target: '/metrics', headers: { 'x-forwarded-for': '192.0.2.1' } }),
+    'Http/login': () => ({
+      target: '/v1/session',
+      body: JSON.stringify({ user: 'reader', password: PASSWORD }),
+    }),
+    'Http/logout': (draw) => ({
+      target: '/v1/session',
+      headers: { cookie: '', authorization: `Bearer ${draw.token()}` },
+    }),
+    'Http/guest': (draw) => ({
+      target: `/v1/share/${link(draw)}${query(draw, { path: draw.one(['sub', '..', '../away', '/zoo']) })}`,
+    }),
+    'Http/guestLogin': (draw) => ({ target: `/v1/share/${link(draw)}`, body: '{}' }),
+    'Http/guestDownload': (draw) => ({
+      target: `/v1/shared/${link(draw)}/${draw.one([draw.name(), 'sub/a.txt', '..%2Faway%2Fa.txt', '?zip', `${draw.name()}?thumbnail`, `${draw.name()}?preview`])}`,
+    }),
+    'Http/guestUpload': (draw) => ({
+      target: `/v1/shared/${link(draw)}/${draw.one(['guest.txt', '..%2Fzoo'])}`,
+      body: draw.content(),
+    }),
+    'Http/uploadCreate': (draw) => ({
+      target: '/v1/uploads',
+      headers: {
+        'upload-length': '8',
+        'upload-metadata': `path ${base64(draw.path())},filename ${base64(draw.name())}`,
+      },
+    }),
+    'Nextcloud/beginUpload': chunkRequest,
+    'Nextcloud/putChunk': async (draw) => ({
+      ...(await begunUpload(draw, '/1')),
+      body: draw.content(),
+    }),
+    'Nextcloud/listChunks': (draw) => begunUpload(draw, ''),
+    'Nextcloud/joinChunks': (draw) => begunUpload(draw, '/.file'),
+    'Nextcloud/removeChunks': (draw) => begunUpload(draw, ''),
+    'Nextcloud/preview': async (draw, address) => ({
+      target: draw.chance(0.5)
+        ? `${address}?fileId=${(await draw.world.entryAt(draw.photo())).id + 1}`
+        : `${address}?file=${draw.photo()}`,
+    }),
+    'Nextcloud/thumbnail': (draw) => ({
+      target: `/index.php/apps/files/api/v1/thumbnail/64/64${draw.urlPath(draw.photo())}`,
+    }),
+    'Http/uploadState': (draw) => ({ target: `${draw.told('upload')}` }),
+    'Http/uploadRemove': (draw) => ({ target: `${draw.told('upload')}` }),
+    'Http/uploadAppend': (draw) => ({
+      target: `${draw.told('upload')}`,
+      headers: BYTES_OF_UPLOAD,
+      body: draw.one(['PIN 0417', 'PIN 0418']),
+    }),
+  }
 
 const NEXTCLOUD_FILES = '/remote.php/dav/files/x'
 const NEXTCLOUD_PROPERTIES = `<propfind xmlns="DAV:" xmlns:o="http://owncloud.org/ns"><prop>
@@ -404,7 +418,7 @@ function davRequest(method: string, draw: Draw, root: string): HttpRequest {
   const bodies: Record<string, string | Buffer> = {
     PUT: draw.content(),
     LOCK: DAV_LOCK,
-    PROPFIND: root === NEXTCLOUD_FILES ? NEXTCLOUD_PROPERTIES : '',
+    PROPFIND: root === '/dav' ? '' : NEXTCLOUD_PROPERTIES,
     PROPPATCH:
       '<propertyupdate xmlns="DAV:"><set><prop><colour xmlns="x:">red</colour></prop></set></propertyupdate>',
   }
@@ -437,8 +451,7 @@ const FAILING: Record<string, number> = {
   'Http/authority': 404,
   'Http/openIdStart': 404,
   'Http/openIdLogin': 404,
-  // Their tokens are not those of devices, and no app waits for a login.
-  'Nextcloud/logout': 403,
+  // No app waits for a login.
   'Nextcloud/pollLogin': 404,
   'Nextcloud/missing': 404,
   'S3/GetBucketEncryption': 404,
@@ -459,19 +472,24 @@ function httpTarget(name: string, send: (draw: Draw) => Promise<[unknown, S3Answ
   }
 }
 
+/** Where the files are, by the paths of the routes of WebDAV. */
+const DAV_ROOTS: Record<string, string> = {
+  '/remote.php/dav/files/*': NEXTCLOUD_FILES,
+  '/remote.php/webdav': '/remote.php/webdav',
+  '/remote.php/webdav/*': '/remote.php/webdav',
+}
+
+/** Routes with the same name are one target, and each call takes one of them. */
 export function routeTargets(routes: readonly Route[]): Target[] {
-  const byName = new Map(
-    routes.filter(({ path }) => !/^\/(dps|grpc)\./.test(path)).map((route) => [route.name, route]),
-  )
-  return [...byName.values()].map(({ name, method, path }) =>
+  const all = [...new Set(routes)].filter(({ path }) => !/^\/(dps|grpc)\./.test(path))
+  return [...new Set(all.map(({ name }) => name))].map((name) =>
     httpTarget(name, async (draw) => {
       const { told, url } = draw.world
-      const root = path.startsWith('/remote.php/dav/files/')
-        ? NEXTCLOUD_FILES
-        : name.startsWith('WebDav/') && '/dav'
+      const { method, path } = draw.one(all.filter((route) => route.name === name))
+      const root = name.startsWith('WebDav/') ? '/dav' : DAV_ROOTS[path]
       const request: HttpRequest = root
         ? davRequest(method, draw, root)
-        : ((await ROUTES[name]?.(draw)) ?? { target: path.replace('/*', draw.urlPath()) })
+        : ((await ROUTES[name]?.(draw, path)) ?? { target: path.replace('/*', draw.urlPath()) })
       const { target, headers, body } = request
       const answer = await sendAsIs(
         url + target,
@@ -479,6 +497,7 @@ export function routeTargets(routes: readonly Route[]): Target[] {
         { ...draw.credentials(), ...headers },
         body,
       )
+      if (name === 'Nextcloud/logout') await draw.world.logIn()
       const [location, lock] = ['location', 'lock-token'].map((name) => answer.headers.get(name))
       if (name === 'Http/uploadCreate' && location) told.add('upload', location)
       if (lock) told.add('ownLock', `${target} ${lock}`)

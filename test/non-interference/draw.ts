@@ -6,6 +6,7 @@ import {
   LEADING_FOLDERS,
   OTHER_FOLDERS,
   OWN_FOLDERS,
+  PHOTOS,
   PINS,
   type Role,
   SECRET_NAMES,
@@ -85,6 +86,11 @@ export class Draw {
     const folder = !this.isPlain && this.chance(0.4) ? this.one(OWN_FOLDERS) : this.folder()
     if (this.chance(this.isPlain ? 0.1 : 0.35)) return folder
     return `${folder === '/' ? '' : folder}/${this.name()}`
+  }
+
+  photo(): string {
+    if (this.isPlain) return PHOTOS[0]!
+    return this.chance(0.8) ? this.one(PHOTOS) : this.path()
   }
 
   /** A path as it is in an address: a bucket looks like a folder. */

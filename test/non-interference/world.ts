@@ -7,6 +7,7 @@ import type { ApiClient } from '../../src/client/index.js'
 import { isInScope, leadsToScope } from '../../src/metadata/index.js'
 import { randomBytes, seededRandom } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
+import { jpegTakenAt } from '../support/photos.js'
 import { S3Client, sendAsIs, valuesOf } from '../support/s3-client.js'
 
 /** `/pail` and `/keys` are buckets with keys of their own. Only the owner changes `/marks`, and only S3 makes `/fresh`. */
@@ -35,6 +36,8 @@ export const CONTENTS = [
 ]
 /** Each is stored in only one of the clusters. There are many, because both have one as soon as the user has guessed it. */
 export const PINS = Array.from({ length: 100 }, (_, at) => Buffer.from(`PIN ${1000 + at}`))
+/** Real pictures. Only the first is the user's, and the last is in only one of the clusters. */
+export const PHOTOS = ['/home/photo.jpg', '/homework/photo.jpg', '/team/anna/photo.jpg']
 export const PASSWORD = 'the password of both users'
 export const PART = 'the only part'
 
@@ -148,30 +151,42 @@ export class World {
       }
     }
     await this.logIn()
+    for (const path of PHOTOS.slice(1, 2 + this.side)) {
+      await this.#put(path, jpegTakenAt(`200${this.side}:01:01 00:00:00`))
+    }
+    await this.#put(`/poster-${this.side}?policy=public`, Buffer.from('poster'))
+    // Her device is a namesake of the writer's.
+    await access.setUser({ name: 'anna', isNew: true, paths: ['/team/anna'] })
+    await this.#owner.devices.addAppDevice({ user: 'anna', name: 'writer' })
     this.links.drop = (await access.createToken({ share: 'drop', paths: ['/inbox'] })).secret
     const { peerId, cluster } = await node.status({})
     this.clusterId = cluster!.id
     this.names.push(this.links.drop, peerId, this.clusterId, new URL(this.url).host)
   }
 
-  /** Gives both users a session and a token, unless theirs still work. */
+  /** Gives both users a session and a token, unless theirs still work. The writer's token is that of a device. */
   async logIn(): Promise<void> {
     for (const role of ['reader', 'writer'] as const) {
       let { cookie, token } = this.logins[role] ?? { cookie: '', token: '' }
       const ask = (method: string, headers: object, body = {}) =>
         sendAsIs(
-          `${this.url}/dps.api.v1.AccessService/${method}`,
+          `${this.url}/dps.api.v1.${method}`,
           'POST',
           { 'content-type': 'application/json', origin: this.url, ...headers },
           JSON.stringify(body),
         )
-      if ((await ask('WhoAmI', { cookie })).status !== 200) {
+      if ((await ask('AccessService/WhoAmI', { cookie })).status !== 200) {
         const body = JSON.stringify({ user: role, password: PASSWORD })
         const { headers } = await sendAsIs(`${this.url}/v1/session`, 'POST', {}, body)
         cookie = headers.get('set-cookie')!.split(';')[0]!
       }
-      if ((await ask('WhoAmI', { authorization: `Bearer ${token}` })).status !== 200) {
-        token = JSON.parse((await ask('CreateToken', { cookie }, { label: role })).text).secret
+      if (
+        (await ask('AccessService/WhoAmI', { authorization: `Bearer ${token}` })).status !== 200
+      ) {
+        const { text } = await (role === 'writer'
+          ? ask('DeviceService/AddAppDevice', { cookie }, { name: role })
+          : ask('AccessService/CreateToken', { cookie }, { label: role }))
+        token = JSON.parse(text).secret
       }
       this.logins[role] = { cookie, token }
     }
@@ -248,6 +263,7 @@ export class World {
         await this.#put(`${folder}/${name}`, CONTENTS[(at + this.#round) % 2]!)
       }
     }
+    await this.#put(PHOTOS[0]!, jpegTakenAt('2019:03:02 00:10:00'))
     for (const name of ['cors', 'tagging', 'lifecycle', 'policy']) {
       await this.#s3.send('PUT', `/keys?${name}`, { body: S3_SETTINGS[name]! })
     }
@@ -304,7 +320,7 @@ export class World {
       this.hidden.add('change', change)
     }
     const { tokens } = await this.#owner.access.listTokens({})
-    for (const { id, user } of tokens) if (user === '') this.hidden.add('id', id)
+    for (const { id, user } of tokens) if (!(user in this.logins)) this.hidden.add('id', id)
   }
 
   /** All that the user must not change. */
@@ -340,9 +356,10 @@ export class World {
         .filter(isOutside)
         .map(({ path, limitBytes }) => [path, limitBytes]),
       tokens: (await access.listTokens({})).tokens
-        .filter(({ user }) => user === '')
+        .filter(({ user }) => !(user in this.logins))
         .map((token) => ({ ...token, isBroken: false, usedBytes: 0, usedFiles: 0 })),
       users: (await access.listUsers({})).users.map(({ name, role, paths }) => [name, role, paths]),
+      publicPaths: (await this.#owner.node.status({})).publicPaths,
       keys: (await s3.listKeys({})).keys,
       public: (await s3.listPublic({})).buckets.filter(isOutside),
     }
