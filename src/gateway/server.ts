@@ -330,6 +330,7 @@ export class ApiServer implements Part {
               ...dav,
               people,
               devices,
+              setBacks: components.setBacks,
               appLogins,
               sendThumbnail: thumbnails[0]!.handler,
             }),

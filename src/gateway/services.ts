@@ -42,6 +42,7 @@ import type {
   PublicPaths,
   S3Keys,
   ScopeOptions,
+  SetBackDetector,
   SpaceUse,
 } from '../metadata/index.js'
 import type { CallOptions, OpenContent } from '../read/index.js'
@@ -163,6 +164,8 @@ export interface DeviceControl {
   contacts: DeviceContacts['list']
   reported: DeviceContacts['reported']
 }
+
+export type SetBackControl = Pick<SetBackDetector, 'latest' | 'record' | 'noteLostPosition'>
 
 export type ClusterControl = Pick<
   Cluster,

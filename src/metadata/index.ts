@@ -45,6 +45,7 @@ export {
   readSavedMetadata,
   recordsWithoutLeader,
   type SavedMetadata,
+  SetBackDetector,
   UNKNOWN_SPACE,
 } from './cluster/index.js'
 export type { Command, CommandOf, ResultOf } from './commands/index.js'

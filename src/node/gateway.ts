@@ -94,6 +94,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     keptFolders,
     node: control,
     cluster,
+    setBacks: metadataParts.setBacks,
     people,
     devices: {
       clusterId: () => facts.clusterId,

@@ -27,6 +27,7 @@ import {
   S3Keys,
   SealSchedule,
   SessionSweeper,
+  SetBackDetector,
   TimeKeeper,
   TokenSweeper,
   usableFeatureLevel,
@@ -167,10 +168,15 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     },
     { isPassive: settings.offline },
   )
+  const setBacks = new SetBackDetector(
+    { metadata, clock, timers, log },
+    { path: dir.paths.raft, lazy: settings.offline },
+  )
   /** Parts that must start before those that use the metadata client. */
   const parts: Part[] = [
     new TimeKeeper({ clock, timers, log, metadata: direct, table: tableOf(environment, 'time') }),
     quorumContact,
+    setBacks,
     new SessionSweeper({ clock, timers, log, metadata }),
     new TokenSweeper({ clock, timers, log, metadata }),
   ]
@@ -241,6 +247,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     members,
     quorumContact,
     s3Keys,
+    setBacks,
     reportedLost,
     /** This node's replica, if it is open and works. */
     state: () => (current.replica?.runner.failure ? undefined : current.replica?.machine),

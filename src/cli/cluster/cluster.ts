@@ -288,6 +288,14 @@ function change(
 export const clusterRemove: CliCommand = (context, [peer], options) =>
   removeMember(context, String(peer), removalChoices(options))
 
+/** Also works on a single node that is stopped, so that no client can come first. */
+export const clusterRestored: CliCommand = async (context) => {
+  const { client } = await context.node()
+  await client.cluster.markRestored({}, longCall(context))
+  if (context.json) context.value({ event: 'restored' })
+  else context.line('marked the drive as restored: clients that have newer files will merge them')
+}
+
 export const clusterRecover: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
   const force = options.force === true

@@ -120,6 +120,15 @@ export function addClusterCommands({ program, act, leaf, group }: Build): void {
     ).option('--force', 'recover; without this option, only check and show what would happen'),
     async () => (await clusters()).clusterRecover,
   )
+  act(
+    leaf(
+      cluster,
+      'restored',
+      'say that the drive was restored from a disk image, so that clients keep their newer files',
+      'cluster restored',
+    ),
+    async () => (await clusters()).clusterRestored,
+  )
   const authority = group(
     'authority',
     'the certificate authority that signs the certificates of the members',

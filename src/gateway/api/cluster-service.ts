@@ -3,7 +3,7 @@
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import type { ClusterService } from '../../contract/index.js'
 import { kindOf } from '../../metadata/index.js'
-import type { AddedSpace, AuthorityControl, ClusterControl } from '../services.js'
+import type { AddedSpace, AuthorityControl, ClusterControl, SetBackControl } from '../services.js'
 import { newAuthority } from '../tls/certificates.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
@@ -11,6 +11,7 @@ import type { ServiceMethods } from './methods.js'
 
 export interface ClusterServiceComponents {
   cluster: ClusterControl
+  setBacks: Pick<SetBackControl, 'record'>
   addedSpace: AddedSpace
   authorities: AuthorityControl
   clock?: Clock
@@ -18,7 +19,7 @@ export interface ClusterServiceComponents {
 
 /** @param ownHosts returns the names of this machine for which a new authority should be able to sign */
 export function clusterService(
-  { cluster, addedSpace, authorities, clock = systemClock }: ClusterServiceComponents,
+  { cluster, setBacks, addedSpace, authorities, clock = systemClock }: ClusterServiceComponents,
   ownHosts: () => string[],
 ): ServiceMethods<typeof ClusterService> {
   const createAuthority = (hosts: readonly string[]) =>
@@ -95,6 +96,10 @@ export function clusterService(
       return authorities.names(options)
     },
     transfer: ({ peer }, { options }) => cluster.transfer(peer, options),
+    async markRestored(_, { options }) {
+      await setBacks.record(options)
+      return {}
+    },
     async recover({ force }, call) {
       const { options } = outliving(call)
       const outcome = await cluster.recover({ force, ...options })

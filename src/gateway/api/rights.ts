@@ -87,6 +87,7 @@ export const CLUSTER_RIGHTS: ServiceRights<typeof ClusterService> = {
   remove: 'manage',
   transfer: 'manage',
   recover: 'manage',
+  markRestored: 'manage',
   showAuthority: 'manage',
   replaceAuthority: 'manage',
 }

@@ -48,6 +48,7 @@ import type {
   ResumableUploads,
   S3KeyControl,
   ScrubControl,
+  SetBackControl,
   VaultControl,
   VaultSetupControl,
 } from '../services.js'
@@ -123,6 +124,7 @@ export interface Services extends ContentServiceComponents {
   buckets: Pick<Buckets, 'public'>
   people: PeopleControl
   devices: DeviceControl
+  setBacks: SetBackControl
   audit?: AuditLog
 }
 

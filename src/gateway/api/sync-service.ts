@@ -15,8 +15,9 @@ import {
   SYNC_KINDS,
   type SyncChange,
 } from '../../drive/index.js'
+import { mayUse } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
-import type { NamespaceFiles } from '../services.js'
+import type { NamespaceFiles, SetBackControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { audit } from './audited-calls.js'
 import { sizeFromWire } from './codec.js'
@@ -25,18 +26,25 @@ import { pathEntryToWire } from './namespace-codec.js'
 
 export interface SyncServiceComponents {
   namespace: Pick<NamespaceFiles, 'sync'>
+  setBacks: Pick<SetBackControl, 'noteLostPosition'>
   audit?: AuditLog
 }
 
 export function syncService({
   namespace,
+  setBacks,
   audit: log,
 }: SyncServiceComponents): ServiceMethods<typeof SyncService> {
   return {
-    async checkFolder({ path, seen }, { options, scope }) {
+    async checkFolder({ path, seen }, { options, scope, principal }) {
       const checking = { ...options, scope, seen: positionFromWire(seen) }
       const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
-      return { ...rest, ...(folder && { folder: pathEntryToWire(folder) }) }
+      // A set-back makes the apps of all people merge, so the caller must have the right to change all files.
+      const isTrusted = principal.verbs.has('write') && mayUse(principal, '/')
+      const sharedIndex = rest.isInPast
+        ? 0
+        : await setBacks.noteLostPosition(checking.seen!, { ...options, isTrusted })
+      return { ...rest, sharedIndex, ...(folder && { folder: pathEntryToWire(folder) }) }
     },
     async applyChanges({ pass, seen, changes }, call) {
       const { allowed, merge } = checkEach(changes, changeFromWire, call, log)

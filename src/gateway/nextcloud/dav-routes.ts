@@ -48,20 +48,20 @@ const CHUNK_OPERATIONS: readonly [method: string, name: string, run: DavOperatio
 ]
 
 export function nextcloudDavRoutes(components: DavComponents & DialectComponents): Route[] {
-  const requestOf = (http: HttpCall, call: ApiCall) => {
-    return { ...components, http, call, dialect: dialectOf(components, http.path, call.principal) }
+  const requestOf = async (http: HttpCall, call: ApiCall) => {
+    return { ...components, http, call, dialect: await dialectOf(components, http.path, call) }
   }
-  const ofFile = (http: HttpCall, call: ApiCall): DavRequest => {
+  const ofFile = async (http: HttpCall, call: ApiCall): Promise<DavRequest> => {
     const { method = '' } = http.request
-    const request = requestOf(http, call)
+    const request = await requestOf(http, call)
     const path = request.dialect.pathIn(http.path) ?? '/'
     const paths = ['COPY', 'MOVE'].includes(method) ? [path, destinationOf(request)] : [path]
     // These two may also show the folders that lead to those of the caller.
     call.usePaths(paths, ['PROPFIND', 'HEAD'].includes(method))
     return { ...request, path }
   }
-  const ofChunks = (http: HttpCall, call: ApiCall): DavRequest => {
-    return { ...requestOf(http, call), path: pathIn(http.path, UPLOADS) }
+  const ofChunks = async (http: HttpCall, call: ApiCall): Promise<DavRequest> => {
+    return { ...(await requestOf(http, call)), path: pathIn(http.path, UPLOADS) }
   }
   const files = FILE_OPERATIONS.flatMap(([method, verb, run]) => {
     const route = {

@@ -3,9 +3,10 @@ import { createHash } from 'node:crypto'
 import { isForS3Only, plainPath } from '../../metadata/index.js'
 import { loginNameOf } from '../access/app-logins.js'
 import { mayUse, type Principal, roleOf } from '../access/principal.js'
+import type { ApiCall } from '../api/api-call.js'
 import { storedType } from '../http/media-types.js'
 import { escapeXml } from '../http/xml.js'
-import type { DeviceControl, PathInfo, QuotaControl } from '../services.js'
+import type { DeviceControl, PathInfo, QuotaControl, SetBackControl } from '../services.js'
 import { DavError } from '../webdav/errors.js'
 import { keyOf } from '../webdav/properties.js'
 import { type Dialect, PLAIN, pathIn } from '../webdav/request.js'
@@ -21,17 +22,20 @@ const WITH_PREVIEW = /^(image\/(jpeg|png|webp|heic)$|video\/)/
 export interface DialectComponents {
   quotas: Pick<QuotaControl, 'sizeOf'>
   devices: Pick<DeviceControl, 'clusterId'>
+  setBacks: Pick<SetBackControl, 'latest'>
   filePaths: Pick<FilePaths, 'remember'>
 }
 
 interface Viewer extends Pick<DialectComponents, 'filePaths'> {
   principal: Principal
-  clusterId: string
+  setBackId: string
+  /** Changes when the drive is replaced or set back. */
+  fingerprint: string
 }
 
 const PROPERTIES: Readonly<Record<string, (info: PathInfo, viewer: Viewer) => string | undefined>> =
   {
-    [`${OC} id`]: longIdOf,
+    [`${OC} id`]: (info, { setBackId }) => longIdOf(info, setBackId),
     [`${OC} fileid`]: (info) => `${fileIdOf(info)}`,
     [`${OC} size`]: ({ sizeBytes }) => `${sizeBytes}`,
     [`${OC} permissions`]: (info, { principal }) => permissionsOf(info, principal),
@@ -39,8 +43,8 @@ const PROPERTIES: Readonly<Record<string, (info: PathInfo, viewer: Viewer) => st
     [`${OC} owner-id`]: (_, { principal }) => escapeXml(loginNameOf(principal.user)),
     [`${OC} checksums`]: ({ sha256 }) =>
       sha256 && xmlOf({ namespace: OC, name: 'checksum' }, checksumText(sha256)),
-    // A recovered cluster has another id. The desktop client then uploads the files that are missing, and doesn't delete them.
-    [`${OC} data-fingerprint`]: (_, { clusterId }) => escapeXml(clusterId),
+    // When it changes, the desktop client uploads the files that are missing, and doesn't delete them.
+    [`${OC} data-fingerprint`]: (_, { fingerprint }) => escapeXml(fingerprint),
     [`${NC} has-preview`]: (info, { filePaths }) => {
       const hasPreview = info.kind === 'file' && WITH_PREVIEW.test(storedType(info.name))
       if (hasPreview) filePaths.remember(info)
@@ -49,12 +53,13 @@ const PROPERTIES: Readonly<Record<string, (info: PathInfo, viewer: Viewer) => st
   }
 
 /** @param address the path of the request. Answers use the same root */
-export function dialectOf(
-  { quotas, devices, filePaths }: DialectComponents,
+export async function dialectOf(
+  { quotas, devices, setBacks, filePaths }: DialectComponents,
   address: string,
-  principal: Principal,
-): Dialect {
-  const viewer = { principal, filePaths, clusterId: devices.clusterId() }
+  { principal, options }: ApiCall,
+): Promise<Dialect> {
+  const { id: setBackId } = await setBacks.latest(options)
+  const viewer = { principal, filePaths, setBackId, fingerprint: devices.clusterId() + setBackId }
   return {
     prefix: ROOT.exec(address)?.[0] ?? `/remote.php/dav/files/${loginNameOf(principal.user)}`,
     pathIn: filePathIn,
@@ -70,7 +75,7 @@ export function dialectOf(
           : info,
     },
     headersOf: (info) => ({
-      'oc-fileid': longIdOf(info),
+      'oc-fileid': longIdOf(info, setBackId),
       ...(info.sha256 && { 'oc-checksum': checksumText(info.sha256) }),
     }),
   }
@@ -87,8 +92,8 @@ function filePathIn(address: string): string | undefined {
 }
 
 /** Apps skip a folder while its tag stays the same. So it also changes with the rights of the viewer. */
-function folderEtag({ id, version }: PathInfo, { clusterId, principal }: Viewer): string {
-  const facts = JSON.stringify([clusterId, id, version, roleOf(principal), principal.paths])
+function folderEtag({ id, version }: PathInfo, { fingerprint, principal }: Viewer): string {
+  const facts = JSON.stringify([fingerprint, id, version, roleOf(principal), principal.paths])
   return `"${createHash('sha256').update(facts).digest('hex').slice(0, 24)}"`
 }
 

@@ -19,9 +19,12 @@ export function fileIdOf({ id }: PathInfo): number {
   return id + 1
 }
 
-/** Apps expect at least eight digits, and then the name of the server. */
-export function longIdOf(info: PathInfo): string {
-  return `${`${fileIdOf(info)}`.padStart(8, '0')}dps`
+/**
+ * Apps expect at least eight digits, and then the name of the server. That name changes with a set-back, after which the
+ * ids of lost entries are used again. An app would otherwise take a new folder for one of its own that was renamed.
+ */
+export function longIdOf(info: PathInfo, setBackId: string): string {
+  return `${`${fileIdOf(info)}`.padStart(8, '0')}dps${setBackId.slice(0, 8)}`
 }
 
 /** The namespace has no index by id. So the paths of listed files are cached, and others are searched. */

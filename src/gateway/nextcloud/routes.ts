@@ -5,7 +5,7 @@
 import { DpsError } from '../../base/index.js'
 import type { HttpCall } from '../http/http.js'
 import type { Route } from '../routes/routes.js'
-import type { DeviceControl, PeopleControl, QuotaControl } from '../services.js'
+import type { DeviceControl, PeopleControl, QuotaControl, SetBackControl } from '../services.js'
 import { sendDavError } from '../webdav/errors.js'
 import type { BasicLogins } from '../webdav/login.js'
 import type { DavComponents } from '../webdav/request.js'
@@ -23,6 +23,7 @@ export interface NextcloudComponents
   quotas: Pick<QuotaControl, 'space' | 'sizeOf'>
   people: Pick<PeopleControl, 'token' | 'tokens' | 'change'>
   devices: Pick<DeviceControl, 'clusterId' | 'reported'>
+  setBacks: Pick<SetBackControl, 'latest'>
 }
 
 export function nextcloudRoutes(given: NextcloudComponents): Route[] {

@@ -67,7 +67,7 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
 /** The part of a route that runs an operation, within its memory, and sends its errors. */
 export function davRoute(
   method: string,
-  requestOf: (http: HttpCall, call: ApiCall) => DavRequest,
+  requestOf: (http: HttpCall, call: ApiCall) => DavRequest | Promise<DavRequest>,
   run: DavOperation,
 ): Pick<Route, 'method' | 'requestBytes' | 'sendError' | 'handler'> {
   return {
@@ -75,7 +75,7 @@ export function davRoute(
     ...(method !== 'PUT' && { requestBytes: (bytes) => xmlBytes(Math.min(bytes, XML_BYTES_MAX)) }),
     sendError: sendDavError,
     handler: async (http, call) => {
-      const request = requestOf(http, call)
+      const request = await requestOf(http, call)
       try {
         await run(request)
       } catch (error) {

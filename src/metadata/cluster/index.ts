@@ -15,3 +15,4 @@ export {
   UNKNOWN_SPACE,
 } from './reports.js'
 export { readSavedMetadata, type SavedMetadata } from './saved-metadata.js'
+export { SetBackDetector } from './set-back-detector.js'

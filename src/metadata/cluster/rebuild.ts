@@ -46,6 +46,7 @@ import {
   MARK_KEY,
   PREFIX,
   programLevel,
+  putSetBack,
   RecordDraft,
   rangeOf,
   StateBuilder,
@@ -135,6 +136,7 @@ export async function buildFromHistory(
       const formerIds = formerClusters(history)
       const cluster = { clusterId, mode, createdAtMs: timeMs, formerIds, nextIncarnation: 2 }
       draft.put(CLUSTER_KEY, encodeCluster(cluster))
+      putSetBack(draft, { generation: 1, id: clusterId, index })
       const node = newNode({ peerId, incarnation: 1, name, zone, addrs: [] }, timeMs)
       draft.put(nodeKey(peerId), encodeNode(node))
       const { signatures } = parseNote(history.notes.at(-1)!)

@@ -126,6 +126,7 @@ export const DEEDS: { readonly [T in CommandType]: Describe<T> | null } = {
 
   // Members
   foundCluster: null,
+  noteSetBack: () => ({ subject: 'the drive' }),
   refoundCluster: ({ lost }, before) => ({
     action: 'recoverCluster',
     subject: `without ${lost.map((peerId) => nodeName(before, peerId)).join(', ')}`,

@@ -2,7 +2,7 @@
 
 import { CONTENT_COMMANDS } from '../contents/index.js'
 import { LOCK_COMMANDS } from '../locks/index.js'
-import { type CommandHandler, raiseLevel } from '../machine/index.js'
+import { type CommandHandler, noteSetBack, raiseLevel } from '../machine/index.js'
 import { CLUSTER_COMMANDS } from '../members/index.js'
 import { NAMESPACE_COMMANDS } from '../namespace/index.js'
 import { HISTORY_COMMANDS } from '../seals/index.js'
@@ -16,6 +16,7 @@ import { SESSION_COMMANDS } from './sessions.js'
 /** Each folder defines its own commands. */
 export const COMMANDS = [
   raiseLevel,
+  noteSetBack,
   ...SESSION_COMMANDS,
   ...CLUSTER_COMMANDS,
   ...NAMESPACE_COMMANDS,

@@ -107,4 +107,6 @@ export const COMMAND_NUMBERS = {
   noteUse: 225,
 
   setStars: 230,
+
+  noteSetBack: 245,
 } as const

@@ -8,6 +8,7 @@
 import { Draft, type RowWrite } from './draft.js'
 import { keyOf, PREFIX } from './keys.js'
 import { readRecord } from './packed.js'
+import { latestSetBack } from './set-backs.js'
 import type { RecordCodec } from './state-value.js'
 import type { Getter, View } from './view.js'
 
@@ -38,7 +39,7 @@ const EPOCHS: RecordCodec<Epoch> = {
 export interface EpochPosition {
   /** No command with a higher index was applied. */
   index: number
-  /** Empty before the first command. */
+  /** The name of the epoch, a dot, and the generation of the latest set-back. Empty before the first command. */
   epoch: string
 }
 
@@ -69,7 +70,13 @@ export function epochWrites(
 export function epochPosition(view: Pick<View, 'get' | 'appliedIndex'>): EpochPosition {
   const latest = view.get(LATEST_KEY)?.record(EPOCHS)
   if (latest === undefined) return { index: 0, epoch: '' }
-  return { index: latest.last || view.appliedIndex, epoch: nameOf(latest) }
+  const epoch = `${nameOf(latest)}.${latestSetBack(view).generation}`
+  return { index: latest.last || view.appliedIndex, epoch }
+}
+
+/** The generation of the latest set-back before this position. 0 if there was none, or the position is malformed. */
+export function generationOf({ epoch }: Pick<EpochPosition, 'epoch'>): number {
+  return Number(/^\d+\.\d+\.(\d{1,15})$/.exec(epoch)?.[1] ?? 0)
 }
 
 /** Whether a state of the same cluster has gone through this position. */
@@ -80,7 +87,10 @@ export function hasPassed(
   if (epoch === '') return index === 0
   const first = Number(/^(\d{1,15})\./.exec(epoch)?.[1] ?? 0)
   const found = (view.get(keyOf(PREFIX.epochs, first)) ?? view.get(LATEST_KEY))?.record(EPOCHS)
-  if (found === undefined || nameOf(found) !== epoch) return false
+  if (found === undefined || !epoch.startsWith(`${nameOf(found)}.`)) return false
+  // A resumed snapshot may have continued its epoch.
+  const setBack = latestSetBack(view)
+  if (generationOf({ epoch }) < setBack.generation && index >= setBack.index) return false
   return index >= found.first && index <= (found.last || view.appliedIndex)
 }
 

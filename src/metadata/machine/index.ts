@@ -42,7 +42,7 @@ export {
 } from './command.js'
 export { COMMAND_NUMBERS } from './command-numbers.js'
 export { Draft } from './draft.js'
-export { type EpochPosition, epochPosition, hasPassed } from './epochs.js'
+export { type EpochPosition, epochPosition, generationOf, hasPassed } from './epochs.js'
 export {
   checkKnownLevel,
   FIRST_LEVEL,
@@ -90,6 +90,7 @@ export {
 export { RecordDraft, type Slot } from './record-draft.js'
 export { outcomeKey, SESSION_TTL_MS, SESSION_WINDOW, sessionKey } from './session-rules.js'
 export type { ExpireSessions, OpenSession } from './session-types.js'
+export { latestSetBack, noteSetBack, putSetBack, type SetBack } from './set-backs.js'
 export { StoredSnapshot } from './snapshot.js'
 export { StateBuilder } from './state-builder.js'
 export type {

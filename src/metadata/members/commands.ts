@@ -2,7 +2,13 @@
  * The commands that create a cluster, invite nodes, and add, describe and remove members.
  */
 import { DpsError } from '../../base/index.js'
-import { type ApplyContext, COMMAND_NUMBERS, defineCommand, type Getter } from '../machine/index.js'
+import {
+  type ApplyContext,
+  COMMAND_NUMBERS,
+  defineCommand,
+  type Getter,
+  putSetBack,
+} from '../machine/index.js'
 import {
   CLUSTER_KEY,
   invitationKey,
@@ -210,7 +216,7 @@ const refoundCluster = defineCommand<ClusterCommandOf<'refoundCluster'>, object>
   type: 'refoundCluster',
   tag: COMMAND_NUMBERS.refoundCluster,
   ...CLUSTER_CODECS.refoundCluster,
-  apply: ({ view, timeMs }, { clusterId, formerId, peerId, incarnation, lost }) => {
+  apply: ({ view, index, timeMs }, { clusterId, formerId, peerId, incarnation, lost }) => {
     const cluster = clusterOf(view)
     if (cluster.clusterId === clusterId) return {}
     if (cluster.clusterId !== formerId) {
@@ -222,6 +228,7 @@ const refoundCluster = defineCommand<ClusterCommandOf<'refoundCluster'>, object>
       formerIds: withFormer(cluster.formerIds, formerId),
       nextIncarnation: Math.max(cluster.nextIncarnation, incarnation + 1),
     })
+    putSetBack(view, { generation: 1, id: clusterId, index })
     for (const id of lost) {
       const node = readNode(view, id)
       if (node === undefined || node.state === 'removed') continue

@@ -1,0 +1,142 @@
+/** Notices and records that the cluster was restored from a backup, so that clients keep their newer files. */
+import { randomUUID } from 'node:crypto'
+import {
+  type AbortOptions,
+  type Clock,
+  DpsError,
+  PacedWorker,
+  type Part,
+  type Timers,
+} from '../../base/index.js'
+import type { Log } from '../../observability/index.js'
+import { isLeading, type Metadata } from '../client/index.js'
+import { type EpochPosition, generationOf, latestSetBack, type SetBack } from '../machine/index.js'
+import { readCluster } from '../members/index.js'
+import { isCopiedDirectory, renewStamp } from './directory-stamp.js'
+
+/** The stamp is renewed this soon after a change, so that a backup from before the change has another one. */
+const RENEWAL_MS = 1_000
+/** A restored follower gives its leader this long to record a set-back. */
+const LEADER_GRACE_MS = 5_000
+/** A backup may lack earlier set-backs. A client can make the cluster skip only so many, so the numbers never run out. */
+const SKIPPED_MAX = 100
+
+export interface SetBackDetectorComponents {
+  metadata: Metadata
+  clock: Pick<Clock, 'monotonicMs'>
+  timers: Pick<Timers, 'after'>
+  log: Log
+}
+
+export interface SetBackDetectorInit {
+  /** Of the directory `raft/`. */
+  path: string
+  /** True for a node that runs for one command. It must not open its replica unasked. */
+  lazy: boolean
+}
+
+/** A restored member sets the cluster back only if it leads. A follower gets the missing changes from its leader. */
+export class SetBackDetector implements Part {
+  readonly serviceId = 'set-back-detector'
+  readonly #components: SetBackDetectorComponents
+  readonly #init: SetBackDetectorInit
+  readonly #worker: PacedWorker
+  /** Set while this node is a copy and has not acted on that. It keeps its stamp meanwhile, also across restarts. */
+  #copy: { generation?: number; followsSinceMs?: number } | undefined
+  #hasChanged = false
+  #unsubscribe = () => {}
+
+  constructor(components: SetBackDetectorComponents, init: SetBackDetectorInit) {
+    this.#components = components
+    this.#init = init
+    this.#worker = new PacedWorker(components, (signal) => this.#step({ signal }), {
+      name: 'set-back-detection',
+    })
+  }
+
+  async start(): Promise<void> {
+    if (await isCopiedDirectory(this.#init.path)) this.#copy = {}
+    this.#unsubscribe = this.#components.metadata.onApplied(() => {
+      this.#hasChanged = true
+      this.#worker.wakeWithin(RENEWAL_MS)
+    })
+    if (!this.#init.lazy) this.#worker.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#unsubscribe()
+    await this.#worker.stop()
+    // A full disk must not fail the stop.
+    if (this.#hasChanged && !this.#copy) await renewStamp(this.#init.path).catch(() => {})
+  }
+
+  /** A linearizable read. @throws UNAVAILABLE while this node is a copy, and the answer may be about to change */
+  async latest(options: AbortOptions = {}): Promise<SetBack> {
+    await this.#actOnCopy(options)
+    if (!this.#copy) return latestSetBack(await this.#components.metadata.read(options))
+    throw new DpsError('UNAVAILABLE', 'this node was restored from a backup, and is catching up', {
+      hint: 'try again in a few seconds',
+    })
+  }
+
+  /** Records a set-back on the word of an admin. */
+  async record(options: AbortOptions = {}): Promise<void> {
+    const { generation } = latestSetBack(await this.#components.metadata.read(options))
+    await this.#recordAfter(generation, options)
+  }
+
+  /**
+   * For a client that has seen a position which is not in the past of this cluster.
+   *
+   * @param options.isTrusted whether the client's word is enough to record a set-back
+   * @returns the log index up to which the versions of entries are from the past that the client knows. 0 if unknown
+   */
+  async noteLostPosition(
+    seen: EpochPosition & { clusterId: string },
+    { isTrusted, ...options }: AbortOptions & { isTrusted: boolean },
+  ): Promise<number> {
+    const { metadata } = this.#components
+    const { generation, index } = await this.latest(options)
+    if (seen.clusterId !== metadata.status().clusterId) {
+      const cluster = readCluster(await metadata.read(options))
+      return cluster?.formerIds.includes(seen.clusterId) ? index : 0
+    }
+    if (!isTrusted || generationOf(seen) < generation) return index
+    await this.#recordAfter(Math.min(generationOf(seen), generation + SKIPPED_MAX), options)
+    return (await this.latest(options)).index
+  }
+
+  async #step(options: AbortOptions): Promise<number | undefined> {
+    await this.#actOnCopy(options)
+    if (this.#copy) return RENEWAL_MS
+    this.#hasChanged = false
+    await renewStamp(this.#init.path)
+    return undefined
+  }
+
+  async #actOnCopy(options: AbortOptions): Promise<void> {
+    const { metadata, clock } = this.#components
+    const copy = this.#copy
+    if (copy === undefined) return
+    // Without the caller, who may have no right to change anything.
+    const own = options.signal ? { signal: options.signal } : {}
+    const { generation } = latestSetBack(await metadata.read(own))
+    copy.generation ??= generation
+    copy.followsSinceMs ??= clock.monotonicMs()
+    if (isLeading(metadata)) await this.#recordAfter(copy.generation, own)
+    else if (clock.monotonicMs() - copy.followsSinceMs < LEADER_GRACE_MS) return
+    this.#copy = undefined
+  }
+
+  async #recordAfter(generation: number, options: AbortOptions): Promise<void> {
+    const { metadata, log } = this.#components
+    await metadata.execute(
+      { type: 'noteSetBack', generation: generation + 1, id: randomUUID() },
+      options,
+    )
+    log.warn(
+      { component: 'cluster' },
+      'the drive was restored or copied: clients that have newer files will merge them',
+    )
+  }
+}
