@@ -72,6 +72,7 @@ export interface Fakes {
   s3Keys?: Partial<S3KeyControl>
   people?: Partial<PeopleControl>
   devices?: Partial<DeviceControl>
+  setBacks?: Partial<SetBackControl>
   audit?: AuditLog
   ipfs?: Partial<IpfsControl>
   log?: Log
@@ -142,6 +143,7 @@ export async function startApi(
       scrubber: scripted(fakes.scrubber),
       disks: scripted(fakes.disks),
       devices: scripted(fakes.devices),
+      setBacks: scripted(fakes.setBacks),
       copiesCheck: scripted(fakes.copiesCheck),
       monitor: scripted(fakes.monitor),
       buckets: scripted(fakes.buckets) as Buckets,

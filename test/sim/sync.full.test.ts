@@ -34,7 +34,7 @@ const BUGS: (Patch & { name: string; seed: number })[] = [
     name: 'a conflict without a copy',
     seed: 2,
     file: PLANNER,
-    find: 'if (this.#hasConflictCopy(item))',
+    find: 'if (this.#hasConflictCopy(item, side))',
     replace: 'if (item)',
   },
   {
@@ -120,6 +120,20 @@ const BUGS: (Patch & { name: string; seed: number })[] = [
     file: PLANNER,
     find: '(base !== undefined && isSameContent(local, base))',
     replace: 'base !== undefined',
+  },
+  {
+    name: 'an unplugged disk that looks emptied',
+    seed: 1,
+    file: 'sync/engine/local-folder.ts',
+    find: 'return text && `',
+    replace: 'return this.last = !text ? (this.last ?? text) : `',
+  },
+  {
+    name: 'a download-only pair that uploads',
+    seed: 1,
+    file: ENGINE,
+    find: "remote: direction !== 'download-only'",
+    replace: 'remote: true',
   },
   {
     name: 'a dry run that saves its state',

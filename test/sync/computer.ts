@@ -10,6 +10,7 @@ import { ApiClient } from '../../src/client/index.js'
 import { FolderDisk } from '../../src/sync/adapters/index.js'
 import type { SyncDisk } from '../../src/sync/engine/index.js'
 import {
+  answerTo,
   claimFolder,
   PairFiles,
   PairSync,
@@ -172,12 +173,7 @@ export class Computer {
   /** Answers the halt of the last pass, as `sync resume` does. */
   async answer(choice: 'merge' | 'apply'): Promise<void> {
     const [id, halt] = [randomUUID(), this.files.readStatus(this.pair.id).halt!]
-    await this.files.writeAnswer(
-      this.pair.id,
-      choice === 'apply' && halt.cause === 'mass-change'
-        ? { id, choice, side: halt.side, files: halt.removed + halt.replaced }
-        : { id, choice: 'merge', cause: halt.cause },
-    )
+    await this.files.writeAnswer(this.pair.id, answerTo(halt, choice, id))
   }
 
   get database(): string {

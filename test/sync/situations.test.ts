@@ -94,7 +94,7 @@ test('3. a server that is restored from an old backup takes back no local work',
   expect((await a.sync()).halt).toEqual({ cause: 'set-back' })
   expect(a.tree()).toEqual(work)
   await a.answer('merge')
-  const merged = { ...others, 'plan.txt': 'old', [a.copyOf('plan', '.txt')]: 'new', added: 'added' }
+  const merged = { ...others, 'plan.txt': 'new', [a.copyOf('plan', '.txt')]: 'old', added: 'added' }
   await drive.expectEverywhere([a], merged)
 })
 

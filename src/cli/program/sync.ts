@@ -87,9 +87,10 @@ export function addSyncCommands({ program, act, leaf, group }: Build): void {
     )
       .option('--merge', 'keep the files of both sides, and delete nothing')
       .addOption(
-        new Option('--apply', 'carry out the mass change that it has asked about').conflicts(
-          'merge',
-        ),
+        new Option(
+          '--apply',
+          'carry out the mass change or restore that it has asked about',
+        ).conflicts('merge'),
       ),
     async () => (await pairs()).syncResume,
   )

@@ -97,6 +97,10 @@ export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): 
       merge,
     ],
     'set-back': [merge],
+    restored: [
+      merge,
+      `to sync the folder as it is, also if that removes or replaces newer files: dps-node sync resume ${word} --apply`,
+    ],
     'mass-change': [`if that is what you want: dps-node sync resume ${word} --apply`, merge],
   }[halt.cause].map((choice) => context.hint(choice))
   if (halt.cause !== 'mass-change') return choices

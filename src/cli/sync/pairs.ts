@@ -113,10 +113,14 @@ export const syncResume: CliCommand = async (context, [folder], { merge, apply }
     pair,
     halt: files.readStatus(pair.id).halt,
   }))
-  const halted = pairs.filter(({ halt }) => halt && (!apply || halt.cause === 'mass-change'))
+  const halted = pairs.filter(
+    ({ halt }) => halt && (!apply || ['mass-change', 'restored'].includes(halt.cause)),
+  )
   const isAnswer = merge === true || apply === true
   if (isAnswer && halted.length === 0) {
-    const what = apply ? 'no pair asks about a mass change' : 'no pair waits for a decision'
+    const what = apply
+      ? 'no pair asks about a mass change or a restore'
+      : 'no pair waits for a decision'
     throw new DpsError('FAILED_PRECONDITION', what, { hint: 'see: dps-node sync status' })
   }
   if (isAnswer && halted.length > 1)
@@ -124,14 +128,9 @@ export const syncResume: CliCommand = async (context, [folder], { merge, apply }
   let code = 0
   for (const { pair, halt } of isAnswer ? halted : pairs) {
     if (halt && isAnswer) {
-      const id = randomUUID()
+      const { answerTo } = await import('../../sync/index.js')
       if (halt.cause === 'marker-missing') mkdirSync(pair.local, { recursive: true })
-      await files.writeAnswer(
-        pair.id,
-        apply && halt.cause === 'mass-change'
-          ? { id, choice: 'apply', side: halt.side, files: halt.removed + halt.replaced }
-          : { id, choice: 'merge', cause: halt.cause },
-      )
+      await files.writeAnswer(pair.id, answerTo(halt, apply ? 'apply' : 'merge', randomUUID()))
     }
     const resumed = { ...pair, isPaused: false }
     if (pair.isPaused) await files.write(resumed)

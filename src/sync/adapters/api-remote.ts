@@ -62,8 +62,13 @@ export class ApiRemote implements SyncRemote {
   async check(seen: ClusterPosition | undefined, options: AbortOptions) {
     const request = { path: this.#folder, ...(seen && { seen }) }
     const answer = await this.#client.sync.checkFolder(request, callOf(options))
-    const { position, isInPast, folder } = answer
-    return { position: positionOf(position!), isInPast, folder: folder && entryOf(folder) }
+    const { position, isInPast, sharedIndex, folder } = answer
+    return {
+      position: positionOf(position!),
+      isInPast,
+      sharedIndex,
+      folder: folder && entryOf(folder),
+    }
   }
 
   async createFolder(options: AbortOptions): Promise<void> {

@@ -31,8 +31,10 @@ import {
   type SyncProblem,
   stepOf,
 } from './report.js'
+import { FolderRevision } from './revision.js'
 import { Round } from './round.js'
 import { PairState } from './state.js'
+import { findRestoredFiles, prepareMerge } from './step-back.js'
 import { BusyItems, FailedItems, MissingItems } from './waiting.js'
 
 /** A local item counts as removed only after this time, because the other half of a move may come late. */
@@ -56,7 +58,7 @@ export interface SyncEngineInit extends FolderSelection {
   direction: 'two-way' | 'upload-only' | 'download-only'
   /** True: what is removed on one side stays on the other. */
   keepsRemoved: boolean
-  /** False: mass changes are synced like others. */
+  /** False: mass changes are synced like others, and a restore is merged. */
   asks: boolean
 }
 
@@ -91,12 +93,15 @@ interface Pass extends Memory {
   progress: PassProgress
   /** Milliseconds until the first file may be read that the last plan had to leave out. */
   untilQuietMs?: number | undefined
+  /** As in `PlanRules`, if the cluster has answered that it was set back. */
+  sharedIndex?: number
 }
 
 export class SyncEngine {
   readonly #components: SyncEngineComponents
   readonly #init: SyncEngineInit
   readonly #local: LocalFolder
+  readonly #revision: FolderRevision
   readonly #hints = new Set<string>()
   #filter: PathFilter
   #memory: Memory | undefined
@@ -107,6 +112,7 @@ export class SyncEngine {
     this.#components = components
     this.#init = init
     this.#local = new LocalFolder(components.disk, components.clock)
+    this.#revision = new FolderRevision(components.disk, components.clock)
     this.#filter = new PathFilter('', init)
     this.#undoId = components.newId()
   }
@@ -152,10 +158,25 @@ export class SyncEngine {
     }
     const { halt } = report
     if (!halt || halt.cause === 'mass-change' || isDryRun) return report
+    return (await this.#endHalt(pass, halt)) ? await this.pass(store, options) : report
+  }
+
+  /** Carries out the answer to a halt. @returns false if there is none */
+  async #endHalt({ state, store, answer, sharedIndex = 0 }: Pass, halt: Halt): Promise<boolean> {
+    const { newId } = this.#components
+    const isRestored = halt.cause === 'restored'
+    const isAccepted = isRestored && answer?.choice === 'accept'
+    const isMerged = merges(answer, halt.cause) || (isRestored && !this.#init.asks)
     // A pair that has never seen its remote folder has nothing to forget.
-    if (!merges(pass.answer, halt.cause) || pass.state.facts.seen === undefined) return report
-    await PairState.erase(store)
-    return await this.pass(store, options)
+    if (!(isAccepted || isMerged) || (!isRestored && state.facts.seen === undefined)) return false
+    this.#memory = undefined
+    if (!isAccepted) {
+      prepareMerge(state, halt, sharedIndex)
+      await state.save(store, newId())
+    }
+    if (isRestored)
+      await state.save(store, newId(), await this.#revision.renew(state.facts.revision))
+    return true
   }
 
   async #open(store: RecordStore, marker: string, { isDryRun }: PassOptions): Promise<Memory> {
@@ -166,10 +187,15 @@ export class SyncEngine {
     let state = await PairState.load(store)
     if (state === undefined) {
       // Without bases, both sides are merged and nothing is removed.
-      state = new PairState({ marker, traits: await this.#local.probe(), recentLosses: [] })
+      state = new PairState({
+        marker,
+        revision: 0,
+        traits: await this.#local.probe(),
+        recentLosses: [],
+      })
       if (!isDryRun) {
         await PairState.erase(store)
-        await state.save(store, newId())
+        await state.save(store, newId(), await this.#revision.renew())
       }
     }
     this.#memory = {
@@ -189,10 +215,15 @@ export class SyncEngine {
   async #run(pass: Pass): Promise<PassReport> {
     const { state, failed, missing, options } = pass
     for (let isFirst = true; ; isFirst = false) {
-      const halt = (await this.#scanLocal(pass, isFirst)) ?? (await this.#scanRemote(pass))
+      const halt =
+        (await this.#scanLocal(pass, isFirst)) ??
+        this.#checkRevision(pass) ??
+        (await this.#scanRemote(pass))
       if (halt) return this.#halted(halt)
       if (isFirst) failed.beginPass(state.tree)
       const plan = await this.#plan(pass)
+      if (this.#hasRestoredFiles(pass, plan))
+        return this.#halted({ cause: 'restored', part: 'folder' })
       const question = this.#question(pass, plan)
       if (question && !options.isDryRun) {
         if (!merges(pass.answer, 'mass-change')) return this.#report(pass, plan, question)
@@ -247,6 +278,22 @@ export class SyncEngine {
     return true
   }
 
+  #checkRevision({ state: { facts } }: Pass): Halt | undefined {
+    const part = facts.revision > 0 ? this.#revision.restoredPart(facts.revision) : undefined
+    return part && { cause: 'restored', part }
+  }
+
+  #hasRestoredFiles({ state, answer }: Pass, plan: SyncPlan): boolean {
+    const files = findRestoredFiles(state, plan, this.#components.clock.now())
+    if (answer?.choice !== 'accept') return files.length > 0
+    // The answer ends with this pass, but the files may have to wait longer.
+    for (const item of files) {
+      item.earlier = undefined
+      state.tree.unsaved.add(item)
+    }
+    return false
+  }
+
   async #scanRemote(pass: Pass): Promise<Halt | undefined> {
     const { state, missing, options } = pass
     const { remote } = this.#components
@@ -270,10 +317,8 @@ export class SyncEngine {
     return undefined
   }
 
-  async #checkRemote(
-    { state, options }: Pass,
-    id = state.tree.root.id,
-  ): Promise<RemoteEntry | Halt> {
+  async #checkRemote(pass: Pass, id = pass.state.tree.root.id): Promise<RemoteEntry | Halt> {
+    const { state, options } = pass
     const { remote } = this.#components
     const { facts } = state
     let answer = await remote.check(facts.seen, options)
@@ -282,6 +327,7 @@ export class SyncEngine {
       answer = await remote.check(facts.seen, options)
     }
     const { position, isInPast, folder } = answer
+    pass.sharedIndex = answer.sharedIndex
     if (!isInPast)
       return { cause: position.clusterId === facts.seen?.clusterId ? 'set-back' : 'other-cluster' }
     if (folder?.kind !== 'folder' || (id >= 0 && folder.id !== id))
@@ -329,6 +375,7 @@ export class SyncEngine {
     return {
       writable: { local: direction !== 'upload-only', remote: direction !== 'download-only' },
       keepsRemoved,
+      sharedIndex: pass.state.facts.sharedIndex,
       label: () => ({ device, day: localDay(clock.now()) }),
       interimPrefix: interimPrefix(pairId),
       isExcluded: (path, isFolder) => this.#filter.isExcluded(path, isFolder),
@@ -497,7 +544,8 @@ export class SyncEngine {
         if (!isOutdated(error) && error.code !== 'EACCES') throw error
       })
     })
-    await state.save(store, this.#components.newId())
+    const revision = await this.#revision.advance(state.facts.revision)
+    await state.save(store, this.#components.newId(), revision)
     touched.clear()
   }
 

@@ -7,9 +7,11 @@ export {
   LocalFolder,
   MARKER,
   piecesOf,
+  REVISION,
   reasonOf,
   TRASH,
   trashTimeOf,
 } from './local-folder.js'
 export type * from './ports.js'
 export type * from './report.js'
+export { answerTo } from './report.js'

@@ -5,6 +5,7 @@ import { IGNORE_FILE, STATE_FOLDER } from './filter.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from './ports.js'
 
 export const MARKER = `${STATE_FOLDER}/marker`
+export const REVISION = `${STATE_FOLDER}/revision`
 export const INCOMING = `${STATE_FOLDER}/incoming`
 export const TRASH = `${STATE_FOLDER}/trash`
 

@@ -123,7 +123,12 @@ export interface SyncRemote {
   check(
     seen: ClusterPosition | undefined,
     options: AbortOptions,
-  ): Promise<{ position: ClusterPosition; isInPast: boolean; folder: RemoteEntry | undefined }>
+  ): Promise<{
+    position: ClusterPosition
+    isInPast: boolean
+    sharedIndex: number
+    folder: RemoteEntry | undefined
+  }>
   /** Creates the folder of the pair with its parents. */
   createFolder(options: AbortOptions): Promise<void>
   /** @param changedSince leaves out entries with this or a lower version */

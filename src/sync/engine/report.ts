@@ -12,6 +12,11 @@ export type Halt =
       cause: 'marker-missing' | 'folder-missing' | 'other-cluster' | 'set-back'
     }
   | {
+      /** The local folder, or the database of the pair, comes from a backup. */
+      cause: 'restored'
+      part: 'folder' | 'database'
+    }
+  | {
       cause: 'mass-change'
       side: Side
       removed: number
@@ -23,12 +28,21 @@ export type Halt =
 
 /**
  * `merge` keeps the files of both sides, and ends only a halt with this cause. `apply` allows a mass change of up to this
- * many files on this side.
+ * many files on this side. `accept` takes a restore for a change like others.
  */
 export type SyncAnswer = { id: string } & (
   | { choice: 'merge'; cause: Halt['cause'] }
   | { choice: 'apply'; side: Side; files: number }
+  | { choice: 'accept' }
 )
+
+/** The answer that `sync resume` gives. Only a mass change and a restore can be applied. */
+export function answerTo(halt: Halt, choice: 'merge' | 'apply', id: string): SyncAnswer {
+  if (choice === 'apply' && halt.cause === 'restored') return { id, choice: 'accept' }
+  if (choice === 'apply' && halt.cause === 'mass-change')
+    return { id, choice, side: halt.side, files: halt.removed + halt.replaced }
+  return { id, choice: 'merge', cause: halt.cause }
+}
 
 export interface SyncProblem {
   path: string

@@ -1,6 +1,13 @@
 /** What a pair keeps in its database: the tree, with one record for each item, and a few facts about the whole. */
 import { AssertionError } from '../../base/index.js'
-import { isKnown, SIDES, type SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
+import {
+  type EarlierState,
+  isKnown,
+  SIDES,
+  type SyncEntry,
+  SyncItem,
+  SyncTree,
+} from '../plan/index.js'
 import { type DiskTraits, localKeyOf } from './local-folder.js'
 import type { RecentLoss } from './mass-change.js'
 import type { ClusterPosition, RecordStore } from './ports.js'
@@ -11,7 +18,13 @@ const FACTS_KEY = 'facts'
 export interface PairFacts {
   /** The marker of the local folder that the tree describes. */
   marker: string
+  /** See `FolderRevision`. 0 in a dry run before the first pass. */
+  revision: number
   traits: DiskTraits
+  /** As in `PlanRules`, from the last merge. */
+  sharedIndex?: number
+  /** The last single file that went back to an earlier state. */
+  fetchedBack?: { key: number; atMs: number }
   /** The latest position that the tree may depend on. */
   seen?: ClusterPosition
   /** How many files the answer with this id has let through so far. */
@@ -42,6 +55,8 @@ type ItemRecord = [
   base: EntryRecord,
   local: EntryRecord,
   remote: EntryRecord,
+  earlier: EarlierState[] | null,
+  formerVersion: number | null,
 ]
 const KINDS = ['file', 'symlink', 'folder'] as const
 
@@ -90,10 +105,15 @@ export class PairState {
     return this.#generation !== '' && text?.includes(JSON.stringify(this.#generation)) === true
   }
 
-  async save(store: RecordStore, generation: string): Promise<void> {
+  async save(
+    store: RecordStore,
+    generation: string,
+    revision = this.facts.revision,
+  ): Promise<void> {
     const { tree } = this
     const facts: FactsRecord = {
       ...this.facts,
+      revision,
       format: FORMAT,
       generation,
       items: tree.size,
@@ -101,6 +121,7 @@ export class PairState {
     }
     await store.write(recordsOf(tree, facts))
     tree.unsaved.clear()
+    this.facts.revision = revision
     this.#generation = generation
   }
 }
@@ -130,6 +151,8 @@ function recordOf(item: SyncItem): ItemRecord {
     item.ctimeMs,
     listedVersion,
     ...entries,
+    item.earlier ?? null,
+    item.formerVersion ?? null,
   ]
 }
 
@@ -177,6 +200,8 @@ async function readItems(tree: SyncTree, store: RecordStore): Promise<void> {
       item.inode = record[2]
       item.diskMtimeMs = record[3]
       item.ctimeMs = record[4]
+      item.earlier = record[9] ?? undefined
+      item.formerVersion = record[10] ?? undefined
       if (item.folder) item.folder.listedVersion = record[5]
       const base = entryOf(record[6])
       const local = entryOf(record[7], base)

@@ -4,7 +4,15 @@ import { lstat, readdir, rm, rmdir, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, DAY_MS, EARLIEST_MS, HOUR_MS, systemClock } from '../../base/index.js'
 import { FolderDisk } from '../adapters/index.js'
-import { INCOMING, LocalFolder, MARKER, STATE_FOLDER, TRASH, trashTimeOf } from '../engine/index.js'
+import {
+  INCOMING,
+  LocalFolder,
+  MARKER,
+  REVISION,
+  STATE_FOLDER,
+  TRASH,
+  trashTimeOf,
+} from '../engine/index.js'
 import type { SyncPair } from './pair-files.js'
 
 const KEPT_MS = 30 * DAY_MS
@@ -26,7 +34,7 @@ export async function claimFolder({ id, local }: LocalSide): Promise<boolean> {
 export async function releaseFolder({ id, local }: LocalSide): Promise<string | undefined> {
   const marker = await new LocalFolder(new FolderDisk(local), systemClock).marker().catch(() => '')
   if (!marker.startsWith(id)) return undefined
-  for (const path of [MARKER, INCOMING])
+  for (const path of [MARKER, REVISION, INCOMING])
     await rm(join(local, path), { recursive: true, force: true })
   try {
     await rmdir(join(local, TRASH))

@@ -12,7 +12,7 @@ import {
 const NAMED_MAX = 1000
 
 export interface SyncStatus {
-  /** `incomplete`: synced except for its problems and diverged files. `asking`: about a mass change. `stopped`: by another halt, or by an error. */
+  /** `incomplete`: synced except for its problems and diverged files. `asking`: about a mass change or a restore. `stopped`: by another halt, or by an error. */
   state: 'synced' | 'incomplete' | 'syncing' | 'offline' | 'asking' | 'stopped'
   /** Why it is not synced, or a warning. May be empty. */
   message: string
@@ -60,6 +60,7 @@ export function statusDuring(before: SyncStatus, progress: PassProgress): SyncSt
 export function statusAfter(before: SyncStatus, report: PassReport, nowMs: number): SyncStatus {
   const { halt, files, pending, diverged, problems, conflicts, isSettling } = report
   const ended = { ...before, halt, progress: undefined, message: halt ? haltMessage(halt) : '' }
+  if (halt?.cause === 'restored') return { ...ended, state: 'asking' }
   if (halt && halt.cause !== 'mass-change') return { ...ended, state: 'stopped' }
   const isComplete = problems.length === 0 && pending === 0 && diverged === 0
   const state = halt ? 'asking' : isSettling ? 'syncing' : isComplete ? 'synced' : 'incomplete'
@@ -96,6 +97,10 @@ export function haltMessage(halt: Halt): string {
       return 'this is another drive than the one that was synced'
     case 'set-back':
       return 'the drive was set back to an earlier state'
+    case 'restored':
+      return halt.part === 'folder'
+        ? 'the local folder was restored from a backup, and the drive may have newer files'
+        : 'the data directory of this computer was restored from a backup, and is older than the local folder'
     case 'mass-change': {
       const { removed, replaced, side } = halt
       const what = [removed > 0 && `remove ${removed}`, replaced > 0 && `replace ${replaced}`]

@@ -29,6 +29,9 @@ export interface SyncEntry extends ItemPlace {
   readonly mtimeMs: number
 }
 
+/** The beginning of a file's `content`, and its time. */
+export type EarlierState = readonly [hash: string, mtimeMs: number]
+
 export class FolderContents {
   /** By name, as the local file system compares names. */
   readonly local = new Map<string, SyncItem>()
@@ -59,6 +62,10 @@ export class SyncItem {
   inode = 0
   diskMtimeMs = 0
   ctimeMs = 0
+  /** Former bases of a file, the oldest first. */
+  earlier: EarlierState[] | undefined
+  /** During a merge in which the local file may be the newer one: the version of its last base, or 0 if that is unknown. */
+  formerVersion: number | undefined
 
   constructor(key: number, isFolder: boolean) {
     this.key = key

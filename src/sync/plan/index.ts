@@ -1,7 +1,10 @@
 /** The three trees of a pair, and the planner that compares them. Pure. */
 export { correct, recordAction, type SyncAction, wantedEntry } from './actions.js'
+export { isEarlierState } from './earlier.js'
 export {
   changed,
+  type EarlierState,
+  isSameContent,
   SIDES,
   type Side,
   type SyncEntry,

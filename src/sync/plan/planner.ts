@@ -5,6 +5,7 @@
  * again, until nothing is left.
  */
 import { agreedEntry, type Correction, type SyncAction, wantedEntry } from './actions.js'
+import { isEarlierState } from './earlier.js'
 import {
   type ItemPlace,
   isExecutable,
@@ -26,6 +27,8 @@ export interface PlanRules {
   writable: Readonly<Record<Side, boolean>>
   /** True: what is removed on one side stays on the other. */
   keepsRemoved: boolean
+  /** After a set-back of the cluster: remote versions up to this one can be compared with those from before. */
+  sharedIndex?: number | undefined
   /** For the names of conflict copies. */
   label(): { device: string; day: string }
   /** The beginning of this pair's interim names. */
@@ -227,6 +230,9 @@ class Planner {
   #decideShared(item: SyncItem): void {
     const agreed = agreedEntry(item)
     if (agreed && !(item.base && isSameEntry(agreed, item.base))) this.#correct('agree', item)
+    // The older remote file became a conflict copy before a crash. The newer one must not follow it.
+    else if (item.formerVersion !== undefined && !isSamePlace(item.local!, item.remote!))
+      this.#correct('split', item)
     else if (!SIDES.some((side) => this.#move(item, side)) && !item.folder)
       this.#decideContent(item)
   }
@@ -302,12 +308,21 @@ class Planner {
       })
       if (action) this.#act(action)
     } else if (base === undefined) {
-      if (this.#hasConflictCopy(item)) this.#update(item, this.#conflictSide)
-      else this.#renameForConflict('conflict', item, this.#conflictSide)
+      const side = writable.remote && this.#isRemoteOlder(item) ? 'remote' : this.#conflictSide
+      if (this.#hasConflictCopy(item, side)) this.#update(item, side)
+      else this.#renameForConflict('conflict', item, side)
     } else if (isSameContent(remote, base)) this.#update(item, 'remote')
     else if (isSameContent(local, base)) this.#update(item, 'local')
     // The base goes first. With it, a crash after the rename would look like a move by the user.
     else this.#correct('forget', item)
+  }
+
+  /** In a merge: whether the local file is known to descend from the remote one. */
+  #isRemoteOlder(item: SyncItem): boolean {
+    const { formerVersion, version } = item
+    if (formerVersion === undefined) return false
+    const isComparable = formerVersion > 0 && version <= (this.#rules.sharedIndex ?? 0)
+    return isComparable ? version <= formerVersion : isEarlierState(item, item.remote!)
   }
 
   #update(item: SyncItem, side: Side): void {
@@ -320,8 +335,8 @@ class Planner {
   }
 
   /** Whether a copy from an earlier conflict has the bytes that a new copy would have. */
-  #hasConflictCopy(item: SyncItem): boolean {
-    const entry = item[this.#conflictSide]!
+  #hasConflictCopy(item: SyncItem, replaced: Side): boolean {
+    const entry = item[replaced]!
     const original = originalName(entry.name)
     // In a two-way pair, only a copy that has reached the cluster counts.
     const side = this.#rules.writable.remote ? 'remote' : 'local'

@@ -1,4 +1,5 @@
 import { assert } from '../../base/index.js'
+import { rememberState } from './earlier.js'
 import { type FolderContents, isSameEntry, type Side, type SyncEntry, SyncItem } from './entry.js'
 import { isConflictName } from './names.js'
 
@@ -96,6 +97,8 @@ export class SyncTree {
   setBase(item: SyncItem, entry: SyncEntry | undefined): void {
     const wasKnown = isKnown(item)
     if (item.folder === undefined) this.files += Number(!!entry) - Number(!!item.base)
+    if (item.base && item.base.content !== entry?.content) rememberState(item, item.base)
+    if (entry) item.formerVersion = undefined
     item.base = entry
     this.#update(item, wasKnown)
   }
@@ -123,6 +126,18 @@ export class SyncTree {
       if (side === 'remote' && each.folder) each.folder.listedVersion = 0
       this.set(each, side, undefined)
     }
+  }
+
+  /** Drops all remote entries, and their ids and versions. */
+  forgetRemote(): void {
+    for (const child of this.children(this.root, 'remote')) this.drop(child, 'remote')
+    for (const item of this.subtree(this.root, 'local')) {
+      item.id = -1
+      item.version = 0
+      this.unsaved.add(item)
+    }
+    this.#byId.clear()
+    this.setListed(this.root, 0)
   }
 
   /** Call it after `set` has given the item its remote entry. */

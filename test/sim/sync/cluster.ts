@@ -47,6 +47,8 @@ export class MemoryCluster {
   }
   /** The contents that were written since the last restore. */
   readonly stored = new Set<string>()
+  /** The index of the backup that was restored last. */
+  restoredIndex = 0
   #epochs = 0
 
   backup(): ClusterState {
@@ -56,6 +58,7 @@ export class MemoryCluster {
   restore(backup: ClusterState): void {
     this.state = structuredClone(backup)
     this.stored.clear()
+    this.restoredIndex = backup.index
     this.state.ended.set(backup.epoch, backup.index)
     this.state.epoch = String(++this.#epochs)
   }
@@ -228,6 +231,7 @@ export function remoteOf(
       call(() => ({
         position: cluster.position,
         isInPast: seen === undefined || cluster.isInPast(seen),
+        sharedIndex: seen === undefined || cluster.isInPast(seen) ? 0 : cluster.restoredIndex,
         folder: entryOf('', cluster.state.root),
       })),
     createFolder: async () => {},

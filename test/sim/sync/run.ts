@@ -3,6 +3,7 @@
  * end, and everything must come together. See docs/simulator.md.
  */
 import { createHash } from 'node:crypto'
+import { answerTo } from '../../../src/sync/engine/index.js'
 import { Rng } from '../random.js'
 import type { RunResult } from '../simulation.js'
 import { type CheckedWorld, checkArrived, checkEqual, checkNothingLost, treeOf } from './checks.js'
@@ -150,14 +151,7 @@ class SyncRun implements DeviceWorld, CheckedWorld {
     // A user whose disk is unplugged plugs it in again.
     if (halt && !this.#unplugged.has(device)) {
       const isApplied = halt.cause === 'mass-change' && (this.#isSolo || this.#rng.chance(0.7))
-      device.answer = isApplied
-        ? {
-            id: this.newId(),
-            choice: 'apply',
-            side: halt.side,
-            files: halt.removed + halt.replaced,
-          }
-        : { id: this.newId(), choice: 'merge', cause: halt.cause }
+      device.answer = answerTo(halt, isApplied ? 'apply' : 'merge', this.newId())
       this.log?.(`user of ${device.name} answers ${device.answer.choice}`)
       device.hasMerged ||= !isApplied
       this.count(`halts: ${halt.cause}`)
