@@ -50,7 +50,7 @@ export {
 export { TreeBuilder } from './tree/build.js'
 export { TreeCursor } from './tree/cursor.js'
 export { type CutRule, cutRule } from './tree/cut.js'
-export { type PageName, pageName, type TreeRow } from './tree/page.js'
+export { type PageName, pageName, ROW_BYTES_MAX, type TreeRow } from './tree/page.js'
 export type { NewPage, PageSource } from './tree/pages.js'
 export { diffTrees, getRow, type RowDifference, rowsOf } from './tree/read.js'
 export { type RowChange, type TreeUpdate, updateTree } from './tree/update.js'

@@ -1,7 +1,7 @@
 /**
  * Rebuilds a cluster from its history after the logs of all members were lost.
  *
- * The new state contains the paths, policies and people of the last sealed state, with the same file ids and
+ * The new state contains the paths, versions of S3 objects, policies and people of the last sealed state, with the same file ids and
  * versions. A history contains no passwords, so people need new ones. It doesn't say where the contents are
  * either. So no node holds them at first, and each node claims those that it has on disk (`claimContents`). The
  * next block follows the last block of the history.
@@ -26,6 +26,7 @@ import {
   isPublicPolicy,
   joinedPages,
   LedgerDraft,
+  pastPolicy,
   refer,
   referCopy,
   SEGMENTS,
@@ -67,8 +68,15 @@ import {
   entryDirectoryOf,
   entryNameOf,
   expiryKey,
+  isKeptVersion,
   numberOfKey,
+  PAST_VERSIONS,
+  type PastVersion,
   POSITIONS,
+  pastIdKey,
+  pastNameKey,
+  pastVersionKey,
+  pathAt,
   positionKey,
   publicFileKey,
   readDirectory,
@@ -77,6 +85,7 @@ import {
   TOTALS_KEY,
   trashKey,
   UsageDraft,
+  versioningOf,
 } from '../namespace/index.js'
 import { HISTORY_KEY_KEY, SEAL_KEY, SEALS, SECRET_BYTES } from '../seals/index.js'
 import { ACCESS_TOTALS_KEY, encodeTotals as encodeAccessTotals } from '../users/index.js'
@@ -228,10 +237,26 @@ async function copyRows(
       add(file, file.policy, segments)
       for (const [at, each] of segments?.entries() ?? []) unrefer(ledger, each.fileId, kept(at))
     }
+    const addPast = (number: number, past: PastVersion) => {
+      const { entry, directoryId, name, heirId } = past
+      const path = pathAt(draft, { directoryId, names: [name] })
+      const isKept = path !== undefined && isKeptVersion(versioningOf(draft, directoryId), past)
+      // The others were in the trash.
+      if (!isKept || entry.kind === 'directory') return
+      draft.putRecord(pastVersionKey(number), { ...past, path: past.path || path }, PAST_VERSIONS)
+      draft.put(pastNameKey(directoryId, name, number), NOTHING)
+      draft.put(pastIdKey(heirId ?? entry.id, number), NOTHING)
+      usage.pastChanged(undefined, past)
+      if (entry.kind === 'file') addFile({ ...entry, policy: pastPolicy(entry.policy) })
+    }
     for (const [bytes, value] of batch) {
       const key = textOfKey(bytes)
-      // `addFile` creates these records again, but only for entries. Past versions are lost.
+      // `addFile` creates these records again, for the files that come back.
       if (key.startsWith(PREFIX.segments)) continue
+      if (key.startsWith(PREFIX.pastVersions)) {
+        addPast(numberOfKey(bytes), PAST_VERSIONS.decode(value))
+        continue
+      }
       draft.put(key, value)
       if (key.startsWith(PREFIX.entries)) {
         const entry = ENTRIES.decode(value)

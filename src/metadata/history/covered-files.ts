@@ -1,22 +1,28 @@
-/** Finds the files of a sealed state that are below some chosen folders. */
+/** Finds the files of a sealed state that are below some chosen folders, and the versions that buckets there keep. */
 
 import { type AbortOptions, toDpsError, turnsOf } from '../../base/index.js'
-import { diffTrees, type PageSource } from '../../chain/index.js'
+import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
 import type { SizedContent } from '../contents/index.js'
 import { contentOf, type FileId, isSameFile, purgeOf } from '../contents/index.js'
 import { type Getter, PREFIX, textOfKey } from '../machine/index.js'
 import {
+  BUCKET_ENTRIES,
   DETACHED,
   type DirectoryId,
   ENTRIES,
   entryDirectoryOf,
   entryNameOf,
+  isKeptVersion,
   listEntries,
+  PAST_VERSIONS,
+  PAST_VERSIONS_RANGE,
   pathAt,
   placeOf,
   ROOT_DIRECTORY,
   readDirectory,
   statEntry,
+  type Versioning,
+  versioningOf,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
 import { PastView } from './past-view.js'
@@ -24,6 +30,8 @@ import { PastView } from './past-view.js'
 export interface CoveredFile extends SizedContent {
   path(): string
 }
+
+type Buckets = ReadonlyMap<DirectoryId, Versioning>
 
 /** Comparing this many rows takes about two milliseconds. */
 const TURN_ROWS = 128
@@ -57,6 +65,10 @@ export class CoveredFiles {
   async *since(base: CoveredFiles | undefined, options: AbortOptions): AsyncGenerator<CoveredFile> {
     for (const top of this.#tops)
       if (base === undefined || !base.#covers(top)) yield* this.#below(top, options)
+    const buckets = this.#versionedBuckets()
+    // Rows that have not changed count too if their bucket has left the trash, or has begun to keep versions.
+    const unread = [...buckets].filter(([id, now]) => base === undefined || base.#omits(id, now))
+    if (unread.length > 0) yield* this.#versionsIn(new Map(unread), options)
     if (base === undefined) return
     const turn = turnsOf(TURN_ROWS)
     let last = { directoryId: -1, isInBoth: false }
@@ -67,7 +79,9 @@ export class CoveredFiles {
     )) {
       options.signal?.throwIfAborted()
       await turn()
-      if (after === undefined || !textOfKey(key).startsWith(PREFIX.entries)) continue
+      if (after === undefined) continue
+      if (textOfKey(key).startsWith(PREFIX.pastVersions)) yield* this.#keptVersion(after, buckets)
+      if (!textOfKey(key).startsWith(PREFIX.entries)) continue
       const directoryId = entryDirectoryOf(key)
       if (directoryId !== last.directoryId) {
         last = { directoryId, isInBoth: this.#covers(directoryId) && base.#covers(directoryId) }
@@ -112,6 +126,36 @@ export class CoveredFiles {
       }
       for (const folder of folders.reverse()) todo.push(folder)
     }
+  }
+
+  #versionedBuckets(): Buckets {
+    const buckets = new Map<DirectoryId, Versioning>()
+    for (const [, row] of rowsOf(new TreeCursor(this.#pages, this.#version.root), BUCKET_ENTRIES)) {
+      const entry = ENTRIES.decode(row)
+      if (entry.kind !== 'directory' || !this.#covers(entry.directoryId)) continue
+      const versioning = versioningOf(this.#view, entry.directoryId)
+      if (versioning !== undefined) buckets.set(entry.directoryId, versioning)
+    }
+    return buckets
+  }
+
+  /** Whether this state may have past versions of a bucket that it doesn't cover, and a later versioning keeps. */
+  #omits(bucket: DirectoryId, later: Versioning): boolean {
+    if (readDirectory(this.#view, bucket) === undefined) return false
+    return !this.#covers(bucket) || versioningOf(this.#view, bucket)?.join() !== later.join()
+  }
+
+  async *#versionsIn(buckets: Buckets, options: AbortOptions): AsyncGenerator<CoveredFile> {
+    for await (const rows of this.#view.range(PAST_VERSIONS_RANGE, options)) {
+      for (const [, row] of rows) yield* this.#keptVersion(row, buckets)
+    }
+  }
+
+  *#keptVersion(row: Uint8Array, buckets: Buckets): Generator<CoveredFile> {
+    const past = PAST_VERSIONS.decode(row)
+    if (past.entry.kind !== 'file' || !isKeptVersion(buckets.get(past.directoryId), past)) return
+    const file = this.#file(past.directoryId, past.name, past.entry)
+    yield { ...file, path: () => `${file.path()} (earlier version)` }
   }
 
   #file(directoryId: DirectoryId, name: string, { fileId, sizeBytes }: SizedContent): CoveredFile {

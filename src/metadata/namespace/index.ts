@@ -24,6 +24,7 @@ export {
 export { DIRECTORIES, ENTRIES, PAST_VERSIONS, POSITIONS, TOTALS, TRANSACTIONS } from './codec.js'
 export type { CopyItem } from './commands/copy.js'
 export { keepDirectory } from './commands/implicit-directories.js'
+export { isListed } from './commands/markers.js'
 export { spanOf } from './commands/past.js'
 export type { SetPublicAccessCommand } from './commands/public-access.js'
 export { withdrawalOf } from './commands/public-access.js'
@@ -52,6 +53,7 @@ export {
 } from './inheritance.js'
 export {
   ALL_ENTRIES,
+  BUCKET_ENTRIES,
   changedNames,
   entryDirectoryOf,
   entryNameOf,
@@ -59,6 +61,10 @@ export {
   expiryKey,
   isExpiryKey,
   numberOfKey,
+  PAST_VERSIONS_RANGE,
+  pastIdKey,
+  pastNameKey,
+  pastVersionKey,
   positionKey,
   publicFileKey,
   readExpiryKey,
@@ -177,6 +183,7 @@ export {
   type FileEntry,
   type NamespaceEntry,
   type NamespaceId,
+  type PastVersion,
   type Place,
   type PutContent,
   type PutFile,
@@ -185,5 +192,11 @@ export {
 } from './types.js'
 export { UndoWindows, undoWindows } from './undo-windows.js'
 export { chargedFolders, usageOf } from './usage.js'
-export { isKeptVersion, isOnlyMarker, isVersioned, versioningOf } from './versioning.js'
+export {
+  isKeptVersion,
+  isOnlyMarker,
+  isVersioned,
+  type Versioning,
+  versioningOf,
+} from './versioning.js'
 export { spotAt } from './walk.js'

@@ -12,7 +12,8 @@ import {
   rangeOf,
   readU64,
 } from '../machine/index.js'
-import type { DirectoryId, NamespaceId } from './types.js'
+import { s3BucketName } from './bucket-names.js'
+import { type DirectoryId, type NamespaceId, ROOT_DIRECTORY } from './types.js'
 
 const ENTRY_PREFIX_BYTES = 11
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -39,6 +40,8 @@ export function entryRange(directory: DirectoryId, after = ''): Range {
 }
 
 export const ALL_ENTRIES = rangeOf(PREFIX.entries)
+
+export const BUCKET_ENTRIES = rangeOf(PREFIX.entries, ROOT_DIRECTORY, '/', s3BucketName(''))
 
 export function entryDirectoryOf(key: Uint8Array): DirectoryId {
   return readU64(key, 2)

@@ -1,21 +1,30 @@
 /** Selects the part of the state that blocks seal: all records that users may want to restore. */
-import type { TreeRow } from '../../chain/index.js'
+import { ROW_BYTES_MAX, type TreeRow } from '../../chain/index.js'
 import {
   bytesOfKey,
   type Getter,
   type KeyText,
   PREFIX,
+  packed,
   rangeOf,
   type StoredSnapshot,
   showKey,
   textOfKey,
 } from '../machine/index.js'
-import { entryDirectoryOf, entryNameOf, pathAt } from '../namespace/index.js'
+import {
+  entryDirectoryOf,
+  entryNameOf,
+  isBucketName,
+  isListed,
+  PAST_VERSIONS,
+  pastVersionKey,
+  pathAt,
+} from '../namespace/index.js'
 import { withoutSecrets } from '../users/index.js'
 
 /**
- * The segments of files, people with their rights, the namespace, purged contents and policies, in the order of
- * the keys. Placements, sessions and transactions are left out. They change all the time, and nobody needs their old values.
+ * The segments of files, people with their rights, the namespace, purged contents, policies and the past versions of
+ * S3 objects, in the order of the keys. Placements, sessions and transactions are left out. They change all the time, and nobody needs their old values.
  *
  * Each of these records must fit into a row of a page (`ROW_BYTES_MAX`). A larger one would stop all seals.
  */
@@ -27,6 +36,7 @@ export const SEALED = [
   PREFIX.purges,
   PREFIX.policies,
   PREFIX.detached,
+  PREFIX.pastVersions,
 ]
 
 export function isSealed(key: KeyText): boolean {
@@ -40,20 +50,35 @@ export async function* sealedRows(
 ): AsyncGenerator<TreeRow, void, undefined> {
   for (const prefix of prefixes) {
     for await (const [key, value] of snapshot.rows(rangeOf(bytesOfKey(prefix)))) {
-      yield [key, sealedValue(prefix, value)]
+      const sealed = sealedValue(prefix, value)
+      if (sealed !== undefined) yield [key, sealed]
     }
   }
 }
 
 /** The value that a block has for a sealed key, or undefined if the state doesn't have it. */
-export function sealedValueOf(snapshot: StoredSnapshot, key: KeyText): Uint8Array | undefined {
+export function sealedValueOf(
+  snapshot: Pick<StoredSnapshot, 'get'>,
+  key: KeyText,
+): Uint8Array | undefined {
   const value = isSealed(key) ? snapshot.get(key) : undefined
   return value && sealedValue(key, value)
 }
 
-/** Passwords are never part of the history. */
-function sealedValue(key: KeyText, value: Uint8Array): Uint8Array {
+/** Depends on no other record, because a seal reads only those that have changed. Passwords are never part of the history. */
+function sealedValue(key: KeyText, value: Uint8Array): Uint8Array | undefined {
+  if (key.startsWith(PREFIX.pastVersions)) return sealedPastVersion(value)
   return key.startsWith(PREFIX.users) ? withoutSecrets(value) : value
+}
+
+function sealedPastVersion(value: Uint8Array): Uint8Array | undefined {
+  const past = PAST_VERSIONS.decode(value)
+  if (!isBucketName(past.path) || !isListed(past)) return undefined
+  if (pastVersionKey(0).length + value.length <= ROW_BYTES_MAX) return value
+  // The path follows from the name, and a delete marker between two others hides nothing.
+  const shorter = { ...past, path: '' }
+  if (past.laterMarkers) shorter.laterMarkers = past.laterMarkers.slice(-1)
+  return packed((into) => PAST_VERSIONS.encode(shorter, into))
 }
 
 /** For messages: the path of an entry, if its folder exists. */

@@ -16,6 +16,7 @@ import {
   type PastVersion,
   ROOT_DIRECTORY,
 } from '../types.js'
+import { isKeptVersion, versioningIn } from '../versioning.js'
 import { pathOf, type Spot } from '../walk.js'
 import type { NamespaceDraft } from './draft.js'
 
@@ -88,9 +89,13 @@ export function deleteEntry(
 
 /** Deletes a past version. Its content stays for the sealed states that contain it. */
 export function deletePast(draft: NamespaceDraft, number: number, past: PastVersion): void {
-  if (draft.isSealed(spanOf(past))) {
+  const versioning = versioningIn(draft.directory(past.directoryId))
+  // A version that a bucket keeps is also in the states that were sealed after it was replaced.
+  const isOfBucket = past.entry.kind === 'file' && isKeptVersion(versioning, past)
+  const ended = isOfBucket ? { ...past, untilIndex: draft.version } : past
+  if (draft.isSealed(spanOf(ended))) {
     noteLoss(draft, past)
-    draft.keepForHistory(number, past)
+    draft.keepForHistory(number, ended)
   } else dropPast(draft, number, past)
 }
 
