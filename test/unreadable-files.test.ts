@@ -31,6 +31,7 @@ test('while a holder is off, a limited token lists its own files, and give-up sp
   }
   expect((await listAs('/other')).stderr).toContain('no access')
 
-  const { stdout } = await run(reader, 'repair give-up --force')
+  expect(await run(reader, 'repair give-up --force')).toMatchObject({ code: 3, stdout: '' })
+  const { stdout } = await run(reader, 'repair give-up --unavailable --force')
   expect(stdout).toBe('moved to the trash: /other\n')
 })

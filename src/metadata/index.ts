@@ -55,6 +55,7 @@ export {
   CHANGED_EXTENTS_MAX,
   CLAIMED_CONTENTS_MAX,
   CONTENTS,
+  type ColdFault,
   type ContentRecord,
   checkPolicy,
   codeWanted,
@@ -170,8 +171,8 @@ export {
   lockSessionOf,
   locksOf,
 } from './locks/index.js'
-export type { Actor } from './machine/index.js'
 export {
+  type Actor,
   type AppliedListener,
   type Caller,
   type CallerOptions,
@@ -192,6 +193,7 @@ export {
   type MachineInit,
   MetadataMachine,
   type PageRange,
+  PREFIX,
   type Row,
   rangeOf,
   refusal,
@@ -411,8 +413,11 @@ export {
   type UserRole,
 } from './users/index.js'
 export {
+  type ColdHealth,
   checkNewVault,
   checkTakesColdFiles,
+  coldHealthOf,
+  coldStateOf,
   emptyVaultState,
   isVaultSound,
   listVaults,

@@ -182,6 +182,7 @@ export function durabilityPlane(
   const worker = new CopiesWorker({ metadata, overview, members, log, ...systemTime })
   const copies = new CopiesService({
     metadata,
+    state: metadataParts.state,
     overview,
     members,
     records,

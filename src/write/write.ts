@@ -276,7 +276,7 @@ export class Write {
     if (content === undefined) return false
     if (content.vault !== undefined) {
       const { cold } = policiesOf(view)(this.wanted.policy)
-      return cold?.vault === content.vault && isVaultSound(view, content.vault)
+      return cold?.vault === content.vault && !content.fault && isVaultSound(view, content.vault)
     }
     return this.#components.holderChoice.isIntact(view, cid.bytes)
   }

@@ -45,7 +45,10 @@ test('lost files: all checks fail until the files are given up', async () => {
     yield Buffer.from('y\n')
   }
   const asked = { stdin: answer(), stdinTty: true }
-  const { stderr } = await cli(['repair', 'give-up', '--data-dir', other.dataDir], asked)
+  const { stderr } = await cli(
+    ['repair', 'give-up', '--unavailable', '--data-dir', other.dataDir],
+    asked,
+  )
   expect(stderr).toContain('/one stays: it can be read again')
   await holder.kill()
 
@@ -57,7 +60,7 @@ test('lost files: all checks fail until the files are given up', async () => {
   expect((await other.run(['status'])).stdout).toMatch(/^Some files are lost/)
 
   expect((await other.run(['cat', '/one'])).stderr).toContain('the file is lost')
-  expect((await other.run(['repair', 'give-up'])).stderr).toContain('give-up / --force')
+  expect((await other.run(['repair', 'give-up'])).stderr).toMatch(/give-up .*--force/)
   expect((await other.ok(['ls', '/'])).stdout).toContain('one')
   await other.ok(['repair', 'give-up', '--force'])
   const isWell = async () => (await probe(other, '/health')) === 200

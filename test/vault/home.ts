@@ -89,7 +89,7 @@ export class Home {
   async coldFiles(count: number): Promise<void> {
     await eventually(
       `${count} files are cold`,
-      async () => (await this.json('vault status')).coldFiles === count,
+      async () => (await this.json('vault status v')).coldFiles === count,
     )
   }
 

@@ -75,7 +75,13 @@ test('a content that was read meanwhile keeps its holders, and a cold one that i
   state.run({ type: 'noteUse', fileIds: [fileId('read')] })
   state.run({ type: 'coolContents', id: vault.id, turn: vault.turn, fileIds })
   expect(fileIds.map((each) => holdersOf(state, each))).toEqual([['me'], []])
-  expect(coldTotalsOf(state, 'v')).toEqual({ files: 1, sizeBytes: 6 })
+  expect(coldTotalsOf(state, 'v')).toEqual({
+    files: 1,
+    sizeBytes: 6,
+    faulty: 0,
+    lost: 0,
+    unknown: 0,
+  })
   expect(() => state.run({ type: 'removeVault', name: 'v' })).toThrow('only copies')
   putText(state, '/again', 'unread')
   expect(holdersOf(state, fileId('unread'))).toEqual(['me'])

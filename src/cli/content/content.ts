@@ -278,7 +278,7 @@ export const verify: CliCommand = async (context, [given], options) => {
     context.note(`hint: ${repairHint({ repair, offline })}`)
   }
   if (remaining > 0) return EXIT_PARTLY
-  if (offline || cid !== '') return 0
+  if (cid !== '') return 0
   // Intact chunks on this node don't prove that the files of the cluster can be read.
   const { reportUnreadable } = await import('./lost-files.js')
   return (await reportUnreadable(context)) ? EXIT_PARTLY : 0

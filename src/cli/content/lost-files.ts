@@ -1,16 +1,19 @@
 /** The commands `repair ls` and `repair give-up`: files that can't be read, or that have no copy to spare. */
-import { DpsError, shellWord, toDpsError } from '../../base/index.js'
+import { shellWord, toDpsError } from '../../base/index.js'
 import type { EndangeredFile } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
-import { isConfirmed } from '../questions.js'
+import { confirmLoss } from '../questions.js'
+import { coldText } from '../vault/status.js'
 
 /** Reading a very large namespace takes minutes. */
 const LIST_TIMEOUT_MS = 3_600_000
 /** A read of an unreadable file takes a second or more to fail. */
 const READS_AT_ONCE = 32
+/** The unreadable files that `verify` names. */
+const NAMED_MAX = 20
 
 /** The exit code is 3 if a file can't be read. */
 export const repairList: CliCommand = async (context, [path = '/']) => {
@@ -22,7 +25,9 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
   const waiting = files.filter(({ state }) => state === 'unavailable')
   if (waiting.some(({ away }) => away.length > 0))
     context.note('hint: start the nodes that are named; see: dps-node node ls')
-  if (waiting.some(({ away }) => away.length === 0))
+  if (files.some(({ vault }) => vault !== ''))
+    context.note('hint: see what is wrong with the vault: dps-node vault status')
+  if (waiting.some(({ away, vault }) => away.length === 0 && vault === ''))
     context.note('hint: the rebuild has not restored all files yet; see why: dps-node status')
   if (files.some(({ state }) => state === 'lost')) {
     context.note(
@@ -32,21 +37,28 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
   return isWhole ? 0 : EXIT_PARTLY
 }
 
-/** Moves unreadable files to the trash, so that they can still be restored if their bytes return. */
+/** Moves lost files to the trash, so that they can still be restored if their bytes return. */
 export const repairGiveUp: CliCommand = async (context, [path = '/'], options) => {
-  const found = await findUnreadable(context, String(path))
+  const isChosen = ({ state, vault }: EndangeredFile) =>
+    state === 'lost' || (options.unavailable === true && vault === '')
+  const found = await findUnreadable(context, String(path), isChosen)
   let files = found.files.filter((file) => file.path !== '')
   const pins = found.files.filter((file) => file.path === '')
+  if (found.waiting > 0) {
+    context.note(
+      `not given up: ${count(found.waiting, 'file')} whose node or vault may return; see: dps-node repair ls`,
+    )
+  }
   for (const { cid } of pins) context.note(`hint: give up the pin with: dps-node pin rm ${cid}`)
-  let left = pins.length + found.unlisted
+  let left = pins.length + found.unlisted + found.waiting
   if (files.length === 0) {
     if (!context.json && left === 0) context.line('all files can be read: nothing is given up')
     return left === 0 ? 0 : EXIT_PARTLY
   }
   if (options.force !== true) {
-    await confirm(context, files, String(path))
+    await confirm(context, files)
     // Their nodes may have returned while the question was open.
-    const again = await findUnreadable(context, String(path))
+    const again = await findUnreadable(context, String(path), isChosen)
     const still = new Set(again.files.map((file) => file.path))
     for (const { path } of files) {
       if (!still.has(path)) context.noteAsIs(`${shown(path)} stays: it can be read again`)
@@ -79,18 +91,23 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
  *
  * @throws UNAVAILABLE without a quorum: to a node that is cut off, healthy files on other nodes look unavailable
  */
-async function findUnreadable(context: CommandContext, path: string) {
+async function findUnreadable(
+  context: CommandContext,
+  path: string,
+  isChosen: (file: EndangeredFile) => boolean,
+) {
   const { client } = await context.running()
   await entryAt(client, '/', { signal: context.signal })
   const { files, unlisted } = await findFiles(context, path)
-  const listed = files.filter(isUnreadable)
+  const all = files.filter(isUnreadable)
+  const listed = all.filter(isChosen)
   const unreadable: EndangeredFile[] = []
   for (let at = 0; at < listed.length; at += READS_AT_ONCE) {
     const batch = listed.slice(at, at + READS_AT_ONCE)
     const reads = await Promise.all(batch.map(({ path }) => path !== '' && canRead(context, path)))
     unreadable.push(...batch.filter((_, i) => !reads[i]))
   }
-  return { files: unreadable, unlisted }
+  return { files: unreadable, unlisted, waiting: all.length - listed.length }
 }
 
 /** Reads the whole file. @throws errors that say nothing about its bytes */
@@ -107,11 +124,7 @@ async function canRead(context: CommandContext, path: string): Promise<boolean> 
   }
 }
 
-async function confirm(
-  context: CommandContext,
-  files: EndangeredFile[],
-  path: string,
-): Promise<void> {
+async function confirm(context: CommandContext, files: EndangeredFile[]): Promise<void> {
   showFiles(context, files)
   const what = count(files.length, 'file')
   const waiting = files.filter(({ state }) => state === 'unavailable').length
@@ -119,15 +132,19 @@ async function confirm(
     context.note(
       `note: ${waiting} of them may not be lost: their nodes are away, or have not restored them yet`,
     )
-  if (await isConfirmed(context, `Remove ${what}, as rm does?`)) return
-  throw new DpsError('FAILED_PRECONDITION', `this would remove ${what}`, {
-    hint: `to do it: dps-node repair give-up ${shellWord(path)} --force`,
+  await confirmLoss(context, {
+    warning: `this removes ${what}, as rm does`,
+    force: false,
+    hint: 'to do it: --force',
   })
 }
 
 /** Says so if the cluster has files that can't be read. @returns whether it has */
 export async function reportUnreadable(context: CommandContext): Promise<boolean> {
-  const { client } = await context.running()
+  const { client, offline } = await context.node()
+  const hasColdFaults = await reportColdFiles(context)
+  // Without a running node, nothing is known about the other members.
+  if (offline) return hasColdFaults
   const health = await client.durability
     .repairStatus({}, { signal: context.signal })
     .catch((error) => {
@@ -135,13 +152,28 @@ export async function reportUnreadable(context: CommandContext): Promise<boolean
       context.note('note: this node does not know yet whether the files of its cluster can be read')
       return undefined
     })
-  if (health === undefined || health.failuresTolerated >= 0) return false
-  if (context.json) context.value({ event: 'unreadable', summary: health.summary })
+  if (health === undefined || health.failuresTolerated >= 0) return hasColdFaults
+  const files = (await findFiles(context, '/')).files.filter(isUnreadable).slice(0, NAMED_MAX)
+  const examples = files.map(({ path, cid }) => path || cid)
+  if (context.json) context.value({ event: 'unreadable', summary: health.summary, examples })
   else {
     context.line(shown(health.summary))
+    showFiles(context, files)
     context.note('hint: list them with: dps-node repair ls')
   }
   return true
+}
+
+/** A check of the nodes proves nothing about cold files. @returns whether some are known to be lost or unavailable */
+async function reportColdFiles(context: CommandContext): Promise<boolean> {
+  const { client } = await context.node()
+  const { vaults } = await client.node.status({}, { signal: context.signal })
+  for (const vault of vaults.filter(({ coldFiles }) => coldFiles > 0)) {
+    context.note(
+      `note: the vault ${vault.name} was not read: ${coldText(vault)}; check it with: dps-node vault check ${vault.name}`,
+    )
+  }
+  return vaults.some((vault) => vault.lostColdFiles + vault.unavailableColdFiles > 0)
 }
 
 function isUnreadable({ state }: EndangeredFile): boolean {
@@ -173,15 +205,17 @@ async function findFiles(context: CommandContext, path: string) {
 
 function showFiles(context: CommandContext, files: readonly EndangeredFile[]): void {
   if (context.json) {
-    for (const { path, cid, sizeBytes, state, away } of files)
-      context.value({ path: path || null, cid, sizeBytes, state, away })
+    for (const { path, cid, sizeBytes, state, away, vault } of files)
+      context.value({ path: path || null, cid, sizeBytes, state, away, ...(vault && { vault }) })
     return
   }
-  const rows = files.map(({ path, cid, sizeBytes, state, awayNames }) => [
+  const rows = files.map(({ path, cid, sizeBytes, state, awayNames, vault }) => [
     state,
     humanBytes(sizeBytes),
     path === '' ? `pin ${cid}` : shown(path),
-    awayNames.length === 0 ? '' : `waits for ${shown(awayNames.join(', '))}`,
+    awayNames.length === 0
+      ? vault && `cold, in the vault ${vault}`
+      : `waits for ${shown(awayNames.join(', '))}`,
   ])
   context.table(rows, 2)
 }

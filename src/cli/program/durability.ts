@@ -254,9 +254,11 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       repair,
       'give-up [path]',
-      "move the files that can't be read to the trash; lists them and asks first",
+      'move lost files to the trash; lists them and asks first',
       'repair give-up /photos',
-    ).option('--force', "don't ask"),
+    )
+      .option('--unavailable', 'also files whose nodes are away, and may return')
+      .option('--force', "don't ask"),
     async () => (await lostFiles()).repairGiveUp,
   )
   act(

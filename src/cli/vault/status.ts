@@ -3,7 +3,7 @@ import { DpsError } from '../../base/index.js'
 import type { VaultDetails, VaultProgress, VaultSummary } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { EXIT_PARTLY } from '../output/errors.js'
-import { count, humanBytes, humanTime, localTime, shown } from '../output/format.js'
+import { count, grouped, humanBytes, humanTime, localTime, shown } from '../output/format.js'
 
 const ADD_ONE = 'add one with: dps-node vault add NAME s3://BUCKET/PREFIX'
 
@@ -112,8 +112,14 @@ function copyText({ completeAtMs }: VaultSummary): string {
   return completeAtMs === 0 ? 'no complete copy yet' : `complete copy of ${ago(completeAtMs)}`
 }
 
-function coldText({ coldFiles, coldBytes }: VaultSummary): string {
-  return `${count(coldFiles, 'file')} (${humanBytes(coldBytes)}) only there`
+export function coldText(summary: VaultSummary): string {
+  const { coldFiles, coldBytes, lostColdFiles, unavailableColdFiles } = summary
+  const facts = [
+    `${count(coldFiles, 'file')} (${humanBytes(coldBytes)}) only there`,
+    lostColdFiles > 0 && `${grouped(lostColdFiles)} lost`,
+    unavailableColdFiles > 0 && `${grouped(unavailableColdFiles)} unavailable`,
+  ]
+  return facts.filter(Boolean).join(', ')
 }
 
 function ago(timeMs: number): string {
@@ -132,6 +138,8 @@ export function summaryJson({
   storedBytes,
   coldFiles,
   coldBytes,
+  lostColdFiles,
+  unavailableColdFiles,
 }: VaultSummary) {
   return {
     name,
@@ -141,6 +149,8 @@ export function summaryJson({
     storedBytes,
     coldFiles,
     coldBytes,
+    lostColdFiles,
+    unavailableColdFiles,
   }
 }
 

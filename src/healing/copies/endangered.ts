@@ -4,6 +4,7 @@ import { type AbortOptions, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   clusterPins,
+  coldStateOf,
   coldVaultOf,
   contentOf,
   copiesCount,
@@ -14,6 +15,7 @@ import {
   isInScope,
   isSlice,
   KeptFiles,
+  listVaults,
   namesOfPath,
   type PolicyLookup,
   pathOfNames,
@@ -44,6 +46,8 @@ export interface EndangeredFile {
   away: string[]
   /** Their names, in the same order. */
   awayNames: string[]
+  /** The vault of a cold file. Such a file is lost if no vault has it, and unavailable while its own doesn't deliver it. */
+  vault?: string
 }
 
 /** The error for a reader, and the peer ids of the holders for which it need not wait. */
@@ -113,7 +117,8 @@ export function whyUnreadable(
   // Readers of slices try other slices.
   if (contentOf(view, fileId) === undefined || isSlice(view, fileId)) return undefined
   const found = judgeOf(input, policiesOf(view))(fileId, '')
-  if (found === undefined || found.state === 'at-risk') return undefined
+  // Readers of a cold file always ask the vaults, which may be back.
+  if (found === undefined || found.state === 'at-risk' || found.vault) return undefined
   const { state, away, awayNames } = found
   if (state === 'lost') {
     const hint = 'put it again; list all lost files: dps-node repair ls'
@@ -134,11 +139,11 @@ export function whyUnreadable(
 function judgeOf({ view, members, lost, rebuild }: EndangeredInput, policyOf: PolicyLookup) {
   const keyOf = (fileId: FileId) => Buffer.from(fileId).toString('latin1')
   const reported = new Set(lost.map(keyOf))
+  const vaults = listVaults(view)
   const counted = countedMembers(members)
   const answers = (peerId: string) => members.get(peerId)?.answers === true
   const stateOf = (fileId: FileId, policy: string): EndangeredFile['state'] | undefined => {
-    // The alerts of its vault say if it is in danger.
-    if (coldVaultOf(view, fileId) !== undefined) return undefined
+    if (coldVaultOf(view, fileId) !== undefined) return coldStateOf(view, fileId, vaults)
     if (storedAs(view, fileId).some((part) => reported.has(keyOf(part)))) return 'lost'
     const copies = copiesCount(view, fileId, (peerId) => answers(peerId) && counted.has(peerId))
     if (copies > 1) return undefined
@@ -155,6 +160,7 @@ function judgeOf({ view, members, lost, rebuild }: EndangeredInput, policyOf: Po
     if (state === undefined) return undefined
     const away = holdersOf(view, fileId).filter((peerId) => members.has(peerId) && !answers(peerId))
     const awayNames = away.map((peerId) => readNode(view, peerId)?.name || peerId)
-    return { cid: formatCid(cidOfBytes(fileId)), state, away, awayNames }
+    const vault = coldVaultOf(view, fileId)
+    return { cid: formatCid(cidOfBytes(fileId)), state, away, awayNames, ...(vault && { vault }) }
   }
 }

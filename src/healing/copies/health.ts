@@ -4,6 +4,7 @@
  */
 import { majorityOf } from '../../base/index.js'
 import {
+  type ColdHealth,
   copiesWanted,
   type ExtentGroup,
   isOnlyPast,
@@ -34,9 +35,9 @@ export interface FilesHealth {
   canHeal: boolean
   /**
    * Why files can't be read. `away`: members that have them don't answer. `lost`: no member has some of them.
-   * `unrestored`: a rebuild is not finished.
+   * `unrestored`: a rebuild is not finished. `vault`: only cold files are concerned, and none is known to be lost.
    */
-  unreadable?: 'away' | 'lost' | 'unrestored'
+  unreadable?: 'away' | 'lost' | 'unrestored' | 'vault'
   /** What to do about an unfinished rebuild. */
   rebuildHint?: string
   /** Set if removed or replaced versions can't be read. They don't count for `failuresTolerated` then. */
@@ -168,6 +169,24 @@ export function filesHealth(input: HealthInput): FilesHealth {
     ...(failuresTolerated < 0 && { unreadable }),
     ...(outlook.rebuild && { rebuildHint: explainRebuild(outlook.rebuild).hint }),
     ...(isPastUnreadable && { isPastUnreadable }),
+  }
+}
+
+/** Adds the cold files, which have no extents, to the health of the others. */
+export function withColdFiles(onNodes: FilesHealth, cold: ColdHealth): FilesHealth {
+  const health: FilesHealth = cold.past > 0 ? { ...onNodes, isPastUnreadable: true } : onNodes
+  if (cold.lost + cold.unavailable === 0) return health
+  const facts = [
+    cold.lost > 0 && 'Some cold files are lost: no vault has them',
+    health.unreadable && health.summary,
+    cold.unavailable > 0 && 'Some cold files are unavailable from their vault',
+  ]
+  return {
+    ...health,
+    failuresTolerated: -1,
+    failuresToleratedAfterRepair: -1,
+    unreadable: cold.lost > 0 ? 'lost' : (health.unreadable ?? 'vault'),
+    summary: facts.filter(Boolean).join('. '),
   }
 }
 

@@ -2,8 +2,11 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import {
+  coldHealthOf,
+  coldStateOf,
   type ExtentRecord,
   extentWith,
+  type Getter,
   groupHolder,
   lackingOf,
   type Metadata,
@@ -27,6 +30,7 @@ import {
   failuresToleratedNow,
   filesHealth,
   type HealthInput,
+  withColdFiles,
 } from './health.js'
 import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
@@ -35,6 +39,8 @@ import type { UnfinishedRebuild } from './summary.js'
 
 export interface CopiesServiceComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
+  /** Undefined while this node has no replica. */
+  state(): Getter | undefined
   overview: Pick<ExtentOverview, 'index' | 'rate'>
   members(): ReadonlyMap<string, CopyMember>
   records(): readonly NodeRecord[]
@@ -89,7 +95,7 @@ export class CopiesService {
     const groups = index.groups()
     const members = this.#components.members()
     const losses = this.#losses()
-    return this.#healthOf({
+    const health = this.#healthOf({
       groups,
       hasLosses: losses.some(({ lostCount }) => lostCount > 0),
       hasPastLosses: losses.some(({ lost, lostCount }) => lost.length > lostCount),
@@ -97,6 +103,8 @@ export class CopiesService {
         groups.filter((group) => failuresToleratedNow(group, members) < 0),
       ),
     })
+    const state = this.#components.state()
+    return state === undefined ? health : withColdFiles(health, coldHealthOf(state))
   }
 
   /**
@@ -195,6 +203,7 @@ export class CopiesService {
   /** The number of nodes that may fail before this content can't be read. Undefined if the cluster doesn't have it. */
   async failuresToleratedBy(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
     const state = await this.#components.metadata.read({ ...options, stale: true })
+    if (coldStateOf(state, cid.bytes) === 'lost') return -1
     const parts = storedAs(state, cid.bytes)
     const groups = parts.flatMap((fileId) => extentWith(state, fileId) ?? []).map(groupOf)
     if (groups.length === 0) return undefined

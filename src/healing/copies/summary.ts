@@ -63,7 +63,7 @@ export function explainRebuild({ tooFull }: UnfinishedRebuild): { cause: string;
   }
   return {
     cause: 'the rebuild is still running, or waits for more nodes',
-    hint: 'let all nodes of the former cluster join, or list the files and give them up: dps-node repair ls',
+    hint: 'let all nodes of the former cluster join; list the files that wait: dps-node repair ls',
   }
 }
 

@@ -43,6 +43,9 @@ export function alertsOf(input: AlertsInput): Alert[] {
   }
   if (files?.unreadable === 'unrestored') {
     add('critical', 'unreadable', files.summary, files.rebuildHint ?? '')
+  } else if (files?.unreadable === 'vault') {
+    const hint = 'see why: dps-node vault status; list the files: dps-node repair ls'
+    add('critical', 'unreadable', files.summary, hint)
   } else if (files !== undefined && files.failuresTolerated < 0) {
     const isLost = files.unreadable === 'lost'
     const message = isLost ? 'Some files are lost' : "Some files can't be read"
@@ -82,7 +85,7 @@ export function alertsOf(input: AlertsInput): Alert[] {
         'away',
         `${name} does not answer`,
         // Without a leader, nothing can be removed. With unreadable files, it may have their last copies.
-        isLeaderless || files?.unreadable === 'away' || node.state === 'suspect'
+        isLeaderless || files?.unreadable !== undefined || node.state === 'suspect'
           ? 'start it'
           : `start it, or remove it: dps-node node remove ${operand}`,
       )

@@ -110,9 +110,10 @@ export class ClusterWatch {
       index && {
         ...health,
         // Anybody may see the summary, so it has no names or numbers of vaults.
-        ...(vaults.some(({ coldFiles }) => coldFiles > 0) && {
-          summary: `${health.summary}. Cold files depend on their vault`,
-        }),
+        ...(!health.unreadable &&
+          vaults.some(({ coldFiles }) => coldFiles > 0) && {
+            summary: `${health.summary}. Cold files depend on their vault`,
+          }),
         sizeBytes: index.groups().reduce((total, { sizeBytes }) => total + sizeBytes, 0),
         usableBytes: usableBytes(disksOf(members()), index.policies.of(DEFAULT_POLICY)),
       }

@@ -31,6 +31,8 @@ export interface WatchedVault {
   /** The contents that are only in this vault. */
   coldFiles: number
   coldBytes: number
+  lostColdFiles: number
+  unavailableColdFiles: number
 }
 
 export interface Alert {

@@ -27,6 +27,7 @@ export const DEEDS: { readonly [T in CommandType]: Describe<T> | null } = {
   removeVault: ({ name }) => ({ subject: name }),
   claimVault: null,
   noteVault: null,
+  noteColdFault: null,
   coolContents: null,
   noteUse: null,
 

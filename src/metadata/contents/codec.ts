@@ -10,19 +10,20 @@ import {
   unreadable,
 } from '../machine/index.js'
 import { HOLDERS_MAX, OPEN_EXTENTS_MAX, SEGMENTS_MAX } from './limits.js'
-import type {
-  ContentRecord,
-  ExtentCoding,
-  ExtentNumber,
-  ExtentRecord,
-  FileId,
-  Holder,
-  PlacedHolder,
-  Policy,
-  PolicyReferences,
-  Segment,
-  WrittenContent,
-  WrittenExtent,
+import {
+  COLD_FAULTS,
+  type ContentRecord,
+  type ExtentCoding,
+  type ExtentNumber,
+  type ExtentRecord,
+  type FileId,
+  type Holder,
+  type PlacedHolder,
+  type Policy,
+  type PolicyReferences,
+  type Segment,
+  type WrittenContent,
+  type WrittenExtent,
 } from './types.js'
 
 const LAYOUT = 1
@@ -32,12 +33,13 @@ const CODED = 2
 /** Added to the layout of a content with `usedAtMs`, and of one with `vault`. */
 const USED = 4
 const IN_VAULT = 8
+const FAULTS = [undefined, ...COLD_FAULTS]
 /** In place of the number of an extent, for a segmented file. Numbers begin at 1. */
 const SEGMENTED = 0
 const LENGTH_BYTES_MAX = 4
 
 export const CONTENTS: RecordCodec<ContentRecord> = {
-  encode: ({ sizeBytes, extent = SEGMENTED, policies, sha256, usedAtMs, vault }, into) => {
+  encode: ({ sizeBytes, extent = SEGMENTED, policies, sha256, usedAtMs, vault, fault }, into) => {
     const flags = (usedAtMs === undefined ? 0 : USED) + (vault === undefined ? 0 : IN_VAULT)
     into.u8((sha256 === undefined ? LAYOUT : HASHED) + flags)
     into.u64(sizeBytes)
@@ -45,7 +47,9 @@ export const CONTENTS: RecordCodec<ContentRecord> = {
     writePolicies(into, policies)
     if (sha256 !== undefined) into.bytes(sha256)
     if (usedAtMs !== undefined) into.u64(usedAtMs)
-    if (vault !== undefined) into.text(vault)
+    if (vault === undefined) return
+    into.text(vault)
+    into.u8(FAULTS.indexOf(fault))
   },
   decode: (bytes) =>
     readRecord('content', bytes, (from) => {
@@ -58,10 +62,12 @@ export const CONTENTS: RecordCodec<ContentRecord> = {
       if (layout === HASHED) content.sha256 = from.bytes(DIGEST_BYTES)
       if (first & USED) content.usedAtMs = from.u64()
       if (first & IN_VAULT) content.vault = from.text()
+      const fault = first & IN_VAULT ? FAULTS[from.u8()] : undefined
+      if (fault !== undefined) content.fault = fault
       return content
     }),
   bytesMax: ({ policies, vault = '' }) =>
-    25 + DIGEST_BYTES + policiesBytesMax(policies) + textBytesMax(vault),
+    26 + DIGEST_BYTES + policiesBytesMax(policies) + textBytesMax(vault),
 }
 
 export const SEGMENT_BYTES = CID_BYTES + 9

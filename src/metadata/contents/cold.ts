@@ -8,7 +8,7 @@ import {
   type RecordCodec,
   readRecord,
 } from '../machine/index.js'
-import { isPinPolicy, isSegmentPolicy, keepingPolicies } from './extents.js'
+import { isOnlyPast, isPinPolicy, isSegmentPolicy, keepingPolicies } from './extents.js'
 import { policiesOf, SLICE_POLICY } from './policies.js'
 import type { ColdRule, ContentRecord } from './types.js'
 
@@ -16,22 +16,31 @@ import type { ColdRule, ContentRecord } from './types.js'
 interface ColdTotals {
   files: number
   sizeBytes: number
+  /** The contents with a fault. */
+  faulty: number
+  /** Those of them that current files need, by their fault. */
+  lost: number
+  unknown: number
 }
+
+const NO_TOTALS: ColdTotals = { files: 0, sizeBytes: 0, faulty: 0, lost: 0, unknown: 0 }
+const FIELDS = ['files', 'sizeBytes', 'faulty', 'lost', 'unknown'] as const
 
 const LAYOUT = 1
 
 export const COLD_TOTALS: RecordCodec<ColdTotals> = {
-  encode: ({ files, sizeBytes }, into) => {
+  encode: (totals, into) => {
     into.u8(LAYOUT)
-    into.u64(files)
-    into.u64(sizeBytes)
+    for (const field of FIELDS) into.u64(totals[field])
   },
   decode: (bytes) =>
     readRecord('cold totals', bytes, (from) => {
       checkLayout(from, LAYOUT)
-      return { files: from.u64(), sizeBytes: from.u64() }
+      const totals = { ...NO_TOTALS }
+      for (const field of FIELDS) totals[field] = from.u64()
+      return totals
     }),
-  bytesMax: () => 17,
+  bytesMax: () => 1 + 8 * FIELDS.length,
 }
 
 export function coldTotalsKey(vault: string): KeyText {
@@ -39,7 +48,24 @@ export function coldTotalsKey(vault: string): KeyText {
 }
 
 export function coldTotalsOf(state: Getter, vault: string): ColdTotals {
-  return state.get(coldTotalsKey(vault))?.record(COLD_TOTALS) ?? { files: 0, sizeBytes: 0 }
+  return state.get(coldTotalsKey(vault))?.record(COLD_TOTALS) ?? NO_TOTALS
+}
+
+/** The totals with one cold content more or less. Undefined if none is left. */
+export function countCold(
+  before: ColdTotals | undefined,
+  { sizeBytes, fault, policies }: ContentRecord,
+  by: 1 | -1,
+): ColdTotals | undefined {
+  const totals = { ...(before ?? NO_TOTALS) }
+  totals.files += by
+  totals.sizeBytes += by * sizeBytes
+  if (fault !== undefined) {
+    totals.faulty += by
+    if (fault !== 'removed' && !isOnlyPast(policies.map(({ policy }) => policy)))
+      totals[fault] += by
+  }
+  return totals.files === 0 ? undefined : totals
 }
 
 /**

@@ -45,7 +45,16 @@ export interface ContentRecord {
   usedAtMs?: number
   /** Set if the content is cold: the name of the vault that has its only copy. Then it has no extent and no segments. */
   vault?: string
+  /** Set if the content is cold, and its vault has answered that it lacks a part of it. */
+  fault?: ColdFault
 }
+
+/**
+ * `lost`: all other vaults lack that part too. `unknown`: another vault may have the content. `removed`: it is lost,
+ * but only files in removed folders need it, which its policies don't show.
+ */
+export const COLD_FAULTS = ['lost', 'unknown', 'removed'] as const
+export type ColdFault = (typeof COLD_FAULTS)[number]
 
 export interface SizedContent {
   fileId: FileId

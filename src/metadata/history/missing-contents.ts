@@ -1,14 +1,7 @@
 /** Finds the files of sealed states whose contents the cluster no longer has. */
 
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import {
-  coldVaultOf,
-  contentOf,
-  copiesCount,
-  type FileId,
-  purgeOf,
-  storedAs,
-} from '../contents/index.js'
+import { contentOf, copiesCount, type FileId, purgeOf, storedAs } from '../contents/index.js'
 import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/index.js'
 import {
   ENTRIES,
@@ -113,8 +106,10 @@ function causeOf(
   { fileId, sizeBytes }: { fileId: FileId; sizeBytes: number },
   lost: ReadonlySet<KeyText>,
 ): MissingCause | undefined {
-  if (contentOf(now, fileId) === undefined) return purgeOf(now, fileId) ? 'purged' : 'deleted'
-  if (coldVaultOf(now, fileId) !== undefined) return undefined
+  const content = contentOf(now, fileId)
+  if (content === undefined) return purgeOf(now, fileId) ? 'purged' : 'deleted'
+  if (content.vault !== undefined)
+    return content.fault && content.fault !== 'unknown' ? 'lost' : undefined
   if (lost.size > 0 && storedAs(now, fileId).some((part) => lost.has(textOfKey(part))))
     return 'lost'
   return sizeBytes > 0 && copiesCount(now, fileId) === 0 ? 'lost' : undefined

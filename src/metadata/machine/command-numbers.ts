@@ -105,6 +105,7 @@ export const COMMAND_NUMBERS = {
   noteVault: 223,
   coolContents: 224,
   noteUse: 225,
+  noteColdFault: 240,
 
   setStars: 230,
 

@@ -18,6 +18,7 @@ export type RemoveVaultCommand = wire.RemoveVault & { type: 'removeVault' }
 export type ClaimVaultCommand = wire.ClaimVault & { type: 'claimVault' }
 export type NoteVaultCommand = wire.NoteVault & { type: 'noteVault' }
 export type CoolContentsCommand = WithFileIds<wire.CoolContents> & { type: 'coolContents' }
+export type NoteColdFaultCommand = WithFileIds<wire.NoteColdFault> & { type: 'noteColdFault' }
 export type NoteUseCommand = WithFileIds<wire.NoteUse> & { type: 'noteUse' }
 
 export function emptyVaultState(): wire.VaultState {
@@ -70,4 +71,9 @@ export const COOL_CONTENTS = {
 export const NOTE_USE = {
   ...codecOf('noteUse', wire.NoteUse),
   encode: ({ fileIds }: NoteUseCommand) => wire.NoteUse.encode({ fileIds: fileIds.map(wireBytes) }),
+}
+export const NOTE_COLD_FAULT = {
+  ...codecOf('noteColdFault', wire.NoteColdFault),
+  encode: ({ fileIds, ...fields }: NoteColdFaultCommand) =>
+    wire.NoteColdFault.encode({ ...fields, fileIds: fileIds.map(wireBytes) }),
 }

@@ -1,6 +1,7 @@
 /** The commands that change vaults, and move contents into the cold tier. Pure. */
 import { DpsError } from '../../base/index.js'
 import {
+  COLD_FAULTS,
   COMMAND_EXTENTS_MAX,
   coldRuleOf,
   coldTotalsOf,
@@ -24,8 +25,10 @@ import {
   emptyVaultState,
   encodeRetired,
   encodeVaults,
+  NOTE_COLD_FAULT,
   NOTE_USE,
   NOTE_VAULT,
+  type NoteColdFaultCommand,
   type NoteUseCommand,
   type NoteVaultCommand,
   PUT_VAULT,
@@ -178,6 +181,23 @@ const noteUse = contentCommand<NoteUseCommand, Nothing>({
   ...NOTHING,
 })
 
+/** Sets or ends the fault of contents. It skips those that are no longer cold in this vault. */
+const noteColdFault = contentCommand<NoteColdFaultCommand, Nothing>({
+  ...NOTE_COLD_FAULT,
+  apply: (draft, command) => {
+    const { name } = vaultInTurn(draft.view, command)
+    const fault = COLD_FAULTS.find((each) => each === command.fault)
+    for (const fileId of command.fileIds) {
+      const content = draft.content(fileId)
+      if (content?.vault !== name) continue
+      const { fault: _, ...sound } = content
+      draft.setContent(fileId, { ...sound, ...(fault && { fault }) })
+    }
+    return {}
+  },
+  ...NOTHING,
+})
+
 export const VAULT_COMMANDS = [
   putVault,
   removeVault,
@@ -185,6 +205,7 @@ export const VAULT_COMMANDS = [
   noteVault,
   coolContents,
   noteUse,
+  noteColdFault,
 ] as const
 
 /** @throws ABORTED if the turn is over */

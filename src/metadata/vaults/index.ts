@@ -7,6 +7,7 @@ export {
   type VaultSettings,
   type VaultState,
 } from './codec.js'
+export { type ColdHealth, coldHealthOf, coldStateOf } from './cold-health.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
 export {
   checkTakesColdFiles,

@@ -4,6 +4,7 @@ import { DAY_MS, plural } from '../../base/index.js'
 import type { Alert, WatchedVault } from '../../healing/index.js'
 import {
   blockAt,
+  coldHealthOf,
   coldTotalsOf,
   type Getter,
   lastHeight,
@@ -29,7 +30,9 @@ const PURPOSES: Record<VaultTask, string> = {
   check: 'try a restore',
 }
 
-export function watchedVault(view: Getter, { name, state }: VaultRecord): WatchedVault {
+export function watchedVault(view: Getter, vault: VaultRecord): WatchedVault {
+  const { name, state } = vault
+  const { lost, unavailable } = coldHealthOf(view, [vault])
   const { files, sizeBytes } = coldTotalsOf(view, name)
   return {
     name,
@@ -39,6 +42,8 @@ export function watchedVault(view: Getter, { name, state }: VaultRecord): Watche
     storedBytes: state.storedBytes,
     coldFiles: files,
     coldBytes: sizeBytes,
+    lostColdFiles: lost,
+    unavailableColdFiles: unavailable,
   }
 }
 
@@ -86,6 +91,11 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
         hint,
         coldFiles > 0,
       )
+  }
+  const { lost } = coldHealthOf(view, [vault])
+  if (lost > 0) {
+    const hint = 'list them: dps-node repair ls'
+    add('lost', `has lost the only copy of ${plural(lost, 'cold file')}`, hint, true)
   }
   if (damage !== undefined) {
     const isMended = damage.isTreated && !damage.hasLosses
@@ -169,6 +179,16 @@ export function vaultMetrics(
     'dps_vault_cold_bytes',
     'Size of the files that are only in the vault',
     ({ name }, view) => coldTotalsOf(view, name).sizeBytes,
+  )
+  gauge(
+    'dps_vault_cold_lost_files',
+    'Number of cold files of the vault that no vault can restore',
+    (vault, view) => coldHealthOf(view, [vault]).lost,
+  )
+  gauge(
+    'dps_vault_cold_unavailable_files',
+    'Number of cold files that the vault does not deliver now, and that are not known to be lost',
+    (vault, view) => coldHealthOf(view, [vault]).unavailable,
   )
   gauge(
     'dps_vault_alerts',

@@ -23,6 +23,7 @@ import { unlessDamaged } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
 import { damageOf, findingsOf, isOfChain, rollbackOf } from './check.js'
+import { reviewColdFiles } from './cold-faults.js'
 import { copyFiles } from './copy-files.js'
 import { renewLocks } from './locks.js'
 import { addProblem, type TaskOptions } from './report.js'
@@ -55,6 +56,7 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
       : await repair(turn, (name) => states.intact(name))
     const losses = repository.losses
     await copyState(turn, states, found)
+    await reviewColdFiles(turn)
     if (repository.losses === losses)
       await repository.index.setVerified(turn.vault.state.newest!.name)
   } finally {
@@ -81,6 +83,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const sequence = Math.max(newest?.sequence ?? 0, snapshots.at(-1)?.sequence ?? 0)
   const before = await Survey.of(turn, snapshots, local)
   report.findings = findingsOf(turn, before, unreadable)
+  await reviewColdFiles(turn, before.lostFiles.values())
   const view = await turn.view()
   const last = snapshots.at(-1)
   if (newest !== undefined && sequence > newest.sequence && !isOfChain(view, last!)) {

@@ -14,6 +14,7 @@ import { KEY_OBJECT_BYTES_MAX, keyObject } from '../format/keys.js'
 import { DECODED_BYTES_MAX } from '../format/pack.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
+import { reviewColdFiles } from './cold-faults.js'
 import { readBack } from './copy-files.js'
 import { renewLocks } from './locks.js'
 import { addProblem, type TaskOptions } from './report.js'
@@ -46,6 +47,7 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   }
   for (const { path } of survey.lostFiles.values())
     addProblem(report, path, "the vault can't restore it")
+  await reviewColdFiles(turn, survey.lostFiles.values())
   await turn.note({
     checkedAtMs: member.clock.now(),
     damage: damageOf(report.findings, survey, false),

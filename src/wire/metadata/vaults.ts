@@ -3789,3 +3789,180 @@ export namespace NoteUse {
     return streamMessage(buf, NoteUse.codec(), opts)
   }
 }
+
+export interface NoteColdFault {
+  id: string
+  turn: number
+  fileIds: Uint8Array<ArrayBuffer>[]
+  fault: string
+}
+
+export namespace NoteColdFault {
+  let _codec: Codec<NoteColdFault>
+
+  export const codec = (): Codec<NoteColdFault> => {
+    if (_codec == null) {
+      _codec = message<NoteColdFault>((obj, w, opts = {}) => {
+        if (opts.lengthDelimited !== false) {
+          w.fork()
+        }
+
+        if ((obj.id != null && obj.id !== '')) {
+          w.uint32(10)
+          w.string(obj.id)
+        }
+
+        if ((obj.turn != null && obj.turn !== 0)) {
+          w.uint32(16)
+          w.uint64Number(obj.turn)
+        }
+
+        if (obj.fileIds != null && obj.fileIds.length > 0) {
+          for (const value of obj.fileIds) {
+            w.uint32(26)
+            w.bytes(value)
+          }
+        }
+
+        if ((obj.fault != null && obj.fault !== '')) {
+          w.uint32(34)
+          w.string(obj.fault)
+        }
+
+        if (opts.lengthDelimited !== false) {
+          w.ldelim()
+        }
+      }, (reader, length, opts = {}) => {
+        const obj: any = {
+          id: '',
+          turn: 0,
+          fileIds: [],
+          fault: ''
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              obj.id = reader.string()
+              break
+            }
+            case 2: {
+              obj.turn = reader.uint64Number()
+              break
+            }
+            case 3: {
+              if (opts.limits?.fileIds != null && obj.fileIds.length === opts.limits.fileIds) {
+                throw new MaxLengthError('Decode error - repeated field "fileIds" had too many elements')
+              }
+
+              obj.fileIds.push(reader.bytes())
+              break
+            }
+            case 4: {
+              obj.fault = reader.string()
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+
+        return obj
+      }, function * (reader, length, prefix, opts = {}) {
+        const obj = {
+          fileIds: 0
+        }
+
+        const end = length == null ? reader.len : reader.pos + length
+
+        while (reader.pos < end) {
+          const tag = reader.uint32()
+
+          switch (tag >>> 3) {
+            case 1: {
+              yield {
+                field: `${prefix}.id`,
+                value: reader.string()
+              }
+              break
+            }
+            case 2: {
+              yield {
+                field: `${prefix}.turn`,
+                value: reader.uint64Number()
+              }
+              break
+            }
+            case 3: {
+              if (opts.limits?.fileIds != null && obj.fileIds === opts.limits.fileIds) {
+                throw new MaxLengthError('Streaming decode error - repeated field "fileIds" had too many elements')
+              }
+
+              yield {
+                field: `${prefix}.fileIds[]`,
+                index: obj.fileIds,
+                value: reader.bytes()
+              }
+
+              obj.fileIds++
+
+              break
+            }
+            case 4: {
+              yield {
+                field: `${prefix}.fault`,
+                value: reader.string()
+              }
+              break
+            }
+            default: {
+              reader.skipType(tag & 7)
+              break
+            }
+          }
+        }
+      })
+    }
+
+    return _codec
+  }
+
+  export interface NoteColdFaultIdFieldEvent {
+    field: '$.id'
+    value: string
+  }
+
+  export interface NoteColdFaultTurnFieldEvent {
+    field: '$.turn'
+    value: number
+  }
+
+  export interface NoteColdFaultFileIdsFieldEvent {
+    field: '$.fileIds[]'
+    index: number
+    value: Uint8Array<ArrayBuffer>
+  }
+
+  export interface NoteColdFaultFaultFieldEvent {
+    field: '$.fault'
+    value: string
+  }
+
+  export function encode (obj: Partial<NoteColdFault>): Uint8Array<ArrayBuffer> {
+    return encodeMessage(obj, NoteColdFault.codec())
+  }
+
+  export function decode (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NoteColdFault>): NoteColdFault {
+    return decodeMessage(buf, NoteColdFault.codec(), opts)
+  }
+
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NoteColdFault>): Generator<NoteColdFaultIdFieldEvent | NoteColdFaultTurnFieldEvent | NoteColdFaultFileIdsFieldEvent | NoteColdFaultFaultFieldEvent> {
+    return streamMessage(buf, NoteColdFault.codec(), opts)
+  }
+}

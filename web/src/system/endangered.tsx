@@ -40,7 +40,9 @@ export function Endangered({ situation }: { situation: string }) {
   )
 }
 
-function stateOf({ state, awayNames }: EndangeredFile): string {
+function stateOf({ state, awayNames, vault }: EndangeredFile): string {
+  if (vault)
+    return `${STATES[state]}: ${state === 'lost' ? 'was in' : 'waits for'} the vault ${vault}`
   if (state === 'lost' || awayNames.length === 0) return STATES[state]
   return `${STATES[state]}: waits for ${awayNames.join(', ')}`
 }

@@ -27,6 +27,7 @@ export function Overview({ watched }: PageProps) {
   const isEndangered = cluster.alerts.some(
     ({ id }) => id === 'unreadable' || id === 'no-failure-tolerated',
   )
+  const coldFaults = cluster.vaults.map((each) => [each.lostColdFiles, each.unavailableColdFiles])
   const zones = [...new Set(nodes.map(({ zone }) => zone))].sort()
   return (
     <div className="page">
@@ -41,7 +42,9 @@ export function Overview({ watched }: PageProps) {
       </header>
       <Alerts alerts={cluster.alerts} />
       {isEndangered && (
-        <Endangered situation={`${files?.failuresTolerated} ${nodes.map(({ state }) => state)}`} />
+        <Endangered
+          situation={`${files?.failuresTolerated} ${coldFaults} ${nodes.map(({ state }) => state)}`}
+        />
       )}
       <Figures watched={watched} />
       <section className={nodes.length > 1 ? 'nodes-and-links' : ''}>

@@ -3,7 +3,7 @@
 import { assert, DpsError } from '../../../base/index.js'
 import type { ApplyContext, Draft, RecordDraft } from '../../machine/index.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
-import { COLD_TOTALS, coldTotalsKey } from '../cold.js'
+import { COLD_TOTALS, coldTotalsKey, countCold } from '../cold.js'
 import { isPinPolicy, joinedPages, plainPolicy, recalled } from '../extents.js'
 import {
   contentKey,
@@ -55,9 +55,7 @@ export class LedgerDraft {
   #countCold(content: ContentRecord | undefined, by: 1 | -1): void {
     if (content?.vault === undefined) return
     const slot = this.records.slot(coldTotalsKey(content.vault), COLD_TOTALS)
-    const files = (slot.now?.files ?? 0) + by
-    const sizeBytes = (slot.now?.sizeBytes ?? 0) + by * content.sizeBytes
-    this.records.set(slot, files === 0 ? undefined : { files, sizeBytes })
+    this.records.set(slot, countCold(slot.now, content, by))
   }
 
   segments(fileId: FileId): readonly Segment[] | undefined {

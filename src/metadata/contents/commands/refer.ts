@@ -109,7 +109,7 @@ export function storeAnew(
   written: WrittenContent,
   putter: string,
 ): boolean {
-  const { vault: _, ...content } = draft.content(fileId)!
+  const { vault: _, fault: __, ...content } = draft.content(fileId)!
   if ('segments' in written && namesOf(content).some(isSegmentPolicy)) return false
   const former = content.extent === undefined ? draft.segments(fileId) : undefined
   if (content.extent === undefined) draft.setSegments(fileId, undefined)

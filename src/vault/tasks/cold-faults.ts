@@ -1,0 +1,114 @@
+/** Records which cold files a vault has lost, so that the health of every member counts them until they are mended. */
+
+import type { CID } from 'multiformats/cid'
+import { batches, toDpsError } from '../../base/index.js'
+import {
+  cidOf,
+  cidOfBytes,
+  digestOf,
+  eachOnce,
+  formatCid,
+  treeBlocks,
+} from '../../content/index.js'
+import {
+  allContents,
+  type ColdFault,
+  coldTotalsOf,
+  contentOf,
+  type FileId,
+  isOnlyPast,
+  listVaults,
+  pathsOf,
+  type View,
+} from '../../metadata/index.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
+import { readBack } from './copy-files.js'
+import { CONTENTS_AT_ONCE } from './tiering.js'
+import type { VaultTurn } from './turn.js'
+
+/**
+ * Examines the cold files among the suspects, and those that have a fault already. A fault ends only after a read-back.
+ *
+ * @throws the errors of the vault's store. A vault that is away or refuses changes no record
+ */
+export async function reviewColdFiles(
+  turn: VaultTurn,
+  suspects: Iterable<{ fileId: FileId }> = [],
+): Promise<void> {
+  const { member, vault, options } = turn
+  const view = await turn.view()
+  const cids = await coldSuspects(turn, view, suspects)
+  if (cids.length === 0) return
+  const paths = await pathsOf(view, cids, { ...options, limit: 1 })
+  for await (const some of batches(cids, CONTENTS_AT_ONCE)) {
+    const changes = new Map<ColdFault | undefined, FileId[]>()
+    for (const cid of some) {
+      let fault = await faultOf(turn, view, cid)
+      const { fault: before, policies = [] } = contentOf(view, cid.bytes) ?? {}
+      const looksCurrent = !isOnlyPast(policies.map(({ policy }) => policy))
+      if (fault === 'lost' && looksCurrent && !paths.has(formatCid(cid))) fault = 'removed'
+      if (fault !== before) changes.set(fault, [...(changes.get(fault) ?? []), cid.bytes])
+    }
+    for (const [fault = '', fileIds] of changes) {
+      // A disk that was unplugged meanwhile has lost nothing.
+      await turn.checkOwner({ onlyReads: true })
+      await member.metadata.execute(
+        { type: 'noteColdFault', id: vault.id, turn: vault.turn, fileIds, fault },
+        options,
+      )
+    }
+  }
+}
+
+async function coldSuspects(
+  { vault, options }: VaultTurn,
+  view: View,
+  suspects: Iterable<{ fileId: FileId }>,
+): Promise<CID[]> {
+  const all = [...suspects]
+  if (coldTotalsOf(view, vault.name).faulty > 0) {
+    for await (const page of allContents(view, options))
+      all.push(...page.filter(({ content }) => content.fault !== undefined))
+  }
+  const cids = all
+    .filter(({ fileId }) => contentOf(view, fileId)?.vault === vault.name)
+    .map(({ fileId }) => cidOfBytes(fileId))
+  return [...new Map(cids.map((cid) => [formatCid(cid), cid])).values()]
+}
+
+/** Asks the other vaults for only one blob. The next backup copies the rest from them, or stops at one that they lack. */
+async function faultOf(turn: VaultTurn, view: View, root: CID): Promise<ColdFault | undefined> {
+  const { member, options } = turn
+  const missing = await firstMissing(turn, root)
+  if (missing === undefined && (await readBack(turn, root.bytes))) return undefined
+  if (listVaults(view).length === 1) return 'lost'
+  try {
+    if (missing !== undefined) await member.writes.loader(root, options.signal)(missing)
+    return 'unknown'
+  } catch (error) {
+    options.signal.throwIfAborted()
+    return toDpsError(error).code === 'DATA_LOSS' ? 'lost' : 'unknown'
+  }
+}
+
+/** Downloads only manifests, and the chunks in damaged packs. */
+async function firstMissing(
+  { repository, options }: VaultTurn,
+  root: CID,
+): Promise<CID | undefined> {
+  let missing: CID | undefined
+  const read = (cid: CID) =>
+    repository.read(digestOf(cid), options).catch((error) => {
+      missing = cid
+      throw error
+    })
+  try {
+    for await (const { kind, digest } of treeBlocks(root, read, { ...options, skip: eachOnce() })) {
+      if (repository.copiesOf(digest).every(({ pack }) => repository.damaged.has(pack.name)))
+        await read(cidOf(kind, digest))
+    }
+  } catch (error) {
+    unlessDamaged(error)
+  }
+  return missing
+}
