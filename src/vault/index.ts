@@ -1,12 +1,15 @@
 /**
  * Keeps an encrypted copy of the cluster in a place that is not trusted: an S3 store, or a folder.
  *
- * Goals: the place learns no names, CIDs or lengths of chunks. 24 words restore everything. A crash at any moment loses
- * no snapshot. A vault that is away or lies never costs a local copy, and never delays a write.
+ * Goals: the place learns no names, CIDs or lengths of chunks. The 24 words and the login of the store restore the files;
+ * `format/coverage.ts` lists what they don't. A crash at any moment loses no snapshot.
+ * A vault that is away or lies never costs a local copy, and never delays a write.
  * Non-goals: hiding anything from members; several clusters that write to one vault.
  *
  * Each folder imports only from those before it: `stores/`, `format/`, `repository/`, `tasks/`, `member/`.
  */
+
+export { NOT_IN_A_VAULT } from './format/coverage.js'
 export { newWords, recipientOf } from './format/keys.js'
 export type { VaultSnapshot } from './format/snapshot.js'
 export { WriterClient, writerServer } from './member/calls.js'

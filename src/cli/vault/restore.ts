@@ -122,6 +122,22 @@ function coveredPaths(wanted: readonly string[], { paths }: VaultSnapshot): stri
   )
 }
 
+async function noteOmissions(context: CommandContext): Promise<void> {
+  const { NOT_IN_A_VAULT } = await import('../../vault/index.js')
+  context.note('a vault lacks these, so they are not back:')
+  for (const omission of Object.values(NOT_IN_A_VAULT)) context.noteAsIs(`  - ${omission}`)
+  context.note('give each person a new password: dps-node user set NAME --new-password')
+  context.note('pair each device again. Its files stay, also those newer than the snapshot:')
+  context.note('  1. here: dps-node device invite')
+  // These run on another machine, so they must not get the data directory of this one.
+  context.noteAsIs('  2. on the device: dps-node device leave --force')
+  context.noteAsIs('  3. with the new code: dps-node device join CODE')
+  context.noteAsIs('  4. go on syncing: dps-node sync resume')
+  context.noteAsIs(
+    '  5. for each folder that asks, keep both sides: dps-node sync resume FOLDER --merge',
+  )
+}
+
 /** Exits with 3 if the vault lacks files. */
 export const vaultRebuild: CliCommand = async (context, [place], flags) => {
   context.requireOwnNode('vault rebuild')
@@ -155,7 +171,7 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
   context.note(
     'files can be read now. The node fetches them from the vault, also if you stop waiting',
   )
-  context.note('people need new passwords, and programs new keys; see: dps-node user ls')
+  await noteOmissions(context)
   context.note(`unless this is a rehearsal, go on making copies: dps-node vault take-over ${vault}`)
   const { problemCount } = await runTask(context, vault, 'recall')
   if (context.json) context.value({ event: 'summary', missing: problemCount })
