@@ -103,7 +103,7 @@ export class VaultReads {
     return copies > 0 && holdersOf(view, bytes).some(isConnected)
   }
 
-  /** @throws the error of the first vault, which for a cold file is its own */
+  /** @throws DATA_LOSS only if every vault has answered that it lacks the block */
   async #fromAny(
     view: View,
     root: CID,
@@ -120,7 +120,7 @@ export class VaultReads {
         return await this.#from(vault, digestOf(cid), options)
       } catch (error) {
         options.signal?.throwIfAborted()
-        first ??= toDpsError(error)
+        if (first === undefined || first.code === 'DATA_LOSS') first = toDpsError(error)
       }
     }
     // The reader may be a guest, who must not learn where the vault is.
