@@ -92,6 +92,7 @@ Messages are for people and may change. Where programs must tell errors of the s
 |---|---|
 | \`CONTENT_GONE\` | the write counted on stored bytes that were removed or rewritten meanwhile. The file was not changed: repeat the call |
 | \`OTHER_FORMAT\` | data or a peer has another format than this program. It is not damaged, and nothing was changed |
+| \`READ_REFUSED\` | the store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged |
 | \`DISK_FULL\` | a disk has no room for the write. Quotas and rate limits have the same code, without this reason |
 | \`NEEDS_UPLOAD\` | the node can't or may not read the local path that the call names: upload the bytes |
 | \`NODE_STOPPING\` | the node ended the call because it stops: repeat the call when it is back |

@@ -46,6 +46,8 @@ const ERROR_REASONS = {
   QUOTA_EXCEEDED: 'any node',
   /** A write counted on stored bytes that were removed or rewritten meanwhile. It has changed nothing, and can be repeated. */
   CONTENT_GONE: 'any node',
+  /** The store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged. */
+  READ_REFUSED: 'any node',
 } as const
 
 export type ErrorReason = keyof typeof ERROR_REASONS

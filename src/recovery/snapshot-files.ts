@@ -1,5 +1,5 @@
 import type { CID } from 'multiformats/cid'
-import type { AbortOptions } from '../base/index.js'
+import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../content/index.js'
 import { PastView } from '../metadata/index.js'
 import type { UnlockedVault, VaultSnapshot } from '../vault/index.js'
@@ -17,13 +17,23 @@ export async function snapshotFiles(
 ): Promise<SavedFiles> {
   const view = new PastView(await vault.pagesOf(snapshot, options), snapshot.block)
   const missing = new Set(snapshot.missing)
-  const load = (cid: CID) => vault.read(digestOf(cid), options)
+  /** The words of the store, by the CID of the file. One archived pack must not stop a restore. */
+  const refusals = new Map<string, string>()
+  const load = (root: CID, cid: CID) =>
+    vault.read(digestOf(cid), options).catch((cause) => {
+      const { reason, message } = toDpsError(cause)
+      if (reason !== 'READ_REFUSED') throw cause
+      refusals.set(formatCid(root), message)
+      throw new DpsError('NOT_FOUND', message, { cause })
+    })
   return new SavedFiles(view, {
-    open: () => ({ load }),
+    open: (root) => ({ load: (cid) => load(root, cid) }),
     explain: (fileId) => {
       const cid = cidOfBytes(fileId)
       if (missing.has(formatCid(cid)))
         return { reason: 'the cluster could not read it when the snapshot was made' }
+      const reason = refusals.get(formatCid(cid))
+      if (reason !== undefined) return { reason }
       const isListed = vault.repository.copiesOf(digestOf(cid)).length > 0
       return {
         reason: isListed ? 'a pack is missing or damaged' : 'it was purged, or packs are missing',

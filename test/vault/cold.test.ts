@@ -1,12 +1,12 @@
 /** The cold tier. */
-import { cpSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 import { eventually } from '../support/temp.js'
 import { driveTree } from '../support/trees.js'
-import { bucketAt, flipByte, Home } from './home.js'
+import { bucketAt, flipByte, folderPlace, Home } from './home.js'
 
 const VIDEO = randomBytes(6 * MIB, 1)
 
@@ -140,4 +140,41 @@ test('a vault with cold files can neither become partial nor move to an unfinish
     filter: (path) => path !== home.objects()[0],
   })
   expect((await home.run(`vault set v --location ${copy}`)).stderr).toContain('lacks packs')
+})
+
+test('a cluster that takes over keeps the cold files of the former one, which no snapshot has, until a person gives them up', async () => {
+  const home = await Home.with({ note: 'text' })
+  await home.cool(1)
+  await home.ok('vault run')
+  await home.put({ video: VIDEO })
+  await home.coldFiles(2)
+  expect(await localBytes(home)).toBe(0)
+  const next = new Home(await startPeer('next'), home)
+  await next.ok(`vault rebuild ${home.place.location}`)
+  await next.ok('vault take-over v')
+  await next.ok('vault run')
+  expect(await next.ok('vault prune --all --force --yes')).toContain('kept 1 cold file')
+  expect(await next.run('vault prune --abandoned')).toMatchObject({
+    stdout: expect.stringContaining('1 cold file of a former cluster'),
+    stderr: expect.stringContaining('--yes'),
+  })
+  expect((await home.run('vault run')).stderr).toContain('another cluster has taken over')
+  expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
+  await next.ok('vault prune --abandoned --yes')
+  expect(home.storedBytes()).toBeLessThan(VIDEO.length)
+  expect(await next.ok('cat /files/note')).toBe('text')
+})
+
+test('cold files come back from a second vault when theirs is dead', async () => {
+  const home = await Home.with({ video: VIDEO })
+  await home.cool(1)
+  await home.ok(`vault add second ${folderPlace().location}`)
+  await home.ok('vault run')
+  expect(await localBytes(home)).toBe(0)
+  rmSync(home.place.location, { recursive: true })
+  await home.ok('policy set cold --replicas 1')
+  await home.coldFiles(0)
+  await home.ok('vault rm v')
+  await home.ok('vault rm second')
+  expect(await driveTree(home.peer.client, '/files')).toEqual({ video: sha256(VIDEO) })
 })

@@ -1,7 +1,7 @@
 /** Vaults that lose, change or withhold objects, and what a prune may delete. */
 
 import { cpSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { snapshotFiles } from '../../src/recovery/index.js'
 import { UnlockedVault } from '../../src/vault/index.js'
@@ -152,7 +152,14 @@ test('a snapshot that is unreadable keeps its packs until a person gives it up',
     code: 3,
     stderr: expect.stringContaining('is damaged'),
   })
-  await home.ok('vault prune --force')
+  expect(await home.run('vault prune --force')).toMatchObject({
+    stdout: expect.stringContaining(`${basename(earlier[0]!)} is damaged`),
+    stderr: expect.stringContaining('--yes'),
+  })
+  const other = { name: 'v', task: 'prune', force: true, confirmation: 'of another list' }
+  for await (const _ of home.peer.client.vaults.runVaultTask(other));
+  expect(home.storedBytes()).toBeGreaterThan(LARGE.length)
+  await home.ok('vault prune --force --yes')
   expect(home.storedBytes()).toBeLessThan(MIB)
 })
 

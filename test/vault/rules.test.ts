@@ -12,7 +12,7 @@ import {
 import { DEFAULT_RETENTION } from '../../src/metadata/seals/index.js'
 import { dueAtMs } from '../../src/vault/member/schedule.js'
 import { vaultAlerts } from '../../src/vault/member/status.js'
-import { expiredSnapshots } from '../../src/vault/tasks/prune.js'
+import { expiredSnapshots } from '../../src/vault/tasks/prune-plan.js'
 import { fileId, NamespaceState, putText } from '../metadata/namespace-support.js'
 
 const NOW_MS = Date.UTC(2027, 5, 1, 12, 30)

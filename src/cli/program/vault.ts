@@ -81,10 +81,9 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
   act(
     add('prune [name]', 'free what no kept snapshot needs; also runs by itself each day', 'prune')
       .option('--all', 'also rewrite packs that are mostly needed')
-      .option(
-        '--force',
-        "give up snapshots and packs that can't be read, and expired snapshots that the cluster doesn't know",
-      ),
+      .option('--force', 'give up what is damaged; lists it, and asks')
+      .option('--abandoned', 'give up what only a former cluster needs; lists it, and asks')
+      .option('--yes', "don't ask"),
     async () => (await tasks()).vaultPrune,
   )
   act(

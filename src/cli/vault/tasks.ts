@@ -1,11 +1,12 @@
 /** The commands `vault run`, `check` and `prune`. They exit with 3 if they have found a problem. */
-import { toDpsError } from '../../base/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
 import type { RunVaultTaskResponse_Report as Report } from '../../contract/index.js'
 import type { VaultTask } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, grouped, humanBytes, localTime, shown } from '../output/format.js'
+import { confirmLoss } from '../questions.js'
 import { activityText, chosenVaults, isoOrNull } from './status.js'
 
 /** Runs a task on the writer of a vault, and prints its problems. */
@@ -13,10 +14,18 @@ export async function runTask(
   context: CommandContext,
   name: string,
   task: VaultTask,
-  { all, force }: Options = {},
+  { all, force, abandoned }: Options = {},
+  confirmation = '',
 ): Promise<Report> {
   const { client } = await context.running()
-  const request = { name, task, all: all === true, force: force === true }
+  const request = {
+    name,
+    task,
+    all: all === true,
+    force: force === true,
+    abandoned: abandoned === true,
+    confirmation,
+  }
   for await (const { progress, report } of client.vaults.runVaultTask(request, {
     signal: context.signal,
   })) {
@@ -35,6 +44,31 @@ export async function runTask(
   throw unfinished()
 }
 
+/** A task that would give something up only lists it. It runs again if the user agrees. */
+async function runConfirmed(
+  context: CommandContext,
+  name: string,
+  task: VaultTask,
+  options: Options,
+): Promise<Report> {
+  const first = await runTask(context, name, task, options)
+  if (first.confirmation === '') return first
+  for (const loss of first.losses) {
+    if (context.json) context.value({ event: 'loss', name, what: loss })
+    else context.line(shown(`${name}: ${loss}`))
+  }
+  await confirmLoss(context, {
+    warning: `the vault ${name} will lose for good what is listed, and the bytes that only this needs`,
+    force: options.yes === true,
+    hint: 'to go on without a terminal, add: --yes',
+  })
+  const second = await runTask(context, name, task, options, first.confirmation)
+  if (second.confirmation === '') return second
+  throw new DpsError('ABORTED', 'the vault has changed since that list, so nothing was deleted', {
+    hint: 'try again',
+  })
+}
+
 function isClean({ findings, problemCount }: Report): boolean {
   return findings.length + problemCount === 0
 }
@@ -51,7 +85,7 @@ function taskCommand(
     let exitCode = 0
     for (const name of names) {
       try {
-        const report = await runTask(context, name, task, options)
+        const report = await runConfirmed(context, name, task, options)
         const { text, fields, isPartial } = outcomeOf(report)
         if (context.json)
           context.value({
@@ -100,17 +134,22 @@ export const vaultCheck = taskCommand('check', (report) => {
 
 export const vaultPrune = taskCommand(
   'prune',
-  ({ droppedSnapshots, freedBytes, uploadedBytes, lockedUntilMs }) => {
+  ({ droppedSnapshots, freedBytes, uploadedBytes, lockedUntilMs, heldFiles }) => {
+    const held =
+      heldFiles > 0
+        ? `; kept ${count(heldFiles, 'cold file')} for a former cluster (see --abandoned)`
+        : ''
     const locked =
       lockedUntilMs > 0
         ? `; Object Lock keeps the rest until about ${localTime(lockedUntilMs)}`
         : ''
     return {
-      text: `dropped ${count(droppedSnapshots, 'snapshot')}, and freed ${humanBytes(freedBytes)}${locked}`,
+      text: `dropped ${count(droppedSnapshots, 'snapshot')}, and freed ${humanBytes(freedBytes)}${locked}${held}`,
       fields: {
         droppedSnapshots,
         freedBytes,
         uploadedBytes,
+        heldFiles,
         lockedUntil: isoOrNull(lockedUntilMs),
       },
     }

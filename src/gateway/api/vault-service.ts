@@ -24,8 +24,9 @@ export function vaultService(
       setup.takeOver(name, words, changesOf(options), { ...call.options, force }).then(nothing),
     rebuildFromVault: ({ words, options, snapshotId, atMs }, call) =>
       setup.rebuild(words, changesOf(options), { snapshotId, atMs }, call.options),
-    async *runVaultTask({ name, task, all, force }, { options }) {
-      const running = vaults.run({ name, task: task as VaultTask, all, force }, options)
+    async *runVaultTask({ name, task, all, force, abandoned, confirmation }, { options }) {
+      const request = { name, task: task as VaultTask, all, force, abandoned, confirmation }
+      const running = vaults.run(request, options)
       for (;;) {
         const report = await Promise.race([running, delay(PROGRESS_EVERY_MS, options)])
         if (report) return yield { report }

@@ -3,7 +3,7 @@ import { coldTotalsOf, contentOf, type FileId } from '../contents/index.js'
 import type { Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import type { VaultRecord } from './codec.js'
-import { listVaults } from './records.js'
+import { listVaults, vaultNamed } from './records.js'
 
 /** Numbers of cold contents. */
 export interface ColdHealth {
@@ -37,6 +37,18 @@ export function coldStateOf(
   if (vault === undefined) return undefined
   if (fault !== undefined) return fault === 'unknown' ? 'unavailable' : 'lost'
   return isAway(state, vault) ? 'unavailable' : undefined
+}
+
+/** Whether the vault is there, its last tasks have found nothing wrong, and no other cluster may be pruning it. */
+export function isVaultSound(state: Getter, name: string): boolean {
+  const vault = vaultNamed(state, name)
+  const { failures, damage } = vault.state
+  return (
+    failures.length === 0 &&
+    !damage?.hasLosses &&
+    !vault.settings.isReadOnly &&
+    !isAway(state, vault)
+  )
 }
 
 function isAway(view: Getter, { settings, state, writer }: VaultRecord): boolean {

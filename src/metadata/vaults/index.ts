@@ -7,11 +7,10 @@ export {
   type VaultSettings,
   type VaultState,
 } from './codec.js'
-export { type ColdHealth, coldHealthOf, coldStateOf } from './cold-health.js'
+export { type ColdHealth, coldHealthOf, coldStateOf, isVaultSound } from './cold-health.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
 export {
   checkTakesColdFiles,
-  isVaultSound,
   listVaults,
   retiredObjects,
   VAULTS_KEY,

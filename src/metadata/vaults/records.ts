@@ -24,10 +24,14 @@ export function vaultNamed(state: Getter, name: string): VaultRecord {
 }
 
 /** The names of the objects that wait for their deletion, in the batches in which they were retired. The oldest is first. */
-export function retiredObjects(state: Getter, vaultId: string): string[][] {
+export function retiredObjects(
+  state: Getter,
+  vaultId: string,
+  batchesMax = Number.POSITIVE_INFINITY,
+): string[][] {
   const { firstRetired = 0, nextRetired = 0 } =
     listVaults(state).find(({ id }) => id === vaultId) ?? {}
-  return Array.from({ length: nextRetired - firstRetired }, (_, at) =>
+  return Array.from({ length: Math.min(batchesMax, nextRetired - firstRetired) }, (_, at) =>
     decodeRetired(state.get(retiredKey(vaultId, firstRetired + at))!.bytes),
   )
 }
@@ -41,10 +45,4 @@ export function checkTakesColdFiles({
   throw new DpsError('FAILED_PRECONDITION', 'a vault for cold files must be one for all folders', {
     hint: `choose all with: dps-node vault set ${name} --path /`,
   })
-}
-
-/** Whether the last tasks of the vault have found nothing wrong. */
-export function isVaultSound(state: Getter, name: string): boolean {
-  const { failures, damage } = vaultNamed(state, name).state
-  return failures.length === 0 && damage?.hasLosses !== true
 }

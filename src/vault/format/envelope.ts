@@ -17,8 +17,9 @@ export const TRAILER_BYTES = MARK.length + KEY_ID_BYTES + SALT_BYTES
 /** Encrypting and hashing this many parts takes about two milliseconds. */
 const TURN_PARTS = 16
 
+export const VAULT_FOLDERS = ['keys', 'packs', 'snapshots', 'catalogs'] as const
 /** The folder of an object. */
-export type VaultFolder = 'keys' | 'packs' | 'snapshots'
+export type VaultFolder = (typeof VAULT_FOLDERS)[number]
 
 /** All that is needed to decrypt an object, besides the secret. */
 export interface ObjectEnvelope {

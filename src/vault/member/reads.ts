@@ -7,6 +7,7 @@ import {
   contentOf,
   copiesCount,
   holdersOf,
+  isVaultSound,
   listVaults,
   type Metadata,
   VAULTS_KEY,
@@ -15,7 +16,7 @@ import {
   vaultNamed,
 } from '../../metadata/index.js'
 import type { BlockRef, ContentSession } from '../../read/index.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
+import { unlessUnreadable } from '../repository/pack-reader.js'
 import type { Repository } from '../repository/repository.js'
 import { isInS3 } from '../stores/store.js'
 import type { WriterClient } from './calls.js'
@@ -103,7 +104,7 @@ export class VaultReads {
     return copies > 0 && holdersOf(view, bytes).some(isConnected)
   }
 
-  /** @throws DATA_LOSS only if every vault has answered that it lacks the block */
+  /** @throws DATA_LOSS if all vaults have answered and lack it, otherwise UNAVAILABLE */
   async #fromAny(
     view: View,
     root: CID,
@@ -111,26 +112,30 @@ export class VaultReads {
     options: AbortOptions,
   ): Promise<Uint8Array> {
     const cold = contentOf(view, root.bytes)?.vault
-    const vaults = listVaults(view).sort(
-      (a, b) => Number(b.name === cold) - Number(a.name === cold),
-    )
-    let first: DpsError | undefined
-    for (const vault of vaults) {
+    // A silent vault would delay each block.
+    const rank = ({ name }: VaultRecord) =>
+      2 * Number(isVaultSound(view, name)) + Number(name === cold)
+    const errors = new Map<string | undefined, DpsError>()
+    for (const vault of listVaults(view).sort((a, b) => rank(b) - rank(a))) {
       try {
         return await this.#from(vault, digestOf(cid), options)
       } catch (error) {
         options.signal?.throwIfAborted()
-        if (first === undefined || first.code === 'DATA_LOSS') first = toDpsError(error)
+        errors.set(vault.name, toDpsError(error))
       }
     }
+    const cause = errors.get(cold)
+    const isLost = [...errors.values()].every(({ code }) => code === 'DATA_LOSS')
     // The reader may be a guest, who must not learn where the vault is.
-    const isLost = first?.code === 'DATA_LOSS'
-    const what = isLost ? 'a part of it is missing or damaged there' : "that can't be reached now"
+    const what =
+      cause?.code === 'DATA_LOSS'
+        ? 'a part of it is missing or damaged there'
+        : "that can't be reached now"
     throw new DpsError(
       isLost ? 'DATA_LOSS' : 'UNAVAILABLE',
       `the file is only in the vault '${cold}', and ${what}`,
       {
-        cause: first,
+        cause,
         hint: 'see: dps-node vault status',
       },
     )
@@ -164,7 +169,7 @@ export class VaultReads {
     let isAway = false
     try {
       const bytes = repository.isListed
-        ? await repository.read(digest, options).catch(unlessDamaged)
+        ? await repository.read(digest, options).catch(unlessUnreadable)
         : undefined
       if (bytes !== undefined) return bytes
       await raceSignal(this.#listed(repository, vault), options.signal)
@@ -184,9 +189,7 @@ export class VaultReads {
     if (last?.facts === facts && performance.now() - last.endedMs < LISTING_MS) return last.done
     const options = { signal: this.#stopping.signal }
     const refresh = async () => {
-      // An empty mount point has not lost all packs.
-      if ((await repository.list('keys', options)).length === 0)
-        throw new DpsError('UNAVAILABLE', 'the vault is not in its place')
+      await repository.readCatalogs(options)
       await repository.refresh(options)
     }
     const listing = { facts, endedMs: Number.POSITIVE_INFINITY, done: refresh() }

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { type AbortOptions, SerialQueue, wireBytes } from '../../base/index.js'
 import { keyIdOf } from '../../chain/index.js'
 import {
+  emptyVaultState,
   listVaults,
   type MemberKeys,
   type Metadata,
@@ -11,6 +12,7 @@ import {
   type VaultRecord,
   type VaultSettings,
 } from '../../metadata/index.js'
+import { keyObject } from '../format/keys.js'
 import { BlobIndex } from '../repository/blob-index.js'
 import { Repository } from '../repository/repository.js'
 import { openStore } from '../stores/open-store.js'
@@ -50,12 +52,21 @@ export class Repositories {
   async #create(id: string, settings: VaultSettings): Promise<Repository> {
     const { metadata, memberKeys } = this.#components
     const state = () => metadata.read({ stale: true })
+    const recorded = async () =>
+      listVaults(await state()).find((each) => each.id === id)?.state ?? emptyVaultState()
     return new Repository({
+      location: settings.location,
+      landmarks: async () => {
+        const { keys, newest, catalog } = await recorded()
+        return [...keys.map((key) => keyObject(key).name), newest?.name ?? '', catalog].filter(
+          Boolean,
+        )
+      },
       store: await openStore(settings, await this.loginOf(settings)),
       index: await BlobIndex.open(this.indexPath(id)),
       retired: async () => retiredObjects(await state(), id).flat(),
       keyOf: async (keyId) => {
-        const { keys = [] } = listVaults(await state()).find((each) => each.id === id)?.state ?? {}
+        const { keys } = await recorded()
         return keys.some((key) => key.id === keyId) ? memberKeys.find(keyId) : undefined
       },
     })

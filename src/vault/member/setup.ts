@@ -11,7 +11,7 @@ import {
   MINUTE_MS,
   wireBytes,
 } from '../../base/index.js'
-import { blockHash, parseNote } from '../../chain/index.js'
+import { blockHash, HISTORY_KEY_BYTES, HistoryKey, parseNote } from '../../chain/index.js'
 import {
   applyKeepingRules,
   blockAt,
@@ -34,15 +34,18 @@ import {
   type View,
   vaultNamed,
 } from '../../metadata/index.js'
-import { isObjectName } from '../format/envelope.js'
+import { PART_BYTES, VAULT_FOLDERS } from '../format/envelope.js'
 import { keyObject } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
+import { notKept, VaultObjects } from '../repository/objects.js'
+import { PackReader, unlessDamaged } from '../repository/pack-reader.js'
+import { sealBlob } from '../repository/packer.js'
 import { type SnapshotChoice, UnlockedVault } from '../repository/unlocked-vault.js'
 import { openStore } from '../stores/open-store.js'
 import {
   isInS3,
+  type NewObject,
   type ObjectStore,
-  type StoredVersion,
   type VaultAddress,
   type VaultLogin,
 } from '../stores/store.js'
@@ -106,7 +109,7 @@ export class VaultSetup {
    * Makes a new vault. This node becomes its writer.
    *
    * @param recipient the public key of its words
-   * @param options.dryRun only creates the bucket or folder, and tries to write there
+   * @param options.dryRun only creates the bucket or folder, and tries to write and read there
    * @throws ALREADY_EXISTS if the name is taken or the place has a vault, INVALID_ARGUMENT, and the errors of the store
    */
   async add(
@@ -122,24 +125,26 @@ export class VaultSetup {
     const { location, lockMs } = access.settings
     await withStore(access, async (store) => {
       await store.create({ ...options, isLocked: lockMs > 0 })
-      for (const folder of ['keys', 'snapshots', 'packs'] as const) {
-        if (
-          !(await store.list(`${folder}/`, options)).some(({ name }) => isObjectName(folder, name))
-        )
-          continue
+      const objects = new VaultObjects({ store, location, landmarks: async () => [] })
+      for (const folder of VAULT_FOLDERS) {
+        if ((await objects.list(folder, options)).length === 0) continue
         throw new DpsError('ALREADY_EXISTS', `there is a vault at ${location} already`, {
           hint: `choose another place. If the vault is this cluster's, go on with it: dps-node vault take-over ${name} LOCATION`,
         })
       }
-      if (dryRun) return tryToWrite(store, lockMs > 0, options)
+      objects.checkAllSeen()
+      await tryStore(store, { location, isLocked: dryRun && lockMs > 0 }, options)
+      if (dryRun) return
       const key = await newKey(memberKeys, view, access.settings)
-      const stored = await store.put(keyObject(key), options)
+      const stored = keyObject(key)
+      await objects.put(stored, options)
       const lockedUntilMs = lockMs > 0 ? lockEnd(store.now(), lockMs) : 0
       try {
         checkIsOutside(await metadata.read(options), location, stored)
         if (lockMs > 0) await lockKey(store, stored.name, lockedUntilMs, options)
+        await objects.pointTo('keys', stored.name, options)
       } catch (error) {
-        await store.remove(stored, {}).catch(() => {})
+        await objects.remove(stored.name, {}).catch(() => {})
         throw error
       }
       const state = {
@@ -212,6 +217,7 @@ export class VaultSetup {
     const given = await this.#changed(former?.settings ?? DEFAULTS, changes, view)
     await this.#unlocked(given, words, options, async (vault) => {
       if (vault.formatError) throw vault.formatError
+      vault.checkAllSeen()
       await checkBelongs(view, name, vault, options)
       const newest = vault.snapshots.at(-1)
       if (newest !== undefined && !force && !isOfChain(view, newest)) {
@@ -233,9 +239,12 @@ export class VaultSetup {
       const found = await this.#stateOf(vault)
       const key = await newKey(memberKeys, view, access.settings)
       await vault.repository.put(keyObject(key), options)
+      await vault.repository.pointTo('keys', keyObject(key).name, options)
       const lacking =
         former?.state.keys.filter(({ id }) => !found.keys.some((each) => each.id === id)) ?? []
-      const state = { ...found, keys: [...lacking, ...found.keys, key], prunedAtMs: clock.now() }
+      const { catalog, pendingCatalogs } = former?.state ?? emptyVaultState()
+      const keys = [...lacking, ...found.keys, key]
+      const state = { ...found, keys, catalog, pendingCatalogs, prunedAtMs: clock.now() }
       await this.#put({ name, formerId: former?.id ?? '', access, state }, options)
     })
   }
@@ -255,6 +264,8 @@ export class VaultSetup {
     const { metadata, cluster } = this.#components
     const { settings, login } = await this.#changed(DEFAULTS, changes)
     return this.#unlocked({ settings, login }, words, options, async (vault) => {
+      // Unless a person has chosen one, the snapshot must be the newest.
+      if (!choice.snapshotId) vault.checkAllSeen()
       const snapshot = vault.choose(choice)
       const pages = await vault.pagesOf(snapshot, options)
       const notes = await vault.repository.chainOf(snapshot, options)
@@ -423,7 +434,7 @@ async function checkIsApart(folder: string, dataDir: string): Promise<void> {
 }
 
 /** A vault in the cluster's own bucket or mount would copy itself without end. */
-function checkIsOutside(view: View, location: string, { name }: StoredVersion): void {
+function checkIsOutside(view: View, location: string, { name }: NewObject): void {
   const names = `${location}/${name}`.split(/[/\\]+/)
   const paths = [
     `s3://${names.slice(1).join('/')}`,
@@ -442,17 +453,23 @@ function checkIsOutside(view: View, location: string, { name }: StoredVersion): 
   })
 }
 
-/** The object has a name that vaults ignore, because a lock may keep it. */
-async function tryToWrite(
+/** Writes an object, and reads it as a restore does. It has a name that vaults ignore, because a lock may keep it. */
+async function tryStore(
   store: ObjectStore,
-  isLocked: boolean,
+  { location, isLocked }: { location: string; isLocked: boolean },
   options: AbortOptions,
 ): Promise<void> {
-  const stored = await store.put(
-    { ...keyObject({ wrapped: Buffer.from('trial') }), name: 'keys/trial' },
-    options,
-  )
+  const key = new HistoryKey(randomBytes(HISTORY_KEY_BYTES))
+  const object = await sealBlob('snapshots', key, randomBytes(PART_BYTES))
+  const stored = await store.put({ ...object, name: 'keys/trial' }, options)
   try {
+    const listed = (await store.list('keys/', options)).filter(({ name }) => name === stored.name)
+    const reader = new PackReader({ store, keyOf: async () => key, versionsOf: () => listed })
+    const bytes = await reader
+      .onlyBlob(object.name, options)
+      .catch(unlessDamaged)
+      .finally(() => reader.close())
+    if (bytes === undefined) throw notKept(location, 'a trial object')
     if (isLocked) await lockKey(store, stored.name, store.now() + MINUTE_MS, options)
   } finally {
     await store.remove(stored, {}).catch(() => {})
@@ -488,15 +505,18 @@ async function checkAccess(
     const key = (await store.list('keys/', options)).find((each) => own.includes(each.name))
     if (key === undefined) {
       throw new DpsError('NOT_FOUND', `the vault '${name}' is not at ${location}`, {
-        hint: 'copy its folders keys, packs and snapshots there first',
+        hint: 'copy all of its folders there first',
       })
     }
     // Other files would be copied again. These would be lost with the former place.
     const isMoved = location !== settings.location || access.settings.endpoint !== settings.endpoint
-    if (isMoved && hasColdFiles && (await store.list('packs/', options)).length < state.packs) {
+    const isWhole = async () =>
+      (await store.list('packs/', options)).length >= state.packs &&
+      (state.catalog === '' || (await store.find(state.catalog, options)) !== undefined)
+    if (isMoved && hasColdFiles && !(await isWhole())) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        `${location} lacks packs, and the vault has cold files`,
+        `${location} lacks packs or is an older copy, and the vault has cold files`,
         {
           hint: 'copy the rest of it first',
         },

@@ -14,7 +14,9 @@ import {
 } from '../../base/index.js'
 import {
   coldTotalsOf,
+  isVaultSound,
   lastHeight,
+  listVaults,
   storedPolicies,
   type VaultRecord,
   type View,
@@ -22,6 +24,7 @@ import {
   vaultNamed,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
+import { isRefusal } from '../stores/store.js'
 import { backup } from '../tasks/backup.js'
 import { check } from '../tasks/check.js'
 import { renewalOf, renewLocks } from '../tasks/locks.js'
@@ -187,8 +190,10 @@ export class VaultWriter {
       return
     const policies = [...(await storedPolicies(view, options)).values()]
     const hasColdTier =
-      coldTotalsOf(view, vault.name).files > 0 ||
-      policies.some(({ cold }) => cold?.vault === vault.name)
+      listVaults(view).some(
+        ({ name }) =>
+          coldTotalsOf(view, name).files > 0 && (name === vault.name || !isVaultSound(view, name)),
+      ) || policies.some(({ cold }) => cold?.vault === vault.name)
     const plan =
       hasColdTier || isHurt ? await planTiering(this.#components, vault, options) : undefined
     const { cool = [], recall = [], nextMs = Number.POSITIVE_INFINITY, scanMs = 0 } = plan ?? {}
@@ -226,7 +231,9 @@ export class VaultWriter {
       turn = new VaultTurn(this.#components, vault, await repositories.of(vault), ending.signal)
       this.#running.turn = turn
       await TASKS[task](turn, request)
-      await this.#succeeded(task, turn)
+      await turn.checkNothingRefused()
+      // A prune that only asks has mended nothing.
+      if (turn.report.confirmation === undefined) await this.#succeeded(task, turn)
       return turn.report
     } catch (error) {
       ending.signal.throwIfAborted()
@@ -237,7 +244,8 @@ export class VaultWriter {
         task,
         message: message.slice(0, MESSAGE_CHARS_MAX),
         hint,
-        isUnreadable: !turn?.hasAnswered,
+        isUnreadable: !turn?.hasAnswered || isRefusal(error),
+        refused: turn?.repository.refused ?? '',
       }
       // Without a quorum it can't be recorded. The next attempt does that.
       await this.#record(vault, failure, options).catch(() => {})

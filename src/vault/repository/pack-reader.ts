@@ -29,9 +29,10 @@ import {
   DECODED_BYTES_MAX,
   decodeTable,
   decompressFrame,
+  positionsIn,
   TABLE_LENGTH_BYTES,
 } from '../format/pack.js'
-import type { ObjectStore, StoredVersion } from '../stores/store.js'
+import { isRefusal, type ObjectStore, type StoredVersion } from '../stores/store.js'
 
 export interface PackReaderComponents {
   store: Pick<ObjectStore, 'read'>
@@ -118,6 +119,14 @@ export class PackReader {
     const bytes = await raceSignal(reading, signal)
     if (Buffer.compare(sha256(bytes), digest) !== 0) throw damagedObject(pack.name)
     return bytes
+  }
+
+  /** The one blob of a snapshot or a catalog. */
+  async onlyBlob(name: string, options: AbortOptions): Promise<Buffer> {
+    const { envelope, table } = await this.table(name, options)
+    const [[digest, position] = []] = positionsIn(table)
+    if (!digest || !position) throw damagedObject(name)
+    return this.blob(envelope, position, digest, options)
   }
 
   /** Reads a whole object, and compares it with its name. */
@@ -212,6 +221,11 @@ export class PackReader {
 /** Throws every error except DATA_LOSS. A vault that is away must never pass for a damaged one. */
 export function unlessDamaged(error: unknown): undefined {
   if (toDpsError(error).code !== 'DATA_LOSS') throw error
+}
+
+/** Throws every error except those about single objects. For a caller that tries again in another way. */
+export function unlessUnreadable(error: unknown): undefined {
+  if (!isRefusal(error)) unlessDamaged(error)
 }
 
 function windowKey({ name, versionId }: StoredVersion, from: number): string {

@@ -1,6 +1,7 @@
 /** Collects blobs into packs and uploads them. Compression, encryption and uploads overlap. */
 import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, digestKey, sha256 } from '../../content/index.js'
+import type { CatalogFields } from '../format/catalog.js'
 import { sealObject } from '../format/envelope.js'
 import {
   BLOB_ROW_BYTES,
@@ -13,7 +14,7 @@ import {
   type PackKind,
 } from '../format/pack.js'
 import type { SnapshotFields } from '../format/snapshot.js'
-import type { ObjectPutOptions } from '../stores/store.js'
+import type { NewObject, ObjectPutOptions } from '../stores/store.js'
 import type { Repository } from './repository.js'
 
 export const PACK_BYTES = 16 * 2 ** 20
@@ -72,14 +73,19 @@ export class Packer {
     pack.looseBytes += bytes.length + BLOB_ROW_BYTES
   }
 
-  /** Resolves when all blobs are durable in the vault. */
+  /** Resolves when all blobs are durable in the vault. After a failure, those that have not arrived are forgotten. */
   async flush(): Promise<void> {
-    for (const kind of PACK_KINDS) {
-      await this.#endFrame(kind, 0)
-      await this.#endPack(kind)
+    try {
+      for (const kind of PACK_KINDS) {
+        await this.#endFrame(kind, 0)
+        await this.#endPack(kind)
+      }
+      await Promise.all(this.#uploads)
+    } finally {
+      await this.settled()
+      this.#uploads.length = 0
+      for (const kind of PACK_KINDS) this.#open[kind] = new OpenPack()
     }
-    await Promise.all(this.#uploads)
-    this.#uploads.length = 0
   }
 
   /** Resolves when no upload runs any more, also after a failure. */
@@ -87,14 +93,17 @@ export class Packer {
     await Promise.allSettled(this.#uploads)
   }
 
-  /** Call {@link flush} first. @returns the name of the snapshot */
-  async putSnapshot(fields: SnapshotFields): Promise<string> {
-    const bytes = Buffer.from(JSON.stringify(fields))
-    const frame = await encodeFrame([{ digest: sha256(bytes), bytes }])
-    const { object } = await sealObject('snapshots', this.#key, encodePack('tree', [frame]))
+  /** Makes a snapshot or a catalog. Call {@link flush} before you put it. */
+  seal(
+    folder: 'snapshots' | 'catalogs',
+    fields: SnapshotFields | CatalogFields,
+  ): Promise<NewObject> {
+    return sealBlob(folder, this.#key, Buffer.from(JSON.stringify(fields)))
+  }
+
+  async put(object: NewObject): Promise<void> {
     await this.#repository.put(object, this.#putOptions())
     this.uploadedBytes += object.sizeBytes
-    return object.name
   }
 
   async #endFrame(kind: PackKind, encodingMax: number): Promise<void> {
@@ -126,14 +135,23 @@ export class Packer {
     const plain = encodePack(kind, frames)
     for (let copy = 0; copy < PACK_COPIES[kind]; copy++) {
       const { object, envelope } = await sealObject('packs', this.#key, plain)
-      await this.#repository.put(object, this.#putOptions())
+      await this.put(object)
       await this.#repository.index.add(envelope, { kind, frames })
       this.uploaded.add(object.name)
-      this.uploadedBytes += object.sizeBytes
     }
     for (const { blobs } of frames)
       for (const { digest } of blobs) this.#open[kind].pending.delete(digestKey(digest))
   }
+}
+
+/** Makes an object with one blob. */
+export async function sealBlob(
+  folder: 'snapshots' | 'catalogs',
+  key: HistoryKey,
+  bytes: Uint8Array,
+): Promise<NewObject> {
+  const frame = await encodeFrame([{ digest: sha256(bytes), bytes }])
+  return (await sealObject(folder, key, encodePack('tree', [frame]))).object
 }
 
 /** Its error is thrown when it is awaited, which may be much later. */

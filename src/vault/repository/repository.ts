@@ -2,83 +2,113 @@
 import { type AbortOptions, DpsError, readAhead, SerialQueue } from '../../base/index.js'
 import { type NewPage, type PageName, TreeWalk } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
-import { damagedObject, isObjectName, sealedBytes, type VaultFolder } from '../format/envelope.js'
-import { PACK_COPIES, type PackKind, positionsIn } from '../format/pack.js'
+import { type Catalog, decodeCatalog } from '../format/catalog.js'
+import { isObjectName, sealedBytes } from '../format/envelope.js'
+import { KEY_OBJECT_BYTES_MAX } from '../format/keys.js'
+import { DECODED_BYTES_MAX, PACK_COPIES, type PackKind } from '../format/pack.js'
 import {
   compareSnapshots,
   decodeBlocks,
   decodeSnapshot,
   type VaultSnapshot,
 } from '../format/snapshot.js'
-import type { NewObject, ObjectPutOptions, ObjectStore, StoredVersion } from '../stores/store.js'
+import { isRefusal } from '../stores/store.js'
 import type { BlobCopy, BlobIndex } from './blob-index.js'
+import { REQUESTS_AT_ONCE, VaultObjects, type VaultObjectsComponents } from './objects.js'
 import { PackReader, type PackReaderComponents, unlessDamaged } from './pack-reader.js'
 
-export interface RepositoryComponents extends Pick<PackReaderComponents, 'keyOf'> {
-  store: ObjectStore
+export interface RepositoryComponents
+  extends VaultObjectsComponents,
+    Pick<PackReaderComponents, 'keyOf'> {
   index: BlobIndex
   /** The names of the objects that wait for their deletion. They count as absent. @default none */
   retired?(): Promise<readonly string[]>
 }
 
-/** Small requests at the same time. */
-export const REQUESTS_AT_ONCE = 8
 const PAGES_AT_ONCE = 64
 
-export class Repository {
-  readonly store: ObjectStore
+export class Repository extends VaultObjects {
   readonly index: BlobIndex
   readonly reader: PackReader
   /** Packs in which wrong bytes were found. Their blobs are still tried, but count as absent for new snapshots. */
   readonly damaged = new Set<string>()
   /** Those of them whose table can't be read. An empty machine finds none of their blobs, although the index may. */
   readonly tableless = new Set<string>()
+  /** The catalogs that could be read, by their names. */
+  readonly catalogs = new Map<string, Catalog>()
   /** Grows whenever packs vanish or turn out to be damaged. */
   losses = 0
   /** Blobs can be read only after the first {@link refresh}. */
   isListed = false
   readonly #retired: RepositoryComponents['retired']
-  readonly #objects = new Map<string, StoredVersion[]>()
+  /** Packs that a cluster has begun to delete. Its requests may arrive after a take-over. */
+  readonly #doomed = new Set<string>()
   readonly #refreshing = new SerialQueue()
-  readonly #hidden = new Set<string>()
 
   /** Closing the repository closes the store and the index. */
-  constructor({ store, index, keyOf, retired }: RepositoryComponents) {
-    this.store = store
-    this.index = index
-    this.#retired = retired
-    this.reader = new PackReader({ store, keyOf, versionsOf: (name) => this.versionsOf(name) })
+  constructor(components: RepositoryComponents) {
+    super(components)
+    this.index = components.index
+    this.#retired = components.retired
+    this.expect(this.index.packs.keys())
+    this.reader = new PackReader({
+      store: { read: this.readRange },
+      keyOf: components.keyOf,
+      versionsOf: (name) => this.versionsOf(name),
+    })
   }
 
-  /** As of the last listing, the oldest first. */
-  versionsOf(name: string): readonly StoredVersion[] {
-    return this.#objects.get(name) ?? []
+  /** Lists the catalogs, and reads the new ones. Call it before other listings, which are checked against them. */
+  readCatalogs({ isFull = false, ...options }: AbortOptions & { isFull?: boolean }): Promise<void> {
+    return this.#refreshing.run(async () => {
+      await this.#hideRetired()
+      const unread = (await this.list('catalogs', options)).filter(
+        (name) => isFull || !this.catalogs.has(name) || this.blindSpots.has(name),
+      )
+      const read = async (name: string) => {
+        if (await this.#isDamaged(name, this.readCatalog(name, options))) this.catalogs.delete(name)
+      }
+      await forEach(unread, read)
+      // Catalogs also name each other.
+      const names =
+        unread.length > 0 ? await this.list('catalogs', options) : this.names('catalogs')
+      await forEach(
+        names.filter((name) => !unread.includes(name) && !this.catalogs.has(name)),
+        read,
+      )
+      for (const name of this.catalogs.keys())
+        if (this.hidden.has(name) || this.versionsOf(name).length === 0) this.catalogs.delete(name)
+    })
   }
 
-  /** The objects that are not retired, as of the last listing. */
-  names(folder: VaultFolder): string[] {
-    return [...this.#objects.keys()].filter(
-      (name) => name.startsWith(folder) && !this.#hidden.has(name),
-    )
+  /** @throws DATA_LOSS, and the errors of the store */
+  async readCatalog(name: string, options: AbortOptions): Promise<void> {
+    const catalog = decodeCatalog(name, await this.reader.onlyBlob(name, options))
+    this.catalogs.set(name, catalog)
+    this.expect(catalog.objects)
+    for (const pack of catalog.deleting) if (!this.hidden.has(pack)) this.#doomed.add(pack)
   }
 
-  /** The size of all versions, also of retired objects. */
-  get storedBytes(): number {
-    return [...this.#objects.values()].flat().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-  }
-
-  /** Lists a folder of the store again. Files with other names than a vault gives are ignored. */
-  async list(folder: VaultFolder, options: AbortOptions): Promise<string[]> {
-    // An object that is put during the listing may be missing in it.
-    const before = [...this.#objects.keys()].filter((name) => name.startsWith(folder))
-    const listed = new Map<string, StoredVersion[]>()
-    for (const version of await this.store.list(`${folder}/`, options)) {
-      const { name } = version
-      if (isObjectName(folder, name)) listed.set(name, [...(listed.get(name) ?? []), version])
+  /** Waits for the read of an object. One that the store refuses becomes a blind spot, and is not damaged. */
+  async #isDamaged(name: string, reading: Promise<unknown>): Promise<boolean> {
+    try {
+      const isDamaged = (await reading.then(() => false, unlessDamaged)) ?? true
+      this.blindSpots.delete(name)
+      return isDamaged
+    } catch (error) {
+      if (!isRefusal(error)) throw error
+      this.blindSpots.set(name, error)
+      return false
     }
-    for (const name of before) this.#objects.delete(name)
-    for (const [name, versions] of listed) this.#objects.set(name, versions)
-    return this.names(folder)
+  }
+
+  async #hideRetired(): Promise<void> {
+    const retired = (await this.#retired?.()) ?? []
+    this.expect(retired.filter((name) => !this.hidden.has(name)))
+    for (const name of retired) {
+      this.hidden.add(name)
+      this.blindSpots.delete(name)
+    }
   }
 
   /**
@@ -89,13 +119,15 @@ export class Repository {
   refresh({ isFull = false, ...options }: AbortOptions & { isFull?: boolean }): Promise<void> {
     const { index, reader } = this
     return this.#refreshing.run(async () => {
-      for (const name of (await this.#retired?.()) ?? []) this.#hidden.add(name)
-      await this.list('packs', options)
-      const listed = new Set(this.names('packs'))
-      const gone = [...index.packs.keys()].filter((name) => !listed.has(name))
+      await this.#hideRetired()
+      const listed = new Set(await this.list('packs', options))
+      const isGone = (name: string) =>
+        this.hidden.has(name) ||
+        (this.versionsOf(name).length === 0 && !this.blindSpots.has('packs'))
+      const gone = [...index.packs.keys()].filter(isGone)
       if (gone.length > 0) await this.#noteLoss()
       await index.remove(gone)
-      for (const name of this.damaged) if (!listed.has(name)) this.damaged.delete(name)
+      for (const name of this.damaged) if (isGone(name)) this.damaged.delete(name)
       const isIndexed = (name: string) => {
         const pack = index.packs.get(name)
         return (
@@ -103,19 +135,23 @@ export class Repository {
         )
       }
       const unread = [...listed].filter(
-        (name) => isFull || this.damaged.has(name) || !isIndexed(name),
+        (name) => isFull || this.damaged.has(name) || this.blindSpots.has(name) || !isIndexed(name),
       )
-      const read = async (name: string) => ({
-        name,
-        found: await reader.table(name, options).catch(unlessDamaged),
-      })
-      for await (const { name, found } of readAhead(unread, read, REQUESTS_AT_ONCE)) {
-        if (found === undefined) {
+      const read = async (name: string) => {
+        const reading = reader.table(name, options)
+        return { name, reading, isDamaged: await this.#isDamaged(name, reading) }
+      }
+      for await (const { name, reading, isDamaged } of readAhead(unread, read, REQUESTS_AT_ONCE)) {
+        if (isDamaged) {
           this.tableless.add(name)
           await this.noteDamaged(name)
+        } else if (this.blindSpots.has(name)) {
+          // Ends the attempt if the store refuses all objects.
+          await this.checkInPlace(options)
         } else {
+          const { envelope, table } = await reading
           this.tableless.delete(name)
-          await index.add(found.envelope, found.table)
+          await index.add(envelope, table)
         }
       }
       this.isListed = true
@@ -133,25 +169,42 @@ export class Repository {
     await this.index.setVerified(undefined)
   }
 
-  /** Those in damaged packs are last. */
+  /** False for a pack that is damaged, or that another cluster may still delete. */
+  isReliable(name: string): boolean {
+    return !this.damaged.has(name) && !this.#doomed.has(name)
+  }
+
+  /** Those in reliable packs are first. */
   copiesOf(digest: Digest): BlobCopy[] {
-    const rank = ({ pack }: BlobCopy) => Number(this.damaged.has(pack.name))
+    const rank = ({ pack }: BlobCopy) => Number(!this.isReliable(pack.name))
     return this.index.copiesOf(digest).sort((a, b) => rank(a) - rank(b))
   }
 
   /** Whether a new snapshot may refer to the blob. */
   has(kind: PackKind, digest: Digest): boolean {
-    const sound = this.index.copiesOf(digest).filter(({ pack }) => !this.damaged.has(pack.name))
+    const sound = this.index.copiesOf(digest).filter(({ pack }) => this.isReliable(pack.name))
     return sound.length >= PACK_COPIES[kind]
   }
 
-  /** Returns the first copy with the right hash. @throws DATA_LOSS if there is none, and the errors of the store */
+  /**
+   * Returns the first copy with the right hash.
+   *
+   * @throws DATA_LOSS if there is none, READ_REFUSED if the store may withhold one, and the other errors of the store
+   */
   async read(digest: Digest, options: AbortOptions = {}): Promise<Buffer> {
     const copies = this.copiesOf(digest)
+    let refused: DpsError | undefined
     for (const copy of copies) {
-      const bytes = await this.readCopy(copy, digest, options)
-      if (bytes !== undefined) return bytes
+      try {
+        const bytes = await this.readCopy(copy, digest, options)
+        if (bytes !== undefined) return bytes
+      } catch (error) {
+        if (!isRefusal(error)) throw error
+        refused ??= error
+      }
     }
+    if (refused !== undefined) throw refused
+    this.checkAllSeen()
     const what = copies.length === 0 ? 'a pack' : copies[0]!.pack.name
     throw new DpsError('DATA_LOSS', `${what} is missing or damaged in the vault`)
   }
@@ -162,6 +215,7 @@ export class Repository {
     digest: Digest,
     options: AbortOptions,
   ): Promise<Buffer | undefined> {
+    if (this.versionsOf(copy.pack.name).length === 0) this.checkAllSeen()
     const bytes = await this.reader.blob(copy.pack, copy, digest, options).catch(unlessDamaged)
     // A prune may have deleted the pack during the read.
     if (bytes === undefined && this.index.packs.has(copy.pack.name))
@@ -169,26 +223,41 @@ export class Repository {
     return bytes
   }
 
-  /** Reads the snapshots of the last listing. The oldest is first. `unreadable` has the names of the others. */
-  async snapshots(
-    options: AbortOptions,
-  ): Promise<{ snapshots: VaultSnapshot[]; unreadable: string[] }> {
+  /** All bytes of an object. Undefined if it is missing, or its hash is not its name. */
+  readWhole(name: string, options: AbortOptions): Promise<Buffer | undefined> {
+    const bytesMax = isObjectName('keys', name) ? KEY_OBJECT_BYTES_MAX : DECODED_BYTES_MAX
+    return this.reader.whole(name, bytesMax, options).catch(unlessDamaged)
+  }
+
+  /**
+   * Reads the snapshots of the last listing. The oldest is first. `unreadable` has the names of the damaged ones.
+   *
+   * @param options.onRefusal without it, a snapshot that the store refuses ends the call
+   */
+  async snapshots({
+    onRefusal,
+    ...options
+  }: AbortOptions & { onRefusal?(name: string, error: DpsError): void }): Promise<{
+    snapshots: VaultSnapshot[]
+    unreadable: string[]
+  }> {
     const snapshots: VaultSnapshot[] = []
     const unreadable: string[] = []
-    const read = async (name: string) =>
-      (await this.#snapshot(name, options).catch(unlessDamaged)) ?? name
-    for await (const found of readAhead(this.names('snapshots'), read, REQUESTS_AT_ONCE)) {
-      if (typeof found === 'string') unreadable.push(found)
-      else snapshots.push(found)
-    }
+    await forEach(this.names('snapshots'), async (name) => {
+      try {
+        snapshots.push(await this.snapshot(name, options))
+      } catch (error) {
+        if (onRefusal && isRefusal(error)) return onRefusal(name, error)
+        unlessDamaged(error)
+        unreadable.push(name)
+      }
+    })
     return { snapshots: snapshots.sort(compareSnapshots), unreadable }
   }
 
-  async #snapshot(name: string, options: AbortOptions): Promise<VaultSnapshot> {
-    const { envelope, table } = await this.reader.table(name, options)
-    const [[digest, position] = []] = positionsIn(table)
-    if (!digest || !position) throw damagedObject(name)
-    const bytes = await this.reader.blob(envelope, position, digest, options)
+  /** @throws DATA_LOSS, and the errors of the store */
+  async snapshot(name: string, options: AbortOptions): Promise<VaultSnapshot> {
+    const bytes = await this.reader.onlyBlob(name, options)
     return decodeSnapshot(this.versionsOf(name)[0]!, bytes)
   }
 
@@ -200,30 +269,16 @@ export class Repository {
     return [...notes, ...blocks]
   }
 
-  async put(object: NewObject, options: ObjectPutOptions): Promise<void> {
-    this.#objects.set(object.name, [await this.store.put(object, options)])
-  }
-
   /** From now on these objects count as absent. */
   hide(names: readonly string[]): Promise<void> {
     return this.#refreshing.run(async () => {
       for (const name of names) {
-        this.#hidden.add(name)
+        this.hidden.add(name)
+        this.catalogs.delete(name)
         this.damaged.delete(name)
       }
       await this.index.remove(names)
     })
-  }
-
-  /** Deletes all versions. @returns the end of a lock that prevents this */
-  async remove(name: string, options: AbortOptions): Promise<number | undefined> {
-    for (const version of this.versionsOf(name)) {
-      const lockedUntilMs = await this.store.remove(version, options)
-      if (lockedUntilMs !== undefined) return lockedUntilMs
-    }
-    this.#objects.delete(name)
-    this.#hidden.delete(name)
-    return undefined
   }
 
   async close(): Promise<void> {
@@ -231,6 +286,14 @@ export class Repository {
     this.store.close()
     await this.index.close()
   }
+}
+
+/** Several at once. It ends at the first failure. */
+async function forEach(
+  names: readonly string[],
+  read: (name: string) => Promise<void>,
+): Promise<void> {
+  for await (const _ of readAhead(names, read, REQUESTS_AT_ONCE));
 }
 
 /**

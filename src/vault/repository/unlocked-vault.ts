@@ -4,14 +4,14 @@ import { type AbortOptions, DpsError, otherFormat, shellWord } from '../../base/
 import { HistoryKey, type PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
 import { hashInName } from '../format/envelope.js'
-import { KEY_OBJECT_BYTES_MAX, recipientOf, unwrapKey } from '../format/keys.js'
+import { keyObject, recipientOf, unwrapKey } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { snapshotIdOf } from '../format/snapshot.js'
 import { openStore } from '../stores/open-store.js'
-import type { VaultAddress, VaultLogin } from '../stores/store.js'
+import { isRefusal, type VaultAddress, type VaultLogin } from '../stores/store.js'
 import { BlobIndex } from './blob-index.js'
-import { unlessDamaged } from './pack-reader.js'
-import { Repository, treePages } from './repository.js'
+import { unlessDamaged, unlessUnreadable } from './pack-reader.js'
+import { Repository, type RepositoryComponents, treePages } from './repository.js'
 
 export interface UnlockInit {
   address: VaultAddress
@@ -40,13 +40,19 @@ export class UnlockedVault {
   snapshots: VaultSnapshot[] = []
   /** The names of the snapshots that can't be read. */
   unreadable: string[] = []
+  /** The snapshots that the store refuses to send, by their names. */
+  readonly #refused = new Map<string, DpsError>()
   /** The last listing after a failed read, and the losses that were known when it began. */
   #relisted = { losses: -1, done: Promise.resolve() }
 
-  private constructor(recipient: string, parts: Pick<Repository, 'store' | 'index'>) {
+  private constructor(
+    recipient: string,
+    parts: Pick<RepositoryComponents, 'store' | 'index' | 'location'>,
+  ) {
     const keyOf = async (id: string) => this.keys.find(({ key }) => key.id === id)?.key
     this.recipient = recipient
-    this.repository = new Repository({ ...parts, keyOf })
+    const landmarks = async () => this.keys.map((key) => keyObject(key).name)
+    this.repository = new Repository({ ...parts, keyOf, landmarks })
   }
 
   /**
@@ -61,11 +67,16 @@ export class UnlockedVault {
   ): Promise<UnlockedVault> {
     const recipient = await recipientOf(words)
     const store = await openStore(address, login)
-    const vault = new UnlockedVault(recipient, { store, index: await BlobIndex.open(indexPath) })
+    const index = await BlobIndex.open(indexPath)
+    const vault = new UnlockedVault(recipient, { store, index, location: address.location })
     try {
       await vault.#readKeys(address, words, options)
+      await vault.repository.readCatalogs(options)
+      // The catalogs may name keys that the first listing has left out.
+      await vault.#readKeys(address, words, options)
       await vault.repository.list('snapshots', options)
-      return Object.assign(vault, await vault.repository.snapshots(options))
+      const onRefusal = (name: string, error: DpsError) => vault.#refused.set(name, error)
+      return Object.assign(vault, await vault.repository.snapshots({ ...options, onRefusal }))
     } catch (error) {
       await vault.close()
       throw error
@@ -74,11 +85,11 @@ export class UnlockedVault {
 
   async #readKeys({ location }: VaultAddress, words: string, options: AbortOptions): Promise<void> {
     const { repository, keys, foreignKeys } = this
+    const known = [...foreignKeys, ...keys.map((key) => keyObject(key).name)]
     let isIntact = false
     for (const name of await repository.list('keys', options)) {
-      const wrapped = await repository.reader
-        .whole(name, KEY_OBJECT_BYTES_MAX, options)
-        .catch(unlessDamaged)
+      if (known.includes(name)) continue
+      const wrapped = await repository.readWhole(name, options)
       const key = wrapped && (await unwrapKey(wrapped, words))
       isIntact ||= wrapped !== undefined
       if (wrapped && key instanceof HistoryKey) keys.push({ key, wrapped })
@@ -93,6 +104,7 @@ export class UnlockedVault {
     // A key that an intruder has added must not prevent a restore.
     if (keys.length > 0) return
     if (this.formatError) throw this.formatError
+    repository.checkAllSeen()
     if (foreignKeys.length === 0) {
       throw new DpsError('NOT_FOUND', `there is no vault at ${location}`, {
         hint: 'give the place that has the folders keys, packs and snapshots',
@@ -108,9 +120,22 @@ export class UnlockedVault {
   /** What a person should know before choosing a snapshot. */
   warnings(): string[] {
     const why = this.formatError ? `can't be read (${this.formatError.message})` : 'is damaged'
-    return this.unreadable.map(
-      (name) => `the snapshot ${snapshotIdOf(name)} ${why}; it may be the newest one`,
-    )
+    const lacking = (name: string, what: string) =>
+      `the snapshot ${snapshotIdOf(name)} ${what}; it may be the newest one`
+    return [
+      ...new Set([...this.repository.blindSpots.values()].map(({ message }) => message)),
+      ...[...this.#refused].map(([name, { message }]) =>
+        lacking(name, `can't be read now (${message})`),
+      ),
+      ...this.unreadable.map((name) => lacking(name, why)),
+    ]
+  }
+
+  /** @throws READ_REFUSED if the store has withheld something */
+  checkAllSeen(): void {
+    const [error] = this.#refused.values()
+    if (error !== undefined) throw error
+    this.repository.checkAllSeen()
   }
 
   /** Without a choice, the newest snapshot. @throws NOT_FOUND */
@@ -121,6 +146,7 @@ export class UnlockedVault {
         hashInName(name).startsWith(snapshotId) && block.timeMs - (block.timeMs % 1000) <= atMs,
     )
     if (found !== undefined) return found
+    this.checkAllSeen()
     const [oldest] = this.snapshots
     if (oldest === undefined)
       throw new DpsError('NOT_FOUND', 'the vault has no snapshot that can be read')
@@ -139,16 +165,31 @@ export class UnlockedVault {
     return repository.index.pages
   }
 
-  /** Like `Repository.read`. The cluster may prune meanwhile, so it also looks for the blob in new packs. */
+  /**
+   * Like `Repository.read`. The cluster may prune meanwhile, so it also looks for the blob in new packs.
+   *
+   * @throws READ_REFUSED only while the store sends other objects, so that it is worth going on
+   */
   async read(digest: Digest, options: AbortOptions): Promise<Buffer> {
     const { repository } = this
-    const bytes = await repository.read(digest, options).catch(unlessDamaged)
+    const bytes = await repository.read(digest, options).catch(unlessUnreadable)
     if (bytes !== undefined) return bytes
     const { losses } = repository
     if (losses !== this.#relisted.losses)
       this.#relisted = { losses, done: repository.refresh(options) }
-    await this.#relisted.done
-    return repository.read(digest, options)
+    try {
+      await this.#relisted.done
+      return await repository.read(digest, options)
+    } catch (cause) {
+      if (!isRefusal(cause)) throw cause
+      await repository.checkInPlace(options).catch(() => {
+        throw new DpsError('UNAVAILABLE', cause.message, {
+          cause,
+          hint: 'repeat the command later',
+        })
+      })
+      throw cause
+    }
   }
 
   close(): Promise<void> {

@@ -11,7 +11,14 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import { syncFolder, writeFileDurably } from '../../store/index.js'
-import type { NewObject, ObjectPutOptions, ObjectStore, StoredVersion } from './store.js'
+import {
+  type NewObject,
+  type ObjectPutOptions,
+  type ObjectRef,
+  type ObjectStore,
+  refusal,
+  type StoredVersion,
+} from './store.js'
 
 /** The folder in which objects are written before they get their names. */
 const UNFINISHED = '.dps-unfinished'
@@ -43,9 +50,8 @@ export class FolderStore implements ObjectStore {
       )
       const files = entries?.filter((entry) => entry.isFile()) ?? []
       await atOnce(STATS_AT_ONCE, files, async ({ name }) => {
-        const stats = await stat(join(this.#root, prefix, name)).catch(unlessMissing)
-        if (stats)
-          found.push({ name: prefix + name, sizeBytes: stats.size, storedAtMs: stats.mtimeMs })
+        const version = await this.find(prefix + name, {})
+        if (version) found.push(version)
       })
       for (const entry of entries ?? [])
         if (entry.isDirectory()) await visit(`${prefix}${entry.name}/`)
@@ -57,22 +63,37 @@ export class FolderStore implements ObjectStore {
     })
   }
 
-  read(
-    { name }: StoredVersion,
-    start: number,
-    end: number,
-    { signal }: AbortOptions,
-  ): Promise<Buffer> {
+  find(name: string, { signal }: AbortOptions): Promise<StoredVersion | undefined> {
     return this.#explained(signal, async () => {
-      const file = await open(join(this.#root, name)).catch(unlessMissing)
+      const stats = await stat(join(this.#root, name)).catch(unlessMissing)
+      return stats && { name, sizeBytes: stats.size, storedAtMs: stats.mtimeMs }
+    })
+  }
+
+  read({ name }: ObjectRef, start: number, end: number, { signal }: AbortOptions): Promise<Buffer> {
+    const path = join(this.#root, name)
+    // EIO may be a bad sector, but also a loose cable.
+    const refused = (cause: Error) => {
+      throw refusal(`${path} can't be read: ${cause.message}`, {
+        cause,
+        hint: 'check its permissions, the cable and the disk. If the disk fails, copy the vault, then run: dps-node vault set NAME --location FOLDER',
+      })
+    }
+    return this.#explained(signal, async () => {
+      const file = await open(path).catch(unlessMissing).catch(refused)
+      if (file === undefined) throw new DpsError('DATA_LOSS', `${name} is missing`)
       try {
         const bytes = Buffer.allocUnsafe(end - start)
-        const read = await file?.read(bytes, 0, bytes.length, start).catch(unlessBadSector)
-        if (read?.bytesRead === bytes.length) return bytes
-        await this.#checkMounted()
-        throw new DpsError('DATA_LOSS', `${name} is ${file ? 'damaged' : 'missing'}`)
+        // A read also ends early before a sector that fails.
+        for (let at = start; at < end; ) {
+          const { bytesRead } = await file.read(bytes, at - start, end - at, at).catch(refused)
+          if (bytesRead === 0)
+            throw new DpsError('DATA_LOSS', `${name} is damaged: it is too short`)
+          at += bytesRead
+        }
+        return bytes
       } finally {
-        await file?.close()
+        await file.close()
       }
     })
   }
@@ -155,4 +176,3 @@ function unless(code: string): (error: NodeJS.ErrnoException) => undefined {
 }
 
 const unlessMissing = unless('ENOENT')
-const unlessBadSector = unless('EIO')

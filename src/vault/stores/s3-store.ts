@@ -25,13 +25,15 @@ import {
   toDpsError,
   turnsOf,
 } from '../../base/index.js'
-import type {
-  NewObject,
-  ObjectPutOptions,
-  ObjectStore,
-  StoredVersion,
-  VaultAddress,
-  VaultLogin,
+import {
+  type NewObject,
+  type ObjectPutOptions,
+  type ObjectRef,
+  type ObjectStore,
+  refusal,
+  type StoredVersion,
+  type VaultAddress,
+  type VaultLogin,
 } from './store.js'
 
 export interface S3StoreInit extends VaultAddress {
@@ -53,7 +55,6 @@ const TURN_PIECES = 16
 const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity|QUOTA_EXCEEDED|DISK_FULL/
 /** Garage answers AccessDenied, as for a wrong login. Only its message differs. */
 const FULL_MESSAGE = /quota is reached/
-const UNREADABLE = /^(Invalid(Range|ObjectState|Request|Argument)$|KMS)/
 
 /** Sends one request. It calls `moved` whenever bytes have passed. */
 type Attempt<T> = (options: { abortSignal: AbortSignal }, moved: () => void) => Promise<T>
@@ -64,8 +65,8 @@ export class S3Store implements ObjectStore {
   readonly #client: S3Client
   #region: string
   #clockAheadMs = 0
-  /** Once a read has succeeded, the refusal of another one is about its object, and not about the login. */
-  #mayRead = false
+  /** versitygw 1.8 without versioning lists the version `null`, and refuses it in other requests. */
+  #refusesNullVersion = false
   /** AWS demands Content-MD5 in buckets with Object Lock, which always keep versions. Elsewhere it only costs time. */
   #mayKeepVersions = true
 
@@ -172,37 +173,73 @@ export class S3Store implements ObjectStore {
     throw new DpsError('UNAVAILABLE', `the listing of ${this.#init.location} does not advance`)
   }
 
+  async find(name: string, options: AbortOptions): Promise<StoredVersion | undefined> {
+    // Not HEAD, whose errors have no text.
+    const command = new GetObjectCommand({ ...this.#named({ name }), Range: 'bytes=0-0' })
+    const attempt: Attempt<StoredVersion> = async (call) => {
+      const answer = await this.#client.send(command, call)
+      for await (const piece of answer.Body as AsyncIterable<Buffer>) if (piece.length > 1) break
+      return {
+        name,
+        versionId: answer.VersionId,
+        sizeBytes: objectBytesOf(answer) ?? answer.ContentLength ?? 0,
+        storedAtMs: answer.LastModified?.getTime() ?? 0,
+      }
+    }
+    try {
+      return await this.#send(attempt, options)
+    } catch (cause) {
+      if (toDpsError(cause).code === 'UNAVAILABLE') throw cause
+      // The object may be empty, archived, or behind a delete marker.
+      const listed = (await this.list(name, options)).find((each) => each.name === name)
+      if (listed !== undefined || isGone(cause)) return listed
+      // AWS denies a missing key to a login that may not list the whole bucket.
+      if (answerOf(cause).name === 'AccessDenied') return undefined
+      throw this.#readError(name, cause)
+    }
+  }
+
   async read(
-    object: StoredVersion,
+    object: ObjectRef,
     start: number,
     end: number,
     options: AbortOptions,
   ): Promise<Buffer> {
-    const command = new GetObjectCommand({
-      ...this.#named(object),
-      Range: `bytes=${start}-${end - 1}`,
-    })
+    const Range = `bytes=${start}-${end - 1}`
     const attempt: Attempt<Buffer> = async (call, moved) => {
-      const { Body } = await this.#client.send(command, call)
-      this.#mayRead = true
+      const command = new GetObjectCommand({ ...this.#named(object), Range })
+      const answer = await this.#client.send(command, call)
       const bytes = Buffer.allocUnsafe(end - start)
       let filled = 0
-      for await (const piece of Body as AsyncIterable<Buffer>) {
+      for await (const piece of answer.Body as AsyncIterable<Buffer>) {
         piece.copy(bytes, filled)
         filled += piece.length
         if (filled > bytes.length) break
         moved()
       }
       if (filled === bytes.length) return bytes
-      throw new DpsError('DATA_LOSS', `${object.name} is damaged: it has another length`)
+      if ((objectBytesOf(answer) ?? end) < end) throw tooShort(object.name)
+      throw refusal(`${this.#init.location} doesn't send the wanted range of ${object.name}`, {
+        hint: 'check whether a proxy answers in place of the store',
+      })
     }
-    return await this.#send(attempt, options).catch((cause) => {
-      const { name = '' } = answerOf(cause)
-      if (isGone(cause)) throw new DpsError('DATA_LOSS', `${object.name} is missing`, { cause })
-      // One object that is archived, or encrypted by the store with another key, must not stop a restore.
-      if (!UNREADABLE.test(name) && !(name === 'AccessDenied' && this.#mayRead)) throw cause
-      throw new DpsError('DATA_LOSS', `${object.name} can't be read: ${name}`, { cause })
+    return await this.#sendFor(object, attempt, options).catch((cause) => {
+      throw this.#readError(object.name, cause)
     })
+  }
+
+  #readError(name: string, cause: unknown): unknown {
+    const answer = answerOf(cause)
+    if (isGone(cause)) return new DpsError('DATA_LOSS', `${name} is missing`, { cause })
+    if (answer.name === 'InvalidRange') return tooShort(name)
+    if (answer.$metadata === undefined || toDpsError(cause).code === 'UNAVAILABLE') return cause
+    return refusal(
+      `${this.#init.location} refuses a download: ${wordsOf(answer)} (${answer.name})`,
+      {
+        cause,
+        hint: `check the download limit, the rights of the access key, and the storage class of ${name}`,
+      },
+    )
   }
 
   async put(
@@ -249,9 +286,10 @@ export class S3Store implements ObjectStore {
   }
 
   async remove(object: StoredVersion, options: AbortOptions): Promise<number | undefined> {
-    const command = new DeleteObjectCommand(this.#named(object))
+    const attempt: Attempt<unknown> = (call) =>
+      this.#client.send(new DeleteObjectCommand(this.#named(object)), call)
     try {
-      await this.#send((call) => this.#client.send(command, call), options)
+      await this.#sendFor(object, attempt, options)
       return undefined
     } catch (error) {
       if (isGone(error)) return undefined
@@ -306,8 +344,22 @@ export class S3Store implements ObjectStore {
     this.#client.destroy()
   }
 
-  #named({ name, versionId }: Pick<StoredVersion, 'name' | 'versionId'>) {
-    return { Bucket: this.#init.bucket, Key: this.#init.prefix + name, VersionId: versionId }
+  #named({ name, versionId }: ObjectRef) {
+    const VersionId = versionId === 'null' && this.#refusesNullVersion ? undefined : versionId
+    return { Bucket: this.#init.bucket, Key: this.#init.prefix + name, VersionId }
+  }
+
+  /** Like `#send`, for a request that names a listed version. */
+  async #sendFor<T>(object: ObjectRef, attempt: Attempt<T>, options: AbortOptions): Promise<T> {
+    const namesNull = this.#named(object).VersionId === 'null'
+    try {
+      return await this.#send(attempt, options)
+    } catch (error) {
+      const status = answerOf(error).$metadata?.httpStatusCode ?? 0
+      if (!namesNull || ![400, 501].includes(status)) throw error
+      this.#refusesNullVersion = true
+      return await this.#send(attempt, options)
+    }
   }
 
   /** @throws a `DpsError` whose cause is the error of the SDK */
@@ -349,7 +401,7 @@ export class S3Store implements ObjectStore {
   #explain(cause: S3ServiceException & { code?: string; Reason?: string }): DpsError {
     const { location } = this.#init
     const status = cause.$metadata?.httpStatusCode
-    const said = (cause.message || cause.code || cause.name).split('\n')[0]!.slice(0, 300)
+    const said = wordsOf(cause)
     if (/CERT|UNABLE_TO_VERIFY/.test(cause.code ?? '')) {
       const hint =
         cause.code === 'ERR_TLS_CERT_ALTNAME_INVALID'
@@ -400,6 +452,24 @@ function headersOf(message: unknown): Record<string, string | undefined> {
 /** The error of the SDK behind one of `#send`. */
 function answerOf(error: unknown): Partial<S3ServiceException> {
   return (error as Error).cause ?? {}
+}
+
+/** What the provider has said. */
+function wordsOf({ message, code, name = '' }: Partial<Error> & { code?: string }): string {
+  return (message || code || name).split('\n')[0]!.slice(0, 300)
+}
+
+/** The size of the whole object, if the answer to a range tells it. */
+function objectBytesOf({
+  ContentRange,
+}: {
+  ContentRange?: string | undefined
+}): number | undefined {
+  return Number(ContentRange?.split('/')[1]) || undefined
+}
+
+function tooShort(name: string): DpsError {
+  return new DpsError('DATA_LOSS', `${name} is damaged: it is too short`)
 }
 
 function isGone(error: unknown): boolean {

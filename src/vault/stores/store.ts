@@ -1,5 +1,5 @@
 /** What a vault needs from the place that keeps its objects. It needs no conditional writes, and no order of listings. */
-import type { AbortOptions, BandwidthLimit } from '../../base/index.js'
+import { type AbortOptions, type BandwidthLimit, DpsError } from '../../base/index.js'
 
 export interface VaultAddress {
   /** `s3://bucket/prefix`, or the absolute path of a folder. */
@@ -27,6 +27,9 @@ export interface StoredVersion {
   storedAtMs: number
 }
 
+/** Without a version, it means the latest one. */
+export type ObjectRef = Pick<StoredVersion, 'name' | 'versionId'>
+
 export interface NewObject {
   name: string
   pieces: readonly Uint8Array[]
@@ -52,8 +55,14 @@ export interface ObjectStore {
   create(options: AbortOptions & { isLocked: boolean }): Promise<void>
   /** All versions whose names begin with `folder`, also those behind delete markers. Of each name, the oldest is first. */
   list(folder: string, options: AbortOptions): Promise<StoredVersion[]>
-  /** The bytes from `start` up to `end` (exclusive). @throws DATA_LOSS if the object is gone or shorter */
-  read(object: StoredVersion, start: number, end: number, options: AbortOptions): Promise<Buffer>
+  /** Asks for one object by its name. Undefined if the store lacks it. @throws READ_REFUSED */
+  find(name: string, options: AbortOptions): Promise<StoredVersion | undefined>
+  /**
+   * The bytes from `start` up to `end` (exclusive).
+   *
+   * @throws DATA_LOSS only if the store says that the object is gone or shorter; READ_REFUSED for any other answer
+   */
+  read(object: ObjectRef, start: number, end: number, options: AbortOptions): Promise<Buffer>
   /** Resolves when the object is durable. */
   put(object: NewObject, options: ObjectPutOptions): Promise<StoredVersion>
   /** @returns undefined if the version is gone now, or else the end of the lock that keeps it */
@@ -63,6 +72,15 @@ export interface ObjectStore {
   /** The time by the clock of the store. A wrong clock of this machine must not lock anything for years. */
   now(): number
   close(): void
+}
+
+/** The error for a store that answers, but withholds something: UNAVAILABLE, with the reason READ_REFUSED. */
+export function refusal(message: string, options: { hint: string; cause?: unknown }): DpsError {
+  return new DpsError('UNAVAILABLE', message, { ...options, reason: 'READ_REFUSED' })
+}
+
+export function isRefusal(error: unknown): error is DpsError {
+  return error instanceof DpsError && error.reason === 'READ_REFUSED'
 }
 
 export function isInS3({ location }: Pick<VaultAddress, 'location'>): boolean {

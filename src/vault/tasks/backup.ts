@@ -22,7 +22,8 @@ import { BLOCKS_PER_BLOB, type SnapshotFields } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
-import { damageOf, findingsOf, isOfChain, rollbackOf } from './check.js'
+import { writeCatalog } from './catalog.js'
+import { checkRestorable, damageOf, findingsOf, isOfChain, rollbackOf } from './check.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { copyFiles } from './copy-files.js'
 import { renewLocks } from './locks.js'
@@ -136,13 +137,14 @@ async function copyState(
   await packer.flush()
   const isUnchanged =
     base?.height === block.height && hasPaths(base, paths) && base.missing === missing.length
-  if (isUnchanged) return
+  if (isUnchanged) return writeCatalog(turn)
+  if (state.newest === undefined) await checkRestorable(turn, { block, paths })
   // A writer that was replaced must not add a snapshot: its packs may have been pruned.
   await turn.view()
   await turn.checkOwner()
   const shared = { sequence: sequence + 1, paths }
   const rules = keepingRulesOf(view)
-  const name = await packer.putSnapshot({
+  const snapshot = await packer.seal('snapshots', {
     ...shared,
     vault,
     ...chain,
@@ -151,6 +153,9 @@ async function copyState(
     lockMs,
     limitBytesPerSecond,
   })
+  const { name } = snapshot
+  await packer.put(snapshot)
+  await turn.repository.snapshot(name, turn.options)
   const newest = {
     ...shared,
     name,
@@ -158,10 +163,12 @@ async function copyState(
     timeMs: block.timeMs,
     missing: missing.length,
   }
-  await turn.note({
-    newest,
-    complete: missing.length === 0 ? newest : state.complete,
-    snapshots: turn.repository.names('snapshots').length,
+  await writeCatalog(turn, {
+    state: {
+      newest,
+      complete: missing.length === 0 ? newest : state.complete,
+      snapshots: turn.repository.names('snapshots').length,
+    },
   })
 }
 

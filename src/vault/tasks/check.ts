@@ -10,10 +10,11 @@ import {
   type Getter,
   type VaultState,
 } from '../../metadata/index.js'
-import { KEY_OBJECT_BYTES_MAX, keyObject } from '../format/keys.js'
-import { DECODED_BYTES_MAX } from '../format/pack.js'
+import { keyObject } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
+import { notKept } from '../repository/objects.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
+import { treePages } from '../repository/repository.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { readBack } from './copy-files.js'
 import { renewLocks } from './locks.js'
@@ -25,24 +26,27 @@ import type { VaultTurn } from './turn.js'
 const SAMPLE_PACKS = 64
 const SAMPLE_FILES = 20
 const SAMPLE_FILE_BYTES = 64 * 2 ** 20
+/** The first backup reads only the beginnings of files. The first check follows a day later. */
+const FIRST_FILE_BYTES = 2 ** 20
 /** Paths in an alert. */
 const NAMED_MAX = 3
 
 export async function check(turn: VaultTurn, { all = false }: TaskOptions): Promise<void> {
   const { repository, report, options, member } = turn
   await turn.look({ isFull: true })
+  await turn.checkNothingRefused()
   await checkPacks(turn, all)
   const { snapshots, unreadable } = await repository.snapshots(options)
   let survey = await Survey.of(turn, snapshots)
   const losses = repository.losses
   const newest = snapshots.at(-1)
-  if (newest !== undefined) await restoreSample(turn, newest).catch(unlessDamaged)
+  if (newest !== undefined)
+    report.files = (await restoreSample(turn, newest, SAMPLE_FILE_BYTES).catch(unlessDamaged)) ?? 0
   if (repository.losses > losses) survey = await Survey.of(turn, snapshots)
   report.findings = findingsOf(turn, survey, unreadable)
-  for (const { name } of turn.vault.state.keys.map(keyObject)) {
-    const stored = await repository.reader
-      .whole(name, KEY_OBJECT_BYTES_MAX, options)
-      .catch(unlessDamaged)
+  const { keys, catalog } = turn.vault.state
+  for (const name of [...keys.map((key) => keyObject(key).name), catalog].filter(Boolean)) {
+    const stored = await repository.readWhole(name, options)
     if (stored === undefined) report.findings.push(`${name} is missing or damaged`)
   }
   for (const { path } of survey.lostFiles.values())
@@ -62,9 +66,7 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
     ...(isAll ? packs : await sampleOf(packs, SAMPLE_PACKS)),
   ])
   for (const name of chosen) {
-    const bytes = await repository.reader
-      .whole(name, DECODED_BYTES_MAX, options)
-      .catch(unlessDamaged)
+    const bytes = await repository.readWhole(name, options)
     if (bytes && repository.index.packs.has(name)) repository.damaged.delete(name)
     else await repository.noteDamaged(name)
     turn.doneBytes += bytes?.length ?? 0
@@ -74,14 +76,48 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
   report.checkedPacks = chosen.size
 }
 
-async function restoreSample(turn: VaultTurn, { block, paths }: VaultSnapshot): Promise<void> {
+/** @returns the number of files that were read without damage */
+async function restoreSample(
+  turn: VaultTurn,
+  { block, paths }: Pick<VaultSnapshot, 'block' | 'paths'>,
+  fileBytesMax: number,
+): Promise<number> {
+  let restored = 0
   const files = new CoveredFiles(turn.repository.index.pages, block, paths).since(
     undefined,
     turn.options,
   )
   for (const { fileId } of await sampleOf<{ fileId: FileId }>(files, SAMPLE_FILES)) {
-    if (await readBack(turn, fileId, SAMPLE_FILE_BYTES)) turn.report.files++
+    if (await readBack(turn, fileId, fileBytesMax)) restored++
   }
+  return restored
+}
+
+/**
+ * Reads a state that was just uploaded as a restore does, from a new listing: all names, and some tables and files.
+ *
+ * @throws UNAVAILABLE if the store doesn't send it back, and its other errors
+ */
+export async function checkRestorable(
+  turn: VaultTurn,
+  { block, paths }: Pick<VaultSnapshot, 'block' | 'paths'>,
+): Promise<void> {
+  const { repository, options } = turn
+  const { losses } = repository
+  await turn.look()
+  try {
+    for (const name of await sampleOf(repository.names('packs'), SAMPLE_FILES))
+      await repository.reader
+        .table(name, options)
+        .catch(async (error) => unlessDamaged(error) ?? repository.noteDamaged(name))
+    const load = (name: string) => repository.read(Buffer.from(name, 'hex'), options)
+    for await (const pages of treePages(block.root, load)) await repository.index.keepPages(pages)
+    await restoreSample(turn, { block, paths }, FIRST_FILE_BYTES)
+    if (repository.losses === losses) return
+  } catch (error) {
+    unlessDamaged(error)
+  }
+  throw notKept(turn.vault.settings.location, 'the backup')
 }
 
 /** Reservoir sampling. The store can't foresee the choice. */
@@ -144,7 +180,7 @@ export function damageOf(
   survey: Survey,
   isTreated: boolean,
 ): VaultState['damage'] {
-  const hasLosses = survey.lostFiles.size + survey.brokenSnapshots.size > 0
+  const { hasLosses } = survey
   return findings.length === 0 ? undefined : { message: findings.join('; '), isTreated, hasLosses }
 }
 

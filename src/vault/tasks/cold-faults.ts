@@ -50,8 +50,6 @@ export async function reviewColdFiles(
       if (fault !== before) changes.set(fault, [...(changes.get(fault) ?? []), cid.bytes])
     }
     for (const [fault = '', fileIds] of changes) {
-      // A disk that was unplugged meanwhile has lost nothing.
-      await turn.checkOwner({ onlyReads: true })
       await member.metadata.execute(
         { type: 'noteColdFault', id: vault.id, turn: vault.turn, fileIds, fault },
         options,

@@ -22,7 +22,7 @@ import {
 } from '../../metadata/index.js'
 import { getOrDamaged } from '../../read/index.js'
 import type { PackKind } from '../format/pack.js'
-import { TURN_LOOKUPS } from '../repository/blob-index.js'
+import { type BlobCopy, TURN_LOOKUPS } from '../repository/blob-index.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import type { Repository } from '../repository/repository.js'
 import { renewLocks } from './locks.js'
@@ -163,11 +163,21 @@ export async function readBack(
   }
 }
 
-/** Whether the packs list all blobs of a file. Reads only its manifests. */
-export async function isListed(turn: VaultTurn, fileId: FileId): Promise<boolean> {
+/**
+ * Whether the packs list all blobs of a file. Reads only its manifests.
+ *
+ * @param options.isReliably counts only packs that new snapshots may refer to
+ */
+export async function isListed(
+  turn: VaultTurn,
+  fileId: FileId,
+  { isReliably = false } = {},
+): Promise<boolean> {
+  const { repository } = turn
+  const counts = ({ pack }: BlobCopy) => !isReliably || repository.isReliable(pack.name)
   try {
     for await (const { digest } of blobsInVault(turn, fileId)) {
-      if (turn.repository.copiesOf(digest).length === 0) return false
+      if (!repository.copiesOf(digest).some(counts)) return false
     }
     return true
   } catch (error) {

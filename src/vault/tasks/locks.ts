@@ -1,7 +1,8 @@
 /** Renews the Object Lock of all objects that are not retired, so that each stays locked for at least the chosen time. */
 import { batches, DpsError } from '../../base/index.js'
 import type { VaultRecord } from '../../metadata/index.js'
-import { REQUESTS_AT_ONCE } from '../repository/repository.js'
+import { VAULT_FOLDERS } from '../format/envelope.js'
+import { REQUESTS_AT_ONCE } from '../repository/objects.js'
 import type { VaultTurn } from './turn.js'
 
 /** Locks are set for this multiple of the chosen time, so that they are not renewed every day. */
@@ -28,13 +29,13 @@ export async function renewLocks(turn: VaultTurn): Promise<void> {
     )
   }
   const lockedUntilMs = lockEnd(store.now(), vault.settings.lockMs)
-  const names = (['keys', 'packs', 'snapshots'] as const).flatMap((folder) =>
-    repository.names(folder),
-  )
+  const names = VAULT_FOLDERS.flatMap((folder) => repository.names(folder))
   const lock = async (name: string) => {
     const [original] = repository.versionsOf(name)
     if (original !== undefined) await store.lock(original, lockedUntilMs, options)
   }
   for await (const some of batches(names, REQUESTS_AT_ONCE)) await Promise.all(some.map(lock))
+  // An object that was not listed has got no new lock.
+  repository.checkAllSeen()
   await turn.note({ lockedUntilMs })
 }

@@ -4,27 +4,19 @@
  */
 
 import { hash } from 'node:crypto'
-import { batches, confirmedNow, DpsError, readAhead } from '../../base/index.js'
-import {
-  coldTotalsOf,
-  lastHeight,
-  purges,
-  type RetentionRule,
-  releasedBlocks,
-  retentionOf,
-  retiredObjects,
-  type View,
-} from '../../metadata/index.js'
+import { batches, DpsError, readAhead, toDpsError } from '../../base/index.js'
+import { lastHeight, purges, retiredObjects, type View } from '../../metadata/index.js'
 import { isObjectName, PART_BYTES } from '../format/envelope.js'
-import { DECODED_BYTES_MAX, PACK_COPIES, positionsIn } from '../format/pack.js'
+import { PACK_COPIES, positionsIn } from '../format/pack.js'
 import type { IndexedPack } from '../repository/blob-index.js'
+import { notKept, REQUESTS_AT_ONCE } from '../repository/objects.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { PACK_BYTES } from '../repository/packer.js'
-import { REQUESTS_AT_ONCE } from '../repository/repository.js'
-import { isOfChain, rollbackOf } from './check.js'
+import { ownCatalog, writeCatalog } from './catalog.js'
 import { renewLocks } from './locks.js'
-import type { TaskOptions } from './report.js'
-import { type PackUse, Survey } from './survey.js'
+import { confirmationOf, planPrune, uncertain } from './prune-plan.js'
+import { LISTED_MAX, type TaskOptions } from './report.js'
+import type { PackUse, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
 /** Names in one command. */
@@ -35,24 +27,28 @@ const REWRITTEN_AT_ONCE = 32
 const SMALL_PACKS_MAX = 100
 const SMALL_PACK_BYTES = PACK_BYTES / 8
 
-export async function prune(
-  turn: VaultTurn,
-  { all = false, force = false, isAsked }: TaskOptions,
-): Promise<void> {
+export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void> {
+  const { all = false, isAsked } = request
   const { member, repository, report } = turn
   await turn.look()
+  await turn.checkNothingRefused()
   const storedBytes = repository.storedBytes
   const purged = await purgesOf(await turn.view())
   const isPurging = purged !== turn.vault.state.purges
   const packs = isAsked || isPurging ? repository.names('packs') : await settledPacks(turn)
-  const survey = await surveyKept(turn, force)
-  if (!survey.isExhaustive && !force)
-    throw uncertain(turn, "some of its lists of files can't be read")
-  const hasLosses = survey.lostFiles.size + survey.brokenSnapshots.size > 0
-  // A pack whose table can't be read may have what is missing.
-  const isDoubtful = (name: string) =>
-    survey.doubtfulPacks.has(name) || (hasLosses && !repository.index.packs.has(name))
-  const decided = packs.filter((name) => force || !isDoubtful(name))
+  await writeCatalog(turn, { isCompacted: true }).catch(unlessFull)
+  const plan = await planPrune(turn, request)
+  const { survey, losses } = plan
+  await turn.checkNothingRefused()
+  report.heldFiles = plan.heldFiles
+  report.losses = losses.slice(0, LISTED_MAX)
+  if (losses.length > LISTED_MAX) report.losses.push(`and ${losses.length - LISTED_MAX} more`)
+  if (losses.length > 0 && request.confirmation !== confirmationOf(plan)) {
+    report.confirmation = confirmationOf(plan)
+    return
+  }
+  await retire(turn, plan.dropped)
+  const decided = packs.filter((name) => !plan.spared.has(name))
   // First, because a full vault has no room for rewritten packs.
   await retire(
     turn,
@@ -61,12 +57,27 @@ export async function prune(
   const wasteful = packsToRewrite(turn, decided, survey, all || isPurging)
   for await (const some of batches(wasteful, REWRITTEN_AT_ONCE)) await rewrite(turn, some)
   if (packs.some((name) => !repository.index.packs.has(name))) await repository.index.sweep()
+  await repository.removeFormerPointers(turn.options)
   report.freedBytes = Math.max(0, storedBytes - repository.storedBytes)
   const isThorough =
     decided.length === packs.length &&
     wasteful.every(({ pack }) => !repository.index.packs.has(pack.name))
   if (isPurging && !isThorough) throw uncertain(turn, 'damaged packs may still have purged bytes')
+  if (isPurging && plan.holdsPurged) {
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      'a purged file stays, as a cold file of a former cluster',
+      {
+        hint: `if that cluster is gone for good, run: dps-node vault prune ${turn.vault.name} --abandoned`,
+      },
+    )
+  }
   await turn.note({ prunedAtMs: member.clock.now(), purges: purged })
+}
+
+/** A full vault takes no catalog, and must still get room. */
+function unlessFull(error: unknown): void {
+  if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
 }
 
 /** Leaves out the packs of a backup that was interrupted, which may be the work of weeks. */
@@ -87,62 +98,6 @@ export async function purgesOf(view: View): Promise<string> {
     .map(({ fileId, timeMs }) => `${Buffer.from(fileId).toString('hex')} ${timeMs}`)
     .join()
   return text && hash('sha256', text, 'hex')
-}
-
-/**
- * The positions of the snapshots that the rule no longer keeps. It is the rule of the history, but a snapshot ages only
- * from the time of the next one. Otherwise ransomware after a quiet month would end the last good snapshot at once.
- *
- * @param timesMs of the snapshots, the oldest first
- */
-export function expiredSnapshots(
-  timesMs: readonly number[],
-  nowMs: number,
-  rule: RetentionRule,
-): number[] {
-  return timesMs.slice(1).flatMap((nextMs, at) => {
-    const pair = [timesMs[at]!, nextMs].map((timeMs) => ({
-      height: at,
-      index: 0,
-      timeMs,
-      ranMs: 0,
-    }))
-    return releasedBlocks(pair, nowMs - Math.max(0, nextMs - timesMs[at]!), rule)
-  })
-}
-
-/** Retires the snapshots that have expired, and surveys the others. */
-async function surveyKept(turn: VaultTurn, force: boolean): Promise<Survey> {
-  const { member, repository, options } = turn
-  const { newest, complete, damage } = turn.vault.state
-  const { snapshots, unreadable } = await repository.snapshots(options)
-  const doubt = rollbackOf(turn) ?? (unreadable[0] && `${unreadable[0]} can't be read`)
-  if (doubt && !force) throw uncertain(turn, doubt)
-  // Neither clock alone may end a snapshot. That of the store has only whole seconds.
-  const nowMs = Math.min(confirmedNow(member.clock), repository.store.now() + 2_000)
-  const timesMs = snapshots.map(({ block }) => block.timeMs)
-  // Until damage is treated, an older snapshot may be the last one that has a file.
-  const due =
-    damage?.isTreated === false && !force
-      ? []
-      : expiredSnapshots(timesMs, nowMs, retentionOf(await turn.view()))
-  const view = await turn.view()
-  // It has files that no later snapshot has, although nobody has removed them.
-  const endsOtherPast = (at: number) =>
-    !isOfChain(view, snapshots[at]!) && isOfChain(view, snapshots[at + 1]!)
-  const expired = due
-    .filter((at) => force || !endsOtherPast(at))
-    .map((at) => snapshots[at]!.name)
-    .filter((name) => name !== newest?.name && name !== complete?.name)
-  await retire(turn, [...expired, ...unreadable])
-  turn.report.droppedSnapshots = expired.length + unreadable.length
-  const { store: states, done } = await member.history.openStates(options)
-  try {
-    const kept = snapshots.filter(({ name }) => !expired.includes(name))
-    return await Survey.of(turn, kept, (name) => states.intact(name))
-  } finally {
-    done()
-  }
 }
 
 interface UsedPack {
@@ -170,13 +125,13 @@ function packsToRewrite(
     .filter(
       (each) =>
         isWasteful(each) ||
-        repository.damaged.has(each.pack.name) ||
+        !repository.isReliable(each.pack.name) ||
         (mergesSmall && isSmall(each)),
     )
     .sort((a, b) => a.pack.number - b.pack.number)
 }
 
-/** Copies the needed blobs into new packs. A pack stays if one of them can't be read. */
+/** Copies the needed blobs into new packs, and reads those back. A pack stays if one of them can't be read. */
 async function rewrite(turn: VaultTurn, packs: readonly UsedPack[]): Promise<void> {
   const { repository, options } = turn
   const packer = await turn.packer()
@@ -202,21 +157,21 @@ async function rewrite(turn: VaultTurn, packs: readonly UsedPack[]): Promise<voi
     }
   }
   await packer.flush()
-  if (coldTotalsOf(await turn.view(), turn.vault.name).files > 0) {
-    // The old packs may have the only copies of files.
-    for (const name of [...packer.uploaded].slice(earlier))
-      await repository.reader.whole(name, DECODED_BYTES_MAX, options)
+  for (const name of [...packer.uploaded].slice(earlier)) {
+    if (await repository.readWhole(name, options)) continue
+    await repository.noteDamaged(name)
+    throw notKept(turn.vault.settings.location, name)
   }
+  await writeCatalog(turn)
   await retire(turn, emptied)
   await renewLocks(turn)
 }
 
 async function retire(turn: VaultTurn, names: readonly string[]): Promise<void> {
-  const { repository } = turn
   for await (const retired of batches(names, RETIRED_AT_ONCE)) {
     const dropped = retired.filter((name) => isObjectName('snapshots', name)).length
     await turn.note({ snapshots: Math.max(0, turn.vault.state.snapshots - dropped) }, { retired })
-    await repository.hide(retired)
+    turn.report.droppedSnapshots += dropped
   }
   await deleteRetired(turn)
 }
@@ -225,7 +180,13 @@ async function retire(turn: VaultTurn, names: readonly string[]): Promise<void> 
 async function deleteRetired(turn: VaultTurn): Promise<void> {
   const { repository, report, options, vault } = turn
   if (report.lockedUntilMs > 0) return
-  for (const names of retiredObjects(await turn.view(), vault.id)) {
+  for (;;) {
+    const [names] = retiredObjects(await turn.view(), vault.id, 1)
+    if (names === undefined) return
+    // A cluster that takes over meanwhile must not rely on these packs.
+    const announced = new Set(ownCatalog(turn)?.deleting)
+    if (names.some((name) => isObjectName('packs', name) && !announced.has(name)))
+      await writeCatalog(turn).catch(unlessFull)
     await turn.checkOwner()
     for await (const untilMs of readAhead(
       names,
@@ -238,14 +199,4 @@ async function deleteRetired(turn: VaultTurn): Promise<void> {
     }
     await turn.note({}, { isDeleted: true })
   }
-}
-
-function uncertain({ vault }: VaultTurn, why: string): DpsError {
-  return new DpsError(
-    'DATA_LOSS',
-    `it is not known what the vault '${vault.name}' still needs: ${why}`,
-    {
-      hint: `if a backup doesn't mend this, give up what is damaged: dps-node vault prune ${vault.name} --force`,
-    },
-  )
 }

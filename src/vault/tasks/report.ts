@@ -9,8 +9,12 @@ export interface VaultTaskRequest {
   task: VaultTask
   /** `check` reads all packs, and `prune` rewrites all that have unneeded bytes. */
   all?: boolean
-  /** `prune` goes on although it can't read what some snapshots need. */
+  /** `prune` gives up what is damaged. */
   force?: boolean
+  /** `prune` gives up what only a former cluster needs, or a past that this cluster has left. */
+  abandoned?: boolean
+  /** From an earlier report. Without it, a prune that would give something up only lists that. */
+  confirmation?: string
 }
 
 export interface TaskOptions extends VaultTaskRequest {
@@ -39,6 +43,12 @@ export interface VaultReport {
   checkedPacks: number
   /** The time until which Object Lock may keep objects that are no longer needed. */
   lockedUntilMs: number
+  /** What a prune gives up: one line for each of the first {@link LISTED_MAX} things. */
+  losses?: string[]
+  /** Set if the prune has deleted nothing, because these losses need a confirmation. */
+  confirmation?: string
+  /** Cold files that a prune has kept only for former clusters. */
+  heldFiles?: number
   /** What is wrong with the vault or the snapshot as a whole. */
   findings: string[]
   /** The number of files that have a problem, and the first {@link LISTED_MAX} of them. */

@@ -14,20 +14,20 @@ import {
   treeBlocks,
 } from '../../content/index.js'
 import {
-  allContents,
   CoveredFiles,
-  coldTotalsOf,
   type FileId,
   isUploadPath,
   pathsOf,
   type View,
 } from '../../metadata/index.js'
 import { getOrDamaged } from '../../read/index.js'
+import type { Catalog } from '../format/catalog.js'
 import { PACK_COPIES, type PackKind, storedShare } from '../format/pack.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { type BlobCopy, type IndexedPack, TURN_LOOKUPS } from '../repository/blob-index.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { treePages } from '../repository/repository.js'
+import { coldContents } from './catalog.js'
 import { inPackOrder } from './copy-files.js'
 import type { VaultTurn } from './turn.js'
 
@@ -59,6 +59,8 @@ export class Survey {
   readonly doubtfulPacks = new Set<string>()
   /** False if a page or a manifest could not be read. Then blobs without a mark may be needed all the same. */
   isExhaustive = true
+  /** Whether a needed blob has no sound copy, also one that only another cluster needs. */
+  lacksBlobs = false
   readonly #turn: VaultTurn
   readonly #view: View
   readonly #local: LocalPages | undefined
@@ -84,6 +86,23 @@ export class Survey {
     for (const snapshot of snapshots) base = await survey.#snapshot(snapshot, base)
     await survey.#coldFiles()
     return survey
+  }
+
+  get hasLosses(): boolean {
+    return this.lostFiles.size + this.brokenSnapshots.size > 0
+  }
+
+  /** Also marks the hold lists of catalogs, and what the vault has of further files. Their absence is no loss. */
+  async keep(catalogs: readonly Catalog[], fileIds: readonly FileId[]): Promise<void> {
+    const { repository } = this.#turn
+    for (const name of catalogs.flatMap(({ holds }) => holds))
+      await this.#mark('tree', Buffer.from(name, 'hex'))
+    const files = fileIds.map((fileId) => ({ fileId }))
+    for (const { fileId } of await inPackOrder(repository, files)) {
+      // Without damage, a manifest that is missing was never here, or its own cluster has pruned it.
+      if ((await this.#file(fileId)) === 'unknown' && repository.damaged.size > 0)
+        this.isExhaustive = false
+    }
   }
 
   /** @returns the base for the next snapshot, if all files of this one were followed */
@@ -134,18 +153,10 @@ export class Survey {
   }
 
   async #coldFiles(): Promise<void> {
-    const { vault, repository, options } = this.#turn
-    if (coldTotalsOf(this.#view, vault.name).files === 0) return
+    const { repository, options } = this.#turn
     const others: { fileId: FileId }[] = []
-    for await (const page of allContents(this.#view, options)) {
-      for (const { fileId, content } of page) {
-        if (
-          content.vault === vault.name &&
-          !this.#has(digestOf(cidOfBytes(fileId)), FOLLOWED_AS_FILE)
-        )
-          others.push({ fileId })
-      }
-    }
+    for await (const fileId of coldContents(this.#turn))
+      if (!this.#has(digestOf(cidOfBytes(fileId)), FOLLOWED_AS_FILE)) others.push({ fileId })
     const lost = new Map<CID, 'incomplete' | 'unknown'>()
     for (const { fileId } of await inPackOrder(repository, others)) {
       const found = await this.#file(fileId)
@@ -206,6 +217,7 @@ export class Survey {
     }
     // The store may have sent wrong bytes only this time, so nothing is given up without a sound copy.
     if (chosen.length === 0) for (const { pack } of copies) this.doubtfulPacks.add(pack.name)
+    this.lacksBlobs ||= chosen.length === 0
     for (const copy of chosen) {
       const use = this.#useOf(copy.pack)
       if (use.marks[copy.row] === 0) {

@@ -19,14 +19,17 @@ import {
   type FileId,
   isNamed,
   isSlice,
+  isVaultSound,
   keepingPolicies,
   listNodes,
+  listVaults,
   pathsOf,
   type SizedContent,
   storedAs,
   type VaultRecord,
 } from '../../metadata/index.js'
 import { copiesOfContent, rewriteContent } from '../../write/index.js'
+import { writeCatalog } from './catalog.js'
 import { copyFiles, inPackOrder, isListed, readBack } from './copy-files.js'
 import { renewLocks } from './locks.js'
 import { addProblem, LISTED_MAX } from './report.js'
@@ -70,6 +73,9 @@ export async function planTiering(
   const isLost = (fileId: FileId) =>
     copiesCount(view, fileId, (peerId) => members.has(peerId)) === 0 ||
     (reported.size > 0 && storedAs(view, fileId).some((part) => reported.has(keyOf(part))))
+  const failing = listVaults(view)
+    .map(({ name }) => name)
+    .filter((name) => !isVaultSound(view, name))
   const plan: TieringPlan = { cool: [], recall: [], nextMs: Number.POSITIVE_INFINITY, scanMs: 0 }
   const startMs = clock.monotonicMs()
   const undated: FileId[] = []
@@ -81,7 +87,9 @@ export async function planTiering(
       const rule = coldRuleOf(view, content)
       const belongsHere = rule?.vault === vault.name
       if (content.vault !== undefined) {
-        if (content.vault === vault.name && !belongsHere) plan.recall.push(found)
+        // Any vault stands in for one that fails.
+        const isOwnTask = content.vault === vault.name || failing.includes(content.vault)
+        if (isOwnTask && content.vault !== rule?.vault) plan.recall.push(found)
       } else if (isLost(fileId)) plan.recall.push(found)
       else if (!belongsHere || vault.settings.isReadOnly) continue
       else if (usedAtMs === undefined || isWrongDate(usedAtMs, clock.now())) undated.push(fileId)
@@ -99,10 +107,11 @@ export async function planTiering(
   return plan
 }
 
-/** The holders are released only after every byte was read back from the vault. */
+/** The holders are released only after every byte was read back from the vault, and the catalog names the content. */
 export async function cool(turn: VaultTurn): Promise<void> {
   const { member, repository, vault, options } = turn
   await turn.look()
+  await turn.checkNothingRefused()
   await renewLocks(turn)
   const plan = await planTiering(member, vault, options)
   const failed = new Map<TieredContent, string>()
@@ -112,10 +121,12 @@ export async function cool(turn: VaultTurn): Promise<void> {
     repository.reader.forget()
     const verified: FileId[] = []
     for (const file of due) {
-      if (await readBack(turn, file.fileId)) verified.push(file.fileId)
+      const { fileId } = file
+      if ((await readBack(turn, fileId)) && (await isListed(turn, fileId, { isReliably: true })))
+        verified.push(fileId)
       else failed.set(file, unread.get(file) ?? 'the vault has not returned its bytes')
     }
-    await turn.checkOwner()
+    if (verified.length > 0) await writeCatalog(turn, { held: verified })
     await release(turn, verified)
   }
   await turn.note({})
@@ -148,8 +159,13 @@ export async function recall(turn: VaultTurn): Promise<void> {
   const byPolicies = new Map<string, TieredContent[]>()
   for (const file of await inPackOrder(repository, plan.recall)) {
     const { fileId, content } = file
-    if (!(await isListed(turn, fileId))) failed.set(file, "the vault doesn't have all of it")
-    else if (coldRuleOf(view, content)?.vault === vault.name && isUnplaced(fileId))
+    if (!(await isListed(turn, fileId))) {
+      failed.set(file, "the vault doesn't have all of it")
+    } else if (
+      content.vault === undefined &&
+      coldRuleOf(view, content)?.vault === vault.name &&
+      isUnplaced(fileId)
+    )
       cold.push(fileId)
     else {
       const key = [Number(content.vault !== undefined), ...keepingPolicies(content)].join()
@@ -157,6 +173,8 @@ export async function recall(turn: VaultTurn): Promise<void> {
       byPolicies.get(key)!.push(file)
     }
   }
+  // Their snapshot may expire.
+  if (cold.length > 0 && !vault.settings.isReadOnly) await writeCatalog(turn, { held: cold })
   await release(turn, cold)
   // Lost files sort first, because the room may not suffice for the cold ones.
   for (const key of [...byPolicies.keys()].sort()) {

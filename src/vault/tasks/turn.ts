@@ -20,9 +20,8 @@ import {
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { Writes } from '../../write/index.js'
-import { KEY_OBJECT_BYTES_MAX, keyObject, wrapKey } from '../format/keys.js'
+import { keyObject, wrapKey } from '../format/keys.js'
 import { snapshotIdOf } from '../format/snapshot.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
 import { Packer } from '../repository/packer.js'
 import type { Repository } from '../repository/repository.js'
 import type { ObjectPutOptions } from '../stores/store.js'
@@ -85,38 +84,51 @@ export class VaultTurn {
     return view
   }
 
-  /** Finds out what the store has now. @throws the errors of {@link checkOwner} */
+  /**
+   * Finds out what the store has now.
+   *
+   * @param options.onlyReads goes on with a part of it, and also after a take-over
+   * @throws the errors of {@link checkOwner}
+   */
   async look({ isFull = false, onlyReads = false } = {}): Promise<void> {
     const { repository, options } = this
     await this.view()
     repository.reader.forget()
     for (const name of this.#vault.state.damagedPacks) repository.damaged.add(name)
+    repository.refused ??= this.#vault.state.failures.find(({ refused }) => refused)?.refused
+    await repository.readCatalogs({ ...options, isFull })
     await repository.list('snapshots', options)
-    await this.checkOwner({ onlyReads })
+    await repository.list('keys', options)
+    this.hasAnswered = true
+    if (!onlyReads) this.#checkKeys()
     await repository.refresh({ ...options, isFull })
+    if (!onlyReads) repository.checkAllSeen()
+  }
+
+  /** A store may refuse only some objects, so only the refused one tells that it is back. @throws READ_REFUSED */
+  async checkNothingRefused(): Promise<void> {
+    const { repository, options } = this
+    const { refused } = repository
+    repository.checkAllSeen()
+    if (refused !== undefined) await repository.readWhole(refused, options)
+    if (repository.refused === refused) repository.refused = undefined
   }
 
   /**
    * Each cluster that takes a vault over adds a key. So an unknown key means that this cluster must stop writing.
    *
-   * @throws UNAVAILABLE if the place has nothing of this vault, FAILED_PRECONDITION if another cluster has it
+   * @throws FAILED_PRECONDITION if another cluster has the vault, UNAVAILABLE if not all of the vault can be seen
    */
-  async checkOwner({ onlyReads = false } = {}): Promise<void> {
+  async checkOwner(): Promise<void> {
+    await this.repository.list('keys', this.options)
+    this.#checkKeys()
+    this.repository.checkAllSeen()
+  }
+
+  #checkKeys(): void {
     const { name, settings, state } = this.#vault
-    const own = state.keys.map((key) => keyObject(key).name)
-    const listed = await this.repository.list('keys', this.options)
-    const hasNewest = this.repository.versionsOf(state.newest?.name ?? '').length > 0
-    if (!hasNewest && !listed.some((each) => own.includes(each))) {
-      throw new DpsError('UNAVAILABLE', `the vault is not at ${settings.location}`, {
-        hint: `connect its disk. If it was emptied, remove it and add a new one: dps-node vault rm ${name}`,
-      })
-    }
-    this.hasAnswered = true
-    if (
-      onlyReads ||
-      settings.isReadOnly ||
-      listed.every((each) => own.includes(each) || state.foreignKeys.includes(each))
-    )
+    const known = [...state.keys.map((key) => keyObject(key).name), ...state.foreignKeys]
+    if (settings.isReadOnly || this.repository.names('keys').every((key) => known.includes(key)))
       return
     throw new DpsError(
       'FAILED_PRECONDITION',
@@ -146,6 +158,7 @@ export class VaultTurn {
       this.options,
     )
     this.#vault = { ...this.#vault, state }
+    if (retired.length > 0) await this.repository.hide(retired)
   }
 
   /** The only way to write. It makes a new key if a node has left, and uploads the keys that the store lacks. */
@@ -162,9 +175,7 @@ export class VaultTurn {
     }
     const { keys } = this.#vault.state
     for (const object of keys.map(keyObject)) {
-      const stored = await repository.reader
-        .whole(object.name, KEY_OBJECT_BYTES_MAX, options)
-        .catch(unlessDamaged)
+      const stored = await repository.readWhole(object.name, options)
       if (stored === undefined) await repository.put(object, this.#putOptions())
     }
     const key = await member.memberKeys.find(keys.at(-1)!.id, options)

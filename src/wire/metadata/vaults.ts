@@ -343,6 +343,12 @@ export namespace VaultRecords {
     index: number
   }
 
+  export interface VaultRecordsVaultsStateFailuresRefusedFieldEvent {
+    field: '$.vaults[].state.failures[].refused'
+    value: string
+    index: number
+  }
+
   export interface VaultRecordsVaultsStateAddedAtMsFieldEvent {
     field: '$.vaults[].state.addedAtMs'
     value: number
@@ -359,6 +365,18 @@ export namespace VaultRecords {
     field: '$.vaults[].state.packs'
     value: number
     index: number
+  }
+
+  export interface VaultRecordsVaultsStateCatalogFieldEvent {
+    field: '$.vaults[].state.catalog'
+    value: string
+    index: number
+  }
+
+  export interface VaultRecordsVaultsStatePendingCatalogsFieldEvent {
+    field: '$.vaults[].state.pendingCatalogs[]'
+    index: number
+    value: string
   }
 
   export interface VaultRecordsVaultsWriterFieldEvent {
@@ -393,7 +411,7 @@ export namespace VaultRecords {
     return decodeMessage(buf, VaultRecords.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecords>): Generator<VaultRecordsVaultsIdFieldEvent | VaultRecordsVaultsNameFieldEvent | VaultRecordsVaultsSettingsLocationFieldEvent | VaultRecordsVaultsSettingsEndpointFieldEvent | VaultRecordsVaultsSettingsRegionFieldEvent | VaultRecordsVaultsSettingsCaFieldEvent | VaultRecordsVaultsSettingsLoginFieldEvent | VaultRecordsVaultsSettingsRecipientFieldEvent | VaultRecordsVaultsSettingsPathsFieldEvent | VaultRecordsVaultsSettingsLimitBytesPerSecondFieldEvent | VaultRecordsVaultsSettingsLockMsFieldEvent | VaultRecordsVaultsSettingsIsReadOnlyFieldEvent | VaultRecordsVaultsStateKeysIdFieldEvent | VaultRecordsVaultsStateKeysWrappedFieldEvent | VaultRecordsVaultsStateKeysMembershipFieldEvent | VaultRecordsVaultsStateNewestNameFieldEvent | VaultRecordsVaultsStateNewestSequenceFieldEvent | VaultRecordsVaultsStateNewestHeightFieldEvent | VaultRecordsVaultsStateNewestTimeMsFieldEvent | VaultRecordsVaultsStateNewestPathsFieldEvent | VaultRecordsVaultsStateNewestMissingFieldEvent | VaultRecordsVaultsStateCompleteNameFieldEvent | VaultRecordsVaultsStateCompleteSequenceFieldEvent | VaultRecordsVaultsStateCompleteHeightFieldEvent | VaultRecordsVaultsStateCompleteTimeMsFieldEvent | VaultRecordsVaultsStateCompletePathsFieldEvent | VaultRecordsVaultsStateCompleteMissingFieldEvent | VaultRecordsVaultsStateSnapshotsFieldEvent | VaultRecordsVaultsStateStoredBytesFieldEvent | VaultRecordsVaultsStateLockedUntilMsFieldEvent | VaultRecordsVaultsStatePrunedAtMsFieldEvent | VaultRecordsVaultsStateCheckedAtMsFieldEvent | VaultRecordsVaultsStatePurgesFieldEvent | VaultRecordsVaultsStateDamagedPacksFieldEvent | VaultRecordsVaultsStateDamageMessageFieldEvent | VaultRecordsVaultsStateDamageIsTreatedFieldEvent | VaultRecordsVaultsStateDamageHasLossesFieldEvent | VaultRecordsVaultsStateFailuresTaskFieldEvent | VaultRecordsVaultsStateFailuresMessageFieldEvent | VaultRecordsVaultsStateFailuresHintFieldEvent | VaultRecordsVaultsStateFailuresIsUnreadableFieldEvent | VaultRecordsVaultsStateAddedAtMsFieldEvent | VaultRecordsVaultsStateForeignKeysFieldEvent | VaultRecordsVaultsStatePacksFieldEvent | VaultRecordsVaultsWriterFieldEvent | VaultRecordsVaultsTurnFieldEvent | VaultRecordsVaultsFirstRetiredFieldEvent | VaultRecordsVaultsNextRetiredFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecords>): Generator<VaultRecordsVaultsIdFieldEvent | VaultRecordsVaultsNameFieldEvent | VaultRecordsVaultsSettingsLocationFieldEvent | VaultRecordsVaultsSettingsEndpointFieldEvent | VaultRecordsVaultsSettingsRegionFieldEvent | VaultRecordsVaultsSettingsCaFieldEvent | VaultRecordsVaultsSettingsLoginFieldEvent | VaultRecordsVaultsSettingsRecipientFieldEvent | VaultRecordsVaultsSettingsPathsFieldEvent | VaultRecordsVaultsSettingsLimitBytesPerSecondFieldEvent | VaultRecordsVaultsSettingsLockMsFieldEvent | VaultRecordsVaultsSettingsIsReadOnlyFieldEvent | VaultRecordsVaultsStateKeysIdFieldEvent | VaultRecordsVaultsStateKeysWrappedFieldEvent | VaultRecordsVaultsStateKeysMembershipFieldEvent | VaultRecordsVaultsStateNewestNameFieldEvent | VaultRecordsVaultsStateNewestSequenceFieldEvent | VaultRecordsVaultsStateNewestHeightFieldEvent | VaultRecordsVaultsStateNewestTimeMsFieldEvent | VaultRecordsVaultsStateNewestPathsFieldEvent | VaultRecordsVaultsStateNewestMissingFieldEvent | VaultRecordsVaultsStateCompleteNameFieldEvent | VaultRecordsVaultsStateCompleteSequenceFieldEvent | VaultRecordsVaultsStateCompleteHeightFieldEvent | VaultRecordsVaultsStateCompleteTimeMsFieldEvent | VaultRecordsVaultsStateCompletePathsFieldEvent | VaultRecordsVaultsStateCompleteMissingFieldEvent | VaultRecordsVaultsStateSnapshotsFieldEvent | VaultRecordsVaultsStateStoredBytesFieldEvent | VaultRecordsVaultsStateLockedUntilMsFieldEvent | VaultRecordsVaultsStatePrunedAtMsFieldEvent | VaultRecordsVaultsStateCheckedAtMsFieldEvent | VaultRecordsVaultsStatePurgesFieldEvent | VaultRecordsVaultsStateDamagedPacksFieldEvent | VaultRecordsVaultsStateDamageMessageFieldEvent | VaultRecordsVaultsStateDamageIsTreatedFieldEvent | VaultRecordsVaultsStateDamageHasLossesFieldEvent | VaultRecordsVaultsStateFailuresTaskFieldEvent | VaultRecordsVaultsStateFailuresMessageFieldEvent | VaultRecordsVaultsStateFailuresHintFieldEvent | VaultRecordsVaultsStateFailuresIsUnreadableFieldEvent | VaultRecordsVaultsStateFailuresRefusedFieldEvent | VaultRecordsVaultsStateAddedAtMsFieldEvent | VaultRecordsVaultsStateForeignKeysFieldEvent | VaultRecordsVaultsStatePacksFieldEvent | VaultRecordsVaultsStateCatalogFieldEvent | VaultRecordsVaultsStatePendingCatalogsFieldEvent | VaultRecordsVaultsWriterFieldEvent | VaultRecordsVaultsTurnFieldEvent | VaultRecordsVaultsFirstRetiredFieldEvent | VaultRecordsVaultsNextRetiredFieldEvent> {
     return streamMessage(buf, VaultRecords.codec(), opts)
   }
 }
@@ -813,6 +831,12 @@ export namespace VaultRecord {
     index: number
   }
 
+  export interface VaultRecordStateFailuresRefusedFieldEvent {
+    field: '$.state.failures[].refused'
+    value: string
+    index: number
+  }
+
   export interface VaultRecordStateAddedAtMsFieldEvent {
     field: '$.state.addedAtMs'
     value: number
@@ -827,6 +851,17 @@ export namespace VaultRecord {
   export interface VaultRecordStatePacksFieldEvent {
     field: '$.state.packs'
     value: number
+  }
+
+  export interface VaultRecordStateCatalogFieldEvent {
+    field: '$.state.catalog'
+    value: string
+  }
+
+  export interface VaultRecordStatePendingCatalogsFieldEvent {
+    field: '$.state.pendingCatalogs[]'
+    index: number
+    value: string
   }
 
   export interface VaultRecordWriterFieldEvent {
@@ -857,7 +892,7 @@ export namespace VaultRecord {
     return decodeMessage(buf, VaultRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecord>): Generator<VaultRecordIdFieldEvent | VaultRecordNameFieldEvent | VaultRecordSettingsLocationFieldEvent | VaultRecordSettingsEndpointFieldEvent | VaultRecordSettingsRegionFieldEvent | VaultRecordSettingsCaFieldEvent | VaultRecordSettingsLoginFieldEvent | VaultRecordSettingsRecipientFieldEvent | VaultRecordSettingsPathsFieldEvent | VaultRecordSettingsLimitBytesPerSecondFieldEvent | VaultRecordSettingsLockMsFieldEvent | VaultRecordSettingsIsReadOnlyFieldEvent | VaultRecordStateKeysIdFieldEvent | VaultRecordStateKeysWrappedFieldEvent | VaultRecordStateKeysMembershipFieldEvent | VaultRecordStateNewestNameFieldEvent | VaultRecordStateNewestSequenceFieldEvent | VaultRecordStateNewestHeightFieldEvent | VaultRecordStateNewestTimeMsFieldEvent | VaultRecordStateNewestPathsFieldEvent | VaultRecordStateNewestMissingFieldEvent | VaultRecordStateCompleteNameFieldEvent | VaultRecordStateCompleteSequenceFieldEvent | VaultRecordStateCompleteHeightFieldEvent | VaultRecordStateCompleteTimeMsFieldEvent | VaultRecordStateCompletePathsFieldEvent | VaultRecordStateCompleteMissingFieldEvent | VaultRecordStateSnapshotsFieldEvent | VaultRecordStateStoredBytesFieldEvent | VaultRecordStateLockedUntilMsFieldEvent | VaultRecordStatePrunedAtMsFieldEvent | VaultRecordStateCheckedAtMsFieldEvent | VaultRecordStatePurgesFieldEvent | VaultRecordStateDamagedPacksFieldEvent | VaultRecordStateDamageMessageFieldEvent | VaultRecordStateDamageIsTreatedFieldEvent | VaultRecordStateDamageHasLossesFieldEvent | VaultRecordStateFailuresTaskFieldEvent | VaultRecordStateFailuresMessageFieldEvent | VaultRecordStateFailuresHintFieldEvent | VaultRecordStateFailuresIsUnreadableFieldEvent | VaultRecordStateAddedAtMsFieldEvent | VaultRecordStateForeignKeysFieldEvent | VaultRecordStatePacksFieldEvent | VaultRecordWriterFieldEvent | VaultRecordTurnFieldEvent | VaultRecordFirstRetiredFieldEvent | VaultRecordNextRetiredFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecord>): Generator<VaultRecordIdFieldEvent | VaultRecordNameFieldEvent | VaultRecordSettingsLocationFieldEvent | VaultRecordSettingsEndpointFieldEvent | VaultRecordSettingsRegionFieldEvent | VaultRecordSettingsCaFieldEvent | VaultRecordSettingsLoginFieldEvent | VaultRecordSettingsRecipientFieldEvent | VaultRecordSettingsPathsFieldEvent | VaultRecordSettingsLimitBytesPerSecondFieldEvent | VaultRecordSettingsLockMsFieldEvent | VaultRecordSettingsIsReadOnlyFieldEvent | VaultRecordStateKeysIdFieldEvent | VaultRecordStateKeysWrappedFieldEvent | VaultRecordStateKeysMembershipFieldEvent | VaultRecordStateNewestNameFieldEvent | VaultRecordStateNewestSequenceFieldEvent | VaultRecordStateNewestHeightFieldEvent | VaultRecordStateNewestTimeMsFieldEvent | VaultRecordStateNewestPathsFieldEvent | VaultRecordStateNewestMissingFieldEvent | VaultRecordStateCompleteNameFieldEvent | VaultRecordStateCompleteSequenceFieldEvent | VaultRecordStateCompleteHeightFieldEvent | VaultRecordStateCompleteTimeMsFieldEvent | VaultRecordStateCompletePathsFieldEvent | VaultRecordStateCompleteMissingFieldEvent | VaultRecordStateSnapshotsFieldEvent | VaultRecordStateStoredBytesFieldEvent | VaultRecordStateLockedUntilMsFieldEvent | VaultRecordStatePrunedAtMsFieldEvent | VaultRecordStateCheckedAtMsFieldEvent | VaultRecordStatePurgesFieldEvent | VaultRecordStateDamagedPacksFieldEvent | VaultRecordStateDamageMessageFieldEvent | VaultRecordStateDamageIsTreatedFieldEvent | VaultRecordStateDamageHasLossesFieldEvent | VaultRecordStateFailuresTaskFieldEvent | VaultRecordStateFailuresMessageFieldEvent | VaultRecordStateFailuresHintFieldEvent | VaultRecordStateFailuresIsUnreadableFieldEvent | VaultRecordStateFailuresRefusedFieldEvent | VaultRecordStateAddedAtMsFieldEvent | VaultRecordStateForeignKeysFieldEvent | VaultRecordStatePacksFieldEvent | VaultRecordStateCatalogFieldEvent | VaultRecordStatePendingCatalogsFieldEvent | VaultRecordWriterFieldEvent | VaultRecordTurnFieldEvent | VaultRecordFirstRetiredFieldEvent | VaultRecordNextRetiredFieldEvent> {
     return streamMessage(buf, VaultRecord.codec(), opts)
   }
 }
@@ -1193,6 +1228,8 @@ export interface VaultState {
   addedAtMs: number
   foreignKeys: string[]
   packs: number
+  catalog: string
+  pendingCatalogs: string[]
 }
 
 export namespace VaultState {
@@ -1288,6 +1325,18 @@ export namespace VaultState {
           w.uint32(obj.packs)
         }
 
+        if ((obj.catalog != null && obj.catalog !== '')) {
+          w.uint32(162)
+          w.string(obj.catalog)
+        }
+
+        if (obj.pendingCatalogs != null && obj.pendingCatalogs.length > 0) {
+          for (const value of obj.pendingCatalogs) {
+            w.uint32(170)
+            w.string(value)
+          }
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -1304,7 +1353,9 @@ export namespace VaultState {
           failures: [],
           addedAtMs: 0,
           foreignKeys: [],
-          packs: 0
+          packs: 0,
+          catalog: '',
+          pendingCatalogs: []
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -1399,6 +1450,18 @@ export namespace VaultState {
               obj.packs = reader.uint32()
               break
             }
+            case 20: {
+              obj.catalog = reader.string()
+              break
+            }
+            case 21: {
+              if (opts.limits?.pendingCatalogs != null && obj.pendingCatalogs.length === opts.limits.pendingCatalogs) {
+                throw new MaxLengthError('Decode error - repeated field "pendingCatalogs" had too many elements')
+              }
+
+              obj.pendingCatalogs.push(reader.string())
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1412,7 +1475,8 @@ export namespace VaultState {
           keys: 0,
           damagedPacks: 0,
           failures: 0,
-          foreignKeys: 0
+          foreignKeys: 0,
+          pendingCatalogs: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -1562,6 +1626,28 @@ export namespace VaultState {
                 field: `${prefix}.packs`,
                 value: reader.uint32()
               }
+              break
+            }
+            case 20: {
+              yield {
+                field: `${prefix}.catalog`,
+                value: reader.string()
+              }
+              break
+            }
+            case 21: {
+              if (opts.limits?.pendingCatalogs != null && obj.pendingCatalogs === opts.limits.pendingCatalogs) {
+                throw new MaxLengthError('Streaming decode error - repeated field "pendingCatalogs" had too many elements')
+              }
+
+              yield {
+                field: `${prefix}.pendingCatalogs[]`,
+                index: obj.pendingCatalogs,
+                value: reader.string()
+              }
+
+              obj.pendingCatalogs++
+
               break
             }
             default: {
@@ -1731,6 +1817,12 @@ export namespace VaultState {
     index: number
   }
 
+  export interface VaultStateFailuresRefusedFieldEvent {
+    field: '$.failures[].refused'
+    value: string
+    index: number
+  }
+
   export interface VaultStateAddedAtMsFieldEvent {
     field: '$.addedAtMs'
     value: number
@@ -1747,6 +1839,17 @@ export namespace VaultState {
     value: number
   }
 
+  export interface VaultStateCatalogFieldEvent {
+    field: '$.catalog'
+    value: string
+  }
+
+  export interface VaultStatePendingCatalogsFieldEvent {
+    field: '$.pendingCatalogs[]'
+    index: number
+    value: string
+  }
+
   export function encode (obj: Partial<VaultState>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, VaultState.codec())
   }
@@ -1755,7 +1858,7 @@ export namespace VaultState {
     return decodeMessage(buf, VaultState.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultState>): Generator<VaultStateKeysIdFieldEvent | VaultStateKeysWrappedFieldEvent | VaultStateKeysMembershipFieldEvent | VaultStateNewestNameFieldEvent | VaultStateNewestSequenceFieldEvent | VaultStateNewestHeightFieldEvent | VaultStateNewestTimeMsFieldEvent | VaultStateNewestPathsFieldEvent | VaultStateNewestMissingFieldEvent | VaultStateCompleteNameFieldEvent | VaultStateCompleteSequenceFieldEvent | VaultStateCompleteHeightFieldEvent | VaultStateCompleteTimeMsFieldEvent | VaultStateCompletePathsFieldEvent | VaultStateCompleteMissingFieldEvent | VaultStateSnapshotsFieldEvent | VaultStateStoredBytesFieldEvent | VaultStateLockedUntilMsFieldEvent | VaultStatePrunedAtMsFieldEvent | VaultStateCheckedAtMsFieldEvent | VaultStatePurgesFieldEvent | VaultStateDamagedPacksFieldEvent | VaultStateDamageMessageFieldEvent | VaultStateDamageIsTreatedFieldEvent | VaultStateDamageHasLossesFieldEvent | VaultStateFailuresTaskFieldEvent | VaultStateFailuresMessageFieldEvent | VaultStateFailuresHintFieldEvent | VaultStateFailuresIsUnreadableFieldEvent | VaultStateAddedAtMsFieldEvent | VaultStateForeignKeysFieldEvent | VaultStatePacksFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultState>): Generator<VaultStateKeysIdFieldEvent | VaultStateKeysWrappedFieldEvent | VaultStateKeysMembershipFieldEvent | VaultStateNewestNameFieldEvent | VaultStateNewestSequenceFieldEvent | VaultStateNewestHeightFieldEvent | VaultStateNewestTimeMsFieldEvent | VaultStateNewestPathsFieldEvent | VaultStateNewestMissingFieldEvent | VaultStateCompleteNameFieldEvent | VaultStateCompleteSequenceFieldEvent | VaultStateCompleteHeightFieldEvent | VaultStateCompleteTimeMsFieldEvent | VaultStateCompletePathsFieldEvent | VaultStateCompleteMissingFieldEvent | VaultStateSnapshotsFieldEvent | VaultStateStoredBytesFieldEvent | VaultStateLockedUntilMsFieldEvent | VaultStatePrunedAtMsFieldEvent | VaultStateCheckedAtMsFieldEvent | VaultStatePurgesFieldEvent | VaultStateDamagedPacksFieldEvent | VaultStateDamageMessageFieldEvent | VaultStateDamageIsTreatedFieldEvent | VaultStateDamageHasLossesFieldEvent | VaultStateFailuresTaskFieldEvent | VaultStateFailuresMessageFieldEvent | VaultStateFailuresHintFieldEvent | VaultStateFailuresIsUnreadableFieldEvent | VaultStateFailuresRefusedFieldEvent | VaultStateAddedAtMsFieldEvent | VaultStateForeignKeysFieldEvent | VaultStatePacksFieldEvent | VaultStateCatalogFieldEvent | VaultStatePendingCatalogsFieldEvent> {
     return streamMessage(buf, VaultState.codec(), opts)
   }
 }
@@ -2258,6 +2361,7 @@ export interface VaultFailure {
   message: string
   hint: string
   isUnreadable: boolean
+  refused: string
 }
 
 export namespace VaultFailure {
@@ -2290,6 +2394,11 @@ export namespace VaultFailure {
           w.bool(obj.isUnreadable)
         }
 
+        if ((obj.refused != null && obj.refused !== '')) {
+          w.uint32(42)
+          w.string(obj.refused)
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -2298,7 +2407,8 @@ export namespace VaultFailure {
           task: '',
           message: '',
           hint: '',
-          isUnreadable: false
+          isUnreadable: false,
+          refused: ''
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -2321,6 +2431,10 @@ export namespace VaultFailure {
             }
             case 4: {
               obj.isUnreadable = reader.bool()
+              break
+            }
+            case 5: {
+              obj.refused = reader.string()
               break
             }
             default: {
@@ -2366,6 +2480,13 @@ export namespace VaultFailure {
               }
               break
             }
+            case 5: {
+              yield {
+                field: `${prefix}.refused`,
+                value: reader.string()
+              }
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -2398,6 +2519,11 @@ export namespace VaultFailure {
     value: boolean
   }
 
+  export interface VaultFailureRefusedFieldEvent {
+    field: '$.refused'
+    value: string
+  }
+
   export function encode (obj: Partial<VaultFailure>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, VaultFailure.codec())
   }
@@ -2406,7 +2532,7 @@ export namespace VaultFailure {
     return decodeMessage(buf, VaultFailure.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultFailure>): Generator<VaultFailureTaskFieldEvent | VaultFailureMessageFieldEvent | VaultFailureHintFieldEvent | VaultFailureIsUnreadableFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultFailure>): Generator<VaultFailureTaskFieldEvent | VaultFailureMessageFieldEvent | VaultFailureHintFieldEvent | VaultFailureIsUnreadableFieldEvent | VaultFailureRefusedFieldEvent> {
     return streamMessage(buf, VaultFailure.codec(), opts)
   }
 }
@@ -2903,6 +3029,12 @@ export namespace PutVault {
     index: number
   }
 
+  export interface PutVaultStateFailuresRefusedFieldEvent {
+    field: '$.state.failures[].refused'
+    value: string
+    index: number
+  }
+
   export interface PutVaultStateAddedAtMsFieldEvent {
     field: '$.state.addedAtMs'
     value: number
@@ -2919,6 +3051,17 @@ export namespace PutVault {
     value: number
   }
 
+  export interface PutVaultStateCatalogFieldEvent {
+    field: '$.state.catalog'
+    value: string
+  }
+
+  export interface PutVaultStatePendingCatalogsFieldEvent {
+    field: '$.state.pendingCatalogs[]'
+    index: number
+    value: string
+  }
+
   export interface PutVaultWriterFieldEvent {
     field: '$.writer'
     value: string
@@ -2932,7 +3075,7 @@ export namespace PutVault {
     return decodeMessage(buf, PutVault.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PutVault>): Generator<PutVaultIdFieldEvent | PutVaultNameFieldEvent | PutVaultFormerIdFieldEvent | PutVaultSettingsLocationFieldEvent | PutVaultSettingsEndpointFieldEvent | PutVaultSettingsRegionFieldEvent | PutVaultSettingsCaFieldEvent | PutVaultSettingsLoginFieldEvent | PutVaultSettingsRecipientFieldEvent | PutVaultSettingsPathsFieldEvent | PutVaultSettingsLimitBytesPerSecondFieldEvent | PutVaultSettingsLockMsFieldEvent | PutVaultSettingsIsReadOnlyFieldEvent | PutVaultStateKeysIdFieldEvent | PutVaultStateKeysWrappedFieldEvent | PutVaultStateKeysMembershipFieldEvent | PutVaultStateNewestNameFieldEvent | PutVaultStateNewestSequenceFieldEvent | PutVaultStateNewestHeightFieldEvent | PutVaultStateNewestTimeMsFieldEvent | PutVaultStateNewestPathsFieldEvent | PutVaultStateNewestMissingFieldEvent | PutVaultStateCompleteNameFieldEvent | PutVaultStateCompleteSequenceFieldEvent | PutVaultStateCompleteHeightFieldEvent | PutVaultStateCompleteTimeMsFieldEvent | PutVaultStateCompletePathsFieldEvent | PutVaultStateCompleteMissingFieldEvent | PutVaultStateSnapshotsFieldEvent | PutVaultStateStoredBytesFieldEvent | PutVaultStateLockedUntilMsFieldEvent | PutVaultStatePrunedAtMsFieldEvent | PutVaultStateCheckedAtMsFieldEvent | PutVaultStatePurgesFieldEvent | PutVaultStateDamagedPacksFieldEvent | PutVaultStateDamageMessageFieldEvent | PutVaultStateDamageIsTreatedFieldEvent | PutVaultStateDamageHasLossesFieldEvent | PutVaultStateFailuresTaskFieldEvent | PutVaultStateFailuresMessageFieldEvent | PutVaultStateFailuresHintFieldEvent | PutVaultStateFailuresIsUnreadableFieldEvent | PutVaultStateAddedAtMsFieldEvent | PutVaultStateForeignKeysFieldEvent | PutVaultStatePacksFieldEvent | PutVaultWriterFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PutVault>): Generator<PutVaultIdFieldEvent | PutVaultNameFieldEvent | PutVaultFormerIdFieldEvent | PutVaultSettingsLocationFieldEvent | PutVaultSettingsEndpointFieldEvent | PutVaultSettingsRegionFieldEvent | PutVaultSettingsCaFieldEvent | PutVaultSettingsLoginFieldEvent | PutVaultSettingsRecipientFieldEvent | PutVaultSettingsPathsFieldEvent | PutVaultSettingsLimitBytesPerSecondFieldEvent | PutVaultSettingsLockMsFieldEvent | PutVaultSettingsIsReadOnlyFieldEvent | PutVaultStateKeysIdFieldEvent | PutVaultStateKeysWrappedFieldEvent | PutVaultStateKeysMembershipFieldEvent | PutVaultStateNewestNameFieldEvent | PutVaultStateNewestSequenceFieldEvent | PutVaultStateNewestHeightFieldEvent | PutVaultStateNewestTimeMsFieldEvent | PutVaultStateNewestPathsFieldEvent | PutVaultStateNewestMissingFieldEvent | PutVaultStateCompleteNameFieldEvent | PutVaultStateCompleteSequenceFieldEvent | PutVaultStateCompleteHeightFieldEvent | PutVaultStateCompleteTimeMsFieldEvent | PutVaultStateCompletePathsFieldEvent | PutVaultStateCompleteMissingFieldEvent | PutVaultStateSnapshotsFieldEvent | PutVaultStateStoredBytesFieldEvent | PutVaultStateLockedUntilMsFieldEvent | PutVaultStatePrunedAtMsFieldEvent | PutVaultStateCheckedAtMsFieldEvent | PutVaultStatePurgesFieldEvent | PutVaultStateDamagedPacksFieldEvent | PutVaultStateDamageMessageFieldEvent | PutVaultStateDamageIsTreatedFieldEvent | PutVaultStateDamageHasLossesFieldEvent | PutVaultStateFailuresTaskFieldEvent | PutVaultStateFailuresMessageFieldEvent | PutVaultStateFailuresHintFieldEvent | PutVaultStateFailuresIsUnreadableFieldEvent | PutVaultStateFailuresRefusedFieldEvent | PutVaultStateAddedAtMsFieldEvent | PutVaultStateForeignKeysFieldEvent | PutVaultStatePacksFieldEvent | PutVaultStateCatalogFieldEvent | PutVaultStatePendingCatalogsFieldEvent | PutVaultWriterFieldEvent> {
     return streamMessage(buf, PutVault.codec(), opts)
   }
 }
@@ -3488,6 +3631,12 @@ export namespace NoteVault {
     index: number
   }
 
+  export interface NoteVaultStateFailuresRefusedFieldEvent {
+    field: '$.state.failures[].refused'
+    value: string
+    index: number
+  }
+
   export interface NoteVaultStateAddedAtMsFieldEvent {
     field: '$.state.addedAtMs'
     value: number
@@ -3502,6 +3651,17 @@ export namespace NoteVault {
   export interface NoteVaultStatePacksFieldEvent {
     field: '$.state.packs'
     value: number
+  }
+
+  export interface NoteVaultStateCatalogFieldEvent {
+    field: '$.state.catalog'
+    value: string
+  }
+
+  export interface NoteVaultStatePendingCatalogsFieldEvent {
+    field: '$.state.pendingCatalogs[]'
+    index: number
+    value: string
   }
 
   export interface NoteVaultRetiredFieldEvent {
@@ -3523,7 +3683,7 @@ export namespace NoteVault {
     return decodeMessage(buf, NoteVault.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NoteVault>): Generator<NoteVaultIdFieldEvent | NoteVaultTurnFieldEvent | NoteVaultStateKeysIdFieldEvent | NoteVaultStateKeysWrappedFieldEvent | NoteVaultStateKeysMembershipFieldEvent | NoteVaultStateNewestNameFieldEvent | NoteVaultStateNewestSequenceFieldEvent | NoteVaultStateNewestHeightFieldEvent | NoteVaultStateNewestTimeMsFieldEvent | NoteVaultStateNewestPathsFieldEvent | NoteVaultStateNewestMissingFieldEvent | NoteVaultStateCompleteNameFieldEvent | NoteVaultStateCompleteSequenceFieldEvent | NoteVaultStateCompleteHeightFieldEvent | NoteVaultStateCompleteTimeMsFieldEvent | NoteVaultStateCompletePathsFieldEvent | NoteVaultStateCompleteMissingFieldEvent | NoteVaultStateSnapshotsFieldEvent | NoteVaultStateStoredBytesFieldEvent | NoteVaultStateLockedUntilMsFieldEvent | NoteVaultStatePrunedAtMsFieldEvent | NoteVaultStateCheckedAtMsFieldEvent | NoteVaultStatePurgesFieldEvent | NoteVaultStateDamagedPacksFieldEvent | NoteVaultStateDamageMessageFieldEvent | NoteVaultStateDamageIsTreatedFieldEvent | NoteVaultStateDamageHasLossesFieldEvent | NoteVaultStateFailuresTaskFieldEvent | NoteVaultStateFailuresMessageFieldEvent | NoteVaultStateFailuresHintFieldEvent | NoteVaultStateFailuresIsUnreadableFieldEvent | NoteVaultStateAddedAtMsFieldEvent | NoteVaultStateForeignKeysFieldEvent | NoteVaultStatePacksFieldEvent | NoteVaultRetiredFieldEvent | NoteVaultIsDeletedFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NoteVault>): Generator<NoteVaultIdFieldEvent | NoteVaultTurnFieldEvent | NoteVaultStateKeysIdFieldEvent | NoteVaultStateKeysWrappedFieldEvent | NoteVaultStateKeysMembershipFieldEvent | NoteVaultStateNewestNameFieldEvent | NoteVaultStateNewestSequenceFieldEvent | NoteVaultStateNewestHeightFieldEvent | NoteVaultStateNewestTimeMsFieldEvent | NoteVaultStateNewestPathsFieldEvent | NoteVaultStateNewestMissingFieldEvent | NoteVaultStateCompleteNameFieldEvent | NoteVaultStateCompleteSequenceFieldEvent | NoteVaultStateCompleteHeightFieldEvent | NoteVaultStateCompleteTimeMsFieldEvent | NoteVaultStateCompletePathsFieldEvent | NoteVaultStateCompleteMissingFieldEvent | NoteVaultStateSnapshotsFieldEvent | NoteVaultStateStoredBytesFieldEvent | NoteVaultStateLockedUntilMsFieldEvent | NoteVaultStatePrunedAtMsFieldEvent | NoteVaultStateCheckedAtMsFieldEvent | NoteVaultStatePurgesFieldEvent | NoteVaultStateDamagedPacksFieldEvent | NoteVaultStateDamageMessageFieldEvent | NoteVaultStateDamageIsTreatedFieldEvent | NoteVaultStateDamageHasLossesFieldEvent | NoteVaultStateFailuresTaskFieldEvent | NoteVaultStateFailuresMessageFieldEvent | NoteVaultStateFailuresHintFieldEvent | NoteVaultStateFailuresIsUnreadableFieldEvent | NoteVaultStateFailuresRefusedFieldEvent | NoteVaultStateAddedAtMsFieldEvent | NoteVaultStateForeignKeysFieldEvent | NoteVaultStatePacksFieldEvent | NoteVaultStateCatalogFieldEvent | NoteVaultStatePendingCatalogsFieldEvent | NoteVaultRetiredFieldEvent | NoteVaultIsDeletedFieldEvent> {
     return streamMessage(buf, NoteVault.codec(), opts)
   }
 }

@@ -1,0 +1,239 @@
+/**
+ * Knows which objects a vault has, and is the one place that concludes that an object is gone. That needs two answers
+ * of the store: asked for the object by its name, it lacks it, and it sends another object of this vault. A listing
+ * alone proves nothing, and neither does an acknowledged write.
+ */
+import { hash } from 'node:crypto'
+import { type AbortOptions, DpsError, readAhead, toDpsError } from '../../base/index.js'
+import { hashInName, isObjectName, objectName, type VaultFolder } from '../format/envelope.js'
+import {
+  isRefusal,
+  type NewObject,
+  type ObjectPutOptions,
+  type ObjectStore,
+  refusal,
+  type StoredVersion,
+} from '../stores/store.js'
+import { unlessDamaged } from './pack-reader.js'
+
+export interface VaultObjectsComponents {
+  store: ObjectStore
+  location: string
+  /** The names of objects that identify this vault. A place with none of them is another one. Empty if none is known. */
+  landmarks(): Promise<readonly string[]>
+}
+
+/** Small requests at the same time. */
+export const REQUESTS_AT_ONCE = 8
+
+/** For each of these folders, a pointer names the object that others must not overlook. */
+const POINTED_FOLDERS: readonly VaultFolder[] = ['keys', 'catalogs']
+const POINTERS = 'latest/'
+const POINTER_BYTES = 64
+
+export class VaultObjects {
+  readonly store: ObjectStore
+  /** The object that the store has last refused to send. */
+  refused: string | undefined
+  /** Why a folder or an object could not be seen at the last attempt, by its name. */
+  readonly blindSpots = new Map<string, DpsError>()
+  /** Retired objects. */
+  protected readonly hidden = new Set<string>()
+  readonly #components: VaultObjectsComponents
+  readonly #versions = new Map<string, StoredVersion[]>()
+  readonly #expected = new Set<string>()
+
+  constructor(components: VaultObjectsComponents) {
+    this.#components = components
+    this.store = components.store
+  }
+
+  /** As of the last listing, the oldest first. */
+  versionsOf(name: string): readonly StoredVersion[] {
+    return this.#versions.get(name) ?? []
+  }
+
+  /** The objects that are not retired, as of the last listing. */
+  names(folder: VaultFolder): string[] {
+    return [...this.#versions.keys()].filter(
+      (name) => name.startsWith(folder) && !this.hidden.has(name),
+    )
+  }
+
+  /** The size of all versions, also of retired objects. */
+  get storedBytes(): number {
+    return [...this.#versions.values()].flat().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  }
+
+  /** @throws READ_REFUSED if the vault may have more than was seen of it */
+  checkAllSeen(): void {
+    const [error] = this.blindSpots.values()
+    if (error !== undefined) throw error
+  }
+
+  /** The next listing asks for these objects by their names, if it lacks them. */
+  protected expect(names: Iterable<string>): void {
+    for (const name of names) if (!this.#versions.has(name)) this.#expected.add(name)
+  }
+
+  /**
+   * Lists a folder of the store again. Files with other names than a vault gives are ignored. If the listing leaves
+   * out an object that the store has, the folder becomes a blind spot.
+   *
+   * @throws UNAVAILABLE if the place has nothing of this vault, and the errors of the store
+   */
+  async list(folder: VaultFolder, options: AbortOptions): Promise<string[]> {
+    let blindSpot: DpsError | undefined
+    const unlessRefused = (error: unknown): undefined => {
+      if (!isRefusal(error)) throw error
+      blindSpot ??= error
+    }
+    this.expect(await this.#components.landmarks())
+    const latest = POINTED_FOLDERS.includes(folder)
+      ? await this.#readPointer(folder, options).catch(unlessRefused)
+      : undefined
+    if (latest !== undefined) this.expect([latest])
+    // Taken first, because an object that is put during the listing may be missing in it.
+    const known = [...this.#versions.keys(), ...this.#expected]
+    const listed = new Map<string, StoredVersion[]>()
+    for (const version of await this.store.list(`${folder}/`, options)) {
+      const { name } = version
+      if (isObjectName(folder, name)) listed.set(name, [...(listed.get(name) ?? []), version])
+    }
+    for (const [name, versions] of listed) this.#found(name, versions)
+    const unlisted = known.filter((name) => !listed.has(name) && isObjectName(folder, name))
+    if (unlisted.length > 0) await this.#askFor(unlisted, options).catch(unlessRefused)
+    for (const name of this.blindSpots.keys())
+      if (isObjectName(folder, name) && !this.#versions.has(name)) this.blindSpots.delete(name)
+    if (blindSpot === undefined) this.blindSpots.delete(folder)
+    else this.blindSpots.set(folder, blindSpot)
+    return this.names(folder)
+  }
+
+  /** @throws READ_REFUSED if the store has one of these objects, or doesn't tell */
+  async #askFor(unlisted: readonly string[], options: AbortOptions): Promise<void> {
+    // Saves a request for each object if another disk is mounted.
+    if (unlisted.length > REQUESTS_AT_ONCE) await this.checkInPlace(options)
+    const gone = new Set(unlisted)
+    const find = (name: string) => this.store.find(name, options)
+    for await (const version of readAhead(unlisted, find, REQUESTS_AT_ONCE)) {
+      if (version === undefined) continue
+      gone.delete(version.name)
+      this.#found(version.name, this.#versions.get(version.name) ?? [version])
+    }
+    await this.checkInPlace(options)
+    for (const name of gone) this.#forget(name)
+    const omitted = unlisted.find((name) => !gone.has(name))
+    if (omitted === undefined) return
+    throw refusal(`${this.#components.location} lists only some objects: it has ${omitted} too`, {
+      hint: 'if this lasts, tell the provider. Nothing is deleted meanwhile',
+    })
+  }
+
+  #found(name: string, versions: StoredVersion[]): void {
+    this.#versions.set(name, versions)
+    this.#expected.delete(name)
+  }
+
+  #forget(name: string): void {
+    this.#versions.delete(name)
+    this.#expected.delete(name)
+  }
+
+  /** @throws UNAVAILABLE unless the store sends an object of this vault now: an empty mount point has lost nothing */
+  async checkInPlace(options: AbortOptions): Promise<void> {
+    const landmarks = await this.#components.landmarks()
+    for (const name of landmarks) {
+      const version = await this.store.find(name, options)
+      if (version && (await this.store.read(version, 0, 1, options).catch(unlessDamaged))) return
+    }
+    if (landmarks.length === 0) return
+    throw new DpsError('UNAVAILABLE', `the vault is not at ${this.#components.location}`, {
+      hint: 'connect its disk. If it has moved, say where: dps-node vault set NAME --location PLACE',
+    })
+  }
+
+  /** Like `ObjectStore.read`, but DATA_LOSS is certain. */
+  protected readonly readRange: ObjectStore['read'] = async (version, start, end, options) => {
+    try {
+      return await this.store.read(version, start, end, options)
+    } catch (error) {
+      if (isRefusal(error)) this.refused = version.name
+      unlessDamaged(error)
+      await this.checkInPlace(options)
+      throw error
+    }
+  }
+
+  /** Resolves when the store has sent the end of the new object back. @throws UNAVAILABLE if it has dropped it */
+  async put(object: NewObject, options: ObjectPutOptions): Promise<void> {
+    this.#found(object.name, [await this.#putChecked(object, options)])
+  }
+
+  async #putChecked(object: NewObject, options: ObjectPutOptions): Promise<StoredVersion> {
+    const { name, pieces, sizeBytes } = object
+    const version = await this.store.put(object, options)
+    const end = pieces.at(-1)!
+    const sent = await this.store
+      .read(version, sizeBytes - end.length, sizeBytes, options)
+      .catch(unlessDamaged)
+    if (sent?.equals(end)) return version
+    throw notKept(this.#components.location, name)
+  }
+
+  /** From now on, every cluster finds this object, also if listings leave it out. */
+  async pointTo(folder: 'keys' | 'catalogs', name: string, options: AbortOptions): Promise<void> {
+    const former = await this.#readPointer(folder, options)
+    if (former === name) return
+    const bytes = Buffer.from(hashInName(name))
+    const pointer = {
+      name: POINTERS + folder,
+      pieces: [bytes],
+      sizeBytes: POINTER_BYTES,
+      sha256: hash('sha256', bytes, 'hex'),
+    }
+    await this.#putChecked(pointer, options).catch((error) => {
+      // A write-once store replaces no object. There, listings must do.
+      const isDenied = ['PERMISSION_DENIED', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)
+      if (former === undefined || !isDenied) throw error
+    })
+  }
+
+  async #readPointer(folder: VaultFolder, options: AbortOptions): Promise<string | undefined> {
+    const name = POINTERS + folder
+    try {
+      const bytes = await this.store.read({ name }, 0, POINTER_BYTES, options)
+      return objectName(folder, bytes.toString('latin1'))
+    } catch (error) {
+      if (!isRefusal(error) || (await this.store.find(name, options))) unlessDamaged(error)
+      await this.checkInPlace(options)
+      return undefined
+    }
+  }
+
+  /** In a bucket with versions, each change of a pointer leaves one behind. */
+  async removeFormerPointers(options: AbortOptions): Promise<void> {
+    const listed = await this.store.list(POINTERS, options)
+    for (const folder of POINTED_FOLDERS) {
+      for (const version of listed.filter(({ name }) => name === POINTERS + folder).slice(0, -1))
+        if ((await this.store.remove(version, options)) !== undefined) break
+    }
+  }
+
+  /** Deletes all versions. @returns the end of a lock that prevents this */
+  async remove(name: string, options: AbortOptions): Promise<number | undefined> {
+    for (const version of this.versionsOf(name)) {
+      const lockedUntilMs = await this.store.remove(version, options)
+      if (lockedUntilMs !== undefined) return lockedUntilMs
+    }
+    this.#forget(name)
+    this.hidden.delete(name)
+    return undefined
+  }
+}
+
+export function notKept(location: string, what: string): DpsError {
+  return new DpsError('UNAVAILABLE', `${location} has accepted ${what}, but doesn't send it back`, {
+    hint: 'if this happens again, tell the provider, or use another store',
+  })
+}

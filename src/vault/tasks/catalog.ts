@@ -1,0 +1,140 @@
+/**
+ * Keeps the cluster's catalog in the vault. Two clusters share no state, so the order of their steps protects them:
+ * this one writes its catalog and then looks for a take-over; one that takes over adds its key and then reads the
+ * catalogs. At least one of them sees the other.
+ */
+import { digestHex, sha256 } from '../../content/index.js'
+import {
+  allContents,
+  coldTotalsOf,
+  type FileId,
+  retiredObjects,
+  type VaultState,
+} from '../../metadata/index.js'
+import { type Catalog, type CatalogFields, encodeHoldLists } from '../format/catalog.js'
+import { isObjectName } from '../format/envelope.js'
+import type { VaultTurn } from './turn.js'
+
+/** Enough to notice a listing that is cut. With all of them, each backup would cost as much as the vault is large. */
+const SAMPLED_PACKS = 256
+/** At least one batch of retired objects. */
+const DELETING_MAX = 1000
+
+interface CatalogChanges {
+  /** Contents that are about to become cold. */
+  held?: readonly FileId[]
+  /** Ends the holds of contents that are no longer cold. It reads the records of all contents. */
+  isCompacted?: boolean
+  /** Recorded once the catalog counts. */
+  state?: Partial<VaultState>
+}
+
+/**
+ * Writes a catalog unless the vault has an equal one. When it resolves, the prune of every cluster honours it.
+ *
+ * @throws FAILED_PRECONDITION if another cluster has taken over, and the errors of the store
+ */
+export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}): Promise<void> {
+  const { repository, options } = turn
+  const packer = await turn.packer()
+  const current = ownCatalog(turn)
+  const holds = await writeHolds(turn, changes)
+  const retired = retiredObjects(await turn.view(), turn.vault.id).flat()
+  const fields: CatalogFields = {
+    holds,
+    objects: namedObjects(turn),
+    deleting: retired.filter((name) => isObjectName('packs', name)).slice(0, DELETING_MAX),
+    replaces: repository.names('catalogs').filter((name) => isOwn(turn, name)),
+  }
+  const isEqual = (field: keyof CatalogFields) => fields[field].join() === current?.[field].join()
+  const isNeeded =
+    fields.replaces.length > 1 || !(isEqual('holds') && isEqual('objects') && isEqual('deleting'))
+  let { catalog } = turn.vault.state
+  if (isNeeded) {
+    const object = await packer.seal('catalogs', fields)
+    catalog = object.name
+    // After a crash, it must not pass for the catalog of another cluster.
+    await turn.note({ pendingCatalogs: [...fields.replaces, catalog] })
+    await packer.put(object)
+    await repository.readCatalog(catalog, options)
+  }
+  await repository.pointTo('catalogs', catalog, options)
+  await turn.checkOwner()
+  const replaced = isNeeded ? fields.replaces : []
+  await turn.note({ ...changes.state, catalog, pendingCatalogs: [] }, { retired: replaced })
+}
+
+/** Undefined if there is none yet, or it can't be read. */
+export function ownCatalog({ repository, vault }: VaultTurn): Catalog | undefined {
+  return repository.catalogs.get(vault.state.catalog)
+}
+
+/** The catalogs of former clusters, and of a past that this one has left. */
+export function foreignCatalogs(turn: VaultTurn) {
+  const { repository } = turn
+  const replaced = new Set([...repository.catalogs.values()].flatMap(({ replaces }) => replaces))
+  const found = { valid: [] as Catalog[], obsolete: [] as string[], unreadable: [] as string[] }
+  const isEmpty = ({ holds, deleting }: Catalog) =>
+    holds.length === 0 && !deleting.some((pack) => repository.index.packs.has(pack))
+  for (const name of repository.names('catalogs').filter((each) => !isOwn(turn, each))) {
+    const catalog = repository.catalogs.get(name)
+    if (replaced.has(name) || (catalog && isEmpty(catalog))) found.obsolete.push(name)
+    else if (catalog === undefined) found.unreadable.push(name)
+    else found.valid.push(catalog)
+  }
+  return found
+}
+
+function isOwn({ vault: { state } }: VaultTurn, name: string): boolean {
+  return name === state.catalog || state.pendingCatalogs.includes(name)
+}
+
+/** @returns the digests of the hold lists. The new ones were read back */
+async function writeHolds(
+  turn: VaultTurn,
+  { held = [], isCompacted = false }: CatalogChanges,
+): Promise<string[]> {
+  const { repository, options } = turn
+  const packer = await turn.packer()
+  const former = ownCatalog(turn)?.holds
+  const isSound = former?.every((name) => repository.has('tree', Buffer.from(name, 'hex')))
+  const isContinued = isSound && !isCompacted
+  const holds = new Set(isContinued ? former : [])
+  for (const fileIds of [isContinued ? [] : coldContents(turn), held]) {
+    for await (const bytes of encodeHoldLists(fileIds)) {
+      const digest = sha256(bytes)
+      if (!packer.has('tree', digest)) await packer.add('tree', { digest, bytes })
+      holds.add(digestHex(digest))
+    }
+  }
+  await packer.flush()
+  const proven = new Set(isSound ? former : [])
+  for (const name of holds)
+    if (!proven.has(name)) await repository.read(Buffer.from(name, 'hex'), options)
+  return [...holds]
+}
+
+/** The contents that are cold in a vault, by default in that of the turn. */
+export async function* coldContents(
+  turn: VaultTurn,
+  vault = turn.vault.name,
+): AsyncGenerator<FileId> {
+  const view = await turn.view()
+  if (coldTotalsOf(view, vault).files === 0) return
+  for await (const page of allContents(view, turn.options))
+    for (const { fileId, content } of page) if (content.vault === vault) yield fileId
+}
+
+function namedObjects(turn: VaultTurn): string[] {
+  const { repository } = turn
+  // From the end, where listings are cut. An odd step also notices one that lacks every second name.
+  const packs = repository.names('packs').sort().reverse()
+  const step = Math.ceil(packs.length / SAMPLED_PACKS) | 1
+  const isTree = (name: string) => repository.index.packs.get(name)?.kind === 'tree'
+  return [
+    ...repository.names('keys'),
+    ...repository.names('snapshots'),
+    ...repository.names('catalogs').filter((name) => !isOwn(turn, name)),
+    ...packs.filter((name, at) => at % step === 0 || isTree(name)),
+  ].sort()
+}

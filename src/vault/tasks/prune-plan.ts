@@ -1,0 +1,214 @@
+/** Decides what a prune deletes, and what a person must give up for it. It changes nothing. */
+import { hash } from 'node:crypto'
+import { confirmedNow, DpsError, plural } from '../../base/index.js'
+import { cidOfBytes, digestOf } from '../../content/index.js'
+import {
+  contentOf,
+  type FileId,
+  listVaults,
+  purgeOf,
+  type RetentionRule,
+  releasedBlocks,
+  retentionOf,
+} from '../../metadata/index.js'
+import { type Catalog, decodeHoldList } from '../format/catalog.js'
+import type { VaultSnapshot } from '../format/snapshot.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
+import { coldContents, foreignCatalogs } from './catalog.js'
+import { isOfChain, rollbackOf } from './check.js'
+import type { TaskOptions } from './report.js'
+import { Survey } from './survey.js'
+import type { VaultTurn } from './turn.js'
+
+export interface PrunePlan {
+  /** The names of the snapshots and catalogs that go. */
+  dropped: string[]
+  /** Of everything that stays. */
+  survey: Survey
+  /** The names of damaged packs that stay, because they may have what is missing. */
+  spared: ReadonlySet<string>
+  /** What goes only because a person gives it up: one line for each thing. */
+  losses: string[]
+  /** The number of cold files that stay only for other clusters, and whether one of them was purged here. */
+  heldFiles: number
+  holdsPurged: boolean
+}
+
+/** @throws DATA_LOSS if damage hides what is needed, unless the request gives it up; and the errors of the store */
+export async function planPrune(
+  turn: VaultTurn,
+  { force = false, abandoned = false }: TaskOptions,
+): Promise<PrunePlan> {
+  const { repository, options } = turn
+  const { snapshots, unreadable } = await repository.snapshots(options)
+  const foreign = foreignCatalogs(turn)
+  const losses: string[] = []
+  const giveUp = (what: string) => {
+    if (!force) throw uncertain(turn, what)
+    losses.push(what)
+  }
+  const rollback = rollbackOf(turn)
+  if (rollback !== undefined) giveUp(rollback)
+  const dropped = [...unreadable, ...foreign.unreadable]
+  for (const name of dropped) {
+    if ((await repository.readWhole(name, options)) === undefined) giveUp(`${name} is damaged`)
+    else if (abandoned) losses.push(`${name}, which this cluster can't decrypt`)
+    else throw undecipherable(turn, name)
+  }
+
+  const { survey, expired, lastOfOthers } = await surveyKept(turn, snapshots, { force, abandoned })
+  losses.push(...lastOfOthers.map((each) => `${described(each)}, whose changes this cluster lacks`))
+  dropped.push(...expired, ...foreign.obsolete)
+  if (abandoned) dropped.push(...foreign.valid.map(({ name }) => name))
+  const held = await keepColdFiles(turn, survey, foreign.valid, dropped)
+  if (abandoned && held.files > 0)
+    losses.push(`${plural(held.files, 'cold file')} of a former cluster, which has no other copy`)
+  if (!held.isKnown && abandoned) losses.push('an unknown number of cold files of a former cluster')
+  else if (!held.isKnown) giveUp("a list of a former cluster's cold files is damaged")
+  if (!survey.isExhaustive) giveUp('some of its lists of files are missing or damaged')
+
+  // A pack whose table can't be read may have what is missing.
+  const isDoubtful = (name: string) =>
+    survey.doubtfulPacks.has(name) || (survey.lacksBlobs && !repository.index.packs.has(name))
+  const doubtful = repository.names('packs').filter(isDoubtful).sort()
+  if (force) {
+    const paths = new Set([...survey.lostFiles.values()].map(({ path }) => path))
+    for (const snapshot of survey.brokenSnapshots)
+      losses.push(`the files whose names are missing in ${described(snapshot)}`)
+    for (const path of [...paths].sort()) losses.push(`the damaged parts of ${path}`)
+    for (const name of doubtful) losses.push(`${name} is damaged`)
+  }
+  return {
+    dropped,
+    survey,
+    losses,
+    spared: new Set(force ? [] : doubtful),
+    heldFiles: abandoned ? 0 : held.files,
+    holdsPurged: !abandoned && held.hasPurged,
+  }
+}
+
+/** Binds a person's answer to the losses that this person has seen. */
+export function confirmationOf({ losses }: PrunePlan): string {
+  return hash('sha256', JSON.stringify(losses.toSorted()), 'hex')
+}
+
+/**
+ * The positions of the snapshots that the rule no longer keeps. It is the rule of the history, but a snapshot ages only
+ * from the time of the next one. Otherwise ransomware after a quiet month would end the last good snapshot at once.
+ *
+ * @param timesMs of the snapshots, the oldest first
+ */
+export function expiredSnapshots(
+  timesMs: readonly number[],
+  nowMs: number,
+  rule: RetentionRule,
+): number[] {
+  return timesMs.slice(1).flatMap((nextMs, at) => {
+    const pair = [timesMs[at]!, nextMs].map((timeMs) => ({
+      height: at,
+      index: 0,
+      timeMs,
+      ranMs: 0,
+    }))
+    return releasedBlocks(pair, nowMs - Math.max(0, nextMs - timesMs[at]!), rule)
+  })
+}
+
+/** Chooses the snapshots that have expired, and surveys the others. */
+async function surveyKept(
+  turn: VaultTurn,
+  snapshots: readonly VaultSnapshot[],
+  { force, abandoned }: { force: boolean; abandoned: boolean },
+): Promise<{ survey: Survey; expired: string[]; lastOfOthers: VaultSnapshot[] }> {
+  const { member, repository, options } = turn
+  const { newest, complete, damage } = turn.vault.state
+  const view = await turn.view()
+  // Neither clock alone may end a snapshot. That of the store has only whole seconds.
+  const nowMs = Math.min(confirmedNow(member.clock), repository.store.now() + 2_000)
+  const timesMs = snapshots.map(({ block }) => block.timeMs)
+  // It has files that no later snapshot has, although nobody has removed them.
+  const endsOtherPast = (snapshot: VaultSnapshot) =>
+    !isOfChain(view, snapshot) && isOfChain(view, snapshots[snapshots.indexOf(snapshot) + 1]!)
+  // After a take-over, the state knows no complete snapshot.
+  const lastComplete = snapshots.findLast(({ missing }) => missing.length === 0)
+  const due = expiredSnapshots(timesMs, nowMs, retentionOf(view))
+    .map((at) => snapshots[at]!)
+    .filter((snapshot) => abandoned || !endsOtherPast(snapshot))
+    .filter(({ name }) => ![newest, complete, lastComplete].some((kept) => kept?.name === name))
+  const { store: states, done } = await member.history.openStates(options)
+  const without = async (expired: VaultSnapshot[]) => {
+    const kept = snapshots.filter((each) => !expired.includes(each))
+    return {
+      survey: await Survey.of(turn, kept, (name) => states.intact(name)),
+      expired: expired.map(({ name }) => name),
+      lastOfOthers: expired.filter(endsOtherPast),
+    }
+  }
+  try {
+    const outcome = await without(due)
+    // Until a backup has treated the damage, an older snapshot may be the last one that has a file.
+    const isUntreated =
+      damage?.isTreated === false || (outcome.survey.hasLosses && !damage?.hasLosses)
+    return isUntreated && !force && due.length > 0 ? await without([]) : outcome
+  } finally {
+    done()
+  }
+}
+
+/**
+ * Marks the cold files that other clusters hold, and those that this cluster has in its other vaults, which may fail.
+ *
+ * @param dropped the holds of these catalogs are only counted
+ * @returns the number of held contents that this cluster doesn't have
+ */
+async function keepColdFiles(
+  turn: VaultTurn,
+  survey: Survey,
+  foreign: readonly Catalog[],
+  dropped: readonly string[],
+): Promise<{ files: number; hasPurged: boolean; isKnown: boolean }> {
+  const { repository, options } = turn
+  const view = await turn.view()
+  const fileIds: FileId[] = []
+  for (const { name } of listVaults(view).filter(({ id }) => id !== turn.vault.id))
+    for await (const fileId of coldContents(turn, name))
+      if (repository.copiesOf(digestOf(cidOfBytes(fileId))).length > 0) fileIds.push(fileId)
+  const held = { files: 0, hasPurged: false, isKnown: true }
+  for (const { name, holds } of foreign) {
+    for (const digest of holds) {
+      const list = await repository
+        .read(Buffer.from(digest, 'hex'), options)
+        .then(decodeHoldList)
+        .catch(unlessDamaged)
+      const unknown = list?.filter((fileId) => contentOf(view, fileId) === undefined) ?? []
+      held.isKnown &&= list !== undefined
+      held.files += unknown.length
+      held.hasPurged ||= unknown.some((fileId) => purgeOf(view, fileId) !== undefined)
+      if (!dropped.includes(name)) for (const fileId of list ?? []) fileIds.push(fileId)
+    }
+  }
+  const catalogs = [...repository.catalogs.values()].filter(({ name }) => !dropped.includes(name))
+  await survey.keep(catalogs, fileIds)
+  return held
+}
+
+function described({ id, block }: VaultSnapshot): string {
+  return `the snapshot ${id} of ${new Date(block.timeMs).toISOString()}`
+}
+
+export function uncertain({ vault }: VaultTurn, why: string): DpsError {
+  return new DpsError(
+    'DATA_LOSS',
+    `it is not known what the vault '${vault.name}' still needs: ${why}`,
+    {
+      hint: `if a backup doesn't mend this, see what you would have to give up: dps-node vault prune ${vault.name} --force`,
+    },
+  )
+}
+
+function undecipherable({ vault }: VaultTurn, name: string): DpsError {
+  return new DpsError('FAILED_PRECONDITION', `${name} is intact, but this cluster can't read it`, {
+    hint: `give it all keys of the vault: dps-node vault take-over ${vault.name}`,
+  })
+}

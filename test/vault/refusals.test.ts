@@ -1,0 +1,134 @@
+/** Stores that refuse, drop or hide objects. None of that is damage, and nothing is deleted or sent again for it. */
+import { renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { MIB, randomBytes, sha256 } from '../support/data.js'
+import { startPeer } from '../support/nodes.js'
+import { Home } from './home.js'
+import { Provider, type StoreRequest, s3Error } from './provider.js'
+
+const LARGE = randomBytes(2 * MIB, 1)
+const BOTH = { 'files/small': 'fine', 'files/large': sha256(LARGE) }
+const CAP = s3Error(403, 'AccessDenied', 'the cap is exceeded')
+const ARCHIVED = s3Error(403, 'InvalidObjectState', 'it is archived')
+
+const isLarge = ({ sizeBytes }: StoreRequest) => sizeBytes > MIB
+const readsLarge = (request: StoreRequest) => request.method === 'GET' && isLarge(request)
+
+/** Each file has a pack and a snapshot of its own. */
+async function backedUp() {
+  const provider = await Provider.start()
+  const home = await Home.with({ small: 'fine' }, provider)
+  await home.put({ large: LARGE })
+  await home.ok('vault run')
+  return { provider, home }
+}
+
+/** Runs all tasks, the last one as destructively as possible. */
+async function expectAway(home: Home, provider: Provider, words: string): Promise<void> {
+  const before = provider.passed.length
+  for (const task of ['check', 'run', 'prune --all --force --abandoned --yes']) {
+    const { stderr } = await home.run(`vault ${task}`)
+    expect(stderr, task).toContain(words)
+    expect(stderr, task).not.toMatch(/damaged|wrong bytes|--force/)
+  }
+  expect((await home.run('vault status')).stdout).toContain(words)
+  const harms = (each: StoreRequest) =>
+    each.method === 'DELETE' || (each.method === 'PUT' && isLarge(each))
+  expect(provider.passed.slice(before).filter(harms)).toEqual([])
+  provider.behave()
+  await home.ok('vault check --all')
+  await home.ok('vault status')
+}
+
+test('a vault that refuses reads is away in the words of its provider, and a forced prune deletes nothing', async () => {
+  const { provider, home } = await backedUp()
+  const cases: [string, Provider['answer']][] = [
+    ['the cap is exceeded', ({ method }) => method === 'GET' && CAP],
+    ['the cap is exceeded', (request) => readsLarge(request) && CAP],
+    ['it is archived', (request) => readsLarge(request) && ARCHIVED],
+    ['it is archived', ({ method, name }) => method === 'GET' && /^snap/.test(name) && ARCHIVED],
+    ['no key', (request) => readsLarge(request) && s3Error(400, 'KMS.DisabledException', 'no key')],
+    ['the wanted range', (request) => readsLarge(request) && [200, '<html>log in</html>']],
+  ]
+  for (const [words, answer] of cases) {
+    provider.answer = answer
+    await expectAway(home, provider, words)
+  }
+  expect((await home.restore()).tree).toEqual(BOTH)
+})
+
+test('listings that leave objects out cost nothing, also on a member without an index, and a restore finds them', async () => {
+  let { provider, home } = await backedUp()
+  const { dataDir } = home.peer
+  for (const folder of ['packs', 'snapshots', 'catalogs', 'keys']) {
+    await home.peer.node.stop()
+    rmSync(join(dataDir, 'vaults'), { recursive: true })
+    provider.omits = (name) => name.startsWith(folder)
+    home = new Home(await startPeer('home', {}, dataDir), home)
+    expect((await home.restore()).tree, folder).toEqual(BOTH)
+    await expectAway(home, provider, 'lists only some objects')
+  }
+})
+
+test('a restore goes past a refused pack and says why, and ends at a refusal of everything', async () => {
+  const { provider, home } = await backedUp()
+  provider.answer = (request) => readsLarge(request) && ARCHIVED
+  expect(await home.restore()).toMatchObject({
+    code: 3,
+    stdout: expect.stringMatching(/\/files\/large: .*it is archived/),
+    tree: { 'files/small': 'fine' },
+  })
+  let isCapped = false
+  provider.answer = (request) => {
+    isCapped ||= readsLarge(request)
+    return isCapped && request.method === 'GET' && CAP
+  }
+  expect((await home.restore()).stderr).toMatch(/^error: .*the cap is exceeded/m)
+})
+
+test('a store that drops a write gets no complete snapshot', async () => {
+  const provider = await Provider.start()
+  const home = await Home.with({ small: 'fine' }, provider)
+  const { newestSnapshot } = await home.json('vault status')
+  provider.answer = (request) => request.method === 'PUT' && isLarge(request) && [200, '']
+  await home.put({ large: LARGE })
+  expect((await home.run('vault run')).stderr).toContain("doesn't send it back")
+  expect(await home.json('vault status')).toMatchObject({ newestSnapshot })
+})
+
+test('a new vault and its first backup are read back, also where the listed version "null" is refused', async () => {
+  const provider = await Provider.start()
+  const home = new Home(await startPeer('home'), provider)
+  await home.put({ small: 'fine', large: LARGE })
+  // Only a restore names the versions of a listing.
+  provider.answer = ({ method, query }) => method === 'GET' && query.has('versionId') && CAP
+  const add = `vault add v ${provider.place.location}`
+  expect((await home.run(add)).stderr).toContain('the cap is exceeded')
+  provider.answer = (request) => readsLarge(request) && request.query.has('versionId') && CAP
+  home.words = await home.ok(add)
+  expect((await home.run('vault run')).stderr).toContain('the cap is exceeded')
+  expect((await home.json('vault status')).completeAt).toBeNull()
+
+  // As versitygw 1.8.0 does without versioning.
+  provider.answer = ({ query }) => query.has('versionId') && s3Error(400, 'InvalidArgument', 'no')
+  await home.ok('vault run')
+  await home.ok('vault prune')
+  expect((await home.restore()).tree).toEqual(BOTH)
+})
+
+test('the disk of another vault in the same place damages no pack', async () => {
+  const [home, other] = [await Home.with({ large: LARGE }), await Home.with({})]
+  await home.cool(1)
+  await home.ok('gc')
+  await home.ok('vault run')
+  await other.peer.node.stop()
+  const { location } = home.place
+  renameSync(location, `${location}.away`)
+  renameSync(other.place.location, location)
+  expect((await home.run('vault prune --force --yes')).stderr).toContain('the vault is not at')
+  expect((await home.run('cat /files/large')).stderr).toContain("can't be reached now")
+  rmSync(location, { recursive: true })
+  renameSync(`${location}.away`, location)
+  await home.ok('vault run')
+})
