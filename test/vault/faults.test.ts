@@ -108,7 +108,8 @@ test('with Object Lock, a restore reads past overwrites and delete markers', asy
   for (const [at, key] of valuesOf(listing, 'Key').entries()) {
     const original = valuesOf(listing, 'VersionId')[at]
     expect((await intruder.send('DELETE', `/friends/${key}?versionId=${original}`)).status).toBe(
-      403,
+      // Pointers have no lock, and a restore needs none.
+      key.includes('/latest/') ? 204 : 403,
     )
     await intruder.send('PUT', `/friends/${key}`, { body: 'pay' })
     await intruder.send('DELETE', `/friends/${key}`)
