@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../../base/index.js'
 import { STATE_FOLDER } from './filter.js'
-import { MARKER, REVISION } from './local-folder.js'
+import { changedMeanwhile, MARKER, REVISION } from './local-folder.js'
 import type { SyncDisk } from './ports.js'
 
 export class FolderRevision {
@@ -45,6 +45,7 @@ export class FolderRevision {
   /** Gives the folder a number that fits no earlier database. @returns the number to save */
   async renew(saved = 0): Promise<number> {
     const disk = this.#disk
+    if (!disk.stat(MARKER)) throw changedMeanwhile()
     const former = this.#numbers()
     const next = Math.max(saved, ...former) + 2
     if (!disk.stat(REVISION)) disk.mkdir(REVISION, 0o700)
