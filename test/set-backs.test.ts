@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../src/client/index.js'
-import { type LocalPeer, startPeer } from './support/nodes.js'
+import { type LocalPeer, startPeer, startPeers } from './support/nodes.js'
 import { cleanUp, eventually, tempDir } from './support/temp.js'
 
 /** The values by which a client knows the top folder. */
@@ -81,4 +81,26 @@ test('a disk image is noticed once by a client that may change all files, or an 
   expect(await client.sync.checkFolder({ ...check, seen: position })).toMatchObject({
     isInPast: true,
   })
+})
+
+test('a copied follower changes nothing, and a recovery tells which versions are still valid', async () => {
+  const [leader, follower] = (await startPeers(2)) as [LocalPeer, LocalPeer]
+  await leader.client.cluster.demote({ peer: 'n1' })
+  const before = await identityOf(leader)
+  const seen = (await leader.client.sync.checkFolder({ path: '/' })).position!
+  await follower.node.stop()
+  const dataDir = tempDir()
+  cpSync(follower.dataDir, dataDir, { recursive: true })
+  const copy = await startPeer('n1', {}, dataDir)
+  expect(await eventually('it answers', () => identityOf(copy).catch(() => undefined))).toEqual(
+    before,
+  )
+
+  await leader.node.stop()
+  await copy.client.cluster.recover({ force: true })
+  expect(new Set([...before, ...(await identityOf(copy))]).size).toBe(6)
+  const sharedWith = async (clusterId: string) =>
+    (await copy.client.sync.checkFolder({ path: '/', seen: { ...seen, clusterId } })).sharedIndex
+  expect(await sharedWith(seen.clusterId)).toBeGreaterThan(seen.index)
+  expect(await sharedWith('another')).toBe(0)
 })

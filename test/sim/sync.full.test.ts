@@ -136,6 +136,13 @@ const BUGS: (Patch & { name: string; seed: number })[] = [
     replace: 'remote: true',
   },
   {
+    name: 'a restored folder that is trusted',
+    seed: 1,
+    file: ENGINE,
+    find: "return part && { cause: 'restored', part }",
+    replace: 'return undefined',
+  },
+  {
     name: 'a dry run that saves its state',
     seed: 3,
     file: ENGINE,

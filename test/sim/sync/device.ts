@@ -48,7 +48,7 @@ export class Device {
   hasIgnored = false
   /** Contents that were ignored here ever since they were saved. */
   readonly ignored = new Set<string>()
-  /** Contents whose local copy went because the cluster had them at a path that this pair leaves out. */
+  /** Contents whose local copy went because the cluster had them at a path that this pair leaves out, or by a restore. */
   readonly evicted = new Set<string>()
   isOnline = true
   /** False: the watcher loses its events. */
@@ -61,6 +61,7 @@ export class Device {
   report: PassReport | undefined
   /** Of the last dry run. */
   steps: PlannedStep[] = []
+  backup: { records: Map<string, string>; entries: [string, DiskNode][] } | undefined
   #isDryRun = false
   /** The folder of the pair, also while its disk is unplugged. */
   readonly #root: DiskNode
@@ -108,6 +109,36 @@ export class Device {
     this.noteIgnored()
     this.disk.watched.clear()
     this.#start()
+  }
+
+  backUp(): void {
+    this.backup = structuredClone({ records: this.records, entries: this.disk.entries(true) })
+  }
+
+  restoreDatabase(): void {
+    this.restart(false)
+    this.hasMerged = true
+    this.records.clear()
+    for (const [key, value] of this.backup!.records) this.records.set(key, value)
+  }
+
+  /** Like `rsync --archive --delete`, which leaves the unchanged marker alone. */
+  restoreFolder(): void {
+    const { disk } = this
+    const { users, cluster } = this.#world
+    this.restart(false)
+    this.hasMerged = true
+    const shared = new Set(cluster.entries().map(([, { data }]) => data))
+    for (const [, { data }] of disk.entries()) {
+      if (shared.has(data)) this.evicted.add(data)
+      else users.wanted.delete(data)
+    }
+    const isRestored = ([path]: [string, DiskNode]) => !isAtOrBelow(`${STATE_FOLDER}/marker`, path)
+    for (const [path] of disk.entries(true).filter(isRestored).reverse()) disk.removeAll(path)
+    for (const [path, { kind, data, mode, mtimeMs }] of this.backup!.entries.filter(isRestored))
+      disk.create(path, { ...disk.newNode(kind, data, mode), mtimeMs })
+    disk.commit()
+    this.noteIgnored()
   }
 
   #start(): void {

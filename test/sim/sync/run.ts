@@ -215,6 +215,13 @@ class SyncRun implements DeviceWorld, CheckedWorld {
           device.hasMerged = true
         },
       ],
+      [this.#unplugged.has(device) ? 0 : 2, 'is backed up', () => device.backUp()],
+      [device.backup ? 1 : 0, 'has its database restored', () => device.restoreDatabase()],
+      [
+        device.backup && !this.#unplugged.has(device) ? 2 : 0,
+        'has its folder restored',
+        () => device.restoreFolder(),
+      ],
       [1, 'sees the cluster backed up', () => (this.#backup = this.cluster.backup())],
       [
         0.5,
