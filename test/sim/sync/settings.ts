@@ -54,8 +54,19 @@ export function randomSelection(rng: Rng): Pick<PairSettings, 'only' | 'except'>
   return { only: some(rng.pick([0, 0, 0.4])), except: some(rng.pick([0, 0.4])) }
 }
 
+/** Below a folder with an interim name, its former name decides. */
+function formerPath(path: string): string {
+  return path.replaceAll(/\.dps-moving-[\w-]+\./g, '')
+}
+
+/** An entry with an interim name is left out only with its folder. */
+function judgedPath(path: string): string {
+  const [folder, name] = split(path)
+  return name.startsWith('.dps-moving-') ? judgedPath(folder) : formerPath(path)
+}
+
 export function isUnselected({ only, except }: PairSettings, path: string, isFolder: boolean) {
-  const folder = isFolder ? path : split(path)[0]
+  const folder = judgedPath(isFolder ? path : split(path)[0])
   if (folder === '') return false
   const isRelated = (each: string) => isAtOrBelow(folder, each) || isAtOrBelow(each, folder)
   return (
@@ -78,7 +89,13 @@ export const PATTERNS = new Map([
 ])
 
 export function isIgnored(patterns: string | undefined, path: string, isFolder: boolean): boolean {
-  return PATTERNS.get(patterns ?? '')!.test(isFolder ? `${path}/` : path)
+  const judged = judgedPath(path)
+  return (
+    judged !== '' &&
+    PATTERNS.get(patterns ?? '')!.test(
+      isFolder || judged !== formerPath(path) ? `${judged}/` : judged,
+    )
+  )
 }
 
 export function isLitter(path: string): boolean {
