@@ -82,6 +82,8 @@ export class EditedContent {
   #keptBytes: number | undefined
   /** True from {@link keep} until the next change or commit. */
   isKept = false
+  /** See {@link isDiscarded}. */
+  isDiscarded = false
   #isEmpty: boolean
   readonly #hasQuota: boolean
   /** Attributes that the node gets with the next commit. */
@@ -447,7 +449,16 @@ export class EditedContent {
   async #save(unsent: UnsentFile): Promise<void> {
     const [range] = this.#takeRanges()
     this.#bufferedBytes = 0
-    this.#onState(await unsent.save(range?.data ?? Buffer.alloc(0), this.#attributes))
+    const state = await unsent.save(range?.data ?? Buffer.alloc(0), this.#attributes)
+    this.isDiscarded = isDiscarded(state)
+    this.#onState(state)
+    this.#end()
+  }
+
+  /** @throws if only the journal has the content, although the node has closed the file without an error */
+  #end(): void {
+    if (this.isKept) this.#throwFailure()
+    if (this.isKept && this.isDiscarded) throw new DpsError('NOT_FOUND', 'the file was removed')
     this.#report('ended')
   }
 
@@ -459,7 +470,7 @@ export class EditedContent {
     if (hasAll) await this.flush().catch(() => {})
     else this.#bufferedBytes = 0
     await this.#syncing?.catch(() => {})
-    if (this.#unsent !== undefined) return this.#report('ended')
+    if (this.#unsent !== undefined) return this.#end()
     // Without the writes that have failed, the content would be a mixture.
     const discard = this.#failure !== undefined
     if (hasAll) this.#report(discard ? 'buffered' : 'closed')
@@ -472,7 +483,7 @@ export class EditedContent {
       if (hasAll && !discard && !this.isKept) onSent()
       return closed
     })
-    this.#report('ended')
+    this.#end()
   }
 
   async #call(work: (edit: EditClient, options: CallAttempt) => Promise<FileState>): Promise<void> {
@@ -481,6 +492,7 @@ export class EditedContent {
 
   /** Passes on what the node says, together with the changes that it doesn't have yet. */
   take(state: FileState): void {
+    this.isDiscarded = isDiscarded(state)
     const sizeBytes = Math.max(state.sizeBytes, this.#unsentEnd)
     this.#onState({ ...state, ...this.#attributes, sizeBytes })
   }
@@ -492,6 +504,11 @@ export class EditedContent {
     const code = isFull ? 'RESOURCE_EXHAUSTED' : 'INTERNAL'
     throw new DpsError(code, 'writing has failed', { cause: this.#failure })
   }
+}
+
+/** Whether the node will never commit the changes of a file, because the file was removed or replaced. */
+export function isDiscarded({ isChanged, path }: FileState): boolean {
+  return isChanged && path === ''
 }
 
 function asBuffer(bytes: Uint8Array): Buffer {

@@ -101,6 +101,7 @@ export class EntryEdits {
       touch(parent)
       if (inode === undefined) return
       inode.facts = { ...inode.facts, ctimeNs: timeOf('now') }
+      files.removed(inode)
       tree.inodes.detach(inode)
     })
   }
@@ -133,6 +134,7 @@ export class EntryEdits {
       )
       touch(fromParent)
       touch(toParent)
+      if (replaced !== undefined && replaced !== moved) files.removed(replaced)
       if (moved === undefined) return
       tree.inodes.move(moved, toParent, to)
       const version = answer?.version ?? moved.facts.version

@@ -1,13 +1,25 @@
 /**
  * Remembers what the kernel knows: inodes, open files and locks. After a crash of the server, its successor reads this file, so
  * that open files and working directories stay valid. It also has the contents of small files from their `close` until their commit.
+ * Only these pass on to the next mount of the folder.
  *
  * The lines are written before the answers that depend on them. They survive a crash of the process. They needn't
  * survive one of the machine, because the mount doesn't either.
  */
 import { randomUUID } from 'node:crypto'
-import { closeSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { posix } from 'node:path'
+import { DpsError } from '../base/index.js'
 import { ROOT_NODE } from './protocol/numbers.js'
 
 export interface JournalInode {
@@ -52,6 +64,19 @@ export interface JournalContent {
   closedAtMs: number
 }
 
+/** A closed file that is not committed, and has no inode any more: it has lost its place, or its mount has ended. */
+export interface StrandedFile {
+  id: string
+  name: string
+  /** In the cluster. Undefined if it has lost its place. */
+  path: string | undefined
+  /** The folder of the cluster that was mounted. */
+  root: string
+  content: JournalContent
+}
+
+type StrandedLine = Omit<StrandedFile, 'content'> & { lines: KeptLine[] }
+
 interface KeptLine {
   node: number
   /** False: the data continues that of the line before. */
@@ -85,6 +110,8 @@ type Line =
   | { client: string; root: string }
   | { kept: KeptLine }
   | { unkept: number }
+  | { stranded: StrandedLine }
+  | { stored: string }
   | { open: JournalOpen }
   | { closed: number }
   | { writing: JournalWriting }
@@ -107,25 +134,57 @@ export class MountJournal {
   readonly #damages = new Map<number, JournalDamage>()
   readonly #locks = new Map<string, JournalLock>()
   readonly #kept = new Map<number, KeptLine[]>()
-  #client = randomUUID() as string
+  readonly #stranded = new Map<string, StrandedLine>()
+  /** The lines that could not be read, apart from an incomplete last one. */
+  damagedLines = 0
+  #client = ''
   #root: string
   #superfluousData = 0
   /** Set after a failed write. Nothing is appended to its remains: the next attempt writes the whole file. */
   #failedAtMs: number | undefined
   #flushing: NodeJS.Immediate | undefined
-  #fd: number
+  /** Undefined until the file could be written. */
+  #fd: number | undefined
   #lines = 0
   #pending: string[] = []
 
   /**
    * @param isSuccessor whether to continue with what an earlier server has written
    * @param root the folder of the cluster that is mounted
+   * @param client names the mount, and is the same for all its servers
+   * @throws for a successor, if the file can't be written or is that of another mount
    */
-  constructor(path: string, isSuccessor: boolean, root = '/') {
+  constructor(path: string, isSuccessor: boolean, root = '/', client = 'mount') {
     this.#path = path
     this.#root = root
-    if (isSuccessor) this.#read()
-    this.#fd = this.#rewrite()
+    if (existsSync(path)) this.#read()
+    if (!isSuccessor) {
+      this.#endEarlierMount()
+      this.#add({ client, root })
+      this.flush()
+    } else if (this.#client === client) this.#fd = this.#rewrite()
+    else throw new DpsError('FAILED_PRECONDITION', `${path} is not the journal of this mount`)
+  }
+
+  /** Keeps the files that programs have closed, and forgets what the kernel knew. */
+  #endEarlierMount(): void {
+    const whole = new Set(
+      this.writings().flatMap(({ node, state }) => (state === 'kept' ? node : [])),
+    )
+    for (const node of this.#kept.keys()) {
+      // A lost line may have had a part of the content, or a new name.
+      if (this.damagedLines > 0) this.strand(node, { hasPlace: false })
+      else if (whole.has(node)) this.strand(node)
+    }
+    const known = [
+      this.#inodes,
+      this.#opened,
+      this.#writing,
+      this.#damages,
+      this.#locks,
+      this.#kept,
+    ]
+    for (const each of known) each.clear()
   }
 
   inodes(): JournalInode[] {
@@ -135,11 +194,6 @@ export class MountJournal {
   /** Names this mount among the clients of the node. A successor has the same name. */
   get client(): string {
     return this.#client
-  }
-
-  /** The folder of the cluster that is mounted. */
-  get root(): string {
-    return this.#root
   }
 
   opened(): JournalOpen[] {
@@ -209,11 +263,7 @@ export class MountJournal {
 
   kept(node: number): JournalContent | undefined {
     const lines = this.#kept.get(node)
-    if (lines === undefined) return undefined
-    const { attributes, version, closedAtMs } = lines.at(-1)!
-    const [mode, uid, gid, mtimeNs] = attributes
-    const data = Buffer.concat(lines.map((line) => Buffer.from(line.data, 'base64')))
-    return { data, attributes: { mode, uid, gid, mtimeNs: BigInt(mtimeNs) }, version, closedAtMs }
+    return lines && contentOf(lines)
   }
 
   /** Is written soon, also without a request: a later mount must not save the file again. */
@@ -226,15 +276,29 @@ export class MountJournal {
     })
   }
 
-  /** The files that programs have closed, and that were not committed, with their paths in the cluster. */
-  *uncommitted(): Iterable<JournalContent & { path: string }> {
-    const open = new Set(this.opened().flatMap(({ node, writes }) => (writes ? node : [])))
-    for (const { node, state } of this.#writing.values()) {
-      const file = state === 'kept' && this.kept(node)
-      // A shell closes a duplicate before its command writes anything.
-      const path = file && !(open.has(node) && file.data.length === 0) && this.#pathOf(node)
-      if (file && path) yield { ...file, path }
+  /** Takes the kept content from an inode, if it has one. The journal has it until {@link dropStranded}. */
+  strand(node: number, { hasPlace = true } = {}): void {
+    const lines = this.#kept.get(node)
+    if (lines === undefined) return
+    // A shell closes a duplicate before its command writes anything.
+    const isEmpty = lines.every(({ data }) => data === '')
+    if (isEmpty && this.opened().some((open) => open.node === node && open.writes)) return
+    const { name = 'file' } = this.#inodes.get(node) ?? {}
+    const path = hasPlace ? this.#pathOf(node) : undefined
+    this.#add({ stranded: { id: randomUUID().slice(0, 8), name, path, root: this.#root, lines } })
+  }
+
+  /** The newest first, so that it gets a path which several have. */
+  *stranded(): Iterable<StrandedFile> {
+    for (const { lines, ...file } of [...this.#stranded.values()].reverse()) {
+      yield { ...file, content: contentOf(lines) }
     }
+  }
+
+  /** Call it only when the cluster has the file. */
+  dropStranded(id: string): void {
+    this.#add({ stored: id })
+    this.flush()
   }
 
   #pathOf(node: number): string | undefined {
@@ -247,7 +311,7 @@ export class MountJournal {
   close(): void {
     clearImmediate(this.#flushing)
     this.flush()
-    closeSync(this.#fd)
+    if (this.#fd !== undefined) closeSync(this.#fd)
   }
 
   /**
@@ -265,11 +329,14 @@ export class MountJournal {
       this.#superfluousData < SUPERFLUOUS_DATA_MAX
     if (performance.now() < (this.#failedAtMs ?? -Infinity) + RETRY_MS) return false
     try {
-      if (isShort && this.#failedAtMs === undefined) writeFileSync(this.#fd, text)
+      const before = this.#fd
+      // After a lazy unmount, the next mount of the folder may have taken the file over.
+      if (before !== undefined && fstatSync(before).nlink === 0) return false
+      if (before !== undefined && isShort && this.#failedAtMs === undefined)
+        writeFileSync(before, text)
       else {
-        const before = this.#fd
         this.#fd = this.#rewrite()
-        closeSync(before)
+        if (before !== undefined) closeSync(before)
       }
       this.#failedAtMs = undefined
     } catch {
@@ -298,6 +365,10 @@ export class MountJournal {
       if (isFirst) this.#kept.set(node, [])
       this.#kept.get(node)?.push(line.kept)
     } else if ('unkept' in line) this.#unkeep(line.unkept)
+    else if ('stranded' in line) {
+      this.#unkeep(line.stranded.lines[0]!.node)
+      this.#stranded.set(line.stranded.id, line.stranded)
+    } else if ('stored' in line) this.#stranded.delete(line.stored)
     else if ('open' in line) this.#opened.set(line.open.handle, line.open)
     else if ('closed' in line) this.#opened.delete(line.closed)
     else if ('damage' in line) this.#damages.set(line.damage.node, line.damage)
@@ -313,15 +384,14 @@ export class MountJournal {
   }
 
   #read(): void {
-    for (const text of readFileSync(this.#path, 'utf8').split('\n')) {
-      let line: Line
+    // The last line is empty or incomplete. No answer depends on it.
+    const texts = readFileSync(this.#path, 'utf8').split('\n').slice(0, -1)
+    for (const text of texts) {
       try {
-        line = JSON.parse(text)
+        this.#apply(JSON.parse(text))
       } catch {
-        // The last line may be incomplete. No answer depends on it then.
-        return
+        this.damagedLines++
       }
-      this.#apply(line)
     }
   }
 
@@ -333,11 +403,15 @@ export class MountJournal {
     for (const writing of this.#writing.values()) lines.push({ writing })
     for (const damage of this.#damages.values()) lines.push({ damage })
     for (const lock of this.#locks.values()) lines.push({ lock })
+    // Before the kept files, because such a line ends the one with its former inode number.
+    for (const stranded of this.#stranded.values()) lines.push({ stranded })
     for (const kept of [...this.#kept.values()].flat()) lines.push({ kept })
     this.#superfluousData = 0
     const fd = openSync(`${this.#path}.new`, 'w', 0o600)
     try {
       writeFileSync(fd, lines.map(textOf).join(''))
+      // These may wait for days, and the file that this one replaces has reached the disk.
+      if (this.#stranded.size > 0) fsyncSync(fd)
       renameSync(`${this.#path}.new`, this.#path)
     } catch (error) {
       closeSync(fd)
@@ -347,6 +421,13 @@ export class MountJournal {
     this.#lines = lines.length
     return fd
   }
+}
+
+function contentOf(lines: readonly KeptLine[]): JournalContent {
+  const { attributes, version, closedAtMs } = lines.at(-1)!
+  const [mode, uid, gid, mtimeNs] = attributes
+  const data = Buffer.concat(lines.map((line) => Buffer.from(line.data, 'base64')))
+  return { data, attributes: { mode, uid, gid, mtimeNs: BigInt(mtimeNs) }, version, closedAtMs }
 }
 
 function textOf(line: Line): string {

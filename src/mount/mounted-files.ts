@@ -12,7 +12,7 @@ import { NewFiles } from './new-files.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
 import { type FileReference, OpenHandles, writesWith } from './open-handles.js'
 import { OPEN, OPEN_FLAG } from './protocol/numbers.js'
-import { rescue, type SaveAgainComponents, saveAgain } from './save-again.js'
+import { type SaveAgainComponents, saveAgain } from './save-again.js'
 import { seekIn } from './seek.js'
 import type { Tree } from './tree.js'
 
@@ -127,9 +127,9 @@ export class MountedFiles {
     }
     const kept = state === 'kept' ? this.#journal.kept(node) : undefined
     const isRewritten = kept && inode && (await this.#rewrite(inode, kept))
+    if (kept && !isRewritten) this.#components.stranded.add(node)
     this.#journal.endWriting(handle)
     if (isRewritten) return undefined
-    if (kept && inode?.parent) await rescue(this.#components, inode.name, kept)
     this.#journal.dropKept(node)
     if (inode === undefined || state === 'clean') return undefined
     if (state === 'closed') this.#followCommit(inode, file)
@@ -137,7 +137,7 @@ export class MountedFiles {
     return inode
   }
 
-  /** Gives the node the content that the journal has kept. @returns false if the file or its folder is gone */
+  /** Gives the node the content that the journal has kept. @returns false if the node refuses it */
   async #rewrite(inode: Inode, { data, attributes }: JournalContent): Promise<boolean> {
     if (isRemoved(inode)) return false
     const { client } = this.#journal
@@ -149,6 +149,12 @@ export class MountedFiles {
         return undefined
       })
     if (opened === undefined) return false
+    if (opened.file?.hasQuota && data.byteLength > 0) {
+      // The journal keeps no open file under a quota.
+      const request = { handle: opened.handle, discard: true }
+      await this.#link.call(({ edit }, options) => edit.closeFile(request, options))
+      return false
+    }
     const edited = this.#attach(inode, opened)
     if (data.byteLength > 0) void edited.write(0, data)
     edited.setAttributes(attributes)
@@ -184,6 +190,7 @@ export class MountedFiles {
   /** Drops changes that have failed, although programs still have the file open. So others needn't wait for these. */
   giveUp(inode: Inode, edited: EditedContent): void {
     if (edited.closing !== undefined) return
+    if (edited.isKept) this.#components.stranded.add(inode.node)
     const end = () => {
       this.#journal.endWriting(edited.handle)
       if (inode.edited === undefined) this.#journal.dropKept(inode.node)
@@ -366,6 +373,11 @@ export class MountedFiles {
     edited.staysOpen = true
     edited.isIdle = !edited.isChanged && inode.writers === 0
     this.finish(inode)
+  }
+
+  /** A program here has removed or replaced the file, so its closed content is no longer wanted. */
+  removed({ node }: Inode): void {
+    this.#journal.dropKept(node)
   }
 
   async #truncate(edited: EditedContent, handle: number): Promise<void> {
@@ -620,6 +632,7 @@ export class MountedFiles {
   /** Resolves when the files that were closed until now are committed. */
   async settled(): Promise<void> {
     await Promise.all(this.#running)
+    await this.#components.stranded.settled()
   }
 
   /** Keeps the files open at the node. Ends with the link. */

@@ -1,23 +1,26 @@
 /** Commits the small files that programs have closed, after the node, the server or the whole mount has crashed. */
-import { createHash, randomUUID } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
-import { DpsError, delay, toDpsError } from '../base/index.js'
+import { DpsError, delay, PacedWorker, plural, systemTime, toDpsError } from '../base/index.js'
 import type { FileState } from '../contract/index.js'
-import type { EditedContent } from './edited-content.js'
+import { type EditedContent, isDiscarded } from './edited-content.js'
 import { takeState } from './file-state.js'
 import type { Inode } from './inodes.js'
-import { type JournalContent, MountJournal } from './journal.js'
+import type { JournalContent, MountJournal, StrandedFile } from './journal.js'
 import type { NodeLink } from './node-link.js'
 import type { Tree } from './tree.js'
 
 const RETRY_MS = 2_000
+const RETRY_MS_MAX = 16_000
 /** The errors without a node, without a quorum, and without room. */
 const PASSING: ReadonlySet<string> = new Set([
   'UNAVAILABLE',
   'DEADLINE_EXCEEDED',
   'RESOURCE_EXHAUSTED',
 ])
+
+/** The errors after somebody else has changed a path just now. */
+const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS'])
 
 /** As on ext4, only root may look into it: the folders of its files may have been private. */
 const LOST_AND_FOUND = { name: 'lost+found', mode: 0o700 }
@@ -26,109 +29,154 @@ export interface SaveAgainComponents {
   tree: Pick<Tree, 'pathOf'>
   link: NodeLink
   journal: MountJournal
-  /** Called for a closed file that can't be committed at its path. No program is left to get the error. */
-  onFailure?(error: unknown): void
+  stranded: StrandedFiles
 }
 
 /**
  * Tries until the file is committed, or the link is stopped.
  *
- * @param error why closing the file has failed. It is thrown if the file is not in the journal, or was removed here
- * @throws also after the file has gone to `lost+found`
+ * @param error why closing the file has failed. It is thrown if the file is not in the journal, was removed here, or is
+ * stranded now
  */
 export async function saveAgain(
-  components: SaveAgainComponents,
+  { tree, link, journal, stranded }: SaveAgainComponents,
   inode: Inode,
   edited: EditedContent,
   error: unknown,
 ): Promise<void> {
-  const { tree, link, journal } = components
-  const file = edited.isKept ? journal.kept(inode.node) : undefined
-  while (file !== undefined && inode.parent !== undefined) {
+  const attempt = async () => {
+    const content = journal.kept(inode.node)
+    if (content === undefined || edited.isDiscarded) return undefined
+    return await save(link, journal.client, () => ({ path: tree.pathOf(inode) }), content)
+  }
+  if (!edited.isKept) throw error
+  for (;;) {
     try {
-      const attempt = () => save(link, journal.client, () => tree.pathOf(inode), file)
-      return takeState(inode, await edited.naming.run(attempt))
+      const state = await edited.naming.run(attempt)
+      if (state !== undefined) return takeState(inode, state)
+      break
     } catch (thrown) {
-      if (link.signal.aborted || inode.parent === undefined) break
-      if (!PASSING.has(toDpsError(thrown).code)) {
-        await rescue(components, inode.name, file)
-        break
-      }
+      if (link.signal.aborted) throw error
+      if (!PASSING.has(toDpsError(thrown).code)) break
     }
     await delay(RETRY_MS, { signal: link.signal })
   }
+  stranded.add(inode.node, { hasPlace: false })
   throw error
 }
 
-/**
- * Commits what an earlier mount of this folder has left in its journal. A file that was changed since stays as it is.
- *
- * @throws without a node, a quorum or room. The journal then stays
- */
-export async function saveLeftovers(
-  link: NodeLink,
-  journalPath: string,
-  onFailure: (error: unknown) => void,
-): Promise<void> {
-  if (!existsSync(journalPath)) return
-  const journal = new MountJournal(journalPath, true)
-  journal.close()
-  for (const { path, ...file } of journal.uncommitted()) {
-    const isSaved = await saveLeftover(link, journal.client, path, file).catch((thrown) => {
-      if (PASSING.has(toDpsError(thrown).code)) throw thrown
-      return false
+export interface StrandedFilesComponents {
+  link: NodeLink
+  journal: MountJournal
+  /** Called for closed files that can't be committed at their paths. No program is left to get the error. */
+  onFailure(error: unknown): void
+}
+
+/** Stores the stranded files of the journal: at their paths, or else in `lost+found`. No error makes it give one up. */
+export class StrandedFiles {
+  readonly #components: StrandedFilesComponents
+  readonly #worker: PacedWorker
+
+  constructor(components: StrandedFilesComponents) {
+    const { journal, onFailure } = components
+    this.#components = components
+    this.#worker = new PacedWorker({ ...systemTime, log: {} }, () => this.#storeAll(), {
+      name: 'stranded-files',
+      retryMinMs: RETRY_MS,
+      retryMaxMs: RETRY_MS_MAX,
+      onError: (cause, { failures }) => {
+        if (failures > 1) return
+        const files = plural([...journal.stranded()].length, 'closed file')
+        const message = `the mount's journal keeps ${files} that the cluster can't store yet`
+        onFailure(new DpsError('UNAVAILABLE', message, { cause }))
+      },
     })
-    if (!isSaved) await rescue({ link, journal, onFailure }, posix.basename(path), file)
+    this.#worker.start()
   }
-}
 
-/** @returns false if somebody else has changed the file since */
-async function saveLeftover(
-  link: NodeLink,
-  client: string,
-  path: string,
-  file: JournalContent,
-): Promise<boolean> {
-  const { entry } = await link
-    .call(({ namespace }, options) => namespace.statPath({ path }, options))
-    .catch((thrown) => {
-      if (toDpsError(thrown).code !== 'NOT_FOUND') throw thrown
-      return { entry: undefined }
-    })
-  // A file that was renamed after its `close` doesn't know the version of its new name.
-  if (entry && entry.version > file.version && entry.ctimeNs / 1_000_000n >= file.closedAtMs)
-    return entry.sha256 === createHash('sha256').update(file.data).digest('hex')
-  await save(link, client, () => path, file)
-  return true
-}
+  /** Takes over the content that the journal keeps for an inode, if there is one. */
+  add(node: number, options?: { hasPlace: boolean }): void {
+    const { journal } = this.#components
+    journal.strand(node, options)
+    journal.flush()
+    this.#worker.wake()
+  }
 
-/** For a file whose place another machine has removed or taken. */
-export async function rescue(
-  { link, journal, onFailure }: Omit<SaveAgainComponents, 'tree'>,
-  name: string,
-  file: JournalContent,
-): Promise<void> {
-  const folder = posix.join(journal.root, LOST_AND_FOUND.name)
-  // The end of a name has its extension. 60 characters fit into a name, however many bytes each has.
-  const path = `${folder}/${randomUUID().slice(0, 8)}-${[...name].slice(-60).join('')}`
-  try {
+  /** Resolves when the running attempt has ended, also if it has failed. */
+  settled(): Promise<void> {
+    return this.#worker.settled()
+  }
+
+  stop(): Promise<void> {
+    return this.#worker.stop()
+  }
+
+  async #storeAll(): Promise<undefined> {
+    const { journal } = this.#components
+    let failure: DpsError | undefined
+    for (const file of journal.stranded()) {
+      try {
+        if (!(await this.#storeAtPath(file))) await this.#rescue(file)
+        journal.dropStranded(file.id)
+      } catch (thrown) {
+        failure = toDpsError(thrown)
+        // Each further file would wait as long for the same answer.
+        if (failure.code === 'UNAVAILABLE' || failure.code === 'DEADLINE_EXCEEDED') break
+      }
+    }
+    if (failure !== undefined) throw failure
+  }
+
+  /** @returns false if its place is gone, or somebody has changed the file since */
+  async #storeAtPath({ path, content }: StrandedFile): Promise<boolean> {
+    if (path === undefined) return false
+    const { link, journal } = this.#components
+    try {
+      const { version = 0, ctimeNs = 0n, sha256 } = (await entryAt(link, path)) ?? {}
+      // A file that was renamed after its `close` doesn't know the version of its new name.
+      if (version > content.version && ctimeNs / 1_000_000n >= content.closedAtMs)
+        return sha256 === createHash('sha256').update(content.data).digest('hex')
+      await save(link, journal.client, () => ({ path, version }), content)
+      return true
+    } catch (thrown) {
+      const { code } = toDpsError(thrown)
+      if (PASSING.has(code) || CONFLICTS.has(code)) throw thrown
+      return false
+    }
+  }
+
+  async #rescue({ id, name, root, content }: StrandedFile): Promise<void> {
+    const { link, journal, onFailure } = this.#components
+    const folder = posix.join(root, LOST_AND_FOUND.name)
+    // The end of a name has its extension. 60 characters fit into a name, however many bytes each has.
+    const path = `${folder}/${id}-${[...name].slice(-60).join('')}`
     const request = { path: folder, mode: LOST_AND_FOUND.mode, uid: 0, gid: 0, parents: true }
     await link.call(({ namespace }, options) => namespace.mkdir(request, options))
-    await save(link, journal.client, () => path, file)
-    onFailure?.(new DpsError('ABORTED', `${name} has lost its place, and is now ${path}`))
-  } catch (cause) {
-    onFailure?.(new DpsError('DATA_LOSS', `${name} has lost its place, and is gone`, { cause }))
+    await save(link, journal.client, () => ({ path }), content)
+    onFailure(new DpsError('ABORTED', `${name} has lost its place, and is now ${path}`))
   }
 }
 
+async function entryAt(link: NodeLink, path: string) {
+  try {
+    return (await link.call(({ namespace }, options) => namespace.statPath({ path }, options)))
+      .entry
+  } catch (thrown) {
+    if (toDpsError(thrown).code !== 'NOT_FOUND') throw thrown
+    return undefined
+  }
+}
+
+/** @param target is asked for each attempt, because a folder may move meanwhile */
 async function save(
   link: NodeLink,
   client: string,
-  path: () => string,
+  target: () => { path: string; version?: number },
   { data, attributes }: JournalContent,
 ): Promise<FileState> {
   const { files } = await link.call(({ edit }, options) =>
-    edit.saveFiles({ client, saved: [{ path: path(), data, ...attributes }] }, options),
+    edit.saveFiles({ client, saved: [{ ...target(), data, ...attributes }] }, options),
   )
+  if (isDiscarded(files[0]!)) throw new DpsError('NOT_FOUND', 'the file was removed meanwhile')
   return files[0]!
 }

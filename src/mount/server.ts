@@ -18,7 +18,7 @@ import { Notifier } from './notifier.js'
 import { encodeInit } from './protocol/answers.js'
 import { type ErrnoName, FEATURES, MINOR } from './protocol/numbers.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
-import { saveLeftovers } from './save-again.js'
+import { StrandedFiles } from './save-again.js'
 import { SpaceReport } from './space-report.js'
 import { SpanCache } from './span-cache.js'
 import { Starting } from './starting.js'
@@ -46,18 +46,27 @@ export interface MountServerInit {
   onFailure(error: unknown): void
   /** A file for what a successor must know. */
   journalPath: string
+  /** Names this mount among the clients of the node, and in the journal. */
+  client: string
   /** Whether an earlier server of this mount has crashed. */
   isSuccessor: boolean
 }
 
 /** Resolves when the folder was unmounted. `onReady` is called once requests are answered. */
 export async function serveMount(init: MountServerInit, onReady: () => void): Promise<void> {
-  const { fd, isSuccessor } = init
+  const { fd, isSuccessor, onFailure } = init
   const link = new NodeLink(init)
-  if (!isSuccessor) await saveLeftovers(link, init.journalPath, init.onFailure)
-  const journal = new MountJournal(init.journalPath, isSuccessor, init.path)
+  const journal = new MountJournal(init.journalPath, isSuccessor, init.path, init.client)
+  if (journal.damagedLines > 0) {
+    onFailure(
+      new DpsError('DATA_LOSS', `${init.journalPath} was damaged: closed files may be lost`),
+    )
+  }
+  const stranded = new StrandedFiles({ link, journal, onFailure })
+  // Programs should find the files of the last mount.
+  if (!isSuccessor) await stranded.settled()
   const notifier = new Notifier(fd)
-  const starting = new Starting(() => start(init, { link, journal, notifier }), journal)
+  const starting = new Starting(() => start(init, { link, journal, notifier, stranded }), journal)
   const running = starting.run({ retries: isSuccessor })
   // The first server reports why a folder can't be mounted.
   if (!isSuccessor) await running
@@ -68,7 +77,7 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
       fd,
       readFd: init.readFd,
       beforeAnswer: () => journal.flush(),
-      onRequest: (request) => requests.answer(device, starting, request, init.onFailure),
+      onRequest: (request) => requests.answer(device, starting, request, onFailure),
       onEnd: (error) => (error === undefined ? resolve() : reject(error)),
     })
     if (isSuccessor) device.takeOver()
@@ -79,6 +88,7 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   const settled = starting.started?.files.settled() ?? Promise.resolve()
   await raceSignal(settled, AbortSignal.timeout(PATIENCE_MS)).catch(() => {})
   link.stop()
+  await stranded.stop()
   journal.flush()
   await Promise.all(starting.started?.background ?? [])
 }
@@ -87,18 +97,22 @@ interface StartComponents {
   link: NodeLink
   journal: MountJournal
   notifier: Notifier
+  stranded: StrandedFiles
 }
 
 /** @throws UNAVAILABLE without a node */
-async function start(init: MountServerInit, { link, journal, notifier }: StartComponents) {
-  const { path, height, isStrict, owner, isSuccessor, onFailure } = init
+async function start(
+  init: MountServerInit,
+  { link, journal, notifier, stranded }: StartComponents,
+) {
+  const { path, height, isStrict, owner, isSuccessor } = init
   const root = await rootOf(link, init)
   const tree = new Tree({ link, path, root, height, isStrict, owner, journal })
   const history = height === 0 ? await historyOf(tree, link, path) : undefined
   const reader = new ContentReader(link, new SpanCache(init.cacheBytes))
   const forget = ({ node }: Pick<Inode, 'node'>) =>
     notifier.sent({ kind: 'inode', node, onlyAttributes: false })
-  const files = new MountedFiles({ tree, link, reader, journal, forget, onFailure })
+  const files = new MountedFiles({ tree, link, reader, journal, forget, stranded })
   if (isSuccessor) await files.recover()
   const space = new SpaceReport(link, path)
   const entries = new EntryEdits({ tree, link, files })

@@ -1,5 +1,6 @@
 /** Files that are changed in place. */
 import { expect, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
 import { digestHex, sha256 } from '../../src/content/index.js'
 import { randomBytes } from '../content/support.js'
 import {
@@ -70,6 +71,20 @@ test('edit: a policy that is applied while the change is on its way stays', asyn
   })
   await writeAt(node, '/a', randomBytes(2 * KIB, 2))
   expect(await node.namespace.stat('/a')).toMatchObject({ policy: '5-copies', sizeBytes: 3 * KIB })
+})
+
+test('edit: after a failed close, a file waits at its path unless it was opened with a version', async () => {
+  const world = await NamespaceWorld.create()
+  const { editing } = await world.start()
+  const error = new DpsError('RESOURCE_EXHAUSTED', 'the cluster is full')
+  world.metadata.failure = () => ({ error, applied: false })
+  const pathAfterClose = async (expected: { version?: number }) => {
+    const options = { client: 'test', owner: 'me', canWrite: true, create: true, ...expected }
+    const { handle } = await editing.open('/a', options)
+    await expect(editing.close(handle)).rejects.toThrow('the cluster is full')
+    return handle.named.path
+  }
+  expect([await pathAfterClose({ version: 0 }), await pathAfterClose({})]).toEqual(['', '/a'])
 })
 
 test('hash: a node computes the hash of a composed file in the background, also after a crash', async () => {

@@ -1,4 +1,5 @@
 /** What the mount asks the node, with a node that only answers. */
+import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
@@ -7,10 +8,11 @@ import { EntryEdits } from '../../src/mount/entry-edits.js'
 import { MountJournal } from '../../src/mount/journal.js'
 import { MountedFiles } from '../../src/mount/mounted-files.js'
 import { OPEN } from '../../src/mount/protocol/numbers.js'
+import { StrandedFiles } from '../../src/mount/save-again.js'
 import { SpaceReport } from '../../src/mount/space-report.js'
 import { Starting } from '../../src/mount/starting.js'
 import { Tree } from '../../src/mount/tree.js'
-import { tempDir } from '../support/temp.js'
+import { cleanUp, tempDir } from '../support/temp.js'
 
 const ROOT = {
   kind: 'directory',
@@ -47,7 +49,10 @@ function fakeNode(answers: Record<string, object> = {}) {
     },
   )
   const client = new Proxy({}, { get: () => service })
-  const link = { call: async (work: (...args: unknown[]) => unknown) => await work(client, {}) }
+  const link = {
+    signal: new AbortController().signal,
+    call: async (work: (...args: unknown[]) => unknown) => await work(client, {}),
+  }
   return { calls, requests, link: link as never }
 }
 
@@ -64,26 +69,29 @@ function textAt(offset: number, text: string, appends = false) {
 /** Reads of committed contents return their CIDs. */
 function mountOf(
   answers: Record<string, object>,
-  successorOf?: { journal: MountJournal; path: string },
+  successorOf?: { journal: MountJournal; path: string; hasEnded?: boolean },
   isStrict = false,
 ) {
   const { calls, requests, link } = fakeNode(answers)
   successorOf?.journal.flush()
   const path = successorOf?.path ?? join(tempDir(), 'journal')
-  const journal = new MountJournal(path, successorOf !== undefined)
+  const journal = new MountJournal(path, successorOf !== undefined && !successorOf.hasEnded)
+  const log: string[] = []
+  const stranded = new StrandedFiles({ link, journal, onFailure: (error) => log.push(`${error}`) })
+  cleanUp(() => stranded.stop())
   const init = { path: '/', height: 0, isStrict }
   const tree = new Tree({ ...init, link, root: ROOT as never, journal })
   const reader = { read: ({ cid }: { cid: string }) => [Buffer.from(cid)] }
   const forget = async () => void calls.push('forget')
-  const files = new MountedFiles({ tree, link, journal, reader: reader as never, forget })
-  const create = async (name: string, flags: number) => {
+  const files = new MountedFiles({ tree, link, journal, reader: reader as never, forget, stranded })
+  const create = async (name: string, flags: number, folder = tree.inodes.root) => {
     const entry = { name, flags, mode: 0o644, uid: 0, gid: 0, exclusive: false }
-    const [inode, { handle }] = await files.create(tree.inodes.root, entry)
+    const [inode, { handle }] = await files.create(folder, entry)
     const file = { node: inode.node, handle }
     await files.write(file, textAt(0, 'new'))
     return { inode, file }
   }
-  return { calls, requests, files, tree, journal, path, create, link }
+  return { calls, requests, files, tree, journal, path, create, link, log }
 }
 
 test('mount: by time, only logs are committed', async () => {
@@ -361,4 +369,134 @@ test('mount: after a crash of the server, a program is told that its new file is
   expect(() => files.write(file, textAt(3, 'more'))).toThrow(
     expect.objectContaining({ error: 'EIO' }),
   )
+})
+
+const FULL = new DpsError('RESOURCE_EXHAUSTED', 'the cluster is full')
+const AWAY = new DpsError('UNAVAILABLE', 'there is no quorum')
+const GONE = new DpsError('NOT_FOUND', 'it does not exist')
+const DISCARDED = { ...FILE, isChanged: true, path: '' }
+const RESCUED = ['/lost+found/*-a: new']
+
+/** A node that refuses to save files while `refusal` is set. */
+function storingNode(refusal?: Error) {
+  const saveFiles = ({ saved }: { saved: { path: string; data: Buffer }[] }) => {
+    if (node.refusal) throw node.refusal
+    for (const { path, data } of saved) node.stored.push(`${path.replace(/\w{8}-/, '*-')}: ${data}`)
+    return { files: [COMMITTED] }
+  }
+  const answers = { openWrite: NEW, closeFile: GONE, statPath: GONE, saveFiles }
+  const node = { refusal, stored: [] as string[], answers }
+  return node
+}
+
+/** A program has closed `/folder/a`, and only the journal has its content. */
+async function closedFile(answers: Record<string, object> = { openWrite: NEW }) {
+  const mount = mountOf(answers)
+  const { inodes } = mount.tree
+  const folder = inodes.put(inodes.root, 'folder', inodes.root.facts)
+  const { inode, file } = await mount.create('a', WRITE_ONLY, folder)
+  await mount.files.flush(file)
+  const release = () => {
+    mount.files.release(file.handle)
+    return mount.files.settled()
+  }
+  return { ...mount, folder, inode, release }
+}
+
+async function nextMount(earlier: { journal: MountJournal; path: string }, refusal?: Error) {
+  const { answers, stored } = storingNode(refusal)
+  const mount = mountOf(answers, { ...earlier, hasEnded: true })
+  await mount.files.settled()
+  return { ...mount, stored }
+}
+
+test.each([FULL, AWAY, new DpsError('FAILED_PRECONDITION', 'lost+found is a file')])(
+  'journal: a closed file whose folder is gone waits while $message',
+  async (refusal) => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    const node = storingNode(refusal)
+    const mount = await closedFile(node.answers)
+    mount.tree.inodes.detach(mount.folder)
+    await mount.release()
+    expect(mount.log).toEqual([expect.stringContaining('keeps 1 closed file')])
+    node.refusal = undefined
+    await vi.runOnlyPendingTimersAsync()
+    expect(node.stored).toEqual(RESCUED)
+    expect((await nextMount(mount)).stored).toEqual([])
+  },
+)
+
+test.each([
+  ['is still there', ['/folder/a: new']],
+  ['is gone', RESCUED],
+])(
+  'journal: a file whose folder %s outlasts servers and mounts that cannot store it',
+  async (folder, stored) => {
+    for (const hasSuccessor of [false, true]) {
+      const first = await closedFile()
+      if (folder === 'is gone') first.tree.inodes.detach(first.folder)
+      const answers = { ...storingNode(FULL).answers, closeFile: UNKNOWN_HANDLE, openWrite: FULL }
+      const last = hasSuccessor ? mountOf(answers, first) : first
+      if (hasSuccessor) await last.files.recover()
+      await last.files.settled()
+      const third = await nextMount(await nextMount(last, FULL), AWAY)
+      expect((await nextMount(third)).stored).toEqual(stored)
+    }
+  },
+)
+
+test('journal: a waiting file replaces no newer one', async () => {
+  const { answers, stored } = storingNode()
+  const entry = { version: 9, ctimeNs: 2n ** 62n, sha256: 'another' }
+  const earlier = { ...(await closedFile()), hasEnded: true }
+  await mountOf({ ...answers, statPath: { entry } }, earlier).files.settled()
+  expect(stored).toEqual(RESCUED)
+  const { requests } = await nextMount(await closedFile())
+  expect(requests.saveFiles).toMatchObject({ saved: [{ version: 0 }] })
+})
+
+test.each(['released', 'opened again'])(
+  'journal: a closed file whose writes the node has refused is stored after it was %s',
+  async (how) => {
+    const { answers, stored } = storingNode()
+    const mount = await closedFile({ ...answers, writeFile: FULL, closeFile: FILE })
+    // As a rename does.
+    await expect(mount.inode.edited!.flush()).rejects.toThrow('writing has failed')
+    if (how === 'opened again') await mount.files.open(mount.inode, 0).catch(() => {})
+    await mount.release()
+    expect(stored).toEqual(['/folder/a: new'])
+  },
+)
+
+test.each([
+  ['another machine', RESCUED],
+  ['this machine', []],
+])('journal: a closed file that %s removes before its commit', async (who, wanted) => {
+  const { answers, stored } = storingNode()
+  const mount = await closedFile({ ...answers, closeFile: DISCARDED })
+  if (who === 'this machine') await new EntryEdits(mount).remove(mount.folder, 'a')
+  await mount.release()
+  expect(stored).toEqual(wanted)
+})
+
+test('journal: the files after a damaged line are rescued', async () => {
+  const first = await closedFile()
+  writeFileSync(first.path, readFileSync(first.path, 'utf8').replace('\n{', '\n\0'))
+  expect((await nextMount(first)).stored).toEqual(RESCUED)
+})
+
+test('journal: one that cannot be written blocks no mount, and misleads no successor', async () => {
+  const first = await closedFile()
+  mkdirSync(`${first.path}.new`)
+  expect([...new MountJournal(first.path, false, '/', 'second').stranded()]).toHaveLength(1)
+  rmdirSync(`${first.path}.new`)
+  expect(() => new MountJournal(first.path, true, '/', 'second')).toThrow('not the journal')
+  expect((await nextMount(first)).stored).toEqual(['/folder/a: new'])
+})
+
+test('journal: when the next mount has taken it over, close waits for the commit', async () => {
+  const first = mountOf({ openWrite: NEW, writeFile: FILE, syncFile: AWAY })
+  const { file } = await first.create('a', WRITE_ONLY)
+  await nextMount(first)
+  await expect(first.files.flush(file)).rejects.toBe(AWAY)
 })

@@ -1,5 +1,14 @@
 /** `mount` shows the cluster as a folder of this machine. */
-import { closeSync, mkdirSync, readdirSync, realpathSync, statSync, writeSync } from 'node:fs'
+import { randomUUID } from 'node:crypto'
+import {
+  closeSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  writeSync,
+} from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import { ApiClient } from '../../client/index.js'
@@ -55,10 +64,13 @@ export const mount: CliCommand = async (context, [given], options) => {
       '--serve',
       JSON.stringify({
         ...serverOptions(entry.path, at, options),
+        client: randomUUID(),
         journalPath: `${statePath}.journal`,
       }),
     ],
   })
+  // What has become of the files that the last mount has left.
+  for (const line of readFileSync(logPath, 'utf8').match(/.+/g) ?? []) context.note(shown(line))
   if (context.json) context.value({ event: 'mounted', folder, path: entry.path, isReadOnly })
   else context.line(`mounted ${shown(entry.path)} at ${shown(tilde(folder))}`)
 }
@@ -103,6 +115,7 @@ interface ServerOptions {
   isStrict: boolean
   cacheBytes: number
   journalPath: string
+  client: string
   owner?: { uid: number; gid: number }
 }
 

@@ -278,7 +278,7 @@ export class OpenFiles implements Part {
 
   /**
    * Resolves when the changes of the file are committed. If this fails, it is tried again until it succeeds, or until the
-   * node stops.
+   * node stops. The changes of a file that was opened with a version are dropped instead.
    *
    * @param options.discard drops the changes, if this handle has made some. Then all other handles of the file fail too, because they share them.
    */
@@ -315,6 +315,8 @@ export class OpenFiles implements Part {
       await this.#commit(named)
     } catch (err) {
       this.#components.log.warn({ err, path }, 'could not commit a closed file yet')
+      // Its client tries again, and each attempt would wait here with a content of its own.
+      if (named.isConditional) this.#lose(named, 'writes')
       this.#unsaved.add(named)
       throw err
     }

@@ -107,7 +107,7 @@ export type OpenWriteRequest = Message<"dps.api.v1.OpenWriteRequest"> & {
   /**
    * The version that the file must have; 0: there must be none. The handle then shares nothing with other handles, and
    * commits only while nobody else has changed or moved the file. Otherwise SyncFile or CloseFile fails with ABORTED or
-   * ALREADY_EXISTS, and the changes are dropped.
+   * ALREADY_EXISTS, and the changes are dropped. So they are after any other failure of CloseFile.
    *
    * @generated from field: optional double version = 11;
    */
