@@ -265,7 +265,7 @@ export const RestoreResponseSchema: GenMessage<RestoreResponse> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_versions, 5);
 
 /**
- * Undoes the last change that was made through this node, unless `since_ms` or `change` is given.
+ * Undoes the last change of the calling device or user, or else of this node, unless `since_ms` or `change` is given.
  *
  * @generated from message dps.api.v1.UndoRequest
  */
