@@ -104,7 +104,10 @@ export type NamespaceFiles = Pick<
     Namespace['chunked'],
     'create' | 'chunks' | 'putChunk' | 'read' | 'complete' | 'remove'
   >
-  sync: Pick<Namespace['sync'], 'checkFolder' | 'apply' | 'upload' | 'readFiles' | 'chunks'>
+  sync: Pick<
+    Namespace['sync'],
+    'checkFolder' | 'apply' | 'upload' | 'readFiles' | 'chunks' | 'hash'
+  >
 }
 
 export type VersionFiles = Pick<
@@ -247,7 +250,13 @@ export interface ClusterMonitor
 }
 export type CopiesControl = Pick<
   CopiesService,
-  'health' | 'endangered' | 'failuresToleratedBy' | 'nodes' | 'noteIfStale'
+  | 'health'
+  | 'endangered'
+  | 'lost'
+  | 'whyUnreadable'
+  | 'failuresToleratedBy'
+  | 'nodes'
+  | 'noteIfStale'
 >
 export type GarbageCollector = Pick<Collector, 'collect'>
 export type ContentVerifier = Pick<Verifier, 'verify'>

@@ -189,6 +189,7 @@ export function durabilityPlane(
     reportOf,
     isRestoring: () => paths.restoring().isRestoring === true,
     recheckLosses: (options) => reports.recheckLosses(options),
+    damagedHere: (options) => verifier.damagedRoots(options),
     metrics,
   })
   if (data.swarm !== undefined) {

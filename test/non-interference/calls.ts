@@ -226,6 +226,7 @@ const REQUESTS: Record<string, (draw: Draw) => Promise<Record<string, unknown>>>
   ReportDeviceRequest: async (draw) => ({
     pairs: [{ path: draw.path(), state: draw.one(PAIR_STATES) }],
   }),
+  HashFileRequest: fileVersion,
   ReadFilesRequest: async (draw) => ({ files: [await fileVersion(draw), await fileVersion(draw)] }),
 }
 

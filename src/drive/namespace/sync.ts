@@ -1,4 +1,5 @@
 /** The node's side of two-way sync: changes and reads that name the ids and versions which their client has seen. */
+import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
@@ -62,6 +63,7 @@ const COMMANDS_AT_ONCE = 128
 /** The other files of a call wait this long for one whose holders are silent. */
 const READ_TIMEOUT_MS = 5000
 const CHUNKS_PAGE = 4096
+const HASHED_BYTES = 4 * 1024 * 1024
 
 export interface SyncComponents extends SyncContentComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
@@ -201,6 +203,28 @@ export class Sync {
     if (sizeBytes === 0) return yield { cid, chunks: [] }
     const all = fileChunks(cid, this.#components.writes.loader(cid, signal), { signal })
     for await (const chunks of batches(all, CHUNKS_PAGE)) yield { cid, chunks }
+  }
+
+  /**
+   * Reads a file, or its first `sizeBytes`, and returns the SHA-256 of what was read.
+   *
+   * @throws like {@link exactFile}; DATA_LOSS if bytes are lost, UNAVAILABLE if they can't be read now
+   */
+  async hash(
+    file: FileVersion,
+    { sizeBytes, signal: given }: CallOptions & { sizeBytes?: number | undefined } = {},
+  ): Promise<{ cid: CID; sha256: Uint8Array }> {
+    const signal = this.#signalWith(given)
+    const { cid, sizeBytes: wholeBytes } = exactFile(await this.#read(signal), file)
+    const endBytes = Math.min(sizeBytes ?? wholeBytes, wholeBytes)
+    const hash = createHash('sha256')
+    if (endBytes > 0) {
+      await this.#reading(cid, signal, async (handle) => {
+        for (let at = 0; at < endBytes; at += HASHED_BYTES)
+          hash.update(await handle.read(at, Math.min(HASHED_BYTES, endBytes - at), { signal }))
+      })
+    }
+    return { cid, sha256: hash.digest() }
   }
 
   async #inPass(
@@ -374,15 +398,24 @@ export class Sync {
     { cid, sizeBytes, sha256 }: ReturnType<typeof exactFile>,
     signal: AbortSignal,
   ): Promise<Uint8Array> {
-    const { store, files } = this.#components
+    const { store } = this.#components
     if (sizeBytes === 0) return new Uint8Array(0)
     // The only chunk of a file has the hash of the file, so its manifest isn't needed.
     const chunk = sha256 && (await getOrDamaged(store, sha256, signal))
     if (chunk?.length === sizeBytes) return chunk
+    return await this.#reading(cid, signal, (handle) => handle.read(0, sizeBytes, { signal }))
+  }
+
+  async #reading<T>(
+    cid: CID,
+    signal: AbortSignal,
+    use: (handle: Awaited<ReturnType<FilesService['open']>>) => Promise<T>,
+  ): Promise<T> {
+    const { files } = this.#components
     try {
       const handle = await files.open(cid, { signal, timeoutMs: READ_TIMEOUT_MS })
       try {
-        return await handle.read(0, sizeBytes, { signal })
+        return await use(handle)
       } finally {
         handle.close()
       }

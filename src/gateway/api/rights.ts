@@ -253,6 +253,8 @@ export const SYNC_RIGHTS: ServiceRights<typeof SyncService> = {
   applyChanges: { verb: 'write', paths: () => [] },
   readFiles: { verb: 'read', paths: () => [] },
   listChunks: { verb: 'read', paths: path },
+  hashFile: { verb: 'read', paths: path },
+  listLostFiles: { verb: 'read', paths: path },
 }
 
 export const S3_RIGHTS: ServiceRights<typeof S3Service> = {

@@ -76,7 +76,9 @@ export const METHOD_SIZES: Readonly<Record<string, Partial<MethodSize>>> = {
   'NamespaceService/SetStars': { requestBytesMax: 512 * KIB },
   // 4 MiB of data, and the paths of 1,000 changes.
   'SyncService/ApplyChanges': { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
+  'SyncService/HashFile': { workBytes: 4 * MIB },
   'SyncService/ListChunks': LISTING,
+  'SyncService/ListLostFiles': LISTING,
   // The bytes, and the message that contains them.
   'SyncService/ReadFiles': { requestBytesMax: 2 * MIB, answerBytes: 8 * MIB },
   'VersionsService/ListTrash': LISTING,

@@ -17,7 +17,7 @@ import {
 } from '../../drive/index.js'
 import { mayUse } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
-import type { NamespaceFiles, SetBackControl } from '../services.js'
+import type { CopiesControl, NamespaceFiles, SetBackControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { audit } from './audited-calls.js'
 import { sizeFromWire } from './codec.js'
@@ -27,12 +27,14 @@ import { pathEntryToWire } from './namespace-codec.js'
 export interface SyncServiceComponents {
   namespace: Pick<NamespaceFiles, 'sync'>
   setBacks: Pick<SetBackControl, 'noteLostPosition'>
+  copies: Pick<CopiesControl, 'lost' | 'whyUnreadable'>
   audit?: AuditLog
 }
 
 export function syncService({
   namespace,
   setBacks,
+  copies,
   audit: log,
 }: SyncServiceComponents): ServiceMethods<typeof SyncService> {
   return {
@@ -71,6 +73,20 @@ export function syncService({
         }
         isFirst = false
       }
+    },
+    async *hashFile({ sizeBytes: given, ...file }, { options }) {
+      const sizeBytes = given === undefined ? undefined : sizeFromWire(given, 'size_bytes')
+      const { cid, sha256 } = await namespace.sync.hash(fileFromWire(file), {
+        ...options,
+        sizeBytes,
+      })
+      // The bytes may have come from this node's cache, which can drop them at any time.
+      const unreadable = await copies.whyUnreadable(cid)
+      if (unreadable) throw unreadable.error
+      yield { sha256 }
+    },
+    async *listLostFiles({ path }, { options }) {
+      for await (const files of copies.lost(path, options)) yield { files }
     },
   }
 }

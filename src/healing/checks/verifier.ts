@@ -104,6 +104,8 @@ export async function repairMissing(
 
 export class Verifier {
   readonly #components: VerifierComponents
+  /** The roots that need each damaged chunk, by its digest. */
+  #needing = new Map<string, CID[]>()
 
   constructor(components: VerifierComponents) {
     this.#components = components
@@ -112,6 +114,16 @@ export class Verifier {
   /** Reports each damaged chunk once, at the end, together with the files that need it. */
   async *verify(options: VerifyOptions = {}): AsyncGenerator<VerifyEvent> {
     yield* new VerifyRun(this.#components, options).run()
+  }
+
+  /** The roots that need a chunk which an earlier read has found damaged. Only new damage makes it read all manifests. */
+  async damagedRoots(options: AbortOptions = {}): Promise<CID[]> {
+    const keys: string[] = []
+    for await (const { digest } of this.#components.store.damaged(options))
+      keys.push(digestKey(digest))
+    if (keys.some((key) => !this.#needing.has(key)))
+      this.#needing = await new VerifyRun(this.#components, { ...options, quick: true }).findRoots()
+    return keys.flatMap((key) => this.#needing.get(key) ?? [])
   }
 }
 
@@ -157,6 +169,19 @@ class VerifyRun {
     yield { type: 'summary', checked: this.#checked, damaged: this.#damages.size, repaired }
   }
 
+  /** The roots that need each damaged or missing chunk, by its digest. */
+  async findRoots(): Promise<Map<string, CID[]>> {
+    await this.#addKnownDamage()
+    await this.#followKept()
+    return new Map([...this.#damages].map(([key, { roots }]) => [key, roots.map(({ cid }) => cid)]))
+  }
+
+  /** Damage that earlier reads found. These chunks count as damaged until they are stored again. */
+  async #addKnownDamage(): Promise<void> {
+    const known = this.#components.store.damaged(this.#options)
+    for await (const { digest, kind, reason } of known) this.#addDamage({ digest, kind }, reason)
+  }
+
   /** The cluster must not count these copies, and this node tries again to complete them. */
   async #reportLost(): Promise<void> {
     const lost = [...this.#damages.values()].filter(({ repaired }) => !repaired)
@@ -168,9 +193,7 @@ class VerifyRun {
   async *#checkStored(): AsyncGenerator<VerifyEvent> {
     const { store } = this.#components
     const total = (await store.stats(this.#options)).chunks
-    // Damage that earlier reads found. These chunks count as damaged until they are stored again.
-    const known = store.damaged(this.#options)
-    for await (const { digest, kind, reason } of known) this.#addDamage({ digest, kind }, reason)
+    await this.#addKnownDamage()
     if (!this.#isQuick) yield* this.#checkEach(store.list(this.#options), () => total)
   }
 

@@ -1,6 +1,6 @@
 /** Finds the files that can't be read, and those that the next failure would make unreadable. */
 
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, batches, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   clusterPins,
@@ -29,6 +29,8 @@ import {
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 import { explainRebuild, type UnfinishedRebuild } from './summary.js'
+
+const LOST_PAGE = 1000
 
 export interface EndangeredFile {
   /** Empty for a pin of the cluster. */
@@ -106,6 +108,37 @@ export async function* endangeredFiles(
     const found = judge(fileId, policy)
     if (found !== undefined) yield [{ ...found, path: '', sizeBytes, version: 0 }]
   }
+}
+
+/** What a client needs to recognise its own copy of a lost file. */
+export interface LostEntry {
+  id: number
+  /** 0 for a past version, and for a file in the trash. */
+  version: number
+  sizeBytes: number
+  sha256?: Uint8Array
+}
+
+/** Lists the lost files and past versions below a path, in pages. Reads every entry of the cluster. */
+export async function* lostEntries(
+  input: EndangeredInput,
+  path: string,
+  options: AbortOptions,
+): AsyncGenerator<LostEntry[]> {
+  const judge = judgeOf(input, policiesOf(input.view))
+  const top = namesOfPath(path)
+  const kept = await KeptFiles.read(input.view, options)
+  async function* entries(): AsyncGenerator<LostEntry> {
+    for await (const page of kept.all()) {
+      for (const { names, fileId, kind, entry } of page) {
+        const isBelow = top.every((name, at) => name === names[at])
+        if (!isBelow || judge(fileId, entry.policy!)?.state !== 'lost') continue
+        const { id, version, sizeBytes, sha256 } = entry
+        yield { id, version: kind === 'file' ? version : 0, sizeBytes, ...(sha256 && { sha256 }) }
+      }
+    }
+  }
+  yield* batches(entries(), LOST_PAGE)
 }
 
 /** The error for a reader of a content that is lost or unavailable. Undefined for any other content. */

@@ -4,6 +4,7 @@ import type { AbortOptions } from '../../base/index.js'
 import {
   coldHealthOf,
   coldStateOf,
+  copiesCount,
   type ExtentRecord,
   extentWith,
   type Getter,
@@ -21,6 +22,8 @@ import {
   type EndangeredFile,
   type EndangeredInput,
   endangeredFiles,
+  type LostEntry,
+  lostEntries,
   type UnreadableContent,
   whyUnreadable,
 } from './endangered.js'
@@ -38,6 +41,8 @@ import { PastGroups } from './past-groups.js'
 import type { UnfinishedRebuild } from './summary.js'
 
 export interface CopiesServiceComponents {
+  /** The contents of which a read on this node has found a damaged chunk. */
+  damagedHere(options: AbortOptions): Promise<CID[]>
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   /** Undefined while this node has no replica. */
   state(): Getter | undefined
@@ -125,6 +130,19 @@ export class CopiesService {
       .map(({ node, lost, lostCount }) => ({ node, files: lostCount - lost.length }))
       .filter(({ files }) => files > 0)
     if (unlisted.length > 0 && options.scope === undefined) yield { files: [], unlisted }
+  }
+
+  /** Like {@link lostEntries}, but reads nothing while the cluster has lost nothing. */
+  async *lost(path: string, options: AbortOptions = {}): AsyncGenerator<LostEntry[]> {
+    await this.#components.recheckLosses(options)
+    const health = this.health()
+    const damaged = (await this.#components.damagedHere(options)).map(({ bytes }) => bytes)
+    const input = await this.#endangeredInput(options)
+    // They are reported only after a scrub or a repair has failed.
+    const unreported = damaged.filter((fileId) => copiesCount(input.view, fileId) === 1)
+    const isIntact = health && health.unreadable !== 'lost' && !health.isPastUnreadable
+    if (isIntact && unreported.length === 0) return
+    yield* lostEntries({ ...input, lost: [...input.lost, ...unreported] }, path, options)
   }
 
   /** Why a content can't be read now. Undefined if it can, or if the cluster doesn't have it. */

@@ -185,7 +185,9 @@ export const METHODS = {
     "checkFolder": "CheckFolder CheckFolderRequest CheckFolderResponse",
     "applyChanges": "ApplyChanges ApplyChangesRequest ApplyChangesResponse",
     "readFiles": "ReadFiles ReadFilesRequest ReadFilesResponse",
-    "listChunks": "ListChunks FileVersion stream FileChunks"
+    "listChunks": "ListChunks FileVersion stream FileChunks",
+    "hashFile": "HashFile HashFileRequest stream FileHash",
+    "listLostFiles": "ListLostFiles ListLostFilesRequest stream LostFiles"
   },
   "VaultService": {
     "listVaults": "ListVaults ListVaultsRequest ListVaultsResponse",
@@ -582,6 +584,11 @@ export const MESSAGES: Readonly<Record<string, string>> = {
   "ReadFilesResponse": "outcomes ReadOutcome[] 1",
   "ReadOutcome": "failure SyncFailure? 1, data bytes 2",
   "FileChunks": "cid string 1, digests bytes 2, sizes uint32[] 3",
+  "HashFileRequest": "path string 1, id double 2, version double 3, sizeBytes double? 4",
+  "FileHash": "sha256 bytes 1",
+  "ListLostFilesRequest": "path string 1",
+  "LostFiles": "files LostFiles.LostFile[] 1",
+  "LostFiles.LostFile": "id double 1, version double 2, sizeBytes double 3, sha256 bytes 4",
   "ListVaultsRequest": "",
   "ListVaultsResponse": "vaults VaultDetails[] 1",
   "VaultDetails": "summary VaultSummary? 1, location string 2, endpoint string 3, paths string[] 4, limitBytesPerSecond double 5, lockMs double 6, lockedUntilMs double 7, isReadOnly bool 8, writer string 9, snapshots uint32 10, newestId string 11, activity VaultProgress? 12, alerts Alert[] 13",

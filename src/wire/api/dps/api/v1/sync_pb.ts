@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/sync.proto.
  */
 export const file_dps_api_v1_sync: GenFile = /*@__PURE__*/
-  fileDesc("ChVkcHMvYXBpL3YxL3N5bmMucHJvdG8SCmRwcy5hcGkudjEiPwoLTG9nUG9zaXRpb24SEgoKY2x1c3Rlcl9pZBgBIAEoCRINCgVpbmRleBgCIAEoARINCgVlcG9jaBgDIAEoCSJJChJDaGVja0ZvbGRlclJlcXVlc3QSDAoEcGF0aBgBIAEoCRIlCgRzZWVuGAIgASgLMhcuZHBzLmFwaS52MS5Mb2dQb3NpdGlvbiKRAQoTQ2hlY2tGb2xkZXJSZXNwb25zZRIpCghwb3NpdGlvbhgBIAEoCzIXLmRwcy5hcGkudjEuTG9nUG9zaXRpb24SEgoKaXNfaW5fcGFzdBgCIAEoCBIlCgZmb2xkZXIYAyABKAsyFS5kcHMuYXBpLnYxLlBhdGhFbnRyeRIUCgxzaGFyZWRfaW5kZXgYBCABKAEicwoTQXBwbHlDaGFuZ2VzUmVxdWVzdBIMCgRwYXNzGAEgASgJEiUKBHNlZW4YAiABKAsyFy5kcHMuYXBpLnYxLkxvZ1Bvc2l0aW9uEicKB2NoYW5nZXMYAyADKAsyFi5kcHMuYXBpLnYxLlN5bmNDaGFuZ2Ui5AEKClN5bmNDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRwYXRoGAIgASgJEhEKCXBhcmVudF9pZBgDIAEoARIPCgd2ZXJzaW9uGAQgASgBEgwKBGRhdGEYBSABKAwSDgoGdGFyZ2V0GAYgASgJEhEKBG1vZGUYByABKA1IAIgBARIVCghtdGltZV9ucxgIIAEoA0gBiAEBEgoKAnRvGAkgASgJEhQKDHRvX3BhcmVudF9pZBgKIAEoARIPCgJpZBgLIAEoAUgCiAEBQgcKBV9tb2RlQgsKCV9tdGltZV9uc0IFCgNfaWQifAoUQXBwbHlDaGFuZ2VzUmVzcG9uc2USKQoIb3V0Y29tZXMYASADKAsyFy5kcHMuYXBpLnYxLlN5bmNPdXRjb21lEikKCHBvc2l0aW9uGAIgASgLMhcuZHBzLmFwaS52MS5Mb2dQb3NpdGlvbhIOCgZjaGFuZ2UYAyABKAEiYQoLU3luY091dGNvbWUSKAoHZmFpbHVyZRgBIAEoCzIXLmRwcy5hcGkudjEuU3luY0ZhaWx1cmUSCgoCaWQYAiABKAESDwoHdmVyc2lvbhgDIAEoARILCgNjaWQYBCABKAkiSgoLU3luY0ZhaWx1cmUSDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEg4KBnJlYXNvbhgDIAEoCRIMCgRoaW50GAQgASgJIjgKC0ZpbGVWZXJzaW9uEgwKBHBhdGgYASABKAkSCgoCaWQYAiABKAESDwoHdmVyc2lvbhgDIAEoASI6ChBSZWFkRmlsZXNSZXF1ZXN0EiYKBWZpbGVzGAEgAygLMhcuZHBzLmFwaS52MS5GaWxlVmVyc2lvbiI+ChFSZWFkRmlsZXNSZXNwb25zZRIpCghvdXRjb21lcxgBIAMoCzIXLmRwcy5hcGkudjEuUmVhZE91dGNvbWUiRQoLUmVhZE91dGNvbWUSKAoHZmFpbHVyZRgBIAEoCzIXLmRwcy5hcGkudjEuU3luY0ZhaWx1cmUSDAoEZGF0YRgCIAEoDCI5CgpGaWxlQ2h1bmtzEgsKA2NpZBgBIAEoCRIPCgdkaWdlc3RzGAIgASgMEg0KBXNpemVzGAMgAygNMsUCCgtTeW5jU2VydmljZRJOCgtDaGVja0ZvbGRlchIeLmRwcy5hcGkudjEuQ2hlY2tGb2xkZXJSZXF1ZXN0Gh8uZHBzLmFwaS52MS5DaGVja0ZvbGRlclJlc3BvbnNlElEKDEFwcGx5Q2hhbmdlcxIfLmRwcy5hcGkudjEuQXBwbHlDaGFuZ2VzUmVxdWVzdBogLmRwcy5hcGkudjEuQXBwbHlDaGFuZ2VzUmVzcG9uc2USTQoJUmVhZEZpbGVzEhwuZHBzLmFwaS52MS5SZWFkRmlsZXNSZXF1ZXN0Gh0uZHBzLmFwaS52MS5SZWFkRmlsZXNSZXNwb25zZSIDkAIBEkQKCkxpc3RDaHVua3MSFy5kcHMuYXBpLnYxLkZpbGVWZXJzaW9uGhYuZHBzLmFwaS52MS5GaWxlQ2h1bmtzIgOQAgEwAWIGcHJvdG8z", [file_dps_api_v1_namespace]);
+  fileDesc("ChVkcHMvYXBpL3YxL3N5bmMucHJvdG8SCmRwcy5hcGkudjEiPwoLTG9nUG9zaXRpb24SEgoKY2x1c3Rlcl9pZBgBIAEoCRINCgVpbmRleBgCIAEoARINCgVlcG9jaBgDIAEoCSJJChJDaGVja0ZvbGRlclJlcXVlc3QSDAoEcGF0aBgBIAEoCRIlCgRzZWVuGAIgASgLMhcuZHBzLmFwaS52MS5Mb2dQb3NpdGlvbiKRAQoTQ2hlY2tGb2xkZXJSZXNwb25zZRIpCghwb3NpdGlvbhgBIAEoCzIXLmRwcy5hcGkudjEuTG9nUG9zaXRpb24SEgoKaXNfaW5fcGFzdBgCIAEoCBIlCgZmb2xkZXIYAyABKAsyFS5kcHMuYXBpLnYxLlBhdGhFbnRyeRIUCgxzaGFyZWRfaW5kZXgYBCABKAEicwoTQXBwbHlDaGFuZ2VzUmVxdWVzdBIMCgRwYXNzGAEgASgJEiUKBHNlZW4YAiABKAsyFy5kcHMuYXBpLnYxLkxvZ1Bvc2l0aW9uEicKB2NoYW5nZXMYAyADKAsyFi5kcHMuYXBpLnYxLlN5bmNDaGFuZ2Ui5AEKClN5bmNDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRwYXRoGAIgASgJEhEKCXBhcmVudF9pZBgDIAEoARIPCgd2ZXJzaW9uGAQgASgBEgwKBGRhdGEYBSABKAwSDgoGdGFyZ2V0GAYgASgJEhEKBG1vZGUYByABKA1IAIgBARIVCghtdGltZV9ucxgIIAEoA0gBiAEBEgoKAnRvGAkgASgJEhQKDHRvX3BhcmVudF9pZBgKIAEoARIPCgJpZBgLIAEoAUgCiAEBQgcKBV9tb2RlQgsKCV9tdGltZV9uc0IFCgNfaWQifAoUQXBwbHlDaGFuZ2VzUmVzcG9uc2USKQoIb3V0Y29tZXMYASADKAsyFy5kcHMuYXBpLnYxLlN5bmNPdXRjb21lEikKCHBvc2l0aW9uGAIgASgLMhcuZHBzLmFwaS52MS5Mb2dQb3NpdGlvbhIOCgZjaGFuZ2UYAyABKAEiYQoLU3luY091dGNvbWUSKAoHZmFpbHVyZRgBIAEoCzIXLmRwcy5hcGkudjEuU3luY0ZhaWx1cmUSCgoCaWQYAiABKAESDwoHdmVyc2lvbhgDIAEoARILCgNjaWQYBCABKAkiSgoLU3luY0ZhaWx1cmUSDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEg4KBnJlYXNvbhgDIAEoCRIMCgRoaW50GAQgASgJIjgKC0ZpbGVWZXJzaW9uEgwKBHBhdGgYASABKAkSCgoCaWQYAiABKAESDwoHdmVyc2lvbhgDIAEoASI6ChBSZWFkRmlsZXNSZXF1ZXN0EiYKBWZpbGVzGAEgAygLMhcuZHBzLmFwaS52MS5GaWxlVmVyc2lvbiI+ChFSZWFkRmlsZXNSZXNwb25zZRIpCghvdXRjb21lcxgBIAMoCzIXLmRwcy5hcGkudjEuUmVhZE91dGNvbWUiRQoLUmVhZE91dGNvbWUSKAoHZmFpbHVyZRgBIAEoCzIXLmRwcy5hcGkudjEuU3luY0ZhaWx1cmUSDAoEZGF0YRgCIAEoDCI5CgpGaWxlQ2h1bmtzEgsKA2NpZBgBIAEoCRIPCgdkaWdlc3RzGAIgASgMEg0KBXNpemVzGAMgAygNImQKD0hhc2hGaWxlUmVxdWVzdBIMCgRwYXRoGAEgASgJEgoKAmlkGAIgASgBEg8KB3ZlcnNpb24YAyABKAESFwoKc2l6ZV9ieXRlcxgEIAEoAUgAiAEBQg0KC19zaXplX2J5dGVzIhoKCEZpbGVIYXNoEg4KBnNoYTI1NhgBIAEoDCIkChRMaXN0TG9zdEZpbGVzUmVxdWVzdBIMCgRwYXRoGAEgASgJIocBCglMb3N0RmlsZXMSLQoFZmlsZXMYASADKAsyHi5kcHMuYXBpLnYxLkxvc3RGaWxlcy5Mb3N0RmlsZRpLCghMb3N0RmlsZRIKCgJpZBgBIAEoARIPCgd2ZXJzaW9uGAIgASgBEhIKCnNpemVfYnl0ZXMYAyABKAESDgoGc2hhMjU2GAQgASgMMtwDCgtTeW5jU2VydmljZRJOCgtDaGVja0ZvbGRlchIeLmRwcy5hcGkudjEuQ2hlY2tGb2xkZXJSZXF1ZXN0Gh8uZHBzLmFwaS52MS5DaGVja0ZvbGRlclJlc3BvbnNlElEKDEFwcGx5Q2hhbmdlcxIfLmRwcy5hcGkudjEuQXBwbHlDaGFuZ2VzUmVxdWVzdBogLmRwcy5hcGkudjEuQXBwbHlDaGFuZ2VzUmVzcG9uc2USTQoJUmVhZEZpbGVzEhwuZHBzLmFwaS52MS5SZWFkRmlsZXNSZXF1ZXN0Gh0uZHBzLmFwaS52MS5SZWFkRmlsZXNSZXNwb25zZSIDkAIBEkQKCkxpc3RDaHVua3MSFy5kcHMuYXBpLnYxLkZpbGVWZXJzaW9uGhYuZHBzLmFwaS52MS5GaWxlQ2h1bmtzIgOQAgEwARJECghIYXNoRmlsZRIbLmRwcy5hcGkudjEuSGFzaEZpbGVSZXF1ZXN0GhQuZHBzLmFwaS52MS5GaWxlSGFzaCIDkAIBMAESTwoNTGlzdExvc3RGaWxlcxIgLmRwcy5hcGkudjEuTGlzdExvc3RGaWxlc1JlcXVlc3QaFS5kcHMuYXBpLnYxLkxvc3RGaWxlcyIDkAIBMAFiBnByb3RvMw", [file_dps_api_v1_namespace]);
 
 /**
  * A point in the past of a cluster.
@@ -464,6 +464,129 @@ export const FileChunksSchema: GenMessage<FileChunks> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_sync, 12);
 
 /**
+ * @generated from message dps.api.v1.HashFileRequest
+ */
+export type HashFileRequest = Message<"dps.api.v1.HashFileRequest"> & {
+  /**
+   * As in FileVersion.
+   *
+   * @generated from field: string path = 1;
+   */
+  path: string;
+
+  /**
+   * @generated from field: double id = 2;
+   */
+  id: number;
+
+  /**
+   * @generated from field: double version = 3;
+   */
+  version: number;
+
+  /**
+   * Reads only so many bytes from the beginning. Absent: all.
+   *
+   * @generated from field: optional double size_bytes = 4;
+   */
+  sizeBytes?: number | undefined;
+};
+
+/**
+ * Describes the message dps.api.v1.HashFileRequest.
+ * Use `create(HashFileRequestSchema)` to create a new message.
+ */
+export const HashFileRequestSchema: GenMessage<HashFileRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_sync, 13);
+
+/**
+ * @generated from message dps.api.v1.FileHash
+ */
+export type FileHash = Message<"dps.api.v1.FileHash"> & {
+  /**
+   * @generated from field: bytes sha256 = 1;
+   */
+  sha256: Uint8Array;
+};
+
+/**
+ * Describes the message dps.api.v1.FileHash.
+ * Use `create(FileHashSchema)` to create a new message.
+ */
+export const FileHashSchema: GenMessage<FileHash> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_sync, 14);
+
+/**
+ * @generated from message dps.api.v1.ListLostFilesRequest
+ */
+export type ListLostFilesRequest = Message<"dps.api.v1.ListLostFilesRequest"> & {
+  /**
+   * @generated from field: string path = 1;
+   */
+  path: string;
+};
+
+/**
+ * Describes the message dps.api.v1.ListLostFilesRequest.
+ * Use `create(ListLostFilesRequestSchema)` to create a new message.
+ */
+export const ListLostFilesRequestSchema: GenMessage<ListLostFilesRequest> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_sync, 15);
+
+/**
+ * @generated from message dps.api.v1.LostFiles
+ */
+export type LostFiles = Message<"dps.api.v1.LostFiles"> & {
+  /**
+   * @generated from field: repeated dps.api.v1.LostFiles.LostFile files = 1;
+   */
+  files: LostFiles_LostFile[];
+};
+
+/**
+ * Describes the message dps.api.v1.LostFiles.
+ * Use `create(LostFilesSchema)` to create a new message.
+ */
+export const LostFilesSchema: GenMessage<LostFiles> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_sync, 16);
+
+/**
+ * @generated from message dps.api.v1.LostFiles.LostFile
+ */
+export type LostFiles_LostFile = Message<"dps.api.v1.LostFiles.LostFile"> & {
+  /**
+   * @generated from field: double id = 1;
+   */
+  id: number;
+
+  /**
+   * 0 for a past version, and for a file in the trash.
+   *
+   * @generated from field: double version = 2;
+   */
+  version: number;
+
+  /**
+   * @generated from field: double size_bytes = 3;
+   */
+  sizeBytes: number;
+
+  /**
+   * Empty if it is not known.
+   *
+   * @generated from field: bytes sha256 = 4;
+   */
+  sha256: Uint8Array;
+};
+
+/**
+ * Describes the message dps.api.v1.LostFiles.LostFile.
+ * Use `create(LostFiles_LostFileSchema)` to create a new message.
+ */
+export const LostFiles_LostFileSchema: GenMessage<LostFiles_LostFile> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_sync, 16, 0);
+
+/**
  * Every call names the ids and versions that its client has seen, and is refused where they are out of date. All reads
  * are linearizable. Large files are sent with `PUT /v1/sync/<path>` (docs/formats.md).
  *
@@ -511,6 +634,28 @@ export const SyncService: GenService<{
     methodKind: "server_streaming";
     input: typeof FileVersionSchema;
     output: typeof FileChunksSchema;
+  },
+  /**
+   * Reads a file on the node, and returns the hash of what was read. It proves that the cluster has the bytes, without
+   * sending them. Fails with DATA_LOSS if they are lost. The stream has one message, and no default deadline.
+   *
+   * @generated from rpc dps.api.v1.SyncService.HashFile
+   */
+  hashFile: {
+    methodKind: "server_streaming";
+    input: typeof HashFileRequestSchema;
+    output: typeof FileHashSchema;
+  },
+  /**
+   * Lists the files and past versions below a folder that the cluster knows to be lost, according to this node's replica.
+   * A client may still have their bytes. Reads no entries while nothing is lost.
+   *
+   * @generated from rpc dps.api.v1.SyncService.ListLostFiles
+   */
+  listLostFiles: {
+    methodKind: "server_streaming";
+    input: typeof ListLostFilesRequestSchema;
+    output: typeof LostFilesSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_dps_api_v1_sync, 0);
