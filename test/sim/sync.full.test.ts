@@ -34,8 +34,8 @@ const BUGS: (Patch & { name: string; seed: number })[] = [
     name: 'a conflict without a copy',
     seed: 2,
     file: PLANNER,
-    find: 'if (this.#hasConflictCopy(item, side))',
-    replace: 'if (item)',
+    find: 'if (this.#hasConflictCopy(item, side) ||',
+    replace: 'if (item ||',
   },
   {
     name: 'a local file that is replaced without another look',

@@ -114,7 +114,7 @@ export class Computer {
   }
 
   /** Restarts, and uses this node through a proxy that counts the bytes. */
-  async connect({ node }: LocalPeer): Promise<void> {
+  async connect({ node }: LocalPeer, token = node.api.token): Promise<void> {
     const proxy = createServer({ noDelay: true }, (near) => {
       const far = connect({
         port: Number(new URL(node.api.url).port),
@@ -131,7 +131,7 @@ export class Computer {
     })
     await once(proxy.listen(0, '127.0.0.1'), 'listening')
     const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
-    const client = new ApiClient({ ...node.api, url })
+    const client = new ApiClient({ ...node.api, url, token })
     cleanUp(() => {
       client.close()
       proxy.close()
@@ -244,6 +244,8 @@ export function foldingDisk(root: string, fold: (name: string) => string): SyncD
     rmdir: (path) => real.rmdir(find(path)),
     syncFolder: (path) => real.syncFolder(find(path)),
     freeBytes: () => real.freeBytes(),
+    openFiles: () => real.openFiles(),
+    mountPoints: () => real.mountPoints(),
     nameProblem: (name) => real.nameProblem(name),
     watch: () => {},
   }

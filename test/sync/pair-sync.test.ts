@@ -349,7 +349,7 @@ describe('the local trash', () => {
       writeTree(trash, { [`${name}/sparse`]: '' })
       fs.truncateSync(join(trash, name, 'sparse'), Math.floor(share * bavail * bsize))
     }
-    await new LocalTrash(local).prune(Date.parse('2026-01-04T12:00Z'))
+    await new LocalTrash(local, { lost: async () => [] }).prune(Date.parse('2026-01-04T12:00Z'))
     expect(fs.readdirSync(trash).sort()).toEqual(['2026-01-03T0000Z', '2026-01-04T1130Z', 'mine'])
   })
 })

@@ -16,6 +16,7 @@ import {
 export const RULES: PlanRules = {
   writable: { local: true, remote: true },
   keepsRemoved: false,
+  hasOnlyGrown: () => false,
   label: () => ({ device: 'laptop', day: '2026-12-26' }),
   interimPrefix: '.dps-moving-',
   isExcluded: () => false,

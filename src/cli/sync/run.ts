@@ -119,6 +119,7 @@ function codeOf({ halt, problems, pending, diverged, isSettling }: PassReport): 
 const VERBS: Record<PlannedStep['action'], [local: string, remote: string]> = {
   create: ['download', 'upload'],
   update: ['replace here', 'replace in the drive'],
+  repair: ['repair here', 'repair in the drive'],
   attributes: ['set time or mode here', 'set time or mode in the drive'],
   move: ['move here', 'move in the drive'],
   conflict: ['keep both', 'keep both'],

@@ -21,6 +21,7 @@ import {
   type ClusterPosition,
   changedMeanwhile,
   type DiskFile,
+  type LostFile,
   type Pieces,
   piecesOf,
   type RemoteChange,
@@ -196,6 +197,26 @@ export class ApiRemote implements SyncRemote {
       if (digestOfBytes(await local.read(offset, sizeBytes)) !== digest) return false
     }
     return true
+  }
+
+  async hash(file: RemoteVersion, sizeBytes: number, options: AbortOptions): Promise<string> {
+    const request = { ...this.#fileOf(file), sizeBytes }
+    let hash = ''
+    for await (const { sha256 } of this.#client.sync.hashFile(request, callOf(options)))
+      hash = Buffer.from(sha256).toString('base64')
+    return hash
+  }
+
+  async lost(options: AbortOptions): Promise<LostFile[]> {
+    const all: LostFile[] = []
+    const pages = this.#client.sync.listLostFiles({ path: this.#folder }, callOf(options))
+    for await (const { files } of pages) {
+      for (const { id, version, sizeBytes, sha256 } of files) {
+        const content = Buffer.from(sha256).toString('base64') || undefined
+        all.push({ id, version, sizeBytes, content })
+      }
+    }
+    return all
   }
 
   async #chunksOf(

@@ -1,9 +1,11 @@
 /** The local folder of a pair, in the file system of this machine. */
 import * as fs from 'node:fs'
+import { basename } from 'node:path'
 import { promisify } from 'node:util'
 import { DpsError } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from '../engine/index.js'
+import { allMountPoints, filesOpenForWriting } from './procfs.js'
 
 const [read, writev, fsync] = [promisify(fs.read), promisify(fs.writev), promisify(fs.fsync)]
 const { O_RDONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
@@ -154,6 +156,17 @@ export class FolderDisk implements SyncDisk {
     const { blocks, bavail, bsize } = fs.statfsSync(this.#root)
     // Some network drives report no size at all.
     return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize
+  }
+
+  openFiles(): (path: string) => boolean {
+    const isOpen = filesOpenForWriting()
+    return (path) => isOpen(basename(path), this.stat(path)?.inode ?? -1)
+  }
+
+  mountPoints(): ReadonlySet<string> {
+    const prefix = `${fs.realpathSync(this.#root)}/`
+    const below = allMountPoints().filter((path) => path.startsWith(prefix))
+    return new Set(below.map((path) => path.slice(prefix.length)))
   }
 
   nameProblem(name: string): string | undefined {

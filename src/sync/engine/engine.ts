@@ -13,6 +13,7 @@ import {
   type SyncAction,
   type SyncItem,
   type SyncPlan,
+  type SyncTree,
 } from '../plan/index.js'
 import { type FolderSelection, IGNORE_FILE, isLitter, PathFilter } from './filter.js'
 import { LocalActions, mayBeEqual } from './local-actions.js'
@@ -91,6 +92,10 @@ interface Pass extends Memory {
   /** Undefined if there is none that wasn't carried out yet. */
   answer: SyncAnswer | undefined
   progress: PassProgress
+  /** Files that were found lost in the cluster. Each is repaired only once in a pass. */
+  lost: Set<SyncItem>
+  /** The {@link contentsOf} of files that have only grown at the source of a one-way pair. */
+  grown: Set<string>
   /** Milliseconds until the first file may be read that the last plan had to leave out. */
   untilQuietMs?: number | undefined
   /** As in `PlanRules`, if the cluster has answered that it was set back. */
@@ -146,7 +151,15 @@ export class SyncEngine {
     }
     const progress = { doneItems: 0, doneBytes: 0, totalItems: 0, totalBytes: 0 }
     const isNew = answer?.id !== memory.state.facts.answered
-    const pass: Pass = { ...memory, store, options, progress, answer: isNew ? answer : undefined }
+    const pass: Pass = {
+      ...memory,
+      store,
+      options,
+      progress,
+      answer: isNew ? answer : undefined,
+      lost: new Set(),
+      grown: new Set(),
+    }
     if (options.isFull) pass.stale.set(pass.state.tree.root, true)
     let report: PassReport
     try {
@@ -220,6 +233,7 @@ export class SyncEngine {
         this.#checkRevision(pass) ??
         (await this.#scanRemote(pass))
       if (halt) return this.#halted(halt)
+      if (isFirst && (options.isFull || options.isDryRun)) await this.#findLost(pass)
       if (isFirst) failed.beginPass(state.tree)
       const plan = await this.#plan(pass)
       if (this.#hasRestoredFiles(pass, plan))
@@ -248,6 +262,11 @@ export class SyncEngine {
       stale.set(folder, stale.get(folder) ?? false)
     }
     this.#hints.clear()
+    // One listing is no proof: a network drive may have been away for a moment.
+    for (const item of isFirst ? missing.local.unsure() : []) {
+      const folder = formerFolder(tree, item)
+      stale.set(folder, stale.get(folder) ?? false)
+    }
     const scan = new LocalScan(
       { tree, local: this.#local, filter: this.#filter, traits: facts.traits },
       options,
@@ -336,6 +355,17 @@ export class SyncEngine {
     return folder
   }
 
+  /** Asks which files the cluster has lost. */
+  async #findLost(pass: Pass): Promise<void> {
+    const { tree } = pass.state
+    const files = await this.#components.remote.lost(pass.options)
+    for (const item of tree.lost) if (!pass.lost.has(item)) tree.setLost(item, false)
+    for (const { id, version } of files) {
+      const item = tree.withId(id)
+      if (item?.remote && item.version === version) noteLost(pass, item)
+    }
+  }
+
   /** @param id of the remote folder; -1 if the pair has never seen it */
   #mayCreateFolder(id: number): boolean {
     return id < 0 && this.#init.direction !== 'download-only'
@@ -348,13 +378,16 @@ export class SyncEngine {
       const plan = this.#correctedPlan(pass)
       // A file that is still unread has changed meanwhile, and needs a scan first.
       const unread = plan.unread.filter((item) => !tried.has(item))
-      const doubtful = plan.actions
-        .filter(({ type, item }) => type === 'conflict' && mayBeEqual(item) && !compared.has(item))
-        .map(({ item }) => item)
-      if (unread.length === 0 && doubtful.length === 0) return plan
-      for (const item of doubtful) compared.add(item)
+      const conflicts = plan.actions.filter(
+        ({ type, item }) => type === 'conflict' && !compared.has(item),
+      )
+      const doubtful = conflicts.map(({ item }) => item).filter(mayBeEqual)
+      const replaced = this.#init.keepsRemoved ? conflicts : []
+      if (unread.length + doubtful.length + replaced.length === 0) return plan
+      for (const { item } of conflicts) compared.add(item)
       for (const item of unread) tried.add(item)
       await this.#round(pass).read([...unread, ...doubtful])
+      for (const item of await this.#round(pass).grown(replaced)) pass.grown.add(contentsOf(item))
     }
   }
 
@@ -376,6 +409,7 @@ export class SyncEngine {
       writable: { local: direction !== 'upload-only', remote: direction !== 'download-only' },
       keepsRemoved,
       sharedIndex: pass.state.facts.sharedIndex,
+      hasOnlyGrown: (item) => pass.grown.has(contentsOf(item)),
       label: () => ({ device, day: localDay(clock.now()) }),
       interimPrefix: interimPrefix(pairId),
       isExcluded: (path, isFolder) => this.#filter.isExcluded(path, isFolder),
@@ -385,7 +419,9 @@ export class SyncEngine {
         failed.isHeld(item) ||
         (item.local !== undefined && item.folder?.unreadable !== undefined) ||
         (!options.isDryRun && this.#isBeingWritten(pass, item)),
-      isSurelyGone: (item, side) => options.isDryRun === true || missing[side].isSure(item),
+      isSurelyGone: (item, side) =>
+        (options.isDryRun === true || missing[side].isSure(item)) &&
+        (side === 'remote' || !formerFolder(pass.state.tree, item).folder!.unreadable),
     }
   }
 
@@ -428,13 +464,17 @@ export class SyncEngine {
     // New patterns come first, so that nothing is uploaded that they ignore.
     const patterns = tree.child(tree.root, 'remote', IGNORE_FILE)
     const first = plan.actions.filter(({ item, side }) => item === patterns && side === 'local')
-    const actions = first.length > 0 ? first : plan.actions
+    const planned = first.length > 0 ? first : plan.actions
+    const actions = await this.#round(pass).verified(planned)
     // With its base, an evicted file would look removed after a crash, if its folder is selected again.
     for (const { type, item } of actions)
       if (type === 'evict') correct(tree, { type: 'forget', item })
     if (actions.some(needsSavedTree)) await this.#save(pass)
     await this.#round(pass, plan).run(actions)
     await this.#save(pass)
+    // A failed read may have found damage, and a member tells the others only a few of its losses at a time.
+    if (actions.length < planned.length || actions.some(({ type }) => type === 'repair'))
+      await this.#findLost(pass)
   }
 
   #round(pass: Pass, plan?: SyncPlan): Round {
@@ -450,6 +490,7 @@ export class SyncEngine {
       facts,
       local: this.#local,
       remote,
+      clock,
       traits: facts.traits,
       stale,
       touched,
@@ -463,6 +504,8 @@ export class SyncEngine {
     const confirmed = plan && confirmedSide(pass, plan)
     const onEnd = (item: SyncItem, action: SyncAction | undefined, error?: unknown) => {
       if (error !== undefined) {
+        const isLost = action === undefined && (error as { code?: string }).code === 'DATA_LOSS'
+        if (isLost && noteLost(pass, item)) return
         failed.add(item, error)
         if (isOutdated(error)) markStale(pass, item, action)
         return
@@ -569,7 +612,7 @@ export class SyncEngine {
     const { tree, facts } = state
     const pathOf = (item: SyncItem) => tree.pathOf(item, item.local ? 'local' : 'remote')
     const failures = [...failed.list(), ...pass.busy.list()].filter(({ item }) =>
-      tree.unsettled.has(item),
+      tree.needsPlan(item),
     )
     const problems = [...failures, ...plan.obstacles].map(({ item, reason }) => ({
       path: pathOf(item),
@@ -621,6 +664,30 @@ export class SyncEngine {
  */
 function needsSavedTree({ type, side }: SyncAction): boolean {
   return type === 'conflict' || type === 'evict' || (type === 'update' && side === 'remote')
+}
+
+/** @returns false if this pass knew it already */
+function noteLost({ state, lost, failed }: Pass, item: SyncItem): boolean {
+  if (lost.has(item)) return false
+  lost.add(item)
+  failed.delete(item)
+  state.tree.setLost(item, true)
+  return true
+}
+
+function contentsOf({ local, remote }: SyncItem): string {
+  return `${local!.content} ${remote!.content}`
+}
+
+/** The nearest local folder above the place from which an item is missing. */
+function formerFolder(tree: SyncTree, item: SyncItem): SyncItem {
+  // Bases from different times may form a cycle.
+  const above = new Set([item.base?.parent])
+  for (const folder of above) {
+    if (folder && tree.has(folder, 'local')) return folder
+    above.add(folder?.base?.parent)
+  }
+  return tree.root
 }
 
 /** Like `2026-12-26`. */

@@ -7,6 +7,7 @@ export {
   LocalFolder,
   MARKER,
   piecesOf,
+  RESCUED,
   REVISION,
   reasonOf,
   TRASH,

@@ -1,9 +1,11 @@
 /** Carries out the actions that change the local folder. Each checks the disk again just before it changes it. */
 import { createHash } from 'node:crypto'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
 import {
   changed,
+  isSameContent,
   recordAction,
+  type Side,
   type SyncAction,
   type SyncItem,
   type SyncTree,
@@ -24,11 +26,14 @@ import type { Pieces, RemoteVersion, SyncRemote } from './ports.js'
 
 /** A download leaves this much free, so that the database of the pair and other programs can still write. */
 const RESERVE_BYTES = 16 * 1024 * 1024
+/** The list of open files is used for this long, because making it takes longer than replacing a small file. */
+const OPEN_FILES_MS = 250
 
 export interface LocalActionsComponents {
   tree: SyncTree
   local: LocalFolder
-  remote: Pick<SyncRemote, 'download' | 'isEqual'>
+  remote: Pick<SyncRemote, 'download' | 'isEqual' | 'hash'>
+  clock: Pick<Clock, 'monotonicMs'>
   traits: DiskTraits
   stale: StaleFolders
   /** Gets the folders from which names were taken. */
@@ -49,10 +54,24 @@ export function mayBeEqual({ local, remote }: SyncItem): boolean {
   )
 }
 
+/**
+ * Compares the hash of a local file that was just read with the recorded one. Bytes can change under the same stamp: by bit
+ * rot, through a memory map, or on FAT. Nobody knows which side is right then, so the item loses its base, and both are kept.
+ *
+ * @throws ABORTED if they differ
+ */
+export function expectContent(tree: SyncTree, item: SyncItem, content: string): void {
+  if (content === item.local!.content) return
+  tree.set(item, 'local', changed(item.local!, { content }))
+  tree.setBase(item, undefined)
+  throw changedMeanwhile()
+}
+
 /** Each method rejects with an error for which `isOutdated` is true if the item isn't as the tree says. */
 export class LocalActions {
   readonly #components: LocalActionsComponents
   readonly #options: AbortOptions
+  #openFiles: { has(path: string): boolean; atMs: number } | undefined
 
   constructor(components: LocalActionsComponents, options: AbortOptions) {
     this.#components = components
@@ -75,6 +94,40 @@ export class LocalActions {
     if (isEqual) tree.set(item, 'remote', changed(there, { content: here.content }))
   }
 
+  /** Whether the file on the other side begins with all bytes of that on `side`. */
+  async isPrefix(item: SyncItem, side: Side): Promise<boolean> {
+    const { tree, local, remote } = this.#components
+    if (item.local!.kind !== 'file' || item.remote!.kind !== 'file') return false
+    const { sizeBytes, content } = item[side]!
+    if (sizeBytes >= Math.max(item.local!.sizeBytes, item.remote!.sizeBytes)) return false
+    const beginning =
+      side === 'local'
+        ? remote.hash(remoteVersionOf(tree, item), sizeBytes, this.#options)
+        : local.hash(tree.pathOf(item, 'local'), stampOf(item), { ...this.#options, sizeBytes })
+    return (await beginning) === content
+  }
+
+  /** Reads both sides of a file before its eviction. @throws unless each has its recorded bytes; DATA_LOSS for the cluster's */
+  async verify(item: SyncItem): Promise<void> {
+    const { tree, remote } = this.#components
+    await this.#verifyLocal(item)
+    const { kind, sizeBytes, content, cid } = item.remote!
+    if (kind !== 'file') return
+    const found = await remote.hash(remoteVersionOf(tree, item), sizeBytes, this.#options)
+    if (found !== content && content !== cid)
+      throw new DpsError('DATA_LOSS', 'its bytes in the drive have another hash than the file')
+  }
+
+  async #verifyLocal(item: SyncItem): Promise<void> {
+    const { tree, local } = this.#components
+    if (item.local!.kind !== 'file') return
+    expectContent(
+      tree,
+      item,
+      await local.hash(this.#closedPath(item), stampOf(item), this.#options),
+    )
+  }
+
   /** @param bytes the content of a small file that is created or updated. Without it, the file is downloaded */
   async run(action: SyncAction, bytes?: Uint8Array): Promise<void> {
     const { item } = action
@@ -83,6 +136,7 @@ export class LocalActions {
       item === this.#components.tree.child(this.#components.tree.root, 'remote', IGNORE_FILE)
     if (isPatterns && ['create', 'update', 'move'].includes(action.type))
       checkSmallFile(IGNORE_FILE, item.remote!)
+    if (action.type === 'remove' || action.type === 'update') await this.#verifyLocal(item)
     if ('to' in action) this.#move(action)
     else if (action.type === 'attributes') this.#setAttributes(action)
     else if (action.type === 'remove' || action.type === 'evict') this.#remove(action)
@@ -116,6 +170,17 @@ export class LocalActions {
     return path
   }
 
+  /** Like `#unchangedPath`, for a file that gives way. @throws EBUSY if it is open, because later writes would be lost */
+  #closedPath(item: SyncItem): string {
+    const { local, clock } = this.#components
+    if (item.local!.kind !== 'file') return this.#unchangedPath(item)
+    if (!this.#openFiles || clock.monotonicMs() - this.#openFiles.atMs > OPEN_FILES_MS)
+      this.#openFiles = { has: local.disk.openFiles(), atMs: clock.monotonicMs() }
+    const path = this.#unchangedPath(item)
+    if (!this.#openFiles.has(path)) return path
+    throw Object.assign(new Error('a program has it open for writing'), { code: 'EBUSY' })
+  }
+
   #mkdir(action: SyncAction): void {
     const { tree, local, stale } = this.#components
     const entry = wantedEntry(action)
@@ -133,7 +198,9 @@ export class LocalActions {
     const { item, to: place } = action
     // Another move of this plan may have put the target there.
     if (tree.isInside(place.parent, item, 'local')) return
-    const [from, to] = [this.#unchangedPath(item), this.#checkedPath(place)]
+    // A database must not find another one under its name, beside its own journal.
+    const from = action.type === 'conflict' ? this.#closedPath(item) : this.#unchangedPath(item)
+    const to = this.#checkedPath(place)
     // Only the spelling changes if the name leads to the item itself.
     if (tree.child(place.parent, 'local', place.name) !== item) local.expect(to, undefined)
     local.disk.rename(from, to)
@@ -163,13 +230,13 @@ export class LocalActions {
     const { item, type } = action
     // The removal of a child has failed, and was reported.
     if (item.folder?.local.size) throw changedMeanwhile()
-    const path = this.#unchangedPath(item)
+    const path = this.#closedPath(item)
     if (item.folder) {
       const names = local.disk.names(path)
       if (!names.every(isLitter)) throw changedMeanwhile()
       for (const name of names) local.moveToTrash(`${path}/${name}`)
       local.disk.rmdir(path)
-    } else if (type === 'evict') local.disk.unlink(path)
+    } else if (type === 'evict' && isSameContent(item.local!, item.remote!)) local.disk.unlink(path)
     else local.moveToTrash(path)
     touched.add(item.local!.parent)
     recordAction(tree, action)
@@ -236,7 +303,7 @@ export class LocalActions {
     const { tree, local, traits } = this.#components
     const { item } = action
     const entry = wantedEntry(action)
-    const path = item.local ? this.#unchangedPath(item) : this.#checkedPath(entry)
+    const path = item.local ? this.#closedPath(item) : this.#checkedPath(entry)
     if (item.local === undefined) local.expect(path, undefined)
     else {
       if (traits.hasModes && item.local.kind === 'file' && entry.kind === 'file') {

@@ -8,6 +8,8 @@ export const MARKER = `${STATE_FOLDER}/marker`
 export const REVISION = `${STATE_FOLDER}/revision`
 export const INCOMING = `${STATE_FOLDER}/incoming`
 export const TRASH = `${STATE_FOLDER}/trash`
+/** Files from the trash that may be the last copy of their bytes. They never expire. */
+export const RESCUED = `${STATE_FOLDER}/rescued`
 
 const PIECE_BYTES = 1024 * 1024
 const IGNORE_BYTES_MAX = 1024 * 1024
@@ -210,11 +212,15 @@ export class LocalFolder {
     }
   }
 
-  /** The SHA-256 of a file, in base64. */
-  hash(path: string, stamp: Stamp, { signal }: AbortOptions): Promise<string> {
+  /** The SHA-256 of a file, or of its first `sizeBytes`, in base64. */
+  hash(
+    path: string,
+    stamp: Stamp,
+    { signal, sizeBytes }: AbortOptions & { sizeBytes?: number },
+  ): Promise<string> {
     return this.reading(path, stamp, async (file) => {
       const hash = createHash('sha256')
-      for await (const piece of piecesOf(file)) {
+      for await (const piece of piecesOf(file, sizeBytes)) {
         signal?.throwIfAborted()
         hash.update(piece)
       }
@@ -286,10 +292,12 @@ export class LocalFolder {
   }
 }
 
-export async function* piecesOf(file: DiskFile): AsyncGenerator<Uint8Array> {
-  const { sizeBytes } = file.stat()
+export async function* piecesOf(
+  file: DiskFile,
+  sizeBytes = file.stat().sizeBytes,
+): AsyncGenerator<Uint8Array> {
   for (let offset = 0; offset < sizeBytes; offset += PIECE_BYTES) {
-    yield await file.read(offset, PIECE_BYTES)
+    yield await file.read(offset, Math.min(PIECE_BYTES, sizeBytes - offset))
   }
 }
 

@@ -75,6 +75,7 @@ export class LocalScan {
   /** For arrived folders: the former folder of a child that has kept its name and inode. */
   #withKnownChild: Map<Arrival['above'], SyncItem> | undefined
   #device = 0
+  #mountPoints: ReadonlySet<string> = new Set()
 
   constructor(components: LocalScanComponents, options: AbortOptions) {
     this.#components = components
@@ -86,6 +87,7 @@ export class LocalScan {
     const root = local.disk.stat('')
     if (root === undefined) throw changedMeanwhile()
     this.#device = root.device
+    this.#mountPoints = local.disk.mountPoints()
     const starts: StaleFolders = new Map()
     if (root.inode !== tree.root.inode) starts.set(tree.root, true)
     tree.root.inode = root.inode
@@ -124,7 +126,7 @@ export class LocalScan {
     const { tree, filter, traits } = this.#components
     if (this.#listed.has(folder)) return
     this.#listed.add(folder)
-    const listing = await this.#list(path, folder.inode)
+    const listing = await this.#list(path, folder.inode, folder)
     if (listing === undefined) {
       this.again.set(folder, isDeep)
       return
@@ -188,8 +190,8 @@ export class LocalScan {
       await this.#arrive(child, arrival, known)
   }
 
-  /** Undefined if the folder is no longer at this path. */
-  async #list(path: string, inode: number): Promise<Listing | undefined> {
+  /** Undefined if the folder is no longer at this path. @param known its item, unless it has just arrived */
+  async #list(path: string, inode: number, known?: SyncItem): Promise<Listing | undefined> {
     const { local, tree } = this.#components
     await this.#turn()
     this.#options.signal?.throwIfAborted()
@@ -198,9 +200,7 @@ export class LocalScan {
       local.expectFolder(path, inode)
       local.disk.watch(path)
       const keys = new Set<string>()
-      for (const name of local.disk.names(path)) {
-        const found = this.#tryInspect(path === '' ? name : `${path}/${name}`, name)
-        if (found === undefined) continue
+      for (const [name, found] of this.#entries(path, known)) {
         const key = tree.localKey(name)
         if (typeof found !== 'string' && !keys.has(key)) {
           keys.add(key)
@@ -224,6 +224,27 @@ export class LocalScan {
     }
   }
 
+  /** A name is missing only if the listing and `stat` agree on that. Network drives and damaged disks fail in one of them. */
+  *#entries(path: string, known: SyncItem | undefined): Generator<[string, Found | string]> {
+    const { local, tree } = this.#components
+    const names = local.disk.names(path)
+    const keys = new Set(names.map(tree.localKey))
+    for (const [key, item] of known?.folder?.local ?? [])
+      if (!keys.has(key)) names.push(item.local!.name)
+    const absent: string[] = []
+    const inspect = (name: string) => this.#tryInspect(path === '' ? name : `${path}/${name}`, name)
+    for (const name of names) {
+      if (path === '' && name === STATE_FOLDER) continue
+      const found = inspect(name)
+      if (found !== undefined) yield [name, found]
+      else if (keys.has(tree.localKey(name)) && !isLitter(name)) absent.push(name)
+    }
+    const stillListed = new Set(absent.length > 0 ? local.disk.names(path) : [])
+    for (const name of absent)
+      if (stillListed.has(name))
+        yield [name, inspect(name) ?? "its folder lists it, but the system can't find it"]
+  }
+
   /** One entry may fail alone, for example the place of a network drive that is gone. */
   #tryInspect(path: string, name: string): Found | string | undefined {
     try {
@@ -239,7 +260,6 @@ export class LocalScan {
   /** @returns a text if the entry is skipped: the reason, or '' if it is ignored. Undefined if it counts as not there */
   #inspect(path: string, name: string): Found | string | undefined {
     const { local, filter } = this.#components
-    if (path === STATE_FOLDER) return undefined
     const stat = local.disk.stat(path)
     if (stat === undefined || (stat.kind === 'file' && isLitter(name))) return undefined
     if (filter.isIgnored(path, stat.kind === 'folder')) return ''
@@ -248,6 +268,8 @@ export class LocalScan {
     if (stat.kind === 'folder' && stat.device !== this.#device) {
       return 'it is on another file system, which needs a pair of its own'
     }
+    // Otherwise its files would look removed whenever it is not mounted.
+    if (this.#mountPoints.has(path)) return 'it is a mount point, which needs a pair of its own'
     if (stat.kind === 'file') return { name, path, stat, content: undefined }
     const content = stat.kind === 'folder' ? '' : local.disk.readLink(path)
     return isText(content) ? { name, path, stat, content } : 'its target is not UTF-8'

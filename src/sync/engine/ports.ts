@@ -48,6 +48,14 @@ export interface SyncDisk {
   /** Makes the names in a folder durable. */
   syncFolder(path: string): Promise<void>
   freeBytes(): number
+  /**
+   * Looks up the files that programs have open for writing, as far as the system tells. That takes milliseconds.
+   *
+   * @returns whether the file at a path is one of them
+   */
+  openFiles(): (path: string) => boolean
+  /** The paths in the folder at which something is mounted, as far as the system tells. */
+  mountPoints(): ReadonlySet<string>
   /** Why this system can't have the name. */
   nameProblem(name: string): string | undefined
   /** Announces that the folder is listed now, so that its later changes can be reported. */
@@ -80,6 +88,12 @@ export interface RemoteEntry {
 export interface RemoteVersion {
   path: string
   id: number
+  version: number
+}
+
+/** A file or past version whose bytes the cluster has lost. */
+export interface LostFile extends Pick<RemoteEntry, 'id' | 'content' | 'sizeBytes'> {
+  /** 0 for a past version. */
   version: number
 }
 
@@ -145,6 +159,10 @@ export interface SyncRemote {
   download(file: RemoteVersion, old: DiskFile | undefined, options: AbortOptions): Pieces
   /** Compares without a download. */
   isEqual(file: RemoteVersion, local: DiskFile, options: AbortOptions): Promise<boolean>
+  /** Lets the cluster read the first bytes of a file. @returns their SHA-256 in base64 @throws DATA_LOSS if they are lost */
+  hash(file: RemoteVersion, sizeBytes: number, options: AbortOptions): Promise<string>
+  /** The losses in this folder that the cluster knows of. */
+  lost(options: AbortOptions): Promise<LostFile[]>
 }
 
 /** The database of a pair: texts by key. */

@@ -8,7 +8,7 @@ import {
   type SyncTree,
   wantedEntry,
 } from '../plan/index.js'
-import { remoteVersionOf } from './local-actions.js'
+import { expectContent, remoteVersionOf } from './local-actions.js'
 import { type LocalFolder, piecesOf } from './local-folder.js'
 import { stampOf } from './local-scan.js'
 import type {
@@ -81,7 +81,9 @@ export class RemoteActions {
     const { tree, local, remote, onBytes } = this.#components
     const { item } = action
     const hash = createHash('sha256')
-    const replaced = item.remote?.kind === 'file' ? remoteVersionOf(tree, item) : undefined
+    const isRepair = action.type === 'repair'
+    const replaced =
+      item.remote?.kind === 'file' && !isRepair ? remoteVersionOf(tree, item) : undefined
     const applied = await local.reading(tree.pathOf(item, 'local'), stampOf(item), (file) => {
       async function* pieces() {
         for await (const piece of piecesOf(file)) {
@@ -89,6 +91,7 @@ export class RemoteActions {
           onBytes(piece.byteLength)
           yield piece
         }
+        if (isRepair) expectContent(tree, item, hash.copy().digest('base64'))
       }
       return remote.upload(
         this.#changeOf(action),
@@ -107,13 +110,14 @@ export class RemoteActions {
     this.#record(action, outcome!)
   }
 
-  async #read({ item }: SyncAction): Promise<Uint8Array> {
+  async #read({ type, item }: SyncAction): Promise<Uint8Array> {
     const { tree, local } = this.#components
     const stamp = stampOf(item)
     const bytes = await local.reading(tree.pathOf(item, 'local'), stamp, (file) =>
       file.read(0, stamp.sizeBytes),
     )
     const content = createHash('sha256').update(bytes).digest('base64')
+    if (type === 'repair') expectContent(tree, item, content)
     if (content !== item.local!.content) tree.set(item, 'local', changed(item.local!, { content }))
     return bytes
   }

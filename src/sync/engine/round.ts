@@ -8,7 +8,7 @@ import {
   toDpsError,
   turnsOf,
 } from '../../base/index.js'
-import type { SyncAction, SyncItem, SyncTree } from '../plan/index.js'
+import { isTransfer, type SyncAction, type SyncItem, type SyncTree } from '../plan/index.js'
 import { type LocalActions, remoteVersionOf } from './local-actions.js'
 import type { SyncRemote } from './ports.js'
 import type { RemoteActions } from './remote-actions.js'
@@ -21,6 +21,7 @@ const BATCHES_AT_ONCE = 3
 const LARGE_FILES_AT_ONCE = 2
 /** Each of them mostly waits for its `fsync`. */
 const WRITES_AT_ONCE = 8
+const VERIFIED_AT_ONCE = 4
 /** No transfer begins after this time, so that the state is saved and new changes don't wait for all earlier ones. */
 const ROUND_MS = 5_000
 
@@ -58,6 +59,33 @@ export class Round {
       )
     }
     if (this.#failure) throw this.#failure.error
+  }
+
+  /** @returns the items of those conflicts in which the other side's file begins with all bytes of this side's */
+  async grown(conflicts: readonly SyncAction[]): Promise<SyncItem[]> {
+    const grown: SyncItem[] = []
+    for (const { item, side } of conflicts) {
+      await this.#attempt(item, undefined, async () => {
+        if (await this.#components.localActions.isPrefix(item, side)) grown.push(item)
+      })
+    }
+    if (this.#failure) throw this.#failure.error
+    return grown
+  }
+
+  /** @returns the actions without the evictions whose bytes were not found good on both sides, or not read in this round */
+  async verified(actions: readonly SyncAction[]): Promise<SyncAction[]> {
+    const evictions = actions.filter(({ type }) => type === 'evict')
+    const unverified = new Set(evictions)
+    await atOnce(VERIFIED_AT_ONCE, evictions, async (action) => {
+      if (action !== evictions[0] && this.#isOver()) return
+      await this.#attempt(action.item, undefined, async () => {
+        await this.#components.localActions.verify(action.item)
+        unverified.delete(action)
+      })
+    })
+    if (this.#failure) throw this.#failure.error
+    return actions.filter((action) => !unverified.has(action))
   }
 
   /** @throws if the cluster can't be reached. The errors of single items go to `onEnd` */
@@ -214,8 +242,9 @@ export class Round {
 }
 
 /** The bytes that the action transfers. */
-function sizeOf({ type, item, side }: SyncAction): number {
-  if (type !== 'create' && type !== 'update') return 0
+function sizeOf(action: SyncAction): number {
+  if (!isTransfer(action)) return 0
+  const { item, side } = action
   return (side === 'local' ? item.remote : item.local)!.sizeBytes
 }
 

@@ -8,6 +8,8 @@ const ATTEMPTS_MAX = 3
 /** The time until a failed item is tried again doubles from the first value to the second. */
 const RETRY_MIN_MS = 5_000
 const RETRY_MAX_MS = 10 * MINUTE_MS
+/** No event tells that a program has closed a file. */
+const OPEN_RETRY_MAX_MS = 20_000
 
 /** A file that never comes to rest is a problem after this time, so that a pass doesn't wait for it. */
 const BUSY_MS = 10_000
@@ -32,11 +34,11 @@ export class FailedItems {
   }
 
   /** Makes the failed items that have changed, or whose time has come, due again. */
-  beginPass({ unsettled }: SyncTree): void {
+  beginPass(tree: SyncTree): void {
     this.#attempts.clear()
     for (const [item, failure] of this.#failures) {
       const isChanged = item.local !== failure.local || item.remote !== failure.remote
-      if (!unsettled.has(item)) this.#failures.delete(item)
+      if (!tree.needsPlan(item)) this.#failures.delete(item)
       else if (isChanged || failure.untilMs <= this.#clock.monotonicMs()) failure.untilMs = 0
     }
   }
@@ -46,7 +48,8 @@ export class FailedItems {
     this.#attempts.set(item, attempts)
     if (isOutdated(error) && attempts < ATTEMPTS_MAX) return
     const failures = this.#failures.get(item)?.failures ?? 0
-    const untilMs = this.#clock.monotonicMs() + Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** failures)
+    const maxMs = (error as { code?: string }).code === 'EBUSY' ? OPEN_RETRY_MAX_MS : RETRY_MAX_MS
+    const untilMs = this.#clock.monotonicMs() + Math.min(maxMs, RETRY_MIN_MS * 2 ** failures)
     const { local, remote } = item
     this.#failures.set(item, {
       reason: reasonOf(error),
@@ -101,6 +104,11 @@ export class MissingItems {
         sinceMs === undefined || (before.has(item) && isProof && nowMs - sinceMs >= this.#waitMs)
       this.#since.set(item, isSure ? undefined : sinceMs)
     }
+  }
+
+  /** The items that the next scan must look for again. */
+  unsure(): SyncItem[] {
+    return [...this.#since.keys()].filter((item) => !this.isSure(item))
   }
 
   isSure(item: SyncItem): boolean {

@@ -8,6 +8,7 @@ import {
   childController,
   DpsError,
   systemClock,
+  toDpsError,
 } from '../../base/index.js'
 import { ApiRemote, FolderDisk, PairDatabase, type SyncClient } from '../adapters/index.js'
 import {
@@ -59,7 +60,7 @@ export class PairSync {
     const remote = new ApiRemote(client, pair.remote, pair.limitBytesPerSecond)
     const init = { ...pair, pairId: pair.id, device }
     this.#engine = new SyncEngine({ disk, remote, clock, newId: randomUUID }, init)
-    this.#trash = new LocalTrash(pair.local)
+    this.#trash = new LocalTrash(pair.local, remote)
   }
 
   /** Resolves when no pass with earlier settings runs any more. With `erase`, it then deletes the state of the pair. */
@@ -93,15 +94,14 @@ export class PairSync {
     // A command in another process may pause, change or remove the pair.
     const timer = setInterval(() => this.#isCurrent() || stopping.abort(CHANGED), PROGRESS_MS)
     try {
-      // First, because a full disk may need the room.
-      if (options.isFull && !isDryRun)
-        await this.#trash.prune(this.#clock.now(), options).catch(() => {})
       if (!this.#isCurrent()) throw CHANGED
       const own = { ...options, signal: stopping.signal }
       database = await PairDatabase.open(databasePath(files, this.pair.id), own)
       if (!this.#isCurrent()) throw CHANGED
       return await (isDryRun ? this.#engine.pass(database, own) : this.#sync(database, own))
     } catch (error) {
+      // No pass succeeds until the database has room again.
+      if (!isDryRun && toDpsError(error).code === 'RESOURCE_EXHAUSTED') await this.#prune(options)
       if (!isDryRun && !stopping.signal.aborted && error !== CHANGED)
         this.#setStatus((before) => statusAfterError(before, error))
       throw error
@@ -110,6 +110,11 @@ export class PairSync {
       stopping.dispose()
       await database?.close()
     }
+  }
+
+  /** If it fails, the trash stays as it is until the next time. */
+  async #prune(options: AbortOptions): Promise<void> {
+    await this.#trash.prune(this.#clock.now(), options).catch(() => {})
   }
 
   #isCurrent(): boolean {
@@ -141,6 +146,9 @@ export class PairSync {
     try {
       const report = await this.#engine.pass(database, { ...options, answer, onProgress })
       isAnswerUsed ||= !report.isSettling
+      // After a halt, the trash may have what the drive no longer has.
+      if (options.isFull && !report.halt) await this.#prune(options)
+      report.problems = report.problems.concat(await this.#trash.rescued(options))
       this.#setStatus((before) => {
         const status = statusAfter(before, report, this.#clock.now())
         return { ...status, message: status.message || (warning?.() ?? '') }

@@ -20,15 +20,21 @@ export type SyncAction = { item: SyncItem; side: Side } & (
   | {
       /**
        * - `create`, `update`: copies the item from the other side
+       * - `repair`: uploads a file again whose bytes the cluster has lost
        * - `attributes`: sets the time and the executable bit
        * - `remove`: a local item goes to the local trash; a remote folder goes with everything below it
        * - `evict`: deletes the local copy of an item that is not selected
        */
-      type: 'create' | 'update' | 'attributes' | 'remove' | 'evict'
+      type: 'create' | 'update' | 'repair' | 'attributes' | 'remove' | 'evict'
     }
   /** `conflict` moves a file away and makes it an item of its own, so that the other side's file can take its name. */
   | { type: 'move' | 'conflict'; to: ItemPlace }
 )
+
+/** Whether the action copies the item from the other side. */
+export function isTransfer({ type }: SyncAction): boolean {
+  return type === 'create' || type === 'update' || type === 'repair'
+}
 
 /** A change of the tree alone. */
 export type Correction =
@@ -108,11 +114,12 @@ export function agreedEntry({ base: before, local, remote }: SyncItem): SyncEntr
   })
 }
 
-/** The entry that `create`, `update` or `attributes` gives to its side. */
+/** The entry that `create`, `update`, `repair` or `attributes` gives to its side. */
 export function wantedEntry({ type, item, side }: SyncAction): SyncEntry {
   const source = item[otherSide(side)]!
   const own = item[side]
   if (own === undefined) return source
+  if (type === 'repair') return changed(own, { cid: source.cid })
   if (own.kind !== 'file' || source.kind !== 'file') return placedAt(source, own)
   const { base = own, local = own, remote = own } = item
   const mode = withExecutable(
@@ -138,6 +145,7 @@ export function recordAction(tree: SyncTree, action: SyncAction): SyncItem {
   }
   const entry = 'to' in action ? placedAt(item[side]!, action.to) : wantedEntry(action)
   tree.set(item, side, entry)
+  if (side === 'remote' && isTransfer(action)) tree.setLost(item, false)
   if (action.type === 'conflict') {
     const [copy, { local }] = [tree.newItem(false), item]
     tree.set(item, 'local', undefined)

@@ -1,5 +1,5 @@
 /** The three trees of a pair, and the planner that compares them. Pure. */
-export { correct, recordAction, type SyncAction, wantedEntry } from './actions.js'
+export { correct, isTransfer, recordAction, type SyncAction, wantedEntry } from './actions.js'
 export { isEarlierState } from './earlier.js'
 export {
   changed,

@@ -4,7 +4,13 @@
  * A plan has only actions that are possible now and don't depend on each other. The caller carries them out and plans
  * again, until nothing is left.
  */
-import { agreedEntry, type Correction, type SyncAction, wantedEntry } from './actions.js'
+import {
+  agreedEntry,
+  type Correction,
+  isTransfer,
+  type SyncAction,
+  wantedEntry,
+} from './actions.js'
 import { isEarlierState } from './earlier.js'
 import {
   type ItemPlace,
@@ -25,10 +31,12 @@ import type { SyncTree } from './tree.js'
 export interface PlanRules {
   /** The sides that may be changed. */
   writable: Readonly<Record<Side, boolean>>
-  /** True: what is removed on one side stays on the other. */
+  /** True: what is removed on one side stays on the other. In a one-way pair, so does what is replaced. */
   keepsRemoved: boolean
   /** After a set-back of the cluster: remote versions up to this one can be compared with those from before. */
   sharedIndex?: number | undefined
+  /** Whether the file at the source of a one-way pair is known to begin with all bytes of its copy. */
+  hasOnlyGrown(item: SyncItem): boolean
   /** For the names of conflict copies. */
   label(): { device: string; day: string }
   /** The beginning of this pair's interim names. */
@@ -156,10 +164,18 @@ class Planner {
     else if (isUnread(item)) {
       this.#plan.unread.push(item)
       this.#wait(item)
+    } else if (this.#tree.lost.has(item) && local && remote && isSameContent(local, remote)) {
+      this.#repair(item)
     } else if (remote && this.#isExcluded(item, 'remote')) this.#decideExcluded(item)
     else if (local && remote) this.#decideShared(item)
     else if (base) this.#decideRemoved(item, local ? 'local' : 'remote')
     else this.#create(item, local ? 'remote' : 'local')
+  }
+
+  #repair(item: SyncItem): void {
+    const reason = 'the drive has lost it, and this pair never uploads: put this copy there'
+    if (this.#rules.writable.remote) this.#act({ type: 'repair', item, side: 'remote' })
+    else this.#plan.obstacles.push({ item, reason })
   }
 
   #create(item: SyncItem, side: Side): void {
@@ -308,9 +324,7 @@ class Planner {
       })
       if (action) this.#act(action)
     } else if (base === undefined) {
-      const side = writable.remote && this.#isRemoteOlder(item) ? 'remote' : this.#conflictSide
-      if (this.#hasConflictCopy(item, side)) this.#update(item, side)
-      else this.#renameForConflict('conflict', item, side)
+      this.#keepBoth(item)
     } else if (isSameContent(remote, base)) this.#update(item, 'remote')
     else if (isSameContent(local, base)) this.#update(item, 'local')
     // The base goes first. With it, a crash after the rename would look like a move by the user.
@@ -330,8 +344,22 @@ class Planner {
       this.#plan.diverged++
       return
     }
-    if (item.base) this.#plan.losses[side].push(item)
+    // An edit can't be told from a new file with the name of a removed one, as a camera makes them.
+    if (this.#rules.keepsRemoved && !this.#rules.writable[otherSide(side)]) {
+      this.#correct(isSamePlace(item.local!, item.remote!) ? 'forget' : 'split', item)
+      return
+    }
+    this.#plan.losses[side].push(item)
     this.#act({ type: 'update', item, side })
+  }
+
+  /** For a file without a base whose two sides differ. It is replaced only if its bytes stay in a file. */
+  #keepBoth(item: SyncItem): void {
+    const side =
+      this.#rules.writable.remote && this.#isRemoteOlder(item) ? 'remote' : this.#conflictSide
+    if (this.#hasConflictCopy(item, side) || this.#rules.hasOnlyGrown(item))
+      this.#act({ type: 'update', item, side })
+    else this.#renameForConflict('conflict', item, side)
   }
 
   /** Whether a copy from an earlier conflict has the bytes that a new copy would have. */
@@ -345,6 +373,7 @@ class Planner {
       if (other === item || copy?.parent !== entry.parent || !isSameContent(copy, entry)) continue
       // A synced copy that has changed on one side may be about to lose these bytes.
       if (other.base && this.#tree.unsettled.has(other)) continue
+      if (this.#tree.lost.has(other)) continue
       if (isConflictName(copy.name) && originalName(copy.name) === original) return true
     }
     return false
@@ -390,7 +419,8 @@ class Planner {
       if (hasMoved && this.#hasUnsynced(item)) this.#plan.obstacles.push({ item, reason })
     } else if (base && isSameContent(remote!, base)) this.#update(item, 'remote')
     else {
-      const reason = 'it is not selected, and has changed both here and in the cluster'
+      const reason =
+        'it is not selected, and stays here because it differs from the file in the drive'
       this.#plan.obstacles.push({ item, reason })
     }
   }
@@ -512,7 +542,7 @@ class Planner {
     this.#plan.actions.push(action)
     this.#busy.add(action.item)
     this.#plan.pending.items++
-    if (action.type !== 'create' && action.type !== 'update') return
+    if (!isTransfer(action)) return
     this.#plan.pending.sizeBytes += action.item[otherSide(action.side)]!.sizeBytes
   }
 

@@ -10,7 +10,7 @@ import { isConflictName } from './names.js'
 export class SyncTree {
   /** The folder of the pair. It has no entries, and exists on both sides. */
   readonly root = new SyncItem(0, true)
-  /** Items whose three states are not equal. Only they need a plan. */
+  /** Items whose three states are not equal, or that are lost. Only they need a plan. */
   readonly unsettled = new Set<SyncItem>()
   /** Items that have changed since the owner of the tree emptied this set. */
   readonly unsaved = new Set<SyncItem>()
@@ -22,6 +22,8 @@ export class SyncTree {
   readonly incomplete = new Set<SyncItem>()
   /** Local folders that a scan has found at a path that is not selected. They need a plan even if they are settled. */
   readonly unselected = new Set<SyncItem>()
+  /** Files whose version in the cluster has lost its bytes. It is not saved. */
+  readonly lost = new Set<SyncItem>()
   /** Number of files and symlinks that have a base. */
   files = 0
   /** Number of items that have any state. */
@@ -147,7 +149,19 @@ export class SyncTree {
     this.#byId.set(id, item)
     item.id = id
     item.version = version
+    this.setLost(item, false)
     this.#noteListing(item)
+  }
+
+  setLost(item: SyncItem, isLost: boolean): void {
+    if (isLost === this.lost.has(item)) return
+    toggle(this.lost, item, isLost)
+    this.#update(item, isKnown(item))
+  }
+
+  /** Whether the planner looks at the item. */
+  needsPlan(item: SyncItem): boolean {
+    return this.unsettled.has(item) || (!!item.local && this.unselected.has(item.local.parent))
   }
 
   /** Notes what the listing of a local folder has left out. */
@@ -185,7 +199,7 @@ export class SyncTree {
     if (isSettled) item.base = item.local = remote
     const known = isKnown(item)
     this.size += Number(known) - Number(wasKnown)
-    toggle(this.unsettled, item, known && !isSettled)
+    toggle(this.unsettled, item, known && (!isSettled || this.lost.has(item)))
     if (local === undefined) this.unselected.delete(item)
     toggle(this.conflicts, item, isConflictName((local ?? remote)?.name ?? ''))
     if (!known && this.#byId.get(item.id) === item) this.#byId.delete(item.id)

@@ -263,6 +263,8 @@ export function remoteOf(
         }),
       ),
     download: (file) => onePiece(() => call(() => bytesOf(file))),
+    hash: (file, sizeBytes) => call(() => hashOf(cluster.at(file).data.slice(0, sizeBytes))),
+    lost: async () => [],
     isEqual: async (file, local: DiskFile) =>
       (await call(() => bytesOf(file))).equals(await local.read(0, 1000)),
   }

@@ -221,6 +221,8 @@ export class Device {
       open: (path) => reading().open(path),
       syncFolder: (path) => reading().syncFolder(path),
       freeBytes: () => reading().freeBytes(),
+      openFiles: () => disk.openFiles(),
+      mountPoints: () => disk.mountPoints(),
       watch: (path) => reading().watch(path),
       nameProblem: (name) => (name === this.settings.forbidden ? 'it is reserved' : undefined),
       write: (path, pieces, attributes) => changing(path).write(path, pieces, attributes),

@@ -264,6 +264,14 @@ export class MemoryDisk implements SyncDisk {
     return this.isFull ? 0 : 2 ** 40
   }
 
+  openFiles(): (path: string) => boolean {
+    return () => false
+  }
+
+  mountPoints(): ReadonlySet<string> {
+    return new Set()
+  }
+
   nameProblem(): string | undefined {
     return undefined
   }

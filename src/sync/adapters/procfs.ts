@@ -1,0 +1,50 @@
+/** What Linux tells about open files and mounts; see proc(5). Other systems have no `/proc`, and tell nothing. */
+import { lstatSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
+import { basename } from 'node:path'
+
+/** A line of `maps` for a file that is mapped shared and writable: its inode and path. */
+const WRITABLE_MAP = /^\S+ .w.s \S+ \S+ (\d+) +(\/.*)$/gm
+
+/**
+ * Finds the files that are open for writing, or mapped for it, in the processes that this user may inspect. Name and inode
+ * identify a file, because a program in a container has another path to it.
+ */
+export function filesOpenForWriting(): (name: string, inode: number) => boolean {
+  const mapped = new Set<string>()
+  /** By the name of their file. They are followed only when needed, because `stat` hangs on a dead network drive. */
+  const descriptors = new Map<string, string[]>()
+  for (const pid of ifVisible(() => readdirSync('/proc')) ?? []) {
+    const fds = /^\d+$/.test(pid) ? ifVisible(() => readdirSync(`/proc/${pid}/fd`)) : undefined
+    if (fds === undefined) continue
+    for (const link of fds.map((fd) => `/proc/${pid}/fd/${fd}`)) {
+      const name = basename(ifVisible(() => readlinkSync(link)) ?? '')
+      if (!descriptors.has(name)) descriptors.set(name, [])
+      descriptors.get(name)!.push(link)
+    }
+    const maps = ifVisible(() => readFileSync(`/proc/${pid}/maps`, 'utf8')) ?? ''
+    for (const [, inode, path] of maps.matchAll(WRITABLE_MAP))
+      mapped.add(`${Number(inode)} ${basename(path!)}`)
+  }
+  // The mode of the link is that of the descriptor.
+  const writesTo = (link: string, inode: number) =>
+    ifVisible(() => (lstatSync(link).mode & 0o200) !== 0 && statSync(link).ino === inode)
+  return (name, inode) =>
+    mapped.has(`${inode} ${name}`) ||
+    (descriptors.get(name) ?? []).some((link) => writesTo(link, inode))
+}
+
+/** The absolute paths of all mount points. `stat` doesn't show a bind mount within one file system. */
+export function allMountPoints(): string[] {
+  const lines = ifVisible(() => readFileSync('/proc/self/mountinfo', 'utf8'))?.split('\n') ?? []
+  const unescaped = (_: string, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))
+  return lines.flatMap((line) => line.split(' ')[4]?.replace(/\\(\d{3})/g, unescaped) ?? [])
+}
+
+/** Undefined if the process has ended or is another user's, or if this is not Linux. */
+function ifVisible<T>(read: () => T): T | undefined {
+  try {
+    return process.platform === 'linux' ? read() : undefined
+  } catch {
+    return undefined
+  }
+}
