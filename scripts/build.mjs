@@ -14,6 +14,7 @@
  * the node and the library, and commands load it when they start a node. See
  * docs/decisions/0039-commands-have-their-own-bundle.md.
  */
+import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import {
   existsSync,
@@ -55,6 +56,20 @@ const MODULE_BANNER = [
   "import { createRequire as __dpsCreateRequire } from 'node:module'",
   'const require = __dpsCreateRequire(import.meta.url)',
 ].join('\n')
+
+/** The commit of the sources, with `-dirty` if they have changes. Undefined without git, or without a clone. */
+function commitOfSources() {
+  // Otherwise git would answer for a repository above this folder.
+  if (!existsSync(join(ROOT, '.git'))) return undefined
+  const git = (...words) => spawnSync('git', words, { cwd: ROOT, encoding: 'utf8' })
+  const head = git('rev-parse', 'HEAD')
+  if (head.status !== 0) return undefined
+  const sources = ['src', 'web', 'bin', 'patches', 'scripts', 'package.json', 'package-lock.json']
+  const changes = git('--no-optional-locks', 'status', '--porcelain', '--', ...sources).stdout
+  // The length of git's own abbreviation depends on the clone.
+  return head.stdout.slice(0, 8) + (changes ? '-dirty' : '')
+}
+const COMMIT = commitOfSources()
 
 /** A hash over everything the bundle is made from; the lock file and the patches stand for node_modules. */
 function sourceHash() {
@@ -100,7 +115,10 @@ const COMMON = {
   write: false,
   logLevel: 'warning',
 }
-const DEFINE = { 'process.env.NODE_ENV': '"production"' }
+const DEFINE = {
+  'process.env.NODE_ENV': '"production"',
+  DPS_COMMIT: JSON.stringify(COMMIT) ?? 'undefined',
+}
 const COMMON_JS = {
   format: 'cjs',
   define: { ...DEFINE, 'import.meta.url': '__dpsUrl' },
@@ -314,7 +332,7 @@ const webInputs = await buildWeb(ROOT, OUT)
 if (webInputs === undefined) {
   process.stderr.write('the web app is left out: its packages are missing (run: npm ci)\n')
 }
-const hash = `${sourceHash()} ${webInputs?.join()}`
+const hash = `${sourceHash()} ${COMMIT} ${webInputs?.join()}`
 if (ifStale && existsSync(STAMP) && readFileSync(STAMP, 'utf8') === hash) process.exit(0)
 // A stale build is replaced file by file: nodes that run from the old one still load their chunks.
 if (!ifStale) removeOldBuild()

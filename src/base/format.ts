@@ -1,5 +1,5 @@
 /** The one number of all that dps-node stores and sends. See docs/formats.md#the-number-of-the-format. */
-import { DpsError } from './errors.js'
+import { DpsError, shellWord } from './errors.js'
 
 /** Rises with every incompatible change. Then add the last commit of the former format to {@link LAST_COMMITS}. */
 export const FORMAT = 2
@@ -31,7 +31,7 @@ export function parseStamp(json: string, field = 'format'): FormatStamp | undefi
   try {
     const { [field]: format, commit } = JSON.parse(json)
     if (!Number.isSafeInteger(format) || format < 0) return undefined
-    // The commit becomes part of a command that people paste.
+    // Others may have written it, and a terminal shows it.
     const isCommit = typeof commit === 'string' && /^[0-9a-f]{7,40}(-dirty)?$/.test(commit)
     return isCommit ? { format, commit } : { format }
   } catch {
@@ -39,8 +39,13 @@ export function parseStamp(json: string, field = 'format'): FormatStamp | undefi
   }
 }
 
+/** The id of a protocol of libp2p that only peers of the same format may use with each other. */
+export function protocolId(name: string, format = FORMAT): string {
+  return `/dps/${name}/${format}.0.0`
+}
+
 /** What to do with a build of an earlier format. */
-export interface WayOut {
+interface WayOut {
   /** An imperative: "copy its files out". */
   goal: string
   /** The arguments of dps-node that do it, quoted for a shell. */
@@ -51,19 +56,45 @@ export interface WayOut {
  * The error for data of another format: FAILED_PRECONDITION with the reason OTHER_FORMAT. The caller has changed nothing.
  *
  * @param subject for example "the vault at /mnt/usb"
+ * @param wayOut for an earlier format. A text is a hint that needs no other build
  */
-export function otherFormat(subject: string, found: FormatStamp, { goal, args }: WayOut): DpsError {
+export function otherFormat(
+  subject: string,
+  found: FormatStamp,
+  wayOut: WayOut | string,
+): DpsError {
   const { format } = found
   const writer = found.commit === undefined ? '' : ` (written by commit ${found.commit})`
-  const reader = LAST_COMMITS[format]
-  const build = `git checkout ${reader} && npm ci && npm run build`
-  const hint =
-    reader === undefined
-      ? `update dps-node to a version that reads format ${format}`
-      : `${goal} with the build that wrote it. For the last build of format ${format}, run in a new clone of the project: ${build} && node bin/dps-node.cjs ${args}`
   return new DpsError(
     'FAILED_PRECONDITION',
     `${subject} has format ${format}${writer}, and this program reads only format ${FORMAT}; nothing in it was changed`,
-    { reason: 'OTHER_FORMAT', hint },
+    { reason: 'OTHER_FORMAT', hint: hintFor(format, wayOut) },
   )
+}
+
+function hintFor(format: number, wayOut: WayOut | string): string {
+  if (format > FORMAT) return `install a newer version, which reads format ${format}`
+  if (typeof wayOut === 'string') return wayOut
+  const build = `git checkout ${LAST_COMMITS[format]} && npm ci && npm run build`
+  return [
+    `${wayOut.goal} with the build that wrote it (see docs/recovery.md).`,
+    `For the last build of format ${format}, run in a new clone of the project:`,
+    `${build} && node bin/dps-node.cjs ${wayOut.args}`,
+  ].join(' ')
+}
+
+/**
+ * Checks the text of a data directory's `version.json`. One that is empty or damaged passes.
+ *
+ * @throws the error of {@link otherFormat}
+ */
+export function checkVersionFile(text: string, dataDir: string, { isDevice = false } = {}): void {
+  // Builds from before the number wrote `{"format":1}`.
+  const stamp = parseStamp(text, 'dataFormat') ?? (parseStamp(text) && { format: 0 })
+  if (stamp === undefined || stamp.format === FORMAT) return
+  const flag = `--data-dir ${shellWord(dataDir)}`
+  const wayOut = isDevice
+    ? { goal: 'join again in a new data directory. First sync', args: `sync run ${flag}` }
+    : { goal: 'put its files into a new data directory. Get them', args: `get / -o OUT ${flag}` }
+  throw otherFormat(dataDir, stamp, wayOut)
 }

@@ -9,6 +9,7 @@ import {
   loadSettingsWithSources,
 } from '../config/index.js'
 import { CommandContext, dataDirFlag, type RemoteNode } from './api/context.js'
+import { checkDataFormat } from './api/node-process.js'
 import { settingFlags } from './options.js'
 import {
   EXIT_INTERRUPTED,
@@ -26,6 +27,10 @@ import { pathOf } from './program/unknown-command.js'
 
 /** The abort reason if nobody reads stdout any more. */
 const READER_GONE = new DpsError('CANCELLED', 'the reader of the output has gone')
+
+/** The commands that need nothing of a data directory, or only end its node. Its format doesn't matter to them. */
+const FOR_ANY_FORMAT =
+  /^(version|help|completion|demo|stop|umount|salvage|service remove|vault (restore|snapshots))$/
 
 export async function run(argv: readonly string[], io: Io): Promise<number> {
   const controller = new AbortController()
@@ -125,6 +130,10 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
     flags: settingFlags(command),
     ...(globals.dataDir === undefined ? {} : { dataDir: globals.dataDir }),
   }
+  const name = pathOf(command).join(' ')
+  const nodeUrl = globals.node ?? io.env.DPS_NODE
+  // Before the settings are read: those of another format may look invalid.
+  if (!nodeUrl && !FOR_ANY_FORMAT.test(name)) checkDataFormat(dataDirOf(source))
   // Commands that correct the settings must also run if these are invalid.
   const loaded: LoadedSettings = spec.lenient
     ? await loadSettingsWithSources(source).catch(() => loadDefaults(source))
@@ -145,9 +154,9 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
     ...loaded,
     signal,
     hints: style.hints,
-    acceptsStale: onlyReads(pathOf(command).join(' '), command.args),
+    acceptsStale: onlyReads(name, command.args),
     verbose: globals.verbose ?? false,
-    remote: remoteOf(globals.node ?? io.env.DPS_NODE, io.env),
+    remote: remoteOf(nodeUrl, io.env),
     colors: {
       out: useColors(io.stdout, io) && !style.json,
       err: useColors(io.stderr, io) && !style.json,

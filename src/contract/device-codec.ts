@@ -1,11 +1,11 @@
 /** The protocols between a device and a node, see `protos/dps/device/v1/device.proto`. */
-import { decodeMessage, wireBytes } from '../base/index.js'
+import { decodeMessage, protocolId, wireBytes } from '../base/index.js'
 import { DeviceNotice, DeviceRequest } from '../wire/device/device.js'
 
 /** The device shows its token, and the node sends notices. */
-export const DEVICE_PROTOCOL = '/dps/device/1.0.0'
+export const DEVICE_PROTOCOL = protocolId('device')
 /** Each stream carries one connection of the API. */
-export const DEVICE_API_PROTOCOL = '/dps/device-api/1.0.0'
+export const DEVICE_API_PROTOCOL = protocolId('device-api')
 /** Time between two notices. By them, a device tells a node that is silent from one that has nothing to say. */
 export const NOTICE_EVERY_MS = 3_000
 /** Time between two reports of a running device. Less than the API keeps an idle connection open. */

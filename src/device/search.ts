@@ -29,7 +29,8 @@ export function rankOf({ notice, relay, node }: NodeSession, nodes: readonly Kno
  * Returns the first node that has a quorum and is no witness, or else the best one that answers. Through a node that is
  * not good enough itself, it tries to reach the others.
  *
- * @throws UNAUTHENTICATED if the cluster doesn't know the token, UNAVAILABLE (NODE_UNREACHABLE) if no node answers
+ * @throws UNAUTHENTICATED if the cluster doesn't know the token, UNAVAILABLE (NODE_UNREACHABLE) if no node answers,
+ * FAILED_PRECONDITION (OTHER_FORMAT) if only nodes of another format do
  */
 export async function findNode(
   dialer: Dialer,
@@ -49,6 +50,7 @@ export async function findNode(
   if (chosen !== undefined) return Object.assign(chosen, { ownsRelay: true })
   signal?.throwIfAborted()
   if (search.isUnknown) throw removedError()
+  if (search.formatError !== undefined) throw search.formatError
   const named = nodes.slice(0, NAMED_MAX)
   const why = named.map((node) => `${nameOf(node)}: ${search.whyNot(node)}`).join(', ')
   throw new DpsError('UNAVAILABLE', `no node of the drive can be reached (${why})`, {
@@ -60,6 +62,8 @@ export async function findNode(
 class Search {
   /** Whether a node with a quorum has said that the token is not valid. */
   isUnknown = false
+  /** Set if a node has another format. Waiting doesn't help then. */
+  formatError: DpsError | undefined
   readonly #dialer: Dialer
   readonly #hello: DeviceHello
   readonly #controller: ReturnType<typeof childController>
@@ -108,6 +112,7 @@ class Search {
     const { signal } = this.#controller
     if (relay !== undefined && this.#answered.has(node.peerId)) return
     const session = await this.#open(node, relay).catch((error) => {
+      if (toDpsError(error).reason === 'OTHER_FORMAT') this.formatError = error
       if (relay === undefined && !signal.aborted) this.#failures.set(node.peerId, whyOf(error))
     })
     if (session === undefined) return
@@ -155,6 +160,6 @@ function whyOf(error: unknown): string {
   if (code === 'ECONNREFUSED') return 'connection refused'
   if (code === 'ENETUNREACH' || code === 'EHOSTUNREACH') return 'no route to it'
   if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return 'its name is not found'
-  if (name === 'UnsupportedProtocolError') return 'it is starting, or too old for devices'
+  if (name === 'UnsupportedProtocolError') return 'it is starting'
   return toDpsError(error).message.slice(0, 200)
 }

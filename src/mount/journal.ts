@@ -19,7 +19,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { posix } from 'node:path'
-import { DpsError } from '../base/index.js'
+import { DpsError, FORMAT, OWN_STAMP, otherFormat, parseStamp } from '../base/index.js'
 import { ROOT_NODE } from './protocol/numbers.js'
 
 export interface JournalInode {
@@ -386,6 +386,7 @@ export class MountJournal {
   #read(): void {
     // The last line is empty or incomplete. No answer depends on it.
     const texts = readFileSync(this.#path, 'utf8').split('\n').slice(0, -1)
+    checkFormat(this.#path, texts[0] ?? '')
     for (const text of texts) {
       try {
         this.#apply(JSON.parse(text))
@@ -397,7 +398,7 @@ export class MountJournal {
 
   /** Writes only what is needed. Returns the descriptor to which the next lines are appended. */
   #rewrite(): number {
-    const lines: Line[] = [{ client: this.#client, root: this.#root }]
+    const lines: Line[] = [{ ...OWN_STAMP, client: this.#client, root: this.#root }]
     for (const inode of this.#inodes.values()) lines.push({ inode })
     for (const open of this.#opened.values()) lines.push({ open })
     for (const writing of this.#writing.values()) lines.push({ writing })
@@ -428,6 +429,15 @@ function contentOf(lines: readonly KeptLine[]): JournalContent {
   const [mode, uid, gid, mtimeNs] = attributes
   const data = Buffer.concat(lines.map((line) => Buffer.from(line.data, 'base64')))
   return { data, attributes: { mode, uid, gid, mtimeNs: BigInt(mtimeNs) }, version, closedAtMs }
+}
+
+/** A damaged line passes. @throws FAILED_PRECONDITION with the reason OTHER_FORMAT */
+function checkFormat(path: string, firstLine: string): void {
+  // Journals of format 1 had no stamp.
+  const stamp = firstLine.startsWith('{"client":') ? { format: 1 } : parseStamp(firstLine)
+  if (stamp === undefined || stamp.format === FORMAT) return
+  const goal = 'move it back to its data directory, and store its files by mounting the folder'
+  throw otherFormat(path, stamp, { goal, args: 'mount FOLDER --data-dir DIR' })
 }
 
 function textOf(line: Line): string {

@@ -33,6 +33,8 @@ export class NodeLink {
   readonly #init: NodeLinkInit
   readonly #stopped = childController()
   #client: Promise<ApiClient | undefined> | undefined
+  /** Why a node that runs can't be used, for example because it has another format. */
+  #connectError: unknown
 
   constructor(init: NodeLinkInit) {
     this.#init = init
@@ -66,7 +68,10 @@ export class NodeLink {
           this.#forget(client)
         }
         if (performance.now() > deadline)
-          throw new DpsError('UNAVAILABLE', 'no node is running', { reason: 'NODE_NOT_RUNNING' })
+          throw new DpsError('UNAVAILABLE', 'no node is running', {
+            reason: 'NODE_NOT_RUNNING',
+            cause: this.#connectError,
+          })
         await delay(RETRY_MS, { signal })
       }
     } finally {
@@ -76,11 +81,15 @@ export class NodeLink {
 
   /** Returns the client of the running node. All calls share it. */
   async client(): Promise<ApiClient | undefined> {
+    this.#connectError = undefined
     this.#client ??= this.#init.connect((since) => {
       this.lastStale = { since }
     })
     const connecting = this.#client
-    const client = await connecting.catch(() => undefined)
+    const client = await connecting.catch((error) => {
+      this.#connectError = error
+      return undefined
+    })
     if (client === undefined && this.#client === connecting) this.#client = undefined
     return client
   }

@@ -11,6 +11,7 @@ import { unsplitNoise } from './host/noise.js'
 import { withMembers } from './host/proxy.js'
 import { hangUp } from './host/reserved.js'
 import { nodeYamux } from './host/yamux.js'
+import { openStreamOn } from './peer-format.js'
 import { dialThrough } from './relay/relay.js'
 
 /** Time after which the next address is tried beside the earlier ones (Happy Eyeballs, RFC 8305). */
@@ -38,7 +39,7 @@ export class PeerLine {
 
   openStream(protocol: string, signal?: AbortSignal): Promise<Stream> {
     const options = { maxOutboundStreams: STREAMS_MAX, ...(signal && { signal }) }
-    return this.connection.newStream(protocol, options)
+    return openStreamOn(this.connection, protocol, options)
   }
 
   /** Waits a second at most. Never rejects. */

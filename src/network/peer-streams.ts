@@ -7,6 +7,7 @@ import type { DpsLibp2p } from './host/libp2p.js'
 import { ReservedConnections, type ReservedStream } from './host/reserved.js'
 import { boundedSignal } from './host/signal.js'
 import { HolePuncher } from './nat/hole-punch.js'
+import { serveFormat } from './peer-format.js'
 import { PeerRoutes } from './peer-routes.js'
 import { MemberRelay } from './relay/relay.js'
 
@@ -48,9 +49,10 @@ export class PeerStreams {
     })
   }
 
-  /** Registers the protocols of the relay. */
-  serve(node: DpsLibp2p): Promise<void> {
-    return this.#relay.serve(node)
+  /** Registers the protocols of the relay, and the one that tells the format. */
+  async serve(node: DpsLibp2p): Promise<void> {
+    await serveFormat(node)
+    await this.#relay.serve(node)
   }
 
   open(peerId: string, protocol: string, options: AbortOptions): Promise<Stream> {

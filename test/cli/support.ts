@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough, Readable, Writable } from 'node:stream'
 import { expect, onTestFinished } from 'vitest'
+import { FORMAT } from '../../src/base/index.js'
 import type { Io, OutStream } from '../../src/cli/output/io.js'
 import { run } from '../../src/cli/run.js'
 import { type Fakes, startApi, TOKEN } from '../gateway/fakes.js'
@@ -107,7 +108,7 @@ export interface FakeNode {
 export async function fakeNode(fakes: Fakes = {}): Promise<FakeNode> {
   const dataDir = await tempDir()
   const { url } = await startApi(fakes)
-  await writeFile(join(dataDir, 'version.json'), '{"dataFormat":1}\n')
+  await writeFile(join(dataDir, 'version.json'), JSON.stringify({ dataFormat: FORMAT }))
   const api = { url, token: TOKEN, pid: process.pid, instanceId: 'i1' }
   await writeFile(join(dataDir, 'api.json'), JSON.stringify(api))
   return {

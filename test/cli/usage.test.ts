@@ -2,6 +2,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { FORMAT } from '../../src/base/index.js'
 import { packageVersion } from '../../src/config/config.js'
 import { cli, fakeNode, tempDir } from './support.js'
 
@@ -319,7 +320,7 @@ describe('no node, no data directory', () => {
 
 describe('version and configuration', () => {
   test('version: as a word and as an option', async () => {
-    const words = `dps-node ${packageVersion()}\n`
+    const words = `dps-node ${packageVersion()} (commit unknown, format ${FORMAT})\n`
     expect(await cli(['version'])).toMatchObject({ code: 0, stdout: words })
     expect(await cli(['--version'])).toMatchObject({ code: 0, stdout: words })
     const json = await cli(['version', '--json'])

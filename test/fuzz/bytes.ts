@@ -1,4 +1,6 @@
 /** Messages of each protocol as an honest peer sends them, and ways to damage them. */
+
+import { protocolId } from '../../src/base/index.js'
 import { FrameHeader } from '../../src/wire/call/call.js'
 import { HasRequest, RetrieveRequest } from '../../src/wire/exchange/exchange.js'
 import { RaftFrame } from '../../src/wire/raft/raft.js'
@@ -9,9 +11,9 @@ export type Chance = () => number
 export const PROTOCOLS = [
   '/dps/kad/1.0.0',
   '/dps/chunk/1.0.0',
-  '/dps/cluster/1.0.0',
-  '/dps/raft/1.0.0',
-  '/dps/raft-snapshot/1.0.0',
+  protocolId('cluster'),
+  protocolId('raft'),
+  protocolId('raft-snapshot'),
   '/ipfs/id/1.0.0',
   '/ipfs/id/push/1.0.0',
   '/ipfs/ping/1.0.0',

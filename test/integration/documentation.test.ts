@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { dataDirFixture } from '../format/fixtures.js'
 import { commandBlocks, completeWords, hasLine, runPage } from '../support/documented.js'
 import { noMountReason } from '../support/mounts.js'
 import { ROOT, spawnNode, type TestNode } from '../support/processes.js'
@@ -137,7 +138,7 @@ test('documentation: the commands of the reference pages work', async () => {
     'dps-node --api 0.0.0.0:4180': 'dps-node --api 0.0.0.0:0 --data-dir ~/second',
     'export DPS_NODE=https://192.168.1.5:4180 DPS_CA=4f1c… DPS_TOKEN=dps_…': `export DPS_NODE=https://${address} DPS_TOKEN=$(dps-node token create 2>told) $(grep -Eo 'DPS_CA=\\w+' told)`,
     '127.0.0.1:4180': address,
-    'dps-node salvage /mnt/disk-a/.dps /mnt/disk-b/.dps': `mkdir disk-a; tar -xf ${ROOT}/test/fixtures/data-dir-format-1.tar.gz -C disk-a; dps-node salvage disk-a`,
+    'dps-node salvage /mnt/disk-a/.dps /mnt/disk-b/.dps': `mkdir disk-a; tar -xf ${dataDirFixture()} -C disk-a; dps-node salvage disk-a`,
     'dps-node history cosign': 'export DPS_PATH=~/cosigner; dps-node init; dps-node history cosign',
   })
   const problems: string[] = []

@@ -1,21 +1,22 @@
 /**
- * A stored data directory of each format opens, and everything in it can be read and changed. Until the first release,
- * format 1 may change. Then make its fixture anew:
- *
- *     DPS_TEST_KEEP=1 npx vitest run test/integration/formats.test.ts
+ * The recorded data of this format can be read and changed. That of the format before it is refused, with a way out.
+ * See docs/hacking.md#changing-the-format.
  */
-import { execFileSync } from 'node:child_process'
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { FORMAT } from '../../src/base/index.js'
+import { PairDatabase } from '../../src/sync/adapters/index.js'
+import { PairState } from '../../src/sync/engine/state.js'
+import { PairFiles } from '../../src/sync/index.js'
+import { dataDirFixture, IS_RECORDING } from '../format/fixtures.js'
 import { ROOT, runCli, spawnNode, type TestNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
+import { exactTree, localTree, writeTree } from '../support/trees.js'
 
-const FORMATS = [1]
-const KEPT = process.env.DPS_TEST_KEEP
-
-const fixtureOf = (format: number | string) =>
-  join(ROOT, 'test', 'fixtures', `data-dir-format-${format}.tar.gz`)
+/** The fixture also has what is usually kept elsewhere: a vault with its words, and an export. */
+const elsewhere = (dataDir: string, name = '') => join(dataDir, 'elsewhere', name)
 
 /** Everything that a data directory can contain, each in the smallest form. */
 async function fill(node: TestNode): Promise<void> {
@@ -38,6 +39,42 @@ async function fill(node: TestNode): Promise<void> {
   for (const step of steps) await node.ok(step)
 }
 
+/** Adds a synced folder, a vault and an export. */
+async function fillOthers(node: TestNode): Promise<void> {
+  const [local, kept] = [tempDir(), tempDir()]
+  await node.ok(['sync', 'add', local, '/letters'])
+  await node.ok(['sync', 'run'])
+  await node.ok(['sync', 'pause', local])
+  const { stdout } = await node.ok(['vault', 'add', 'v', join(kept, 'vault'), '--json'])
+  writeTree(kept, { words: JSON.parse(stdout.trim().split('\n').at(-1)!).words })
+  await node.ok(['vault', 'run'])
+  await node.ok(['history', 'export', join(kept, 'export')])
+  await node.stop()
+  renameSync(kept, elsewhere(node.dataDir))
+}
+
+async function checkOthers(node: TestNode): Promise<void> {
+  const { dataDir } = node
+  const files = new PairFiles(dataDir)
+  const [id = ''] = files.ids()
+  expect(files.read(id)).toMatchObject({ remote: '/letters', isPaused: true })
+  const database = await PairDatabase.open(join(files.stateFolder(id), 'db'))
+  const state = await PairState.load(database).finally(() => database.close())
+  const synced = { name: 'a.txt', kind: 'file', sizeBytes: 6 }
+  expect(state?.tree.child(state.tree.root, 'local', 'a.txt')).toMatchObject({
+    base: synced,
+    local: synced,
+    remote: synced,
+  })
+
+  const to = tempDir()
+  const input = readFileSync(elsewhere(dataDir, 'words'))
+  await node.ok(['vault', 'restore', elsewhere(dataDir, 'vault'), '--to', to], { input })
+  expect(localTree(to)).toMatchObject({ 'letters/a.txt': 'second' })
+  await node.ok(['history', 'import', elsewhere(dataDir, 'export'), '--to', '/imported'])
+  expect((await node.ok(['cat', '/imported/letters/a.txt'])).stdout).toBe('second')
+}
+
 async function check(node: TestNode): Promise<void> {
   const output = async (...args: string[]) => (await node.ok(args)).stdout
   expect(await output('cat', '/letters/a.txt')).toBe('second')
@@ -46,7 +83,7 @@ async function check(node: TestNode): Promise<void> {
   expect(await output('cat', '/letters/a.txt')).toBe('first')
   expect(await output('stat', '/letters/a.txt')).toContain('1-copies')
   expect(await output('cat', '/b.txt', '--at', '1')).toBe('removed')
-  expect(await output('history', 'verify')).toContain('1 block')
+  expect(await output('history', 'verify')).toContain('blocks: all are intact')
   const [pin] = (await output('pin', 'ls')).split(/\s+/)
   expect(await output('cat', pin!)).toBe('published')
   expect(await output('user', 'ls')).toContain('mira')
@@ -63,41 +100,68 @@ const pack = (dir: string, to: string) =>
 
 function unpack(format: number): string {
   const dataDir = tempDir()
-  execFileSync('tar', ['-xzf', fixtureOf(format), '-C', dataDir])
+  execFileSync('tar', ['-xzf', dataDirFixture(format), '-C', dataDir])
   return dataDir
 }
 
-if (KEPT !== undefined) {
-  test('formats: makes the fixture anew', async () => {
+if (IS_RECORDING) {
+  test('formats: records the data directory, if this format has none', async () => {
+    if (existsSync(dataDirFixture())) return
     const node = await spawnNode()
     await fill(node)
-    await node.stop()
-    pack(node.dataDir, fixtureOf(KEPT))
+    await fillOthers(node)
+    pack(node.dataDir, dataDirFixture())
   })
 }
 
-test.each(FORMATS)(
-  'formats: a data directory of format %i opens, with its files',
-  async (format) => {
-    await check(await spawnNode({ dataDir: unpack(format) }))
-  },
-)
+test('formats: the data of this format opens, with its files', async () => {
+  const node = await spawnNode({ dataDir: unpack(FORMAT) })
+  await check(node)
+  await checkOthers(node)
+})
 
-test('formats: the directory of a development build is refused, and nothing in it changes', async () => {
-  const dataDir = unpack(1)
-  writeFileSync(join(dataDir, 'version.json'), '{"format":1}\n')
-  rmSync(join(dataDir, 'config.toml'), { force: true })
-  const everything = () =>
-    ['.', ...readdirSync(dataDir, { recursive: true, encoding: 'utf8' })].map((name) => {
-      const stats = statSync(join(dataDir, name))
-      return [name, stats.mtimeMs, stats.isFile() && readFileSync(join(dataDir, name), 'hex')]
-    })
-  const before = everything()
-  const salvage = ['salvage', dataDir, '--to', join(tempDir(), 'out')]
-  for (const args of [['start'], ['init'], ['ls', '/'], salvage]) {
-    const { code, stderr } = await runCli([...args, '--data-dir', dataDir])
-    expect(stderr, args[0]).toMatch(/development build.*git checkout 5ca7d905.*get \/ -o OUT/s)
-    expect(code).toBe(1)
-  }
-  expect(everything()).toEqual(before)
+test('formats: the directory of a build from before the number is refused', async () => {
+  const dataDir = tempDir()
+  writeTree(dataDir, { 'version.json': '{"format":1}' })
+  const { stderr } = await runCli(['start', '--data-dir', dataDir])
+  expect(stderr).toMatch(/has format 0.*git checkout 5ca7d905/s)
+})
+
+const git = (...args: string[]) => spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' })
+
+/** Stands in for npm. With this clone's packages one folder above it, the build leaves out the web app. */
+const NPM = `npm() {
+  case "$*" in
+    ci) ln -s "$ROOT/node_modules" .. ;;
+    'run build') node scripts/build.mjs --if-stale ;;
+    *) return 1 ;;
+  esac
+}`
+
+test('formats: the former format is refused untouched, and the command in the hint gets its files', async ({
+  skip,
+}) => {
+  const dataDir = unpack(FORMAT - 1)
+  const before = exactTree(dataDir)
+  const { code, stderr } = await runCli(['start', '--data-dir', dataDir])
+  expect(code).toBe(1)
+  expect(exactTree(dataDir)).toEqual(before)
+  const [command, commit = ''] = /git checkout ([0-9a-f]{8}) .*/.exec(stderr)!
+  if (git('cat-file', '-e', commit).status !== 0) skip(`its end needs git and the commit ${commit}`)
+
+  const cwd = join(tempDir(), 'clone')
+  git('clone', '--shared', '--no-checkout', ROOT, cwd)
+  const env = { PATH: process.env.PATH, HOME: tempDir(), ROOT }
+  execFileSync('sh', ['-c', `${NPM}\n${command}`], { cwd, env, stdio: 'pipe' })
+  const node = await spawnNode()
+  await node.ok(['put', '-r', join(cwd, 'OUT'), '/files'])
+  expect((await node.ok(['cat', '/files/letters/a.txt'])).stdout).toBe('second')
+})
+
+test('formats: --version names the commit and the format', async () => {
+  const commit = existsSync(join(ROOT, '.git')) && git('rev-parse', 'HEAD').stdout?.slice(0, 8)
+  const { stdout } = await runCli(['--version'])
+  expect(stdout.replace('-dirty', '')).toContain(
+    `(commit ${commit || 'unknown'}, format ${FORMAT})`,
+  )
 })

@@ -1,11 +1,11 @@
 import type { Connection, Stream } from '@libp2p/interface'
 import { expect, test } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
+import { DpsError, protocolId } from '../../src/base/index.js'
 import type { DpsLibp2p } from '../../src/network/host/libp2p.js'
 import { ReservedConnections } from '../../src/network/host/reserved.js'
 
 const PEER = '12D3KooWGC6TvWhfapngX6wvJHMYvKpDMXPb3ZnCZ6dMoaMtimQ5'
-const RAFT = '/dps/raft/1.0.0'
+const RAFT = protocolId('raft')
 const CHUNK = '/dps/chunk/1.0.0'
 const signal = new AbortController().signal
 

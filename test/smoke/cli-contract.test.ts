@@ -12,6 +12,7 @@ import { readdir, readFile, readlink, symlink, writeFile } from 'node:fs/promise
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
+import { FORMAT } from '../../src/base/index.js'
 import {
   errorOf,
   get,
@@ -106,7 +107,9 @@ describe('start', () => {
     for (const secret of ['identity.key', 'api.json']) {
       expect(statSync(join(dataDir, secret)).mode & 0o777, secret).toBe(0o600)
     }
-    expect(JSON.parse(await readFile(join(dataDir, 'version.json'), 'utf8')).dataFormat).toBe(1)
+    expect(JSON.parse(await readFile(join(dataDir, 'version.json'), 'utf8')).dataFormat).toBe(
+      FORMAT,
+    )
     const config = await readFile(join(dataDir, 'config.toml'), 'utf8')
     expect(config).toContain('# ')
 

@@ -3,6 +3,7 @@ import fs, { chmod, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:f
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { FORMAT } from '../../src/base/index.js'
 import { DataDir, openMeta } from '../../src/store/index.js'
 import { tempDir } from '../support/temp.js'
 
@@ -39,7 +40,7 @@ test('data dir: is created with private permissions and a version, and opens aga
   const path = join(tempDir(), 'new')
   const dir = await DataDir.open(path, { create: true })
   expect((await stat(path)).mode & 0o777).toBe(0o700)
-  expect(JSON.parse(await readFile(dir.paths.version, 'utf8'))).toEqual({ dataFormat: 1 })
+  expect(JSON.parse(await readFile(dir.paths.version, 'utf8'))).toEqual({ dataFormat: FORMAT })
   await dir.close()
   await (await DataDir.open(path, { create: false })).close()
   expect(await readdir(path)).toEqual(['version.json'])
@@ -115,10 +116,11 @@ test('data dir: of ten processes, one gets a stale lock', async () => {
 
 test('data dir: refuses a newer version without changing it', async () => {
   const path = tempDir()
-  await writeFile(join(path, 'version.json'), '{"dataFormat":2}')
+  await writeFile(join(path, 'version.json'), JSON.stringify({ dataFormat: FORMAT + 1 }))
   await expect(DataDir.open(path, { create: true })).rejects.toMatchObject({
     code: 'FAILED_PRECONDITION',
-    message: expect.stringContaining('newer'),
+    reason: 'OTHER_FORMAT',
+    hint: expect.stringContaining('newer'),
   })
   expect(await readdir(path)).toEqual(['version.json'])
 })

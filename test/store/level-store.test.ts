@@ -1,6 +1,7 @@
 import { appendFile, cp, readdir, readFile, readlink, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { FORMAT } from '../../src/base/index.js'
 import { LevelChunkStore } from '../../src/store/index.js'
 import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -128,7 +129,7 @@ test('level store: refuses a disk with a newer format, or without its marker', a
   await (await openStore(path)).stop()
   const marker = join(path, 'disk.json')
   const text = await readFile(marker, 'utf8')
-  await writeFile(marker, text.replace('"format":1', '"format":2'))
+  await writeFile(marker, text.replace(`"format":${FORMAT}`, `"format":${FORMAT + 1}`))
   await expect(openStore(path)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
   await rm(marker)
   await expect(openStore(path)).rejects.toMatchObject({

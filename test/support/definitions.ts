@@ -6,6 +6,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import ts from 'typescript'
+import { protocolId } from '../../src/base/index.js'
 import { ROOT } from './processes.js'
 
 /** The value of `path/file.ts#NAME.property[0].property`, a path from the project's root. */
@@ -117,6 +118,9 @@ function evaluate(file: string, expression: ts.Expression): unknown {
   if (ts.isNewExpression(node) && node.expression.getText() === 'Set') {
     return evaluate(file, node.arguments![0]!)
   }
+  if (ts.isCallExpression(node) && node.expression.getText() === 'protocolId') {
+    return protocolId(evaluate(file, node.arguments[0]!) as string)
+  }
   if (ts.isCallExpression(node) && node.arguments.length === 1) {
     // Shapes of settings: `choice([...])`.
     return evaluate(file, node.arguments[0]!)
@@ -151,20 +155,34 @@ function evaluate(file: string, expression: ts.Expression): unknown {
 
 /** Messages of a .proto, nested ones as `Outer.Inner`: field name → number. */
 export function protoMessages(file: string): Map<string, Record<string, number>> {
+  const numbersOf = (fields: ProtoField[]) =>
+    Object.fromEntries(fields.map(({ name, number }) => [name, number]))
+  return new Map([...protoFields(file)].map(([message, fields]) => [message, numbersOf(fields)]))
+}
+
+interface ProtoField {
+  name: string
+  number: number
+  /** With `repeated` or `optional`. Empty for the value of an enum. */
+  type: string
+}
+
+/** As {@link protoMessages}, with the types. */
+export function protoFields(file: string): Map<string, ProtoField[]> {
   const text = readFileSync(join(ROOT, file), 'utf8').replace(/\/\/.*$/gm, '')
-  const messages = new Map<string, Record<string, number>>()
+  const messages = new Map<string, ProtoField[]>()
   const path: (string | undefined)[] = []
   const tokens =
-    /\b(?:message|enum)\s+(\w+)\s*\{|\boneof\s+\w+\s*(\{)|(\})|(\w+)\s*=\s*(\d+)\s*(?:\[[^\]]*\])?\s*;/g
-  for (const [, opened, oneof, closed, field, number] of text.matchAll(tokens)) {
+    /\b(?:message|enum)\s+(\w+)\s*\{|\boneof\s+\w+\s*(\{)|(\})|((?:[\w.<>,]+ )*)(\w+)\s*=\s*(\d+)\s*(?:\[[^\]]*\])?\s*;/g
+  for (const [, opened, oneof, closed, type = '', field, number] of text.matchAll(tokens)) {
     if (opened !== undefined) {
       path.push(opened)
-      messages.set(path.filter(Boolean).join('.'), {})
+      messages.set(path.filter(Boolean).join('.'), [])
     } else if (oneof !== undefined) path.push(undefined)
     else if (closed !== undefined) path.pop()
     else if (field !== undefined) {
       const message = messages.get(path.filter(Boolean).join('.'))
-      if (message !== undefined) message[field] = Number(number)
+      message?.push({ name: field, number: Number(number), type: type.trim() })
     }
   }
   return messages

@@ -32,6 +32,14 @@ export function localTree(root: string, prefix = ''): Tree {
   return tree
 }
 
+/** Every name below a folder with its time and the hash of its bytes. It differs after any write. */
+export function exactTree(root: string): string[] {
+  return ['.', ...fs.readdirSync(root, { recursive: true, encoding: 'utf8' })].map((name) => {
+    const stats = fs.statSync(join(root, name))
+    return `${name} ${stats.mtimeMs} ${stats.isFile() && sha256(fs.readFileSync(join(root, name)))}`
+  })
+}
+
 export async function driveTree(client: ApiClient, root: string, prefix = ''): Promise<Tree> {
   const tree: Tree = {}
   const pages = await collect(client.namespace.listPath({ path: `${root}/${prefix}` }))

@@ -7,7 +7,7 @@ import { Encrypter } from '../../src/vault/format/age.js'
 import { keyObject, recipientOf } from '../../src/vault/format/keys.js'
 import { startPeer } from '../support/nodes.js'
 import { tempDir } from '../support/temp.js'
-import { localTree } from '../support/trees.js'
+import { exactTree } from '../support/trees.js'
 import { Home } from './home.js'
 
 async function addKey({ words, place }: Home, stamp: string): Promise<void> {
@@ -28,17 +28,17 @@ test('a vault of another format is refused untouched, but one added key prevents
 
   const empty = new Home(await startPeer('empty'), home)
   for (const [stamp, message] of [
-    [newer, /written by commit abcdef12.*update/s],
+    [newer, /written by commit abcdef12.*newer version/s],
     ['', /has format 1,.*git checkout bb18ac4f.*vault restore/s],
   ] as const) {
     for (const path of home.objects('keys')) rmSync(path)
     await addKey(home, stamp)
-    const before = localTree(location)
+    const before = exactTree(location)
     for (const command of ['snapshots', `restore --to ${tempDir()}`, 'rebuild', 'take-over v']) {
       const { code, stderr } = await empty.run(`vault ${command} ${location}`)
       expect(stderr, command).toMatch(message)
       expect(code).toBe(1)
     }
-    expect(localTree(location)).toEqual(before)
+    expect(exactTree(location)).toEqual(before)
   }
 })

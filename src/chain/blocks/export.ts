@@ -1,10 +1,10 @@
-import { DpsError } from '../../base/index.js'
+import { DpsError, FORMAT } from '../../base/index.js'
 
-const FORMAT = 'dps-history 1'
+const START = `dps-history ${FORMAT}`
 
 /** Pages may be encrypted. Then `key` is the id of the key. */
 export type ExportItem =
-  | { readonly format: typeof FORMAT }
+  | { readonly format: string }
   /** A signed note, and whether the file contains the pages of its state. */
   | { readonly block: string; readonly hasState: boolean }
   | { readonly page: Uint8Array; readonly key?: string }
@@ -15,7 +15,13 @@ export interface ExportEnd {
   readonly pages: number
 }
 
-export const EXPORT_START: ExportItem = { format: FORMAT }
+export const EXPORT_START: ExportItem = { format: START }
+
+/** The number in the first line of an export of any format. Undefined for other lines. */
+export function formatOfExport(line: string): number | undefined {
+  const [, digits] = /^\{"format":"dps-history (\d{1,9})"/.exec(line) ?? []
+  return digits === undefined ? undefined : Number(digits)
+}
 
 /** @returns the line with its newline */
 export function formatExportItem(item: ExportItem): string {
@@ -42,7 +48,7 @@ export function parseExportItem(line: string): ExportItem {
 function itemOf(line: string): ExportItem | undefined {
   try {
     const value = Object(JSON.parse(line)) as Record<string, unknown>
-    if (value.format === FORMAT) return EXPORT_START
+    if (value.format === START) return EXPORT_START
     if (typeof value.block === 'string') {
       return { block: value.block, hasState: value.hasState === true }
     }

@@ -1,12 +1,12 @@
 /** Reads and checks an exported history, without a node and without its cluster. */
 import { closeSync, openSync, readSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, FORMAT, otherFormat, toDpsError } from '../../base/index.js'
 import { type PageName, pageName } from '../tree/page.js'
 import type { PageSource } from '../tree/pages.js'
 import { type Block, parseBlock } from './block.js'
 import type { HistoryKeys } from './encryption.js'
-import { parseExportItem } from './export.js'
+import { formatOfExport, parseExportItem } from './export.js'
 import { parseNote } from './note.js'
 import { type ChainFault, type ChainSummary, checkChain } from './verify.js'
 
@@ -35,7 +35,7 @@ export class ExportedHistory {
   /**
    * @param keys decrypt the file, if it is encrypted
    * @throws INVALID_ARGUMENT if the file is not an exported history, DATA_LOSS if a line is damaged or the end
-   * is missing
+   * is missing, FAILED_PRECONDITION if it has another format
    */
   static async open(path: string, keys?: HistoryKeys): Promise<ExportedHistory> {
     const scanned = await scan(path, keys)
@@ -154,6 +154,11 @@ function parsed(line: string, number: number) {
     return parseExportItem(line)
   } catch (error) {
     if (number > 1) throw damaged(number, toDpsError(error).message)
+    const format = formatOfExport(line) ?? FORMAT
+    if (format !== FORMAT) {
+      const wayOut = { goal: 'read it', args: 'history verify FILE' }
+      throw otherFormat('this exported history', { format }, wayOut)
+    }
     throw new DpsError('INVALID_ARGUMENT', 'this is not an exported history', {
       hint: 'make one with: dps-node history export FILE',
     })

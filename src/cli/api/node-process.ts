@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { type AbortOptions, DpsError, delay } from '../../base/index.js'
+import { type AbortOptions, checkVersionFile, DpsError, delay } from '../../base/index.js'
 import { tilde } from '../output/errors.js'
 
 export interface RunningNode {
@@ -125,6 +125,13 @@ function answers(url: string): Promise<boolean> {
 
 export function hasDataDir(dataDir: string): boolean {
   return existsSync(join(dataDir, 'version.json'))
+}
+
+/** Does without the store, which most commands don't load. @throws FAILED_PRECONDITION for another format */
+export function checkDataFormat(dataDir: string): void {
+  if (!hasDataDir(dataDir)) return
+  const text = readFileSync(join(dataDir, 'version.json'), 'utf8')
+  checkVersionFile(text, dataDir, { isDevice: isDevice(dataDir) })
 }
 
 /** Whether the data directory is that of a device, which runs no node. */

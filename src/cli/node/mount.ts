@@ -13,7 +13,7 @@ import { dirname, join, resolve } from 'node:path'
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
-import { isAlive, readApiFile } from '../api/node-process.js'
+import { checkDataFormat, isAlive, readApiFile } from '../api/node-process.js'
 import { entryAt, readStateOf } from '../api/paths.js'
 import { tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
@@ -142,6 +142,8 @@ async function serve({ settings, io, err }: CommandContext, options: Options): P
   const connect = async (report: (since: string) => void) => {
     const found = readApiFile(settings.dataDir)
     if (!found || !isAlive(found.pid)) return undefined
+    // A mount outlives its node, which may come back as another version.
+    checkDataFormat(settings.dataDir)
     const onStale = (since: string) => {
       report(since)
       if (since === loggedSince) return

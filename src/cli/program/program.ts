@@ -1,6 +1,7 @@
 /** Defines the commands with their arguments, options and help. Loads no large modules. */
 
 import { Command } from 'commander'
+import { FORMAT, OWN_STAMP } from '../../base/index.js'
 import { packageVersion } from '../../config/index.js'
 import type { CliCommand, Operand, Options } from '../api/context.js'
 import { SettingOption, sizeArgument, wholeNumber } from '../options.js'
@@ -57,7 +58,7 @@ export function buildProgram(init: ProgramInit): Command {
   program.helpInformation = () => firstHelp(program.name())
   program
     .description('Peer-to-peer storage. Without a command, it starts the node.')
-    .version(`dps-node ${packageVersion()}`, '-v, --version', 'print the version')
+    .version(versionLine(), '-v, --version', 'print the version')
     .helpOption('-h, --help', 'show usage')
     .helpCommand(false)
     .exitOverride()
@@ -364,6 +365,10 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
   )
 }
 
+function versionLine(): string {
+  return `dps-node ${packageVersion()} (commit ${OWN_STAMP.commit ?? 'unknown'}, format ${FORMAT})`
+}
+
 function addOtherCommands({ program, act, leaf }: Build, out: ProgramInit['out']): void {
   program.commandsGroup('Other:')
   act(
@@ -371,9 +376,9 @@ function addOtherCommands({ program, act, leaf }: Build, out: ProgramInit['out']
     async () => async (context) => {
       if (context.json) {
         const { version: node } = process
-        context.value({ version: packageVersion(), nodeVersion: node })
+        context.value({ version: packageVersion(), ...OWN_STAMP, nodeVersion: node })
       } else {
-        context.line(`dps-node ${packageVersion()}`)
+        context.line(versionLine())
       }
     },
     true,

@@ -25,7 +25,9 @@ export function allPairs(context: CommandContext): SyncPair[] {
     try {
       return files.read(id) ?? []
     } catch (thrown) {
-      const { message, hint } = toDpsError(thrown)
+      const { message, hint, reason } = toDpsError(thrown)
+      // Otherwise `sync add` would take its folder over.
+      if (reason === 'OTHER_FORMAT') throw thrown
       context.noteAsIs(`warning: ${message}${hint ? `; ${hint}` : ''}`)
       return []
     }

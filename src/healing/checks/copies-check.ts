@@ -13,6 +13,7 @@ import {
   DpsError,
   PacedWorker,
   type Part,
+  protocolId,
   type Timers,
   toDpsError,
 } from '../../base/index.js'
@@ -33,7 +34,7 @@ import {
 import { failedExtents, newAudit, prove } from './proofs.js'
 import { repairMissing, type Verifier } from './verifier.js'
 
-const DURABILITY_PROTOCOL = '/dps/durability/1.0.0'
+const DURABILITY_PROTOCOL = protocolId('durability')
 const METHOD = { check: 'check', prove: 'prove' } as const
 
 export interface CopiesCheckComponents {

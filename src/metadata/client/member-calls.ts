@@ -32,7 +32,7 @@ export const CLUSTER_METHOD = {
 
 /** The network functions that a cluster needs. */
 export interface ClusterNetwork {
-  /** Sends a request on `/dps/cluster/1.0.0` and returns the answer. @throws as `CallClient.call` */
+  /** Sends a request on `/dps/cluster` and returns the answer. @throws as `CallClient.call` */
   call(
     peerId: string,
     method: string,

@@ -1,8 +1,8 @@
 /**
- * Forwards proposals between members on `/dps/cluster/1.0.0`. Other methods of the cluster use the same
+ * Forwards proposals between members on `/dps/cluster`. Other methods of the cluster use the same
  * protocol.
  */
-import { type AbortOptions, DpsError, type Part, toDpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, type Part, protocolId, toDpsError } from '../../base/index.js'
 import {
   type Call,
   CallClient,
@@ -16,7 +16,7 @@ import type { Log, Metrics, RequestIds } from '../../observability/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
 import { decodeProposeRequest, encodeProposeRequest, type ProposeTarget } from '../machine/index.js'
 
-const CLUSTER_PROTOCOL = '/dps/cluster/1.0.0'
+const CLUSTER_PROTOCOL = protocolId('cluster')
 const PROPOSE_METHOD = 'propose'
 
 /** A command of at most 1 MiB and its envelope. */

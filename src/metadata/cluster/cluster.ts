@@ -135,7 +135,7 @@ export class Cluster implements Part {
   readonly #revocations: RevocationWorker
   readonly #upkeep: ClusterUpkeep
   readonly #moves: ClusterMoves
-  /** Handles requests on `/dps/cluster/1.0.0`; see `calls.ts`. */
+  /** Handles requests on `/dps/cluster`; see `calls.ts`. */
   readonly server: MemberServer
 
   constructor(components: ClusterComponents, init: ClusterInit) {

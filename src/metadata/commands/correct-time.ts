@@ -76,7 +76,7 @@ function readShift(from: PackedReader): TimeShift {
   return { shiftMs: sign * from.u64() || 0, notBeforeMs: from.u64(), beyondMs: from.u64() }
 }
 
-const CORRECTION: RecordCodec<TimeCorrection> = {
+export const CORRECTION: RecordCodec<TimeCorrection> = {
   encode: (correction, into) => {
     into.u8(LAYOUT)
     writeShift(into, correction)

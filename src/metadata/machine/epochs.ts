@@ -25,7 +25,7 @@ interface Epoch {
   beganMs: number
 }
 
-const EPOCHS: RecordCodec<Epoch> = {
+export const EPOCHS: RecordCodec<Epoch> = {
   encode: ({ first, last, term, beganMs }, into) => {
     for (const number of [first, last, term, beganMs]) into.u64(number)
   },

@@ -1,5 +1,5 @@
 /**
- * Converts between `protos/dps/cluster/v1` and the types of this module: `/dps/cluster/1.0.0` and invitation
+ * Converts between `protos/dps/cluster/v1` and the types of this module: `/dps/cluster` and invitation
  * tokens.
  */
 import { createHash } from 'node:crypto'

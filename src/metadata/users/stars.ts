@@ -50,7 +50,7 @@ function readList(from: PackedReader): Star[] {
   }))
 }
 
-const STARS: RecordCodec<readonly Star[]> = {
+export const STARS: RecordCodec<readonly Star[]> = {
   encode: (stars, into) => {
     into.u8(LAYOUT)
     writeList(into, stars)

@@ -4,7 +4,8 @@
  */
 import type { Connection, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import { DpsError } from '../../base/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
+import { openStreamOn } from '../peer-format.js'
 import { parseMultiaddr, parsePeerId, withoutPeer, withPeer } from './address.js'
 import type { DpsLibp2p } from './libp2p.js'
 
@@ -48,6 +49,10 @@ const ATTEMPTS_MAX = 3
 /** The errors with which libp2p refuses a stream on a connection that works. */
 const REFUSALS = new Set(['UnsupportedProtocolError', 'TooManyOutboundProtocolStreamsError'])
 
+function isRefusal(error: unknown): boolean {
+  return REFUSALS.has(Object(error).name) || toDpsError(error).reason === 'OTHER_FORMAT'
+}
+
 export class ReservedConnections {
   readonly #init: ReservedConnectionsInit
   readonly #reserved = new WeakSet<Connection>()
@@ -86,12 +91,12 @@ export class ReservedConnections {
       if (this.#reserved.has(connection)) continue
       this.#shared.add(connection)
       try {
-        return await connection.newStream(protocol, { signal })
+        return await openStreamOn(connection, protocol, { signal })
       } catch (error) {
         const name = error instanceof Error ? error.name : ''
         // Its multiplexer has closed, and its status still says open.
         if (name === 'ConnectionClosedError') connection.abort(error as Error)
-        else if (free === undefined || signal.aborted || REFUSALS.has(name)) throw error
+        else if (free === undefined || signal.aborted || isRefusal(error)) throw error
       }
     }
     throw new DpsError('UNAVAILABLE', `no connection to ${peerId} can be shared`)
@@ -117,7 +122,7 @@ export class ReservedConnections {
         else void hangUp(connection, reason)
       }
       try {
-        const stream = await connection.newStream(protocol, { signal })
+        const stream = await openStreamOn(connection, protocol, { signal })
         return {
           stream,
           cut: (reason) => cut(reason, stream),

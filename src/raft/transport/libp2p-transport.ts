@@ -1,5 +1,5 @@
 /**
- * Carries Raft's messages between members over libp2p, with the protocol `/dps/raft/1.0.0`.
+ * Carries Raft's messages between members over libp2p, with the protocol `/dps/raft`.
  *
  * Each member opens one long-lived stream to each other member, on a connection of its own. On a
  * shared connection, the transfer of chunks would delay heartbeats by more than an election

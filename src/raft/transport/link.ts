@@ -4,6 +4,7 @@ import {
   type Clock,
   childController,
   DpsError,
+  protocolId,
   type Random,
   type Timers,
   toDpsError,
@@ -15,7 +16,7 @@ import type { Log } from '../../observability/index.js'
 import type { Message } from '../core/types.js'
 import { decodeFrame, encodeHello, encodeMessage, encodePing, type Hello } from './message-codec.js'
 
-export const RAFT_PROTOCOL = '/dps/raft/1.0.0'
+export const RAFT_PROTOCOL = protocolId('raft')
 export const RAFT_HEADER_BYTES_MAX = 64 * 1024
 /**
  * Most messages that are kept while the stream is being opened. The newest ones stay: enough for an
@@ -86,6 +87,7 @@ export class MemberLink {
   #open: Open | undefined
   /** Messages that wait for the stream to open. */
   #waiting: Message[] = []
+  #hadOtherFormat = false
   #attempting = false
   #failures = 0
   #cancelRetry: () => void = () => {}
@@ -198,7 +200,10 @@ export class MemberLink {
       this.#onOpened(await withDeadline(openTimeoutMs, 'a connection', open, { signal }))
     } catch (error) {
       if (this.#stopping.signal.aborted) return
-      this.#components.log.debug({ err: error }, 'could not connect to a member')
+      const hasOtherFormat = toDpsError(error).reason === 'OTHER_FORMAT'
+      const level = hasOtherFormat && !this.#hadOtherFormat ? 'warn' : 'debug'
+      this.#hadOtherFormat = hasOtherFormat
+      this.#components.log[level]({ err: error }, 'could not connect to a member')
       this.#retryLater()
     } finally {
       attempt.dispose()

@@ -1,10 +1,17 @@
 /**
- * Transfers snapshots between members, as calls of `/dps/raft-snapshot/1.0.0` on the ordinary
+ * Transfers snapshots between members, as calls of `/dps/raft-snapshot` on the ordinary
  * connection. A transfer consists of a `begin` call, whose answer says how many pieces the receiver
  * already has, then the missing pieces in order, each answered when it is written, and a `finish`
  * call.
  */
-import { type AbortOptions, crc32c, DpsError, SerialQueue, toDpsError } from '../../base/index.js'
+import {
+  type AbortOptions,
+  crc32c,
+  DpsError,
+  protocolId,
+  SerialQueue,
+  toDpsError,
+} from '../../base/index.js'
 import {
   type Call,
   CallClient,
@@ -29,7 +36,7 @@ import {
 import { peerOf } from './node-id.js'
 import type { Receiver, SnapshotMessage } from './transport.js'
 
-const SNAPSHOT_PROTOCOL = '/dps/raft-snapshot/1.0.0'
+const SNAPSHOT_PROTOCOL = protocolId('raft-snapshot')
 /** Twice the size of the pieces that a state machine makes. */
 const RECEIVED_PIECE_BYTES_MAX = 2 * 1024 * 1024
 /** Pieces sent at once: enough to use the connection while the receiver writes one. */

@@ -5,18 +5,17 @@
 import { randomUUID } from 'node:crypto'
 import { mkdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { DpsError, OWN_STAMP, parseStamp } from '../../base/index.js'
 import { decodeRecordHeader, digestKey } from '../../content/index.js'
 import { repairLevel } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
-import { formatOf } from '../disk/data-dir.js'
+import { checkDiskFormat } from '../disk/disk-list.js'
 import { BALLAST_BYTES, type DiskSpace } from '../disk/disk-space.js'
 import { writeFileDurably } from '../disk/write-file.js'
 import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
 import { headerOfKey, locationOf, sequenceOfKey } from './keys.js'
 
-const FORMAT = 1
 /**
  * Shortest time between two attempts to reopen. An attempt is made only when a caller needs the
  * store.
@@ -312,21 +311,12 @@ export class Databases {
           hint: 'check that the right disk is mounted there, then restore that file',
         })
       }
-      this.#marker = `${JSON.stringify({ format: FORMAT, id: randomUUID() })}\n`
+      this.#marker = `${JSON.stringify({ ...OWN_STAMP, id: randomUUID() })}\n`
       await writeFileDurably(path, this.#marker)
       return
     }
-    const format = formatOf(text)
-    if (format === undefined) throw new DpsError('DATA_LOSS', `${path} is damaged`)
-    if (format > FORMAT) {
-      throw new DpsError(
-        'FAILED_PRECONDITION',
-        `${path}: format ${format} is newer than ${FORMAT}`,
-        {
-          hint: 'use the dps-node version that wrote it, or a newer one',
-        },
-      )
-    }
+    if (parseStamp(text) === undefined) throw new DpsError('DATA_LOSS', `${path} is damaged`)
+    await checkDiskFormat(this.#path)
   }
 
   #readMarker(): Promise<string | undefined> {

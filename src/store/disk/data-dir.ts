@@ -1,14 +1,20 @@
 /** A node's data directory: its layout, its format version, and a lock against a second process. */
 import { chmod, mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
-import { DpsError, shellWord, toDpsError } from '../../base/index.js'
-import { diskIdOf, eraseDisk, otherDisks } from './disk-list.js'
+import {
+  checkVersionFile,
+  DpsError,
+  FORMAT,
+  OWN_STAMP,
+  parseStamp,
+  toDpsError,
+} from '../../base/index.js'
+import { checkDiskFormat, diskIdOf, eraseDisk, otherDisks } from './disk-list.js'
 import { makeRoom } from './disk-space.js'
 import { LockFile } from './lock-file.js'
 import { writeFileDurably } from './write-file.js'
 
-const DATA_FORMAT = 1
-const VERSION_TEXT = JSON.stringify({ dataFormat: DATA_FORMAT })
+const VERSION_TEXT = JSON.stringify({ dataFormat: FORMAT })
 const EXIT_NO_DATA_DIR = 10
 
 export interface DataDirPaths {
@@ -86,6 +92,7 @@ export class DataDir {
    */
   static async open(path: string, { create }: { create: boolean }): Promise<DataDir> {
     const paths = DataDir.pathsOf(path)
+    await DataDir.checkFormat(path)
     if (!(await DataDir.exists(path))) {
       if (!create) {
         throw new DpsError('FAILED_PRECONDITION', `no data directory at ${paths.root}`, {
@@ -106,7 +113,6 @@ export class DataDir {
       await refuseForeignFolder(paths.root)
       await makeRoot(paths.root)
     }
-    await DataDir.checkFormat(path)
     const lock = await takeLock(paths)
     try {
       await makeRoom(paths.disk)
@@ -119,21 +125,16 @@ export class DataDir {
   }
 
   /**
-   * Only reads the version file. One that is missing or damaged passes.
+   * Only reads. The marker of the disk also tells the format if the version file was lost or edited.
    *
-   * @throws FAILED_PRECONDITION if a newer program or a development build from before format 1 wrote the directory
+   * @param path a data directory, or a single disk
+   * @throws FAILED_PRECONDITION with the reason OTHER_FORMAT
    */
   static async checkFormat(path: string): Promise<void> {
-    const { root, version } = DataDir.pathsOf(path)
-    const text = await readFile(version, 'utf8').catch(() => '')
-    const format = formatOf(text, 'dataFormat')
-    if (format === undefined && formatOf(text) !== undefined) throw earlierBuild(root)
-    if (format === undefined || format <= DATA_FORMAT) return
-    throw new DpsError(
-      'FAILED_PRECONDITION',
-      `${version}: format ${format} is newer than ${DATA_FORMAT}, the newest known here`,
-      { hint: 'use the dps-node version that wrote it, or a newer one' },
-    )
+    const { root, disk, version } = DataDir.pathsOf(path)
+    checkVersionFile(await readFile(version, 'utf8').catch(() => ''), root)
+    await checkDiskFormat(disk)
+    await checkDiskFormat(root)
   }
 
   /** Process id of another process that uses the directory. */
@@ -155,10 +156,11 @@ export class DataDir {
    * `identity` is set. Nothing else in the directory is touched. If it was interrupted, call it
    * again.
    *
-   * @throws FAILED_PRECONDITION, exit 11, when another process uses the directory
+   * @throws FAILED_PRECONDITION, when the directory has another format, or another process uses it (exit 11)
    */
   static async erase(path: string, { identity }: { identity: boolean }): Promise<void> {
     const paths = DataDir.pathsOf(path)
+    await DataDir.checkFormat(path)
     const lock = await takeLock(paths)
     try {
       await eraseOtherDisks(paths)
@@ -277,34 +279,13 @@ async function checkVersion({ version }: DataDirPaths, create: boolean): Promise
     throw error
   })
   if (text === undefined) {
-    await writeFileDurably(version, `${VERSION_TEXT}\n`)
+    const stamp = { dataFormat: FORMAT, commit: OWN_STAMP.commit }
+    await writeFileDurably(version, `${JSON.stringify(stamp)}\n`)
     return
   }
-  if (formatOf(text, 'dataFormat') === undefined) {
+  if (parseStamp(text, 'dataFormat') === undefined) {
     throw new DpsError('DATA_LOSS', `${version} is damaged`, {
       hint: `restore it: ${VERSION_TEXT}`,
     })
-  }
-}
-
-/** Those builds wrote `{"format":1}`. With another name for the number, each side refuses the directories of the other. */
-function earlierBuild(root: string): DpsError {
-  const get = `node bin/dps-node.cjs get / -o OUT --data-dir ${shellWord(root)}`
-  return new DpsError(
-    'FAILED_PRECONDITION',
-    `${root} was written by a development build from before format ${DATA_FORMAT}; nothing in it was changed`,
-    {
-      hint: `put its files into a new data directory. To get them out, run in a clone of the project: git checkout 5ca7d905 && npm ci && ${get}`,
-    },
-  )
-}
-
-/** Reads the format number from a marker file's JSON. Returns `undefined` when it is unreadable. */
-export function formatOf(text: string, field = 'format'): number | undefined {
-  try {
-    const format = (JSON.parse(text) as Record<string, unknown>)[field]
-    return Number.isSafeInteger(format) ? (format as number) : undefined
-  } catch {
-    return undefined
   }
 }

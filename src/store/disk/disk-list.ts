@@ -7,10 +7,16 @@
 import { randomUUID } from 'node:crypto'
 import { readdir, readFile, rm } from 'node:fs/promises'
 import { isAbsolute, join, relative, resolve } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import {
+  DpsError,
+  FORMAT,
+  OWN_STAMP,
+  otherFormat,
+  parseStamp,
+  shellWord,
+} from '../../base/index.js'
 import { writeFileDurably } from './write-file.js'
 
-const FORMAT = 1
 const MARKER = 'disk.json'
 /** The files of a disk. Everything else in its folder belongs to others. */
 const FILES = ['chunks', 'index', 'index.broken', 'index.rebuild', 'ballast', MARKER]
@@ -46,23 +52,19 @@ export class DiskList {
     this.disks = [{ path: relative(root, own) }]
   }
 
-  /** @throws DATA_LOSS if the list is damaged, FAILED_PRECONDITION if a newer program wrote it */
+  /** @throws DATA_LOSS if the list is damaged, FAILED_PRECONDITION if it has another format */
   async load(): Promise<void> {
     const text = await readFile(this.#file, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined
       throw error
     })
     if (text === undefined) return
-    const { format, disks } = parsed(text)
-    if (format > FORMAT) {
-      throw new DpsError('FAILED_PRECONDITION', `${this.#file} was written by a newer dps-node`, {
-        hint: 'use the dps-node version that wrote it, or a newer one',
-      })
-    }
+    const hint = 'delete it, then add the disks again: dps-node disk add DIR'
+    const stamp = parseStamp(text)
+    if (stamp !== undefined && stamp.format !== FORMAT) throw otherFormat(this.#file, stamp, hint)
+    const disks = stamp && JSON.parse(text).disks
     if (!Array.isArray(disks) || disks.some((disk) => typeof disk?.path !== 'string')) {
-      throw new DpsError('DATA_LOSS', `${this.#file} is damaged`, {
-        hint: 'delete it, then add the disks again: dps-node disk add DIR',
-      })
+      throw new DpsError('DATA_LOSS', `${this.#file} is damaged`, { hint })
     }
     this.disks = disks
   }
@@ -84,14 +86,6 @@ export class DiskList {
   /** On Windows, the case of the path doesn't matter. */
   isAt(disk: ListedDisk, path: string): boolean {
     return relative(this.pathOf(disk), path) === ''
-  }
-}
-
-function parsed(text: string): { format: number; disks?: ListedDisk[] } {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return { format: FORMAT }
   }
 }
 
@@ -124,6 +118,16 @@ export async function readMarker(folder: string): Promise<DiskMarker | undefined
   }
 }
 
+/** A folder without a readable marker passes. @throws FAILED_PRECONDITION with the reason OTHER_FORMAT */
+export async function checkDiskFormat(folder: string): Promise<void> {
+  const stamp = parseStamp(await readFile(join(folder, MARKER), 'utf8').catch(() => ''))
+  if (stamp === undefined || stamp.format === FORMAT) return
+  throw otherFormat(`the disk ${folder}`, stamp, {
+    goal: 'get its files',
+    args: `salvage DATA_DIR ${shellWord(folder)} --to OUT`,
+  })
+}
+
 /**
  * Makes an empty folder a disk of this node. A folder that was one before keeps its chunks.
  *
@@ -139,6 +143,7 @@ export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): P
       exitCode: 1,
     })
   })
+  await checkDiskFormat(folder)
   const before = await readMarker(folder)
   if (before !== undefined && before.peerId !== owner.peerId) {
     throw new DpsError('FAILED_PRECONDITION', `${folder} is a disk of another node`, {
@@ -153,11 +158,12 @@ export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): P
     })
   }
   const marker = { id: before?.id ?? randomUUID(), ...owner }
-  await writeFileDurably(join(folder, MARKER), `${JSON.stringify({ format: FORMAT, ...marker })}\n`)
+  await writeFileDurably(join(folder, MARKER), `${JSON.stringify({ ...OWN_STAMP, ...marker })}\n`)
   return marker
 }
 
 /** Deletes the files of a disk, the marker last. */
 export async function eraseDisk(folder: string): Promise<void> {
+  await checkDiskFormat(folder)
   for (const name of FILES) await rm(join(folder, name), { recursive: true, force: true })
 }

@@ -25,6 +25,7 @@ import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
 import type { DataDirPaths } from '../disk/data-dir.js'
 import {
+  checkDiskFormat,
   DiskList,
   type DiskMarker,
   diskIdOf,
@@ -131,9 +132,10 @@ export class Disks implements Part {
     this.#watcher = new PacedWorker(context, check, { name: 'disk-check', slowsWhenIdle: true })
   }
 
-  /** @throws the error of the first disk if none can be opened */
+  /** @throws the error of the first disk if none can be opened, FAILED_PRECONDITION if one has another format */
   async start(): Promise<void> {
     await this.#list.load()
+    for (const listed of this.#list.disks) await checkDiskFormat(this.#list.pathOf(listed))
     this.#disks = this.#list.disks.map((listed) => this.#diskOf(listed))
     this.chunks.hasSeveral = this.#disks.length > 1
     for (const disk of this.#disks) await this.#open(disk)

@@ -1,5 +1,5 @@
 /** What a pair keeps in its database: the tree, with one record for each item, and a few facts about the whole. */
-import { AssertionError } from '../../base/index.js'
+import { AssertionError, FORMAT, otherFormat } from '../../base/index.js'
 import {
   type EarlierState,
   isKnown,
@@ -12,7 +12,6 @@ import { type DiskTraits, localKeyOf } from './local-folder.js'
 import type { RecentLoss } from './mass-change.js'
 import type { ClusterPosition, RecordStore } from './ports.js'
 
-const FORMAT = 1
 const FACTS_KEY = 'facts'
 
 export interface PairFacts {
@@ -71,11 +70,15 @@ export class PairState {
     this.tree = foldsCase || foldsUnicode ? new SyncTree(localKeyOf(facts.traits)) : new SyncTree()
   }
 
-  /** Undefined if the database is empty, or can't be trusted. */
+  /** Undefined if the database is empty, or can't be trusted. @throws FAILED_PRECONDITION if it has another format */
   static async load(store: RecordStore): Promise<PairState | undefined> {
     try {
       const record = await factsIn(store)
-      if (record?.format !== FORMAT) return undefined
+      if (!record || !Number.isSafeInteger(record.format)) return undefined
+      if (record.format !== FORMAT) {
+        const hint = 'add the folder again, which merges both sides, after: dps-node sync rm FOLDER'
+        throw otherFormat('the database of this pair', { format: record.format }, hint)
+      }
       const { format: _, generation, items, nextKey, ...facts } = record
       const state = new PairState(facts)
       const { tree } = state

@@ -4,12 +4,11 @@
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { DpsError, FORMAT, otherFormat, parseStamp } from '../../base/index.js'
 import { writeFileDurably } from '../../store/index.js'
 import type { SyncAnswer, SyncEngineInit } from '../engine/index.js'
 import { NEW_STATUS, type SyncStatus } from './status.js'
 
-const FORMAT = 1
 const SETTINGS = /^([0-9a-f]{16})\.json$/
 
 /** The settings of a local folder and a folder of the cluster that are kept equal. */
@@ -36,15 +35,17 @@ export class PairFiles {
     return names.flatMap((name) => SETTINGS.exec(name)?.[1] ?? [])
   }
 
-  /** Undefined if the pair was removed. @throws FAILED_PRECONDITION if its file is damaged, or of a newer program */
+  /** Undefined if the pair was removed. @throws FAILED_PRECONDITION if its file is damaged, or has another format */
   read(id: string): SyncPair | undefined {
     const path = join(this.folder, `${id}.json`)
     const text = unlessMissing(() => readFileSync(path, 'utf8'))
     if (text === undefined) return undefined
     const { format, ...pair } = parsed<SyncPair & { format: number }>(text) ?? {}
     if (format === FORMAT) return { ...(pair as SyncPair), id }
-    const what = `${path} is damaged, or was written by a newer dps-node`
-    throw new DpsError('FAILED_PRECONDITION', what, { hint: 'delete it, and add the folder again' })
+    const hint = 'delete it, and add the folder again'
+    const stamp = parseStamp(text)
+    if (stamp !== undefined) throw otherFormat(path, stamp, hint)
+    throw new DpsError('FAILED_PRECONDITION', `${path} is damaged`, { hint })
   }
 
   async write({ id, ...pair }: SyncPair): Promise<void> {

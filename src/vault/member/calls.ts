@@ -1,4 +1,4 @@
-/** `/dps/vault/1.0.0`: members ask the writer of a vault, because only it has an index, or the folder. See docs/formats.md. */
+/** `/dps/vault`: members ask the writer of a vault, because only it has an index, or the folder. See docs/formats.md. */
 import {
   type AbortOptions,
   DAY_MS,
@@ -6,6 +6,7 @@ import {
   decodeMessage,
   MINUTE_MS,
   type Part,
+  protocolId,
 } from '../../base/index.js'
 import { DIGEST_BYTES, type Digest, MAX_CHUNK_BYTES, sha256 } from '../../content/index.js'
 import type { VaultRecord } from '../../metadata/index.js'
@@ -13,7 +14,11 @@ import { type Call, CallClient, CallServer, type StreamOpener } from '../../netw
 import type { Log } from '../../observability/index.js'
 import type { VaultActivity, VaultReport, VaultTaskRequest } from '../tasks/report.js'
 
-const INIT = { protocol: '/dps/vault/1.0.0', maxBodyBytes: MAX_CHUNK_BYTES, maxInFlightPerPeer: 32 }
+const INIT = {
+  protocol: protocolId('vault'),
+  maxBodyBytes: MAX_CHUNK_BYTES,
+  maxInFlightPerPeer: 32,
+}
 /** A new writer may have to read the tables of all packs first. */
 const READ_TIMEOUT_MS = 5 * MINUTE_MS
 const ACTIVITY_TIMEOUT_MS = 2_000

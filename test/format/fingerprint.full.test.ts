@@ -1,0 +1,48 @@
+/** Fails if the format changes incompatibly and keeps its number. See docs/hacking.md#changing-the-format. */
+import { createHash } from 'node:crypto'
+import { appendFileSync, existsSync, readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { FORMAT } from '../../src/base/index.js'
+import { sources } from '../support/architecture.js'
+import { dataDirFixture, IS_RECORDING, SAMPLES_FILE } from './fixtures.js'
+import { misreadings, newSamples, type Sample } from './samples.js'
+
+/**
+ * For each format, a hash of its data directory and of the samples that it began with.
+ * Never change a line: people have data of that format. Raise FORMAT, and add a line.
+ */
+const FINGERPRINTS: Record<number, { samples: number; sha256: string }> = {
+  2: { samples: 498, sha256: '352ec0386236e7a9' },
+}
+
+const RAISE = 'restore the former layout, or raise FORMAT in src/base/format.ts'
+
+function recorded(): Sample[] {
+  const lines = existsSync(SAMPLES_FILE) ? readFileSync(SAMPLES_FILE, 'utf8').split('\n') : []
+  return lines.slice(0, -1).map((line) => JSON.parse(line))
+}
+
+test('format: recorded bytes and numbers still mean the same', () => {
+  expect([...new Set(recorded().flatMap(misreadings))], RAISE).toEqual([])
+})
+
+test('format: every record, command and message has samples', () => {
+  if (IS_RECORDING) {
+    for (const sample of newSamples(recorded()))
+      appendFileSync(SAMPLES_FILE, `${JSON.stringify(sample)}\n`)
+  }
+  const samples = recorded()
+  // A new field mostly shows in the first attempts.
+  const lacking = newSamples(samples, 200).map(({ of }) => of)
+  const codecs = [...sources().values()].join().matchAll(/const (\w+): RecordCodec</g)
+  for (const [, name] of codecs) if (!samples.some(({ of }) => of === name)) lacking.push(name!)
+  expect(lacking, 'export new codecs, then run: npm run record-format').toEqual([])
+})
+
+test('format: nothing was recorded anew under the same number', () => {
+  const samples = recorded().slice(0, FINGERPRINTS[FORMAT]?.samples)
+  const hash = createHash('sha256').update(readFileSync(dataDirFixture()))
+  const sha256 = hash.update(JSON.stringify(samples)).digest('hex').slice(0, 16)
+  const advice = FORMAT in FINGERPRINTS ? RAISE : 'add the new format to FINGERPRINTS'
+  expect({ samples: samples.length, sha256 }, advice).toEqual(FINGERPRINTS[FORMAT])
+})

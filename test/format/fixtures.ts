@@ -1,0 +1,12 @@
+/** The recorded files of each format. `npm run record-format` adds what is missing, and replaces nothing. */
+import { join } from 'node:path'
+import { FORMAT } from '../../src/base/index.js'
+import { ROOT } from '../support/processes.js'
+
+export const IS_RECORDING = process.env.npm_lifecycle_event === 'record-format'
+
+export const SAMPLES_FILE = join(ROOT, 'test', 'fixtures', `samples-format-${FORMAT}.jsonl`)
+
+export function dataDirFixture(format = FORMAT): string {
+  return join(ROOT, 'test', 'fixtures', `data-dir-format-${format}.tar.gz`)
+}
