@@ -18,7 +18,7 @@ export interface SetBack {
   index: number
 }
 
-const SET_BACKS: RecordCodec<SetBack> = {
+export const SET_BACKS: RecordCodec<SetBack> = {
   encode: ({ generation, id, index }, into) => {
     into.u64(generation)
     into.text(id)
