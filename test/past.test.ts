@@ -62,14 +62,41 @@ async function start() {
 
 const VERSIONING = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
 
+test('a command that destroys names what, and needs a yes or --force unless nothing is lost', async () => {
+  const { cli, ok, put, trash } = await start()
+  for (const line of ['trash empty --all', 'trash keep 2d', 'gc --former']) await ok(line)
+  for (const path of ['/listed', '/later']) await put(path, path)
+  await ok('rm /listed')
+  await ok('trash keep 3d')
+  for (const line of [
+    'trash empty',
+    'trash empty --keep-history',
+    'trash keep 1s',
+    'purge /listed',
+  ]) {
+    for (const options of [{}, answering('n')]) {
+      const { code, stdout, stderr } = await cli(line, options)
+      expect([code, stdout + stderr], line).toEqual([1, expect.stringContaining('/listed')])
+    }
+  }
+  expect(await trash()).toEqual(['/listed'])
+
+  async function* lateAnswer() {
+    await ok('rm /later')
+    yield Buffer.from('y\n')
+  }
+  await ok('trash empty', { stdinTty: true, stdin: lateAnswer() })
+  expect(await trash()).toEqual(['/later'])
+})
+
 describe('trash empty', () => {
-  test('asks only if sealed states lose a file, and verify names the files that they have lost', async () => {
+  test('says if sealed states lose a file, and verify names the files that they have lost', async () => {
     const { cli, ok, put, seal, trash, client } = await start()
     await put('/dir/old', 'old')
     await seal()
     await put('/new/file', 'new')
     await ok('rm -r /new')
-    expect(await ok('trash empty')).toBe('dropped 1 item\n')
+    expect(await ok('trash empty --force')).toBe('dropped 1 item\n')
     expect(await ok('history retention show')).toContain('has all files of 1 kept state')
 
     await put('/other', 'other')
@@ -82,7 +109,7 @@ describe('trash empty', () => {
       code: 'FAILED_PRECONDITION',
     })
     expect(await trash()).toEqual(['/other', '/dir'])
-    await ok('trash empty --keep-history')
+    await ok('trash empty --keep-history --force')
     expect(await trash()).toEqual(['/dir'])
     expect(await ok('trash empty', answering('y'))).toBe('dropped 1 item\n')
 
@@ -100,9 +127,9 @@ describe('trash empty', () => {
     await put('/a', 'text')
     const height = await seal()
     await put('/b', 'text')
-    for (const line of ['rm /a', 'trash empty']) await ok(line)
+    for (const line of ['rm /a', 'trash empty --force']) await ok(line)
     expect(await ok('trash empty --force')).toBe('nothing was dropped\n')
-    for (const line of ['rm /b', 'trash empty /b']) await ok(line)
+    for (const line of ['rm /b', 'trash empty /b --force']) await ok(line)
     expect(await sealed('/a', height)).toBe('text')
   })
 
@@ -120,10 +147,10 @@ describe('trash empty', () => {
     await put('/a', 'text')
     const height = await seal()
     await put('/b', 'text')
-    for (const line of ['rm /a', 'trash empty']) await ok(line)
+    for (const line of ['rm /a', 'trash empty --force']) await ok(line)
     expect(await trash()).toEqual([])
     expect((await cli('restore /a')).code).toBe(4)
-    for (const line of ['rm /b', 'trash empty /b']) await ok(line)
+    for (const line of ['rm /b', 'trash empty /b --force']) await ok(line)
     expect(await sealed('/a', height)).toBe('text')
   })
 })
@@ -131,8 +158,8 @@ describe('trash empty', () => {
 describe('undo', () => {
   test.for([
     [['purge /g --force']],
-    [['rm /g', 'trash empty']],
-    [['undo', 'trash empty']],
+    [['rm /g', 'trash empty --force']],
+    [['undo', 'trash empty --force']],
     [['trash keep 0 /dir', 'rm /dir/f']],
     [['trash keep 0 /dir', 'mkdir /dir/new']],
   ])('does nothing after %j, unless it gets a path', async ([lines]) => {
@@ -369,7 +396,7 @@ describe('purge', () => {
     for (const line of ['mv /draft /final', 'mv /final /final~']) await ok(line)
     await put('/final', 'three')
     await ok('rm /final~')
-    expect(listed(await ok('purge /final --json'))).toEqual([
+    expect(listed(await ok('purge /final --force --json'))).toEqual([
       'file /final',
       'removed /final~',
       'version /draft',
@@ -378,8 +405,11 @@ describe('purge', () => {
 
     for (const path of ['/s/secret', '/s/deep/other']) await put(path, path)
     await ok('rm -r /s')
-    expect(listed(await ok('purge /s/secret --json'))).toEqual(['removed /s/secret'])
-    expect(listed(await ok('purge /s --json'))).toEqual(['removed /s/deep/other', 'removed /s'])
+    expect(listed(await ok('purge /s/secret --force --json'))).toEqual(['removed /s/secret'])
+    expect(listed(await ok('purge /s --force --json'))).toEqual([
+      'removed /s/deep/other',
+      'removed /s',
+    ])
     expect(await trash()).toEqual(['/draft'])
     expect((await cli('purge /s')).code).toBe(4)
   })

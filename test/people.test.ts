@@ -181,7 +181,7 @@ test('the everyday commands work for somebody with one folder, and none asks for
     'rm -r /photos/old',
     'trash ls',
     'undo',
-    'trash empty',
+    'trash empty --force',
   ]) {
     await ok(argv)
   }

@@ -118,6 +118,7 @@ export type VersionFiles = Pick<
   | 'restore'
   | 'undo'
   | 'empty'
+  | 'planEmpty'
   | 'sealedInTrash'
   | 'hasQuota'
   | 'windows'

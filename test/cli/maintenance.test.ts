@@ -18,7 +18,7 @@ test('reset: names what exists only here, and deletes nothing without a confirma
   const refused = await run(['reset'])
   expect(refused.code).toBe(1)
   expect(refused.stderr).toContain('1 pin here may have no copy elsewhere: diary.txt')
-  expect(refused.stderr).toContain('error: nothing was deleted')
+  expect(refused.stderr).toMatch(/error: this deletes all data.*nothing was changed/s)
   const declined = await run(['reset'], { stdinTty: true, stdin: [Buffer.from('n\n')] })
   expect(declined.code).toBe(1)
   expect((await run(['pin', 'ls'])).stdout).toContain('diary.txt')

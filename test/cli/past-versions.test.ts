@@ -34,14 +34,18 @@ test('rm says until when a file can be brought back, and its command works', asy
   expect((await cli(['trash', 'ls'])).stdout).toMatch(
     /^\/a b {2}3 B {2}removed .* by me {2}kept until/,
   )
-  expect((await cli(['trash', 'empty'])).stdout).toBe('dropped 1 item\n')
+  expect((await cli(['trash', 'empty', '--force'])).stdout).toBe('dropped 1 item\n')
   expect(await cli(['restore', '/a b'])).toMatchObject({ code: 4 })
 })
 
 test('trash empty says that the locked history keeps files', async () => {
   const { cli } = await fakeNode({
     namespace: {
-      past: { empty: async () => 0, sealedInTrash: async () => ({ files: 0 }) } as never,
+      past: {
+        empty: async () => 0,
+        planEmpty: async () => ({}),
+        sealedInTrash: async () => ({ files: 0 }),
+      } as never,
     },
     history: { retention: async () => ({ ...DEFAULT_RETENTION, lockMs: 1 }) },
   })

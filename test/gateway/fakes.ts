@@ -37,7 +37,7 @@ import {
 } from '../../src/gateway/index.js'
 import type { PartSizes } from '../../src/gateway/limits/budget.js'
 import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'
-import type { AuthorityControl, IpfsControl } from '../../src/gateway/services.js'
+import type { AuthorityControl, IpfsControl, VaultControl } from '../../src/gateway/services.js'
 import { type Log, Metrics, silentLog } from '../../src/observability/index.js'
 import type { OpenContent } from '../../src/read/index.js'
 
@@ -133,7 +133,7 @@ export async function startApi(
       editing: scripted(fakes.editing),
       history: scripted(fakes.history),
       archive: scripted(fakes.archive),
-      vaults: scripted(undefined),
+      vaults: scripted<VaultControl>({ list: async () => [] }),
       vaultSetup: scripted(undefined),
       drains: scripted(fakes.drains),
       balancer: scripted(fakes.balancer),

@@ -45,7 +45,8 @@ test('disks: a wiped disk is healed, and the files of a retired one move to othe
   )
   expect(await readdir(one)).toEqual([])
 
-  await a.ok(['disk', 'retire', one])
+  expect((await a.run(['disk', 'retire', one])).stderr).toContain('is missing')
+  await a.ok(['disk', 'retire', one, '--force'])
   expect(await disksOf(a)).toMatchObject([{ path: two, state: 'ok' }])
 
   // The last disk has room for the file that both nodes have, and for one of the others.

@@ -129,11 +129,11 @@ test('namespace: every command, through a node and on the directory alone', asyn
   }
   // Both roots share their contents: only what neither has is freed.
   await node.ok(['rm', '-r', '/on'])
-  await node.ok(['trash', 'empty'])
+  await node.ok(['trash', 'empty', '--force'])
   expect((await collect(node)).chunks).toBe(2)
   expect(await sha256At(node, '/off/big')).toBe(big)
   await node.ok(['rm', '-r', '/off'])
-  await node.ok(['trash', 'empty'])
+  await node.ok(['trash', 'empty', '--force'])
   expect((await collect(node)).bytes).toBeGreaterThan(70 * MIB)
   expect(await names(node, '/')).toEqual([])
 })
@@ -220,7 +220,7 @@ test('kill -9 during put: each file is complete or missing, and no chunks are le
     }
     expect(await verify(node), context).toMatchObject({ damaged: 0 })
     await node.ok(['rm', '-r', target])
-    await node.ok(['trash', 'empty'])
+    await node.ok(['trash', 'empty', '--force'])
     const { bytes } = await collect(node)
     expect(bytes, context).toBeLessThanOrEqual(sourceBytes + MIB)
     // Everything is gone: nothing was leaked by the kill.
@@ -271,7 +271,8 @@ test('namespace: a removed node keeps its files until it is told to free them', 
     return stderr.includes('gc --former')
   })
   expect((await collect(second!)).chunks).toBe(0)
-  const freed = (await second!.ok(['gc', '--former', '--json'])).stdout
+  expect((await second!.run(['gc', '--former'])).stderr).toContain('They may be the last copies')
+  const freed = (await second!.ok(['gc', '--former', '--force', '--json'])).stdout
   expect(lastLine<{ bytes: number }>(freed).bytes).toBeGreaterThan(3 * MIB)
   expect(await sha256At(first!, '/data')).toBe(expected)
 })

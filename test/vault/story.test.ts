@@ -54,6 +54,7 @@ test("a friend's dps-node restores files as of a date, and a cluster with its pe
   expect((await next.json('stat /files/video')).holders).toEqual([next.peer.node.peerId])
   expect(await driveTree(next.peer.client, '')).toEqual(after)
   expect(await next.ok('history ls --json')).toBe(blocks)
+  expect((await next.run('history retention set --monthly 0')).stderr).toContain('older snapshot')
   expect(await next.ok('user ls')).toContain('mira')
   expect(await next.ok('quota ls')).toContain('/files')
   expect((await next.json('stat /files/many')).policy).toBe('single')

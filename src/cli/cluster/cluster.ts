@@ -13,8 +13,9 @@ import {
   localTime,
   peerPrefixes,
   shown,
+  someOf,
 } from '../output/format.js'
-import { firstLine, isAccepted, isConfirmed } from '../questions.js'
+import { confirmLoss, firstLine, isAccepted } from '../questions.js'
 import { availabilityOf } from './availability.js'
 import { nodeKindOf } from './durability.js'
 import { printCredentials, removalChoices, removeMember } from './remove-member.js'
@@ -227,12 +228,11 @@ export const clusterLeave: CliCommand = async (context, _, options) => {
   let answer = await leave(options.force === true)
   if (!answer.left) {
     const files = count(answer.onlyCopies, 'file')
-    const message = `the only copies of ${files} are on this node: ${someOf(answer)}`
-    if (!(await isConfirmed(context, `${message}\nleave anyway?`))) {
-      throw new DpsError('FAILED_PRECONDITION', message, {
-        hint: `the cluster can't read them without this node; to leave anyway: dps-node cluster leave --force`,
-      })
-    }
+    await confirmLoss(context, {
+      warning: `the only copies of ${files} are on this node: ${someOf(answer.examples, answer.onlyCopies)}`,
+      force: false,
+      hint: `the cluster can't read them without this node; to leave anyway: dps-node cluster leave --force`,
+    })
     answer = await leave(true)
   }
   const { clusterId, leftClusterId, keptAside, onlyCopies } = answer
@@ -246,17 +246,6 @@ export const clusterLeave: CliCommand = async (context, _, options) => {
   context.note('the files that this cluster placed here stay on the disk')
   context.note(`if nobody needs them, free their space with: dps-node gc --former`)
   noteKept(context, keptAside)
-}
-
-export function someOf({
-  examples,
-  onlyCopies,
-}: {
-  examples: string[]
-  onlyCopies: number
-}): string {
-  const more = onlyCopies - examples.length
-  return examples.map(shown).join(', ') + (more > 0 ? ` and ${grouped(more)} more` : '')
 }
 
 export const clusterPromote = change('promoted', (context, peer) => call(context, 'promote', peer))

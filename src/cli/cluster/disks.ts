@@ -1,10 +1,11 @@
 /** The commands `disk`: they list, add and retire the disks of this node. */
-import { basename, resolve } from 'node:path'
+import { basename, relative, resolve } from 'node:path'
 import type { NodeDisk } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { tilde } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
+import { confirmLoss } from '../questions.js'
 
 const MIB = 1024 * 1024
 /** As many characters of an id as tables show. */
@@ -58,19 +59,30 @@ export const diskAdd: CliCommand = async (context, [folder], { capacity }) => {
   }
 }
 
-export const diskRetire: CliCommand = async (context, [given]) => {
+export const diskRetire: CliCommand = async (context, [given], options) => {
   const { client } = await context.node()
   const { signal } = context
   const text = String(given)
   const disk =
     basename(text) !== text || text.startsWith('.') ? resolve(context.io.cwd, text) : text
+  const { disks } = await client.disks.listDisks({}, { signal })
+  const unread = disks.find(
+    ({ id, path, state }) => !isOpen(state) && (relative(path, disk) === '' || id.startsWith(disk)),
+  )
+  if (unread !== undefined) {
+    await confirmLoss(context, {
+      warning: `${shown(tilde(unread.path))} is ${unread.state}, so its files can't be moved. This gives up those that have no other copy`,
+      force: options.force === true,
+      hint: 'mount it again, or list these files: dps-node repair ls; if the disk is lost for good: --force',
+    })
+  }
   context.progress.start('moving')
   for await (const event of client.disks.retireDisk({ disk }, { signal })) {
     const { path, movedBytes, isEmpty } = event
     context.progress.update(movedBytes, 0)
     if (!isEmpty) continue
     if (context.json) context.value({ event: 'retired', path, movedBytes })
-    else context.line(`nothing is left on ${shown(tilde(path))}`)
+    else context.line(`${unread ? 'gave up' : 'nothing is left on'} ${shown(tilde(path))}`)
     return
   }
   throw unfinished()

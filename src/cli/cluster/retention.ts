@@ -90,15 +90,34 @@ export const retentionSet: CliCommand = async (context, _, options) => {
   }
   const { endingStates } = await client.history.setRetention({ ...rule, dryRun: true }, { signal })
   const force = options.force === true
+  const isShorter = PERIODS.some(([field]) => (changes[field] ?? before[field]) < before[field])
+  const losses = isShorter ? await snapshotLosses(context) : []
   if (endingStates > 0) {
+    losses.unshift(
+      `${count(endingStates, 'sealed state')} will be deleted now, with the files that only these have`,
+    )
+  }
+  if (losses.length > 0) {
     await confirmLoss(context, {
-      warning: `${count(endingStates, 'sealed state')} will be deleted now, with the files that only these have`,
+      warning: losses.join('; '),
       force,
       hint: 'to set it anyway, add --force',
     })
   }
   await client.history.setRetention({ ...rule, force: force || endingStates > 0 }, { signal })
   await retentionShow(context, _, options)
+}
+
+/** Vaults follow the same rule, and may have snapshots of states that the cluster no longer has. */
+async function snapshotLosses(context: CommandContext): Promise<string[]> {
+  const { client } = await context.node()
+  const { vaults } = await client.vaults.listVaults({}, { signal: context.signal })
+  return vaults
+    .filter(({ snapshots }) => snapshots > 1)
+    .map(
+      ({ summary, snapshots }) =>
+        `the vault ${summary!.name} will delete up to ${count(snapshots - 1, 'older snapshot')} sooner`,
+    )
 }
 
 export const historyFind: CliCommand = async (context, [given]) => {
@@ -135,10 +154,6 @@ const KINDS: Record<string, string> = {
   pin: 'pin',
 }
 
-/**
- * Always asks on a terminal. A script needs `--force` if sealed states lose a file, or if more than one current file is
- * destroyed.
- */
 export const purge: CliCommand = async (context, [given], options) => {
   const text = String(given)
   const target = isClusterPath(text) ? { path: text } : { cid: (await parseTarget(text)).ref }
@@ -148,10 +163,9 @@ export const purge: CliCommand = async (context, [given], options) => {
   const plan = await client.history.purge({ ...target, dryRun: true }, call)
   showPlan(context, plan)
   if (options.dryRun === true) return
-  const { itemCount, fileCount, sealedCount, planId } = plan
+  const { itemCount, sealedCount, planId } = plan
   const what = count(itemCount + plan.dropped.length, 'item')
-  const isAsking = context.io.stdin.isTTY === true && !context.json
-  if (options.force !== true && (isAsking || sealedCount > 0 || fileCount > 1)) {
+  if (options.force !== true) {
     const sealed =
       sealedCount === 0 ? '' : `; sealed states of the history contain ${grouped(sealedCount)}`
     await confirmLoss(context, {

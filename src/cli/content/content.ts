@@ -9,6 +9,7 @@ import { listPath, statPath } from '../namespace/show.js'
 import { statJson, statScreen } from '../namespace/stat.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
 import { count, humanBytes, localMinute, shown } from '../output/format.js'
+import { confirmLoss } from '../questions.js'
 import { listChunks } from './chunks.js'
 import { keepFolder, listKeptFolders, releaseFolder } from './kept-folders.js'
 
@@ -220,6 +221,7 @@ export const gc: CliCommand = async (context, _args, options) => {
   const dryRun = options.dryRun === true
   const request = { dryRun, former: options.former === true, all: options.all === true }
   const { client } = await context.node()
+  if (request.former && !dryRun) await confirmFormer(context, options.force === true)
   context.progress.start('checking')
   let done = false
   for await (const { event } of client.content.collect(request, { signal: context.signal })) {
@@ -227,7 +229,8 @@ export const gc: CliCommand = async (context, _args, options) => {
       context.progress.updateCount(event.value.checked, event.value.total, 'chunks')
     } else if (event.case === 'summary') {
       done = true
-      const { chunks, bytes, reclaimedBytes, leased } = event.value
+      const { chunks, bytes, reclaimedBytes, leased, formerContents } = event.value
+      if (formerContents > 0) context.note(`note: not counted: ${formerText(formerContents)}`)
       if (context.json) {
         const kept = leased.map(leasedJson)
         context.value({ event: 'summary', chunks, bytes, reclaimedBytes, dryRun, leased: kept })
@@ -240,6 +243,24 @@ export const gc: CliCommand = async (context, _args, options) => {
     }
   }
   if (!done) throw unfinished()
+}
+
+async function confirmFormer(context: CommandContext, force: boolean): Promise<void> {
+  const { client } = await context.node()
+  const call = { signal: context.signal }
+  let contents = 0
+  for await (const { event } of client.content.collect({ former: true, dryRun: true }, call))
+    if (event.case === 'summary') contents = event.value.formerContents
+  if (contents === 0) return
+  await confirmLoss(context, {
+    warning: `this deletes for good ${formerText(contents)}. They may be the last copies`,
+    force,
+    hint: 'if no cluster still waits for them, delete them: --force',
+  })
+}
+
+function formerText(contents: number): string {
+  return `${count(contents, 'file or part of a file', 'files or parts of files')} that former clusters placed here`
 }
 
 function leasedJson({ purpose, subject, chunks, bytes, untilMs, isRunning }: LeasedSpace) {

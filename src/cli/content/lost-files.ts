@@ -167,7 +167,8 @@ export async function reportUnreadable(context: CommandContext): Promise<boolean
 /** A check of the nodes proves nothing about cold files. @returns whether some are known to be lost or unavailable */
 async function reportColdFiles(context: CommandContext): Promise<boolean> {
   const { client } = await context.node()
-  const { vaults } = await client.node.status({}, { signal: context.signal })
+  const listed = await client.vaults.listVaults({}, { signal: context.signal })
+  const vaults = listed.vaults.map(({ summary }) => summary!)
   for (const vault of vaults.filter(({ coldFiles }) => coldFiles > 0)) {
     context.note(
       `note: the vault ${vault.name} was not read: ${coldText(vault)}; check it with: dps-node vault check ${vault.name}`,

@@ -5,14 +5,19 @@
 import { shellWord } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
-import type { PastVersion, SealedFiles, UndoResponse_Restored } from '../../contract/index.js'
+import type {
+  PastItems,
+  PastVersion,
+  SealedFiles,
+  UndoResponse_Restored,
+} from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
 import { isoTime, ownFolders } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
 import { expectedOf, sinceOf } from '../options.js'
 import { EXIT_PARTLY, usageError } from '../output/errors.js'
-import { count, humanBytes, localDay, localMinute, shown } from '../output/format.js'
+import { count, humanBytes, localDay, localMinute, shown, someOf } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 
 /** With more entries than this, `undo` prints only their number. */
@@ -184,24 +189,26 @@ const SCAN_TIMEOUT_MS = 3600_000
 export const trashEmpty: CliCommand = async (context, [given], options) => {
   const path = given === undefined ? '' : clusterPath(String(given))
   const [force, keepHistory] = [options.force === true, options.keepHistory === true]
-  if (force && keepHistory) throw usageError('--force and --keep-history exclude each other')
   const { client } = await context.node()
   const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const selection = {
+    keepHistory,
     all: options.all === true,
     path: path || (await defaultFolder(context, client)),
   }
-  const preview = await client.versions.emptyTrash({ ...selection, force, dryRun: true }, call)
+  const preview = await client.versions.emptyTrash({ ...selection, dryRun: true }, call)
   const sealed = preview.sealed?.files ? preview.sealed : undefined
   const isTaken = sealed !== undefined && preview.mayForce && !keepHistory
-  if (isTaken) {
-    await confirmLoss(context, {
-      warning: `sealed states of the history lose ${sealedFiles(sealed)}`,
-      force,
-      hint: 'add --keep-history to leave these in the trash, or --force to destroy them too',
-    })
+  const losses = [
+    preview.items?.count && `this deletes for good ${pastItems(preview.items)}`,
+    isTaken && `sealed states of the history lose ${sealedFiles(sealed)}`,
+  ].filter(Boolean)
+  if (losses.length > 0) {
+    const spare = isTaken ? 'to leave the sealed files in the trash: --keep-history; ' : ''
+    const hint = `${spare}to delete all that is listed: --force`
+    await confirmLoss(context, { warning: losses.join('; '), force, hint })
   }
-  const request = { ...selection, force: force || isTaken, keepHistory }
+  const request = { ...selection, force: isTaken, untilIndex: preview.index }
   const { dropped } = await client.versions.emptyTrash(request, call)
   if (context.json) context.value({ event: 'emptied', dropped })
   else context.line(dropped === 0 ? 'nothing was dropped' : `dropped ${count(dropped, 'item')}`)
@@ -214,6 +221,11 @@ export const trashEmpty: CliCommand = async (context, [given], options) => {
   if (retention !== undefined && retention.lockMs > 0) {
     context.note('the locked history keeps its files; see: dps-node history retention show')
   }
+}
+
+/** For example `22 items: /a, /b/ and 20 more`. */
+function pastItems({ count: total, examples }: PastItems): string {
+  return `${count(total, 'item')}: ${someOf(examples, total)}`
 }
 
 /** For example `7 files (2 MiB): /a, /b and others`. */
@@ -235,10 +247,19 @@ export const trashKeep: CliCommand = async (context, [given, folder], options) =
   const { client } = await context.node()
   const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const request = { windowMs, path, inherit, ...expectedOf(options) }
-  const { sealed } = await client.versions.setUndoWindow({ ...request, dryRun: true }, call)
-  if (sealed?.files) {
+  const { sealed, shortened } = await client.versions.setUndoWindow(
+    { ...request, dryRun: true },
+    call,
+  )
+  const losses = [
+    shortened?.count &&
+      `the new time also applies to what is kept already, and may delete at once ${pastItems(shortened)}`,
+    sealed?.files &&
+      `sealed states of the history lose each file as soon as it is replaced or removed. They contain ${sealedFiles(sealed)}`,
+  ].filter(Boolean)
+  if (losses.length > 0) {
     await confirmLoss(context, {
-      warning: `sealed states of the history lose each file as soon as it is replaced or removed. They contain ${sealedFiles(sealed)}`,
+      warning: losses.join('; '),
       force: options.force === true,
       hint: `to set it anyway: dps-node trash keep ${text} ${shellWord(path)} --force`,
     })

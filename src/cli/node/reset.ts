@@ -1,12 +1,11 @@
 /** `reset` deletes the data of a node. Before that, it names the files whose only copy is here. */
-import { DpsError, toDpsError } from '../../base/index.js'
+import { toDpsError } from '../../base/index.js'
 import { DataDir } from '../../store/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
 import { hasDataDir } from '../api/node-process.js'
-import { someOf } from '../cluster/cluster.js'
 import { tilde } from '../output/errors.js'
-import { count } from '../output/format.js'
-import { isConfirmed } from '../questions.js'
+import { count, someOf } from '../output/format.js'
+import { confirmLoss } from '../questions.js'
 import { stopNode } from './status.js'
 
 /** Largest number of files that the question names. */
@@ -21,11 +20,11 @@ export const reset: CliCommand = async (context, _, options) => {
   for (const loss of losses) context.note(`warning: ${loss}`)
   const place = tilde(dataDir)
   const what = identity ? 'all data and the identity' : 'all data'
-  if (options.force !== true && !(await isConfirmed(context, `delete ${what} in ${place}?`))) {
-    throw new DpsError('FAILED_PRECONDITION', `nothing was deleted in ${place}`, {
-      hint: `to delete ${what}: dps-node reset${identity ? ' --identity' : ''} --force`,
-    })
-  }
+  await confirmLoss(context, {
+    warning: `this deletes ${what} in ${place}`,
+    force: options.force === true,
+    hint: 'to do it: --force',
+  })
   await stopNode(context)
   // A node inside this process also uses the data directory.
   await context.close()
@@ -49,7 +48,9 @@ async function lossesOf(context: CommandContext): Promise<string[]> {
     const answer = await client.cluster.onlyCopies({}, { signal })
     if (answer.onlyCopies > 0) {
       const files = count(answer.onlyCopies, 'file')
-      losses.push(`the only copies of ${files} are on this node: ${someOf(answer)}`)
+      losses.push(
+        `the only copies of ${files} are on this node: ${someOf(answer.examples, answer.onlyCopies)}`,
+      )
     }
     const examples: string[] = []
     let onlyCopies = 0
@@ -59,7 +60,7 @@ async function lossesOf(context: CommandContext): Promise<string[]> {
     }
     if (onlyCopies > 0) {
       const pins = count(onlyCopies, 'pin')
-      losses.push(`${pins} here may have no copy elsewhere: ${someOf({ examples, onlyCopies })}`)
+      losses.push(`${pins} here may have no copy elsewhere: ${someOf(examples, onlyCopies)}`)
     }
   } catch (error) {
     context.signal.throwIfAborted()

@@ -150,3 +150,9 @@ export function peerPrefixes(peerIds: readonly string[]): (peerId: string) => st
   while (new Set([...different].map((id) => id.slice(0, length))).size < different.size) length++
   return (peerId) => peerId.slice(0, length)
 }
+
+/** For example `/a, /b and 20 more`. */
+export function someOf(examples: readonly string[], total: number): string {
+  const more = total - examples.length
+  return examples.map(shown).join(', ') + (more > 0 ? ` and ${grouped(more)} more` : '')
+}

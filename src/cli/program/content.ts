@@ -155,7 +155,8 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     leaf(program, 'gc', 'free the space of chunks that nothing needs', 'gc --dry-run')
       .option('--dry-run', 'only show what would be freed')
       .option('--all', 'also free what interrupted gets and publishes need to continue')
-      .option('--former', 'also free files of clusters that this node has left'),
+      .option('--former', 'also free files of clusters that this node has left')
+      .option('--force', 'with --former: do not ask'),
     async () => (await contents()).gc,
   )
   act(

@@ -194,7 +194,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'retire <disk>',
       'move everything on a disk to the other disks of this node, and stop using it',
       'disk retire /mnt/old/dps',
-    ),
+    ).option('--force', "do not ask if the disk can't be read"),
     async () => (await disks()).diskRetire,
   )
   act(

@@ -46,12 +46,12 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
     leaf(
       trash,
       'empty [path]',
-      'free the space of removed files and folders for good; asks first if sealed states lose files',
+      'free the space of removed files and folders for good; lists them and asks first',
       'trash empty',
     )
       .option('--all', 'also free the space of the earlier versions of files')
       .option('--keep-history', 'leave the files that sealed states contain')
-      .option('--force', 'take files out of sealed states without asking (admins only)'),
+      .option('--force', 'do not ask'),
     async () => (await past()).trashEmpty,
   )
   act(
@@ -61,7 +61,7 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
       'show or set for how long the cluster, or one folder, keeps removed and replaced files; 0: not at all; default: as the folder above',
       'trash keep 30d',
     )
-      .option('--force', 'set 0 without asking, although sealed states lose files')
+      .option('--force', 'do not ask if kept files end sooner because of it')
       .addOption(versionOption('the folder')),
     async () => (await past()).trashKeep,
   )

@@ -310,6 +310,26 @@ export class PastVersions {
     return quotasAbove(view, folder).length > 0
   }
 
+  /** What {@link empty} would take out of the trash, and the log index at which that is so. */
+  async planEmpty({
+    keepsSealed,
+    ...options
+  }: TrashSelection & CallOptions & { keepsSealed: boolean }): Promise<{
+    items: PastItems
+    index: number
+  }> {
+    const view = await this.#components.metadata.read(options)
+    const index = view.appliedIndex
+    const versions = await droppable(view, options)
+    const { sealed } = await sealedAmong(view, keepsSealed ? versions : [], options)
+    const items: PastItems = { count: 0, examples: [] }
+    for (const version of versions.reverse()) {
+      const stays = sealed.has(version.number) && !isQuotaTrash(view, version)
+      if (!stays && !version.isHistoryOnly) addItem(items, view, version)
+    }
+    return { items, index }
+  }
+
   /** The files that sealed states would lose if the trash were emptied. */
   async sealedInTrash(options: TrashSelection & CallOptions = {}): Promise<SealedFiles> {
     const view = await this.#components.metadata.read(options)
@@ -399,8 +419,9 @@ export class PastVersions {
    * @param windowMs undefined: as long as in the folder above
    * @param options.force sets 0 although sealed states contain files of this folder
    * @param options.dryRun changes nothing
-   * @returns the files that sealed states lose when they are replaced or removed
-   * @throws FAILED_PRECONDITION if there are such files, or if a bucket would no longer keep its versions
+   * @returns `sealed`: the files that sealed states lose when they are replaced or removed. `shortened`, in a dry run:
+   * the past versions that expire sooner
+   * @throws FAILED_PRECONDITION if sealed states would lose files, or if a bucket would no longer keep its versions
    */
   async setWindow(
     windowMs: number | undefined,
@@ -411,7 +432,7 @@ export class PastVersions {
       version: expected,
       ...call
     }: CallOptions & { path?: string; force?: boolean; dryRun?: boolean; version?: number } = {},
-  ): Promise<SealedFiles> {
+  ): Promise<{ sealed: SealedFiles; shortened?: PastItems }> {
     const { metadata } = this.#components
     const view = await metadata.read(call)
     const place = placeOf(path)
@@ -429,17 +450,55 @@ export class PastVersions {
     const sealed = isSwitchedOff
       ? await sealedBelow(view, { directoryId, names: place.names }, call)
       : { files: 0, sizeBytes: 0, examples: [] }
-    if (dryRun) return sealed
+    if (dryRun) return { sealed, shortened: await shortenedBy(view, after, call) }
     if (sealed.files > 0 && !force) throw takesFromHistory(sealed)
     const window = windowMs === undefined ? {} : { windowMs }
     if (isRoot)
       await metadata.execute({ type: 'setUndoWindow', windowMs: windowMs!, expected }, call)
     else await metadata.execute({ type: 'setFolderWindow', place, ...window, expected }, call)
-    return sealed
+    return { sealed }
   }
 }
 
+/** Past versions, for the question before they are destroyed. */
+interface PastItems {
+  count: number
+  /** The paths of the newest ones. */
+  examples: string[]
+}
+
+/** Fits on a screen, with the question. */
+const EXAMPLES_MAX = 20
+
+function addItem(
+  items: PastItems,
+  view: View,
+  { directoryId, name, path, entry }: NumberedVersion,
+): void {
+  if (items.count++ >= EXAMPLES_MAX) return
+  const shown = pathAt(view, { directoryId, names: [name] }) ?? (path || name)
+  items.examples.push(entry.kind === 'directory' ? `${shown}/` : shown)
+}
+
+async function shortenedBy(
+  view: View,
+  after: UndoWindows,
+  options: AbortOptions,
+): Promise<PastItems> {
+  const before = undoWindows(view)
+  const items: PastItems = { count: 0, examples: [] }
+  for await (const page of pastVersions(view, { ...options, newestFirst: true })) {
+    for (const version of page) {
+      if (isKeptVersion(versioningOf(view, version.directoryId), version)) continue
+      if (after.keptUntilMs(version) < before.keptUntilMs(version)) addItem(items, view, version)
+    }
+  }
+  return items
+}
+
 export interface TrashSelection {
+  /** Only what had ended at this log index. 0: no limit. */
+  untilIndex?: number
   /** Also the earlier versions of files. */
   all?: boolean
   /** Only what the trash lists at this path, or below it. */
@@ -451,7 +510,7 @@ export interface TrashSelection {
 /** The selected past versions, without those that no command may drop. */
 async function droppable(
   view: View,
-  { all = false, path = '/', mayUse, signal }: TrashSelection & CallOptions,
+  { all = false, path = '/', untilIndex, mayUse, signal }: TrashSelection & CallOptions,
   // The command checks the dates of locks, with the time of the cluster.
   isWanted = (view: View, version: NumberedVersion) =>
     mayDropEarly(view, version, Number.POSITIVE_INFINITY),
@@ -461,6 +520,7 @@ async function droppable(
   for await (const page of placedVersions(view, { mayUse, ...(signal && { signal }) })) {
     for (const { version, path } of page) {
       if (version.isReplaced && !all) continue
+      if (untilIndex && version.untilIndex > untilIndex) continue
       const own = namesInPath(path)
       if (!names.every((name, at) => own[at] === name)) continue
       if (mayUse !== undefined && quotasAbove(view, version.directoryId).length === 0) continue

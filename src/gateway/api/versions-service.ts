@@ -51,7 +51,7 @@ export function versionsService(
         yield { entries }
       }
     },
-    async emptyTrash({ all, path, force, keepHistory, dryRun }, call) {
+    async emptyTrash({ all, path, force, keepHistory, dryRun, untilIndex }, call) {
       const { principal, options } = call
       const isLimited = !seesEverything(principal)
       // Otherwise the stolen token of one folder could empty its trash. Under a quota, people must be able to make room.
@@ -63,19 +63,25 @@ export function versionsService(
         throw new DpsError('INVALID_ARGUMENT', 'force and keep_history exclude each other')
       }
       const mayForce = principal.verbs.has('manage')
-      const selection = { all, path: path || '/', ...(isLimited ? optionsOf(call) : options) }
-      // What sealed states would lose depends on whether other folders have the same contents.
-      if (dryRun && isLimited) return { mayForce }
-      if (dryRun) return { mayForce, sealed: await past.sealedInTrash(selection) }
-      const sealed = force ? 'drop' : keepHistory || !mayForce ? 'keep' : undefined
+      const selection = {
+        all,
+        untilIndex,
+        path: path || '/',
+        ...(isLimited ? optionsOf(call) : options),
+      }
+      const keepsSealed = keepHistory || !mayForce
+      if (dryRun) {
+        const plan = { mayForce, ...(await past.planEmpty({ ...selection, keepsSealed })) }
+        // What sealed states would lose depends on whether other folders have the same contents.
+        return isLimited ? plan : { ...plan, sealed: await past.sealedInTrash(selection) }
+      }
+      const sealed = force ? 'drop' : keepsSealed ? 'keep' : undefined
       return { mayForce, dropped: await past.empty({ ...selection, ...(sealed && { sealed }) }) }
     },
     async setUndoWindow({ windowMs, path, inherit, force, dryRun, version }, call) {
       const wanted = inherit ? undefined : sizeFromWire(windowMs, 'window_ms')
       const options = { ...versionFromWire(version), ...call.options }
-      return {
-        sealed: await past.setWindow(wanted, { path: path || '/', force, dryRun, ...options }),
-      }
+      return past.setWindow(wanted, { path: path || '/', force, dryRun, ...options })
     },
     listUndoWindows: async (_, { options }) => ({ windows: await past.windows(options) }),
   }

@@ -34,6 +34,8 @@ export type CollectEvent =
       bytes: number
       reclaimedBytes: number
       leased: LeasedSpace[]
+      /** In a dry run with `former`: the contents that it would release. `chunks` and `bytes` don't count them. */
+      formerContents?: number
     }
 
 /** Chunks without references that a lease still protects. */
@@ -54,7 +56,14 @@ export interface CollectorComponents {
   store: Pick<ChunkStore, 'list' | 'collect' | 'reclaim' | 'stats'>
   references: Pick<
     References,
-    'settle' | 'referenced' | 'sweep' | 'expire' | 'releaseFormer' | 'suspendedLeases' | 'endShares'
+    | 'settle'
+    | 'referenced'
+    | 'sweep'
+    | 'expire'
+    | 'former'
+    | 'releaseFormer'
+    | 'suspendedLeases'
+    | 'endShares'
   >
   log?: Log
   /**
@@ -238,19 +247,9 @@ export class Collector implements Part {
    * count the checked chunks.
    *
    * @throws DATA_LOSS when a pinned manifest cannot be read: its children are unknown, so nothing
-   * is freed. INVALID_ARGUMENT for `dryRun` with `former`, because counting would require
-   * releasing the contents first.
+   * is freed.
    */
   async *collect(options: CollectOptions = {}): AsyncGenerator<CollectEvent> {
-    if (options.dryRun && options.former) {
-      throw new DpsError(
-        'INVALID_ARGUMENT',
-        'a dry run can not count what former clusters placed here',
-        {
-          hint: 'leave out --dry-run to delete it, or --former to count the rest',
-        },
-      )
-    }
     const controller = childController(options.signal)
     const stop = () => controller.abort(this.#stopping.signal.reason)
     this.#stopping.signal.addEventListener('abort', stop, { once: true })
@@ -262,12 +261,21 @@ export class Collector implements Part {
         () => progress.end(),
       )
       yield* progress
-      yield { type: 'summary', ...(await run) }
+      const totals = await run
+      const former = options.dryRun && options.former && (await this.#countFormer(options))
+      yield { type: 'summary', ...totals, ...former }
     } finally {
       controller.abort(new DpsError('CANCELLED', 'the caller stopped the collection'))
       this.#stopping.signal.removeEventListener('abort', stop)
       controller.dispose()
     }
+  }
+
+  async #countFormer({ signal }: AbortOptions): Promise<{ formerContents: number }> {
+    let formerContents = 0
+    for await (const cids of this.#components.references.former({ signal }))
+      formerContents += cids.length
+    return { formerContents }
   }
 
   async #collect(
@@ -279,7 +287,7 @@ export class Collector implements Part {
     await makeRoom?.()
     if (!dryRun) await check?.({ signal })
     await settled?.({ signal })
-    if (former) await references.releaseFormer({ signal })
+    if (former && !dryRun) await references.releaseFormer({ signal })
     await references.expire({ signal })
     if (all && !dryRun) for (const lease of references.suspendedLeases()) await lease.release()
     if (!dryRun) await references.endShares({ signal })

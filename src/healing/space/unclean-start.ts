@@ -62,7 +62,7 @@ export class UncleanStart implements Part {
       throw new DpsError(
         'UNAVAILABLE',
         `nothing is freed yet: this node was not stopped cleanly, and ${nodes} not confirmed their files since`,
-        { hint: 'start them, or remove them from the cluster; see: dps-node node ls' },
+        { hint: 'start them, or remove those that are gone for good; see: dps-node node ls' },
       )
     }
     await table.put(KEY, NO)

@@ -393,7 +393,7 @@ function silentOnes(members: readonly ClusterMember[]): ClusterWarning[] {
   return [
     {
       message: `${who}: if another one fails, the cluster becomes read-only`,
-      hint: 'start them again, or remove them: dps-node node remove NAME',
+      hint: 'start them again; remove only one that is gone for good: dps-node node remove NAME',
       problem: false,
     },
   ]

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file dps/api/v1/versions.proto.
  */
 export const file_dps_api_v1_versions: GenFile = /*@__PURE__*/
-  fileDesc("ChlkcHMvYXBpL3YxL3ZlcnNpb25zLnByb3RvEgpkcHMuYXBpLnYxIsICCgtQYXN0VmVyc2lvbhIOCgZudW1iZXIYASABKAESDAoEcGF0aBgCIAEoCRIMCgRraW5kGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESCwoDY2lkGAUgASgJEhAKCG10aW1lX25zGAYgASgDEg4KBnB1dF9ieRgHIAEoCRITCgtpc19yZXBsYWNlZBgIIAEoCBIOCgZjaGFuZ2UYCSABKAESEwoLZW5kZWRfYXRfbXMYCiABKAESEAoIZW5kZWRfYnkYCyABKAkSFQoNa2VwdF91bnRpbF9tcxgMIAEoARIYChBoaXN0b3J5X3VudGlsX21zGA0gASgBEhMKC2Zvcm1lcl9wYXRoGA4gASgJEgoKAmlkGA8gASgBEhEKCXB1dF9hY3RvchgQIAEoCRITCgtlbmRlZF9hY3RvchgRIAEoCSI5CgxQYXN0VmVyc2lvbnMSKQoIdmVyc2lvbnMYASADKAsyFy5kcHMuYXBpLnYxLlBhc3RWZXJzaW9uIiMKE0xpc3RWZXJzaW9uc1JlcXVlc3QSDAoEcGF0aBgBIAEoCSIfChBMaXN0VHJhc2hSZXF1ZXN0EgsKA2FsbBgBIAEoCCJcCg5SZXN0b3JlUmVxdWVzdBIMCgRwYXRoGAEgASgJEg4KBm51bWJlchgCIAEoARIKCgJ0bxgDIAEoCRIUCgd2ZXJzaW9uGAQgASgBSACIAQFCCgoIX3ZlcnNpb24iQgoPUmVzdG9yZVJlc3BvbnNlEgwKBHBhdGgYASABKAkSDwoHdmVyc2lvbhgCIAEoARIQCghyZXBsYWNlZBgDIAEoCCJdCgtVbmRvUmVxdWVzdBIMCgRwYXRoGAEgASgJEhAKCHNpbmNlX21zGAIgASgBEg4KBmNoYW5nZRgDIAEoARITCgZhZ29fbXMYBCABKAFIAIgBAUIJCgdfYWdvX21zIscBCgxVbmRvUmVzcG9uc2USMgoHZW50cmllcxgBIAMoCzIhLmRwcy5hcGkudjEuVW5kb1Jlc3BvbnNlLlJlc3RvcmVkGoIBCghSZXN0b3JlZBIMCgRwYXRoGAEgASgJEg0KBWVycm9yGAIgASgJEgwKBGhpbnQYAyABKAkSFAoMd2FzX3JlcGxhY2VkGAQgASgIEhMKC2VuZGVkX2F0X21zGAUgASgBEg4KBmNoYW5nZRgGIAEoCRIQCghtb3ZlZF90bxgHIAEoCSJCCgtTZWFsZWRGaWxlcxINCgVmaWxlcxgBIAEoARISCgpzaXplX2J5dGVzGAIgASgBEhAKCGV4YW1wbGVzGAMgAygJImQKEUVtcHR5VHJhc2hSZXF1ZXN0EgsKA2FsbBgBIAEoCBIMCgRwYXRoGAIgASgJEg0KBWZvcmNlGAMgASgIEhQKDGtlZXBfaGlzdG9yeRgEIAEoCBIPCgdkcnlfcnVuGAUgASgIImEKEkVtcHR5VHJhc2hSZXNwb25zZRIPCgdkcm9wcGVkGAEgASgBEicKBnNlYWxlZBgCIAEoCzIXLmRwcy5hcGkudjEuU2VhbGVkRmlsZXMSEQoJbWF5X2ZvcmNlGAMgASgIIooBChRTZXRVbmRvV2luZG93UmVxdWVzdBIRCgl3aW5kb3dfbXMYASABKAESDAoEcGF0aBgCIAEoCRIPCgdpbmhlcml0GAMgASgIEg0KBWZvcmNlGAQgASgIEg8KB2RyeV9ydW4YBSABKAgSFAoHdmVyc2lvbhgGIAEoAUgAiAEBQgoKCF92ZXJzaW9uIkAKFVNldFVuZG9XaW5kb3dSZXNwb25zZRInCgZzZWFsZWQYASABKAsyFy5kcHMuYXBpLnYxLlNlYWxlZEZpbGVzIhgKFkxpc3RVbmRvV2luZG93c1JlcXVlc3QiQgoXTGlzdFVuZG9XaW5kb3dzUmVzcG9uc2USJwoHd2luZG93cxgBIAMoCzIWLmRwcy5hcGkudjEuVW5kb1dpbmRvdyItCgpVbmRvV2luZG93EgwKBHBhdGgYASABKAkSEQoJd2luZG93X21zGAIgASgBMq0ECg9WZXJzaW9uc1NlcnZpY2USTgoMTGlzdFZlcnNpb25zEh8uZHBzLmFwaS52MS5MaXN0VmVyc2lvbnNSZXF1ZXN0GhguZHBzLmFwaS52MS5QYXN0VmVyc2lvbnMiA5ACARJFCglMaXN0VHJhc2gSHC5kcHMuYXBpLnYxLkxpc3RUcmFzaFJlcXVlc3QaGC5kcHMuYXBpLnYxLlBhc3RWZXJzaW9uczABEkIKB1Jlc3RvcmUSGi5kcHMuYXBpLnYxLlJlc3RvcmVSZXF1ZXN0GhsuZHBzLmFwaS52MS5SZXN0b3JlUmVzcG9uc2USOwoEVW5kbxIXLmRwcy5hcGkudjEuVW5kb1JlcXVlc3QaGC5kcHMuYXBpLnYxLlVuZG9SZXNwb25zZTABEksKCkVtcHR5VHJhc2gSHS5kcHMuYXBpLnYxLkVtcHR5VHJhc2hSZXF1ZXN0Gh4uZHBzLmFwaS52MS5FbXB0eVRyYXNoUmVzcG9uc2USVAoNU2V0VW5kb1dpbmRvdxIgLmRwcy5hcGkudjEuU2V0VW5kb1dpbmRvd1JlcXVlc3QaIS5kcHMuYXBpLnYxLlNldFVuZG9XaW5kb3dSZXNwb25zZRJfCg9MaXN0VW5kb1dpbmRvd3MSIi5kcHMuYXBpLnYxLkxpc3RVbmRvV2luZG93c1JlcXVlc3QaIy5kcHMuYXBpLnYxLkxpc3RVbmRvV2luZG93c1Jlc3BvbnNlIgOQAgFiBnByb3RvMw");
+  fileDesc("ChlkcHMvYXBpL3YxL3ZlcnNpb25zLnByb3RvEgpkcHMuYXBpLnYxIsICCgtQYXN0VmVyc2lvbhIOCgZudW1iZXIYASABKAESDAoEcGF0aBgCIAEoCRIMCgRraW5kGAMgASgJEhIKCnNpemVfYnl0ZXMYBCABKAESCwoDY2lkGAUgASgJEhAKCG10aW1lX25zGAYgASgDEg4KBnB1dF9ieRgHIAEoCRITCgtpc19yZXBsYWNlZBgIIAEoCBIOCgZjaGFuZ2UYCSABKAESEwoLZW5kZWRfYXRfbXMYCiABKAESEAoIZW5kZWRfYnkYCyABKAkSFQoNa2VwdF91bnRpbF9tcxgMIAEoARIYChBoaXN0b3J5X3VudGlsX21zGA0gASgBEhMKC2Zvcm1lcl9wYXRoGA4gASgJEgoKAmlkGA8gASgBEhEKCXB1dF9hY3RvchgQIAEoCRITCgtlbmRlZF9hY3RvchgRIAEoCSI5CgxQYXN0VmVyc2lvbnMSKQoIdmVyc2lvbnMYASADKAsyFy5kcHMuYXBpLnYxLlBhc3RWZXJzaW9uIiMKE0xpc3RWZXJzaW9uc1JlcXVlc3QSDAoEcGF0aBgBIAEoCSIfChBMaXN0VHJhc2hSZXF1ZXN0EgsKA2FsbBgBIAEoCCJcCg5SZXN0b3JlUmVxdWVzdBIMCgRwYXRoGAEgASgJEg4KBm51bWJlchgCIAEoARIKCgJ0bxgDIAEoCRIUCgd2ZXJzaW9uGAQgASgBSACIAQFCCgoIX3ZlcnNpb24iQgoPUmVzdG9yZVJlc3BvbnNlEgwKBHBhdGgYASABKAkSDwoHdmVyc2lvbhgCIAEoARIQCghyZXBsYWNlZBgDIAEoCCJdCgtVbmRvUmVxdWVzdBIMCgRwYXRoGAEgASgJEhAKCHNpbmNlX21zGAIgASgBEg4KBmNoYW5nZRgDIAEoARITCgZhZ29fbXMYBCABKAFIAIgBAUIJCgdfYWdvX21zIscBCgxVbmRvUmVzcG9uc2USMgoHZW50cmllcxgBIAMoCzIhLmRwcy5hcGkudjEuVW5kb1Jlc3BvbnNlLlJlc3RvcmVkGoIBCghSZXN0b3JlZBIMCgRwYXRoGAEgASgJEg0KBWVycm9yGAIgASgJEgwKBGhpbnQYAyABKAkSFAoMd2FzX3JlcGxhY2VkGAQgASgIEhMKC2VuZGVkX2F0X21zGAUgASgBEg4KBmNoYW5nZRgGIAEoCRIQCghtb3ZlZF90bxgHIAEoCSJCCgtTZWFsZWRGaWxlcxINCgVmaWxlcxgBIAEoARISCgpzaXplX2J5dGVzGAIgASgBEhAKCGV4YW1wbGVzGAMgAygJIiwKCVBhc3RJdGVtcxINCgVjb3VudBgBIAEoARIQCghleGFtcGxlcxgCIAMoCSJ5ChFFbXB0eVRyYXNoUmVxdWVzdBILCgNhbGwYASABKAgSDAoEcGF0aBgCIAEoCRINCgVmb3JjZRgDIAEoCBIUCgxrZWVwX2hpc3RvcnkYBCABKAgSDwoHZHJ5X3J1bhgFIAEoCBITCgt1bnRpbF9pbmRleBgGIAEoASKWAQoSRW1wdHlUcmFzaFJlc3BvbnNlEg8KB2Ryb3BwZWQYASABKAESJwoGc2VhbGVkGAIgASgLMhcuZHBzLmFwaS52MS5TZWFsZWRGaWxlcxIRCgltYXlfZm9yY2UYAyABKAgSJAoFaXRlbXMYBCABKAsyFS5kcHMuYXBpLnYxLlBhc3RJdGVtcxINCgVpbmRleBgFIAEoASKKAQoUU2V0VW5kb1dpbmRvd1JlcXVlc3QSEQoJd2luZG93X21zGAEgASgBEgwKBHBhdGgYAiABKAkSDwoHaW5oZXJpdBgDIAEoCBINCgVmb3JjZRgEIAEoCBIPCgdkcnlfcnVuGAUgASgIEhQKB3ZlcnNpb24YBiABKAFIAIgBAUIKCghfdmVyc2lvbiJqChVTZXRVbmRvV2luZG93UmVzcG9uc2USJwoGc2VhbGVkGAEgASgLMhcuZHBzLmFwaS52MS5TZWFsZWRGaWxlcxIoCglzaG9ydGVuZWQYAiABKAsyFS5kcHMuYXBpLnYxLlBhc3RJdGVtcyIYChZMaXN0VW5kb1dpbmRvd3NSZXF1ZXN0IkIKF0xpc3RVbmRvV2luZG93c1Jlc3BvbnNlEicKB3dpbmRvd3MYASADKAsyFi5kcHMuYXBpLnYxLlVuZG9XaW5kb3ciLQoKVW5kb1dpbmRvdxIMCgRwYXRoGAEgASgJEhEKCXdpbmRvd19tcxgCIAEoATKtBAoPVmVyc2lvbnNTZXJ2aWNlEk4KDExpc3RWZXJzaW9ucxIfLmRwcy5hcGkudjEuTGlzdFZlcnNpb25zUmVxdWVzdBoYLmRwcy5hcGkudjEuUGFzdFZlcnNpb25zIgOQAgESRQoJTGlzdFRyYXNoEhwuZHBzLmFwaS52MS5MaXN0VHJhc2hSZXF1ZXN0GhguZHBzLmFwaS52MS5QYXN0VmVyc2lvbnMwARJCCgdSZXN0b3JlEhouZHBzLmFwaS52MS5SZXN0b3JlUmVxdWVzdBobLmRwcy5hcGkudjEuUmVzdG9yZVJlc3BvbnNlEjsKBFVuZG8SFy5kcHMuYXBpLnYxLlVuZG9SZXF1ZXN0GhguZHBzLmFwaS52MS5VbmRvUmVzcG9uc2UwARJLCgpFbXB0eVRyYXNoEh0uZHBzLmFwaS52MS5FbXB0eVRyYXNoUmVxdWVzdBoeLmRwcy5hcGkudjEuRW1wdHlUcmFzaFJlc3BvbnNlElQKDVNldFVuZG9XaW5kb3cSIC5kcHMuYXBpLnYxLlNldFVuZG9XaW5kb3dSZXF1ZXN0GiEuZHBzLmFwaS52MS5TZXRVbmRvV2luZG93UmVzcG9uc2USXwoPTGlzdFVuZG9XaW5kb3dzEiIuZHBzLmFwaS52MS5MaXN0VW5kb1dpbmRvd3NSZXF1ZXN0GiMuZHBzLmFwaS52MS5MaXN0VW5kb1dpbmRvd3NSZXNwb25zZSIDkAIBYgZwcm90bzM");
 
 /**
  * @generated from message dps.api.v1.PastVersion
@@ -410,6 +410,32 @@ export const SealedFilesSchema: GenMessage<SealedFiles> = /*@__PURE__*/
   messageDesc(file_dps_api_v1_versions, 8);
 
 /**
+ * Removed files and folders, and earlier versions of files.
+ *
+ * @generated from message dps.api.v1.PastItems
+ */
+export type PastItems = Message<"dps.api.v1.PastItems"> & {
+  /**
+   * @generated from field: double count = 1;
+   */
+  count: number;
+
+  /**
+   * The paths of the newest ones. Those of folders end with a slash.
+   *
+   * @generated from field: repeated string examples = 2;
+   */
+  examples: string[];
+};
+
+/**
+ * Describes the message dps.api.v1.PastItems.
+ * Use `create(PastItemsSchema)` to create a new message.
+ */
+export const PastItemsSchema: GenMessage<PastItems> = /*@__PURE__*/
+  messageDesc(file_dps_api_v1_versions, 9);
+
+/**
  * Fails with FAILED_PRECONDITION if sealed states would lose files, unless `force` or `keep_history` is set.
  *
  * @generated from message dps.api.v1.EmptyTrashRequest
@@ -444,11 +470,18 @@ export type EmptyTrashRequest = Message<"dps.api.v1.EmptyTrashRequest"> & {
   keepHistory: boolean;
 
   /**
-   * Changes nothing, and answers with `sealed`.
+   * Changes nothing, and answers with `items`, `index` and `sealed`.
    *
    * @generated from field: bool dry_run = 5;
    */
   dryRun: boolean;
+
+  /**
+   * The `index` of a dry run: what was removed or replaced after it stays. 0: no limit.
+   *
+   * @generated from field: double until_index = 6;
+   */
+  untilIndex: number;
 };
 
 /**
@@ -456,7 +489,7 @@ export type EmptyTrashRequest = Message<"dps.api.v1.EmptyTrashRequest"> & {
  * Use `create(EmptyTrashRequestSchema)` to create a new message.
  */
 export const EmptyTrashRequestSchema: GenMessage<EmptyTrashRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 9);
+  messageDesc(file_dps_api_v1_versions, 10);
 
 /**
  * @generated from message dps.api.v1.EmptyTrashResponse
@@ -480,6 +513,18 @@ export type EmptyTrashResponse = Message<"dps.api.v1.EmptyTrashResponse"> & {
    * @generated from field: bool may_force = 3;
    */
   mayForce: boolean;
+
+  /**
+   * Only in a dry run: what would leave the trash, and the log index at which that was read.
+   *
+   * @generated from field: dps.api.v1.PastItems items = 4;
+   */
+  items?: PastItems | undefined;
+
+  /**
+   * @generated from field: double index = 5;
+   */
+  index: number;
 };
 
 /**
@@ -487,7 +532,7 @@ export type EmptyTrashResponse = Message<"dps.api.v1.EmptyTrashResponse"> & {
  * Use `create(EmptyTrashResponseSchema)` to create a new message.
  */
 export const EmptyTrashResponseSchema: GenMessage<EmptyTrashResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 10);
+  messageDesc(file_dps_api_v1_versions, 11);
 
 /**
  * @generated from message dps.api.v1.SetUndoWindowRequest
@@ -542,7 +587,7 @@ export type SetUndoWindowRequest = Message<"dps.api.v1.SetUndoWindowRequest"> & 
  * Use `create(SetUndoWindowRequestSchema)` to create a new message.
  */
 export const SetUndoWindowRequestSchema: GenMessage<SetUndoWindowRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 11);
+  messageDesc(file_dps_api_v1_versions, 12);
 
 /**
  * @generated from message dps.api.v1.SetUndoWindowResponse
@@ -554,6 +599,13 @@ export type SetUndoWindowResponse = Message<"dps.api.v1.SetUndoWindowResponse"> 
    * @generated from field: dps.api.v1.SealedFiles sealed = 1;
    */
   sealed?: SealedFiles | undefined;
+
+  /**
+   * Only in a dry run: what is kept now, and would expire sooner.
+   *
+   * @generated from field: dps.api.v1.PastItems shortened = 2;
+   */
+  shortened?: PastItems | undefined;
 };
 
 /**
@@ -561,7 +613,7 @@ export type SetUndoWindowResponse = Message<"dps.api.v1.SetUndoWindowResponse"> 
  * Use `create(SetUndoWindowResponseSchema)` to create a new message.
  */
 export const SetUndoWindowResponseSchema: GenMessage<SetUndoWindowResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 12);
+  messageDesc(file_dps_api_v1_versions, 13);
 
 /**
  * @generated from message dps.api.v1.ListUndoWindowsRequest
@@ -574,7 +626,7 @@ export type ListUndoWindowsRequest = Message<"dps.api.v1.ListUndoWindowsRequest"
  * Use `create(ListUndoWindowsRequestSchema)` to create a new message.
  */
 export const ListUndoWindowsRequestSchema: GenMessage<ListUndoWindowsRequest> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 13);
+  messageDesc(file_dps_api_v1_versions, 14);
 
 /**
  * @generated from message dps.api.v1.ListUndoWindowsResponse
@@ -593,7 +645,7 @@ export type ListUndoWindowsResponse = Message<"dps.api.v1.ListUndoWindowsRespons
  * Use `create(ListUndoWindowsResponseSchema)` to create a new message.
  */
 export const ListUndoWindowsResponseSchema: GenMessage<ListUndoWindowsResponse> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 14);
+  messageDesc(file_dps_api_v1_versions, 15);
 
 /**
  * @generated from message dps.api.v1.UndoWindow
@@ -615,7 +667,7 @@ export type UndoWindow = Message<"dps.api.v1.UndoWindow"> & {
  * Use `create(UndoWindowSchema)` to create a new message.
  */
 export const UndoWindowSchema: GenMessage<UndoWindow> = /*@__PURE__*/
-  messageDesc(file_dps_api_v1_versions, 15);
+  messageDesc(file_dps_api_v1_versions, 16);
 
 /**
  * A past version can be restored until the cluster's undo window has passed. Restoring copies no
