@@ -72,6 +72,7 @@ export const COVERAGE: Record<Exclude<keyof typeof PREFIX, 'meta'> | `m/${string
   pastNames: ['derived'],
   pastIds: ['derived'],
   positions: ['derived'],
+  publicFiles: ['derived'],
   contents: ['derived'],
   extents: ['derived'],
   extentContents: ['derived'],
@@ -88,6 +89,7 @@ export const COVERAGE: Record<Exclude<keyof typeof PREFIX, 'meta'> | `m/${string
   'm/level': ['derived'],
   'm/quotas-above': ['derived'],
   'm/seal': ['derived'],
+  'm/set-back': ['derived'],
   'm/state': ['derived'],
   'm/time': ['derived'],
 }
