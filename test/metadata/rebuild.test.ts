@@ -17,6 +17,7 @@ import {
   type View,
 } from '../../src/metadata/index.js'
 import { PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
+import { latestSetBack } from '../../src/metadata/machine/set-backs.js'
 import { TOTALS_KEY } from '../../src/metadata/namespace/keys.js'
 import { usageOf } from '../../src/metadata/namespace/usage.js'
 import { readUser } from '../../src/metadata/users/records.js'
@@ -142,6 +143,7 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
   const user = readUser(rebuilt, 'anna')
   expect(user).toMatchObject(anna)
   expect(user?.password).toBeUndefined()
+  expect(latestSetBack(rebuilt)).toMatchObject({ id: clusterId, index: rebuilt.appliedIndex })
   expect(readCluster(rebuilt)).toMatchObject({
     clusterId,
     formerIds: [readCluster(before)!.clusterId],

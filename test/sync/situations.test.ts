@@ -543,5 +543,12 @@ test('a folder is not ignored because of its interim name', async () => {
   const { drive, a, b } = await syncedPair(peer, { ...patterns, 'a/b/file': 'file' })
   a.move('a/b', 'wrapped')
   a.move('wrapped', 'a/b/inner')
+  await a.sync()
+  // The next scan finds the folder halfway.
+  const stopping = new AbortController()
+  await expect(
+    b.pass({ signal: stopping.signal, onStep: () => stopping.abort() }),
+  ).rejects.toThrow()
+  expect(fs.readdirSync(b.at('a'))).toEqual([expect.stringContaining('.dps-moving-')])
   await drive.expectEverywhere([a, b], { ...patterns, 'a/b/inner/file': 'file' })
 })
