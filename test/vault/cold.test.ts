@@ -151,6 +151,7 @@ test('a cluster that takes over keeps the cold files of the former one, which no
   expect(await localBytes(home)).toBe(0)
   const next = new Home(await startPeer('next'), home)
   await next.ok(`vault rebuild ${home.place.location}`)
+  const catalogs = home.objects('catalogs')
   await next.ok('vault take-over v')
   await next.ok('vault run')
   expect(await next.ok('vault prune --all --force --yes')).toContain('kept 1 cold file')
@@ -158,6 +159,8 @@ test('a cluster that takes over keeps the cold files of the former one, which no
     stdout: expect.stringContaining('1 cold file of a former cluster'),
     stderr: expect.stringContaining('--yes'),
   })
+  for (const path of catalogs) rmSync(path, { force: true })
+  expect((await next.run('vault prune --force --yes')).stderr).toContain('may hold cold files')
   expect((await home.run('vault run')).stderr).toContain('another cluster has taken over')
   expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
   await next.ok('vault prune --abandoned --yes')

@@ -214,7 +214,7 @@ test('a node that has lost its disk gets its files back from the vault, also seg
   expect(await driveTree(again.peer.client, '')).toEqual(tree)
 })
 
-test('a cluster that was set back makes the newest snapshot again, and keeps the last one of the lost time', async () => {
+test('a cluster that was set back makes the newest snapshot again, and keeps the last one of each lost time', async () => {
   const first = await Home.with({ a: 'one' })
   await first.keepOnlyNewest()
   const { dataDir, node } = first.peer
@@ -227,6 +227,13 @@ test('a cluster that was set back makes the newest snapshot again, and keeps the
   await later.ok('vault run')
   const { snapshot } = await later.json('vault run')
   await later.peer.node.stop()
+
+  const again = tempDir()
+  cpSync(saved, again, { recursive: true })
+  const second = new Home(await startPeer('home', {}, again), first)
+  await second.put({ also: 'forgotten' })
+  await second.run('vault run')
+  await second.peer.node.stop()
 
   const home = new Home(await startPeer('home', {}, saved), first)
   await home.put({ b: 'three' })

@@ -2,8 +2,10 @@
 import { renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { sealedBytes } from '../../src/vault/format/envelope.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
+import { S3Client } from '../support/s3-client.js'
 import { Home } from './home.js'
 import { Provider, type StoreRequest, s3Error } from './provider.js'
 
@@ -131,4 +133,47 @@ test('the disk of another vault in the same place damages no pack', async () => 
   rmSync(location, { recursive: true })
   renameSync(`${location}.away`, location)
   await home.ok('vault run')
+})
+
+test('objects that somebody else has put there, and that the store refuses, stop no backup and no restore', async () => {
+  const { provider, home } = await backedUp()
+  const {
+    AWS_ACCESS_KEY_ID: id = '',
+    AWS_SECRET_ACCESS_KEY: secret = '',
+    AWS_ENDPOINT_URL: endpoint = '',
+  } = provider.place.env
+  const hash = '0'.repeat(64)
+  const plant = (folder: string, sizeBytes = sealedBytes({ parts: 1 })) =>
+    new S3Client({ id, secret, endpoint }).send('PUT', `/friends/home/${folder}/${hash}`, {
+      body: 'x'.repeat(sizeBytes),
+    })
+  provider.answer = ({ method, name }) => method === 'GET' && name.endsWith(hash) && ARCHIVED
+  await plant('packs/00')
+  await plant('catalogs')
+  await home.put({ late: 'new' })
+  expect((await home.run('vault run')).stderr).toContain('it is archived')
+  await plant('snapshots')
+  await plant('keys', 200)
+  expect(await home.restore()).toMatchObject({ code: 3, tree: { ...BOTH, 'files/late': 'new' } })
+})
+
+test('one refused pack keeps no other cold file from coming back', async () => {
+  const provider = await Provider.start()
+  const home = await Home.with({ first: randomBytes(5 * MIB, 2) }, provider)
+  await home.put({ second: 'fine' })
+  await home.cool(2)
+  await home.ok('gc')
+  provider.answer = (request) => readsLarge(request) && ARCHIVED
+  await home.ok('policy set cold --replicas 1')
+  await home.coldFiles(1)
+  expect((await home.json('stat /files/second')).holders).toHaveLength(1)
+})
+
+test('a store that denies uploads because it is full can be pruned', async () => {
+  const { provider, home } = await backedUp()
+  await home.ok('rm /files/large')
+  await home.keepOnlyNewest()
+  await home.ok('vault run')
+  provider.answer = ({ method }) => method === 'PUT' && CAP
+  expect((await home.json('vault prune')).freedBytes).toBeGreaterThan(LARGE.length)
 })

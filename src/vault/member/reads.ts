@@ -18,7 +18,7 @@ import {
 import type { BlockRef, ContentSession } from '../../read/index.js'
 import { unlessUnreadable } from '../repository/pack-reader.js'
 import type { Repository } from '../repository/repository.js'
-import { isInS3 } from '../stores/store.js'
+import { isInS3, isRefusal } from '../stores/store.js'
 import type { WriterClient } from './calls.js'
 import type { Repositories } from './repositories.js'
 
@@ -84,7 +84,11 @@ export class VaultReads {
       }
       if (content?.vault !== undefined) return fromVaults()
       if (prefersVaults || !this.#isAtPeers(view, root))
-        return fromVaults().catch(() => fromPeers(ref, into, options))
+        return fromVaults().catch((first) =>
+          fromPeers(ref, into, options).catch((error) =>
+            Promise.reject(isRefusal(first) ? first : error),
+          ),
+        )
       return fromPeers(ref, into, options).catch((error) => {
         options.signal?.throwIfAborted()
         return fromVaults().catch(() => Promise.reject(error))
@@ -124,7 +128,8 @@ export class VaultReads {
         errors.set(vault.name, toDpsError(error))
       }
     }
-    const cause = errors.get(cold)
+    const name = cold ?? [...errors.keys()].find((each) => isRefusal(errors.get(each)))
+    const cause = errors.get(name)
     const isLost = [...errors.values()].every(({ code }) => code === 'DATA_LOSS')
     // The reader may be a guest, who must not learn where the vault is.
     const what =
@@ -133,9 +138,10 @@ export class VaultReads {
         : "that can't be reached now"
     throw new DpsError(
       isLost ? 'DATA_LOSS' : 'UNAVAILABLE',
-      `the file is only in the vault '${cold}', and ${what}`,
+      `the file is only in the vault '${name}', and ${what}`,
       {
         cause,
+        reason: isRefusal(cause) ? cause.reason : undefined,
         hint: 'see: dps-node vault status',
       },
     )

@@ -265,7 +265,10 @@ export class VaultSetup {
     const { settings, login } = await this.#changed(DEFAULTS, changes)
     return this.#unlocked({ settings, login }, words, options, async (vault) => {
       // Unless a person has chosen one, the snapshot must be the newest.
-      if (!choice.snapshotId) vault.checkAllSeen()
+      if (!choice.snapshotId)
+        vault.checkAllSeen(
+          'try again later. If the store withholds this for good, choose a snapshot: --snapshot ID',
+        )
       const snapshot = vault.choose(choice)
       const pages = await vault.pagesOf(snapshot, options)
       const notes = await vault.repository.chainOf(snapshot, options)

@@ -5,7 +5,13 @@
  */
 import { hash } from 'node:crypto'
 import { type AbortOptions, DpsError, readAhead, toDpsError } from '../../base/index.js'
-import { hashInName, isObjectName, objectName, type VaultFolder } from '../format/envelope.js'
+import {
+  hashInName,
+  isObjectName,
+  objectName,
+  VAULT_FOLDERS,
+  type VaultFolder,
+} from '../format/envelope.js'
 import {
   isRefusal,
   type NewObject,
@@ -69,6 +75,11 @@ export class VaultObjects {
   checkAllSeen(): void {
     const [error] = this.blindSpots.values()
     if (error !== undefined) throw error
+  }
+
+  /** @throws READ_REFUSED if the last listing of one of these folders may be incomplete */
+  checkListed(folders: readonly VaultFolder[] = VAULT_FOLDERS): void {
+    for (const folder of folders) if (this.blindSpots.has(folder)) throw this.blindSpots.get(folder)
   }
 
   /** The next listing asks for these objects by their names, if it lacks them. */

@@ -81,6 +81,17 @@ export class Repository extends VaultObjects {
     })
   }
 
+  /** Like {@link readCatalogs}, for a caller that deletes nothing. A lock may keep a thousand older ones. */
+  async readNewestCatalogs(options: AbortOptions): Promise<void> {
+    const storedAtMs = (name: string) => this.versionsOf(name)[0]!.storedAtMs
+    await this.list('catalogs', options)
+    const names = this.names('catalogs').sort((a, b) => storedAtMs(b) - storedAtMs(a))
+    const unread = names.slice(0, REQUESTS_AT_ONCE).filter((name) => !this.catalogs.has(name))
+    await forEach(unread, async (name) => {
+      await this.#isDamaged(name, this.readCatalog(name, options))
+    })
+  }
+
   /** @throws DATA_LOSS, and the errors of the store */
   async readCatalog(name: string, options: AbortOptions): Promise<void> {
     const catalog = decodeCatalog(name, await this.reader.onlyBlob(name, options))

@@ -8,7 +8,7 @@ import { keyObject, recipientOf, unwrapKey } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { snapshotIdOf } from '../format/snapshot.js'
 import { openStore } from '../stores/open-store.js'
-import { isRefusal, type VaultAddress, type VaultLogin } from '../stores/store.js'
+import { isRefusal, refusal, type VaultAddress, type VaultLogin } from '../stores/store.js'
 import { BlobIndex } from './blob-index.js'
 import { unlessDamaged, unlessUnreadable } from './pack-reader.js'
 import { Repository, type RepositoryComponents, treePages } from './repository.js'
@@ -71,7 +71,7 @@ export class UnlockedVault {
     const vault = new UnlockedVault(recipient, { store, index, location: address.location })
     try {
       await vault.#readKeys(address, words, options)
-      await vault.repository.readCatalogs(options)
+      await vault.repository.readNewestCatalogs(options)
       // The catalogs may name keys that the first listing has left out.
       await vault.#readKeys(address, words, options)
       await vault.repository.list('snapshots', options)
@@ -89,7 +89,10 @@ export class UnlockedVault {
     let isIntact = false
     for (const name of await repository.list('keys', options)) {
       if (known.includes(name)) continue
-      const wrapped = await repository.readWhole(name, options)
+      const wrapped = await repository.readWhole(name, options).catch((error): undefined => {
+        if (!isRefusal(error)) throw error
+        repository.blindSpots.set(name, error)
+      })
       const key = wrapped && (await unwrapKey(wrapped, words))
       isIntact ||= wrapped !== undefined
       if (wrapped && key instanceof HistoryKey) keys.push({ key, wrapped })
@@ -119,7 +122,10 @@ export class UnlockedVault {
 
   /** What a person should know before choosing a snapshot. */
   warnings(): string[] {
-    const why = this.formatError ? `can't be read (${this.formatError.message})` : 'is damaged'
+    const keyError =
+      this.formatError ??
+      this.foreignKeys.map((name) => this.repository.blindSpots.get(name)).find(Boolean)
+    const why = keyError ? `can't be read (${keyError.message})` : 'is damaged'
     const lacking = (name: string, what: string) =>
       `the snapshot ${snapshotIdOf(name)} ${what}; it may be the newest one`
     return [
@@ -131,11 +137,11 @@ export class UnlockedVault {
     ]
   }
 
-  /** @throws READ_REFUSED if the store has withheld something */
-  checkAllSeen(): void {
-    const [error] = this.#refused.values()
-    if (error !== undefined) throw error
-    this.repository.checkAllSeen()
+  /** @throws READ_REFUSED, with this hint or that of the store, if the store has withheld something */
+  checkAllSeen(hint?: string): void {
+    const [cause] = [...this.#refused.values(), ...this.repository.blindSpots.values()]
+    if (cause !== undefined)
+      throw hint === undefined ? cause : refusal(cause.message, { cause, hint })
   }
 
   /** Without a choice, the newest snapshot. @throws NOT_FOUND */

@@ -76,7 +76,7 @@ export class FolderStore implements ObjectStore {
     const refused = (cause: Error) => {
       throw refusal(`${path} can't be read: ${cause.message}`, {
         cause,
-        hint: 'check its permissions, the cable and the disk. If the disk fails, copy the vault, then run: dps-node vault set NAME --location FOLDER',
+        hint: 'check its permissions, the cable and the disk. If only this file stays unreadable, move it out of the vault: the next backup replaces what the cluster still has',
       })
     }
     return this.#explained(signal, async () => {

@@ -61,7 +61,15 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
   await repository.pointTo('catalogs', catalog, options)
   await turn.checkOwner()
   const replaced = isNeeded ? fields.replaces : []
-  await turn.note({ ...changes.state, catalog, pendingCatalogs: [] }, { retired: replaced })
+  const { valid, unreadable } = foreignCatalogs(turn)
+  const holding = [
+    ...valid.filter(({ holds }) => holds.length > 0).map(({ name }) => name),
+    ...unreadable.filter((name) => turn.vault.state.foreignCatalogs.includes(name)),
+  ]
+  await turn.note(
+    { ...changes.state, catalog, pendingCatalogs: [], foreignCatalogs: holding },
+    { retired: replaced },
+  )
 }
 
 /** Undefined if there is none yet, or it can't be read. */
@@ -76,7 +84,11 @@ export function foreignCatalogs(turn: VaultTurn) {
   const found = { valid: [] as Catalog[], obsolete: [] as string[], unreadable: [] as string[] }
   const isEmpty = ({ holds, deleting }: Catalog) =>
     holds.length === 0 && !deleting.some((pack) => repository.index.packs.has(pack))
-  for (const name of repository.names('catalogs').filter((each) => !isOwn(turn, each))) {
+  for (const name of new Set([
+    ...repository.names('catalogs'),
+    ...turn.vault.state.foreignCatalogs,
+  ])) {
+    if (isOwn(turn, name)) continue
     const catalog = repository.catalogs.get(name)
     if (replaced.has(name) || (catalog && isEmpty(catalog))) found.obsolete.push(name)
     else if (catalog === undefined) found.unreadable.push(name)

@@ -105,6 +105,7 @@ export async function checkRestorable(
   const { repository, options } = turn
   const { losses } = repository
   await turn.look()
+  repository.checkAllSeen()
   try {
     for (const name of await sampleOf(repository.names('packs'), SAMPLE_FILES))
       await repository.reader

@@ -36,6 +36,6 @@ export async function renewLocks(turn: VaultTurn): Promise<void> {
   }
   for await (const some of batches(names, REQUESTS_AT_ONCE)) await Promise.all(some.map(lock))
   // An object that was not listed has got no new lock.
-  repository.checkAllSeen()
+  repository.checkListed(['packs', 'snapshots'])
   await turn.note({ lockedUntilMs })
 }

@@ -1,10 +1,12 @@
 /** Decides what a prune deletes, and what a person must give up for it. It changes nothing. */
 import { hash } from 'node:crypto'
 import { confirmedNow, DpsError, plural } from '../../base/index.js'
+import { formatBlock, parseNote } from '../../chain/index.js'
 import { cidOfBytes, digestOf } from '../../content/index.js'
 import {
   contentOf,
   type FileId,
+  type Getter,
   listVaults,
   purgeOf,
   type RetentionRule,
@@ -49,12 +51,17 @@ export async function planPrune(
   }
   const rollback = rollbackOf(turn)
   if (rollback !== undefined) giveUp(rollback)
-  const dropped = [...unreadable, ...foreign.unreadable]
-  for (const name of dropped) {
-    if ((await repository.readWhole(name, options)) === undefined) giveUp(`${name} is damaged`)
-    else if (abandoned) losses.push(`${name}, which this cluster can't decrypt`)
-    else throw undecipherable(turn, name)
+  const abandon = (what: string) => {
+    if (!abandoned) throw neededByOthers(turn, what)
+    losses.push(what)
   }
+  for (const name of [...unreadable, ...foreign.unreadable]) {
+    const isIntact = (await repository.readWhole(name, options)) !== undefined
+    if (isIntact) abandon(`${name} has a key that only a former cluster knows`)
+    else if (unreadable.includes(name)) giveUp(`${name} is damaged`)
+    else abandon(`${name}, which may hold cold files of a former cluster, is missing or damaged`)
+  }
+  const dropped = [...unreadable, ...foreign.unreadable]
 
   const { survey, expired, lastOfOthers } = await surveyKept(turn, snapshots, { force, abandoned })
   losses.push(...lastOfOthers.map((each) => `${described(each)}, whose changes this cluster lacks`))
@@ -63,8 +70,7 @@ export async function planPrune(
   const held = await keepColdFiles(turn, survey, foreign.valid, dropped)
   if (abandoned && held.files > 0)
     losses.push(`${plural(held.files, 'cold file')} of a former cluster, which has no other copy`)
-  if (!held.isKnown && abandoned) losses.push('an unknown number of cold files of a former cluster')
-  else if (!held.isKnown) giveUp("a list of a former cluster's cold files is damaged")
+  if (!held.isKnown) abandon("a list of a former cluster's cold files is missing or damaged")
   if (!survey.isExhaustive) giveUp('some of its lists of files are missing or damaged')
 
   // A pack whose table can't be read may have what is missing.
@@ -127,9 +133,8 @@ async function surveyKept(
   // Neither clock alone may end a snapshot. That of the store has only whole seconds.
   const nowMs = Math.min(confirmedNow(member.clock), repository.store.now() + 2_000)
   const timesMs = snapshots.map(({ block }) => block.timeMs)
-  // It has files that no later snapshot has, although nobody has removed them.
-  const endsOtherPast = (snapshot: VaultSnapshot) =>
-    !isOfChain(view, snapshot) && isOfChain(view, snapshots[snapshots.indexOf(snapshot) + 1]!)
+  const ends = await endsOfOtherPasts(turn, view, snapshots)
+  const endsOtherPast = (snapshot: VaultSnapshot) => ends.includes(snapshot)
   // After a take-over, the state knows no complete snapshot.
   const lastComplete = snapshots.findLast(({ missing }) => missing.length === 0)
   const due = expiredSnapshots(timesMs, nowMs, retentionOf(view))
@@ -154,6 +159,23 @@ async function surveyKept(
   } finally {
     done()
   }
+}
+
+/** These have files that no later snapshot has, although nobody has removed them. */
+async function endsOfOtherPasts(
+  { repository, options }: VaultTurn,
+  view: Getter,
+  snapshots: readonly VaultSnapshot[],
+): Promise<VaultSnapshot[]> {
+  const ends: VaultSnapshot[] = []
+  for (const [at, snapshot] of snapshots.slice(0, -1).entries()) {
+    if (isOfChain(view, snapshot)) continue
+    const chain = await repository.chainOf(snapshots[at + 1]!, options).catch(unlessDamaged)
+    const note = chain?.[snapshot.block.height - 1]
+    if (note === undefined || parseNote(note).text !== formatBlock(snapshot.block))
+      ends.push(snapshot)
+  }
+  return ends
 }
 
 /**
@@ -207,8 +229,8 @@ export function uncertain({ vault }: VaultTurn, why: string): DpsError {
   )
 }
 
-function undecipherable({ vault }: VaultTurn, name: string): DpsError {
-  return new DpsError('FAILED_PRECONDITION', `${name} is intact, but this cluster can't read it`, {
-    hint: `give it all keys of the vault: dps-node vault take-over ${vault.name}`,
+export function neededByOthers({ vault }: VaultTurn, what: string): DpsError {
+  return new DpsError('FAILED_PRECONDITION', what, {
+    hint: `if that cluster is gone for good, run: dps-node vault prune ${vault.name} --abandoned`,
   })
 }

@@ -4,7 +4,7 @@
  */
 
 import { hash } from 'node:crypto'
-import { batches, DpsError, readAhead, toDpsError } from '../../base/index.js'
+import { batches, readAhead, toDpsError } from '../../base/index.js'
 import { lastHeight, purges, retiredObjects, type View } from '../../metadata/index.js'
 import { isObjectName, PART_BYTES } from '../format/envelope.js'
 import { PACK_COPIES, positionsIn } from '../format/pack.js'
@@ -14,7 +14,7 @@ import { unlessDamaged } from '../repository/pack-reader.js'
 import { PACK_BYTES } from '../repository/packer.js'
 import { ownCatalog, writeCatalog } from './catalog.js'
 import { renewLocks } from './locks.js'
-import { confirmationOf, planPrune, uncertain } from './prune-plan.js'
+import { confirmationOf, neededByOthers, planPrune, uncertain } from './prune-plan.js'
 import { LISTED_MAX, type TaskOptions } from './report.js'
 import type { PackUse, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
@@ -63,21 +63,14 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
     decided.length === packs.length &&
     wasteful.every(({ pack }) => !repository.index.packs.has(pack.name))
   if (isPurging && !isThorough) throw uncertain(turn, 'damaged packs may still have purged bytes')
-  if (isPurging && plan.holdsPurged) {
-    throw new DpsError(
-      'FAILED_PRECONDITION',
-      'a purged file stays, as a cold file of a former cluster',
-      {
-        hint: `if that cluster is gone for good, run: dps-node vault prune ${turn.vault.name} --abandoned`,
-      },
-    )
-  }
+  if (isPurging && plan.holdsPurged)
+    throw neededByOthers(turn, 'a purged file stays, as a cold file of a former cluster')
   await turn.note({ prunedAtMs: member.clock.now(), purges: purged })
 }
 
-/** A full vault takes no catalog, and must still get room. */
+/** A full vault takes no catalog, and must still get room. Some providers report that as a missing right. */
 function unlessFull(error: unknown): void {
-  if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
+  if (!['RESOURCE_EXHAUSTED', 'PERMISSION_DENIED'].includes(toDpsError(error).code)) throw error
 }
 
 /** Leaves out the packs of a backup that was interrupted, which may be the work of weeks. */
@@ -170,7 +163,10 @@ async function rewrite(turn: VaultTurn, packs: readonly UsedPack[]): Promise<voi
 async function retire(turn: VaultTurn, names: readonly string[]): Promise<void> {
   for await (const retired of batches(names, RETIRED_AT_ONCE)) {
     const dropped = retired.filter((name) => isObjectName('snapshots', name)).length
-    await turn.note({ snapshots: Math.max(0, turn.vault.state.snapshots - dropped) }, { retired })
+    const { state } = turn.vault
+    const snapshots = Math.max(0, state.snapshots - dropped)
+    const foreignCatalogs = state.foreignCatalogs.filter((name) => !retired.includes(name))
+    await turn.note({ snapshots, foreignCatalogs }, { retired })
     turn.report.droppedSnapshots += dropped
   }
   await deleteRetired(turn)

@@ -215,6 +215,8 @@ export class Survey {
         (copies.length > PACK_COPIES[kind] || isSuspect(copy)) && this.#markOf(copy) === 0
       if (!needsProof || (await repository.readCopy(copy, digest, options))) chosen.push(copy)
     }
+    // A pack whose table is refused may have the missing copy.
+    if (chosen.length < PACK_COPIES[kind]) repository.checkAllSeen()
     // The store may have sent wrong bytes only this time, so nothing is given up without a sound copy.
     if (chosen.length === 0) for (const { pack } of copies) this.doubtfulPacks.add(pack.name)
     this.lacksBlobs ||= chosen.length === 0

@@ -29,6 +29,7 @@ import {
   type VaultRecord,
 } from '../../metadata/index.js'
 import { copiesOfContent, rewriteContent } from '../../write/index.js'
+import { isRefusal } from '../stores/store.js'
 import { writeCatalog } from './catalog.js'
 import { copyFiles, inPackOrder, isListed, readBack } from './copy-files.js'
 import { renewLocks } from './locks.js'
@@ -39,6 +40,8 @@ import type { TurnComponents, VaultTurn } from './turn.js'
 export const CONTENTS_AT_ONCE = 256
 /** After this many bytes, contents become cold although more are due, so that a full cluster gets room soon. */
 const COOLED_BYTES = 256 * 2 ** 20
+/** Each such step writes a catalog, so the steps double up to this size. */
+const COOLED_BYTES_MAX = 8 * 2 ** 30
 /** Small files share a write, and so the syncs of the disks. */
 const RECALLED_BYTES = 4 * 2 ** 20
 const RECALLED_AT_ONCE = 64
@@ -115,7 +118,7 @@ export async function cool(turn: VaultTurn): Promise<void> {
   await renewLocks(turn)
   const plan = await planTiering(member, vault, options)
   const failed = new Map<TieredContent, string>()
-  for await (const due of runs(await inPackOrder(repository, plan.cool), COOLED_BYTES)) {
+  for (const due of growingSteps(await inPackOrder(repository, plan.cool))) {
     const unread = await copyFiles(turn, due)
     await (await turn.packer()).flush()
     repository.reader.forget()
@@ -131,6 +134,16 @@ export async function cool(turn: VaultTurn): Promise<void> {
   }
   await turn.note({})
   await reportFailed(turn, failed)
+}
+
+function* growingSteps(files: readonly TieredContent[]): Generator<TieredContent[]> {
+  let stepBytes = COOLED_BYTES
+  for (let end = 0; end < files.length; stepBytes = Math.min(2 * stepBytes, COOLED_BYTES_MAX)) {
+    const start = end
+    for (let bytes = 0; end < files.length && bytes < stepBytes; end++)
+      bytes += files[end]!.sizeBytes
+    yield files.slice(start, end)
+  }
 }
 
 async function release(
@@ -159,8 +172,12 @@ export async function recall(turn: VaultTurn): Promise<void> {
   const byPolicies = new Map<string, TieredContent[]>()
   for (const file of await inPackOrder(repository, plan.recall)) {
     const { fileId, content } = file
-    if (!(await isListed(turn, fileId))) {
-      failed.set(file, "the vault doesn't have all of it")
+    const problem = await isListed(turn, fileId).then(
+      (isWhole) => (isWhole ? undefined : "the vault doesn't have all of it"),
+      (error) => problemOf(turn, error),
+    )
+    if (problem !== undefined) {
+      failed.set(file, problem)
     } else if (
       content.vault === undefined &&
       coldRuleOf(view, content)?.vault === vault.name &&
@@ -204,15 +221,26 @@ async function fetchTogether(
         turn.report.files++
         turn.doneBytes += file.sizeBytes
       } catch (error) {
-        const { code, message } = toDpsError(error)
-        if (['DATA_LOSS', 'NOT_FOUND', 'ABORTED'].includes(code)) failed.set(file, message)
-        else stop ??= error
+        await problemOf(turn, error).then(
+          (problem) => failed.set(file, problem),
+          (fatal) => {
+            stop ??= fatal
+          },
+        )
       }
     })
   } finally {
     write.close()
   }
   if (stop !== undefined) throw stop
+}
+
+/** The message of an error that concerns one file. @throws all other errors */
+async function problemOf({ repository, options }: VaultTurn, error: unknown): Promise<string> {
+  const { code, message } = toDpsError(error)
+  if (isRefusal(error)) await repository.checkInPlace(options)
+  else if (!['DATA_LOSS', 'NOT_FOUND', 'ABORTED'].includes(code)) throw error
+  return message
 }
 
 async function reportFailed(

@@ -102,7 +102,7 @@ export class VaultTurn {
     this.hasAnswered = true
     if (!onlyReads) this.#checkKeys()
     await repository.refresh({ ...options, isFull })
-    if (!onlyReads) repository.checkAllSeen()
+    if (!onlyReads) repository.checkListed()
   }
 
   /** A store may refuse only some objects, so only the refused one tells that it is back. @throws READ_REFUSED */
@@ -117,12 +117,12 @@ export class VaultTurn {
   /**
    * Each cluster that takes a vault over adds a key. So an unknown key means that this cluster must stop writing.
    *
-   * @throws FAILED_PRECONDITION if another cluster has the vault, UNAVAILABLE if not all of the vault can be seen
+   * @throws FAILED_PRECONDITION if another cluster has the vault, UNAVAILABLE if a listing may be incomplete
    */
   async checkOwner(): Promise<void> {
     await this.repository.list('keys', this.options)
     this.#checkKeys()
-    this.repository.checkAllSeen()
+    this.repository.checkListed()
   }
 
   #checkKeys(): void {

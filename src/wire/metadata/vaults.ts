@@ -379,6 +379,12 @@ export namespace VaultRecords {
     value: string
   }
 
+  export interface VaultRecordsVaultsStateForeignCatalogsFieldEvent {
+    field: '$.vaults[].state.foreignCatalogs[]'
+    index: number
+    value: string
+  }
+
   export interface VaultRecordsVaultsWriterFieldEvent {
     field: '$.vaults[].writer'
     value: string
@@ -411,7 +417,7 @@ export namespace VaultRecords {
     return decodeMessage(buf, VaultRecords.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecords>): Generator<VaultRecordsVaultsIdFieldEvent | VaultRecordsVaultsNameFieldEvent | VaultRecordsVaultsSettingsLocationFieldEvent | VaultRecordsVaultsSettingsEndpointFieldEvent | VaultRecordsVaultsSettingsRegionFieldEvent | VaultRecordsVaultsSettingsCaFieldEvent | VaultRecordsVaultsSettingsLoginFieldEvent | VaultRecordsVaultsSettingsRecipientFieldEvent | VaultRecordsVaultsSettingsPathsFieldEvent | VaultRecordsVaultsSettingsLimitBytesPerSecondFieldEvent | VaultRecordsVaultsSettingsLockMsFieldEvent | VaultRecordsVaultsSettingsIsReadOnlyFieldEvent | VaultRecordsVaultsStateKeysIdFieldEvent | VaultRecordsVaultsStateKeysWrappedFieldEvent | VaultRecordsVaultsStateKeysMembershipFieldEvent | VaultRecordsVaultsStateNewestNameFieldEvent | VaultRecordsVaultsStateNewestSequenceFieldEvent | VaultRecordsVaultsStateNewestHeightFieldEvent | VaultRecordsVaultsStateNewestTimeMsFieldEvent | VaultRecordsVaultsStateNewestPathsFieldEvent | VaultRecordsVaultsStateNewestMissingFieldEvent | VaultRecordsVaultsStateCompleteNameFieldEvent | VaultRecordsVaultsStateCompleteSequenceFieldEvent | VaultRecordsVaultsStateCompleteHeightFieldEvent | VaultRecordsVaultsStateCompleteTimeMsFieldEvent | VaultRecordsVaultsStateCompletePathsFieldEvent | VaultRecordsVaultsStateCompleteMissingFieldEvent | VaultRecordsVaultsStateSnapshotsFieldEvent | VaultRecordsVaultsStateStoredBytesFieldEvent | VaultRecordsVaultsStateLockedUntilMsFieldEvent | VaultRecordsVaultsStatePrunedAtMsFieldEvent | VaultRecordsVaultsStateCheckedAtMsFieldEvent | VaultRecordsVaultsStatePurgesFieldEvent | VaultRecordsVaultsStateDamagedPacksFieldEvent | VaultRecordsVaultsStateDamageMessageFieldEvent | VaultRecordsVaultsStateDamageIsTreatedFieldEvent | VaultRecordsVaultsStateDamageHasLossesFieldEvent | VaultRecordsVaultsStateFailuresTaskFieldEvent | VaultRecordsVaultsStateFailuresMessageFieldEvent | VaultRecordsVaultsStateFailuresHintFieldEvent | VaultRecordsVaultsStateFailuresIsUnreadableFieldEvent | VaultRecordsVaultsStateFailuresRefusedFieldEvent | VaultRecordsVaultsStateAddedAtMsFieldEvent | VaultRecordsVaultsStateForeignKeysFieldEvent | VaultRecordsVaultsStatePacksFieldEvent | VaultRecordsVaultsStateCatalogFieldEvent | VaultRecordsVaultsStatePendingCatalogsFieldEvent | VaultRecordsVaultsWriterFieldEvent | VaultRecordsVaultsTurnFieldEvent | VaultRecordsVaultsFirstRetiredFieldEvent | VaultRecordsVaultsNextRetiredFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecords>): Generator<VaultRecordsVaultsIdFieldEvent | VaultRecordsVaultsNameFieldEvent | VaultRecordsVaultsSettingsLocationFieldEvent | VaultRecordsVaultsSettingsEndpointFieldEvent | VaultRecordsVaultsSettingsRegionFieldEvent | VaultRecordsVaultsSettingsCaFieldEvent | VaultRecordsVaultsSettingsLoginFieldEvent | VaultRecordsVaultsSettingsRecipientFieldEvent | VaultRecordsVaultsSettingsPathsFieldEvent | VaultRecordsVaultsSettingsLimitBytesPerSecondFieldEvent | VaultRecordsVaultsSettingsLockMsFieldEvent | VaultRecordsVaultsSettingsIsReadOnlyFieldEvent | VaultRecordsVaultsStateKeysIdFieldEvent | VaultRecordsVaultsStateKeysWrappedFieldEvent | VaultRecordsVaultsStateKeysMembershipFieldEvent | VaultRecordsVaultsStateNewestNameFieldEvent | VaultRecordsVaultsStateNewestSequenceFieldEvent | VaultRecordsVaultsStateNewestHeightFieldEvent | VaultRecordsVaultsStateNewestTimeMsFieldEvent | VaultRecordsVaultsStateNewestPathsFieldEvent | VaultRecordsVaultsStateNewestMissingFieldEvent | VaultRecordsVaultsStateCompleteNameFieldEvent | VaultRecordsVaultsStateCompleteSequenceFieldEvent | VaultRecordsVaultsStateCompleteHeightFieldEvent | VaultRecordsVaultsStateCompleteTimeMsFieldEvent | VaultRecordsVaultsStateCompletePathsFieldEvent | VaultRecordsVaultsStateCompleteMissingFieldEvent | VaultRecordsVaultsStateSnapshotsFieldEvent | VaultRecordsVaultsStateStoredBytesFieldEvent | VaultRecordsVaultsStateLockedUntilMsFieldEvent | VaultRecordsVaultsStatePrunedAtMsFieldEvent | VaultRecordsVaultsStateCheckedAtMsFieldEvent | VaultRecordsVaultsStatePurgesFieldEvent | VaultRecordsVaultsStateDamagedPacksFieldEvent | VaultRecordsVaultsStateDamageMessageFieldEvent | VaultRecordsVaultsStateDamageIsTreatedFieldEvent | VaultRecordsVaultsStateDamageHasLossesFieldEvent | VaultRecordsVaultsStateFailuresTaskFieldEvent | VaultRecordsVaultsStateFailuresMessageFieldEvent | VaultRecordsVaultsStateFailuresHintFieldEvent | VaultRecordsVaultsStateFailuresIsUnreadableFieldEvent | VaultRecordsVaultsStateFailuresRefusedFieldEvent | VaultRecordsVaultsStateAddedAtMsFieldEvent | VaultRecordsVaultsStateForeignKeysFieldEvent | VaultRecordsVaultsStatePacksFieldEvent | VaultRecordsVaultsStateCatalogFieldEvent | VaultRecordsVaultsStatePendingCatalogsFieldEvent | VaultRecordsVaultsStateForeignCatalogsFieldEvent | VaultRecordsVaultsWriterFieldEvent | VaultRecordsVaultsTurnFieldEvent | VaultRecordsVaultsFirstRetiredFieldEvent | VaultRecordsVaultsNextRetiredFieldEvent> {
     return streamMessage(buf, VaultRecords.codec(), opts)
   }
 }
@@ -864,6 +870,12 @@ export namespace VaultRecord {
     value: string
   }
 
+  export interface VaultRecordStateForeignCatalogsFieldEvent {
+    field: '$.state.foreignCatalogs[]'
+    index: number
+    value: string
+  }
+
   export interface VaultRecordWriterFieldEvent {
     field: '$.writer'
     value: string
@@ -892,7 +904,7 @@ export namespace VaultRecord {
     return decodeMessage(buf, VaultRecord.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecord>): Generator<VaultRecordIdFieldEvent | VaultRecordNameFieldEvent | VaultRecordSettingsLocationFieldEvent | VaultRecordSettingsEndpointFieldEvent | VaultRecordSettingsRegionFieldEvent | VaultRecordSettingsCaFieldEvent | VaultRecordSettingsLoginFieldEvent | VaultRecordSettingsRecipientFieldEvent | VaultRecordSettingsPathsFieldEvent | VaultRecordSettingsLimitBytesPerSecondFieldEvent | VaultRecordSettingsLockMsFieldEvent | VaultRecordSettingsIsReadOnlyFieldEvent | VaultRecordStateKeysIdFieldEvent | VaultRecordStateKeysWrappedFieldEvent | VaultRecordStateKeysMembershipFieldEvent | VaultRecordStateNewestNameFieldEvent | VaultRecordStateNewestSequenceFieldEvent | VaultRecordStateNewestHeightFieldEvent | VaultRecordStateNewestTimeMsFieldEvent | VaultRecordStateNewestPathsFieldEvent | VaultRecordStateNewestMissingFieldEvent | VaultRecordStateCompleteNameFieldEvent | VaultRecordStateCompleteSequenceFieldEvent | VaultRecordStateCompleteHeightFieldEvent | VaultRecordStateCompleteTimeMsFieldEvent | VaultRecordStateCompletePathsFieldEvent | VaultRecordStateCompleteMissingFieldEvent | VaultRecordStateSnapshotsFieldEvent | VaultRecordStateStoredBytesFieldEvent | VaultRecordStateLockedUntilMsFieldEvent | VaultRecordStatePrunedAtMsFieldEvent | VaultRecordStateCheckedAtMsFieldEvent | VaultRecordStatePurgesFieldEvent | VaultRecordStateDamagedPacksFieldEvent | VaultRecordStateDamageMessageFieldEvent | VaultRecordStateDamageIsTreatedFieldEvent | VaultRecordStateDamageHasLossesFieldEvent | VaultRecordStateFailuresTaskFieldEvent | VaultRecordStateFailuresMessageFieldEvent | VaultRecordStateFailuresHintFieldEvent | VaultRecordStateFailuresIsUnreadableFieldEvent | VaultRecordStateFailuresRefusedFieldEvent | VaultRecordStateAddedAtMsFieldEvent | VaultRecordStateForeignKeysFieldEvent | VaultRecordStatePacksFieldEvent | VaultRecordStateCatalogFieldEvent | VaultRecordStatePendingCatalogsFieldEvent | VaultRecordWriterFieldEvent | VaultRecordTurnFieldEvent | VaultRecordFirstRetiredFieldEvent | VaultRecordNextRetiredFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultRecord>): Generator<VaultRecordIdFieldEvent | VaultRecordNameFieldEvent | VaultRecordSettingsLocationFieldEvent | VaultRecordSettingsEndpointFieldEvent | VaultRecordSettingsRegionFieldEvent | VaultRecordSettingsCaFieldEvent | VaultRecordSettingsLoginFieldEvent | VaultRecordSettingsRecipientFieldEvent | VaultRecordSettingsPathsFieldEvent | VaultRecordSettingsLimitBytesPerSecondFieldEvent | VaultRecordSettingsLockMsFieldEvent | VaultRecordSettingsIsReadOnlyFieldEvent | VaultRecordStateKeysIdFieldEvent | VaultRecordStateKeysWrappedFieldEvent | VaultRecordStateKeysMembershipFieldEvent | VaultRecordStateNewestNameFieldEvent | VaultRecordStateNewestSequenceFieldEvent | VaultRecordStateNewestHeightFieldEvent | VaultRecordStateNewestTimeMsFieldEvent | VaultRecordStateNewestPathsFieldEvent | VaultRecordStateNewestMissingFieldEvent | VaultRecordStateCompleteNameFieldEvent | VaultRecordStateCompleteSequenceFieldEvent | VaultRecordStateCompleteHeightFieldEvent | VaultRecordStateCompleteTimeMsFieldEvent | VaultRecordStateCompletePathsFieldEvent | VaultRecordStateCompleteMissingFieldEvent | VaultRecordStateSnapshotsFieldEvent | VaultRecordStateStoredBytesFieldEvent | VaultRecordStateLockedUntilMsFieldEvent | VaultRecordStatePrunedAtMsFieldEvent | VaultRecordStateCheckedAtMsFieldEvent | VaultRecordStatePurgesFieldEvent | VaultRecordStateDamagedPacksFieldEvent | VaultRecordStateDamageMessageFieldEvent | VaultRecordStateDamageIsTreatedFieldEvent | VaultRecordStateDamageHasLossesFieldEvent | VaultRecordStateFailuresTaskFieldEvent | VaultRecordStateFailuresMessageFieldEvent | VaultRecordStateFailuresHintFieldEvent | VaultRecordStateFailuresIsUnreadableFieldEvent | VaultRecordStateFailuresRefusedFieldEvent | VaultRecordStateAddedAtMsFieldEvent | VaultRecordStateForeignKeysFieldEvent | VaultRecordStatePacksFieldEvent | VaultRecordStateCatalogFieldEvent | VaultRecordStatePendingCatalogsFieldEvent | VaultRecordStateForeignCatalogsFieldEvent | VaultRecordWriterFieldEvent | VaultRecordTurnFieldEvent | VaultRecordFirstRetiredFieldEvent | VaultRecordNextRetiredFieldEvent> {
     return streamMessage(buf, VaultRecord.codec(), opts)
   }
 }
@@ -1230,6 +1242,7 @@ export interface VaultState {
   packs: number
   catalog: string
   pendingCatalogs: string[]
+  foreignCatalogs: string[]
 }
 
 export namespace VaultState {
@@ -1337,6 +1350,13 @@ export namespace VaultState {
           }
         }
 
+        if (obj.foreignCatalogs != null && obj.foreignCatalogs.length > 0) {
+          for (const value of obj.foreignCatalogs) {
+            w.uint32(178)
+            w.string(value)
+          }
+        }
+
         if (opts.lengthDelimited !== false) {
           w.ldelim()
         }
@@ -1355,7 +1375,8 @@ export namespace VaultState {
           foreignKeys: [],
           packs: 0,
           catalog: '',
-          pendingCatalogs: []
+          pendingCatalogs: [],
+          foreignCatalogs: []
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -1462,6 +1483,14 @@ export namespace VaultState {
               obj.pendingCatalogs.push(reader.string())
               break
             }
+            case 22: {
+              if (opts.limits?.foreignCatalogs != null && obj.foreignCatalogs.length === opts.limits.foreignCatalogs) {
+                throw new MaxLengthError('Decode error - repeated field "foreignCatalogs" had too many elements')
+              }
+
+              obj.foreignCatalogs.push(reader.string())
+              break
+            }
             default: {
               reader.skipType(tag & 7)
               break
@@ -1476,7 +1505,8 @@ export namespace VaultState {
           damagedPacks: 0,
           failures: 0,
           foreignKeys: 0,
-          pendingCatalogs: 0
+          pendingCatalogs: 0,
+          foreignCatalogs: 0
         }
 
         const end = length == null ? reader.len : reader.pos + length
@@ -1647,6 +1677,21 @@ export namespace VaultState {
               }
 
               obj.pendingCatalogs++
+
+              break
+            }
+            case 22: {
+              if (opts.limits?.foreignCatalogs != null && obj.foreignCatalogs === opts.limits.foreignCatalogs) {
+                throw new MaxLengthError('Streaming decode error - repeated field "foreignCatalogs" had too many elements')
+              }
+
+              yield {
+                field: `${prefix}.foreignCatalogs[]`,
+                index: obj.foreignCatalogs,
+                value: reader.string()
+              }
+
+              obj.foreignCatalogs++
 
               break
             }
@@ -1850,6 +1895,12 @@ export namespace VaultState {
     value: string
   }
 
+  export interface VaultStateForeignCatalogsFieldEvent {
+    field: '$.foreignCatalogs[]'
+    index: number
+    value: string
+  }
+
   export function encode (obj: Partial<VaultState>): Uint8Array<ArrayBuffer> {
     return encodeMessage(obj, VaultState.codec())
   }
@@ -1858,7 +1909,7 @@ export namespace VaultState {
     return decodeMessage(buf, VaultState.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultState>): Generator<VaultStateKeysIdFieldEvent | VaultStateKeysWrappedFieldEvent | VaultStateKeysMembershipFieldEvent | VaultStateNewestNameFieldEvent | VaultStateNewestSequenceFieldEvent | VaultStateNewestHeightFieldEvent | VaultStateNewestTimeMsFieldEvent | VaultStateNewestPathsFieldEvent | VaultStateNewestMissingFieldEvent | VaultStateCompleteNameFieldEvent | VaultStateCompleteSequenceFieldEvent | VaultStateCompleteHeightFieldEvent | VaultStateCompleteTimeMsFieldEvent | VaultStateCompletePathsFieldEvent | VaultStateCompleteMissingFieldEvent | VaultStateSnapshotsFieldEvent | VaultStateStoredBytesFieldEvent | VaultStateLockedUntilMsFieldEvent | VaultStatePrunedAtMsFieldEvent | VaultStateCheckedAtMsFieldEvent | VaultStatePurgesFieldEvent | VaultStateDamagedPacksFieldEvent | VaultStateDamageMessageFieldEvent | VaultStateDamageIsTreatedFieldEvent | VaultStateDamageHasLossesFieldEvent | VaultStateFailuresTaskFieldEvent | VaultStateFailuresMessageFieldEvent | VaultStateFailuresHintFieldEvent | VaultStateFailuresIsUnreadableFieldEvent | VaultStateFailuresRefusedFieldEvent | VaultStateAddedAtMsFieldEvent | VaultStateForeignKeysFieldEvent | VaultStatePacksFieldEvent | VaultStateCatalogFieldEvent | VaultStatePendingCatalogsFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<VaultState>): Generator<VaultStateKeysIdFieldEvent | VaultStateKeysWrappedFieldEvent | VaultStateKeysMembershipFieldEvent | VaultStateNewestNameFieldEvent | VaultStateNewestSequenceFieldEvent | VaultStateNewestHeightFieldEvent | VaultStateNewestTimeMsFieldEvent | VaultStateNewestPathsFieldEvent | VaultStateNewestMissingFieldEvent | VaultStateCompleteNameFieldEvent | VaultStateCompleteSequenceFieldEvent | VaultStateCompleteHeightFieldEvent | VaultStateCompleteTimeMsFieldEvent | VaultStateCompletePathsFieldEvent | VaultStateCompleteMissingFieldEvent | VaultStateSnapshotsFieldEvent | VaultStateStoredBytesFieldEvent | VaultStateLockedUntilMsFieldEvent | VaultStatePrunedAtMsFieldEvent | VaultStateCheckedAtMsFieldEvent | VaultStatePurgesFieldEvent | VaultStateDamagedPacksFieldEvent | VaultStateDamageMessageFieldEvent | VaultStateDamageIsTreatedFieldEvent | VaultStateDamageHasLossesFieldEvent | VaultStateFailuresTaskFieldEvent | VaultStateFailuresMessageFieldEvent | VaultStateFailuresHintFieldEvent | VaultStateFailuresIsUnreadableFieldEvent | VaultStateFailuresRefusedFieldEvent | VaultStateAddedAtMsFieldEvent | VaultStateForeignKeysFieldEvent | VaultStatePacksFieldEvent | VaultStateCatalogFieldEvent | VaultStatePendingCatalogsFieldEvent | VaultStateForeignCatalogsFieldEvent> {
     return streamMessage(buf, VaultState.codec(), opts)
   }
 }
@@ -3062,6 +3113,12 @@ export namespace PutVault {
     value: string
   }
 
+  export interface PutVaultStateForeignCatalogsFieldEvent {
+    field: '$.state.foreignCatalogs[]'
+    index: number
+    value: string
+  }
+
   export interface PutVaultWriterFieldEvent {
     field: '$.writer'
     value: string
@@ -3075,7 +3132,7 @@ export namespace PutVault {
     return decodeMessage(buf, PutVault.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PutVault>): Generator<PutVaultIdFieldEvent | PutVaultNameFieldEvent | PutVaultFormerIdFieldEvent | PutVaultSettingsLocationFieldEvent | PutVaultSettingsEndpointFieldEvent | PutVaultSettingsRegionFieldEvent | PutVaultSettingsCaFieldEvent | PutVaultSettingsLoginFieldEvent | PutVaultSettingsRecipientFieldEvent | PutVaultSettingsPathsFieldEvent | PutVaultSettingsLimitBytesPerSecondFieldEvent | PutVaultSettingsLockMsFieldEvent | PutVaultSettingsIsReadOnlyFieldEvent | PutVaultStateKeysIdFieldEvent | PutVaultStateKeysWrappedFieldEvent | PutVaultStateKeysMembershipFieldEvent | PutVaultStateNewestNameFieldEvent | PutVaultStateNewestSequenceFieldEvent | PutVaultStateNewestHeightFieldEvent | PutVaultStateNewestTimeMsFieldEvent | PutVaultStateNewestPathsFieldEvent | PutVaultStateNewestMissingFieldEvent | PutVaultStateCompleteNameFieldEvent | PutVaultStateCompleteSequenceFieldEvent | PutVaultStateCompleteHeightFieldEvent | PutVaultStateCompleteTimeMsFieldEvent | PutVaultStateCompletePathsFieldEvent | PutVaultStateCompleteMissingFieldEvent | PutVaultStateSnapshotsFieldEvent | PutVaultStateStoredBytesFieldEvent | PutVaultStateLockedUntilMsFieldEvent | PutVaultStatePrunedAtMsFieldEvent | PutVaultStateCheckedAtMsFieldEvent | PutVaultStatePurgesFieldEvent | PutVaultStateDamagedPacksFieldEvent | PutVaultStateDamageMessageFieldEvent | PutVaultStateDamageIsTreatedFieldEvent | PutVaultStateDamageHasLossesFieldEvent | PutVaultStateFailuresTaskFieldEvent | PutVaultStateFailuresMessageFieldEvent | PutVaultStateFailuresHintFieldEvent | PutVaultStateFailuresIsUnreadableFieldEvent | PutVaultStateFailuresRefusedFieldEvent | PutVaultStateAddedAtMsFieldEvent | PutVaultStateForeignKeysFieldEvent | PutVaultStatePacksFieldEvent | PutVaultStateCatalogFieldEvent | PutVaultStatePendingCatalogsFieldEvent | PutVaultWriterFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<PutVault>): Generator<PutVaultIdFieldEvent | PutVaultNameFieldEvent | PutVaultFormerIdFieldEvent | PutVaultSettingsLocationFieldEvent | PutVaultSettingsEndpointFieldEvent | PutVaultSettingsRegionFieldEvent | PutVaultSettingsCaFieldEvent | PutVaultSettingsLoginFieldEvent | PutVaultSettingsRecipientFieldEvent | PutVaultSettingsPathsFieldEvent | PutVaultSettingsLimitBytesPerSecondFieldEvent | PutVaultSettingsLockMsFieldEvent | PutVaultSettingsIsReadOnlyFieldEvent | PutVaultStateKeysIdFieldEvent | PutVaultStateKeysWrappedFieldEvent | PutVaultStateKeysMembershipFieldEvent | PutVaultStateNewestNameFieldEvent | PutVaultStateNewestSequenceFieldEvent | PutVaultStateNewestHeightFieldEvent | PutVaultStateNewestTimeMsFieldEvent | PutVaultStateNewestPathsFieldEvent | PutVaultStateNewestMissingFieldEvent | PutVaultStateCompleteNameFieldEvent | PutVaultStateCompleteSequenceFieldEvent | PutVaultStateCompleteHeightFieldEvent | PutVaultStateCompleteTimeMsFieldEvent | PutVaultStateCompletePathsFieldEvent | PutVaultStateCompleteMissingFieldEvent | PutVaultStateSnapshotsFieldEvent | PutVaultStateStoredBytesFieldEvent | PutVaultStateLockedUntilMsFieldEvent | PutVaultStatePrunedAtMsFieldEvent | PutVaultStateCheckedAtMsFieldEvent | PutVaultStatePurgesFieldEvent | PutVaultStateDamagedPacksFieldEvent | PutVaultStateDamageMessageFieldEvent | PutVaultStateDamageIsTreatedFieldEvent | PutVaultStateDamageHasLossesFieldEvent | PutVaultStateFailuresTaskFieldEvent | PutVaultStateFailuresMessageFieldEvent | PutVaultStateFailuresHintFieldEvent | PutVaultStateFailuresIsUnreadableFieldEvent | PutVaultStateFailuresRefusedFieldEvent | PutVaultStateAddedAtMsFieldEvent | PutVaultStateForeignKeysFieldEvent | PutVaultStatePacksFieldEvent | PutVaultStateCatalogFieldEvent | PutVaultStatePendingCatalogsFieldEvent | PutVaultStateForeignCatalogsFieldEvent | PutVaultWriterFieldEvent> {
     return streamMessage(buf, PutVault.codec(), opts)
   }
 }
@@ -3664,6 +3721,12 @@ export namespace NoteVault {
     value: string
   }
 
+  export interface NoteVaultStateForeignCatalogsFieldEvent {
+    field: '$.state.foreignCatalogs[]'
+    index: number
+    value: string
+  }
+
   export interface NoteVaultRetiredFieldEvent {
     field: '$.retired[]'
     index: number
@@ -3683,7 +3746,7 @@ export namespace NoteVault {
     return decodeMessage(buf, NoteVault.codec(), opts)
   }
 
-  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NoteVault>): Generator<NoteVaultIdFieldEvent | NoteVaultTurnFieldEvent | NoteVaultStateKeysIdFieldEvent | NoteVaultStateKeysWrappedFieldEvent | NoteVaultStateKeysMembershipFieldEvent | NoteVaultStateNewestNameFieldEvent | NoteVaultStateNewestSequenceFieldEvent | NoteVaultStateNewestHeightFieldEvent | NoteVaultStateNewestTimeMsFieldEvent | NoteVaultStateNewestPathsFieldEvent | NoteVaultStateNewestMissingFieldEvent | NoteVaultStateCompleteNameFieldEvent | NoteVaultStateCompleteSequenceFieldEvent | NoteVaultStateCompleteHeightFieldEvent | NoteVaultStateCompleteTimeMsFieldEvent | NoteVaultStateCompletePathsFieldEvent | NoteVaultStateCompleteMissingFieldEvent | NoteVaultStateSnapshotsFieldEvent | NoteVaultStateStoredBytesFieldEvent | NoteVaultStateLockedUntilMsFieldEvent | NoteVaultStatePrunedAtMsFieldEvent | NoteVaultStateCheckedAtMsFieldEvent | NoteVaultStatePurgesFieldEvent | NoteVaultStateDamagedPacksFieldEvent | NoteVaultStateDamageMessageFieldEvent | NoteVaultStateDamageIsTreatedFieldEvent | NoteVaultStateDamageHasLossesFieldEvent | NoteVaultStateFailuresTaskFieldEvent | NoteVaultStateFailuresMessageFieldEvent | NoteVaultStateFailuresHintFieldEvent | NoteVaultStateFailuresIsUnreadableFieldEvent | NoteVaultStateFailuresRefusedFieldEvent | NoteVaultStateAddedAtMsFieldEvent | NoteVaultStateForeignKeysFieldEvent | NoteVaultStatePacksFieldEvent | NoteVaultStateCatalogFieldEvent | NoteVaultStatePendingCatalogsFieldEvent | NoteVaultRetiredFieldEvent | NoteVaultIsDeletedFieldEvent> {
+  export function stream (buf: Uint8Array | Uint8ArrayList, opts?: DecodeOptions<NoteVault>): Generator<NoteVaultIdFieldEvent | NoteVaultTurnFieldEvent | NoteVaultStateKeysIdFieldEvent | NoteVaultStateKeysWrappedFieldEvent | NoteVaultStateKeysMembershipFieldEvent | NoteVaultStateNewestNameFieldEvent | NoteVaultStateNewestSequenceFieldEvent | NoteVaultStateNewestHeightFieldEvent | NoteVaultStateNewestTimeMsFieldEvent | NoteVaultStateNewestPathsFieldEvent | NoteVaultStateNewestMissingFieldEvent | NoteVaultStateCompleteNameFieldEvent | NoteVaultStateCompleteSequenceFieldEvent | NoteVaultStateCompleteHeightFieldEvent | NoteVaultStateCompleteTimeMsFieldEvent | NoteVaultStateCompletePathsFieldEvent | NoteVaultStateCompleteMissingFieldEvent | NoteVaultStateSnapshotsFieldEvent | NoteVaultStateStoredBytesFieldEvent | NoteVaultStateLockedUntilMsFieldEvent | NoteVaultStatePrunedAtMsFieldEvent | NoteVaultStateCheckedAtMsFieldEvent | NoteVaultStatePurgesFieldEvent | NoteVaultStateDamagedPacksFieldEvent | NoteVaultStateDamageMessageFieldEvent | NoteVaultStateDamageIsTreatedFieldEvent | NoteVaultStateDamageHasLossesFieldEvent | NoteVaultStateFailuresTaskFieldEvent | NoteVaultStateFailuresMessageFieldEvent | NoteVaultStateFailuresHintFieldEvent | NoteVaultStateFailuresIsUnreadableFieldEvent | NoteVaultStateFailuresRefusedFieldEvent | NoteVaultStateAddedAtMsFieldEvent | NoteVaultStateForeignKeysFieldEvent | NoteVaultStatePacksFieldEvent | NoteVaultStateCatalogFieldEvent | NoteVaultStatePendingCatalogsFieldEvent | NoteVaultStateForeignCatalogsFieldEvent | NoteVaultRetiredFieldEvent | NoteVaultIsDeletedFieldEvent> {
     return streamMessage(buf, NoteVault.codec(), opts)
   }
 }
