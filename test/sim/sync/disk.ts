@@ -1,5 +1,11 @@
 /** A file system in memory. A power cut takes back the names that no `syncFolder` has made durable. */
-import type { DiskFile, DiskStat, Pieces, SyncDisk } from '../../../src/sync/engine/index.js'
+import {
+  type DiskFile,
+  type DiskStat,
+  type Pieces,
+  REVISION,
+  type SyncDisk,
+} from '../../../src/sync/engine/index.js'
 import { namesOf, split } from './paths.js'
 
 export interface DiskKind {
@@ -40,7 +46,7 @@ export class MemoryDisk implements SyncDisk {
   onChange: (folder: DiskNode) => void = () => {}
   readonly watched = new Map<DiskNode, string>()
   readonly #world: DiskWorld
-  #undo: (() => void)[] = []
+  #undo: { folder: DiskNode; undo: () => void }[] = []
   #nextInode = 1
   readonly #freeInodes: number[] = []
 
@@ -99,7 +105,8 @@ export class MemoryDisk implements SyncDisk {
     const before = folder.children.get(key)
     if (node) folder.children.set(key, { name, node })
     else folder.children.delete(key)
-    this.#undo.push(() => (before ? folder.children.set(key, before) : folder.children.delete(key)))
+    const undo = () => (before ? folder.children.set(key, before) : folder.children.delete(key))
+    this.#undo.push({ folder, undo })
     for (const each of [node, before?.node])
       if (each && !this.kind.isFat) each.ctimeMs = this.#time()
     this.onChange(folder)
@@ -141,7 +148,7 @@ export class MemoryDisk implements SyncDisk {
   }
 
   losePower(): void {
-    for (const undo of this.#undo.reverse()) undo()
+    for (const { undo } of this.#undo.reverse()) undo()
     this.commit()
     if (!this.kind.isFat) return
     this.#freeInodes.length = 0
@@ -256,8 +263,10 @@ export class MemoryDisk implements SyncDisk {
 
   async syncFolder(path: string): Promise<void> {
     await this.#world.pause()
-    this.#get(path)
-    this.commit()
+    const synced = this.#get(path)
+    // Each save syncs this folder. That must not make up for the folders that the engine forgets.
+    if (path === REVISION) this.#undo = this.#undo.filter(({ folder }) => folder !== synced)
+    else this.commit()
   }
 
   freeBytes(): number {
